@@ -2,7 +2,7 @@ add_executable(vm_test_helper fake_qemu.cpp helper_main.cpp)
 target_link_libraries(vm_test_helper PRIVATE blixard_vm)
 blixard_use_precompiled(vm_test_helper)
 
-# It has a fake QEMU, and a process looks for QEMU only once.
+# A separate executable, because this test uses a fake QEMU and a process detects QEMU only once.
 blixard_test(vm_run_state_test SOURCES run_state_test.cpp LINK blixard_vm)
 blixard_test(vm_test SOURCES *_test.cpp LINK blixard_vm)
 foreach(test vm_test vm_run_state_test)

@@ -42,7 +42,7 @@ class fake_qemu {
  private:
   struct monitor {
     unique_fd fd;
-    std::string input;  // unfinished
+    std::string input;  // an incomplete line
   };
   [[nodiscard]] bool is_restless() const { return name_ == "restless" && has_asked_; }
   void greet(unique_fd client) {
@@ -85,7 +85,8 @@ class fake_qemu {
     if (command == "cont") event("RESUME");
     if (first || command == "cont") misbehave();
   }
-  /// What its name says, once somebody has seen it running, and after each "cont".
+  /// Enters the state that the VM's name selects. Called after the first "query-status" and after
+  /// each "cont".
   void misbehave() {
     const bool full = name_ == "full" && ::access("space", F_OK) != 0;
     if (full)
@@ -98,7 +99,7 @@ class fake_qemu {
     status_ = full ? "io-error" : name_;
     event("STOP");
   }
-  /// A guest that sleeps and wakes as fast as it can.
+  /// Switches the guest between running and suspended.
   void toss() {
     status_ = status_ == "running" ? "suspended" : "running";
     event(status_ == "running" ? "WAKEUP" : "SUSPEND");
@@ -107,7 +108,7 @@ class fake_qemu {
     const std::ofstream woken{"woken"};
     toss();
   }
-  /// A guest that still boots does not hear the first time.
+  /// Handles the power button. A guest that is still booting ignores the first press.
   void power_down() {
     if (name_ == "booting" && presses_++ == 0) return;
     event("SHUTDOWN", {{"guest", true}, {"reason", "guest-shutdown"}});
@@ -130,7 +131,7 @@ int fake_qemu_main(int argc, char** argv) {
     std::puts("QEMU emulator version 7.2.0 (fake)");
     return 0;
   }
-  if (std::strcmp(argv[1], "-M") == 0) return 1;  // it offers no models
+  if (std::strcmp(argv[1], "-M") == 0) return 1;  // lists no machine types
   std::string name;
   std::string uuid;
   for (int i = 1; i + 1 < argc; ++i) {

@@ -1,5 +1,5 @@
-// What becomes of VMs while their daemon or their host is away, and what the next daemon makes of
-// it.
+// Tests what happens to VMs while their daemon (the node process) or their host is down, and how
+// the next daemon takes them over.
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,9 +15,10 @@ namespace {
 
 using namespace test;
 
-class vm_succession : public supervised {};
+class vm_takeover : public supervised {};
 
-/// A daemon of its own process with one VM; the pid of the VM is read from its output.
+/// Runs a daemon with one VM in a separate process, and reads the VM's pid from the daemon's
+/// output.
 class daemon_process {
  public:
   daemon_process(const std::string& data_dir, const std::string& lease_ms) {
@@ -49,7 +50,7 @@ class daemon_process {
   std::uint64_t vm_pid_ = 0;
 };
 
-TEST_F(vm_succession, a_vm_outlives_its_killed_daemon_and_is_adopted_by_the_next) {
+TEST_F(vm_takeover, a_vm_outlives_its_killed_daemon_and_is_adopted_by_the_next) {
   daemon_process daemon{dir_.path(), "3600000"};
   daemon.kill();
   ASSERT_TRUE(is_alive(daemon.vm_pid()));
@@ -60,13 +61,14 @@ TEST_F(vm_succession, a_vm_outlives_its_killed_daemon_and_is_adopted_by_the_next
   EXPECT_EQ(pid, daemon.vm_pid()) << "started again instead of adopted";
   EXPECT_EQ(supervisor_->stats().adopted, 1U);
   EXPECT_EQ(supervisor_->stats().starts, 0U);
-  // Adopted is as good as started: it can be stopped, and its end is noticed.
+  // An adopted VM behaves like one that this supervisor started: it can be stopped, and its exit is
+  // detected.
   supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   reports_.wait_phase(pb::PHASE_STOPPED);
   EXPECT_FALSE(is_alive(pid));
 }
 
-TEST_F(vm_succession, the_crash_of_an_adopted_vm_is_noticed) {
+TEST_F(vm_takeover, the_crash_of_an_adopted_vm_is_noticed) {
   daemon_process daemon{dir_.path(), "3600000"};
   daemon.kill();
   begin(options(true));
@@ -77,21 +79,23 @@ TEST_F(vm_succession, the_crash_of_an_adopted_vm_is_noticed) {
   reports_.wait_phase(pb::PHASE_FAILED);
 }
 
-TEST_F(vm_succession, without_a_daemon_the_vm_stands_still_when_the_lease_ends) {
+TEST_F(vm_takeover, without_a_daemon_the_vm_is_frozen_when_the_lease_expires) {
   daemon_process daemon{dir_.path(), "700"};
   daemon.kill();
   ASSERT_TRUE(eventually([&] { return state_on_disk(1).frozen; }));
   ASSERT_TRUE(eventually([&] { return is_paused(daemon.vm_pid()); }));
 }
 
-/// A daemon finds a VM that stands still for want of a lease, of the stay daemon_placed. Returns
-/// the process that runs after the next lease, for a node that has the VM by the entry `placed`.
-class vm_after_outage : public vm_succession {
+/// A new daemon finds a VM that is frozen because its lease expired. The VM was started with the
+/// placement index daemon_placed. The helper assigns the VM to the node with the placement index
+/// `placed`, grants a new lease, and returns the pid of the process that then runs.
+class vm_after_outage : public vm_takeover {
  protected:
   std::uint64_t goes_on_as(std::uint64_t before, std::uint64_t placed) {
     EXPECT_TRUE(eventually([&] { return is_paused(before); }));
     auto how = options(true);
-    // Over long before the lease comes: an outage does not count.
+    // This deadline would pass long before the lease arrives, but time without a lease does not
+    // count.
     if (placed == daemon_placed) how.start_deadline_ms = 1;
     begin(how);
     auto vm = shell_vm(1, forever, 2);
@@ -106,23 +110,24 @@ class vm_after_outage : public vm_succession {
   }
 };
 
-TEST_F(vm_after_outage, what_nobody_has_taken_goes_on) {
+TEST_F(vm_after_outage, a_vm_that_was_not_reassigned_resumes) {
   daemon_process daemon{dir_.path(), "700"};
   daemon.kill();
   EXPECT_EQ(goes_on_as(daemon.vm_pid(), daemon_placed), daemon.vm_pid());
 }
 
-TEST_F(vm_after_outage, what_may_have_run_elsewhere_since_ends_before_there_is_a_lease) {
+TEST_F(vm_after_outage, a_vm_that_may_have_run_elsewhere_is_killed_before_the_next_lease) {
   daemon_process daemon{dir_.path(), "700"};
   daemon.kill();
   EXPECT_NE(goes_on_as(daemon.vm_pid(), daemon_placed + 1), daemon.vm_pid());
 }
 
-TEST_F(vm_succession, a_found_vm_that_is_not_assigned_any_more_is_killed_and_its_files_are_kept) {
+TEST_F(vm_takeover, a_leftover_vm_that_is_not_assigned_is_killed_and_its_files_are_kept) {
   daemon_process daemon{dir_.path(), "3600000"};
   daemon.kill();
   begin(options(true));
-  EXPECT_TRUE(is_alive(daemon.vm_pid())) << "killed before anybody said that it is not ours";
+  EXPECT_TRUE(is_alive(daemon.vm_pid()))
+      << "killed before the supervisor received the list of assigned VMs";
   supervisor_->retain({{vm_id{5}, 0}}, false);
   reports_.wait([](const auto& r) { return r.gone() && r.vm() == 1; });
   EXPECT_FALSE(is_alive(daemon.vm_pid()));
@@ -132,7 +137,7 @@ TEST_F(vm_succession, a_found_vm_that_is_not_assigned_any_more_is_killed_and_its
   EXPECT_EQ(supervisor_->kept()->list[0].vm(), "web");
 }
 
-TEST_F(vm_succession, a_restart_asked_for_while_the_daemon_was_away_is_honoured) {
+TEST_F(vm_takeover, a_restart_requested_while_the_daemon_was_down_is_carried_out) {
   daemon_process daemon{dir_.path(), "3600000"};
   daemon.kill();
   begin(options(true));
@@ -144,7 +149,7 @@ TEST_F(vm_succession, a_restart_asked_for_while_the_daemon_was_away_is_honoured)
   EXPECT_FALSE(is_alive(daemon.vm_pid()));
 }
 
-TEST_F(vm_succession, an_orphan_of_daemon_and_guard_is_never_run_beside) {
+TEST_F(vm_takeover, a_process_that_lost_its_daemon_and_guard_never_runs_alongside_a_new_one) {
   std::uint64_t old = 0;
   {
     daemon_process daemon{dir_.path(), "3600000"};
@@ -163,11 +168,11 @@ TEST_F(vm_succession, an_orphan_of_daemon_and_guard_is_never_run_beside) {
   EXPECT_FALSE(is_alive(old));
 }
 
-/// Writes down each run, and ends with code 0 or 3 once somebody says so.
+/// A script that records each run, waits for the file `end`, and exits with the code in that file.
 constexpr const char* job =
     "echo run >> runs; while ! test -e end; do sleep 0.02; done; exit $(cat end)";
 
-TEST_F(vm_succession, a_job_that_finished_while_nobody_looked_does_not_run_again) {
+TEST_F(vm_takeover, a_job_that_finished_while_the_daemon_was_down_does_not_run_again) {
   begin();
   const auto vm = shell_vm(1, job);
   run(vm);
@@ -184,7 +189,7 @@ TEST_F(vm_succession, a_job_that_finished_while_nobody_looked_does_not_run_again
   supervisor_.reset();
   ASSERT_TRUE(write_file(dir_ / "vms/1/work/end", "0", false));
   ASSERT_TRUE(eventually([&] { return state_on_disk(1).phase == guard_phase::exited; }));
-  for (int starts = 0; starts < 2; ++starts) {  // of the node
+  for (int starts = 0; starts < 2; ++starts) {  // restarts the node twice
     const auto from = reports_.size();
     begin();
     supervisor_->set_desired(resumed);
@@ -198,8 +203,8 @@ TEST_F(vm_succession, a_job_that_finished_while_nobody_looked_does_not_run_again
       eventually([&] { return read_file(dir_ / "vms/1/work/runs").value_or("") == "run\nrun\n"; }));
 }
 
-TEST_F(vm_succession, a_vm_that_is_never_to_start_again_does_not_after_a_restart_of_its_node) {
-  for (const auto seen : {pb::PHASE_RUNNING, pb::PHASE_FAILED}) {  // by the daemon before
+TEST_F(vm_takeover, restart_policy_never_still_applies_after_a_node_restart) {
+  for (const auto seen : {pb::PHASE_RUNNING, pb::PHASE_FAILED}) {  // last phase the daemon saw
     const auto id = static_cast<std::uint64_t>(seen);
     const auto directory = dir_ / ("vms/" + std::to_string(id));
     begin();
@@ -223,7 +228,7 @@ TEST_F(vm_succession, a_vm_that_is_never_to_start_again_does_not_after_a_restart
   begin();
 }
 
-TEST_F(vm_succession, a_vm_that_went_down_with_its_host_starts_with_it_whatever_its_policy) {
+TEST_F(vm_takeover, a_vm_stopped_by_a_host_shutdown_starts_again_regardless_of_its_restart_policy) {
   begin();
   auto vm = shell_vm(1, "trap 'exit 3' TERM; echo up; while :; do sleep 1000 & wait $!; done");
   vm->mutable_spec()->mutable_restart()->set_when(pb::RESTART_NEVER);
@@ -241,7 +246,7 @@ TEST_F(vm_succession, a_vm_that_went_down_with_its_host_starts_with_it_whatever_
   run(vm);
 }
 
-TEST_F(vm_succession, a_vm_whose_guard_is_told_to_end_is_stopping_and_starts_again_soon) {
+TEST_F(vm_takeover, sigterm_to_the_guard_stops_the_vm_and_the_supervisor_restarts_it) {
   begin();
   run(shell_vm(1,
                "trap 'sleep 0.3; exit 0' TERM; echo up; while :; do sleep 1000 & wait $!; done"));

@@ -1,8 +1,9 @@
-// The programs that the VM tests start: a guard, and a daemon that can be killed.
+// The helper programs that the VM tests start: a guard, a daemon that tests can kill, and a fake
+// QEMU.
 //
 //   vm_test_helper guard DIR [--no-lease]
-//   vm_test_helper daemon DATA_DIR LEASE_MS   a supervisor with one process VM (id 1), and a
-//       lease of that length; prints "running PID" and then does nothing until it is killed
+//   vm_test_helper daemon DATA_DIR LEASE_MS   runs a supervisor with one process VM (id 1) and a
+//       lease of LEASE_MS; prints "running PID" and then waits until it is killed
 //   vm_test_helper --version | -name ...   see fake_qemu.hpp
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
-// What the run states of QEMU become, told by a stand-in (fake_qemu.hpp); real guests are in
-// tests/integration/vm.
+// Tests how the supervisor maps QEMU's run states to VM phases, using a fake QEMU (fake_qemu.hpp).
+// Tests with real guests are in tests/integration/vm.
 #include <cstdlib>
 #include <filesystem>
 #include <future>
@@ -63,12 +63,12 @@ class run_states : public ::testing::Test {
   std::unique_ptr<supervisor> supervisor_;
 };
 
-TEST_F(run_states, a_guest_whose_host_disk_is_full_is_not_running_and_goes_on_once_there_is_space) {
+TEST_F(run_states, a_guest_is_paused_while_the_host_disk_is_full_and_resumes_when_there_is_space) {
   supervisor_->set_desired(guest("full"));
   const auto stands = reports_.wait_phase(pb::PHASE_PAUSED);
   EXPECT_EQ(reports_.at(stands).reason(),
             "host disk full: the guest is paused until there is space");
-  // An adopted one has missed the event.
+  // A supervisor that adopts the VM has missed QEMU's event, but must still report the pause.
   begin();
   supervisor_->set_desired(guest("full"));
   const auto again = reports_.wait_phase(pb::PHASE_PAUSED, stands);
@@ -76,10 +76,10 @@ TEST_F(run_states, a_guest_whose_host_disk_is_full_is_not_running_and_goes_on_on
   ASSERT_TRUE(write_file(dir_ / "vms/1/space", "", false));
   const auto runs = reports_.wait_phase(pb::PHASE_RUNNING, again);
   EXPECT_EQ(reports_.at(runs).reason(), "");
-  EXPECT_LE(runs - before, 2U) << "nothing to say each time it is told to go on";
+  EXPECT_LE(runs - before, 2U) << "each attempt to resume must not produce a report";
 }
 
-TEST_F(run_states, a_state_that_no_guest_comes_back_from_is_a_failure) {
+TEST_F(run_states, an_unrecoverable_run_state_is_a_failure) {
   for (const auto& [state, why] : {std::pair{"internal-error", "QEMU cannot continue"},
                                    std::pair{"guest-panicked", "the guest's kernel panicked"}}) {
     SCOPED_TRACE(state);
@@ -92,10 +92,10 @@ TEST_F(run_states, a_state_that_no_guest_comes_back_from_is_a_failure) {
   }
 }
 
-TEST_F(run_states, whatever_a_guest_does_its_reports_stay_few_and_the_last_state_gets_through) {
+TEST_F(run_states, reports_are_rate_limited_and_the_final_state_is_delivered) {
   supervisor_->set_desired(guest("restless"));
   const auto runs = reports_.wait_phase(pb::PHASE_RUNNING);
-  // The budget is used up, and the next report has waited its time.
+  // Wait until the report budget is exhausted and one more report has been sent after its delay.
   reports_.wait([](const auto&) { return true; }, report_budget::at_once);
   const auto since = reports_.size();
   const auto stopped = but(guest("restless"), [](pb::Vm& v) {
@@ -107,7 +107,7 @@ TEST_F(run_states, whatever_a_guest_does_its_reports_stay_few_and_the_last_state
   EXPECT_LE(reports_.size() - since, 4U);
 }
 
-TEST_F(run_states, the_power_button_is_pressed_until_the_guest_hears_it) {
+TEST_F(run_states, the_power_button_is_pressed_until_the_guest_reacts) {
   auto vm = guest("booting");
   supervisor_->set_desired(vm);
   reach(pb::PHASE_RUNNING);
@@ -116,7 +116,7 @@ TEST_F(run_states, the_power_button_is_pressed_until_the_guest_hears_it) {
             "asked to shut down; it has 90 s, then it is killed");
   const auto stopped = reach(pb::PHASE_STOPPED);
   EXPECT_EQ(stopped.reason(), "");
-  EXPECT_FALSE(stopped.finished()) << "somebody has asked for it";
+  EXPECT_FALSE(stopped.finished()) << "a requested stop does not count as finished";
 }
 
 TEST_F(run_states, a_guest_that_has_suspended_itself_is_woken_by_a_resume_and_by_a_stop) {
@@ -144,7 +144,7 @@ TEST_F(run_states, a_guest_that_has_suspended_itself_is_woken_by_a_resume_and_by
   }
 }
 
-TEST_F(run_states, a_machine_has_one_uuid_for_life) {
+TEST_F(run_states, the_launch_plan_uses_the_vms_uuid) {
   auto vm = guest("web");
   vm->set_uuid("0123456789abcdef");
   supervisor_->set_desired(vm);
@@ -154,7 +154,7 @@ TEST_F(run_states, a_machine_has_one_uuid_for_life) {
   EXPECT_EQ(plan->uuid, "30313233-3435-3637-3839-616263646566");
 }
 
-TEST(report_budget, gives_some_at_once_and_then_one_in_so_many_seconds) {
+TEST(report_budget, allows_a_burst_and_then_one_report_per_interval) {
   report_budget budget;
   std::uint64_t now = 1'000'000;
   for (std::uint32_t i = 0; i < report_budget::at_once; ++i) EXPECT_TRUE(budget.take(now));
@@ -169,7 +169,7 @@ TEST(report_budget, gives_some_at_once_and_then_one_in_so_many_seconds) {
   EXPECT_FALSE(budget.take(now));
 }
 
-TEST_F(run_states, a_vm_that_is_started_while_its_disk_is_copied_waits_for_that) {
+TEST_F(run_states, a_start_waits_until_the_vms_disk_has_been_copied) {
   const auto vm = guest("web");
   vm->mutable_spec()->set_disk_bytes(limits::MiB);
   const auto wants = [&](pb::Desired what, std::uint64_t generation) {

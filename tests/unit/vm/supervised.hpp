@@ -1,4 +1,5 @@
-// A supervisor with real guards and real processes in a directory of its own.
+// A test fixture that runs a supervisor with real guards and real processes in a temporary
+// directory.
 #pragma once
 
 #include "runtime/base/os/system.hpp"
@@ -33,7 +34,7 @@ class supervised : public ::testing::Test {
     supervisor_->set_desired(vm);
     return reports_.at(reports_.wait_phase(pb::PHASE_RUNNING, from)).pid();
   }
-  /// The console of VM 1 in one line.
+  /// Returns the console output of VM 1 as one line, without the lines that Blixard adds.
   std::string console() {
     std::string text;
     for (const auto& line : supervisor_->console(vm_id{1}, 100, "").lines)
@@ -47,7 +48,8 @@ class supervised : public ::testing::Test {
   }
   void TearDown() override {
     if (supervisor_ == nullptr) return;
-    // Nothing may stay behind: neither a process, nor a file once it is not wanted any more.
+    // Check that no process is left running, and that no file remains once the kept files have been
+    // removed.
     supervisor_->retain({}, false);
     ASSERT_TRUE(eventually([&] { return supervisor_->held().empty(); }));
     for (const auto* where : {"vms", "disks"})

@@ -1,4 +1,4 @@
-// The supervisor with real guards and real processes: what it starts, stops and notices.
+// Tests how the supervisor starts, stops and monitors VMs, using real guards and real processes.
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -42,7 +42,7 @@ TEST_F(vm_supervisor, console_holds_output_and_error_output) {
   EXPECT_TRUE(supervisor_->console(vm_id{99}, 2, "").lines.empty());
 }
 
-TEST_F(vm_supervisor, a_process_vm_without_a_command_says_that_it_lives) {
+TEST_F(vm_supervisor, a_process_vm_without_a_command_prints_a_ready_line) {
   begin();
   auto vm = shell_vm(1, "");
   vm->mutable_spec()->clear_process();
@@ -53,7 +53,7 @@ TEST_F(vm_supervisor, a_process_vm_without_a_command_says_that_it_lives) {
   }));
 }
 
-TEST_F(vm_supervisor, environment_is_the_specs_and_nothing_of_the_daemons) {
+TEST_F(vm_supervisor, the_environment_comes_from_the_spec_and_not_from_the_daemon) {
   ::setenv("BLIXARD_SECRET", "daemon", 1);
   begin();
   auto vm = shell_vm(1, "env; while :; do sleep 1000 & wait $!; done");
@@ -69,20 +69,20 @@ TEST_F(vm_supervisor, environment_is_the_specs_and_nothing_of_the_daemons) {
   for (const auto& line : lines) EXPECT_EQ(line.find("BLIXARD_SECRET"), std::string::npos) << line;
 }
 
-TEST_F(vm_supervisor, a_vm_does_not_inherit_the_descriptors_that_its_node_has_raised) {
+TEST_F(vm_supervisor, a_vm_does_not_inherit_the_nodes_raised_open_file_limit) {
   auto o = options(false);
   o.open_files = 100;
   begin(o);
   run(shell_vm(1, "ulimit -Sn; ulimit -Hn; while :; do sleep 1000 & wait $!; done"));
-  std::vector<std::string> lines;  // soft, hard
+  std::vector<std::string> lines;  // the soft limit, then the hard limit
   EXPECT_TRUE(eventually([&] {
     lines = supervisor_->console(vm_id{1}, 2, "").lines;
     return lines.front() == "100";
   }));
-  EXPECT_NE(lines.back(), "100") << "what needs more may ask for more";
+  EXPECT_NE(lines.back(), "100") << "the hard limit must let the VM raise its soft limit";
 }
 
-TEST_F(vm_supervisor, stop_lets_the_process_end_by_itself) {
+TEST_F(vm_supervisor, stop_lets_the_process_exit_gracefully) {
   begin();
   auto vm =
       shell_vm(1, "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 1000 & wait $!; done");
@@ -101,7 +101,7 @@ TEST_F(vm_supervisor, stop_lets_the_process_end_by_itself) {
   EXPECT_EQ(lines[0], "bye");
 }
 
-TEST_F(vm_supervisor, a_process_that_ignores_the_request_is_killed_at_the_deadline) {
+TEST_F(vm_supervisor, a_process_that_ignores_sigterm_is_killed_at_the_deadline) {
   auto o = options(false);
   o.stop_deadline_ms = 50;
   begin(o);
@@ -116,7 +116,7 @@ TEST_F(vm_supervisor, a_process_that_ignores_the_request_is_killed_at_the_deadli
   EXPECT_EQ(state_on_disk(1).signal, SIGKILL);
 }
 
-TEST_F(vm_supervisor, force_stop_does_not_ask) {
+TEST_F(vm_supervisor, force_stop_kills_immediately) {
   begin();
   auto vm = shell_vm(1, "trap 'echo bye; exit 0' TERM; while :; do sleep 0.05; done");
   run(vm);
@@ -128,7 +128,7 @@ TEST_F(vm_supervisor, force_stop_does_not_ask) {
   EXPECT_EQ(state_on_disk(1).signal, SIGKILL);
 }
 
-TEST_F(vm_supervisor, pause_freezes_the_whole_group_and_resume_lets_it_go_on) {
+TEST_F(vm_supervisor, pause_stops_the_process_group_and_resume_continues_it) {
   begin();
   auto vm = shell_vm(1, forever);
   const auto pid = run(vm);
@@ -153,7 +153,7 @@ TEST_F(vm_supervisor, a_paused_vm_can_be_stopped) {
   reports_.wait_phase(pb::PHASE_STOPPED);
 }
 
-TEST_F(vm_supervisor, restart_gives_a_new_process) {
+TEST_F(vm_supervisor, restart_starts_a_new_process) {
   begin();
   auto vm = shell_vm(1, forever);
   const auto first = run(vm);
@@ -176,7 +176,7 @@ TEST_F(vm_supervisor, delete_removes_everything_and_reports_gone_with_its_genera
   EXPECT_FALSE(std::filesystem::exists(dir_ / "vms/7"));
 }
 
-TEST_F(vm_supervisor, a_deleted_vm_that_never_was_here_is_gone_too) {
+TEST_F(vm_supervisor, deleting_a_vm_that_never_ran_on_this_node_reports_gone) {
   begin();
   auto vm = shell_vm(8, forever);
   vm->set_desired(pb::DESIRED_DELETED);
@@ -184,7 +184,7 @@ TEST_F(vm_supervisor, a_deleted_vm_that_never_was_here_is_gone_too) {
   reports_.wait([](const auto& r) { return r.gone() && r.vm() == 8; });
 }
 
-TEST_F(vm_supervisor, forget_kills_and_keeps_every_file_for_when_the_vm_comes_back) {
+TEST_F(vm_supervisor, forget_kills_the_vm_and_keeps_its_files_for_a_later_start) {
   begin();
   const auto vm = shell_vm(1, "echo written >> diary; cat diary; exec sleep 1000");
   const auto pid = run(vm);
@@ -196,7 +196,7 @@ TEST_F(vm_supervisor, forget_kills_and_keeps_every_file_for_when_the_vm_comes_ba
   EXPECT_TRUE(eventually([&] { return console() == "written written written"; })) << console();
 }
 
-TEST_F(vm_supervisor, what_another_vm_of_the_same_number_has_left_is_set_aside) {
+TEST_F(vm_supervisor, files_of_an_earlier_vm_with_the_same_id_are_moved_aside) {
   begin();
   auto before = shell_vm(1, "echo precious > file; echo up; exec sleep 1000");
   before->set_uuid(std::string(16, 'a'));
@@ -206,14 +206,14 @@ TEST_F(vm_supervisor, what_another_vm_of_the_same_number_has_left_is_set_aside) 
   begin();
   auto after = shell_vm(1, "ls; echo up; exec sleep 1000");
   after->set_uuid(std::string(16, 'b'));
-  EXPECT_NE(run(after), pid) << "the wrong machine was adopted";
+  EXPECT_NE(run(after), pid) << "the wrong VM was adopted";
   EXPECT_FALSE(is_alive(pid));
-  ASSERT_TRUE(eventually([&] { return console() == "up"; })) << "it sees another VM's files";
+  ASSERT_TRUE(eventually([&] { return console() == "up"; })) << "the VM sees another VM's files";
   const auto aside = dir_ / "vms/1.61616161-6161-6161-6161-616161616161/work/file";
   EXPECT_EQ(read_file(aside).value_or(""), "precious\n");
 }
 
-TEST_F(vm_supervisor, a_crash_is_noticed_and_restarted_after_the_back_off) {
+TEST_F(vm_supervisor, a_crashed_vm_is_restarted_after_the_back_off) {
   begin();
   auto vm = shell_vm(1, "echo last words; while :; do sleep 1000 & wait $!; done");
   vm->mutable_spec()->mutable_restart()->set_backoff_seconds(1);
@@ -232,7 +232,7 @@ TEST_F(vm_supervisor, a_crash_is_noticed_and_restarted_after_the_back_off) {
   EXPECT_EQ(supervisor_->stats().crashes, 1U);
 }
 
-TEST_F(vm_supervisor, gives_up_when_the_restarts_are_used_up) {
+TEST_F(vm_supervisor, gives_up_after_the_maximum_number_of_restarts) {
   begin();
   auto vm = shell_vm(1, "echo oops; exit 3");
   vm->mutable_spec()->mutable_restart()->set_max_restarts(1);
@@ -244,7 +244,7 @@ TEST_F(vm_supervisor, gives_up_when_the_restarts_are_used_up) {
   EXPECT_EQ(supervisor_->stats().starts, 2U);
 }
 
-TEST_F(vm_supervisor, last_words_are_cut_between_characters_and_can_be_reported) {
+TEST_F(vm_supervisor, the_last_output_line_is_truncated_at_a_utf8_boundary) {
   begin();
   std::string words;
   for (int i = 0; i < 300; ++i) words += "ä";
@@ -253,10 +253,10 @@ TEST_F(vm_supervisor, last_words_are_cut_between_characters_and_can_be_reported)
   supervisor_->set_desired(vm);
   const auto last = reports_.at(reports_.wait([](const auto& r) { return r.gave_up(); }));
   EXPECT_TRUE(last.reason().ends_with("äx")) << last.reason();
-  EXPECT_TRUE(is_utf8(last.reason())) << "the cluster would refuse the report, for ever";
+  EXPECT_TRUE(is_utf8(last.reason())) << "the cluster would reject this report on every retry";
 }
 
-TEST_F(vm_supervisor, what_is_no_text_at_all_can_be_reported_too) {
+TEST_F(vm_supervisor, a_reason_with_invalid_bytes_is_reported_as_valid_utf8) {
   begin();
   auto vm = shell_vm(1, "");
   *vm->mutable_spec()->mutable_process()->mutable_argv(0) = "/no/\xe4/program";
@@ -265,7 +265,7 @@ TEST_F(vm_supervisor, what_is_no_text_at_all_can_be_reported_too) {
   EXPECT_TRUE(is_utf8(reports_.at(at).reason())) << reports_.at(at).reason();
 }
 
-TEST_F(vm_supervisor, a_missing_program_says_so_in_the_reason) {
+TEST_F(vm_supervisor, the_reason_names_a_missing_program) {
   begin();
   auto vm = shell_vm(1, "");
   vm->mutable_spec()->mutable_process()->clear_argv();
@@ -277,7 +277,7 @@ TEST_F(vm_supervisor, a_missing_program_says_so_in_the_reason) {
       << reports_.at(at).reason();
 }
 
-TEST_F(vm_supervisor, a_backend_that_the_node_does_not_offer_is_given_up_at_once) {
+TEST_F(vm_supervisor, gives_up_immediately_on_a_backend_that_the_node_does_not_offer) {
   begin();
   auto vm = shell_vm(1, "");
   vm->mutable_spec()->set_backend(pb::BACKEND_QEMU);
@@ -287,7 +287,7 @@ TEST_F(vm_supervisor, a_backend_that_the_node_does_not_offer_is_given_up_at_once
   EXPECT_FALSE(reports_.at(at).reason().empty());
 }
 
-TEST_F(vm_supervisor, children_of_the_process_die_with_it_even_out_of_its_session) {
+TEST_F(vm_supervisor, child_processes_are_killed_with_the_vm_even_in_another_session) {
   begin();
   run(shell_vm(1, "setsid sleep 1000 & echo child $!; wait"));
   std::uint64_t child = 0;
@@ -301,7 +301,7 @@ TEST_F(vm_supervisor, children_of_the_process_die_with_it_even_out_of_its_sessio
   EXPECT_TRUE(ends(process));
 }
 
-TEST_F(vm_supervisor, a_killed_guard_takes_its_vm_with_it) {
+TEST_F(vm_supervisor, killing_the_guard_kills_its_vm) {
   begin();
   auto vm = shell_vm(1, forever);
   const auto pid = run(vm);
@@ -313,7 +313,7 @@ TEST_F(vm_supervisor, a_killed_guard_takes_its_vm_with_it) {
   EXPECT_NE(reports_.at(at).reason().find("guard ended without a record"), std::string::npos);
 }
 
-TEST_F(vm_supervisor, a_killed_guard_with_a_runaway_child_is_cleaned_up_before_the_next_start) {
+TEST_F(vm_supervisor, a_child_that_survives_a_killed_guard_is_killed_before_the_next_start) {
   begin();
   auto vm = shell_vm(1, "setsid sleep 1000 & echo child $!; wait");
   run(vm);
@@ -325,7 +325,8 @@ TEST_F(vm_supervisor, a_killed_guard_with_a_runaway_child_is_cleaned_up_before_t
   const auto process = watch_process(child);
   ::kill(static_cast<pid_t>(state_on_disk(1).guard_pid), SIGKILL);
   reports_.wait_phase(pb::PHASE_FAILED);
-  EXPECT_FALSE(is_alive(child)) << "reported as ended while a process of it still ran";
+  EXPECT_FALSE(is_alive(child))
+      << "the VM was reported as failed while its child was still running";
   EXPECT_TRUE(ends(process));
 }
 
@@ -336,16 +337,16 @@ TEST_F(vm_supervisor, one_hung_guard_does_not_delay_another_vm) {
   run(shell_vm(1, forever));
   const auto guard = static_cast<pid_t>(state_on_disk(1).guard_pid);
   ::kill(guard, SIGSTOP);
-  supervisor_->forget(vm_id{1});  // cannot be obeyed
+  supervisor_->forget(vm_id{1});  // the stopped guard cannot respond
   const auto pid = run(shell_vm(2, forever));
   EXPECT_TRUE(is_alive(pid));
-  // In the end the hung guard is killed, and its VM with it.
+  // Eventually the supervisor kills the hung guard, which also kills its VM.
   reports_.wait([](const auto& r) { return r.gone() && r.vm() == 1; });
 }
 
 // ---------------------------------------------------------------- lease
 
-TEST_F(vm_supervisor, nothing_starts_without_a_lease_and_everything_when_it_comes) {
+TEST_F(vm_supervisor, a_vm_starts_only_once_the_node_has_a_lease) {
   begin(options(true));
   supervisor_->set_desired(shell_vm(1, forever));
   const auto waiting = reports_.wait_phase(pb::PHASE_SCHEDULED);
@@ -363,7 +364,7 @@ TEST_F(vm_supervisor, a_guard_that_finds_no_lease_starts_nothing) {
   plan.name = "x";
   plan.argv = {"/bin/sh", "-c", "touch ../started"};
   plan.lease = dir_ / "lease";
-  ASSERT_TRUE(lease_page::open(plan.lease));  // exists, grants nothing
+  ASSERT_TRUE(lease_page::open(plan.lease));  // creates the file, but grants no lease
   ASSERT_TRUE(write_file(dir_ / "vms/1/spec.json", encode(plan), false));
   const pid_t pid = ::fork();
   if (pid == 0) {
@@ -384,14 +385,14 @@ TEST_F(vm_supervisor, a_guard_that_finds_no_lease_starts_nothing) {
   EXPECT_FALSE(std::filesystem::exists(dir_ / "vms/1/started"));
 }
 
-TEST_F(vm_supervisor, without_a_lease_a_vm_stands_still_and_with_the_next_one_it_goes_on) {
+TEST_F(vm_supervisor, a_vm_is_frozen_when_the_lease_expires_and_resumes_with_the_next_lease) {
   auto lease = lease_page::open(dir_ / "lease");
   ASSERT_TRUE(lease);
   lease->extend(1, boottime_ns() + 2'000'000'000U);
   begin(options(true));
   const auto pid = run(shell_vm(1, forever));
   ASSERT_TRUE(eventually([&] { return is_paused(pid); }));
-  EXPECT_GE(boottime_ns(), lease->current().deadline_ns) << "stopped before the lease was over";
+  EXPECT_GE(boottime_ns(), lease->current().deadline_ns) << "frozen before the lease expired";
   lease->extend(1, boottime_ns() + 3600'000'000'000U);
   ASSERT_TRUE(eventually([&] { return !is_paused(pid); }));
   EXPECT_TRUE(is_alive(pid));
@@ -399,7 +400,7 @@ TEST_F(vm_supervisor, without_a_lease_a_vm_stands_still_and_with_the_next_one_it
   EXPECT_EQ(supervisor_->stats().crashes, 0U);
 }
 
-TEST_F(vm_supervisor, a_vm_whose_node_is_no_member_any_more_ends_and_that_is_no_failure) {
+TEST_F(vm_supervisor, a_vm_on_a_removed_node_is_killed_and_not_counted_as_a_crash) {
   auto lease = lease_page::open(dir_ / "lease");
   ASSERT_TRUE(lease);
   lease->extend(1, boottime_ns() + 2'000'000'000U);
@@ -425,9 +426,9 @@ TEST_F(vm_supervisor, a_renewed_lease_keeps_the_vm_running_past_the_first_deadli
   EXPECT_TRUE(is_alive(pid));
 }
 
-// ---------------------------------------------------------------- rest
+// ---------------------------------------------------------------- resource use
 
-TEST_F(vm_supervisor, a_flood_of_console_output_stays_within_its_files) {
+TEST_F(vm_supervisor, heavy_console_output_stays_within_the_log_size_limit) {
   begin();
   run(shell_vm(1,
                "yes 0123456789012345678901234567890123456789 | head -c 12000000; echo; echo done; "
@@ -442,7 +443,7 @@ TEST_F(vm_supervisor, a_flood_of_console_output_stays_within_its_files) {
   EXPECT_GT(total, limits::console_max_bytes);
 }
 
-TEST_F(vm_supervisor, an_idle_loop_does_not_turn) {
+TEST_F(vm_supervisor, an_idle_event_loop_does_not_wake_up) {
   begin();
   for (std::uint64_t id = 1; id <= 5; ++id) run(shell_vm(id, forever));
   ASSERT_TRUE(eventually([&] {

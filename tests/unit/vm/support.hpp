@@ -1,4 +1,5 @@
-// What the VM tests share: VMs to be wished for, and the reports that come of them.
+// Shared helpers for the VM tests: builders for VM specs, and a recorder for the supervisor's
+// reports.
 #pragma once
 
 #include <condition_variable>
@@ -11,7 +12,7 @@
 
 namespace blixard::vm::test {
 
-/// Every report in order; wait() blocks until one of them, from `from` on, satisfies the claim.
+/// Records the supervisor's reports in order, and lets a test wait for a matching report.
 class recorder {
  public:
   void add(const pb::VmReport_One& r) {
@@ -19,7 +20,8 @@ class recorder {
     reports_.push_back(r);
     changed_.notify_all();
   }
-  /// The index behind the report found, or 0 after the test's patience is used up.
+  /// Waits for a report at index `from` or later that satisfies the predicate. Returns that
+  /// report's index plus one. On timeout, fails the test and returns 0.
   std::size_t wait(const std::function<bool(const pb::VmReport_One&)>& claim,
                    std::size_t from = 0) {
     std::unique_lock hold{mutex_};
@@ -28,7 +30,7 @@ class recorder {
       for (; at < reports_.size(); ++at)
         if (claim(reports_[at])) return at + 1;
       if (changed_.wait_until(hold, deadline) == std::cv_status::timeout) {
-        ADD_FAILURE() << "no such report; have:\n" << describe(from);
+        ADD_FAILURE() << "no matching report; received:\n" << describe(from);
         return 0;
       }
     }
@@ -61,7 +63,7 @@ class recorder {
   std::vector<pb::VmReport_One> reports_;
 };
 
-/// A process VM that runs `script` in a shell.
+/// Returns a process VM that runs `script` in a shell.
 inline std::shared_ptr<pb::Vm> shell_vm(std::uint64_t id, const std::string& script,
                                         std::uint64_t generation = 1) {
   auto vm = std::make_shared<pb::Vm>();
@@ -75,7 +77,7 @@ inline std::shared_ptr<pb::Vm> shell_vm(std::uint64_t id, const std::string& scr
   return vm;
 }
 
-/// The same VM with another wish.
+/// Returns a copy of `vm` with the next generation and with `change` applied.
 inline std::shared_ptr<pb::Vm> but(const std::shared_ptr<pb::Vm>& vm,
                                    const std::function<void(pb::Vm&)>& change) {
   auto next = std::make_shared<pb::Vm>(*vm);

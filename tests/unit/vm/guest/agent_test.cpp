@@ -1,4 +1,5 @@
-// The channel to a guest's agent, and what is done by it, against an agent that is played here.
+// Tests the channel to the guest agent, and the commands and file transfers that use it. The tests
+// simulate the agent.
 #include "runtime/vm/guest/agent.hpp"
 
 #include <gtest/gtest.h>
@@ -20,7 +21,7 @@ namespace {
 
 using texts = std::vector<std::string>;
 
-TEST(agent_reader, keeps_the_beginning_of_a_long_text_and_all_that_follows) {
+TEST(agent_reader, truncates_a_long_string_and_keeps_the_fields_after_it) {
   agent_reader reader;
   const auto said =
       reader.feed(R"({"return":{"a":")" + std::string(agent_reader::line_max_bytes, 'x') +
@@ -31,7 +32,7 @@ TEST(agent_reader, keeps_the_beginning_of_a_long_text_and_all_that_follows) {
   EXPECT_EQ(kept["exitcode"], 7);
 }
 
-TEST(agent_reader, goes_on_behind_garbage) {
+TEST(agent_reader, recovers_after_garbage) {
   agent_reader reader;
   const auto said =
       reader.feed(std::string(agent_reader::line_max_bytes, ' ') + "{\"return\":1}\n" +
@@ -41,7 +42,7 @@ TEST(agent_reader, goes_on_behind_garbage) {
   EXPECT_EQ(said[3].text, "2");
 }
 
-TEST(agent_reader, parses_no_line_of_very_many_values) {
+TEST(agent_reader, rejects_a_line_with_too_many_values) {
   const auto kind_of_list = [](std::size_t bytes) {
     std::string line = "{\"return\":[";
     while (line.size() < bytes) line += "1,";
@@ -65,7 +66,7 @@ struct agent_channel : ::testing::Test {
         [this](const agent_answer& a) { answers.emplace_back(a ? *a : to_string(a.error().code)); },
         now_ms);
   }
-  /// What the agent has been sent by now.
+  /// Runs the channel and returns the bytes that the agent has received since the last call.
   std::string heard() {
     channel.work(now_ms);
     if (unique_fd next{::accept(listener.get(), nullptr, nullptr)}) line = std::move(next);
@@ -84,7 +85,8 @@ struct agent_channel : ::testing::Test {
     EXPECT_EQ(heard(), "");
     say(sync["arguments"]["id"].dump());
   }
-  /// The agent takes the freeze, and says nothing until the snapshot has stopped waiting for it.
+  /// Simulates an agent that receives the freeze command and does not reply until the snapshot has
+  /// stopped waiting for it.
   void hangs_in_freeze() {
     channel.freeze(now_ms);
     greet();
@@ -98,7 +100,7 @@ struct agent_channel : ::testing::Test {
   }
 };
 
-TEST_F(agent_channel, asks_one_question_at_a_time_and_hangs_up_when_idle) {
+TEST_F(agent_channel, sends_one_request_at_a_time_and_disconnects_when_idle) {
   ask("a");
   ask("b");
   greet();
@@ -112,7 +114,7 @@ TEST_F(agent_channel, asks_one_question_at_a_time_and_hangs_up_when_idle) {
   EXPECT_FALSE(channel.deadline());
 }
 
-TEST_F(agent_channel, sends_nothing_to_an_agent_that_is_not_heard) {
+TEST_F(agent_channel, sends_no_command_to_an_agent_that_does_not_respond) {
   ask("guest-exec");
   ask("behind-it");
   EXPECT_EQ(heard().find("guest-exec"), std::string::npos);
@@ -122,7 +124,7 @@ TEST_F(agent_channel, sends_nothing_to_an_agent_that_is_not_heard) {
   EXPECT_EQ(answers, (texts{"timeout", "unavailable"}));
 }
 
-TEST_F(agent_channel, does_not_take_a_late_answer_for_that_of_the_next_question) {
+TEST_F(agent_channel, does_not_mistake_a_late_reply_for_the_reply_to_the_next_request) {
   ask("slow");
   greet();
   EXPECT_EQ(heard(), asked("slow"));
@@ -135,7 +137,7 @@ TEST_F(agent_channel, does_not_take_a_late_answer_for_that_of_the_next_question)
   EXPECT_EQ(answers, (texts{"timeout", "2"}));
 }
 
-TEST_F(agent_channel, freezes_before_all_who_wait_and_lets_them_wait_for_the_thaw) {
+TEST_F(agent_channel, sends_a_freeze_ahead_of_queued_requests_and_holds_them_until_the_thaw) {
   ask("a");
   channel.freeze(now_ms);
   greet();
@@ -149,7 +151,7 @@ TEST_F(agent_channel, freezes_before_all_who_wait_and_lets_them_wait_for_the_tha
   EXPECT_EQ(heard(), asked("a"));
 }
 
-TEST_F(agent_channel, thaws_a_guest_however_late_its_agent_comes_back) {
+TEST_F(agent_channel, thaws_a_guest_no_matter_how_late_its_agent_responds) {
   hangs_in_freeze();
   for (const auto until_ms = now_ms + 600'000; now_ms < until_ms; (void)heard())
     now_ms = channel.deadline().value();
@@ -179,14 +181,14 @@ TEST_F(agent_channel, thaws_a_guest_that_an_earlier_process_has_left_frozen) {
   say("1");
   channel.work(now_ms);
   restart();
-  EXPECT_FALSE(channel.holds_guest()) << "that thaw was answered";
+  EXPECT_FALSE(channel.holds_guest()) << "the agent has confirmed the thaw";
   hangs_in_freeze();
   channel.forget_thaw();
   restart();
-  EXPECT_FALSE(channel.holds_guest()) << "the guest has booted since";
+  EXPECT_FALSE(channel.holds_guest()) << "the guest has rebooted since the freeze";
 }
 
-TEST_F(agent_channel, does_not_take_a_late_thaw_for_that_of_the_next_freeze) {
+TEST_F(agent_channel, does_not_mistake_a_late_thaw_reply_for_the_thaw_of_the_next_freeze) {
   hangs_in_freeze();
   now_ms = channel.deadline().value();
   greet();
@@ -197,7 +199,7 @@ TEST_F(agent_channel, does_not_take_a_late_thaw_for_that_of_the_next_freeze) {
   EXPECT_TRUE(channel.holds_guest());
 }
 
-TEST_F(agent_channel, owes_no_thaw_to_a_guest_that_has_ended) {
+TEST_F(agent_channel, does_not_thaw_a_guest_that_has_exited) {
   hangs_in_freeze();
   channel.work(now_ms = channel.deadline().value());
   channel.reset();
@@ -205,10 +207,10 @@ TEST_F(agent_channel, owes_no_thaw_to_a_guest_that_has_ended) {
   EXPECT_FALSE(channel.deadline());
 }
 
-TEST_F(agent_channel, hangs_up_on_an_agent_that_floods_it) {
+TEST_F(agent_channel, disconnects_from_an_agent_that_floods_the_channel) {
   for (const std::size_t more : {0U, 1U}) {
     ask("a");
-    greet();  // two lines, and the answer is a third
+    greet();  // sends two lines; the reply below is the third
     EXPECT_EQ(heard(), asked("a"));
     const std::string noise(guest_agent::lines_max - 3 + more, '\n');
     ::send(line.get(), noise.data(), noise.size(), MSG_NOSIGNAL);
@@ -219,7 +221,7 @@ TEST_F(agent_channel, hangs_up_on_an_agent_that_floods_it) {
   EXPECT_EQ(answers, (texts{"1", "timeout"}));
 }
 
-TEST_F(agent_channel, lets_only_so_many_wait_and_tells_them_when_the_guest_ends) {
+TEST_F(agent_channel, limits_queued_requests_and_fails_them_when_the_guest_exits) {
   for (std::size_t i = 0; i <= guest_agent::waiting_max; ++i) ask("a");
   EXPECT_EQ(answers, texts{"unavailable"});
   channel.reset();
@@ -251,7 +253,7 @@ struct agent_work : ::testing::Test {
     while (const auto at = command.deadline()) command.work(now_ms = std::max(now_ms, *at));
     return command.end().value();
   }
-  file_chunk::outcome move(std::uint32_t read_bytes, const std::string& data) {
+  file_chunk::outcome transfer(std::uint32_t read_bytes, const std::string& data) {
     pb::GuestFile order;
     order.set_path("/f");
     order.set_offset(5);
@@ -263,7 +265,7 @@ struct agent_work : ::testing::Test {
   }
 };
 
-TEST_F(agent_work, a_command_ends_with_its_code_and_bounded_output) {
+TEST_F(agent_work, a_command_returns_its_exit_code_and_bounded_output) {
   says["guest-exec-status"] = R"({"exited":true,"exitcode":3,"err-data":"bm8=","out-data":")" +
                               base64_of(std::string(guest_limits::output_bytes + 1, 'x')) + "\"}";
   const auto end = run().value();
@@ -277,13 +279,13 @@ TEST_F(agent_work, a_command_ends_with_its_code_and_bounded_output) {
   EXPECT_EQ(run().value().exit_code(), 137U);
 }
 
-TEST_F(agent_work, a_command_is_killed_when_its_time_is_over) {
+TEST_F(agent_work, a_command_is_killed_at_its_timeout) {
   EXPECT_EQ(run().error().code, errc::cancelled);
   EXPECT_EQ(now_ms, 3200U);
   EXPECT_NE(questions.at(questions.size() - 3).arguments.find("kill -KILL"), std::string::npos);
 }
 
-TEST_F(agent_work, a_command_is_no_success_where_the_agent_does_not_say_so) {
+TEST_F(agent_work, a_command_fails_unless_the_agent_reports_a_valid_exit_code) {
   for (const char* status : {R"({"exited":true})", R"({"exited":true,"exitcode":"0"})"}) {
     says["guest-exec-status"] = status;
     EXPECT_EQ(run().error().code, errc::invalid_argument) << status;
@@ -294,17 +296,17 @@ TEST_F(agent_work, a_command_is_no_success_where_the_agent_does_not_say_so) {
   EXPECT_EQ(run().error().code, errc::invalid_argument);
 }
 
-TEST_F(agent_work, a_piece_is_as_long_as_was_asked_for_and_its_file_is_closed_in_any_case) {
+TEST_F(agent_work, a_chunk_must_have_the_requested_length_and_the_file_is_always_closed) {
   says["guest-file-read"] = R"({"count":2,"buf-b64":"bm8="})";
-  EXPECT_EQ(move(2, "").value().data(), "no");
+  EXPECT_EQ(transfer(2, "").value().data(), "no");
   EXPECT_EQ(questions[1].arguments, R"({"handle":7,"whence":0,"offset":5})");
-  EXPECT_FALSE(move(1, ""));
+  EXPECT_FALSE(transfer(1, ""));
   says["guest-file-write"] = R"({"count":2})";
-  EXPECT_EQ(move(0, "ab").value().bytes(), 2U);
-  EXPECT_EQ(move(0, "abc").error().message, "not all was written: is its disk full?");
+  EXPECT_EQ(transfer(0, "ab").value().bytes(), 2U);
+  EXPECT_EQ(transfer(0, "abc").error().message, "not all was written: is its disk full?");
   EXPECT_EQ(questions.back().command, "guest-file-close");
   says["guest-file-close"] = tl::unexpected(make_error(errc::invalid_argument, "no space"));
-  EXPECT_EQ(move(0, "ab").error().message, "no space");
+  EXPECT_EQ(transfer(0, "ab").error().message, "no space");
 }
 
 }  // namespace

@@ -32,7 +32,7 @@ clone_tool::order order_in(const std::string& bytes) {
   return out;
 }
 
-/// An agent with a keeper behind it, and a clock.
+/// Simulates the guest agent, the clone tool that runs in the guest, and a clock.
 class identity : public testing::Test {
  protected:
   ask_agent agent() {
@@ -42,7 +42,7 @@ class identity : public testing::Test {
     };
   }
 
-  /// Empty: it has ended well.
+  /// Runs `step` to completion. Returns its error message, or an empty string on success.
   std::string end_of(identity_step step) {
     for (int turns = 0; !step.end() && turns < 10'000; ++turns) {
       now_ms = std::max(now_ms, step.deadline().value());
@@ -131,12 +131,12 @@ class identity : public testing::Test {
   std::string unflushed_;
 };
 
-TEST_F(identity, a_guest_is_prepared_by_one_command_that_brings_the_keeper_and_names_its_links) {
+TEST_F(identity, prepare_runs_one_command_that_installs_the_clone_tool_and_lists_the_nics) {
   EXPECT_EQ(prepare(), "");
   ASSERT_EQ(commands.size(), 1U);
   const auto program = bytes_of_base64(commands[0].at("input-data").get<std::string>()).value();
   EXPECT_TRUE(program.starts_with("\177ELF"));
-  EXPECT_LT(program.size(), 32U * 1024) << "an emulated agent takes its time to read it";
+  EXPECT_LT(program.size(), 32U * 1024) << "an agent under emulation reads large input slowly";
   const auto& words = commands[0].at("arg");
   EXPECT_EQ(words.back(), std::string{clone_tool::script()});
   const auto order = order_in(bytes_of_hex(words.at(words.size() - 2).get<std::string>()));
@@ -146,7 +146,7 @@ TEST_F(identity, a_guest_is_prepared_by_one_command_that_brings_the_keeper_and_n
   EXPECT_THAT(order.links[1].mac, ElementsAre(0x52, 0x54, 1, 2, 3, 4));
 }
 
-TEST_F(identity, a_guest_that_cannot_be_prepared_says_why) {
+TEST_F(identity, a_failed_prepare_reports_the_reason) {
   const std::string not_held = "the guest's programs could not be held still: ";
   const std::string not_linux =
       "only a copy of Linux on x86-64 gets its own identity, and the guest is none: ";
@@ -166,7 +166,7 @@ TEST_F(identity, a_guest_that_cannot_be_prepared_says_why) {
   EXPECT_EQ(prepare(), not_linux + "it has no /bin/sh");
 }
 
-TEST_F(identity, nothing_is_held_where_the_agent_could_not_release_it) {
+TEST_F(identity, nothing_is_frozen_if_the_agent_could_not_release_it) {
   disabled = "guest-file-write";
   EXPECT_EQ(prepare(),
             "the guest's agent forbids a command that gives a copy its own identity: "
@@ -178,7 +178,7 @@ TEST_F(identity, nothing_is_held_where_the_agent_could_not_release_it) {
   EXPECT_THAT(commands, IsEmpty());
 }
 
-TEST_F(identity, a_copy_is_told_who_it_is_without_a_new_process_and_with_the_time_of_the_telling) {
+TEST_F(identity, renew_sends_the_identity_and_current_time_without_starting_a_process) {
   appears_ms = 100;
   keeper_answers_ms = 400;
   EXPECT_EQ(renew(), "");
@@ -200,7 +200,7 @@ TEST_F(identity, a_copy_is_told_who_it_is_without_a_new_process_and_with_the_tim
   EXPECT_THAT(order.links[1].address, testing::Each(0));
 }
 
-TEST_F(identity, a_copy_that_is_not_renewed_says_why_in_time_and_leaves_no_file_open) {
+TEST_F(identity, a_failed_renew_reports_the_reason_in_time_and_leaves_no_file_open) {
   const std::string not_renewed = "the copy did not get its own identity: ";
   keeper_says = "/etc/blixard/renew.d/app has ended with 3";
   EXPECT_EQ(renew(), not_renewed + keeper_says);
@@ -218,7 +218,7 @@ TEST_F(identity, a_copy_that_is_not_renewed_says_why_in_time_and_leaves_no_file_
   EXPECT_EQ(renew(), not_renewed + "no agent runs");
 }
 
-TEST_F(identity, a_release_is_harmless_where_nothing_is_held_and_waits_for_a_guest_that_stands) {
+TEST_F(identity, release_succeeds_if_nothing_is_frozen_and_keeps_trying_on_a_paused_guest) {
   EXPECT_EQ(release(), "");
   ASSERT_EQ(orders.size(), 1U);
   EXPECT_EQ(orders[0].what, clone_tool::verb::release);
@@ -231,7 +231,7 @@ TEST_F(identity, a_release_is_harmless_where_nothing_is_held_and_waits_for_a_gue
   EXPECT_EQ(release(), "");
 }
 
-TEST(identity_of_a_vm, has_its_host_name_and_the_links_that_its_guest_has) {
+TEST(identity_of_a_vm, contains_the_hostname_and_the_guests_nics) {
   pb::Vm vm;
   vm.mutable_spec()->set_name("web");
   vm.add_nics()->set_address("10.77.0.5");

@@ -1,4 +1,4 @@
-// Claims about what is believed of a guest's word on its memory and its file systems.
+// Tests how the memory and file system statistics that a guest reports are parsed and validated.
 #include "runtime/vm/guest/guest_stats.hpp"
 
 #include <gmock/gmock.h>
@@ -27,7 +27,7 @@ std::vector<std::string> mounts_in(const std::string& items) {
   return out;
 }
 
-TEST(guest_stats, memory_is_what_the_guest_could_not_free_and_nothing_where_it_has_not_said_it) {
+TEST(guest_stats, used_memory_is_total_minus_available_and_invalid_reports_are_ignored) {
   const auto said = guest_memory_in(balloon_says("1000", "300"));
   ASSERT_TRUE(said);
   EXPECT_EQ(said->used_bytes, 700U);
@@ -39,7 +39,7 @@ TEST(guest_stats, memory_is_what_the_guest_could_not_free_and_nothing_where_it_h
     EXPECT_FALSE(guest_memory_in(text)) << text;
 }
 
-TEST(guest_stats, file_systems_are_those_that_can_fill_up_each_once_the_fullest_first) {
+TEST(guest_stats, lists_each_file_system_that_can_fill_up_once_and_the_fullest_first) {
   EXPECT_THAT(
       mounts_in(mounted("vda1", "/", "10") + mounted("vda1", "/bound", "10") +
                 mounted("vdb", "/var", "95") + mounted("vdc", "/var", "5") +
@@ -49,7 +49,7 @@ TEST(guest_stats, file_systems_are_those_that_can_fill_up_each_once_the_fullest_
   for (const char* text : {"", "{}", "[[]]", "null"}) EXPECT_TRUE(file_systems_in(text).empty());
 }
 
-TEST(guest_stats, a_guest_decides_neither_how_much_is_kept_nor_what_a_terminal_does) {
+TEST(guest_stats, guest_input_is_limited_in_size_and_stripped_of_control_characters) {
   EXPECT_THAT(mounts_in(mounted("a", R"(/\u001b[2J\né)", "1")),
               ::testing::ElementsAre("/?[2J??? 1"));
   EXPECT_THAT(mounts_in(mounted("a", std::string(1000, 'x'), "1")),

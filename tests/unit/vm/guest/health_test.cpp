@@ -1,4 +1,4 @@
-// When a VM is well, and what one check of a port finds.
+// Tests how health check results determine a VM's health, and how a single TCP or HTTP check works.
 #include "runtime/vm/guest/health.hpp"
 
 #include <gtest/gtest.h>
@@ -24,14 +24,15 @@ struct judged : ::testing::Test {
   health_judge judge{rules_of({}), pb::HEALTH_STARTING, now_ms};
   const pb::Why refused = describe::make_reason(pb::Why::PORT_REFUSES, {80});
 
-  /// The next check, when it is due.
+  /// Advances the clock to the next check, records its result, and returns the VM's health.
   pb::Health check(bool passes) {
     now_ms = std::max(now_ms, judge.next_check_ms());
     judge.asks();
     passes ? judge.passed(now_ms) : judge.failed(refused, now_ms);
     return judge.health();
   }
-  /// How long it takes.
+  /// Repeats checks with the given result until the VM reaches `health`. Returns the elapsed
+  /// milliseconds.
   std::uint64_t until(pb::Health health, bool passes) {
     const auto began_ms = now_ms;
     while (check(passes) != health && now_ms < began_ms + 3'600'000) {
@@ -40,7 +41,7 @@ struct judged : ::testing::Test {
   }
 };
 
-TEST_F(judged, a_guest_that_boots_slowly_is_well_with_its_first_pass) {
+TEST_F(judged, a_slowly_booting_guest_is_healthy_after_its_first_passed_check) {
   while (now_ms < 299'000) ASSERT_EQ(check(false), pb::HEALTH_STARTING);
   EXPECT_EQ(describe::say(judge.why()), "port 80 refuses the connection");
   EXPECT_EQ(check(true), pb::HEALTH_WELL);
@@ -48,14 +49,14 @@ TEST_F(judged, a_guest_that_boots_slowly_is_well_with_its_first_pass) {
   EXPECT_EQ(judge.next_check_ms(), now_ms + 10'000);
 }
 
-TEST_F(judged, a_guest_that_never_passes_is_unwell_when_its_time_to_boot_is_over) {
+TEST_F(judged, a_guest_that_never_passes_is_unhealthy_after_the_boot_grace_period) {
   EXPECT_EQ(until(pb::HEALTH_UNWELL, false), 300'000U);
   EXPECT_EQ(describe::say(judge.why()),
             "not well within 300 s of its start: port 80 refuses the connection");
   EXPECT_EQ(judge.was_well_ms(), 0U);
 }
 
-TEST_F(judged, only_failures_in_a_row_make_it_unwell) {
+TEST_F(judged, only_consecutive_failures_make_a_vm_unhealthy) {
   for (const bool passes : {true, false, false, true, false, false})
     ASSERT_EQ(check(passes), pb::HEALTH_WELL);
   EXPECT_EQ(check(false), pb::HEALTH_UNWELL);
@@ -64,7 +65,7 @@ TEST_F(judged, only_failures_in_a_row_make_it_unwell) {
   EXPECT_EQ(judge.was_well_ms(), 60'000U);
 }
 
-TEST_F(judged, what_fails_while_guest_or_node_stand_still_does_not_count) {
+TEST_F(judged, failures_while_the_guest_or_node_is_paused_do_not_count) {
   check(true);
   for (int i = 0; i < 10; ++i) {
     check(false);
@@ -77,13 +78,13 @@ TEST_F(judged, what_fails_while_guest_or_node_stand_still_does_not_count) {
   EXPECT_EQ(judge.health(), pb::HEALTH_WELL);
 }
 
-TEST_F(judged, a_pause_takes_nothing_of_the_time_to_boot) {
+TEST_F(judged, a_pause_does_not_use_up_the_boot_grace_period) {
   check(false);
   judge.paused(now_ms += 3'600'000);
   EXPECT_EQ(until(pb::HEALTH_UNWELL, false), 300'000U);
 }
 
-TEST_F(judged, a_guest_that_reboots_gets_time_for_it_unless_it_does_nothing_else) {
+TEST_F(judged, a_reboot_starts_a_grace_period_that_further_reboots_do_not_extend) {
   check(true);
   judge.reboots(now_ms);
   const auto began_ms = now_ms;
@@ -91,7 +92,7 @@ TEST_F(judged, a_guest_that_reboots_gets_time_for_it_unless_it_does_nothing_else
   EXPECT_EQ(now_ms - began_ms, 300'000U);
 }
 
-TEST_F(judged, a_guest_that_flaps_changes_twice_in_five_minutes_at_most) {
+TEST_F(judged, a_flapping_guest_stays_unhealthy_longer_each_time_up_to_five_minutes) {
   check(true);
   for (const std::uint64_t unhealthy_s : {30, 30, 40, 80, 160, 300, 300}) {
     until(pb::HEALTH_UNWELL, false);
@@ -99,18 +100,18 @@ TEST_F(judged, a_guest_that_flaps_changes_twice_in_five_minutes_at_most) {
   }
   for (int i = 0; i < 30; ++i) check(true);
   until(pb::HEALTH_UNWELL, false);
-  EXPECT_EQ(until(pb::HEALTH_WELL, true), 30'000U) << "it was well for long enough";
+  EXPECT_EQ(until(pb::HEALTH_WELL, true), 30'000U) << "a long healthy period resets the delay";
 }
 
-TEST_F(judged, what_cannot_be_checked_is_never_unwell) {
+TEST_F(judged, a_vm_that_cannot_be_checked_is_never_unhealthy) {
   for (int i = 0; i < 100; ++i)
     judge.is_impossible(describe::make_reason(pb::Why::NO_GUEST), now_ms += 10'000);
   EXPECT_EQ(judge.health(), pb::HEALTH_UNCHECKED);
-  EXPECT_EQ(check(false), pb::HEALTH_STARTING) << "now it can";
+  EXPECT_EQ(check(false), pb::HEALTH_STARTING) << "the check has become possible";
 }
 
-/// Runs of 400 s, which would clear the count of a VM without a check.
-TEST(an_unhealthy_vm, is_shut_down_and_given_up_unless_it_was_well_for_long_in_between) {
+/// Each run lasts 400 s, which would reset the restart count of a VM without a health check.
+TEST(an_unhealthy_vm, is_restarted_until_the_limit_and_a_long_healthy_run_resets_the_count) {
   lifecycle lifecycle_state{{}};
   std::uint64_t now_ms = 1;
   const auto run = [&](std::uint64_t well_ms) {
@@ -132,7 +133,7 @@ TEST(an_unhealthy_vm, is_shut_down_and_given_up_unless_it_was_well_for_long_in_b
 
 // ---------------------------------------------------------------- ports
 
-TEST(the_way_to_a_port, leads_to_the_vm_and_nowhere_else) {
+TEST(the_way_to_a_port, is_always_an_address_of_the_vm_itself) {
   pb::Vm vm;
   vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::HTTP);
   vm.mutable_spec()->mutable_health()->set_port(80);
@@ -145,18 +146,18 @@ TEST(the_way_to_a_port, leads_to_the_vm_and_nowhere_else) {
              : pb::Why::Code_Name(w.error().code());
   };
   plan.backend = backend_kind::process;
-  EXPECT_EQ(way(), "NO_GUEST") << "the host's ports are not a tenant's to ask";
+  EXPECT_EQ(way(), "NO_GUEST") << "a tenant must not be able to probe the host's ports";
   plan.backend = backend_kind::qemu;
   plan.forwards = {text_of_forward({2222, 22})};
   EXPECT_EQ(way(), "NO_WAY_TO_PORT");
   plan.forwards.push_back(text_of_forward({8080, 80}));
   EXPECT_EQ(way(), "127.0.0.1:8080 ");
   vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::TCP);
-  EXPECT_EQ(way(), "NO_WAY_TO_PORT") << "QEMU would answer in the guest's place";
+  EXPECT_EQ(way(), "NO_WAY_TO_PORT") << "QEMU would accept the connection, not the guest";
   plan.taps = {tap_name(vm.nics(0).mac())};
   EXPECT_EQ(way(), "10.77.0.5:80 bxt0a4d0005");
   vm.mutable_nics(0)->clear_address();
-  EXPECT_EQ(way(), "NO_WAY_TO_PORT") << "on a bridge";
+  EXPECT_EQ(way(), "NO_WAY_TO_PORT") << "a bridged NIC has no known address";
   vm.mutable_spec()->mutable_process()->add_argv("server");
   EXPECT_EQ(way(), "127.0.0.1:80 ");
 }
@@ -188,7 +189,8 @@ struct checked_port : ::testing::Test {
     pollfd p{check.fd(), what, 0};
     ::poll(&p, 1, 60'000);
   }
-  /// What is made of a server that says this, and hangs up.
+  /// Runs an HTTP check against a server that replies with `text` and disconnects. Returns the
+  /// reason for the failure, or an empty string if the check passes.
   std::string answered(const std::string& text) {
     ::listen(server.get(), 1);
     auto check = begin(pb::HealthCheck::HTTP);
@@ -203,7 +205,7 @@ struct checked_port : ::testing::Test {
   }
 };
 
-TEST_F(checked_port, passes_where_somebody_listens) {
+TEST_F(checked_port, a_tcp_check_passes_if_a_server_listens) {
   EXPECT_EQ(describe::say(begin(pb::HealthCheck::TCP).result(0).value()),
             "port 80 refuses the connection");
   ::listen(server.get(), 4);
@@ -212,7 +214,7 @@ TEST_F(checked_port, passes_where_somebody_listens) {
             "port 80 does not answer within 5 s");
 }
 
-TEST_F(checked_port, passes_by_the_status_of_http) {
+TEST_F(checked_port, an_http_check_depends_on_the_status_code) {
   EXPECT_EQ(answered("HTTP/1.1 200 OK\r\n\r\n"), "");
   EXPECT_TRUE(request.starts_with("GET /up?x=1 HTTP/1.1\r\nHost: 127.0.0.1:")) << request;
   EXPECT_EQ(answered("HTTP/1.0 399\r\n\r\n" + std::string(port_check::read_max_bytes, 'x')), "");

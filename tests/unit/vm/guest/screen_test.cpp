@@ -1,4 +1,4 @@
-// Viewers and pictures of a screen, with a QEMU that the test plays.
+// Tests screen viewers and screenshots. The tests simulate QEMU.
 #include <gmock/gmock.h>
 #include <sys/socket.h>
 
@@ -40,7 +40,7 @@ struct answered : ::testing::Test {
   std::uint64_t now_ms = 1;
   screen_budget budget;
   pb::ScreenPiece last;
-  std::vector<std::string> answers;  // their data, or the name of their error
+  std::vector<std::string> answers;  // the data of each reply, or "!" and the error's name
 
   screen_answer keep() {
     return [this](const tl::expected<pb::ScreenPiece, error>& got) {
@@ -79,7 +79,7 @@ struct viewers : answered {
   }
 };
 
-TEST_F(viewers, get_a_piece_again_until_they_ask_for_what_follows_it) {
+TEST_F(viewers, receive_the_same_chunk_until_they_request_the_next_offset) {
   EXPECT_FALSE(all.deadline());
   ask(call_of(call::OPEN, 7));
   EXPECT_THAT(ask(call_of(call::OPEN, 7)), ElementsAre(""));
@@ -96,7 +96,7 @@ TEST_F(viewers, get_a_piece_again_until_they_ask_for_what_follows_it) {
   EXPECT_THAT(after(1000), ElementsAre(""));
 }
 
-TEST_F(viewers, press_no_key_twice) {
+TEST_F(viewers, do_not_send_input_twice_when_a_write_is_repeated) {
   ask(call_of(call::OPEN, 7));
   ask(call_of(call::WRITE, 7, 0, "ab"));
   ask(call_of(call::WRITE, 7, 0, "abc"));
@@ -106,7 +106,7 @@ TEST_F(viewers, press_no_key_twice) {
   EXPECT_EQ(qemu_hears(), "abc");
 }
 
-TEST_F(viewers, hear_when_qemu_ends_and_are_not_known_afterwards) {
+TEST_F(viewers, get_an_error_and_are_removed_when_qemu_exits) {
   ask(call_of(call::OPEN, 7));
   ask(call_of(call::READ, 7));
   of_qemu.clear();
@@ -115,7 +115,7 @@ TEST_F(viewers, hear_when_qemu_ends_and_are_not_known_afterwards) {
   EXPECT_FALSE(all.deadline());
 }
 
-TEST_F(viewers, that_have_gone_without_a_word_make_room_and_are_forgotten) {
+TEST_F(viewers, that_are_inactive_give_up_their_slot_and_are_eventually_removed) {
   for (std::uint64_t id = 1; id <= screen_viewers::viewers_max; ++id) ask(call_of(call::OPEN, id));
   EXPECT_THAT(ask(call_of(call::OPEN, 99)), ElementsAre("!overloaded"));
   after(screen_viewers::yields_after_ms);
@@ -129,7 +129,7 @@ TEST_F(viewers, that_have_gone_without_a_word_make_room_and_are_forgotten) {
   EXPECT_FALSE(all.deadline());
 }
 
-TEST_F(viewers, of_other_vms_take_places_of_the_node) {
+TEST_F(viewers, of_all_vms_share_the_nodes_slots) {
   std::vector<screen_budget::place> others;
   while (others.size() + 1 < screen_budget::viewers_max)
     others.push_back(budget.admit_viewer().value());
@@ -142,7 +142,7 @@ TEST_F(viewers, of_other_vms_take_places_of_the_node) {
   EXPECT_TRUE(budget.admit_viewer());
 }
 
-TEST_F(viewers, get_small_pieces_while_much_is_under_way_and_lose_no_byte) {
+TEST_F(viewers, get_small_chunks_and_lose_no_data_while_much_data_is_in_flight) {
   constexpr auto small = screen_budget::chunk_min_bytes;
   const std::string first(small, 'a');
   const std::string rest(3 * small, 'b');
@@ -155,7 +155,7 @@ TEST_F(viewers, get_small_pieces_while_much_is_under_way_and_lose_no_byte) {
   EXPECT_THAT(ask(call_of(call::READ, 7, small)), ElementsAre(rest));
 }
 
-TEST_F(viewers, have_whole_pieces_when_they_are_alone) {
+TEST_F(viewers, get_full_size_chunks_when_there_is_no_other_viewer) {
   ask(call_of(call::OPEN, 7));
   for (std::size_t i = 0; i < 3; ++i) {
     qemu_says(std::string(screen_chunk_bytes, 'x'));
@@ -197,7 +197,7 @@ struct pictures : answered {
   }
 };
 
-TEST_F(pictures, are_never_older_than_the_request_and_shared_by_who_waits) {
+TEST_F(pictures, are_never_older_than_the_request_and_are_shared_by_waiting_callers) {
   ask();
   for (std::size_t i = 0; i <= screenshots::waiting_max; ++i) ask();
   EXPECT_THAT(updates(), ElementsAre("!overloaded"));
@@ -212,7 +212,7 @@ TEST_F(pictures, are_never_older_than_the_request_and_shared_by_who_waits) {
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
-TEST_F(pictures, that_take_several_pieces_stay_the_same_for_a_while) {
+TEST_F(pictures, with_several_chunks_are_kept_unchanged_for_a_limited_time) {
   std::vector<std::uint64_t> ids;
   for (std::size_t i = 0; i <= screenshots::kept_max; ++i) {
     now_ms += screen_budget::under_way_ms;
@@ -229,7 +229,7 @@ TEST_F(pictures, that_take_several_pieces_stay_the_same_for_a_while) {
   EXPECT_FALSE(all.deadline());
 }
 
-TEST_F(pictures, are_refused_while_the_node_has_too_many_waiting_or_under_way) {
+TEST_F(pictures, are_rejected_while_the_node_has_too_many_waiting_or_in_flight) {
   for (std::size_t i = 1; i < screen_budget::callers_max; ++i)
     ASSERT_EQ(budget.take(99, i, 1, now_ms), 1U);
   ask();
@@ -244,7 +244,7 @@ TEST_F(pictures, are_refused_while_the_node_has_too_many_waiting_or_under_way) {
   EXPECT_THAT(updates(), ElementsAre("second"));
 }
 
-TEST_F(pictures, of_one_piece_come_in_several_while_much_is_under_way) {
+TEST_F(pictures, are_split_into_small_chunks_while_much_data_is_in_flight) {
   const std::string first(screen_budget::chunk_min_bytes, 'a');
   while (budget.take(99, 0, screen_chunk_bytes, now_ms) > first.size()) {
   }
@@ -254,14 +254,14 @@ TEST_F(pictures, of_one_piece_come_in_several_while_much_is_under_way) {
   EXPECT_THAT(updates(), ElementsAre(first, "rest"));
 }
 
-TEST_F(pictures, that_qemu_refuses_are_refused) {
+TEST_F(pictures, fail_if_qemu_returns_an_error) {
   ask();
   dumps.back()(tl::unexpected(make_error(errc::invalid_argument, "no space left")));
   all.work(now_ms);
   EXPECT_THAT(updates(), ElementsAre("!invalid_state"));
 }
 
-TEST(screen, moves_no_other_device_and_goes_with_the_memory) {
+TEST(screen, does_not_reorder_other_devices_and_is_recorded_with_saved_memory) {
   qemu_request r;
   r.binary = "qemu";
   r.accelerator = "tcg";

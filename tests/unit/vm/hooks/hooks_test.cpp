@@ -1,4 +1,5 @@
-// Parts of a VM, each alone: what it makes of what all of them know, at which moments.
+// Tests the hooks of a supervised VM one at a time: how each hook reacts to the shared VM state at
+// each lifecycle event.
 #include <sys/socket.h>
 
 #include <filesystem>
@@ -21,7 +22,7 @@ namespace {
 
 using test::temp_dir;
 
-/// A supervisor that does nothing, and keeps what it was asked for.
+/// A fake supervisor environment that only records the calls that it receives.
 class quiet_environment final : public vm_environment {
  public:
   explicit quiet_environment(const std::string& data_dir) : store_(data_dir) {
@@ -30,7 +31,7 @@ class quiet_environment final : public vm_environment {
   }
   void watch(std::uint64_t /*vm*/, fd_role /*role*/, int /*fd*/) override {}
   void report(const pb::VmReport_One& report) override { reports.push_back(report); }
-  void wish(std::uint64_t /*vm*/, const replication::wish& w) override { wishes.push_back(w); }
+  void propose(std::uint64_t /*vm*/, const replication::wish& w) override { wishes.push_back(w); }
   void claim_disks(std::uint64_t /*vm*/, std::vector<std::string> disks) override {
     claims.push_back(std::move(disks));
   }
@@ -56,7 +57,7 @@ class quiet_environment final : public vm_environment {
   vm_store store_;
 };
 
-/// A VM that runs as far as its lifecycle knows, and a guard that only listens.
+/// Sets up a VM whose lifecycle state is running, and a fake guard that only receives commands.
 class parts : public ::testing::Test {
  protected:
   parts() {
@@ -69,14 +70,14 @@ class parts : public ::testing::Test {
     guard_.adopt();
     heard_ = unique_fd{::accept(listener->get(), nullptr, nullptr)};
   }
-  /// What the guard was told since the last call.
+  /// Returns the commands sent to the guard since the last call.
   std::string told() {
     std::string text(16'384, '\0');
     const auto n = ::recv(heard_.get(), text.data(), text.size(), MSG_DONTWAIT);
     text.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
     return text;
   }
-  /// Its wish changes.
+  /// Replaces the VM's desired state with a copy, and returns the copy for the test to modify.
   pb::Vm& change() {
     auto next = std::make_shared<pb::Vm>(*vm_.wanted);
     vm_.wanted = next;
@@ -95,21 +96,21 @@ class parts : public ::testing::Test {
   unique_fd heard_;
 };
 
-TEST_F(parts, a_part_hears_of_every_moment_once_it_is_made) {
+TEST_F(parts, a_hook_receives_lifecycle_events_once_it_is_constructed) {
   struct counting final : vm_hook {
     using vm_hook::vm_hook;
-    void ended() override { ++ends; }
+    void on_exit() override { ++ends; }
     [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return 7; }
     int ends = 0;
   } own{vm_};
   heard_.reset();
-  guard_.on_event(fd_role::control);  // the lock is free: nothing lives
+  guard_.on_event(fd_role::control);  // the lock is free, so the guard has exited
   EXPECT_EQ(own.ends, 1);
   EXPECT_EQ(soonest({std::nullopt, 9, own.deadline()}), 7U);
   EXPECT_EQ(soonest({std::nullopt}), std::nullopt);
 }
 
-TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_time) {
+TEST_F(parts, only_changes_are_reported_and_a_report_over_the_budget_is_delayed) {
   job_hook job{vm_};
   vm_reports reports{vm_, suspension_, job};
   reports.settle();
@@ -131,7 +132,7 @@ TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_tim
   EXPECT_FALSE(reports.deadline());
 }
 
-TEST_F(parts, a_try_to_move_waits_for_other_work_but_not_for_ever) {
+TEST_F(parts, a_migration_attempt_waits_for_other_work_only_until_a_timeout) {
   migration_source_hook departure{vm_, guard_, qemu_, [] { return true; }};
   change().set_node(1);
   change().set_move_to(2);
@@ -150,7 +151,7 @@ TEST_F(parts, a_try_to_move_waits_for_other_work_but_not_for_ever) {
   EXPECT_EQ(told(), "");
 }
 
-/// A guest whose agent answers at once.
+/// Adds a fake guest agent that replies immediately.
 class guest_parts : public parts {
  protected:
   guest_parts() { vm_.plan.backend = backend_kind::qemu; }
@@ -176,7 +177,7 @@ class guest_parts : public parts {
   };
 };
 
-TEST_F(guest_parts, a_guest_is_not_blamed_while_it_or_its_node_stands_still) {
+TEST_F(guest_parts, failed_checks_do_not_count_while_the_guest_or_its_node_is_paused) {
   auto& check = *change().mutable_spec()->mutable_health();
   check.set_kind(pb::HealthCheck::EXEC);
   check.set_command("true");
@@ -194,13 +195,13 @@ TEST_F(guest_parts, a_guest_is_not_blamed_while_it_or_its_node_stands_still) {
   EXPECT_FALSE(health.deadline());
   vm_.lifecycle_state.resumed(vm_.now_ms += 600'000);
   pass(health, 25'000);
-  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL) << "two failures count";
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL) << "only two failures have been counted";
   pass(health, 25'000);
   EXPECT_EQ(verdict_of(health), pb::HEALTH_UNWELL);
   EXPECT_EQ(vm_.lifecycle_state.now(), condition::stopping);
 }
 
-TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run_does) {
+TEST_F(guest_parts, an_adopted_healthy_vm_gets_no_boot_grace_period_but_its_next_run_does) {
   auto& vm = change();
   vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
   vm.set_health(pb::HEALTH_WELL);
@@ -208,13 +209,13 @@ TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run
   health_hook health{vm_, ask_, agent_.channel()};
   health.settle();
   EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL);
-  health.ended();
+  health.on_exit();
   vm_.state.pid = 78;
   health.settle();
   EXPECT_EQ(verdict_of(health), pb::HEALTH_STARTING);
 }
 
-TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
+TEST_F(guest_parts, a_guest_command_never_starts_twice_and_running_commands_are_limited) {
   job_hook job{vm_};
   guest_hook errands{vm_, ask_, job};
   std::vector<errc> heard;
@@ -233,12 +234,12 @@ TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
   says_ = R"({"exited":true,"exitcode":0})";
   pass(errands, 2 * guest_hook::kept_ms);
   EXPECT_FALSE(errands.deadline());
-  EXPECT_EQ(start(1), errc::internal) << "its result is not kept any more";
+  EXPECT_EQ(start(1), errc::internal) << "the command's result has expired";
   EXPECT_EQ(commands_, 16);
-  EXPECT_EQ(heard.size(), 19U) << "each has one answer";
+  EXPECT_EQ(heard.size(), 19U) << "each request gets exactly one reply";
 }
 
-TEST_F(parts, a_disk_that_leaves_is_let_go_of_by_the_guest_and_then_by_the_cluster) {
+TEST_F(parts, a_disk_being_detached_is_released_by_the_guest_and_then_by_the_cluster) {
   disks_hook disks{vm_, guard_, qemu_, snapshots_};
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
@@ -250,21 +251,21 @@ TEST_F(parts, a_disk_that_leaves_is_let_go_of_by_the_guest_and_then_by_the_clust
   leaving.set_leaving(true);
   disks.settle();
   disks.settle();
-  EXPECT_EQ(told(), "unplug a\n") << "once";
+  EXPECT_EQ(told(), "unplug a\n") << "the command is sent only once";
   vm_.now_ms = disks.deadline().value();
   disks.settle();
-  EXPECT_EQ(told(), "unplug a\n") << "and again, when the guest had time enough";
+  EXPECT_EQ(told(), "unplug a\n") << "the command is repeated after the timeout";
   vm_.state.disks.clear();
   disks.settle();
   EXPECT_EQ(told(), "close\n");
-  EXPECT_TRUE(around_.wishes.empty()) << "not before it stands still";
+  EXPECT_TRUE(around_.wishes.empty()) << "no proposal before the guard has closed the disks";
   vm_.state.closed = true;
   disks.settle();
   ASSERT_EQ(around_.wishes.size(), 1U);
   EXPECT_EQ(around_.wishes[0].what, replication::change::refit);
 }
 
-TEST_F(parts, a_disk_that_has_joined_is_claimed_and_its_lock_goes_to_the_guard) {
+TEST_F(parts, a_newly_attached_disk_is_claimed_and_its_lock_is_passed_to_the_guard) {
   ASSERT_TRUE(around_.store().start());
   around_.how.copied.node = 1;
   disks_hook disks{vm_, guard_, qemu_, snapshots_};
@@ -278,7 +279,7 @@ TEST_F(parts, a_disk_that_has_joined_is_claimed_and_its_lock_goes_to_the_guard) 
   disks.settle();
   ASSERT_EQ(around_.claims, (std::vector<std::vector<std::string>>{{"b"}}));
   disks.claimed({"c"}, {});
-  EXPECT_EQ(told(), "") << "that was another claim";
+  EXPECT_EQ(told(), "") << "the result of a different claim is ignored";
   claimed_disks locks;
   locks->push_back(take_lock(dir_ / "lock").value());
   disks.claimed({"b"}, std::move(locks));
@@ -287,14 +288,14 @@ TEST_F(parts, a_disk_that_has_joined_is_claimed_and_its_lock_goes_to_the_guard) 
   const auto all = decode_disks(std::string_view{words}.substr(6, words.find('\n') - 6));
   ASSERT_TRUE(all) << all.error().message;
   ASSERT_EQ(all->disks.size(), 2U);
-  EXPECT_FALSE(all->disks[0].lock) << "its guard has it";
+  EXPECT_FALSE(all->disks[0].lock) << "the guard already holds this lock";
   EXPECT_TRUE(all->disks[1].lock);
   const auto kept = decode_plan(read_file(vm_.path(name_of::spec)).value_or(""));
   ASSERT_TRUE(kept);
-  EXPECT_EQ(kept->copied.directories.size(), 2U) << "for who adopts this VM";
+  EXPECT_EQ(kept->copied.directories.size(), 2U) << "the next supervisor reads the stored plan";
 }
 
-TEST_F(parts, a_process_has_its_new_limits_at_once_and_never_less_memory) {
+TEST_F(parts, a_process_vm_gets_new_limits_immediately_but_never_less_memory) {
   resize_hook size{vm_, qemu_, agent_};
   vm_.plan.argv = {"x"};
   vm_.plan.vm = 1;
@@ -312,22 +313,24 @@ TEST_F(parts, a_process_has_its_new_limits_at_once_and_never_less_memory) {
   EXPECT_EQ(kept->memory_bytes, 64 * limits::MiB);
   pb::VmReport_One report;
   size.describe(report);
-  EXPECT_EQ(report.runs_as().memory_bytes(), 64 * limits::MiB) << "less comes with the next start";
+  EXPECT_EQ(report.runs_as().memory_bytes(), 64 * limits::MiB)
+      << "memory shrinks at the next start";
 }
 
-TEST(memory_block, is_as_large_as_linux_makes_it_beside_much_memory) {
+TEST(memory_block, has_the_size_that_linux_chooses_for_large_guests) {
   EXPECT_EQ(memory_block_of(4 * limits::GiB), 128 * limits::MiB);
   EXPECT_EQ(memory_block_of(61 * limits::GiB), 128 * limits::MiB);
   EXPECT_EQ(memory_block_of(62 * limits::GiB), 2 * limits::GiB);
-  EXPECT_EQ(memory_block_of(65 * limits::GiB), 1 * limits::GiB) << "it ends at 67 GiB";
+  EXPECT_EQ(memory_block_of(65 * limits::GiB), 1 * limits::GiB)
+      << "the memory ends at address 67 GiB";
   EXPECT_EQ(memory_block_of(64 * limits::GiB + 256 * limits::MiB), 256 * limits::MiB);
 }
 
-TEST_F(parts, a_memory_is_used_only_with_disks_that_no_start_has_taken) {
+TEST_F(parts, saved_memory_is_used_only_with_disks_that_no_earlier_start_has_used) {
   warm_hook warm{vm_, guard_, qemu_, agent_};
   change().mutable_warm()->set_planned_index(7);
   vm_.files.disks = {"a"};
-  EXPECT_TRUE(warm.to_fetch().empty()) << "the cluster knows that it was written";
+  EXPECT_TRUE(warm.to_fetch().empty()) << "the cluster records the disk as written";
   vm_.files.bases = {{.disk = "a"}};
   EXPECT_EQ(warm.to_fetch().size(), 2U);
   std::filesystem::create_directories(vm_.directory_of_disk("a"));
@@ -335,7 +338,7 @@ TEST_F(parts, a_memory_is_used_only_with_disks_that_no_start_has_taken) {
   EXPECT_TRUE(warm.to_fetch().empty());
 }
 
-TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on) {
+TEST_F(parts, a_start_cancelled_while_its_disks_are_being_created_does_not_continue) {
   devices_hook devices{vm_, qemu_};
   warm_hook warm{vm_, guard_, qemu_, agent_};
   vm_start start{vm_, guard_, snapshots_, suspension_, devices, warm};
@@ -344,7 +347,7 @@ TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on)
   ASSERT_EQ(around_.to_make.size(), 1U);
   EXPECT_TRUE(start.is_under_way());
   EXPECT_TRUE(start.cancel());
-  EXPECT_FALSE(start.cancel()) << "nothing is left to be given up";
+  EXPECT_FALSE(start.cancel()) << "the start is already cancelled";
   start.disks_are({.ended = true});
   EXPECT_FALSE(start.is_under_way());
   EXPECT_EQ(around_.counted, 0) << "no guard was started";

@@ -1,4 +1,5 @@
-// Claims about the memory of a snapshot: how it is parted, and made that of a copy.
+// Tests the saved memory that a warm start uses: how QEMU's stream is split into RAM and remaining
+// state, and how the saved machine is adapted to a clone.
 #include <gmock/gmock.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -26,14 +27,14 @@ std::string be(std::uint64_t value, int bytes) {
   return out;
 }
 std::string named(const std::string& name) { return be(name.size(), 1) + name; }
-/// `block`: empty for that of the page before.
+/// Encodes one page of the stream. An empty `block` means the same block as the previous page.
 std::string page_of(const std::string& block, std::uint64_t number, char filling) {
   const std::uint64_t flags = (filling == 0 ? 2U : 8U) | (block.empty() ? 0x20U : 0U);
   return be(number * page | flags, 8) + (block.empty() ? "" : named(block)) +
          std::string(filling == 0 ? 1 : page, filling);
 }
 
-/// Of a machine with four pages of RAM and one of ROM.
+/// Builds the migration stream of a machine with four pages of RAM and one page of ROM.
 std::string stream_with(const std::string& pages, const std::string& last_pages) {
   const auto end = be(0x10, 8) + be(0x7e, 1) + be(2, 4);
   return "QEVM" + be(3, 4) + be(7, 1) + be(3, 4) + "q35" + be(1, 1) + be(2, 4) + named("ram") +
@@ -60,7 +61,7 @@ tl::expected<parted, error> split(std::string_view stream, std::uint64_t reserve
   });
 }
 
-TEST(memory_split, pages_of_the_ram_go_to_their_places_and_all_else_stays_a_stream) {
+TEST(memory_split, ram_pages_are_written_at_their_offsets_and_the_rest_stays_a_stream) {
   const auto rom = page_of("pc.rom", 0, 'r');
   const auto out = split(stream_with(page_of("pc.ram", 0, 'a') + page_of("", 1, 'b') +
                                          page_of("", 2, 'c') + page_of("", 3, 0) + rom,
@@ -68,11 +69,11 @@ TEST(memory_split, pages_of_the_ram_go_to_their_places_and_all_else_stays_a_stre
   ASSERT_TRUE(out) << out.error().message;
   EXPECT_TRUE(out->ram == std::string(page, 'A') + std::string(page, 0) + std::string(page, 'c') +
                               std::string(page, 0))
-      << "what comes last of a page counts";
+      << "the last version of a page wins";
   EXPECT_TRUE(out->rest == stream_with(rom, ""));
 }
 
-TEST(memory_split, a_stream_that_ends_anywhere_before_its_end_is_refused) {
+TEST(memory_split, a_truncated_stream_is_rejected) {
   const auto whole = stream_with(page_of("pc.ram", 0, 0), "");
   ASSERT_TRUE(split(whole));
   for (std::size_t size = 0; size < whole.size(); ++size) {
@@ -82,7 +83,7 @@ TEST(memory_split, a_stream_that_ends_anywhere_before_its_end_is_refused) {
   }
 }
 
-TEST(memory_split, what_is_not_understood_is_refused) {
+TEST(memory_split, an_unsupported_page_is_rejected) {
   constexpr std::uint64_t compressed = 0x100;
   for (const auto& pages : {be(compressed, 8), page_of("pc.ram", 4, 'a')}) {
     const auto out = split(stream_with(pages, ""));
@@ -91,7 +92,7 @@ TEST(memory_split, what_is_not_understood_is_refused) {
   }
 }
 
-TEST(memory_split, it_leaves_the_reserve_of_the_file_system_alone) {
+TEST(memory_split, does_not_use_the_file_systems_reserved_space) {
   const auto out = split(stream_with(page_of("pc.ram", 0, 'a'), ""), std::uint64_t{1} << 60U);
   ASSERT_FALSE(out);
   EXPECT_EQ(out.error().code, errc::disk_full);
@@ -118,19 +119,19 @@ class copy_of_memory : public testing::Test {
   memory_header saved_;
 };
 
-TEST_F(copy_of_memory, has_its_own_names_on_the_machine_of_its_source) {
+TEST_F(copy_of_memory, uses_its_own_disk_ids_on_the_ports_of_the_source_machine) {
   ASSERT_TRUE(fit_to_copy(saved_, copy_));
   ASSERT_TRUE(take_shape(copy_, saved_.machine));
   EXPECT_THAT(copy_.disk_ports, ElementsAre("d", "", "c"));
 }
 
-TEST_F(copy_of_memory, finds_disks_of_the_same_names_in_any_order) {
+TEST_F(copy_of_memory, matches_disks_by_name_in_any_order) {
   copy_.disks = {{"/own", "", ""}, {"/d", "data", "d"}, {"/c", "logs", "c"}};
   ASSERT_TRUE(fit_to_copy(saved_, copy_));
   EXPECT_THAT(saved_.machine.disk_ports, ElementsAre("d", "", "c"));
 }
 
-TEST_F(copy_of_memory, is_refused_what_its_guest_would_not_bear) {
+TEST_F(copy_of_memory, is_rejected_if_its_hardware_differs_from_the_saved_machine) {
   const auto refusal = [this](void (*change)(qemu_request&)) {
     auto copy = copy_;
     auto saved = saved_;

@@ -1,4 +1,5 @@
-// What a node keeps on its disk: only a deletion removes it, and then all of it.
+// Tests the VM files and disks that a node stores. Only an explicit deletion removes them, and it
+// removes them completely.
 #include "runtime/vm/host/disks.hpp"
 
 #include <sys/stat.h>
@@ -57,13 +58,14 @@ class vm_disks : public ::testing::Test {
   static std::string head(const std::string& path, std::size_t bytes) {
     return read_file(path, bytes).value_or("nothing").substr(0, bytes);
   }
-  /// So much of it is written, and it may hold more.
+  /// Appends `mib` MiB to a disk file. The file may already be larger because it is sparse.
   static void write_disk(const fs::path& directory, std::size_t mib, const char* name = "data") {
     fs::create_directories(directory);
     std::ofstream{directory / name, std::ios::in | std::ios::out | std::ios::app}
         << std::string(mib * limits::MiB, 'x');
   }
-  /// What an earlier release has left of a VM: its disk has one name, in vms/ID.
+  /// Creates a VM's files in the first release's layout, where the disk exists only as
+  /// vms/ID/disk.raw. Returns the disk's path.
   std::string old_disk(std::uint64_t id, const std::string& name, const std::string& text) {
     const std::string directory = dir_ / ("vms/" + std::to_string(id));
     fs::create_directories(directory);
@@ -89,18 +91,18 @@ class vm_disks : public ::testing::Test {
   const std::vector<pb::KeptFiles> none_{};
 };
 
-TEST_F(vm_disks, what_a_vm_has_written_is_never_made_anew) {
+TEST_F(vm_disks, a_lost_disk_that_a_vm_has_written_to_is_never_recreated) {
   auto vm = vm_with_disk(1, "db");
   vm.add_disks()->set_format("raw");
   const auto lock = store_->open_directory(files_of(vm, home));
-  ASSERT_TRUE(lock) << "the console and the records may be new";
-  for (int i = 0; i < 2; ++i) {  // nor by the next try
+  ASSERT_TRUE(lock) << "the console log and the records may be recreated";
+  for (int i = 0; i < 2; ++i) {  // a retry must not recreate it either
     const auto lost = store_->open_disk(files_of(vm, home), limits::MiB);
     ASSERT_FALSE(lost);
     EXPECT_EQ(lost.error().code, errc::not_found);
   }
   vm.set_id(2);
-  vm.set_backend(pb::BACKEND_PROCESS);  // it writes into its folder
+  vm.set_backend(pb::BACKEND_PROCESS);  // a process VM writes into its directory
   for (int i = 0; i < 2; ++i) EXPECT_FALSE(store_->open_directory(files_of(vm, home)));
   vm.mutable_disks(0)->clear_format();
   EXPECT_TRUE(store_->open_directory(files_of(vm, home)));
@@ -108,7 +110,7 @@ TEST_F(vm_disks, what_a_vm_has_written_is_never_made_anew) {
   EXPECT_TRUE(store_->open_directory(files_of(vm, home)));
 }
 
-TEST_F(vm_disks, a_disk_is_sparse_private_and_has_a_second_name_for_the_first_release) {
+TEST_F(vm_disks, a_disk_is_sparse_private_and_hard_linked_for_the_first_release) {
   const auto files = files_of(vm_with_disk(5, "db"), home);
   const auto path = open(files, limits::GiB);
   EXPECT_EQ(path, dir_ / ("disks/" + files.disks[0] + "/data"));
@@ -118,15 +120,15 @@ TEST_F(vm_disks, a_disk_is_sparse_private_and_has_a_second_name_for_the_first_re
   EXPECT_LT(disk.st_blocks, 100);
   EXPECT_EQ(disk.st_mode & 0777U, 0600U);
   EXPECT_TRUE(fs::equivalent(path, dir_ / "vms/5/disk.raw"));
-  // What that release does when the VM leaves the node.
+  // The first release removes vms/ID when the VM leaves the node.
   write(path, "rows");
   fs::remove_all(dir_ / "vms/5");
   EXPECT_EQ(open(files), path);
   EXPECT_EQ(head(path, 4), "rows");
-  EXPECT_EQ(fs::file_size(path), limits::GiB) << "never smaller than it was";
+  EXPECT_EQ(fs::file_size(path), limits::GiB) << "a disk never shrinks";
 }
 
-TEST_F(vm_disks, a_disk_of_the_first_release_is_taken_over_with_what_is_in_it) {
+TEST_F(vm_disks, a_disk_from_the_first_release_is_adopted_with_its_data) {
   const auto old = old_disk(5, "db", "rows of a database");
   const auto files = files_of(vm_with_disk(5, "db"), home);
   const auto path = open(files);
@@ -135,7 +137,7 @@ TEST_F(vm_disks, a_disk_of_the_first_release_is_taken_over_with_what_is_in_it) {
   EXPECT_EQ(fs::file_size(path), limits::MiB);
 }
 
-TEST_F(vm_disks, what_was_written_under_the_first_release_meanwhile_counts_and_the_rest_is_kept) {
+TEST_F(vm_disks, data_written_during_a_downgrade_wins_and_the_older_disk_is_kept) {
   const auto files = files_of(vm_with_disk(5, "db"), home);
   store_->hold(files.vm, &files);
   write(open(files), "before");
@@ -148,7 +150,7 @@ TEST_F(vm_disks, what_was_written_under_the_first_release_meanwhile_counts_and_t
   EXPECT_EQ(head(dir_ / ("disks/" + uuid_text(kept()[0].id()) + "/data"), 6), "before");
 }
 
-TEST_F(vm_disks, an_empty_disk_never_takes_the_place_of_a_written_one) {
+TEST_F(vm_disks, an_empty_disk_never_replaces_a_written_one) {
   const auto files = files_of(vm_with_disk(5, "db"), home);
   write(open(files), "before");
   fs::remove_all(dir_ / "vms/5");
@@ -156,7 +158,7 @@ TEST_F(vm_disks, an_empty_disk_never_takes_the_place_of_a_written_one) {
   EXPECT_EQ(head(open(files), 6), "before");
 }
 
-TEST_F(vm_disks, one_that_was_given_up_is_never_taken_for_the_new_one_on_the_same_node) {
+TEST_F(vm_disks, an_abandoned_disk_is_never_mistaken_for_its_replacement_on_the_same_node) {
   auto files = files_of(vm_with_disk(5, "db"), home);
   const auto old = open(files);
   write(old, "rows");
@@ -168,7 +170,7 @@ TEST_F(vm_disks, one_that_was_given_up_is_never_taken_for_the_new_one_on_the_sam
   EXPECT_TRUE(fs::equivalent(now, dir_ / "vms/5/disk.raw"));
 }
 
-TEST_F(vm_disks, one_that_somebody_has_put_back_counts_and_what_it_replaced_is_kept) {
+TEST_F(vm_disks, a_manually_restored_disk_is_used_and_the_file_it_replaced_is_kept) {
   auto vm = vm_with_disk(5, "db");
   vm.add_disks()->set_format("raw");
   auto files = files_of(vm, home);
@@ -184,7 +186,7 @@ TEST_F(vm_disks, one_that_somebody_has_put_back_counts_and_what_it_replaced_is_k
   EXPECT_EQ(head(dir_ / ("disks/" + uuid_text(kept()[0].id()) + "/data"), 5), "wrong");
 }
 
-TEST_F(vm_disks, a_name_that_was_lost_is_made_again_from_the_other_one) {
+TEST_F(vm_disks, a_lost_hard_link_is_recreated_from_the_other_one) {
   auto files = files_of(vm_with_disk(5, "db"), home);
   const auto path = open(files);
   write(path, "rows");
@@ -193,19 +195,19 @@ TEST_F(vm_disks, a_name_that_was_lost_is_made_again_from_the_other_one) {
   EXPECT_EQ(head(open(files), 4), "rows");
 }
 
-TEST_F(vm_disks, what_the_first_release_left_has_the_vms_ids_before_its_next_start) {
+TEST_F(vm_disks, files_from_the_first_release_get_the_vms_ids_before_its_next_start) {
   old_disk(5, "db", "rows");
   const auto files = files_of(vm_with_disk(5, "db"), home);
   ASSERT_TRUE(store_->adopt(files));
-  // It was deleted while its node was away.
+  // The VM was deleted while its node was down.
   EXPECT_TRUE(removes({uuid_of(files.uuid)}));
   EXPECT_TRUE(removes({uuid_of(files.disks[0])}));
   EXPECT_TRUE(fs::is_empty(dir_ / "vms"));
   EXPECT_TRUE(fs::is_empty(dir_ / "disks"));
 }
 
-TEST_F(vm_disks, are_said_to_be_removed_only_when_somebody_has_looked_for_them) {
-  for (std::uint64_t id = 1; id <= 8; ++id) {  // each meets the store while it looks
+TEST_F(vm_disks, files_are_reported_as_removed_only_after_the_store_has_scanned_for_them) {
+  for (std::uint64_t id = 1; id <= 8; ++id) {  // each round races with the initial scan
     begin();
     old_disk(id, "db", "rows");
     const auto files = files_of(vm_with_disk(id, "db"), home);
@@ -215,7 +217,7 @@ TEST_F(vm_disks, are_said_to_be_removed_only_when_somebody_has_looked_for_them) 
   }
 }
 
-TEST_F(vm_disks, ids_stay_the_same_for_life_and_differ_between_vms) {
+TEST_F(vm_disks, ids_are_stable_and_differ_between_vms) {
   const auto old = files_of(vm_with_disk(5, "db"), home);
   EXPECT_EQ(old.uuid, files_of(vm_with_disk(5, "db"), home).uuid);
   EXPECT_NE(old.uuid, old.disks[0]);
@@ -223,7 +225,7 @@ TEST_F(vm_disks, ids_stay_the_same_for_life_and_differ_between_vms) {
   EXPECT_NE(old.uuid, files_of(vm_with_disk(5, "db"), cluster_id{78}).uuid);
   auto again = vm_with_disk(5, "db");
   again.set_created_index(51);
-  EXPECT_NE(old.disks[0], files_of(again, home).disks[0]) << "a cluster that counts again";
+  EXPECT_NE(old.disks[0], files_of(again, home).disks[0]) << "a cluster that reuses VM IDs";
   EXPECT_EQ(uuid_text(uuid_of(old.uuid)), old.uuid);
 
   auto vm = vm_with_disk(5, "db");
@@ -235,7 +237,7 @@ TEST_F(vm_disks, ids_stay_the_same_for_life_and_differ_between_vms) {
   EXPECT_EQ(files.disks, std::vector<std::string>{"abababab-abab-abab-abab-abababababab"});
 }
 
-TEST_F(vm_disks, what_belongs_to_no_vm_of_this_node_is_listed_and_removed_when_asked_for) {
+TEST_F(vm_disks, files_without_a_vm_on_this_node_are_listed_and_removed_on_request) {
   const auto db = files_of(vm_with_disk(5, "db"), home);
   const auto web = files_of(vm_with_disk(6, "web"), home);
   store_->hold(db.vm, &db);
@@ -243,7 +245,7 @@ TEST_F(vm_disks, what_belongs_to_no_vm_of_this_node_is_listed_and_removed_when_a
   write(open(db), std::string(100'000, 'x'));
   open(web);
   ASSERT_TRUE(eventually([&] { return store_->kept() != nullptr; }));
-  EXPECT_TRUE(kept().empty()) << "both are here";
+  EXPECT_TRUE(kept().empty()) << "both VMs are on this node";
   store_->let_go(db.vm);
   ASSERT_TRUE(eventually([&] { return kept().size() == 2; }));
   EXPECT_TRUE(kept()[0].disk());
@@ -251,14 +253,14 @@ TEST_F(vm_disks, what_belongs_to_no_vm_of_this_node_is_listed_and_removed_when_a
   EXPECT_EQ(kept()[0].vm(), "db");
   EXPECT_GE(kept()[0].bytes(), 100'000U);
   EXPECT_EQ(uuid_text(kept()[1].id()), db.uuid);
-  EXPECT_LT(kept()[1].bytes(), 100'000U) << "the disk counts once";
+  EXPECT_LT(kept()[1].bytes(), 100'000U) << "the disk is counted only once";
 
   EXPECT_TRUE(removes({uuid_of(db.disks[0])}));
-  EXPECT_FALSE(fs::exists(dir_ / "vms/5/disk.raw")) << "its space would not be free";
+  EXPECT_FALSE(fs::exists(dir_ / "vms/5/disk.raw")) << "the hard link would keep the space in use";
   EXPECT_TRUE(fs::exists(dir_ / "vms/5"));
   EXPECT_TRUE(removes({uuid_of(db.uuid)}));
   EXPECT_FALSE(fs::exists(dir_ / "vms/5"));
-  // Not what a VM has here, whoever asks.
+  // The files of a VM that is on this node are never removed, even on request.
   store_->remove_kept({uuid_of(web.disks[0]), uuid_of(db.uuid)});
   ASSERT_TRUE(eventually([&] {
     return store_->kept()->removed == std::vector<std::string>{uuid_of(db.uuid)} && kept().empty();
@@ -266,7 +268,7 @@ TEST_F(vm_disks, what_belongs_to_no_vm_of_this_node_is_listed_and_removed_when_a
   EXPECT_TRUE(fs::exists(dir_ / ("disks/" + web.disks[0] + "/data")));
 }
 
-TEST_F(vm_disks, a_copy_that_was_given_back_meanwhile_is_not_the_one_that_is_to_go) {
+TEST_F(vm_disks, a_stale_removal_does_not_delete_a_replica_that_was_assigned_again) {
   const auto files = files_of(vm_with_disk(5, "db"), home);
   open(files);
   store_->let_go(vm_id{5});
@@ -274,7 +276,8 @@ TEST_F(vm_disks, a_copy_that_was_given_back_meanwhile_is_not_the_one_that_is_to_
   ASSERT_TRUE(disks::write_stamp(directory, {8, replication::stamp::word::whole}));
   const auto id = uuid_of(files.disks[0]);
   const auto work = uuid_of(files.uuid);
-  // "No copy here" was decided at 7; what is here is of a decision that this node has yet to apply.
+  // The removal was decided at index 7. The replica's stamp is from index 8, which this node has
+  // not applied yet.
   store_->remove_kept({removal_of_copy(id, 7), work});
   ASSERT_TRUE(eventually(
       [&] { return store_->kept() && store_->kept()->removed == std::vector<std::string>{work}; }));
@@ -283,10 +286,10 @@ TEST_F(vm_disks, a_copy_that_was_given_back_meanwhile_is_not_the_one_that_is_to_
   EXPECT_FALSE(fs::exists(directory));
 }
 
-TEST_F(vm_disks, a_deleted_vm_leaves_nothing_and_what_another_one_left_stays) {
+TEST_F(vm_disks, deleting_a_vm_removes_its_files_but_not_those_of_an_earlier_vm) {
   old_disk(5, "older", "rows");
   const auto files = files_of(vm_with_disk(5, "db"), home);
-  ASSERT_TRUE(store_->remove(files)) << "it never was here";
+  ASSERT_TRUE(store_->remove(files)) << "the VM was never on this node";
   EXPECT_TRUE(fs::exists(dir_ / "vms/5/disk.raw"));
   open(files);
   ASSERT_TRUE(store_->remove(files));
@@ -295,15 +298,16 @@ TEST_F(vm_disks, a_deleted_vm_leaves_nothing_and_what_another_one_left_stays) {
   EXPECT_TRUE(fs::is_empty(dir_ / "disks"));
   ASSERT_TRUE(eventually([&] { return kept().size() == 1; }));
   EXPECT_EQ(kept()[0].vm(), "older");
-  EXPECT_TRUE(kept()[0].disk()) << "the first release kept disks in there";
+  EXPECT_TRUE(kept()[0].disk()) << "the first release stored disks in the VM's directory";
 }
 
-TEST_F(vm_disks, a_deleted_vm_leaves_what_it_is_to_leave_and_nothing_that_it_gave_up) {
+TEST_F(vm_disks, deleting_with_keep_disks_keeps_current_disks_and_removes_abandoned_ones) {
   auto vm = vm_with_disk(5, "db");
   vm.add_disks()->set_id(std::string(uuid_bytes, 'd'));
   const auto before = files_of(vm, home);
   open(before);
-  vm.mutable_disks(0)->set_id(std::string(uuid_bytes, 'e'));  // it was started with an empty one
+  // The VM was started with a new, empty disk.
+  vm.mutable_disks(0)->set_id(std::string(uuid_bytes, 'e'));
   vm.add_given_up_files(std::string(uuid_bytes, 'd'));
   vm.set_keep_disks(true);
   const auto files = files_of(vm, home);
@@ -313,17 +317,18 @@ TEST_F(vm_disks, a_deleted_vm_leaves_what_it_is_to_leave_and_nothing_that_it_gav
   EXPECT_TRUE(fs::exists(dir_ / ("disks/" + files.own_disk + "/data")));
 }
 
-TEST_F(vm_disks, one_of_the_first_release_that_was_detached_stays_when_its_vm_is_deleted) {
+TEST_F(vm_disks, a_detached_disk_from_the_first_release_survives_deletion_of_its_vm) {
   auto vm = vm_with_disk(5, "db");
   const auto path = open(files_of(vm, home));
-  vm.mutable_spec()->clear_disk_bytes();  // its id is still the one that is made of this VM's
+  // The detached disk keeps the ID that was derived from this VM's ID.
+  vm.mutable_spec()->clear_disk_bytes();
   const auto files = files_of(vm, home);
   EXPECT_TRUE(files.disks.empty());
   ASSERT_TRUE(store_->remove(files));
   EXPECT_TRUE(fs::exists(path));
 }
 
-TEST_F(vm_disks, one_that_is_attached_goes_from_vm_to_vm) {
+TEST_F(vm_disks, a_disk_keeps_its_data_when_it_is_attached_to_another_vm) {
   auto db = vm_with_disk(5, "db");
   auto& disk = *db.add_disks();
   disk.set_id(std::string(uuid_bytes, 'd'));
@@ -345,10 +350,10 @@ TEST_F(vm_disks, one_that_is_attached_goes_from_vm_to_vm) {
   disk.set_bytes(2 * limits::MiB);
   *web.add_disks() = disk;
   const auto next = files_of(web, home);
-  store_->hold(next.vm, &next);  // before it opens anything
+  store_->hold(next.vm, &next);  // held before any file is opened
   db.clear_disks();
   const auto left = files_of(db, home);
-  ASSERT_TRUE(store_->remove(left)) << "the VM that had it";
+  ASSERT_TRUE(store_->remove(left)) << "deletes the VM that the disk was attached to";
   store_->let_go(left.vm);
   ASSERT_TRUE(store_->open_directory(next));
   ASSERT_TRUE(store_->open_attached(next));
@@ -356,11 +361,11 @@ TEST_F(vm_disks, one_that_is_attached_goes_from_vm_to_vm) {
   EXPECT_EQ(fs::file_size(path), 2 * limits::MiB);
   fs::remove_all(fs::path{path}.parent_path());
   const auto lost = store_->open_attached(next);
-  ASSERT_FALSE(lost) << "what was written is never made anew";
+  ASSERT_FALSE(lost) << "a disk that was written to is never recreated";
   EXPECT_EQ(lost.error().code, errc::not_found);
 }
 
-TEST_F(vm_disks, what_was_being_removed_when_the_node_died_is_removed_after_the_next_start) {
+TEST_F(vm_disks, a_removal_interrupted_by_a_crash_is_finished_at_the_next_start) {
   store_.reset();
   fs::create_directories(dir_ / "trash/half/work/deep");
   ASSERT_TRUE(write_file(dir_ / "trash/half/data", "half of it", false));
@@ -368,7 +373,7 @@ TEST_F(vm_disks, what_was_being_removed_when_the_node_died_is_removed_after_the_
   EXPECT_TRUE(eventually([&] { return fs::is_empty(dir_ / "trash"); }));
 }
 
-TEST_F(vm_disks, a_list_has_its_bound_and_a_removal_has_none) {
+TEST_F(vm_disks, the_list_of_kept_files_is_limited_but_a_removal_is_not) {
   std::vector<std::string> ids;
   for (std::uint64_t id = 1; id <= limits::kept_files_max + 5; ++id) {
     const auto files = files_of(vm_with_disk(id, "vm"), home);
@@ -384,19 +389,20 @@ TEST_F(vm_disks, a_list_has_its_bound_and_a_removal_has_none) {
   EXPECT_TRUE(fs::is_empty(dir_ / "vms"));
 }
 
-TEST_F(vm_disks, a_copy_of_the_disk_of_a_vm_elsewhere_is_not_set_aside) {
+TEST_F(vm_disks, a_replica_for_a_vm_on_another_node_is_not_listed_as_kept) {
   const auto copy = files_of(vm_with_disk(5, "db"), home).own_disk;
   const auto other = files_of(vm_with_disk(6, "old"), home).own_disk;
   for (const auto& disk : {copy, other}) write_disk(dir_ / ("disks/" + disk), 0);
   store_->copies_are(vm_id{5}, {copy});
   EXPECT_TRUE(eventually([&] { return kept().size() == 1 && kept()[0].id() == uuid_of(other); }));
   store_->copies_are(vm_id{5}, {});
-  EXPECT_TRUE(eventually([&] { return kept().size() == 2; })) << "nobody has it there any more";
+  EXPECT_TRUE(eventually([&] { return kept().size() == 2; }))
+      << "the replica is not assigned to this node";
 }
 
-// ---------------------------------------------------------------- what a node is charged for
+// ---------------------------------------------------------------- disk usage charged to a node
 
-TEST_F(vm_disks, count_as_what_they_hold_wherever_their_vm_is_and_not_once_set_aside) {
+TEST_F(vm_disks, usage_counts_allocated_bytes_of_disks_and_replicas_but_not_kept_files) {
   const auto mib = [&] { return charged_disk_bytes(dir_.path()) / limits::MiB; };
   EXPECT_EQ(mib(), 0U);
   const auto here = files_of(vm_with_disk(5, "db"), home);
@@ -406,19 +412,19 @@ TEST_F(vm_disks, count_as_what_they_hold_wherever_their_vm_is_and_not_once_set_a
   store_->hold(here.vm, &here);
   store_->copies_are(vm_id{6}, {copy});
   write_disk(dir_ / ("disks/" + here.own_disk), 2);
-  EXPECT_EQ(mib(), 2U) << "one file, by two names";
+  EXPECT_EQ(mib(), 2U) << "two hard links count as one file";
   write_disk(dir_ / ("disks/" + copy), 4);
   EXPECT_TRUE(eventually([&] { return mib() == 6U; }));
-  write_disk(dir_ / "vms/8", 8, "disk.raw");  // of the first release, which knows no other place
+  write_disk(dir_ / "vms/8", 8, "disk.raw");  // the first release stores disks only here
   EXPECT_TRUE(eventually([&] { return mib() == 14U; }));
   write_disk(dir_ / ("disks/" + old), 16);
   store_->settled();
-  EXPECT_TRUE(eventually([&] { return mib() == 14U; })) << "nobody may use what is set aside";
+  EXPECT_TRUE(eventually([&] { return mib() == 14U; })) << "kept files are not charged";
   store_.reset();
-  EXPECT_EQ(mib(), 14U) << "as the next start finds it";
+  EXPECT_EQ(mib(), 14U) << "the usage is the same without a running store";
 }
 
-TEST_F(vm_disks, nothing_is_listed_before_it_is_known_which_vms_are_here) {
+TEST_F(vm_disks, nothing_is_listed_until_the_nodes_vms_are_known) {
   open(files_of(vm_with_disk(5, "db"), home));
   store_ = std::make_unique<vm_store>(dir_.path());
   ASSERT_TRUE(store_->start());

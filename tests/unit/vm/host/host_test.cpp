@@ -1,4 +1,4 @@
-// Claims about what a node offers.
+// Tests how a node detects its host's properties and calculates the capacity that it offers.
 #include "runtime/vm/host/host.hpp"
 
 #include "messages/limits.hpp"
@@ -11,7 +11,7 @@ using test::made_up_host;
 
 constexpr std::uint64_t GiB = 1U << 30U;
 
-TEST(clock, of_a_virtual_machine_is_told) {
+TEST(clock, detects_the_clock_source_of_a_virtual_machine) {
   const made_up_host h;
   EXPECT_EQ(clock_that_may_stop(h.root.path()), "");
   const std::string file = "/sys/devices/system/clocksource/clocksource0/available_clocksource";
@@ -25,16 +25,17 @@ TEST(address_bits, are_those_of_the_first_processor) {
   EXPECT_EQ(
       address_bits_in("model name\t: x\naddress sizes\t: 39 bits physical, 48 bits virtual\n"),
       39U);
-  EXPECT_EQ(address_bits_in("flags\t: fpu\n"), 36U) << "it does not say";
+  EXPECT_EQ(address_bits_in("flags\t: fpu\n"), 36U)
+      << "the default if cpuinfo lists no address sizes";
 }
 
-TEST(disk_capacity, is_the_same_however_full_the_disks_of_vms_are) {
+TEST(disk_capacity, does_not_depend_on_how_full_the_vm_disks_are) {
   constexpr auto gib = limits::GiB;
   EXPECT_EQ(disk_capacity(10 * gib, 0), 10 * gib);
   EXPECT_EQ(disk_capacity(4 * gib, 6 * gib), 10 * gib);
 }
 
-TEST(disk_capacity, is_whole_gibibytes_where_there_is_one) {
+TEST(disk_capacity, is_rounded_down_to_whole_gibibytes_unless_it_is_below_one) {
   constexpr auto gib = limits::GiB;
   EXPECT_EQ(disk_capacity(10 * gib + 123, 0), 10 * gib);
   EXPECT_EQ(disk_capacity(11 * gib - 1, 0), 10 * gib);
@@ -42,14 +43,14 @@ TEST(disk_capacity, is_whole_gibibytes_where_there_is_one) {
   EXPECT_EQ(disk_capacity(0, 0), 0U);
 }
 
-TEST(offer, holds_memory_back_and_gives_processors_out_several_times) {
+TEST(offer, reserves_memory_and_overcommits_processors) {
   const auto c = offered({2, 10 * GiB, 100 * GiB}, {}, "");
   EXPECT_EQ(c.vcpus, 8U);
   EXPECT_EQ(c.memory_bytes, 9 * GiB);
   EXPECT_EQ(c.disk_bytes, 100 * GiB);
 }
 
-TEST(offer, takes_amounts_as_they_are_given) {
+TEST(offer, uses_configured_amounts_unchanged) {
   const capacity given{3, 7 * GiB, 50 * GiB};
   const auto c = offered(given, given, "");
   EXPECT_EQ(c.vcpus, 3U);
@@ -57,7 +58,7 @@ TEST(offer, takes_amounts_as_they_are_given) {
   EXPECT_EQ(c.disk_bytes, 50 * GiB);
 }
 
-TEST(offer, by_a_preset_is_of_what_the_host_has_or_was_said_to_have) {
+TEST(offer, a_preset_scales_the_detected_or_configured_amounts) {
   const capacity host{4, 100 * GiB, 1000 * GiB};
   const auto amounts = [&](const char* preset) {
     const auto c = offered(host, {4, 0, 0}, preset);

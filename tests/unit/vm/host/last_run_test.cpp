@@ -1,4 +1,5 @@
-// Which ends count that no supervisor has seen.
+// Tests which VM exits count towards the restart policy when no supervisor was running to observe
+// them.
 #include "runtime/vm/host/last_run.hpp"
 
 #include "runtime/base/os/system.hpp"
@@ -11,21 +12,21 @@ struct row {
   const char* what;
   ended_by by;
   bool stopping;
-  std::uint64_t wanted;  // generation; the run's is 1
+  std::uint64_t wanted;  // the desired generation; the run had generation 1
   pb::Phase phase;
   bool counts;
 };
 
-TEST(last_run, its_own_end_counts_as_long_as_nobody_has_asked_for_another_start) {
+TEST(last_run, an_unrequested_exit_counts_unless_another_start_was_requested) {
   const row rows[]{
-      {"it crashed", ended_by::itself, false, 1, pb::PHASE_RUNNING, true},
-      {"told to go on since", ended_by::itself, false, 2, pb::PHASE_RUNNING, true},
-      {"told to start since", ended_by::itself, false, 2, pb::PHASE_SCHEDULED, false},
-      {"ended by its host", ended_by::itself, true, 1, pb::PHASE_RUNNING, false},
-      {"by the lease", ended_by::lease, false, 1, pb::PHASE_RUNNING, false},
-      {"by us", ended_by::command, false, 1, pb::PHASE_RUNNING, false},
-      {"by us, since it hung", ended_by::command, false, 1, pb::PHASE_FAILED, true},
-      {"and started again since", ended_by::command, false, 2, pb::PHASE_FAILED, false},
+      {"crashed", ended_by::itself, false, 1, pb::PHASE_RUNNING, true},
+      {"resume requested later", ended_by::itself, false, 2, pb::PHASE_RUNNING, true},
+      {"start requested later", ended_by::itself, false, 2, pb::PHASE_SCHEDULED, false},
+      {"stopped by a host shutdown", ended_by::itself, true, 1, pb::PHASE_RUNNING, false},
+      {"killed for lack of a lease", ended_by::lease, false, 1, pb::PHASE_RUNNING, false},
+      {"killed on command", ended_by::command, false, 1, pb::PHASE_RUNNING, false},
+      {"killed because it hung", ended_by::command, false, 1, pb::PHASE_FAILED, true},
+      {"killed, start requested later", ended_by::command, false, 2, pb::PHASE_FAILED, false},
   };
   launch_plan plan;
   plan.generation = 1;
@@ -41,7 +42,7 @@ TEST(last_run, its_own_end_counts_as_long_as_nobody_has_asked_for_another_start)
   }
 }
 
-TEST(last_run, without_a_record_the_cluster_knows_whether_it_failed) {
+TEST(last_run, without_a_guard_record_the_clusters_phase_decides_whether_the_exit_counts) {
   launch_plan plan;
   plan.generation = 1;
   pb::Vm vm;

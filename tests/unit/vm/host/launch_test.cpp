@@ -1,4 +1,4 @@
-// The way from a pb::Vm to a launch plan.
+// Tests how a pb::Vm is turned into a launch plan.
 #include "runtime/vm/host/launch.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ TEST(launch, defaults_of_the_restart_policy_are_filled_in) {
   vm.mutable_spec()->mutable_restart()->set_backoff_max_seconds(9);
   EXPECT_EQ(desired_of(vm).policy, (restart_policy{7, 2'000, 9'000}));
   vm.mutable_spec()->mutable_restart()->set_max_restarts(0);
-  EXPECT_EQ(desired_of(vm).policy.max_restarts, 0u) << "never is not the default";
+  EXPECT_EQ(desired_of(vm).policy.max_restarts, 0u) << "an explicit 0 must not become the default";
   EXPECT_EQ(desired_of(vm).policy.when, restart_when::failed);
   vm.mutable_spec()->mutable_restart()->set_when(pb::RESTART_ALWAYS);
   vm.mutable_spec()->set_stop_timeout_seconds(7);
@@ -42,9 +42,10 @@ TEST(launch, the_backend_follows_the_spec_then_what_the_node_offers) {
   EXPECT_EQ(backend_of(vm, both), backend_kind::qemu);
   EXPECT_EQ(backend_of(vm, one), backend_kind::process);
   EXPECT_FALSE(is_stand_in(vm, both));
-  EXPECT_TRUE(is_stand_in(vm, one)) << "a VM was asked for, and there is no QEMU";
+  EXPECT_TRUE(is_stand_in(vm, one)) << "the spec needs a VM, but the node has no QEMU";
   both.guest_kernel.clear();
-  EXPECT_EQ(backend_of(vm, both), backend_kind::qemu) << "the plan says what is missing";
+  EXPECT_EQ(backend_of(vm, both), backend_kind::qemu)
+      << "the launch plan reports the missing kernel";
   vm.mutable_spec()->mutable_qemu()->set_disk_image("/x.qcow2");
   EXPECT_EQ(backend_of(vm, both), backend_kind::qemu);
   vm.mutable_spec()->clear_qemu();
@@ -61,7 +62,7 @@ TEST(launch, the_backend_follows_the_spec_then_what_the_node_offers) {
   ::unsetenv("BLIXARD_GUEST_DIR");
 }
 
-TEST(launch, no_other_system_boots_where_a_disk_has_lost_its_boot_code) {
+TEST(launch, a_disk_without_boot_code_is_an_error_and_no_other_system_boots_instead) {
   if (detect_qemu().binary.empty()) GTEST_SKIP() << "there is no QEMU";
   const temp_dir dir;
   std::ofstream(dir / "data") << std::string(4096, '\0');
@@ -96,7 +97,7 @@ TEST(launch, a_process_plan_has_its_command_a_clean_environment_and_its_limits) 
   EXPECT_EQ(make_plan(*vm, context(dir)).error().code, errc::invalid_argument);
 }
 
-TEST(launch, what_no_process_can_be_given_is_refused_and_not_cut) {
+TEST(launch, a_nul_byte_in_an_argument_or_variable_is_rejected_and_not_truncated) {
   const temp_dir dir;
   auto vm = test::shell_vm(3, std::string("echo a\0b", 8));
   const auto refused = make_plan(*vm, context(dir));
@@ -109,14 +110,14 @@ TEST(launch, what_no_process_can_be_given_is_refused_and_not_cut) {
   EXPECT_EQ(make_plan(*vm, context(dir)).error().code, errc::invalid_argument);
 }
 
-TEST(launch, the_disk_format_of_a_start_by_the_first_release_is_known) {
+TEST(launch, the_disk_format_can_be_read_from_a_plan_of_the_first_release) {
   launch_plan plan;
   plan.argv = {"qemu", "-blockdev", "driver=file,node-name=disk0-file,filename=/d/a,,b.img",
                "-blockdev", "driver=qcow2,node-name=disk0,file=disk0-file"};
   EXPECT_EQ(format_in(plan, "/d/a,b.img"), "qcow2");
   EXPECT_EQ(format_in(plan, "/d/other.img"), "");
   for (auto at : {2, 4}) plan.argv[static_cast<std::size_t>(at)] += ",discard=unmap";
-  EXPECT_EQ(format_in(plan, "/d/a,b.img"), "qcow2") << "of a later one";
+  EXPECT_EQ(format_in(plan, "/d/a,b.img"), "qcow2") << "a plan from a later release";
 }
 
 }  // namespace

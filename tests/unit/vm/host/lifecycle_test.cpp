@@ -1,4 +1,5 @@
-// The lifecycle as a pure machine: inputs in, actions and condition out, time as a number.
+// Tests the VM lifecycle as a pure state machine: each test passes in events and timestamps, and
+// checks the resulting actions and condition.
 #include "runtime/vm/host/lifecycle.hpp"
 
 #include <gmock/gmock.h>
@@ -13,15 +14,15 @@ using actions = std::vector<action>;
 
 class vm_lifecycle : public ::testing::Test {
  public:
-  desired_state wish(want state) {
-    desired_state d = wish_;
+  desired_state next_desired(want state) {
+    desired_state d = desired_;
     d.state = state;
-    d.generation = ++wish_.generation;
+    d.generation = ++desired_.generation;
     return d;
   }
-  /// A VM that is up at time 100.
+  /// Starts the VM, so that it is running at time 100.
   void bring_up() {
-    lifecycle_.desire(wish(want::running), 0);
+    lifecycle_.desire(next_desired(want::running), 0);
     ASSERT_EQ(lifecycle_.take_actions(), actions{action::start});
     lifecycle_.started(100);
     ASSERT_EQ(lifecycle_.now(), condition::running);
@@ -29,25 +30,25 @@ class vm_lifecycle : public ::testing::Test {
   void drop() { static_cast<void>(lifecycle_.take_actions()); }
 
   lifecycle lifecycle_{lifecycle_limits{30'000, 20'000, 5'000}};
-  desired_state wish_;
+  desired_state desired_;
   const exit_info crash_{ended_by::itself, "boom", "", false};
   const exit_info finished_{ended_by::itself, "exited with code 0", "", false, true};
 };
 
-TEST_F(vm_lifecycle, nothing_happens_before_a_wish) {
+TEST_F(vm_lifecycle, nothing_happens_before_a_desired_state_is_set) {
   lifecycle_.tick(1'000'000);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   EXPECT_EQ(lifecycle_.now(), condition::absent);
 }
 
-TEST_F(vm_lifecycle, a_vm_that_is_suspended_is_left_to_its_guard_and_has_not_failed) {
+TEST_F(vm_lifecycle, a_suspend_is_left_to_the_guard_and_is_not_a_failure) {
   bring_up();
-  auto suspended = wish(want::stopped);
+  auto suspended = next_desired(want::stopped);
   suspended.suspends = true;
   lifecycle_.desire(suspended, 200);
   lifecycle_.tick(1'000'000);
   EXPECT_TRUE(lifecycle_.take_actions().empty()) << "no power button, and no stop timeout";
-  lifecycle_.desire(wish(want::running), 1'000'001);  // too late to go on
+  lifecycle_.desire(next_desired(want::running), 1'000'001);  // too late to cancel the suspend
   exit_info saved;
   saved.has_memory = true;
   lifecycle_.exited(saved, 1'000'002);
@@ -55,18 +56,18 @@ TEST_F(vm_lifecycle, a_vm_that_is_suspended_is_left_to_its_guard_and_has_not_fai
   EXPECT_EQ(lifecycle_.crashes(), 0U);
 }
 
-TEST_F(vm_lifecycle, a_vm_that_is_to_be_suspended_while_it_resumes_is_not_killed) {
-  lifecycle_.desire(wish(want::running), 0);
+TEST_F(vm_lifecycle, a_suspend_requested_during_a_resume_does_not_kill_the_vm) {
+  lifecycle_.desire(next_desired(want::running), 0);
   drop();
-  auto suspended = wish(want::stopped);
+  auto suspended = next_desired(want::stopped);
   suspended.suspends = true;
   lifecycle_.desire(suspended, 10);
   lifecycle_.started(20);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
-TEST_F(vm_lifecycle, a_start_waits_for_the_vm_that_comes_before_it) {
-  auto wanted = wish(want::running);
+TEST_F(vm_lifecycle, a_start_waits_for_the_vm_that_it_depends_on) {
+  auto wanted = next_desired(want::running);
   wanted.waits_for = "db";
   lifecycle_.desire(wanted, 0);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
@@ -81,12 +82,12 @@ TEST_F(vm_lifecycle, a_start_waits_for_the_vm_that_comes_before_it) {
   EXPECT_EQ(lifecycle_.now(), condition::running) << "only starts wait";
 }
 
-TEST_F(vm_lifecycle, a_start_waits_five_minutes_at_most_and_anew_after_a_stop) {
-  wish_.waits_for = "db";
-  lifecycle_.desire(wish(want::running), 0);
-  lifecycle_.desire(wish(want::stopped), 500);
+TEST_F(vm_lifecycle, a_start_waits_at_most_five_minutes_and_a_stop_resets_the_timer) {
+  desired_.waits_for = "db";
+  lifecycle_.desire(next_desired(want::running), 0);
+  lifecycle_.desire(next_desired(want::stopped), 500);
   EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
-  lifecycle_.desire(wish(want::running), 1000);
+  lifecycle_.desire(next_desired(want::running), 1000);
   lifecycle_.lease(false, 2000);
   EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
   lifecycle_.lease(true, 3000);
@@ -98,7 +99,7 @@ TEST_F(vm_lifecycle, a_start_waits_five_minutes_at_most_and_anew_after_a_stop) {
 }
 
 TEST_F(vm_lifecycle, running_starts_once_and_has_a_deadline) {
-  lifecycle_.desire(wish(want::running), 1000);
+  lifecycle_.desire(next_desired(want::running), 1000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   EXPECT_EQ(lifecycle_.deadline(), 31'000U);
   lifecycle_.tick(30'999);
@@ -106,7 +107,7 @@ TEST_F(vm_lifecycle, running_starts_once_and_has_a_deadline) {
 }
 
 TEST_F(vm_lifecycle, a_start_that_takes_too_long_is_killed_and_counts_as_a_failure) {
-  lifecycle_.desire(wish(want::running), 0);
+  lifecycle_.desire(next_desired(want::running), 0);
   drop();
   lifecycle_.tick(30'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
@@ -117,11 +118,11 @@ TEST_F(vm_lifecycle, a_start_that_takes_too_long_is_killed_and_counts_as_a_failu
             "did not come up within 30 s: last console line (restart 1 of 3 in 5 s)");
 }
 
-TEST_F(vm_lifecycle, a_guest_that_hangs_in_its_boot_is_killed_and_counts_as_a_failure) {
-  lifecycle_.desire(wish(want::running), 0);
+TEST_F(vm_lifecycle, a_guest_that_hangs_during_boot_is_killed_and_counts_as_a_failure) {
+  lifecycle_.desire(next_desired(want::running), 0);
   drop();
   lifecycle_.boots(1'000);
-  lifecycle_.boots(50'000);  // it is told once more: the time goes on
+  lifecycle_.boots(50'000);  // a repeated call does not extend the deadline
   EXPECT_EQ(lifecycle_.now(), condition::starting);
   EXPECT_EQ(lifecycle_.deadline(), 121'000U);
   lifecycle_.tick(120'999);
@@ -133,23 +134,23 @@ TEST_F(vm_lifecycle, a_guest_that_hangs_in_its_boot_is_killed_and_counts_as_a_fa
             "the guest did not come up within 120 s: last console line (restart 1 of 3 in 5 s)");
   lifecycle_.tick(126'010);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
-  EXPECT_EQ(lifecycle_.deadline(), 156'010U) << "QEMU has its own time again";
+  EXPECT_EQ(lifecycle_.deadline(), 156'010U) << "the start deadline for QEMU applies again";
   lifecycle_.boots(127'000);
   lifecycle_.started(130'000);
   EXPECT_EQ(lifecycle_.now(), condition::running);
 }
 
-TEST_F(vm_lifecycle, a_vm_that_is_not_wanted_any_more_is_not_waited_for_while_it_boots) {
-  lifecycle_.desire(wish(want::running), 0);
+TEST_F(vm_lifecycle, a_stop_during_boot_kills_the_vm_immediately) {
+  lifecycle_.desire(next_desired(want::running), 0);
   drop();
   lifecycle_.boots(1'000);
-  lifecycle_.desire(wish(want::stopped), 2'000);
+  lifecycle_.desire(next_desired(want::stopped), 2'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
-TEST_F(vm_lifecycle, back_off_doubles_up_to_its_maximum_and_then_it_gives_up) {
-  wish_.policy = {5, 5'000, 15'000};
-  lifecycle_.desire(wish(want::running), 0);
+TEST_F(vm_lifecycle, the_back_off_doubles_up_to_its_maximum_and_restarts_are_limited) {
+  desired_.policy = {5, 5'000, 15'000};
+  lifecycle_.desire(next_desired(want::running), 0);
   std::uint64_t now = 0;
   for (const std::uint64_t wait : {5'000U, 10'000U, 15'000U, 15'000U, 15'000U}) {
     ASSERT_EQ(lifecycle_.take_actions(), actions{action::start});
@@ -170,18 +171,18 @@ TEST_F(vm_lifecycle, back_off_doubles_up_to_its_maximum_and_then_it_gives_up) {
   EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
-TEST_F(vm_lifecycle, a_new_generation_begins_anew_after_giving_up) {
-  lifecycle_.desire(wish(want::running), 0);
+TEST_F(vm_lifecycle, a_new_generation_starts_the_vm_again_after_giving_up) {
+  lifecycle_.desire(next_desired(want::running), 0);
   lifecycle_.exited({ended_by::start, "no kernel", "", true}, 0);
   ASSERT_EQ(lifecycle_.now(), condition::gave_up);
-  EXPECT_EQ(lifecycle_.reason(), "no kernel") << "hopeless: not tried again";
+  EXPECT_EQ(lifecycle_.reason(), "no kernel") << "a permanent error is not retried";
   drop();
-  lifecycle_.desire(wish(want::running), 10);
+  lifecycle_.desire(next_desired(want::running), 10);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   EXPECT_EQ(lifecycle_.failures(), 0U);
 }
 
-TEST_F(vm_lifecycle, a_long_healthy_run_forgives_earlier_failures) {
+TEST_F(vm_lifecycle, a_long_healthy_run_resets_the_failure_count) {
   bring_up();
   lifecycle_.exited(crash_, 200);
   lifecycle_.tick(5'200);
@@ -196,22 +197,23 @@ TEST_F(vm_lifecycle, a_long_healthy_run_forgives_earlier_failures) {
   EXPECT_EQ(lifecycle_.failures(), 1U);
 }
 
-TEST_F(vm_lifecycle, what_has_finished_is_not_started_again_before_somebody_asks) {
+TEST_F(vm_lifecycle, a_finished_vm_starts_again_only_on_request) {
   bring_up();
   lifecycle_.exited(finished_, 200);
   EXPECT_EQ(lifecycle_.now(), condition::finished);
   EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0");
   EXPECT_EQ(lifecycle_.crashes(), 0U);
   EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
-  lifecycle_.desire(wish(want::stopped), 300);
-  EXPECT_EQ(lifecycle_.now(), condition::finished) << "as the cluster has it then";
+  lifecycle_.desire(next_desired(want::stopped), 300);
+  EXPECT_EQ(lifecycle_.now(), condition::finished)
+      << "the cluster sets a finished VM's desired state to stopped";
   EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0");
-  lifecycle_.desire(wish(want::running), 400);
+  lifecycle_.desire(next_desired(want::running), 400);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
-TEST_F(vm_lifecycle, the_restart_policy_says_after_which_ends_it_starts_again) {
-  wish_.policy = {3, 5'000, 15'000, restart_when::always};
+TEST_F(vm_lifecycle, the_restart_policy_decides_which_exits_cause_a_restart) {
+  desired_.policy = {3, 5'000, 15'000, restart_when::always};
   bring_up();
   for (std::uint64_t now = 1'000; now < 100'000; now += 10'000) {
     lifecycle_.exited(finished_, now);
@@ -221,17 +223,19 @@ TEST_F(vm_lifecycle, the_restart_policy_says_after_which_ends_it_starts_again) {
     EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
     lifecycle_.started(now + 5'001);
   }
-  wish_.policy.when = restart_when::never;
-  lifecycle_.desire(wish(want::running), 200'000);
+  desired_.policy.when = restart_when::never;
+  lifecycle_.desire(next_desired(want::running), 200'000);
   lifecycle_.exited(crash_, 200'001);
   EXPECT_EQ(lifecycle_.now(), condition::failed);
   lifecycle_.tick(900'000);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
-  lifecycle_.desire(wish(want::running), 900'001);
-  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start}) << "asked again";
+  lifecycle_.desire(next_desired(want::running), 900'001);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::start})
+      << "an explicit request starts the VM";
 }
 
-TEST_F(vm_lifecycle, a_vm_whose_guard_was_told_to_end_has_not_failed_and_starts_again_soon) {
+TEST_F(vm_lifecycle,
+       a_stop_caused_by_sigterm_to_the_guard_is_not_a_failure_and_is_followed_by_a_start) {
   bring_up();
   exit_info info{ended_by::command, "stopped, since its guard got signal 15", "", false};
   info.host_stops = true;
@@ -243,7 +247,7 @@ TEST_F(vm_lifecycle, a_vm_whose_guard_was_told_to_end_has_not_failed_and_starts_
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
-TEST_F(vm_lifecycle, a_guest_that_stands_still_is_told_to_go_on_every_few_seconds) {
+TEST_F(vm_lifecycle, resuming_a_stalled_guest_is_retried_every_few_seconds) {
   bring_up();
   lifecycle_.stalled("host disk full", 1'000);
   EXPECT_EQ(lifecycle_.now(), condition::stalled);
@@ -258,13 +262,13 @@ TEST_F(vm_lifecycle, a_guest_that_stands_still_is_told_to_go_on_every_few_second
   lifecycle_.resumed(12'000);
   EXPECT_EQ(lifecycle_.reason(), "");
   lifecycle_.stalled("host disk full", 13'000);
-  lifecycle_.desire(wish(want::paused), 14'000);
+  lifecycle_.desire(next_desired(want::paused), 14'000);
   EXPECT_EQ(lifecycle_.now(), condition::paused);
-  lifecycle_.desire(wish(want::stopped), 15'000);
+  lifecycle_.desire(next_desired(want::stopped), 15'000);
   EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
 }
 
-TEST_F(vm_lifecycle, a_guest_that_never_goes_on_is_killed_and_counts_as_a_failure) {
+TEST_F(vm_lifecycle, a_guest_that_cannot_continue_is_killed_and_counts_as_a_failure) {
   bring_up();
   lifecycle_.broken("QEMU cannot go on", 1'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
@@ -272,10 +276,10 @@ TEST_F(vm_lifecycle, a_guest_that_never_goes_on_is_killed_and_counts_as_a_failur
   EXPECT_EQ(lifecycle_.reason(), "QEMU cannot go on (restart 1 of 3 in 5 s)");
 }
 
-TEST_F(vm_lifecycle, stop_asks_again_and_again_for_as_long_as_the_vm_may_take) {
-  auto d = wish(want::running);
+TEST_F(vm_lifecycle, stop_repeats_the_shutdown_request_until_the_stop_timeout) {
+  auto d = next_desired(want::running);
   bring_up();
-  d = wish(want::stopped);
+  d = next_desired(want::stopped);
   d.stop_timeout_ms = 12'000;
   lifecycle_.desire(d, 1'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
@@ -294,9 +298,9 @@ TEST_F(vm_lifecycle, stop_asks_again_and_again_for_as_long_as_the_vm_may_take) {
   EXPECT_EQ(lifecycle_.reason(), "did not shut down within 12 s and was killed");
 }
 
-TEST_F(vm_lifecycle, stop_asks_then_kills_then_kills_again) {
+TEST_F(vm_lifecycle, stop_requests_a_shutdown_then_kills_then_kills_again) {
   bring_up();
-  lifecycle_.desire(wish(want::stopped), 1000);
+  lifecycle_.desire(next_desired(want::stopped), 1000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
   lifecycle_.tick(20'999);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::ask_again});
@@ -311,17 +315,17 @@ TEST_F(vm_lifecycle, stop_asks_then_kills_then_kills_again) {
   EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
   lifecycle_.tick(30'000);
   EXPECT_EQ(lifecycle_.reason(), "did not shut down within 20 s and was killed")
-      << "for who looks later";
-  lifecycle_.desire(wish(want::running), 40'000);
+      << "the reason stays visible after the stop";
+  lifecycle_.desire(next_desired(want::running), 40'000);
   lifecycle_.started(41'000);
   EXPECT_EQ(lifecycle_.reason(), "");
 }
 
-TEST_F(vm_lifecycle, a_stop_that_was_forced_or_in_time_leaves_no_reason) {
+TEST_F(vm_lifecycle, a_forced_or_timely_stop_leaves_no_reason) {
   for (const bool force : {false, true}) {
     SCOPED_TRACE(force);
     bring_up();
-    auto d = wish(want::stopped);
+    auto d = next_desired(want::stopped);
     d.force = force;
     lifecycle_.desire(d, 1000);
     lifecycle_.exited({ended_by::command, "exited", "", false}, 1001);
@@ -330,11 +334,11 @@ TEST_F(vm_lifecycle, a_stop_that_was_forced_or_in_time_leaves_no_reason) {
   }
 }
 
-TEST_F(vm_lifecycle, force_while_stopping_kills_at_once) {
+TEST_F(vm_lifecycle, force_while_stopping_kills_immediately) {
   bring_up();
-  lifecycle_.desire(wish(want::stopped), 1000);
+  lifecycle_.desire(next_desired(want::stopped), 1000);
   drop();
-  auto d = wish(want::stopped);
+  auto d = next_desired(want::stopped);
   d.force = true;
   lifecycle_.desire(d, 1001);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
@@ -345,22 +349,22 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
     const char* name;
     std::function<void(vm_lifecycle&)> reach;
     actions expected;
-    bool runs;  // an exit is needed before it is gone
+    bool runs;  // true if the process must exit before the VM is gone
   };
   const std::vector<row> rows{
       {"absent",
-       [](auto& t) { t.lifecycle_.desire(t.wish(want::stopped), 0); },
+       [](auto& t) { t.lifecycle_.desire(t.next_desired(want::stopped), 0); },
        {action::remove},
        false},
       {"starting",
-       [](auto& t) { t.lifecycle_.desire(t.wish(want::running), 0); },
+       [](auto& t) { t.lifecycle_.desire(t.next_desired(want::running), 0); },
        {action::kill},
        true},
       {"running", [](auto& t) { t.bring_up(); }, {action::kill}, true},
       {"paused",
        [](auto& t) {
          t.bring_up();
-         t.lifecycle_.desire(t.wish(want::paused), 150);
+         t.lifecycle_.desire(t.next_desired(want::paused), 150);
          t.lifecycle_.paused(160);
        },
        {action::kill},
@@ -368,7 +372,7 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
       {"stopping",
        [](auto& t) {
          t.bring_up();
-         t.lifecycle_.desire(t.wish(want::stopped), 150);
+         t.lifecycle_.desire(t.next_desired(want::stopped), 150);
        },
        {action::kill},
        true},
@@ -381,7 +385,7 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
        false},
       {"gave up",
        [](auto& t) {
-         t.lifecycle_.desire(t.wish(want::running), 0);
+         t.lifecycle_.desire(t.next_desired(want::running), 0);
          t.lifecycle_.exited({ended_by::start, "no", "", true}, 0);
        },
        {action::remove},
@@ -392,7 +396,7 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
     lifecycle_ = lifecycle{lifecycle_limits{}};
     r.reach(*this);
     drop();
-    lifecycle_.desire(wish(want::deleted), 200);
+    lifecycle_.desire(next_desired(want::deleted), 200);
     EXPECT_EQ(lifecycle_.take_actions(), r.expected);
     if (r.runs) {
       EXPECT_EQ(lifecycle_.now(), condition::stopping);
@@ -403,61 +407,61 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
   }
 }
 
-TEST_F(vm_lifecycle, a_vm_that_is_elsewhere_ends_at_once_and_keeps_its_files) {
+TEST_F(vm_lifecycle, a_vm_placed_on_another_node_is_killed_immediately_and_keeps_its_files) {
   bring_up();
-  lifecycle_.desire(wish(want::elsewhere), 200);
+  lifecycle_.desire(next_desired(want::elsewhere), 200);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
   lifecycle_.exited({ended_by::command, "", "", false}, 210);
   EXPECT_TRUE(lifecycle_.take_actions().empty()) << "nothing is removed";
   EXPECT_EQ(lifecycle_.now(), condition::gone);
 }
 
-TEST_F(vm_lifecycle, pause_and_resume_ask_once_and_wait_for_the_answer) {
+TEST_F(vm_lifecycle, pause_and_resume_are_sent_once_and_wait_for_confirmation) {
   bring_up();
-  lifecycle_.desire(wish(want::paused), 200);
+  lifecycle_.desire(next_desired(want::paused), 200);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
   lifecycle_.tick(300);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   lifecycle_.paused(310);
   EXPECT_EQ(lifecycle_.now(), condition::paused);
-  lifecycle_.desire(wish(want::running), 400);
+  lifecycle_.desire(next_desired(want::running), 400);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::resume});
   lifecycle_.resumed(410);
   EXPECT_EQ(lifecycle_.now(), condition::running);
 }
 
-TEST_F(vm_lifecycle, a_pause_that_fails_leaves_it_running_with_the_reason) {
+TEST_F(vm_lifecycle, a_failed_pause_leaves_the_vm_running_and_sets_the_reason) {
   bring_up();
-  lifecycle_.desire(wish(want::paused), 200);
+  lifecycle_.desire(next_desired(want::paused), 200);
   drop();
   lifecycle_.remark("pause failed: QEMU did not answer in time", 5'200);
   EXPECT_EQ(lifecycle_.now(), condition::running);
   EXPECT_EQ(lifecycle_.reason(), "pause failed: QEMU did not answer in time");
-  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "not tried again before a new generation";
-  lifecycle_.desire(wish(want::paused), 6'000);
+  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "not retried until the next generation";
+  lifecycle_.desire(next_desired(want::paused), 6'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
 }
 
-TEST_F(vm_lifecycle, a_vm_wanted_paused_is_started_first) {
-  lifecycle_.desire(wish(want::paused), 0);
+TEST_F(vm_lifecycle, a_vm_whose_desired_state_is_paused_is_started_first) {
+  lifecycle_.desire(next_desired(want::paused), 0);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   lifecycle_.started(100);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
 }
 
-TEST_F(vm_lifecycle, stopping_a_paused_guest_wakes_it_so_that_it_hears) {
+TEST_F(vm_lifecycle, stopping_a_paused_guest_resumes_it_before_the_shutdown_request) {
   bring_up();
-  lifecycle_.desire(wish(want::paused), 200);
+  lifecycle_.desire(next_desired(want::paused), 200);
   lifecycle_.paused(210);
   drop();
-  lifecycle_.desire(wish(want::stopped), 300);
+  lifecycle_.desire(next_desired(want::stopped), 300);
   EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
 }
 
 TEST_F(vm_lifecycle, restart_stops_and_starts_exactly_once) {
   bring_up();
-  wish_.restarts = 1;
-  const auto d = wish(want::running);
+  desired_.restarts = 1;
+  const auto d = next_desired(want::running);
   lifecycle_.desire(d, 200);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
   lifecycle_.exited({ended_by::command, "", "", false}, 300);
@@ -470,9 +474,9 @@ TEST_F(vm_lifecycle, restart_stops_and_starts_exactly_once) {
 
 TEST_F(vm_lifecycle, start_while_stopping_starts_after_the_stop) {
   bring_up();
-  lifecycle_.desire(wish(want::stopped), 200);
+  lifecycle_.desire(next_desired(want::stopped), 200);
   drop();
-  lifecycle_.desire(wish(want::running), 300);
+  lifecycle_.desire(next_desired(want::running), 300);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   lifecycle_.exited({ended_by::command, "", "", false}, 400);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
@@ -488,9 +492,9 @@ TEST_F(vm_lifecycle, an_older_generation_is_ignored) {
   EXPECT_EQ(lifecycle_.wish().state, want::running);
 }
 
-TEST_F(vm_lifecycle, no_lease_no_start) {
+TEST_F(vm_lifecycle, a_start_requires_a_lease) {
   lifecycle_.lease(false, 0);
-  lifecycle_.desire(wish(want::running), 0);
+  lifecycle_.desire(next_desired(want::running), 0);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   EXPECT_TRUE(lifecycle_.waits_for_lease());
   lifecycle_.lease(true, 100);
@@ -498,7 +502,7 @@ TEST_F(vm_lifecycle, no_lease_no_start) {
   EXPECT_FALSE(lifecycle_.waits_for_lease());
 }
 
-TEST_F(vm_lifecycle, the_end_of_the_lease_is_no_failure_and_waits_for_the_next) {
+TEST_F(vm_lifecycle, a_vm_killed_by_lease_expiry_has_not_failed_and_waits_for_the_next_lease) {
   bring_up();
   lifecycle_.lease(false, 200);
   lifecycle_.exited({ended_by::lease, "the node's lease expired", "", false}, 210);
@@ -510,37 +514,37 @@ TEST_F(vm_lifecycle, the_end_of_the_lease_is_no_failure_and_waits_for_the_next) 
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
-TEST_F(vm_lifecycle, a_lost_lease_does_not_touch_a_running_vm_that_is_the_guards_work) {
+TEST_F(vm_lifecycle, a_running_vm_is_left_to_its_guard_when_the_lease_is_lost) {
   bring_up();
   lifecycle_.lease(false, 200);
   EXPECT_EQ(lifecycle_.now(), condition::running);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
-TEST_F(vm_lifecycle, an_adopted_vm_that_is_to_stop_is_asked_once_it_can_be_reached) {
+TEST_F(vm_lifecycle, an_adopted_vm_gets_its_shutdown_request_once_it_is_reachable) {
   lifecycle_.adopt({condition::starting, 0, 0}, 0);
-  lifecycle_.desire(wish(want::stopped), 10);
+  lifecycle_.desire(next_desired(want::stopped), 10);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   lifecycle_.started(20);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
   lifecycle_ = lifecycle{lifecycle_limits{}};
   lifecycle_.adopt({condition::starting, 0, 0}, 0);
-  lifecycle_.desire(wish(want::stopped), 10);
+  lifecycle_.desire(next_desired(want::stopped), 10);
   lifecycle_.tick(30'000);
-  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill}) << "it cannot";
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill}) << "the VM never became reachable";
   lifecycle_ = lifecycle{lifecycle_limits{}};
   lifecycle_.adopt({condition::starting, 0, 0}, 0);
-  lifecycle_.desire(wish(want::elsewhere), 10);
+  lifecycle_.desire(next_desired(want::elsewhere), 10);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
-TEST_F(vm_lifecycle, an_adopted_vm_waits_for_a_wish_and_keeps_its_history) {
+TEST_F(vm_lifecycle, an_adopted_vm_waits_for_its_desired_state_and_keeps_its_counters) {
   lifecycle_.adopt({condition::starting, 4, 2}, 0);
   lifecycle_.started(10);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
-  wish_.restarts = 4;
-  lifecycle_.desire(wish(want::running), 20);
-  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "that restart was already honoured";
+  desired_.restarts = 4;
+  lifecycle_.desire(next_desired(want::running), 20);
+  EXPECT_TRUE(lifecycle_.take_actions().empty()) << "that restart was already carried out";
   lifecycle_.exited(crash_, 30);
   EXPECT_EQ(lifecycle_.failures(), 3U);
 }

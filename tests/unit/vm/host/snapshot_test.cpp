@@ -1,4 +1,4 @@
-// Claims about snapshots of running guests, against a QEMU and an agent that are played here.
+// Tests disk snapshots of running guests. The tests simulate QEMU and the guest agent.
 #include <gtest/gtest.h>
 #include <sys/socket.h>
 
@@ -17,12 +17,12 @@ namespace {
 
 using nlohmann::json;
 
-/// Answers at once, and writes down what happened in which order.
+/// A fake QEMU that replies immediately and records the order of events.
 struct played_qemu {
   std::vector<std::string> happened;
   std::vector<std::string> drives{"scratch", "attached2"};
-  std::string refuses;       // this command
-  std::string nodes = "[]";  // that there are
+  std::string refuses;       // the command that fails
+  std::string nodes = "[]";  // the existing block nodes, as JSON
   int removed = 0;
   bool has_agent = false;
   bool paused = false;
@@ -57,7 +57,7 @@ struct played_qemu {
   std::string& drive_of(const json& a) { return drives.at(a["path"] == "/disk/1" ? 1 : 0); }
 };
 
-/// A guest's agent that does as it is told, or only says that it is there.
+/// A fake guest agent. If `answers` is false, it replies only to guest-sync.
 struct played_agent {
   unique_fd listener;
   unique_fd client;
@@ -123,7 +123,7 @@ struct snapshots : ::testing::Test {
              .done = [this](auto r) { result = std::move(r); }},
             std::move(info));
   }
-  /// Until it has ended, or for a minute of its time.
+  /// Runs the snapshot until it finishes, for at most one minute of simulated time.
   void run(disk_snapshot& s, played_agent* agent = nullptr) {
     for (const auto until = now_ms + 60'000; s.deadline() && now_ms < until; now_ms += 5) {
       s.tick(now_ms);
@@ -135,7 +135,7 @@ struct snapshots : ::testing::Test {
 
 using words = std::vector<std::string>;
 
-TEST_F(snapshots, of_one_disk_do_not_stop_the_guest) {
+TEST_F(snapshots, of_one_disk_do_not_pause_the_guest) {
   const auto s = make(1);
   start(*s);
   run(*s);
@@ -145,7 +145,7 @@ TEST_F(snapshots, of_one_disk_do_not_stop_the_guest) {
   EXPECT_FALSE(std::filesystem::exists(dir / "saved-0"));
 }
 
-TEST_F(snapshots, of_several_disks_are_of_one_moment) {
+TEST_F(snapshots, of_several_disks_capture_the_same_point_in_time) {
   const auto s = make(2);
   start(*s);
   run(*s);
@@ -155,7 +155,7 @@ TEST_F(snapshots, of_several_disks_are_of_one_moment) {
                    "cont", "connected to scratch", "connected to attached2"}));
 }
 
-TEST_F(snapshots, are_taken_while_the_agent_holds_the_file_systems_still) {
+TEST_F(snapshots, are_taken_while_the_agent_has_frozen_the_file_systems) {
   qemu.has_agent = true;
   played_agent agent{dir.path(), qemu.happened};
   const auto s = make(1);
@@ -163,13 +163,13 @@ TEST_F(snapshots, are_taken_while_the_agent_holds_the_file_systems_still) {
   run(*s, &agent);
   ASSERT_TRUE(result && *result);
   EXPECT_TRUE((*result)->frozen);
-  // It hears of the thaw when it comes to that.
+  // The thaw reaches the agent asynchronously, so its order relative to this event is not fixed.
   EXPECT_EQ(std::erase(qemu.happened, "connected to scratch"), 1U);
   EXPECT_EQ(qemu.happened, (words{"guest-fsfreeze-freeze", "connected to snapshot-filter-0",
                                   "guest-fsfreeze-thaw"}));
 }
 
-TEST_F(snapshots, do_not_wait_for_an_agent_that_says_nothing_and_thaw_it_all_the_same) {
+TEST_F(snapshots, do_not_wait_for_an_unresponsive_agent_but_still_thaw_the_guest) {
   qemu.has_agent = true;
   played_agent agent{dir.path(), qemu.happened};
   agent.answers = false;
@@ -183,14 +183,14 @@ TEST_F(snapshots, do_not_wait_for_an_agent_that_says_nothing_and_thaw_it_all_the
   ASSERT_TRUE(result && *result);
   EXPECT_FALSE((*result)->frozen);
   EXPECT_LT(now_ms, 1000 + agent_question{}.within_ms + 1000);
-  EXPECT_TRUE(s->deadline()) << "it is still to be thawed";
+  EXPECT_TRUE(s->deadline()) << "the guest still has to be thawed";
   agent.answers = true;
   run(*s, &agent);
   EXPECT_FALSE(s->deadline());
   EXPECT_EQ(qemu.happened.back(), "guest-fsfreeze-thaw");
 }
 
-TEST_F(snapshots, leave_nothing_behind_where_a_step_is_refused) {
+TEST_F(snapshots, leave_nothing_behind_when_a_step_fails) {
   qemu.refuses = "blockdev-backup";
   const auto s = make(2);
   start(*s);
@@ -201,7 +201,7 @@ TEST_F(snapshots, leave_nothing_behind_where_a_step_is_refused) {
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
-TEST_F(snapshots, are_given_up_where_there_is_no_space) {
+TEST_F(snapshots, are_aborted_when_there_is_no_space) {
   qemu.copied = false;
   const auto s = make(1);
   start(*s);
@@ -212,18 +212,18 @@ TEST_F(snapshots, are_given_up_where_there_is_no_space) {
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
-TEST_F(snapshots, that_an_earlier_node_has_left_are_taken_out) {
+TEST_F(snapshots, left_over_from_an_earlier_node_process_are_removed) {
   const auto nothing = make(1);
   nothing->clear();
   EXPECT_FALSE(nothing->deadline());
-  EXPECT_EQ(qemu.happened, words{}) << "there was none";
+  EXPECT_EQ(qemu.happened, words{}) << "no snapshot was left over";
   qemu.nodes = R"([{"node-name":"snapshot-filter-0"}])";
   const auto s = make(1);
   qemu.drives[0] = "snapshot-filter-0";
   s->clear();
   run(*s);
   EXPECT_EQ(qemu.drives[0], "scratch");
-  qemu.nodes = R"([{"node-name":"snapshot-saved-0"}])";  // it had only begun
+  qemu.nodes = R"([{"node-name":"snapshot-saved-0"}])";  // interrupted during setup
   qemu.removed = 0;
   s->clear();
   EXPECT_GT(qemu.removed, 0);

@@ -1,4 +1,4 @@
-// What QEMU's user-mode network is told about a VM.
+// Tests the options that configure QEMU's user-mode network for a VM.
 #include "runtime/vm/host/user_network.hpp"
 
 #include <gmock/gmock.h>
@@ -20,7 +20,7 @@ TEST(user_network, gateway_and_name_server_never_take_the_address_of_the_guest) 
               std::string{"ipv6=off,hostname=web,net="} + subnet + ",dhcpstart=" + address);
 }
 
-TEST(user_network, without_nat_the_guest_is_isolated_and_its_name_is_never_an_option) {
+TEST(user_network, without_nat_the_guest_is_isolated_and_its_name_cannot_inject_options) {
   EXPECT_EQ(user_network_options("", "a,restrict=off", false),
             "ipv6=off,restrict=on,hostname=a,,restrict=off");
   EXPECT_EQ(user_network_options("", std::string(33, 'a'), true), "ipv6=off");

@@ -1,4 +1,5 @@
-// The machine that a memory goes on in, who may send one, and its way between two nodes.
+// Tests the parts of a live migration: how the target rebuilds the source's machine, which node may
+// send a VM's memory, and the channel that carries the memory between two nodes.
 #include <gmock/gmock.h>
 #include <sys/socket.h>
 
@@ -43,7 +44,7 @@ machine_shape machine_there() {
   return shape;
 }
 
-TEST(machine_shape, the_machine_is_as_it_was_started_and_plugged_with_the_files_of_this_node) {
+TEST(machine_shape, the_target_has_the_sources_machine_and_hot_plugged_devices_but_local_paths) {
   auto r = machine_here();
   ASSERT_TRUE(take_shape(r, decode_shape(encode(machine_there())).value()));
   const auto argv = qemu_argv(r).value();
@@ -56,7 +57,7 @@ TEST(machine_shape, the_machine_is_as_it_was_started_and_plugged_with_the_files_
   EXPECT_THAT(argv, Contains(HasSubstr("pcie-root-port")).Times(3));
 }
 
-TEST(machine_shape, what_qemu_would_not_notice_is_refused) {
+TEST(machine_shape, mismatches_that_qemu_would_not_detect_are_rejected) {
   const auto refusal = [](const std::function<void(qemu_request&)>& change) {
     auto r = machine_here();
     change(r);
@@ -80,12 +81,13 @@ TEST(machine_shape, processors_are_compared_by_their_features_not_by_their_names
   const std::string one = R"({"cpuid-input-eax": 1, "cpuid-register": "ECX", "features": 5})";
   const std::string none = R"({"cpuid-input-eax": 7, "cpuid-register": "EBX", "features": 0})";
   const std::string more = R"({"cpuid-input-eax": 7, "cpuid-register": "EBX", "features": 32})";
-  EXPECT_TRUE(check_same_processor(with(one), with(none + "," + one))) << "a newer QEMU knows more";
+  EXPECT_TRUE(check_same_processor(with(one), with(none + "," + one)))
+      << "a newer QEMU lists more registers";
   EXPECT_EQ(check_same_processor(with(one + "," + more), with(one + "," + none)).error().message,
             "the processor model Nehalem has other features on this node");
 }
 
-TEST(machine_shape, another_node_dictates_no_option) {
+TEST(machine_shape, another_node_cannot_inject_qemu_options) {
   const auto is_taken = [](const std::function<void(machine_shape&)>& change) {
     auto shape = machine_there();
     change(shape);
@@ -99,7 +101,7 @@ TEST(machine_shape, another_node_dictates_no_option) {
   EXPECT_FALSE(decode_shape(R"({"vcpus": "many"})"));
 }
 
-TEST(live_move, only_the_node_that_runs_the_vm_asks_and_only_about_this_try) {
+TEST(live_migration, accepts_requests_only_from_the_vms_node_and_for_the_current_attempt) {
   pb::Vm vm;
   vm.set_node(1);
   vm.set_generation(7);
@@ -119,7 +121,7 @@ TEST(live_move, only_the_node_that_runs_the_vm_asks_and_only_about_this_try) {
   EXPECT_FALSE(decode_question("boot 5 7"));
 }
 
-TEST(live_move, a_run_says_why_it_cannot) {
+TEST(live_migration, reports_why_a_running_vm_cannot_be_migrated) {
   launch_plan plan;
   guard_state state;
   const auto why = [&] { return why_run_stays(plan, state).code(); };
@@ -136,7 +138,8 @@ TEST(live_move, a_run_says_why_it_cannot) {
   EXPECT_EQ(why(), pb::Why::RUN_HAS_FORWARDS);
 }
 
-/// Node 1 asks node 2, which answers "no" with an error, and "wait" never.
+/// Node 1 sends requests to node 2. Node 2 replies to "no" with an error and never replies to
+/// "wait".
 class two_channels : public ::testing::Test {
  protected:
   using result = std::pair<memory_answer, unique_fd>;
@@ -163,7 +166,7 @@ class two_channels : public ::testing::Test {
       node_id{2}, [this](node_id from, auto stream) { asked_.serve(from, std::move(stream)); }};
 };
 
-TEST_F(two_channels, the_memory_follows_the_longest_question) {
+TEST_F(two_channels, memory_can_be_sent_after_a_request_of_maximum_size) {
   const auto [said, near_end] = ask(std::string(memory_channel::text_max_bytes, 'q')).get();
   EXPECT_EQ(said.value(), "1 asks 65536");
   const auto far_end = far_end_.get_future().get();
@@ -175,7 +178,7 @@ TEST_F(two_channels, the_memory_follows_the_longest_question) {
   EXPECT_EQ(byte, 'm');
 }
 
-TEST_F(two_channels, a_refusal_keeps_its_code_and_another_node_is_not_asked) {
+TEST_F(two_channels, a_rejection_keeps_its_error_code_and_a_wrong_node_id_is_rejected) {
   const auto refused = ask("no").get();
   EXPECT_EQ(refused.first.error().code, errc::conflict);
   EXPECT_EQ(refused.first.error().message, "not now");
@@ -183,7 +186,7 @@ TEST_F(two_channels, a_refusal_keeps_its_code_and_another_node_is_not_asked) {
   EXPECT_EQ(ask("yes", node_id{3}).get().first.error().message, "this is node 2, not node 3");
 }
 
-TEST_F(two_channels, connections_are_bounded_and_end_with_their_peer) {
+TEST_F(two_channels, connections_are_limited_and_can_be_closed_per_peer) {
   std::vector<std::future<result>> waiting(memory_channel::connections_max);
   for (auto& one : waiting) one = ask("wait");
   EXPECT_THAT(ask("yes").get().first.error().message, HasSubstr("too many VMs at once"));

@@ -1,4 +1,5 @@
-// What starts a machine from a disk: tables of first sectors.
+// Tests how the firmware that a disk needs (BIOS or UEFI) is detected from the disk's first
+// sectors.
 #include "runtime/vm/qemu/firmware.hpp"
 
 #include <string_view>
@@ -27,7 +28,7 @@ struct disk {
     put(0, "\xeb\x63\x90");
     return with_mark();
   }
-  /// A GPT of blocks of that size, with these partitions.
+  /// Adds a GPT with the given partition types and block size.
   disk& with_gpt(std::initializer_list<std::string_view> types, std::size_t block = 512) {
     with_mark();
     put(446 + 4, "\xee");
@@ -44,7 +45,7 @@ struct disk {
   }
 };
 
-TEST(firmware, is_told_by_boot_code_and_partitions) {
+TEST(firmware, is_detected_from_boot_code_and_partitions) {
   const struct {
     const char* what;
     std::string head;
@@ -52,23 +53,23 @@ TEST(firmware, is_told_by_boot_code_and_partitions) {
   } rows[] = {
       {"nothing", disk{}.bytes, pb::FIRMWARE_NONE},
       {"less than a sector", "x", pb::FIRMWARE_NONE},
-      {"a file system on all of it",
+      {"a file system on the whole disk",
        [] {
          disk d;
          d.put(0x438, "\x53\xef");
          return d.bytes;
        }(),
        pb::FIRMWARE_NONE},
-      {"partitions alone", disk{}.with_mark().bytes, pb::FIRMWARE_NONE},
+      {"only a partition table", disk{}.with_mark().bytes, pb::FIRMWARE_NONE},
       {"an installed system with an MBR", disk{}.with_code().bytes, pb::FIRMWARE_BIOS},
-      {"an image for clouds", disk{}.with_code().with_gpt({grub, efi}).bytes, pb::FIRMWARE_BOTH},
-      {"a GPT alone", disk{}.with_gpt({}).bytes, pb::FIRMWARE_NONE},
+      {"a cloud image", disk{}.with_code().with_gpt({grub, efi}).bytes, pb::FIRMWARE_BOTH},
+      {"only a GPT", disk{}.with_gpt({}).bytes, pb::FIRMWARE_NONE},
       {"installed by UEFI", disk{}.with_gpt({efi}).bytes, pb::FIRMWARE_UEFI},
       {"the same over an old MBR, as Windows leaves it", disk{}.with_code().with_gpt({efi}).bytes,
        pb::FIRMWARE_UEFI},
-      {"blocks of 4096", disk{}.with_gpt({efi}, 4096).bytes, pb::FIRMWARE_UEFI},
+      {"4096-byte blocks", disk{}.with_gpt({efi}, 4096).bytes, pb::FIRMWARE_UEFI},
       {"GPT and GRUB, without EFI", disk{}.with_code().with_gpt({grub}).bytes, pb::FIRMWARE_BIOS},
-      {"a CD for sticks",
+      {"a hybrid ISO for USB sticks",
        [] {
          auto d = disk{}.with_code().with_gpt({efi});
          d.put(32769, "CD001");
@@ -79,18 +80,19 @@ TEST(firmware, is_told_by_boot_code_and_partitions) {
   for (const auto& r : rows) EXPECT_EQ(firmware_of(r.head), r.needs) << r.what;
 }
 
-TEST(firmware, a_made_up_table_is_read_within_what_there_is) {
+TEST(firmware, a_corrupt_partition_table_is_not_read_out_of_bounds) {
   auto d = disk{}.with_code().with_gpt({efi});
   d.put(512 + 72, "\xff\xff\xff\xff\xff\xff\xff\xff");
-  EXPECT_EQ(firmware_of(d.bytes), pb::FIRMWARE_BIOS) << "there is boot code, and nothing else";
+  EXPECT_EQ(firmware_of(d.bytes), pb::FIRMWARE_BIOS) << "only the boot code is usable";
   d.put(512 + 72, "\x02\0\0\0\0\0\0\0"sv);
   d.put(512 + 80, "\xff\xff\xff\xff\xff\xff\xff\xff");
   EXPECT_EQ(firmware_of(d.bytes), pb::FIRMWARE_BIOS);
   d.put(0, "\0"sv);
-  EXPECT_EQ(firmware_of(d.bytes), pb::FIRMWARE_UEFI) << "nothing says that it is a disk of data";
+  EXPECT_EQ(firmware_of(d.bytes), pb::FIRMWARE_UEFI)
+      << "an unreadable table does not prove that this is a data disk";
 }
 
-TEST(firmware, of_a_qcow2_is_that_of_the_disk_in_it) {
+TEST(firmware, is_detected_from_the_guest_data_of_a_qcow2_image) {
   const temp_dir dir;
   std::string image(4 * 65536, '\0');
   const auto put = [&](std::size_t at, std::string_view what) {
@@ -98,15 +100,15 @@ TEST(firmware, of_a_qcow2_is_that_of_the_disk_in_it) {
   };
   put(0, "QFI\xfb\0\0\0\3"sv);
   put(20, "\0\0\0\x10"sv);
-  put(40, "\0\0\0\0\0\1\0\0"sv);           // the first table
-  put(65536, "\x80\0\0\0\0\2\0\0"sv);      // the second
-  put(2 * 65536, "\x80\0\0\0\0\3\0\0"sv);  // the disk's beginning
+  put(40, "\0\0\0\0\0\1\0\0"sv);           // offset of the L1 table
+  put(65536, "\x80\0\0\0\0\2\0\0"sv);      // offset of the L2 table
+  put(2 * 65536, "\x80\0\0\0\0\3\0\0"sv);  // offset of the disk's first cluster
   put(3 * 65536, disk{}.with_gpt({efi}).bytes);
   ASSERT_TRUE(write_file(dir / "d", image, false));
   EXPECT_EQ(firmware_of(head_of_disk(dir / "d", "qcow2")), pb::FIRMWARE_UEFI);
   put(2 * 65536, "\x40\0\0\0\0\3\0\0"sv);
   ASSERT_TRUE(write_file(dir / "d", image, false));
-  EXPECT_EQ(head_of_disk(dir / "d", "qcow2"), "") << "compressed: nobody knows";
+  EXPECT_EQ(head_of_disk(dir / "d", "qcow2"), "") << "a compressed cluster cannot be read";
   EXPECT_EQ(head_of_disk(dir / "none", "raw"), "");
 }
 

@@ -1,4 +1,4 @@
-// Disk images that people have: what is taken, and what the others are told.
+// Tests which disk image formats are accepted, and the errors and hints for the other formats.
 #include "runtime/vm/qemu/image.hpp"
 
 #include <cstdlib>
@@ -18,7 +18,7 @@ class images : public ::testing::Test {
     EXPECT_TRUE(write_file(dir_ / name, text, false));
     return dir_ / name;
   }
-  /// With qemu-img, whose headers are those that people have.
+  /// Runs qemu-img, so that the test images have real headers. Returns true on success.
   bool make(const std::string& words) {
     const auto command = "cd '" + dir_.path() + "' && qemu-img " + words + " >/dev/null 2>&1";
     return std::system(command.c_str()) == 0;
@@ -26,7 +26,7 @@ class images : public ::testing::Test {
   temp_dir dir_;
 };
 
-TEST_F(images, what_is_no_image_is_refused_with_the_command_that_makes_one) {
+TEST_F(images, an_unsupported_file_is_rejected_with_a_command_that_converts_it) {
   struct row {
     std::string text;
     const char* what;
@@ -68,12 +68,13 @@ TEST_F(images, what_is_no_image_is_refused_with_the_command_that_makes_one) {
     EXPECT_NE(format.error().hint.find(r.remedy), std::string::npos) << format.error().hint;
   }
   iso.replace(510, 2, "\x55\xaa");
-  EXPECT_EQ(find_image_format(file("x.img", iso)).value_or("refused"), "raw") << "for sticks, too";
+  EXPECT_EQ(find_image_format(file("x.img", iso)).value_or("refused"), "raw")
+      << "a hybrid ISO is a bootable disk";
   EXPECT_EQ(find_image_format(file("x.img", std::string(512, '\0'))).value_or("refused"), "raw");
   EXPECT_EQ(find_image_format(dir_ / "none").error().code, errc::not_found);
 }
 
-TEST_F(images, the_command_of_a_hint_does_what_it_says_as_it_is_typed) {
+TEST_F(images, the_command_in_a_hint_works_exactly_as_printed) {
   const std::string disk(1 << 20, 'd');
   const auto run = [&](const std::string& command) {
     const auto quiet = "cd '" + dir_.path() + "' && (" + command + ") >/dev/null 2>&1";
@@ -90,7 +91,7 @@ TEST_F(images, the_command_of_a_hint_does_what_it_says_as_it_is_typed) {
         const auto odd = dir_ / (name + (is_packed && keeps_suffix ? suffix : ""));
         const auto made = is_packed ? pack.substr(0, pack.rfind(' ')) + " -c disk >packed"
                                     : pack + " -f raw disk packed";
-        if (!run(made)) continue;  // it is not installed
+        if (!run(made)) continue;  // the tool is not installed
         std::filesystem::rename(dir_ / "packed", odd);
         const auto refused = find_image_format(odd);
         ASSERT_FALSE(refused) << odd;
@@ -101,7 +102,7 @@ TEST_F(images, the_command_of_a_hint_does_what_it_says_as_it_is_typed) {
         for (const auto& there : std::filesystem::directory_iterator{dir_.path()})
           images += there.path() != dir_ / "disk" && find_image_format(there.path()) ? 1 : 0;
         EXPECT_EQ(images, 1) << command;
-        EXPECT_FALSE(find_image_format(odd)) << "it is as it was";
+        EXPECT_FALSE(find_image_format(odd)) << "the original file is unchanged";
         for (const auto& there : std::filesystem::directory_iterator{dir_.path()})
           std::filesystem::remove(there.path());
         ++tried;
@@ -110,7 +111,7 @@ TEST_F(images, the_command_of_a_hint_does_what_it_says_as_it_is_typed) {
   EXPECT_GT(tried, 0);
 }
 
-TEST_F(images, a_file_that_the_header_names_is_opened_only_where_the_user_names_it) {
+TEST_F(images, a_file_referenced_by_the_header_is_allowed_only_if_the_user_lists_it) {
   if (!make("create -f raw base.raw 1M")) GTEST_SKIP() << "qemu-img is not installed";
   ASSERT_TRUE(make("create -f qcow2 alone 1M"));
   ASSERT_TRUE(make("create -f qcow2 -b base.raw -F raw middle"));
@@ -119,7 +120,7 @@ TEST_F(images, a_file_that_the_header_names_is_opened_only_where_the_user_names_
   EXPECT_EQ(find_image_format(dir_ / "top").value_or("refused"), "qcow2");
   EXPECT_TRUE(check_named_files(dir_ / "alone", {}));
   const auto refused = check_named_files(dir_ / "top", {dir_ / "middle"});
-  ASSERT_FALSE(refused) << "what the second one names counts, too";
+  ASSERT_FALSE(refused) << "the backing file's own backing file is checked too";
   EXPECT_NE(refused.error().message.find("base.raw"), std::string::npos) << refused.error().message;
   EXPECT_NE(refused.error().hint.find("qemu-img convert"), std::string::npos);
   EXPECT_TRUE(check_named_files(dir_ / "top", {dir_ / "base.raw", dir_ / "middle"}));
@@ -127,7 +128,8 @@ TEST_F(images, a_file_that_the_header_names_is_opened_only_where_the_user_names_
   EXPECT_TRUE(check_named_files(dir_ / "apart", {dir_ / "outside"}));
   ASSERT_TRUE(make("rebase -u -b top -F qcow2 alone"));
   ASSERT_TRUE(make("rebase -u -b alone -F qcow2 top"));
-  EXPECT_FALSE(check_named_files(dir_ / "top", {dir_ / "top", dir_ / "alone"})) << "it ends";
+  EXPECT_FALSE(check_named_files(dir_ / "top", {dir_ / "top", dir_ / "alone"}))
+      << "a cycle is rejected";
 }
 
 }  // namespace

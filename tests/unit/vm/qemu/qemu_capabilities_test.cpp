@@ -1,4 +1,5 @@
-// Claims about what QEMU offers, and what of that a VM is started with.
+// Tests how QEMU's CPU models and machine types are detected, and which of them a VM is started
+// with.
 #include "runtime/vm/qemu/qemu_capabilities.hpp"
 
 #include <gmock/gmock.h>
@@ -14,7 +15,7 @@ namespace {
 
 using ::testing::ElementsAre;
 
-TEST(an_offer, has_the_known_models_that_lack_nothing_and_the_versions_of_q35_in_order) {
+TEST(qemu_capabilities, list_fully_supported_known_cpu_models_and_sorted_q35_versions) {
   const auto offer = offer_in(
       "qemu: a warning\n"
       R"({"return": {}})"
@@ -32,14 +33,14 @@ TEST(an_offer, has_the_known_models_that_lack_nothing_and_the_versions_of_q35_in
             "AuthenticAMD");
 }
 
-TEST(an_offer, of_a_real_qemu_has_a_model_and_a_machine) {
+TEST(qemu_capabilities, of_a_real_qemu_include_a_cpu_model_and_a_machine_type) {
   if (detect_qemu().binary.empty()) GTEST_SKIP() << "there is no QEMU";
   const auto offer = ask_for_offer(detect_qemu().binary, "tcg");
   EXPECT_THAT(offer.cpus, ::testing::Contains("Westmere-v1"));
   EXPECT_THAT(offer.types, ::testing::Contains("pc-q35-6.0"));
 }
 
-TEST(an_offer, gives_an_emulated_guest_a_source_of_entropy) {
+TEST(qemu_capabilities, give_an_emulated_guest_a_source_of_entropy) {
   pb::Vm vm;
   vm.mutable_machine()->set_cpu("Westmere-v1");
   vm.mutable_machine()->set_address_bits(40);
@@ -51,7 +52,7 @@ TEST(an_offer, gives_an_emulated_guest_a_source_of_entropy) {
             "phys-bits=40");
 }
 
-TEST(an_offer, decides_what_a_vm_is_started_with_which_its_command_line_tells_again) {
+TEST(qemu_capabilities, determine_the_machine_which_can_be_read_back_from_the_command_line) {
   const qemu_capabilities offer{{"Haswell-v4"}, {"pc-q35-7.2"}, "Intel", 46};
   const auto started = [&](const std::string& cpu, const std::string& type) {
     pb::Vm vm;
@@ -72,7 +73,8 @@ TEST(an_offer, decides_what_a_vm_is_started_with_which_its_command_line_tells_ag
   };
   EXPECT_EQ(started("Haswell-v4", "pc-q35-7.2"), "Haswell-v4 39 pc-q35-7.2");
   EXPECT_EQ(started("", ""), " 46 ") << "as in earlier releases";
-  EXPECT_EQ(started("EPYC-v1", "pc-q35-9.0"), " 46 ") << "the host has changed since";
+  EXPECT_EQ(started("EPYC-v1", "pc-q35-9.0"), " 46 ")
+      << "the host does not support the recorded machine";
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// QEMU's command line: what a typed request becomes, and what is refused.
+// Tests how a qemu_request is turned into QEMU's command line, and which requests are rejected.
 #include "runtime/vm/qemu/qemu.hpp"
 
 #include <algorithm>
@@ -26,7 +26,7 @@ qemu_request request() {
   return r;
 }
 
-/// The value behind an option, or "".
+/// Returns the value that follows the option `name`, or an empty string.
 std::string option(const std::vector<std::string>& argv, const std::string& name) {
   const auto at = std::find(argv.begin(), argv.end(), name);
   return at == argv.end() || at + 1 == argv.end() ? "" : *(at + 1);
@@ -35,7 +35,7 @@ bool has(const std::vector<std::string>& argv, const std::string& word) {
   return std::find(argv.begin(), argv.end(), word) != argv.end();
 }
 
-TEST(qemu_argv, the_whole_line_of_the_default_guest) {
+TEST(qemu_argv, builds_the_complete_command_line_for_the_default_guest) {
   const auto argv = qemu_argv(request());
   ASSERT_TRUE(argv);
   const std::vector<std::string> expected{
@@ -92,7 +92,7 @@ TEST(qemu_argv, the_whole_line_of_the_default_guest) {
   EXPECT_EQ(*argv, expected);
 }
 
-TEST(qemu_argv, a_microvm_without_a_place_for_the_balloon_starts_without_it) {
+TEST(qemu_argv, a_microvm_without_a_free_slot_starts_without_the_balloon) {
   auto r = request();
   r.accelerator = "kvm";
   r.links.resize(8, {"52:54:00:00:00:01", 0});
@@ -105,7 +105,7 @@ TEST(qemu_argv, a_microvm_without_a_place_for_the_balloon_starts_without_it) {
   EXPECT_FALSE(has_balloon());
 }
 
-TEST(qemu_argv, kvm_with_a_kernel_is_a_microvm_and_a_disk_alone_is_not) {
+TEST(qemu_argv, kvm_with_a_kernel_uses_microvm_and_booting_from_disk_does_not) {
   auto r = request();
   r.accelerator = "kvm";
   EXPECT_EQ(option(*qemu_argv(r), "-machine"), "microvm,acpi=on");
@@ -119,7 +119,7 @@ TEST(qemu_argv, kvm_with_a_kernel_is_a_microvm_and_a_disk_alone_is_not) {
   EXPECT_EQ(option(*argv, "-device"), "virtio-blk-pci,drive=disk0,id=disk-disk0");
 }
 
-TEST(qemu_argv, a_users_text_stays_one_value) {
+TEST(qemu_argv, user_input_cannot_inject_options) {
   auto r = request();
   r.append = "root=/dev/vda -monitor stdio,server";
   r.disk_image = "/d/a,readonly=off,b.img";
@@ -135,7 +135,7 @@ TEST(qemu_argv, a_users_text_stays_one_value) {
   EXPECT_EQ(option(*qemu_argv(r), "-append"), "panic=1 no_timer_check console=hvc0");
 }
 
-TEST(qemu_argv, what_a_guest_gives_back_is_free_where_that_can_be) {
+TEST(qemu_argv, blocks_that_the_guest_discards_are_freed_where_possible) {
   auto r = request();
   r.disks.push_back({"/d/disks/1/data", {}});
   const auto has_word = [&](const char* part) {
@@ -145,7 +145,8 @@ TEST(qemu_argv, what_a_guest_gives_back_is_free_where_that_can_be) {
   EXPECT_TRUE(has_word("filename=/d/disks/1/data,discard=unmap"));
   EXPECT_FALSE(has_word("discard=off"));
   r.copied = true;
-  EXPECT_TRUE(has_word("drive=scratch,id=disk-scratch,discard=off")) << "QEMU would drop it";
+  EXPECT_TRUE(has_word("drive=scratch,id=disk-scratch,discard=off"))
+      << "QEMU would drop the discard request";
   EXPECT_TRUE(has_word("filename=/d/disks/1/data,discard=unmap,detect-zeroes=unmap"));
 }
 
@@ -164,7 +165,7 @@ TEST(qemu_argv, memory_is_rounded_up_to_whole_mebibytes) {
   EXPECT_EQ(option(*qemu_argv(r), "-m"), "size=65M");
 }
 
-TEST(qemu_argv, what_is_refused) {
+TEST(qemu_argv, rejects_invalid_requests) {
   struct row {
     const char* why;
     std::function<void(qemu_request&)> change;
@@ -205,8 +206,8 @@ TEST(qemu_argv, what_is_refused) {
   }
 }
 
-TEST(qemu_argv, memory_that_may_come_is_what_a_processor_can_address) {
-  // Tried with QEMU 7.2: `-cpu max,phys-bits=36` starts with 12 GiB, and not with 16.
+TEST(qemu_argv, hot_pluggable_memory_is_limited_by_the_address_bits) {
+  // Verified with QEMU 7.2: `-cpu max,phys-bits=36` starts with 12 GiB, but not with 16 GiB.
   EXPECT_EQ(memory_within(36), 12 * limits::GiB);
   EXPECT_EQ(memory_within(39), 460 * limits::GiB);
   EXPECT_EQ(memory_within(40), 960 * limits::GiB);
@@ -214,7 +215,7 @@ TEST(qemu_argv, memory_that_may_come_is_what_a_processor_can_address) {
   EXPECT_GT(memory_within(46), 30'000 * limits::GiB);
 }
 
-TEST(qemu_files, each_missing_or_odd_file_is_named) {
+TEST(qemu_files, errors_name_the_missing_or_irregular_file) {
   const temp_dir dir;
   ASSERT_TRUE(write_file(dir / "k", "kernel", false));
   auto r = request();

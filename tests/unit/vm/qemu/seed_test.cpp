@@ -1,4 +1,4 @@
-// What a guest with cloud-init finds at its first boot.
+// Tests the cloud-init seed that a guest reads at its first boot.
 #include "runtime/vm/qemu/seed.hpp"
 
 #include <gmock/gmock.h>
@@ -29,14 +29,14 @@ std::size_t count(const std::string& text, std::string_view what) {
   return n;
 }
 
-TEST(seed, waits_for_the_first_link_and_for_no_other) {
+TEST(seed, makes_the_guest_wait_only_for_the_first_nic) {
   const auto seed = make_seed(guest(3), "id", true);
   EXPECT_EQ(count(seed, "dhcp4"), 3U);
   EXPECT_EQ(count(seed, "optional"), 2U);
   EXPECT_EQ(count(make_seed(guest(1), "id", true), "optional"), 0U);
 }
 
-TEST(seed, says_where_the_names_of_other_vms_are_found) {
+TEST(seed, configures_dhcp_and_the_search_domain_for_vm_names) {
   auto vm = guest(1);
   const auto seed = make_seed(vm, "id", true);
   EXPECT_THAT(seed, HasSubstr("\"dhcp4\": true"));
@@ -44,16 +44,16 @@ TEST(seed, says_where_the_names_of_other_vms_are_found) {
   EXPECT_THAT(seed, HasSubstr("\"set-name\": \"eth0\""));
   EXPECT_THAT(seed, HasSubstr("\"vm.internal\""));
   EXPECT_THAT(make_seed(vm, "id", false), Not(HasSubstr("ethernets")))
-      << "the link that QEMU makes has another address";
+      << "QEMU's user-mode NIC has a different address";
   vm.mutable_nics(0)->clear_address();
-  EXPECT_THAT(make_seed(vm, "id", true), Not(HasSubstr("ethernets"))) << "it is on a LAN";
+  EXPECT_THAT(make_seed(vm, "id", true), Not(HasSubstr("ethernets"))) << "the NIC is on a LAN";
 }
 
-TEST(seed, another_address_is_looked_at_with_the_next_boot) {
+TEST(seed, applies_the_network_configuration_at_every_boot) {
   EXPECT_THAT(make_seed(guest(1), "id", true), HasSubstr("\"boot-new-instance\", \"boot\""));
 }
 
-TEST(seed, a_guest_of_an_earlier_release_keeps_the_names_of_its_links) {
+TEST(seed, a_guest_from_an_earlier_release_keeps_its_nic_names) {
   auto vm = guest(1);
   vm.mutable_spec()->clear_boots_own_disk();
   EXPECT_THAT(make_seed(vm, "id", true), Not(HasSubstr("ethernets")));
@@ -67,7 +67,7 @@ TEST(seed, a_guest_of_an_earlier_release_keeps_the_names_of_its_links) {
   EXPECT_THAT(seed, Not(HasSubstr("boot-new-instance")));
 }
 
-TEST(seed, opens_ssh_for_a_password_where_that_is_asked_for) {
+TEST(seed, enables_ssh_password_login_only_on_request) {
   auto vm = guest(1);
   vm.mutable_spec()->mutable_first_boot()->set_password_hash("$6$x$y");
   EXPECT_THAT(make_seed(vm, "id", true), Not(HasSubstr("ssh_pwauth")));
@@ -75,7 +75,7 @@ TEST(seed, opens_ssh_for_a_password_where_that_is_asked_for) {
   EXPECT_THAT(make_seed(vm, "id", true), HasSubstr("\"ssh_pwauth\": true"));
 }
 
-TEST(seed, lets_root_in_where_that_is_the_user) {
+TEST(seed, allows_root_login_only_if_the_user_is_root) {
   auto vm = guest(1);
   vm.mutable_spec()->mutable_first_boot()->set_user("me");
   EXPECT_THAT(make_seed(vm, "id", true), Not(HasSubstr("disable_root")));

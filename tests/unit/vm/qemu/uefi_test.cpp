@@ -1,4 +1,5 @@
-// UEFI's variables, what a start makes of a firmware disk, and what is heard of OVMF.
+// Tests the UEFI variable store, how a VM start updates the firmware disk, and how OVMF's console
+// output is parsed.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -40,7 +41,7 @@ uefi_variables with(std::initializer_list<uefi_variable> all) {
   return out;
 }
 
-TEST(uefi_variables, without_any_are_the_file_of_ovmf_and_those_with_keys_are_read) {
+TEST(uefi_variables, an_empty_store_equals_ovmfs_template_and_a_store_with_keys_is_parsed) {
   const auto keys = find_ovmf().keys;
   if (keys.empty()) GTEST_SKIP() << "ovmf is not installed";
   EXPECT_TRUE(uefi_variables{}.bytes().value() ==
@@ -52,7 +53,7 @@ TEST(uefi_variables, without_any_are_the_file_of_ovmf_and_those_with_keys_are_re
   EXPECT_TRUE(uefi_variables::read(read.bytes().value())->all() == read.all());
 }
 
-TEST(uefi_variables, that_were_being_replaced_count_until_the_new_one_is_whole) {
+TEST(uefi_variables, a_variable_being_replaced_keeps_its_old_value_until_the_new_one_is_complete) {
   constexpr std::size_t first = 100;
   constexpr std::size_t second = first + 68;
   constexpr std::size_t state = 2;
@@ -73,19 +74,19 @@ TEST(uefi_variables, that_were_being_replaced_count_until_the_new_one_is_whole) 
   EXPECT_EQ(values('\x3c', '\x3d'), "");
 }
 
-TEST(uefi_variables, get_a_boot_entry_in_front_of_the_others) {
+TEST(uefi_variables, a_new_boot_entry_comes_first_in_the_boot_order) {
   auto v = with({variable(u"Boot0000", "x"), variable(u"BootOrder", std::string(2, '\0'))});
   v.add_boot_entry({1, 2048, 4096, "abcd"}, "/a", "\xc3\xa4");
   EXPECT_EQ(hex_of(v.find(uefi_guid(global), u"BootOrder")->value), "01000000");
   EXPECT_EQ(hex_of(v.find(uefi_guid(global), u"Boot0001")->value),
-            "010000003800e4000000"  // active, the path's length, the title
+            "010000003800e4000000"                              // active flag, path length, title
             "04012a000100000000080000000000000010000000000000"  // the partition
             "616263640000000000000000000000000101"
             "04040a005c0061000000"  // the file
             "7fff0400");
 }
 
-TEST(uefi_variables, that_a_guest_has_damaged_are_refused_or_read_within_the_store) {
+TEST(uefi_variables, a_store_damaged_by_the_guest_is_rejected_or_read_within_bounds) {
   auto v = with({variable(u"PK", "key")});
   v.trust(key_list::db, "one");
   v.trust(key_list::db, "one");
@@ -109,7 +110,7 @@ TEST(uefi_variables, that_a_guest_has_damaged_are_refused_or_read_within_the_sto
   EXPECT_EQ(v.bytes().error().code, errc::too_large);
 }
 
-TEST(keys_of_2023, have_the_fingerprints_of_the_manual) {
+TEST(keys_of_2023, match_the_fingerprints_in_the_manual) {
   std::vector<std::string> found;
   for (const auto& key : keys_of_2023()) {
     sha256 sum;
@@ -148,8 +149,8 @@ struct firmware_disk : ::testing::Test {
     v.set(one);
     put(0, v.bytes().value());
   }
-  uefi_variables start(const firmware_wish& wish) const {
-    const auto done = fit_firmware_disk(dir / "disk", wish, dir / "keys");
+  uefi_variables start(const firmware_wish& wanted) const {
+    const auto done = fit_firmware_disk(dir / "disk", wanted, dir / "keys");
     EXPECT_TRUE(done) << done.error().message;
     return uefi_variables::read(bytes()).value();
   }
@@ -158,7 +159,7 @@ struct firmware_disk : ::testing::Test {
   }
 };
 
-TEST_F(firmware_disk, gains_and_loses_keys_with_secure_boot_and_keeps_the_rest) {
+TEST_F(firmware_disk, toggling_secure_boot_adds_or_removes_keys_and_keeps_other_variables) {
   EXPECT_TRUE(start({}).all().empty());
   guest_writes(variable(u"Boot0007", "debian"));
   const auto secure = start({.secure = true});
@@ -168,20 +169,20 @@ TEST_F(firmware_disk, gains_and_loses_keys_with_secure_boot_and_keeps_the_rest) 
   EXPECT_TRUE(start({}).all() == with({variable(u"Boot0007", "debian")}).all());
 }
 
-TEST_F(firmware_disk, of_an_imported_machine_gets_new_keys_only_when_asked_and_once) {
+TEST_F(firmware_disk, an_imported_vm_gets_new_keys_only_on_request_and_only_once) {
   put(0, with({variable(u"PK", "its own")}).bytes().value());
   EXPECT_TRUE(start({.secure = true}).certificates(key_list::db).empty());
   const auto renewed = start({.secure = true, .keys_index = 9});
   EXPECT_EQ(renewed.certificates(key_list::db).size(), 3U);
   EXPECT_EQ(renewed.find(uefi_guid(global), u"PK")->value, "its own");
-  put(0, uefi_variables{}.bytes().value());  // its owner has removed them in the firmware's menu
+  put(0, uefi_variables{}.bytes().value());  // The owner has removed the keys in the firmware menu.
   const auto before = bytes();
   start({.secure = true, .keys_index = 9});
-  start({.secure = true});  // a clone
+  start({.secure = true});  // as a clone would start
   EXPECT_TRUE(bytes() == before);
 }
 
-TEST_F(firmware_disk, that_is_damaged_stays_as_it_is_until_it_is_reset) {
+TEST_F(firmware_disk, a_damaged_disk_stays_unchanged_until_it_is_reset) {
   start({});
   put(40, "oops");
   const auto before = bytes();
@@ -197,25 +198,25 @@ TEST_F(firmware_disk, that_is_damaged_stays_as_it_is_until_it_is_reset) {
   EXPECT_FALSE(has_entry(start({.secure = true, .variables_index = 6})));
 }
 
-TEST_F(firmware_disk, never_starts_secure_without_keys) {
+TEST_F(firmware_disk, secure_boot_never_starts_without_keys) {
   ASSERT_TRUE(write_file(dir / "keys", uefi_variables{}.bytes().value(), false));
   const auto refused = fit_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
   ASSERT_FALSE(refused);
   EXPECT_THAT(refused.error().message, HasSubstr("has no keys for secure boot"));
 }
 
-TEST_F(firmware_disk, is_whole_after_a_power_cut_amid_a_change) {
+TEST_F(firmware_disk, recovers_from_a_power_cut_during_a_change) {
   start({});
   guest_writes(variable(u"Boot0007", "debian"));
   const auto wanted = start({.secure = true});
-  put(uefi_flash_bytes, "blixard-uefi 1");  // as it says while the variables are written
+  put(uefi_flash_bytes, "blixard-uefi 1");  // the marker for a write in progress
   put(0, std::string(4096, 'x'));
   EXPECT_TRUE(start({.secure = true}).all() == wanted.all());
 }
 
 // ---------------------------------------------------------------- QEMU and OVMF
 
-TEST(a_machine_with_uefi, is_no_microvm_and_its_firmware_disk_takes_no_device_or_port) {
+TEST(a_machine_with_uefi, is_not_a_microvm_and_its_firmware_disk_uses_no_device_or_port) {
   qemu_request r;
   r.accelerator = "kvm";
   r.memory_bytes = 256 << 20;
@@ -238,7 +239,7 @@ TEST(a_machine_with_uefi, is_no_microvm_and_its_firmware_disk_takes_no_device_or
   EXPECT_THAT(qemu_argv(r).value(), Contains("driver=cfi.pflash01,property=secure,value=on"));
 }
 
-TEST(uefi_watch, tells_what_ovmf_has_said_in_whatever_pieces) {
+TEST(uefi_watch, detects_boot_problems_however_ovmfs_output_is_split) {
   const std::string disk = "Boot0001 \"UEFI Misc Device\" from PciRoot(0x0)/Pci(0x1,0x0)";
   const std::string shell = "Boot0002 \"EFI Internal Shell\" from Fv(7CB8BDC9)/FvFile(7C04A583)";
   const auto failed = [](const std::string& what, const char* why) {

@@ -1,4 +1,4 @@
-// Claims about the machine that Windows gets.
+// Tests the virtual hardware that a Windows guest gets.
 #include "runtime/vm/qemu/windows.hpp"
 
 #include <gmock/gmock.h>
@@ -44,7 +44,7 @@ qemu_request request_of(const pb::Vm& of, const char* accelerator = "tcg") {
 
 std::vector<std::string> argv_of(const qemu_request& r) { return qemu_argv(r).value(); }
 
-TEST(windows, begins_with_devices_that_it_has_drivers_for) {
+TEST(windows, starts_with_devices_that_have_built_in_drivers) {
   EXPECT_THAT(argv_of(request_of(windows_vm())),
               IsSupersetOf({"ide-hd,drive=scratch,id=disk-scratch,bootindex=1,bus=ide.0",
                             "ide-cd,drive=seed,id=disk-seed,bus=ide.1",
@@ -54,7 +54,7 @@ TEST(windows, begins_with_devices_that_it_has_drivers_for) {
                             "base=1970-01-02T01:00:00,driftfix=slew"}));
 }
 
-TEST(windows, gets_a_virtio_disk_once_that_very_disk_has_the_driver_and_such_links_when_told) {
+TEST(windows, gets_a_virtio_disk_once_that_disk_has_the_driver_and_virtio_nics_on_request) {
   auto pc = windows_vm();
   pc.mutable_windows()->set_virtio_disk(pc.disks(0).id());
   const auto argv = argv_of(request_of(pc));
@@ -65,25 +65,25 @@ TEST(windows, gets_a_virtio_disk_once_that_very_disk_has_the_driver_and_such_lin
   EXPECT_TRUE(windows_machine_of(pc).sata_disk);
   pc.mutable_spec()->clear_hardware();
   pc.mutable_disks(0)->set_id(std::string(16, 'b'));
-  EXPECT_TRUE(windows_machine_of(pc).sata_disk) << "a snapshot was put back";
+  EXPECT_TRUE(windows_machine_of(pc).sata_disk) << "a snapshot was restored";
   EXPECT_THAT(argv_of(request_of(windows_vm(pb::HARDWARE_VIRTIO))),
               Contains("virtio-net-pci,addr=1d.0,multifunction=on,netdev=net0,"
                        "mac=02:00:00:00:00:01,host_mtu=1400"));
 }
 
-TEST(windows, has_hyper_v_under_kvm_alone) {
+TEST(windows, gets_hyper_v_enlightenments_only_under_kvm) {
   EXPECT_THAT(argv_of(request_of(windows_vm(), "kvm")), Contains(StartsWith("host,hv-relaxed,")));
   EXPECT_THAT(argv_of(request_of(windows_vm())), Not(Contains(HasSubstr("hv-"))));
   EXPECT_THAT(argv_of(request_of({}, "kvm")), Not(Contains(HasSubstr("hv-"))));
 }
 
-TEST(windows, has_another_generation_id_whenever_its_disk_may_have_gone_back) {
+TEST(windows, gets_a_new_generation_id_whenever_its_disk_may_have_been_rolled_back) {
   auto pc = windows_vm();
   std::set<std::string> ids;
   const auto is_new = [&] { return ids.insert(windows_machine_of(pc).generation_id).second; };
   EXPECT_TRUE(is_new());
   pc.set_placed_index(7);
-  EXPECT_FALSE(is_new()) << "on another node with all its writes";
+  EXPECT_FALSE(is_new()) << "the VM changed nodes without losing writes";
   pc.mutable_spec()->set_copy_lag_seconds(5);
   EXPECT_TRUE(is_new());
   pc.mutable_windows()->set_losses(1);
@@ -92,14 +92,14 @@ TEST(windows, has_another_generation_id_whenever_its_disk_may_have_gone_back) {
   EXPECT_TRUE(is_new());
 }
 
-TEST(windows, goes_on_from_its_memory_with_the_devices_that_it_had) {
+TEST(windows, resumes_from_saved_memory_with_its_original_devices) {
   const auto shape = decode_shape(encode(shape_of(request_of(windows_vm())))).value();
   auto there = request_of(windows_vm(pb::HARDWARE_VIRTIO));
   ASSERT_TRUE(take_shape(there, shape));
   EXPECT_EQ(there.windows, windows_machine_of(windows_vm()));
 }
 
-TEST(windows, finds_its_clock_as_it_has_left_it) {
+TEST(windows, keeps_its_clock_offset_across_starts) {
   auto pc = windows_vm();
   EXPECT_EQ(windows_clock_seconds(pc, 1000, 3600), 4600);
   pc.mutable_windows()->mutable_last()->set_clock_offset_seconds(0);
