@@ -1,4 +1,4 @@
-// A host whose /proc and /sys are files of a test.
+// A fake host for tests, whose /proc and /sys are ordinary files.
 #pragma once
 
 #include <filesystem>
@@ -10,7 +10,7 @@
 
 namespace blixard::vm::test {
 
-/// A host's files under a directory of their own.
+/// Stores the host's files under a temporary root directory.
 struct made_up_host {
   void write(const std::string& path, const std::string& text) const {
     const auto where = std::filesystem::path(root.path() + path);

@@ -1,4 +1,5 @@
-// A guard without a daemon: what it does by itself, and what it leaves to whoever comes later.
+// Runs a guard without a node process, so that tests can check what the guard does on its own and
+// what state it records.
 #pragma once
 
 #include <sys/wait.h>
@@ -15,7 +16,7 @@
 
 namespace blixard::vm::test {
 
-/// A VM that runs `script` in a shell.
+/// Returns the plan of a process VM that runs `script` in a shell.
 inline launch_plan shell_plan(const std::string& script) {
   launch_plan plan;
   plan.vm = 1;
@@ -27,7 +28,8 @@ inline launch_plan shell_plan(const std::string& script) {
 
 class lone_guard {
  public:
-  /// Starts it in `directory`, which is there; with plan.lease, or without one where that is empty.
+  /// Starts a guard in `directory`, which must exist. The guard enforces the lease file plan.lease,
+  /// or no lease if that path is empty.
   lone_guard(std::string directory, const launch_plan& plan) : directory_(std::move(directory)) {
     EXPECT_TRUE(write_file(directory_ + "/" + name_of::spec, encode(plan), false));
     const auto listener = listen_unix(directory_, name_of::socket);
@@ -43,7 +45,7 @@ class lone_guard {
     ::_exit(99);
   }
   ~lone_guard() {
-    if (pid_ != 0) ::kill(pid_, SIGKILL);  // and its VM with it
+    if (pid_ != 0) ::kill(pid_, SIGKILL);  // also kills the VM
     if (pid_ != 0) ::waitpid(pid_, nullptr, 0);
   }
   lone_guard(const lone_guard&) = delete;
@@ -68,7 +70,8 @@ class lone_guard {
       return false;
     });
   }
-  /// Waits for its end, which is to be in good order, and returns what it has left.
+  /// Waits for the guard to exit, expects exit status 0, and returns the state that the guard
+  /// recorded.
   guard_state end() {
     int status = -1;
     EXPECT_EQ(::waitpid(pid_, &status, 0), pid_);

@@ -1,5 +1,5 @@
-// What the tests of guards and VMs share: a temporary directory, and waiting for events to a
-// deadline (never for time to pass).
+// Shared helpers for the guard and VM tests: a temporary directory, and functions that wait for a
+// condition with a timeout. Tests wait for conditions, never for a fixed time.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -21,12 +21,13 @@ namespace blixard::vm::test {
 
 using namespace std::chrono_literals;
 
-/// Far more than anything takes, also under a sanitizer on a busy machine.
+/// Much longer than any operation takes, even under a sanitizer on a busy machine.
 inline constexpr auto timeout = 180s;
 
 using temp_dir = blixard::test::temporary_directory;
 
-/// Polls (the claim is about another process's files) until it holds or patience ends.
+/// Polls until the condition holds, and returns false on timeout. Polling is needed because the
+/// conditions depend on other processes' files.
 inline bool eventually(const std::function<bool()>& claim) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (!claim()) {
@@ -36,14 +37,15 @@ inline bool eventually(const std::function<bool()>& claim) {
   return true;
 }
 
-/// Waits for the end of any process through a pidfd.
+/// Waits on a pidfd until the process exits. Returns false on timeout.
 inline bool ends(const unique_fd& process) {
   pollfd p{process.get(), POLLIN, 0};
   return !process ||
          ::poll(&p, 1, static_cast<int>(std::chrono::milliseconds(timeout).count())) == 1;
 }
-/// It lives and is stopped, or frozen with its control group. Or it is a shell that the stop has
-/// met in `vfork`: it waits in the kernel for a child that is stopped.
+/// Returns true if the process is stopped by a signal or frozen with its cgroup. Also returns true
+/// for a shell that was in `vfork` when the stop signal arrived: such a shell waits in the kernel
+/// for its stopped child.
 inline bool is_paused(std::uint64_t pid) {
   const auto directory = "/proc/" + std::to_string(pid);
   const auto stat = read_file(directory + "/stat", 4096).value_or("");

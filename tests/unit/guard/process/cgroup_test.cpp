@@ -1,4 +1,4 @@
-// Control groups, read from and written to trees of files that look like them.
+// Tests reading and writing cgroups, using directory trees that imitate the cgroup file system.
 #include "runtime/guard/process/cgroup.hpp"
 
 #include <sys/wait.h>
@@ -23,7 +23,7 @@ cgroup_limits limits_of(const made_up_host& h) { return limits_of_own_cgroup(h.r
 
 constexpr const char* unified = "30 22 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n";
 
-TEST(cgroup, the_least_limit_on_the_way_up_counts) {
+TEST(cgroup, the_lowest_limit_among_the_ancestors_applies) {
   const made_up_host h;
   h.runs_in("0::/system.slice/blixard.service\n", unified);
   EXPECT_EQ(limits_of(h).memory_bytes, 0U);
@@ -33,7 +33,7 @@ TEST(cgroup, the_least_limit_on_the_way_up_counts) {
   h.write("/sys/fs/cgroup/system.slice/memory.max", "2147483648\n");
   h.write("/sys/fs/cgroup/system.slice/cpu.max", "max 100000\n");
   EXPECT_EQ(limits_of(h).memory_bytes, 2 * GiB);
-  EXPECT_EQ(limits_of(h).vcpus, 3U) << "two and a half";
+  EXPECT_EQ(limits_of(h).vcpus, 3U) << "2.5 CPUs are rounded up";
   h.write("/sys/fs/cgroup/system.slice/blixard.service/memory.max", "1073741824\n");
   EXPECT_EQ(limits_of(h).memory_bytes, GiB);
 }
@@ -53,7 +53,7 @@ TEST(cgroup, version_1_is_read_where_each_controller_is_mounted) {
   EXPECT_EQ(limits_of(h).vcpus, 1U);
 }
 
-TEST(cgroup, of_a_container_is_the_root_of_what_it_sees) {
+TEST(cgroup, a_containers_cgroup_is_the_root_of_its_mount) {
   const made_up_host h;
   h.runs_in("4:memory:/docker/12\n",
             "31 22 0:1 /docker/12 /cg/memory ro - cgroup cgroup rw,memory\n");
@@ -61,7 +61,8 @@ TEST(cgroup, of_a_container_is_the_root_of_what_it_sees) {
   EXPECT_EQ(limits_of(h).memory_bytes, GiB);
 }
 
-/// Runs in a process of its own: it ends, and somebody has to notice that.
+/// Enables the controllers in a child process that then exits, so that the test can check the
+/// cleanup after the exit.
 void take_controllers(const std::string& root) {
   const auto pid = ::fork();
   if (pid == 0) {
@@ -73,7 +74,7 @@ void take_controllers(const std::string& root) {
   EXPECT_EQ(status, 0);
 }
 
-TEST(cgroup, of_a_service_gives_controllers_as_long_as_its_daemon_lives) {
+TEST(cgroup, a_service_has_controllers_enabled_only_while_its_daemon_runs) {
   const made_up_host h;
   const std::string group = "/sys/fs/cgroup/system.slice/blixard.service";
   h.runs_in("0::/system.slice/blixard.service\n", unified);
@@ -82,13 +83,15 @@ TEST(cgroup, of_a_service_gives_controllers_as_long_as_its_daemon_lives) {
   h.write(group + "/blixard-node/cgroup.procs", "");
   ASSERT_EQ(::setxattr((h.root.path() + group).c_str(), "user.delegate", "1", 1, 0), 0);
   take_controllers(h.root.path());
-  EXPECT_EQ(h.read(group + "/blixard-node/cgroup.procs"), "17") << "moved to where it may live";
+  EXPECT_EQ(h.read(group + "/blixard-node/cgroup.procs"), "17")
+      << "the process was moved to the leaf cgroup";
   EXPECT_TRUE(eventually([&] { return h.read(group + "/cgroup.subtree_control")[0] == '-'; }))
-      << "systemd could not start the next one in there";
+      << "systemd cannot start the next daemon while controllers are enabled";
 }
 
-/// cron's group ends like a service's, too, and a node that cron starts as root may write to it.
-TEST(cgroup, that_systemd_has_not_given_away_is_left_alone) {
+/// cron's cgroup name also ends in ".service", and a node that cron starts as root has write access
+/// to it.
+TEST(cgroup, a_cgroup_that_systemd_has_not_delegated_is_left_alone) {
   for (const std::string own : {"/user.slice/session-3.scope", "/system.slice/cron.service"}) {
     const made_up_host h;
     const std::string group = "/sys/fs/cgroup" + own;
@@ -101,7 +104,7 @@ TEST(cgroup, that_systemd_has_not_given_away_is_left_alone) {
   }
 }
 
-TEST(cgroup, of_a_vm_has_its_limits_again_when_the_next_daemon_is_there) {
+TEST(cgroup, the_next_daemon_restores_the_limits_of_a_vm) {
   const made_up_host h;
   launch_plan plan;
   plan.vm = 7;
@@ -121,7 +124,7 @@ TEST(cgroup, of_a_vm_has_its_limits_again_when_the_next_daemon_is_there) {
   EXPECT_EQ(h.read("/cg/pids.max"), "4096");
 }
 
-TEST(cgroup, of_vms_lies_beside_that_of_the_daemon) {
+TEST(cgroup, vm_cgroups_are_siblings_of_the_daemons_cgroup) {
   EXPECT_EQ(cgroup_for_vms("/c/blixard.service/blixard-node"), "/c/blixard.service");
   EXPECT_EQ(cgroup_for_vms("/c/session.scope"), "/c/session.scope");
   EXPECT_EQ(cgroup_for_vms(""), "");
@@ -131,11 +134,11 @@ TEST(limits_of_a_process, cgroup_files_are_written_where_they_exist) {
   const temp_dir dir;
   EXPECT_EQ(vm_cgroup::make("", "x", {1, 1, 1}).path(), "");
   EXPECT_EQ(vm_cgroup::make(dir / "none", "x", {1, 1, 1}).path(), "");
-  // A directory that looks like a cgroup with all controllers.
+  // Build a directory that imitates a cgroup with all controllers.
   auto first = vm_cgroup::make(dir.path(), "tag", {1, 1, 1});
   const std::string& path = first.path();
   ASSERT_FALSE(path.empty());
-  EXPECT_EQ(first.limits().processes, 0U) << "without its controller nothing is limited";
+  EXPECT_EQ(first.limits().processes, 0U) << "no limit applies without the controller";
   for (const char* file :
        {"/memory.max", "/memory.oom.group", "/cpu.max", "/pids.max", "/cgroup.kill"})
     ASSERT_TRUE(write_file(path + file, "", false));
@@ -146,7 +149,8 @@ TEST(limits_of_a_process, cgroup_files_are_written_where_they_exist) {
   EXPECT_EQ(read_file(path + "/memory.max").value(), "67108864");
   EXPECT_EQ(read_file(path + "/cpu.max").value(), "200000 100000");
   EXPECT_EQ(read_file(path + "/pids.max").value(), "100");
-  EXPECT_EQ(read_file(path + "/memory.oom.group").value(), "1") << "half a VM is none";
+  EXPECT_EQ(read_file(path + "/memory.oom.group").value(), "1")
+      << "the OOM killer must kill the entire VM";
   EXPECT_FALSE(group.out_of_memory());
   ASSERT_TRUE(
       write_file(path + "/memory.events", "low 0\nhigh 0\nmax 9\noom 1\noom_kill 0\n", false));
@@ -158,12 +162,12 @@ TEST(limits_of_a_process, cgroup_files_are_written_where_they_exist) {
   EXPECT_EQ(read_file(path + "/cgroup.kill").value(), "1");
 }
 
-TEST(limits_of_a_vm, leave_qemu_room_beside_its_guest) {
+TEST(limits_of_a_vm, include_headroom_for_qemu) {
   launch_plan plan;
   plan.vcpus = 2;
   plan.memory_bytes = 4 * limits::GiB;
   auto b = bounds_of(plan);
-  EXPECT_EQ(b.memory_bytes, 4 * limits::GiB) << "a process has what it was given";
+  EXPECT_EQ(b.memory_bytes, 4 * limits::GiB) << "a process VM gets no headroom";
   EXPECT_EQ(b.vcpus, 2U);
   EXPECT_EQ(b.processes, processes_max);
   plan.backend = backend_kind::qemu;
@@ -172,10 +176,11 @@ TEST(limits_of_a_vm, leave_qemu_room_beside_its_guest) {
   EXPECT_EQ(b.memory_bytes, 4 * limits::GiB + 640 * limits::MiB);
   EXPECT_EQ(b.vcpus, 3U);
   plan.accelerator = "tcg";
-  EXPECT_EQ(bounds_of(plan).memory_bytes, b.memory_bytes + limits::GiB) << "translated code";
-  plan.vcpus = 0;  // a record of the first release
+  EXPECT_EQ(bounds_of(plan).memory_bytes, b.memory_bytes + limits::GiB)
+      << "TCG needs memory for translated code";
+  plan.vcpus = 0;  // a plan written by the first release
   plan.memory_bytes = 0;
-  EXPECT_EQ(bounds_of(plan).memory_bytes, 0U) << "not known: not limited";
+  EXPECT_EQ(bounds_of(plan).memory_bytes, 0U) << "an unknown size means no limit";
   EXPECT_EQ(bounds_of(plan).vcpus, 0U);
 }
 

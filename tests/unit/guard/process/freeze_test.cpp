@@ -1,4 +1,5 @@
-// What a guard does with its VM when the node's lease ends, and when the next one comes.
+// Tests how a guard freezes its VM when the node's lease expires, and thaws the VM when the lease
+// is renewed.
 #include <sched.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -20,7 +21,7 @@ using namespace test;
 
 constexpr std::uint64_t ms = 1'000'000;
 constexpr std::uint64_t for_long = 3'600'000 * ms;
-/// It has a child that left its session, which no signal to a group reaches.
+/// A script with a child in a separate session, which a signal to the process group does not reach.
 constexpr const char* family = "setsid sleep 1000 & echo child $!; echo up; exec sleep 1000";
 
 /// A child of this process that runs `script`.
@@ -42,7 +43,7 @@ class running_child {
   pid_t pid_;
 };
 
-TEST(freezer, without_a_control_group_all_that_came_out_of_the_process_stops) {
+TEST(freezer, stops_all_descendants_even_without_a_cgroup) {
   const running_child child{"sleep 1000 & setsid sleep 1000 & sleep 0.1; kill -STOP $!; wait"};
   ASSERT_TRUE(eventually([] { return descendants_of(::getpid()).size() == 3; }));
   const auto still = [] {
@@ -53,17 +54,18 @@ TEST(freezer, without_a_control_group_all_that_came_out_of_the_process_stops) {
   ASSERT_TRUE(f.freeze());
   EXPECT_EQ(still(), 3);
   f.thaw();
-  EXPECT_TRUE(eventually([&] { return still() == 1; })) << "who was stopped before stays so";
+  EXPECT_TRUE(eventually([&] { return still() == 1; }))
+      << "a process that was already stopped stays stopped";
 }
 
-TEST(freezer, a_process_that_waits_in_the_kernel_counts_as_stopped_and_stops_when_it_comes_back) {
+TEST(freezer, a_process_blocked_in_the_kernel_counts_as_stopped_and_stops_when_it_returns) {
   const pid_t waits = ::fork();
   if (waits == 0) {
-    // Until its child ends, as for a disk.
+    // Block in the kernel until the child exits, as a process does while it waits for a disk.
     if (::syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0, 0, 0, 0) == 0) ::pause();
     for (;;) ::pause();
   }
-  EXPECT_TRUE(eventually([&] {  // a sanitizer may have a thread of its own there
+  EXPECT_TRUE(eventually([&] {  // a sanitizer may have added a thread to the process
     return std::ranges::any_of(awake_threads_of(waits), &awake_thread::is_in_kernel) &&
            children_of(waits).size() == 1;
   }));
@@ -102,7 +104,7 @@ class guard_with_lease : public ::testing::Test {
   tl::expected<lease_page, error> page_;
 };
 
-TEST_F(guard_with_lease, all_of_the_vm_stands_still_without_one_and_goes_on_with_the_next) {
+TEST_F(guard_with_lease, all_vm_processes_are_frozen_without_a_lease_and_resume_with_the_next) {
   extend(1500 * ms);
   const auto where = directory();
   lone_guard guard{where, plan(family)};
@@ -121,7 +123,7 @@ TEST_F(guard_with_lease, all_of_the_vm_stands_still_without_one_and_goes_on_with
   EXPECT_FALSE(is_alive(child));
 }
 
-TEST_F(guard_with_lease, whom_a_person_has_paused_stays_so_and_a_stop_waits_for_the_lease) {
+TEST_F(guard_with_lease, a_vm_paused_by_the_user_stays_paused_and_a_stop_waits_for_the_lease) {
   extend(1500 * ms);
   lone_guard guard{directory(), plan("trap 'echo bye; exit 0' TERM; echo up; "
                                      "while :; do sleep 0.05; done")};
@@ -137,13 +139,13 @@ TEST_F(guard_with_lease, whom_a_person_has_paused_stays_so_and_a_stop_waits_for_
   guard.say("term");
   guard.say("cont");
   ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::running; }));
-  EXPECT_TRUE(is_paused(vm)) << "no word wakes it without a lease";
+  EXPECT_TRUE(is_paused(vm)) << "no command resumes the VM without a lease";
   extend(for_long);
   EXPECT_EQ(guard.end().exit_code, 0);
   EXPECT_TRUE(guard.prints("bye"));
 }
 
-TEST_F(guard_with_lease, what_nobody_will_come_back_for_ends) {
+TEST_F(guard_with_lease, a_frozen_vm_is_killed_if_it_can_never_resume) {
   const std::vector<std::pair<std::string, std::function<void(lone_guard&)>>> rows{
       {"the-host-shuts-down", [](lone_guard& g) { g.signal(SIGTERM); }},
       {"the-node-has-left-the-cluster", [this](lone_guard&) { page_->abandon(); }},

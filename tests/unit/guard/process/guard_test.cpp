@@ -1,4 +1,5 @@
-// The guard by itself: orderly stops, what it notes of an end, and disks without room.
+// Tests a guard without a node process: graceful stops, how it records the VM's exit, and its
+// behaviour on a full disk.
 #include "runtime/guard/shared/lease.hpp"
 #include "tests/unit/guard/lone_guard.hpp"
 
@@ -10,7 +11,7 @@ using namespace test;
 constexpr const char* polite =
     "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 1000 & wait $!; done";
 
-TEST(lone_guard, a_command_that_ends_with_code_0_is_finished_and_any_other_is_not) {
+TEST(lone_guard, only_exit_code_0_counts_as_finished) {
   const std::vector<std::pair<std::string, bool>> rows{
       {"exit 0", true}, {"exit 1", false}, {"kill -9 $$", false}};
   for (const auto& [script, good] : rows) {
@@ -21,7 +22,7 @@ TEST(lone_guard, a_command_that_ends_with_code_0_is_finished_and_any_other_is_no
   }
 }
 
-TEST(lone_guard, sigterm_is_an_orderly_stop_of_its_vm_and_that_can_be_seen) {
+TEST(lone_guard, sigterm_stops_the_vm_gracefully_and_is_recorded) {
   const temp_dir dir;
   lone_guard guard{dir.path(), shell_plan("trap 'echo bye; sleep 0.3; exit 0' TERM; echo up; "
                                           "while :; do sleep 1000 & wait $!; done")};
@@ -32,7 +33,7 @@ TEST(lone_guard, sigterm_is_an_orderly_stop_of_its_vm_and_that_can_be_seen) {
   EXPECT_EQ(end.exit_code, 0);
   EXPECT_EQ(end.by, ended_by::command);
   EXPECT_TRUE(end.stopping);
-  EXPECT_FALSE(end.finished) << "it would not start again with its host";
+  EXPECT_FALSE(end.finished) << "a finished VM would not start again when its host boots";
   EXPECT_EQ(end.reason, "stopped, since its guard got signal 15, as when the host shuts down");
   EXPECT_TRUE(guard.prints("bye"));
   EXPECT_TRUE(
@@ -40,7 +41,8 @@ TEST(lone_guard, sigterm_is_an_orderly_stop_of_its_vm_and_that_can_be_seen) {
                    "host shuts down; it has 90 s"));
 }
 
-/// Signals first the VM and, once it has ended, its guard; returns what that has recorded.
+/// Sends SIGTERM to the VM and, after the VM has exited, to its guard. Returns the state that the
+/// guard recorded.
 guard_state signal_one_after_the_other(const std::string& script) {
   const temp_dir dir;
   lone_guard guard{dir.path(), shell_plan(script)};
@@ -52,7 +54,7 @@ guard_state signal_one_after_the_other(const std::string& script) {
   return guard.end();
 }
 
-TEST(lone_guard, a_vm_that_got_the_signal_before_its_guard_did_has_not_finished_either) {
+TEST(lone_guard, a_vm_that_receives_sigterm_before_its_guard_does_not_count_as_finished) {
   for (const char* script : {polite, "echo up; exec sleep 1000"}) {
     auto end = signal_one_after_the_other(script);
     // On a busy machine the second signal may come too late.
@@ -64,7 +66,7 @@ TEST(lone_guard, a_vm_that_got_the_signal_before_its_guard_did_has_not_finished_
   }
 }
 
-TEST(lone_guard, a_paused_vm_is_stopped_in_good_order_too) {
+TEST(lone_guard, a_paused_vm_is_also_stopped_gracefully) {
   const temp_dir dir;
   lone_guard guard{dir.path(), shell_plan(polite)};
   ASSERT_TRUE(guard.prints("up"));
@@ -74,7 +76,7 @@ TEST(lone_guard, a_paused_vm_is_stopped_in_good_order_too) {
   EXPECT_EQ(guard.end().exit_code, 0);
 }
 
-TEST(lone_guard, a_vm_that_is_deaf_is_killed_when_its_time_is_up_however_often_it_is_asked) {
+TEST(lone_guard, a_vm_that_ignores_sigterm_is_killed_at_the_timeout_despite_repeated_signals) {
   const temp_dir dir;
   auto plan = shell_plan("trap 'echo no' TERM; echo up; while :; do sleep 0.02; done");
   plan.stop_timeout_ms = 400;
@@ -93,7 +95,7 @@ TEST(lone_guard, a_vm_that_is_deaf_is_killed_when_its_time_is_up_however_often_i
             "down");
 }
 
-TEST(lone_guard, an_end_that_was_asked_for_is_not_finished) {
+TEST(lone_guard, a_requested_stop_does_not_count_as_finished) {
   const temp_dir dir;
   lone_guard guard{dir.path(), shell_plan(polite)};
   ASSERT_TRUE(guard.prints("up"));
@@ -103,9 +105,10 @@ TEST(lone_guard, an_end_that_was_asked_for_is_not_finished) {
   EXPECT_FALSE(end.finished || end.stopping);
 }
 
-TEST(lone_guard, a_full_disk_neither_stops_a_vm_nor_loses_how_it_ended) {
+TEST(lone_guard, a_full_disk_neither_stops_a_vm_nor_loses_its_exit_status) {
   const temp_dir dir;
-  // Whatever is written there meets ENOSPC; state.json itself has its block.
+  // Every write to these two files fails with ENOSPC. state.json itself already has its block
+  // allocated.
   std::filesystem::create_symlink("/dev/full", dir / "state.json.tmp");
   std::filesystem::create_symlink("/dev/full", dir / "console.log");
   lone_guard guard{dir.path(),
@@ -118,11 +121,11 @@ TEST(lone_guard, a_full_disk_neither_stops_a_vm_nor_loses_how_it_ended) {
   EXPECT_EQ(guard.end().signal, SIGTERM);
 }
 
-TEST(lone_guard, a_command_may_have_as_many_arguments_as_linux_takes) {
+TEST(lone_guard, a_command_may_have_as_many_arguments_as_linux_allows) {
   const temp_dir dir;
   auto plan = shell_plan("test $# = 1100 && test ${#1} = 1000");
   plan.argv.emplace_back("sh");
-  // Control characters: six bytes each in the record.
+  // Each control character takes six bytes in the JSON plan.
   plan.argv.insert(plan.argv.end(), 1100, std::string(1000, '\x01'));
   EXPECT_EQ(lone_guard(dir.path(), plan).end().reason, "exited with code 0");
 }

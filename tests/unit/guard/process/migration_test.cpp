@@ -1,4 +1,4 @@
-// What a guard tells QEMU while its guest's memory moves, and what it never does.
+// Tests which commands a guard sends to QEMU during a live migration, and which it must never send.
 #include <elf.h>
 #include <gmock/gmock.h>
 #include <sys/socket.h>
@@ -20,7 +20,7 @@ using ::testing::Contains;
 using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 
-/// As `dump-guest-memory` writes it.
+/// Builds an ELF dump in the format that `dump-guest-memory` writes.
 std::string dump_of(const std::string& memory, const std::string& notes = "registers") {
   Elf64_Ehdr header{};
   std::copy_n(ELFMAG, SELFMAG, header.e_ident);
@@ -40,29 +40,30 @@ std::string digest_of(std::string_view dump, std::size_t piece = 1000) {
   return digest.text();
 }
 
-TEST(memory_digest, is_of_the_memory_alone_however_it_is_cut) {
+TEST(memory_digest, covers_only_the_memory_and_does_not_depend_on_the_chunk_size) {
   const std::string memory(300 * memory_digest::page_bytes, 'm');
   const auto digest = digest_of(dump_of(memory));
   EXPECT_EQ(digest.size(), 16 * memory_digest::sums);
   EXPECT_EQ(digest_of(dump_of(memory, std::string(10'000, 'n')), 65'536), digest);
   EXPECT_EQ(digest_of(dump_of("")), "");
-  EXPECT_EQ(digest_of(memory), "") << "that is no dump";
+  EXPECT_EQ(digest_of(memory), "") << "input without an ELF header is not a dump";
 }
 
-TEST(memory_digest, counts_pages_that_differ_or_have_changed_places) {
+TEST(memory_digest, counts_pages_that_differ_or_were_swapped) {
   constexpr auto page = memory_digest::page_bytes;
   std::string memory(300 * page, 'm');
   memory[0] = 'a';
   const auto before = digest_of(dump_of(memory));
   EXPECT_EQ(pages_that_differ(before, before), 0U);
-  std::swap(memory[0], memory[memory_digest::sums * page]);  // they share a sum
+  std::swap(memory[0], memory[memory_digest::sums * page]);  // these two pages share a checksum
   EXPECT_EQ(pages_that_differ(before, digest_of(dump_of(memory))), 1U);
   memory.back() = memory[7 * page] = 'x';
   EXPECT_EQ(pages_that_differ(before, digest_of(dump_of(memory))), 3U);
   EXPECT_EQ(pages_that_differ(before, "00"), memory_digest::sums);
 }
 
-/// A guard of a VM without disks on node 1, and a QEMU that agrees to everything.
+/// Sets up the migration logic of a guard on node 1, for a VM without disks, and a fake QEMU that
+/// accepts every command.
 class moving_guard : public ::testing::Test {
  protected:
   static constexpr std::uint64_t the_try = 7;
@@ -92,7 +93,8 @@ class moving_guard : public ::testing::Test {
     say({{"event", "MIGRATION"}, {"data", {{"status", status}}}});
     return commands();
   }
-  /// Turns the guard's loop until QEMU hears nothing more. Questions are left out.
+  /// Runs the guard's loop until it sends QEMU nothing more. Returns the names of the commands
+  /// sent, except for queries.
   std::vector<std::string> commands() {
     std::vector<std::string> heard;
     for (bool more = true; more;) {
@@ -135,10 +137,10 @@ class moving_guard : public ::testing::Test {
   std::uint64_t now_ms_ = 1000;
   bool lives_ = true;
   nlohmann::json stats_ = nlohmann::json::object();
-  std::map<std::string, nlohmann::json> arguments_;  // of the last command of each name
+  std::map<std::string, nlohmann::json> arguments_;  // the latest arguments of each command
 };
 
-TEST_F(moving_guard, an_emulated_guest_stops_first_and_goes_on_if_its_memory_does_not_arrive) {
+TEST_F(moving_guard, an_emulated_guest_is_paused_first_and_resumes_if_the_transfer_fails) {
   start("tcg");
   EXPECT_THAT(leave(), ElementsAre("stop", "migrate-set-capabilities", "migrate-set-parameters",
                                    "getfd", "migrate"));
@@ -147,13 +149,15 @@ TEST_F(moving_guard, an_emulated_guest_stops_first_and_goes_on_if_its_memory_doe
   EXPECT_THAT(qemu_says("failed"), ElementsAre("closefd", "cont"));
   EXPECT_TRUE(state_.move_failure);
   EXPECT_FALSE(state_.is_leaving);
-  EXPECT_THAT(leave(), IsEmpty()) << "a try has one stream";
+  EXPECT_THAT(leave(), IsEmpty()) << "an attempt uses only one stream";
 }
 
-TEST_F(moving_guard, nothing_but_the_cluster_lets_a_guest_go_on_whose_memory_has_gone) {
+TEST_F(moving_guard, only_a_cluster_decision_resumes_a_guest_whose_memory_was_sent) {
   start("kvm");
-  EXPECT_EQ(leave().front(), "migrate-set-capabilities") << "it runs meanwhile";
-  qemu_.let_go(guard_monitor::cause::person);  // QEMU may be done by the time that it hears this
+  EXPECT_EQ(leave().front(), "migrate-set-capabilities")
+      << "the guest keeps running during the transfer";
+  // QEMU may have completed the migration by the time it would receive this resume.
+  qemu_.let_go(guard_monitor::cause::person);
   EXPECT_THAT(qemu_says("completed"), IsEmpty());
   EXPECT_EQ(decode_wish(state_.wish).value().what, replication::change::hand_over);
   qemu_.hold(guard_monitor::cause::lease);
@@ -165,7 +169,7 @@ TEST_F(moving_guard, nothing_but_the_cluster_lets_a_guest_go_on_whose_memory_has
   EXPECT_EQ(state_.wish, "");
 }
 
-TEST_F(moving_guard, a_paused_guest_that_stays_is_left_in_a_state_from_which_it_can_move) {
+TEST_F(moving_guard, a_paused_guest_can_be_migrated_again_after_an_aborted_attempt) {
   start("tcg");
   qemu_.hold(guard_monitor::cause::person);
   (void)leave();
@@ -174,7 +178,7 @@ TEST_F(moving_guard, a_paused_guest_that_stays_is_left_in_a_state_from_which_it_
   EXPECT_THAT(commands(), ElementsAre("cont", "stop"));
 }
 
-TEST_F(moving_guard, a_guest_that_is_to_be_suspended_waits_for_the_end_of_its_move) {
+TEST_F(moving_guard, a_suspend_waits_for_the_migration_to_end) {
   start("tcg");
   (void)leave();
   memory_saver keeper{qemu_, *memory_, state_, false};
@@ -185,7 +189,7 @@ TEST_F(moving_guard, a_guest_that_is_to_be_suspended_waits_for_the_end_of_its_mo
   EXPECT_EQ(state_.kept.why, "its guest has waited for the end of its move for 30 s");
 }
 
-TEST_F(moving_guard, a_busy_guest_may_stand_still_for_longer_and_is_stopped_in_the_end) {
+TEST_F(moving_guard, a_busy_guest_gets_a_higher_downtime_limit_and_is_finally_paused) {
   start("kvm");
   (void)leave();
   EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
@@ -198,7 +202,7 @@ TEST_F(moving_guard, a_busy_guest_may_stand_still_for_longer_and_is_stopped_in_t
   EXPECT_THAT(after(memory_stream::look_every_ms), ElementsAre("stop"));
 }
 
-TEST_F(moving_guard, a_stream_that_takes_nothing_is_cut) {
+TEST_F(moving_guard, a_stalled_stream_is_closed) {
   start("tcg");
   (void)leave();
   (void)after(memory_stream::silence_ms - memory_stream::look_every_ms);
@@ -209,7 +213,7 @@ TEST_F(moving_guard, a_stream_that_takes_nothing_is_cut) {
   EXPECT_EQ(state_.move_said, "nothing could be sent for 10 s");
 }
 
-TEST_F(moving_guard, a_guest_whose_memory_differs_there_stays) {
+TEST_F(moving_guard, the_guest_stays_on_the_source_if_the_targets_memory_differs) {
   start("tcg");
   (void)leave(true);
   EXPECT_THAT(qemu_says("completed"), ElementsAre("getfd", "dump-guest-memory"));
@@ -223,7 +227,7 @@ TEST_F(moving_guard, a_guest_whose_memory_differs_there_stays) {
   EXPECT_EQ(state_.wish, "");
 }
 
-TEST_F(moving_guard, a_guest_that_has_come_goes_on_by_its_own_hand_over) {
+TEST_F(moving_guard, an_arrived_guest_resumes_after_the_handover_of_its_own_attempt) {
   start("tcg", the_try);
   move_->arrive(new_stream());
   EXPECT_THAT(commands(), Contains("migrate-incoming"));
@@ -236,7 +240,7 @@ TEST_F(moving_guard, a_guest_that_has_come_goes_on_by_its_own_hand_over) {
   EXPECT_FALSE(state_.is_arriving);
 }
 
-TEST_F(moving_guard, a_guest_that_has_come_ends_if_its_vm_came_in_another_way) {
+TEST_F(moving_guard, an_arrived_guest_is_killed_if_the_vm_reached_the_node_another_way) {
   start("tcg", the_try);
   move_->arrive(new_stream());
   (void)commands();

@@ -1,4 +1,4 @@
-// Claims about the state of a TPM on its disk, through every order of failures.
+// Tests that the TPM state stored on a disk survives every sequence of failures.
 #include <gmock/gmock.h>
 
 #include <cstddef>
@@ -21,21 +21,24 @@ using kind = kept_tpm::kind;
 constexpr std::size_t block = 4096;
 const std::string blank(tpm_area_bytes, '\0');
 
-/// The TPM after so many changes: two blocks in a slot, and no two of the same length.
+/// Returns the TPM state after `n` changes. Each state fills two blocks of a slot, and no two
+/// states have the same length.
 std::string state_number(int n) {
   return std::string(block + 100 * static_cast<std::size_t>(n), static_cast<char>('0' + n));
 }
 
-/// The areas that turn up, by number: the search compares and copies only numbers.
+/// Assigns a number to each distinct content of the TPM area, so that the search only compares and
+/// copies numbers.
 class areas {
  public:
   areas() { (void)number_of(blank); }
 
-  /// Which state a start finds there. 0: none, and a new TPM is made; -1: the start is refused.
+  /// Returns the state that a VM start finds in `area`. 0 means no state, so a new TPM is created;
+  /// -1 means that the start is rejected.
   [[nodiscard]] int found(int area) const { return all_[static_cast<std::size_t>(area)].found; }
 
-  /// `to` when these blocks (a bit for each) have come of the write that `from` asks for to hold
-  /// `state`. -1: it asks for none.
+  /// Computes the write that stores `state` in area `from`, applies only the blocks in the bit mask
+  /// `blocks` to area `to`, and returns the resulting area. Returns -1 if no write is needed.
   int written(int from, int state, int to, unsigned blocks) {
     const auto [it, is_new] = written_.try_emplace({from, state, to, blocks}, -1);
     if (!is_new) return it->second;
@@ -78,18 +81,19 @@ class areas {
   std::map<std::tuple<int, int, int, unsigned>, int> written_;
 };
 
-/// Between two writes. Both copies are equal then: after a failure the one from which the VM starts
-/// counts, and the other is made like it (runtime/disks/replication).
+/// The state of the model between two writes. Both replicas are equal at that point: after a
+/// failure, the replica that the VM starts from is authoritative and the other is resynchronised
+/// from it (runtime/disks/replication).
 struct world {
   int area = 0;
-  int tpm = 0;      // the state that swtpm has; 0: it does not run
-  int made = 0;     // states so far
-  int durable = 0;  // the newest state of which a write was done, or from which a guest has run
+  int tpm = 0;      // swtpm's current state; 0 if swtpm is not running
+  int made = 0;     // number of states created so far
+  int durable = 0;  // the newest state that was fully written or that a guest has started from
   int failures = 0;
   auto operator<=>(const world&) const = default;
 };
 
-TEST(tpm_slots, no_order_of_torn_writes_deaths_and_failovers_loses_a_state_that_was_kept) {
+TEST(tpm_slots, no_sequence_of_torn_writes_crashes_and_failovers_loses_a_durable_state) {
   constexpr int states_max = 4;
   constexpr int failures_max = 3;
   constexpr unsigned all_blocks = 3;
@@ -103,9 +107,10 @@ TEST(tpm_slots, no_order_of_torn_writes_deaths_and_failovers_loses_a_state_that_
   for (; !open.empty(); open.pop_front()) {
     const world w = open.front();
     const int found = disks.found(w.area);
-    ASSERT_GE(found, w.durable) << "refused, older, or a new TPM where there was one";
+    ASSERT_GE(found, w.durable)
+        << "the start is rejected, finds an older state, or replaces an existing TPM";
     if (w.tpm == 0 && found != 0) reach({w.area, found, w.made, found, w.failures});
-    // The TPM changes; or a start makes one.
+    // The TPM's state changes, or a start creates a new TPM.
     if (w.made < states_max && (w.tpm != 0 || found == 0))
       reach({w.area, w.made + 1, w.made + 1, w.durable, w.failures});
     if (w.tpm == 0) continue;
@@ -114,7 +119,8 @@ TEST(tpm_slots, no_order_of_torn_writes_deaths_and_failovers_loses_a_state_that_
     ASSERT_TRUE(whole >= 0 || found == w.tpm);
     if (w.failures == failures_max) continue;
     reach({w.area, 0, w.made, w.durable, w.failures + 1});
-    // Of a write any blocks are on the copy that is left. Or it has failed, and the guest goes on.
+    // Any subset of the write's blocks may reach the surviving replica. Alternatively, the write
+    // fails and the guest continues.
     for (unsigned blocks = 1; whole >= 0 && blocks <= all_blocks; ++blocks)
       for (const int tpm : {0, w.tpm})
         reach(
@@ -123,7 +129,7 @@ TEST(tpm_slots, no_order_of_torn_writes_deaths_and_failovers_loses_a_state_that_
   EXPECT_GT(seen.size(), 1000U);
 }
 
-TEST(tpm_slots, damage_to_one_slot_costs_nothing_and_to_both_is_not_taken_for_no_tpm) {
+TEST(tpm_slots, one_damaged_slot_loses_nothing_and_two_are_not_mistaken_for_a_missing_tpm) {
   auto area = tpm_area_of("old");
   while (const auto next = next_tpm_write(area, "new"))
     area.replace(next->at, next->bytes.size(), next->bytes);
@@ -140,7 +146,7 @@ TEST(tpm_slots, damage_to_one_slot_costs_nothing_and_to_both_is_not_taken_for_no
   }
 }
 
-TEST(tpm_slots, have_the_bytes_that_disks_keep_and_room_for_the_largest_state) {
+TEST(tpm_slots, keep_their_on_disk_format_and_fit_the_largest_state) {
   using namespace std::string_literals;
   const auto area = tpm_area_of("abc");
   EXPECT_EQ(area.substr(0, 20), "BXTPM001\1\0\0\0\0\0\0\0\3\0\0\0"s);
@@ -150,7 +156,7 @@ TEST(tpm_slots, have_the_bytes_that_disks_keep_and_room_for_the_largest_state) {
   EXPECT_TRUE(read_tpm(tpm_area_of(largest)).state == largest);
 }
 
-TEST(a_start, makes_a_tpm_only_where_there_was_none_or_where_it_is_asked_to) {
+TEST(tpm_start, creates_a_tpm_only_if_there_was_none_or_on_request) {
   const auto start = [](kind is, bool was_kept, bool is_new) {
     launch_plan plan;
     plan.tpm = {.was_kept = was_kept, .is_new = is_new};

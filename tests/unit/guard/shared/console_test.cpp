@@ -1,4 +1,5 @@
-// Console files: what is kept of them, how they are followed, and what a terminal gets to see.
+// Tests console log files: rotation, reading and following them, and removing terminal control
+// sequences.
 #include "runtime/guard/shared/console.hpp"
 
 #include <sys/resource.h>
@@ -14,7 +15,7 @@ namespace {
 using test::temp_dir;
 using lines = std::vector<std::string>;
 
-TEST(console, keeps_the_newest_output_within_its_files_whatever_is_written) {
+TEST(console, keeps_the_newest_output_within_the_size_limit) {
   const temp_dir dir;
   const console_limits small{100, 3};
   auto writer = console_writer::open(dir / "c", small);
@@ -30,7 +31,7 @@ TEST(console, keeps_the_newest_output_within_its_files_whatever_is_written) {
   EXPECT_EQ(writer->lost_bytes(), 0U);
 }
 
-TEST(console, one_write_larger_than_all_files_is_cut_into_them) {
+TEST(console, a_write_larger_than_all_files_is_split_across_them) {
   const temp_dir dir;
   const console_limits small{10, 2};
   auto writer = console_writer::open(dir / "c", small);
@@ -41,7 +42,7 @@ TEST(console, one_write_larger_than_all_files_is_cut_into_them) {
   EXPECT_EQ(std::filesystem::file_size(dir / "c.1"), 10U);
 }
 
-TEST(console, goes_on_in_the_file_of_an_earlier_guard) {
+TEST(console, appends_to_the_file_of_an_earlier_guard) {
   const temp_dir dir;
   const console_limits small{1000, 2};
   console_writer::open(dir / "c", small)->append("one\ntw");
@@ -50,7 +51,7 @@ TEST(console, goes_on_in_the_file_of_an_earlier_guard) {
   EXPECT_EQ(read_tail(dir / "c", 9, small), (lines{"one", "two"}));
 }
 
-TEST(console, the_tail_reaches_back_over_files_and_no_further_than_asked) {
+TEST(console, the_tail_spans_files_and_returns_only_the_requested_lines) {
   const temp_dir dir;
   const console_limits small{40, 2};
   auto writer = console_writer::open(dir / "c", small);
@@ -63,19 +64,19 @@ TEST(console, the_tail_reaches_back_over_files_and_no_further_than_asked) {
   EXPECT_EQ(read_tail(dir / "c", 1, small), lines{"24"});
 }
 
-TEST(console, the_tail_is_never_more_than_one_answer_may_have) {
+TEST(console, the_tail_never_exceeds_the_reply_size_limit) {
   const temp_dir dir;
   auto writer = console_writer::open(dir / "c", {});
   std::string long_line(101, 'x');
   long_line.back() = '\n';
   for (const auto& line : {long_line, std::string("\n")}) {
-    std::string much;
-    while (much.size() < limits::console_max_bytes) much += line;
-    for (int i = 0; i < 2; ++i) writer->append(much);
+    std::string bulk;
+    while (bulk.size() < limits::console_max_bytes) bulk += line;
+    for (int i = 0; i < 2; ++i) writer->append(bulk);
     const auto tail = read_tail(dir / "c", 10'000'000);
     EXPECT_GT(tail.size(), 10'000U);
     std::size_t bytes = 0;
-    for (const auto& l : tail) bytes += l.size() + 32;  // as it is counted
+    for (const auto& l : tail) bytes += l.size() + 32;  // each line has an overhead of 32 bytes
     EXPECT_LE(bytes, limits::list_max_bytes);
   }
 }
@@ -87,9 +88,9 @@ TEST(console, bytes_keep_their_offsets_when_files_are_rotated_and_guards_change)
   console_writer::open(path, small)->append("0123456789abcd");
   EXPECT_EQ(read_bytes(path, 8, 4, small).data, "89ab");
   auto next = console_writer::open(path, small);
-  next->append("efghijklmnopqrstuvwxyz");  // 36 bytes by now
+  next->append("efghijklmnopqrstuvwxyz");  // 36 bytes in total
   const auto kept = read_bytes(path, 0, 100, small);
-  EXPECT_EQ(kept.offset, 20u);  // what came before is not kept
+  EXPECT_EQ(kept.offset, 20u);  // earlier bytes were rotated away
   EXPECT_EQ(kept.data, "klmnopqrstuvwxyz");
   EXPECT_EQ(read_bytes(path, 35, 100, small).data, "z");
   EXPECT_EQ(read_bytes(path, 1000, 100, small).offset, 36u);
@@ -97,7 +98,7 @@ TEST(console, bytes_keep_their_offsets_when_files_are_rotated_and_guards_change)
   EXPECT_EQ(read_last_bytes(path, 100, small).offset, 20u);
 }
 
-TEST(console, notes_stand_on_lines_of_their_own) {
+TEST(console, notes_are_written_on_separate_lines) {
   const temp_dir dir;
   auto writer = console_writer::open(dir / "c", {});
   writer->append("unfinished");
@@ -112,7 +113,7 @@ TEST(console, a_full_disk_loses_output_and_nothing_else) {
   EXPECT_EQ(writer->lost_bytes(), 3U);
 }
 
-TEST(console, what_a_disk_without_room_has_cost_is_said_once_there_is_some_again) {
+TEST(console, output_lost_to_a_full_disk_is_reported_once_there_is_space) {
   const temp_dir dir;
   auto writer = console_writer::open(dir / "c", {});
   rlimit before{};
@@ -131,7 +132,7 @@ TEST(console, what_a_disk_without_room_has_cost_is_said_once_there_is_some_again
             (lines{"kept", "[blixard] 13 bytes are missing here: File too large", "on", "and on"}));
 }
 
-/// Asks on and on, as `vm logs --follow` does.
+/// Reads new lines repeatedly, as `vm logs --follow` does.
 class follower {
  public:
   explicit follower(std::string path, console_limits limits = {})
@@ -148,7 +149,7 @@ class follower {
   std::string next_;
 };
 
-TEST(console_since, the_last_lines_come_first_and_then_each_line_once) {
+TEST(console_since, returns_the_last_lines_first_and_then_each_new_line_once) {
   const temp_dir dir;
   auto writer = console_writer::open(dir / "c", {});
   writer->append("a\na\na\n");
@@ -158,12 +159,12 @@ TEST(console_since, the_last_lines_come_first_and_then_each_line_once) {
   EXPECT_EQ(read_since(dir / "c", first.next).lines, lines{});
   writer->append("a\na\n\n");
   const auto second = read_since(dir / "c", first.next);
-  EXPECT_EQ(second.lines, (lines{"a", "a", ""})) << "lines that repeat are lines";
+  EXPECT_EQ(second.lines, (lines{"a", "a", ""})) << "identical lines are not merged";
   EXPECT_EQ(read_since(dir / "c", second.next).lines, lines{});
-  EXPECT_EQ(read_since(dir / "c", first.next).lines.size(), 3U) << "a question can be repeated";
+  EXPECT_EQ(read_since(dir / "c", first.next).lines.size(), 3U) << "a read can be repeated";
 }
 
-TEST(console_since, a_console_that_is_not_there_yet_is_followed_from_its_first_line) {
+TEST(console_since, a_console_that_does_not_exist_yet_is_followed_from_its_first_line) {
   const temp_dir dir;
   follower f{dir / "c"};
   EXPECT_EQ(f.ask().lines, lines{});
@@ -173,7 +174,7 @@ TEST(console_since, a_console_that_is_not_there_yet_is_followed_from_its_first_l
   EXPECT_FALSE(part.skipped);
 }
 
-TEST(console_since, every_line_comes_once_over_any_number_of_rotations) {
+TEST(console_since, returns_every_line_once_across_any_number_of_rotations) {
   const temp_dir dir;
   const console_limits small{1000, 2};
   auto writer = console_writer::open(dir / "c", small);
@@ -183,7 +184,7 @@ TEST(console_since, every_line_comes_once_over_any_number_of_rotations) {
   for (int i = 0; i < 3000; ++i) {
     written.push_back("line " + std::to_string(i));
     writer->append(written.back() + "\n");
-    if (i % 90 != 0 && i != 2999) continue;  // 90 lines are less than a file
+    if (i % 90 != 0 && i != 2999) continue;  // 90 lines fit in one file
     auto part = f.ask();
     EXPECT_FALSE(part.skipped || part.partial) << i;
     std::ranges::move(part.lines, std::back_inserter(seen));
@@ -191,12 +192,12 @@ TEST(console_since, every_line_comes_once_over_any_number_of_rotations) {
   EXPECT_EQ(seen, written);
 }
 
-TEST(console_since, what_was_rotated_away_is_said_to_be_skipped) {
+TEST(console_since, lines_that_were_rotated_away_are_reported_as_skipped) {
   const temp_dir dir;
   const console_limits small{1000, 2};
   auto writer = console_writer::open(dir / "c", small);
   follower f{dir / "c", small};
-  // Files whose inodes come again are other files.
+  // A new file that reuses an inode must not be mistaken for the old file.
   for (const int much : {50, 400, 600, 800}) {
     writer->append("seen\n");
     while (!f.ask().lines.empty()) continue;
@@ -204,12 +205,13 @@ TEST(console_since, what_was_rotated_away_is_said_to_be_skipped) {
     const auto part = f.ask();
     EXPECT_EQ(part.skipped, much > 50) << much;
     EXPECT_EQ(part.lines.back(), "line " + std::to_string(much - 1));
-    EXPECT_EQ(part.lines.front().rfind("line ", 0), 0U) << "no half line: " << part.lines.front();
+    EXPECT_EQ(part.lines.front().rfind("line ", 0), 0U)
+        << "the first line must be complete: " << part.lines.front();
     EXPECT_FALSE(f.ask().skipped);
   }
 }
 
-TEST(console_since, a_place_in_other_files_goes_on_at_the_vms_last_start) {
+TEST(console_since, an_unknown_position_continues_from_the_vms_last_start) {
   const temp_dir dir;
   auto writer = console_writer::open(dir / "c", {});
   writer->append("old\n");
@@ -222,34 +224,34 @@ TEST(console_since, a_place_in_other_files_goes_on_at_the_vms_last_start) {
   }
 }
 
-TEST(console_since, a_prompt_comes_when_nothing_is_added_to_it_and_then_goes_on) {
+TEST(console_since, an_unfinished_line_is_returned_once_it_stops_growing_and_is_continued_later) {
   const temp_dir dir;
   auto writer = console_writer::open(dir / "c", {});
   follower f{dir / "c"};
   writer->append("up\nlog");
   EXPECT_EQ(f.ask().lines, lines{"up"});
   writer->append("in: ");
-  EXPECT_EQ(f.ask().lines, lines{}) << "it is still being written";
+  EXPECT_EQ(f.ask().lines, lines{}) << "the line is still being written";
   const auto prompt = f.ask();
   EXPECT_TRUE(prompt.partial);
   EXPECT_EQ(prompt.lines, lines{"login: "});
-  EXPECT_FALSE(f.ask().partial) << "once is enough";
+  EXPECT_FALSE(f.ask().partial) << "the unfinished line is returned only once";
   writer->append("root\nhello\n");
   const auto rest = f.ask();
   EXPECT_EQ(rest.lines, (lines{"root", "hello"}));
   EXPECT_FALSE(rest.partial);
   writer->append("# ");
-  EXPECT_TRUE(read_last(dir / "c", 1).partial) << "who asks once sees the prompt at once";
+  EXPECT_TRUE(read_last(dir / "c", 1).partial) << "a single read returns the prompt immediately";
 }
 
-TEST(console_since, more_than_one_answer_may_have_comes_in_several) {
+TEST(console_since, output_over_the_reply_size_limit_is_returned_in_several_replies) {
   const temp_dir dir;
   auto writer = console_writer::open(dir / "c", {});
   follower f{dir / "c"};
-  std::string much;
+  std::string bulk;
   const std::size_t count = limits::console_max_bytes / 2;
-  for (std::size_t i = 0; i < count; ++i) much += "x\n";
-  writer->append(much);
+  for (std::size_t i = 0; i < count; ++i) bulk += "x\n";
+  writer->append(bulk);
   std::size_t got = 0;
   int answers = 0;
   for (auto part = f.ask(); !part.lines.empty(); part = f.ask(), ++answers) {
@@ -260,10 +262,10 @@ TEST(console_since, more_than_one_answer_may_have_comes_in_several) {
   EXPECT_EQ(got, count);
   EXPECT_GT(answers, 1);
   writer->append(std::string(limits::console_max_bytes + 10, 'y'));
-  EXPECT_TRUE(f.ask().partial) << "a line without an end does not hold up the rest";
+  EXPECT_TRUE(f.ask().partial) << "an endless line does not block the output";
 }
 
-TEST(console, lines_are_cleaned_of_what_drives_a_terminal) {
+TEST(console, terminal_control_sequences_are_removed) {
   const std::vector<std::pair<std::string, std::string>> rows{
       {"plain", "plain"},
       {"cr\r", "cr"},

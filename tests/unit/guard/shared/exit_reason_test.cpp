@@ -1,4 +1,4 @@
-// Why a VM ended, and whether that was in good order.
+// Tests how a VM's exit is described, and which exits count as clean.
 #include "runtime/guard/shared/exit_reason.hpp"
 
 #include <gtest/gtest.h>
@@ -24,7 +24,7 @@ ending of_qemu(const char* shutdown, const char* console) {
           .memory_bytes = 64 * limits::MiB};
 }
 
-TEST(ending, each_has_its_reason_and_few_are_in_good_order) {
+TEST(ending, each_exit_has_a_description_and_only_some_are_clean) {
   struct row {
     ending e;
     bool good;
@@ -50,7 +50,7 @@ TEST(ending, each_has_its_reason_and_few_are_in_good_order) {
       {of_qemu("guest-panic", ""), false, "the guest's kernel panicked"},
       {of_qemu("host-signal", "up"), false, "QEMU was shut down from outside (host-signal)"},
       {of_qemu("host-qmp-quit", "up"), false, "QEMU was shut down from outside (host-qmp-quit)"},
-      // A guard without a monitor, as those of the first release: nobody knows.
+      // Without a QEMU monitor, as with guards of the first release, the cause is unknown.
       {of_qemu("", "up"), false, "exited with code 0"},
       {{.exit_code = 1, .qemu = true}, false, "exited with code 1"},
   };

@@ -1,4 +1,5 @@
-// The lease page: what one process writes another reads, and everything doubtful is no lease.
+// Tests the lease page, the shared file that one process writes and others read. Any content that
+// is in doubt must count as no lease.
 #include "runtime/guard/shared/lease.hpp"
 
 #include <fcntl.h>
@@ -39,17 +40,17 @@ TEST(lease, a_new_page_grants_nothing) {
   EXPECT_FALSE(page->valid_at(0));
 }
 
-TEST(lease, a_page_has_a_disk_of_its_own_that_stays) {
+TEST(lease, each_page_has_a_unique_and_stable_disk_id) {
   const temp_dir dir;
   const auto drawn = lease_page::open(dir / "lease")->disk();
   EXPECT_NE(drawn, 0);
   EXPECT_EQ(lease_page::open(dir / "lease")->disk(), drawn);
   EXPECT_NE(lease_page::open(dir / "other")->disk(), drawn);
-  flip(dir / "lease", 0);  // another magic: nothing in it is believed
+  flip(dir / "lease", 0);  // a wrong magic number invalidates the entire page
   EXPECT_NE(lease_page::open(dir / "lease")->disk(), drawn);
 }
 
-TEST(lease, a_page_that_does_not_say_where_it_was_made_keeps_its_lease) {
+TEST(lease, a_page_without_a_recorded_origin_keeps_its_lease) {
   const temp_dir dir;
   std::uint64_t disk = 0;
   lease_value granted;
@@ -71,7 +72,7 @@ TEST(lease, a_page_that_does_not_say_where_it_was_made_keeps_its_lease) {
   EXPECT_NE(granted, lease_value{});
 }
 
-TEST(lease, a_copy_is_another_disk_without_a_lease_and_a_move_is_not) {
+TEST(lease, a_copied_page_gets_a_new_disk_id_and_no_lease_but_a_renamed_page_keeps_both) {
   const temp_dir dir;
   auto original = lease_page::open(dir / "lease");
   ASSERT_TRUE(original);
@@ -81,14 +82,15 @@ TEST(lease, a_copy_is_another_disk_without_a_lease_and_a_move_is_not) {
   EXPECT_NE(copy->disk(), 0);
   EXPECT_NE(copy->disk(), original->disk());
   EXPECT_EQ(copy->current(), lease_value{});
-  EXPECT_EQ(lease_page::open(dir / "copy")->disk(), copy->disk()) << "from then on it is itself";
+  EXPECT_EQ(lease_page::open(dir / "copy")->disk(), copy->disk())
+      << "the copy keeps its new disk ID";
   std::filesystem::rename(dir / "lease", dir / "moved");
   const auto moved = lease_page::open(dir / "moved");
   EXPECT_EQ(moved->disk(), original->disk());
   EXPECT_EQ(moved->current(), original->current());
 }
 
-TEST(lease, readers_see_what_was_granted_up_to_the_deadline_and_not_at_it) {
+TEST(lease, is_valid_for_readers_until_just_before_the_deadline) {
   const temp_dir dir;
   auto writer = lease_page::open(dir / "lease");
   const auto reader = lease_page::open_readonly(dir / "lease");
@@ -112,7 +114,7 @@ TEST(lease, a_late_grant_never_shortens_it_and_an_older_incarnation_never_extend
   EXPECT_EQ(page->current(), (lease_value{8, 2000}));
 }
 
-TEST(lease, revoke_ends_it_and_it_can_be_granted_again) {
+TEST(lease, can_be_revoked_and_granted_again) {
   const temp_dir dir;
   auto page = lease_page::open(dir / "lease");
   ASSERT_TRUE(page);
@@ -123,7 +125,7 @@ TEST(lease, revoke_ends_it_and_it_can_be_granted_again) {
   EXPECT_TRUE(page->valid_at(499));
 }
 
-TEST(lease, it_survives_the_daemon) {
+TEST(lease, survives_a_daemon_restart) {
   const temp_dir dir;
   lease_page::open(dir / "lease")->extend(7, 1000);
   EXPECT_EQ(lease_page::open(dir / "lease")->current(), (lease_value{7, 1000}));
@@ -134,7 +136,8 @@ TEST(lease, every_damaged_byte_of_the_current_slot_means_no_lease) {
   const std::string path = dir / "lease";
   for (off_t offset = 0; offset < 32; ++offset) {
     std::filesystem::remove(path);
-    auto page = lease_page::open(path);  // the first publication went to slot 1, this one to slot 0
+    // open() published to slot 1, so the extension below is written to slot 0.
+    auto page = lease_page::open(path);
     ASSERT_TRUE(page);
     page->extend(7, 1000);
     ASSERT_TRUE(page->valid_at(999));
@@ -153,7 +156,7 @@ void write_page(const std::string& path, std::uint64_t boot) {
   ASSERT_TRUE(write_file(path, page, false));
 }
 
-TEST(lease, a_page_of_another_boot_is_no_lease) {
+TEST(lease, a_page_from_another_boot_grants_no_lease) {
   const temp_dir dir;
   write_page(dir / "now", boot_id_hash());
   write_page(dir / "before", boot_id_hash() + 1);
@@ -177,7 +180,7 @@ TEST(lease, a_short_file_or_garbage_is_refused_or_grants_nothing) {
   EXPECT_EQ(noise->current(), (lease_value{1, 10}));
 }
 
-/// The first of this process's mappings of a file.
+/// Returns the address of this process's first mapping of the file.
 void* mapping_of(const std::string& path) {
   std::ifstream maps{"/proc/self/maps"};
   for (std::string line; std::getline(maps, line);)
@@ -185,7 +188,8 @@ void* mapping_of(const std::string& path) {
   return nullptr;
 }
 
-/// What the kernel does to a store that finds no space on a disk which copies on write.
+/// Raises the SIGBUS that the kernel sends when a write to a mapped page finds no space on a
+/// copy-on-write file system.
 void refuse_store(void* page) {
   siginfo_t info{};
   info.si_signo = SIGBUS;
@@ -201,7 +205,7 @@ std::string spare_of(const lease_page& page) {
   return path.data();
 }
 
-TEST(lease, on_a_full_disk_that_copies_on_write_is_renewed_all_the_same) {
+TEST(lease, is_renewed_even_on_a_full_copy_on_write_file_system) {
   const temp_dir dir;
   const auto soon = boottime_ns() + 3600'000'000'000U;
   std::string spare;
@@ -221,12 +225,12 @@ TEST(lease, on_a_full_disk_that_copies_on_write_is_renewed_all_the_same) {
     EXPECT_TRUE(std::filesystem::exists(spare));
   }
   const auto next = lease_page::open(dir / "lease");
-  EXPECT_EQ(next->current(), (lease_value{7, soon + 1})) << "it outlives its writer";
+  EXPECT_EQ(next->current(), (lease_value{7, soon + 1})) << "the lease outlives its writer";
   EXPECT_EQ(lease_page::open_readonly(dir / "lease")->current(), (lease_value{7, soon + 1}));
-  EXPECT_FALSE(std::filesystem::exists(spare)) << "the disk takes stores again";
+  EXPECT_FALSE(std::filesystem::exists(spare)) << "the disk accepts writes again";
 }
 
-TEST(lease, a_reader_beside_a_busy_writer_sees_only_published_pairs) {
+TEST(lease, a_reader_concurrent_with_a_busy_writer_sees_only_published_values) {
   const temp_dir dir;
   auto writer = lease_page::open(dir / "lease");
   const auto reader = lease_page::open_readonly(dir / "lease");
@@ -236,11 +240,11 @@ TEST(lease, a_reader_beside_a_busy_writer_sees_only_published_pairs) {
     for (std::uint64_t i = 1; !stop; ++i) writer->extend(i, i * 3);
   }};
   std::uint64_t seen = 0;
-  // On a busy machine the writer may not have had its turn by then: read on until it has.
+  // On a busy machine the writer may not have been scheduled yet, so keep reading until it has run.
   for (int i = 0; i < 200'000 || (seen == 0 && i < 2'000'000'000); ++i) {
     if (i >= 200'000) std::this_thread::yield();
     const auto v = reader->current();
-    if (v == lease_value{}) continue;  // the writer lapped us: the safe answer
+    if (v == lease_value{}) continue;  // the writer overtook this read; "no lease" is safe
     ASSERT_EQ(v.deadline_ns, v.incarnation * 3);
     ASSERT_GE(v.incarnation, seen);
     seen = v.incarnation;
@@ -250,7 +254,7 @@ TEST(lease, a_reader_beside_a_busy_writer_sees_only_published_pairs) {
   EXPECT_GT(seen, 0U);
 }
 
-TEST(lease, another_process_sees_it_at_once) {
+TEST(lease, is_immediately_visible_to_another_process) {
   const temp_dir dir;
   auto writer = lease_page::open(dir / "lease");
   ASSERT_TRUE(writer);

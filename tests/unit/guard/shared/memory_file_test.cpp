@@ -1,4 +1,5 @@
-// The file of a suspended guest: what goes in comes out, and nothing that is damaged does.
+// Tests the memory file of a suspended guest: saved data is read back unchanged, and damaged data
+// is never returned.
 #include "runtime/guard/shared/memory_file.hpp"
 
 #include <fcntl.h>
@@ -42,7 +43,8 @@ class saved_memory : public ::testing::Test {
     header.placed = 7;
     ASSERT_TRUE(writer.finish(header));
   }
-  /// What QEMU gets, and why not more.
+  /// Returns the bytes that QEMU would receive, and the error that stopped the load (empty on
+  /// success).
   [[nodiscard]] std::pair<std::string, std::string> load() {
     const auto file = memory_file::open(path_);
     if (!file) return {{}, file.error().message};
@@ -72,7 +74,7 @@ class saved_memory : public ::testing::Test {
   std::atomic<std::uint64_t> so_far_{0};
 };
 
-TEST_F(saved_memory, comes_back_as_it_went_in_and_is_its_owners_alone) {
+TEST_F(saved_memory, is_read_back_unchanged_and_is_accessible_only_to_its_owner) {
   for (const std::size_t bytes : {std::uint64_t{1}, limits::MiB, 2 * limits::MiB + 5}) {
     save(bytes);
     const auto [got, why] = load();
@@ -94,7 +96,7 @@ TEST_F(saved_memory, no_byte_of_a_damaged_block_reaches_qemu) {
   EXPECT_THAT(why, HasSubstr("is damaged: the checksum of the block"));
 }
 
-TEST_F(saved_memory, a_file_that_is_cut_or_another_one_is_refused_at_once) {
+TEST_F(saved_memory, a_truncated_or_foreign_file_is_rejected_immediately) {
   EXPECT_EQ(memory_file::open(path_).error().code, errc::not_found);
   save(1000);
   flip(20);
@@ -106,7 +108,7 @@ TEST_F(saved_memory, a_file_that_is_cut_or_another_one_is_refused_at_once) {
   EXPECT_THAT(load().second, HasSubstr("it has 262644 bytes instead of 263148"));
 }
 
-TEST_F(saved_memory, leaves_the_reserve_free_and_nothing_behind) {
+TEST_F(saved_memory, does_not_use_the_reserved_space_and_leaves_no_partial_file) {
   {
     memory_writer writer{path_, std::uint64_t{1} << 60U};
     const auto taken = take(writer, 1000);
@@ -118,7 +120,7 @@ TEST_F(saved_memory, leaves_the_reserve_free_and_nothing_behind) {
                std::filesystem::exists(path_ + unfinished_memory));
 }
 
-TEST_F(saved_memory, fits_only_disks_that_nobody_has_written_to) {
+TEST_F(saved_memory, is_valid_only_if_the_disks_are_unchanged) {
   const auto disk = in_directory("disk");
   ASSERT_TRUE(write_file(disk, "data", false));
   memory_header header;
@@ -132,7 +134,7 @@ TEST_F(saved_memory, fits_only_disks_that_nobody_has_written_to) {
   EXPECT_FALSE(check_disks(header));
 }
 
-TEST(disk_files, are_those_below_all_formats_without_the_seed_and_cds) {
+TEST(disk_files, are_the_underlying_files_except_the_seed_and_cds) {
   EXPECT_THAT(disk_files_in(R"([{"drv": "qcow2", "node-name": "disk0", "file": "/a",
                                  "backing_file": "/base"},
                                 {"drv": "file", "node-name": "#block2", "file": "/cd"},

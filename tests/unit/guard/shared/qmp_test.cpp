@@ -1,5 +1,6 @@
-// QMP: the parser against everything a socket may deliver, the client against a server that
-// answers, refuses, talks nonsense, hangs or goes away. Time is a number.
+// Tests QMP. The parser gets any bytes that a socket may deliver. The client runs against a server
+// that replies, returns errors, sends garbage, hangs or disconnects. The tests pass in the time
+// explicitly.
 #include "runtime/guard/shared/qmp.hpp"
 
 #include <poll.h>
@@ -15,7 +16,7 @@ namespace {
 
 using test::temp_dir;
 
-TEST(qmp, each_run_state_of_qemu_means_something) {
+TEST(qmp, every_qemu_status_maps_to_a_run_state) {
   const std::vector<std::pair<const char*, run_state>> rows{
       {"running", run_state::running},     {"suspended", run_state::running},
       {"paused", run_state::paused},       {"debug", run_state::paused},
@@ -30,7 +31,7 @@ TEST(qmp, each_run_state_of_qemu_means_something) {
   for (const auto& [status, state] : rows) EXPECT_EQ(meaning_of(status).state, state) << status;
 }
 
-TEST(qmp_parser, knows_the_kinds_of_messages) {
+TEST(qmp_parser, recognises_each_kind_of_message) {
   struct row {
     const char* line;
     qmp_kind kind;
@@ -65,7 +66,7 @@ TEST(qmp_parser, knows_the_kinds_of_messages) {
   }
 }
 
-TEST(qmp, brackets_within_brackets_are_garbage_and_not_the_end_of_the_node) {
+TEST(qmp, deeply_nested_json_is_garbage_and_does_not_crash_the_node) {
   const std::size_t deep = qmp_parser::line_max_bytes / 2 - 100;
   const auto value = std::string(deep, '[') + std::string(deep, ']');
   EXPECT_EQ(parse_qmp(R"({"return": )" + value + "}").kind, qmp_kind::garbage);
@@ -97,7 +98,7 @@ TEST(qmp_parser, an_endless_line_is_dropped_and_the_next_one_read) {
   EXPECT_EQ(messages[1].id, 1U);
 }
 
-/// A QEMU that says what the test tells it to.
+/// Connects a QMP client to a fake QEMU whose output the test controls.
 class qmp_connection : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -112,13 +113,13 @@ class qmp_connection : public ::testing::Test {
     server_ = unique_fd{::accept(listener->get(), nullptr, nullptr)};
     ASSERT_TRUE(server_);
   }
-  /// The server sends, the client reads all of it.
+  /// Sends `text` from the server and lets the client read all of it.
   bool say(const std::string& text) {
     EXPECT_EQ(::send(server_.get(), text.data(), text.size(), 0),
               static_cast<ssize_t>(text.size()));
     return client_->on_readable();
   }
-  /// What the client has sent since the last call.
+  /// Returns what the client has sent since the last call.
   std::string heard() {
     std::array<char, 4096> block{};
     const ssize_t n = ::recv(server_.get(), block.data(), block.size(), MSG_DONTWAIT);
@@ -154,7 +155,7 @@ TEST_F(qmp_connection, commands_wait_for_the_handshake_and_are_answered_by_id) {
   EXPECT_NE(first.find("query-status"), std::string::npos);
   execute("stop", 0);
   const auto second = heard();
-  // Answered out of order, with an event in between.
+  // The replies arrive out of order, with an event in between.
   say("{\"return\": {}, \"id\": " + std::to_string(parse_id(second)) + "}\n{\"event\":\"STOP\"}\n");
   say("{\"error\": {\"class\": \"X\", \"desc\": \"bad\"}, \"id\": " +
       std::to_string(parse_id(first)) + "}\n");
@@ -165,7 +166,7 @@ TEST_F(qmp_connection, commands_wait_for_the_handshake_and_are_answered_by_id) {
   EXPECT_EQ(events_, std::vector<std::string>{"STOP"});
 }
 
-TEST_F(qmp_connection, a_server_that_never_greets_is_given_up_at_the_deadline) {
+TEST_F(qmp_connection, the_connection_times_out_if_the_server_sends_no_greeting) {
   execute("query-status", 0);
   EXPECT_EQ(client_->deadline(), 1000U);
   EXPECT_TRUE(client_->tick(999));
@@ -174,7 +175,7 @@ TEST_F(qmp_connection, a_server_that_never_greets_is_given_up_at_the_deadline) {
   EXPECT_EQ(answers_[0].error().code, errc::timeout);
 }
 
-TEST_F(qmp_connection, a_command_that_hangs_fails_alone_and_its_late_answer_is_ignored) {
+TEST_F(qmp_connection, only_the_hung_command_times_out_and_its_late_reply_is_ignored) {
   shake_hands();
   execute("stop", 100);
   const auto id = parse_id(heard());
@@ -191,7 +192,7 @@ TEST_F(qmp_connection, a_command_that_hangs_fails_alone_and_its_late_answer_is_i
   EXPECT_EQ(client_->deadline(), std::nullopt);
 }
 
-TEST_F(qmp_connection, garbage_between_answers_costs_nothing) {
+TEST_F(qmp_connection, garbage_between_replies_is_ignored) {
   shake_hands();
   execute("cont", 0);
   const auto id = parse_id(heard());

@@ -66,7 +66,7 @@ TEST(record, plan_and_state_survive_a_round_trip_with_every_field) {
   }
 }
 
-TEST(record, damaged_text_is_an_error_never_a_guess) {
+TEST(record, malformed_text_is_an_error) {
   for (const char* text : {"", "{", "[]", "7", "{}", R"({"vm": "x", "argv": ["a"]})",
                            R"({"vm": 1, "argv": []})", R"({"vm": 1, "argv": [1]})"})
     EXPECT_FALSE(decode_plan(text)) << text;
@@ -75,7 +75,7 @@ TEST(record, damaged_text_is_an_error_never_a_guess) {
     EXPECT_FALSE(decode_state(text)) << text;
 }
 
-TEST(record, a_number_that_is_not_whole_or_does_not_fit_is_an_error) {
+TEST(record, a_non_integer_or_out_of_range_number_is_an_error) {
   for (const char* number : {"1e30", "99999999999999999999999999", "-1", "1.5", "4294967296"}) {
     const auto with = std::string{number};
     EXPECT_FALSE(decode_plan(R"({"vm": 1, "argv": ["a"], "vcpus": )" + with + "}")) << number;
@@ -86,7 +86,7 @@ TEST(record, a_number_that_is_not_whole_or_does_not_fit_is_an_error) {
   EXPECT_TRUE(decode_state(R"({"phase": "exited", "exit_code": -1})"));
 }
 
-TEST(record, of_the_first_release_says_nothing_of_stops_and_good_ends) {
+TEST(record, fields_that_the_first_release_did_not_write_have_defaults) {
   const auto plan = decode_plan(R"({"vm": 1, "argv": ["a"], "ready_text": "up"})");
   ASSERT_TRUE(plan);
   EXPECT_EQ(plan->stop_timeout_ms, 0U);
