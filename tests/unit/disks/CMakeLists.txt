@@ -1,6 +1,6 @@
 add_executable(disks_test_node node_main.cpp)
 target_link_libraries(disks_test_node PRIVATE blixard_disks)
-# It replaces operator new.
+# A separate executable, because this test replaces operator new to count allocations.
 blixard_test(disks_steady_test SOURCES steady_test.cpp LINK blixard_disks blixard_state blixard_bench_support)
 blixard_test(disks_test SOURCES *_test.cpp LINK blixard_disks blixard_state)
 foreach(test disks_test disks_steady_test)

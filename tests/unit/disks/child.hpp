@@ -1,4 +1,5 @@
-// A child process with a pipe to its stdin and one from its stdout; killed with the test.
+// Runs a child process with pipes to its stdin and from its stdout. The child is killed when the
+// test exits.
 #pragma once
 
 #include <fcntl.h>
@@ -18,7 +19,7 @@ namespace blixard::disks::test {
 
 class child {
  public:
-  /// `inherited` is its descriptor 3.
+  /// The child receives `inherited` as file descriptor 3.
   explicit child(std::vector<std::string> argv, const unique_fd& inherited = {}) {
     std::array<int, 2> in{}, out{};
     CHECK(::pipe2(in.data(), O_CLOEXEC) == 0 && ::pipe2(out.data(), O_CLOEXEC) == 0);
@@ -48,7 +49,8 @@ class child {
   void say(const std::string& text) const {
     CHECK_EQ(::write(in_.get(), text.data(), text.size()), static_cast<ssize_t>(text.size()));
   }
-  /// What it says up to this text; nothing where it ends before.
+  /// Reads the child's output until `text` appears, and returns the output before it. Returns an
+  /// empty string if the output ends first.
   std::string await(const std::string& text) {
     for (;;) {
       if (const auto at = heard_.find(text); at != std::string::npos) {
@@ -63,7 +65,8 @@ class child {
     }
   }
   void signal(int number) const { ::kill(pid_, number); }
-  /// 0: by the end of its stdin.
+  /// Closes the child's stdin, sends the signal `by` unless it is 0, and returns the child's wait
+  /// status.
   int end(int by = 0) {
     if (pid_ <= 0) return 0;
     in_.reset();

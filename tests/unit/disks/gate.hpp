@@ -1,4 +1,5 @@
-// What a guest's requests pass, and QMP stop closes: it returns when none is under way.
+// Simulates QMP "stop" and "cont" for a fake guest. Every guest request passes through the gate;
+// close() blocks new requests and returns once no request is in flight.
 #pragma once
 
 #include <condition_variable>
@@ -8,7 +9,7 @@ namespace blixard::disks::test {
 
 class gate {
  public:
-  /// A request, while it is under way.
+  /// Held while a request is in flight. The constructor blocks while the gate is closed.
   class pass {
    public:
     explicit pass(gate& g) : through_(g) {

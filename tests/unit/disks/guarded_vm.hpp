@@ -1,6 +1,6 @@
-// A VM on node 1 as its guard has it: a relay, the cluster that decides (by the real rules), a
-// guest that can be made to stand still. Who plays QEMU is up to the test: a client in this
-// process, or QEMU's own tools with the other end of the socket.
+// Simulates the guard's side of a VM on node 1: a real relay, a cluster that applies the real state
+// rules, and a guest that can be paused. The test supplies QEMU's side of the NBD socket, either
+// with an in-process client or with QEMU's own tools.
 #pragma once
 
 #include <fcntl.h>
@@ -29,7 +29,7 @@
 
 namespace blixard::disks::test {
 
-/// The VM in the replicated state, and the addresses of nodes.
+/// Holds the VM's replicated state and the addresses of the nodes.
 class small_cluster {
  public:
   explicit small_cluster(std::uint64_t bytes, const std::vector<std::string>& disks = {disk_uuid}) {
@@ -42,7 +42,8 @@ class small_cluster {
       disk.add_copies()->set_node(1);
     }
   }
-  /// A new VM has it from the beginning; later it is out at first.
+  /// Adds a replica on `node`. With `later`, the replica is added to an existing VM and starts out
+  /// of date; otherwise it starts in sync, as for a new VM.
   void add_copy(std::uint64_t node, std::string address, bool later = false) {
     const std::scoped_lock lock{mutex_};
     addresses_[node_id{node}] = std::move(address);
@@ -79,10 +80,11 @@ class small_cluster {
   bool has_majority_ = true;
 };
 
-/// Runs the relay of a VM's disks and does what it says, in a thread of its own.
+/// Runs the relay for a VM's disks, and handles the relay's updates on a separate thread, as a
+/// guard does.
 class guarded_vm {
  public:
-  /// `data_dir`: of node 1; the disk is made there where it is missing.
+  /// `data_dir` is the data directory of node 1. Missing disks are created there.
   guarded_vm(small_cluster& known, const std::string& data_dir, std::uint64_t bytes,
              tls_files tls = {}, const std::vector<std::string>& uuids = {disk_uuid})
       : state_(known) {
@@ -107,7 +109,8 @@ class guarded_vm {
     }
     if (thread_.joinable()) thread_.join();
   }
-  /// The guard begins; `stop` and `go_on`: what it does by QMP.
+  /// Starts the guard's thread. The callbacks stand in for the QMP commands that pause and resume
+  /// the guest.
   void start(
       std::function<void()> stop = [] {}, std::function<void()> go_on = [] {}) {
     stop_guest_ = std::move(stop);
@@ -123,7 +126,7 @@ class guarded_vm {
   [[nodiscard]] unique_fd take_qemu_end(std::size_t disk = 0) { return std::move(qemu_[disk]); }
   [[nodiscard]] relay_thread& relay() { return *relay_; }
 
-  /// Waits until that holds of the news; false after 20 s.
+  /// Waits until the relay's latest update satisfies the predicate. Returns false after 20 s.
   bool await(const std::function<bool(const relay_thread::updates&)>& holds) {
     std::unique_lock lock{mutex_};
     return changed_.wait_for(lock, std::chrono::seconds{20}, [&] { return holds(last_); });
@@ -134,14 +137,14 @@ class guarded_vm {
   bool await_in_sync(std::uint64_t node) {
     return await([&](const auto& n) { return state_.is_in_sync(node) && !n.wish; });
   }
-  /// Of the copy there, as a person hears it.
+  /// Returns the human-readable status of the replica on `node`.
   [[nodiscard]] std::string why(std::uint64_t node) {
     const std::scoped_lock lock{mutex_};
     for (const auto& c : last_.copies)
       if (c.node == node_id{node}) return c.why;
-    return "there is no copy on node " + std::to_string(node);
+    return "there is no replica on node " + std::to_string(node);
   }
-  /// Waits until something was said with `text` in it.
+  /// Waits until the relay has logged a note that contains `text`.
   bool await_note(std::string_view text) {
     return await([&](const auto&) {
       return std::ranges::any_of(notes_,
@@ -179,7 +182,7 @@ class guarded_vm {
 
   small_cluster& state_;
   std::function<void()> stop_guest_, let_go_on_;
-  std::vector<replica_file> disks_;  // with their locks
+  std::vector<replica_file> disks_;  // holds the disks' locks
   std::vector<unique_fd> qemu_;
   std::unique_ptr<relay_thread> relay_;
   std::uint32_t paused_ = 0;

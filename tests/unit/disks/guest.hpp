@@ -1,5 +1,5 @@
-// Plays QEMU with a guest: writes to the local file and to the relay, as its quorum does, and hears
-// that a write is done when both are.
+// Simulates QEMU and its guest. Like QEMU's quorum driver, it sends each write to both the local
+// file and the relay, and completes the write when both have finished.
 #pragma once
 
 #include <endian.h>
@@ -18,15 +18,15 @@
 
 namespace blixard::disks::test {
 
-/// The client's end of NBD, one request at a time. Thread-safe.
+/// An NBD client that sends one request at a time. Thread-safe.
 class nbd_client {
  public:
   explicit nbd_client(unique_fd socket) : socket_(std::move(socket)) {
     get(18);  // greeting
     put<std::uint32_t>(3);
     put<std::uint64_t>(0x49484156454F5054);  // "IHAVEOPT"
-    put<std::uint32_t>(7);                   // go
-    put<std::uint32_t>(6);                   // its length: a name of 0 bytes, no questions
+    put<std::uint32_t>(7);                   // NBD_OPT_GO
+    put<std::uint32_t>(6);                   // option length: empty name, no info requests
     put<std::uint32_t>(0);
     put<std::uint16_t>(0);
     for (std::uint32_t type = 3; type == 3;) {
@@ -42,11 +42,12 @@ class nbd_client {
   }
   [[nodiscard]] std::uint64_t bytes() const { return bytes_; }
 
-  /// Returns errno as the server says it.
+  /// Returns the errno from the server's reply.
   int write(std::uint64_t offset, std::string_view data, bool durable = false) {
     return ask(1, durable ? 1 : 0, offset, static_cast<std::uint32_t>(data.size()), data);
   }
-  /// In two steps, for whoever plays the server in the same thread; allocates nothing.
+  /// begin_write() and end_write() split a write in two, for tests that run the server on the same
+  /// thread. They do not allocate.
   void begin_write(std::uint64_t offset, std::string_view data) {
     send(1, 0, offset, static_cast<std::uint32_t>(data.size()), data);
   }
@@ -67,7 +68,7 @@ class nbd_client {
     if (code == 0) into = get(length);
     return code;
   }
-  /// As QEMU ends in good order; else it was killed.
+  /// Disconnects cleanly, as QEMU does on a normal exit. vanish() simulates a killed QEMU.
   void disconnect() {
     const std::scoped_lock lock{mutex_};
     send(2, 0, 0, 0, {});
@@ -137,7 +138,7 @@ class guest {
       : file_(::open(local.c_str(), O_RDWR | O_CLOEXEC)), other_(std::move(socket)) {
     CHECK(static_cast<bool>(file_));
   }
-  /// Done here and wherever the relay says that it must be.
+  /// Returns once the write is complete in the local file and the relay has acknowledged it.
   void write(std::uint64_t offset, std::string_view data) {
     const gate::pass running{gate_};
     CHECK_EQ(::pwrite(file_.get(), data.data(), data.size(), static_cast<off_t>(offset)),
@@ -149,7 +150,7 @@ class guest {
     CHECK_EQ(::fdatasync(file_.get()), 0);
     CHECK_EQ(other_.flush(), 0);
   }
-  /// QMP stop: returns when nothing is under way. And cont.
+  /// Simulate QMP "stop" and "cont". stop() returns once no request is in flight.
   void stop() { gate_.close(); }
   void go_on() { gate_.open(); }
   [[nodiscard]] nbd_client& other() { return other_; }

@@ -1,5 +1,7 @@
-// Another node in a process of its own, so that it can be killed and suspended:
-//   disks_test_node DATA_DIR PORT     says on which port it listens, and ends with its stdin
+// Runs a remote node in a separate process, so that tests can kill or suspend it.
+//
+// Usage: disks_test_node DATA_DIR PORT. Prints the port that it listens on, and exits when its
+// stdin is closed.
 #include <unistd.h>
 
 #include <cstdio>

@@ -1,5 +1,5 @@
-// The relay of a disk with a copy in another process, turned by who asks it for a write: all that a
-// request costs here is spent on that thread.
+// A relay for one disk whose replica is in another process. The caller of write() runs the relay's
+// event loop, so the entire cost of a request is measured on the calling thread.
 #pragma once
 
 #include <sys/eventfd.h>
@@ -33,7 +33,7 @@ class relay_by_hand {
     shell_ = std::move(*shell);
     orders_.decided = known_.decided();
     std::atomic<bool> met{false};
-    std::thread hello{[&] {  // it takes both ends
+    std::thread hello{[&] {  // the NBD handshake needs both ends to run
       client_.emplace(std::move(pair->second));
       met = true;
     }};
@@ -47,7 +47,7 @@ class relay_by_hand {
     hello.join();
   }
 
-  /// 4 KiB from the socket to the other node, and the answer.
+  /// Writes 4 KiB through the NBD socket to the remote node, and waits for the reply.
   void write() {
     client_->begin_write(at_++ % 1024 * data_.size(), data_);
     while (!client_->has_reply()) turn();

@@ -1,5 +1,5 @@
-// Another node, as far as disks are concerned: a transport on loopback that hands streams over to a
-// receiver, with a data directory of its own. And the network before it, which can be cut.
+// Simulates the disk side of a remote node: a loopback transport that passes streams to a receiver
+// with its own data directory. Also provides a network link to that node that tests can cut.
 #pragma once
 
 #include <poll.h>
@@ -32,7 +32,7 @@ namespace blixard::disks::test {
 inline constexpr cluster_id cluster{77};
 inline constexpr const char* disk_uuid = "00112233-4455-6677-8899-aabbccddeeff";
 
-/// A folder that goes with the test.
+/// A temporary directory that the destructor removes.
 class directory {
  public:
   directory() {
@@ -49,7 +49,8 @@ class directory {
   std::string path_;
 };
 
-/// A folder with room for so much, where the system lets us.
+/// A temporary directory on a tmpfs of limited size. Mounting requires privileges, so check
+/// is_mounted().
 class small_disk {
  public:
   explicit small_disk(std::size_t bytes)
@@ -75,7 +76,7 @@ inline std::string content(const std::string& path) {
   in.read(all.data(), static_cast<std::streamsize>(all.size()));
   return all;
 }
-/// Of the disk in that data directory.
+/// Returns the path of the test disk's data file in `data_dir`.
 inline std::string data_in(const directory& data_dir) {
   return directory_of(data_dir.path(), disk_uuid) + "/data";
 }
@@ -84,7 +85,8 @@ class far_node final : net::transport_handler {
  public:
   using stream_taker = std::function<void(node_id, std::unique_ptr<net::byte_stream>)>;
 
-  /// `port` 0: any. `instead`: gets the streams.
+  /// A `port` of 0 selects any free port. If `instead` is set, it gets incoming streams in place of
+  /// the receiver.
   far_node(node_id id, receiver::settings settings, std::uint16_t port = 0,
            std::shared_ptr<net::tls_credentials> tls = {}, stream_taker instead = {})
       : receiver_(std::move(settings)), instead_(std::move(instead)) {
@@ -115,7 +117,7 @@ class far_node final : net::transport_handler {
 
   [[nodiscard]] std::string address() const { return address_.to_string(); }
   [[nodiscard]] std::uint16_t port() const { return address_.port(); }
-  [[nodiscard]] receiver& copies() { return receiver_; }
+  [[nodiscard]] receiver& server() { return receiver_; }
 
  private:
   void on_frames(const net::connection_info&, std::span<const frame_ptr>) override {}
@@ -133,8 +135,8 @@ class far_node final : net::transport_handler {
   std::thread thread_;
 };
 
-/// Carries what is sent to its address to a port on loopback, until it is cut: then nothing gets
-/// through and nobody is told. What was connected before stays dead when it is mended.
+/// A TCP proxy to a loopback port. After cut(), it forwards nothing and notifies neither side.
+/// Connections from before the cut stay dead after mend().
 class cable {
  public:
   explicit cable(std::uint16_t to)

@@ -1,4 +1,4 @@
-// The parts that need neither a node nor a disk.
+// Tests the components of disk replication that need neither a node nor a disk.
 #include <gtest/gtest.h>
 
 #include "runtime/disks/io/flush_predictor.hpp"
@@ -9,7 +9,7 @@
 namespace blixard::disks {
 namespace {
 
-TEST(wire, a_message_comes_back_as_it_was_and_damage_is_noticed) {
+TEST(wire, a_message_survives_a_round_trip_and_corruption_is_detected) {
   const envelope e{{.what = verb::checksums,
                     .disk = 3,
                     .result = errc::disk_full,
@@ -32,7 +32,8 @@ TEST(wire, a_message_comes_back_as_it_was_and_damage_is_noticed) {
   EXPECT_FALSE(decode(encode({e.head, body_max_bytes + 1, 0})));
 }
 
-/// In which of the writes of "w w F w F ..." a sync begins.
+/// Replays a sequence of writes ('w') and flushes ('F'). Returns the sequence with 'S' in place of
+/// each write that starts an early sync.
 std::string syncs(std::string_view story) {
   flush_predictor r;
   std::string out;
@@ -43,12 +44,12 @@ std::string syncs(std::string_view story) {
   return out;
 }
 
-TEST(flush_predictor, a_guest_that_repeats_itself_is_believed) {
+TEST(flush_predictor, syncs_early_for_a_repeating_pattern) {
   EXPECT_EQ(syncs("wFwFwFwFwF"), "wFwFwFwFSF");
   EXPECT_EQ(syncs("wwwFwFwwwFwFwwwFwF"), "wwwFwFwwwFwFwwSFSF");
 }
 
-TEST(flush_predictor, one_that_does_not_is_waited_for) {
+TEST(flush_predictor, does_not_sync_early_without_a_repeating_pattern) {
   EXPECT_EQ(syncs("wFwwFwwwFwwwwFwwwwwF"), "wFwwFwwwFwwwwFwwwwwF");
   EXPECT_EQ(syncs("wwwwwwwwwwww"), "wwwwwwwwwwww");
   std::string many;
@@ -56,7 +57,7 @@ TEST(flush_predictor, one_that_does_not_is_waited_for) {
   EXPECT_EQ(syncs(many), many);
 }
 
-TEST(layout, disks_lie_end_to_end_and_each_begins_with_a_range) {
+TEST(layout, disks_are_laid_out_consecutively_and_each_starts_at_a_range_boundary) {
   layout l;
   l.add(3 * range_bytes + 512);
   l.add(range_bytes);

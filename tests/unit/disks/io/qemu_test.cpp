@@ -1,5 +1,6 @@
-// QEMU's own block layer writes through quorum, as for a VM, while the node with the copy is
-// killed, suspended and cut off. What QEMU was told is done is on both in the end.
+// Tests replication with QEMU's real block layer, which writes through the quorum driver as it does
+// for a VM. The node with the replica is killed, suspended and cut off. In the end, both nodes must
+// have every write that was acknowledged to QEMU.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -21,7 +22,7 @@ bool is_installed(const std::string& program) {
   return std::system(("command -v " + program + " >/dev/null").c_str()) == 0;
 }
 
-/// The node with the copy, behind a cable.
+/// The node that holds the replica, running in a child process.
 class other_node {
  public:
   explicit other_node(const directory& data) : data_(data) { start(); }
@@ -39,7 +40,8 @@ class other_node {
   std::optional<child> process_;
 };
 
-/// qemu-io with the disk as QEMU has it. Writes 16 pieces at a time, then flushes.
+/// Runs qemu-io with the same disk configuration as a VM. Repeatedly issues 16 concurrent writes
+/// and then flushes.
 class qemu {
  public:
   explicit qemu(guarded_vm& vm)
@@ -53,7 +55,7 @@ class qemu {
     process_.await(prompt);
     thread_ = std::thread{[this] { run(); }};
   }
-  /// QMP stop and cont.
+  /// Simulate QMP "stop" and "cont".
   void stop() { gate_.close(); }
   void go_on() { gate_.open(); }
   [[nodiscard]] bool await_more(std::uint32_t batches = 3) const {
@@ -82,7 +84,8 @@ class qemu {
       const gate::pass running{gate_};
       for (std::uint32_t k = 0; k < 16; ++k) {
         const auto place =
-            (i * 16 + k) * 7 % (qemu_disk_bytes / chunk_bytes);  // another one for each
+            // Each write of a batch goes to a different chunk.
+            (i * 16 + k) * 7 % (qemu_disk_bytes / chunk_bytes);
         tell("aio_write -q -P " + std::to_string((i + k) % 255 + 1) + " " +
              std::to_string(place * chunk_bytes) + (k % 4 == 0 ? " 256k" : " 4k"));
       }
@@ -100,7 +103,7 @@ class qemu {
   std::thread thread_;
 };
 
-TEST(qemu, writes_go_on_and_both_disks_are_equal_whatever_happens_to_the_other_node) {
+TEST(qemu, writes_continue_and_both_replicas_end_up_equal_after_any_remote_failure) {
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
   directory here, there;
   other_node other{there};
@@ -118,7 +121,7 @@ TEST(qemu, writes_go_on_and_both_disks_are_equal_whatever_happens_to_the_other_n
     SCOPED_TRACE(what);
     ASSERT_TRUE(q.await_more());
     fault();
-    ASSERT_TRUE(q.await_more()) << "QEMU's writes go on";
+    ASSERT_TRUE(q.await_more()) << "QEMU's writes must continue";
     EXPECT_FALSE(known.is_in_sync(2));
     healing();
     ASSERT_TRUE(vm.await_in_sync(2)) << vm.why(2);
@@ -136,7 +139,7 @@ TEST(qemu, writes_go_on_and_both_disks_are_equal_whatever_happens_to_the_other_n
   EXPECT_TRUE(content(data_in(here)) == content(data_in(there)));
 }
 
-TEST(qemu, what_it_cannot_read_here_comes_from_the_copy_and_the_bad_disk_is_named) {
+TEST(qemu, unreadable_local_data_is_read_from_the_replica_and_the_bad_disk_is_reported) {
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
   directory here, there;
   const other_node other{there};

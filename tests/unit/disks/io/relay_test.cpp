@@ -1,5 +1,5 @@
-// A guest's writes on their whole way, in one process: NBD, relay, TCP on loopback, receiver, file.
-// And what becomes of them when the other node is gone, or comes back.
+// Tests the full path of a guest's writes in one process: NBD, relay, loopback TCP, receiver and
+// file. Also tests what happens when the remote node fails and returns.
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
@@ -29,7 +29,7 @@ std::uint64_t held_bytes(const std::string& path) {
   return static_cast<std::uint64_t>(info.st_blocks) * 512;
 }
 
-/// A VM on node 1; its guest runs once begin() has returned.
+/// A VM on node 1. Its guest runs once begin() has returned.
 struct one_vm {
   explicit one_vm(small_cluster& known, const directory& here, const tls_files& tls = {})
       : vm(known, here.path(), disk_bytes, tls), inside(vm.path(), vm.take_qemu_end()) {
@@ -41,11 +41,12 @@ struct one_vm {
   guest inside;
 };
 
-/// ... and its disk on node 2 as well.
+/// A VM on node 1 whose disk has a replica on node 2.
 struct two_nodes {
   two_nodes() {
     known.add_copy(2, other->address());
-    one = std::make_unique<one_vm>(known, here);  // its guard asks the cluster at once
+    // Created after the replica is added, because the guard reads the cluster's state immediately.
+    one = std::make_unique<one_vm>(known, here);
   }
   directory here, there;
   std::optional<far_node> other{std::in_place, node_id{2}, there.path()};
@@ -61,10 +62,10 @@ struct two_nodes {
   }
 };
 
-/// Writes numbered records here and there, each with a flush, until it is told to end.
+/// Writes numbered records to scattered offsets, with a flush after each, until it is stopped.
 class writer {
  public:
-  /// To the first `within` bytes of the disk.
+  /// Writes only to the first `within` bytes of the disk.
   explicit writer(guest& to, std::uint64_t within = disk_bytes)
       : to_(to), records_(within / record_bytes), thread_([this] { run(); }) {}
   ~writer() { stop(); }
@@ -97,7 +98,7 @@ class writer {
   std::thread thread_;
 };
 
-TEST(relay, a_write_that_is_done_is_on_both_nodes) {
+TEST(relay, an_acknowledged_write_is_on_both_nodes) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   auto& g = t.one->inside;
@@ -106,12 +107,12 @@ TEST(relay, a_write_that_is_done_is_on_both_nodes) {
   g.write(4 * limits::MiB, std::string(limits::MiB, 'b'));
   g.write(5 * limits::MiB - 512, std::string(70'000 / 512 * 512, 'c'));
   EXPECT_TRUE(t.is_equal());
-  EXPECT_EQ(g.other().write(0, std::string(512, 'd'), true), 0) << "and durable";
+  EXPECT_EQ(g.other().write(0, std::string(512, 'd'), true), 0) << "a durable (FUA) write";
   EXPECT_EQ(content(data_in(t.there)).substr(0, 512), std::string(512, 'd'));
   EXPECT_EQ(content(directory_of(t.there.path(), disk_uuid) + "/vm.json"), "{}");
 }
 
-TEST(relay, zeroes_take_no_room_on_the_copy) {
+TEST(relay, zeroes_use_no_space_on_the_replica) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   auto& g = t.one->inside;
@@ -123,7 +124,7 @@ TEST(relay, zeroes_take_no_room_on_the_copy) {
   EXPECT_EQ(content(data_in(t.there)), std::string(disk_bytes, '\0'));
 }
 
-TEST(relay, what_cannot_be_read_here_is_read_from_the_copy) {
+TEST(relay, data_that_is_unreadable_locally_is_read_from_the_replica) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   t.one->inside.write(65'536, std::string(4096, 'a'));
@@ -136,14 +137,14 @@ TEST(relay, what_cannot_be_read_here_is_read_from_the_copy) {
   EXPECT_TRUE(t.one->vm.await_note("cannot read byte 65536"));
 }
 
-TEST(relay, a_copy_that_was_lost_is_out_and_comes_back_by_what_it_missed) {
+TEST(relay, a_lost_replica_is_marked_out_and_resynchronises_the_writes_it_missed) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   writer w{t.one->inside};
   for (int i = 0; i < 3; ++i) {
     ASSERT_TRUE(w.await_more());
     t.restart_other();
-    ASSERT_TRUE(w.await_more()) << "the guest goes on";
+    ASSERT_TRUE(w.await_more()) << "the guest's writes must continue";
     ASSERT_TRUE(t.one->vm.await_in_sync(2)) << t.one->vm.why(2);
   }
   ASSERT_TRUE(w.await_more());
@@ -151,7 +152,7 @@ TEST(relay, a_copy_that_was_lost_is_out_and_comes_back_by_what_it_missed) {
   EXPECT_TRUE(t.is_equal());
 }
 
-TEST(relay, a_write_waits_until_the_cluster_knows_that_the_copy_is_old) {
+TEST(relay, a_write_waits_until_the_cluster_has_marked_a_lost_replica_out_of_date) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   writer w{t.one->inside};
@@ -168,7 +169,7 @@ TEST(relay, a_write_waits_until_the_cluster_knows_that_the_copy_is_old) {
   EXPECT_FALSE(t.known.is_in_sync(2));
 }
 
-TEST(relay, a_node_that_is_given_a_copy_gets_all_of_it_and_the_holes) {
+TEST(relay, a_new_replica_receives_all_data_and_stays_sparse) {
   directory here, there;
   small_cluster known{disk_bytes};
   one_vm one{known, here};
@@ -184,7 +185,7 @@ TEST(relay, a_node_that_is_given_a_copy_gets_all_of_it_and_the_holes) {
   EXPECT_LE(held_bytes(data_in(there)), 6 * limits::MiB);
 }
 
-TEST(relay, after_a_clean_end_both_copies_are_good_and_prove_it) {
+TEST(relay, after_a_clean_stop_both_replicas_are_in_sync_and_have_matching_stamps) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   t.one->inside.write(0, std::string(4096, 'a'));
@@ -198,20 +199,20 @@ TEST(relay, after_a_clean_end_both_copies_are_good_and_prove_it) {
   const auto here = read_stamp(directory_of(t.here.path(), disk_uuid));
   EXPECT_EQ(there.generation, here.generation);
   EXPECT_EQ(there.is, here.is);
-  EXPECT_LT(there.member_context, here.member_context) << "who has written last is known";
+  EXPECT_LT(there.member_context, here.member_context) << "the stamps show which node wrote last";
 
   t.one.reset();
   t.one = std::make_unique<one_vm>(t.known, t.here);
-  EXPECT_TRUE(t.begin()) << "it starts with both: " << t.one->vm.why(2);
+  EXPECT_TRUE(t.begin()) << "the VM must start with both replicas in sync: " << t.one->vm.why(2);
 }
 
-TEST(relay, after_a_guard_was_killed_the_copies_are_compared) {
+TEST(relay, after_a_guard_was_killed_the_replicas_are_compared) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   t.one->inside.write(0, std::string(4096, 'a'));
   const std::string path = t.one->vm.path();
   t.one.reset();
-  {  // what nobody was told is done
+  {  // a local write that was never acknowledged
     std::fstream last{path, std::ios::binary | std::ios::in | std::ios::out};
     last.seekp(7 * limits::MiB);
     last << "here only";
@@ -222,7 +223,7 @@ TEST(relay, after_a_guard_was_killed_the_copies_are_compared) {
   EXPECT_TRUE(t.is_equal());
 }
 
-TEST(relay, all_disks_of_a_vm_go_the_same_way) {
+TEST(relay, all_disks_of_a_vm_are_replicated_together) {
   const std::vector<std::string> uuids{disk_uuid, "00112233-4455-6677-8899-aabbccddee01",
                                        "00112233-4455-6677-8899-aabbccddee02"};
   directory here, there;
@@ -248,7 +249,7 @@ TEST(relay, all_disks_of_a_vm_go_the_same_way) {
   }
 }
 
-TEST(relay, a_copy_without_room_is_out_and_says_why) {
+TEST(relay, a_replica_without_free_space_is_marked_out_with_the_reason) {
   const directory here;
   const small_disk there{limits::MiB};
   if (!there.is_mounted()) GTEST_SKIP() << "needs a file system of its own, as root";
@@ -265,7 +266,7 @@ TEST(relay, a_copy_without_room_is_out_and_says_why) {
   })) << one.vm.why(2);
 }
 
-TEST(relay, with_certificates_it_is_the_same) {
+TEST(relay, replicates_over_tls_and_rejects_the_wrong_nodes_certificate) {
   const net::test::test_authority ca;
   const net::test::files files;
   const auto ours = files.put(ca, ca.node(1));
@@ -291,7 +292,7 @@ TEST(relay, with_certificates_it_is_the_same) {
   })) << one.vm.why(2);
 }
 
-TEST(relay, a_cut_network_is_noticed_and_the_old_connection_replaced) {
+TEST(relay, a_network_partition_is_detected_and_the_old_connection_is_replaced) {
   directory here, there;
   far_node other{node_id{2}, there.path()};
   cable between{other.port()};
@@ -302,11 +303,11 @@ TEST(relay, a_cut_network_is_noticed_and_the_old_connection_replaced) {
   writer w{one.inside};
   ASSERT_TRUE(w.await_more());
   between.cut();
-  ASSERT_TRUE(w.await_more()) << "the guest goes on";
+  ASSERT_TRUE(w.await_more()) << "the guest's writes must continue";
   EXPECT_FALSE(known.is_in_sync(2));
   between.mend();
   ASSERT_TRUE(one.vm.await_in_sync(2)) << one.vm.why(2);
-  EXPECT_EQ(other.copies().connections(), 1U);
+  EXPECT_EQ(other.server().connections(), 1U);
   w.stop();
   EXPECT_TRUE(same_content(data_in(here), data_in(there)));
 }

@@ -1,4 +1,5 @@
-// What a node does for those that write copies to it: one after the other, within bounds.
+// Tests the replica server, which stores the replicas that other nodes write to. It serves one
+// writer per disk at a time and enforces its limits.
 #include "runtime/disks/io/replica_server.hpp"
 
 #include <gtest/gtest.h>
@@ -21,13 +22,13 @@ using namespace std::chrono_literals;
 
 constexpr std::uint64_t kept_disk_bytes = 4 * limits::MiB;
 
-/// The writer's end, one question at a time.
+/// A client that acts as the writing node and sends one request at a time.
 class caller {
  public:
   struct heard {
     message head;
     std::string body;
-    error failure{.code = errc::ok, .message = {}, .hint = {}};  // the connection is gone
+    error failure{.code = errc::ok, .message = {}, .hint = {}};  // set if the connection was lost
   };
 
   explicit caller(const far_node& to, std::uint64_t generation = 1,
@@ -40,9 +41,9 @@ class caller {
     while (ok && link_.now() != link::state::ready) ok = turn();
     if (!ok) failure_ = ok.error();
   }
-  /// Why it was not let in.
+  /// Returns the error if the connection failed or was rejected.
   [[nodiscard]] const std::optional<error>& failure() const { return failure_; }
-  [[nodiscard]] replication::stamp told() const { return link_.told(); }
+  [[nodiscard]] replication::stamp server_stamp() const { return link_.told(); }
 
   heard ask(message m, std::string_view body = {}) {
     m.op = ++op_;
@@ -75,16 +76,16 @@ class caller {
   std::uint64_t op_ = 0;
 };
 
-/// Whether the other side closes it, whatever it says before.
+/// Returns true if the peer closes the socket. Discards any data received before that.
 bool is_closed(const unique_fd& socket) {
-  for (std::array<char, 4096> heard{};;) {
+  for (std::array<char, 4096> buffer{};;) {
     pollfd p{socket.get(), POLLIN, 0};
     if (::poll(&p, 1, 20'000) != 1) return false;
-    if (::recv(socket.get(), heard.data(), heard.size(), 0) <= 0) return true;
+    if (::recv(socket.get(), buffer.data(), buffer.size(), 0) <= 0) return true;
   }
 }
 
-/// A connection whose handshake is done, and that says no more.
+/// Returns a connection that has completed the handshake and sent nothing else.
 unique_fd greeted(const far_node& to) {
   auto socket = net::start_connect(net::address::loopback(to.port()));
   CHECK(socket.has_value());
@@ -107,12 +108,12 @@ unique_fd greeted(const far_node& to) {
 
 message write_at(std::uint64_t offset) { return {.what = verb::write, .offset = offset}; }
 
-TEST(keeper, makes_a_sparse_file_and_says_whose_it_is) {
+TEST(replica_server, creates_a_sparse_file_and_records_its_owner) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   caller a{node};
   ASSERT_FALSE(a.failure()) << a.failure()->message;
-  EXPECT_EQ(a.told(), replication::stamp{}) << "a new file proves nothing";
+  EXPECT_EQ(a.server_stamp(), replication::stamp{}) << "a new file has no stamp";
   struct stat info {};
   ASSERT_EQ(::stat(data_in(data).c_str(), &info), 0);
   EXPECT_EQ(info.st_size, static_cast<off_t>(kept_disk_bytes));
@@ -120,7 +121,7 @@ TEST(keeper, makes_a_sparse_file_and_says_whose_it_is) {
   EXPECT_EQ(content(directory_of(data.path(), disk_uuid) + "/vm.json"), R"({"vm":5})");
 }
 
-TEST(keeper, writes_reads_and_compares) {
+TEST(replica_server, writes_reads_and_compares) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   caller a{node};
@@ -136,23 +137,24 @@ TEST(keeper, writes_reads_and_compares) {
   EXPECT_EQ(sum(2), sum(0));
   EXPECT_EQ(a.ask(write_at(0), std::string(range_bytes, '\0')).head.result, errc::ok);
   EXPECT_EQ(a.ask({.what = verb::checksums, .length = range_bytes}).body, sum(2))
-      << "zeroes are as good as a hole";
+      << "zeroes have the same checksum as a hole";
 }
 
-TEST(keeper, a_stamp_proves_the_file_that_it_was_written_for) {
+TEST(replica_server, a_stamp_is_valid_only_for_the_file_that_it_was_written_for) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   const replication::stamp whole{7, replication::stamp::word::whole};
   EXPECT_EQ(caller{node}.ask({.what = verb::stamp, .offset = 7, .length = 1}).head.result,
             errc::ok);
-  EXPECT_EQ(caller{node}.told(), whole);
+  EXPECT_EQ(caller{node}.server_stamp(), whole);
   const auto path = data_in(data);
   std::filesystem::copy_file(path, path + ".backup");
   std::filesystem::rename(path + ".backup", path);
-  EXPECT_EQ(caller{node}.told(), (replication::stamp{7, replication::stamp::word::returned}));
+  EXPECT_EQ(caller{node}.server_stamp(),
+            (replication::stamp{7, replication::stamp::word::returned}));
 }
 
-TEST(keeper, a_newer_connection_ends_the_older_one) {
+TEST(replica_server, a_newer_connection_closes_the_older_one) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   caller older{node, 3};
@@ -166,32 +168,32 @@ TEST(keeper, a_newer_connection_ends_the_older_one) {
   EXPECT_EQ(newer.ask(write_at(0), "z").head.result, errc::ok);
 }
 
-TEST(keeper, a_copy_that_is_released_has_no_writer_until_it_is_given_back) {
+TEST(replica_server, a_released_replica_accepts_no_writer_until_its_lock_is_dropped) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   caller writer{node};
-  auto lock = node.copies().release(disk_uuid);
+  auto lock = node.server().release(disk_uuid);
   ASSERT_TRUE(lock) << lock.error().message;
   EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::unavailable);
   const caller refused{node, 99};
   ASSERT_TRUE(refused.failure());
   EXPECT_EQ(refused.failure()->code, errc::conflict);
-  EXPECT_FALSE(node.copies().release(disk_uuid)) << "it is held";
+  EXPECT_FALSE(node.server().release(disk_uuid)) << "the replica is already locked";
   lock->reset();
   EXPECT_FALSE(caller{node}.failure());
 }
 
-TEST(keeper, the_connections_of_one_node_can_be_ended) {
+TEST(replica_server, the_connections_from_one_node_can_be_closed) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   caller writer{node};
-  node.copies().end_those_of(node_id{3});
+  node.server().end_those_of(node_id{3});
   EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::ok);
-  node.copies().end_those_of(node_id{1});
+  node.server().end_those_of(node_id{1});
   EXPECT_EQ(writer.listen().failure.code, errc::unavailable);
 }
 
-TEST(keeper, what_makes_no_sense_is_refused_and_the_rest_goes_on) {
+TEST(replica_server, invalid_requests_are_rejected_and_the_connection_stays_usable) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   caller a{node};
@@ -210,7 +212,7 @@ TEST(keeper, what_makes_no_sense_is_refused_and_the_rest_goes_on) {
   EXPECT_EQ(code(write_at(kept_disk_bytes - 2), "xy"), errc::ok);
 }
 
-TEST(keeper, a_file_is_made_larger_and_never_smaller) {
+TEST(replica_server, a_file_can_grow_but_never_shrinks) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   EXPECT_FALSE(caller(node, 1, disk_uuid, 2 * kept_disk_bytes).failure());
@@ -218,7 +220,7 @@ TEST(keeper, a_file_is_made_larger_and_never_smaller) {
   EXPECT_EQ(std::filesystem::file_size(data_in(data)), 2 * kept_disk_bytes);
 }
 
-TEST(keeper, a_disk_that_has_no_room_says_so) {
+TEST(replica_server, reports_an_error_if_the_disk_does_not_fit) {
   const directory data;
   far_node node{node_id{2}, data.path()};
   const caller a{node, 1, disk_uuid, std::uint64_t{1} << 62};
@@ -226,7 +228,7 @@ TEST(keeper, a_disk_that_has_no_room_says_so) {
   EXPECT_NE(a.failure()->message.find("cannot size"), std::string::npos) << a.failure()->message;
 }
 
-TEST(receiver, connections_are_bounded_and_who_comes_later_is_told) {
+TEST(receiver, connections_are_limited_and_further_clients_get_an_error) {
   const directory data;
   const receiver::settings one_only{.data_dir = data.path(), .connections_max = 1};
   far_node node{node_id{2}, one_only};
@@ -238,7 +240,7 @@ TEST(receiver, connections_are_bounded_and_who_comes_later_is_told) {
   EXPECT_EQ(first.ask(write_at(0), "x").head.result, errc::ok);
 }
 
-TEST(receiver, who_says_half_of_something_or_nonsense_is_closed) {
+TEST(receiver, closes_a_connection_that_sends_a_partial_or_invalid_message) {
   const directory data;
   const receiver::settings impatient{.data_dir = data.path(),
                                      .each = {.open_within = 60s, .whole_within = 50ms}};
@@ -249,10 +251,10 @@ TEST(receiver, who_says_half_of_something_or_nonsense_is_closed) {
               static_cast<ssize_t>(size));
     EXPECT_TRUE(is_closed(socket)) << size;
   }
-  EXPECT_FALSE(caller{node}.failure()) << "others are served";
+  EXPECT_FALSE(caller{node}.failure()) << "other clients are still served";
 }
 
-TEST(receiver, who_opens_no_disk_is_closed) {
+TEST(receiver, closes_a_connection_that_opens_no_disk) {
   const directory data;
   const receiver::settings impatient{.data_dir = data.path(), .each = {.open_within = 50ms}};
   far_node node{node_id{2}, impatient};

@@ -1,5 +1,5 @@
-// While a copy is in step, the relay allocates nothing for a write: from QEMU's socket to the other
-// node and back.
+// Tests that the relay allocates no memory for a write while the replica is in sync, on the whole
+// path from QEMU's socket to the remote node and back.
 #include <gtest/gtest.h>
 
 #include "tests/bench/allocations.hpp"

@@ -1,4 +1,5 @@
-// Copies that may be behind: what the guest hears when, and what is left when it ends.
+// Tests replicas that are allowed to lag: when the guest's writes are acknowledged, and what the
+// replica must have when the VM stops.
 #include "runtime/disks/replication/send_order.hpp"
 #include "tests/unit/disks/replication/rig.hpp"
 
@@ -10,11 +11,11 @@ using ::testing::IsEmpty;
 
 constexpr std::uint64_t lag_ms = 10'000;
 
-/// The guest runs, and the copy on node 2 may be behind.
+/// The guest is running, and the replica on node 2 is allowed to lag.
 struct lag : ::testing::Test {
   rig r = rig::running(2, 10'000, lag_ms);
 
-  /// The numbers that the copy is to get writes by.
+  /// Returns the job numbers of the writes that were forwarded to the replica.
   std::vector<std::uint32_t> sent() {
     std::vector<std::uint32_t> numbers;
     for (const auto& a : r.look(kind::forward)) {
@@ -25,17 +26,17 @@ struct lag : ::testing::Test {
   }
 };
 
-TEST_F(lag, a_write_and_a_flush_are_done_at_once_and_sent_all_the_same) {
+TEST_F(lag, a_write_and_a_flush_are_acknowledged_immediately_and_still_sent) {
   r->write(0, {1, 1}, r.now());
   r->flush(1, r.now());
   EXPECT_THAT(r.answers(), ElementsAre(0, 1));
   EXPECT_EQ(sent().size(), 2U);
 }
 
-TEST_F(lag, the_guest_waits_when_the_oldest_is_nearly_too_late_and_goes_on_when_it_is_there) {
+TEST_F(lag, the_guest_waits_when_the_oldest_write_nears_the_lag_limit_until_it_arrives) {
   r->write(0, {1, 1}, r.now());
   r.answers();
-  for (int n = 0; n < 8; ++n) {  // it lives
+  for (int n = 0; n < 8; ++n) {  // the replica's node stays responsive
     r.pass(1'000);
     r->heard(there, r.now());
   }
@@ -47,23 +48,24 @@ TEST_F(lag, the_guest_waits_when_the_oldest_is_nearly_too_late_and_goes_on_when_
   EXPECT_THAT(r.answers(), ElementsAre(1));
 }
 
-// Else a guest that started from it could lack what was told long ago.
-TEST_F(lag, a_copy_that_is_further_behind_than_it_may_be_is_a_good_one_no_more) {
+// Otherwise a guest that fails over to this replica could lose writes that were acknowledged long
+// ago.
+TEST_F(lag, a_replica_that_exceeds_the_lag_limit_is_marked_out) {
   r->write(0, {1, 1}, r.now());
   ASSERT_THAT(r.answers(), ElementsAre(0));
   for (std::uint64_t passed = 0; passed < lag_ms; passed += 1'000) {
     EXPECT_EQ(r.mode_of(there), mode::in_step);
     r.pass(1'000);
-    r->heard(there, r.now());  // it lives
-    r.work();
+    r->heard(there, r.now());  // the replica's node stays responsive
+    r.finish_jobs();
   }
   r->tick(r.now());
   EXPECT_EQ(r.mode_of(there), mode::held);
-  r.work();
+  r.finish_jobs();
   EXPECT_TRUE(r.wants(change::out, there));
 }
 
-TEST_F(lag, what_is_under_way_is_bounded) {
+TEST_F(lag, writes_in_flight_are_limited) {
   std::uint32_t done = 0;
   for (std::uint32_t n = 0; n < 2 * late_ranges_max; ++n) {
     r->write(0, {n, 1}, r.now());
@@ -73,44 +75,44 @@ TEST_F(lag, what_is_under_way_is_bounded) {
   EXPECT_EQ(done, late_ranges_max);
 }
 
-TEST_F(lag, of_a_copy_that_is_lost_nothing_is_forgotten) {
+TEST_F(lag, all_writes_that_a_lost_replica_missed_are_resynchronised) {
   r->write(0, {1, 1}, r.now());
   r->write(1, {5, 1}, r.now());
   r.look();
   r->lost(there, "gone", r.now());
   r->write(2, {9, 1}, r.now());
-  EXPECT_THAT(r.answers(), IsEmpty()) << "the cluster has it for a good one still";
-  r.work();
+  EXPECT_THAT(r.answers(), IsEmpty()) << "the cluster still considers the replica in sync";
+  r.finish_jobs();
   ASSERT_TRUE(r.wants(change::out, there));
   r.decide_state(there, copy_state::out);
   EXPECT_THAT(r.answers(), ElementsAre(2));
   r.pass(1'000);
-  r.connect(there, whole(6));
+  r.connect(there, complete_stamp(6));
   std::uint64_t copied = 0;
   for (const auto& s : r.catch_up()) copied += s.count;
   EXPECT_GE(copied, 3U);
 }
 
-TEST_F(lag, an_end_is_in_order_when_the_copy_has_everything_on_its_disk) {
+TEST_F(lag, a_stop_is_clean_only_once_the_replica_has_synced_all_writes) {
   r->write(0, {1, 1}, r.now());
   const auto numbers = sent();
   r->ended(true, r.now());
-  r.work();
+  r.finish_jobs();
   EXPECT_FALSE(r->wanted());
   EXPECT_FALSE(r->is_finished());
   r->arrived(there, numbers[0], r.now());
-  const auto done = r.work();
+  const auto done = r.finish_jobs();
   EXPECT_EQ(std::ranges::count(done, kind::sync, &action::what), 1);
   EXPECT_TRUE(r.wants(change::close));
 }
 
-TEST_F(lag, nothing_is_read_from_a_copy_that_lacks_something) {
+TEST_F(lag, nothing_is_read_from_a_replica_that_lags) {
   EXPECT_TRUE(r->is_in_step(there));
   r->write(0, {1, 1}, r.now());
   EXPECT_FALSE(r->is_in_step(there));
 }
 
-TEST(send_order, nothing_behind_a_flush_leaves_before_that_is_answered) {
+TEST(send_order, requests_after_a_flush_are_sent_only_once_the_flush_is_acknowledged) {
   send_order<int> order;
   order.put(1, false);
   order.put(2, true);

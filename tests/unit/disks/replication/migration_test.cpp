@@ -1,4 +1,5 @@
-// The two ends of a live move: what each does next, and when a guest may go on.
+// Tests the state machines for the source and the target of a live migration: which step each takes
+// next, and when the guest may resume.
 #include "runtime/disks/replication/migration.hpp"
 
 #include <gmock/gmock.h>
@@ -40,7 +41,7 @@ move_source handing_over() {
   return s;
 }
 
-TEST(move_source, wishes_for_the_hand_over_when_the_memory_is_there_and_the_disks_are_closed) {
+TEST(migration_source, proposes_the_handover_once_the_memory_is_sent_and_the_disks_are_closed) {
   auto s = handing_over();
   EXPECT_EQ(s.wanted(),
             (wish{.what = change::hand_over, .copy = target, .vm_generation = 7, .still_ms = 30}));
@@ -49,14 +50,14 @@ TEST(move_source, wishes_for_the_hand_over_when_the_memory_is_there_and_the_disk
   EXPECT_FALSE(s.wanted());
 }
 
-TEST(move_source, without_disks_has_nothing_to_close) {
+TEST(migration_source, without_disks_has_nothing_to_close) {
   auto s = sending(disks_are::none);
   s.completed(1);
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest));
   EXPECT_TRUE(s.wanted());
 }
 
-TEST(move_source, stops_an_emulated_guest_first_and_waits_for_a_standstill_to_end) {
+TEST(migration_source, waits_for_busy_disks_and_pauses_an_emulated_guest_before_sending) {
   move_source s{source, true};
   s.decide(in_try, 0);
   s.disks(disks_are::busy, 0);
@@ -66,7 +67,7 @@ TEST(move_source, stops_an_emulated_guest_first_and_waits_for_a_standstill_to_en
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::send));
 }
 
-TEST(move_source, makes_each_try_once) {
+TEST(migration_source, makes_each_attempt_only_once) {
   auto s = sending();
   s.failed("broken pipe", 1);
   EXPECT_THAT(s.take(), ElementsAre(step::let_go));
@@ -80,7 +81,7 @@ TEST(move_source, makes_each_try_once) {
   EXPECT_TRUE(s.begin(8, 4));
 }
 
-TEST(move_source, that_is_told_to_stay_waits_for_the_last_word_of_qemu) {
+TEST(migration_source, waits_for_qemus_final_status_after_the_migration_is_cancelled) {
   auto s = sending();
   s.decide(stayed, 1);
   EXPECT_THAT(s.take(), ElementsAre(step::cancel));
@@ -89,7 +90,7 @@ TEST(move_source, that_is_told_to_stay_waits_for_the_last_word_of_qemu) {
   EXPECT_FALSE(s.failure());
 }
 
-TEST(move_source, that_has_wished_for_the_hand_over_goes_on_only_after_another_entry) {
+TEST(migration_source, resumes_after_proposing_the_handover_only_on_a_new_cluster_decision) {
   auto s = handing_over();
   s.lost("it is gone", 150);
   s.tick(10 * move_timeout_ms);
@@ -100,13 +101,13 @@ TEST(move_source, that_has_wished_for_the_hand_over_goes_on_only_after_another_e
   EXPECT_THAT(s.take(), ElementsAre(step::open_disks, step::let_go));
 }
 
-TEST(move_source, ends_where_the_vm_has_been_elsewhere_and_is_back) {
+TEST(migration_source, stops_the_guest_if_the_vm_has_run_on_another_node_and_returned) {
   auto s = handing_over();
   s.decide({.generation = 12, .node = source, .placed = 50}, 150);
   EXPECT_THAT(s.take(), ElementsAre(step::end));
 }
 
-TEST(move_source, gives_up_when_the_copy_there_goes_out) {
+TEST(migration_source, aborts_when_the_targets_replica_is_marked_out) {
   auto s = sending();
   auto out = in_try;
   out.to = {};
@@ -115,7 +116,7 @@ TEST(move_source, gives_up_when_the_copy_there_goes_out) {
   EXPECT_EQ(s.failure()->why, cause::copy_out);
 }
 
-TEST(move_source, gives_up_when_nothing_more_is_sent) {
+TEST(migration_source, aborts_when_the_transfer_stalls) {
   auto s = sending();
   s.sent(10, 100, 1'000);
   s.sent(10, 100, 2'000);
@@ -127,7 +128,7 @@ TEST(move_source, gives_up_when_nothing_more_is_sent) {
   EXPECT_EQ(s.failure()->why, cause::stalled);
 }
 
-TEST(move_source, stops_a_guest_that_is_faster_than_the_network) {
+TEST(migration_source, pauses_a_guest_that_dirties_memory_faster_than_it_is_sent) {
   auto s = sending();
   s.sent(sent_times_max * 100 - 1, 100, 1);
   EXPECT_THAT(s.take(), IsEmpty());
@@ -135,7 +136,7 @@ TEST(move_source, stops_a_guest_that_is_faster_than_the_network) {
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest));
 }
 
-TEST(move_source, hands_over_no_memory_that_differs) {
+TEST(migration_source, does_not_hand_over_if_the_memory_differs) {
   auto s = sending(disks_are::open, true);
   s.completed(1);
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::compare));
@@ -144,7 +145,7 @@ TEST(move_source, hands_over_no_memory_that_differs) {
   EXPECT_EQ(s.failure(), (move_failure{7, cause::differs, target, "in 2 pages"}));
 }
 
-TEST(move_target, goes_on_when_it_has_the_memory_the_vm_and_open_disks) {
+TEST(migration_target, resumes_the_guest_once_it_has_the_memory_the_handover_and_open_disks) {
   move_target t{target, 7, true};
   t.decide(in_try, 0);
   t.loaded(100);
@@ -157,7 +158,7 @@ TEST(move_target, goes_on_when_it_has_the_memory_the_vm_and_open_disks) {
   EXPECT_EQ(t.still_ms(), 25U);
 }
 
-TEST(move_target, ends_where_the_vm_stays_or_comes_by_another_entry) {
+TEST(migration_target, stops_if_the_vm_stays_on_the_source_or_arrives_by_another_decision) {
   for (const auto& vm : {stayed, vm_location{.generation = 9, .node = target, .placed = 41}}) {
     move_target t{target, 7, false};
     t.loaded(1);

@@ -1,4 +1,5 @@
-// Sets of ranges against std::set, on disks that end anywhere in a word.
+// Compares range_set with std::set, for disk sizes that end at various bit positions of the
+// bitmap's last 64-bit word.
 #include "runtime/disks/replication/range_set.hpp"
 
 #include <gtest/gtest.h>
@@ -24,7 +25,7 @@ std::set<std::uint64_t> emptied(range_set& s, std::uint32_t at_once) {
   return all;
 }
 
-TEST(range_set, holds_what_a_set_holds) {
+TEST(range_set, behaves_like_std_set) {
   std::uint64_t seed = 1;
   for (const std::uint64_t size : {1, 63, 64, 65, 4'096, 4'097, 300'000}) {
     range_set a(size);
@@ -49,7 +50,7 @@ TEST(range_set, holds_what_a_set_holds) {
   }
 }
 
-TEST(range_set, all_of_a_disk_ends_with_it) {
+TEST(range_set, insert_all_stops_at_the_end_of_the_disk) {
   for (const std::uint64_t size : {1, 64, 65, 4'097}) {
     range_set s(size);
     s.insert_all();

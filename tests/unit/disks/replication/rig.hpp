@@ -1,5 +1,5 @@
-// A relay on node 1 with other copies, and a shell that does nothing by itself: a test says what
-// happens, and looks at what is to be done.
+// A test rig for the relay's state machine on node 1, with replicas on other nodes. The rig does no
+// I/O: a test feeds in events and inspects the actions that the relay requests.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -22,16 +22,17 @@ inline constexpr node_id there{2};
 inline constexpr node_id third{3};
 inline constexpr std::uint64_t own_opener = 77;
 
-inline stamp whole(std::uint64_t generation, std::uint64_t member_context = 0) {
+inline stamp complete_stamp(std::uint64_t generation, std::uint64_t member_context = 0) {
   return {generation, stamp::word::whole, member_context};
 }
-inline stamp mixture(std::uint64_t generation) { return {generation, stamp::word::mixture}; }
+inline stamp partial_stamp(std::uint64_t generation) { return {generation, stamp::word::mixture}; }
 
 class rig {
  public:
-  /// Copies on nodes 1, 2, ... in these states, with stamps of `generation`.
+  /// Creates replicas on nodes 1, 2, ... in the given states, with stamps of `generation`.
   explicit rig(std::vector<copy_state> states, bool open = false, std::uint64_t generation = 5,
-               std::uint64_t ranges = 1'000, stamp own = whole(5), std::uint64_t lag_ms = 0)
+               std::uint64_t ranges = 1'000, stamp own = complete_stamp(5),
+               std::uint64_t lag_ms = 0)
       : relay_(std::make_unique<relay>(relay::settings{
             .self = here, .ranges = ranges, .own = own, .opener = own_opener, .lag_ms = lag_ms})) {
     known_.generation = generation;
@@ -44,7 +45,7 @@ class rig {
   relay* operator->() { return relay_.get(); }
   [[nodiscard]] std::uint64_t now() const { return now_; }
 
-  /// What is to be done since the last look.
+  /// Returns the actions that the relay has requested and that no earlier call has returned.
   std::vector<action> look() {
     std::vector<action> fresh;
     relay_->take(fresh);
@@ -52,13 +53,13 @@ class rig {
     all.insert(all.end(), fresh.begin(), fresh.end());
     return all;
   }
-  /// The same, of one kind; the rest is seen later.
+  /// Returns only the new actions of one kind. Other actions are kept for a later call.
   std::vector<action> look(kind what) {
     std::vector<action> seen;
     for (const auto& a : look()) (a.what == what ? seen : unseen_).push_back(a);
     return seen;
   }
-  /// Ops that were answered since the last look.
+  /// Returns the operations that the relay has acknowledged since the last call.
   std::vector<std::uint32_t> answers() {
     std::vector<std::uint32_t> ops;
     for (const auto& a : look(kind::answer)) ops.push_back(a.op);
@@ -67,7 +68,7 @@ class rig {
   [[nodiscard]] mode mode_of(node_id node) const {
     for (const auto& s : relay_->standings())
       if (s.node == node) return s.is;
-    ADD_FAILURE() << "no copy on node " << node.value();
+    ADD_FAILURE() << "no replica on node " << node.value();
     return mode::held;
   }
   [[nodiscard]] std::string why(node_id node) const {
@@ -80,9 +81,11 @@ class rig {
     return w && w->what == what && w->copy == node && w->generation == known_.generation;
   }
 
-  // What happens
+  // Simulated events
 
-  /// The cluster's next decision, after `change` of what it knows. The file here says so at once.
+  /// Passes the cluster's current decision to the relay, and immediately completes the write that
+  /// records the decision in the local stamp. The overload first advances the generation and
+  /// applies `change`.
   void decide() {
     relay_->decide(known_, now_);
     for (const auto& a : look()) {
@@ -100,7 +103,7 @@ class rig {
     change(known_);
     decide();
   }
-  /// The cluster was made anew: nobody knows which copy is the newest.
+  /// Simulates a recovered cluster, in which it is unknown which replica is the newest.
   void doubt() {
     decide([](decision& d) {
       d.open = true;
@@ -129,9 +132,9 @@ class rig {
     relay_->tick(now_);
   }
 
-  /// Ends all jobs of these kinds as they should end, until there are none; comparisons find
-  /// `differ`. Returns what was asked for.
-  std::vector<action> work(std::uint64_t differ = 0) {
+  /// Completes all jobs successfully until none remain. Each comparison returns the bit mask
+  /// `differ`. Returns the completed jobs.
+  std::vector<action> finish_jobs(std::uint64_t differ = 0) {
     std::vector<action> done;
     for (std::size_t next = 0;; ++next) {
       for (auto& a : look()) {
@@ -144,53 +147,57 @@ class rig {
       relay_->finished(done[next].job, done[next].what == kind::compare ? differ : 0, now_);
     }
   }
-  /// Of what work() has seen beside jobs, since the last call.
+  /// Returns true if finish_jobs() has seen an action of this kind, other than a job, since the
+  /// last call.
   bool saw(kind what) {
     const bool any = std::ranges::count(rest_, what, &action::what) != 0;
     rest_.clear();
     return any;
   }
 
-  /// How many ranges all jobs of a kind were about.
+  /// Returns the total number of ranges in all jobs of one kind.
   static std::uint64_t ranges_of(const std::vector<action>& all, kind what) {
     std::uint64_t count = 0;
     for (const auto& a : all) count += a.what == what ? a.ranges.count : 0;
     return count;
   }
 
-  /// The guest runs, and the copy on node 2 is out: compared, and `differ` of each 64 ranges are
-  /// others. It is wished for that it may be rewritten.
+  /// Returns a rig whose guest is running and whose replica on node 2 is out of date and has been
+  /// compared. The bit mask `differ` selects which of every 64 ranges differ. The relay has
+  /// proposed to rewrite the replica.
   static rig behind(std::uint64_t differ, std::uint64_t ranges = 64) {
     rig r({copy_state::in_sync, copy_state::out}, false, 5, ranges);
-    r.work();
+    r.finish_jobs();
     r.opens();
     r.look();
-    r.connect(there, whole(3));
-    r.work(differ);
+    r.connect(there, complete_stamp(3));
+    r.finish_jobs(differ);
     return r;
   }
-  /// The cluster agrees to everything, and the guest stands still when it is told to, until the
-  /// copy on node 2 is in step. Returns what was copied.
+  /// Accepts the relay's proposal to rewrite and confirms every pause of the guest, until the
+  /// replica on node 2 is in sync. Returns the ranges that were copied.
   std::vector<stretch> catch_up() {
     std::vector<stretch> copied;
     for (int n = 0; n < 10 && mode_of(there) != mode::in_step; ++n) {
-      for (const auto& a : work())
+      for (const auto& a : finish_jobs())
         if (a.what == kind::copy_ranges) copied.push_back(a.ranges);
       if (wants(change::rewrite, there)) decide_state(there, copy_state::rewritten);
       relay_->paused(now_);
     }
-    for (const auto& a : work())
+    for (const auto& a : finish_jobs())
       if (a.what == kind::copy_ranges) copied.push_back(a.ranges);
     return copied;
   }
 
-  /// The guest runs, and the copy on node 2 (and 3) is in step.
+  /// Returns a rig whose guest is running and whose remote replicas (node 2, and optionally node 3)
+  /// are in sync.
   static rig running(std::size_t copies = 2, std::uint64_t ranges = 1'000,
                      std::uint64_t lag_ms = 0) {
-    rig r(std::vector<copy_state>(copies, copy_state::in_sync), false, 5, ranges, whole(5), lag_ms);
+    rig r(std::vector<copy_state>(copies, copy_state::in_sync), false, 5, ranges, complete_stamp(5),
+          lag_ms);
     r.look();
-    for (std::uint64_t n = 2; n <= copies; ++n) r.connect(node_id{n}, whole(5));
-    r.work();
+    for (std::uint64_t n = 2; n <= copies; ++n) r.connect(node_id{n}, complete_stamp(5));
+    r.finish_jobs();
     r.opens();
     r.look();
     return r;

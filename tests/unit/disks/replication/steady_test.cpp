@@ -1,11 +1,11 @@
-// While all copies are in step, a guest's writes and flushes allocate nothing.
+// Tests that a guest's writes and flushes allocate no memory while all replicas are in sync.
 #include "tests/bench/allocations.hpp"
 #include "tests/unit/disks/replication/rig.hpp"
 
 namespace blixard::replication {
 namespace {
 
-TEST(copies_write, allocates_nothing_while_all_are_in_step) {
+TEST(replica_write, allocates_nothing_while_all_replicas_are_in_sync) {
   auto r = rig::running(3, 300'000);
   std::vector<action> actions;
   std::uint64_t before = 0;

@@ -1,5 +1,5 @@
-// Comparing copies that are in step: what counts as a difference, and what a comparison leaves
-// alone.
+// Tests the verification of in-sync replicas: what counts as a difference, and what a verification
+// must not change.
 #include <functional>
 
 #include "tests/unit/disks/replication/rig.hpp"
@@ -20,7 +20,8 @@ rig asked_to_verify(node_id repair_from = {}, std::uint64_t lag_ms = 0) {
 
 bool has_result(rig& r) { return r->wanted() && !r->wanted()->found.empty(); }
 
-/// Until there is a result, or the copy is out of step. Returns how often the guest stood still.
+/// Runs the verification until it has a result or the replica is not in sync. Returns how often the
+/// guest was paused.
 int verify_with(rig& r, const eyes& see) {
   int pauses = 0;
   bool is_still = false;
@@ -43,9 +44,9 @@ std::uint64_t bit_of(const action& a, std::uint64_t range) {
   const bool has_it = range >= a.ranges.first && range < a.ranges.end();
   return has_it ? std::uint64_t{1} << (range - a.ranges.first) : 0;
 }
-sight rotten(const action& a, bool /*is_still*/) { return {.differ = bit_of(a, 700)}; }
+sight rotten(const action& a, bool /*guest_paused*/) { return {.differ = bit_of(a, 700)}; }
 
-TEST(copies_verify, of_equal_copies_reads_everything_once_and_never_stops_the_guest) {
+TEST(replica_verify, reads_equal_replicas_once_and_never_pauses_the_guest) {
   auto r = asked_to_verify();
   std::uint64_t read = 0;
   EXPECT_EQ(verify_with(r, [&](const action& a, bool) { return read += a.ranges.count, sight{}; }),
@@ -54,7 +55,7 @@ TEST(copies_verify, of_equal_copies_reads_everything_once_and_never_stops_the_gu
   EXPECT_THAT(r->wanted()->found, ::testing::ElementsAre(finding{.node = there}));
 }
 
-TEST(copies_verify, only_what_differs_while_the_guest_stands_still_is_a_difference) {
+TEST(replica_verify, a_difference_counts_only_if_it_remains_while_the_guest_is_paused) {
   auto r = asked_to_verify();
   const auto hot_and_rotten = [](const action& a, bool is_still) {
     return sight{.differ = bit_of(a, 700) | (is_still ? 0 : bit_of(a, 5))};
@@ -65,7 +66,7 @@ TEST(copies_verify, only_what_differs_while_the_guest_stands_still_is_a_differen
   EXPECT_EQ(r.mode_of(there), mode::in_step);
 }
 
-TEST(copies_verify, stops_no_guest_whose_memory_moves) {
+TEST(replica_verify, does_not_pause_a_guest_that_is_being_migrated) {
   auto r = asked_to_verify();
   r->spare_guest(true, r.now());
   EXPECT_EQ(verify_with(r, rotten), 0);
@@ -73,7 +74,7 @@ TEST(copies_verify, stops_no_guest_whose_memory_moves) {
   EXPECT_EQ(verify_with(r, rotten), 1);
 }
 
-TEST(copies_verify, a_standstill_waits_for_what_a_late_copy_lacks_but_not_for_long) {
+TEST(replica_verify, a_pause_waits_only_briefly_for_a_lagging_replica) {
   auto r = asked_to_verify({}, 5'000);
   while (r.look(kind::pause_guest).empty()) {
     for (const auto& a : r.look(kind::verify)) r->looked(a.job, rotten(a, false), r.now());
@@ -89,10 +90,11 @@ TEST(copies_verify, a_standstill_waits_for_what_a_late_copy_lacks_but_not_for_lo
   EXPECT_EQ(r.look(kind::go_on).size(), 1U);
   r->looked(sure.job, rotten(sure, false), r.now());
   verify_with(r, [](const action&, bool) { return sight{}; });
-  EXPECT_EQ(r->wanted()->found.at(0).differing, 0U) << "the guest ran again when that came";
+  EXPECT_EQ(r->wanted()->found.at(0).differing, 0U)
+      << "that result arrived after the guest had resumed";
 }
 
-TEST(copies_verify, the_count_has_a_bound_and_so_have_the_standstills) {
+TEST(replica_verify, limits_the_number_of_differences_and_of_pauses) {
   auto r = asked_to_verify();
   const auto all = [](const action& a, bool) {
     return sight{.differ = ~0ULL >> (64 - a.ranges.count)};
@@ -102,26 +104,26 @@ TEST(copies_verify, the_count_has_a_bound_and_so_have_the_standstills) {
   EXPECT_TRUE(r->wanted()->found[0].more);
 }
 
-TEST(copies_verify, a_read_that_never_ends_takes_no_copy_out) {
+TEST(replica_verify, a_read_that_hangs_does_not_mark_the_replica_out) {
   auto r = asked_to_verify();
   ASSERT_EQ(r.look(kind::verify).size(), 1U);
   r.pass(10 * stuck_ms);
   EXPECT_EQ(r.mode_of(there), mode::in_step);
 }
 
-TEST(copies_verify, a_repair_rewrites_just_what_differs) {
+TEST(replica_verify, a_repair_rewrites_only_the_ranges_that_differ) {
   auto r = asked_to_verify(here);
   verify_with(r, rotten);
-  r.work();
-  ASSERT_TRUE(r.wants(change::out, there)) << "nothing is overwritten in a copy that counts";
+  r.finish_jobs();
+  ASSERT_TRUE(r.wants(change::out, there)) << "an in-sync replica is never overwritten";
   r.decide_state(there, copy_state::out);
   ASSERT_TRUE(has_result(r));
   EXPECT_TRUE(r->wanted()->found[0].repaired);
-  r.connect(there, whole(6));
+  r.connect(there, complete_stamp(6));
   EXPECT_THAT(r.catch_up(), ::testing::ElementsAre(stretch{700, 1}));
 }
 
-TEST(copies_verify, nothing_is_repaired_from_another_node_or_from_a_file_that_cannot_be_read) {
+TEST(replica_verify, does_not_repair_from_another_node_or_from_an_unreadable_file) {
   auto moved = asked_to_verify(there);
   verify_with(moved, rotten);
   EXPECT_EQ(moved.mode_of(there), mode::in_step);

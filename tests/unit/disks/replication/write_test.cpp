@@ -1,4 +1,5 @@
-// A guest's writes and flushes, by what the other copies are.
+// Tests how the relay handles a guest's writes and flushes, depending on the state of the remote
+// replicas.
 #include "tests/unit/disks/replication/rig.hpp"
 
 namespace blixard::replication {
@@ -8,7 +9,7 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 using ::testing::UnorderedElementsAre;
 
-TEST(copies_write, in_step_waits_until_the_copy_has_it) {
+TEST(replica_write, waits_for_an_in_sync_replica_to_acknowledge) {
   auto r = rig::running();
   r->write(3, {7, 2}, r.now());
   const auto sent = r.look();
@@ -20,7 +21,7 @@ TEST(copies_write, in_step_waits_until_the_copy_has_it) {
   EXPECT_THAT(r.answers(), ElementsAre(3));
 }
 
-TEST(copies_write, of_two_copies_in_step_waits_for_both) {
+TEST(replica_write, waits_for_both_of_two_in_sync_replicas) {
   auto r = rig::running(3);
   r->flush(0, r.now());
   EXPECT_EQ(r.look(kind::forward).size(), 2U);
@@ -30,7 +31,7 @@ TEST(copies_write, of_two_copies_in_step_waits_for_both) {
   EXPECT_THAT(r.answers(), ElementsAre(0));
 }
 
-TEST(copies_write, waits_while_the_cluster_does_not_know_that_the_copy_is_lost) {
+TEST(replica_write, waits_until_the_cluster_has_marked_a_lost_replica_out) {
   auto r = rig::running();
   r->write(0, {1, 1}, r.now());
   r->lost(there, "gone", r.now());
@@ -38,7 +39,7 @@ TEST(copies_write, waits_while_the_cluster_does_not_know_that_the_copy_is_lost) 
   r->flush(2, r.now());
   EXPECT_EQ(r.mode_of(there), mode::held);
   EXPECT_THAT(r.answers(), IsEmpty());
-  r.work();  // stamps
+  r.finish_jobs();  // writes the stamps
   EXPECT_TRUE(r.wants(change::out, there));
 
   r.decide_state(there, copy_state::out);
@@ -46,10 +47,11 @@ TEST(copies_write, waits_while_the_cluster_does_not_know_that_the_copy_is_lost) 
   EXPECT_THAT(r.answers(), UnorderedElementsAre(0, 1, 2));
   r->write(3, {3, 1}, r.now());
   r->flush(4, r.now());
-  EXPECT_THAT(r.answers(), ElementsAre(3, 4)) << "it is remembered, not waited for";
+  EXPECT_THAT(r.answers(), ElementsAre(3, 4))
+      << "the write is tracked for resynchronisation and does not wait";
 }
 
-TEST(copies_write, silence_of_two_seconds_is_a_loss) {
+TEST(replica_write, a_replica_that_does_not_reply_for_two_seconds_is_lost) {
   auto r = rig::running();
   r->write(0, {1, 1}, r.now());
   r.pass(silence_ms - 1);
@@ -61,13 +63,13 @@ TEST(copies_write, silence_of_two_seconds_is_a_loss) {
   EXPECT_EQ(r.look(kind::hang_up).size(), 1U);
 }
 
-TEST(copies_write, a_copy_that_owes_nothing_may_be_silent) {
+TEST(replica_write, a_replica_without_pending_requests_may_be_silent) {
   auto r = rig::running();
   r.pass(100 * silence_ms);
   EXPECT_EQ(r.mode_of(there), mode::in_step);
 }
 
-TEST(copies_write, a_copy_that_is_busy_and_says_so_is_given_longer) {
+TEST(replica_write, a_busy_replica_that_sends_keepalives_gets_more_time) {
   auto r = rig::running();
   r->flush(0, r.now());
   for (std::uint64_t passed = 0; passed + 500 < stuck_ms; passed += 500) {
@@ -79,20 +81,20 @@ TEST(copies_write, a_copy_that_is_busy_and_says_so_is_given_longer) {
   EXPECT_EQ(r.mode_of(there), mode::held);
 }
 
-TEST(copies_write, lost_right_after_in_sync_was_wished_for_is_held) {
+TEST(replica_write, waits_for_the_cluster_if_a_replica_is_lost_just_after_in_sync_was_proposed) {
   auto r = rig::behind(0b1);
   r.catch_up();
   ASSERT_TRUE(r.wants(change::in_sync, there));
   r->lost(there, "gone", r.now());
   r->write(0, {1, 1}, r.now());
-  EXPECT_THAT(r.answers(), IsEmpty()) << "the cluster may have taken it for good by now";
-  r.work();
+  EXPECT_THAT(r.answers(), IsEmpty()) << "the cluster may already have marked the replica in sync";
+  r.finish_jobs();
   EXPECT_TRUE(r.wants(change::out, there));
   r.decide_state(there, copy_state::out);
   EXPECT_THAT(r.answers(), ElementsAre(0));
 }
 
-TEST(copies_write, a_copy_that_the_cluster_took_away_is_not_waited_for) {
+TEST(replica_write, does_not_wait_for_a_replica_that_the_cluster_has_removed) {
   auto r = rig::running();
   r->write(0, {1, 1}, r.now());
   r.decide([](decision& d) { d.copies.pop_back(); });
