@@ -1,5 +1,6 @@
-// Network namespaces as hosts and guests. A test's thread looks into one for a moment; threads that
-// it starts there stay.
+// Helpers that simulate hosts and guests with network namespaces. The test's thread enters a
+// namespace only for the duration of a call; threads that it starts during the call stay in that
+// namespace.
 #pragma once
 
 #include <arpa/inet.h>
@@ -23,9 +24,9 @@ inline std::string shell(const std::string& line) {
   return run_tool({find_tool("sh"), "-c", line}).output;
 }
 
-class place {
+class net_namespace {
  public:
-  place() {
+  net_namespace() {
     const auto before = current();
     EXPECT_EQ(::unshare(CLONE_NEWNET), 0);
     space_ = current();
@@ -33,7 +34,7 @@ class place {
     ::setns(before.get(), CLONE_NEWNET);
   }
 
-  /// By which `ip link ... netns` finds it.
+  /// Returns a path to the namespace, for use with `ip link ... netns`.
   [[nodiscard]] std::string path() const {
     return "/proc/" + std::to_string(::getpid()) + "/fd/" + std::to_string(space_.get());
   }
@@ -66,11 +67,12 @@ void eventually(const std::string& what, Holds holds) {
   }
 }
 
-/// UDP with an address of the sender's choice, of IPv4 or IPv6. `shares`: others may have the port.
+/// A UDP socket in a namespace, bound to the given IPv4 or IPv6 address. With `shares`, other
+/// sockets may bind the same port.
 class mouth {
  public:
-  explicit mouth(const place& where, const std::string& address = "0.0.0.0", std::uint16_t port = 0,
-                 bool shares = false) {
+  explicit mouth(const net_namespace& where, const std::string& address = "0.0.0.0",
+                 std::uint16_t port = 0, bool shares = false) {
     const auto own = to(address, port);
     where.in([&] {
       fd_ = unique_fd{::socket(own.ss_family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
@@ -84,7 +86,7 @@ class mouth {
     ::sendto(fd_.get(), text.data(), text.size(), 0, reinterpret_cast<const sockaddr*>(&there),
              sizeof there);
   }
-  /// What was heard since, in one text.
+  /// Returns all datagrams received since the last call, each followed by a space.
   [[nodiscard]] std::string heard() const {
     std::string out;
     std::array<char, 2048> one{};
@@ -92,7 +94,8 @@ class mouth {
       out.append(one.data(), static_cast<std::size_t>(n)) += ' ';
     return out;
   }
-  /// The address of who has said the next thing; empty: nothing was said.
+  /// Consumes the next datagram and returns its sender's IPv4 address, or an empty string if there
+  /// is none.
   [[nodiscard]] std::string next_from() const {
     char one = 0;
     sockaddr_in from{};
@@ -107,7 +110,7 @@ class mouth {
   static sockaddr_storage to(const std::string& address, std::uint16_t port) {
     sockaddr_storage out{};
     auto& four = reinterpret_cast<sockaddr_in&>(out);
-    four.sin_port = htons(port);  // where IPv6 has it, too
+    four.sin_port = htons(port);  // the port has the same offset in sockaddr_in6
     out.ss_family = address.find(':') == std::string::npos ? AF_INET : AF_INET6;
     if (out.ss_family == AF_INET)
       ::inet_pton(AF_INET, address.c_str(), &four.sin_addr);

@@ -1,4 +1,5 @@
-// Firewalls of others, as nft lists their tables: which cut VMs off, and what mends it.
+// Tests the analysis of third-party firewalls from `nft list` output: which ones block VM traffic,
+// and which commands are suggested as a fix.
 #include "runtime/network/host/firewalls.hpp"
 
 #include <gmock/gmock.h>
@@ -11,7 +12,8 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-/// Chains of a table, with the rest of each in one line.
+/// Builds an nft table listing. Each chain is given as its name, a space, and its rules separated
+/// by '|'.
 std::string firewall_table(const std::string& name, const std::vector<std::string>& chains) {
   std::string out = "table " + name + " {\n";
   for (const auto& chain : chains) {
@@ -31,7 +33,7 @@ std::vector<std::string> said_of(const std::string& text) {
 const std::string input = "INPUT type filter hook input priority filter; policy ";
 const std::string forward = "FORWARD type filter hook forward priority filter; policy ";
 
-TEST(firewalls, one_that_ends_in_a_reject_drops_as_one_by_policy) {
+TEST(firewalls, a_final_reject_rule_blocks_like_a_drop_policy) {
   const std::string zones =
       "accept;|ct state { established, related } accept|iifname \"lo\" accept|jump ZONES|";
   const auto reject = "reject with icmpx admin-prohibited";
@@ -39,7 +41,7 @@ TEST(firewalls, one_that_ends_in_a_reject_drops_as_one_by_policy) {
     return firewall_table("inet firewalld", {input + zones + reject, forward + zones + reject,
                                              "ZONES " + in_zone + "goto public", "public accept"});
   };
-  EXPECT_THAT(said_of(like_firewalld("")), IsEmpty()) << "its zone lets all in";
+  EXPECT_THAT(said_of(like_firewalld("")), IsEmpty()) << "the zone accepts all traffic";
   auto shut = like_firewalld("");
   shut.replace(shut.find("\t\taccept"), 8, "\t\tjump none");
   EXPECT_THAT(said_of(shut),
@@ -51,7 +53,7 @@ TEST(firewalls, one_that_ends_in_a_reject_drops_as_one_by_policy) {
   EXPECT_THAT(said_of(open), IsEmpty());
 }
 
-TEST(firewalls, ufw_is_opened_by_its_own_commands) {
+TEST(firewalls, the_suggested_fix_for_ufw_uses_ufw_commands) {
   const std::string head = "# Warning: table ip filter is managed by iptables-nft, do not touch!\n";
   const auto of = [&](const std::string& user) {
     return head + firewall_table(
@@ -69,7 +71,7 @@ TEST(firewalls, ufw_is_opened_by_its_own_commands) {
               IsEmpty());
 }
 
-TEST(firewalls, one_that_sees_what_stays_on_a_bridge_is_opened_for_it) {
+TEST(firewalls, a_firewall_that_filters_bridged_traffic_gets_a_fix_for_the_bridge) {
   const auto of = [](const std::string& rules) {
     const std::vector chains{forward + "drop;|oifname \"bx*\" accept" + rules};
     return firewall_table("ip filter", chains);
@@ -80,10 +82,11 @@ TEST(firewalls, one_that_sees_what_stays_on_a_bridge_is_opened_for_it) {
   EXPECT_THAT(said(""), ElementsAre(HasSubstr("`nft insert rule ip filter FORWARD iifname \"br0\" "
                                               "oifname \"br0\" accept`")));
   EXPECT_THAT(said("|iifname \"br0\" oifname \"br0\" counter packets 0 bytes 0 accept"), IsEmpty());
-  EXPECT_THAT(said_of(of("")), IsEmpty()) << "without br_netfilter it sees none of that";
+  EXPECT_THAT(said_of(of("")), IsEmpty())
+      << "without br_netfilter the firewall does not see bridged traffic";
 }
 
-TEST(firewalls, what_only_counts_logs_or_is_about_others_is_no_end) {
+TEST(firewalls, only_a_reachable_unconditional_drop_counts_as_blocking) {
   const auto outcome_of = [&](const std::string& rules) {
     return wall_in(firewall_table("ip mine", {forward + "accept;|" + rules,
                                               "logged log prefix \"a drop \" "

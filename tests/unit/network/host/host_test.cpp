@@ -1,5 +1,5 @@
-// A host's part of the network, made for real in a network namespace that the test has for itself.
-// The guest is the test, at the other end of a VM's tap.
+// Tests a host's network setup against the real kernel, in a private network namespace. The test
+// acts as the guest, on the other end of the VM's tap device.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <linux/if_tun.h>
@@ -69,7 +69,8 @@ class made_host : public ::testing::Test {
     c.mutable_cluster_level()->set_level(1);
     c.mutable_cluster_level()->set_cluster_id(0xc253d65d45000001U);
     f.run(c);
-    // Longer than any test: what is mended is mended because the kernel has told of it.
+    // The polling interval is longer than any test, so every repair must be triggered by a kernel
+    // notification.
     begin(std::move(*taken), std::chrono::hours{1});
   }
   void begin(reconciler by, std::chrono::milliseconds look_every) {
@@ -80,7 +81,8 @@ class made_host : public ::testing::Test {
         },
         nullptr, look_every);
   }
-  /// From here on is seen soon what the kernel does not tell of.
+  /// Switches to a short polling interval, to quickly detect changes that the kernel sends no
+  /// notification for.
   void look_often() {
     kept.reset();
     auto again = reconciler::take();
@@ -91,7 +93,8 @@ class made_host : public ::testing::Test {
     kept.reset();
     EXPECT_EQ(error_reports, "");
   }
-  /// A VM there, and the network, which the node has given up.
+  /// Creates a VM on `network`, stops the host's network thread, and returns the reconciler for the
+  /// test to use directly.
   tl::expected<reconciler, error> with_vm_on(const std::string& network) {
     auto spec = fixture::spec_of("web");
     spec.add_nics()->set_network(network);
@@ -119,7 +122,8 @@ class made_host : public ::testing::Test {
 
 constexpr std::size_t offload_bytes = 10;  // virtio_net_hdr
 
-/// An Ethernet frame with a DHCP question, behind the header that a tap for QEMU has.
+/// Builds an Ethernet frame with a DHCP discover message, preceded by the offload header that
+/// QEMU's tap devices use.
 std::string discover(const std::string& mac) {
   const std::string dhcp =
       std::string{
@@ -138,27 +142,27 @@ std::string discover(const std::string& mac) {
          std::string(1, '\0') + ip + udp + dhcp;
 }
 
-TEST_F(made_host, follows_the_state_and_repairs_what_others_break) {
+TEST_F(made_host, applies_the_cluster_state_and_repairs_external_changes) {
   f.create("web", 1);
   tell();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   tool("nft flush ruleset; ip link del dev bxt0a4d0002");
   f.create("db", 1);
   tell();
-  eventually("all is there again", [] {
+  eventually("the routes and the table are restored", [] {
     return has_route("10.77.0.2 dev") && has_route("10.77.0.3 dev") &&
            tool("nft list tables").find("blixard") != std::string::npos;
   });
   f.node_down(1);
   tell();
-  eventually("what left is gone", [] { return !has_route("10.77.0.2 dev"); });
+  eventually("the departed VM's route is removed", [] { return !has_route("10.77.0.2 dev"); });
   kept->leave();
   EXPECT_THAT(
       tool("ip link; ip route show proto 77; ip rule; nft list tables"),
       ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard")), Not(HasSubstr("77"))));
 }
 
-TEST_F(made_host, a_port_that_a_program_has_stays_its_own_and_is_named) {
+TEST_F(made_host, a_port_in_use_is_reported_with_the_process_that_owns_it) {
   const unique_fd program{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   sockaddr_in where{};
   where.sin_family = AF_INET;
@@ -172,7 +176,7 @@ TEST_F(made_host, a_port_that_a_program_has_stays_its_own_and_is_named) {
   EXPECT_THAT(taken.at(port), HasSubstr("(process " + std::to_string(::getpid()) + ")"));
 }
 
-TEST_F(made_host, a_firewall_that_cuts_vms_off_is_named_with_what_mends_it) {
+TEST_F(made_host, a_firewall_that_blocks_vms_is_reported_with_a_fix) {
   tool(
       "nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0;"
       " policy drop; }'");
@@ -185,7 +189,8 @@ TEST_F(made_host, a_firewall_that_cuts_vms_off_is_named_with_what_mends_it) {
       "nft 'add chain ip filter INPUT { type filter hook input priority 0; policy drop; };"
       " add table ip6 filter; add chain ip6 filter INPUT { type filter hook input priority 0;"
       " policy drop; }'");
-  ASSERT_EQ(firewalls_in_the_way({}).size(), 1U) << "VMs have no IPv6 to be cut off from";
+  ASSERT_EQ(firewalls_in_the_way({}).size(), 1U)
+      << "an IPv6 firewall does not affect VMs without IPv6";
   EXPECT_EQ(firewalls_in_the_way({.has_ipv6 = true}).size(), 2U);
   EXPECT_THAT(firewalls_in_the_way({})[0], HasSubstr("nft insert rule ip filter INPUT iifname"));
   tool("nft insert rule ip filter INPUT iifname '\"bxt*\"' udp dport '{ 53, 67 }' accept");
@@ -193,7 +198,7 @@ TEST_F(made_host, a_firewall_that_cuts_vms_off_is_named_with_what_mends_it) {
   EXPECT_THAT(firewalls_in_the_way({}), ::testing::IsEmpty());
 }
 
-TEST_F(made_host, forwards_packets_from_the_first_vm_on_and_not_when_the_node_has_left) {
+TEST_F(made_host, ip_forwarding_is_enabled_for_the_first_vm_and_disabled_after_the_node_leaves) {
   const auto forwards = [] { return tool("cat /proc/sys/net/ipv4/ip_forward") == "1\n"; };
   tool("echo 0 >/proc/sys/net/ipv4/ip_forward");
   tell();
@@ -204,8 +209,8 @@ TEST_F(made_host, forwards_packets_from_the_first_vm_on_and_not_when_the_node_ha
   tell();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   EXPECT_TRUE(forwards());
-  kept.reset();  // and its next life has no network
-  EXPECT_FALSE(reconciler::clear_away(node_id{2})) << "it is another node's";
+  kept.reset();  // the node then restarts without networking
+  EXPECT_FALSE(reconciler::clear_away(node_id{2})) << "the configuration belongs to another node";
   EXPECT_TRUE(reconciler::clear_away(node_id{1}));
   EXPECT_FALSE(forwards());
   EXPECT_THAT(tool("ip rule"), Not(HasSubstr("77")));
@@ -213,29 +218,29 @@ TEST_F(made_host, forwards_packets_from_the_first_vm_on_and_not_when_the_node_ha
               ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard"))));
 }
 
-TEST_F(made_host, a_route_of_others_is_left_alone_and_named) {
+TEST_F(made_host, a_conflicting_foreign_route_is_left_alone_and_reported) {
   f.create("web", 1);
   tell();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   tool("ip route add 10.77.3.0/24 dev lo");
-  eventually("ours are gone", [] {
+  eventually("our routes and addresses are removed", [] {
     return tool("ip route show proto 77; ip address").find("10.77.") == std::string::npos;
   });
   EXPECT_THAT(kept->problems(), ::testing::Contains(HasSubstr("10.77.3.0/24 dev lo")));
   tool("ip route del 10.77.3.0/24 dev lo");
-  eventually("and are back", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  eventually("our route is restored", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   EXPECT_THAT(kept->problems(), ::testing::IsEmpty());
   kept.reset();
   EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("10.77.3.0/24 dev lo"));
 }
 
-TEST_F(made_host, a_wider_route_of_others_is_in_nobodys_way) {
+TEST_F(made_host, a_wider_foreign_route_is_not_a_conflict) {
   f.create("web", 1);
   tell();
   const auto is_there = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
   eventually("the VM has a route", is_there);
   tool("ip route add 10.0.0.0/8 dev lo");
-  tool("ip link add other type dummy");  // which is noticed after it
+  tool("ip link add other type dummy");  // this change is detected after the route
   for (int i = 0; i < 20; ++i) {
     EXPECT_TRUE(is_there());
     ::poll(nullptr, 0, 50);
@@ -243,24 +248,24 @@ TEST_F(made_host, a_wider_route_of_others_is_in_nobodys_way) {
   EXPECT_THAT(kept->problems(), ::testing::IsEmpty());
 }
 
-TEST_F(made_host, what_the_tools_say_is_for_the_log_alone) {
+TEST_F(made_host, error_output_of_tools_appears_only_in_the_log) {
   look_often();
   tool("ip link add other type vxlan id 7700 dstport 4789");
   f.create("web", 1);
   tell();
-  eventually("the cluster is told", [this] { return !kept->problems().empty(); });
+  eventually("a problem is reported", [this] { return !kept->problems().empty(); });
   EXPECT_THAT(
       kept->problems(),
       ::testing::ElementsAre("the host refuses part of the network setup: see the node's log"));
   ::poll(nullptr, 0, 2000);
-  EXPECT_THAT(kept->problems(), ::testing::SizeIs(1)) << "nobody has taken anything away";
+  EXPECT_THAT(kept->problems(), ::testing::SizeIs(1)) << "no external removal must be reported";
   tool("ip link del other");
-  eventually("it is right again", [this] { return kept->problems().empty(); });
+  eventually("the problem is cleared", [this] { return kept->problems().empty(); });
   kept.reset();
   EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("link bx0: "));
 }
 
-TEST_F(made_host, nobody_else_opens_the_link_of_a_vm) {
+TEST_F(made_host, another_user_cannot_open_a_vms_tap) {
   f.create("web", 1);
   tell();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
@@ -281,12 +286,13 @@ TEST_F(made_host, nobody_else_opens_the_link_of_a_vm) {
   };
   EXPECT_EQ(opens("bxt0a4d0002"), 1);
   tool("ip tuntap add dev anybody mode tap vnet_hdr");
-  EXPECT_THAT(opens("anybody"), ::testing::AnyOf(0, 1)) << "some kernels let nobody in there";
+  EXPECT_THAT(opens("anybody"), ::testing::AnyOf(0, 1))
+      << "some kernels deny access even to a tap without an owner";
   EXPECT_TRUE(vm::own_tap("anybody"));
   EXPECT_EQ(opens("anybody"), 1);
 }
 
-TEST_F(made_host, links_of_others_that_begin_as_ours_stay) {
+TEST_F(made_host, foreign_interfaces_with_the_same_name_prefix_are_kept) {
   tool("for name in bxlan bx10 bxb1 bxl0123456z; do ip link add $name type bridge; done");
   f.create("web", 1);
   tell();
@@ -296,7 +302,7 @@ TEST_F(made_host, links_of_others_that_begin_as_ours_stay) {
             " bxlan bx10 bxb1 bxl0123456z");
 }
 
-TEST_F(made_host, a_link_that_a_guard_has_made_first_does_not_make_the_host_a_router) {
+TEST_F(made_host, a_tap_created_first_by_a_guard_does_not_hide_that_forwarding_was_off) {
   tool("echo 0 >/proc/sys/net/ipv4/ip_forward");
   ASSERT_TRUE(vm::open_tap("bxt0a4d0002"));
   f.create("web", 1);
@@ -305,7 +311,7 @@ TEST_F(made_host, a_link_that_a_guard_has_made_first_does_not_make_the_host_a_ro
   EXPECT_THAT(tool("ip link show bx0"), HasSubstr("ip_forward was 0"));
 }
 
-TEST_F(made_host, a_link_without_an_owner_gets_one_when_its_vm_has_stopped) {
+TEST_F(made_host, a_tap_without_an_owner_gets_one_after_its_vm_stops) {
   tool("ip tuntap add dev bxt0a4d0002 mode tap vnet_hdr");
   unique_fd qemu{::open("/dev/net/tun", O_RDWR | O_CLOEXEC)};
   ifreq request{};
@@ -320,10 +326,10 @@ TEST_F(made_host, a_link_without_an_owner_gets_one_when_its_vm_has_stopped) {
   };
   EXPECT_FALSE(has_owner());
   qemu.reset();
-  eventually("it has an owner", has_owner);
+  eventually("the tap has an owner", has_owner);
 }
 
-TEST_F(made_host, a_link_that_is_open_when_its_vm_has_left_is_cut_off_and_serves_it_again) {
+TEST_F(made_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reused) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}};
@@ -352,7 +358,7 @@ TEST_F(made_host, a_link_that_is_open_when_its_vm_has_left_is_cut_off_and_serves
   EXPECT_EQ(::if_nametoindex(tap.c_str()), 0U);
 }
 
-TEST_F(made_host, a_setting_of_others_that_cuts_vms_off_is_named) {
+TEST_F(made_host, a_sysctl_setting_that_blocks_vms_is_reported) {
   tool(
       "ip link add up0 type veth peer name other; ip link set up0 up; ip link set other up;"
       " ip route add default dev up0; echo 1 >/proc/sys/net/ipv4/ip_forward");
@@ -363,7 +369,7 @@ TEST_F(made_host, a_setting_of_others_that_cuts_vms_off_is_named) {
                                      HasSubstr("arp_ignore")));
 }
 
-TEST_F(made_host, what_the_tools_refuse_hides_nothing_else_that_is_missing) {
+TEST_F(made_host, a_failed_step_does_not_hide_other_missing_configuration) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}};
@@ -375,7 +381,7 @@ TEST_F(made_host, what_the_tools_refuse_hides_nothing_else_that_is_missing) {
   EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::routes));
 }
 
-TEST_F(made_host, any_change_of_our_tables_by_others_is_harm_and_none_of_our_own) {
+TEST_F(made_host, every_external_change_to_our_tables_is_detected_and_our_own_are_ignored) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .has_ipv6 = true};
@@ -400,10 +406,10 @@ TEST_F(made_host, any_change_of_our_tables_by_others_is_harm_and_none_of_our_own
   tool("nft insert rule ip blixard to_guest accept");
   EXPECT_EQ(ours->carry_out(wanted, here), "");
   EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table))
-      << "a change of our own behind it does not hide it";
+      << "our own later change must not hide the external one";
 }
 
-TEST_F(made_host, lost_news_are_harm_unless_a_change_of_our_own_has_filled_their_room) {
+TEST_F(made_host, lost_notifications_count_as_damage_unless_our_own_change_overflowed_the_buffer) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const auto large_set = [](const std::string& table) {
@@ -420,7 +426,7 @@ TEST_F(made_host, lost_news_are_harm_unless_a_change_of_our_own_has_filled_their
   EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table));
 }
 
-TEST_F(made_host, a_bridge_that_is_made_anew_has_its_vms_again) {
+TEST_F(made_host, vms_are_reattached_to_a_recreated_bridge) {
   const auto make = "ip link add br0 type bridge; ip link set br0 up";
   tool(make);
   auto ours = with_vm_on("bridge:br0");
@@ -439,7 +445,7 @@ TEST_F(made_host, a_bridge_that_is_made_anew_has_its_vms_again) {
   EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
 }
 
-TEST_F(made_host, each_table_is_watched_and_goes_when_nothing_needs_it) {
+TEST_F(made_host, each_table_is_monitored_and_is_deleted_when_unused) {
   tool("ip link add br0 type bridge; ip link set br0 up");
   auto ours = with_vm_on("bridge:br0");
   ASSERT_TRUE(ours);
@@ -456,7 +462,7 @@ TEST_F(made_host, each_table_is_watched_and_goes_when_nothing_needs_it) {
     EXPECT_EQ(ours->carry_out(wanted, here), "");
     EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty()) << harm;
   }
-  f.node_down(1);  // the VM goes while the daemon is away
+  f.node_down(1);  // the VM leaves while the daemon is down
   ours = tl::unexpected(make_error(errc::unsupported, ""));
   ours = reconciler::take();
   ASSERT_TRUE(ours);
@@ -465,7 +471,7 @@ TEST_F(made_host, each_table_is_watched_and_goes_when_nothing_needs_it) {
   EXPECT_THAT(tool("nft list tables"), Not(HasSubstr("bridge blixard")));
 }
 
-TEST_F(made_host, whatever_somebody_takes_away_is_missed_and_made_again) {
+TEST_F(made_host, any_removed_configuration_is_detected_and_restored) {
   kept.reset();
   f.create("web", 1);
   auto second = fixture::node_of(2);
@@ -517,7 +523,7 @@ TEST_F(made_host, whatever_somebody_takes_away_is_missed_and_made_again) {
   }
 }
 
-TEST_F(made_host, who_takes_something_away_again_and_again_is_named) {
+TEST_F(made_host, a_program_that_repeatedly_removes_configuration_is_reported) {
   f.create("web", 1);
   tell();
   const auto is_there = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
@@ -529,7 +535,7 @@ TEST_F(made_host, who_takes_something_away_again_and_again_is_named) {
       return tool("nft list table ip blixard").find("chain to_guest") != std::string::npos;
     });
   }
-  eventually("it is said", [this] { return !kept->problems().empty(); });
+  eventually("a problem is reported", [this] { return !kept->problems().empty(); });
   EXPECT_THAT(kept->problems(),
               ::testing::ElementsAre(::testing::AllOf(
                   HasSubstr("nft"), HasSubstr("keeps removing the node's nftables table"),
@@ -538,7 +544,7 @@ TEST_F(made_host, who_takes_something_away_again_and_again_is_named) {
   EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("keeps removing"));
 }
 
-TEST_F(made_host, without_walls_there_is_no_network) {
+TEST_F(made_host, no_interfaces_are_created_if_the_firewall_policy_fails_to_load) {
   kept.reset();
   f.create("web", 1);
   auto ours = reconciler::take();
@@ -552,10 +558,11 @@ TEST_F(made_host, without_walls_there_is_no_network) {
   EXPECT_EQ(ours->carry_out(wanted, here), "");
   const auto link = tool("ip link show bx0");
   EXPECT_EQ(ours->carry_out(wanted, here), "");
-  EXPECT_EQ(tool("ip link show bx0"), link) << "a link without an address of its own stays";
+  EXPECT_EQ(tool("ip link show bx0"), link)
+      << "an interface without its own address is not recreated";
 }
 
-TEST_F(made_host, a_guest_is_told_its_address) {
+TEST_F(made_host, a_guest_receives_its_address_by_dhcp) {
   f.create("web", 1);
   tell();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
@@ -563,7 +570,7 @@ TEST_F(made_host, a_guest_is_told_its_address) {
   ASSERT_TRUE(guest) << guest.error().message;
   const auto question = discover(f.vm("web").nics(0).mac());
   std::string heard;
-  eventually("an offer comes", [&] {
+  eventually("a DHCP offer arrives", [&] {
     (void)!::write(guest->get(), question.data(), question.size());
     std::array<char, 4096> frame{};
     for (pollfd p{guest->get(), POLLIN, 0}; ::poll(&p, 1, 100) == 1;) {

@@ -1,6 +1,6 @@
-// Several hosts, with the networks that their nodes keep, and VMs that say what they should not.
-// Hosts are network namespaces on a LAN of the test's, VMs are others behind links that have the
-// names of their taps; nothing leaves them.
+// Tests the VM network across several hosts, including VMs that send forged traffic. Each host is a
+// network namespace on the test's own LAN. Each VM is another namespace, behind a veth interface
+// that has the name of the VM's tap. No traffic leaves these namespaces.
 #include <gmock/gmock.h>
 
 #include <algorithm>
@@ -27,19 +27,19 @@ using ::testing::Not;
 class hosts : public ::testing::Test {
  protected:
   struct one {
-    place where;
+    net_namespace where;
     std::unique_ptr<host_network> kept;
   };
   fixture f;
-  std::unique_ptr<place> lan;
+  std::unique_ptr<net_namespace> lan;
   std::map<std::uint64_t, one> all;
-  std::map<std::string, place> guests;
+  std::map<std::string, net_namespace> guests;
 
   static std::string lan_address(std::uint64_t n) { return "10.99.0." + std::to_string(n); }
 
   void SetUp() override {
     if (::geteuid() != 0) GTEST_SKIP() << "needs root, for network namespaces";
-    lan = std::make_unique<place>();
+    lan = std::make_unique<net_namespace>();
     lan->tool(
         "ip link add lan type bridge; ip link set lan up; ip addr add 10.99.0.254/24 dev lan");
     for (const std::uint64_t id : {1, 2, 3}) {
@@ -52,7 +52,7 @@ class hosts : public ::testing::Test {
     f.run(c);
     for (auto& [id, h] : all) start(id, h);
   }
-  void connect(const place& p, std::uint64_t n) const {
+  void connect(const net_namespace& p, std::uint64_t n) const {
     const auto link = "p" + std::to_string(n);
     lan->tool("ip link add " + link + " type veth peer name eth0 netns " + p.path() +
               "; ip link set " + link + " master lan up");
@@ -88,7 +88,7 @@ class hosts : public ::testing::Test {
   }
   std::string address(const std::string& vm) { return f.vm(vm).nics(0).address(); }
 
-  /// The VM's link on its node, and the VM behind it.
+  /// Creates the VM's interface on its node, and the namespace behind it that acts as the VM.
   void boot(const std::string& name, const std::string& tenant = "default") {
     const auto vm = *f.sm.vm(tenant, name);
     const auto& nic = vm.nics(0);
@@ -112,18 +112,18 @@ class hosts : public ::testing::Test {
   }
 };
 
-TEST_F(hosts, vms_reach_each_other_after_a_partition_and_the_death_of_a_host) {
+TEST_F(hosts, vms_reach_each_other_after_a_partition_and_after_a_host_fails) {
   create("web", 1);
   create("db", 2);
   tell();
   const auto db = address("db");
   eventually("web reaches db", [&] { return reaches("web", db); });
-  eventually("by IPv6, which a router has told it of",
+  eventually("web reaches db over IPv6, using the advertised route",
              [&] { return reaches("web", f.vm("db").nics(0).address6()); });
   lan->tool("ip link set p2 down");
   EXPECT_FALSE(reaches("web", db));
   lan->tool("ip link set p2 up");
-  eventually("the partition is over", [&] { return reaches("web", db); });
+  eventually("web reaches db after the partition", [&] { return reaches("web", db); });
 
   all.at(2).kept.reset();
   lan->tool("ip link set p2 down");
@@ -133,10 +133,10 @@ TEST_F(hosts, vms_reach_each_other_after_a_partition_and_the_death_of_a_host) {
   boot("db");
   tell();
   EXPECT_EQ(address("db"), db);
-  eventually("web reaches it on its new host", [&] { return reaches("web", db); });
+  eventually("web reaches db on its new host", [&] { return reaches("web", db); });
 }
 
-TEST_F(hosts, what_a_vm_or_a_stranger_forges_arrives_nowhere) {
+TEST_F(hosts, forged_packets_from_a_vm_or_an_unknown_machine_are_dropped) {
   create("web", 1);
   create("db", 2);
   create("evil", 1);
@@ -144,37 +144,38 @@ TEST_F(hosts, what_a_vm_or_a_stranger_forges_arrives_nowhere) {
   const mouth ear{guests.at("db"), "0.0.0.0", 5000};
   const mouth good{guests.at("web")};
   const auto control = [&](const mouth& to, const std::string& at, const mouth& by) {
-    std::string heard;
-    eventually("an honest word arrives", [&] {
+    std::string packets;
+    eventually("a legitimate packet arrives", [&] {
       by.say("honest", at, 5000);
-      heard += to.heard();
-      return heard.find("honest") != std::string::npos;
+      packets += to.heard();
+      return packets.find("honest") != std::string::npos;
     });
-    EXPECT_THAT(heard, Not(HasSubstr("forged")));
+    EXPECT_THAT(packets, Not(HasSubstr("forged")));
   };
   control(ear, address("db"), good);
 
-  // By the wall alone: without it the same word arrives.
+  // Proves that the firewall chain is what blocks the packet: without the chain, the same packet
+  // arrives.
   const auto arrives_without = [&](std::uint64_t host, const std::string& wall, const mouth& by) {
-    all.at(host).kept.reset();  // it would put it up again
+    all.at(host).kept.reset();  // otherwise the node would restore the chain
     all.at(host).where.tool("nft flush chain ip blixard " + wall);
-    std::string heard;
-    eventually("it is the wall that keeps it out", [&] {
+    std::string packets;
+    eventually("the forged packet arrives without the firewall chain", [&] {
       by.say("forged", address("db"), 5000);
-      heard += ear.heard();
-      return heard.find("forged") != std::string::npos;
+      packets += ear.heard();
+      return packets.find("forged") != std::string::npos;
     });
   };
 
-  // The address of another VM.
+  // A VM forges the source address of another VM.
   guests.at("evil").tool("ip addr add " + address("web") + "/32 dev eth0");
   const mouth liar{guests.at("evil"), address("web")};
   liar.say("forged", address("db"), 5000);
   control(ear, address("db"), mouth{guests.at("evil"), address("evil")});
   arrives_without(1, "guests", liar);
 
-  // Into the link between the hosts, from the LAN.
-  const place stranger;
+  // An unknown machine on the LAN injects a packet into the overlay between the hosts.
+  const net_namespace stranger;
   connect(stranger, 66);
   stranger.tool(
       "ip link add vx type vxlan id 7700 local 10.99.0.66 dstport 4789 nolearning;"
@@ -193,7 +194,7 @@ TEST_F(hosts, what_a_vm_or_a_stranger_forges_arrives_nowhere) {
   arrives_without(2, "here", stranger_as_vm);
 }
 
-TEST_F(hosts, what_begins_while_there_are_no_walls_is_forgotten_once_they_stand) {
+TEST_F(hosts, connections_opened_without_the_firewall_are_dropped_once_it_is_restored) {
   create("web", 1);
   create("spy", 1, "shop");
   boot("spy", "shop");
@@ -214,21 +215,22 @@ TEST_F(hosts, what_begins_while_there_are_no_walls_is_forgotten_once_they_stand)
   eventually("the outside sees the host's address", [&] { return source() == lan_address(1); });
   EXPECT_EQ(ear.heard(), "");
 
-  // The firewall is loaded anew while the node is away; both go on from the same ports.
+  // The host's firewall is reloaded while the node is down. Both VMs keep sending from the same
+  // ports.
   host.kept.reset();
   host.where.tool("nft flush ruleset; conntrack -F");
-  // Others on the host remember connections, too.
+  // Another program on the host also uses connection tracking.
   host.where.tool(
       "nft 'add table ip other; add chain ip other in { type filter hook prerouting "
       "priority 0; }; add rule ip other in ct state established accept'");
-  eventually("without walls the spy is heard", [&] {
+  eventually("the other tenant's packet arrives without the firewall", [&] {
     spy.say("spy", address("web"), 5000);
     return ear.heard().find("spy") != std::string::npos;
   });
-  eventually("and the VM's own address is seen", [&] { return source() == as_it_is; });
+  eventually("the outside sees the VM's own address", [&] { return source() == as_it_is; });
   start(1, host);
   tell();
-  eventually("there are walls", [&] {
+  eventually("the firewall table is restored", [&] {
     return host.where.tool("nft list table ip blixard").find("to_guest") != std::string::npos;
   });
   eventually("the outside sees the host's address again", [&] {
@@ -268,7 +270,7 @@ TEST_F(hosts, a_published_port_answers_on_every_address_of_every_host) {
   }
 }
 
-TEST_F(hosts, one_vm_does_not_fill_the_table_of_connections) {
+TEST_F(hosts, one_vm_cannot_fill_the_connection_tracking_table) {
   create("web", 1);
   create("db", 1);
   tell();
@@ -278,7 +280,7 @@ TEST_F(hosts, one_vm_does_not_fill_the_table_of_connections) {
   const mouth db{guests.at("db")};
   std::vector<mouth> ears;
   for (std::uint16_t port = 6000; port < 6020; ++port) ears.emplace_back(*lan, "0.0.0.0", port);
-  eventually("the outside hears the guest", [&] {
+  eventually("the guest's packet reaches the LAN", [&] {
     web.say("x", "10.99.0.254", 6000);
     return !ears[0].heard().empty();
   });
@@ -295,11 +297,11 @@ TEST_F(hosts, one_vm_does_not_fill_the_table_of_connections) {
   };
   EXPECT_EQ(heard_of(web), static_cast<long>(most));
   EXPECT_THAT(host.where.tool("nft list counter ip blixard crowded"), HasSubstr("packets 15 "));
-  EXPECT_EQ(heard_of(db), static_cast<long>(most)) << "another VM has a share of its own";
+  EXPECT_EQ(heard_of(db), static_cast<long>(most)) << "each VM has its own connection limit";
   EXPECT_EQ(host.where.in(refused_flows), 30U);
 }
 
-TEST_F(hosts, vms_on_a_vlan_of_the_lan_reach_what_is_on_it_and_nothing_else) {
+TEST_F(hosts, vms_on_a_vlan_reach_only_that_vlan) {
   if (const auto failed = lan->tool("ip link add link lan name lan20 type vlan id 20");
       !failed.empty())
     GTEST_SKIP() << "this kernel has no VLANs: " << failed;
@@ -310,7 +312,7 @@ TEST_F(hosts, vms_on_a_vlan_of_the_lan_reach_what_is_on_it_and_nothing_else) {
   c.mutable_network_create()->set_name("dmz");
   c.mutable_network_create()->set_bridge("br0/20");
   ASSERT_EQ(f.run(c).error(), 0U);
-  // The second host's bridge knows of VLANs itself.
+  // The second host's bridge has VLAN filtering enabled.
   for (const std::uint64_t id : {1, 2})
     all.at(id).where.tool(
         "ip link add br0 type bridge vlan_filtering " + std::to_string(id - 1) +
@@ -329,12 +331,13 @@ TEST_F(hosts, vms_on_a_vlan_of_the_lan_reach_what_is_on_it_and_nothing_else) {
                          "/24 dev eth0");
   }
   tell();
-  eventually("they reach each other", [&] { return reaches("one", "10.20.0.2"); });
-  eventually("and who is on that VLAN", [&] { return reaches("two", "10.20.0.254"); });
-  EXPECT_FALSE(reaches("one", "10.99.0.254")) << "that one is on the LAN, untagged";
+  eventually("the VMs reach each other", [&] { return reaches("one", "10.20.0.2"); });
+  eventually("a VM reaches another machine on the VLAN",
+             [&] { return reaches("two", "10.20.0.254"); });
+  EXPECT_FALSE(reaches("one", "10.99.0.254")) << "that address is on the untagged LAN";
 }
 
-TEST_F(hosts, a_cloud_s_own_services_are_not_for_guests) {
+TEST_F(hosts, guests_cannot_reach_cloud_metadata_services) {
   create("web", 1);
   tell();
   lan->tool(
@@ -343,21 +346,21 @@ TEST_F(hosts, a_cloud_s_own_services_are_not_for_guests) {
   all.at(1).where.tool("ip route add default via 10.99.0.254");
   const mouth ear{*lan, "0.0.0.0", 5000};
   const mouth guest{guests.at("web")};
-  std::string heard;
-  eventually("the outside hears the guest", [&] {
+  std::string packets;
+  eventually("the guest's packet reaches the LAN", [&] {
     for (const char* service : {"169.254.169.254", "100.100.100.200", "168.63.129.16"})
       guest.say("forged", service, 5000);
     guest.say("honest", "10.99.0.254", 5000);
-    heard += ear.heard();
-    return heard.find("honest") != std::string::npos;
+    packets += ear.heard();
+    return packets.find("honest") != std::string::npos;
   });
-  EXPECT_THAT(heard, Not(HasSubstr("forged")));
+  EXPECT_THAT(packets, Not(HasSubstr("forged")));
   mouth{all.at(1).where}.say("host", "169.254.169.254", 5000);
-  eventually("the host is heard there",
+  eventually("the host's packet reaches the metadata address",
              [&] { return ear.heard().find("host") != std::string::npos; });
 }
 
-TEST_F(hosts, a_node_finds_out_whether_its_vm_listens) {
+TEST_F(hosts, a_node_can_probe_whether_its_vm_listens_on_a_port) {
   create("web", 1);
   tell();
   const auto address = *parse_ipv4(f.vm("web").nics(0).address());
@@ -371,16 +374,16 @@ TEST_F(hosts, a_node_finds_out_whether_its_vm_listens) {
     ::listen(listener.get(), 1);
     ::getsockname(listener.get(), reinterpret_cast<sockaddr*>(&own), &size);
   });
-  const auto said = [&](std::uint16_t port) {
+  const auto probe = [&](std::uint16_t port) {
     return all.at(1).where.in([&] { return all.at(1).kept->probe_port(address, port); });
   };
-  eventually("it is reached", [&] {
-    return said(ntohs(own.sin_port)).find("something listens there") != std::string::npos;
+  eventually("the probe reaches the VM", [&] {
+    return probe(ntohs(own.sin_port)).find("something listens there") != std::string::npos;
   });
-  EXPECT_THAT(said(1), HasSubstr("nothing listens there"));
+  EXPECT_THAT(probe(1), HasSubstr("nothing listens there"));
 }
 
-TEST_F(hosts, a_guest_that_floods_its_node_costs_others_nothing) {
+TEST_F(hosts, a_guest_that_floods_its_node_does_not_affect_other_guests) {
   create("web", 1);
   create("db", 1);
   tell();
@@ -388,7 +391,7 @@ TEST_F(hosts, a_guest_that_floods_its_node_costs_others_nothing) {
     return guests.at("web").tool("busybox nslookup db.vm.internal 10.77.0.1").find(address("db")) !=
            std::string::npos;
   };
-  eventually("names are answered", db_is_found);
+  eventually("DNS queries are answered", db_is_found);
   std::atomic<bool> over = false;
   std::thread flood{[&] {
     const mouth loud{guests.at("db")};
@@ -398,12 +401,12 @@ TEST_F(hosts, a_guest_that_floods_its_node_costs_others_nothing) {
       loud.say(garbage, "10.77.0.1", i % 2 == 0 ? 53 : 67);
     }
   }};
-  for (int i = 0; i < 10; ++i) EXPECT_TRUE(db_is_found()) << "question " << i;
+  for (int i = 0; i < 10; ++i) EXPECT_TRUE(db_is_found()) << "query " << i;
   over = true;
   flood.join();
 }
 
-TEST_F(hosts, who_sends_without_a_pause_reaches_a_vm_that_has_moved) {
+TEST_F(hosts, a_continuous_udp_sender_reaches_a_vm_after_it_changes_nodes) {
   auto spec = fixture::spec_of("log");
   auto& port = *spec.add_publish();
   port.set_host(514);
@@ -419,7 +422,7 @@ TEST_F(hosts, who_sends_without_a_pause_reaches_a_vm_that_has_moved) {
   };
   {
     const mouth ear{guests.at("log"), "0.0.0.0", 514};
-    eventually("it arrives", [&] { return arrives(ear); });
+    eventually("the packet arrives", [&] { return arrives(ear); });
   }
   f.node_down(1);
   const auto waiting = f.vm("log");
@@ -428,35 +431,35 @@ TEST_F(hosts, who_sends_without_a_pause_reaches_a_vm_that_has_moved) {
   boot("log");
   tell();
   const mouth ear{guests.at("log"), "0.0.0.0", 514};
-  eventually("it arrives elsewhere", [&] { return arrives(ear); });
+  eventually("the packet arrives on the new node", [&] { return arrives(ear); });
 }
 
-TEST_F(hosts, a_node_that_knows_a_part_of_its_vms_leaves_the_others_alone) {
+TEST_F(hosts, a_node_with_incomplete_state_keeps_the_interfaces_of_unknown_vms) {
   create("web", 1);
   tell();
   auto& host = all.at(1);
   const auto tap = vm::tap_name(f.vm("web").nics(0).mac());
   const auto link = [&] { return host.where.tool("cat /sys/class/net/" + tap + "/ifindex"); };
-  eventually("its link has a route", [&] {
+  eventually("the VM has a route", [&] {
     return host.where.tool("ip route show proto 77").find(address("web")) != std::string::npos;
   });
   const auto before = link();
   host.kept.reset();
   start(1, host);
-  state::machine part;  // a node that has just started reads its log again
-  part.apply(entry{term{1}, log_index{1}, entry_kind::normal, {}});
-  host.kept->hear(part.for_hosts(), false);
+  state::machine partial;  // a restarted node that is still replaying its log
+  partial.apply(entry{term{1}, log_index{1}, entry_kind::normal, {}});
+  host.kept->hear(partial.for_hosts(), false);
   ::poll(nullptr, 0, 500);
   EXPECT_EQ(link(), before);
   tell();
-  eventually("it is reached", [&] {
+  eventually("the VM has a route again", [&] {
     return host.where.tool("ip route show proto 77").find(address("web")) != std::string::npos;
   });
   EXPECT_EQ(link(), before);
   host.kept.reset();
 }
 
-TEST_F(hosts, one_that_has_no_ipv6_any_more_has_no_walls_for_it) {
+TEST_F(hosts, the_ipv6_table_is_removed_when_a_host_loses_ipv6) {
   auto& host = all.at(1);
   create("web", 1);
   tell();
@@ -464,16 +467,17 @@ TEST_F(hosts, one_that_has_no_ipv6_any_more_has_no_walls_for_it) {
     const auto all_tables = host.where.tool("nft list tables");
     return all_tables.find(std::string{"table "} + family + " blixard") != std::string::npos;
   };
-  eventually("it has both", [&] { return has_firewall("ip") && has_firewall("ip6"); });
+  eventually("the host has the IPv4 and IPv6 tables",
+             [&] { return has_firewall("ip") && has_firewall("ip6"); });
   host.kept.reset();
   start(1, host, false);
   tell();
-  eventually("one is gone", [&] { return !has_firewall("ip6"); });
+  eventually("the IPv6 table is removed", [&] { return !has_firewall("ip6"); });
   EXPECT_TRUE(has_firewall("ip"));
-  host.kept.reset();  // before the link to the guest goes
+  host.kept.reset();  // stop before the guest's interface is removed
 }
 
-TEST_F(hosts, two_hundred_vms_are_there_soon_and_one_more_touches_none_of_them) {
+TEST_F(hosts, two_hundred_vms_are_set_up_quickly_and_adding_one_does_not_touch_the_others) {
   const auto& host = all.at(1).where;
   const auto routes = [&] {
     const auto said = host.tool("ip route show proto 77 | grep -c '^10.77.[0-9]'");
@@ -489,13 +493,13 @@ TEST_F(hosts, two_hundred_vms_are_there_soon_and_one_more_touches_none_of_them) 
   for (int i = 0; i < 200; ++i) f.create("vm" + std::to_string(i), 1 + i % 3);
   const auto begin = std::chrono::steady_clock::now();
   tell();
-  eventually("all have routes", [&] { return routes() == 202; });
+  eventually("all VMs have routes", [&] { return routes() == 202; });
   const auto took = std::chrono::steady_clock::now() - begin;
   RecordProperty("milliseconds", std::to_string(took / std::chrono::milliseconds{1}));
-  eventually("names are served", [&] {
+  eventually("the DNS server listens", [&] {
     return host.tool("ss -Hlnu sport = 53").find("10.77.0.1:53") != std::string::npos;
   });
-  EXPECT_LT(open_files() - open_before, 40) << "sockets are for all links together";
+  EXPECT_LT(open_files() - open_before, 40) << "all interfaces share the same sockets";
   f.create("last", 2);
   const auto last = address("last");
   std::string seen, firewall_policy;
@@ -507,7 +511,7 @@ TEST_F(hosts, two_hundred_vms_are_there_soon_and_one_more_touches_none_of_them) 
   watch_firewall.join();
   EXPECT_THAT(seen, HasSubstr(last + " via"));
   EXPECT_THAT(seen, Not(HasSubstr("Deleted")));
-  EXPECT_EQ(std::ranges::count(seen, '\n'), 2) << seen;  // and its IPv6 address
+  EXPECT_EQ(std::ranges::count(seen, '\n'), 2) << seen;  // one IPv4 route and one IPv6 route
   EXPECT_THAT(firewall_policy, ContainsRegex("add element ip blixard s[0-9a-f]+ . " + last + " "));
   EXPECT_THAT(firewall_policy, Not(HasSubstr("delete")));
   EXPECT_LE(std::ranges::count(firewall_policy, '\n'), 4) << firewall_policy;

@@ -1,4 +1,5 @@
-// What others undo: once is nobody's business, again and again is said, with who it probably is.
+// Tests the detection of other programs that undo the node's network configuration. A single
+// occurrence is not reported; repeated ones are, with the program that is probably responsible.
 #include "runtime/network/host/interference.hpp"
 
 #include <gmock/gmock.h>
@@ -18,7 +19,7 @@ using ::testing::IsEmpty;
 
 const undone::time_point begin{1000h};
 
-TEST(undone, again_and_again_is_said_with_what_ends_it) {
+TEST(interference, repeated_interference_is_reported_with_a_fix) {
   undone u;
   EXPECT_TRUE(u.note(part::routes, "", "", begin));
   EXPECT_TRUE(u.note(part::routes, "systemd-networkd", "", begin + 1min));
@@ -28,18 +29,19 @@ TEST(undone, again_and_again_is_said_with_what_ends_it) {
               ElementsAre("systemd-networkd keeps removing addresses and routes of VMs: set "
                           "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` under "
                           "[Network] in /etc/systemd/networkd.conf"));
-  EXPECT_FALSE(u.note(part::routes, "", "", begin + 3min)) << "the log has it by now";
-  EXPECT_THAT(u.sentences(begin + 14min), IsEmpty()) << "it has ended";
-  EXPECT_TRUE(u.note(part::routes, "", "", begin + 15min)) << "this is another story";
+  EXPECT_FALSE(u.note(part::routes, "", "", begin + 3min))
+      << "the interference has already been logged";
+  EXPECT_THAT(u.sentences(begin + 14min), IsEmpty()) << "the interference has stopped";
+  EXPECT_TRUE(u.note(part::routes, "", "", begin + 15min)) << "a new occurrence is logged again";
 }
 
-TEST(undone, what_happens_now_and_then_is_not_said) {
+TEST(interference, occasional_interference_is_not_reported) {
   undone u;
   for (int i = 0; i < 20; ++i) EXPECT_TRUE(u.note(part::table, "nft", "", begin + i * 6min));
   EXPECT_THAT(u.sentences(begin + 114min), IsEmpty());
 }
 
-TEST(undone, nobody_is_named_who_is_not_known) {
+TEST(interference, an_unidentified_program_is_not_named) {
   undone u;
   for (int i = 0; i < undone::often; ++i)
     u.note(part::forwarding, "", "/etc/sysctl.d/a.conf sets net.ipv4.ip_forward to 0", begin);
@@ -48,12 +50,12 @@ TEST(undone, nobody_is_named_who_is_not_known) {
                           "/etc/sysctl.d/a.conf sets net.ipv4.ip_forward to 0"));
 }
 
-TEST(undone, a_socket_that_systemd_has_opened_is_that_of_networkd) {
+TEST(interference, a_socket_opened_by_systemd_is_attributed_to_networkd) {
   EXPECT_EQ(name_of_sender(1, "/"), "systemd-networkd");
   EXPECT_EQ(name_of_sender(1, "/no/such/folder"), name_of_process(1));
 }
 
-TEST(sysctl_files, the_one_that_is_loaded_last_counts) {
+TEST(sysctl_files, the_file_loaded_last_takes_precedence) {
   std::string root = ::testing::TempDir() + "sysctl-XXXXXX";
   ASSERT_NE(::mkdtemp(root.data()), nullptr);
   const auto write = [&](const std::string& file, const std::string& text) {
@@ -69,7 +71,7 @@ TEST(sysctl_files, the_one_that_is_loaded_last_counts) {
   EXPECT_EQ(who("0"), "usr/lib/sysctl.d/50-default.conf");
   EXPECT_EQ(who("1"), "");
   write("etc/sysctl.d/50-default.conf", "kernel.panic = 1\n");
-  EXPECT_EQ(who("0"), "") << "it hides the other one";
+  EXPECT_EQ(who("0"), "") << "the file in /etc overrides the one in /usr/lib";
   write("etc/sysctl.conf", "net.ipv4.ip_forward = 1");
   write("etc/sysctl.d/99.conf", "net.ipv4.ip_forward = 0\n");
   EXPECT_EQ(who("1"), "etc/sysctl.conf");

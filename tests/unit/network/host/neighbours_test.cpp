@@ -1,5 +1,6 @@
-// One host and what is around it: LANs, a VPN, servers and containers of its own. All of them are
-// network namespaces of the test's, and nothing leaves them.
+// Tests how one host's VM network coexists with its surroundings: LANs, a VPN, and the host's own
+// servers and containers. Each of them is a network namespace that the test creates, and no traffic
+// leaves these namespaces.
 #include <gmock/gmock.h>
 
 #include <array>
@@ -21,7 +22,7 @@ namespace {
 class neighbours : public ::testing::Test {
  protected:
   state::testing::fixture f;
-  std::map<std::string, place> at;  // "host", and the others by their names
+  std::map<std::string, net_namespace> at;  // the namespaces by name; the host is "host"
   std::unique_ptr<host_network> kept;
   host here{.self = node_id{1}, .has_ipv6 = true};
 
@@ -54,13 +55,13 @@ class neighbours : public ::testing::Test {
     });
     kept->hear(f.sm.for_hosts(), true);
   }
-  /// A machine with a cable to that link of the host.
+  /// Connects the machine `name` to the host's interface `link` with a veth pair.
   void plug(const std::string& name, const std::string& link) {
     on("host", "ip link add name " + link + " type veth peer name eth0 netns " + at[name].path() +
                    "; ip link set " + link + " up");
     on(name, "ip link set eth0 up");
   }
-  /// It has 10.LAN.0.NUMBER and fd00:LAN::NUMBER there.
+  /// Assigns 10.LAN.0.NUMBER and fd00:LAN::NUMBER to the interface `link` of the machine `name`.
   void give(const std::string& name, const std::string& link, int lan, int number) {
     const auto l = std::to_string(lan);
     const auto n = std::to_string(number);
@@ -83,28 +84,30 @@ class neighbours : public ::testing::Test {
                  "/128 dev eth0 nodad; ip route add default via 10.77.0.1;"
                  " ip route add default via fe80::1 dev eth0");
   }
-  /// Who listens in `to` hears `from` by the address `open`, and nothing by `shut`, sent before.
+  /// Expects packets from `from` to reach the machine `to` at the address `open`. If `shut` is
+  /// given, also expects that packets sent earlier to that address do not reach the machine
+  /// `shut_at`.
   void hears(const std::string& from, const std::string& to, const std::string& open,
              const std::string& shut_at = {}, const std::string& shut = {}) {
     const std::string any = open.find(':') == std::string::npos ? "0.0.0.0" : "::";
     const mouth ear{at[to], any, 5000};
     const mouth other_ear{at[shut.empty() ? to : shut_at], any, 5001};
     const mouth sender{at[from], any};
-    int heard = 0;
-    // Several times: the first ones may wait for their next hop.
-    eventually(from + " is heard at " + open, [&] {
+    int arrivals = 0;
+    // Require several packets, because the first ones may be queued while the next hop is resolved.
+    eventually(from + " reaches " + open, [&] {
       if (!shut.empty()) sender.say("wrong", shut, 5001);
       sender.say("right", open, 5000);
-      return !ear.heard().empty() && ++heard == 5;
+      return !ear.heard().empty() && ++arrivals == 5;
     });
     if (shut.empty()) return;
     EXPECT_EQ(other_ear.heard(), "") << from << " to " << shut;
   }
 };
 
-TEST_F(neighbours, only_its_vms_make_a_host_a_router) {
+TEST_F(neighbours, a_host_that_was_not_a_router_does_not_route_between_its_lans) {
   on("host", "for b in br0 docker0; do ip link add $b type bridge; ip link set $b up; done");
-  // Two LANs, the second one by a bridge and with two subnets; and a container.
+  // Two LANs and a container. The second LAN is behind a bridge and has two subnets.
   const std::map<std::string, std::pair<std::string, int>> all{
       {"a", {"lan", 1}}, {"b", {"br0", 2}}, {"c", {"br0", 3}}, {"box", {"docker0", 4}}};
   for (const auto& [name, its] : all) {
@@ -126,7 +129,7 @@ TEST_F(neighbours, only_its_vms_make_a_host_a_router) {
     hears("box", "b", address(2, 2));
     hears("box", "c", address(3, 2));
     hears("a", "box", address(4, 2), "b", address(2, 2));
-    hears("b", "c", address(2, 3), "c", address(3, 2));  // across the bridge, but not routed
+    hears("b", "c", address(2, 3), "c", address(3, 2));  // bridged, but not routed
   };
   check("10.", ".0.");
   check("fd00:", "::");
@@ -134,13 +137,13 @@ TEST_F(neighbours, only_its_vms_make_a_host_a_router) {
   kept.reset();
   on("host", "echo 1 >/proc/sys/net/ipv4/ip_forward");
   start();
-  eventually("there is a table", [&] {
+  eventually("the firewall table exists", [&] {
     return at["host"].tool("nft list tables").find("blixard") != std::string::npos;
   });
-  hears("a", "b", "10.2.0.2");  // it was a router before
+  hears("a", "b", "10.2.0.2");  // the host was already a router
 }
 
-TEST_F(neighbours, neither_a_vpn_with_a_routing_table_nor_strict_arp_cuts_vms_off) {
+TEST_F(neighbours, vms_stay_reachable_with_a_vpn_routing_table_and_strict_arp) {
   plug("vpn", "tun0");
   on("host",
      "ip route add 10.0.0.0/8 dev tun0 table 52; ip rule add pref 5270 lookup 52;"
@@ -156,13 +159,13 @@ TEST_F(neighbours, neither_a_vpn_with_a_routing_table_nor_strict_arp_cuts_vms_of
   EXPECT_THAT(at["host"].tool("ip rule; ip -6 rule"), ::testing::Not(::testing::HasSubstr("77")));
 }
 
-TEST_F(neighbours, a_dhcp_server_of_the_host_and_the_node_each_get_their_own_packets) {
+TEST_F(neighbours, the_nodes_dhcp_service_coexists_with_a_dhcp_server_on_the_host) {
   plug("client", "lan");
   give("host", "lan", 1, 1);
   give("client", "eth0", 1, 2);
   boot("web");
   const auto nic = f.vm("web").nics(0);
-  const auto octets = nic.mac().substr(2);  // of its address
+  const auto octets = nic.mac().substr(2);  // the MAC address ends with the IPv4 address
   const auto renewal = std::string{"\x01\x01\x06\0abcd\0\0\0\0", 12} + octets +
                        std::string(12, '\0') + nic.mac() + std::string(202, '\0') +
                        "\x63\x82\x53\x63\x35\x01\x03\xff";
@@ -188,19 +191,20 @@ TEST_F(neighbours, a_dhcp_server_of_the_host_and_the_node_each_get_their_own_pac
     if (is_first) start();
     (void)guest.heard();
     is_answered();
-    eventually("the host's server hears its client", [&] {
+    eventually("the host's DHCP server receives its client's packet", [&] {
       mouth{at["client"]}.say("mine", "10.1.0.1", 67);
       return server.heard().find("mine") != std::string::npos;
     });
-    eventually("by IPv6, too", [&] {
+    eventually("the host's DHCPv6 server receives its client's packet", [&] {
       mouth{at["client"], "::"}.say("mine", "fd00:1::1", 547);
       return server6.heard().find("mine") != std::string::npos;
     });
   }
 }
 
-/// A socket there, for port 53 of that address: a server's, or that of a client.
-unique_fd for_names(const place& where, int type, const char* address, bool serves) {
+/// Returns a socket in `where` that is bound to port 53 of `address` if `serves` is true, and
+/// connected to it otherwise.
+unique_fd for_names(const net_namespace& where, int type, const char* address, bool serves) {
   auto fd = where.in([&] { return unique_fd{::socket(AF_INET, type | SOCK_CLOEXEC, 0)}; });
   const timeval timeout{30, 0};
   ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
@@ -214,7 +218,7 @@ unique_fd for_names(const place& where, int type, const char* address, bool serv
   return fd;
 }
 
-TEST_F(neighbours, a_long_answer_is_cut_by_udp_and_whole_by_tcp) {
+TEST_F(neighbours, a_long_dns_answer_is_truncated_over_udp_and_complete_over_tcp) {
   pb::Command c;
   c.mutable_network_create()->set_name("shop");
   c.mutable_network_create()->set_subnet("10.88.0.0/24");
@@ -226,49 +230,50 @@ TEST_F(neighbours, a_long_answer_is_cut_by_udp_and_whole_by_tcp) {
   boot("web", "shop");
   on("web", "ip addr add " + f.vm("web").nics(0).address() + "/24 dev eth0");
   start();
-  eventually("names are served", [&] { return !at["host"].tool("ss -Hlnt sport = 53").empty(); });
+  eventually("the DNS server listens",
+             [&] { return !at["host"].tool("ss -Hlnt sport = 53").empty(); });
   const std::string question{"ab\x01\0\0\x01\0\0\0\0\0\0\x02me\x03org\0\0\x10\0\x01", 24};
   const auto answer_to = [](std::string asked) {
     return asked.replace(2, 2, "\x81\x80").append(1000, 'x');
   };
-  const auto say = [](const unique_fd& to, const std::string& what) {
+  const auto send_bytes = [](const unique_fd& to, const std::string& what) {
     ASSERT_EQ(::write(to.get(), what.data(), what.size()), std::ssize(what));
   };
-  const auto hear = [](const unique_fd& from, std::size_t size) {
+  const auto receive_bytes = [](const unique_fd& from, std::size_t size) {
     std::string out(size, '\0');
     const auto n = ::recv(from.get(), out.data(), size, MSG_WAITALL);
     return out.substr(0, n < 0 ? 0 : static_cast<std::size_t>(n));
   };
   const auto server = for_names(at["server"], SOCK_DGRAM, "10.1.0.2", true);
   const auto guest = for_names(at["web"], SOCK_DGRAM, "10.88.0.1", false);
-  say(guest, question);
+  send_bytes(guest, question);
   sockaddr node{};
   socklen_t size = sizeof node;
   ASSERT_EQ(::recvfrom(server.get(), nullptr, 0, MSG_PEEK, &node, &size), 0);
   ASSERT_EQ(::connect(server.get(), &node, size), 0);
-  say(server, answer_to(hear(server, 512)));
-  const auto cut = hear(guest, 2000);
+  send_bytes(server, answer_to(receive_bytes(server, 512)));
+  const auto cut = receive_bytes(guest, 2000);
   ASSERT_EQ(cut.size(), question.size());
-  EXPECT_NE(cut[2] & 2, 0) << "it says that there is more";
+  EXPECT_NE(cut[2] & 2, 0) << "the truncation flag is set";
 
   const auto listener = for_names(at["server"], SOCK_STREAM, "10.1.0.2", true);
   std::array<unique_fd, 8> streams;
   for (auto& one : streams) one = for_names(at["web"], SOCK_STREAM, "10.88.0.1", false);
-  say(streams.back(), big_endian(24, 2) + question);
+  send_bytes(streams.back(), big_endian(24, 2) + question);
   const unique_fd asked{::accept(listener.get(), nullptr, nullptr)};
   ASSERT_TRUE(asked);
-  say(asked, big_endian(1024, 2) + answer_to(hear(asked, 26).substr(2)));
-  EXPECT_EQ(hear(streams.back(), 1026), big_endian(1024, 2) + answer_to(question));
+  send_bytes(asked, big_endian(1024, 2) + answer_to(receive_bytes(asked, 26).substr(2)));
+  EXPECT_EQ(receive_bytes(streams.back(), 1026), big_endian(1024, 2) + answer_to(question));
 }
 
-TEST_F(neighbours, the_host_is_not_on_the_vlans_of_its_vms) {
+TEST_F(neighbours, the_host_is_not_reachable_from_the_vlans_of_its_vms) {
   pb::Command c;
   c.mutable_network_create()->set_name("dmz");
   c.mutable_network_create()->set_bridge("br0/20");
   ASSERT_EQ(f.run(c).error(), 0U);
   const vlan dmz{"br0", 20};
   on("host", "ip link add br0 type bridge; ip link set br0 up; ip addr add 10.1.0.1/24 dev br0");
-  plug("other", dmz.link());  // not every kernel has VLANs
+  plug("other", dmz.link());  // a veth, because not every kernel has VLANs
   boot("web", "dmz");
   on("web", "ip addr add 10.20.0.2/24 dev eth0; ip route add 10.1.0.1 dev eth0");
   on("other", "ip addr add 10.20.0.3/24 dev eth0; ip route add 10.1.0.1 dev eth0");
@@ -279,10 +284,10 @@ TEST_F(neighbours, the_host_is_not_on_the_vlans_of_its_vms) {
   hears("other", "web", "10.20.0.2", "host", "10.1.0.1");
   kept.reset();
   on("host", "nft flush chain bridge blixard here");
-  hears("web", "host", "10.1.0.1");  // it is that chain which keeps them out
+  hears("web", "host", "10.1.0.1");  // proves that this chain blocked the VM
 }
 
-TEST_F(neighbours, no_vm_reaches_what_a_cloud_has_for_its_own_machines) {
+TEST_F(neighbours, no_vm_reaches_cloud_metadata_services) {
   on("host", "ip link add br0 type bridge; ip link set br0 up");
   plug("cloud", "up0");
   on("host", "ip link set up0 master br0");
@@ -303,7 +308,7 @@ TEST_F(neighbours, no_vm_reaches_what_a_cloud_has_for_its_own_machines) {
   hears("host", "cloud", "fd00:ec2::254");
 }
 
-TEST_F(neighbours, connections_that_are_refused_by_ipv6_are_counted) {
+TEST_F(neighbours, rejected_ipv6_connections_are_counted) {
   boot("web");
   start();
   hears("web", "host", "fdc2:53d6:5d45::a4d:ff01");
@@ -314,7 +319,8 @@ TEST_F(neighbours, connections_that_are_refused_by_ipv6_are_counted) {
   const mouth web{at["web"], "::"};
   for (std::uint16_t port = 6000; port < 6020; ++port)
     web.say("x", "fdc2:53d6:5d45::a4d:ff01", port);
-  eventually("half of the share is for IPv6", [&] { return at["host"].in(refused_flows) == 15; });
+  eventually("IPv6 gets half of the VM's connection limit",
+             [&] { return at["host"].in(refused_flows) == 15; });
 }
 
 }  // namespace

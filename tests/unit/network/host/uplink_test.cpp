@@ -1,4 +1,5 @@
-// The way out of a namespace of the node's own, when it ends.
+// Tests restarting and cleaning up the uplink process, which connects a node's private network
+// namespace to the outside.
 #include "runtime/network/host/uplink.hpp"
 
 #include <gtest/gtest.h>
@@ -13,15 +14,17 @@ namespace {
 
 using namespace std::chrono_literals;
 
-TEST(uplink, one_that_ends_at_once_is_tried_ever_less_often) {
+TEST(uplink, is_restarted_with_exponential_back_off_if_it_exits_immediately) {
   auto pause = 0s;
   std::vector<std::chrono::seconds> all(9);
   for (auto& next : all) next = pause = next_pause(pause, 0s);
   EXPECT_EQ(all, (std::vector{1s, 2s, 4s, 8s, 16s, 32s, 60s, 60s, 60s}));
-  EXPECT_EQ(next_pause(pause, 3600s), 0s) << "one that has lived long is made again at once";
+  EXPECT_EQ(next_pause(pause, 3600s), 0s)
+      << "an uplink that ran for a long time is restarted immediately";
 }
 
-TEST(private_namespace, what_is_left_of_a_former_life_goes_though_its_namespace_has_gone) {
+TEST(private_namespace,
+     the_uplink_of_an_earlier_incarnation_is_killed_even_if_its_namespace_is_gone) {
   std::string directory = ::testing::TempDir() + "own-space-XXXXXX";
   ASSERT_NE(::mkdtemp(directory.data()), nullptr);
   const auto uplink =
@@ -30,9 +33,9 @@ TEST(private_namespace, what_is_left_of_a_former_life_goes_though_its_namespace_
   ASSERT_TRUE(uplink.lives());
   uplink.keep(directory + "/network-uplink");
   private_namespace::clear_away(directory);
-  EXPECT_FALSE(uplink.lives()) << "it would keep its ports";
+  EXPECT_FALSE(uplink.lives()) << "a leftover uplink would keep its ports bound";
   uplink.end();
-  EXPECT_EQ(::rmdir(directory.c_str()), 0) << "nothing is left";
+  EXPECT_EQ(::rmdir(directory.c_str()), 0) << "no files may remain";
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// What is said to the kernel of one more VM, and that it comes to the same as all of the table.
+// Tests incremental nftables updates: the commands sent for a small change, such as a new VM, must
+// have the same effect as loading the full table.
 #include "runtime/network/plan/filter_change.hpp"
 
 #include <gtest/gtest.h>
@@ -14,7 +15,7 @@ std::string table(const std::string& members, const std::string& ways = {}) {
 }
 const auto old_table = table("elements = { 10.77.0.2, 10.77.0.3 } ");
 
-TEST(filter_change, only_members_that_differ_are_said) {
+TEST(filter_change, sends_only_the_set_elements_that_differ) {
   EXPECT_EQ(filter_change(old_table, old_table), "");
   EXPECT_EQ(filter_change(old_table, table("elements = { 10.77.0.3, 10.77.0.4, 10.77.0.5 } ",
                                            "elements = { 10.77.0.4 : jump from_g0 } ")),
@@ -25,7 +26,7 @@ TEST(filter_change, only_members_that_differ_are_said) {
             "delete element ip blixard g0 { 10.77.0.2, 10.77.0.3 }\n");
 }
 
-TEST(filter_change, a_rule_more_changes_its_chain_and_adds_its_set) {
+TEST(filter_change, an_added_rule_rewrites_its_chain_and_adds_its_set) {
   const auto with = [](const std::string& sets, const std::string& rules) {
     return "table ip blixard {}\ndelete table ip blixard\ntable ip blixard {\n" + sets +
            "  chain through { type filter hook forward priority filter; policy accept;\n"
@@ -47,15 +48,16 @@ TEST(filter_change, a_rule_more_changes_its_chain_and_adds_its_set) {
             "delete set ip blixard s1\n");
 }
 
-TEST(filter_change, all_is_said_where_more_differs) {
+TEST(filter_change, sends_the_full_table_for_any_other_difference) {
   auto other = old_table;
   other.replace(other.find("10.77.0.0/16"), 12, "10.78.0.0/16");
-  EXPECT_EQ(filter_change(old_table, other), other) << "ranges";
+  EXPECT_EQ(filter_change(old_table, other), other) << "an interval set differs";
   other = old_table + "table ip6 blixard {\n}\n";
-  EXPECT_EQ(filter_change(old_table, other), other) << "more";
-  EXPECT_EQ(filter_change(other, old_table), old_table) << "less";
+  EXPECT_EQ(filter_change(old_table, other), other) << "a table is added";
+  EXPECT_EQ(filter_change(other, old_table), old_table) << "a table is removed";
   EXPECT_EQ(filter_change("", old_table), old_table);
-  EXPECT_EQ(filter_change("", "no table"), "no table") << "nft says what is wrong with it";
+  EXPECT_EQ(filter_change("", "no table"), "no table")
+      << "invalid input is passed on, so that nft reports the error";
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// What a host is to have follows from the cluster's state alone.
+// Tests the network plan for a host (interfaces, routes and firewall rules), which is derived only
+// from the cluster's state.
 #include "runtime/network/plan/plan.hpp"
 
 #include <gmock/gmock.h>
@@ -30,7 +31,8 @@ class host_plan : public ::testing::Test {
   static constexpr state::node_reach alone{pb::Node::REACH_HERE, true};
 
   void SetUp() override { begin({}, 0); }
-  /// `third`: of node 3; `cluster`: by which it has IPv6, or none.
+  /// Resets the cluster to three nodes. `third` is the network reach of node 3. `cluster` is the
+  /// cluster ID, from which the IPv6 prefix is derived; 0 means no IPv6.
   void begin(state::node_reach third, std::uint64_t cluster) {
     fixture fresh;
     std::swap(f, fresh);
@@ -56,7 +58,8 @@ class host_plan : public ::testing::Test {
     }
     f.create(spec, node);
   }
-  /// With IPv6. The VM "web" on node 1 is in the default network and in "shop".
+  /// Resets the cluster with IPv6, and creates the VM "web" on node 1 with NICs in the default
+  /// network and in "shop".
   void begin_with_two_links() {
     begin(routed, 0xc253d65d45000001U);
     pb::Command shop;
@@ -81,7 +84,7 @@ class host_plan : public ::testing::Test {
   }
 };
 
-TEST_F(host_plan, each_vm_has_a_route_to_where_it_is) {
+TEST_F(host_plan, each_vm_has_a_route_to_its_node) {
   create("web", 1);
   create("far", 3);
   EXPECT_EQ(route_to(1, "10.77.0.2"),
@@ -93,7 +96,7 @@ TEST_F(host_plan, each_vm_has_a_route_to_where_it_is) {
   EXPECT_TRUE(on(2).taps.empty());
 }
 
-TEST_F(host_plan, a_vm_that_comes_live_has_its_link_first_and_its_route_with_the_hand_over) {
+TEST_F(host_plan, a_live_migration_creates_the_tap_first_and_changes_the_route_at_the_handover) {
   create("web", 1);
   const auto changed = [](picture from, const auto& change) {
     auto item = *from.vms.find(vm_id{1});
@@ -115,11 +118,11 @@ TEST_F(host_plan, a_vm_that_comes_live_has_its_link_first_and_its_route_with_the
   EXPECT_FALSE(is_same_for_networks(all(), coming));
   EXPECT_TRUE(has_hand_over(coming, there));
   EXPECT_FALSE(has_hand_over(all(), coming));
-  EXPECT_FALSE(has_hand_over(all(), there)) << "nobody waits for a cold move";
+  EXPECT_FALSE(has_hand_over(all(), there)) << "a cold migration has no handover";
 }
 
-TEST_F(host_plan, a_host_forgets_the_connections_that_have_left_with_a_vm) {
-  create("web", 2);  // it was on node 1
+TEST_F(host_plan, a_host_forgets_the_connections_of_a_vm_that_has_left) {
+  create("web", 2);  // as if it had migrated from node 1
   create("db", 1);
   create("far", 3);
   const auto plan = on(1);
@@ -134,11 +137,11 @@ TEST_F(host_plan, a_host_forgets_the_connections_that_have_left_with_a_vm) {
   EXPECT_TRUE(has_left(far, web, web));
   EXPECT_FALSE(has_left(db, web, web));
   EXPECT_FALSE(has_left(own, web, web));
-  EXPECT_FALSE(has_left(far, own, web)) << "by a published port";
+  EXPECT_FALSE(has_left(far, own, web)) << "the connection uses a published port";
   EXPECT_THAT(plan.filter, HasSubstr("ct status dnat oifname @between snat to 10.77.255.1\n"));
 }
 
-TEST_F(host_plan, what_goes_to_a_node_with_a_key_is_encrypted) {
+TEST_F(host_plan, traffic_to_a_node_with_a_tunnel_key_is_encrypted) {
   const std::string key(32, 'k');
   auto second = fixture::node_of(2);
   second.set_level(1);
@@ -155,12 +158,12 @@ TEST_F(host_plan, what_goes_to_a_node_with_a_key_is_encrypted) {
             (far_end{.at = "10.99.0.2:7700", .addresses = "10.77.255.2/32,10.77.0.3/32"}));
   EXPECT_EQ(with.steps.at("4 10.77.0.3").make,
             "route replace 10.77.0.3 dev bx1 src 10.77.255.1 proto 77");
-  EXPECT_FALSE(with.has_overlay) << "whoever is on the LAN could send into it";
+  EXPECT_FALSE(with.has_overlay) << "any machine on the LAN could inject packets into the overlay";
   const auto without = on(1);
   EXPECT_TRUE(without.far_ends.empty());
   EXPECT_THAT(without.steps.at("4 10.77.0.3").make, HasSubstr("dev bx0 onlink"));
 
-  second.set_id(3);  // one that cannot do it
+  second.set_id(3);  // a node without encryption support
   second.set_address("10.99.0.3:7001");
   second.clear_tunnel_key();
   f.register_node(second);
@@ -170,7 +173,7 @@ TEST_F(host_plan, what_goes_to_a_node_with_a_key_is_encrypted) {
   EXPECT_THAT(mixed.steps.at("4 10.77.255.3").make, HasSubstr(" dev bx0 "));
 }
 
-TEST_F(host_plan, a_node_that_others_do_not_reach_is_no_way_to_its_vms) {
+TEST_F(host_plan, there_is_no_route_to_vms_on_a_node_with_only_local_reach) {
   create("web", 1);
   auto second = fixture::node_of(2);
   second.set_level(1);
@@ -183,7 +186,7 @@ TEST_F(host_plan, a_node_that_others_do_not_reach_is_no_way_to_its_vms) {
   EXPECT_NE(route_to(2, "10.77.0.3"), "none");
 }
 
-TEST_F(host_plan, a_node_behind_a_program_gets_whole_checksums) {
+TEST_F(host_plan, traffic_to_a_relayed_node_needs_complete_checksums) {
   EXPECT_FALSE(on(1).whole_checksums);
   auto second = fixture::node_of(2);
   second.set_level(1);
@@ -193,16 +196,16 @@ TEST_F(host_plan, a_node_behind_a_program_gets_whole_checksums) {
   second.set_relayed(true);
   f.register_node(second);
   EXPECT_TRUE(on(1).whole_checksums);
-  EXPECT_FALSE(on(2).whole_checksums) << "others take them as they are";
+  EXPECT_FALSE(on(2).whole_checksums) << "the other nodes accept partial checksums";
   second.set_incarnation(3);
   second.set_tunnel_key(std::string(32, 'k'));
   f.register_node(second);
-  EXPECT_TRUE(on(1).whole_checksums) << "this one has no tunnel to it";
+  EXPECT_TRUE(on(1).whole_checksums) << "node 1 has no tunnel to node 2";
   const host with{.self = node_id{1}, .address = "10.99.0.1", .has_tunnel = true};
   EXPECT_FALSE(plan_for(all(), with).whole_checksums);
 }
 
-TEST_F(host_plan, ipv6_goes_the_same_ways_where_both_hosts_have_it) {
+TEST_F(host_plan, ipv6_uses_the_same_paths_if_both_hosts_have_it) {
   begin(routed4, 0xc253d65d45000001U);
   create("web", 1);
   create("db", 2);
@@ -218,7 +221,7 @@ TEST_F(host_plan, ipv6_goes_the_same_ways_where_both_hosts_have_it) {
                                  HasSubstr("\"bxt0a4d0002\" . fdc2:53d6:5d45::a4d:2"),
                                  HasSubstr(" { type ipv6_addr; elements = { fdc2:53d6:5d45::a4d:2, "
                                            "fdc2:53d6:5d45::a4d:3 } }")));
-  EXPECT_THAT(on(1).filter, Not(HasSubstr("ip6"))) << "this host has none";
+  EXPECT_THAT(on(1).filter, Not(HasSubstr("ip6"))) << "this host has no IPv6";
   for (const bool deny : {true, false}) {
     pb::Command shut;
     auto& rule = *shut.mutable_rule_create();
@@ -230,19 +233,20 @@ TEST_F(host_plan, ipv6_goes_the_same_ways_where_both_hosts_have_it) {
   const auto ruled = plan_for(all(), here).filter;
   const std::string begin = "ip6 saddr fdc2:53d6:5d45::a4d:3/128 ip6 daddr @s[0-9a-f]+ ";
   EXPECT_THAT(ruled, ContainsRegex(begin + "reject"));
-  EXPECT_THAT(ruled, Not(ContainsRegex(begin + "accept"))) << "it says IPv4";
+  EXPECT_THAT(ruled, Not(ContainsRegex(begin + "accept")))
+      << "an allow rule for an IPv4 address does not open IPv6";
   const directory d{all(), here};
   EXPECT_EQ(d.beside({0x0a4d0003, 0x0a4d0004}),
             (std::vector<ipv6>{*parse_ipv6("fdc2:53d6:5d45::a4d:3")}));
 }
 
-TEST_F(host_plan, a_port_leads_to_its_vm_from_every_node) {
+TEST_F(host_plan, a_published_port_reaches_its_vm_from_every_node) {
   create("web", 1);
   for (const std::uint64_t node : {1, 2})
     EXPECT_THAT(on(node).filter, HasSubstr("tcp . 8080 : 10.77.0.2 . 80"));
 }
 
-TEST_F(host_plan, name_and_port_lead_to_a_vm_with_a_check_only_while_it_is_well) {
+TEST_F(host_plan, a_vm_with_a_health_check_has_its_name_and_ports_only_while_it_is_healthy) {
   for (const std::uint64_t id : {1, 2, 3}) {
     auto n = fixture::node_of(id);
     n.set_level(limits::level);
@@ -264,14 +268,15 @@ TEST_F(host_plan, name_and_port_lead_to_a_vm_with_a_check_only_while_it_is_well)
     f.report(1, one);
     const directory names{all(), {.self = node_id{1}}};
     auto caller = names.slots().begin()->second;
-    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->size(), 1U) << "it finds itself";
+    EXPECT_EQ(names.look_up(caller, "web.vm.internal")->size(), 1U)
+        << "a VM always resolves its own name";
     caller.offered.hostname = "db";
     EXPECT_EQ(names.look_up(caller, "web.vm.internal")->empty(), health != pb::HEALTH_WELL);
     EXPECT_EQ(on(2).filter.find("tcp . 8080") == std::string::npos, health != pb::HEALTH_WELL);
   }
 }
 
-TEST_F(host_plan, in_a_namespace_a_published_port_goes_before_one_of_localhost) {
+TEST_F(host_plan, in_a_private_namespace_a_published_port_takes_precedence_over_a_localhost_port) {
   create("web", 2);
   auto spec = fixture::spec_of("private");
   spec.add_ports()->set_host(8080);
@@ -282,12 +287,12 @@ TEST_F(host_plan, in_a_namespace_a_published_port_goes_before_one_of_localhost) 
   const auto published = chain.find("map @published");
   const auto forwarded = chain.find("iifname \"tap0\" dnat ip to tcp dport map @forwarded");
   ASSERT_NE(forwarded, std::string::npos);
-  EXPECT_LT(published, forwarded) << "the LAN would reach what is for 127.0.0.1 alone";
+  EXPECT_LT(published, forwarded) << "the LAN would reach a port meant only for 127.0.0.1";
   EXPECT_THAT(hidden_ports(all(), node_id{1}), ::testing::ElementsAre(8080));
   EXPECT_THAT(hidden_ports(all(), node_id{2}), ::testing::IsEmpty());
 }
 
-TEST_F(host_plan, walls_stand_where_the_vm_is_and_rules_open_them) {
+TEST_F(host_plan, the_firewall_applies_on_the_vms_node_and_rules_open_it) {
   create("web", 1);
   create("db", 2);
   create("db", 2, "shop");
@@ -308,7 +313,8 @@ TEST_F(host_plan, walls_stand_where_the_vm_is_and_rules_open_them) {
   EXPECT_THAT(on(1).filter,
               HasSubstr("ip saddr " + set_with(on(1).filter, "10.77.0.4") + " ip daddr @s"));
   EXPECT_THAT(on(1).filter, ContainsRegex("daddr @s[0-9a-f]+ tcp dport . 80 . accept"));
-  EXPECT_THAT(on(3).filter, Not(HasSubstr("dport { 80 }"))) << "none of its VMs is meant";
+  EXPECT_THAT(on(3).filter, Not(HasSubstr("dport { 80 }")))
+      << "the rule applies to no VM on node 3";
 }
 
 TEST_F(host_plan, rules_share_their_sets_of_vms) {
@@ -326,17 +332,17 @@ TEST_F(host_plan, rules_share_their_sets_of_vms) {
   for (int i = 0; i < 999; ++i) add_rule(i, i % 2 == 0);
   const auto with = on(1);
   EXPECT_EQ(with.sides[0].sets.size(), without.sides[0].sets.size() + 1)
-      << "a tenant's VMs on one network, and on any";
+      << "one set for the tenant's VMs on one network, and one for all networks";
   EXPECT_LT(with.filter.size(), without.filter.size() + 999 * 120);
   add_rule(999, false);
   const auto change = filter_change(with.filter, on(1).filter);
   EXPECT_THAT(change, HasSubstr("dport { 1000 } accept"));
-  EXPECT_THAT(change, Not(HasSubstr("10.77."))) << "no VM is said again";
+  EXPECT_THAT(change, Not(HasSubstr("10.77."))) << "no VM address is sent again";
   EXPECT_THAT(change, Not(HasSubstr("delete")));
 }
 
-TEST_F(host_plan, a_connection_is_judged_as_the_table_would_have_it) {
-  create("web", 1);  // publishes 8080, which leads to its port 80
+TEST_F(host_plan, existing_connections_are_evaluated_as_the_firewall_table_would) {
+  create("web", 1);  // publishes host port 8080 to its port 80
   create("db", 1);
   create("db", 1, "shop");
   create("far", 2);
@@ -367,26 +373,28 @@ TEST_F(host_plan, a_connection_is_judged_as_the_table_would_have_it) {
   } const all[] = {
       {"within a tenant", tcp, "10.77.0.2", "10.77.0.3", 5432, "10.77.0.3", 5432, "10.77.0.2",
        true},
-      {"of another tenant", tcp, "10.77.0.4", "10.77.0.3", 5432, "10.77.0.3", 5432, "10.77.0.4",
+      {"from another tenant", tcp, "10.77.0.4", "10.77.0.3", 5432, "10.77.0.3", 5432, "10.77.0.4",
        false},
-      {"that a rule shuts", udp, "10.77.0.2", "10.77.0.3", 53, "10.77.0.3", 53, "10.77.0.2", false},
+      {"denied by a rule", udp, "10.77.0.2", "10.77.0.3", 53, "10.77.0.3", 53, "10.77.0.2", false},
       {"from the LAN", icmp, "10.99.0.77", "10.77.0.3", 0, "10.77.0.3", 0, "10.99.0.77", false},
       {"from a node", tcp, "10.77.255.2", "10.77.0.3", 22, "10.77.0.3", 22, "10.77.255.2", true},
       {"to the outside by NAT", icmp, "10.77.0.2", "9.9.9.9", 0, "9.9.9.9", 0, "10.99.0.1", true},
-      {"to the outside as it is", icmp, "10.77.0.2", "9.9.9.9", 0, "9.9.9.9", 0, "10.77.0.2",
+      {"to the outside without NAT", icmp, "10.77.0.2", "9.9.9.9", 0, "9.9.9.9", 0, "10.77.0.2",
        false},
       {"to a published port", tcp, "10.99.0.77", "10.99.0.1", 8080, "10.77.0.2", 80, "10.99.0.77",
        true},
-      {"to such a port of the host itself", tcp, "10.99.0.77", "10.99.0.1", 8080, "10.99.0.1", 8080,
-       "10.99.0.77", false},
+      {"to a published port, but answered by the host", tcp, "10.99.0.77", "10.99.0.1", 8080,
+       "10.99.0.1", 8080, "10.99.0.77", false},
       {"to another port of the host", tcp, "10.99.0.77", "10.99.0.1", 22, "10.99.0.1", 22,
        "10.99.0.77", true},
-      {"to a port that is published no more", udp, "10.99.0.77", "10.99.0.1", 514, "10.77.0.3", 514,
+      {"UDP to a port that was unpublished", udp, "10.99.0.77", "10.99.0.1", 514, "10.77.0.3", 514,
        "10.99.0.77", false},
-      {"to such a port, which goes on", tcp, "10.99.0.77", "10.99.0.1", 514, "10.77.0.3", 514,
-       "10.99.0.77", true},
-      {"of the host itself", udp, "10.99.0.1", "10.77.0.3", 53, "10.77.0.3", 53, "10.99.0.1", true},
-      {"between others", tcp, "172.17.0.2", "9.9.9.9", 443, "9.9.9.9", 443, "172.17.0.2", true}};
+      {"TCP to a port that was unpublished, which may continue", tcp, "10.99.0.77", "10.99.0.1",
+       514, "10.77.0.3", 514, "10.99.0.77", true},
+      {"from the host itself", udp, "10.99.0.1", "10.77.0.3", 53, "10.77.0.3", 53, "10.99.0.1",
+       true},
+      {"between unrelated addresses", tcp, "172.17.0.2", "9.9.9.9", 443, "9.9.9.9", 443,
+       "172.17.0.2", true}};
   for (const auto& a : all)
     EXPECT_EQ(judge.is_right({.protocol = a.protocol,
                               .from = bytes(a.from),
@@ -399,7 +407,7 @@ TEST_F(host_plan, a_connection_is_judged_as_the_table_would_have_it) {
         << a.what;
 }
 
-TEST_F(host_plan, routes_of_others_are_behind_none_of_ours) {
+TEST_F(host_plan, detects_foreign_routes_that_conflict_with_a_vm_network) {
   EXPECT_EQ(on(1).steps.at("5 10.77.0.0/16").make,
             "route replace unreachable 10.77.0.0/16 metric 4294967295 proto 77");
   const auto met_by = [&](const std::string& route) {
@@ -420,15 +428,15 @@ TEST_F(host_plan, routes_of_others_are_behind_none_of_ours) {
     EXPECT_EQ(met_by(route), 0U) << route;
 }
 
-TEST_F(host_plan, a_network_whose_addresses_others_have_is_not_there) {
+TEST_F(host_plan, a_network_with_conflicting_addresses_is_not_configured) {
   create("web", 1);
   const auto here = plan_for(all(), {.self = node_id{1}, .absent = {"default"}});
-  EXPECT_THAT(here.taps, ::testing::ElementsAre("bxt0a4d0002")) << "its VM has it open";
+  EXPECT_THAT(here.taps, ::testing::ElementsAre("bxt0a4d0002")) << "the VM still has its tap open";
   for (const auto& [name, s] : here.steps) EXPECT_THAT(s.make, Not(HasSubstr("10.77."))) << name;
   EXPECT_THAT(here.filter, Not(HasSubstr("10.77.")));
 }
 
-TEST_F(host_plan, a_guest_reaches_neither_the_cluster_nor_the_link_between_the_hosts) {
+TEST_F(host_plan, a_guest_reaches_neither_the_cluster_ports_nor_the_overlay_between_hosts) {
   EXPECT_THAT(on(1).filter,
               AllOf(HasSubstr("iifname \"bxt*\" tcp dport { 7001 } reject"),
                     HasSubstr("iifname @between ip saddr != @nodes tcp dport { 7001 } reject"),
@@ -441,7 +449,7 @@ TEST_F(host_plan, a_guest_reaches_neither_the_cluster_nor_the_link_between_the_h
   EXPECT_THAT(own.filter, HasSubstr("oifname \"tap0\" tcp dport { 7001 } reject"));
 }
 
-TEST_F(host_plan, what_clouds_have_for_their_machines_is_not_for_guests) {
+TEST_F(host_plan, cloud_metadata_services_are_blocked_for_guests) {
   begin(routed, 0xc253d65d45000001U);
   host here{.self = node_id{1}, .has_ipv6 = true};
   const auto filter = plan_for(all(), here).filter;
@@ -455,7 +463,7 @@ TEST_F(host_plan, what_clouds_have_for_their_machines_is_not_for_guests) {
               HasSubstr("ip daddr 10.1.1.1 tcp dport { 80, 8080 } drop"));
 }
 
-TEST_F(host_plan, a_kernel_that_counts_no_guests_has_walls_all_the_same) {
+TEST_F(host_plan, the_firewall_works_on_a_kernel_without_per_guest_limits) {
   create("web", 1);
   const auto filter = plan_for(all(), {.self = node_id{1}, .counts_guests = false}).filter;
   for (const char* what : {"asking", "busy", "crowded"}) {
@@ -465,7 +473,7 @@ TEST_F(host_plan, a_kernel_that_counts_no_guests_has_walls_all_the_same) {
   EXPECT_THAT(filter, HasSubstr("iifname . ip saddr != @seats drop"));
 }
 
-TEST_F(host_plan, a_vm_s_share_of_connections_is_divided_among_its_addresses) {
+TEST_F(host_plan, a_vms_connection_limit_is_divided_among_its_addresses) {
   begin_with_two_links();
   EXPECT_THAT(
       plan_for(all(), {.self = node_id{1}, .has_ipv6 = true, .connections_max = 400}).filter,
@@ -475,16 +483,16 @@ TEST_F(host_plan, a_vm_s_share_of_connections_is_divided_among_its_addresses) {
           HasSubstr("iifname != @sharing ct state new add @busy { ip saddr ct count over 200 }")));
 }
 
-TEST_F(host_plan, only_a_host_with_something_to_forward_forwards) {
+TEST_F(host_plan, a_host_enables_forwarding_only_if_it_has_traffic_to_forward) {
   EXPECT_FALSE(on(1).forwards);
   create("db", 1);
   EXPECT_TRUE(on(1).forwards);
   EXPECT_FALSE(on(2).forwards);
   create("web", 1);
-  EXPECT_TRUE(on(2).forwards) << "a published port leads from there to the VM";
+  EXPECT_TRUE(on(2).forwards) << "node 2 forwards the published port to the VM";
 }
 
-TEST_F(host_plan, only_links_of_vms_with_ports_of_localhost_take_packets_from_it) {
+TEST_F(host_plan, only_taps_of_vms_with_localhost_ports_accept_packets_from_localhost) {
   create("mail", 1);
   EXPECT_TRUE(on(1).from_localhost.empty());
   auto spec = fixture::spec_of("db");
@@ -508,11 +516,11 @@ TEST_F(host_plan, a_bridge_of_the_host_keeps_its_mtu_and_hardware_address) {
               AllOf(HasSubstr(" address fe:bb:"), HasSubstr(" mtu 9000 master br0 up")));
   EXPECT_THAT(here.bridge_filter, HasSubstr("\"" + *here.taps.begin() + "\" . " +
                                             hex_of(f.vm("web").nics(0).mac(), ":")))
-      << "it has no other one than its own";
+      << "the VM may use only its own MAC address";
   EXPECT_EQ(on(2).bridge_filter, "");
 }
 
-TEST_F(host_plan, a_vlan_behind_a_bridge_has_a_bridge_of_ours) {
+TEST_F(host_plan, a_vlan_on_a_host_bridge_gets_a_dedicated_bridge) {
   pb::Command c;
   c.mutable_cluster_level()->set_level(2);
   for (std::uint64_t id : {1, 2, 3}) {
@@ -542,7 +550,7 @@ TEST_F(host_plan, a_vlan_behind_a_bridge_has_a_bridge_of_ours) {
   EXPECT_TRUE(on(1).vlans.empty()) << "this host has no br0 yet";
 }
 
-TEST_F(host_plan, a_bridge_needs_no_network_of_its_own) {
+TEST_F(host_plan, a_vm_can_use_a_bridge_without_a_network_definition) {
   auto spec = fixture::spec_of("web");
   spec.add_nics()->set_network("bridge:br0");
   f.create(spec, 1);
@@ -552,10 +560,10 @@ TEST_F(host_plan, a_bridge_needs_no_network_of_its_own) {
   ASSERT_EQ(with.taps.size(), 1U);
   EXPECT_THAT(with.steps.at("1 " + *with.taps.begin()).make, HasSubstr("master br0 up"));
   EXPECT_THAT(on(1).steps.at("1 " + *with.taps.begin()).make, Not(HasSubstr("master")))
-      << "this host has none yet";
+      << "this host has no br0 yet";
 }
 
-TEST_F(host_plan, a_link_besides_the_first_leads_to_its_own_network) {
+TEST_F(host_plan, an_additional_nic_reaches_only_its_own_network) {
   begin_with_two_links();
   const auto vm = f.vm("web");
   ASSERT_EQ(vm.nics_size(), 2);
@@ -569,7 +577,7 @@ TEST_F(host_plan, a_link_besides_the_first_leads_to_its_own_network) {
   EXPECT_EQ(to_text(only->first) + "/" + std::to_string(only->bits), "fdc2:53d6:5d45::a58:0/120");
 }
 
-TEST_F(host_plan, what_a_node_reports_of_a_vm_changes_no_network) {
+TEST_F(host_plan, a_vm_status_report_does_not_change_the_network_state) {
   create("web", 1);
   auto before = all();
   const auto is_same = [&] {
@@ -588,7 +596,7 @@ TEST_F(host_plan, what_a_node_reports_of_a_vm_changes_no_network) {
   c.mutable_vm_set()->mutable_spec()->add_labels()->set_key("tier");
   c.mutable_vm_set()->add_fields(pb::VmSpec::kLabelsFieldNumber);
   ASSERT_EQ(f.run(c).error(), 0U);
-  EXPECT_FALSE(is_same()) << "rules go by labels";
+  EXPECT_FALSE(is_same()) << "firewall rules select VMs by label";
   c.mutable_rule_create()->set_name("open");
   ASSERT_EQ(f.run(c).error(), 0U);
   EXPECT_FALSE(is_same());
@@ -596,7 +604,7 @@ TEST_F(host_plan, what_a_node_reports_of_a_vm_changes_no_network) {
   EXPECT_FALSE(is_same());
 }
 
-TEST_F(host_plan, names_are_those_of_the_askers_tenant) {
+TEST_F(host_plan, names_are_resolved_in_the_callers_tenant) {
   create("web", 1);
   create("db", 2);
   create("db", 2, "shop");

@@ -1,4 +1,5 @@
-// DHCPv6: a VM hears its own address, whatever it asks.
+// Tests the DHCPv6 server and router advertisements. A VM always receives its own address, whatever
+// it requests.
 #include "runtime/network/services/dhcp6.hpp"
 
 #include <gmock/gmock.h>
@@ -34,18 +35,18 @@ TEST(dhcp6, offers_and_confirms_the_address_of_the_vm) {
   EXPECT_EQ(dhcp6_answer(dhcp6_question(1, client + at_once + addresses), mine)[0], 7);
 }
 
-TEST(dhcp6, an_address_of_another_link_is_none_here) {
+TEST(dhcp6, an_address_from_another_link_is_not_confirmed) {
   const std::string fine{"\0\x0d\0\x02\0\0", 6};
   const std::string elsewhere{"\0\x0d\0\x02\0\x04", 6};
   EXPECT_THAT(dhcp6_answer(dhcp6_question(4, client + addresses + bytes), mine), HasSubstr(fine));
   EXPECT_THAT(dhcp6_answer(dhcp6_question(4, client + addresses), mine), HasSubstr(elsewhere));
 }
 
-TEST(dhcp6, who_is_not_asked_is_silent) {
+TEST(dhcp6, ignores_messages_that_are_not_requests_to_this_server) {
   const std::string other_server{"\0\x02\0\x02us", 6};
   EXPECT_EQ(dhcp6_answer(dhcp6_question(3, client + other_server + addresses), mine), "");
-  EXPECT_EQ(dhcp6_answer(dhcp6_question(1, addresses), mine), "") << "from nobody";
-  EXPECT_EQ(dhcp6_answer(dhcp6_question(7, client), mine), "") << "an answer";
+  EXPECT_EQ(dhcp6_answer(dhcp6_question(1, addresses), mine), "") << "no client ID";
+  EXPECT_EQ(dhcp6_answer(dhcp6_question(7, client), mine), "") << "a reply is not a request";
   EXPECT_THAT(dhcp6_answer(dhcp6_question(11, ""), mine), Not(HasSubstr(bytes)));
 }
 
@@ -59,16 +60,16 @@ TEST(dhcp6, survives_garbage) {
   }
 }
 
-TEST(router_word, is_whole) {
+TEST(router_advertisement, has_the_expected_fields_and_routes) {
   const auto word = router_word("abcdef", 1440);
   EXPECT_EQ(word.size(), 32U);
   EXPECT_THAT(word, HasSubstr("\x01\x01"
                               "abcdef"));
   EXPECT_EQ(word.substr(30), "\x05\xa0");
-  EXPECT_NE(word.substr(6, 2), std::string(2, '\0')) << "a way to everywhere";
+  EXPECT_NE(word.substr(6, 2), std::string(2, '\0')) << "advertises a default route";
   const auto only = router_word("abcdef", 1440, subnet6{.first = mine, .bits = 120});
   EXPECT_EQ(only.size(), 56U);
-  EXPECT_EQ(only.substr(6, 2), std::string(2, '\0')) << "no way to the outside";
+  EXPECT_EQ(only.substr(6, 2), std::string(2, '\0')) << "advertises no default route";
   EXPECT_THAT(only, HasSubstr("\x18\x03\x78"));
   EXPECT_EQ(only.substr(40), bytes);
 }

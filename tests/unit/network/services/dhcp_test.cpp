@@ -1,4 +1,5 @@
-// DHCP: a VM hears its own address, whatever it asks, and nobody else hears anything.
+// Tests the DHCP server. A VM always receives its own address, whatever it requests, and other
+// clients get no reply.
 #include "runtime/network/services/dhcp.hpp"
 
 #include <gtest/gtest.h>
@@ -19,7 +20,7 @@ lease one() {
           .hostname = "web"};
 }
 
-/// A guest's packet with these options behind the message type.
+/// Builds a guest's DHCP packet with the message type followed by `options`.
 std::string dhcp_question(char type, const std::string& options = {},
                           const std::string& from = mac) {
   std::string out{"\x01\x01\x06\x00", 4};
@@ -27,7 +28,7 @@ std::string dhcp_question(char type, const std::string& options = {},
   return out + std::string{"\x35\x01"} + type + options + "\xff";
 }
 
-/// The value of an option in an answer.
+/// Returns the value of an option in a reply, or "none".
 std::string value_of(const std::string& answer, char code) {
   for (std::size_t at = 240; at + 1 < answer.size() && answer[at] != '\xff';
        at += 2 + static_cast<std::uint8_t>(answer[at + 1]))
@@ -38,7 +39,7 @@ std::string value_of(const std::string& answer, char code) {
 TEST(dhcp, offers_and_confirms_the_address_of_the_vm) {
   const auto offered = dhcp_answer(dhcp_question(1), one());
   EXPECT_EQ(value_of(offered, 53), "\x02");
-  EXPECT_EQ(offered.substr(4, 4), "abcd") << "the guest knows its answer by that";
+  EXPECT_EQ(offered.substr(4, 4), "abcd") << "the transaction ID is echoed";
   EXPECT_EQ(offered.substr(16, 4), std::string("\x0a\x4d\x00\x05", 4));
   EXPECT_EQ(value_of(offered, 1), std::string("\xff\xff\x00\x00", 4));
   EXPECT_EQ(value_of(offered, 3), std::string("\x0a\x4d\x00\x01", 4));
@@ -48,12 +49,13 @@ TEST(dhcp, offers_and_confirms_the_address_of_the_vm) {
   EXPECT_EQ(value_of(dhcp_answer(dhcp_question(3, wanted), one()), 53), "\x05");
 }
 
-/// That of a guest which has the address already: its socket hears nothing else.
+/// Sets the client address (ciaddr), as a guest does that already has its address. Such a guest's
+/// socket receives only packets sent to that address.
 std::string from_its_address(std::string packet) {
   return packet.replace(12, 4, std::string{"\x0a\x4d\x00\x05", 4});
 }
 
-TEST(dhcp, a_guest_hears_the_answer_in_each_of_its_states) {
+TEST(dhcp, the_reply_is_addressed_correctly_in_each_client_state) {
   constexpr ipv4 everybody = 0xFFFFFFFF;
   constexpr ipv4 own = 0x0a4d0005;
   const auto goes_to = [](const std::string& asked) {
@@ -67,41 +69,42 @@ TEST(dhcp, a_guest_hears_the_answer_in_each_of_its_states) {
   EXPECT_EQ(dhcp_answer(renewal, one()).substr(12, 4), std::string("\x0a\x4d\x00\x05", 4));
   const auto information = from_its_address(dhcp_question(8));
   EXPECT_EQ(goes_to(information), own);
-  EXPECT_EQ(value_of(dhcp_answer(information, one()), 51), "none") << "it has no lease";
+  EXPECT_EQ(value_of(dhcp_answer(information, one()), 51), "none")
+      << "the reply to DHCPINFORM has no lease time";
   auto moved = dhcp_question(3);
   moved.replace(12, 4, std::string{"\x0a\x4d\x00\x09", 4});
   EXPECT_EQ(value_of(dhcp_answer(moved, one()), 53), "\x06");
-  EXPECT_EQ(goes_to(moved), everybody) << "it is to have another address";
+  EXPECT_EQ(goes_to(moved), everybody) << "a rejection of the wrong address is broadcast";
 }
 
-TEST(dhcp, a_guest_hears_its_own_name_again) {
+TEST(dhcp, the_client_identifier_is_echoed) {
   const std::string name{"\x3d\x03\xff\x01\x02", 5};
   EXPECT_EQ(value_of(dhcp_answer(dhcp_question(1, name), one()), 61),
             std::string("\xff\x01\x02", 3));
   EXPECT_EQ(value_of(dhcp_answer(dhcp_question(1), one()), 61), "none");
 }
 
-TEST(dhcp, another_address_is_refused) {
+TEST(dhcp, a_request_for_another_address_is_rejected) {
   const std::string wanted{"\x32\x04\x0a\x4d\x00\x06", 6};
   const auto refused = dhcp_answer(dhcp_question(3, wanted), one());
   EXPECT_EQ(value_of(refused, 53), "\x06");
   EXPECT_EQ(refused.substr(16, 4), std::string(4, '\0'));
 }
 
-TEST(dhcp, who_is_not_asked_is_silent) {
+TEST(dhcp, ignores_messages_that_need_no_reply_from_this_server) {
   EXPECT_EQ(dhcp_answer(dhcp_question(1, {}, "abcdef"), one()), "") << "another hardware address";
   EXPECT_EQ(dhcp_answer(dhcp_question(7), one()), "") << "a release needs no answer";
   const std::string other_server{"\x36\x04\x0a\x00\x00\x01", 6};
   EXPECT_EQ(dhcp_answer(dhcp_question(3, other_server), one()), "");
 }
 
-TEST(dhcp, only_the_first_link_leads_outside) {
+TEST(dhcp, only_the_first_nic_gets_a_default_gateway) {
   auto second = one();
   second.is_first = false;
   EXPECT_EQ(value_of(dhcp_answer(dhcp_question(1), second), 3), "none");
 }
 
-TEST(dhcp, garbage_has_no_answer_or_a_whole_one) {
+TEST(dhcp, garbage_gets_either_no_reply_or_a_complete_one) {
   std::mt19937 random{1};
   const auto good = dhcp_question(3, std::string{"\x32\x04\x0a\x4d\x00\x05", 6});
   for (int i = 0; i < 20'000; ++i) {

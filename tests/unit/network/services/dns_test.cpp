@@ -1,4 +1,4 @@
-// DNS: a name has the addresses that it has for whoever asks.
+// Tests parsing DNS queries and building the answers.
 #include "runtime/network/services/dns.hpp"
 
 #include <gtest/gtest.h>
@@ -14,7 +14,7 @@ std::string dns_question(const std::vector<std::string>& labels, char type = 1) 
   return out + std::string{"\0\0", 2} + type + std::string{"\0\x01", 2};
 }
 
-TEST(dns, a_question_is_read_in_small_letters) {
+TEST(dns, a_query_name_is_converted_to_lower_case) {
   const auto q = parse_question(dns_question({"Db", "VM", "internal"}));
   ASSERT_TRUE(q);
   EXPECT_EQ(q->name, "db.vm.internal");
@@ -32,21 +32,21 @@ TEST(dns, an_answer_repeats_the_question_and_has_the_addresses) {
   const auto six = dns_question({"db", "vm", "internal"}, 28);
   EXPECT_EQ(dns_answer(six, *parse_question(six), dns_code::fine, {1}).substr(6, 2),
             std::string(2, '\0'))
-      << "there is the name, and no such address";
+      << "the name exists but has no IPv6 address";
   const auto both =
       dns_answer(six, *parse_question(six), dns_code::fine, {1}, {*parse_ipv6("fd12::a4d:5")});
   EXPECT_EQ(both.substr(both.size() - 6), std::string("\x00\x00\x0a\x4d\x00\x05", 6));
   EXPECT_EQ(both.substr(6, 2), std::string("\0\x01", 2));
 }
 
-/// With the OPT record: so much room for an answer, that version, and those flags.
+/// Appends an EDNS OPT record with the given maximum answer size, version and flags.
 std::string with_options(std::string packet, int room, char version = 0, char flags = 0) {
   packet[11] = 1;
   packet += std::string{"\0\0\x29", 3} + static_cast<char>(room >> 8) + static_cast<char>(room);
   return packet + '\0' + version + flags + std::string(3, '\0');
 }
 
-TEST(dns, who_asks_with_options_hears_them_again) {
+TEST(dns, an_edns_query_gets_an_edns_answer) {
   const auto packet = with_options(dns_question({"db", "vm", "internal"}), 4096, 0, '\x80');
   const auto q = parse_question(packet);
   ASSERT_TRUE(q);
@@ -55,14 +55,15 @@ TEST(dns, who_asks_with_options_hears_them_again) {
   EXPECT_EQ(answer.substr(6, 6), std::string("\0\x01\0\0\0\x01", 6));
   EXPECT_EQ(answer.substr(answer.size() - 11), std::string("\0\0\x29\x04\xd0\0\0\x80\0\0\0", 11));
   const auto plain = dns_question({"db", "vm", "internal"});
-  EXPECT_EQ(dns_answer(plain, *parse_question(plain), dns_code::fine)[11], 0) << "nobody asked";
+  EXPECT_EQ(dns_answer(plain, *parse_question(plain), dns_code::fine)[11], 0)
+      << "no OPT record unless the query has one";
   const auto later = with_options(dns_question({"db", "vm", "internal"}), 4096, 1);
   const auto refused = dns_answer(later, *parse_question(later), dns_code::fine, {1});
   EXPECT_EQ(refused.substr(refused.size() - 6, 2), std::string("\x01\0", 2)) << "BADVERS";
   EXPECT_EQ(refused[7], 0);
 }
 
-TEST(dns, an_answer_without_room_is_to_be_had_by_tcp) {
+TEST(dns, an_oversized_answer_is_truncated_so_that_the_client_retries_over_tcp) {
   const auto packet = dns_question({"shop", "example"});
   const auto q = parse_question(packet);
   EXPECT_EQ(fitted(std::string(512, 'x'), packet, *q), std::string(512, 'x'));
@@ -72,7 +73,7 @@ TEST(dns, an_answer_without_room_is_to_be_had_by_tcp) {
   EXPECT_EQ(fitted(std::string(1232, 'x'), roomy, *parse_question(roomy)).size(), 1232U);
 }
 
-TEST(dns, another_server_may_know_what_one_refuses) {
+TEST(dns, recognises_refusals_that_justify_trying_another_server) {
   const auto with = [](char flags, char code, char answers = 0) {
     return std::string{"\x12\x34"} + flags + code + std::string{"\0\x01\0", 3} + answers +
            std::string(4, '\0');
@@ -80,20 +81,20 @@ TEST(dns, another_server_may_know_what_one_refuses) {
   EXPECT_TRUE(is_refusal(with('\x81', '\x85')));
   EXPECT_TRUE(is_refusal(with('\x81', '\x82')));
   EXPECT_TRUE(is_refusal(with('\x81', '\x84')));
-  EXPECT_TRUE(is_refusal(with('\x81', 0))) << "it knows nothing, and looks for nothing";
+  EXPECT_TRUE(is_refusal(with('\x81', 0))) << "no answer and no recursion available";
   EXPECT_TRUE(is_refusal("short"));
   EXPECT_FALSE(is_refusal(with('\x81', '\x83'))) << "there is no such name";
   EXPECT_FALSE(is_refusal(with('\x81', '\x80'))) << "the name has no such address";
-  EXPECT_FALSE(is_refusal(with('\x83', '\x80'))) << "it is too long";
+  EXPECT_FALSE(is_refusal(with('\x83', '\x80'))) << "the answer is truncated";
   EXPECT_FALSE(is_refusal(with('\x81', 0, 1)));
 }
 
-TEST(dns, garbage_is_no_question) {
+TEST(dns, garbage_is_not_parsed_as_a_query) {
   std::mt19937 random{1};
   const auto good = with_options(dns_question({"db", "vm", "internal"}), 4096);
   EXPECT_FALSE(parse_question(good.substr(0, good.size() - 12)));
   EXPECT_FALSE(parse_question(std::string{"\x12\x34\x81\x00\x00\x01", 6} + good.substr(6)))
-      << "an answer is no question";
+      << "an answer is not a query";
   for (int i = 0; i < 20'000; ++i) {
     auto bad = good.substr(0, random() % (good.size() + 1));
     for (auto n = random() % 4; n != 0 && !bad.empty(); --n)

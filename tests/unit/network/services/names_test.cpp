@@ -1,5 +1,5 @@
-// Names that are no VMs': whom a node asks for them, and what becomes of servers that do not want
-// to.
+// Tests DNS forwarding for names that do not belong to VMs: which upstream servers a node queries,
+// and how it handles servers that refuse or do not reply.
 #include <gmock/gmock.h>
 #include <net/if.h>
 #include <poll.h>
@@ -22,13 +22,13 @@ namespace {
 using namespace std::chrono_literals;
 using ::testing::ElementsAre;
 
-TEST(resolv_conf, is_read_as_the_host_reads_it) {
+TEST(resolv_conf, is_parsed_as_the_hosts_resolver_does) {
   const auto read = read_resolv_conf(
       "# a comment\n; another\n  nameserver 1.1.1.1\nsearch example.org\n"
       "nameserver\t192.0.2.53 \nnameserver fe80::1%eth0\noptions edns0 timeout:3 rotate\n"
       "options attempts:9 use-vc trust-ad timeout:x\nnameserver 127.1\nnameserver 192.0.2.4\n");
   EXPECT_THAT(read.at, ElementsAre("192.0.2.53", "fe80::1%eth0", "127.1"))
-      << "a keyword begins its line, and the fourth server is nobody's";
+      << "a keyword must start its line, and a fourth server is ignored";
   EXPECT_EQ(read.timeout, 3s);
   EXPECT_EQ(read.rounds, 5);
   EXPECT_TRUE(read.takes_turns);
@@ -44,14 +44,15 @@ std::string question(char number) {
          std::string{"\x01\0\0\x01\0\0\0\0\0\0\x02me\0\0\x01\0\x01", 18};
 }
 
-/// The question as an answer with that code.
+/// Turns a query into an answer with the given response code.
 std::string answer_to(std::string asked, int code) {
   asked[2] = '\x81';
   asked[3] = static_cast<char>(0x80 + code);
   return asked;
 }
 
-/// A name server of the test's, by UDP or TCP; it says nothing where the code is below 0.
+/// A fake DNS server on UDP or TCP. It replies with the response code `code`, or not at all if
+/// `code` is negative.
 class name_server {
  public:
   name_server(const char* address, int code, int type = SOCK_DGRAM) : code_(code) {
@@ -99,7 +100,7 @@ class name_server {
       ++asked;
       const std::string whole{packet.data(), static_cast<std::size_t>(n)};
       const auto out = whole.substr(0, 2) + answer_to(whole.substr(2), code_);
-      // In two parts, as it may come.
+      // Send the answer in two parts, as TCP may deliver it.
       (void)!::write(guest.get(), out.data(), 3);
       ::poll(nullptr, 0, 20);
       (void)!::write(guest.get(), out.data() + 3, out.size() - 3);
@@ -114,7 +115,7 @@ class name_server {
 class asking : public ::testing::Test {
  protected:
   dns_forwarder all{4};
-  std::map<std::string, std::string> heard;  // by whose it was
+  std::map<std::string, std::string> heard;  // the last answer for each client
 
   void SetUp() override {
     if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
@@ -130,7 +131,7 @@ class asking : public ::testing::Test {
             [this, whose](std::string_view answer) { heard[whose] = answer; });
   }
   void run_until_answered() {
-    eventually("all are answered", [this] {
+    eventually("all queries are answered", [this] {
       std::vector<pollfd> fds;
       all.add_to(fds);
       ::poll(fds.data(), fds.size(), 50);
@@ -140,7 +141,7 @@ class asking : public ::testing::Test {
   }
 };
 
-TEST_F(asking, who_refuses_or_is_silent_is_followed_by_the_next_one) {
+TEST_F(asking, tries_the_next_server_after_a_refusal_or_timeout) {
   const name_server refuses{"127.0.0.2", 5};
   const name_server fails{"127.0.0.3", 2};
   const name_server silent{"127.0.0.4", -1};
@@ -151,25 +152,26 @@ TEST_F(asking, who_refuses_or_is_silent_is_followed_by_the_next_one) {
   ask("c", 'c', {"127.0.0.2", "127.0.0.3"});
   run_until_answered();
   EXPECT_EQ(heard["a"], answer_to(question('a'), 0));
-  EXPECT_EQ(heard["b"], answer_to(question('b'), 3)) << "no such name: that is an answer";
-  EXPECT_EQ(heard["c"], answer_to(question('c'), 5)) << "nobody knows, and that is said at once";
+  EXPECT_EQ(heard["b"], answer_to(question('b'), 3)) << "NXDOMAIN is a final answer";
+  EXPECT_EQ(heard["c"], answer_to(question('c'), 5))
+      << "if all servers refuse, the refusal is returned immediately";
 }
 
-TEST_F(asking, what_was_asked_by_tcp_is_asked_by_tcp) {
+TEST_F(asking, a_tcp_query_is_forwarded_over_tcp) {
   const name_server knows{"127.0.0.2", 0, SOCK_STREAM};
   ask("a", 'a', {"127.0.0.9", "127.0.0.2"}, true);
   run_until_answered();
   EXPECT_EQ(heard["a"], answer_to(question('a'), 0));
 }
 
-TEST_F(asking, nobody_there_is_said_too) {
+TEST_F(asking, returns_servfail_if_no_server_is_reachable) {
   ask("a", 'a', {"127.0.0.9"});
   run_until_answered();
   ASSERT_GE(heard["a"].size(), 12U);
   EXPECT_EQ(heard["a"][3] & 15, 2);
 }
 
-TEST_F(asking, a_guest_that_asks_without_end_only_costs_its_own_answers) {
+TEST_F(asking, a_guest_that_floods_queries_loses_only_its_own_answers) {
   const name_server silent{"127.0.0.2", -1};
   const name_server knows{"127.0.0.3", 0};
   ask("modest", 'm', {"127.0.0.3"});
@@ -179,7 +181,7 @@ TEST_F(asking, a_guest_that_asks_without_end_only_costs_its_own_answers) {
   EXPECT_EQ(heard["modest"], answer_to(question('m'), 0));
 }
 
-TEST(guest_streams, a_new_one_takes_the_place_of_an_idle_one_of_who_has_most) {
+TEST(guest_streams, a_new_connection_evicts_an_idle_one_of_the_guest_with_the_most) {
   guest_streams all{guest_streams::of_a_guest + 1};
   std::vector<unique_fd> ends;
   const auto add = [&](const std::string& whose) {
@@ -205,13 +207,14 @@ TEST(guest_streams, a_new_one_takes_the_place_of_an_idle_one_of_who_has_most) {
   all.turn(fds, [&](std::uint64_t, const std::string&, std::string_view what) { asked = what; });
   EXPECT_EQ(asked, "?");
   add("greedy");
-  EXPECT_THAT(closed(), ElementsAre(1)) << "the first one waits for its answer";
+  EXPECT_THAT(closed(), ElementsAre(1))
+      << "the first connection is waiting for an answer, so it is kept";
   add("modest");
   add("modest");
   EXPECT_THAT(closed(), ElementsAre(1, 2));
 }
 
-TEST_F(asking, members_of_groups_are_few_for_many_links) {
+TEST_F(asking, few_sockets_hold_the_multicast_memberships_of_many_interfaces) {
   shell(
       "for i in $(seq 125); do echo link add name d$i type veth peer name e$i;"
       " echo link set d$i up; done | ip -batch -");
@@ -219,16 +222,16 @@ TEST_F(asking, members_of_groups_are_few_for_many_links) {
   for (int i = 1; i <= 125; ++i)
     for (const char* side : {"d", "e"})
       links.push_back(::if_nametoindex((side + std::to_string(i)).c_str()));
-  const auto hears = [](const char* link) {
+  const auto has_joined = [](const char* link) {
     return shell(std::string{"ip maddr show dev "} + link).find("ff02::1:2") != std::string::npos;
   };
   group_members members;
   for (const auto link : links) members.join(link);
   EXPECT_EQ(members.size(), 3U);
-  EXPECT_TRUE(hears("d1") && hears("d125"));
+  EXPECT_TRUE(has_joined("d1") && has_joined("d125"));
   for (const auto link : links) members.leave(link);
   EXPECT_EQ(members.size(), 0U);
-  EXPECT_FALSE(hears("d1"));
+  EXPECT_FALSE(has_joined("d1"));
 }
 
 }  // namespace
