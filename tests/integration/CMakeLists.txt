@@ -1,6 +1,6 @@
-# Real processes, guests and hosts. Each Python test is named by its folder and its file.
+# Integration tests with real processes, guests and hosts. Each Python test is named DIRECTORY/FILE.
 
-# A node whose disk is to fail preloads it.
+# Tests preload this library into a node to make its disk fail.
 add_library(blixard_failing_disk MODULE lib/failing_disk.cpp)
 target_link_libraries(blixard_failing_disk PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(blixard_failing_disk blixard blixard_texts)  # `tests/integration/all` builds what the tests run
@@ -19,30 +19,30 @@ set(full cluster/kill_test vm/away_test vm/cloud_init_test vm/identity_test vm/s
 blixard_claim(files */*_test.py)
 foreach(file IN LISTS files)
   string(REGEX MATCH "([^/]+)/[^/]+_test.py$" name "${file}")
-  set(folder integration/${CMAKE_MATCH_1})
+  set(directory integration/${CMAKE_MATCH_1})
   cmake_path(REMOVE_EXTENSION name)
   set(tier)
   if(name IN_LIST full)
     set(tier FULL)
   endif()
-  blixard_add_test(${name} COMMAND ${Python3_EXECUTABLE} ${file} CASES ${tier} FOLDER ${folder}
+  blixard_add_test(${name} COMMAND ${Python3_EXECUTABLE} ${file} CASES ${tier} FOLDER ${directory}
     TIMEOUT 1800 ENVIRONMENT ${environment})
   set_tests_properties(${name} PROPERTIES COST 50)
 endforeach()
-# Once more with each later release.
+# Run the mixed-version test again with each later release.
 set(mixed ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/mixed_test.py)
 blixard_add_test(compat/mixed_f3ebe34_test COMMAND ${mixed} CASES FULL FOLDER integration/compat
   ENVIRONMENT ${environment} BLIXARD_RELEASED=f3ebe34)
 blixard_add_test(compat/mixed_343664e_test COMMAND ${mixed} -k states_stay_equal CASES FOLDER integration/compat
   ENVIRONMENT ${environment} BLIXARD_RELEASED=343664e)  # the other case needs a release without permissions
 
-if(BLIXARD_PROFILE STREQUAL release)  # which has no fault points
+if(BLIXARD_PROFILE STREQUAL release)  # the release profile has no fault points
   set_tests_properties(faults/fault_points_test PROPERTIES DISABLED ON)
 else()
   set_tests_properties(faults/release_test PROPERTIES DISABLED ON)
 endif()
-# These run scripts that build, and only one at a time may build in a folder.
+# These run build scripts, and only one build may use a build directory at a time.
 set_tests_properties(readme/readme_test package/package_test PROPERTIES RESOURCE_LOCK build_folder)
-# The longest start first, or the machine would wait for one of them in the end.
+# Start the longest tests first, so that the run does not end by waiting for one of them.
 set_tests_properties(vm/cloud_init_test vm/guest_test package/package_test PROPERTIES COST 1000)
 set_tests_properties(page/page_test readme/readme_test vm/firmware_test vm/nat_test PROPERTIES COST 100)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The HTTP API of a cluster with TLS: who gets in, as whom, until when, and at which node."""
+"""Tests authentication and authorization in the HTTP API of a TLS cluster: tokens, cookies and client certificates."""
 import pathlib
 import ssl
 import subprocess
@@ -10,14 +10,15 @@ sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integrati
 from api import Api, Console, Events  # noqa: E402
 from certificates import Certificates  # noqa: E402
 from harness import Case, Cluster, eventually, main  # noqa: E402
-from join_test import WORD, Host  # noqa: E402
+from join_test import JOIN_COMMAND, Host  # noqa: E402
 
-ELSEWHERE = "127.0.0.77"  # a client's address that is no node's
-ENDED = ("unauthenticated", "permission_denied")  # says the door, or the state of a question that was waiting
+CLIENT_ADDRESS = "127.0.0.77"  # a client address that differs from every node's
+# from the authenticator, or from the state machine if a query was already waiting
+REVOKED_CODES = ("unauthenticated", "permission_denied")
 
 
 class Secured(Case):
-    def opened(self, what):
+    def close_later(self, what):
         self.addCleanup(what.close)
         return what
 
@@ -25,13 +26,13 @@ class Secured(Case):
         hosts = Cluster(self.directory, [])
         self.clusters.append(hosts)
         hosts.nodes += [Host(self.directory, number) for number in (1, 2, 3)]
-        word = WORD.search(hosts[0].does("init", "--http-name", "cloud.example"))[1]
+        join_token = JOIN_COMMAND.search(hosts[0].setup("init", "--http-name", "cloud.example"))[1]
         hosts[0].start()
-        hosts[1].joins(word)
-        hosts[2].joins(hosts[0].invite())
+        hosts[1].join_and_start(join_token)
+        hosts[2].join_and_start(hosts[0].invite())
         return hosts.wait_voters()
 
-    def test_a_token_has_its_own_rights_at_every_node_until_it_is_revoked(self):
+    def test_a_token_has_its_permissions_on_every_node_until_it_is_revoked(self):
         hosts = self.three_hosts()
         root = hosts[0]
         root.ok("access", "grant", "alice", "operator", "--tenant", "shop")
@@ -42,23 +43,23 @@ class Secured(Case):
         root.ok("vm", "create", "ledger", "--tenant", "bank", "--stopped")
         root.ok("wait", "vm", "db", "--tenant", "crm")
         token = root.ok("token", "create", "alice")
-        tls = ssl.create_default_context(cadata=root.tls("ca.pem"))  # it checks the name, too
-        alices = [self.opened(Api(host.url, token["word"], tls, ELSEWHERE)) for host in hosts]
-        alice, nobody = alices[0], self.opened(Api(root.url, tls=tls))
+        tls = ssl.create_default_context(cadata=root.tls("ca.pem"))  # also verifies the host name
+        alices = [self.close_later(Api(host.url, token["word"], tls, CLIENT_ADDRESS)) for host in hosts]
+        alice, anonymous = alices[0], self.close_later(Api(root.url, tls=tls))
 
-        # Nobody without a word, whatever `*` may do.
-        self.assertEqual(nobody.raw("GET", "/").status, 200)
-        self.assertIn(("DNS", "cloud.example"), nobody.connection.sock.getpeercert()["subjectAltName"])
+        # Requests without a token are rejected, regardless of the permissions of `*`.
+        self.assertEqual(anonymous.raw("GET", "/").status, 200)
+        self.assertIn(("DNS", "cloud.example"), anonymous.connection.sock.getpeercert()["subjectAltName"])
         for header in ({}, {"Authorization": "Bearer blx1"}, {"Authorization": "Basic YTpi"}):
             for path in ("/v1/vm/list", "/v1/openapi.json", "/v1/event/follow"):
-                got = nobody.raw("GET", path, headers=header)
+                got = anonymous.raw("GET", path, headers=header)
                 self.assertEqual((got.status, got.headers["WWW-Authenticate"]), (401, "Bearer"))
-        plain = self.opened(Api(root.url))
+        plain = self.close_later(Api(root.url))
         self.assertIn("https://", plain.raw("GET", "/").body["error"]["hint"])
 
-        for at in alices:
-            self.assertEqual(at.ok("whoami")["name"], "alice")
-            self.assertEqual(at.ok("vm/list", fields="name")["vms"], [{"name": "db"}])
+        for client in alices:
+            self.assertEqual(client.ok("whoami")["name"], "alice")
+            self.assertEqual(client.ok("vm/list", fields="name")["vms"], [{"name": "db"}])
         for dry_run in (True, False):
             got = alices[2].post("vm/delete", name="db", tenant="crm", dry_run=dry_run)
             self.assertEqual((got.status, got.body["error"]["message"]),
@@ -70,16 +71,16 @@ class Secured(Case):
                           for whose in ("", "&tenant=crm", "&tenant=shop")], [403, 403, 200])
         own = [alice.post("vm/stop", "hers", tenant="shop", label="a=b") for _ in range(2)]
         self.assertEqual(own[0].body, own[1].body)
-        [refusal] = root.ok("event", "list", "--kind", "vm.delete")["events"]  # the dry run has left none
+        [refusal] = root.ok("event", "list", "--kind", "vm.delete")["events"]  # the dry run left no event
         self.assertEqual((refusal["who"], refusal["from"].partition(":")[0], refusal["token"]),
-                         ("alice", ELSEWHERE, token["id"]))
+                         ("alice", CLIENT_ADDRESS, token["id"]))
 
-        # A browser: one login for all nodes, and a viewer's keys go nowhere.
-        cookie = nobody.post("login", token=f" {token['word']}\n").headers["Set-Cookie"]
+        # In a browser, one login is valid on all nodes, and a viewer's console input is discarded.
+        cookie = anonymous.post("login", token=f" {token['word']}\n").headers["Set-Cookie"]
         self.assertRegex(cookie, "^__Host-blixard=.*; HttpOnly; Secure; SameSite=Strict$")
-        browser = self.opened(Api(hosts[1].url, tls=tls))
+        browser = self.close_later(Api(hosts[1].url, tls=tls))
         browser.headers = {"Cookie": "other=1; " + cookie.partition(";")[0], "Origin": hosts[1].url}
-        console = self.opened(Console(browser, name="db", tenant="crm"))
+        console = self.close_later(Console(browser, name="db", tenant="crm"))
         console.next(Console.TEXT)
         console.wait_for_output(b"ready")
         console.send(b"x\n")
@@ -87,17 +88,18 @@ class Secured(Case):
         self.assertEqual(browser.raw("GET", "/v1/whoami", headers={"Origin": root.url}).status, 403)
         self.assertIn("Max-Age=0", browser.post("logout").headers["Set-Cookie"])
 
-        # One connection, several callers, as behind a proxy.
+        # Several callers share one connection, as they do behind a proxy.
         bob = root.ok("token", "create", "bob")
         self.assertEqual([alice.raw("GET", "/v1/whoami", headers=header).body["result"]["name"]
                           for header in ({"Authorization": "Bearer " + bob["word"]}, {})], ["bob", "alice"])
-        as_bob = self.opened(Api(root.url, bob["word"], tls))
-        made = [as_bob.post("token/create", "once", name="bob").body["result"] for _ in range(2)]
-        self.assertEqual(made[0], made[1])
+        as_bob = self.close_later(Api(root.url, bob["word"], tls))
+        created = [as_bob.post("token/create", "once", name="bob").body["result"] for _ in range(2)]
+        self.assertEqual(created[0], created[1])
         as_bob.ok("access/grant", name="carol", role="viewer", tenant="shop")
         as_bob.ok("access/list")
-        for host in hosts:  # the leader makes it, whoever is asked
-            self.assertEqual(self.opened(Api(host.url, bob["word"], tls)).raw("GET", "/v1/cluster/backup").status, 200)
+        for host in hosts:  # the leader creates the backup, whichever node gets the request
+            self.assertEqual(self.close_later(Api(host.url, bob["word"], tls)).raw("GET", "/v1/cluster/backup").status,
+                             200)
         as_bob.ok("token/list")
         as_bob.ok("node/invite")
         self.assertEqual([n["id"] for n in as_bob.ok("node/drain", node=3, wait="empty")["nodes"]], [3])
@@ -105,37 +107,37 @@ class Secured(Case):
         root.ok("token", "revoke", token["id"])
         while "error" not in (last := console.next(Console.TEXT)):
             pass
-        self.assertIn(last["error"]["code"], ENDED)
-        eventually("the node has heard of it", lambda: alice.get("vm/list").status == 401)
+        self.assertIn(last["error"]["code"], REVOKED_CODES)
+        eventually("the node has applied the revocation", lambda: alice.get("vm/list").status == 401)
         self.assertEqual(alice.post("vm/stop", "hers", tenant="shop", label="a=b").status, 401)
-        self.assertEqual(nobody.post("login", token=token["word"]).status, 401)
+        self.assertEqual(anonymous.post("login", token=token["word"]).status, 401)
         self.assertNotIn(token["word"], "".join(host.log() for host in hosts))
-        self.goes_on_without_the_leader(hosts, bob, tls)
+        self.check_leader_failover(hosts, bob, tls)
 
-    def goes_on_without_the_leader(self, hosts, token, tls):
+    def check_leader_failover(self, hosts, token, tls):
         leader, other = hosts.leader(), hosts.followers()[0]
-        there, here = (self.opened(Api(host.url, token["word"], tls)) for host in (leader, other))
-        stream = self.opened(Events(there, tenant="t"))
-        first = there.post("vm/create", "a key", name="one", tenant="t", stopped=True)
+        at_leader, at_follower = (self.close_later(Api(host.url, token["word"], tls)) for host in (leader, other))
+        stream = self.close_later(Events(at_leader, tenant="t"))
+        first = at_leader.post("vm/create", "a key", name="one", tenant="t", stopped=True)
         stream.until(lambda event: event["name"] == "one")
         stream.skip_to_pulse()
         leader.kill()
 
         def once(key, name):
-            got = here.post("vm/create", key, name=name, tenant="t", stopped=True)
+            got = at_follower.post("vm/create", key, name=name, tenant="t", stopped=True)
             return got.status not in (503, 504) and got.body
         again = eventually("another node answers", lambda: once("a key", "one"))
         self.assertEqual(again["result"], first.body["result"])
-        eventually("it takes commands", lambda: once("another key", "two"))
-        resumed = self.opened(Events(here, stream.last_id, tenant="t"))
+        eventually("the other node accepts commands", lambda: once("another key", "two"))
+        resumed = self.close_later(Events(at_follower, stream.last_id, tenant="t"))
         self.assertEqual([event["name"] for event in resumed.until(lambda event: True)], ["two"])
-        here.ok("token/revoke", id=token["id"])
+        at_follower.ok("token/revoke", id=token["id"])
         while (last := resumed.next())[0] != "failure":
             self.assertIsNotNone(last[0])
-        self.assertIn(last[1]["error"]["code"], ENDED)
+        self.assertIn(last[1]["error"]["code"], REVOKED_CODES)
         self.assertEqual(resumed.next(), (None, None))
 
-    def test_a_client_certificate_counts_and_an_own_certificate_is_shown_and_renewed(self):
+    def test_accepts_a_client_certificate_and_serves_and_reloads_a_custom_server_certificate(self):
         certs, web = Certificates(self.directory / "certs", 1), (self.directory / "web.pem", self.directory / "web.key")
 
         def new_certificate(name):
@@ -148,16 +150,16 @@ class Secured(Case):
 
         def who(tls):
             try:
-                return self.opened(Api(node.url, tls=tls)).ok("whoami")["name"]
+                return self.close_later(Api(node.url, tls=tls)).ok("whoami")["name"]
             except ssl.SSLCertVerificationError:
                 return None
         first = new_certificate("first")
         node = self.cluster(1, *certs.flags("node-1"), "--http-cert", str(web[0]), "--http-key", str(web[1]),
                             client_env=certs.env("node-1"))[0]
-        eventually("names are known", lambda: node.ok("cluster", "status")["level"] >= 2)
+        eventually("the feature level is at least 2", lambda: node.ok("cluster", "status")["level"] >= 2)
         self.assertEqual(who(first), "admin")
         second = new_certificate("second")
-        eventually("the new one is shown", lambda: who(second) == "admin")
+        eventually("the node serves the new certificate", lambda: who(second) == "admin")
         foreign = ssl.create_default_context(cafile=web[0])
         foreign.load_cert_chain(*Certificates(self.directory / "foreign").files("client")[1:])
         with self.assertRaises(OSError):

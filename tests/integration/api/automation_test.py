@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tools that know nothing of Blixard drive it: Ansible's `uri`, and a client generated from the OpenAPI description."""
+"""Drives the API with generic tools: Ansible's `uri` module, and a client generated from the OpenAPI description."""
 import json
 import pathlib
 import re
@@ -32,20 +32,20 @@ class Tools(SharedCluster):
         return subprocess.run(words, cwd=self.directory, stdin=subprocess.DEVNULL, capture_output=True, text=True,
                               timeout=240, check=False, env=environment(**env))
 
-    def works(self, *words, **env):
+    def run_ok(self, *words, **env):
         done = self.tool(*words, **env)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 
     def test_a_playbook_changes_nothing_the_second_time(self):
         node = self.nodes[0]
-        eventually("all rules hold", lambda: node.ok("cluster", "status")["level"] >= 2)
-        values = {"api": node.url, "more": {"backend": "qemu", "stopped": True}}  # this node runs no guests
+        eventually("the feature level is at least 2", lambda: node.ok("cluster", "status")["level"] >= 2)
+        values = {"api": node.url, "more": {"backend": "qemu", "stopped": True}}  # this node cannot run guests
 
         def play():
-            said = self.works("ansible-playbook", str(HERE / "shop.yml"), "-e", json.dumps(values), no_proxy="*",
-                              HOME=str(self.directory), ANSIBLE_REMOTE_TMP=str(self.directory), LC_ALL="C.UTF-8")
-            return (re.search(r"changed=(\d+)", said)[1], node.ok("vm", "show", "web"),
+            output = self.run_ok("ansible-playbook", str(HERE / "shop.yml"), "-e", json.dumps(values), no_proxy="*",
+                                 HOME=str(self.directory), ANSIBLE_REMOTE_TMP=str(self.directory), LC_ALL="C.UTF-8")
+            return (re.search(r"changed=(\d+)", output)[1], node.ok("vm", "show", "web"),
                     node.ok("network", "show", "shop"))
         changed, vm, network = play()
         self.assertEqual((changed, network["subnet"], vm["nics"][0]["network"]), ("2", "10.88.0.0/24", "shop"))
@@ -62,9 +62,9 @@ class Tools(SharedCluster):
             self.skipTest(f"npm cannot get the generator: {got.stderr[:200]}")
         (self.directory / "openapi.json").write_text(run("texts", "openapi")[1])
         (self.directory / "main.mts").write_text(PROGRAM % self.nodes[0].url)
-        self.works("node_modules/.bin/oazapfts", "openapi.json", "blixard.mts")
-        self.works("node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "node16", "main.mts")
-        self.assertEqual(json.loads(self.works("node", "main.mjs")), [["typed", 2, "b"]])
+        self.run_ok("node_modules/.bin/oazapfts", "openapi.json", "blixard.mts")
+        self.run_ok("node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "node16", "main.mts")
+        self.assertEqual(json.loads(self.run_ok("node", "main.mjs")), [["typed", 2, "b"]])
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The HTTP API of a node without TLS: commands, streams, the page, and what is wrong with a request."""
+"""Tests the HTTP API of a node without TLS: commands, streams, the web UI's files, and invalid requests."""
 import hashlib
 import json
 import os
@@ -24,18 +24,18 @@ class OneNode(SharedCluster):
     def setUp(self):
         super().setUp()
         self.node = self.nodes[0]
-        self.api = self.closed_later(Api(self.node.url))
-        eventually("all rules hold", lambda: self.api.ok("cluster/status")["level"] >= 2)
+        self.api = self.close_later(Api(self.node.url))
+        eventually("the feature level is at least 2", lambda: self.api.ok("cluster/status")["level"] >= 2)
 
-    def closed_later(self, what):
+    def close_later(self, what):
         self.addCleanup(what.close)
         return what
 
-    def is_refused(self, got, status, code, says=""):
+    def assert_refused(self, got, status, code, message=""):
         self.assertEqual((got.status, got.body["error"]["code"]), (status, code), got.body)
-        self.assertIn(says, got.body["error"]["message"] + " " + got.body["error"].get("hint", ""))
+        self.assertIn(message, got.body["error"]["message"] + " " + got.body["error"].get("hint", ""))
 
-    def test_commands_answer_as_on_the_command_line_and_as_openapi_says(self):
+    def test_commands_respond_as_on_the_command_line_and_match_openapi(self):
         ok = self.api.ok
         vm = ok("vm/create", name="Full", label=["a=<b>ü\"", "c=d"], env="K=V", node="alpha", wait="running", **SMALL)
         self.assertEqual((vm["name"], vm["phase"], vm["node"], vm["labels"]),
@@ -82,16 +82,16 @@ class OneNode(SharedCluster):
         self.assertEqual(self.api.get("vm/show", name="full").status, 404)
         self.assertEqual(json.loads(run("texts", "openapi")[1]), self.api.description())
 
-    def run_readme(self, first_words):
-        readme = (ROOT / "apps/manual/reference/api.md").read_text()
-        [script] = [block for block in re.findall("```sh\n(.*?)```", readme, re.S) if block.startswith(first_words)]
+    def run_example(self, first_words):
+        manual = (ROOT / "apps/manual/reference/api.md").read_text()
+        [script] = [block for block in re.findall("```sh\n(.*?)```", manual, re.S) if block.startswith(first_words)]
         done = subprocess.run(["sh", "-ec", script], cwd=self.directory, capture_output=True, text=True, check=False,
                               timeout=TIMEOUT, env=environment(API=self.node.url, AUTH="X-Unused: 1", no_proxy="*"))
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 
-    def test_the_examples_of_the_readme_work(self):
-        created, listed, tried, stopped = map(json.loads, self.run_readme("curl").splitlines())
+    def test_the_examples_in_the_api_reference_work(self):
+        created, listed, tried, stopped = map(json.loads, self.run_example("curl").splitlines())
         self.assertEqual(created["result"]["phase"], "running")
         self.assertEqual(listed["result"]["vms"], [{"name": "web", "node": 1}])
         self.assertTrue(tried["dry_run"])
@@ -101,33 +101,33 @@ class OneNode(SharedCluster):
     def test_an_image_is_uploaded_and_a_backup_downloaded(self):
         data = os.urandom(3 * 2**20 + 512) * 2
         (self.directory / "debian.qcow2").write_bytes(data)
-        for i in range(6):  # more than one piece
+        for i in range(6):  # make the backup larger than one chunk
             self.api.ok("kv/put", key=f"large/{i}", value=os.urandom(250_000).hex())
-        added = json.loads(self.run_readme("# Upload"))["result"]
+        added = json.loads(self.run_example("# Upload"))["result"]
         self.assertEqual(added["files"][0]["sha256"], hashlib.sha256(data).hexdigest())
         backup = self.directory / "cluster.backup"
         self.assertGreater(backup.stat().st_size, 1_500_000)
         code, _, err = run("restore", str(backup), "--data-dir", str(self.directory / "restored"), "--others-are-off")
-        self.assertEqual(code, 0, err)  # it has a checksum over every byte
+        self.assertEqual(code, 0, err)  # restore verifies a checksum over the whole file
 
         def put(query, body=data[:4096]):
             return self.api.raw("PUT", "/v1/image/add?" + query, body)
-        self.is_refused(put("image=debian12"), 409, "already_exists")
-        self.is_refused(put("image=other&sha256=" + 64 * "0"), 409, "conflict", "the body has the sha256")
-        self.is_refused(put("image=other&on_node=/a"), 400, "invalid_argument", "no member")
-        self.is_refused(put("image=other", b""), 411, "invalid_argument", "Content-Length")
+        self.assert_refused(put("image=debian12"), 409, "already_exists")
+        self.assert_refused(put("image=other&sha256=" + 64 * "0"), 409, "conflict", "the body has the sha256")
+        self.assert_refused(put("image=other&on_node=/a"), 400, "invalid_argument", "no member")
+        self.assert_refused(put("image=other", b""), 411, "invalid_argument", "Content-Length")
 
         def uploads():
             return [task for task in self.api.ok("task/list")["tasks"] if "half" in json.dumps(task)]
-        with connect(self.node.url) as line:
-            line.sendall(b"PUT /v1/image/add?image=half HTTP/1.1\r\nContent-Length: 8192\r\n\r\n" + data[:4096])
-            eventually("it is a task", uploads)
-            eventually("a part is there", lambda: list((self.node.data / "images").glob("upload-*")))
+        with connect(self.node.url) as connection:
+            connection.sendall(b"PUT /v1/image/add?image=half HTTP/1.1\r\nContent-Length: 8192\r\n\r\n" + data[:4096])
+            eventually("the upload appears as a task", uploads)
+            eventually("a partial upload file exists", lambda: list((self.node.data / "images").glob("upload-*")))
         eventually("its task has ended", lambda: not uploads())
-        eventually("nothing of it stays", lambda: not list((self.node.data / "images").glob("upload-*")))
+        eventually("the partial upload file is deleted", lambda: not list((self.node.data / "images").glob("upload-*")))
         self.assertEqual(put("image=half&tenant=shop").body["result"]["tenant"], "shop")
 
-    def test_a_vm_comes_back_from_the_trash_under_another_name(self):
+    def test_a_vm_is_restored_from_the_trash_under_another_name(self):
         mine = {"name": "gone", "tenant": "bin"}
         self.api.ok("vm/create", disk="16M", wait="running", **mine, **SMALL)
         self.api.ok("vm/delete", force=True, wait="deleted", **mine)
@@ -144,21 +144,21 @@ class OneNode(SharedCluster):
         self.assertEqual(first["vms"], [{"name": "p0", "phase": "stopped"}, {"name": "p2", "phase": "stopped"}])
         rest = self.api.ok("vm/list", tenant="pages", label="odd=0", after=first["next"], fields="name")
         self.assertEqual(rest, {"vms": [{"name": "p4"}], "truncated": False, "next": ""})
-        self.is_refused(self.api.get("vm/list", fields="nmae"), 400, "invalid_argument", " name, ")
+        self.assert_refused(self.api.get("vm/list", fields="nmae"), 400, "invalid_argument", " name, ")
 
-    def test_a_key_makes_a_request_happen_once(self):
+    def test_an_idempotency_key_makes_a_request_take_effect_once(self):
         post = self.api.post
         first = post("vm/create", "one", name="once", tenant="keys", label="k=1", **SMALL)
         again = post("vm/create", "one", name="once", tenant="keys", label=["k=1"], **SMALL)
         self.assertEqual((again.status, again.body), (200, first.body))
-        self.is_refused(post("vm/create", "one", name="other", **SMALL), 422, "conflict", "Idempotency-Key")
-        self.is_refused(post("vm/create", "two", name="once", tenant="keys", **SMALL), 409, "already_exists")
+        self.assert_refused(post("vm/create", "one", name="other", **SMALL), 422, "conflict", "Idempotency-Key")
+        self.assert_refused(post("vm/create", "two", name="once", tenant="keys", **SMALL), 409, "already_exists")
         several = [post("vm/restart", "three", tenant="keys", label="k=1") for _ in range(2)]
         self.assertEqual((several[1].status, several[1].body), (200, several[0].body))
         self.assertEqual(self.api.ok("vm/show", name="once", tenant="keys")["restarts"], 1)
-        self.is_refused(post("vm/stop", "three", tenant="keys", label="k=1"), 422, "conflict")
+        self.assert_refused(post("vm/stop", "three", tenant="keys", label="k=1"), 422, "conflict")
 
-    def test_a_dry_run_answers_as_the_command_would_and_changes_nothing(self):
+    def test_a_dry_run_returns_the_real_response_and_changes_nothing(self):
         self.api.ok("quota/set", tenant="dry", vms=2)
         self.api.ok("vm/create", name="there", tenant="dry", stopped=True, **SMALL)
 
@@ -167,8 +167,8 @@ class OneNode(SharedCluster):
         for _ in range(3):
             got = tried("vm/create", name="new", wait="running", **SMALL)
             self.assertEqual((got.status, got.body["dry_run"], got.body["result"]["node"]), (200, True, 1))
-        self.is_refused(tried("vm/create", name="there", **SMALL), 409, "already_exists")
-        self.is_refused(tried("vm/create", name="huge", memory="1T"), 422, "unplaceable")
+        self.assert_refused(tried("vm/create", name="there", **SMALL), 409, "already_exists")
+        self.assert_refused(tried("vm/create", name="huge", memory="1T"), 422, "unplaceable")
         self.assertEqual(tried("vm/set", name="there", vcpus=3).body["result"]["vcpus"], 3)
         self.assertEqual([vm["op"] for vm in tried("vm/delete", name=["there", "not"]).body["result"]["vms"]],
                          ["ok", "fail"])
@@ -176,29 +176,30 @@ class OneNode(SharedCluster):
                          [{"name": "there", "vcpus": 1}])
         self.assertEqual(self.api.ok("event/list", tenant="dry", vm="new")["events"], [])
         self.api.ok("quota/set", tenant="dry", vms=1)
-        self.is_refused(tried("vm/create", name="new", **SMALL), 422, "quota_exceeded")
+        self.assert_refused(tried("vm/create", name="new", **SMALL), 422, "quota_exceeded")
 
-    def test_a_wait_that_is_in_vain_says_that_the_command_was_carried_out(self):
+    def test_a_wait_that_times_out_reports_that_the_command_was_applied(self):
         got = self.api.post("vm/create", name="still", stopped=True, wait="running", timeout=2, **SMALL)
-        self.is_refused(got, 504, "timeout", "the command was carried out, but still is not running")
+        self.assert_refused(got, 504, "timeout", "the command was carried out, but still is not running")
 
-    def test_no_request_names_a_file_of_the_node(self):
+    def test_a_request_cannot_name_a_file_on_the_node(self):
         secret = self.directory / "secret.pub"
         secret.write_text(KEY)
         guest = {"name": "x", "backend": "qemu", "stopped": True}
-        self.is_refused(self.api.post("vm/create", ssh_key=str(secret), **guest), 400, "invalid_argument",
-                        "no public key")
-        self.is_refused(self.api.post("image/add", image="x", url=str(secret)), 400, "invalid_argument", "https://")
-        self.is_refused(self.api.get("backup/create", vm="x", file=str(self.directory / "made")), 400,
-                        "invalid_argument")
-        self.is_refused(self.api.get("vm/copy", **{"from": str(secret)}), 400, "invalid_argument", "one file in a VM")
-        self.is_refused(self.api.get("cluster/backup", file=str(self.directory / "made")), 400, "invalid_argument")
-        self.is_refused(self.api.post("source", file=str(secret)), 404, "not_found")
+        self.assert_refused(self.api.post("vm/create", ssh_key=str(secret), **guest), 400, "invalid_argument",
+                            "no public key")
+        self.assert_refused(self.api.post("image/add", image="x", url=str(secret)), 400, "invalid_argument", "https://")
+        self.assert_refused(self.api.get("backup/create", vm="x", file=str(self.directory / "made")), 400,
+                            "invalid_argument")
+        self.assert_refused(self.api.get("vm/copy", **{"from": str(secret)}), 400, "invalid_argument",
+                            "one file in a VM")
+        self.assert_refused(self.api.get("cluster/backup", file=str(self.directory / "made")), 400, "invalid_argument")
+        self.assert_refused(self.api.post("source", file=str(secret)), 404, "not_found")
         self.assertEqual(list(self.directory.iterdir()), [secret])
 
-    def test_wrong_requests_are_told_what_is_wrong(self):
+    def test_invalid_requests_get_a_specific_error(self):
         as_json = {"Content-Type": "application/json"}
-        for method, path, body, headers, status, says in (
+        for method, path, body, headers, status, message in (
                 ("GET", "/v1/vm/lsit", None, {}, 404, "did you mean /v1/vm/list?"),
                 ("GET", "/v1/vm/delete?name=a", None, {}, 405, "POST"),
                 ("DELETE", "/v1/vm/list", None, {}, 405, "GET"),
@@ -214,22 +215,22 @@ class OneNode(SharedCluster):
             with self.subTest(status):
                 got = self.api.raw(method, path, body, headers)
                 self.assertEqual((got.status, got.body["op"]), (status, "fail"), got.body)
-                self.assertIn(says, json.dumps(got.body["error"]))
+                self.assertIn(message, json.dumps(got.body["error"]))
                 self.assertLess(len(json.dumps(got.body, ensure_ascii=False)), 500)
         chunks = iter([b'{"key":"ch', b'unks","value":"1"}'])
         self.assertEqual(self.api.raw("POST", "/v1/kv/put", chunks, as_json).status, 200)
-        with connect(self.node.url) as line:  # two at once, and no more to come
-            line.sendall(2 * b"GET /v1/kv/get?key=chunks HTTP/1.1\r\n\r\n")
-            line.shutdown(socket.SHUT_WR)
-            self.assertEqual(line.makefile("rb").read().count(b'"value":"1"'), 2)
+        with connect(self.node.url) as connection:  # two pipelined requests, then end of input
+            connection.sendall(2 * b"GET /v1/kv/get?key=chunks HTTP/1.1\r\n\r\n")
+            connection.shutdown(socket.SHUT_WR)
+            self.assertEqual(connection.makefile("rb").read().count(b'"value":"1"'), 2)
 
-    def test_a_stream_goes_on_from_a_list_and_from_its_last_id(self):
+    def test_an_event_stream_resumes_from_a_list_index_and_from_its_last_id(self):
         index = self.api.get("vm/list").body["index"]
         self.api.ok("vm/create", name="e1", tenant="seen", stopped=True, **SMALL)
         self.api.ok("vm/create", name="e1", tenant="unseen", stopped=True, **SMALL)
-        stream = self.closed_later(Events(self.api, after=index, tenant="seen"))
+        stream = self.close_later(Events(self.api, after=index, tenant="seen"))
         self.assertEqual((stream.status, stream.headers["Content-Type"]), (200, "text/event-stream"))
-        fresh = self.closed_later(Events(self.api, tenant="seen"))
+        fresh = self.close_later(Events(self.api, tenant="seen"))
         kind, pulse = fresh.next()
         self.assertEqual((kind, pulse["node"], pulse["leader"]), ("pulse", 1, 1))
         self.api.ok("vm/create", name="e2", tenant="seen", stopped=True, **SMALL)
@@ -237,14 +238,14 @@ class OneNode(SharedCluster):
         stream.skip_to_pulse()
         self.assertEqual(fresh.until(lambda e: True), got[-1:])
         self.api.ok("vm/create", name="e3", tenant="seen", stopped=True, **SMALL)
-        resumed = self.closed_later(Events(self.api, stream.last_id, after=index, tenant="seen"))
+        resumed = self.close_later(Events(self.api, stream.last_id, after=index, tenant="seen"))
         self.assertEqual([e["name"] for e in resumed.until(lambda e: True)], ["e3"])
         self.assertEqual(got[0], self.api.ok("event/list", tenant="seen")["events"][0])
 
-    def test_a_console_shows_what_was_printed_and_takes_what_is_typed(self):
+    def test_a_console_shows_output_and_accepts_input(self):
         self.api.ok("vm/create", name="talk", memory="32M", wait="running",
                     command="sh -c 'echo ready; while read line; do echo got $line; done'")
-        watcher, console = (self.closed_later(Console(self.api, name="talk", read_only=only)) for only in (True, False))
+        watcher, console = (self.close_later(Console(self.api, name="talk", read_only=only)) for only in (True, False))
         self.assertEqual((console.status, console.next(Console.TEXT)), (101, {"terminal": False}))
         watcher.wait_for_output(b"ready")
         watcher.send(b"unheard\n")
@@ -260,11 +261,11 @@ class OneNode(SharedCluster):
         while "error" not in (last := console.next(Console.TEXT)):
             pass
         self.assertEqual((last["error"]["code"], console.next(Console.CLOSE)), ("not_found", b"\x03\xe8"))
-        self.assertEqual(self.closed_later(Console(self.api, name="talk")).status, 404)
+        self.assertEqual(self.close_later(Console(self.api, name="talk")).status, 404)
         foreign = {"Origin": "http://other.example"}
-        self.assertEqual(self.closed_later(Console(self.api, foreign, name="talk")).status, 403)
+        self.assertEqual(self.close_later(Console(self.api, foreign, name="talk")).status, 403)
 
-    def test_the_page_comes_with_its_policy_and_is_not_sent_twice(self):
+    def test_the_web_ui_is_served_with_a_security_policy_and_an_etag(self):
         got = self.api.raw("GET", "/")
         self.assertEqual((got.status, got.body), (200, (ROOT / "apps/page/site/index.html").read_bytes()))
         self.assertRegex(got.headers["Content-Security-Policy"], "^default-src 'none';.* frame-ancestors 'none'$")
@@ -275,12 +276,12 @@ class OneNode(SharedCluster):
 
 
 class Settings(Case):
-    def test_a_witness_has_the_events_of_the_leader(self):
+    def test_a_witness_streams_the_events_of_the_leader(self):
         cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
         api = Api(cluster.add("--witness", "--name", "arbiter").url)
         self.addCleanup(api.close)
-        eventually("all rules hold", lambda: cluster.ok("cluster", "status")["level"] >= 2)
-        eventually("it knows the leader", lambda: api.get("vm/list").status == 200)
+        eventually("the feature level is at least 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
+        eventually("the witness has a leader", lambda: api.get("vm/list").status == 200)
         stream = Events(api, tenant="t")
         self.addCleanup(stream.close)
         self.assertEqual(stream.status, 200, stream.body)
@@ -288,7 +289,7 @@ class Settings(Case):
         api.ok("vm/create", name="seen", tenant="t", node="alpha", stopped=True, **SMALL)
         self.assertEqual(stream.until(lambda event: True)[0]["name"], "seen")
 
-    def test_a_folder_takes_the_place_of_the_pages_files_and_nothing_beside_it_is_served(self):
+    def test_page_dir_overrides_the_web_ui_files_and_exposes_nothing_outside_it(self):
         (self.directory / "site").mkdir()
         (self.directory / "beside.html").write_text("secret")
         node = self.cluster(1, "--page-dir", str(self.directory / "site"))[0]

@@ -1,6 +1,6 @@
-# A network and a VM with a published port, by Ansible's `uri` alone. A second run changes nothing.
+# Creates a network and a VM with a published port, using only Ansible's `uri` module. A second run changes nothing.
 #
-#   ansible-playbook shop.yml -e api=https://10.0.0.1:7080 -e token=WORD -e ca=ca.pem
+#   ansible-playbook shop.yml -e api=https://10.0.0.1:7080 -e token=TOKEN -e ca=ca.pem
 - name: The shop
   hosts: localhost
   connection: local
@@ -20,7 +20,7 @@
       body_format: json
       method: POST
   tasks:
-    - name: The network is there
+    - name: Ensure that the network exists
       ansible.builtin.uri:
         url: "{{ api }}/v1/network/create"
         body: {name: shop, subnet: 10.88.0.0/24}
@@ -37,8 +37,9 @@
         status_code: [200, 404]
       register: before
 
-    # With if_missing it succeeds if the VM is there as described here, and else says how it differs.
-    - name: The VM is there
+    # With if_missing, this succeeds if the VM already exists with these settings, and otherwise reports the
+    # differences.
+    - name: Ensure that the VM exists
       ansible.builtin.uri:
         url: "{{ api }}/v1/vm/create"
         body: "{{ vm | combine(more | default({}), {'if_missing': true}) }}"

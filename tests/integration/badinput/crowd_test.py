@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Many clients that only stay connected: they are refused where there are too many, and neither the
-log nor the other nodes ever lack a descriptor or a connection because of them.
+"""Tests a node with many idle client connections. Excess clients are rejected, and they never deprive the log of a file
+descriptor or other nodes of a connection.
 """
 import pathlib
 import resource
@@ -23,8 +23,8 @@ def open_files(node):
     return len(list(pathlib.Path(f"/proc/{node.pid}/fd").iterdir()))
 
 
-def answer_to(client):
-    """What its hello was answered with: 0, or why it is refused; None: closed without an answer."""
+def hello_error(client):
+    """Returns the error code in the reply to the client's hello: 0 if accepted, None if closed without a reply."""
     return None if client.greeting is None else client.greeting[2].get(8, 0)
 
 
@@ -40,27 +40,27 @@ def is_open(client):
     return False
 
 
-class Crowd(Case):
+class ManyClients(Case):
     def setUp(self):
         super().setUp()
-        self.crowd = []
-        self.addCleanup(self.leave)
+        self.clients = []
+        self.addCleanup(self.close_clients)
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         self.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
-    def leave(self):
-        for client in self.crowd:
+    def close_clients(self):
+        for client in self.clients:
             client.socket.close()
-        self.crowd.clear()
+        self.clients.clear()
 
-    def come(self, node, count):
-        """So many clients say hello and stay; how many of them were let in."""
-        let_in = 0
+    def connect_clients(self, node, count):
+        """Connects `count` clients that send a hello and stay connected. Returns how many were accepted."""
+        accepted = 0
         for _ in range(count):
-            self.crowd.append(Wire(node, wire.hello()))
-            let_in += answer_to(self.crowd[-1]) == 0
-        return let_in
+            self.clients.append(Wire(node, wire.hello()))
+            accepted += hello_error(self.clients[-1]) == 0
+        return accepted
 
     def fill_segments(self, node, count=3):
         for i in range(count * 65536 // 20_000 + 1):
@@ -75,34 +75,34 @@ class Crowd(Case):
 
     def test_a_low_soft_limit_is_raised(self):
         node = self.with_descriptors("-Sn 200", 1)[0]
-        self.assertEqual(self.come(node, 300), 300)
+        self.assertEqual(self.connect_clients(node, 300), 300)
         self.fill_segments(node)
 
-    def test_where_few_descriptors_are_allowed_clients_get_half_and_the_log_goes_on(self):
+    def test_with_a_low_descriptor_limit_clients_are_capped_and_the_log_keeps_working(self):
         node = self.with_descriptors("-n 256", 1)[0]
         self.assertIn("enough for 48 clients", node.log())
-        self.assertLessEqual(self.come(node, 300), 48)
+        self.assertLessEqual(self.connect_clients(node, 300), 48)
         with Wire(node, wire.hello()) as late:
-            self.assertIn(answer_to(late), (OVERLOADED, None))
-        speaker = self.crowd[0]
+            self.assertIn(hello_error(late), (OVERLOADED, None))
+        writer = self.clients[0]
         for i in range(20):
-            speaker.send(wire.frame(wire.COMMAND, wire.kv_put(b"k", b"v" * 20_000), request=i + 1))
-            self.assertIsNotNone(speaker.receive())
-        self.leave()
-        eventually("there is room again", lambda: self.come(node, 1))
+            writer.send(wire.frame(wire.COMMAND, wire.kv_put(b"k", b"v" * 20_000), request=i + 1))
+            self.assertIsNotNone(writer.receive())
+        self.close_clients()
+        eventually("a slot is free again", lambda: self.connect_clients(node, 1))
         self.fill_segments(node)
         self.assertTrue(node.is_running())
 
-    def test_a_log_without_a_descriptor_waits_for_one(self):
+    def test_the_log_waits_when_it_runs_out_of_descriptors(self):
         node = self.cluster(1, *SMALL_SEGMENTS)[0]
         node.ok("kv", "put", "a", "1")
         soft, hard = resource.prlimit(node.pid, resource.RLIMIT_NOFILE)
         client = Wire(node, wire.hello())
-        self.crowd.append(client)
+        self.clients.append(client)
         resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (open_files(node), hard))
         request = 0
 
-        def said_so():
+        def is_logged():
             nonlocal request
             request += 1
             command = wire.kv_put(b"k", b"v" * 20_000)
@@ -110,14 +110,14 @@ class Crowd(Case):
             self.assertIsNotNone(client.receive())
             return "commands are refused until a file can be opened" in node.log()
 
-        eventually("it says so", said_so)
+        eventually("the node logs the lack of descriptors", is_logged)
         self.assertTrue(node.is_running())
         resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (soft, hard))
-        eventually("it goes on", lambda: node.ctl("kv", "put", "a", "2", timeout=2)[0] == 0)
+        eventually("writes succeed again", lambda: node.ctl("kv", "put", "a", "2", timeout=2)[0] == 0)
         self.assertEqual(node.ok("kv", "get", "a")["value"], "2")
 
-    def keep_coming(self, node, count, stop):
-        """So many clients, every other one without a word, that come back when they are closed."""
+    def keep_reconnecting(self, node, count, stop):
+        """Keeps `count` clients connected, reconnecting any that the node closes. Every second client sends nothing."""
         host, port = node.address.rsplit(":", 1)
         crowd = [None] * count
         while not stop.wait(0.02):
@@ -132,22 +132,23 @@ class Crowd(Case):
         for client in filter(None, crowd):
             client.close()
 
-    def test_a_crowd_at_a_node_keeps_no_other_node_out(self):
+    def test_many_clients_do_not_keep_other_nodes_from_connecting(self):
         cluster = self.with_descriptors("-n 256", 3)
         first, crowded = cluster.leader(), cluster.followers()[0]
         (third,) = [n for n in cluster if n not in (first, crowded)]
         stop = threading.Event()
-        crowd = threading.Thread(target=self.keep_coming, args=(crowded, 300, stop))
+        crowd = threading.Thread(target=self.keep_reconnecting, args=(crowded, 300, stop))
         self.addCleanup(crowd.join)
         self.addCleanup(stop.set)
         crowd.start()
-        eventually("it is crowded", lambda: self.come(crowded, 1) == 0)
+        eventually("the node rejects further clients", lambda: self.connect_clients(crowded, 1) == 0)
         first.kill()
         first.start()
-        eventually("it is back", first.is_ready)
+        eventually("the node is ready again", first.is_ready)
         third.kill()
-        eventually("the two serve", lambda: first.ctl("kv", "put", "a", "1", timeout=2)[0] == 0)
-        self.assertEqual(self.come(crowded, 1), 0, "the crowd is still there")
+        eventually("the two remaining nodes accept a write",
+                   lambda: first.ctl("kv", "put", "a", "1", timeout=2)[0] == 0)
+        self.assertEqual(self.connect_clients(crowded, 1), 0, "the idle clients must still hold all slots")
 
 
 if __name__ == "__main__":

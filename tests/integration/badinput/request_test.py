@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""Requests that are wrong, too large or impossible, and input that ends too early: a clear error,
-nothing done.
-"""
+"""Tests requests that are invalid, too large, impossible or truncated. Each gets a clear error and changes nothing."""
 import json
 import pathlib
 import shutil
@@ -22,7 +20,7 @@ from harness import (  # noqa: E402
 )
 
 QEMU = shutil.which("qemu-system-x86_64")
-# Like QEMU until it is to run a machine: then it dies with a word on why.
+# A fake QEMU that answers --version but exits with an error message when asked to run a machine.
 DYING_QEMU = """#!/bin/sh
 case "$*" in
   *--version*) echo "QEMU emulator version 7.2.0 (a stand-in)"; exit 0 ;;
@@ -40,7 +38,7 @@ class Requests(SharedCluster):
         self.node = self.nodes.followers()[0]
 
     def refused(self, words, code, error=None):
-        """The command fails with this exit code; its answer."""
+        """Asserts that the command fails with this exit code, and returns its response."""
         got, answer = self.node.ctl(*words)
         self.assertEqual((got, answer["op"]), (code, "fail"), answer)
         if error:
@@ -48,7 +46,7 @@ class Requests(SharedCluster):
         self.assertTrue(answer["error"]["message"])
         return answer
 
-    def test_names_that_break_the_rules_are_refused_and_nothing_is_made(self):
+    def test_invalid_names_are_rejected_and_nothing_is_created(self):
         for name in (
             "under_score",
             "-dash",
@@ -63,11 +61,11 @@ class Requests(SharedCluster):
             "a/b",
         ):
             with self.subTest(repr(name)):
-                said = self.refused(
+                response = self.refused(
                     ["vm", "create", "--command", "true", "--", name], 2, "invalid_argument"
                 )
                 self.assertTrue(
-                    said["error"].get("hint") or "name" in said["error"]["message"], said
+                    response["error"].get("hint") or "name" in response["error"]["message"], response
                 )
         for flags in (
             ["--tenant", "Not A Tenant"],
@@ -86,7 +84,7 @@ class Requests(SharedCluster):
                 )
         self.assertEqual(self.node.ok("vm", "list")["vms"], [])
 
-    def test_sizes_and_numbers_that_are_none_are_refused_and_quoted(self):
+    def test_invalid_sizes_and_numbers_are_rejected_and_quoted(self):
         for flag, value in (
             ("--memory", "12X"),
             ("--memory", "-1"),
@@ -103,13 +101,13 @@ class Requests(SharedCluster):
             ("--backend", "xen"),
         ):
             with self.subTest(f"{flag} {value}"):
-                said = self.refused(["vm", "create", "x", "--command", "true", flag, value], 2)
-                self.assertIn(value, said["error"]["message"])
-        said = self.refused(["vm", "create", "x", "--command", "true", "--node", "first"], 3)
-        self.assertIn("there is no node first", said["error"]["message"])
+                response = self.refused(["vm", "create", "x", "--command", "true", flag, value], 2)
+                self.assertIn(value, response["error"]["message"])
+        response = self.refused(["vm", "create", "x", "--command", "true", "--node", "first"], 3)
+        self.assertIn("there is no node first", response["error"]["message"])
         self.assertEqual(self.node.ok("vm", "list")["vms"], [])
 
-    def test_unknown_words_name_the_nearest_right_one(self):
+    def test_an_unknown_word_gets_the_closest_match_as_a_hint(self):
         for words, nearest in (
             (["vm", "crate", "x"], "vm create"),
             (["vmm", "list"], "vm"),
@@ -118,10 +116,10 @@ class Requests(SharedCluster):
             (["vm", "create", "x", "--memroy", "1G"], "--memory"),
             (["kv", "get", "k", "--stael"], "--stale"),
         ):
-            said = self.refused(words, 2, "invalid_argument")
-            self.assertIn(nearest, said["error"]["message"] + said["error"].get("hint", ""))
+            response = self.refused(words, 2, "invalid_argument")
+            self.assertIn(nearest, response["error"]["message"] + response["error"].get("hint", ""))
 
-    def test_keys_and_values_beyond_their_limits_are_refused_and_at_the_limit_taken(self):
+    def test_keys_and_values_are_accepted_at_their_limits_and_rejected_above(self):
         self.node.ok("kv", "put", "k" * 1024, "v")
         self.refused(["kv", "put", "k" * 1025, "v"], 1, "too_large")
         self.refused(["kv", "get", "k" * 1025], 1, "too_large")
@@ -143,7 +141,7 @@ class Requests(SharedCluster):
         self.node.ok("kv", "delete", "k" * 1024)
 
     def test_a_vm_that_fits_nowhere_is_refused_with_the_reasons_of_each_node_and_a_fix(self):
-        for flags, word in (
+        for flags, expected in (
             (["--memory", "60T"], "memory"),
             (["--vcpus", "1000"], "vcpu"),
             (["--disk", "900T"], "disk"),
@@ -151,11 +149,11 @@ class Requests(SharedCluster):
             (["--backend", "qemu"], "qemu"),
         ):
             with self.subTest(flags):
-                said = self.refused(["vm", "create", "vast", *flags], 8, "unplaceable")
-                self.assertEqual([r["node"] for r in said["result"]["rejected"]], [1, 2, 3])
-                for rejected in said["result"]["rejected"]:
-                    self.assertIn(word, " ".join(rejected["reasons"]).lower())
-                self.assertTrue(said["result"]["fix"])
+                response = self.refused(["vm", "create", "vast", *flags], 8, "unplaceable")
+                self.assertEqual([r["node"] for r in response["result"]["rejected"]], [1, 2, 3])
+                for rejected in response["result"]["rejected"]:
+                    self.assertIn(expected, " ".join(rejected["reasons"]).lower())
+                self.assertTrue(response["result"]["fix"])
         self.refused(
             ["vm", "create", "vast", "--command", "true", "--node", "77"], 8, "unplaceable"
         )
@@ -164,19 +162,19 @@ class Requests(SharedCluster):
             "ctl", "--connect", self.node.address, "vm", "create", "vast", "--memory", "60T"
         )
         self.assertEqual((code, out), (8, ""))
-        self.assertIn("memory", err, "a person is not told why")
+        self.assertIn("memory", err, "the text output must give the reason")
 
-    def test_a_command_that_cannot_be_run_is_the_reason_of_the_vm(self):
+    def test_a_command_that_cannot_be_run_appears_in_the_vm_reason(self):
         self.node.ok("vm", "create", "nothing", "--command", "/no/such/program", "--restarts", "1")
         eventually(
-            "the reason is there",
+            "the VM's reason names the program",
             lambda: "/no/such/program" in self.node.ok("vm", "show", "nothing")["reason"],
         )
         self.assertNotEqual(self.node.ok("vm", "show", "nothing")["phase"], "running")
         self.node.ok("vm", "delete", "nothing")
         self.node.ok("wait", "vm", "nothing", "--for=deleted")
 
-    def test_a_last_line_that_was_cut_is_refused_and_the_lines_before_it_were_done(self):
+    def test_a_truncated_last_line_is_rejected_and_earlier_lines_are_applied(self):
         code, out, _ = run(
             "ctl",
             "--connect",
@@ -203,7 +201,7 @@ class Requests(SharedCluster):
         self.node.ok("kv", "delete", "whole")
         self.node.ok("kv", "delete", "whole2")
 
-    def test_a_script_stops_at_its_first_error_and_at_a_cut_line(self):
+    def test_a_script_stops_at_its_first_error_and_at_a_truncated_line(self):
         def script(text):
             return run("repl", "--connect", self.node.address, stdin=text)[0]
 
@@ -215,7 +213,7 @@ class Requests(SharedCluster):
         for key in keys:
             self.node.ok("kv", "delete", key)
 
-    def test_lines_that_are_no_commands_are_each_answered(self):
+    def test_every_invalid_line_gets_a_response(self):
         lines = [
             "",
             "   ",
@@ -270,24 +268,24 @@ class Requests(SharedCluster):
 
 
 class Qemu(Case):
-    """What goes wrong with QEMU ends in the VM's reason or in the refusal, in words."""
+    """QEMU failures are explained in the VM's reason or in the error of the rejected command."""
 
     def guest(self):
-        """A folder that looks like one with the default guest."""
+        """Creates a directory that looks like the default guest's."""
         directory = self.directory / "guest"
         directory.mkdir()
         for name in ("vmlinuz", "initrd.img"):
             (directory / name).write_bytes(b"not a kernel")
         return str(directory)
 
-    def reason(self, node, name, word):
-        def look():
+    def reason(self, node, name, expected):
+        def matching_reason():
             reason = node.ok("vm", "show", name)["reason"]
-            return reason if word in reason else None
+            return reason if expected in reason else None
 
-        return eventually(lambda: f"{word!r} in {node.ok('vm', 'show', name)}", look)
+        return eventually(lambda: f"{expected!r} in {node.ok('vm', 'show', name)}", matching_reason)
 
-    def test_without_qemu_a_node_offers_processes_only_and_says_why(self):
+    def test_without_qemu_a_node_offers_only_the_process_backend_and_logs_why(self):
         missing = str(self.directory / "qemu")
         cluster = self.cluster(
             1,
@@ -318,7 +316,7 @@ class Qemu(Case):
         self.assertEqual(cluster[0].ok("node", "show", "1")["backends"], ["process"])
         self.assertIn("/bin/false does not work", cluster[0].log())
 
-    def test_the_last_words_of_a_qemu_that_dies_are_the_reason_of_the_vm(self):
+    def test_the_error_output_of_a_failing_qemu_appears_in_the_vm_reason(self):
         qemu = self.directory / "qemu"
         qemu.write_text(DYING_QEMU)
         qemu.chmod(0o755)
@@ -337,7 +335,7 @@ class Qemu(Case):
         node.ok("wait", "vm", "web", "--for=deleted")
 
     @unittest.skipUnless(QEMU, "qemu-system-x86_64 is not installed")
-    def test_a_kernel_that_does_not_exist_is_the_reason_of_the_vm(self):
+    def test_a_missing_kernel_appears_in_the_vm_reason(self):
         cluster = self.cluster(1, "--backend", "qemu", env={"BLIXARD_GUEST_DIR": self.guest()})
         node = cluster[0]
         for name, flags in (
@@ -354,11 +352,11 @@ class Qemu(Case):
         node.ok("kv", "put", "k", "v")
 
     @unittest.skipUnless(QEMU, "qemu-system-x86_64 is not installed")
-    def test_a_kernel_that_is_none_is_a_reason_too(self):
+    def test_an_invalid_kernel_gives_the_vm_a_reason(self):
         cluster = self.cluster(1, "--backend", "qemu", env={"BLIXARD_GUEST_DIR": self.guest()})
         node = cluster[0]
         node.ok("vm", "create", "web", "--memory", "64M", "--restarts", "1", "--backoff", "1")
-        eventually("a reason", lambda: node.ok("vm", "show", "web")["reason"])
+        eventually("the VM has a reason", lambda: node.ok("vm", "show", "web")["reason"])
         self.assertNotEqual(node.ok("vm", "show", "web")["phase"], "running")
 
 

@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""A node that cannot start says why, exits with the code for it, and changes nothing that is not
-its own.
-"""
+"""Tests that a node that cannot start reports why, exits with the matching code, and leaves other data untouched."""
 import json
 import os
 import pathlib
@@ -28,7 +26,7 @@ USAGE, CONFIGURATION, BIND, LOCKED, FOREIGN, TOO_NEW, CORRUPT, NO_SPACE, WRITE =
 
 
 def check(data, *flags, number="1", bind="127.0.0.1:0"):
-    """What `node --check` says: the exit code, and why."""
+    """Runs `node --check` and returns its exit code and standard error."""
     got, _, err = run(
         "node", "--check", "--id", number, "--data-dir", str(data), "--bind", bind,
         "--metrics", "127.0.0.1:0", *flags,
@@ -38,7 +36,7 @@ def check(data, *flags, number="1", bind="127.0.0.1:0"):
 
 class Start(Case):
     def refused(self, code, node, *flags):
-        """The node does not start: its exit code, also in the fatal event; returns what it said."""
+        """Asserts that the node exits with `code`, which its fatal event must also carry. Returns the error message."""
         with self.assertRaises(Exited) as exited:
             node.start(*flags)
         self.assertEqual(
@@ -49,23 +47,23 @@ class Start(Case):
         self.assertTrue(exited.exception.fatal["error"])
         return exited.exception.fatal["error"]
 
-    def one(self):
-        """A node that runs and has a key."""
+    def running_node(self):
+        """Returns a running node with one key stored."""
         node = self.cluster(1)[0]
         node.ok("kv", "put", "k", "v")
         return node
 
-    def serves(self, node):
+    def assert_serves(self, node):
         self.assertTrue(node.is_running())
         self.assertEqual(node.ok("kv", "get", "k")["value"], "v")
         node.ok("kv", "put", "again", "v")
 
-    def serves_again(self, node):
+    def restart_and_assert_serves(self, node):
         node.start()
-        eventually("it leads", node.is_ready)
-        self.serves(node)
+        eventually("the node is the leader", node.is_ready)
+        self.assert_serves(node)
 
-    def test_a_file_where_a_directory_is_needed_is_exit_3_and_named(self):
+    def test_a_file_in_place_of_a_directory_exits_3_and_is_named(self):
         for name in ("snap", "wal", "vms"):
             with self.subTest(name):
                 flags = ["--bootstrap", "--backend", "process"]
@@ -75,16 +73,16 @@ class Start(Case):
                 self.assertIn(str(node.data / name), self.refused(CONFIGURATION, node))
                 self.assertEqual((node.data / name).read_text(), "mine")
 
-    def test_a_check_of_settings_sees_whose_data_there_are_and_changes_nothing(self):
-        node = self.one()
+    def test_check_detects_the_owner_of_the_data_and_changes_nothing(self):
+        node = self.running_node()
         for number, code in (("1", 0), ("2", FOREIGN)):
             got, err = check(node.data, "--bootstrap", number=number)
             self.assertEqual(got, code, err)
         self.assertIn("holds the data of node 1, not of node 2", err)
-        self.serves(node)
+        self.assert_serves(node)
 
-    def test_a_check_refuses_what_a_start_refuses_but_for_what_the_node_itself_has(self):
-        node = self.one()
+    def test_check_rejects_what_a_start_rejects_except_resources_of_the_running_node(self):
+        node = self.running_node()
         self.assertEqual(check(node.data, bind=node.address), (0, ""))
         with socket.create_server(("127.0.0.1", 0)) as other:
             taken = f"127.0.0.1:{other.getsockname()[1]}"
@@ -96,33 +94,33 @@ class Start(Case):
         self.assertIn("holds no cluster yet", err)
         self.assertFalse((self.directory / "typo").exists())
         self.assertEqual(check(self.directory / "new", "--bootstrap"), (0, ""))
-        self.serves(node)
+        self.assert_serves(node)
 
     def test_a_port_in_use_is_exit_4_and_names_the_address(self):
-        node = self.one()
+        node = self.running_node()
         for taken in ("address", "metrics"):
             for number, how in ((9, ["--bootstrap"]), (8, ["--join", node.address])):
                 other = Node(self.directory, number, [*how, "--backend", "process"])
                 self.addCleanup(other.end)
                 setattr(other, taken, getattr(node, taken))
                 self.assertIn(getattr(node, taken), self.refused(BIND, other))
-            self.serves(node)
+            self.assert_serves(node)
         members = node.ok("cluster", "status")["nodes"]
-        self.assertEqual([m["id"] for m in members], [1], "who cannot start is not admitted")
+        self.assertEqual([m["id"] for m in members], [1], "a node that cannot start must not be admitted")
 
     def test_a_data_directory_in_use_is_exit_5_and_names_it(self):
-        node = self.one()
+        node = self.running_node()
         twin = Node(self.directory, 1, ["--backend", "process"])
         self.assertIn(str(node.data), self.refused(LOCKED, twin))
-        self.serves(node)
+        self.assert_serves(node)
 
     def test_data_of_another_node_is_exit_6(self):
-        node = self.one()
+        node = self.running_node()
         node.kill()
-        thief = Node(self.directory, 2, ["--backend", "process"])
-        thief.data = node.data
-        self.assertIn("node 1", self.refused(FOREIGN, thief))
-        self.serves_again(node)
+        other = Node(self.directory, 2, ["--backend", "process"])
+        other.data = node.data
+        self.assertIn("node 1", self.refused(FOREIGN, other))
+        self.restart_and_assert_serves(node)
 
     def test_data_that_was_mixed_from_two_nodes_is_not_used(self):
         cluster = self.cluster(2)
@@ -141,10 +139,10 @@ class Start(Case):
         for node in cluster:
             node.start()
         cluster.wait_ready()
-        self.serves(first)
+        self.assert_serves(first)
 
     def other_cluster(self):
-        """Another cluster of one node with id 1, stopped."""
+        """Returns the stopped node (id 1) of another single-node cluster."""
         (self.directory / "other").mkdir()
         theirs = Cluster(self.directory / "other", ["--backend", "process"])
         self.clusters.append(theirs)
@@ -155,7 +153,7 @@ class Start(Case):
         return theirs[0]
 
     def test_data_that_was_mixed_from_two_clusters_is_exit_6(self):
-        ours, theirs = self.one(), self.other_cluster()
+        ours, theirs = self.running_node(), self.other_cluster()
         ours.kill()
         owner = theirs.data / "node.json"
         good = owner.read_text()
@@ -163,20 +161,20 @@ class Start(Case):
         self.assertIn("cluster", self.refused(FOREIGN, theirs))
         owner.write_text(good)
         theirs.start()
-        eventually("it leads", theirs.is_ready)
+        eventually("the node is the leader", theirs.is_ready)
         self.assertEqual(theirs.ok("kv", "get", "k")["value"], "theirs")
 
-    def test_data_of_another_cluster_than_the_one_to_join_is_exit_6_and_left_as_it_is(self):
-        ours, theirs = self.one(), self.other_cluster()
+    def test_joining_with_data_of_another_cluster_exits_6_and_keeps_the_data(self):
+        ours, theirs = self.running_node(), self.other_cluster()
         self.assertIn("--join", self.refused(FOREIGN, theirs, "--join", ours.address))
-        self.serves(ours)
+        self.assert_serves(ours)
         theirs.start()
-        eventually("it leads", theirs.is_ready)
+        eventually("the node is the leader", theirs.is_ready)
         self.assertEqual(theirs.ok("kv", "get", "k")["value"], "theirs")
 
     @full
-    def test_a_node_of_another_cluster_is_kept_out_and_says_so(self):
-        ours = self.one()
+    def test_a_node_of_another_cluster_is_rejected_and_logs_it(self):
+        ours = self.running_node()
         directory = self.directory / "other"
         directory.mkdir()
         theirs = Cluster(directory, ["--backend", "process"])
@@ -187,20 +185,20 @@ class Start(Case):
         for node in theirs:
             node.kill()
         lost = theirs[1]
-        # It takes our node for its own node 1.
+        # Make the foreign node dial our node as if it were node 1 of its cluster.
         lost.start("--dial", f"1={ours.address}")
-        eventually("it says that it was refused", lambda: "refused the connection" in lost.log())
+        eventually("the foreign node logs the rejection", lambda: "refused the connection" in lost.log())
         self.assertFalse(lost.is_ready())
-        # Ours may be the one that was made by mistake: clients are not to write there.
+        # Our cluster may be the one that was created by mistake, so it must not accept writes from clients.
         _, answer = ours.ctl("kv", "get", "k")
         self.assertIn("only member of a different cluster", answer["error"]["message"])
         lost.kill()
-        eventually("ours serves again", lambda: ours.ctl("kv", "get", "k")[0] == 0)
-        self.serves(ours)
+        eventually("our node serves requests again", lambda: ours.ctl("kv", "get", "k")[0] == 0)
+        self.assert_serves(ours)
         self.assertEqual(len(ours.ok("cluster", "status")["nodes"]), 1)
 
-    def test_a_newer_format_is_exit_7_and_is_left_as_it_is(self):
-        node = self.one()
+    def test_a_newer_format_exits_7_and_is_left_unchanged(self):
+        node = self.running_node()
         node.kill()
         path = node.data / "node.json"
         good = path.read_text()
@@ -209,10 +207,10 @@ class Start(Case):
         self.assertIn("newer", self.refused(TOO_NEW, node))
         self.assertEqual(path.read_text(), newer)
         path.write_text(good)
-        self.serves_again(node)
+        self.restart_and_assert_serves(node)
 
     def test_a_damaged_owner_file_is_an_error_and_not_a_new_node(self):
-        node = self.one()
+        node = self.running_node()
         node.kill()
         path = node.data / "node.json"
         good = path.read_text()
@@ -221,23 +219,23 @@ class Start(Case):
             self.assertIn("node.json", self.refused(CORRUPT, node))
             self.refused(CORRUPT, node, "--bootstrap")
         path.write_text(good)
-        self.serves_again(node)
+        self.restart_and_assert_serves(node)
 
-    def test_a_start_line_with_bootstrap_or_join_may_be_repeated(self):
-        node = self.one()
+    def test_bootstrap_and_join_flags_are_harmless_on_a_restart(self):
+        node = self.running_node()
         cluster = node.ok("cluster", "status")["cluster_id"]
         for flags in (["--bootstrap"], ["--join", node.address]):
             node.kill()
             node.start(*flags)
-            eventually("it leads", node.is_ready)
+            eventually("the node is the leader", node.is_ready)
             self.assertEqual(node.ok("cluster", "status")["cluster_id"], cluster)
-            self.serves(node)
+            self.assert_serves(node)
         self.assertEqual(node.log().count("--bootstrap is ignored"), 1)
 
-    def test_a_node_without_a_cluster_must_be_told_which(self):
-        said = self.refused(CONFIGURATION, Node(self.directory, 1, ["--backend", "process"]))
-        self.assertIn("--bootstrap", said)
-        self.assertIn("--join", said)
+    def test_a_new_node_requires_bootstrap_or_join(self):
+        message = self.refused(CONFIGURATION, Node(self.directory, 1, ["--backend", "process"]))
+        self.assertIn("--bootstrap", message)
+        self.assertIn("--join", message)
 
     def test_a_file_where_the_data_directory_should_be_is_an_error_that_names_it(self):
         for path in (self.directory / "file", self.directory / "file" / "below"):
@@ -248,7 +246,7 @@ class Start(Case):
         self.assertEqual((self.directory / "file").read_text(), "in the way")
 
     def test_stray_files_in_the_data_directory_are_left_alone(self):
-        node = self.one()
+        node = self.running_node()
         node.kill()
         strays = [
             node.data / "notes.txt",
@@ -258,10 +256,10 @@ class Start(Case):
         for path in strays:
             path.write_text("mine")
         (node.data / "snap" / f"{99:016x}-{1:016x}.snap.tmp").write_text("half a snapshot")
-        self.serves_again(node)
+        self.restart_and_assert_serves(node)
         self.assertEqual([p.read_text() for p in strays], ["mine"] * 3)
 
-    def test_addresses_that_are_none_exit_2_and_are_quoted(self):
+    def test_invalid_flag_values_exit_2_and_name_the_flag(self):
         for flag, value in (
             ("--bind", "127.0.0.1"),
             ("--bind", "127.0.0.1:99999"),
@@ -301,7 +299,7 @@ class Start(Case):
                 self.assertIn(flag.removeprefix("--"), err)
         self.assertFalse((self.directory / "d").exists())
 
-    def test_values_that_make_no_sense_together_exit_3_and_name_the_key(self):
+    def test_inconsistent_settings_exit_3_and_name_the_key(self):
         for word, flags in (
             ("heartbeat", ["--heartbeat-ms", "5"]),
             ("election", ["--election-min-ms", "60"]),
@@ -329,7 +327,7 @@ class Start(Case):
 
 
 class FileSystems(Case):
-    """On small file systems of their own; skipped where a test may not mount one."""
+    """Tests on small dedicated file systems. They are skipped if mounting is not permitted."""
 
     def node(self, path, *flags):
         cluster = Cluster(path, ["--backend", "process", "--segment-bytes", "64K", *flags])
@@ -340,7 +338,7 @@ class FileSystems(Case):
         path = mount(self, "64m")
         cluster = self.node(path)
         node = cluster.add()
-        eventually("it leads", node.is_ready)
+        eventually("the node is the leader", node.is_ready)
         node.ok("kv", "put", "k", "v")
         node.kill()
         subprocess.run(["mount", "-o", "remount,ro", path], check=True)
@@ -351,13 +349,13 @@ class FileSystems(Case):
         self.assertIn(str(node.data), exited.exception.fatal["error"])
         subprocess.run(["mount", "-o", "remount,rw", path], check=True)
         node.start()
-        eventually("it leads", node.is_ready)
+        eventually("the node is the leader", node.is_ready)
         self.assertEqual(node.ok("kv", "get", "k")["value"], "v")
 
-    def test_a_check_sees_a_disk_that_is_full(self):
+    def test_check_detects_a_full_disk(self):
         path = mount(self, "64m")
         node = self.node(path).add()
-        eventually("it leads", node.is_ready)
+        eventually("the node is the leader", node.is_ready)
         ballast = fill(path)
         got, err = check(node.data)
         self.assertEqual(got, 11, err)
@@ -378,14 +376,14 @@ class FileSystems(Case):
         ballast.unlink()
         subprocess.run(["mount", "-o", "remount,size=64m", path], check=True)
         node.start()
-        eventually("it leads", node.is_ready)
+        eventually("the node is the leader", node.is_ready)
 
-    def test_a_disk_that_fills_up_refuses_writes_loses_nothing_and_goes_on_when_there_is_space(
+    def test_a_full_disk_rejects_writes_loses_nothing_and_recovers_when_space_is_freed(
         self,
     ):
         path = mount(self, "24m")
         node = self.node(path).add()
-        eventually("it leads", node.is_ready)
+        eventually("the node is the leader", node.is_ready)
         outcomes = {}
 
         def put(i):
@@ -409,11 +407,11 @@ class FileSystems(Case):
         self.assertEqual(status, 503, body)
         self.assertIn("written", body)
         os.truncate(ballast, 0)
-        eventually("it takes writes again", lambda: put(99)["op"] == "ok")
-        eventually("it is ready again", node.is_ready)
+        eventually("the node accepts writes again", lambda: put(99)["op"] == "ok")
+        eventually("the node is ready again", node.is_ready)
         node.kill()
         node.start()
-        eventually("it leads", node.is_ready)
+        eventually("the node is the leader", node.is_ready)
         present = {i["key"] for i in node.ok("kv", "list", "k")["items"]}
         self.assertEqual({k for k, op in outcomes.items() if op == "ok"} - present, set())
         self.assertEqual({k for k, op in outcomes.items() if op == "fail"} & present, set())

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
-"""What comes over the network may be anything: it is refused, costs little, and disturbs nobody.
+"""Tests malformed input on the wire protocol. It must be rejected cheaply, without disturbing other clients or nodes.
 
-After each test the cluster must have the same processes and the same term, and take and keep
-writes.
+After each test the cluster must have the same processes and the same term, and must still accept and keep writes.
 """
 import concurrent.futures
 import pathlib
@@ -42,10 +41,10 @@ class Garbage(SharedCluster):
         self.before = (status["leader"], status["term"], [n.pid for n in self.nodes])
         self.cluster_id = int(status["cluster_id"], 16)
         self.leader = self.nodes.node(status["leader"])
-        self.dice = random.Random(SEED)
-        self.addCleanup(self.still_serves)
+        self.rng = random.Random(SEED)
+        self.addCleanup(self.assert_undisturbed)
 
-    def still_serves(self):
+    def assert_undisturbed(self):
         for node in self.nodes:
             node.ok("kv", "put", f"{self._testMethodName}/{node.number}", "v")
         for node in self.nodes:
@@ -60,23 +59,23 @@ class Garbage(SharedCluster):
         return Wire(node or self.leader, wire.hello())
 
     def peer(self, number, channel=wire.MAIN, node=None):
-        """Somebody who says that it is node `number` of this cluster."""
+        """Opens a connection that claims to be node `number` of this cluster."""
         return Wire(node or self.leader, wire.hello(wire.PEER, channel, self.cluster_id, number))
 
-    def noise(self, size):
-        return self.dice.randbytes(size)
+    def random_bytes(self, size):
+        return self.rng.randbytes(size)
 
-    def test_bytes_that_are_no_frames_close_the_connection(self):
+    def test_bytes_that_are_not_frames_close_the_connection(self):
         for size in (1, 31, 32, 33, 1000, 100_000):
             for start in (b"", b"GET / HTTP/1.1\r\n\r\n", b"\x16\x03\x01", wire.MAGIC):
                 with Wire(self.leader) as w:
-                    w.send(start + self.noise(size))
+                    w.send(start + self.random_bytes(size))
                     self.assertTrue(w.end())
 
-    def test_bytes_that_are_no_frames_close_a_connection_that_was_accepted(self):
+    def test_bytes_that_are_not_frames_close_an_accepted_connection(self):
         for greeting in (wire.hello(), wire.hello(wire.PEER, wire.MAIN, self.cluster_id, 99)):
             with Wire(self.leader, greeting) as w:
-                w.send(self.noise(10_000))
+                w.send(self.random_bytes(10_000))
                 self.assertTrue(w.is_closed_by_node())
 
     def test_headers_of_another_version_kind_class_or_with_flags_close_the_connection(self):
@@ -89,7 +88,7 @@ class Garbage(SharedCluster):
                 w.send(wire.frame(kind, b"x"))
                 self.assertTrue(w.is_closed_by_node(), kind)
 
-    def test_a_frame_that_says_it_is_too_long_is_refused_before_its_bytes_come(self):
+    def test_an_oversized_frame_is_rejected_from_its_header(self):
         before = resident_bytes(self.leader)
         for length in (wire.MAX_FRAME + 1, 1 << 30, (1 << 32) - 1):
             with self.client() as w:
@@ -100,12 +99,12 @@ class Garbage(SharedCluster):
             self.assertTrue(w.is_closed_by_node(), "a greeting is not longer than 4 KiB")
         self.assertLess(resident_bytes(self.leader) - before, 64 << 20)
 
-    def test_many_long_frames_that_never_end_cost_little(self):
+    def test_many_large_incomplete_frames_use_little_memory(self):
         before = resident_bytes(self.leader)
         halves = []
         for _ in range(100):
             w = self.client()
-            w.send(wire.header(wire.COMMAND, wire.MAX_FRAME) + self.noise(1000))
+            w.send(wire.header(wire.COMMAND, wire.MAX_FRAME) + self.random_bytes(1000))
             halves.append(w)
         self.leader.ok("kv", "put", "beside", "1")
         self.assertLess(resident_bytes(self.leader) - before, 256 << 20)
@@ -120,7 +119,7 @@ class Garbage(SharedCluster):
                 self.assertTrue(w.end())
         self.assertEqual(self.leader.ctl("kv", "get", "half")[0], 3)
 
-    def test_the_greeting_is_refused_with_a_reason_when_it_means_somebody_else(self):
+    def test_a_hello_with_a_wrong_cluster_or_node_id_is_rejected_with_a_reason(self):
         for greeting, code in (
             (wire.hello(wire.PEER, wire.MAIN, self.cluster_id ^ 1, 9), PERMISSION_DENIED),
             (wire.hello(wire.CLIENT, wire.MAIN, self.cluster_id ^ 1), PERMISSION_DENIED),
@@ -129,9 +128,9 @@ class Garbage(SharedCluster):
             (wire.hello(wire.PEER, wire.MAIN, self.cluster_id, self.leader.number), INVALID),
         ):
             with Wire(self.leader, greeting) as w:
-                kind, _, said = w.greeting
-                self.assertEqual((kind, said.get(8)), (wire.HELLO, code))
-                self.assertTrue(said[9], "no reason was given")
+                kind, _, reply = w.greeting
+                self.assertEqual((kind, reply.get(8)), (wire.HELLO, code))
+                self.assertTrue(reply[9], "no reason was given")
                 self.assertTrue(w.is_closed_by_node())
 
     def test_a_request_before_the_greeting_is_not_answered(self):
@@ -146,15 +145,15 @@ class Garbage(SharedCluster):
             for body in (
                 b"",
                 b"\xff",
-                self.noise(10),
-                self.noise(5000),
+                self.random_bytes(10),
+                self.random_bytes(5000),
                 b"\x0a\xff\xff\xff\xff\x0f",
             ):
                 for node in asked:
                     with self.client(node) as w:
                         w.send(wire.frame(kind, body, request=42))
                         answer = w.receive()
-                        if answer is not None:  # closing is an answer too
+                        if answer is not None:  # closing the connection is also acceptable
                             self.assertEqual(answer[:2], (wire.ANSWER, 42), (kind, body[:20]))
                             self.assertNotEqual(answer[2].get(1, 0), 0, (kind, body[:20], answer))
 
@@ -165,9 +164,9 @@ class Garbage(SharedCluster):
                 w.send(wire.frame(wire.COMMAND, command, request=42))
                 kind, request, answer = w.receive()
                 self.assertEqual((kind, request, answer[1]), (wire.ANSWER, 42, 14), answer)  # too_large
-                self.assertIn(b"2162688", answer[2], "it names the limit")
+                self.assertIn(b"2162688", answer[2], "the error must name the limit")
 
-    def test_a_client_cannot_speak_as_a_peer(self):
+    def test_a_client_cannot_send_peer_messages(self):
         vote = wire.field(1, 0) + wire.field(2, 2) + wire.field(3, 1) + wire.field(4, 1_000_000)
         for kind in (wire.RAFT, wire.LEASE, wire.LEASE_GRANT, wire.ANSWER):
             with self.client() as w:
@@ -175,7 +174,7 @@ class Garbage(SharedCluster):
                 self.assertTrue(w.is_closed_by_node(), kind)
 
     def test_peers_that_send_garbage_are_ignored(self):
-        bodies = [b"", b"\xff" * 20, self.noise(10), self.noise(100_000)]
+        bodies = [b"", b"\xff" * 20, self.random_bytes(10), self.random_bytes(100_000)]
         for number in (self.nodes.followers()[0].number, 99):
             for kind in (
                 wire.RAFT,
@@ -192,7 +191,7 @@ class Garbage(SharedCluster):
                             w.send(wire.frame(kind, body, cls=cls))
         self.leader.ok("kv", "put", "beside", "1")
 
-    def test_what_a_node_asks_for_that_is_no_member_does_not_count(self):
+    def test_requests_from_a_non_member_are_rejected(self):
         for kind in (wire.COMMAND, wire.LOCAL):
             with self.peer(99) as w:
                 w.send(wire.frame(kind, wire.kv_put(b"stranger", b"v"), request=42))
@@ -201,9 +200,9 @@ class Garbage(SharedCluster):
                 self.assertIn(b"node 99 is not a member", answer[2])
         self.assertEqual(self.leader.ctl("kv", "get", "stranger")[0], 3)
         with self.peer(99, wire.DISK) as w:
-            self.assertTrue(w.is_closed_by_node(), "nor has it copies of disks to write")
+            self.assertTrue(w.is_closed_by_node(), "a non-member must not open a replication channel")
 
-    def test_a_peer_cannot_speak_in_the_name_of_another(self):
+    def test_a_peer_cannot_send_as_another_node(self):
         for follower in self.nodes.followers():
             forged = (
                 wire.field(2, follower.number)
@@ -215,7 +214,7 @@ class Garbage(SharedCluster):
                     w.send(wire.frame(wire.RAFT, wire.field(1, kind) + forged, cls=wire.CRITICAL))
                     self.assertTrue(w.end())
 
-    def test_a_snapshot_that_says_it_is_vast_is_refused(self):
+    def test_a_snapshot_that_claims_a_huge_size_is_rejected(self):
         before = resident_bytes(self.leader)
         meta = wire.fixed64(1, 1 << 40) + wire.fixed64(2, 1)
         for total in (1 << 36, 1 << 62, (1 << 64) - 1):
@@ -249,13 +248,13 @@ class Garbage(SharedCluster):
                 self.assertEqual([a[2].get(1, 0) for a in answers if a[1] == 5], [0])
                 self.assertTrue(w.is_closed_by_node())
 
-    def test_clients_that_disappear_under_their_requests_leave_nothing_behind(self):
+    def test_clients_that_disconnect_during_requests_leak_no_descriptors(self):
         before = {n.number: open_files(n) for n in self.nodes}
         for i in range(300):
             w = self.client(self.nodes[i % 3])
             w.send(
                 wire.frame(wire.COMMAND, wire.kv_put(b"gone", str(i).encode()), request=i)
-                + wire.frame(wire.PLANNED, self.noise(20))
+                + wire.frame(wire.PLANNED, self.random_bytes(20))
                 + wire.header(wire.QUERY, 1000)
             )
             if i % 3 == 0:
@@ -269,7 +268,7 @@ class Garbage(SharedCluster):
                 lambda n=node: open_files(n) <= before[n.number] + 5,
             )
 
-    def test_a_client_that_does_not_read_its_answers_is_held_back_or_closed(self):
+    def test_a_client_that_does_not_read_responses_is_throttled_or_disconnected(self):
         self.leader.ok("kv", "put", "large", "v" * 100_000)
         before = resident_bytes(self.leader)
         with self.client() as w:
@@ -286,12 +285,12 @@ class Garbage(SharedCluster):
                         break
                     asked += 100
             except TimeoutError:
-                pass  # held back
+                pass  # the node applied backpressure
             self.leader.ok("kv", "put", "beside", "1")
             self.assertLess(resident_bytes(self.leader) - before, 256 << 20)
 
-    def test_clients_that_ask_for_much_at_once_get_all_of_it_and_the_nodes_stay_small(self):
-        value, count = self.noise(1_000_000), 30
+    def test_large_pipelined_reads_all_succeed_with_bounded_memory(self):
+        value, count = self.random_bytes(1_000_000), 30
         with self.client() as w:
             w.send(wire.frame(wire.COMMAND, wire.kv_put(b"much", value)))
             self.assertNotIn(1, w.receive()[2])
@@ -301,19 +300,19 @@ class Garbage(SharedCluster):
             for i in range(count)
         )
 
-        def whole_answers(node):
+        def complete_responses(node):
             with self.client(node) as w:
                 w.send(asked)
                 answers = (w.receive() for _ in range(count))
                 return sum(a and wire.fields(a[2].get(10, b"")).get(2) == value for a in answers)
 
         with concurrent.futures.ThreadPoolExecutor(9) as clients:
-            got = list(clients.map(whole_answers, [*self.nodes] * 3))
+            got = list(clients.map(complete_responses, [*self.nodes] * 3))
         self.assertEqual(got, [count] * 9)
         for node in self.nodes:
             self.assertLess(peak_bytes(node) - before[node], 128 << 20, node.number)
 
-    def test_more_requests_than_may_be_outstanding_are_refused_as_overloaded(self):
+    def test_requests_above_the_outstanding_limit_are_rejected_as_overloaded(self):
         with self.client() as w:
             count = 5000
             w.send(
@@ -329,9 +328,9 @@ class Garbage(SharedCluster):
             self.assertGreaterEqual(codes.count(0), 256)
             for answer, code in zip(answers, codes):
                 if code == OVERLOADED:
-                    self.assertGreater(answer[2].get(4, 0), 0, "no word on when to try again")
+                    self.assertGreater(answer[2].get(4, 0), 0, "the response lacks a retry delay")
 
-    def test_connections_that_say_nothing_keep_nobody_out(self):
+    def test_silent_connections_do_not_block_other_clients(self):
         silent = [Wire(self.leader) for _ in range(300)]
         try:
             self.leader.ok("kv", "put", "beside", "1")
@@ -339,7 +338,7 @@ class Garbage(SharedCluster):
             for w in silent:
                 w.socket.close()
 
-    def test_bad_http_is_refused_and_the_scrape_goes_on(self):
+    def test_bad_http_is_rejected_and_metrics_are_still_served(self):
         host, port = self.leader.metrics.rsplit(":", 1)
         for text in (
             b"\x00" * 100,
@@ -347,7 +346,7 @@ class Garbage(SharedCluster):
             b"POST /metrics HTTP/1.1\r\n\r\n",
             b"GET /" + b"x" * 100_000,
             b"GET /metrics HTTP/1.1\r\n",
-            self.noise(1000) + b"\r\n\r\n",
+            self.random_bytes(1000) + b"\r\n\r\n",
         ):
             with socket.create_connection((host, int(port)), timeout=30) as s:
                 try:

@@ -1,6 +1,6 @@
-"""ctl, JSON lines, scripts and the node's own flags, against a real node.
+"""Tests ctl, JSON lines, scripts and the node's flags against a real node.
 
-Needs BLIXARD_BIN. Times are bounded generously: nothing here measures speed.
+Needs BLIXARD_BIN. Time limits are generous: nothing here measures speed.
 """
 import base64
 import json
@@ -23,7 +23,7 @@ from suite import main  # noqa: E402
 
 
 def wait_until_unread(address):
-    """Until a connection of `address` has bytes that its (stopped) process did not read."""
+    """Waits until a connection to `address` holds bytes that the stopped node has not read."""
     port = int(address.rsplit(":", 1)[1])
     deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline:
@@ -62,7 +62,7 @@ class WithNode(unittest.TestCase):
 
 
 class Ctl(WithNode):
-    def test_hotpaths_is_a_word_of_its_own(self):
+    def test_hotpaths_is_a_top_level_command(self):
         code, out, err = run("hotpaths", *self.connect, "-o", "json")
         self.assertEqual(code, 0, err)
         self.assertIn("hotpaths", json.loads(out)["result"])
@@ -84,23 +84,23 @@ class Ctl(WithNode):
         self.assertIn("--memory", out)
 
     def test_a_mistyped_verb_is_explained_without_ctl_in_front_too(self):
-        for words, said in ((["vm", "lsit"], "did you mean vm list?"),
-                            (["node", "lsit"], "did you mean node list?"),
-                            (["vm"], "vm needs a verb"), (["mv", "list"], "did you mean vm?")):
+        for words, message in ((["vm", "lsit"], "did you mean vm list?"),
+                               (["node", "lsit"], "did you mean node list?"),
+                               (["vm"], "vm needs a verb"), (["mv", "list"], "did you mean vm?")):
             code, out, err = run(*words)
             self.assertEqual((code, out), (2, ""), words)
-            self.assertIn(said, err)
-        self.assertIn("--data-dir", run("node", "--help")[1], "a node's flags")
+            self.assertIn(message, err)
+        self.assertIn("--data-dir", run("node", "--help")[1], "the help must list the node's flags")
         self.assertIn("vm explain", run("vm", "--help")[1])
         self.assertIn("--sort BY", run("vm", "list", "--help")[1])
 
-    def test_a_node_that_is_no_text_ends_no_process(self):
+    def test_a_name_that_is_not_utf8_is_a_usage_error(self):
         for words in (["cluster", "remove"], ["node", "show"], ["metrics"], ["vm", "show"]):
             done = subprocess.run([BIN, "ctl", *self.connect, *words, b"\xff"], timeout=TIMEOUT,
                                   capture_output=True)
             self.assertEqual(done.returncode, 2, (words, done.stderr))
 
-    def test_a_list_goes_on_behind_a_key_that_is_no_text(self):
+    def test_a_list_continues_after_a_key_that_is_not_utf8(self):
         for key in (b"bytes/a\xff", b"bytes/b\xfe"):
             subprocess.run([BIN, "ctl", *self.connect, "kv", "put", key, "v"], check=True,
                            timeout=TIMEOUT, capture_output=True)
@@ -112,7 +112,7 @@ class Ctl(WithNode):
         items = json.loads(rest.stdout)["result"]["items"]
         self.assertEqual([base64.b64decode(i["key_base64"]) for i in items], [b"bytes/b\xfe"])
 
-    def test_a_console_with_more_lines_than_an_answer_has_room_for_says_so(self):
+    def test_logs_report_when_they_are_truncated(self):
         self.ctl("vm", "create", "chatty", "--memory", "16M", "--command",
                  "sh -c 'seq -f %050.0f 60000; echo done; sleep 600'")
         self.assertEqual(self.ctl("wait", "vm", "chatty")[0], 0)
@@ -172,13 +172,14 @@ class Ctl(WithNode):
         self.assertTrue(digest["digest"])
         self.assertGreaterEqual(again["index"], digest["index"])
         self.assertIn("blixard", self.ctl("metrics", "raft")[1])
-        self.assertIn(self.node.directory, self.ctl("cluster", "snapshot")[1], "where it is")
+        self.assertIn(self.node.directory, self.ctl("cluster", "snapshot")[1],
+                      "the output must name the snapshot's path")
         self.assertIn("caches", self.json("cache", "stats")[1]["result"])
 
     def test_a_vm_from_create_to_delete(self):
-        code, made = self.json("vm", "create", "sleeper", "--memory", "16M", "--command", "sleep 600")
-        self.assertEqual(code, 0, made)
-        self.assertEqual(made["result"]["name"], "sleeper")
+        code, created = self.json("vm", "create", "sleeper", "--memory", "16M", "--command", "sleep 600")
+        self.assertEqual(code, 0, created)
+        self.assertEqual(created["result"]["name"], "sleeper")
         code, running = self.json("wait", "vm", "sleeper", "--for=running", "--timeout", "60")
         self.assertEqual(code, 0, running)
         self.assertEqual(running["result"]["phase"], "running")
@@ -214,40 +215,40 @@ class Ctl(WithNode):
         self.assertEqual(code, 0, gone)
         self.assertEqual([v["name"] for v in gone["result"]["vms"]], ["many-a", "many-b"])
         self.assertEqual(self.ctl("wait", "vm", "many-b", "--for=deleted")[0], 0)
-        self.assertEqual(self.ctl("vm", "show", "other")[0], 0, "it has another label")
+        self.assertEqual(self.ctl("vm", "show", "other")[0], 0, "a VM with another label must remain")
         self.assertEqual(self.ctl("vm", "delete", "other")[0], 0)
 
-    def test_a_console_is_followed_line_by_line_also_where_all_are_alike(self):
+    def test_following_logs_prints_every_line_even_if_all_are_identical(self):
         self.ctl("vm", "create", "beat", "--memory", "16M", "--command",
                  "sh -c 'for i in $(seq 30); do echo alive; sleep 0.02; done; sleep 600'")
         with subprocess.Popen([BIN, "ctl", *self.connect, "vm", "logs", "beat", "-n", "2",
                                "--follow"], stdout=subprocess.PIPE, text=True) as follow:
             self.assertEqual(self.ctl("wait", "vm", "beat")[0], 0)
-            self.ctl("vm", "restart", "beat")  # 30 more
+            self.ctl("vm", "restart", "beat")  # prints 30 more lines
             alive = 0
-            while alive < 30:  # the test's own time limit ends it otherwise
+            while alive < 30:  # if they never arrive, the test's time limit ends the loop
                 alive += follow.stdout.readline() == "alive\n"
             follow.kill()
         self.ctl("vm", "delete", "beat", "--force")
 
-    def test_letters_are_letters_in_every_locale(self):
+    def test_non_ascii_text_is_preserved_in_every_locale(self):
         for locale in ("C", "de_XX.UTF-8"):
             run("ctl", *self.connect, "kv", "put", "name", "Müller", env={"LC_ALL": locale})
             self.assertEqual(self.ctl("kv", "get", "name")[1], "Müller\n", locale)
 
-    def test_a_node_that_stands_still_has_the_whole_timeout(self):
+    def test_the_client_waits_its_full_timeout_for_a_paused_node(self):
         self.node.pause()
         try:
             with subprocess.Popen([BIN, "ctl", *self.connect, "--timeout", "60", "kv", "put",
                                    "late", "1"], stdout=subprocess.PIPE, text=True) as put:
                 with self.assertRaises(subprocess.TimeoutExpired):
-                    put.wait(2)  # it gave up after one second
+                    put.wait(2)  # regression check: the client must not give up after one second
                 self.node.resume()
                 self.assertEqual(put.wait(TIMEOUT), 0)
         finally:
             self.node.resume()
 
-    def test_what_is_not_there_is_told_with_the_index_at_which_it_was_not(self):
+    def test_not_found_carries_the_log_index(self):
         for words in (["vm", "show"], ["vm", "logs"], ["vm", "explain"], ["vm", "stop"],
                       ["node", "show"], ["node", "cordon"], ["kv", "get"], ["kv", "delete"]):
             code, answer = self.json(*words, "77")
@@ -257,13 +258,13 @@ class Ctl(WithNode):
             if words[0] != "kv":
                 self.assertEqual(answer["error"]["hint"], f"see `{words[0]} list`", words)
 
-    def test_a_vm_that_fits_nowhere_says_why(self):
+    def test_an_unplaceable_vm_is_rejected_with_the_reason(self):
         code, out = self.json("vm", "create", "giant", "--memory", "32T", "--command", "true")
         self.assertEqual((code, out["op"], out["error"]["code"]), (8, "fail", "unplaceable"), out)
         _, _, err = self.ctl("vm", "create", "giant", "--memory", "32T", "--command", "true")
         self.assertRegex(err, r"node 1: .*memory")
 
-    def test_a_usage_error_is_json_wherever_json_was_asked_for(self):
+    def test_a_usage_error_is_json_if_json_output_was_requested(self):
         for words in (["-o", "json", "kv", "gte"], ["kv", "gte", "-o", "json"]):
             code, out, err = self.ctl(*words)
             self.assertEqual((code, err), (2, ""), words)
@@ -271,15 +272,15 @@ class Ctl(WithNode):
         code, out, err = self.ctl("-o", "json", "quit")
         self.assertEqual((code, err, json.loads(out)["op"]), (2, "", "fail"))
 
-    def test_flags_of_the_client_itself_are_explained_in_plain_words(self):
-        for words, said in ((["--timeout", "1", "--timeout", "2", "vm", "list"],
-                             "--timeout is given twice"),
-                            (["--timeout"], "--timeout needs a value"),
-                            (["--connect", "", "vm", "list"], "--connect"),
-                            (["-x"], "unknown flag -x")):
+    def test_errors_in_client_flags_are_explained(self):
+        for words, message in ((["--timeout", "1", "--timeout", "2", "vm", "list"],
+                                "--timeout is given twice"),
+                               (["--timeout"], "--timeout needs a value"),
+                               (["--connect", "", "vm", "list"], "--connect"),
+                               (["-x"], "unknown flag -x")):
             code, out, err = run("ctl", *words)
             self.assertEqual((code, out), (2, ""), words)
-            self.assertIn(said, err)
+            self.assertIn(message, err)
         self.assertIn('unexpected word "extra"', run("repl", "extra")[2])
         self.assertEqual(run("wal", "dump", "--help")[0], 0)
 
@@ -304,7 +305,7 @@ class Ctl(WithNode):
         self.assertEqual(run("ctl", "--connect", f"{gone},{self.node.address}", "kv", "list")[0], 0)
         self.assertEqual(run("ctl", "kv", "list", env={"BLIXARD_CONNECT": self.node.address})[0], 0)
 
-    def test_a_value_of_a_mebibyte_passes_and_one_byte_more_does_not(self):
+    def test_a_value_of_one_mebibyte_is_accepted_and_one_byte_more_is_rejected(self):
         value = "v" * (1 << 20)
         request = json.dumps({"id": 1, "cmd": ["kv", "put", "large", value]})
         read = json.dumps({"id": 2, "cmd": ["kv", "get", "large"]})
@@ -341,15 +342,15 @@ class JsonLines(WithNode):
         out = self.lines('\nbogus\n{"id":5}\n{"id":6,"cmd":"kv get \'x"}\nkv get never-put')
         self.assertEqual(len(out), 5)
         self.assertEqual({o["op"] for o in out}, {"fail"})
-        self.assertEqual(out[-1]["error"]["code"], "not_found", "the last line needs no end")
+        self.assertEqual(out[-1]["error"]["code"], "not_found", "the last line needs no newline")
 
-    def test_the_exit_code_tells_of_a_failure_where_that_is_wanted(self):
+    def test_with_strict_the_exit_code_reports_a_failure(self):
         text = "kv put strict 1\nkv get not-there\nkv gte x\n"
         self.assertEqual(self.ctl("--jsonl", stdin=text)[0], 0)
         self.assertEqual(self.ctl("--jsonl", "--strict", stdin=text)[0], 3)
         self.assertEqual(self.ctl("--jsonl", "--strict", stdin="kv put strict 2")[0], 0)
 
-    def test_plain_writes_that_are_sent_ahead_stay_in_order(self):
+    def test_pipelined_plain_writes_stay_in_order(self):
         text = "".join(f"kv put ahead/{i % 7} {i}\n" for i in range(2000)) + "kv list ahead/\n"
         out = self.lines(text)
         self.assertEqual([o["op"] for o in out], ["ok"] * 2001)
@@ -367,7 +368,7 @@ class JsonLines(WithNode):
             p.stdin.close()
             self.assertEqual(p.wait(TIMEOUT), 0)
 
-    def test_a_node_that_hangs_is_an_unknown_outcome_in_time(self):
+    def test_requests_to_a_hung_node_time_out_with_an_unknown_outcome(self):
         with subprocess.Popen([BIN, "ctl", *self.connect, "--jsonl"], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE, text=True, bufsize=1) as p:
             p.stdin.write("kv put warm 1\n")
@@ -383,13 +384,13 @@ class JsonLines(WithNode):
                 self.node.resume()
             self.assertEqual({(o["op"], o["error"]["code"]) for o in out}, {("info", "timeout")})
             self.assertEqual(sorted(o["id"] for o in out), list(range(10)))
-            self.assertLess(took, 5)  # 0.4 s is promised; this only says that it did not wait 10 s
+            self.assertLess(took, 5)  # the promised bound is 0.4 s; this only rules out a 10 s wait
             p.stdin.close()
             self.assertEqual(p.wait(TIMEOUT), 0)
 
 
 class LostNode(unittest.TestCase):
-    def test_a_node_that_dies_under_a_request_leaves_the_outcome_unknown(self):
+    def test_a_node_that_dies_during_a_request_leaves_the_outcome_unknown(self):
         node = Node()
         try:
             with subprocess.Popen([BIN, "ctl", "--connect", node.address, "--jsonl"],
@@ -424,7 +425,7 @@ class Streams(WithNode):
         self.assertEqual((done.returncode, done.stdout, done.stderr), (0, "", ""))
         self.assertEqual(self.with_closed(0, "ctl", *self.connect, "--jsonl").returncode, 0)
 
-    def test_an_answer_that_cannot_be_written_is_no_success(self):
+    def test_a_response_that_cannot_be_written_is_a_failure(self):
         put = ["kv", "put", "lost", "answer"]
         with open("/dev/full", "w", encoding="ascii") as full:
             for code, words in ((7, ["ctl", *self.connect, *put]), (7, ["repl", *self.connect]),
@@ -438,7 +439,7 @@ class Streams(WithNode):
         self.assertEqual(done.returncode, 7)
         self.assertIn("standard output cannot be written", done.stderr)
 
-    def test_the_log_of_a_node_whose_stderr_is_closed_goes_nowhere(self):
+    def test_closed_standard_streams_of_a_node_are_reopened_on_dev_null(self):
         node = Node(closed=(0, 2))
         try:
             for fd in (0, 2):
@@ -456,15 +457,15 @@ class Script(WithNode):
         self.assertEqual(code, 3)
         self.assertTrue(out.endswith("\n1\n"), out)
         self.assertIn("not_found", err)
-        self.assertEqual(self.repl("kv get s\n")[1], "1\n", "a line behind the error was run")
+        self.assertEqual(self.repl("kv get s\n")[1], "1\n", "a line after the error was run")
 
-    def test_no_prompt_and_no_escape_where_there_is_no_terminal(self):
+    def test_no_prompt_and_no_escape_sequences_without_a_terminal(self):
         code, out, err = self.repl("help\nkv list\nquit\nnever run\n")
         self.assertEqual((code, err), (0, ""))
         self.assertNotIn("\x1b", out)
         self.assertNotIn("blixard n1", out)
 
-    def test_a_file_of_commands_may_be_saved_by_any_editor(self):
+    def test_scripts_may_have_a_bom_and_crlf_but_not_utf16(self):
         code, out, err = self.repl("\ufeffkv put saved 1\r\nkv get saved")
         self.assertEqual((code, err), (0, ""))
         self.assertTrue(out.endswith("\n1\n"), out)
@@ -474,7 +475,7 @@ class Script(WithNode):
         self.assertIn(b"save it as UTF-8", done.stderr)
         self.assertIn(b"line 1 of the input", done.stderr)
 
-    def test_a_script_for_a_node_of_its_own_leaves_only_json_on_its_stdout(self):
+    def test_a_script_run_by_node_repl_prints_only_json_on_stdout(self):
         with tempfile.TemporaryDirectory() as d:
             code, out, err = run(
                 "node", "--id", "1", "--data-dir", os.path.join(d, "data"), "--bind", "127.0.0.1:0",
@@ -515,7 +516,7 @@ class Bench(WithNode):
         return {kind: int(float(n)) for kind, n in
                 re.findall(r'blixard_raft_reads_total\{kind="(\w+)"\} (\S+)', text)}
 
-    def test_stale_gets_ask_no_quorum_and_others_do(self):
+    def test_only_linearizable_gets_contact_a_quorum(self):
         for flags, kind, other in ((["--stale"], "stale", "read_index"), ([], "read_index", "stale")):
             before = self.reads_by_kind()
             got = self.bench("--reads", "1", "--keys", "10", *flags)
@@ -567,7 +568,7 @@ class NodeFlags(unittest.TestCase):
         self.assertIn("loopback", err)
         self.assertEqual(json.loads(out)["event"], "fatal")
 
-    def test_a_port_and_a_directory_in_use_have_codes_of_their_own(self):
+    def test_a_port_in_use_and_a_directory_in_use_have_distinct_exit_codes(self):
         node = Node()
         try:
             code, out, err = run(
@@ -581,7 +582,7 @@ class NodeFlags(unittest.TestCase):
         finally:
             node.stop()
 
-    def test_a_folder_for_a_file_of_settings_and_a_path_that_is_no_text_are_errors(self):
+    def test_a_directory_as_config_file_and_a_non_utf8_path_are_errors(self):
         code, out, err = self.node("--config", "/tmp")
         self.assertEqual((code, json.loads(out)["code"]), (3, 3))
         self.assertIn("/tmp: Is a directory", err)
@@ -591,7 +592,7 @@ class NodeFlags(unittest.TestCase):
         self.assertEqual((code, event["event"], event["code"]), (12, "fatal", 12))
         self.assertIn("/proc/\ufffd", event["error"])
 
-    def test_a_node_that_waits_to_be_admitted_can_be_told_to_stop(self):
+    def test_a_node_waiting_to_join_stops_on_a_signal(self):
         for number in (signal.SIGTERM, signal.SIGINT):
             with tempfile.TemporaryDirectory() as d, subprocess.Popen(
                     [BIN, "node", "--id", "2", "--data-dir", d, "--bind", "127.0.0.1:0", "--metrics",
@@ -601,7 +602,7 @@ class NodeFlags(unittest.TestCase):
                     if "not admitted yet" in line:
                         break
                 waiting.send_signal(number)
-                # On its own it gives up after a minute, with exit code 3.
+                # Without the signal, the node would give up after a minute with exit code 3.
                 self.assertEqual(waiting.wait(TIMEOUT), 0)
                 self.assertEqual(waiting.stdout.read(), "")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What bash and zsh complete, by the files that the package installs for them."""
+"""Tests bash and zsh completion, using the files that the package installs."""
 import os
 import pathlib
 import subprocess
@@ -22,18 +22,18 @@ class Completion(unittest.TestCase):
         (self.directory / "blixard").symlink_to(BIN)
         self.env = environment(PATH=f"{self.directory}:{os.environ['PATH']}", TERM="dumb")
 
-    def by_bash(self, line):
+    def bash_completions(self, line):
         script = (f"source {FILES}/completion.bash; COMP_LINE='{line}' COMP_POINT={len(line)}; "
                   "_blixard blixard; printf '%s\\n' \"${COMPREPLY[@]}\"")
-        said = subprocess.run(["bash", "--norc", "-c", script], env=self.env, capture_output=True, text=True,
-                              timeout=TIMEOUT, check=True)
-        return said.stdout.split()
+        result = subprocess.run(["bash", "--norc", "-c", script], env=self.env, capture_output=True, text=True,
+                                timeout=TIMEOUT, check=True)
+        return result.stdout.split()
 
-    def test_bash_gets_words_and_flags(self):
-        self.assertEqual(self.by_bash("blixard vm cr"), ["create"])
-        self.assertIn("--memory", self.by_bash("blixard vm create web --"))
+    def test_bash_completes_commands_and_flags(self):
+        self.assertEqual(self.bash_completions("blixard vm cr"), ["create"])
+        self.assertIn("--memory", self.bash_completions("blixard vm create web --"))
 
-    def test_zsh_completes_a_word_that_is_begun(self):
+    def test_zsh_completes_a_partial_word(self):
         (self.directory / "_blixard").symlink_to(FILES / "completion.zsh")
         shell = pexpect.spawn("zsh", ["-f", "-i"], env=self.env, timeout=TIMEOUT, encoding="utf-8")
         self.addCleanup(shell.close, force=True)

@@ -1,4 +1,4 @@
-"""One real node in a temporary directory, for the tests of this folder."""
+"""Runs one real node in a temporary directory, for the tests in this directory."""
 import json
 import os
 import queue
@@ -14,9 +14,9 @@ TIMEOUT = 60  # seconds for anything that should happen soon, on a busy machine
 
 
 class Node:
-    """Starts `blixard node` on free ports and waits for its ready line; stop() ends it.
+    """Starts `blixard node` on free ports and waits for its ready line. Call stop() to terminate it.
 
-    `closed`: descriptors that it is started without.
+    `closed` lists file descriptors that are closed before the node starts.
     """
 
     def __init__(self, *flags, node_id=1, directory=None, closed=()):
@@ -27,7 +27,7 @@ class Node:
              "--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--bootstrap",
              "--backend", "process", *flags],
             stdout=subprocess.PIPE, stderr=self.log, stdin=subprocess.DEVNULL,
-            env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # trying KVM takes 5 s where it does not work
+            env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # probing KVM takes 5 s where it does not work
             preexec_fn=lambda: [os.close(fd) for fd in closed])
         self.events = queue.Queue()
         threading.Thread(target=self._read_events, daemon=True).start()
@@ -35,7 +35,7 @@ class Node:
         assert self.ready["event"] == "ready", self.ready
         self.address = self.ready["bind"]
         deadline = time.monotonic() + TIMEOUT
-        while not self._is_registered():  # which takes a leader first
+        while not self._is_registered():  # registration requires a leader
             assert time.monotonic() < deadline, "the node never became ready"
 
     def _is_registered(self):
@@ -47,7 +47,7 @@ class Node:
             self.events.put(json.loads(line))
 
     def pause(self):
-        """Stops every thread of the node; returns when they stand still."""
+        """Sends SIGSTOP and waits until every thread of the node has stopped."""
         self.process.send_signal(signal.SIGSTOP)
         deadline = time.monotonic() + TIMEOUT
         while not all(_is_stopped(task) for task in _tasks(self.process.pid)):
@@ -82,7 +82,7 @@ def _is_stopped(stat):
 
 
 def run(*words, stdin=None, env=None, timeout=TIMEOUT):
-    """Runs the binary to its end: (exit code, stdout, stderr)."""
+    """Runs the binary to completion and returns (exit code, stdout, stderr)."""
     done = subprocess.run([BIN, *words], input=stdin, capture_output=True, text=True,
                           errors="replace", timeout=timeout, env={**os.environ, **(env or {})},
                           stdin=subprocess.DEVNULL if stdin is None else None)

@@ -1,4 +1,4 @@
-"""The shell as a person meets it: a real terminal (pexpect), a real node.
+"""Tests the interactive shell on a real terminal (pexpect) against a real node.
 
 Needs BLIXARD_BIN.
 """
@@ -83,21 +83,21 @@ class Terminal(unittest.TestCase):
     def test_tab_completes_commands_flags_and_live_names(self):
         run("ctl", "--connect", self.node.address, "kv", "put", "fruit/apple", "1")
         shell = self.shell()
-        # None of these words is one before it is completed.
+        # None of these words is valid until it is completed.
         shell.send("k" + TAB + "ge" + TAB + "fruit/a" + TAB + "--st" + TAB + "\r")
         shell.expect("\r\n1\r\n")
         shell.expect(PROMPT)
-        shell.send("network sh" + TAB + "de" + TAB + "\r")  # from the noun's own list
+        shell.send("network sh" + TAB + "de" + TAB + "\r")  # completed from the list of networks
         shell.expect("10.77.0.0/16")
         shell.expect(PROMPT)
         shell.send("vm st" + TAB)
-        shell.expect("start +stop")  # more than one: they are listed
+        shell.expect("start +stop")  # several matches are listed
         shell.send(CTRL_C)
         shell.expect(PROMPT)
         self.leave(shell)
 
-    def test_a_history_that_is_no_ordinary_file_is_left_as_it_is(self):
-        os.mkfifo(self.history)  # as /dev/null, which is everybody's
+    def test_a_history_that_is_not_a_regular_file_is_left_unchanged(self):
+        os.mkfifo(self.history)  # stands in for /dev/null, which all users share
         os.chmod(self.history, 0o666)
         shell = self.shell()
         shell.sendline("kv put kept nowhere")
@@ -109,7 +109,7 @@ class Terminal(unittest.TestCase):
         shell = self.shell()
         shell.sendline("kv put remembered 1")
         shell.expect(PROMPT)
-        shell.sendline(" kv put secret 1")  # begins with a blank
+        shell.sendline(" kv put secret 1")  # a leading space keeps the line out of the history
         shell.expect(PROMPT)
         self.leave(shell)
         self.assertEqual(stat.S_IMODE(os.stat(self.history).st_mode), 0o600)
@@ -128,7 +128,7 @@ class Terminal(unittest.TestCase):
     def test_ctrl_c_cancels_the_running_command(self):
         shell = self.shell()
         shell.sendline("wait vm no-such-vm --for=running --timeout 600")
-        shell.expect("not_found")  # it does not exist: nothing to wait for
+        shell.expect("not_found")  # the VM does not exist, so there is nothing to wait for
         shell.expect(PROMPT)
         shell.sendline("watch -n 1 kv list")
         shell.expect("KEY|no keys")
@@ -160,16 +160,16 @@ class Terminal(unittest.TestCase):
         shell.expect(PROMPT)
         self.leave(shell)
 
-    def test_what_is_typed_while_a_command_runs_is_kept(self):
+    def test_input_typed_while_a_command_runs_is_kept(self):
         shell = self.shell()
         shell.send("kv put ahead 1\rkv put ahead 2\rkv get ahead\r")
         shell.expect("\r\n2\r\n")
         shell.expect(PROMPT)
         self.leave(shell)
 
-    def test_what_is_typed_before_the_prompt_is_there_is_shown_once(self):
+    def test_input_typed_before_the_prompt_appears_is_shown_once(self):
         shell = self.shell()
-        self.node.pause()  # the prompt waits for it a little, and comes without it
+        self.node.pause()  # the prompt waits briefly for the node, then appears without it
         try:
             shell.send("x" + CTRL_C)
             shell.expect(re.escape("^C"))
@@ -184,7 +184,7 @@ class Terminal(unittest.TestCase):
         shell.expect(PROMPT)
         self.leave(shell)
 
-    def test_tab_completes_files_and_what_must_be_escaped(self):
+    def test_tab_completes_files_and_escapes_special_characters(self):
         script = os.path.join(self.home, "set up.blx")
         with open(script, "w", encoding="utf-8") as f:
             f.write("kv put \"it's/#1\" sourced\n")
@@ -197,7 +197,7 @@ class Terminal(unittest.TestCase):
         shell.expect(PROMPT)
         self.leave(shell)
 
-    def test_what_somebody_stored_cannot_command_the_terminal(self):
+    def test_escape_sequences_in_stored_values_do_not_reach_the_terminal(self):
         run("ctl", "--connect", self.node.address, "kv", "put", "evil", "a\x1b]0;title\x07\x1b[2Jb")
         shell = self.shell()
         shell.sendline("kv get evil")
@@ -205,10 +205,10 @@ class Terminal(unittest.TestCase):
         shell.expect(PROMPT)
         self.leave(shell)
         self.assertIn("\x1b[2J", run("ctl", "--connect", self.node.address, "kv", "get", "evil")[1],
-                      "a pipe gets the value as it is")
+                      "a pipe must get the value unescaped")
 
-    def test_letters_are_letters_where_the_locale_says_nothing(self):
-        for locale in ("C", "de_XX.UTF-8"):  # the second is not installed
+    def test_non_ascii_input_works_without_a_utf8_locale(self):
+        for locale in ("C", "de_XX.UTF-8"):  # the second locale is not installed
             shell = self.shell(LC_ALL=locale)
             shell.sendline("kv put name Müller")
             shell.expect("ok, version")
@@ -217,7 +217,7 @@ class Terminal(unittest.TestCase):
             self.assertEqual(run("ctl", "--connect", self.node.address, "kv", "get", "name")[1],
                              "Müller\n", locale)
 
-    def test_who_deletes_several_vms_is_asked(self):
+    def test_deleting_several_vms_asks_for_confirmation(self):
         for name in ("one", "two"):
             run("ctl", "--connect", self.node.address, "vm", "create", name, "--stopped",
                 "--memory", "16M", "--command", "true")
@@ -235,9 +235,9 @@ class Terminal(unittest.TestCase):
         shell.expect(PROMPT)
         self.leave(shell)
 
-    def test_letters_beyond_ascii_are_edited_as_letters(self):
+    def test_backspace_deletes_whole_non_ascii_characters(self):
         shell = self.shell()
-        shell.send("kv put uml äöx\x7f\x7fü\r")  # two rubouts take x and ö
+        shell.send("kv put uml äöx\x7f\x7fü\r")  # two backspaces delete x and ö
         shell.expect("ok, version")
         shell.expect(PROMPT)
         shell.sendline("kv get uml")
@@ -245,7 +245,7 @@ class Terminal(unittest.TestCase):
         shell.expect(PROMPT)
         self.leave(shell)
 
-    def test_leaving_does_not_stop_the_node_and_quit_leaves_too(self):
+    def test_quit_exits_the_shell_and_leaves_the_node_running(self):
         shell = self.shell()
         shell.sendline("quit")
         shell.expect(pexpect.EOF)
@@ -253,7 +253,7 @@ class Terminal(unittest.TestCase):
         self.assertEqual(shell.exitstatus, 0)
         self.assertIsNone(self.node.process.poll())
 
-    def test_colour_only_where_it_is_wanted(self):
+    def test_no_color_disables_colour(self):
         shell = self.shell()
         shell.sendline("kv gte x")
         shell.expect(re.escape("\x1b[31merror:"))
@@ -266,7 +266,7 @@ class Terminal(unittest.TestCase):
         plain.expect(PROMPT)
         self.leave(plain)
 
-    def test_a_shell_finds_its_node_again_after_a_restart(self):
+    def test_the_prompt_shows_that_the_node_is_lost(self):
         node = Node(directory=tempfile.mkdtemp(prefix="blixard-cli-"))
         shell = pexpect.spawn(BIN, ["repl", "--connect", node.address], timeout=TIMEOUT,
                               encoding="utf-8", env={**os.environ, "BLIXARD_HISTORY": self.history})

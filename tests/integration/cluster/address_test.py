@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Nodes come back at other addresses: the cluster finds together, also where it takes the moved
-ones to elect a leader."""
+"""Tests nodes that restart at new addresses. The cluster must reconnect, even if their votes are needed to elect a
+leader.
+"""
 import pathlib
 import sys
 import threading
@@ -11,12 +12,13 @@ from harness import Case, eventually, free_port, full, main  # noqa: E402
 
 class SecondCluster(Case):
     @full
-    def test_a_first_node_without_its_disk_acknowledges_nothing_in_the_cluster_that_it_makes(self):
+    def test_a_first_node_that_lost_its_disk_and_bootstraps_again_acknowledges_no_writes(self):
         cluster = self.cluster(3)
         first = cluster[0]
         first.kill()
         first.data.rename(self.directory / "not-mounted")
-        eventually("the others dial it seldom by now", lambda: cluster.ok("node", "show", "1")["state"] == "down")
+        eventually("node 1 is down, so the others rarely dial it",
+                   lambda: cluster.ok("node", "show", "1")["state"] == "down")
         codes, started = [], threading.Event()
 
         def write():
@@ -37,7 +39,7 @@ class SecondCluster(Case):
 
 class Addresses(Case):
     def stopped(self, size=3):
-        """A cluster with a key, all of whose nodes have ended."""
+        """Returns a cluster with one key stored and all nodes stopped."""
         cluster = self.cluster(size)
         cluster.ok("kv", "put", "k", "v")
         for node in cluster:
@@ -45,75 +47,75 @@ class Addresses(Case):
         return cluster
 
     @staticmethod
-    def move(*nodes):
+    def change_address(*nodes):
         for node in nodes:
             node.address = f"127.0.0.1:{free_port()}"
 
-    def finds_together(self, cluster):
+    def assert_reconnects(self, cluster):
         cluster.wait_ready()
         for node in cluster.running():
             self.assertEqual(node.ok("kv", "get", "k")["value"], "v")
         addresses = {n.address for n in cluster.running()}
         eventually(
-            "all know where all are",
+            "the cluster has every node's new address",
             lambda: addresses
             <= {n["address"] for n in cluster.ok("cluster", "status")["nodes"]},
         )
 
     @full
-    def test_all_have_moved_and_each_is_told_where_the_others_are(self):
+    def test_all_addresses_change_and_each_node_is_given_the_others(self):
         cluster = self.stopped()
-        self.move(*cluster)
+        self.change_address(*cluster)
         for node in cluster:
             node.start("--join", ",".join(n.address for n in cluster if n is not node))
-        self.finds_together(cluster)
-        # What they know of each other is from today: no later start needs to be told.
+        self.assert_reconnects(cluster)
+        # The nodes have stored each other's new addresses, so later starts do not need --join.
         for node in cluster:
             node.terminate()
         for node in cluster:
             node.start()
-        self.finds_together(cluster)
+        self.assert_reconnects(cluster)
 
-    def test_all_have_moved_and_one_is_known_to_the_others(self):
+    def test_all_addresses_change_and_the_nodes_are_given_one_of_them(self):
         cluster = self.stopped()
-        self.move(*cluster)
+        self.change_address(*cluster)
         cluster[0].start()
         for node in cluster[1], cluster[2]:
             node.start("--join", cluster[0].address)
-        self.finds_together(cluster)
+        self.assert_reconnects(cluster)
 
-    def test_one_has_moved_and_its_vote_is_needed(self):
+    def test_one_address_changes_and_that_nodes_vote_is_needed(self):
         cluster = self.stopped()
         stays, moved, _ = cluster
-        self.move(moved)
+        self.change_address(moved)
         stays.start()
         moved.start()
-        self.finds_together(cluster)
+        self.assert_reconnects(cluster)
 
-    def test_two_have_each_others_address(self):
+    def test_two_nodes_swap_addresses(self):
         cluster = self.stopped()
         first, second, _ = cluster
         first.address, second.address = second.address, first.address
         for node in cluster:
             node.start()
-        self.finds_together(cluster)
+        self.assert_reconnects(cluster)
 
     @full
-    def test_who_finds_nobody_is_told_what_helps(self):
+    def test_a_node_that_reaches_no_peer_logs_a_hint(self):
         cluster = self.stopped(2)
         first, second = cluster
         old = second.address
-        self.move(first, second)
+        self.change_address(first, second)
         first.start()
         second.start()
         eventually(
-            "the log says so",
+            "the node logs the hint",
             lambda: f"this node cannot reach node 2 at {old}" in first.log()
             and "--join HOST:PORT" in first.log(),
         )
         first.terminate()
         first.start("--join", second.address)
-        self.finds_together(cluster)
+        self.assert_reconnects(cluster)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""What a client may rely on: one answer per request, stable codes, safe retries, facts without a
-node's help.
+"""Tests the guarantees for clients: one response per request, stable error codes, safe retries, and status that can be
+read without a quorum or a running process.
 """
 import json
 import pathlib
@@ -39,17 +39,17 @@ class JsonLines(SharedCluster):
             session.ask("kv put warm 1")
             node.suspend()
             try:
-                boxes = [session.send(["kv", "put", f"many/{i:03}", str(i)]) for i in range(256)]
+                pending = [session.send(["kv", "put", f"many/{i:03}", str(i)]) for i in range(256)]
             finally:
                 node.resume()
-            answers = [box.get(timeout=TIMEOUT) for box in boxes]
+            answers = [response_queue.get(timeout=TIMEOUT) for response_queue in pending]
             self.assertEqual({a["op"] for a in answers}, {"ok"}, answers[:3])
             self.assertEqual(len({a["index"] for a in answers}), 256)
             self.assertEqual(session.close(), 0)
             self.assertEqual(session.strays, [])
         self.assertEqual(len(node.ok("kv", "list", "many/")["items"]), 256)
 
-    def test_answers_come_in_any_order_a_slow_request_holds_no_other_up(self):
+    def test_a_slow_request_does_not_delay_other_responses(self):
         with Session([self.nodes[0]]) as session:
             index = self.nodes[0].ok("cluster", "status")["commit_index"]
             slow = session.send(["cluster", "digest", "--at", str(index + 20)])
@@ -61,7 +61,7 @@ class JsonLines(SharedCluster):
                 session.ask(f"kv put order {i}")
             self.assertGreaterEqual(slow.get(timeout=TIMEOUT)["result"]["index"], index + 20)
 
-    def test_a_request_that_cannot_finish_is_answered_when_its_time_is_up(self):
+    def test_a_request_that_cannot_finish_times_out(self):
         with Session([self.nodes[0]]) as session:
             index = self.nodes[0].ok("cluster", "status")["commit_index"]
             late = session.send(
@@ -69,7 +69,7 @@ class JsonLines(SharedCluster):
             )
             self.assertEqual(late.get(timeout=10)["error"]["code"], "timeout")
 
-    def test_the_end_of_input_waits_for_what_is_outstanding(self):
+    def test_the_end_of_input_waits_for_outstanding_requests(self):
         lines = "".join(
             json.dumps({"id": i, "cmd": f"kv put end/{i} x"}) + "\n" for i in range(200)
         )
@@ -78,17 +78,17 @@ class JsonLines(SharedCluster):
         self.assertEqual((code, sorted(a["id"] for a in answers)), (0, list(range(200))))
         self.assertEqual({a["op"] for a in answers}, {"ok"})
 
-    def test_cluster_status_while_writing_shows_a_majority_that_has_what_is_committed(self):
+    def test_cluster_status_under_writes_shows_the_commit_index_on_a_majority(self):
         node = self.nodes[0]
         with Session([node]) as session, Session([node]) as writer:
             for _ in range(20):
-                boxes = [writer.send("kv put busy v") for _ in range(100)]
-                boxes[50].get(timeout=TIMEOUT)
+                pending = [writer.send("kv put busy v") for _ in range(100)]
+                pending[50].get(timeout=TIMEOUT)
                 status = session.ask("cluster status")["result"]
-                for box in boxes[:50] + boxes[51:]:
-                    box.get(timeout=TIMEOUT)
-                has = sorted(n["match_index"] for n in status["nodes"])
-                self.assertGreaterEqual(has[1], status["commit_index"], status)
+                for response_queue in pending[:50] + pending[51:]:
+                    response_queue.get(timeout=TIMEOUT)
+                match_indexes = sorted(n["match_index"] for n in status["nodes"])
+                self.assertGreaterEqual(match_indexes[1], status["commit_index"], status)
                 self.assertGreaterEqual(status["commit_index"], status["applied_index"], status)
 
     def test_a_read_sees_every_write_that_was_acknowledged_through_another_node(self):
@@ -139,24 +139,24 @@ class ExitCodes(SharedCluster):
                     "kv",
                     "vm",
                 ):
-                    self.assertGreater(answer["index"], 0, "it observed the state: it has an index")
+                    self.assertGreater(answer["index"], 0, "a response that read the state must have an index")
         self.assertEqual(node.ctl("kv", "get", "there")[1]["result"]["value"], "1")
 
-    def test_nobody_reached_is_exit_5_and_surely_nothing_happened(self):
+    def test_an_unreachable_node_is_exit_5_and_a_definite_failure(self):
         code, out, _ = run(
             "ctl", "--connect", f"127.0.0.1:{free_port()}", "-o", "json", "kv", "put", "a", "b"
         )
         self.assertEqual((code, json.loads(out)["op"]), (5, "fail"))
 
-    def test_no_leader_is_exit_5_and_surely_nothing_happened(self):
-        node = self.lonely()
+    def test_no_leader_is_exit_5_and_a_definite_failure(self):
+        node = self.node_without_quorum()
         for timeout in (0.5, 1, 3, 30):
             code, answer = node.ctl("kv", "put", "a", "b", timeout=timeout)
-            said = (code, answer["op"], answer["error"]["code"])
-            self.assertEqual(said, (5, "fail", "no_leader"), f"--timeout {timeout}")
+            outcome = (code, answer["op"], answer["error"]["code"])
+            self.assertEqual(outcome, (5, "fail", "no_leader"), f"--timeout {timeout}")
 
-    def lonely(self):
-        """A member without a quorum, as it was started again: it does not know of a leader."""
+    def node_without_quorum(self):
+        """Returns a restarted node that has no quorum and therefore no leader."""
         cluster = self.cluster(2)
         for node in cluster:
             node.kill()
@@ -188,7 +188,7 @@ class Retries(Case):
             [first[s]["op"] for s in first], ["ok", "ok", "fail", "fail", "ok", "ok", "fail"]
         )
 
-        def same_answers(when):
+        def assert_same_responses(when):
             for seq, command in commands.items():
                 again = self.ask(cluster.running(), command, seq)
                 for key in ("op", "result"):
@@ -197,25 +197,25 @@ class Retries(Case):
                     again.get("error", {}).get("code"), first[seq].get("error", {}).get("code")
                 )
 
-        same_answers("at once")
+        assert_same_responses("immediately")
         dead = cluster.leader()
         dead.kill()
         cluster.leader()
-        same_answers("after a failover")
+        assert_same_responses("after a failover")
         dead.start()
         for node in cluster:
             node.kill()
         for node in cluster:
             node.start()
         cluster.wait_ready()
-        same_answers("after a restart of all")
+        assert_same_responses("after a restart of all")
         cluster.ok("cluster", "snapshot")
         for node in cluster:
             node.kill()
         for node in cluster:
             node.start()
         cluster.wait_ready()
-        same_answers("after a restart from a snapshot")
+        assert_same_responses("after a restart from a snapshot")
         self.assertEqual(
             self.ask(cluster, "kv put once x --if-version 0", 1, "c2")["op"],
             "ok",
@@ -223,7 +223,7 @@ class Retries(Case):
         )
 
     @full
-    def test_a_counter_is_exact_when_its_client_retries_whatever_is_unknown(self):
+    def test_a_counter_is_exact_when_its_client_retries_unknown_outcomes(self):
         cluster = self.cluster(3)
         cluster.ok("kv", "put", "counter", "0")
         unknown, done, errors = [0], [0], []
@@ -251,10 +251,10 @@ class Retries(Case):
         counting = threading.Thread(target=count, daemon=True)
         counting.start()
         for _ in range(3):
-            eventually("it counts", lambda n=done[0]: done[0] >= n + 100 or errors)
+            eventually("the counter advances", lambda n=done[0]: done[0] >= n + 100 or errors)
             victim = cluster.leader()
             victim.kill()
-            eventually("it goes on", lambda n=done[0]: done[0] > n + 10 or errors)
+            eventually("writes succeed again", lambda n=done[0]: done[0] > n + 10 or errors)
             victim.start()
             cluster.wait_ready()
         enough.set()
@@ -264,30 +264,30 @@ class Retries(Case):
 
 
 class Credits(Case):
-    """Each connection may have 256 requests outstanding: a credit comes back at its deadline."""
+    """A connection may have 256 requests outstanding. A request's credit is returned no later than its deadline."""
 
     def all_at_once(self, session, command, timeout_ms):
-        """256 of one command outstanding together: how many had which outcome."""
-        boxes = [session.send(command, timeout_ms=timeout_ms) for _ in range(256)]
-        answers = [box.get(timeout=TIMEOUT) for box in boxes]
+        """Sends `command` 256 times concurrently and counts the outcomes."""
+        pending = [session.send(command, timeout_ms=timeout_ms) for _ in range(256)]
+        answers = [response_queue.get(timeout=TIMEOUT) for response_queue in pending]
         return Counter(a.get("error", {}).get("code", a["op"]) for a in answers)
 
     @full
-    def test_a_leader_that_hung_longer_than_the_deadlines_costs_a_connection_nothing(self):
+    def test_a_connection_keeps_its_credits_when_the_leader_hangs_past_the_deadlines(self):
         cluster = self.cluster(3)
         leader = cluster.leader()
         with Session(cluster.followers()[:1]) as session:
             self.assertEqual(self.all_at_once(session, "kv put k v", 20_000), {"ok": 256})
             leader.suspend()
             self.all_at_once(session, "kv put k v", 100)
-            end = time.monotonic() + 3  # the router used to forget what was a second too late
+            end = time.monotonic() + 3  # regression check: responses more than a second late must still return credit
             while time.monotonic() < end:
                 session.ask("kv put k v", timeout_ms=500)
             leader.resume()
-            eventually("it goes on", lambda: session.ask("kv put k v")["op"] == "ok")
+            eventually("writes succeed again", lambda: session.ask("kv put k v")["op"] == "ok")
             self.assertEqual(self.all_at_once(session, "kv put k v", 20_000), {"ok": 256})
 
-    def test_puts_that_timed_out_are_in_no_stale_reads_way(self):
+    def test_puts_that_timed_out_do_not_block_stale_reads(self):
         cluster = self.cluster(3)
         leader, others = cluster.leader(), cluster.followers()
         with Session([leader]) as session:
@@ -297,11 +297,11 @@ class Credits(Case):
             for _ in range(3):
                 codes = self.all_at_once(session, "kv put k v", 300)
                 self.assertLessEqual(set(codes), {"timeout", "no_leader", "overloaded"})
-            eventually("a read", lambda: session.ask("kv get k --stale")["op"] == "ok")
+            eventually("a stale read succeeds", lambda: session.ask("kv get k --stale")["op"] == "ok")
             self.assertEqual(self.all_at_once(session, "kv get k --stale", 20_000), {"ok": 256})
             for node in others:
                 node.resume()
-            eventually("it goes on", lambda: session.ask("kv put k v")["op"] == "ok")
+            eventually("writes succeed again", lambda: session.ask("kv put k v")["op"] == "ok")
             self.assertEqual(self.all_at_once(session, "kv put k v", 20_000), {"ok": 256})
 
 
@@ -319,10 +319,11 @@ class HungNodes(Case):
                 self.assertEqual(session.ask(f"kv put k {i}", timeout_ms=20_000)["op"], "ok")
                 self.assertEqual(session.ask("kv list --stale")["node"], other.number)
             hung.resume()
-            self.assertEqual(late.get(timeout=TIMEOUT)["node"], hung.number, "it was kept for it")
+            self.assertEqual(late.get(timeout=TIMEOUT)["node"], hung.number,
+                             "the pending request must stay with the hung node")
             self.assertEqual(session.ask("kv list --stale")["node"], other.number)
 
-    def test_plain_writes_keep_their_order_when_a_leader_wakes_that_hung(self):
+    def test_plain_writes_keep_their_order_when_a_hung_leader_resumes(self):
         cluster = self.cluster(3)
         hung, (asked, other) = cluster.leader(), cluster.followers()
         with subprocess.Popen(
@@ -343,7 +344,7 @@ class HungNodes(Case):
             put("first")
             others = {asked.number, other.number}
             eventually(
-                "another one leads",
+                "another node is the leader",
                 lambda: asked.ctl("cluster", "status", "--stale")[1]["result"]["leader"] in others,
             )
             put("second")
@@ -352,7 +353,7 @@ class HungNodes(Case):
         self.assertEqual([a["op"] for a in answers][1:], ["ok"], answers)
         self.assertEqual(cluster.ok("kv", "get", "ord")["value"], "second", answers)
 
-    def test_a_leader_that_hangs_holds_no_request_of_a_client_that_knows_other_nodes(self):
+    def test_a_hung_leader_does_not_block_a_client_with_other_addresses(self):
         cluster = self.cluster(3)
         hung = cluster.leader()
         with Session([hung, *cluster.followers()]) as session:
@@ -377,12 +378,12 @@ class HungNodes(Case):
             self.assertEqual(session.ask("kv get k")["op"], "ok")
 
 
-class Facts(Case):
-    def test_stale_reads_are_answered_without_a_quorum_and_say_how_old_they_are(self):
+class Status(Case):
+    def test_stale_reads_work_without_a_quorum_and_report_their_index(self):
         cluster = self.cluster(3)
         version = cluster.ok("kv", "put", "k", "old")["version"]
         last = cluster.followers()[0]
-        eventually("it is applied there", lambda: last.ctl("kv", "get", "k", "--stale")[0] == 0)
+        eventually("the follower has applied the write", lambda: last.ctl("kv", "get", "k", "--stale")[0] == 0)
         for node in cluster:
             if node is not last:
                 node.suspend()
@@ -393,7 +394,7 @@ class Facts(Case):
             self.assertEqual(last.ctl(*words, "--stale")[0], 0, words)
         self.assertNotEqual(last.ctl("kv", "get", "k", timeout=1)[0], 0)
 
-    def test_the_status_page_tells_the_truth_while_the_process_stands_still(self):
+    def test_the_status_page_is_correct_while_the_process_is_stopped(self):
         cluster = self.cluster(3)
         for i in range(5):
             cluster.ok("kv", "put", f"k{i}", "v")
@@ -401,7 +402,7 @@ class Facts(Case):
         cluster.ok("wait", "vm", "web", "--for=running")
         cluster.digests()
         status = cluster.ok("cluster", "status")
-        for node in cluster:  # all at once, or those that still run would miss the leader
+        for node in cluster:  # stop all first, or the running nodes would notice that the leader is silent
             node.process.send_signal(signal.SIGSTOP)
         for node in cluster:
             node.suspend()
@@ -414,32 +415,32 @@ class Facts(Case):
                 self.assertEqual(page.cluster, status["cluster_id"])
                 leads = node.number == status["leader"]
                 self.assertEqual(page.flags, (int(leads), 1, status["leader"], status["term"], 3))
-                facts = page.read()
+                status_values = page.read()
                 self.assertEqual(
-                    (facts.term, facts.leader, facts.role, facts.cluster_size),
+                    (status_values.term, status_values.leader, status_values.role, status_values.cluster_size),
                     (status["term"], status["leader"], "leader" if leads else "follower", 3),
                 )
-                self.assertEqual((facts.keys, facts.initialized), (5, 1))
-                self.assertEqual(facts.vms_by_phase[3], 1, "one VM is running")
-                self.assertGreaterEqual(facts.commit, facts.applied)
-                self.assertGreaterEqual(facts.applied, status["applied_index"])
-                self.assertGreaterEqual(facts.last, facts.commit)
+                self.assertEqual((status_values.keys, status_values.initialized), (5, 1))
+                self.assertEqual(status_values.vms_by_phase[3], 1, "one VM is running")
+                self.assertGreaterEqual(status_values.commit, status_values.applied)
+                self.assertGreaterEqual(status_values.applied, status["applied_index"])
+                self.assertGreaterEqual(status_values.last, status_values.commit)
 
     def test_the_status_page_is_never_torn_and_survives_a_restart(self):
         cluster = self.cluster(1)
         node = cluster[0]
         with StatusPage(node) as page, Session([node]) as session:
-            boxes = [session.send(["kv", "put", f"k{i}", "v"]) for i in range(200)]
+            pending = [session.send(["kv", "put", f"k{i}", "v"]) for i in range(200)]
             seen = []
             while not seen or seen[-1].keys < 200:
-                facts = page.read()
-                self.assertLessEqual(facts.applied, facts.commit)
-                self.assertLessEqual(facts.commit, facts.last)
-                seen.append(facts)
+                status_values = page.read()
+                self.assertLessEqual(status_values.applied, status_values.commit)
+                self.assertLessEqual(status_values.commit, status_values.last)
+                seen.append(status_values)
             for name in ("term", "commit", "applied", "keys"):
                 values = [getattr(f, name) for f in seen]
-                self.assertEqual(values, sorted(values), f"{name} went back")
-            self.assertTrue(all(b.get(timeout=TIMEOUT)["op"] == "ok" for b in boxes))
+                self.assertEqual(values, sorted(values), f"{name} decreased")
+            self.assertTrue(all(b.get(timeout=TIMEOUT)["op"] == "ok" for b in pending))
             old = page.pid
             node.kill()
             self.assertEqual(page.pid, old)
@@ -450,7 +451,7 @@ class Facts(Case):
                 lambda: page.pid == node.pid and page.read().keys == 200,
             )
 
-    def test_health_is_200_on_a_ready_member_and_says_what_is_missing_elsewhere(self):
+    def test_readyz_is_200_on_a_ready_node_and_otherwise_gives_reasons(self):
         cluster = self.cluster(3)
         for node in cluster:
             self.assertEqual(fetch(node.metrics, "/livez")[0], 200)
@@ -460,7 +461,7 @@ class Facts(Case):
         last, *others = cluster
         for node in others:
             node.suspend()
-        eventually("it is not ready", lambda: fetch(last.metrics, "/readyz")[0] == 503)
+        eventually("the node is not ready", lambda: fetch(last.metrics, "/readyz")[0] == 503)
         answer = json.loads(fetch(last.metrics, "/readyz")[1])
         self.assertIs(answer["ready"], False)
         self.assertTrue(any("leader" in reason for reason in answer["reasons"]), answer)

@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
-"""Three nodes as one: they form a cluster, and nothing that was acknowledged is lost whoever is
-killed.
-"""
+"""Tests that three nodes form one cluster, and that no acknowledged write is lost whichever nodes are killed."""
 import pathlib
 import re
 import sys
@@ -17,18 +15,18 @@ FAILOVER_SECONDS = 2  # from the death of a leader to the first write through an
 
 class Consensus(Case):
     def check(self, load, cluster):
-        """The history is linearizable, read through every node, and the states are equal."""
+        """Asserts that the history, read through every node, is linearizable and that all states are equal."""
         self.assertEqual(load.problems(cluster.running())[:10], [])
         digests = cluster.digests()
         self.assertEqual(len(digests), len(cluster.nodes))
         self.assertEqual(len(set(digests)), 1, digests)
 
     def progress(self, load, more=100):
-        """Waits until so many more writes were acknowledged."""
+        """Waits until `more` additional writes have been acknowledged."""
         goal = load.succeeded() + more
         eventually(lambda: f"{load.succeeded()} of {goal} writes", lambda: load.succeeded() >= goal)
 
-    def test_three_nodes_become_one_cluster_that_all_describe_alike(self):
+    def test_three_nodes_form_one_cluster_and_report_the_same_status(self):
         cluster = self.cluster(3)
         leader = cluster.leader().number
         seen = [n.ok("cluster", "status") for n in cluster]
@@ -42,7 +40,7 @@ class Consensus(Case):
         self.assertEqual(len({s["term"] for s in seen}), 1)
         self.assertEqual([n["id"] for n in cluster[1].ok("node", "list")["nodes"]], [1, 2, 3])
 
-    def test_every_node_takes_every_kv_command(self):
+    def test_every_node_accepts_every_kv_command(self):
         cluster = self.cluster(3)
         for writer in cluster:
             key = f"from{writer.number}"
@@ -64,24 +62,24 @@ class Consensus(Case):
                 self.assertEqual(reader.ctl("kv", "get", f"from{writer.number}")[0], 3)
         self.assertEqual(len(set(cluster.digests())), 1)
 
-    def test_a_leader_that_hangs_holds_no_request_and_is_shown_as_unreachable(self):
+    def test_a_hung_leader_blocks_no_request_and_is_shown_as_unreachable(self):
         cluster = self.cluster(3)
         hung = cluster.leader()
         asked, _ = cluster.followers()
         hung.suspend()
         self.addCleanup(hung.resume)
-        # Passed on to the one that hangs. Its connections end after some seconds, which is too late.
+        # The put is forwarded to the hung leader. It must be answered before the connection to it times out.
         code, answer = asked.ctl("kv", "put", "a", "1", timeout=30)
         self.assertIn((code, answer.get("error", {}).get("code")), [(0, None), (7, "leadership_lost")])
         states = lambda: {  # noqa: E731
             n["id"]: n["state"] for n in asked.ok("cluster", "status")["nodes"]
         }
-        eventually("it is shown", lambda: states()[hung.number] == "unreachable")
+        eventually("the hung node is shown as unreachable", lambda: states()[hung.number] == "unreachable")
         self.assertEqual(states()[asked.number], "ready")
         hung.resume()
-        eventually("it is back", lambda: states()[hung.number] == "ready")
+        eventually("the node is ready again", lambda: states()[hung.number] == "ready")
 
-    def test_killed_leaders_lose_no_acknowledged_write_and_writes_go_on(self):
+    def test_killing_leaders_loses_no_acknowledged_write_and_writes_resume(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
         pauses = []
@@ -90,17 +88,17 @@ class Consensus(Case):
             victim = cluster.leader()
             killed = time.monotonic()
             victim.kill()
-            eventually("writes go on", lambda at=killed: load.pause_after(at))
+            eventually("writes succeed", lambda at=killed: load.pause_after(at))
             pauses.append(load.pause_after(killed))
             self.progress(load)
             victim.start()
-            eventually("the killed node is back", victim.is_ready)
+            eventually("the killed node is ready again", victim.is_ready)
         self.progress(load)
         self.check(load.stop(), cluster)
         self.assertLessEqual(max(pauses), FAILOVER_SECONDS, pauses)
 
     @full
-    def test_a_killed_follower_disturbs_nobody_and_comes_back_with_its_data(self):
+    def test_a_killed_follower_causes_no_election_and_restarts_with_its_data(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
         self.progress(load)
@@ -110,7 +108,7 @@ class Consensus(Case):
         self.progress(load)
         started = victim.start().ready
         self.assertGreater(started["last_index"], 1, "the node came back empty")
-        eventually("the killed node is back", victim.is_ready)
+        eventually("the killed node is ready again", victim.is_ready)
         self.progress(load)
         self.check(load.stop(), cluster)
         self.assertEqual(
@@ -152,23 +150,23 @@ class Consensus(Case):
         self.assertEqual(present & {k for k, op in outcomes.items() if op == "fail"}, set())
         self.assertEqual(len(set(cluster.digests())), 1)
 
-    def test_a_leader_that_hangs_is_replaced_and_does_not_answer_old_values_when_it_wakes(self):
+    def test_a_hung_leader_is_replaced_and_returns_no_stale_value_when_it_resumes(self):
         cluster = self.cluster(3)
         cluster.ok("kv", "put", "color", "old")
         hung = cluster.leader()
         others = cluster.followers()
         hung.suspend()
         eventually(
-            "the others have a leader and take a write",
+            "the other nodes elect a leader and accept a write",
             lambda: ctl(others, "kv", "put", "color", "new", timeout=2)[0] == 0,
         )
         hung.resume()
-        # Whatever it still believes itself to be: a linearizable read is the new value or an error.
+        # Even if the node still considers itself the leader, a linearizable read returns the new value or an error.
         for _ in range(20):
             code, answer = hung.ctl("kv", "get", "color", timeout=2)
             if code == 0:
                 self.assertEqual(answer["result"]["value"], "new")
-        eventually("the node that hung follows", hung.is_ready)
+        eventually("the resumed node is ready", hung.is_ready)
         self.assertEqual(hung.ok("kv", "get", "color")["value"], "new")
         self.assertEqual(len(set(cluster.digests())), 1)
 
@@ -181,17 +179,17 @@ class Consensus(Case):
         code, seconds = leader.terminate()
         self.assertEqual(code, 0)
         self.assertLess(seconds, 10)
-        eventually("writes go on", lambda: load.pause_after(stopped))
+        eventually("writes succeed", lambda: load.pause_after(stopped))
         self.assertLessEqual(load.pause_after(stopped), FAILOVER_SECONDS)
         self.assertIsNot(cluster.leader(), leader)
         self.assertNotIn("fatal", leader.log())
         leader.start()
-        eventually("it is back", leader.is_ready)
+        eventually("the node is ready again", leader.is_ready)
         self.progress(load)
         self.check(load.stop(), cluster)
 
     @full
-    def test_a_second_signal_ends_a_node_at_once_and_loses_nothing(self):
+    def test_a_second_signal_stops_a_node_immediately_and_loses_nothing(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
         self.progress(load)
@@ -200,30 +198,30 @@ class Consensus(Case):
         leader.process.terminate()
         self.assertEqual(leader.process.wait(10), 0)
         leader.start()
-        eventually("it is back", leader.is_ready)
+        eventually("the node is ready again", leader.is_ready)
         self.progress(load)
         self.check(load.stop(), cluster)
 
-    def test_a_cluster_of_one_takes_writes_and_keeps_them_over_kill_and_stop(self):
+    def test_a_single_node_keeps_writes_across_kill_and_stop(self):
         cluster = self.cluster(1)
         node = cluster[0]
         versions = [node.ok("kv", "put", "k", "1")["version"]]
         node.kill()
         node.start()
-        eventually("it leads again", node.is_ready)
+        eventually("the node is the leader again", node.is_ready)
         versions.append(node.ok("kv", "get", "k")["version"])
         self.assertEqual(node.terminate()[0], 0)
         node.start()
-        eventually("it leads again", node.is_ready)
+        eventually("the node is the leader again", node.is_ready)
         versions.append(node.ok("kv", "get", "k")["version"])
         self.assertEqual(len(set(versions)), 1)
 
-    def test_without_a_quorum_a_node_is_live_but_not_ready_and_says_why(self):
+    def test_without_a_quorum_a_node_is_live_but_not_ready_and_reports_why(self):
         cluster = self.cluster(3)
         last, *others = cluster
         for node in others:
             node.kill()
-        eventually("it is not ready", lambda: fetch(last.metrics, "/readyz")[0] == 503)
+        eventually("the node is not ready", lambda: fetch(last.metrics, "/readyz")[0] == 503)
         status, body = fetch(last.metrics, "/readyz")
         self.assertEqual(status, 503)
         self.assertIn("leader", body)
@@ -236,7 +234,7 @@ class Consensus(Case):
         return sum(float(v) for v in re.findall(rf"^{name}(?:{{.*}})? (.*)$", text, re.M))
 
     def waits_per_entry(self, node, work):
-        """Syncs that an entry waited for, on average over the entries that `work` writes."""
+        """Returns the average number of syncs that each entry written by `work` waited for."""
         names = [f"blixard_wal_{n}_total" for n in ("sync_waits", "records")]
         before = [self.sum_of(node, n) for n in names]
         work()
@@ -244,7 +242,7 @@ class Consensus(Case):
         self.assertGreaterEqual(entries, 20)
         return waits / entries
 
-    def test_a_leader_that_was_paused_does_not_answer_from_a_lease_that_ran_out(self):
+    def test_a_paused_leader_does_not_serve_reads_from_an_expired_lease(self):
         cluster = self.cluster(3, "--reads", "lease")
         old = cluster.leader()
         old.ok("kv", "put", "k", "old")
@@ -261,14 +259,14 @@ class Consensus(Case):
         answers = []
         asking = threading.Thread(target=lambda: answers.append(old.ctl("kv", "get", "k")))
         asking.start()
-        time.sleep(0.5)  # the question waits in the socket of the paused node
+        time.sleep(0.5)  # let the read reach the socket of the paused node
         old.resume()
         asking.join()
         code, answer = answers[0]
         self.assertTrue(code != 0 or answer["result"]["value"] == "new", answer)
-        eventually("it follows", lambda: cluster.leader() is not old)
+        eventually("the old leader is a follower", lambda: cluster.leader() is not old)
 
-    def test_lease_reads_do_not_depend_on_what_the_other_nodes_are_configured_to(self):
+    def test_lease_reads_do_not_depend_on_the_configuration_of_other_nodes(self):
         cluster = self.cluster(3)
         one = cluster.followers()[0]
         one.kill()
@@ -276,14 +274,14 @@ class Consensus(Case):
         one.start()
         cluster.wait_ready()
         cluster.ok("cluster", "transfer", str(one.number))
-        eventually("it leads", lambda: cluster.leader() is one)
+        eventually("the node is the leader", lambda: cluster.leader() is one)
         one.ok("kv", "put", "k", "v")
 
         def by_lease():
             self.assertEqual(one.ok("kv", "get", "k")["value"], "v")
             return self.sum_of(one, 'blixard_raft_reads_total{kind="lease"}') > 0
 
-        eventually("the others promise although they do not read so", by_lease)
+        eventually("the followers grant a lease although they do not use lease reads", by_lease)
 
     def test_an_entry_waits_for_one_sync_on_idle_disks(self):
         cluster = self.cluster(3)
@@ -293,10 +291,10 @@ class Consensus(Case):
             for i in range(20):
                 leader.ok("kv", "put", f"k{i}", "v")
 
-        # Something of the node's own may be synced meanwhile; a second one per entry would be 2.
+        # Allow for the node's own occasional entries. A second sync per entry would give 2.
         self.assertAlmostEqual(self.waits_per_entry(leader, one_by_one), 1.0, delta=0.3)
 
-    def test_what_is_on_its_way_to_each_follower_is_shown(self):
+    def test_status_shows_the_replication_window_of_each_follower(self):
         cluster = self.cluster(3)
         leader = cluster.leader()
         code, out, err = run("bench", "kv", "--connect", leader.address, "--clients", "16",

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Data directories that are put back from a copy: one of them, all of them, and one that is started
-beside its original."""
+"""Tests data directories that are restored from a file copy: on one node, on all nodes, and while the original is still
+running.
+"""
 import pathlib
 import shutil
 import subprocess
@@ -13,13 +14,13 @@ from wire import ClientFlood  # noqa: E402
 
 class Copies(Case):
     def copy(self, node, name="copy"):
-        """As a backup makes it, beside the others of this test."""
+        """Copies the node's data directory, as a file backup would, and returns the path of the copy."""
         target = self.directory / f"{name}{node.number}"
         subprocess.run(["cp", "-a", str(node.data), str(target)], check=True)
         return target
 
     @staticmethod
-    def put_back(node, copy):
+    def restore(node, copy):
         shutil.rmtree(node.data)
         copy.rename(node.data)
 
@@ -28,7 +29,7 @@ class Copies(Case):
         status = node.ok("cluster", "status", "--stale")
         return next(n["state"] for n in status["nodes"] if n["id"] == node.number) == "recovering"
 
-    def test_one_that_is_put_back_does_not_vote_away_what_it_had_acknowledged(self):
+    def test_a_restored_node_does_not_help_to_lose_a_write_that_it_acknowledged(self):
         cluster = self.cluster(3)
         first, second, third = cluster
         third.terminate()
@@ -36,30 +37,31 @@ class Copies(Case):
         third.start()
         cluster.wait_voters()
         second.terminate()
-        eventually("two are enough", lambda: first.ctl("kv", "put", "paid", "100")[0] == 0)
+        eventually("two nodes commit a write", lambda: first.ctl("kv", "put", "paid", "100")[0] == 0)
         third.terminate()
-        self.put_back(third, copy)
+        self.restore(third, copy)
         first.terminate()
-        # Neither of these two has it. Together they are a majority.
+        # These two nodes form a majority, but neither has the write.
         second.start()
         third.start()
         self.assertTrue(third.ready["recovering"])
         self.assertIn("is a copy of this node's data directory", third.log())
-        eventually("they are connected", lambda: "connected to node 3" in second.log())
-        self.assertNotEqual(third.ctl("kv", "get", "paid", timeout=5)[0], 3, "it is not there")
+        eventually("nodes 2 and 3 are connected", lambda: "connected to node 3" in second.log())
+        self.assertNotEqual(third.ctl("kv", "get", "paid", timeout=5)[0], 3,
+                            "the acknowledged key was reported as missing")
         self.assertTrue(self.is_recovering(third))
         first.start()
         cluster.wait_ready().wait_voters()
         for node in cluster:
             self.assertEqual(node.ok("kv", "get", "paid")["value"], "100")
         self.assertFalse(self.is_recovering(third))
-        # From here on it is an original like any other.
+        # From now on, the directory is no longer treated as a copy.
         third.terminate()
         third.start()
         self.assertFalse(third.ready["recovering"])
 
     @full
-    def test_a_whole_cluster_goes_on_with_what_its_copies_have(self):
+    def test_a_whole_cluster_can_restart_from_copies(self):
         cluster = self.cluster(3)
         cluster.ok("kv", "put", "kept", "1")
         for node in cluster:
@@ -72,7 +74,7 @@ class Copies(Case):
         for node in cluster:
             node.kill()
         for node, copy in zip(cluster, copies):
-            self.put_back(node, copy)
+            self.restore(node, copy)
             node.start()
         cluster.wait_ready().wait_voters()
         self.assertEqual(cluster.ok("kv", "get", "kept")["value"], "1")
@@ -87,7 +89,7 @@ class Copies(Case):
         self.assertEqual(cluster.ok("kv", "get", "next")["value"], "1")
 
     @full
-    def test_a_lone_node_goes_on_with_its_copy_wherever_it_is(self):
+    def test_a_single_node_can_restart_from_a_copy_at_another_path_and_address(self):
         cluster = self.cluster(1)
         node = cluster[0]
         node.ok("kv", "put", "kept", "1")
@@ -100,7 +102,7 @@ class Copies(Case):
         self.assertEqual(node.ok("kv", "get", "kept")["value"], "1")
         self.assertIn("is the only member, so it continues", node.log())
 
-    def refuses_to_run_beside(self, original, copy, *flags):
+    def assert_duplicate_exits(self, original, copy, *flags):
         twin = Node(self.directory / "twin", original.number, original.flags, original.env)
         twin.data.parent.mkdir()
         copy.rename(twin.data)
@@ -108,30 +110,30 @@ class Copies(Case):
         with self.assertRaises(Exited) as exited:
             twin.start(*flags)
         self.assertEqual((exited.exception.code, exited.exception.fatal["code"]), (6, 6))
-        said = exited.exception.fatal["error"]
-        self.assertIn(f"node {original.number} runs already, at {original.address}", said)
+        message = exited.exception.fatal["error"]
+        self.assertIn(f"node {original.number} runs already, at {original.address}", message)
 
-    def test_a_copy_that_is_started_beside_its_original_ends_and_names_it(self):
+    def test_a_copy_started_while_its_original_runs_exits_and_names_it(self):
         cluster = self.cluster(3)
         third = cluster[2]
-        self.refuses_to_run_beside(third, self.copy(third))
+        self.assert_duplicate_exits(third, self.copy(third))
         self.assertTrue(third.is_running())
         third.ok("kv", "put", "k", "v")
         self.assertFalse(self.is_recovering(third))
 
-    def test_a_copy_of_a_lone_node_ends_beside_it_too(self):
+    def test_a_copy_of_a_running_single_node_exits_too(self):
         cluster = self.cluster(1)
-        self.refuses_to_run_beside(cluster[0], self.copy(cluster[0]))
+        self.assert_duplicate_exits(cluster[0], self.copy(cluster[0]))
         cluster[0].ok("kv", "put", "k", "v")
 
-    def test_a_copy_that_is_to_be_reached_where_its_original_is_ends_too(self):
+    def test_a_copy_that_advertises_the_address_of_its_original_exits_too(self):
         third = self.cluster(3)[2]
-        self.refuses_to_run_beside(third, self.copy(third), "--advertise", third.address)
+        self.assert_duplicate_exits(third, self.copy(third), "--advertise", third.address)
 
-    def test_an_original_without_a_place_for_another_client_is_found_all_the_same(self):
+    def test_an_original_with_no_free_client_slot_is_still_detected(self):
         node = self.cluster(1)[0]
         with ClientFlood(node, self.directory):
-            self.refuses_to_run_beside(node, self.copy(node))
+            self.assert_duplicate_exits(node, self.copy(node))
 
 
 if __name__ == "__main__":

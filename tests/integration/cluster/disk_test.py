@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Disks of a living cluster that fill up or fail: who has no disk steps back, nothing that was
-acknowledged is lost, and the others serve.
+"""Tests disks that fill up or fail in a running cluster. The affected node gives up leadership, no acknowledged write
+is lost, and the other nodes keep serving.
 """
 import os
 import pathlib
@@ -27,7 +27,8 @@ class Disk(Case):
         self.assertEqual((len(digests), len(set(digests))), (len(cluster.nodes), 1), digests)
 
     def with_small_disk(self, number, size="24m"):
-        """Three nodes; the data of one of them is on a file system of its own."""
+        """Starts three nodes, with the data of node `number` on a small file system. Returns the cluster and its path.
+        """
         path = mount(self, size)
         (path / "data").mkdir()
         (self.directory / f"node{number}").symlink_to(path / "data")
@@ -42,12 +43,12 @@ class Disk(Case):
         ballast = [path / f"empty{i}" for i in range(os.statvfs(path).f_favail - 8)]
         for file in ballast:
             file.touch()
-        eventually("the cluster knows", lambda: self.state_of(node, node) == "disk_full")
+        eventually("the node's state reflects its disk", lambda: self.state_of(node, node) == "disk_full")
         for file in ballast:
             file.unlink()
-        eventually("it has room again", lambda: self.state_of(node, node) == "ready")
+        eventually("the node has free space again", lambda: self.state_of(node, node) == "ready")
 
-    def leads(self, cluster, node):
+    def make_leader(self, cluster, node):
         cluster.ok("cluster", "transfer", str(node.number))
         eventually(f"node {node.number} leads", lambda: cluster.leader() is node)
 
@@ -55,30 +56,30 @@ class Disk(Case):
         nodes = asked.ok("node", "list")["nodes"]
         return next(n["state"] for n in nodes if n["id"] == node.number)
 
-    def fills_up_while_it_leads(self, cluster, node, fill_it, make_space):
+    def check_full_disk_on_leader(self, cluster, node, fill_disk, make_space):
         others = [n for n in cluster if n is not node]
         node.ok("kv", "put", "color", "old")
-        self.leads(cluster, node)
+        self.make_leader(cluster, node)
         load = Workload(cluster)
         self.progress(load)
-        fill_it()
-        eventually("another leads", lambda: cluster.leader() is not node)
+        fill_disk()
+        eventually("another node is the leader", lambda: cluster.leader() is not node)
         self.progress(load, 2000)
         self.assertTrue(node.is_running())
         self.assertIn("the disk is full", node.log())
-        # It answers: writes by way of the leader, reads as new as anybody's.
+        # The node still serves clients: it forwards writes to the leader, and its reads are up to date.
         self.assertEqual(ctl(others, "kv", "put", "color", "new")[0], 0)
         self.assertEqual(node.ok("kv", "get", "color")["value"], "new")
         node.ok("kv", "put", "through", f"node {node.number}")
-        eventually("the cluster knows", lambda: self.state_of(node, others[0]) == "disk_full")
+        eventually("the node's state reflects its disk", lambda: self.state_of(node, others[0]) == "disk_full")
         vm = ("vm", "create", "here", "--node", str(node.number))
         self.assertIn("has a full disk", str(ctl(others, *vm)[1]))
         make_space()
-        eventually("it says so", lambda: "the disk has space again" in node.log())
-        eventually("the cluster knows", lambda: self.state_of(node, others[0]) == "ready")
-        eventually("it is ready", node.is_ready)
+        eventually("the node logs that it has space again", lambda: "the disk has space again" in node.log())
+        eventually("the node's state reflects its disk", lambda: self.state_of(node, others[0]) == "ready")
+        eventually("the node is ready", node.is_ready)
         self.progress(load)
-        self.leads(cluster, node)
+        self.make_leader(cluster, node)
         self.progress(load)
         self.check(load, cluster)
 
@@ -86,18 +87,18 @@ class Disk(Case):
         cluster, path = self.with_small_disk(1)
         ballast = path / "ballast"
 
-        def fill_it():
+        def fill_disk():
             fill(path)
-            status, why = fetch(cluster[0].metrics, "/readyz")
+            status, body = fetch(cluster[0].metrics, "/readyz")
             self.assertEqual(status, 503)
-            self.assertIn("cannot be written", why)
+            self.assertIn("cannot be written", body)
 
-        self.fills_up_while_it_leads(
-            cluster, cluster[0], fill_it, lambda: os.truncate(ballast, 0)
+        self.check_full_disk_on_leader(
+            cluster, cluster[0], fill_disk, lambda: os.truncate(ballast, 0)
         )
 
     @full
-    def test_the_same_where_only_the_writes_of_the_log_find_no_space(self):
+    def test_a_leader_also_recovers_when_only_log_writes_fail_with_enospc(self):
         disk = FailingDisk(self)
         cluster = self.cluster(3, *FLAGS)
         node = cluster.followers()[0]
@@ -105,14 +106,14 @@ class Disk(Case):
         node.env = disk.env
         node.start()
         cluster.wait_ready()
-        self.fills_up_while_it_leads(
+        self.check_full_disk_on_leader(
             cluster, node, lambda: disk.begin("full"), lambda: disk.end("full")
         )
 
     @full
-    def test_a_full_follower_disturbs_nobody_also_when_it_is_killed(self):
+    def test_a_full_follower_does_not_disturb_the_cluster_even_when_killed(self):
         cluster, path = self.with_small_disk(2)
-        self.leads(cluster, cluster[0])
+        self.make_leader(cluster, cluster[0])
         load = Workload(cluster)
         self.progress(load)
         ballast = fill(path)
@@ -128,13 +129,13 @@ class Disk(Case):
 
     @full
     def test_when_all_disks_are_full_commands_are_refused_and_nothing_is_lost(self):
-        path = mount(self, "48m")  # a node is ready again with 16 MiB
+        path = mount(self, "48m")  # a node needs 16 MiB free to become ready again
         self.directory, outside = path, self.directory
         self.addCleanup(setattr, self, "directory", outside)
         cluster = self.cluster(3, *FLAGS)
         outcomes = {}
 
-        def value(i):  # takes space in a snapshot, too
+        def value(i):  # random, so that it also takes up space in a compressed snapshot
             return random.Random(i).randbytes(10_000).hex()
 
         def put(i):
@@ -153,7 +154,7 @@ class Disk(Case):
             self.assertTrue(node.is_running())
             self.assertEqual(node.ok("kv", "get", "k000", "--stale")["value"], value(0))
         os.truncate(ballast, 0)
-        eventually("writes go on", lambda: put(999) == "ok")
+        eventually("writes succeed", lambda: put(999) == "ok")
         cluster.wait_ready()
         for node in cluster:
             node.kill()
@@ -181,11 +182,11 @@ class Disk(Case):
         while written() < 3 * size:
             code, out, err = run("bench", "kv", "--connect", where, "--seconds", "1", *load)
             self.assertEqual(code, 0, out + err)
-        # A log that grows faster than snapshots are made may stop for an instant.
-        eventually("writes go on", lambda: cluster.ctl("kv", "put", "after", "all")[0] == 0)
+        # If the log grows faster than snapshots can compact it, writes may stall briefly.
+        eventually("writes succeed", lambda: cluster.ctl("kv", "put", "after", "all")[0] == 0)
         self.assertEqual(len(set(cluster.digests())), 1)
 
-    def test_a_failed_sync_ends_the_node_at_once_with_12_and_the_others_go_on(self):
+    def test_a_failed_sync_exits_12_immediately_and_the_other_nodes_continue(self):
         disk = FailingDisk(self)
         cluster = self.cluster(3, *FLAGS)
         load = Workload(cluster)
@@ -197,7 +198,7 @@ class Disk(Case):
             victim.start()
             cluster.wait_ready()
             if leads:
-                self.leads(cluster, victim)
+                self.make_leader(cluster, victim)
             disk.begin("sync")
             fatal = victim.next_event()
             self.assertEqual((fatal["event"], fatal["code"]), ("fatal", 12))

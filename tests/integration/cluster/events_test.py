@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Events between real processes: who did what, the same on each node, and followed while nodes die."""
+"""Tests the event log on real nodes: events name their user, are the same on every node, and can be followed while
+nodes fail.
+"""
 import json
 import pathlib
 import subprocess
@@ -8,15 +10,15 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import permissions_test  # noqa: E402
 from harness import BIN, environment, eventually, main, run  # noqa: E402
-from permissions_test import NOT_ALLOWED, Person  # noqa: E402
+from permissions_test import NOT_ALLOWED, User  # noqa: E402
 from tls_test import TlsCase  # noqa: E402
 
 
 class Events(TlsCase):
     locked, person = permissions_test.Locked.locked, permissions_test.Locked.person
 
-    def follow(self, who: Person, nodes, name):
-        """The process, and a function for the events that it has printed."""
+    def follow(self, who: User, nodes, name):
+        """Starts `event follow`. Returns the process and a function that returns the events printed so far."""
         path = self.directory / name
         with path.open("w") as out:
             process = subprocess.Popen(
@@ -26,16 +28,16 @@ class Events(TlsCase):
         self.addCleanup(process.kill)
         return process, lambda: [json.loads(line) for line in path.read_text().split("\n")[:-1]]
 
-    def comes(self, flags):
+    def wait_for_events(self, flags):
         return eventually(f"an event of {flags}", lambda: self.root.ok(f"event list {flags}")["events"])
 
-    def test_who_did_what_is_the_same_on_each_node_and_is_followed_through_the_loss_of_one(self):
+    def test_events_name_their_user_match_on_all_nodes_and_are_followed_across_a_node_failure(self):
         nodes = self.locked(3)
         nodes.wait_voters()
         alice, bob = self.person("alice", "operator --tenant shop"), self.person("bob", "viewer --tenant shop")
         carol = self.person("carol", "admin --tenant *")
-        _, all_heard = self.follow(carol, [nodes[2], nodes[0], nodes[1]], "all")
-        bobs, bob_heard = self.follow(bob, [nodes[0]], "bob")
+        _, all_events = self.follow(carol, [nodes[2], nodes[0], nodes[1]], "all")
+        bob_follow, bob_events = self.follow(bob, [nodes[0]], "bob")
 
         carol.ok("vm create web --tenant shop --memory 32M --node 1 --command cat")
         carol.ok("wait vm web --tenant shop")
@@ -46,46 +48,47 @@ class Events(TlsCase):
             ["bob", "vm.delete", "shop", "web", "permission_denied",
              "shop/web: refused to delete it: bob is viewer in shop, and that takes an operator"])
 
-        # Reads that matter, and what the door refuses.
+        # Sensitive reads are recorded too, and so are requests that the authenticator rejects.
         run("ctl", "--connect", nodes[1].address, "vm", "console", "web", "--tenant", "shop", stdin="hush\n\x1d",
             env=carol.env)
         carol.ok(f"cluster backup {self.directory}/backup", at=nodes[1])
         alice.fails(NOT_ALLOWED, "cluster remove 3")
-        self.assertEqual([(e["who"], e["node"]) for e in self.comes("--kind vm.console")], [("carol", 1)])
-        self.assertEqual([e["who"] for e in self.comes("--kind cluster.backup")], ["carol"])
-        self.assertEqual([e["text"] for e in self.comes("--kind node.remove --by alice")],
+        self.assertEqual([(e["who"], e["node"]) for e in self.wait_for_events("--kind vm.console")], [("carol", 1)])
+        self.assertEqual([e["who"] for e in self.wait_for_events("--kind cluster.backup")], ["carol"])
+        self.assertEqual([e["text"] for e in self.wait_for_events("--kind node.remove --by alice")],
                          ["node 3: refused to remove it: not allowed"])
         bob.fails(NOT_ALLOWED, "snapshot create web@before --tenant shop")
-        self.assertEqual([(e["who"], e["tenant"], e["text"]) for e in self.comes("--kind snapshot")],
+        self.assertEqual([(e["who"], e["tenant"], e["text"]) for e in self.wait_for_events("--kind snapshot")],
                          [("bob", "shop", "snapshot shop/web@before: refused to take it of VM web: not allowed")])
 
-        # A script waits for what it has not seen.
-        place = alice.ok("event list")["next"]
-        self.assertEqual(alice.ok(f"event list --after {place} --wait 0.2 --kind vm.stop")["events"], [])
+        # A script can wait for events after the last one that it has seen.
+        position = alice.ok("event list")["next"]
+        self.assertEqual(alice.ok(f"event list --after {position} --wait 0.2 --kind vm.stop")["events"], [])
         alice.ok("vm stop web --tenant shop --force")
-        [stopped] = alice.ok(f"event list --after {place} --wait 60 --kind vm.stopped", at=nodes[1])["events"]
+        [stopped] = alice.ok(f"event list --after {position} --wait 60 --kind vm.stopped", at=nodes[1])["events"]
         self.assertRegex(run("ctl", "--connect", nodes[0].address, "vm", "show", "web", "--tenant", "shop",
                              env=bob.env)[1], r"told to stop at once \(by alice\)")
 
-        eventually("bob hears it", lambda: stopped in bob_heard())
+        eventually("bob receives the event", lambda: stopped in bob_events())
         self.root.ok("access revoke bob")
-        self.assertEqual(bobs.wait(60), NOT_ALLOWED)
-        self.assertEqual({e["tenant"] for e in bob_heard()[:-1]}, {"shop"})
+        self.assertEqual(bob_follow.wait(60), NOT_ALLOWED)
+        self.assertEqual({e["tenant"] for e in bob_events()[:-1]}, {"shop"})
 
-        eventually("carol hears it", lambda: any(e["kind"] == "access.revoke" and e["name"] == "bob"
-                                                 for e in all_heard()))
+        eventually("carol receives the event", lambda: any(e["kind"] == "access.revoke" and e["name"] == "bob"
+                                                           for e in all_events()))
         nodes[2].kill()
         nodes.leader()
         eventually("node 3 is removed", lambda: carol.ctl("cluster remove 3")[0] in (0, 3))
-        self.assertEqual(self.comes("--kind node.remove --by carol")[0]["text"], "node 3: removed from the cluster")
+        self.assertEqual(self.wait_for_events("--kind node.remove --by carol")[0]["text"],
+                         "node 3: removed from the cluster")
         nodes[1].terminate()
         nodes[1].start()
 
         def lists():
             return [carol.ctl("event list --from 0 --stale", at=n)[1].get("result", {}).get("events")
                     for n in nodes.running()]
-        eventually(lambda: f"all have {all_heard()}, not {lists()}", lambda: lists() == [all_heard()] * 2)
-        self.assertNotIn("hush", json.dumps(all_heard()))
+        eventually(lambda: f"all have {all_events()}, not {lists()}", lambda: lists() == [all_events()] * 2)
+        self.assertNotIn("hush", json.dumps(all_events()))
 
 
 if __name__ == "__main__":

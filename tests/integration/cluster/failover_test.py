@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""May one host fail: what the cluster says of a host is what happens when that host dies."""
+"""Tests that the cluster's prediction for the failure of one node matches what happens when that node dies."""
 import os
 import pathlib
 import re
@@ -10,7 +10,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, eventually, fetch, main, run  # noqa: E402
 
 
-class OneHost(Case):
+class OneNodeFails(Case):
     def create(self, name, vcpus, *flags):
         self.nodes.ok("vm", "create", name, "--command", "sleep 600", "--vcpus", str(vcpus), *flags)
         return self.nodes.ok("wait", "vm", name)
@@ -22,7 +22,7 @@ class OneHost(Case):
         page = fetch(self.nodes[0].metrics, "/metrics")[1]
         return re.search(r"^blixard_vms_without_reserve\S* (\S+)$", page, re.M)[1]
 
-    def test_those_who_matter_most_start_in_their_order_and_those_who_were_named_wait(self):
+    def test_vms_fail_over_by_priority_and_dependency_and_those_predicted_to_wait_do(self):
         self.nodes = self.cluster(
             3,
             each=(
@@ -31,7 +31,7 @@ class OneHost(Case):
                 ["--vcpus", "64", "--label", "zone=a", "--name", "big"],
             ),
         )
-        eventually("the level has risen", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         self.create("batch", 2, "--priority", "100")
         self.create("db", 2, "--priority", "800")
         self.create("web", 2, "--priority", "900", "--after", "db")
@@ -43,8 +43,8 @@ class OneHost(Case):
         self.assertEqual([(h["ok"], h["majority"]) for h in hosts], [(True, True)] * 2 + [(False, True)])
         eventually("the metric counts batch", lambda: self.without_reserve() == "1")
         plan = self.nodes.ok("cluster", "plan", "--fail", "big")
-        foreseen = {vm["name"]: vm["to"] for vm in plan["vms"]}
-        self.assertEqual(foreseen, {"batch": 0, "web": 1, "db": 2})
+        predicted = {vm["name"]: vm["to"] for vm in plan["vms"]}
+        self.assertEqual(predicted, {"batch": 0, "web": 1, "db": 2})
         self.assertTrue(self.nodes.ok("cluster", "plan", "--fail", "3", "--add", "vcpus=2,memory=1G")["ok"])
         self.assertFalse(self.nodes.ok("cluster", "plan", "--fail", "3", "--drain", "1")["majority"])
         self.assertEqual(self.nodes.ctl("cluster", "plan", "--fail", "9")[0], 3)
@@ -54,12 +54,12 @@ class OneHost(Case):
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
 
-        def is_as_foreseen():
+        def is_as_predicted():
             code, answer = self.nodes.ctl("vm", "list")
             now = {vm["name"]: (vm["node"], vm["phase"]) for vm in answer["result"]["vms"]} if code == 0 else {}
-            return now == {name: (node, "running" if node else "pending") for name, node in foreseen.items()}
+            return now == {name: (node, "running" if node else "pending") for name, node in predicted.items()}
 
-        eventually(lambda: f"the VMs are at {foreseen}: {self.vms()}", is_as_foreseen)
+        eventually(lambda: f"the VMs are at {predicted}: {self.vms()}", is_as_predicted)
         web, db = (self.nodes.ok("vm", "show", name) for name in ("web", "db"))
         self.assertEqual(web["after"], ["db"])
         self.assertIn("waiting until VM 'db' runs", [event["text"] for event in web["events"]])

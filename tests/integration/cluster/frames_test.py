@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
-"""The hot paths are on in running nodes: what their counters say after real requests.
+"""Uses the counters of running nodes to check that real requests take the optimised frame paths.
 
-Claims about counts, never about time. Each looks at differences between two readings, so that what
-a start costs does not matter.
+The tests assert counts, never times. Each compares two readings, so that startup costs do not matter.
 """
 import pathlib
 import sys
@@ -15,7 +14,7 @@ PUTS = 400
 
 
 def counters(node):
-    """Every metric of a node, summed over its labels."""
+    """Returns every metric of a node, summed over its labels."""
     status, text = fetch(node.metrics, "/metrics")
     assert status == 200, text
     out = {}
@@ -29,8 +28,8 @@ def counters(node):
 
 
 class HotPaths(Case):
-    def change(self, nodes, act):
-        """What each counter of each node rose by while `act` ran."""
+    def counter_increases(self, nodes, act):
+        """Returns, for each node, how much each counter increased while `act` ran."""
         before = [counters(n) for n in nodes]
         act()
         after = [counters(n) for n in nodes]
@@ -46,20 +45,20 @@ class HotPaths(Case):
         cluster.wait_voters()
         leader, follower = cluster.leader(), cluster.followers()[0]
         nodes = [leader, *cluster.followers()]
-        self.put(follower, PUTS)  # the pools have what they need
-        rose = self.change(nodes, lambda: self.put(follower, PUTS))
+        self.put(follower, PUTS)  # warm up the pools
+        increases = self.counter_increases(nodes, lambda: self.put(follower, PUTS))
         self.assertEqual(cluster.leader(), leader)
-        self.assertGreaterEqual(rose[1]["blixard_router_forwarded_total"], PUTS)
-        for node, c in zip(nodes, rose):
+        self.assertGreaterEqual(increases[1]["blixard_router_forwarded_total"], PUTS)
+        for node, c in zip(nodes, increases):
             frames = c["blixard_router_received_total"] + c["blixard_router_sent_total"]
             self.assertGreater(frames, PUTS, node.number)
-            # Not one per fifty frames: a scrape, a timer or a wait may need some that were not there.
+            # Allow one allocation per fifty frames: a scrape, a timer or a wait may need extra blocks.
             self.assertLess(c["blixard_pool_block_allocations_total"], frames / 50, node.number)
-            # The client's encoding is the one; what rises is what nodes propose of their own.
+            # Only the client encodes its commands. Any increase comes from the nodes' own proposals.
             self.assertLess(c["blixard_raft_command_encodes_total"], PUTS / 20, node.number)
             self.assertGreaterEqual(c["blixard_state_applied_entries_total"], PUTS, node.number)
 
-    def test_a_client_with_much_to_say_finds_the_leader(self):
+    def test_a_busy_client_connects_to_the_leader(self):
         cluster = self.cluster(3)
         cluster.wait_voters()
         leader, follower = cluster.leader(), cluster.followers()[0]
@@ -69,53 +68,54 @@ class HotPaths(Case):
                 for i in range(PUTS):
                     self.assertEqual(session.ask(f"kv put k{i} v")["op"], "ok")
 
-        rose = self.change([follower], put)[0]
+        increases = self.counter_increases([follower], put)[0]
         self.assertEqual(cluster.leader(), leader)
-        # The first ones, until it has a second connection, and one now and then to see who leads.
-        self.assertGreaterEqual(rose["blixard_router_forwarded_total"], 1)
-        self.assertLess(rose["blixard_router_forwarded_total"], PUTS / 2)
+        # Only the first requests are forwarded, until the client has connected to the leader, and then an occasional
+        # one that checks for a new leader.
+        self.assertGreaterEqual(increases["blixard_router_forwarded_total"], 1)
+        self.assertLess(increases["blixard_router_forwarded_total"], PUTS / 2)
 
-    def test_payloads_are_copied_between_socket_and_disk_only_where_little_arrived(self):
+    def test_only_small_payloads_are_copied_between_socket_and_disk(self):
         cluster = self.cluster(3)
         cluster.wait_voters()
         nodes = [cluster.leader(), *cluster.followers()]
         for size in (256, 8 * 1024):
-            rose = self.change(nodes, lambda: self.put(nodes[0], PUTS, size))
+            increases = self.counter_increases(nodes, lambda: self.put(nodes[0], PUTS, size))
             self.assertEqual(cluster.leader(), nodes[0])
-            for node, c in zip(nodes, rose):
+            for node, c in zip(nodes, increases):
                 copies = c["blixard_raft_payload_copies_total"]
                 self.assertGreaterEqual(c["blixard_wal_records_total"], PUTS, node.number)
-                if size == 256:  # one at a time: a chunk would be kept for each
+                if size == 256:  # small payloads are copied, or each would pin a whole receive buffer
                     self.assertGreaterEqual(copies, PUTS, node.number)
-                else:  # what rises is what nodes propose of their own
+                else:  # only the nodes' own proposals are copied
                     self.assertLess(copies, PUTS / 20, node.number)
                 moved = c["blixard_net_copied_in_bytes_total"]
                 self.assertLess(moved, c["blixard_router_received_bytes_total"] / 20, node.number)
 
-    def test_an_entry_is_put_into_wire_form_once_for_both_followers(self):
+    def test_an_entry_is_encoded_once_for_both_followers(self):
         cluster = self.cluster(3)
         cluster.wait_voters()
         nodes = [cluster.leader(), *cluster.followers()]
-        leader, *followers = self.change(nodes, lambda: self.put(nodes[0], PUTS))
+        leader, *followers = self.counter_increases(nodes, lambda: self.put(nodes[0], PUTS))
         self.assertEqual(cluster.leader(), nodes[0])
         encoded = leader["blixard_raft_entries_encoded_total"]
         self.assertGreaterEqual(encoded, PUTS)
-        self.assertLess(encoded, 1.5 * leader["blixard_wal_records_total"])  # one for each: 2 times
+        self.assertLess(encoded, 1.5 * leader["blixard_wal_records_total"])  # not once per follower
         for c in followers:
             self.assertEqual(c["blixard_raft_entries_encoded_total"], 0)
 
-    def test_a_large_command_that_shrinks_is_sent_compressed_to_the_leader(self):
+    def test_a_large_compressible_command_is_forwarded_compressed(self):
         cluster = self.cluster(3)
         cluster.wait_voters()
         leader, follower = cluster.leader(), cluster.followers()[0]
         value = 256 * 1024
-        sent, got = self.change([follower, leader], lambda: self.put(follower, 3, value))
+        sent, got = self.counter_increases([follower, leader], lambda: self.put(follower, 3, value))
         self.assertEqual(sent["blixard_net_packed_frames_total"], 3)
         self.assertEqual(got["blixard_net_unpacked_frames_total"], 3)
         self.assertGreater(sent["blixard_net_packed_saved_bytes_total"], 2 * value)
         self.assertEqual(leader.ok("kv", "get", "k0")["value"], "v" * value)
 
-    def test_the_command_shows_them_as_a_table_and_as_json(self):
+    def test_the_hotpaths_command_reports_the_counters(self):
         cluster = self.cluster(1)
         self.put(cluster[0], 10)
         rows = {r["what"]: r["value"] for r in cluster[0].ok("hotpaths")["hotpaths"]}

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Which peers count (runtime/net/README.md): removed hosts, certificates that somebody has signed
-himself, and members whose keys have changed while a node was away."""
+"""Tests which peers a node trusts (runtime/net/README.md): removed nodes, forged certificates, and members whose keys
+changed while the node was down.
+"""
 import contextlib
 import pathlib
 import shutil
@@ -12,12 +13,12 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
 from harness import TIMEOUT, Case, Cluster, Exited, eventually, full, main  # noqa: E402
-from join_test import WORD, Host  # noqa: E402
+from join_test import JOIN_COMMAND, Host  # noqa: E402
 from tls_test import Certificates, tls_failures  # noqa: E402
 
 REMOVED = 13  # a node's exit code
-CONFLICT = 6  # a client's
-REMOVED_NOTICE = 11  # a kind of frame
+CONFLICT = 6  # a client's exit code
+REMOVED_NOTICE = 11  # a frame kind
 HIGH_TERM = 1_000_000
 
 
@@ -26,22 +27,22 @@ def status_of(node):
 
 
 def claim_to_lead(target, cluster_id, number, files, channel=wire.MAIN):
-    """A connection that has said: node `number` leads, in a high term."""
+    """Opens a connection and sends a heartbeat that claims that node `number` is the leader in a high term."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.check_hostname = False  # certificates of nodes name their ids
+    tls.check_hostname = False  # node certificates contain node ids, not host names
     tls.load_verify_locations(files[0])
     tls.load_cert_chain(*files[1:])
     heartbeat = b"".join(
         wire.field(n, value) for n, value in ((1, 6), (2, number), (3, target.number), (4, HIGH_TERM))
     )
-    said = wire.frame(wire.RAFT, heartbeat, cls=wire.CRITICAL, target=target.number)
+    output = wire.frame(wire.RAFT, heartbeat, cls=wire.CRITICAL, target=target.number)
     greeting = wire.hello(wire.PEER, channel, int(cluster_id, 16), number)
-    return wire.Wire(target, greeting + said, tls=tls)
+    return wire.Wire(target, greeting + output, tls=tls)
 
 
 class KeysCase(Case):
     def assert_not_followed(self, target, cluster_id, number, files):
-        """By a node that lets it connect."""
+        """Asserts that `target` accepts the connection but ignores the claim and rejects commands from it."""
         with claim_to_lead(target, cluster_id, number, files) as w:
             w.send(wire.frame(wire.COMMAND, wire.kv_put(b"k", b"v")))
             while (answer := w.receive())[0] != wire.ANSWER:
@@ -49,7 +50,7 @@ class KeysCase(Case):
             self.assertIn(b"is not a member", answer[2][2])
         self.assertLess(status_of(target)["term"], HIGH_TERM)
 
-    def lead(self, cluster, node):
+    def make_leader(self, cluster, node):
         eventually(
             f"node {node.number} leads",
             lambda: cluster.ctl("cluster", "transfer", str(node.number))[0] == 0
@@ -75,14 +76,14 @@ class OwnCertificates(KeysCase):
         away.kill()
         shutil.rmtree(gone.data)
         gone.start("--join", others[0].address)
-        self.lead(cluster, gone)
+        self.make_leader(cluster, gone)
         away.start()
         self.assertIs(cluster.leader(), gone)
         self.assertEqual(len(set(cluster.digests())), 1)
 
 
 class OwnAuthority(KeysCase):
-    """Nodes 1 to 4 have data, 5 is a witness."""
+    """Nodes 1 to 4 store data, and node 5 is a witness."""
 
     def setUp(self):
         super().setUp()
@@ -90,20 +91,20 @@ class OwnAuthority(KeysCase):
         self.clusters.append(self.all)
         self.all.nodes = [Host(self.directory, n) for n in range(1, 6)]
         first = self.all[0]
-        word = WORD.search(first.does("init"))[1]
+        token = JOIN_COMMAND.search(first.setup("init"))[1]
         first.start()
-        self.all[1].joins(word)
-        self.all[2].joins(first.invite())
-        self.all[3].joins(first.invite())
-        self.all[4].joins(first.invite(), "--witness")
+        self.all[1].join_and_start(token)
+        self.all[2].join_and_start(first.invite())
+        self.all[3].join_and_start(first.invite())
+        self.all[4].join_and_start(first.invite(), "--witness")
         self.cluster_id = status_of(first)["cluster_id"]
         eventually(
-            "all vote",
+            "all nodes are voters",
             lambda: [n["role"] in ("leader", "follower", "witness") for n in status_of(first)["nodes"]] == [True] * 5,
         )
 
     def signed_by(self, host, number):
-        """Files for node `number` with a new key, made with the authority's key on that host."""
+        """Forges TLS files for node `number` with a new key, signed with the CA key found on `host`."""
         authority, own = host.data / "tls/authority.pem", self.directory / f"forged-{number}.pem"
         key = own.with_suffix(".key")
         subprocess.run(
@@ -122,15 +123,15 @@ class OwnAuthority(KeysCase):
     def assert_refused(self, target, number, files):
         for channel in (wire.MAIN, wire.BULK, wire.DISK):
             with claim_to_lead(target, self.cluster_id, number, files, channel) as w:
-                says = w.greeting[2].get(9, b"").decode()
-            self.assertEqual(says, f"node {target.number} does not know node {number} by this key")
+                reason = w.greeting[2].get(9, b"").decode()
+            self.assertEqual(reason, f"node {target.number} does not know node {number} by this key")
         self.assertLess(status_of(target)["term"], HIGH_TERM)
 
     @full
-    def test_only_noted_keys_count_and_who_was_away_learns_the_new_ones(self):
+    def test_only_registered_keys_are_accepted_and_a_returning_node_learns_new_ones(self):
         one, two, three, four, witness = self.all
 
-        with self.subTest("a stranger with the authority's key signs himself a member, or a new one"):
+        with self.subTest("a peer with the CA key forges a certificate for a member or for a new id"):
             for number in (2, 9):
                 forged = self.signed_by(three, number)
                 for node in (one, four, witness):
@@ -140,25 +141,25 @@ class OwnAuthority(KeysCase):
 
         with self.subTest("node 4 gets a new disk while node 2 is off, then it leads"):
             stolen = self.copy_of_files(four)
-            word = one.invite("--id", "4")
-            code, said = Host(self.directory, 6).tries("join", word)
-            self.assertEqual((code, "node 4 is a member and is running" in said), (CONFLICT, True), said)
+            token = one.invite("--id", "4")
+            code, output = Host(self.directory, 6).try_setup("join", token)
+            self.assertEqual((code, "node 4 is a member and is running" in output), (CONFLICT, True), output)
             two.kill()
             four.kill()
             shutil.rmtree(four.data)
             four.config.unlink()
             eventually("there is a leader", lambda: one.ctl("kv", "put", "k", "v")[0] == 0)
-            four.joins(word)
-            self.lead(self.all, four)
+            four.join_and_start(token)
+            self.make_leader(self.all, four)
             two.start()
             self.assertIs(self.all.leader(), four)
             self.assertRegex(two.log(), r"node \d has confirmed the key of node 4")
             self.assertEqual(two.ok("kv", "get", "k")["value"], "v")
-            eventually("the witness knows it, too", lambda: "the key of node 4" in witness.log())
+            eventually("the witness has the new key too", lambda: "the key of node 4" in witness.log())
             for node in (one, two, witness):
                 self.assert_refused(node, 4, stolen)
 
-        with self.subTest("node 3 is removed while it is away"):
+        with self.subTest("node 3 is removed while it is down"):
             three.kill()
             four.ok("cluster", "remove", "3")
             stolen = self.copy_of_files(three)
@@ -168,7 +169,7 @@ class OwnAuthority(KeysCase):
             for node in (one, witness):
                 self.assert_not_followed(node, self.cluster_id, 3, stolen)
 
-        with self.subTest("it signs itself node 4, and claims to lead those that have just started"):
+        with self.subTest("node 3 forges node 4's certificate and claims to lead freshly started nodes"):
             forged = self.signed_by(three, 4)
             for node in self.all.running():
                 node.kill()

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""kill -9, again and again, under load: one node, the leader, all at once.
+"""Repeatedly sends SIGKILL under load to a random node, the leader, or all nodes.
 
-After each kill the nodes come back, and within 5 s all states are equal; after every ten, what the
-clients were told is one linearizable history with every acknowledged write in it. KILLS says how
-many (15 in the test suite, `scripts/soak` runs 200).
+After each kill the nodes restart, and all states must be equal within 5 s. After every ten kills, the responses must
+form a linearizable history that contains every acknowledged write. KILLS sets the number of kills (15 in the test
+suite, 200 in `scripts/soak`).
 """
 import collections
 import os
@@ -17,7 +17,7 @@ from workload import Workload  # noqa: E402
 
 KILLS = int(os.environ.get("KILLS", "15"))
 ROUND = 10  # kills per history
-EQUAL_SECONDS = 5  # from the moment that all nodes run again
+EQUAL_SECONDS = 5  # measured from the moment that all nodes are running again
 
 
 class Kill(Case):
@@ -30,7 +30,7 @@ class Kill(Case):
         return what, [self.random.choice(cluster.nodes)]
 
     def equal_again(self, load, cluster, healed):
-        """Seconds from `healed` until all states were equal at one index."""
+        """Waits until all states are equal at one index, and returns the seconds since `healed`."""
         load.pause()
         digests = cluster.digests()
         took = time.monotonic() - healed
@@ -41,7 +41,7 @@ class Kill(Case):
 
     def kill_and_heal(self, load, cluster):
         what, victims = self.victims(cluster)
-        time.sleep(self.random.uniform(0, 0.5))  # at any moment
+        time.sleep(self.random.uniform(0, 0.5))  # kill at a random moment
         for node in victims:
             node.process.kill()
         for node in victims:
@@ -58,7 +58,7 @@ class Kill(Case):
             load = Workload(cluster, timeout_ms=2000, space=f"{left}/")
             for _ in range(min(ROUND, left)):
                 goal = load.succeeded() + 50
-                eventually("writes go on", lambda n=goal, w=load: w.succeeded() >= n)
+                eventually("writes succeed", lambda n=goal, w=load: w.succeeded() >= n)
                 what, took = self.kill_and_heal(load, cluster)
                 kinds[what] += 1
                 times.append(took)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Members come and go while clients write; who was away catches up, by log or by snapshot."""
+"""Tests nodes that join and leave while clients write. A node that was down catches up from the log or a snapshot."""
 import json
 import pathlib
 import re
@@ -11,12 +11,12 @@ from harness import Case, Cluster, Exited, Node, ctl, eventually, full, main, ru
 from workload import Workload  # noqa: E402
 
 SMALL = ("--snapshot-entries", "200", "--segment-bytes", "64K")
-KEPT_ENTRIES = 10_000  # the leader keeps so many behind a snapshot for followers that are late
+KEPT_ENTRIES = 10_000  # entries before a snapshot that the leader keeps for slow followers
 
 
 class Membership(Case):
     def fill(self, nodes, entries):
-        """Makes the log grow by at least so many entries."""
+        """Appends at least `entries` entries to the log."""
         goal = nodes[0].ok("cluster", "status")["commit_index"] + entries
         while nodes[0].ok("cluster", "status")["commit_index"] < goal:
             code, out, err = run(
@@ -40,11 +40,11 @@ class Membership(Case):
     def roles(self, cluster):
         return {n["id"]: n["role"] for n in cluster.ok("cluster", "status")["nodes"]}
 
-    def equal_states(self, cluster):
+    def assert_equal_states(self, cluster):
         self.assertEqual(len(set(cluster.digests())), 1)
 
     def newest_snapshot_sent(self, cluster):
-        """Index of the newest snapshot that any node sent to another one."""
+        """Returns the index of the newest snapshot that any node has sent to another."""
         return max(int(i) for n in cluster for i in re.findall(r"sending snapshot (\d+) ", n.log()))
 
     def test_a_node_that_joins_late_gets_everything_and_then_votes(self):
@@ -56,14 +56,14 @@ class Membership(Case):
         cluster.add()
         cluster.wait_voters().wait_ready()
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
         cluster[0].kill()
         eventually(
-            "the late ones carry the cluster",
+            "the nodes that joined later accept a write",
             lambda: ctl(cluster.running(), "kv", "put", "k", "v", timeout=2)[0] == 0,
         )
 
-    def test_few_of_many_members_vote_and_a_lost_voter_is_replaced(self):
+    def test_only_the_configured_number_of_nodes_vote_and_a_lost_voter_is_replaced(self):
         cluster = self.cluster(3)
         _, refused = cluster.ctl("cluster", "set", "--voters", "4")
         self.assertEqual(refused["error"]["message"], "4 voters: an odd number up to 9 is needed")
@@ -73,21 +73,21 @@ class Membership(Case):
         def learners():
             return [n for n, role in self.roles(cluster).items() if role == "learner"]
 
-        eventually("the fourth does not vote", lambda: learners() == [4])
+        eventually("node 4 is a learner", lambda: learners() == [4])
         cluster.ok("kv", "put", "k", "v")
         eventually(
-            "it has what was written all the same",
+            "the learner has the write",
             lambda: late.ctl("kv", "get", "k", "--stale")[0] == 0,
         )
         lost = next(n for n, role in self.roles(cluster).items() if role == "follower")
         cluster[lost - 1].kill()
-        eventually("it takes the place of the lost one", lambda: learners() == [lost], 40)
+        eventually("the learner replaces the lost voter", lambda: learners() == [lost], 40)
         cluster[lost - 1].start()
         cluster.wait_ready()
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
         self.assertEqual(learners(), [lost])
 
-    def test_a_node_may_join_in_the_first_instant_of_a_cluster(self):
+    def test_a_node_can_join_immediately_after_bootstrap(self):
         for attempt in range(5):
             directory = self.directory / str(attempt)
             directory.mkdir()
@@ -103,39 +103,39 @@ class Membership(Case):
         self.fill(cluster.running(), KEPT_ENTRIES + 2000)
         late = cluster.add()
         cluster.wait_voters().wait_ready()
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
         self.assertGreater(self.newest_snapshot_sent(cluster), KEPT_ENTRIES)
         late.kill()
         late.start()
         cluster.wait_ready()
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
 
     @full
     def test_a_node_that_was_down_catches_up_by_snapshot_and_by_log(self):
         cluster = self.cluster(3, *SMALL)
         down = cluster.followers()[0]
         down.kill()
-        # Few enough that the leader still has them all, however fast the machine is.
+        # Write few enough entries that the leader keeps them all, however fast the machine is.
         code, out, err = run("bench", "kv", "--connect", ",".join(n.address for n in cluster.running()),
                              "--clients", "4", "--rate", "300", "--seconds", "2")
         self.assertEqual(code, 0, out + err)
         down.start()
         cluster.wait_ready()
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
         self.assertEqual(self.newest_snapshot_sent(cluster), 1, "the log would have been enough")
         down.kill()
-        # Of one that has just answered the log is kept: it may be restarting.
+        # The leader keeps the log for a node that responded recently and may be restarting, so wait until it is down.
         states = lambda: {n["id"]: n["state"] for n in cluster.ok("node", "list")["nodes"]}  # noqa: E731
-        eventually("it is down", lambda: states()[down.number] == "down")
+        eventually("the node is down", lambda: states()[down.number] == "down")
         self.fill(cluster.running(), KEPT_ENTRIES + 2000)
         down.start()
         cluster.wait_ready()
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
         self.assertGreater(self.newest_snapshot_sent(cluster), KEPT_ENTRIES)
         down.kill()
         self.assertGreater(down.start().ready["last_index"], KEPT_ENTRIES)
         cluster.wait_ready()
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
 
     def test_segments_are_reused_and_the_log_on_disk_stays_bounded(self):
         cluster = self.cluster(1, *SMALL)
@@ -149,7 +149,7 @@ class Membership(Case):
         before = node.ok("cluster", "digest")
         node.kill()
         node.start()
-        eventually("it leads again", node.is_ready)
+        eventually("the node is the leader again", node.is_ready)
         self.assertEqual(node.ok("kv", "get", "early")["value"], "bird")
         self.assertGreater(node.ok("cluster", "digest")["index"], before["index"])
 
@@ -164,10 +164,10 @@ class Membership(Case):
         self.assertEqual([int(p.name.split("-")[0], 16) >= index for p in new], [True])
         node.kill()
         node.start()
-        eventually("it leads again", node.is_ready)
+        eventually("the node is the leader again", node.is_ready)
         self.assertEqual(node.ok("kv", "get", "k")["value"], "v")
 
-    def test_leadership_goes_where_it_is_sent(self):
+    def test_leadership_is_transferred_to_the_requested_node(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
         for number in (2, 3, 1, 3):
@@ -177,7 +177,7 @@ class Membership(Case):
         self.assertEqual(cluster.leader().number, 3)
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
 
-    def test_who_has_the_best_rank_leads_whenever_it_is_there(self):
+    def test_the_node_with_the_best_rank_leads_whenever_it_is_up(self):
         cluster = self.cluster(3, each=[["--election-rank", str(rank)] for rank in range(3)])
         first = cluster[0]
         first.kill()
@@ -195,7 +195,7 @@ class Membership(Case):
             nodes = {n["id"]: n for n in cluster.ok("cluster", "status")["nodes"]}
             return nodes.get(3, {}).get("role"), nodes.get(3, {}).get("state")
 
-        eventually("it votes", lambda: shown() == ("witness", "ready"))
+        eventually("the new node is a voter", lambda: shown() == ("witness", "ready"))
         summary = cluster.ok("cluster", "status")["summary"]
         self.assertEqual((summary["nodes_healthy"], summary["nodes_total"]), (3, 3))
         kinds = {"voter": 2, "witness": 1, "learner": 0}
@@ -210,7 +210,7 @@ class Membership(Case):
         self.assertNotIn(3, [v["node"] for v in cluster.ok("vm", "list")["vms"]])
         self.assertEqual(cluster[0].ctl("cluster", "transfer", "3")[0], 3)
 
-        # Through it everything can be asked for; of it, nothing.
+        # The witness forwards every request, but has no state to serve stale reads from.
         self.assertEqual(witness.ok("kv", "get", "after")["value"], payload)
         self.assertEqual(witness.ok("node", "show", "Beta")["id"], 2)
         lines = "node show beta\nnode show gamma\n"
@@ -220,7 +220,7 @@ class Membership(Case):
         cluster.ok("vm", "create", "large", "--stopped", "--memory", "32T", "--command", "true")
         explained = str(cluster.ok("vm", "explain", "large"))
         self.assertIn("is a witness: it runs no VMs", explained)
-        self.assertNotIn("node arbiter", explained, "no fix waits for it")
+        self.assertNotIn("node arbiter", explained, "no suggested fix may mention the witness")
         refused = str(cluster.ctl("vm", "create", "huge", "--memory", "32T", "--command", "true"))
         self.assertIn("is a witness: it runs no VMs", refused)
         self.assertNotIn("registered", refused)
@@ -229,17 +229,17 @@ class Membership(Case):
         code, answer = witness.ctl("kv", "get", "after", "--stale")
         self.assertEqual((code, answer["error"]["code"]), (6, "invalid_state"))
 
-        # One node with data is enough, as long as the witness is there; and it stays a witness.
+        # One data node plus the witness is a majority. The witness stays one after a restart without --witness.
         witness.kill()
         witness.flags.remove("--witness")
         witness.flags[witness.flags.index("arbiter")] = "referee"
         witness.start()
-        eventually("it has its new name", lambda: cluster.ctl("node", "show", "referee")[0] == 0)
+        eventually("the witness has its new name", lambda: cluster.ctl("node", "show", "referee")[0] == 0)
         leader = cluster.leader()
         other = next(n for n in cluster.running() if n not in (leader, witness))
         other.kill()
         eventually(
-            "writes go on",
+            "writes succeed",
             lambda: ctl([leader], "kv", "put", "alone", payload, timeout=2)[0] == 0,
         )
         self.assertEqual(self.roles(cluster)[3], "witness")
@@ -247,47 +247,47 @@ class Membership(Case):
             files = [p.read_bytes() for p in node.data.rglob("*") if p.is_file()]
             self.assertEqual(any(payload.encode() in f for f in files), has, node.number)
 
-        # It elects, and does not lead.
+        # The witness votes but never becomes the leader.
         leader.kill()
         other.start()
         code, _ = ctl([witness], "cluster", "status", timeout=2)
-        self.assertNotEqual(code, 0, "nobody can lead: the one is behind, the other has no data")
+        self.assertNotEqual(code, 0, "no node can lead: one is out of date, the other is a witness")
         leader.start()
-        eventually("who has everything leads again", lambda: cluster.leader() is leader)
+        eventually("the up-to-date node is the leader again", lambda: cluster.leader() is leader)
         self.assertEqual(witness.ok("kv", "get", "alone")["value"], payload)
 
     @full
-    def test_a_witness_whose_id_another_disk_took_over_while_it_hung_ends_when_it_wakes(self):
+    def test_a_hung_witness_whose_id_was_taken_over_exits_when_it_resumes(self):
         cluster = self.cluster(2)
         hung = cluster.add("--witness")
-        eventually("it votes", lambda: self.roles(cluster).get(3) == "witness")
+        eventually("the new node is a voter", lambda: self.roles(cluster).get(3) == "witness")
         self.addCleanup(hung.end)
         hung.suspend()
         (self.directory / "heir").mkdir()
-        heir = Node(self.directory / "heir", 3, hung.flags, hung.env)
-        cluster.nodes[2] = heir
-        heir.start("--join", cluster[0].address)
+        successor = Node(self.directory / "heir", 3, hung.flags, hung.env)
+        cluster.nodes[2] = successor
+        successor.start("--join", cluster[0].address)
 
         def votes():
             nodes = cluster.ok("cluster", "status")["nodes"]
             return [n["state"] for n in nodes if n["role"] == "witness"] == ["ready"]
 
-        eventually("the other one votes", votes)
+        eventually("the replacement witness votes", votes)
         hung.resume()
-        for _ in range(2):  # it ends, and again when it is started again
+        for _ in range(2):  # it exits now, and again after a restart
             self.assertEqual(hung.process.wait(30), 13)
             fatal = hung.next_event()
             self.assertEqual((fatal["event"], fatal["code"]), ("fatal", 13))
             self.assertIn("node 3 has started with another data directory", fatal["error"])
             hung.start()
         self.assertEqual(hung.process.wait(30), 13)
-        eventually("the other one votes, as before", votes)
-        self.assertTrue(heir.is_running())
+        eventually("the replacement witness still votes", votes)
+        self.assertTrue(successor.is_running())
 
-    def test_what_a_member_is_does_not_change_with_its_disk(self):
+    def test_a_member_cannot_switch_between_witness_and_data_node(self):
         cluster = self.cluster(2)
         witness = cluster.add("--witness")
-        eventually("it votes", lambda: self.roles(cluster).get(3) == "witness")
+        eventually("the new node is a voter", lambda: self.roles(cluster).get(3) == "witness")
         witness.kill()
         shutil.rmtree(witness.data)
         witness.flags.remove("--witness")
@@ -300,83 +300,83 @@ class Membership(Case):
             follower.start("--witness")
         self.assertEqual(refused.exception.code, 3)
 
-    def test_a_removed_follower_exits_13_and_the_others_go_on(self):
+    def test_a_removed_follower_exits_13_and_the_others_continue(self):
         cluster = self.cluster(3)
         load = Workload([cluster[0], cluster[1], cluster[2]], clients=6)
-        gone = cluster.followers()[0]
+        removed = cluster.followers()[0]
         leader = cluster.leader()
-        leader.ok("cluster", "remove", str(gone.number))
+        leader.ok("cluster", "remove", str(removed.number))
         states = {n["id"]: n["state"] for n in leader.ok("node", "list")["nodes"]}
-        self.assertIn(states[gone.number], ("draining", "left"))
-        self.assertEqual(gone.process.wait(30), 13)
-        fatal = gone.next_event()
+        self.assertIn(states[removed.number], ("draining", "left"))
+        self.assertEqual(removed.process.wait(30), 13)
+        fatal = removed.next_event()
         self.assertEqual((fatal["event"], fatal["code"]), ("fatal", 13))
         eventually(
             "two members are left",
             lambda: sorted(self.roles(cluster).values()) == ["follower", "leader"],
         )
         before = load.succeeded()
-        eventually("writes go on", lambda: load.succeeded() > before + 50)
+        eventually("writes succeed", lambda: load.succeeded() > before + 50)
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
-        self.equal_states(cluster)
-        self.assertEqual(cluster.ctl("cluster", "remove", str(gone.number))[0], 3)
+        self.assert_equal_states(cluster)
+        self.assertEqual(cluster.ctl("cluster", "remove", str(removed.number))[0], 3)
 
     @full
     def test_a_removed_leader_exits_13_and_another_one_leads(self):
         cluster = self.cluster(3)
         load = Workload(cluster, clients=6)
-        gone = cluster.leader()
+        removed = cluster.leader()
         followers = cluster.followers()
-        code, answer = followers[0].ctl("cluster", "remove", str(gone.number))
+        code, answer = followers[0].ctl("cluster", "remove", str(removed.number))
         self.assertIn(answer["op"], ("ok", "info"), answer)
-        self.assertEqual(gone.process.wait(30), 13)
+        self.assertEqual(removed.process.wait(30), 13)
         self.assertIn(cluster.leader(), followers)
         eventually(
             "two members are left",
             lambda: sorted(self.roles(cluster).values()) == ["follower", "leader"],
         )
         before = load.succeeded()
-        eventually("writes go on", lambda: load.succeeded() > before + 50)
+        eventually("writes succeed", lambda: load.succeeded() > before + 50)
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
 
     @full
-    def test_a_node_that_is_down_and_then_removed_is_no_more_shown(self):
+    def test_a_node_that_is_removed_while_down_is_no_longer_listed(self):
         cluster = self.cluster(3)
-        gone = cluster.followers()[0]
-        gone.kill()
+        removed = cluster.followers()[0]
+        removed.kill()
 
         def states():
             return {n["id"]: n["state"] for n in cluster.ok("node", "list")["nodes"]}
 
-        eventually("it is down", lambda: states()[gone.number] == "down")
-        cluster.ok("cluster", "remove", str(gone.number))
-        eventually("it has left", lambda: states().get(gone.number) == "left")
-        self.assertNotIn(gone.number, [n["id"] for n in cluster.ok("cluster", "status")["nodes"]])
-        gone.start()
-        self.assertEqual(gone.process.wait(30), 13)
+        eventually("the node is down", lambda: states()[removed.number] == "down")
+        cluster.ok("cluster", "remove", str(removed.number))
+        eventually("the node has left", lambda: states().get(removed.number) == "left")
+        self.assertNotIn(removed.number, [n["id"] for n in cluster.ok("cluster", "status")["nodes"]])
+        removed.start()
+        self.assertEqual(removed.process.wait(30), 13)
 
     @full
     def test_a_removed_node_that_was_down_learns_it_when_it_comes_back(self):
         cluster = self.cluster(3)
-        gone = cluster.followers()[0]
-        gone.kill()
-        cluster.ok("cluster", "remove", str(gone.number))
+        removed = cluster.followers()[0]
+        removed.kill()
+        cluster.ok("cluster", "remove", str(removed.number))
         term = cluster.ok("cluster", "status")["term"]
-        gone.start()
-        self.assertEqual(gone.process.wait(30), 13)
-        self.assertEqual(cluster.ok("cluster", "status")["term"], term, "it disturbed the others")
+        removed.start()
+        self.assertEqual(removed.process.wait(30), 13)
+        self.assertEqual(cluster.ok("cluster", "status")["term"], term, "the removed node caused an election")
 
     @full
     def test_a_removed_witness_that_was_down_learns_it_when_it_comes_back(self):
         cluster = self.cluster(2)
-        gone = cluster.add("--witness")
-        eventually("it votes", lambda: self.roles(cluster).get(3) == "witness")
-        gone.kill()
+        removed = cluster.add("--witness")
+        eventually("the new node is a voter", lambda: self.roles(cluster).get(3) == "witness")
+        removed.kill()
         cluster.ok("cluster", "remove", "3")
-        gone.start()
-        self.assertEqual(gone.process.wait(30), 13)
-        self.assertIn("removed from the cluster", gone.next_event()["error"])
+        removed.start()
+        self.assertEqual(removed.process.wait(30), 13)
+        self.assertIn("removed from the cluster", removed.next_event()["error"])
 
     @full
     def test_a_second_node_with_the_id_of_one_that_is_up_is_not_admitted(self):
@@ -396,13 +396,13 @@ class Membership(Case):
         cluster.wait_ready()
         self.assertEqual(cluster.digests(), digests, "something was committed")
 
-    def test_an_address_that_nobody_can_dial_is_refused(self):
+    def test_an_address_that_cannot_be_dialled_is_rejected(self):
         cluster = self.cluster(1)
         for address in ("0.0.0.0:7009", "127.0.0.1:0", "nohost.invalid:7009"):
             code, answer = cluster.ctl("cluster", "join", "9", address)
             self.assertEqual(answer["error"]["code"], "invalid_argument", address)
         code, answer = cluster.ctl("cluster", "join", "9", cluster[0].address)
-        self.assertEqual((code, answer["error"]["code"]), (6, "conflict"), "node 1 has it")
+        self.assertEqual((code, answer["error"]["code"]), (6, "conflict"), "node 1 already has this address")
         self.assertEqual(len(cluster.ok("cluster", "status")["nodes"]), 1)
         for address in ("0.0.0.0:7009", "nohost.invalid:7009"):
             code, out, _ = run(
@@ -417,7 +417,7 @@ class Membership(Case):
         down, other = cluster.followers()
         down.kill()
         eventually(
-            "its connection is gone",
+            "the leader has noticed the dead node",
             lambda: cluster.ctl("cluster", "remove", str(other.number))[1].get("error", {}).get("code")
             == "invalid_state",
         )
@@ -432,20 +432,20 @@ class Membership(Case):
         self.assertEqual((code, answer["error"]["code"]), (6, "invalid_state"))
         cluster[0].ok("kv", "put", "k", "v")
 
-    def test_a_member_that_was_away_catches_up_under_a_leader_that_joined_meanwhile(self):
+    def test_a_member_that_was_down_catches_up_under_a_leader_that_joined_meanwhile(self):
         cluster = self.cluster(3)
         away = cluster[2]
         away.kill()
-        late = cluster.add()  # `away` does not know its address
-        eventually("it votes", lambda: self.roles(cluster).get(late.number) == "follower")
+        late = cluster.add()  # `away` has never seen this node's address
+        eventually("the new node is a voter", lambda: self.roles(cluster).get(late.number) == "follower")
         cluster.ok("cluster", "transfer", str(late.number))
-        eventually("it leads", lambda: cluster.leader() is late)
+        eventually("the node is the leader", lambda: cluster.leader() is late)
         away.start()
-        eventually("it has caught up", away.is_ready, 10)
+        eventually("the node has caught up", away.is_ready, 10)
         self.assertIs(cluster.leader(), late)
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
 
-    def test_a_node_that_comes_back_at_another_address_tells_the_others(self):
+    def test_a_node_that_restarts_at_another_address_announces_it(self):
         cluster = self.cluster(3)
         moved = cluster.followers()[0]
         moved.kill()
@@ -453,11 +453,11 @@ class Membership(Case):
         moved.start()
         cluster.wait_ready()
         eventually(
-            "its new address is known",
+            "the cluster has the node's new address",
             lambda: moved.address
             in [n["address"] for n in cluster.ok("cluster", "status")["nodes"]],
         )
-        self.equal_states(cluster)
+        self.assert_equal_states(cluster)
 
 
 if __name__ == "__main__":

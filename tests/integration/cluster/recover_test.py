@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A majority is gone for good: the survivor becomes a cluster of its own, members of the former one
-stay out until they join it, and nothing happens unasked.
+"""Tests recovery after a majority is permanently lost. The survivor forms a new cluster, members of the old one are
+kept out until they rejoin, and nothing changes without confirmation.
 """
 import concurrent.futures
 import hashlib
@@ -21,13 +21,13 @@ WRITER = "sh -c 'echo $BLIXARD_VM >> data; exec sleep 100000'"
 
 
 def content(directory):
-    """Every file below it, by path: size, time of change, bytes."""
+    """Returns {path: (size, modification time, SHA-256)} for every file below `directory`."""
     found = {}
     for path in sorted(directory.rglob("*")):
         if path.is_file():
-            facts = path.stat()
+            info = path.stat()
             digest = hashlib.sha256(path.read_bytes()).hexdigest()
-            found[str(path.relative_to(directory))] = (facts.st_size, facts.st_mtime_ns, digest)
+            found[str(path.relative_to(directory))] = (info.st_size, info.st_mtime_ns, digest)
     return found
 
 
@@ -36,7 +36,7 @@ class Recover(Case):
         return run("recover", "--data-dir", str(node.data), "--others-are-off", *flags)
 
     def recover_in_a_terminal(self, node, answer):
-        """Exit code, and what stood on the terminal."""
+        """Runs `recover` on a terminal and types `answer`. Returns the exit code and the terminal's output."""
         ours, theirs = pty.openpty()
         with os.fdopen(ours, "r+b", buffering=0) as terminal:
             process = subprocess.Popen(
@@ -44,34 +44,34 @@ class Recover(Case):
                 stdin=theirs, stderr=theirs, stdout=subprocess.DEVNULL, env=environment(),
             )  # fmt: skip
             os.close(theirs)
-            said = b""
-            while not said.endswith(b"to continue: "):
-                said += terminal.read(1)
+            text = b""
+            while not text.endswith(b"to continue: "):
+                text += terminal.read(1)
             terminal.write(answer.encode() + b"\n")
             try:
                 while more := terminal.read(1000):
-                    said += more
-            except OSError:  # the other side is closed
+                    text += more
+            except OSError:  # the process has closed the terminal
                 pass
-            return process.wait(TIMEOUT), said.decode()
+            return process.wait(TIMEOUT), text.decode()
 
-    def refused(self, node, code, said, *flags):
-        """It fails so, and nothing has changed."""
+    def refused(self, node, code, text, *flags):
+        """Asserts that `recover` fails with this exit code and message, and changes no file."""
         before = content(node.data)
         got, out, err = self.recover(node, *flags)
         self.assertEqual(got, code, (out, err))
-        self.assertIn(said, err)
+        self.assertIn(text, err)
         self.assertEqual(content(node.data), before)
 
-    def becomes(self, asked, name, **wanted):
-        def look():
+    def wait_for_vm(self, asked, name, **wanted):
+        def check():
             vm = asked.ok("vm", "show", name)
             return vm if all(vm[k] == v for k, v in wanted.items()) else None
 
-        return eventually(lambda: f"{wanted}: {asked.ok('vm', 'show', name)}", look)
+        return eventually(lambda: f"{wanted}: {asked.ok('vm', 'show', name)}", check)
 
     def create(self, cluster, name, where, *more):
-        """A VM that is placed there, and may run anywhere."""
+        """Creates a VM that is placed on node `where` but is not pinned to it."""
         others = [str(n.number) for n in cluster if n.number != where]
         for node in others:
             cluster.ok("node", "cordon", node)
@@ -82,35 +82,35 @@ class Recover(Case):
             cluster.ok("node", "uncordon", node)
 
     def put_once(self, node, key, seq):
-        """A put with an operation id: its answer."""
+        """Sends a put with a fixed operation id and returns the response."""
         line = json.dumps({"cmd": ["kv", "put", key, "v"], "client": "me", "seq": seq})
         code, out, err = run("ctl", "--connect", node.address, "--jsonl", stdin=line + "\n")
         self.assertEqual(code, 0, err)
         return json.loads(out)
 
-    def come_back(self, *nodes):
-        """Former members start together, as they were."""
+    def restart_old_members(self, *nodes):
+        """Starts members of the old cluster in parallel, with their old data."""
 
         def start(node):
             try:
                 node.start()
             except Exited:
-                pass  # it was told before it was ready
+                pass  # it met the new cluster before it became ready
 
         with concurrent.futures.ThreadPoolExecutor() as threads:
             list(threads.map(start, nodes))
 
-    def end_by_themselves(self, old, *nodes):
-        """Former members that have met one of the new cluster: their last words say what to do."""
+    def assert_old_members_exit(self, old, *nodes):
+        """Asserts that members of the old cluster exit after meeting the new one, and log what to do."""
         for node in nodes:
             self.assertEqual(node.process.wait(TIMEOUT), 6)
             last = node.log().splitlines()[-1]
-            for said in ("has been replaced", f"not talk to members of cluster {old}", "--join HOST:PORT"):
-                self.assertIn(said, last)
+            for text in ("has been replaced", f"not talk to members of cluster {old}", "--join HOST:PORT"):
+                self.assertIn(text, last)
 
-    # ------------------------------------------------------------------ the way back
+    # ------------------------------------------------------------------ recovery
 
-    def test_of_two_destroyed_hosts_everything_goes_on_that_the_third_one_knows(self):
+    def test_the_survivor_of_three_nodes_recovers_everything_that_it_has(self):
         cluster = self.cluster(3, "--vcpus", "8")
         first, second, third = cluster
         self.create(cluster, "here", 1, "--disk", "1M")
@@ -121,7 +121,7 @@ class Recover(Case):
         old = cluster.ok("cluster", "status")["cluster_id"]
         index = cluster.ok("cluster", "digest")["index"]
         eventually(
-            "the survivor has it all", lambda: first.ok("cluster", "digest")["index"] >= index
+            "the survivor has applied every entry", lambda: first.ok("cluster", "digest")["index"] >= index
         )
         for node in cluster:
             node.end()
@@ -131,15 +131,15 @@ class Recover(Case):
         code, out, err = self.recover(first, "--dry-run")
         self.assertEqual(code, 0, err)
         self.assertEqual(content(first.data), before, "a dry run changes nothing")
-        for said in (old, "Of 3 VMs that should run 2 would run here, 1 would wait",
-                     "db: its disk is on node 3, which was removed", "--accept-loss", " ago\n",
-                     second.address, third.address):  # fmt: skip
-            self.assertIn(said, out)
+        for expected in (old, "Of 3 VMs that should run 2 would run here, 1 would wait",
+                         "db: its disk is on node 3, which was removed", "--accept-loss", " ago\n",
+                         second.address, third.address):  # fmt: skip
+            self.assertIn(expected, out)
         self.refused(first, 2, "--cluster-id is missing")
         self.refused(first, 1, "that is not the cluster's id", "--cluster-id", old[::-1])
         code, out, err = self.recover(first, "--cluster-id", old)
         self.assertEqual(code, 0, err)
-        self.assertIn("cut off", err, "the risk that no program can exclude")
+        self.assertIn("cut off", err, "recover must warn about partitioned nodes")
 
         first.start()
         status = first.ok("cluster", "status")
@@ -147,18 +147,18 @@ class Recover(Case):
         self.assertIn(status["cluster_id"], out)
         self.assertEqual(first.ok("kv", "get", "colour")["value"], "blue")
         self.assertEqual(self.put_once(first, "once", 1)["index"], once["index"])
-        self.becomes(first, "here", phase="running", node=1)
-        self.becomes(first, "web", phase="running", node=1)
-        self.becomes(
+        self.wait_for_vm(first, "here", phase="running", node=1)
+        self.wait_for_vm(first, "web", phase="running", node=1)
+        self.wait_for_vm(
             first, "db", phase="pending", reason="its disk is on node 3, which was removed"
         )
         written = [p.read_text() for p in first.data.glob("**/data") if p.is_file()]
         starts = [text for text in written if text.startswith("here\n")]
         self.assertEqual(len(starts), 1)
-        self.assertGreater(starts[0].count("here\n"), 1, "its disk is the one that it had")
+        self.assertGreater(starts[0].count("here\n"), 1, "the VM must keep its disk")
 
-        self.come_back(second)
-        self.end_by_themselves(old, second)
+        self.restart_old_members(second)
+        self.assert_old_members_exit(old, second)
         with self.assertRaises(Exited) as wrong:
             second.start("--join", first.address)
         self.assertEqual(wrong.exception.code, 6)
@@ -172,12 +172,12 @@ class Recover(Case):
             nodes = first.ok("cluster", "status")["nodes"]
             return [n["id"] for n in nodes if n["role"] in ("leader", "follower")]
 
-        eventually("it is a member again", lambda: sorted(voters()) == [1, 2])
+        eventually("node 2 is a voter again", lambda: sorted(voters()) == [1, 2])
         first.ok("vm", "start", "db", "--accept-loss")
-        self.becomes(first, "db", phase="running")
+        self.wait_for_vm(first, "db", phase="running")
 
     @full
-    def test_a_majority_that_comes_back_ends_when_it_meets_the_new_cluster(self):
+    def test_a_returning_majority_exits_when_it_meets_the_new_cluster(self):
         cluster = self.cluster(3)
         first, *others = cluster
         watch = VmWatch(self.directory)
@@ -192,27 +192,27 @@ class Recover(Case):
         def runs_on():
             return [node for node, pid in watch.alive().get(vm, ()) if is_executing(pid)]
 
-        eventually("its lease has ended", lambda: runs_on() == [])
+        eventually("the VM's lease has expired", lambda: runs_on() == [])
         self.assertEqual(self.recover(first, "--cluster-id", old)[0], 0)
         first.start()
-        eventually("it runs on the survivor", lambda: runs_on() == [1])
-        self.come_back(*others)
-        self.end_by_themselves(old, *others)
+        eventually("the VM runs on the survivor", lambda: runs_on() == [1])
+        self.restart_old_members(*others)
+        self.assert_old_members_exit(old, *others)
         self.assertEqual(runs_on(), [1])
         self.assertEqual(watch.overlaps(), [])
 
-        # Where they cannot meet it nothing tells them.
+        # If the old members cannot reach the new cluster, nothing stops them.
         first.end()
-        self.come_back(*others)
-        eventually("they go on", lambda: others[0].ctl("kv", "put", "k", "v", timeout=2)[0] == 0)
-        eventually("they run the VM", lambda: set(runs_on()) & {2, 3})
+        self.restart_old_members(*others)
+        eventually("the old members accept a write", lambda: others[0].ctl("kv", "put", "k", "v", timeout=2)[0] == 0)
+        eventually("the old members run the VM", lambda: set(runs_on()) & {2, 3})
         first.start()
-        self.end_by_themselves(old, *others)
-        eventually("it runs on the survivor again", lambda: runs_on() == [1])
-        eventually("nothing stays frozen there", lambda: [node for node, _ in watch.alive()[vm]] == [1])
+        self.assert_old_members_exit(old, *others)
+        eventually("the VM runs on the survivor again", lambda: runs_on() == [1])
+        eventually("no frozen VM remains on the old members", lambda: [node for node, _ in watch.alive()[vm]] == [1])
 
     @full
-    def test_a_backup_that_is_tried_elsewhere_ends_nobody(self):
+    def test_a_test_restore_does_not_stop_members_of_the_original_cluster(self):
         cluster = self.cluster(2)
         first, second = cluster
         file = self.directory / "backup"
@@ -222,7 +222,7 @@ class Recover(Case):
         code, _, err = run("restore", str(file), "--data-dir", str(first.data), "--id", "1")
         self.assertEqual(code, 0, err)
         first.start()
-        eventually("it is refused", lambda: "not talk to members of cluster" in second.log())
+        eventually("the old member is rejected", lambda: "not talk to members of cluster" in second.log())
         self.assertTrue(second.is_running())
 
     @full
@@ -234,11 +234,11 @@ class Recover(Case):
         for node in cluster:
             node.end()
         owner = (survivor.data / "node.json").read_text()
-        code, said = self.recover_in_a_terminal(survivor, "yes")
-        self.assertEqual((code, "nothing was changed" in said), (1, True), said)
-        code, said = self.recover_in_a_terminal(survivor, old)
-        self.assertEqual(code, 0, said)
-        (survivor.data / "node.json").write_text(owner)  # it is written last
+        code, text = self.recover_in_a_terminal(survivor, "yes")
+        self.assertEqual((code, "nothing was changed" in text), (1, True), text)
+        code, text = self.recover_in_a_terminal(survivor, old)
+        self.assertEqual(code, 0, text)
+        (survivor.data / "node.json").write_text(owner)  # recovery writes this file last
         with self.assertRaises(Exited) as half:
             survivor.start()
         self.assertEqual(half.exception.code, 6)
@@ -247,9 +247,9 @@ class Recover(Case):
         survivor.start()
         self.assertEqual(survivor.ok("kv", "get", "k")["value"], "v")
 
-    # ------------------------------------------------------------------ what is refused
+    # ------------------------------------------------------------------ rejected recoveries
 
-    def test_nothing_is_recovered_that_is_not_lost(self):
+    def test_recovery_is_refused_while_another_member_responds(self):
         cluster = self.cluster(3)
         first, second, third = cluster
         id_flag = ("--cluster-id", cluster.ok("cluster", "status")["cluster_id"])
@@ -265,14 +265,14 @@ class Recover(Case):
         self.assertEqual(code, 0, err)
         self.assertIn("in doubt: no answer in time", out)
 
-    def test_a_cluster_of_one_is_just_started(self):
+    def test_a_single_node_cluster_needs_no_recovery(self):
         node = self.cluster(1)[0]
         node.end()
         self.refused(node, 1, "is the only voter of its cluster: just start it")
 
-    def test_bad_input_is_told_by_its_cause(self):
+    def test_each_kind_of_bad_input_gets_its_own_error(self):
         none = self.directory / "none"
-        for flags, code, said in (
+        for flags, code, text in (
             ((), 2, "--data-dir is missing"),
             (("--data-dir", str(none)), 1, "No such file"),
             (("--data-dir", str(self.directory)), 1, "No such file"),
@@ -281,7 +281,7 @@ class Recover(Case):
         ):
             got, out, err = run("recover", *flags)
             self.assertEqual((got, out), (code, ""), err)
-            self.assertIn(said, err)
+            self.assertIn(text, err)
         self.assertFalse(none.exists())
         self.assertEqual(list(self.directory.iterdir()), [])
 

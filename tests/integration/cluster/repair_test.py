@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A damaged log on a node of a living cluster: the others bring back what it lost, and until they
-have it neither votes nor counts. Where nobody can, it ends with exit code 10 and says what to do.
+"""Tests a node with a damaged log in a running cluster. The other nodes restore what it lost, and until then it neither
+votes nor counts towards a quorum. If no node can repair it, it exits with code 10 and explains what to do.
 """
 import pathlib
 import shutil
@@ -12,7 +12,7 @@ from damage import entries, flip  # noqa: E402
 from harness import Case, Exited, ctl, eventually, fetch, full, main  # noqa: E402
 from workload import Workload  # noqa: E402
 
-NO_LEADER_SECONDS = 3  # many election timeouts, in which none may be elected
+NO_LEADER_SECONDS = 3  # many election timeouts, during which no leader may be elected
 
 
 class Repair(Case):
@@ -21,7 +21,7 @@ class Repair(Case):
         eventually(lambda: f"{load.succeeded()} of {goal} writes", lambda: load.succeeded() >= goal)
 
     def flip_entry(self, node, where=0.5):
-        """Changes a bit of the entry that is so far into the log of a stopped node; its record."""
+        """Flips a bit in the entry at the fraction `where` of a stopped node's log, and returns its record."""
         found = entries(node)
         victim = found[int((len(found) - 1) * where)]
         flip(node, victim, victim["length"] // 2)
@@ -33,24 +33,24 @@ class Repair(Case):
         self.assertEqual(len(values), 1, f"{name}: {values}")
         return float(values[0])
 
-    def starts_recovering(self, node):
-        """Starts a damaged node; it says what is wrong, and ends up a full member again."""
+    def start_damaged(self, node):
+        """Starts a damaged node and asserts that it logs the damage and begins to recover."""
         self.assertTrue(node.start().ready["recovering"])
         self.assertIn("is damaged at offset", node.log())
 
-    def becomes_whole(self, *nodes):
+    def wait_until_repaired(self, *nodes):
         for node in nodes:
             eventually(f"node {node.number} is ready", node.is_ready)
             eventually(
-                "it says that it is repaired",
+                "the node reports its repair",
                 lambda n=node: self.metric(n, "blixard_raft_repairs_total") == 1,
             )
             self.assertEqual(self.metric(node, "blixard_raft_recovering"), 0)
             self.assertIn("full member again", node.log())
-            eventually("others see it ready", lambda n=node: self.state(n) == "ready")
+            eventually("the leader reports the node as ready", lambda n=node: self.state(n) == "ready")
 
     def state(self, node):
-        """Its state as the leader tells it."""
+        """Returns the node's state as reported by the leader."""
         nodes = node.ok("cluster", "status")["nodes"]
         return next(n["state"] for n in nodes if n["id"] == node.number)
 
@@ -59,12 +59,12 @@ class Repair(Case):
         digests = cluster.digests()
         self.assertEqual((len(digests), len(set(digests))), (len(cluster.nodes), 1), digests)
 
-    def lives_without(self, load, cluster, node):
-        """The repaired members are enough to go on when another one dies: they vote and count."""
+    def assert_survives_loss_of(self, load, cluster, node):
+        """Kills `node` and checks that writes continue, which proves that the repaired nodes count again."""
         node.kill()
         self.progress(load)
         node.start()
-        eventually("it is back", node.is_ready)
+        eventually("the node is ready again", node.is_ready)
         cluster.wait_ready()
 
     def test_a_damaged_follower_is_repaired_while_the_others_serve(self):
@@ -75,13 +75,13 @@ class Repair(Case):
         victim.kill()
         self.progress(load)
         self.flip_entry(victim)
-        self.starts_recovering(victim)
+        self.start_damaged(victim)
         self.progress(load)
-        self.becomes_whole(victim)
+        self.wait_until_repaired(victim)
         victim.kill()
-        self.assertFalse(victim.start().ready["recovering"], "it remembers that it is whole")
+        self.assertFalse(victim.start().ready["recovering"], "the repair must survive a restart")
         cluster.wait_ready()
-        self.lives_without(load, cluster, cluster.leader())
+        self.assert_survives_loss_of(load, cluster, cluster.leader())
         self.check(load, cluster)
 
     @full
@@ -92,11 +92,11 @@ class Repair(Case):
         victim = cluster.leader()
         victim.kill()
         self.flip_entry(victim, 0.2)
-        self.starts_recovering(victim)
-        self.becomes_whole(victim)
+        self.start_damaged(victim)
+        self.wait_until_repaired(victim)
         self.progress(load)
         cluster.ok("cluster", "transfer", str(victim.number))
-        eventually("it leads", lambda: cluster.leader() is victim)
+        eventually("the node is the leader", lambda: cluster.leader() is victim)
         self.progress(load)
         self.check(load, cluster)
 
@@ -106,48 +106,48 @@ class Repair(Case):
         load = Workload(cluster)
         self.progress(load, 600)
         first, second = cluster.followers()
-        first.terminate()  # the mark of what is durable is up to date
+        first.terminate()  # a clean stop brings the durability marker up to date
         self.flip_entry(first, 1)
-        self.starts_recovering(first)
-        self.becomes_whole(first)
+        self.start_damaged(first)
+        self.wait_until_repaired(first)
         second.kill()
         segments = sorted((second.data / "wal").glob("*.wal"))
         self.assertGreater(len(segments), 1)
         segments[0].unlink()
-        self.starts_recovering(second)
-        self.becomes_whole(second)
+        self.start_damaged(second)
+        self.wait_until_repaired(second)
         self.progress(load)
         self.check(load, cluster)
 
-    def test_a_damaged_snapshot_costs_nothing_and_two_are_repaired(self):
+    def test_one_damaged_snapshot_is_harmless_and_two_are_repaired(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
         leader = cluster.leader()
         for _ in range(2):
             self.progress(load, 100)
-            cluster.ok("cluster", "snapshot")  # the leader takes it
+            cluster.ok("cluster", "snapshot")  # the leader takes the snapshot
         leader.kill()
         victim = leader
         snapshots = sorted((victim.data / "snap").glob("*.snap"))
         self.assertEqual(len(snapshots), 2)
-        self.spoil(snapshots[1])
+        self.corrupt(snapshots[1])
         self.assertFalse(victim.start().ready["recovering"])
         self.assertIn("an older one and the log replace it", victim.log())
-        eventually("it is ready", victim.is_ready)
+        eventually("the node is ready", victim.is_ready)
         victim.kill()
         for path in (victim.data / "snap").glob("*.snap"):
-            self.spoil(path)
-        self.starts_recovering(victim)
-        self.becomes_whole(victim)
+            self.corrupt(path)
+        self.start_damaged(victim)
+        self.wait_until_repaired(victim)
         self.progress(load)
         self.check(load, cluster)
 
-    def spoil(self, path):
+    def corrupt(self, path):
         content = bytearray(path.read_bytes())
         content[len(content) // 2] ^= 0x04
         path.write_bytes(content)
 
-    # ------------------------------------------------------------------ what it must not do
+    # ------------------------------------------------------------------ what a damaged node must not do
 
     @full
     def test_a_damaged_node_does_not_vote_for_a_leader_that_lacks_a_committed_write(self):
@@ -160,22 +160,22 @@ class Repair(Case):
         victim.kill()
         self.flip_entry(victim, 0.8)
         behind.start()
-        self.starts_recovering(victim)
+        self.start_damaged(victim)
         end = time.monotonic() + NO_LEADER_SECONDS
         while time.monotonic() < end:
             for node in (behind, victim):
                 self.assertEqual(node.ok("cluster", "status", "--stale")["leader"], 0)
         self.assertEqual(self.metric(victim, "blixard_raft_recovering"), 1)
-        status, why = fetch(victim.metrics, "/readyz")
+        status, body = fetch(victim.metrics, "/readyz")
         self.assertEqual(status, 503)
-        self.assertIn("being repaired", why)
+        self.assertIn("being repaired", body)
         self.assertNotEqual(ctl([behind, victim], "kv", "put", "k0", "lost", timeout=1)[0], 0)
-        # A restart does not make it forget.
+        # The node is still recovering after a restart.
         victim.kill()
         self.assertTrue(victim.start().ready["recovering"])
         leader.start()
         cluster.wait_ready()
-        self.becomes_whole(victim)
+        self.wait_until_repaired(victim)
         for node in cluster:
             for i in range(20):
                 value = node.ok("kv", "get", f"k{i}")["value"]
@@ -183,7 +183,7 @@ class Repair(Case):
         self.assertEqual(len(set(cluster.digests())), 1)
 
     @full
-    def test_a_removed_node_that_joins_again_with_an_empty_disk_votes_only_when_it_is_whole(self):
+    def test_a_removed_node_that_rejoins_with_an_empty_disk_votes_only_after_catching_up(self):
         cluster = self.cluster(3)
         leader, (removed, _) = cluster.leader(), cluster.followers()
         leader.ok("kv", "put", "k", "v")
@@ -193,8 +193,8 @@ class Repair(Case):
         others = [n for n in cluster.running() if n is not removed]
         removed.start("--join", ",".join(n.address for n in others))
         self.assertIn("its data directory is empty", removed.log())
-        self.becomes_whole(removed)
-        eventually("it votes again", lambda: self.role(removed) in ("follower", "leader"))
+        self.wait_until_repaired(removed)
+        eventually("the node votes again", lambda: self.role(removed) in ("follower", "leader"))
         self.assertEqual(removed.ok("kv", "get", "k")["value"], "v")
 
     def role(self, node):
@@ -210,14 +210,14 @@ class Repair(Case):
         for victim in cluster.followers():
             victim.kill()
             self.flip_entry(victim)
-            self.starts_recovering(victim)
-            self.becomes_whole(victim)
+            self.start_damaged(victim)
+            self.wait_until_repaired(victim)
             self.progress(load)
-        self.lives_without(load, cluster, leader)
+        self.assert_survives_loss_of(load, cluster, leader)
         self.check(load, cluster)
 
     @full
-    def test_two_of_three_damaged_without_a_leader_end_with_10_and_nothing_is_lost(self):
+    def test_two_of_three_damaged_without_a_leader_exit_10_and_nothing_is_lost(self):
         cluster = self.cluster(3)
         for i in range(50):
             cluster.ok("kv", "put", f"k{i}", f"v{i}")
@@ -238,14 +238,14 @@ class Repair(Case):
             self.assertEqual(victim.process.wait(60), 10)
             self.assertTrue(list((victim.data / "wal").glob("*.bad")), "nothing was deleted")
         self.assertEqual(cluster[2].ok("cluster", "status", "--stale")["leader"], 0)
-        # What it says is done.
+        # Follow the advice in the error message.
         cluster[2].kill()
         for node, copy in zip(cluster, copies):
             shutil.rmtree(node.data)
             copy.rename(node.data)
             node.start()
         cluster.wait_ready()
-        self.becomes_whole(*cluster)
+        self.wait_until_repaired(*cluster)
         for node in cluster:
             self.assertEqual(node.ok("kv", "get", "k49")["value"], "v49")
         after = cluster.digests()
@@ -253,7 +253,7 @@ class Repair(Case):
         self.assertGreater(after[0][0], digest[0])
 
     @full
-    def test_a_node_that_lost_its_vote_says_how_it_joins_again(self):
+    def test_a_node_that_lost_its_vote_file_explains_how_to_rejoin(self):
         cluster = self.cluster(3)
         cluster.ok("kv", "put", "before", "1")
         cluster.digests()
@@ -264,7 +264,7 @@ class Repair(Case):
             node.start()
         self.assertEqual((exited.exception.code, exited.exception.fatal["code"]), (10, 10))
         self.assertIn("join again with an empty data directory", exited.exception.fatal["error"])
-        # What it says is done, while the others serve.
+        # Follow the advice in the error message while the other nodes keep serving.
         cluster.ok("cluster", "remove", str(node.number))
         cluster.ok("kv", "put", "meanwhile", "served")
         shutil.rmtree(node.data)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Snapshots between real processes: what is cut goes on from where it was, at the rate that is
-allowed, and nobody's heartbeats wait for it; a node whose disk is lost comes back with one command."""
+"""Tests snapshot transfers between real nodes. An interrupted transfer resumes where it stopped, respects the rate
+limit, and does not delay heartbeats. A node that lost its disk rejoins with one command.
+"""
 import json
 import pathlib
 import random
@@ -15,15 +16,15 @@ from harness import BIN, SEED, Case, eventually, fetch, full, main, run  # noqa:
 from partition import Network  # noqa: E402
 from workload import Workload  # noqa: E402
 
-KEPT_ENTRIES = 10_000  # the leader keeps so many behind a snapshot: more than that are written
+KEPT_ENTRIES = 10_000  # entries before a snapshot that the leader keeps; the tests write more
 RATE = 600_000  # bytes per second
 HALF = 2_000_000
-SILENT_SECONDS = 3.5  # after three the leader keeps no log for one that does not answer
+SILENT_SECONDS = 3.5  # after 3 s, the leader stops keeping log entries for an unresponsive node
 SLOW = ("--snapshot-rate", str(RATE))
 
 
 def metric(node, name):
-    """Sum of a metric's series on one node."""
+    """Returns the sum of a metric's series on one node."""
     text = fetch(node.ready["metrics"], "/metrics")[1]
     return sum(float(v) for v in re.findall(rf"^{name}(?:{{[^}}]*}})? (\S+)$", text, re.M))
 
@@ -34,15 +35,15 @@ def sent_bytes(node):
 
 class Snapshots(Case):
     def grow(self, cluster, megabytes=4):
-        """A log that a new node cannot get, and so many megabytes of state that do not pack."""
+        """Writes enough entries that a new node needs a snapshot, and `megabytes` of incompressible state."""
         node = cluster.leader()
         while node.ok("cluster", "status")["commit_index"] < KEPT_ENTRIES + 1000:
             code, out, err = run("bench", "kv", "--connect", node.address, "--clients", "64",
                                  "--value-bytes", "64", "--keys", "500", "--seconds", "1", "-o", "json")
             self.assertEqual((code, json.loads(out)["errors"]), (0, 0), err)
-        dice = random.Random(SEED)
-        for i in range(megabytes * 17):  # four bits a character: each is 60 KB of state
-            node.ok("kv", "put", f"large{i}", dice.randbytes(60_000).hex())
+        rng = random.Random(SEED)
+        for i in range(megabytes * 17):  # hex has four bits per character, so each compresses to 60 KB
+            node.ok("kv", "put", f"large{i}", rng.randbytes(60_000).hex())
         node.ok("cluster", "snapshot")
 
     def size_of_snapshot(self, node):
@@ -64,13 +65,13 @@ class Snapshots(Case):
         eventually("half has been sent", lambda: sent_bytes(leader) > HALF)
         late.kill()
         late.start()
-        self.assertIn("already received", eventually("it finds its part", late.log))
+        self.assertIn("already received", eventually("the restarted node has written its log", late.log))
         self.settle(cluster)
-        # At most what was in flight when it died is sent again.
+        # Only the data that was in flight when the node died is sent again.
         self.expect_sent_once(leader, self.size_of_snapshot(leader), HALF - 500_000)
 
     @full
-    def test_a_sender_that_is_killed_half_way_goes_on(self):
+    def test_a_sender_that_is_killed_half_way_resumes(self):
         cluster = self.cluster(1, *SLOW)
         self.grow(cluster)
         late = cluster.add()
@@ -86,7 +87,7 @@ class Snapshots(Case):
         self.assertLess(sent_bytes(leader), size - before + HALF - 500_000)
 
     @full
-    def test_a_connection_that_is_cut_half_way_costs_what_was_in_flight(self):
+    def test_a_connection_that_is_cut_half_way_resends_only_what_was_in_flight(self):
         net = Network(2)
         self.addCleanup(net.close)
         cluster = self.cluster(1, *SLOW, each=[net.flags_of(1)])
@@ -96,15 +97,15 @@ class Snapshots(Case):
         leader = cluster[0]
         eventually("half has been sent", lambda: sent_bytes(leader) > HALF)
         net.cut((1, 2))
-        stands_still = sent_bytes(leader)
-        eventually("it is noticed", lambda: sent_bytes(leader) > stands_still)
+        sent_at_cut = sent_bytes(leader)
+        eventually("the leader sends more data", lambda: sent_bytes(leader) > sent_at_cut)
         net.heal(reset=True)
         self.settle(cluster)
         self.expect_sent_once(leader, self.size_of_snapshot(leader), HALF - 500_000)
         self.assertNotIn("does not get there", leader.log())
 
     @full
-    def test_a_slow_one_holds_up_neither_heartbeats_nor_writes(self):
+    def test_a_slow_transfer_delays_neither_heartbeats_nor_writes(self):
         cluster = self.cluster(3, *SLOW)
         leader = cluster.leader()
         late = next(n for n in cluster if n is not leader)
@@ -113,10 +114,10 @@ class Snapshots(Case):
         term = cluster.ok("cluster", "status")["term"]
         self.grow(cluster)
         late.start()
-        eventually("it is under way", lambda: sent_bytes(leader) > 500_000)
-        status, why = fetch(late.metrics, "/readyz")
+        eventually("the transfer is in progress", lambda: sent_bytes(leader) > 500_000)
+        status, body = fetch(late.metrics, "/readyz")
         self.assertEqual(status, 503)
-        self.assertIn("not applied yet", why)
+        self.assertIn("not applied yet", body)
         load = Workload(cluster, clients=3)
         cluster.wait_voters().wait_ready()
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
@@ -130,26 +131,26 @@ class Snapshots(Case):
         self.addCleanup(load.wait)
         self.addCleanup(load.kill)
         start = cluster.ok("cluster", "status")["commit_index"]
-        eventually("it is saturated",
+        eventually("the leader is saturated",
                    lambda: cluster.ok("cluster", "status")["commit_index"] > start + 2 * KEPT_ENTRIES)
         cluster.add()
         cluster.wait_voters()
-        self.assertIsNone(load.poll(), "the load went on")
+        self.assertIsNone(load.poll(), "the load must still be running")
 
     @full
-    def test_a_node_whose_disk_is_lost_comes_back_by_one_command_under_load(self):
+    def test_a_node_that_lost_its_disk_rejoins_with_one_command_under_load(self):
         cluster = self.cluster(3)
         load = Workload(cluster, clients=6)
         for lost in (cluster.followers()[0], cluster.leader()):
             before = load.succeeded()
-            eventually("writes are there", lambda b=before: load.succeeded() > b + 50)
+            eventually("some writes have succeeded", lambda b=before: load.succeeded() > b + 50)
             lost.kill()
             shutil.rmtree(lost.data)
             lost.start("--join", ",".join(n.address for n in cluster.running() if n is not lost))
             self.assertIn("its data directory is empty", lost.log())
             cluster.wait_voters().wait_ready()
-            eventually("it counts again", lambda n=lost: "full member again" in n.log())
-            eventually("all are members", lambda: all(
+            eventually("the node is a full member again", lambda n=lost: "full member again" in n.log())
+            eventually("no node is recovering", lambda: all(
                 n["state"] != "recovering" for n in cluster.ok("cluster", "status")["nodes"]))
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
         self.assertEqual(len(set(cluster.digests())), 1)
@@ -160,12 +161,12 @@ class Snapshots(Case):
         lost, behind = cluster.followers()
         leader = cluster.leader()
         behind.kill()
-        cluster.ok("kv", "put", "precious", "1")  # on the leader and on the one whose disk goes
+        cluster.ok("kv", "put", "precious", "1")  # stored only on the leader and on `lost`
         lost.kill()
         shutil.rmtree(lost.data)
         leader.suspend()
         behind.start()
-        # Nobody can admit it: it waits, and two of three without the write do not become a cluster.
+        # No leader can admit the node, so it gives up. The two nodes without the write must not form a majority.
         process = run("node", "--id", str(lost.number), "--data-dir", str(lost.data), "--bind", lost.address,
                       "--metrics", "127.0.0.1:0", "--backend", "process", "--join", behind.address, timeout=120)
         self.assertEqual(process[0], 3, process)

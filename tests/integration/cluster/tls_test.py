@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Mutual TLS between real processes: a cluster that works with it, everyone who is refused and with
-what words, new certificates without a restart, and addresses that are not loopback."""
+"""Tests mutual TLS between real processes: a working cluster, each kind of rejection and its message, certificate
+renewal without a restart, and non-loopback addresses.
+"""
 import ctypes
 import datetime
 import json
@@ -19,12 +20,12 @@ import wire  # noqa: E402
 from certificates import Certificates  # noqa: E402
 from harness import SEED, Case, Cluster, Exited, Node, eventually, fetch, full, main, run  # noqa: E402
 
-USAGE, CONFIGURATION, BIND, FOREIGN, TLS = 2, 3, 4, 6, 14  # of a node
-NOT_AUTHORISED = 4  # of a client
+USAGE, CONFIGURATION, BIND, FOREIGN, TLS = 2, 3, 4, 6, 14  # exit codes of a node
+NOT_AUTHORISED = 4  # exit code of a client
 
 
 def tls_failures(node, reason):
-    """The node's counter of connections that TLS prevented for that reason."""
+    """Returns the node's count of connections that failed TLS for this reason."""
     text = fetch(node.ready["metrics"], "/metrics")[1]
     [value] = re.findall(rf'^blixard_net_tls_failures_total{{reason="{reason}"}} (\S+)$', text, re.M)
     return float(value)
@@ -43,25 +44,25 @@ class TlsCase(Case):
             client_env=self.certs.env("client"),
         )
 
-    def refused_start(self, code, *flags, says, number=1):
-        """A node that must not start: its exit code, and the words of its fatal event."""
+    def refused_start(self, code, *flags, messages, number=1):
+        """Asserts that a node exits with `code`, and that its fatal event contains every string in `messages`."""
         node = Node(self.directory / "refused", number, ["--backend", "process", *flags])
         node.log_path.parent.mkdir(exist_ok=True)
         with self.assertRaises(Exited) as refused:
             node.start()
         self.assertEqual(refused.exception.code, code, refused.exception)
         self.assertEqual(refused.exception.fatal["code"], code)
-        for words in says:
+        for words in messages:
             self.assertIn(words, refused.exception.fatal["error"])
 
-    def refused_client(self, node, *flags, says, env=None):
+    def refused_client(self, node, *flags, messages, env=None):
         code, out, err = run(
             "ctl", "--connect", node.address, "-o", "json", *flags, "kv", "get", "k", env=env
         )
         self.assertEqual(code, NOT_AUTHORISED, out + err)
         answer = json.loads(out)
         self.assertEqual((answer["op"], answer["error"]["code"]), ("fail", "unauthenticated"), answer)
-        for words in says:
+        for words in messages:
             self.assertIn(words, answer["error"]["message"] + answer["error"].get("hint", ""))
 
 
@@ -81,7 +82,7 @@ class Works(TlsCase):
         for node in cluster:
             self.assertEqual(node.terminate()[0], 0)
 
-    def test_every_program_takes_the_flags_and_a_nodes_certificate_is_a_clients_too(self):
+    def test_every_client_accepts_the_tls_flags_and_a_node_certificate(self):
         cluster = self.tls_cluster(1)
         node = cluster[0]
         where = ("--connect", node.address)
@@ -90,7 +91,7 @@ class Works(TlsCase):
                 flags = self.certs.flags(name)
                 code, out, err = run("ctl", *where, *flags, "kv", "put", "k", name)
                 self.assertEqual(code, 0, err)
-                code, out, err = run("ctl", *where, "kv", "get", "k", *flags)  # behind the command
+                code, out, err = run("ctl", *where, "kv", "get", "k", *flags)  # flags after the command
                 self.assertEqual((code, out), (0, name + "\n"), err)
         env = self.certs.env("client")
         code, out, err = run("repl", *where, stdin="kv get k\n", env=env)
@@ -103,7 +104,7 @@ class Works(TlsCase):
         self.assertEqual((code, json.loads(out)["errors"]), (0, 0), err)
 
     @full
-    def test_a_survivor_hears_the_others_with_and_without_certificates(self):
+    def test_recover_detects_live_members_with_and_without_certificates(self):
         cluster = self.tls_cluster(3)
         first, second, third = cluster
         old = cluster.ok("cluster", "status")["cluster_id"]
@@ -123,11 +124,11 @@ class Works(TlsCase):
 
     def test_a_snapshot_reaches_a_new_node_over_the_bulk_connection(self):
         cluster = self.tls_cluster(1)
-        dice = random.Random(SEED)
+        rng = random.Random(SEED)
         for i in range(40):
-            cluster.ok("kv", "put", f"large{i}", dice.randbytes(60_000).hex())
+            cluster.ok("kv", "put", f"large{i}", rng.randbytes(60_000).hex())
         cluster.ok("cluster", "snapshot")
-        # What a snapshot does not hold is kept in the log: this one must not suffice.
+        # The log keeps recent entries after a snapshot. Write more than that, so that a new node needs the snapshot.
         end = cluster.ok("cluster", "status")["commit_index"] + 11_000
         while cluster.ok("cluster", "status")["commit_index"] < end:
             code, out, err = run(
@@ -142,19 +143,19 @@ class Works(TlsCase):
         sizes = [int(n) for n in re.findall(r"sending snapshot \d+ \((\d+) bytes\)", cluster[0].log())]
         self.assertGreater(max(sizes), 1_000_000)
 
-    def test_a_witness_has_a_name_and_a_certificate_that_ends(self):
+    def test_status_shows_the_name_and_certificate_expiry_of_a_witness(self):
         cluster = self.tls_cluster(2)
         self.certs.make(3, days=5)
         witness = cluster.add("--witness", *self.certs.flags("node-3"))
 
-        def ending():
+        def expiring():
             nodes = cluster.ok("cluster", "status")["nodes"]
             return [n["name"] for n in nodes if n["certificate_ends"]]
 
-        eventually("it is the only one that ends soon", lambda: ending() == ["node-3"])
+        eventually("only the witness's certificate expires soon", lambda: expiring() == ["node-3"])
         witness.kill()
         witness.start("--name", "arbiter")
-        eventually("it has its new name", lambda: ending() == ["arbiter"])
+        eventually("the witness has its new name", lambda: expiring() == ["arbiter"])
 
     def test_new_certificates_are_used_without_a_restart(self):
         cluster = self.tls_cluster(3)
@@ -163,27 +164,27 @@ class Works(TlsCase):
         third.kill()
         (self.certs.directory / "node-1.pem").write_text("nonsense")
         third.start()
-        eventually("node 1 tells of the bad file", lambda: "but cannot be used" in first.log())
+        eventually("node 1 logs the bad file", lambda: "but cannot be used" in first.log())
         self.assertIn("node-1.pem holds no certificate", first.log())
         cluster.wait_ready()
         third.kill()
         self.certs.make(1, 2, 3, days=5)
         third.start()
         eventually(
-            "node 1 takes the new file", lambda: "new TLS certificates were read" in first.log()
+            "node 1 loads the new file", lambda: "new TLS certificates were read" in first.log()
         )
         until = subprocess.run(
             ["openssl", "x509", "-enddate", "-noout", "-dateopt", "iso_8601",
              "-in", self.certs.directory / "node-1.pem"], capture_output=True, text=True, check=True,
         ).stdout.strip().removeprefix("notAfter=").replace("Z", "+00:00")  # fmt: skip
-        ends = f"{datetime.datetime.fromisoformat(until).timestamp():.0f}"
+        expiry = f"{datetime.datetime.fromisoformat(until).timestamp():.0f}"
         eventually(
-            f"the metrics say that it ends at {ends}",
-            lambda: ends in first.ok("metrics", "certificate_expires")["lines"][-1],
+            f"the metrics show that the certificate expires at {expiry}",
+            lambda: expiry in first.ok("metrics", "certificate_expires")["lines"][-1],
         )
         eventually(
-            "the cluster says so, since that is soon",
-            lambda: str(third.ok("cluster", "status")["nodes"][0]["certificate_ends"]) == ends,
+            "cluster status shows the approaching expiry",
+            lambda: str(third.ok("cluster", "status")["nodes"][0]["certificate_ends"]) == expiry,
         )
         cluster.wait_ready()
         cluster.ok("kv", "put", "k", "v")
@@ -191,27 +192,27 @@ class Works(TlsCase):
 
 
 class Refuses(TlsCase):
-    def test_clients_without_the_right_certificate_are_told_why(self):
+    def test_clients_without_a_valid_certificate_get_the_reason(self):
         cluster = self.tls_cluster(1)
         node = cluster[0]
         other = Certificates(self.directory / "other", 1)
-        self.refused_client(node, says=["node 1 speaks TLS only", "--tls-ca"])
-        self.refused_client(node, *other.flags("client"), says=["from another authority", "tls-ca"])
-        # One that trusts this authority and has a certificate of the other: its own check tells.
+        self.refused_client(node, messages=["node 1 speaks TLS only", "--tls-ca"])
+        self.refused_client(node, *other.flags("client"), messages=["from another authority", "tls-ca"])
+        # A client that trusts this CA but has a certificate from the other one detects the problem itself.
         shutil.copy(self.certs.directory / "ca.pem", other.directory / "ca.pem")
-        self.refused_client(node, *other.flags("client"), says=["not a valid certificate from the authority"])
+        self.refused_client(node, *other.flags("client"), messages=["not a valid certificate from the authority"])
         self.certs.make(7, days=-1)
-        self.refused_client(node, *self.certs.flags("node-7"), says=["has expired on", "new one"])
+        self.refused_client(node, *self.certs.flags("node-7"), messages=["has expired on", "new one"])
         self.assertGreaterEqual(tls_failures(node, "plaintext"), 1)
         self.assertGreaterEqual(tls_failures(node, "refused"), 1)
-        log = eventually("the node tells of strangers", lambda: "refused 127.0.0.1" in node.log() and node.log())
+        log = eventually("the node logs the rejected clients", lambda: "refused 127.0.0.1" in node.log() and node.log())
         self.assertIn("it does not use TLS", log)
         node.ok("kv", "put", "k", "the node is well")
 
-    def test_tls_spoken_to_a_node_without_it_is_told_on_both_sides(self):
+    def test_tls_to_a_node_without_tls_is_reported_on_both_sides(self):
         node = self.cluster(1)[0]
         self.refused_client(
-            node, *self.certs.flags("client"), says=["it does not use TLS, but this side does"]
+            node, *self.certs.flags("client"), messages=["it does not use TLS, but this side does"]
         )
         self.assertIn("it uses TLS, but this node does not", node.log())
 
@@ -222,7 +223,7 @@ class Refuses(TlsCase):
             (["--tls-cert", cert, "--tls-key", key], "tls-ca"),
             (["--tls-ca", ca, "--tls-cert", cert], "tls-key"),
         ):
-            self.refused_start(CONFIGURATION, *flags, says=[f"{missing} is missing"])
+            self.refused_start(CONFIGURATION, *flags, messages=[f"{missing} is missing"])
             for program in (["ctl", "kv", "get", "k"], ["repl"], ["bench", "kv"]):
                 code, _, err = run(*program, *flags)
                 self.assertEqual(code, USAGE, err)
@@ -238,7 +239,7 @@ class Refuses(TlsCase):
 
         none = str(self.directory / "none.pem")
         other_key = self.certs.flags("node-2")[-1]
-        for wrong, says in (
+        for wrong, messages in (
             (flags(ca=none), ["tls-ca", none, "No such file"]),
             (flags(cert=none), ["tls-cert", none, "No such file"]),
             (flags(key=none), ["tls-key", none, "No such file"]),
@@ -249,59 +250,60 @@ class Refuses(TlsCase):
             (self.certs.flags("client") + ["--bootstrap"], ["client admin", "this is node 1"]),
             (self.certs.flags("node-2") + ["--bootstrap"], ["certificate of node 2", "node 1"]),
         ):
-            with self.subTest(says):
-                self.refused_start(TLS, *wrong, says=says)
+            with self.subTest(messages):
+                self.refused_start(TLS, *wrong, messages=messages)
         self.refused_start(
-            TLS, *self.certs.flags("node-5"), "--bootstrap", says=["has expired on"], number=5
+            TLS, *self.certs.flags("node-5"), "--bootstrap", messages=["has expired on"], number=5
         )
-        self.assertFalse((self.directory / "refused/node1").exists(), "before anything is made")
+        self.assertFalse((self.directory / "refused/node1").exists(), "nothing may be created")
 
-    def test_a_check_of_settings_ends_as_the_start_with_them_does(self):
+    def test_check_exits_with_the_same_code_as_a_start(self):
         first, node = self.tls_cluster(2)
-        stranger = Node(self.directory / "stranger", 1, ["--backend", "process", "--bootstrap"])
-        stranger.log_path.parent.mkdir()
-        self.addCleanup(stranger.end)
-        stranger.start(*self.certs.flags("node-1"))
+        foreign_node = Node(self.directory / "stranger", 1, ["--backend", "process", "--bootstrap"])
+        foreign_node.log_path.parent.mkdir()
+        self.addCleanup(foreign_node.end)
+        foreign_node.start(*self.certs.flags("node-1"))
         foreign = Certificates(self.directory / "foreign", 2)
         own = self.certs.flags("node-2")
         usual = {"--bind": node.address, "--metrics": node.metrics, **dict(zip(own[::2], own[1::2]))}
         ca, cert, key = foreign.files("node-2")
         rows = [
             (CONFIGURATION, {"--witness": "true"}),
-            (FOREIGN, {"--join": stranger.address}),
+            (FOREIGN, {"--join": foreign_node.address}),
             (BIND, {"--metrics": node.address}),
-            (BIND, {"--bind": "192.0.2.1:7001"}),  # reserved for documents: no host has it
+            (BIND, {"--bind": "192.0.2.1:7001"}),  # reserved for documentation, so no host has it
             (CONFIGURATION, {"--dial": "1=foo:7001"}),
             (CONFIGURATION, {"--memory": "2P"}),
             (TLS, {"--tls-cert": cert, "--tls-key": key}),
         ]
 
-        def ends_with(changes, *check):
+        def exit_code_with(changes, *check):
             flags = [f"{k}={v}" for k, v in {**usual, **changes}.items() if v]
             return run("node", *check, "--id=2", f"--data-dir={node.data}", "--backend=process", *flags)[0]
 
-        self.assertEqual(ends_with({"--join": first.address}, "--check"), 0)
-        self.assertEqual(ends_with({"--metrics": "127.1:0"}, "--check"), 0, "resolved, as a name is")
-        checked = [ends_with(changes, "--check") for _, changes in rows]
-        # With these it would start, and be alone.
-        self.assertEqual(ends_with({"--tls-ca": ca, "--tls-cert": cert, "--tls-key": key}, "--check"), TLS)
+        self.assertEqual(exit_code_with({"--join": first.address}, "--check"), 0)
+        self.assertEqual(exit_code_with({"--metrics": "127.1:0"}, "--check"), 0,
+                         "the address must be resolved like a host name")
+        checked = [exit_code_with(changes, "--check") for _, changes in rows]
+        # With these settings the node would start but could not reach its peers.
+        self.assertEqual(exit_code_with({"--tls-ca": ca, "--tls-cert": cert, "--tls-key": key}, "--check"), TLS)
         plain = dict.fromkeys(own[::2])
-        self.assertEqual(ends_with(plain, "--check"), TLS)
+        self.assertEqual(exit_code_with(plain, "--check"), TLS)
         node.kill()
-        for (code, changes), of_check in zip(rows, checked):
+        for (code, changes), check_code in zip(rows, checked):
             with self.subTest(changes):
-                self.assertEqual((of_check, ends_with(changes)), (code, code))
+                self.assertEqual((check_code, exit_code_with(changes)), (code, code))
         first.kill()
-        self.assertEqual(ends_with(plain, "--check"), 0, "with all nodes stopped TLS can be switched")
+        self.assertEqual(exit_code_with(plain, "--check"), 0, "with all nodes stopped TLS can be switched")
 
     def test_a_node_that_does_not_belong_is_not_admitted(self):
         first = self.tls_cluster(1)[0]
         other = Certificates(self.directory / "other", 2)
         join = ["--join", first.address]
-        self.refused_start(TLS, *join, *other.flags("node-2"), says=["another authority"], number=2)
-        self.refused_start(TLS, *join, says=["node 1 speaks TLS only"], number=2)
+        self.refused_start(TLS, *join, *other.flags("node-2"), messages=["another authority"], number=2)
+        self.refused_start(TLS, *join, messages=["node 1 speaks TLS only"], number=2)
 
-    def test_a_removed_members_certificate_is_good_for_no_command(self):
+    def test_the_certificate_of_a_removed_member_cannot_run_commands(self):
         cluster = self.tls_cluster(3)
         status = cluster.ok("cluster", "status")
         gone = cluster.followers()[0]
@@ -309,20 +311,20 @@ class Refuses(TlsCase):
         cluster.ok("cluster", "remove", str(gone.number))
         ca, certificate, key = self.certs.files(f"node-{gone.number}")
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname = False  # certificates of nodes name their ids
+        tls.check_hostname = False  # node certificates contain node ids, not host names
         tls.load_verify_locations(ca)
         tls.load_cert_chain(certificate, key)
         greeting = wire.hello(wire.PEER, wire.MAIN, int(status["cluster_id"], 16), gone.number)
-        down = wire.field(3, 0) + wire.field(31, wire.field(1, status["leader"]))  # for nodes only
+        down = wire.field(3, 0) + wire.field(31, wire.field(1, status["leader"]))  # a node-only command
         for command in (wire.kv_put(b"k", b"v"), down):
             with wire.Wire(cluster.node(status["leader"]), greeting, tls=tls) as w:
                 w.send(wire.frame(wire.COMMAND, command, request=42))
                 while (answer := w.receive())[0] != wire.ANSWER:
-                    pass  # it may be told that it was removed
+                    pass  # skip the notice that the node was removed
                 self.assertIn(b"is not a member of the cluster", answer[2][2])
         self.assertEqual(cluster.ctl("kv", "get", "k")[0], 3, "nothing was stored")
 
-    def test_a_member_whose_certificate_went_bad_says_so_in_its_log(self):
+    def test_a_member_with_an_invalid_certificate_logs_the_reason(self):
         cluster = self.tls_cluster(3)
         follower = cluster.followers()[0]
         follower.kill()
@@ -333,14 +335,14 @@ class Refuses(TlsCase):
             del follower.flags[at : at + 2]
         follower.start()
         eventually(
-            "it says why it is alone",
+            "the node logs why it cannot connect",
             lambda: re.search(r"no connection to node \d: .*another authority", follower.log()),
         )
         self.assertFalse(follower.is_ready())
 
 
 class RealAddresses(TlsCase):
-    """In a network namespace of its own; skipped where a test may not make one."""
+    """Runs in a private network namespace. Skipped if one cannot be created."""
 
     def setUp(self):
         super().setUp()
@@ -357,11 +359,11 @@ class RealAddresses(TlsCase):
         for n in (1, 2, 3):
             subprocess.run([ip, "addr", "add", f"10.77.0.{n}/24", "dev", "lo"], check=True)
 
-    def test_nodes_meet_on_addresses_that_are_not_loopback(self):
+    def test_nodes_connect_on_non_loopback_addresses(self):
         cluster = Cluster(self.directory, [])
         cluster.client_env = self.certs.env("client")
         self.clusters.append(cluster)
-        # Two bind to an address, the third to all and says where it can be dialled.
+        # Two nodes bind to one address each. The third binds to all addresses and advertises one.
         places = [("10.77.0.1:7001", []), ("10.77.0.2:7001", [])]
         places.append(("0.0.0.0:7003", ["--advertise", "10.77.0.3:7003"]))
         for number, (bind, more) in enumerate(places, 1):
@@ -378,7 +380,7 @@ class RealAddresses(TlsCase):
             ["10.77.0.1:7001", "10.77.0.2:7001", "10.77.0.3:7003"],
         )
 
-    def test_without_tls_they_are_refused_as_ever(self):
+    def test_non_loopback_addresses_are_rejected_without_tls(self):
         node = Node(self.directory, 1, ["--bootstrap"])
         node.address = "10.77.0.1:7001"
         with self.assertRaises(Exited) as refused:

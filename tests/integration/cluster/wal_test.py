@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The log of a stopped node: `wal dump` and `wal verify` tell what is in it, a torn tail is cut
-and counted, damage is never passed over.
+"""Tests the log of a stopped node: `wal dump` and `wal verify` report its content, a torn tail is truncated and
+counted, and damage is never ignored.
 """
 import json
 import pathlib
@@ -14,7 +14,7 @@ from session import Session  # noqa: E402
 
 class Wal(Case):
     def written(self, count=50):
-        """A node that was killed after so many writes; their versions."""
+        """Writes `count` keys to a new node and kills it. Returns the node and the keys' versions."""
         cluster = self.cluster(1)
         node = cluster[0]
         versions = self.put(node, count)
@@ -22,7 +22,7 @@ class Wal(Case):
         return node, versions
 
     def put(self, node, count):
-        """Writes k0, k1, ... one after the other; their versions."""
+        """Writes k0, k1, ... in order and returns their versions."""
         with Session([node]) as session:
             return [
                 session.ask(f"kv put k{i} 'value {i}'")["result"]["version"] for i in range(count)
@@ -69,25 +69,25 @@ class Wal(Case):
         run("wal", "verify", str(node.data))
         self.assertEqual(content(), before)
 
-    def test_a_torn_tail_is_cut_counted_and_costs_nothing_acknowledged(self):
+    def test_a_torn_tail_is_truncated_and_counted_and_no_acknowledged_write_is_lost(self):
         node, versions = self.written()
         last = entries(node)[-1]
         with open(node.data / last["file"], "r+b") as file:
             file.seek(last["offset"] + 16)
-            life = file.read(4)
+            incarnation = file.read(4)
             file.seek(last["offset"] + last["length"])
             record = b"BLXR" + bytes(4) + (100).to_bytes(4, "little") + (1).to_bytes(4, "little")
-            file.write(record + life + b"\x5a" * 60)  # half of what was to follow
+            file.write(record + incarnation + b"\x5a" * 60)  # only part of the declared length
         code, records = dump(node)
         self.assertEqual((code, [r["ok"] for r in records if r["type"] == "tail"]), (0, [True]))
         self.assertGreater(node.start().ready["wal_truncated_bytes"], 0)
-        eventually("it leads", node.is_ready)
+        eventually("the node is the leader", node.is_ready)
         items = {i["key"]: i["version"] for i in node.ok("kv", "list", "k")["items"]}
         self.assertEqual(items, {f"k{i}": v for i, v in enumerate(versions)})
         node.kill()
-        self.assertEqual(node.start().ready["wal_truncated_bytes"], 0, "it was cut for good")
+        self.assertEqual(node.start().ready["wal_truncated_bytes"], 0, "the truncation must be permanent")
 
-    def test_a_damaged_entry_is_found_and_a_lone_node_refuses_to_start(self):
+    def test_a_damaged_entry_is_found_and_a_single_node_refuses_to_start(self):
         node, versions = self.written()
         victim = next(r for r in entries(node) if r["index"] == versions[20])
         flip(node, victim, 60)

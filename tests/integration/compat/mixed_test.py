@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""A cluster is updated node by node: programs of two versions apply the same log.
+"""Tests a cluster that is upgraded node by node, so that two versions apply the same log.
 
-Their states have to stay equal, in the order of updates that a person would choose and with either
-program leading. Once all members are new, the cluster's level rises, and the released program is
-not let in any more.
+The nodes' states must stay equal throughout the upgrade, whichever version is the leader. Once all members run the
+new version, the feature level rises and the released version is no longer admitted.
 """
 import json
 import pathlib
@@ -17,7 +16,7 @@ from released import RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-TODAY = BIN
+CURRENT = BIN
 
 
 @needs_release
@@ -30,12 +29,12 @@ class MixedVersions(Case):
             cluster.add()
         return cluster.wait_ready().wait_voters()
 
-    def lead(self, cluster, number):
+    def make_leader(self, cluster, number):
         cluster.ctl("cluster", "transfer", str(number))
         eventually(f"node {number} leads", lambda: cluster.leader().number == number)
 
     def work(self, cluster, tag):
-        """Something of everything, by way of every node."""
+        """Runs every basic kind of command through every node."""
         sleeps = ("--memory", "32M", "--command", "sleep 600")
         for i, node in enumerate(cluster.running()):
             a, b, c = (f"{tag}-{x}{i}" for x in "abc")
@@ -44,7 +43,7 @@ class MixedVersions(Case):
             node.ctl("kv", "cas", a, "1", "3")
             node.ok("vm", "create", a, *sleeps, "--label", "x=y", "--anti-affinity", tag)
             node.ok("vm", "create", b, *sleeps, "--disk", "1M", "--node", str(node.number))
-            node.ctl("vm", "create", c, *sleeps, "--vcpus", "64")  # fits nowhere
+            node.ctl("vm", "create", c, *sleeps, "--vcpus", "64")  # too large for any node
             node.ctl("vm", "create", a, *sleeps)
             node.ok("vm", "create", c, "--memory", "32M", "--restarts", "0", "--command", "false")
             node.ok("wait", "vm", a)
@@ -59,8 +58,9 @@ class MixedVersions(Case):
             self.work_of_level_1(cluster, tag)
 
     def work_of_level_1(self, cluster, tag):
-        """Each command that level 1 brought, done and refused. Refusals are part of the state there, as the
-        remembered answers of clients that give a sequence number."""
+        """Runs each command that feature level 1 added, with both successful and rejected cases. At that level
+        rejections are part of the state, as the stored responses for clients that send a sequence number.
+        """
         image = self.directory / "image.raw"
         image.write_bytes(b"\1" * 4096)
         with Session([cluster.node(2)]) as client:
@@ -110,21 +110,21 @@ class MixedVersions(Case):
         cluster.ok("image", "add", tag, str(image))
         cluster.ok("image", "delete", tag)
         cluster.ok("wait", "vm", f"{tag}-ends", "--for=stopped")
-        eventually("it fails again and again", lambda: cluster.ok("vm", "show", f"{tag}-dies")["crashes"] >= 3)
+        eventually("the VM has crashed three times", lambda: cluster.ok("vm", "show", f"{tag}-dies")["crashes"] >= 3)
         cluster.ok("vm", "delete", f"{tag}-dies")
-        # What level 2 adds to these commands.
-        is_known = self.level(cluster)[0] >= 2
+        # Options that feature level 2 adds to these commands.
+        is_supported = self.level(cluster)[0] >= 2
         for words in (
             ("cluster", "set", "--voters", "5", "--failover-after", "9s"),
             ("network", "create", f"{tag}-vlan", "--bridge", "br0", "--vlan", "20"),
             ("vm", "set", f"{tag}-a1", "--max-per-node", "2"),
         ):
             code, answer = cluster.ctl(*words)
-            self.assertEqual(code == 0, is_known, (words, answer))
+            self.assertEqual(code == 0, is_supported, (words, answer))
 
-    def same_state(self, cluster):
+    def assert_same_state(self, cluster):
         found = {digest for _, digest in cluster.digests()}
-        self.assertEqual(len(found), 1, "the states of the members have parted")
+        self.assertEqual(len(found), 1, "the states of the members have diverged")
 
     def update(self, cluster, number, program):
         node = cluster.node(number)
@@ -138,12 +138,12 @@ class MixedVersions(Case):
         status = cluster.node(1).ok("cluster", "status")
         return status["level"], status.get("behind", [])
 
-    def test_rights_begin_when_all_members_know_them(self):
+    def test_permissions_are_enabled_once_all_members_support_them(self):
         certs = Certificates(self.directory / "certs", 1, 2, 3)
         cluster = Cluster(self.directory, ["--backend", "process"])
         cluster.client_env = certs.env("client")
         self.clusters.append(cluster)
-        for number, program in enumerate((RELEASED, TODAY, TODAY), 1):
+        for number, program in enumerate((RELEASED, CURRENT, CURRENT), 1):
             cluster.program = program
             cluster.add(*certs.flags(f"node-{number}"))
         cluster.wait_ready().wait_voters()
@@ -154,51 +154,51 @@ class MixedVersions(Case):
             self.assertEqual(json.loads(out)["op"], "ok", out)
 
         for leader in (1, 2):
-            self.lead(cluster, leader)
+            self.make_leader(cluster, leader)
             for node in cluster:
                 create(node, leader)
             self.assertEqual(cluster.node(2).ctl("access", "revoke", "*")[1]["error"]["code"], "unsupported")
-            self.same_state(cluster)
-        self.update(cluster, 1, TODAY)
-        eventually("the newer rules hold", lambda: self.level(cluster)[0] >= 2)
+            self.assert_same_state(cluster)
+        self.update(cluster, 1, CURRENT)
+        eventually("the feature level has risen", lambda: self.level(cluster)[0] >= 2)
         for node in cluster:
             create(node, 2)
             create(node, 3)
         cluster.ok("access", "grant", "admin", "viewer", "--tenant", "*")
         self.assertEqual(cluster.ctl("vm", "delete", "v3")[1]["error"]["code"], "permission_denied")
-        self.same_state(cluster)
+        self.assert_same_state(cluster)
         code = subprocess.run([RELEASED, "ctl", "--connect", cluster.node(1).address, "vm", "delete", "v3"],
                               env=environment(**cluster.client_env), stdin=subprocess.DEVNULL, capture_output=True,
                               check=False).returncode
-        self.assertEqual(code, 4, "a released client is judged like any other")
+        self.assertEqual(code, 4, "permissions must apply to a released client too")
 
-    def test_states_stay_equal_until_all_are_new_and_then_the_old_program_is_refused(self):
-        cluster = self.start(RELEASED, TODAY, RELEASED)
+    def test_states_stay_equal_until_all_are_upgraded_and_then_the_old_version_is_rejected(self):
+        cluster = self.start(RELEASED, CURRENT, RELEASED)
         self.work(cluster, "one")
-        self.same_state(cluster)
-        self.lead(cluster, 2)
+        self.assert_same_state(cluster)
+        self.make_leader(cluster, 2)
         self.work(cluster, "two")
-        self.same_state(cluster)
+        self.assert_same_state(cluster)
 
-        self.update(cluster, 1, TODAY)
+        self.update(cluster, 1, CURRENT)
         old, behind = self.level(cluster)
-        today = cluster.node(1).ok("node", "show", "1")["level"]
-        self.assertLess(old, today)
+        current_level = cluster.node(1).ok("node", "show", "1")["level"]
+        self.assertLess(old, current_level)
         self.assertEqual(behind, [3])
         cluster.node(3).terminate()
-        self.assertEqual(self.level(cluster), (old, [3]), "one that is away counts, too")
-        cluster.node(3).program = TODAY
+        self.assertEqual(self.level(cluster), (old, [3]), "a stopped node must hold the level back too")
+        cluster.node(3).program = CURRENT
         cluster.node(3).start()
-        eventually("the newer rules hold", lambda: self.level(cluster) == (today, []))
+        eventually("the feature level has risen", lambda: self.level(cluster) == (current_level, []))
         self.work(cluster, "three")
-        self.same_state(cluster)
+        self.assert_same_state(cluster)
 
         cluster.node(3).terminate()
         cluster.node(3).program = RELEASED
-        if old == 0:  # it knows of no levels
+        if old == 0:  # this release predates feature levels
             cluster.node(3).start()
             eventually(
-                "the old program is told why",
+                "the old version logs why it is rejected",
                 lambda: "supports level 0" in cluster.node(3).log(),
             )
             self.assertFalse(cluster.node(3).is_ready())
@@ -208,10 +208,10 @@ class MixedVersions(Case):
             self.assertIn(f"knows those up to {old}", str(ended.exception))
         cluster.node(1).ok("kv", "put", "and", "on")
 
-        stranger = Node(self.directory, 9, ["--backend", "process"])
-        stranger.program = RELEASED
+        old_node = Node(self.directory, 9, ["--backend", "process"])
+        old_node.program = RELEASED
         with self.assertRaises(Exited) as refused:
-            stranger.start("--join", cluster.node(1).address)
+            old_node.start("--join", cluster.node(1).address)
         self.assertIn("is older than that of the members", str(refused.exception))
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Hosts are updated one after the other, from the released program, while the cluster is used: every
-write is acknowledged and no VM restarts, on the way there, half way back, and there again.
+"""Tests a rolling upgrade from the released version while the cluster is in use: a partial upgrade, a rollback, and
+then a full upgrade. Every write must be acknowledged and no VM may restart.
 """
 import pathlib
 import shutil
@@ -14,29 +14,29 @@ from harness import BIN, Case, Cluster, eventually, main, start_ticks  # noqa: E
 from released import RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
-TODAY = BIN
+CURRENT = BIN
 WRITE_EVERY = 0.1  # seconds
-BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 
 
 class Writer(threading.Thread):
-    """Puts w/0, w/1, ... until it is stopped, and remembers what was not acknowledged.
+    """Writes w/0, w/1, ... until it is stopped, and records the writes that were not acknowledged.
 
-    The released program closes connections without a word on what it has passed on. While one
-    ends, such an outcome is `unknown`, as it is for every client.
+    The released version closes connections at shutdown without answering forwarded requests. While such a node is
+    stopping, an unknown outcome is therefore expected and is recorded in `unknown`.
     """
 
     def __init__(self, nodes):
         super().__init__(daemon=True)
         self.session, self.done, self.refused = Session(list(nodes)), 0, []
-        self.unknown, self.released_ends = set(), False
+        self.unknown, self.is_released_stopping = set(), False
         self.stopping = threading.Event()
         self.start()
 
     def run(self):
         while not self.stopping.wait(WRITE_EVERY):
             answer = self.session.ask(["kv", "put", f"w/{self.done:06}", str(self.done)])
-            if answer["op"] == "info" and self.released_ends:
+            if answer["op"] == "info" and self.is_released_stopping:
                 self.unknown.add(str(self.done))
             elif answer["op"] != "ok":
                 self.refused.append(answer)
@@ -59,7 +59,7 @@ class RollingUpdate(Case):
         return cluster.wait_ready().wait_voters()
 
     def run_vms(self, cluster):
-        """One on each host, and a guest of QEMU where there is one: their names."""
+        """Starts one process VM per node, plus a QEMU guest if QEMU is installed. Returns their names."""
         names = []
         for node in cluster:
             names.append(f"on-{node.number}")
@@ -75,47 +75,48 @@ class RollingUpdate(Case):
         return names
 
     @staticmethod
-    def lives(cluster, names):
-        """Which process each VM is, and where."""
+    def vm_processes(cluster, names):
+        """Returns each VM's phase, node, pid and process start time."""
         vms = {name: cluster.ok("vm", "show", name) for name in names}
         return {n: (v["phase"], v["node"], v["pid"], start_ticks(v["pid"])) for n, v in vms.items()}
 
     def update(self, cluster, writer, number, program):
-        """As an updater does it: the program is in place before the node ends."""
+        """Restarts a node with another binary, as a package upgrade does."""
         node = cluster.node(number)
-        writer.released_ends = node.program == RELEASED
+        writer.is_released_stopping = node.program == RELEASED
         self.assertEqual(node.terminate()[0], 0)
         node.program = program
         node.start()
         cluster.wait_ready().wait_voters()
 
-    def test_writes_and_vms_go_on_there_and_half_way_back(self):
+    def test_writes_and_vms_are_unaffected_by_an_upgrade_and_a_partial_rollback(self):
         cluster = self.start()
         names = self.run_vms(cluster)
-        before = self.lives(cluster, names)
+        before = self.vm_processes(cluster, names)
         writer = Writer(cluster)
         for number, program in (
-            *((1, TODAY), (2, TODAY)),
+            *((1, CURRENT), (2, CURRENT)),
             *((2, RELEASED), (1, RELEASED)),
-            *((3, TODAY), (1, TODAY), (2, TODAY)),
+            *((3, CURRENT), (1, CURRENT), (2, CURRENT)),
         ):
             self.update(cluster, writer, number, program)
-            self.assertEqual(self.lives(cluster, names), before, f"after node {number}")
+            self.assertEqual(self.vm_processes(cluster, names), before, f"after node {number}")
             seen = writer.done
-            eventually("writes go on", lambda goal=seen + 3: writer.done >= goal)
+            eventually("writes succeed", lambda goal=seen + 3: writer.done >= goal)
             old = cluster.node(number).ok("cluster", "status").get("level", 0)
-            if number != 2 and program == TODAY and old == 0:
+            if number != 2 and program == CURRENT and old == 0:
                 code, answer = cluster.node(number).ctl("quota", "set", "default", "--vms", "9")
                 self.assertEqual((code, answer["error"]["code"]), (1, "unsupported"))
         eventually("new commands work", lambda: cluster.ctl("quota", "set", "default", "--vms", "9")[0] == 0)
-        today = cluster.ok("node", "show", "1")["level"]
-        eventually("all is new", lambda: cluster.ok("cluster", "status")["level"] == today)
-        self.assertEqual(self.lives(cluster, names), before)
+        current_level = cluster.ok("node", "show", "1")["level"]
+        eventually("the cluster has the current feature level",
+                   lambda: cluster.ok("cluster", "status")["level"] == current_level)
+        self.assertEqual(self.vm_processes(cluster, names), before)
         writer.stop()
         self.assertEqual(writer.refused, [])
         for node in cluster:
-            there = {i["value"] for i in node.ok("kv", "list", "w/")["items"]}
-            self.assertEqual(there | writer.unknown, {str(i) for i in range(writer.done)})
+            stored = {i["value"] for i in node.ok("kv", "list", "w/")["items"]}
+            self.assertEqual(stored | writer.unknown, {str(i) for i in range(writer.done)})
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Nodes that crash, or lose frames, at a named point of their code (BLIXARD_FAULTS).
+"""Tests nodes that crash or lose frames at a named fault point (BLIXARD_FAULTS).
 
-Every profile but release has the fault points. A VM whose node dies between deciding to
-start it and having started it runs once, and is not lost; frames that get lost change no outcome.
+Every profile except release has fault points. If a node dies while it is starting a VM, the VM runs exactly once
+afterwards. Lost frames do not change any outcome.
 """
 import pathlib
 import sys
@@ -18,16 +18,16 @@ CRASHED = 137
 
 class FaultPoints(Case):
     def arm(self, node, faults):
-        """Starts the node anew with these faults (none: empty)."""
+        """Restarts the node with these faults. An empty string means none."""
         if node.is_running():
             node.kill()
         node.env = {"BLIXARD_FAULTS": faults} if faults else {}
         return node.start()
 
-    def test_the_ready_line_says_that_there_are_fault_points(self):
+    def test_the_ready_line_reports_that_fault_points_exist(self):
         self.assertIs(self.cluster(1)[0].ready["fault_points"], True)
 
-    def test_a_fault_that_makes_no_sense_is_an_error_of_the_configuration(self):
+    def test_an_invalid_fault_is_a_configuration_error(self):
         node = Node(self.directory, 1, [], {"BLIXARD_FAULTS": "wal.sync=explode"})
         with self.assertRaises(Exited) as refused:
             node.start("--bootstrap")
@@ -46,8 +46,8 @@ class FaultPoints(Case):
         cluster.wait_ready()
         vm = cluster.ok("wait", "vm", "web", "--timeout", "60")
         before = beats.count()
-        eventually("it lives", lambda: beats.count() > before + 2)
-        self.assertEqual([r.pid for r in beats.runs()], [vm["pid"]], "one run, and no other")
+        eventually("the VM writes heartbeats", lambda: beats.count() > before + 2)
+        self.assertEqual([r.pid for r in beats.runs()], [vm["pid"]], "the VM must run exactly once")
         self.assertEqual(cluster.ok("vm", "show", "web")["crashes"], 0)
         cluster.ok("vm", "delete", "web")
         cluster.ok("wait", "vm", "web", "--for=deleted", "--timeout", "60")
@@ -71,8 +71,8 @@ class FaultPoints(Case):
             any("Resource temporarily unavailable (restart 1 of 3" in t for t in texts), texts
         )
 
-    def test_while_the_actors_hang_other_threads_and_processes_are_told_the_truth(self):
-        """An apply that does not return blocks the loop with the router, raft and node-state."""
+    def test_status_page_metrics_and_health_stay_correct_while_the_actors_hang(self):
+        """An apply that never returns blocks the loop that runs the router, raft and node-state actors."""
         stuck = self.node_whose_log_hangs()
         cluster = self.cluster(1)
         node = self.arm(cluster[0], "apply.before=sleep:600000@60") and cluster[0]
@@ -81,13 +81,13 @@ class FaultPoints(Case):
         while node.ctl("kv", "put", f"k{done}", "v", timeout=2)[0] == 0:
             done += 1
         self.assertGreater(done, 0)
-        self.assertNotEqual(node.ctl("kv", "get", "k0", "--stale", timeout=1)[0], 0, "it hangs")
-        # Another process: the page, mapped. The entry that hangs is committed and not applied.
+        self.assertNotEqual(node.ctl("kv", "get", "k0", "--stale", timeout=1)[0], 0, "the node must be hung")
+        # Another process can still map the status page. The hung entry is committed but not applied.
         with StatusPage(node) as page:
             seen = page.read()
             self.assertEqual((page.flags[0], seen.role, seen.keys), (1, "leader", done))
             self.assertEqual(seen.commit, seen.applied + 1)
-        # A plain thread of the node: the exposer's, which reads the same facts.
+        # The metrics server has its own thread and reports the same values.
         status, text = fetch(node.metrics, "/metrics")
         self.assertEqual(status, 200)
         for name, value in (
@@ -98,20 +98,20 @@ class FaultPoints(Case):
         ):
             self.assertIn(f"\nblixard_raft_{name} {value}\n", text)
         eventually(
-            "the silence is told, too",
+            "/readyz reports the hang",
             lambda: "not heard" in fetch(node.metrics, "/readyz")[1],
         )
         eventually(
-            "a process that no longer turns over is not live",
+            "/livez fails when the main loop is stuck",
             lambda: fetch(node.metrics, "/livez")[0] == 503,
         )
         self.assertIn("main loop has been stuck", fetch(node.metrics, "/livez")[1])
         node.kill()
-        eventually("nor is one whose log hangs", lambda: fetch(stuck.metrics, "/livez")[0] == 503)
+        eventually("/livez fails when the log is stuck", lambda: fetch(stuck.metrics, "/livez")[0] == 503)
         self.assertIn("log's loop has been stuck", fetch(stuck.metrics, "/livez")[1])
 
     def node_whose_log_hangs(self):
-        """A cluster of its own."""
+        """Returns the only node of a separate cluster, blocked in a log sync."""
         directory = self.directory / "other"
         directory.mkdir()
         env = {"BLIXARD_FAULTS": "wal.sync=sleep:600000@60"}
@@ -121,7 +121,7 @@ class FaultPoints(Case):
             pass
         return node
 
-    def test_a_node_one_of_whose_actors_dies_ends_and_names_it(self):
+    def test_a_node_exits_and_names_the_actor_when_an_actor_dies(self):
         cluster = self.cluster(1)
         node = self.arm(cluster[0], "apply.before=throw@60")
         node.is_expected_to_crash = True
@@ -141,10 +141,10 @@ class FaultPoints(Case):
         )
         cluster = self.cluster(3, env={"BLIXARD_FAULTS": faults})
         load = Workload(cluster, timeout_ms=1000)
-        eventually("writes go on", lambda: load.succeeded() > 500)
+        eventually("writes succeed", lambda: load.succeeded() > 500)
         cluster.leader().kill()
         before = load.succeeded()
-        eventually("and on without the leader", lambda: load.succeeded() > before + 200)
+        eventually("writes succeed without the old leader", lambda: load.succeeded() > before + 200)
         for node in cluster:
             self.arm(node, "")
         cluster.wait_ready()
@@ -152,7 +152,7 @@ class FaultPoints(Case):
         digests = cluster.digests()
         self.assertEqual((len(digests), len(set(digests))), (3, 1), digests)
 
-    def test_a_late_apply_and_slow_frames_are_only_slow(self):
+    def test_delayed_applies_and_frames_change_no_outcome(self):
         faults = "apply.before=sleep:20%10,net.recv.raft=sleep:20%5"
         cluster = self.cluster(3, env={"BLIXARD_FAULTS": faults})
         for i in range(50):

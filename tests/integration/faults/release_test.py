@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The release build has no fault points: BLIXARD_FAULTS does nothing to it."""
+"""Tests that the release build has no fault points and ignores BLIXARD_FAULTS."""
 import pathlib
 import sys
 
@@ -8,7 +8,7 @@ from harness import Case, main  # noqa: E402
 
 
 class Release(Case):
-    def test_it_says_that_it_has_no_fault_points_and_writes_despite_one(self):
+    def test_reports_no_fault_points_and_ignores_a_configured_fault(self):
         cluster = self.cluster(1, env={"BLIXARD_FAULTS": "wal.sync=crash"})
         self.assertIs(cluster[0].ready["fault_points"], False)
         cluster.ok("kv", "put", "k", "v")

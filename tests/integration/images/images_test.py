@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""An image comes from anywhere, any node starts VMs from it, and what is none is refused."""
+"""Tests images: adding them from a file, a node or a URL, starting VMs from them on any node, and rejecting files that
+are not images.
+"""
 import functools
 import hashlib
 import http.server
@@ -33,15 +35,15 @@ class Images(Case):
         path.write_bytes(data)
         return str(path)
 
-    def said(self, cluster, name):
+    def printed(self, cluster, name):
         code, answer = cluster.ctl("vm", "logs", name, "-n", "1000")
         return counting_disk.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
-    def counts(self, cluster, name, beyond=0):
-        """Waits until that VM's guest has said a number beyond that one; returns all it said."""
+    def wait_for_count(self, cluster, name, beyond=0):
+        """Waits until the guest has printed a number greater than `beyond`, and returns all its numbers."""
         return eventually(
             lambda: f"{name} counts: {cluster.ctl('vm', 'show', name)}",
-            lambda: max(self.said(cluster, name), default=0) > beyond and self.said(cluster, name),
+            lambda: max(self.printed(cluster, name), default=0) > beyond and self.printed(cluster, name),
         )
 
     def holders(self, cluster, name):
@@ -52,34 +54,34 @@ class Images(Case):
         self.assertNotEqual(code, 0, answer)
         return answer["error"]
 
-    def test_a_vm_begins_as_an_image_on_any_node_and_keeps_what_it_writes(self):
+    def test_a_vm_starts_from_an_image_on_any_node_and_keeps_its_writes(self):
         cluster = self.start(3)
         raw = self.file("disk.raw", counting_disk.image(100))
         subprocess.run(
             ["qemu-img", "convert", "-O", "qcow2", raw, self.directory / "disk.qcow2"], check=True
         )
         cluster[0].ok("image", "add", "counter", str(self.directory / "disk.qcow2"))
-        eventually("two nodes have it", lambda: len(self.holders(cluster, "counter")) == 2)
+        eventually("two nodes have the image", lambda: len(self.holders(cluster, "counter")) == 2)
         other = ({1, 2, 3} - set(self.holders(cluster, "counter"))).pop()
 
         vm = cluster.ok(
             "vm", "create", "web", "--image", "counter", "--node", str(other), "--disk", "8M", *SMALL
         )
         self.assertEqual((vm["base_image"], vm["disk_bytes"]), ("counter", 8 << 20))
-        self.assertEqual(self.counts(cluster, "web", 101)[0], 101)
+        self.assertEqual(self.wait_for_count(cluster, "web", 101)[0], 101)
         self.assertIn(other, self.holders(cluster, "counter") + [other])
         cluster.ok("vm", "create", "later", "--image", "counter", "--stopped", *SMALL)
         in_use = self.refused(cluster, "image", "delete", "counter")
         self.assertEqual((in_use["code"], "later" in in_use["message"]), ("invalid_state", True))
         cluster.ok("vm", "delete", "later")
-        cluster.ok("image", "delete", "counter")  # web's disk is a copy of its own
+        cluster.ok("image", "delete", "counter")  # web's disk does not depend on the image
 
         eventually(
-            lambda: f"the copy has it, too: {cluster.ok('vm', 'show', 'web')}",
+            lambda: f"both replicas are in sync: {cluster.ok('vm', 'show', 'web')}",
             lambda: [c["state"] for c in cluster.ok("vm", "show", "web")["disks"][0]["copies"]]
             == ["sync", "sync"],
         )
-        before = self.counts(cluster, "web", 105)[-1]
+        before = self.wait_for_count(cluster, "web", 105)[-1]
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
         disk = cluster.ok("vm", "show", "web")["disks"][0]
@@ -91,11 +93,11 @@ class Images(Case):
         }
         self.assertGreaterEqual(min(on_disks), before)
         cluster.ok("vm", "start", "web")
-        self.assertGreater(self.counts(cluster, "web", before + 1)[-1], before)
+        self.assertGreater(self.wait_for_count(cluster, "web", before + 1)[-1], before)
 
         self.assertEqual(cluster.ok("image", "list")["images"], [])
 
-    def test_what_is_no_image_is_refused_with_what_to_do(self):
+    def test_a_file_that_is_not_an_image_is_rejected_with_a_hint(self):
         cluster = self.start(1)
         node = cluster[0]
         text = self.file("page.html", b"<html>404 not found</html>\n" * 100)
@@ -129,7 +131,7 @@ class Images(Case):
         )
         self.assertEqual(list((node.data / "images").glob("*-*")), [], "nothing is left over")
 
-    def test_an_image_comes_from_a_web_server_with_its_hash(self):
+    def test_an_image_is_downloaded_from_a_web_server_and_its_hash_is_verified(self):
         cluster = self.cluster(1, env={"no_proxy": "127.0.0.1"})
         data = counting_disk.image()
         self.file("disk.raw", data)
@@ -139,36 +141,36 @@ class Images(Case):
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
         url = f"http://127.0.0.1:{server.server_port}/disk.raw"
-        right = ("--sha256", hashlib.sha256(data).hexdigest())
+        checksum = ("--sha256", hashlib.sha256(data).hexdigest())
         self.assertIn("--sha256", self.refused(cluster, "image", "add", "web", url)["message"])
-        missing = self.refused(cluster, "image", "add", "web", url + "x", *right)
+        missing = self.refused(cluster, "image", "add", "web", url + "x", *checksum)
         self.assertIn("404", missing["message"])
-        silent = socket.socket()  # bound, and listens to nobody
+        silent = socket.socket()  # bound but not listening
         silent.bind(("127.0.0.1", 0))
         self.addCleanup(silent.close)
-        nobody = f"http://127.0.0.1:{silent.getsockname()[1]}/disk.raw"
+        dead_url = f"http://127.0.0.1:{silent.getsockname()[1]}/disk.raw"
         self.assertEqual(
-            self.refused(cluster, "image", "add", "web", nobody, *right)["code"], "unavailable"
+            self.refused(cluster, "image", "add", "web", dead_url, *checksum)["code"], "unavailable"
         )
-        silent.listen()  # now it takes the request, and never answers
-        late = self.refused(cluster, "image", "add", "web", nobody, *right, "--timeout", "2")
+        silent.listen()  # now it accepts connections but never responds
+        late = self.refused(cluster, "image", "add", "web", dead_url, *checksum, "--timeout", "2")
         self.assertEqual(late["code"], "timeout")
         silent.settimeout(30)
         with silent.accept()[0] as download:
             download.settimeout(30)
-            while download.recv(4096):  # until the node has ended it
+            while download.recv(4096):  # until the node closes the connection
                 pass
-        image = cluster.ok("image", "add", "web", url, *right)
-        self.assertEqual(image["files"][0]["sha256"], right[1])
-        # As Debian publishes it.
+        image = cluster.ok("image", "add", "web", url, *checksum)
+        self.assertEqual(image["files"][0]["sha256"], checksum[1])
+        # A checksum file in the format that Debian publishes.
         sums = f"{hashlib.sha512(b'').hexdigest()}  disk.qcow2\n{hashlib.sha512(data).hexdigest()}  disk.raw\n"
         file = self.file("SHA512SUMS", sums.encode())
         image = cluster.ok("image", "add", "again", url, "--sums", file)
-        self.assertEqual(image["files"][0]["sha256"], right[1])
+        self.assertEqual(image["files"][0]["sha256"], checksum[1])
         wrong = self.refused(cluster, "image", "add", "third", url, "--sha512", "0" * 128)
         self.assertIn("has the sha512 " + hashlib.sha512(data).hexdigest(), wrong["message"])
 
-    def test_an_upload_that_was_broken_off_goes_on_where_it_was(self):
+    def test_an_interrupted_upload_resumes_where_it_stopped(self):
         cluster = self.cluster(1)
         node = cluster[0]
         path = self.file("disk.raw", counting_disk.image())
@@ -180,14 +182,14 @@ class Images(Case):
         )  # fmt: skip
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)
-        while not (begun := list((node.data / "images").glob("upload-*"))):
-            self.assertIsNone(client.poll(), "it is being uploaded")
+        while not (partial := list((node.data / "images").glob("upload-*"))):
+            self.assertIsNone(client.poll(), "the client exited before the upload began")
         node.suspend()
         client.kill()
         client.wait()
         node.resume()
-        mark = counting_disk.image(begin=77)  # only an upload that goes on leaves that
-        with open(begun[0], "r+b") as file:
+        mark = counting_disk.image(begin=77)  # this marker survives only if the upload resumes instead of restarting
+        with open(partial[0], "r+b") as file:
             file.write(mark)
         image = node.ok("image", "add", "large", path, timeout=60)
         marked = hashlib.sha256(mark + bytes((128 << 20) - len(mark))).hexdigest()
@@ -199,9 +201,9 @@ class Images(Case):
             file.truncate(16 << 20)
         images = self.directory / "node1" / "images"
         images.mkdir(parents=True)
-        made = shutil.which("mkfs.ext4") and subprocess.run(["mkfs.ext4", "-q", small], check=False)
+        formatted = shutil.which("mkfs.ext4") and subprocess.run(["mkfs.ext4", "-q", small], check=False)
         mount = ["mount", "-o", "loop", small, images]
-        if not made or subprocess.run(mount, capture_output=True, check=False).returncode != 0:
+        if not formatted or subprocess.run(mount, capture_output=True, check=False).returncode != 0:
             self.skipTest("mounting is not permitted")
         self.addCleanup(subprocess.run, ["umount", "--lazy", images], check=False)
         cluster = self.cluster(1)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""`vm import`: disks of every format arrive byte for byte, a VM keeps its identity and starts, and what cannot
-work is said before anything is copied. All sources are made here, with qemu-img and swtpm."""
+"""Tests `vm import`. Disks of every format are imported byte for byte, the VM keeps its identity and starts, and
+problems are reported before anything is copied. The tests create all sources with qemu-img and swtpm.
+"""
 import hashlib
 import json
 import pathlib
@@ -17,7 +18,7 @@ import efi_guest  # noqa: E402
 from harness import SharedCluster, eventually, full, main, run  # noqa: E402
 
 MIB = 1 << 20
-BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 MAC, UUID = "00:50:56:aa:01:02", "564d0102-0304-0506-0708-090a0b0c0d0e"
 OVF = f"""<Envelope>
  <References><File id="a" href="data.vmdk"/><File id="b" href="system.vmdk"/></References>
@@ -45,13 +46,13 @@ def sha256(data):
 
 
 def make_tpm(volume):
-    """As Proxmox keeps it."""
-    ours, its = socket.socketpair()
-    with ours, its:
-        ours.sendall(b"\0\0\0\3")  # shut down
-        subprocess.run(["swtpm", "socket", "--tpm2", "--ctrl", f"type=unixio,clientfd={its.fileno()}", "--flags",
+    """Writes a TPM state to `volume` in the format that Proxmox uses."""
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        ours.sendall(b"\0\0\0\3")  # swtpm's shutdown command
+        subprocess.run(["swtpm", "socket", "--tpm2", "--ctrl", f"type=unixio,clientfd={theirs.fileno()}", "--flags",
                         "not-need-init,startup-clear", "--tpmstate", f"backend-uri=file://{volume}"],
-                       pass_fds=[its.fileno()], check=True)
+                       pass_fds=[theirs.fileno()], check=True)
 
 
 class Import(SharedCluster):
@@ -69,24 +70,24 @@ class Import(SharedCluster):
         return answer["error"]["message"]
 
     def files_of(self, vm):
-        """What its disks begin as."""
+        """Returns the contents of the files in the VM's base image."""
         hashes = [file["sha256"] for file in self.nodes.ok("image", "show", vm["base_image"])["files"]]
         return [(self.nodes[0].data / "images" / name).read_bytes() for name in hashes]
 
-    def first_words(self, name, guest):
+    def first_number(self, name, guest):
         self.nodes.ok("vm", "start", name)
         self.addCleanup(self.nodes.ok, "vm", "delete", name, "--force", "--now")
 
-        def said():
+        def printed():
             code, answer = self.nodes.ctl("vm", "logs", name, "-n", "10000")
-            return code == 0 and guest.said(answer["result"]["lines"])
-        return eventually(lambda: f"{name} counts: {self.nodes.ctl('vm', 'show', name)}", said, BOOT_SECONDS)[0]
+            return code == 0 and guest.printed_numbers(answer["result"]["lines"])
+        return eventually(lambda: f"{name} counts: {self.nodes.ctl('vm', 'show', name)}", printed, BOOT_SECONDS)[0]
 
     def stop(self, name):
         self.nodes.ok("vm", "stop", name, "--force")
         self.nodes.ok("wait", "vm", name, "--for=stopped")
 
-    def test_each_format_arrives_as_the_disk_that_it_holds(self):
+    def test_each_format_is_imported_byte_for_byte(self):
         disk = counting_disk.image() + bytes(MIB) + self.random.randbytes(2 * MIB)
         (self.directory / "disk.raw").write_bytes(disk)
         (self.directory / "first.raw").write_bytes(disk[:MIB])
@@ -116,7 +117,7 @@ class Import(SharedCluster):
                 archive.add(self.directory / member, member)
         return (self.directory / name).read_bytes()
 
-    def test_an_ova_is_told_first_and_then_starts_as_the_machine_that_it_was(self):
+    def test_an_ova_is_checked_first_and_then_starts_with_its_original_identity(self):
         (self.directory / "web.ovf").write_text(OVF, encoding="utf-16")
         (self.directory / "system.raw").write_bytes(counting_disk.image(100))
         self.shell("qemu-img convert -O vmdk -o subformat=streamOptimized system.raw system.vmdk\n"
@@ -142,25 +143,25 @@ class Import(SharedCluster):
         self.assertIn(f"has the MAC address {MAC}", self.refused("web.ova", "twin", "--network", "default"))
         twin = self.imported("web.ova", "twin", "--network", "default", "--new-identity")
         self.assertNotIn(MAC, str(twin))
-        self.assertEqual(self.first_words("web-server", counting_disk), 101)
-        pid = eventually("it runs", lambda: self.nodes.ok("vm", "show", "web-server")["pid"])
+        self.assertEqual(self.first_number("web-server", counting_disk), 101)
+        pid = eventually("the VM is running", lambda: self.nodes.ok("vm", "show", "web-server")["pid"])
         self.assertIn(f"-uuid\0{UUID}\0", pathlib.Path(f"/proc/{pid}/cmdline").read_text())
         self.assertEqual((self.directory / "web.ova").read_bytes(), source)
 
     @full
-    def test_a_system_without_a_loader_at_the_usual_place_gets_a_boot_entry_which_new_variables_lack(self):
+    def test_a_loader_outside_the_default_path_gets_a_boot_entry_that_a_variable_reset_removes(self):
         efi_guest.require()
         efi_guest.disk(self.directory / "disk.raw", efi_guest.loader(self.directory), "/EFI/debian/grubx64.efi")
         self.shell("qemu-img convert -O vhdx -o block_size=1M disk.raw installed.vhdx")
         self.imported("installed.vhdx", "--memory", "128M", "--vcpus", "1")
-        self.assertEqual(self.first_words("installed", efi_guest), 1)
+        self.assertEqual(self.first_number("installed", efi_guest), 1)
         self.stop("installed")
         self.nodes.ok("vm", "set", "installed", "--reset-variables")
         self.nodes.ok("vm", "start", "installed")
-        eventually("it says why it does not boot",
+        eventually("the VM's reason reports the missing loader",
                    lambda: "UEFI finds no loader" in self.nodes.ok("vm", "show", "installed")["reason"], BOOT_SECONDS)
 
-    def test_variables_and_tpm_of_proxmox_come_along(self):
+    def test_variables_and_tpm_state_are_imported_from_proxmox(self):
         efi_guest.require()
         if shutil.which("swtpm") is None:
             self.skipTest("swtpm is not installed")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A running guest's disk is kept as it was: as a snapshot, as another VM, as a file elsewhere."""
+"""Tests capturing a running guest's disk as a snapshot, as a clone, and as a backup file."""
 import contextlib
 import hashlib
 import io
@@ -37,28 +37,28 @@ class Snapshots(Case):
         return cluster
 
     def large(self):
-        """A VM with so much on its disk that keeping it takes a moment."""
+        """Returns a cluster whose VM has enough data that a snapshot takes a noticeable time."""
         disk = self.directory / "large.raw"
         disk.write_bytes(counting_disk.image() + os.urandom(64 << 20))
         cluster = self.cluster(1, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         cluster.ok("image", "add", "large", str(disk))
         cluster.ok("vm", "create", "web", "--image", "large", *SMALL)
-        self.counts(cluster, "web")
+        self.wait_for_count(cluster, "web")
         return cluster
 
-    def said(self, cluster, name):
+    def printed(self, cluster, name):
         code, answer = cluster.ctl("vm", "logs", name, "-n", "100000")
         return counting_disk.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
-    def counts(self, cluster, name, beyond=0):
+    def wait_for_count(self, cluster, name, beyond=0):
         return eventually(
             lambda: f"{name} counts: {cluster.ctl('vm', 'show', name)}",
-            lambda: max(self.said(cluster, name), default=0) > beyond and self.said(cluster, name),
+            lambda: max(self.printed(cluster, name), default=0) > beyond and self.printed(cluster, name),
         )
 
-    def has_a_copy(self, cluster, name):
+    def wait_until_in_sync(self, cluster, name):
         eventually(
-            lambda: f"its disk has a copy: {cluster.ok('vm', 'show', name)}",
+            lambda: f"both replicas are in sync: {cluster.ok('vm', 'show', name)}",
             lambda: [c["state"] for c in cluster.ok("vm", "show", name)["disks"][0]["copies"]]
             == ["sync", "sync"],
         )
@@ -68,43 +68,43 @@ class Snapshots(Case):
         self.assertNotEqual(code, 0, answer)
         return answer["error"]
 
-    def test_a_snapshot_is_what_the_guest_had_written_and_begins_other_vms(self):
+    def test_a_snapshot_has_the_guests_writes_and_can_be_cloned_and_restored(self):
         cluster = self.start(2)
-        self.has_a_copy(cluster, "web")
-        before = self.counts(cluster, "web", 3)[-1]
+        self.wait_until_in_sync(cluster, "web")
+        before = self.wait_for_count(cluster, "web", 3)[-1]
         taken = cluster.ok("snapshot", "create", "web", "good")
-        after = self.said(cluster, "web")[-1]
+        after = self.printed(cluster, "web")[-1]
         self.assertEqual((taken["snapshot_of"], taken["files"][0]["disk"]), ("web", ""))
-        self.counts(cluster, "web", after + 3)  # it goes on as if nothing were
+        self.wait_for_count(cluster, "web", after + 3)  # the guest keeps running
 
         cluster.ok("vm", "create", "clone", "--image", "good", *SMALL)
-        first = self.counts(cluster, "clone")[0]
+        first = self.wait_for_count(cluster, "clone")[0]
         self.assertTrue(before < first <= after + 2, (before, first, after))
 
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
-        last = self.said(cluster, "web")[-1]
+        last = self.printed(cluster, "web")[-1]
         old = cluster.ok("vm", "show", "web")["disks"][0]["id"]
         cluster.ok("snapshot", "restore", "web", "good")
         cluster.ok("vm", "start", "web")
 
         def counted_since():
-            """After what it had printed before, maybe on another host."""
-            said = self.said(cluster, "web")
-            return said[said.index(last) + 1 :] if last in said else said
+            """Returns the numbers printed since the restore. Earlier ones may come from another node."""
+            numbers = self.printed(cluster, "web")
+            return numbers[numbers.index(last) + 1 :] if last in numbers else numbers
 
-        again = eventually("it counts anew", counted_since)
+        again = eventually("the guest counts after the restore", counted_since)
         self.assertIn(first, again)
         eventually(
-            "its former disk goes",
+            "the old disk is deleted",
             lambda: not any((n.data / "disks" / old).exists() for n in cluster),
         )
         names = [s["name"] for s in cluster.ok("snapshot", "list")["snapshots"]]
         self.assertEqual(names, ["good"])
-        cluster.ok("snapshot", "delete", "good")  # the clone has a disk of its own
-        self.counts(cluster, "clone", self.said(cluster, "clone")[-1])
+        cluster.ok("snapshot", "delete", "good")  # the clone's disk does not depend on the snapshot
+        self.wait_for_count(cluster, "clone", self.printed(cluster, "clone")[-1])
 
-    def test_a_backup_over_http_is_an_archive_of_the_files_of_the_command_line(self):
+    def test_a_backup_over_http_is_an_archive_of_the_files_that_the_cli_writes(self):
         cluster = self.start(2)
         cluster.ok("disk", "create", "data", "--size", "16M")
         cluster.ok("vm", "stop", "web", "--force")
@@ -112,16 +112,17 @@ class Snapshots(Case):
         cluster.ok("disk", "attach", "data", "web")
         cluster.ok("vm", "start", "web")
         cluster.ok("wait", "vm", "web")
-        before = self.counts(cluster, "web", 3)[-1]
+        before = self.wait_for_count(cluster, "web", 3)[-1]
         api = Api(next(n for n in cluster if n.number != cluster.ok("vm", "show", "web")["node"]).url)
         self.addCleanup(api.close)
         self.assertEqual(api.raw("GET", "/v1/backup/create?vm=nobody").status, 404)
-        got = eventually("it is saved", lambda: (a := api.raw("GET", "/v1/backup/create?vm=web")).status == 200 and a)
+        got = eventually("the backup is downloaded",
+                         lambda: (a := api.raw("GET", "/v1/backup/create?vm=web")).status == 200 and a)
         self.assertEqual(got.headers["Content-Disposition"], "attachment; filename=web.tar")
         eventually("no node keeps the snapshot", lambda: not cluster.ok("task", "list")["tasks"])
         subprocess.run(["tar", "-x"], input=got.body, cwd=self.directory, check=True)
-        about = json.loads((self.directory / "web.qcow2.json").read_text())
-        disks = [about, *about["attached"]]
+        manifest = json.loads((self.directory / "web.qcow2.json").read_text())
+        disks = [manifest, *manifest["attached"]]
         self.assertEqual([disk["disk_bytes"] for disk in disks[1:]], [16 << 20])
         for disk in disks:
             subprocess.run(["qemu-img", "check", "-q", self.directory / disk["disk"]], check=True)
@@ -131,7 +132,7 @@ class Snapshots(Case):
         def restore(name, body):
             return api.checked("backup/restore", "put", api.raw("PUT", f"/v1/backup/restore?vm={name}", body))
         self.assertEqual(restore("copy", got.body).body["result"]["name"], "copy")
-        self.assertGreater(self.counts(cluster, "copy")[0], before)
+        self.assertGreater(self.wait_for_count(cluster, "copy")[0], before)
         packed = io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for name in ("web.qcow2.json", *(disk["disk"] for disk in disks)):
@@ -141,27 +142,29 @@ class Snapshots(Case):
         damaged = got.body.replace(counting_disk.image()[:64], bytes(64))
         self.assertIn("sha256", restore("damaged", damaged).body["error"]["message"])
         self.assertIn("no whole tar archive", restore("cut", got.body[:-2048]).body["error"]["message"])
-        eventually("nothing stays", lambda: not any(list((n.data / "images").glob("upload-*")) for n in cluster))
+        eventually("no upload files remain",
+                   lambda: not any(list((n.data / "images").glob("upload-*")) for n in cluster))
 
-    def test_a_backup_is_an_ordinary_file_and_becomes_a_vm_again(self):
+    def test_a_backup_is_an_ordinary_qcow2_file_and_can_be_restored(self):
         cluster = self.start(1)
-        before = self.counts(cluster, "web", 3)[-1]
+        before = self.wait_for_count(cluster, "web", 3)[-1]
         file = self.directory / "web.qcow2"
         cluster.ok("backup", "create", "web", str(file))
-        after = self.said(cluster, "web")[-1]
+        after = self.printed(cluster, "web")[-1]
         subprocess.run(["qemu-img", "check", "-q", file], check=True)
         raw = self.directory / "web.raw"
         subprocess.run(["qemu-img", "convert", "-O", "raw", file, raw], check=True)
-        kept = counting_disk.stored_count(raw.read_bytes())
-        self.assertTrue(before <= kept <= after + 2, (before, kept, after))
+        backed_up = counting_disk.stored_count(raw.read_bytes())
+        self.assertTrue(before <= backed_up <= after + 2, (before, backed_up, after))
         manifest = json.loads((self.directory / "web.qcow2.json").read_text())
         self.assertEqual((manifest["vm"], manifest["spec"]["memory_bytes"]), ("web", str(32 << 20)))
-        self.assertEqual(cluster.ok("snapshot", "list")["snapshots"], [], "it was for the backup")
+        self.assertEqual(cluster.ok("snapshot", "list")["snapshots"], [],
+                         "the backup's temporary snapshot must be deleted")
 
         cluster.ok("backup", "restore", str(file), "again")
-        self.assertEqual(self.counts(cluster, "again")[0], kept + 1)
+        self.assertEqual(self.wait_for_count(cluster, "again")[0], backed_up + 1)
 
-    def test_attached_disks_belong_to_snapshots_and_backups(self):
+    def test_snapshots_and_backups_include_attached_disks(self):
         cluster = self.start(1)
         node = cluster[0]
         other = self.directory / "other.raw"
@@ -170,27 +173,27 @@ class Snapshots(Case):
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("vm", "create", "data", "--image", "other", "--stopped", *SMALL)
         cluster.ok("vm", "delete", "data", "--keep-disk")
-        self.assertEqual(cluster.ctl("image", "delete", "other")[0], 6, "the disk begins as it")
+        self.assertEqual(cluster.ctl("image", "delete", "other")[0], 6, "the disk still depends on the image")
         cluster.ok("wait", "vm", "web", "--for=stopped")
         cluster.ok("disk", "attach", "data", "web")
         cluster.ok("vm", "start", "web")
-        self.counts(cluster, "web", max(self.said(cluster, "web"), default=0) + 2)
+        self.wait_for_count(cluster, "web", max(self.printed(cluster, "web"), default=0) + 2)
         taken = cluster.ok("snapshot", "create", "web@both")
         self.assertEqual([f["disk"] for f in taken["files"]], ["", "data"])
         cluster.ok("vm", "create", "clone", "--image", "web@both", *SMALL)
 
         def content(disk):
-            held = cluster.ok("disk", "show", disk)["id"]
-            return counting_disk.stored_count((node.data / "disks" / held / "data").read_bytes())
+            disk_id = cluster.ok("disk", "show", disk)["id"]
+            return counting_disk.stored_count((node.data / "disks" / disk_id / "data").read_bytes())
 
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
-        held = cluster.ok("disk", "show", "data")["id"]
-        with open(node.data / "disks" / held / "data", "r+b") as file:
+        disk_id = cluster.ok("disk", "show", "data")["id"]
+        with open(node.data / "disks" / disk_id / "data", "r+b") as file:
             file.write(counting_disk.image(900))
         self.assertEqual(content("data"), 900)
-        self.counts(cluster, "clone")
-        self.assertEqual(content("data-clone"), 500, "as it was when the snapshot was taken")
+        self.wait_for_count(cluster, "clone")
+        self.assertEqual(content("data-clone"), 500, "the clone must have the snapshot's data")
         cluster.ok("disk", "set", "data", "--size", "3M")
         grown = cluster.ok("snapshot", "create", "web@grown")
         self.assertEqual(grown["files"][1]["disk_bytes"], 3 << 20)
@@ -198,28 +201,28 @@ class Snapshots(Case):
         again = cluster.ok("snapshot", "create", "web@again")
         self.assertEqual(again["files"][0]["sha256"], taken["files"][0]["sha256"])
         cluster.ok("vm", "start", "web")
-        self.counts(cluster, "web")
+        self.wait_for_count(cluster, "web")
         self.assertEqual(content("data"), 500)
 
         file = self.directory / "web.qcow2"
         cluster.ok("backup", "create", "web", str(file))
         self.assertEqual(len(list(self.directory.glob("web.data.*.qcow2"))), 1)
-        self.assertEqual(list((node.data / "images").glob("*-*")), [], "it has read all of it")
+        self.assertEqual(list((node.data / "images").glob("*-*")), [], "no temporary files may remain")
         taken = self.refused(cluster, "backup", "restore", str(file))
         self.assertEqual(taken["code"], "already_exists")
         images = len(cluster.ok("image", "list")["images"])
         cluster.ok("disk", "create", "data-again", "--size", "1M")
         self.refused(cluster, "backup", "restore", str(file), "again")
-        self.assertEqual(len(cluster.ok("image", "list")["images"]), images, "it left nothing")
+        self.assertEqual(len(cluster.ok("image", "list")["images"]), images, "the failed restore must leave no image")
         self.assertEqual(cluster.ctl("vm", "show", "again")[0], 3)
         cluster.ok("disk", "delete", "data-again")
         cluster.ok("backup", "restore", str(file), "again")
-        self.counts(cluster, "again")
+        self.wait_for_count(cluster, "again")
         self.assertEqual(content("data-again"), 500)
 
-    def test_a_stopped_vm_with_a_new_disk_can_be_kept(self):
+    def test_a_stopped_vm_with_a_new_disk_can_be_snapshotted_and_backed_up(self):
         cluster = self.start(1)
-        self.counts(cluster, "web")
+        self.wait_for_count(cluster, "web")
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
         cluster.ok("disk", "create", "more", "--size", "3M")
@@ -232,14 +235,14 @@ class Snapshots(Case):
         self.assertEqual((self.directory / "more").read_bytes(), bytes(3 << 20))
 
     @full
-    def test_a_vm_that_is_on_no_node_can_be_kept(self):
+    def test_an_unplaced_vm_can_be_snapshotted_and_backed_up(self):
         cluster = self.start(3)
-        self.counts(cluster, "web", 3)
+        self.wait_for_count(cluster, "web", 3)
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
 
-        def kept(name, by=cluster):
-            """The disks in its backup, its own first."""
+        def backed_up(name, by=cluster):
+            """Backs up the VM and returns the content of each disk, the VM's own disk first."""
             directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
             by.ok("backup", "create", name, str(directory / "vm.qcow2"))
             out = []
@@ -248,32 +251,32 @@ class Snapshots(Case):
                 out.append((directory / "raw").read_bytes())
             return out
 
-        [used] = kept("web")
+        [used] = backed_up("web")
         self.assertGreater(counting_disk.stored_count(used), 3)
         cluster.ok("snapshot", "create", "web", "good")
         cluster.ok("vm", "create", "blank", "--stopped", "--disk", "2M", *SMALL)
-        self.assertEqual(kept("blank"), [bytes(2 << 20)])
+        self.assertEqual(backed_up("blank"), [bytes(2 << 20)])
 
         cluster.ok("vm", "create", "clone", "--stopped", "--image", "good", "--disk", "4M", *SMALL)
         cluster.ok("disk", "detach", "web")
         cluster.ok("disk", "attach", "web", "clone")
-        for node in cluster:  # one of them has no copy of the used disk
-            self.assertEqual(kept("clone", node), [used.ljust(4 << 20, b"\0"), used])
+        for node in cluster:  # one node has no replica of the used disk
+            self.assertEqual(backed_up("clone", node), [used.ljust(4 << 20, b"\0"), used])
 
         cluster.ok("snapshot", "create", "clone", "both")
         cluster.ok("snapshot", "restore", "clone", "both")
-        for node in cluster:  # one of them has to fetch the snapshot
-            self.assertEqual(kept("clone", node), [used.ljust(4 << 20, b"\0"), used])
-        self.assertFalse(cluster.ok("vm", "show", "clone")["node"], "it was given a node")
+        for node in cluster:  # one node must fetch the snapshot
+            self.assertEqual(backed_up("clone", node), [used.ljust(4 << 20, b"\0"), used])
+        self.assertFalse(cluster.ok("vm", "show", "clone")["node"], "the VM must stay unplaced")
 
         cluster.ok("vm", "create", "bare", "--stopped", *SMALL)
         refused = self.refused(cluster, "snapshot", "create", "bare", "none")
         self.assertIn("has no disk of its own", refused["message"])
 
-    def test_a_stopped_vm_is_kept_from_a_copy_that_a_start_would_take(self):
+    def test_a_stopped_vm_is_snapshotted_only_from_a_replica_that_it_could_start_from(self):
         cluster = self.start(3)
-        self.counts(cluster, "web", 3)
-        self.has_a_copy(cluster, "web")
+        self.wait_for_count(cluster, "web", 3)
+        self.wait_until_in_sync(cluster, "web")
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped")
         own = cluster.node(cluster.ok("vm", "show", "web")["node"])
@@ -285,41 +288,41 @@ class Snapshots(Case):
         self.assertIn("older than expected: was it restored from a backup?", refused["message"])
 
         own.kill()
-        for node in (n for n in cluster if n is not own):  # one of them has no copy
+        for node in (n for n in cluster if n is not own):  # one of these nodes has no replica
             taken = eventually(
-                "the other copy is taken",
+                "the snapshot is taken from the other replica",
                 lambda n=node: n.ctl("snapshot", "create", "web", f"by{n.number}")[1].get("result"),
             )
             self.assertEqual(taken["files"][0]["sha256"], good)
 
     @full
-    def test_a_client_that_is_interrupted_leaves_nothing(self):
+    def test_an_interrupted_client_leaves_no_files(self):
         cluster = self.large()
         node = cluster[0]
         images = node.data / "images"
 
-        def interrupted(begun, *words):
+        def interrupted(has_started, *words):
             client = subprocess.Popen(
                 [BIN, "ctl", "--connect", node.address, *words],
                 env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
             )  # fmt: skip
             self.addCleanup(client.wait)
             self.addCleanup(client.kill)
-            while not begun():
-                self.assertIsNone(client.poll(), "it is under way")
+            while not has_started():
+                self.assertIsNone(client.poll(), "the client exited too early")
             client.send_signal(signal.SIGINT)
-            self.assertEqual(client.wait(10), -signal.SIGINT, "as a shell expects it")
+            self.assertEqual(client.wait(10), -signal.SIGINT, "the client must die of SIGINT, as shells expect")
 
         file = self.directory / "web.qcow2"
         interrupted(lambda: list(images.glob("backup-*")), "backup", "create", "web", str(file))
         self.assertEqual(list(self.directory.glob("web.*")), [])
-        eventually("the node forgets it", lambda: not list(images.glob("backup-*")))
+        eventually("the node deletes the backup files", lambda: not list(images.glob("backup-*")))
         cluster.ok("backup", "create", "web", str(file))
         interrupted(lambda: list(images.glob("upload-*")), "backup", "restore", str(file), "copy")
-        eventually("the node forgets that, too", lambda: not list(images.glob("upload-*")))
+        eventually("the node deletes the upload files", lambda: not list(images.glob("upload-*")))
         self.assertEqual(cluster.ctl("vm", "show", "copy")[0], 3)
 
-    def test_a_node_that_ends_in_a_snapshot_leaves_nothing_of_it_in_the_vm(self):
+    def test_qemu_releases_the_snapshot_file_if_the_node_dies_during_a_snapshot(self):
         cluster = self.large()
         node = cluster[0]
         pid = cluster.ok("vm", "show", "web")["pid"]
@@ -327,7 +330,7 @@ class Snapshots(Case):
         def files():
             names = []
             for descriptor in pathlib.Path(f"/proc/{pid}/fd").iterdir():
-                with contextlib.suppress(FileNotFoundError):  # closed meanwhile
+                with contextlib.suppress(FileNotFoundError):  # closed in the meantime
                     names.append(os.readlink(descriptor))
             return names
 
@@ -338,16 +341,16 @@ class Snapshots(Case):
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)
         while not any("/images/saved-" in f for f in files()):
-            self.assertIsNone(client.poll(), "it is being taken")
+            self.assertIsNone(client.poll(), "the client exited before the snapshot began")
         node.kill()
-        self.assertTrue(any("/images/saved-" in f for f in files()), "QEMU has it still")
+        self.assertTrue(any("/images/saved-" in f for f in files()), "QEMU must still have the file open")
         node.start()
         eventually(files, lambda: not any("/images/" in f for f in files()))
-        self.counts(cluster, "web", self.said(cluster, "web")[-1] + 3)
+        self.wait_for_count(cluster, "web", self.printed(cluster, "web")[-1] + 3)
         cluster.ok("snapshot", "create", "web", "again")
 
     @full
-    def test_no_guest_waits_for_the_target_of_a_backup(self):
+    def test_a_guest_never_waits_for_the_target_of_a_backup(self):
         cluster = self.large()
         node = cluster[0]
         gone = self.refused(cluster, "backup", "create", "web", str(self.directory / "no" / "file"))
@@ -360,9 +363,9 @@ class Snapshots(Case):
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)
         while not list((node.data / "images").glob("backup-*")):
-            self.assertIsNone(client.poll(), "it is being backed up")
+            self.assertIsNone(client.poll(), "the client exited before the backup began")
         client.send_signal(signal.SIGSTOP)
-        self.counts(cluster, "web", self.said(cluster, "web")[-1] + 3)
+        self.wait_for_count(cluster, "web", self.printed(cluster, "web")[-1] + 3)
         client.kill()
         self.assertFalse((self.directory / "a").exists())
         self.assertEqual(cluster.ok("snapshot", "list")["snapshots"], [])
@@ -371,12 +374,12 @@ class Snapshots(Case):
         full.mkdir()
         mount = ["mount", "-t", "tmpfs", "-o", "size=1M", "none", full]
         if subprocess.run(mount, capture_output=True, check=False).returncode != 0:
-            return  # not permitted
+            return  # mounting is not permitted
         self.addCleanup(subprocess.run, ["umount", "--lazy", full], check=False)
         refused = self.refused(cluster, "backup", "create", "web", str(full / "web.qcow2"))
         self.assertEqual(refused["code"], "disk_full", refused)
         self.assertEqual(list(full.iterdir()), [])
-        self.counts(cluster, "web", self.said(cluster, "web")[-1] + 3)
+        self.wait_for_count(cluster, "web", self.printed(cluster, "web")[-1] + 3)
 
 
 if __name__ == "__main__":

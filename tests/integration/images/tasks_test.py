@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What takes its time is seen from every node, outlives its client, and can be cancelled."""
+"""Tests tasks: a long operation is visible from every node, outlives its client, and can be cancelled."""
 import base64
 import hashlib
 import http.server
@@ -19,7 +19,7 @@ DISK = bytes(range(1, 256)) * 8192
 
 
 class HalfWay(http.server.BaseHTTPRequestHandler):
-    """Sends half of the disk, and the rest when the test says so."""
+    """Sends the first half of the disk, and the rest once the test sets `server.rest`."""
 
     def do_GET(self):
         self.send_response(200)
@@ -30,7 +30,7 @@ class HalfWay(http.server.BaseHTTPRequestHandler):
         try:
             self.wfile.write(DISK[len(DISK) // 2 :])
         except OSError:
-            pass  # it was cancelled
+            pass  # the download was cancelled
 
     def log_message(self, *_):
         pass
@@ -41,7 +41,7 @@ class Tasks(SharedCluster):
 
     def setUp(self):
         super().setUp()
-        self.knows_tasks()
+        self.wait_for_task_support()
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), HalfWay)
         self.server.rest = threading.Event()
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
@@ -49,8 +49,8 @@ class Tasks(SharedCluster):
         self.addCleanup(self.server.shutdown)
         self.addCleanup(self.server.rest.set)
 
-    def knows_tasks(self):
-        eventually("the cluster knows tasks", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+    def wait_for_task_support(self):
+        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
     def client(self, node, *words):
         client = subprocess.Popen([BIN, "ctl", "--connect", node.address, *words], env=environment(), text=True,
@@ -67,29 +67,30 @@ class Tasks(SharedCluster):
         code, answer = self.nodes.ctl("task", "list", *filters)
         return answer["result"]["tasks"] if code == 0 else None
 
-    def the_task(self, holds, *filters):
-        return eventually(lambda: f"the task: {self.tasks()}",
-                          lambda: next((t for t in self.tasks(*filters) or [] if holds(t)), None))
+    def wait_for_task(self, condition, *filters):
+        return eventually(lambda: f"a matching task exists: {self.tasks()}",
+                          lambda: next((t for t in self.tasks(*filters) or [] if condition(t)), None))
 
     def half_way(self):
-        return self.the_task(lambda t: (t["percent"] or 0) >= 40)
+        return self.wait_for_task(lambda t: (t["percent"] or 0) >= 40)
 
-    def is_over(self, task, how):
+    def assert_ended(self, task, how):
         eventually(lambda: f"no tasks: {self.tasks()}", lambda: self.tasks() == [])
         events = self.nodes.ok("event", "list", "--from", str(task["id"]))["events"]
-        told = [e["text"] for e in events if task["what"] in e["text"]]
-        self.assertIn("has begun", told[0])
-        self.assertIn(how, told[-1])
+        texts = [e["text"] for e in events if task["what"] in e["text"]]
+        self.assertIn("has begun", texts[0])
+        self.assertIn(how, texts[-1])
 
     def cancel_while_it_hangs(self, kind, *words):
-        """Its client hangs after 200 kB. The task ends without it, and the client hears why."""
+        """Stalls the client after 200 kB and cancels its task. The task must end, and the client must get the reason.
+        """
         link = Link()
         self.addCleanup(link.close)
         link.target, link.bytes_left = self.nodes.leader().address, 200_000
         client = self.client(link, "--timeout", str(TIMEOUT), *words)
-        task = self.the_task(lambda t: t["kind"] == kind and not link.is_open.is_set())
+        task = self.wait_for_task(lambda t: t["kind"] == kind and not link.is_open.is_set())
         self.nodes.ok("task", "cancel", str(task["id"]))
-        self.is_over(task, "was cancelled")
+        self.assert_ended(task, "was cancelled")
         link.heal()
         self.assertNotEqual(client.wait(TIMEOUT), 0)
         self.assertIn(f"task {task['id']} was cancelled", client.stderr.read())
@@ -109,7 +110,7 @@ class Tasks(SharedCluster):
         self.interrupt(client, task)
         leader.kill()
         self.server.rest.set()
-        self.is_over(task, "is done")
+        self.assert_ended(task, "is done")
         self.assertEqual(self.nodes.ok("image", "show", "kept")["files"][0]["bytes"], len(DISK))
         leader.start()
         self.nodes.wait_ready()
@@ -121,7 +122,7 @@ class Tasks(SharedCluster):
         self.nodes[2].ok("task", "cancel", str(task["id"]))
         self.assertNotEqual(client.wait(TIMEOUT), 0)
         self.assertIn(f"task {task['id']} was cancelled", client.stderr.read())
-        self.is_over(task, "was cancelled")
+        self.assert_ended(task, "was cancelled")
         self.assertEqual(list((worker.data / "images").glob("job-*")), [])
         self.assertEqual(self.nodes.ctl("image", "show", "unwanted")[1]["error"]["code"], "not_found")
 
@@ -129,44 +130,44 @@ class Tasks(SharedCluster):
         self.server.rest.set()
         url = f"http://127.0.0.1:{self.server.server_port}/disk.raw?key=secret"
         self.assertIn(url, self.nodes.ctl("image", "add", "other", url, "--sha256", "0" * 64)[1]["error"]["message"])
-        failed = eventually("it has failed", lambda: [
+        failed = eventually("the task has failed", lambda: [
             e["text"] for e in self.nodes.ok("event", "list", "--kind", "task.failed")["events"]
             if "image add other" in e["text"]])
         self.assertIn("has failed: the download has the sha256", failed[0])
         self.assertNotIn("secret", failed[0])
 
-    def test_a_download_ends_with_its_node(self):
+    def test_a_download_fails_when_its_node_dies(self):
         worker = self.nodes.followers()[0]
         self.download(worker, "lost")
         task = self.half_way()
         worker.kill()
         worker.start()
-        self.is_over(task, f"has failed: node {worker.number} ")
+        self.assert_ended(task, f"has failed: node {worker.number} ")
         self.nodes.wait_ready()
 
     def test_an_upload_with_its_import_and_a_backup_of_the_cluster_are_one_task_each(self):
         before = str(self.nodes.ok("cluster", "digest")["index"])
         (self.directory / "disk.raw").write_bytes(DISK)
         self.nodes.ok("image", "add", "uploaded", str(self.directory / "disk.raw"))
-        for key in range(24):  # more than one piece of a backup, however it is packed
+        for key in range(24):  # make the backup larger than one chunk, even when compressed
             self.nodes.ok("kv", "put", f"large{key}", base64.b64encode(self.random.randbytes(90_000)).decode())
         self.nodes.ok("cluster", "backup", str(self.directory / "backup"))
 
-        def told():
+        def texts():
             events = self.nodes.ok("event", "list", "--after", before, "--kind", "task")["events"]
             return [e["text"].partition(": ")[2] for e in events]
 
-        eventually(told, lambda: told() == ["image add uploaded has begun", "image add uploaded is done",
-                                            "cluster backup has begun", "cluster backup is done"])
+        eventually(texts, lambda: texts() == ["image add uploaded has begun", "image add uploaded is done",
+                                              "cluster backup has begun", "cluster backup is done"])
         former = (self.directory / "backup").read_bytes()
         self.cancel_while_it_hangs("cluster-backup", "cluster", "backup", str(self.directory / "backup"))
         self.assertEqual([f.read_bytes() == former for f in self.directory.glob("backup*")], [True])
 
-    def test_a_restore_that_is_cancelled_makes_no_vm_and_can_be_given_again(self):
+    def test_a_restore_that_is_cancelled_creates_no_vm_and_can_be_repeated(self):
         if shutil.which("qemu-system-x86_64") is None:
             self.skipTest("qemu-system-x86_64 is not installed")
         self.nodes = self.cluster(1, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
-        self.knows_tasks()
+        self.wait_for_task_support()
         (self.directory / "disk.raw").write_bytes(DISK)
         file = str(self.directory / "web.qcow2")
         self.nodes.ok("image", "add", "base", str(self.directory / "disk.raw"))
@@ -178,32 +179,32 @@ class Tasks(SharedCluster):
         self.assertEqual([f for node in self.nodes for f in (node.data / "images").glob("upload-*")], [])
         self.assertEqual(self.nodes.ok("backup", "restore", file, "back")["name"], "back")
 
-    def test_a_drain_outlives_its_client_and_takes_its_moves_with_it_when_cancelled(self):
-        deaf = """sh -c 'trap "" TERM; echo deaf; exec sleep 1000'"""
-        self.nodes.ok("vm", "create", "slow", "--memory", "32M", "--stop-timeout", "300", "--command", deaf)
-        eventually("it will not stop",
+    def test_a_drain_outlives_its_client_and_cancelling_it_cancels_its_migrations(self):
+        ignores_sigterm = """sh -c 'trap "" TERM; echo deaf; exec sleep 1000'"""
+        self.nodes.ok("vm", "create", "slow", "--memory", "32M", "--stop-timeout", "300", "--command", ignores_sigterm)
+        eventually("the VM ignores SIGTERM",
                    lambda: "deaf" in self.nodes.ctl("vm", "logs", "slow")[1].get("result", {}).get("lines", []))
         number = self.nodes.ok("vm", "show", "slow")["node"]
         client = self.client(self.nodes[0], "node", "drain", str(number), "--leave")
-        move = self.the_task(lambda t: t["kind"] == "move")
-        drain = self.nodes.ok("task", "show", str(move["part_of"]))
+        migration = self.wait_for_task(lambda t: t["kind"] == "move")
+        drain = self.nodes.ok("task", "show", str(migration["part_of"]))
         self.interrupt(client, drain)
-        refused = self.nodes.ctl("task", "cancel", str(move["id"]))[1]["error"]
+        refused = self.nodes.ctl("task", "cancel", str(migration["id"]))[1]["error"]
         self.assertIn(f"`task cancel {drain['id']}`", refused["hint"])
         self.nodes.ok("task", "cancel", str(drain["id"]))
-        self.is_over(drain, "was cancelled")
+        self.assert_ended(drain, "was cancelled")
         self.assertEqual(self.nodes.ok("vm", "show", "slow")["node"], number)
         self.nodes.ok("vm", "delete", "slow", "--force", "--yes")
-        eventually("it is gone", lambda: self.nodes.ctl("vm", "show", "slow")[0] == 3)
+        eventually("the VM is deleted", lambda: self.nodes.ctl("vm", "show", "slow")[0] == 3)
 
-    def test_a_drain_says_what_it_waits_for_and_can_be_cancelled(self):
+    def test_a_drain_reports_what_it_waits_for_and_can_be_cancelled(self):
         self.nodes.ok("vm", "create", "pinned", "--node", "3", "--memory", "32M", "--command", "sleep 1000")
         self.nodes.ok("node", "drain", "3", "--leave")
-        task = self.the_task(lambda t: t["kind"] == "drain", "--node", "3")
+        task = self.wait_for_task(lambda t: t["kind"] == "drain", "--node", "3")
         self.assertEqual([(w["code"], w["vm"]) for w in self.nodes.ok("task", "show", str(task["id"]))["waits"]],
                          [("is_bound", "pinned")])
         self.nodes.ok("task", "cancel", str(task["id"]))
-        self.is_over(task, "was cancelled")
+        self.assert_ended(task, "was cancelled")
         self.assertEqual(self.nodes.ok("node", "show", "3")["state"], "ready")
 
 

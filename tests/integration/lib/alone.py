@@ -1,12 +1,14 @@
-"""Shell lines by which a run of a VM notices that another one computes at the same time.
+"""Shell code with which a process VM detects that another run of the same VM is executing at the same time.
 
-Each run leaves a link to its directory, under its process's number. One that is stopped, or frozen with
-its control group, does not compute: its node has lost its lease, and others may go on with the VM.
+Each run creates a symbolic link to its directory, named after its pid. A run that is stopped, or whose control group
+is frozen, does not count: its node has lost the lease, and another node may start the VM.
 """
 
 
-def lines(prefix, complaint):
-    """`prefix`: of the links, as the shell has it; `complaint`: what to do for each such run."""
+def lines(prefix, on_overlap):
+    """Returns the shell code. `prefix` is the path prefix of the links, in shell syntax; `on_overlap` is the command to
+    run for each other run that is executing.
+    """
     return f"""\
 groups=$(sed -n 's/^[^ ]* [^ ]* [^ ]* [^ ]* \\([^ ]*\\) .* - cgroup2 .*/\\1/p' /proc/self/mountinfo)
 computes() {{
@@ -17,6 +19,6 @@ ln -sfn "$PWD" "{prefix}.run.$$"
 for run in "{prefix}".run.*; do
   other=${{run##*.}}
   [ "$other" = $$ ] || [ "$(readlink "/proc/$other/cwd")" != "$(readlink "$run")" ] && continue
-  computes "$other" && {{ {complaint}; }}
+  computes "$other" && {{ {on_overlap}; }}
 done
 """

@@ -1,6 +1,6 @@
-"""Clients of a node's HTTP API, of the standard library alone: requests, server-sent events, a WebSocket.
+"""Clients for a node's HTTP API that use only the standard library: requests, server-sent events and WebSocket.
 
-Every answer that `Api` gets is compared with the node's own OpenAPI description.
+`Api.get` and `Api.post` validate every response against the node's own OpenAPI description.
 """
 import base64
 import collections
@@ -15,12 +15,12 @@ import urllib.parse
 
 from harness import TIMEOUT
 
-Response = collections.namedtuple("Answer", "status headers body")
+Response = collections.namedtuple("Response", "status headers body")
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "number": (int, float), "boolean": bool}
 
 
 def schema_errors(document, schema, value, where="answer"):
-    """How a value differs from its schema. A key that the schema does not name is a difference."""
+    """Returns the ways in which `value` violates `schema`. A key that the schema does not declare is a violation."""
     if "$ref" in schema:
         return schema_errors(document, document["components"]["schemas"][schema["$ref"].rpartition("/")[2]], value,
                              where)
@@ -32,21 +32,23 @@ def schema_errors(document, schema, value, where="answer"):
     if not is_of_type or value not in schema.get("enum", [value]):
         return [f"{where} is {value!r}, not {schema.get('enum', schema['type'])}"]
     if isinstance(value, list):
-        return [wrong for one in value for wrong in schema_errors(document, schema["items"], one, where + "[]")]
+        return [errors for one in value for errors in schema_errors(document, schema["items"], one, where + "[]")]
     if not isinstance(value, dict):
         return []
     found = [f"{where} lacks {key}" for key in schema.get("required", ()) if key not in value]
     for key, one in value.items():
-        its = schema.get("properties", {}).get(key, schema.get("additionalProperties", False))
-        if its is False:
+        member_schema = schema.get("properties", {}).get(key, schema.get("additionalProperties", False))
+        if member_schema is False:
             found.append(f"{where}.{key} is not described")
-        elif its is not True:
-            found += schema_errors(document, its, one, f"{where}.{key}")
+        elif member_schema is not True:
+            found += schema_errors(document, member_schema, one, f"{where}.{key}")
     return found
 
 
 def tls_context(ca, *own):
-    """For nodes that show their own certificates, which name no host. `own`: the client's certificate and key."""
+    """Returns a TLS context for nodes that present their node certificates, which contain no host name. `own` is the
+    client's certificate and key, if any.
+    """
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
     tls.load_verify_locations(ca)
@@ -62,15 +64,15 @@ def connect(url, tls=None, source=None):
 
 
 def with_query(path, members):
-    words = {k: json.dumps(v) if isinstance(v, bool) else v for k, v in members.items()}
-    return f"/v1/{path}?{urllib.parse.urlencode(words, doseq=True)}".rstrip("?")
+    query = {k: json.dumps(v) if isinstance(v, bool) else v for k, v in members.items()}
+    return f"/v1/{path}?{urllib.parse.urlencode(query, doseq=True)}".rstrip("?")
 
 
 class Api:
-    """One connection, kept alive. `headers` go with every request."""
+    """One keep-alive connection. `headers` are sent with every request."""
 
-    document = None  # the same for all nodes of one program
-    tried = set()  # paths that have answered 200
+    document = None  # the OpenAPI description; all nodes of one build serve the same one
+    tried = set()  # paths that have returned 200
 
     def __init__(self, url, token=None, tls=None, source=None):
         self.url, self.tls, self.source = url, tls, source
@@ -83,10 +85,10 @@ class Api:
     def raw(self, method, path, body=None, headers=None):
         self.connection.sock = self.connection.sock or connect(self.url, self.tls, self.source)
         self.connection.request(method, path, body, {**self.headers, **(headers or {})})
-        got = self.connection.getresponse()
-        data = got.read()
-        is_json = data and got.headers["Content-Type"] == "application/json"
-        return Response(got.status, got.headers, json.loads(data) if is_json else data)
+        response = self.connection.getresponse()
+        data = response.read()
+        is_json = data and response.headers["Content-Type"] == "application/json"
+        return Response(response.status, response.headers, json.loads(data) if is_json else data)
 
     def get(self, path, **members):
         return self.checked(path, "get", self.raw("GET", with_query(path, members)))
@@ -98,31 +100,32 @@ class Api:
         return self.checked(path, "post", self.raw("POST", f"/v1/{path}", json.dumps(members), headers))
 
     def ok(self, path, **members):
-        """The result of a command that must succeed, by the method that the description names."""
-        got = (self.get if "get" in self.description()["paths"][f"/v1/{path}"] else self.post)(path, **members)
-        assert got.status == 200, (path, members, got.status, got.body)
-        return got.body["result"]
+        """Runs a command that must succeed and returns its result. The HTTP method comes from the OpenAPI description.
+        """
+        response = (self.get if "get" in self.description()["paths"][f"/v1/{path}"] else self.post)(path, **members)
+        assert response.status == 200, (path, members, response.status, response.body)
+        return response.body["result"]
 
     def description(self):
         if Api.document is None:
-            got = self.raw("GET", "/v1/openapi.json")
-            Api.document = got.body if got.status == 200 else None
+            response = self.raw("GET", "/v1/openapi.json")
+            Api.document = response.body if response.status == 200 else None
         return Api.document
 
-    def checked(self, path, method, got):
+    def checked(self, path, method, response):
         if document := self.description():
             schema = {"$ref": "Failure"}
-            if got.status == 200:
+            if response.status == 200:
                 Api.tried.add(f"/v1/{path}")
                 schema = document["paths"][f"/v1/{path}"][method]["responses"]["200"]
                 schema = schema["content"]["application/json"]["schema"]
-            wrong = schema_errors(document, schema, got.body)
-            assert not wrong, f"{path} does not answer as OpenAPI says: {wrong}"
-        return got
+            errors = schema_errors(document, schema, response.body)
+            assert not errors, f"{path} returned a response that violates the OpenAPI description: {errors}"
+        return response
 
 
 class Stream:
-    """A GET whose answer goes on: its status and headers; `body` if it was refused."""
+    """A GET request with a streaming response. `body` is set only if the request was rejected."""
 
     def __init__(self, api, path, members, headers):
         self.socket = connect(api.url, api.tls, api.source)
@@ -145,7 +148,7 @@ class Events(Stream):
         self.last_id = last_id
 
     def next(self):
-        """(kind, data) of the next message; (None, None) at the end."""
+        """Returns (kind, data) of the next message, or (None, None) at the end of the stream."""
         fields = {}
         while line := self.file.readline().decode().rstrip("\n"):
             name, _, fields[name] = line.partition(": ")
@@ -153,12 +156,12 @@ class Events(Stream):
         return fields.get("event"), json.loads(fields.get("data", "null"))
 
     def skip_to_pulse(self):
-        """Reads on until `last_id` is behind all that has come."""
+        """Reads up to the next pulse, so that `last_id` covers all events received so far."""
         while (kind := self.next()[0]) != "pulse":
             assert kind == "event", kind
 
     def until(self, is_last):
-        """The events up to one for which that is true."""
+        """Returns the events up to and including the first one for which `is_last` is true."""
         events, pulses = [], 0
         while not events or not is_last(events[-1]):
             kind, data = self.next()
@@ -196,10 +199,10 @@ class Console(Stream):
         return first & 15, data
 
     def next(self, opcode):
-        """The next frame of that kind."""
-        while (got := self.frame())[0] != opcode:
+        """Returns the payload of the next frame with this opcode."""
+        while (response := self.frame())[0] != opcode:
             pass
-        return json.loads(got[1]) if opcode == self.TEXT else got[1]
+        return json.loads(response[1]) if opcode == self.TEXT else response[1]
 
     def wait_for_output(self, text):
         while text not in self.output:

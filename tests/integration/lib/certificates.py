@@ -1,4 +1,4 @@
-"""Certificates of an authority of the users' own."""
+"""Creates certificates from a user-managed certificate authority (CA)."""
 import os
 import pathlib
 import subprocess
@@ -7,7 +7,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 
 
 class Certificates:
-    """An authority in a folder of its own, made by scripts/certs."""
+    """A CA in its own directory, created by scripts/certs."""
 
     def __init__(self, directory, *ids):
         self.directory = directory
@@ -23,7 +23,7 @@ class Certificates:
         )
 
     def files(self, name):
-        """ca, certificate and key of `node-1`, `client`, ..."""
+        """Returns the CA, certificate and key files for `name` (`node-1`, `client`, ...)."""
         return [self.directory / "ca.pem", self.directory / f"{name}.pem", self.directory / f"{name}.key"]
 
     def flags(self, name):

@@ -1,7 +1,7 @@
-"""A program whose calendar is ahead.
+"""Runs a program with its wall clock set ahead.
 
-libfaketime will not do for a node: it also moves the deadlines of monotonic timers, whatever
-FAKETIME_DONT_FAKE_MONOTONIC says. The node then spins, or ends if the host has been up for less than the offset.
+libfaketime does not work for a node: it also shifts the deadlines of monotonic timers, even with
+FAKETIME_DONT_FAKE_MONOTONIC. The node then spins, or exits if the host's uptime is less than the offset.
 """
 import subprocess
 
@@ -24,7 +24,7 @@ extern "C" time_t time(time_t* out) noexcept {
 
 
 def shifted_clock_env(hours, directory):
-    """The environment of a program whose calendar is so far ahead. Its library goes into `folder`."""
+    """Builds a preload library in `directory` and returns the environment that sets the clock `hours` ahead."""
     library = str(directory / f"later-{hours}.so")
     subprocess.run(["g++", "-shared", "-fPIC", f"-DHOURS={hours}", "-o", library, "-xc++", "-"], input=SOURCE,
                    text=True, check=True)

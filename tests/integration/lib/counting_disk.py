@@ -1,11 +1,10 @@
-"""A disk image of 1 MiB that boots in a moment: its boot sector is all of the guest.
+"""A 1 MiB disk image that boots almost instantly, because the whole guest fits in its boot sector.
 
-It counts in the second sector and says "done N" on its console, N behind what it found there, for
-ever: every number is on its disk before it is said. So a test sees which disk a VM has, and that it
-writes to it.
+The guest keeps a counter in the second sector. It increments the counter forever and prints "done N" on its console
+after each value is written. A test can therefore see which disk a VM has, and that the VM writes to it.
 
-    again: read sector 1 (int 13h, 42h); add 1 to the six digits in it; write it back (43h)
-           print it to COM1 (port 3f8h); wait for one tick of the clock; again
+    loop: read sector 1 (int 13h, 42h); add 1 to the six digits in it; write it back (43h)
+          print it to COM1 (port 3f8h); wait for one clock tick; repeat
 """
 import re
 
@@ -19,7 +18,7 @@ BYTES = 1 << 20
 
 
 def image(begin=0):
-    """The bytes of a raw disk that counts from there on."""
+    """Returns a raw disk image whose counter starts at `begin`."""
     disk = bytearray(BYTES)
     disk[: len(CODE)] = CODE
     disk[SECTOR - 2 : SECTOR] = b"\x55\xaa"
@@ -29,10 +28,10 @@ def image(begin=0):
 
 
 def stored_count(disk):
-    """What a disk says, from its first bytes."""
+    """Returns the counter stored in `disk`, which must hold at least the first two sectors."""
     return int(re.match(rb"done (\d+)", disk[SECTOR : 2 * SECTOR]).group(1))
 
 
 def printed_numbers(lines):
-    """All numbers on a console, but for one that is still being written."""
+    """Returns all numbers in the console lines, except one that is only partly printed."""
     return [int(n) for n in re.findall(r"^done (\d{6})", "\n".join(lines), re.M)]

@@ -1,11 +1,11 @@
-"""What is in the log of a stopped node, and how to spoil it."""
+"""Reads and corrupts the write-ahead log of a stopped node."""
 import json
 
 from harness import run
 
 
 def dump(node):
-    """Exit code and records of `wal dump --json`."""
+    """Returns the exit code and the records of `wal dump --json`."""
     code, out, _ = run("wal", "dump", "--json", str(node.data))
     return code, [json.loads(line) for line in out.splitlines()]
 
@@ -15,7 +15,7 @@ def entries(node):
 
 
 def flip(node, record, distance):
-    """Changes one bit of a record in its file."""
+    """Flips one bit in the log file, `distance` bytes after the start of `record`."""
     path = node.data / record["file"]
     with open(path, "r+b") as file:
         file.seek(record["offset"] + distance)

@@ -1,12 +1,12 @@
-"""Disks that fill up and disks that fail, for the nodes of a test."""
+"""Simulates full and failing disks for the nodes of a test."""
 import os
 import subprocess
 
-LIBRARY = os.environ.get("BLIXARD_FAILING_DISK")  # made of failing_disk.cpp
+LIBRARY = os.environ.get("BLIXARD_FAILING_DISK")  # built from failing_disk.cpp
 
 
 def mount(case, size, *options):
-    """A file system of its own, below the test's folder; skips the test where that is forbidden."""
+    """Mounts a tmpfs below the test's directory. Skips the test if mounting is not permitted."""
     path = case.directory / f"mount{size}"
     path.mkdir()
     done = subprocess.run(
@@ -17,13 +17,13 @@ def mount(case, size, *options):
     )
     if done.returncode != 0:
         case.skipTest(f"mounting is not permitted here: {done.stderr.strip()}")
-    # Runs before the nodes are ended: a lazy unmount waits for their last file.
+    # This cleanup runs before the nodes are killed. A lazy unmount completes when they close their last file.
     case.addCleanup(subprocess.run, ["umount", "--lazy", path], check=True)
     return path
 
 
 def fill(path):
-    """Takes all space that is left; returns the file that has it."""
+    """Fills the file system and returns the file that occupies the space."""
     ballast = path / "ballast"
     with open(ballast, "wb", buffering=0) as file:
         free = os.statvfs(path)
@@ -38,8 +38,9 @@ def fill(path):
 
 
 class FailingDisk:
-    """A node that is started with `env` has a disk that fails on demand: `begin("sync")`,
-    `begin("full")`. Skips the test where the library is missing."""
+    """Makes the disk of a node that was started with `env` fail on demand: call `begin("sync")` or `begin("full")`.
+    Skips the test if the preload library is missing.
+    """
 
     def __init__(self, case):
         if not LIBRARY:

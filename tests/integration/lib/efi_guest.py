@@ -1,5 +1,8 @@
-"""A disk that only UEFI starts from. Its loader, which nobody has signed, counts in a variable of the firmware and
-prints each number once it is stored: so the first number of a boot says where the variables came from."""
+"""A disk that boots only with UEFI.
+
+Its unsigned boot loader increments a counter in a firmware variable and prints each value after storing it. The
+first number printed after a boot therefore shows which variable store the VM has.
+"""
 import os
 import re
 import shutil
@@ -8,10 +11,10 @@ import subprocess
 import unittest
 
 USUAL_PLACE = "/EFI/BOOT/BOOTX64.EFI"
-PARTITION = (2048, 14336)  # first block, blocks
+PARTITION = (2048, 14336)  # first block, number of blocks
 SIGNATURE = b"blix"
 
-# Services are called by their places in UEFI's tables, which are the same everywhere.
+# The loader calls UEFI services by their table indexes, which the specification fixes.
 LOADER = r"""
 typedef unsigned long word;
 typedef word __attribute__((ms_abi)) (*service)(const void*, const void*, word, word, void*);
@@ -54,7 +57,7 @@ def loader(directory):
 
 
 def disk(file, program, place=USUAL_PLACE):
-    """With one EFI partition in an MBR, and `program` at that place of it."""
+    """Writes an MBR disk with one EFI partition that holds `program` at the path `place`."""
     first, blocks = PARTITION
     entry = struct.pack("<B3xB3xII", 0, 0xEF, first, blocks)
     file.write_bytes((bytes(440) + SIGNATURE + bytes(2) + entry).ljust(510, b"\0") + b"\x55\xaa")
@@ -67,7 +70,7 @@ def disk(file, program, place=USUAL_PLACE):
 
 
 def stored(variables):
-    """The number that is in these bytes of a firmware's flash."""
+    """Returns the counter stored in `variables`, the content of the firmware's flash."""
     ours = re.escape(struct.pack("<QQ", 0x64726178696c62, 1) + "n\0".encode("utf-16-le"))
     return max((int.from_bytes(n, "little") for n in re.findall(ours + rb"(..)\0{6}", variables, re.S)), default=0)
 

@@ -1,6 +1,6 @@
-// A library to be preloaded, so that a node of the very build that is shipped meets a failing disk:
-// in the folder FAILING_DISK, a file `sync` makes every sync fail with EIO while it exists, and a
-// file `full` every gathered write (those of the log) with ENOSPC.
+// An LD_PRELOAD library that makes the disk fail under an unmodified release build. The variable
+// FAILING_DISK names a directory. While it contains a file `sync`, every sync fails with EIO. While
+// it contains a file `full`, every pwritev (which the log uses) fails with ENOSPC.
 #include <dlfcn.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -35,6 +35,6 @@ extern "C" int fdatasync(int fd) {
   return is_on("sync") ? fail(EIO) : next<sync_call>("fdatasync")(fd);
 }
 extern "C" int fsync(int fd) { return is_on("sync") ? fail(EIO) : next<sync_call>("fsync")(fd); }
-extern "C" ssize_t pwritev(int fd, const iovec* pieces, int count, off_t offset) {
-  return is_on("full") ? fail(ENOSPC) : next<write_call>("pwritev")(fd, pieces, count, offset);
+extern "C" ssize_t pwritev(int fd, const iovec* buffers, int count, off_t offset) {
+  return is_on("full") ? fail(ENOSPC) : next<write_call>("pwritev")(fd, buffers, count, offset);
 }

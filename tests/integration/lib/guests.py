@@ -1,4 +1,4 @@
-"""The default guest as users have it, and beside it the one of most tests: without the agent, it boots sooner."""
+"""Builds the default guest, and a variant without the guest agent that boots faster and that most tests use."""
 import functools
 import os
 import pathlib
@@ -14,14 +14,14 @@ def directory(agent=False):
 
 
 def make(agent=False):
-    """Its folder. The first time, that needs the outside."""
+    """Builds the guest and returns its directory. The first build needs Internet access."""
     subprocess.run([SCRIPT, "--agent" if agent else "--no-agent"], check=True, stdout=subprocess.DEVNULL,
                    env={**os.environ, "BLIXARD_GUEST_DIR": str(directory(agent))})
     return directory(agent)
 
 
 def with_agent():
-    """What `vm create` needs to boot that one."""
+    """Returns the `vm create` flags that boot the guest with the agent."""
     made = make(agent=True)
     return "--kernel", str(made / "vmlinuz"), "--initrd", str(made / "initrd.img")
 

@@ -1,10 +1,9 @@
-"""Real nodes on loopback for the integration tests: start, ask, pause, kill, restart, clean up.
+"""Runs real nodes on the loopback interface for integration tests: start, query, pause, kill, restart, clean up.
 
-A test is a method of a `Case`. It makes its nodes with `self.cluster(3)`; whatever happens, they
-and the guards of their VMs are ended afterwards, by pid. When a test fails it prints the tail of
-every node's log and the one command that runs it again with the same seed. Nothing here sleeps
-for a result: `eventually` polls to a deadline, which is generous, because the machine may be
-busy.
+A test is a method of a `Case` and creates its nodes with `self.cluster(3)`. The nodes and the guards of their VMs
+are always killed afterwards, by pid. A failed test prints the tail of every node's log and the command that repeats
+it with the same seed. Nothing here sleeps for a fixed time: `eventually` polls until a deadline, which is generous
+because the machine may be busy.
 """
 import contextlib
 import json
@@ -37,29 +36,35 @@ CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate c
 
 
 def environment(**more):
-    """What a started program sees: no BLIXARD_* or login of the caller, and no time lost on probing KVM."""
+    """Returns the environment for a child process. It omits the caller's BLIXARD_* variables and login, and selects TCG
+    so that no time is spent probing KVM.
+    """
     clean = {k: v for k, v in os.environ.items() if not k.startswith("BLIXARD_")}
     return {**clean, "BLIXARD_ACCEL": "tcg", "BLIXARD_GUEST_DIR": str(guests.directory()),
             "XDG_CONFIG_HOME": os.devnull,
             **more}
 
 
-def eventually(what, holds, seconds=TIMEOUT):
-    """Polls `holds` until it returns something true, and returns that. `what` may be a function.
-    Asking mostly starts a process, which takes the time of what is waited for: the longer, the more seldom."""
-    begun = time.monotonic()
+def eventually(what, condition, seconds=TIMEOUT):
+    """Polls `condition` until it returns a true value, and returns that value. `what` describes the condition for the
+    timeout message and may be a function.
+
+    Most polls start a process, which takes CPU time from the operation being awaited, so the interval grows over
+    time.
+    """
+    started = time.monotonic()
     while True:
-        result = holds()
+        result = condition()
         if result:
             return result
-        waited = time.monotonic() - begun
+        waited = time.monotonic() - started
         if waited > seconds:
             raise Timeout(f"not within {seconds} s: {what() if callable(what) else what}")
         time.sleep(min(max(0.05, waited / 16), 1))
 
 
 def run(*words, stdin=None, env=None, timeout=TIMEOUT):
-    """Runs the binary to its end: (exit code, stdout, stderr)."""
+    """Runs the binary to completion and returns (exit code, stdout, stderr)."""
     done = subprocess.run(
         [BIN, *words],
         input=stdin,
@@ -74,7 +79,7 @@ def run(*words, stdin=None, env=None, timeout=TIMEOUT):
 
 
 def fetch(address, path):
-    """Status and body of an HTTP answer; (0, reason) if nobody answers."""
+    """Returns the status and body of an HTTP GET, or (0, reason) if there is no response."""
     try:
         with urllib.request.urlopen(f"http://{address}{path}", timeout=10) as answer:
             return answer.status, answer.read().decode()
@@ -86,7 +91,7 @@ def fetch(address, path):
 
 
 def start_ticks(pid):
-    """When a process began (field 22 of its stat), or None if there is no such process."""
+    """Returns the start time of a process (field 22 of /proc/PID/stat), or None if it does not exist."""
     try:
         stat = pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="ascii", errors="replace")
     except OSError:
@@ -104,7 +109,7 @@ def is_alive(pid):
 
 
 def is_executing(pid):
-    """Whether it lives and is not stopped, nor frozen with its control group."""
+    """Whether the process is alive, not stopped, and not in a frozen control group."""
     try:
         stat = pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="ascii", errors="replace")
         groups = pathlib.Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8")
@@ -129,7 +134,7 @@ def failure(command, code, answer):
 
 
 class Exited(AssertionError):
-    """A node ended instead of saying that it is ready."""
+    """A node exited instead of reporting that it is ready."""
 
     def __init__(self, number, code, fatal):
         super().__init__(f"node {number} exited with {code}: {fatal}")
@@ -137,12 +142,12 @@ class Exited(AssertionError):
 
 
 class Node:
-    """One node: its data directory, and its process if it runs.
+    """One node: its data directory, and its process if it is running.
 
-    A restart takes the port of the first start again, so that its peers find it.
+    A restarted node reuses the port of its first start, so that its peers can find it.
     """
 
-    instances = []  # the nodes of this process that were not found to have crashed
+    instances = []  # all nodes created by this process, except those whose crash has been reported
 
     def __init__(self, directory, number, flags, env=None):
         Node.instances.append(self)
@@ -150,12 +155,12 @@ class Node:
         self.data = pathlib.Path(directory) / f"node{number}"
         self.log_path = pathlib.Path(directory) / f"node{number}.log"
         self.address, self.metrics = "127.0.0.1:0", "127.0.0.1:0"
-        self.http, self.url = "127.0.0.1:0", None  # where its API is to listen, and where it does
+        self.http, self.url = "127.0.0.1:0", None  # the API's configured address, and its actual URL
         self.process, self.events, self.ready = None, None, None
-        self.client_env = {}  # of the commands that ask it
+        self.client_env = {}  # environment for client commands sent to this node
         self.program = BIN
         self.is_expected_to_crash = False
-        self.previous_processes = []  # its earlier processes
+        self.previous_processes = []
 
     def command(self, *more):
         return [
@@ -182,9 +187,9 @@ class Node:
         command = self.command(*more)
         log.write(("$ " + shlex.join(command) + "\n").encode())
         log.flush()
-        env = {"BLIXARD_HTTP": self.http}  # released programs refuse the flag
+        env = {"BLIXARD_HTTP": self.http}  # released binaries reject the flag
         if "process" in command and "qemu" not in command:
-            env["BLIXARD_QEMU"] = "none"  # asking it what it can do is most of a start
+            env["BLIXARD_QEMU"] = "none"  # probing QEMU's capabilities takes most of the startup time
         self.previous_processes += [self.process] if self.process else []
         self.process = subprocess.Popen(
             command,
@@ -217,7 +222,7 @@ class Node:
         try:
             return self.events.get(timeout=timeout)
         except queue.Empty:
-            raise Timeout(f"node {self.number} said nothing for {timeout} s") from None
+            raise Timeout(f"node {self.number} printed no event for {timeout} s") from None
 
     @property
     def pid(self):
@@ -227,7 +232,7 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
     def crash(self):
-        """What shows that it, or the guard of one of its VMs, has crashed; None if nothing does."""
+        """Returns evidence that the node or one of its guards has crashed, or None if there is none."""
         for process in filter(None, [*self.previous_processes, self.process]):
             if -(process.poll() or 0) in CRASH_SIGNALS:
                 return f"node {self.number} died of {signal.Signals(-process.returncode).name}"
@@ -238,22 +243,22 @@ class Node:
         return None
 
     def kill(self):
-        """kill -9, and waits for the end."""
+        """Sends SIGKILL and waits for the process to exit."""
         self.process.kill()
         self.process.wait(TIMEOUT)
 
     def terminate(self, deadline=TIMEOUT):
-        """SIGTERM: (exit code, seconds it took)."""
+        """Sends SIGTERM and returns (exit code, seconds until exit)."""
         begin = time.monotonic()
         self.process.terminate()
         return self.process.wait(deadline), time.monotonic() - begin
 
     def suspend(self):
-        """SIGSTOP, and waits until every thread of the process stands."""
+        """Sends SIGSTOP and waits until every thread of the process has stopped."""
         self.process.send_signal(signal.SIGSTOP)
         tasks = pathlib.Path(f"/proc/{self.pid}/task")
         eventually(
-            "the process stands",
+            "the process is stopped",
             lambda: all(
                 (t / "stat").read_text(errors="replace").rpartition(")")[2].split()[0] in "Tt"
                 for t in tasks.iterdir()
@@ -267,11 +272,11 @@ class Node:
         return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
 
     def ctl(self, *words, timeout=None):
-        """One command on this node: (exit code, its JSON answer)."""
+        """Runs one command against this node and returns (exit code, JSON response)."""
         return ctl([self], *words, timeout=timeout)
 
     def ok(self, *words, timeout=None):
-        """The result of a command that must succeed."""
+        """Runs a command that must succeed and returns its result."""
         code, answer = self.ctl(*words, timeout=timeout)
         if code != 0 or answer["op"] != "ok":
             raise failure(f"node {self.number}: {shlex.join(words)}", code, answer)
@@ -281,7 +286,7 @@ class Node:
         return fetch(self.metrics, "/readyz")[0] == 200
 
     def end(self):
-        """Ends the process and the guards of its VMs, whose deaths end the VMs."""
+        """Kills the node process and the guards of its VMs. Each VM dies with its guard."""
         if self.is_running():
             self.process.kill()
         if self.process is not None:
@@ -297,7 +302,7 @@ class Node:
 
 
 def ctl(nodes, *words, timeout=None):
-    """One command with the addresses of these nodes: (exit code, its JSON answer)."""
+    """Runs one command with the addresses of `nodes` and returns (exit code, JSON response)."""
     timeout_flags = ["--timeout", str(timeout)] if timeout else []
     code, out, err = run(
         "ctl",
@@ -315,12 +320,12 @@ def ctl(nodes, *words, timeout=None):
 
 
 class Cluster:
-    """Some nodes that are one cluster. `nodes[i]` has the id i + 1."""
+    """The nodes of one cluster. `nodes[i]` has the id i + 1."""
 
     def __init__(self, directory, flags, env=None):
         self.directory, self.flags, self.env, self.nodes = directory, list(flags), env, []
         self.client_env = {}
-        self.program = BIN  # of nodes that are added
+        self.program = BIN  # the binary for nodes that are added later
 
     def __iter__(self):
         return iter(self.nodes)
@@ -329,7 +334,7 @@ class Cluster:
         return self.nodes[i]
 
     def add(self, *flags):
-        """Starts one more node; the first makes the cluster, the others join it."""
+        """Starts another node. The first node bootstraps the cluster, and the others join it."""
         running = [n.address for n in self.running()]
         how = ["--join", ",".join(running)] if running else ["--bootstrap"]
         node = Node(self.directory, len(self.nodes) + 1, [*self.flags, *flags], self.env)
@@ -354,7 +359,7 @@ class Cluster:
         return answer["result"]
 
     def leader(self):
-        """The node that all running ones agree to be their leader."""
+        """Waits until all running nodes agree on a leader, and returns it."""
 
         def agreed():
             found = set()
@@ -379,11 +384,11 @@ class Cluster:
         return self
 
     def wait_voters(self):
-        """Every node is a voter (joins pass through learner first)."""
+        """Waits until every node is a voter. A joining node starts as a learner."""
 
         def done():
             code, answer = self.ctl("cluster", "status")
-            if code != 0:  # a fault may have taken the question or its answer
+            if code != 0:  # an injected fault may have dropped the request or the response
                 return False
             nodes = answer["result"]["nodes"]
             return len(nodes) == len(self.nodes) and all(
@@ -394,7 +399,7 @@ class Cluster:
         return self
 
     def digests(self):
-        """[(index, digest)] of the running nodes, all taken at one index."""
+        """Returns [(index, digest)] for the running nodes, all taken at the same log index."""
 
         def same_index():
             found = [n.ok("cluster", "digest") for n in self.running()]
@@ -411,7 +416,7 @@ class Cluster:
 
 
 class Case(unittest.TestCase):
-    """A test with its own folder; what it starts is ended, a failure tells how to repeat it."""
+    """A test with a temporary directory. It kills the nodes that it starts, and on failure prints how to rerun it."""
 
     maxDiff = None
 
@@ -438,13 +443,13 @@ class Case(unittest.TestCase):
             self.print_diagnostics()
         for cluster in self.clusters:
             cluster.end()
-        # Guards whose state.json is on a disk that was full, or is not mounted any more: their VMs would stay frozen.
+        # Kill guards whose state.json is on a full or unmounted disk. Otherwise their VMs would stay frozen.
         ours = b"\0guard\0" + bytes(self.directory) + b"/"
         for pid in filter(str.isdigit, os.listdir("/proc")):
-            with contextlib.suppress(OSError):  # it has ended meanwhile
+            with contextlib.suppress(OSError):  # the process has exited in the meantime
                 if ours in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes():
                     os.kill(int(pid), signal.SIGKILL)
-        if crashes:  # also where the cluster carried on without it
+        if crashes:  # a crash fails the test even if the cluster survived it
             self.fail("; ".join(crashes.values()))
 
     def print_diagnostics(self):
@@ -460,8 +465,9 @@ class Case(unittest.TestCase):
         )
 
     def cluster(self, size, *flags, each=(), env=None, client_env=None):
-        """A cluster of `size` voters on the process backend, all started with `flags`, and the i-th
-        with the i-th list of `each` too; clients see `client_env`."""
+        """Starts a cluster of `size` voters, by default with the process backend. All nodes get `flags`, and node i
+        also gets `each[i]`. Client commands run with `client_env`.
+        """
         if "--backend" not in flags:
             flags = ("--backend", "process", *flags)
         cluster = Cluster(self.directory, flags, env)
@@ -473,7 +479,7 @@ class Case(unittest.TestCase):
 
 
 class SharedCluster(Case):
-    """Tests that only use a cluster and leave it whole share one: `self.nodes`."""
+    """Base class for tests that leave the cluster intact and can therefore share one, `self.nodes`."""
 
     size = 1
     flags = ()
@@ -483,7 +489,7 @@ class SharedCluster(Case):
     def setUp(self):
         super().setUp()
         if self.nodes is None or len(self.nodes.running()) != self.size:
-            type(self).make_nodes()  # the first test, or a test before this one has cost a node
+            type(self).make_nodes()  # this is the first test, or an earlier test lost a node
 
     @classmethod
     def make_nodes(cls):

@@ -1,8 +1,7 @@
-"""VMs that write down when and where they live, so that two at once cannot stay unnoticed.
+"""VMs that record when and where they run, so that a test can detect two concurrent runs of one VM.
 
-Each run of such a VM (a shell, on the process backend) appends "PID DIRECTORY TIME" to one file
-every 0.1 s; the directory lies in the data directory of its node. A run that meets another one which
-computes writes OVERLAP.
+Each run is a shell on the process backend. Every 0.1 s it appends "PID DIRECTORY TIME" to a file that all runs of
+the VM share; DIRECTORY is inside its node's data directory. A run that finds another one executing writes OVERLAP.
 """
 import dataclasses
 import re
@@ -25,7 +24,7 @@ class Run:
 
 
 class Heartbeats:
-    """One VM's file; `command` is what the VM is to run."""
+    """The heartbeat file of one VM. `command` is the command that the VM must run."""
 
     def __init__(self, directory, name):
         self.path = directory / f"{name}.beats"
@@ -42,11 +41,11 @@ class Heartbeats:
         return len(self.lines())
 
     def runs(self):
-        """The runs in their order; raises if two of them were alive at the same time."""
+        """Returns the runs in order. Raises AssertionError if two of them overlapped."""
         runs = []
         for line in self.lines():
             if line.startswith("OVERLAP"):
-                raise AssertionError(f"the VM was started while an earlier run still computed: {line}")
+                raise AssertionError(f"the VM was started while an earlier run was still executing: {line}")
             pid, directory, time = line.split()
             node = int(re.search(r"/node(\d+)/vms/", directory)[1])
             if not runs or (runs[-1].pid, runs[-1].node) != (int(pid), node):

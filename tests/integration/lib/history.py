@@ -1,12 +1,12 @@
-"""Is what clients saw one history that could have happened, step by step, on a single machine?
+"""Checks that a history of client operations is linearizable.
 
-Every answer carries the log index that it is true at, and a key's version is the index of its
-last write. So the order need not be searched for: the indexes give it, and it is checked that it
-explains what everybody saw (values) and does not contradict the clock (an operation that was over
-before another began comes first). Values must be unique per key.
+Every response carries the log index at which it was valid, and a key's version is the index of its last write. The
+indexes therefore give the order of operations, and no search is needed. The checker verifies that this order
+explains every value that was read, and that it respects real time (an operation that ended before another began
+comes first). Values must be unique per key.
 
-The outcome of a write is `ok`, `fail` (never happened) or `info` (nobody knows). An `info` write
-has an index if some reader saw its value; else it may have happened at any index, or not at all.
+The outcome of a write is `ok`, `fail` (it did not happen) or `info` (unknown). An `info` write has an index if a
+reader saw its value; otherwise it may have happened at any index, or not at all.
 """
 import bisect
 import collections
@@ -17,17 +17,17 @@ import dataclasses
 class Operation:
     kind: str  # put, cas or get
     key: str
-    value: str | None  # written, or read (None: the key is missing)
+    value: str | None  # the value written or read; None if the key is missing
     begin: float
     end: float
     outcome: str  # ok, fail or info
-    index: int = 0  # of an ok operation
-    version: int = 0  # of a read value
-    expected: str | None = None  # by cas
+    index: int = 0  # the log index, if the outcome is ok
+    version: int = 0  # the version of the value that was read
+    expected: str | None = None  # the old value that a cas expects
 
 
 def check(operations):
-    """What contradicts itself, as text; empty: nothing does."""
+    """Returns a description of each violation. The list is empty if the history is linearizable."""
     problems, by_key = [], collections.defaultdict(list)
     for o in operations:
         by_key[o.key].append(o)
@@ -50,9 +50,9 @@ def _check_key(key, operations):
         if r.value is None:
             continue
         if r.value in refused:
-            problems.append(f"{key}: {r.value} was read, its write had failed for sure")
+            problems.append(f"{key}: {r.value} was read, but its write had definitely failed")
         elif r.value not in by_value:
-            problems.append(f"{key}: {r.value} was read, nobody wrote it")
+            problems.append(f"{key}: {r.value} was read but never written")
         elif at.setdefault(r.version, r.value) != r.value:
             problems.append(
                 f"{key}: {r.value} was read at version {r.version}, which is {at[r.version]}"
@@ -74,7 +74,7 @@ def _check_values(key, at, reads, writes):
         elif last > r.version:
             problems.append(
                 f"{key}: a read at {r.index} saw {r.value} of {r.version}, "
-                f"but {at[last]} of {last} was there: a write was lost or not seen"
+                f"but {at[last]} of {last} was current: a write was lost or not seen"
             )
     unplaced = {o.value for o in writes if o.outcome == "info" and o.value not in at.values()}
     for o in writes:
@@ -82,12 +82,12 @@ def _check_values(key, at, reads, writes):
             continue
         before = at.get(indexes[bisect.bisect_left(indexes, o.index) - 1])
         if before != o.expected and o.expected not in unplaced:
-            problems.append(f"{key}: cas at {o.index} found {o.expected}, but {before} was there")
+            problems.append(f"{key}: cas at {o.index} found {o.expected}, but the value was {before}")
     return problems
 
 
 def _check_time(operations):
-    """No operation has an index below that of one that had ended before it began."""
+    """Checks that no operation has a lower index than one that ended before it began."""
     problems = []
     done = sorted((o for o in operations if o.outcome == "ok"), key=lambda o: o.end)
     highest, ended = None, 0
@@ -102,6 +102,6 @@ def _check_time(operations):
         if too_low:
             problems.append(
                 f"{o.kind} {o.key} is at {o.index}, but {highest.kind} {highest.key} "
-                f"at {highest.index} was over before it began"
+                f"at {highest.index} had ended before it began"
             )
     return problems

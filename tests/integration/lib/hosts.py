@@ -1,5 +1,7 @@
-"""Hosts on a LAN of the test's (lan.py) for networks of VMs: each has its link on a bridge, and its own
-WireGuard or none. Guests run what their web server is asked for.
+"""Simulated hosts on a test LAN (see lan.py), for tests of VM networking.
+
+Each host has its network interface on a bridge, and optionally its own WireGuard. Guests run the commands that they
+receive through their web server.
 """
 import gzip
 import pathlib
@@ -16,27 +18,27 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 BOOT_SECONDS = 400
 TOOLS = ("qemu-system-x86_64", "nft", "curl", "wg", "wireguard-go", "busybox")
 
-# A page of the guest's web server that runs what it is asked for.
-PAGE = r"""mkdir -p /tmp/www/cgi-bin
+# A CGI script for the guest's web server that runs its query string as a shell command.
+CGI_SETUP = r"""mkdir -p /tmp/www/cgi-bin
   printf '#!/bin/sh\necho; eval "$(httpd -d "$QUERY_STRING")" 2>&1\n' >/tmp/www/cgi-bin/run
   chmod 755 /tmp/www/cgi-bin/run
   """
 
 
 def output_of(*words):
-    """What a program says, whether it succeeds or not."""
+    """Returns the standard output of a program, regardless of its exit code."""
     return subprocess.run(words, capture_output=True, text=True, check=False).stdout
 
 
 def enter():
-    """The test is on the LAN from here on; skips the module where that cannot be."""
+    """Moves the test process onto the LAN. Skips the module if that is not possible."""
     lan.require(*TOOLS)
-    guests.make()  # which may need the outside
+    guests.make()  # first, because it may need Internet access
     lan.enter()
 
 
-def file_of_archive(name, text, mode):
-    """One file of a cpio archive (newc)."""
+def cpio_entry(name, text, mode):
+    """Returns one file entry of a cpio archive in newc format."""
     def padded(data):
         return data + b"\0" * (-len(data) % 4)
 
@@ -47,24 +49,24 @@ def file_of_archive(name, text, mode):
 
 
 def guest(directory):
-    """Flags for kernel and initrd of a guest that can be asked to run something."""
-    made = guests.make()
+    """Returns the kernel and initrd flags for a guest that supports `run_in_guest`."""
+    guest_dir = guests.make()
     initrd = directory / "initrd.img"
     if not initrd.exists():
-        init = sh("sh", "-c", f"zcat {made}/initrd.img | cpio -i --quiet --to-stdout init")
-        init = init.replace("httpd -h", PAGE + "httpd -h")
-        more = file_of_archive("init", init, 0o100755) + file_of_archive("TRAILER!!!", "", 0)
-        initrd.write_bytes((made / "initrd.img").read_bytes() + gzip.compress(more))
-    return "--kernel", str(made / "vmlinuz"), "--initrd", str(initrd)
+        init = sh("sh", "-c", f"zcat {guest_dir}/initrd.img | cpio -i --quiet --to-stdout init")
+        init = init.replace("httpd -h", CGI_SETUP + "httpd -h")
+        more = cpio_entry("init", init, 0o100755) + cpio_entry("TRAILER!!!", "", 0)
+        initrd.write_bytes((guest_dir / "initrd.img").read_bytes() + gzip.compress(more))
+    return "--kernel", str(guest_dir / "vmlinuz"), "--initrd", str(initrd)
 
 
 def run_on_host(node, *words):
-    """What a program says on that node's host."""
+    """Runs a program on the node's host and returns its output."""
     return output_of("nsenter", f"--net=/run/netns/{lan.namespace(node.number)}", *words)
 
 
 def run_in_guest(node, address, command, seconds=8):
-    """What a command in the guest says, asked from a node's host."""
+    """Runs a command in the guest at `address`, connecting from the node's host, and returns its output."""
     return run_on_host(node, "curl", "-sm", str(seconds),
                        f"http://{address}/cgi-bin/run?" + urllib.parse.quote(command))
 
@@ -74,7 +76,7 @@ def wait_for_guest(node, address):
 
 
 class Hosts(Cluster):
-    """A cluster with TLS whose nodes are on hosts of their own, each with its link to the LAN on a bridge `br0`."""
+    """A TLS cluster with each node on its own host. Each host's LAN interface is on a bridge named `br0`."""
 
     def __init__(self, directory, without_wireguard=(), env=None):
         super().__init__(directory, ["--backend", "qemu"], env)
@@ -99,7 +101,7 @@ class Hosts(Cluster):
         return self.wait_ready().wait_voters()
 
     def _host(self, number):
-        """Makes it; returns a program that runs Blixard there."""
+        """Creates the host and returns a wrapper script that runs Blixard on it."""
         name = lan.namespace(number)
         sh("ip", "netns", "add", name)
         sh("ip", "-batch", "-", input=f"link add p{number} type veth peer name eth0 netns {name}\n"
@@ -107,7 +109,7 @@ class Hosts(Cluster):
         sh("ip", "-n", name, "-batch", "-", input="link set lo up\nlink add br0 type bridge\n"
            f"link set eth0 master br0 up\nlink set br0 up\naddr add {lan.PREFIX}{number}/24 dev br0\n"
            f"route add default via {lan.TEST}\n")
-        # wireguard-go has a socket by the name of its link, which hosts would share.
+        # wireguard-go names its socket after the interface, so each host needs a private socket directory.
         sockets, own = pathlib.Path("/run/wireguard"), self.directory / f"wireguard{number}"
         sockets.mkdir(exist_ok=True)
         own.mkdir()
@@ -123,7 +125,7 @@ class Hosts(Cluster):
     def end(self):
         super().end()
         for node in self.nodes:
-            # wireguard-go ends with its link.
+            # wireguard-go exits when its interface is deleted.
             for link in ("bx1", "eth0"):
                 subprocess.run(["ip", "-n", lan.namespace(node.number), "link", "del", link], check=False,
                                capture_output=True)

@@ -1,5 +1,6 @@
-"""Hosts on a LAN of their own: network namespaces with one link each to a bridge, which the test is
-on, too. A link can be cut, and what went through it is counted."""
+"""Simulates hosts on a private LAN. Each host is a network namespace with one link to a bridge, to which the test
+process is also attached. A test can cut a link and count the bytes sent over it.
+"""
 import concurrent.futures
 import ctypes
 import json
@@ -14,7 +15,7 @@ from harness import BIN, Node
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 NODES_MAX = 5
 PREFIX = "10.99.0."
-TEST = PREFIX + "254"  # where the test is, and the way out
+TEST = PREFIX + "254"  # the address of the test process, and the hosts' default gateway
 CLONE_NEWNET = 0x40000000
 
 
@@ -23,15 +24,16 @@ def sh(*words, **more):
 
 
 def require(*programs):
-    """Skips the module where one of them is missing, or the user may make no networks."""
+    """Skips the module if one of the programs is missing or the user is not root."""
     missing = [p for p in ("ip", "nsenter", *programs) if shutil.which(p) is None]
     if missing or os.geteuid() != 0:
         raise unittest.SkipTest(f"{missing or 'root'} is needed")
 
 
 def enter():
-    """From here on this process is on a network of its own, which ends with it. To be called before
-    any thread is started. Skips the module where that is forbidden."""
+    """Moves this process into a new network namespace, which is deleted when it exits. Call it before starting any
+    thread. Skips the module if that is not permitted.
+    """
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
         raise unittest.SkipTest(f"unshare: {os.strerror(ctypes.get_errno())}")
     sh("ip", "-batch", "-", input="link set lo up\nlink add lan type bridge\nlink set lan up\n"
@@ -39,7 +41,7 @@ def enter():
 
 
 def serve_dhcp(case, addresses):
-    """By DHCP, as a router does, until the test ends. `addresses`: by hardware address."""
+    """Runs a DHCP server, as a router would, until the test ends. `addresses` maps MAC addresses to IP addresses."""
     settings, leases = case.directory / "udhcpd.conf", case.directory / "leases"
     leases.touch()
     settings.write_text(f"interface lan\nstart {min(addresses.values())}\nend {max(addresses.values())}\n"
@@ -55,7 +57,7 @@ def namespace(number):
 
 
 def on_host(number, what):
-    """What a function gives that is called on that host: its sockets stay there."""
+    """Calls `what` in the host's network namespace and returns its result. Sockets that it opens stay on that host."""
 
     def there():
         with open(f"/run/netns/{namespace(number)}", "rb") as space:
@@ -68,7 +70,7 @@ def on_host(number, what):
 
 
 def add_host(case, number):
-    """A host with the address PREFIX + number; returns a program that runs Blixard there."""
+    """Creates a host with the address PREFIX + number and returns a wrapper script that runs Blixard on it."""
     name = namespace(number)
     sh("ip", "netns", "add", name)
     case.addCleanup(sh, "ip", "netns", "del", name)
@@ -83,8 +85,7 @@ def add_host(case, number):
 
 
 def add_node(case, cluster, *flags):
-    """One more node of that cluster, on a host of its own, with certificates; the first one makes them
-    and the cluster."""
+    """Starts another node with TLS on a new host. The first call also creates the certificates and the cluster."""
     number = len(cluster.nodes) + 1
     certs = cluster.directory / "certs"
     if number == 1:
@@ -102,7 +103,7 @@ def add_node(case, cluster, *flags):
 
 
 def cut(number):
-    """Nothing gets through any more, and nobody is told."""
+    """Silently drops all traffic to and from the host."""
     sh("ip", "link", "set", f"p{number}", "nomaster")
 
 

@@ -1,9 +1,9 @@
-"""A disk image of 1 MiB whose boot sector is all of a guest with a screen, a keyboard and a mouse.
+"""A 1 MiB disk image whose boot sector is a complete guest that uses the screen, keyboard and mouse.
 
-    choose 320 x 200 pixels in 256 colours (int 10h), which QEMU shows as 640 x 400
-    ask the BIOS to call back for the mouse (int 15h, c2h): with the left button down, print * to COM1
-    fill the screen with noise, so that no picture of it is small; print ^
-    again: wait for a key (int 16h); paint the top 20 rows in the colour of its low four bits; print it; again
+    select 320 x 200 pixels in 256 colours (int 10h), which QEMU shows as 640 x 400
+    register a BIOS mouse callback (int 15h, c2h) that prints * to COM1 while the left button is down
+    fill the screen with noise, so that it does not compress well; print ^
+    loop: wait for a key (int 16h); paint the top 20 rows in the colour of its low four bits; print the key; repeat
 """
 
 CODE = bytes.fromhex(
@@ -12,9 +12,9 @@ CODE = bytes.fromhex(
     "ecbaf803eec35589e55052f6460c017405b02ae8ebff5a585dcb"
 )
 SIZE = (640, 400)
-# What a key paints, and of each colour whether it has red, green and blue.
+# The keys that paint each colour, and the key for each combination of (red, green, blue) components.
 BLUE, GREEN, RED = "a", "b", "d"
-PARTS = {(False, False, True): BLUE, (False, True, False): GREEN, (True, False, False): RED}
+KEY_BY_COMPONENTS = {(False, False, True): BLUE, (False, True, False): GREEN, (True, False, False): RED}
 
 
 def image():
@@ -22,5 +22,5 @@ def image():
 
 
 def key_of(red, green, blue):
-    """The key that has painted a pixel; None if none has."""
-    return PARTS.get((red > 0, green > 0, blue > 0))
+    """Returns the key that paints this colour, or None if there is no such key."""
+    return KEY_BY_COMPONENTS.get((red > 0, green > 0, blue > 0))

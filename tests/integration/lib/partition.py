@@ -1,9 +1,8 @@
-"""A network between nodes that can be cut: one proxy per pair and direction, which `--dial`
-points at.
+"""Simulates network partitions with one TCP proxy per pair of nodes and direction. `--dial` points nodes at them.
 
-Each node dials its peers and sends on what it dialled, so the proxy of (a, b) carries what a says
-to b. A cut link is silent (bytes wait, as when packets are lost); a healed one lets the waiting
-bytes go or, with `reset`, has forgotten its connections.
+Each node sends on the connections that it dialled, so the proxy for (a, b) carries the messages from a to b. A cut
+link holds bytes back without reporting an error, as if packets were lost. Healing it delivers those bytes or, with
+`reset`, closes its connections.
 """
 import selectors
 import socket
@@ -11,7 +10,7 @@ import threading
 
 
 class Link:
-    """From one node to another: listens on a port of its own, passes bytes on unless it is cut."""
+    """The proxy from one node to another. It listens on its own port and forwards bytes unless it is cut."""
 
     def __init__(self):
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -20,7 +19,7 @@ class Link:
         self.is_open = threading.Event()
         self.is_open.set()
         self.sockets, self.closed = [], False
-        self.bytes_left = None  # until it is cut by itself
+        self.bytes_left = None  # if set, the link is cut after this many more bytes
         threading.Thread(target=self._accept, daemon=True).start()
 
     def _accept(self):
@@ -53,7 +52,7 @@ class Link:
                         key.data.sendall(data)
                         self._count(len(data))
             except (OSError, ValueError):
-                return  # one side is gone: so is the other
+                return  # one side has closed, so close the other too
 
     def _count(self, passed):
         if self.bytes_left is not None:
@@ -89,7 +88,7 @@ class Network:
         self.links = {(a, b): Link() for a in numbers for b in numbers if a != b}
 
     def flags_of(self, number):
-        """What the node is to be started with."""
+        """Returns the flags that make the node dial its peers through the proxies."""
         return [
             word
             for (a, b), link in self.links.items()

@@ -1,9 +1,9 @@
-"""Hosts that die with all their processes, and hosts that lose their power: each node's data
-directory is a file system of its own, whose image is kept as it is at that moment. What was not
-synced is gone then, as on a disk.
+"""Simulates host crashes (all processes die) and power failures (unsynced data is lost too).
 
-The images lie on XFS, where a file is copied at once and whole while it is written to. Where nothing
-may be mounted, or a program is missing, no power is lost: `is_real` is false, and hosts only die.
+Each node's data directory is a separate loop-mounted file system. A power failure copies its image at that moment
+and later mounts the copy. The images are stored on XFS, where a reflink copy is atomic even while the file is being
+written. If mounting is not permitted or a program is missing, `is_real` is false and a power failure only kills the
+processes.
 """
 import json
 import os
@@ -20,16 +20,16 @@ def _run(*command):
 
 
 class Power:
-    """To be made before the nodes, whose directories it mounts."""
+    """Create this before the nodes, because it mounts their data directories."""
 
     def __init__(self, case, nodes, size="1G"):
         self.images = case.directory / "images"
         self.images.mkdir()
-        hindrance = self._hindrance(case)
-        self.is_real = not hindrance
-        self.losses = 0  # cuts that took what was not synced: a busy system may have written it already
-        if hindrance:
-            print(f"no power is lost here, hosts only die: {hindrance}", file=sys.stderr)
+        obstacle = self._mount_store(case)
+        self.is_real = not obstacle
+        self.losses = 0  # power failures that lost unsynced data; a busy system may have written it back already
+        if obstacle:
+            print(f"cannot simulate power loss, only killing processes: {obstacle}", file=sys.stderr)
             return
         for number in range(1, nodes + 1):
             path = case.directory / f"node{number}"
@@ -39,7 +39,7 @@ class Power:
             (path / "lost+found").rmdir()
             case.addCleanup(_run, "umount", "--lazy", path)
 
-    def _hindrance(self, case):
+    def _mount_store(self, case):
         for program in ("mkfs.xfs", "mkfs.ext4", "mount"):
             if shutil.which(program) is None:
                 return f"there is no {program}"
@@ -65,7 +65,8 @@ class Power:
 
     @staticmethod
     def vm_processes(node, *keys):
-        """Of all VMs there: the guards (`guard_pid`), what runs in them (`pid`)."""
+        """Returns the live pids of the node's VMs: the guards (key `guard_pid`) or their child processes (key `pid`).
+        """
         states = [json.loads(p.read_text()) for p in node.data.glob("vms/*/state.json")]
         began = {"guard_pid": "guard_start", "pid": "pid_start"}
         found = [(state.get(key, 0), state.get(began[key])) for state in states for key in keys]
@@ -76,16 +77,17 @@ class Power:
         daemon = [node.pid] if node.is_running() else []
         return daemon + cls.vm_processes(node, "guard_pid", "pid")
 
-    def cut(self, *nodes, look=lambda: None):
-        """All these hosts lose their power at once. What `look` gives is from that moment; their
-        directories are as their disks had them."""
-        return self._end(nodes, look, self.is_real)
+    def cut(self, *nodes, observe=lambda: None):
+        """Cuts the power of all these hosts simultaneously, and returns the result of calling `observe` at that moment.
+        Afterwards their data directories contain only what had reached the disk.
+        """
+        return self._end(nodes, observe, self.is_real)
 
-    def kill(self, *nodes, look=lambda: None):
-        """All processes of these hosts die at once."""
-        return self._end(nodes, look, False)
+    def kill(self, *nodes, observe=lambda: None):
+        """Kills all processes of these hosts simultaneously."""
+        return self._end(nodes, observe, False)
 
-    def _end(self, nodes, look, loses_unsynced):
+    def _end(self, nodes, observe, loses_unsynced):
         processes = [p for node in nodes for p in self.processes(node)]
         for process in processes:
             os.kill(process, signal.SIGSTOP)
@@ -93,16 +95,16 @@ class Power:
             (node.data / "unsynced").write_text("gone")
             image = self._image(node.number)
             subprocess.run(["cp", "--reflink=always", image, f"{image}.cut"], check=True)
-        seen = look()
+        seen = observe()
         for node in nodes:
             node.end()
-        eventually("everything has ended", lambda: not any(map(is_alive, processes)))
+        eventually("all processes have exited", lambda: not any(map(is_alive, processes)))
         for node in nodes if loses_unsynced else ():
-            self._put_back(node)
+            self._restore_image(node)
         return seen
 
-    def _put_back(self, node):
-        eventually("its disk is free", lambda: _run("umount", node.data).returncode == 0)
+    def _restore_image(self, node):
+        eventually("the data directory can be unmounted", lambda: _run("umount", node.data).returncode == 0)
         os.replace(f"{self._image(node.number)}.cut", self._image(node.number))
         self._mount(node.number, node.data)
         unsynced = node.data / "unsynced"

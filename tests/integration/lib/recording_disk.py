@@ -1,8 +1,8 @@
-"""A disk that boots in a moment and writes numbered records: its boot sector is all of the guest.
+"""A disk image whose boot sector is a complete guest that writes numbered records. It boots almost instantly.
 
-Each record is a block of its own, written and synced (SeaBIOS knows no write cache, so QEMU syncs
-each write), then the number in the second sector, then the guest says "done N" on its console;
-"found N" says what was there when it came up. The last SLOTS records are there to be looked up.
+The guest writes and syncs each record to its own block (SeaBIOS does not enable the write cache, so QEMU syncs every
+write). It then stores the number in the second sector and prints "done N" on its console. At boot it prints "found
+N" with the stored number. The disk keeps the last SLOTS records.
 """
 import pathlib
 import re
@@ -39,7 +39,7 @@ turn:
   movw $RECORDS, left
 next:
   movw $number + 5, %di
-carry:                            # one more
+carry:                            # increment the number
   incb (%di)
   cmpb $'9', (%di)
   jbe counted
@@ -90,13 +90,13 @@ error:
   hlt
   jmp error
 
-say:                              # the word and the number
+say:                              # print the word and the number
   call text
   movw $number, %si
 text:
   lodsb
   testb %al, %al
-  jz said
+  jz printed
   movb %al, %bl
   movw $0x3fd, %dx
 busy:
@@ -107,7 +107,7 @@ busy:
   movw $0x3f8, %dx
   outb %al, %dx
   jmp text
-said:
+printed:
   ret
 
 found: .asciz "found "
@@ -126,8 +126,9 @@ record_place: .word 16, 8, record, 0
 
 
 def image(records_per_tick=1):
-    """The bytes of the disk. The guest sleeps after so many records until the next tick of its clock,
-    of which there are 18 a second."""
+    """Returns the disk image. The guest writes `records_per_tick` records and then sleeps until the next clock tick.
+    There are 18 ticks per second.
+    """
     with tempfile.TemporaryDirectory() as directory:
         made, sector = pathlib.Path(directory) / "code.o", pathlib.Path(directory) / "sector"
         values = [f"--defsym={k}={v}" for k, v in (("RECORDS", records_per_tick), ("SLOTS", SLOTS))]
@@ -143,12 +144,12 @@ def image(records_per_tick=1):
 
 
 def last(console, word):
-    """The highest number that the guest has said with that word; 0: none."""
+    """Returns the highest number that the guest has printed after `word`, or 0 if there is none."""
     return max((int(n) for n in re.findall(rf"^{word} (\d+)", console, re.M)), default=0)
 
 
 def runs(console):
-    """What it found and what it had done last, for each time that it came up."""
+    """Returns (number found at boot, last number written) for each boot."""
     found = []
     for word, number in re.findall(r"^(found|done) (\d+)", console, re.M):
         if word == "found":
@@ -159,49 +160,50 @@ def runs(console):
 
 
 def missing(file, upto):
-    """Which records up to that one a copy of the disk lacks, of those that it keeps. The guest may
-    have gone on."""
-    lacks = []
+    """Returns the records up to `upto` that are missing from a replica's file. Only the last SLOTS are checked, and a
+    slot may hold a later record, because the guest may still be writing.
+    """
+    absent = []
     with open(file, "rb") as disk:
         for i in range(max(1, upto - SLOTS + 1), upto + 1):
             disk.seek((i % SLOTS + 1) * BLOCK)
             block = disk.read(BLOCK)
-            there = int(block[:6]) if block[:6].isdigit() and not block[6:].strip(b" ") else 0
-            if there < i or (there - i) % SLOTS != 0:
-                lacks.append(i)
-    return lacks
+            stored = int(block[:6]) if block[:6].isdigit() and not block[6:].strip(b" ") else 0
+            if stored < i or (stored - i) % SLOTS != 0:
+                absent.append(i)
+    return absent
 
 
 class Records:
-    """What the guests have said on the consoles of all nodes, also on those that are gone since."""
+    """Collects the guests' console output from all nodes, and remembers it after a console log is deleted."""
 
     def __init__(self, nodes, ids):
         self.nodes, self.ids = nodes, ids
-        self.runs = {name: {} for name in ids}  # (node, found): last done
+        self.runs = {name: {} for name in ids}  # maps (node, number found at boot) to the last number written
 
     def console(self, node, name):
         logs = node.data.glob(f"vms/{self.ids[name]}/console.log*")
         older_first = sorted(p for p in logs if ".at" not in p.suffixes)[::-1]
         return "".join(p.read_text(errors="replace") for p in older_first)
 
-    def look(self):
-        """Reads all consoles; returns what is wrong."""
-        wrong = []
+    def check(self):
+        """Reads all consoles and returns the problems found."""
+        problems = []
         for name, known in self.runs.items():
             for node in self.nodes:
                 console = self.console(node, name)
                 if "failed" in console:
-                    wrong.append(f"{name} has seen an error on node {node.number}")
-                there = runs(console)
-                wrong += self.twice(name, [(*run, node.number) for run in there])
-                for found, at in there:
+                    problems.append(f"{name} has seen an error on node {node.number}")
+                stored = runs(console)
+                problems += self.duplicates(name, [(*run, node.number) for run in stored])
+                for found, at in stored:
                     known[node.number, found] = max(at, known.get((node.number, found), 0))
-            wrong += self.twice(name, [(f, at, node) for (node, f), at in known.items()])
-        return wrong
+            problems += self.duplicates(name, [(f, at, node) for (node, f), at in known.items()])
+        return problems
 
     @staticmethod
-    def twice(name, runs):
-        """Each record is done by one run of a guest: one that was lost would be done again."""
+    def duplicates(name, runs):
+        """Reports records that two runs of a guest wrote, which means that the first write was lost."""
         wrote = sorted(run for run in runs if run[1] > run[0])
         return [
             f"{name}: {one[0] + 1} to {one[1]} were done on node {one[2]}, and "

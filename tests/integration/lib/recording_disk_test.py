@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What is to find lost records finds them: here some are lost."""
+"""Tests that recording_disk.py detects lost records."""
 import pathlib
 import sys
 import tempfile
@@ -19,36 +19,36 @@ class Consoles(unittest.TestCase):
         self.nodes = [types.SimpleNamespace(number=n, data=self.directory / str(n)) for n in (1, 2)]
         self.records = recording_disk.Records(self.nodes, {"db": 7})
 
-    def says(self, node, text, file="console.log"):
+    def write_console(self, node, text, file="console.log"):
         path = self.directory / str(node) / "vms/7" / file
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
 
-    def test_who_goes_on_behind_what_was_done_has_lost_nothing(self):
-        self.says(1, "done 2\ndone 3\n")
-        self.says(1, "found 000000\ndone 1\n", "console.log.1")
-        self.says(2, "found 4\ndone 5\nfound 5\nfound 5\ndone 6\n")
-        self.assertEqual(self.records.look(), [])
+    def test_resuming_after_the_last_record_is_not_a_loss(self):
+        self.write_console(1, "done 2\ndone 3\n")
+        self.write_console(1, "found 000000\ndone 1\n", "console.log.1")
+        self.write_console(2, "found 4\ndone 5\nfound 5\nfound 5\ndone 6\n")
+        self.assertEqual(self.records.check(), [])
         self.assertEqual(self.records.done("db"), 6)
 
-    def test_what_is_done_again_was_lost(self):
-        self.says(1, "found 0\ndone 1\ndone 2\ndone 3\n")
-        self.says(2, "found 2\n")
-        self.assertEqual(self.records.look(), [])
-        self.says(2, "found 2\ndone 3\n")
-        self.assertIn("and 3 to 3 on node 2", self.records.look()[0])
+    def test_a_record_written_twice_is_a_loss(self):
+        self.write_console(1, "found 0\ndone 1\ndone 2\ndone 3\n")
+        self.write_console(2, "found 2\n")
+        self.assertEqual(self.records.check(), [])
+        self.write_console(2, "found 2\ndone 3\n")
+        self.assertIn("and 3 to 3 on node 2", self.records.check()[0])
 
-    def test_also_where_the_first_console_is_gone(self):
-        self.says(1, "found 0\ndone 1\ndone 2\n")
-        self.assertEqual(self.records.look(), [])
-        self.says(1, "found 0\ndone 1\nfound 1\ndone 2\n")
-        self.assertEqual(len(self.records.look()), 1)
+    def test_a_loss_is_detected_after_the_first_console_is_overwritten(self):
+        self.write_console(1, "found 0\ndone 1\ndone 2\n")
+        self.assertEqual(self.records.check(), [])
+        self.write_console(1, "found 0\ndone 1\nfound 1\ndone 2\n")
+        self.assertEqual(len(self.records.check()), 1)
 
-    def test_an_error_of_the_disk_is_one(self):
-        self.says(2, "found 0\nfailed 1\n")
-        self.assertEqual(self.records.look(), ["db has seen an error on node 2"])
+    def test_a_disk_error_is_reported(self):
+        self.write_console(2, "found 0\nfailed 1\n")
+        self.assertEqual(self.records.check(), ["db has seen an error on node 2"])
 
-    def test_records_that_are_not_on_a_disk_are_missing(self):
+    def test_reports_records_missing_from_a_disk(self):
         disk = bytearray(recording_disk.image())
         for record in (1, 2, 4, 5 + recording_disk.SLOTS):
             at = (record % recording_disk.SLOTS + 1) * recording_disk.BLOCK

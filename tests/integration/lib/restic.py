@@ -1,7 +1,7 @@
-"""The real restic for the nodes of a test, behind a script that can hold it before a step.
+"""Wraps the real restic in a script that can block it before a chosen step.
 
-restic spends half a second on its passphrase each time, and two on a new store. So where the target is a folder, `init`
-copies a store whose key costs nothing to open. All else is restic's own work.
+restic spends half a second deriving its key on every run, and two seconds creating a store. So if the target is a
+directory, `init` copies a prepared store whose key is cheap to derive. All other steps run restic unchanged.
 """
 import base64
 import functools
@@ -31,13 +31,13 @@ exec {program} "$@"
 
 
 def run_restic(store, *words):
-    """What restic prints, without Blixard."""
+    """Runs restic directly, without Blixard, and returns its output."""
     return subprocess.run([PROGRAM, "--no-cache", "-r", store, *words], env={"RESTIC_PASSWORD": PASSPHRASE},
                           check=True, stdout=subprocess.PIPE).stdout
 
 
 def _sealed(key, plain):
-    """AES-256-CTR with Poly1305-AES, as restic's design document has it."""
+    """Encrypts with AES-256-CTR and Poly1305-AES, as specified in restic's design document."""
 
     def aes(mode, secret, data, *more):
         return subprocess.run(["openssl", "enc", mode, "-nopad", "-K", secret.hex(), *more], input=data, check=True,
@@ -67,7 +67,7 @@ def _empty_store():
 
 
 class Restic:
-    """`env` is for nodes; `secrets` is a file with the passphrase."""
+    """The wrapper for one test. Start nodes with `env`; `secrets` is a file that contains the passphrase."""
 
     def __init__(self, directory):
         self.directory = pathlib.Path(directory) / "restic"
@@ -79,17 +79,17 @@ class Restic:
         self.secrets.write_text(f"RESTIC_PASSWORD={PASSPHRASE}\n")
 
     def read_all(self):
-        """From now on each check reads the whole store, as those of 30 nights do together."""
+        """Makes every later check read the whole store, which normally takes 30 nightly checks."""
         (self.directory / "read-all").touch()
 
     def hold(self, step):
-        """Before that step on the store of a VM."""
+        """Blocks restic before it runs `step` on a VM's store, until `release` is called."""
         (self.directory / "held").write_text("")
         (self.directory / f"hold-{step}").touch()
 
     def held(self):
-        """Its pid, once it waits."""
-        return int(eventually("restic waits", (self.directory / "held").read_text))
+        """Waits until restic is blocked and returns its pid."""
+        return int(eventually("restic is blocked", (self.directory / "held").read_text))
 
     def release(self):
         for hold in self.directory.glob("hold-*"):

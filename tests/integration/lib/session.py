@@ -1,4 +1,4 @@
-"""`blixard ctl --jsonl` as an object: many requests outstanding, answers matched by id."""
+"""Wraps `blixard ctl --jsonl`. Many requests can be outstanding, and responses are matched to them by id."""
 import json
 import queue
 import subprocess
@@ -8,9 +8,9 @@ from harness import BIN, TIMEOUT, environment
 
 
 class Session:
-    """One process of ctl, connected to the given nodes in this order.
+    """One ctl process, which tries the given nodes in order.
 
-    `ask` may be called by several threads; each waits for its own answer.
+    Several threads may call `ask`; each waits for its own response.
     """
 
     def __init__(self, nodes, timeout=None):
@@ -25,7 +25,7 @@ class Session:
         )
         self.lock = threading.Lock()
         self.waiting, self.next_id = {}, 0
-        self.strays = []  # answers that nobody waits for: there must be none
+        self.strays = []  # responses that match no request; must stay empty
         self.reader = threading.Thread(target=self._read, daemon=True)
         self.reader.start()
 
@@ -50,7 +50,7 @@ class Session:
             box.put(None)
 
     def send(self, command, **more):
-        """Sends one command (a line, or a list of words); returns where its answer will be."""
+        """Sends one command (a line, or a list of words) and returns the queue that will receive its response."""
         box = queue.Queue()
         with self.lock:
             self.next_id += 1
@@ -62,14 +62,14 @@ class Session:
         return box
 
     def ask(self, command, **more):
-        """Sends one command and waits for its answer."""
+        """Sends one command and waits for its response."""
         answer = self.send(command, **more).get(timeout=TIMEOUT)
         if answer is None:
-            raise AssertionError(f"ctl ended without an answer to {command}")
+            raise AssertionError(f"ctl exited without responding to {command}")
         return answer
 
     def close(self):
-        """Ends the input; what is outstanding is still answered. The exit code."""
+        """Closes the input, waits for outstanding requests to finish, and returns the exit code."""
         with self.lock:
             if not self.process.stdin.closed:
                 self.process.stdin.close()

@@ -1,9 +1,8 @@
-"""CDs whose boot image is all of the guest, so that they boot in a moment.
+"""CD images whose boot image is a complete guest, so that they boot almost instantly.
 
-The CD says "cd booted" on its console and installs a system on the first disk. From then on it says,
-four times a second, the label that it reads from the CD. When that was taken out it resets the machine,
-since the BIOS reads no other one. The system on the disk says "disk booted", arms the watchdog if there
-is one, and hangs.
+The guest prints "cd booted" on its console and installs a system on the first disk. It then reads the CD's label and
+prints it four times a second. If the CD is ejected, it resets the machine, because the BIOS cannot read a
+replacement. The installed system prints "disk booted", arms the watchdog if there is one, and hangs.
 """
 import struct
 import subprocess
@@ -59,7 +58,7 @@ def boot_image(directory):
 
 
 def image(label, code=None):
-    """The bytes of a CD; with `code` it boots by a BIOS."""
+    """Returns a CD image. With `code`, a BIOS can boot it."""
     cd = bytearray(SECTORS * SECTOR)
 
     def put(sector, data, at=0):

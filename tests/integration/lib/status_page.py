@@ -1,6 +1,5 @@
-"""Reads a node's published page (`status` in its data directory) as any monitor would: by its
-documented layout (runtime/base/README.md), through a read-only mapping, without a word to the
-node.
+"""Reads a node's status page (the file `status` in its data directory) as an external monitor would: through a
+read-only mapping, using the layout documented in runtime/base/README.md, without contacting the node.
 """
 import dataclasses
 import mmap
@@ -11,7 +10,7 @@ ROLES = ("follower", "candidate", "leader", "learner")
 
 @dataclasses.dataclass
 class Group:
-    """Both groups, each taken between two equal, even values of its sequence."""
+    """The page's Raft and state groups. Each was read between two equal, even values of its sequence counter."""
 
     term: int
     leader: int
@@ -59,10 +58,10 @@ class StatusPage:
 
     @property
     def flags(self):
-        """is_leader, initialized, leader id, term, cluster size."""
+        """Returns (is_leader, initialized, leader id, term, cluster size)."""
         return struct.unpack_from("=5Q", self.map, 64)
 
-    def _untorn(self, sequence, form):
+    def _read_consistent(self, sequence, form):
         for _ in range(20_000):
             before = self.number(sequence)
             values = struct.unpack_from(form, self.map, sequence + 8)
@@ -71,9 +70,9 @@ class StatusPage:
         raise AssertionError("the writer was stopped in the middle of a write")
 
     def read(self):
-        # State before raft: then applied is never above commit.
-        applied, keys, *counts = self._untorn(192, "=2Q10I")
-        term, leader, commit, last, role, size, _ = self._untorn(128, "=7Q")
+        # Read the state group before the Raft group, so that `applied` never exceeds `commit`.
+        applied, keys, *counts = self._read_consistent(192, "=2Q10I")
+        term, leader, commit, last, role, size, _ = self._read_consistent(128, "=7Q")
         return Group(
             term,
             leader,

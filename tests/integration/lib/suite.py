@@ -1,10 +1,11 @@
-"""Runs the cases of one integration test: tiers, the one retry, and the report for scripts/test.
+"""Runs the cases of one integration test file: selects the tier, retries timeouts once, and writes the report for
+scripts/test.
 
-    TEST_TIER=quick   leaves out the cases that are marked `@full`; scripts/test sets it unless it is given --full
-    TEST_SEED=N       the seed of everything random; without it, one is drawn and printed
+    TEST_TIER=quick   skips the cases marked `@full`; scripts/test sets it unless it is given --full
+    TEST_SEED=N       the seed for all randomness; by default a random seed is chosen and printed
 
-A case that fails runs once more, with the same seed, only if it ran into a timeout and its `may_retry` is true.
-harness.Case sets that when no node has crashed. After any other failure nothing in the file is retried.
+A failed case is retried once, with the same seed, only if it timed out and its `may_retry` is true. harness.Case
+sets that if no node has crashed. After any other failure, nothing in the file is retried.
 """
 import os
 import pathlib
@@ -38,7 +39,7 @@ class Loader(unittest.TestLoader):
 
 
 def name_of(case):
-    """CLASS.CASE, or what unittest calls a setUpClass or setUpModule."""
+    """Returns CLASS.CASE, or unittest's name for a setUpClass or setUpModule."""
     return getattr(case, "test_case", case).id().replace("__main__.", "")
 
 
@@ -73,7 +74,7 @@ class Result(unittest.TextTestResult):
         super().addSubTest(case, part, error)
 
     def to_retry(self):
-        """The cases by name, each with its timeout's message; none if anything else went wrong."""
+        """Maps each case to retry to its timeout message. Empty if there was any other kind of failure."""
         bad = len(self.failures) + len(self.errors) + len(self.unexpectedSuccesses)
         if bad != len(self.timeouts) or not all(getattr(case, "may_retry", False) for case, _ in self.timeouts):
             return {}
@@ -104,7 +105,7 @@ def write_report(path, result, retried):
 
 
 def passes_again(name):
-    """Runs a case in a new process, since the setup of its module cannot be repeated. A skip does not pass."""
+    """Reruns a case in a new process, because its module's setup cannot be repeated. A skip counts as a failure."""
     print(f"{name} timed out: it runs once more, with seed {SEED}", file=sys.stderr, flush=True)
     again = subprocess.run([sys.executable, sys.argv[0], name], check=False,
                            env={**os.environ, "TEST_SEED": str(SEED), "TEST_IS_RETRY": "1"})

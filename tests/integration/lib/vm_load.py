@@ -1,8 +1,8 @@
-"""Clients that create, use and delete VMs all the time, each its own, and know what must be true.
+"""Clients that continuously create, operate and delete VMs, and track the state that each VM must be in.
 
-Every command has a client id and a sequence, and is repeated until its outcome is known: an answer
-that carries an index, or a refusal before anything was in doubt. So `expected` is exact, whatever
-was killed meanwhile.
+Each client has its own VMs. Every command has a client id and a sequence number, and is retried until its outcome is
+known: either the response carries a log index, or the command was rejected before any attempt had an unknown
+outcome. `expected` is therefore exact, no matter which nodes were killed.
 """
 import collections
 import random
@@ -12,8 +12,8 @@ import time
 from harness import SEED
 from session import Session
 
-# What may be done to a VM that is thus, and how it is afterwards.
-MOVES = {
+# For each VM state: the commands that are allowed, and the state after each.
+TRANSITIONS = {
     "absent": (("create", "running"), ("create", "running"), ("create --stopped", "stopped")),
     "running": (
         ("stop", "stopped"),
@@ -26,20 +26,21 @@ MOVES = {
     "stopped": (("start", "running"), ("start", "running"), ("delete", "deleted")),
     "deleted": (("create", "running"),),
 }
-# Refusals that fit the circumstances; any other one is a complaint.
-FITTING = {
-    "create": {"already_exists", "unplaceable"},  # its last life has not ended; all nodes are down
+# Rejections that can legitimately occur. Any other rejection is an error.
+EXPECTED_ERRORS = {
+    # the previous VM with this name is still being deleted; all nodes are down
+    "create": {"already_exists", "unplaceable"},
     "start": {"unplaceable"},
-    "pause": {"invalid_state"},  # it does not run yet
+    "pause": {"invalid_state"},  # the VM is not running yet
 }
 NOTHING_DONE = {"no_leader", "unavailable", "overloaded", "not_leader", "disk_full"}
 
 
 class VmLoad:
-    """Runs from construction to `stop`."""
+    """Generates load from construction until `stop` is called."""
 
     def __init__(self, nodes, create, clients, vms_per_client):
-        """`create`: the flags that every VM is created with."""
+        """`create` holds the flags that every VM is created with."""
         nodes = list(nodes)
         self.create, self.expected = create, {}
         self.done, self.errors, self.retries = collections.Counter(), [], 0
@@ -57,32 +58,32 @@ class VmLoad:
             thread.start()
 
     def _client(self, number, names):
-        dice, sequence = random.Random(SEED * 1000 + number), 0
+        rng, sequence = random.Random(SEED * 1000 + number), 0
         try:
-            while not self.stopping.wait(dice.uniform(0, 0.4)):
+            while not self.stopping.wait(rng.uniform(0, 0.4)):
                 sequence += 1
-                name = dice.choice(names)
-                verb, after = dice.choice(MOVES[self.expected[name]])
-                self._one(number, sequence, name, verb, after, dice)
-        except Exception as failed:  # an assertion in a thread would be lost
+                name = rng.choice(names)
+                verb, after = rng.choice(TRANSITIONS[self.expected[name]])
+                self._run_command(number, sequence, name, verb, after, rng)
+        except Exception as failed:  # an exception in a thread would otherwise be lost
             self.errors.append(repr(failed))
 
-    def _one(self, number, sequence, name, verb, after, dice):
+    def _run_command(self, number, sequence, name, verb, after, rng):
         verb, *flags = verb.split()
         words = ["vm", verb, name, *flags]
         if verb == "create":
             words += [*self.create, "--backoff", "1"]
-            if dice.random() < 0.25:
-                words += ["--node", str(dice.randint(1, 3))]
-        answer = self._settle(number, sequence, words)
+            if rng.random() < 0.25:
+                words += ["--node", str(rng.randint(1, 3))]
+        answer = self._retry_until_known(number, sequence, words)
         if answer["op"] == "ok":
             self.done[verb] += 1
             self.expected[name] = after
-        elif answer["error"]["code"] not in FITTING.get(verb, set()) | NOTHING_DONE:
+        elif answer["error"]["code"] not in EXPECTED_ERRORS.get(verb, set()) | NOTHING_DONE:
             self.errors.append(f"{self.expected[name]} {name}: {words}: {answer}")
 
-    def _settle(self, number, sequence, words):
-        """Repeats a command until it is known what became of it."""
+    def _retry_until_known(self, number, sequence, words):
+        """Retries a command until its outcome is known."""
         in_doubt = False
         while True:
             answer = self.sessions[number].ask(
@@ -97,7 +98,7 @@ class VmLoad:
             time.sleep(0.1)
 
     def stop(self):
-        """Ends the clients; what they were about to do is done or known not to be."""
+        """Stops the clients. Each first finds out the outcome of its current command."""
         self.stopping.set()
         for thread in self.threads:
             thread.join()

@@ -1,12 +1,12 @@
-"""Looks at /proc all the time for VMs that live twice.
+"""Continuously scans /proc for VMs that are running twice.
 
-A VM is found by its working directory, which names the node and the VM (`node2/vms/17/work`; a
-guest of QEMU has `node2/vms/17`, as its guard has, and is told by its name), whoever started it and
-whatever the cluster believes. Its processes are one session, led by the process that the node
-reports. The command of a VM of the process backend
-(`lone_command`) looks for other runs itself when it begins, and says in `overlaps.txt` whom it met:
-so what happens between two looks is seen, too. Who is stopped for want of a lease does not run,
-nor does a QEMU that waits for the memory of its guest or has sent all of it.
+A VM is identified by its working directory, which names the node and the VM, regardless of who started it and of the
+cluster's state. For a process VM that is `node2/vms/17/work`. QEMU shares `node2/vms/17` with its guard and is
+recognised by its process name. A VM's processes form one session, led by the process that the node reports.
+
+A process VM that runs `overlap_detecting_command` also checks for other runs when it starts and records them in
+`overlaps.txt`, which covers the time between two scans. A VM that is frozen because its lease expired does not count
+as running, nor does a QEMU that is waiting for its guest's memory or has sent all of it.
 """
 import collections
 import json
@@ -20,14 +20,14 @@ import threading
 import alone
 from harness import is_executing
 
-LOOK_SECONDS = 0.05
+SCAN_SECONDS = 0.05
 SCRIPT = alone.lines(
     "$1/$BLIXARD_VM", 'echo "$BLIXARD_VM ran as $$ in $PWD beside $other" >>"$1/overlaps.txt"'
 ) + "exec sleep 1000000\n"
 
 
 def overlap_detecting_command(directory):
-    """The command of a VM that notices it if another run of the same VM still lives."""
+    """Returns a VM command that detects whether another run of the same VM is still executing."""
     script = directory / "lone.sh"
     if not script.exists():
         script.write_text(SCRIPT)
@@ -35,7 +35,7 @@ def overlap_detecting_command(directory):
 
 
 class VmWatch:
-    """Looks from construction to `stop`. `overlaps()` is what it has found: nothing, one hopes."""
+    """Scans from construction until `stop` is called. `overlaps()` returns the violations found."""
 
     def __init__(self, directory):
         self.directory, self.scans, self.most, self.seen = directory, 0, 0, set()
@@ -46,7 +46,7 @@ class VmWatch:
         self.thread.start()
 
     def alive(self):
-        """{VM id: [(node, pid of the leader)]} of what lives now."""
+        """Returns {VM id: [(node, pid of the session leader)]} for the VMs that currently have processes."""
         found = collections.defaultdict(set)
         for entry in os.listdir("/proc"):
             if not entry.isdigit():
@@ -56,7 +56,7 @@ class VmWatch:
                 if match and not match[3] and not self._is_qemu(entry):
                     match = None
                 leader = match and os.getsid(int(entry))
-            except OSError:  # it ended, or has: a zombie has no working directory
+            except OSError:  # the process has exited; a zombie has no working directory
                 continue
             if match:
                 found[int(match[2])].add((int(match[1]), leader))
@@ -67,18 +67,19 @@ class VmWatch:
         return pathlib.Path(f"/proc/{pid}/comm").read_text().startswith("qemu-system")
 
     def _run(self):
-        while not self.stopping.wait(LOOK_SECONDS):
+        while not self.stopping.wait(SCAN_SECONDS):
             alive = self.alive()
             self.scans += 1
             self.most = max(self.most, len(alive))
             for vm, runs in alive.items():
                 self.seen.update((vm, *r) for r in runs)
-                if len(runs) > 1 and self._at_once(vm, runs):
+                if len(runs) > 1 and self._confirm_overlap(vm, runs):
                     self.twice.append(f"VM {vm} ran twice: {runs}")
 
-    def _at_once(self, vm, runs):
-        """A look takes a moment, in which one may end and the next begin. Not so if the first is
-        still there when all of them have been seen again."""
+    def _confirm_overlap(self, vm, runs):
+        """Confirms an overlap. A scan takes time, during which one run may end and the next start. That is ruled out if
+        the first run is still executing after all of them have been checked again.
+        """
         active = [run for run in runs if self._runs(vm, *run)]
         return len(active) > 1 and self._runs(vm, *active[0])
 
@@ -87,12 +88,12 @@ class VmWatch:
             state = json.loads((self.directory / f"node{node}/vms/{vm}/state.json").read_text())
         except (OSError, ValueError):
             state = {}
-        is_away = state.get("is_arriving") or state.get("memory", {}).get("is") == "whole"
-        return not is_away and is_executing(pid) and not self._is_killed(pid)
+        is_migrating = state.get("is_arriving") or state.get("memory", {}).get("is") == "whole"
+        return not is_migrating and is_executing(pid) and not self._is_killed(pid)
 
     @staticmethod
     def _is_killed(pid):
-        """One that was frozen is not so any more while the kernel takes it apart."""
+        """Whether SIGKILL is pending. A frozen process is thawed while the kernel tears it down."""
         try:
             status = pathlib.Path(f"/proc/{pid}/status").read_text(errors="replace")
         except OSError:
@@ -105,5 +106,5 @@ class VmWatch:
         self.thread.join()
 
     def overlaps(self):
-        said = pathlib.Path(self.directory / "overlaps.txt")
-        return self.twice + (said.read_text().splitlines() if said.exists() else [])
+        log = pathlib.Path(self.directory / "overlaps.txt")
+        return self.twice + (log.read_text().splitlines() if log.exists() else [])

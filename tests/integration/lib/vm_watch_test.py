@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What is to find VMs that live twice finds them: here some do."""
+"""Tests that vm_watch.py detects VMs that run twice."""
 import contextlib
 import os
 import pathlib
@@ -25,7 +25,7 @@ class Watch(unittest.TestCase):
         self.addCleanup(self.watch.stop)
 
     def vm(self, node, number, name, script=None):
-        """A process like that of a VM; it runs until the test ends."""
+        """Starts a process that looks like a VM and runs until the test ends."""
         work = self.directory / f"node{node}" / "vms" / str(number) / "work"
         work.mkdir(parents=True, exist_ok=True)
         process = subprocess.Popen(
@@ -35,7 +35,7 @@ class Watch(unittest.TestCase):
             start_new_session=True,
         )
         self.addCleanup(self.end, process)
-        eventually("it sleeps", lambda: script or self.program(process.pid) == "sleep")
+        eventually("the process has started to sleep", lambda: script or self.program(process.pid) == "sleep")
         return process
 
     @staticmethod
@@ -44,13 +44,13 @@ class Watch(unittest.TestCase):
 
     @staticmethod
     def end(process):
-        with contextlib.suppress(ProcessLookupError):  # it has ended
+        with contextlib.suppress(ProcessLookupError):  # it has already exited
             os.killpg(process.pid, signal.SIGKILL)
         process.wait()
 
     @staticmethod
     def members(leader):
-        """The processes of a session."""
+        """Returns the pids in a session."""
         found = []
         for pid in (int(e) for e in os.listdir("/proc") if e.isdigit()):
             with contextlib.suppress(OSError):
@@ -58,36 +58,36 @@ class Watch(unittest.TestCase):
                     found.append(pid)
         return found
 
-    def test_vms_that_live_once_are_counted_and_no_complaint(self):
+    def test_vms_that_run_once_are_counted_and_not_reported(self):
         first, second = self.vm(1, 7, "a"), self.vm(2, 8, "b")
         self.assertEqual(self.watch.alive(), {7: [(1, first.pid)], 8: [(2, second.pid)]})
-        eventually("both are seen", lambda: len(self.watch.seen) == 2)
+        eventually("both VMs are seen", lambda: len(self.watch.seen) == 2)
         second.kill()
         second.wait()
-        self.vm(1, 8, "b")  # elsewhere, after its end
-        eventually("it is seen", lambda: len(self.watch.seen) == 3)
+        self.vm(1, 8, "b")  # on another node, after the first run has ended
+        eventually("the new run is seen", lambda: len(self.watch.seen) == 3)
         self.assertEqual(self.watch.overlaps(), [])
 
-    def test_a_vm_of_several_processes_lives_once(self):
+    def test_a_vm_with_several_processes_counts_once(self):
         vm = self.vm(1, 7, "a", "sleep 1000 & sleep 1000 & wait")
-        eventually("its children are there", lambda: len(self.members(vm.pid)) == 3)
+        eventually("the child processes exist", lambda: len(self.members(vm.pid)) == 3)
         self.assertEqual(self.watch.alive(), {7: [(1, vm.pid)]})
         scans = self.watch.scans
-        eventually("it was looked at", lambda: self.watch.scans > scans + 3)
+        eventually("more scans have run", lambda: self.watch.scans > scans + 3)
         self.assertEqual(self.watch.overlaps(), [])
 
-    def test_a_vm_that_computes_on_two_nodes_is_found_in_proc(self):
+    def test_a_vm_executing_on_two_nodes_is_found_in_proc(self):
         first = self.vm(1, 7, "a")
         first.send_signal(signal.SIGSTOP)
         self.vm(2, 7, "another lock")
         scans = self.watch.scans
-        eventually("it was looked at", lambda: self.watch.scans > scans + 3)
-        self.assertEqual(self.watch.overlaps(), [], "who stands still does not run")
+        eventually("more scans have run", lambda: self.watch.scans > scans + 3)
+        self.assertEqual(self.watch.overlaps(), [], "a stopped process does not count as running")
         first.send_signal(signal.SIGCONT)
-        eventually("it is found", lambda: self.watch.twice)
+        eventually("the overlap is detected", lambda: self.watch.twice)
         self.assertIn("VM 7 ran twice", self.watch.overlaps()[0])
 
-    def test_a_second_run_is_found_by_the_lock_even_if_nobody_looked(self):
+    def test_a_second_run_detects_the_first_without_a_scan(self):
         self.watch.stop()
         first = self.vm(1, 7, "a")
         self.vm(2, 7, "a")

@@ -1,4 +1,4 @@
-"""As much of VNC (RFC 6143) as tests need to look at the guest of painting_disk.py, and to type to it."""
+"""A minimal VNC client (RFC 6143) that can view the guest of painting_disk.py and send keys to it."""
 import socket
 import struct
 
@@ -7,28 +7,30 @@ from painting_disk import SIZE, key_of
 
 
 class Vnc:
-    """Over the `read(count)` and `send(data)` of a subclass."""
+    """The protocol. A subclass provides `read(count)` and `send(data)`."""
 
     def greet(self):
-        """It asks to be alone, which must not end the others."""
+        """Performs the handshake. It requests exclusive access, which must not disconnect other viewers."""
         assert self.read(12) == b"RFB 003.008\n"
-        for says, hears in ((b"RFB 003.008\n", b"\1\1"), (b"\1", bytes(4))):  # no password
-            self.send(says)
-            assert self.read(len(hears)) == hears
+        for request, reply in ((b"RFB 003.008\n", b"\1\1"), (b"\1", bytes(4))):  # no password
+            self.send(request)
+            assert self.read(len(reply)) == reply
         self.send(b"\0")
         self.read(int.from_bytes(self.read(24)[20:], "big"))
-        self.send(struct.pack("!BxHii", 2, 2, 0, -223))  # raw pixels, and changes of size
+        self.send(struct.pack("!BxHii", 2, 2, 0, -223))  # encodings: raw pixels and screen size changes
         return self
 
     def press(self, key):
         self.send(b"".join(struct.pack("!BBxxI", 4, down, ord(key)) for down in (1, 0)))
 
     def ask(self, only_changes=False):
-        nudge = struct.pack("!BBHH", 5, 0, 0, 0)  # without input QEMU looks at a still screen only every 3 s
+        nudge = struct.pack("!BBHH", 5, 0, 0, 0)  # without input, QEMU checks an idle screen only every 3 s
         self.send(nudge + struct.pack("!BBHHHH", 3, only_changes, 0, 0, *SIZE))
 
     def update(self, only_changes=False):
-        """Of the next update: the key that has painted the corner, if it has that, and its number of pixels."""
+        """Requests an update. Returns the key that painted the top left corner (None if the update does not include it)
+        and the number of pixels received.
+        """
         self.ask(only_changes)
         key, pixels = None, 0
         for _ in range(struct.unpack("!xxH", self.read(4))[0]):
@@ -39,13 +41,13 @@ class Vnc:
         return key, pixels
 
     def painted(self):
-        """The key that has painted the corner, if the next update has the whole screen."""
+        """Returns the key that painted the top left corner, or None if the next update is not the whole screen."""
         key, pixels = self.update()
         return key if pixels == SIZE[0] * SIZE[1] else None
 
 
 class Viewer(Vnc, Console):
-    """Over the API's WebSocket."""
+    """A viewer that connects through the API's WebSocket."""
 
     path = "vm/screen"
 
@@ -71,7 +73,7 @@ class Viewer(Vnc, Console):
 
 
 class SocketViewer(Vnc):
-    """At a socket of QEMU."""
+    """A viewer that connects directly to QEMU's VNC socket."""
 
     def __init__(self, path):
         self.socket = socket.socket(socket.AF_UNIX)

@@ -1,5 +1,5 @@
-"""The wire by hand (messages/frame.hpp, cluster.proto): to send what no honest client or peer
-would.
+"""Builds wire protocol frames by hand (messages/frame.hpp, cluster.proto), so that tests can send input that a real
+client or peer never would.
 """
 import socket
 import struct
@@ -9,7 +9,7 @@ HELLO, RAFT, COMMAND, PLANNED, QUERY, LOCAL, ANSWER, LEASE, LEASE_GRANT, ADMIN =
 CRITICAL, HIGH, NORMAL, LOW = range(4)
 CLIENT, PEER = 0, 1
 MAIN, BULK, DISK = range(3)
-LEVEL = 3  # limits::level: whoever knows only lower ones is no peer of a cluster that has it
+LEVEL = 3  # limits::level; a cluster at this feature level rejects peers that support only lower ones
 MAX_FRAME = 8 << 20
 
 
@@ -33,7 +33,7 @@ def varint(n):
 
 
 def field(number, value):
-    """A field of a Protobuf message: an int as varint, bytes length-delimited."""
+    """Encodes a Protobuf field: an int as a varint, bytes as length-delimited."""
     if isinstance(value, int):
         return varint(number << 3) + varint(value)
     return varint(number << 3 | 2) + varint(len(value)) + value
@@ -64,7 +64,7 @@ def kv_get(key, stale=False):
 
 
 def fields(message):
-    """{number: last value} of a Protobuf message."""
+    """Decodes a Protobuf message into {field number: last value}."""
     found, at = {}, 0
 
     def number():
@@ -94,7 +94,7 @@ class Wire:
     """A raw connection to a node."""
 
     def __init__(self, node, greeting=None, timeout=30, tls=None):
-        """`tls`: an ssl.SSLContext, for a node that speaks nothing else."""
+        """`tls` is an ssl.SSLContext, for a node that requires TLS."""
         host, port = node.address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=timeout)
         if tls is not None:
@@ -110,7 +110,7 @@ class Wire:
         self.socket.close()
 
     def send(self, data):
-        """Sends all; a connection that the node has closed meanwhile is no error."""
+        """Sends all of `data`. Returns False if the node has closed the connection."""
         try:
             self.socket.sendall(data)
             return True
@@ -130,7 +130,7 @@ class Wire:
         return data
 
     def receive(self):
-        """(kind, request id, fields of the body) of the next frame; None: the node closed."""
+        """Returns (kind, request id, body fields) of the next frame, or None if the node closed the connection."""
         head = self._exactly(32)
         if head is None:
             return None
@@ -139,27 +139,27 @@ class Wire:
         return None if body is None else (kind, request, fields(body))
 
     def is_closed_by_node(self):
-        """Reads until the node has closed; socket.timeout if it does not."""
+        """Reads until the node closes the connection. Raises socket.timeout if it does not."""
         while self.receive() is not None:
             pass
         return True
 
     def end(self):
-        """Ends the stream and reads until the node has closed: it has read all that was sent."""
+        """Shuts down the sending side and reads until the node closes, which proves that it has read everything."""
         try:
             self.socket.shutdown(socket.SHUT_WR)
         except OSError:
-            return True  # it has closed already
+            return True  # the node has already closed the connection
         return self.is_closed_by_node()
 
     def reset(self):
-        """Resets the connection: the peer is gone without a word."""
+        """Aborts the connection with a TCP reset."""
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.socket.close()
 
 
 class ClientFlood:
-    """Restarts a node so that it takes few clients, and fills their places until the end."""
+    """A context manager that restarts a node with a low client limit and occupies all of its client slots."""
 
     def __init__(self, node, directory):
         self.node, self.clients = node, []
@@ -176,7 +176,7 @@ class ClientFlood:
             greeting = self.clients[-1].greeting
             if greeting and greeting[2].get(8):
                 return self
-        raise AssertionError("everybody is let in")
+        raise AssertionError("the node accepted every client")
 
     def __exit__(self, *_):
         for client in self.clients:

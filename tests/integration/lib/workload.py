@@ -1,8 +1,7 @@
-"""Clients that write and read all the time, through every node, and remember what they were told.
+"""Clients that continuously read and write keys through every node and record the responses.
 
-Each client is a closed loop in a thread of its own; clients share the JSON-lines sessions, one
-per node. A session knows all addresses, its own node first: when that is killed it goes on with
-the next one.
+Each client is a closed loop in its own thread. The clients share one JSON-lines session per node. A session has all
+node addresses, its own node's first, and switches to the next node when that one is killed.
 """
 import random
 import threading
@@ -12,20 +11,20 @@ from harness import TIMEOUT, SEED
 from history import Operation, check
 from session import Session
 
-KEYS = 8  # shared, so that clients get in each other's way
+KEYS = 8  # shared by all clients, to cause contention
 
 
 class Workload:
-    """Runs from construction to `stop`; `problems` then tells what was wrong with the answers."""
+    """Generates load from construction until `stop` is called. `problems` then checks the responses."""
 
     def __init__(self, nodes, clients=9, timeout_ms=3000, space=""):
-        """`space` begins all keys, so that a later load knows nothing of an earlier one's."""
+        """`space` is a prefix for all keys, which isolates this workload from earlier ones."""
         nodes, self.space = list(nodes), space
         self.sessions = [Session(nodes[i:] + nodes[:i]) for i in range(len(nodes))]
         self.timeout_ms = timeout_ms
         self.history, self.lock = [], threading.Lock()
-        self.stopping, self.going = threading.Event(), threading.Event()
-        self.going.set()
+        self.stopping, self.unpaused = threading.Event(), threading.Event()
+        self.unpaused.set()
         self.broken = []
         self.threads = [
             threading.Thread(target=self._client, args=(number,), daemon=True)
@@ -36,14 +35,14 @@ class Workload:
 
     def _client(self, number):
         session = self.sessions[number % len(self.sessions)]
-        dice = random.Random(SEED * 1000 + number)
+        rng = random.Random(SEED * 1000 + number)
         known, count = {}, 0
         try:
             while not self.stopping.is_set():
-                self.going.wait()
+                self.unpaused.wait()
                 count += 1
-                key, value = f"{self.space}shared/{dice.randrange(KEYS)}", f"{number}.{count}"
-                what = dice.random()
+                key, value = f"{self.space}shared/{rng.randrange(KEYS)}", f"{number}.{count}"
+                what = rng.random()
                 if what < 0.3:
                     self._record(session, "get", key, None, known)
                 elif what < 0.45 and known.get(key):
@@ -52,7 +51,7 @@ class Workload:
                     self._record(session, "put", key, value, known)
                 else:
                     self._record(session, "put", f"{self.space}own/{number}/{count:06}", value, {})
-        except Exception as failed:  # an assertion in a thread would be lost
+        except Exception as failed:  # an exception in a thread would otherwise be lost
             self.broken.append(repr(failed))
 
     def _record(self, session, kind, key, value, known):
@@ -85,19 +84,19 @@ class Workload:
         elif answer["op"] == "ok":
             known[key] = value
             if answer["result"]["version"] != answer["index"]:
-                self.broken.append(f"a write has not its index as version: {answer}")
+                self.broken.append(f"the version of a write differs from its index: {answer}")
         with self.lock:
             self.history.append(seen)
         if answer["op"] != "ok" and code not in ("conflict", "not_found"):
-            self.stopping.wait(0.02)  # an error at once must not become a busy loop
+            self.stopping.wait(0.02)  # avoid a busy loop when errors are immediate
 
     def succeeded(self):
-        """Writes acknowledged so far."""
+        """Returns the number of writes acknowledged so far."""
         with self.lock:
             return sum(o.kind != "get" and o.outcome == "ok" for o in self.history)
 
     def pause_after(self, since):
-        """Seconds from `since` to the end of the first acknowledged write that began later."""
+        """Returns the seconds from `since` to the end of the first acknowledged write that began later."""
         with self.lock:
             ends = [
                 o.end
@@ -107,11 +106,11 @@ class Workload:
         return min(ends) - since if ends else None
 
     def pause(self):
-        """Nobody asks anything new; what is outstanding goes on. `resume` ends it."""
-        self.going.clear()
+        """Stops sending new requests until `resume` is called. Outstanding requests continue."""
+        self.unpaused.clear()
 
     def resume(self):
-        self.going.set()
+        self.unpaused.set()
 
     def stop(self):
         self.stopping.set()
@@ -119,17 +118,17 @@ class Workload:
         for thread in self.threads:
             thread.join(TIMEOUT)
             if thread.is_alive():
-                self.broken.append("a client got no answer")
+                self.broken.append("a client got no response")
         for session in self.sessions:
             if (code := session.close()) != 0:
                 self.broken.append(f"ctl --jsonl exited with {code}")
-            self.broken += [f"an answer that nobody waits for: {s}" for s in session.strays]
+            self.broken += [f"a response that matches no request: {s}" for s in session.strays]
         return self
 
     def problems(self, readers):
-        """Reads everything through each of these nodes and checks the whole history."""
+        """Reads all keys through each node in `readers`, checks the whole history, and returns the violations."""
         operations = list(self.history)
-        # By the thousand: one listing is cut at 10,000 keys, and a fast machine writes more.
+        # List a thousand keys at a time: a listing is truncated at 10,000 keys, and a fast machine writes more.
         own = {o.key[:-3] for o in self.history if o.key.startswith(f"{self.space}own/")}
         for node in readers:
             for prefix in (f"{self.space}shared/", *sorted(own)):

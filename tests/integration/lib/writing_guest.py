@@ -1,8 +1,8 @@
-"""A guest that writes numbered records to its disk and says on its console what is surely there.
+"""A Linux guest that writes numbered records to its disk and reports on its console which ones are durable.
 
-It boots the default guest's kernel and initial RAM disk, with one more file behind that: the shell
-on its console reads it first (`ENV`, which the kernel hands to the first program). Each record is
-written and synced before "done N" is printed; "found N" says what was there when the guest came up.
+It boots the default guest's kernel and initrd, with one extra file appended. The console shell runs that file at
+startup (through `ENV`, which the kernel passes to init). Each record is written and synced before "done N" is
+printed. At boot, "found N" reports the last number on the disk.
 """
 import contextlib
 import gzip
@@ -30,8 +30,8 @@ while true; do
 done
 """
 
-# Writes to the disk "data" while it has one, and says when it has none. By a node of its own: a
-# write to /dev/vdb just after that went would make a file there, in the next disk's way.
+# Writes to the disk "data" while it is attached, and prints "without" while it is not. It uses a private device node: a
+# write to /dev/vdb just after a detach would create a regular file that hides the next disk.
 PLUGGED = """
 disk() {
   for b in /sys/block/vd*; do
@@ -58,7 +58,7 @@ done
 
 
 def _cpio(files):
-    """An archive of the `newc` form, which the kernel unpacks."""
+    """Returns a cpio archive in `newc` format, which the kernel unpacks."""
     out = b""
     for inode, (name, data) in enumerate([*files.items(), ("TRAILER!!!", b"")], 1):
         mode = 0o100755 if data else 0
@@ -70,8 +70,9 @@ def _cpio(files):
 
 
 def flags(directory, files=None):
-    """Makes the guest in that folder: what `vm create` needs to boot it. `files`: by their names, instead
-    of the one that writes records; "writer" is what its shell reads first."""
+    """Builds the guest in `directory` and returns the `vm create` flags that boot it. `files` maps names to contents
+    and replaces the record writer; the shell runs the file "writer" at startup.
+    """
     guest = guests.make()
     initrd = pathlib.Path(directory) / "writing-guest.img"
     extra = _cpio(files or {"writer": WRITER.encode()})
@@ -84,12 +85,12 @@ def flags(directory, files=None):
 
 
 def last(console, word):
-    """The highest number that the guest has said with that word; 0: none."""
+    """Returns the highest number that the guest has printed after `word`, or 0 if there is none."""
     return max((int(n) for n in re.findall(rf"^{word} (\d+)", console, re.M)), default=0)
 
 
 def records(file, upto):
-    """Which of the records 1 to `upto` a copy of the disk lacks."""
+    """Returns the records from 1 to `upto` that are missing from a replica's file."""
     with open(file, "rb") as disk:
         missing = []
         for i in range(1, upto + 1):
@@ -100,24 +101,25 @@ def records(file, upto):
 
 
 class Caller:
-    """Counts over one connection to a guest that answers each line with itself.
-    `broken`: why it does not any more."""
+    """Sends increasing numbers over one connection to an echo server in a guest. `broken` holds the error if the
+    connection has failed.
+    """
 
-    def __init__(self, line):
+    def __init__(self, connection):
         self.last, self.broken = 0, None
-        self.line = line
-        line.settimeout(None)
+        self.connection = connection
+        connection.settimeout(None)
         threading.Thread(target=self.count, daemon=True).start()
 
     def hang_up(self):
-        with contextlib.suppress(OSError):  # it has ended
-            self.line.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(OSError):  # the connection is already closed
+            self.connection.shutdown(socket.SHUT_RDWR)
 
     def count(self):
         try:
-            with self.line, self.line.makefile("rb") as answers:
+            with self.connection, self.connection.makefile("rb") as answers:
                 for n in itertools.count(1):
-                    self.line.sendall(b"%d\n" % n)
+                    self.connection.sendall(b"%d\n" % n)
                     if (answer := answers.readline()) != b"%d\n" % n:
                         raise ConnectionError(f"{n} was answered with {answer}")
                     self.last = n

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""What `cmake --install` lays down works where there is no checkout, and speaks of none: from the build that there
-is, and from one of a clone that is deleted afterwards. ccache has the objects of that: what was committed is built
-in a moment after the checkout itself.
+"""Tests that the files from `cmake --install` work without a checkout and never refer to one.
+
+One class installs the existing build. The other builds a clone and deletes it before running the program; that build
+is fast because ccache already has the objects from the checkout.
 """
 import json
 import os
@@ -18,25 +19,25 @@ from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BUILD = pathlib.Path(os.environ["BLIXARD_BIN"]).parents[1]
-# In a mount namespace of its own an empty folder lies over the checkout.
+# Runs a command in a private mount namespace in which an empty directory hides the checkout.
 WITHOUT_CHECKOUT = ["unshare", "--mount", "sh", "-c", f'mount -t tmpfs tmpfs "{ROOT}" && cd / && exec "$@"', "sh"]
 
 
-def run_there(program, *words):
+def run_isolated(program, *words):
     return subprocess.run([*WITHOUT_CHECKOUT, program, *words], check=True, text=True, stdout=subprocess.PIPE).stdout
 
 
 def run_a_vm(program, data):
-    """Its main job: a cluster of one node, and a VM that runs."""
+    """Starts a single-node cluster and runs a VM on it."""
     node = subprocess.Popen(
         [*WITHOUT_CHECKOUT, program, "node", "--id", "1", "--bootstrap", "--data-dir", data,
          "--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0"],
         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     try:
         address = json.loads(node.stdout.readline())["bind"]
-        run_there(program, "ctl", "--connect", address, "vm", "create", "job", "--command", "sleep 1000")
-        run_there(program, "ctl", "--connect", address, "wait", "vm", "job")
-        run_there(program, "ctl", "--connect", address, "vm", "delete", "job")
+        run_isolated(program, "ctl", "--connect", address, "vm", "create", "job", "--command", "sleep 1000")
+        run_isolated(program, "ctl", "--connect", address, "wait", "vm", "job")
+        run_isolated(program, "ctl", "--connect", address, "vm", "delete", "job")
     finally:
         node.terminate()
         node.wait(60)
@@ -49,17 +50,17 @@ class GitAddress(unittest.TestCase):
         directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-git."))
         self.addCleanup(shutil.rmtree, directory)
         clone, prefix = directory / "clone", directory / "prefix"
-        anybodys = directory / "gitconfig"  # the checkout may belong to another user
-        anybodys.write_text("[safe]\ndirectory = *\n")
-        # As apps/manual/how-to/install.md has it, with the compiler and the folder of scripts/build:
-        # ccache tells others apart.
+        git_config = directory / "gitconfig"  # the checkout may belong to another user
+        git_config.write_text("[safe]\ndirectory = *\n")
+        # Follow apps/manual/how-to/install.md, but use the same compiler and build directory as scripts/build, so that
+        # ccache gets hits.
         build = clone / "build/release"
         for words in (["git", "clone", "--quiet", "--depth=1", f"file://{ROOT}", clone],
                       ["cmake", "-S", clone, "-B", build, "-G", "Ninja", "-DCMAKE_CXX_COMPILER=g++"],
                       ["cmake", "--build", build, "--parallel", str(os.cpu_count())],
                       ["cmake", "--install", build, "--prefix", prefix, "--strip"]):
             done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
-                                  env={**os.environ, "GIT_CONFIG_GLOBAL": str(anybodys)})
+                                  env={**os.environ, "GIT_CONFIG_GLOBAL": str(git_config)})
             self.assertEqual(done.returncode, 0, f"{words}:\n{done.stdout[-3000:]}")
         shutil.rmtree(clone)
         run_a_vm(prefix / "bin/blixard", directory / "data")
@@ -74,20 +75,20 @@ class Install(unittest.TestCase):
                        stdout=subprocess.DEVNULL)
         cls.program = cls.prefix / "bin/blixard"
 
-    def run_there(self, *words):
-        return run_there(self.program, *words)
+    def run_isolated(self, *words):
+        return run_isolated(self.program, *words)
 
     def test_a_node_runs_a_vm_without_the_checkout(self):
         run_a_vm(self.program, self.prefix / "data")
 
-    def test_its_scripts_are_found_beside_it(self):
-        self.assertTrue(self.run_there("guest", "--print").endswith("/guest\n"))
-        self.assertIn("ca.pem", self.run_there("certs", str(self.prefix / "certs"), "1"))
+    def test_the_scripts_are_found_next_to_the_program(self):
+        self.assertTrue(self.run_isolated("guest", "--print").endswith("/guest\n"))
+        self.assertIn("ca.pem", self.run_isolated("certs", str(self.prefix / "certs"), "1"))
 
-    def test_nothing_that_it_says_names_a_file_of_the_checkout(self):
+    def test_no_installed_file_names_a_file_of_the_checkout(self):
         for file in self.prefix.rglob("*"):
             if file.is_file() and "data" not in file.parts:
-                # "../scripts" is where the program looks, in a build folder.
+                # "../scripts" is allowed: the program looks there when it runs from a build directory.
                 hints = rb"(?<!\./)\bscripts/\w+|[\w/]{4,}\.md\b|" + str(ROOT).encode() + rb"[\w/.]*"
                 named = re.findall(hints, file.read_bytes())
                 self.assertEqual(named, [], file)
@@ -103,8 +104,8 @@ class Install(unittest.TestCase):
             with self.subTest(line):
                 script = (f'source {completion}; COMP_LINE="{line}" COMP_POINT={len(line)}; _blixard {self.program}; '
                           'printf "%s\\n" "${COMPREPLY[@]}"')
-                said = subprocess.run(["bash", "-c", script], check=True, text=True, stdout=subprocess.PIPE)
-                self.assertEqual(said.stdout.split(), [wanted])
+                result = subprocess.run(["bash", "-c", script], check=True, text=True, stdout=subprocess.PIPE)
+                self.assertEqual(result.stdout.split(), [wanted])
 
 
 if __name__ == "__main__":

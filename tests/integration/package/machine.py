@@ -1,12 +1,12 @@
-"""A machine with a real systemd and nothing else than what a package needs, to install it on: a container
-whose root is made of Debian's packages, without a compiler, and without a network.
+"""A container for testing the package. It runs a real systemd on a minimal Debian root that has only the package's
+dependencies: no compiler and no network.
 
     with Machine(needs=["iproute2", "qemu-utils"]) as machine:
         machine.run("systemctl", "is-system-running")
 
-The root takes a minute or two to make. It is kept in ~/.cache/blixard/machine ($XDG_CACHE_HOME), for all
-checkouts, until other packages are needed; each machine writes into a layer of its own over it. Needs root,
-and Debian's mmdebstrap and systemd-container.
+Building the root takes a minute or two. It is cached for all checkouts in ~/.cache/blixard/machine ($XDG_CACHE_HOME)
+until the list of packages changes. Each machine writes to its own overlay. Requires root and Debian's mmdebstrap and
+systemd-container packages.
 """
 import fcntl
 import hashlib
@@ -18,37 +18,37 @@ import tempfile
 import time
 
 BOOT_SECONDS = 120
-KEPT = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "blixard/machine"
-# What a minimal installation has beside systemd: nothing. Documents are not installed.
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "blixard/machine"
+# A minimal installation, without documentation.
 OPTIONS = ("--variant=apt", "--aptopt=Acquire::Languages \"none\"", "--dpkgopt=path-exclude=/usr/share/doc/*",
            "--dpkgopt=path-exclude=/usr/share/man/*", "--dpkgopt=path-exclude=/usr/share/locale/*",
            "--dpkgopt=force-unsafe-io")
 
 
 class NoMachine(Exception):
-    """This host cannot have one; why."""
+    """This host cannot run the container. The message gives the reason."""
 
 
 def clean_root(needs):
-    """A folder with Debian, systemd and these packages, made at the first call."""
+    """Returns a Debian root directory with systemd and these packages, building it on the first call."""
     packages = ",".join(["systemd-sysv", *sorted(needs)])
-    root = KEPT / hashlib.sha256(" ".join([packages, *OPTIONS]).encode()).hexdigest()[:16]
+    root = CACHE / hashlib.sha256(" ".join([packages, *OPTIONS]).encode()).hexdigest()[:16]
     unfinished = root.with_suffix(".new")
-    KEPT.mkdir(parents=True, exist_ok=True)
-    with open(KEPT / "lock", "w", encoding="utf-8") as lock:
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with open(CACHE / "lock", "w", encoding="utf-8") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if root.exists():
             os.utime(root)
             return root
-        for old in KEPT.iterdir():  # what no checkout has used for a week, or was not finished
+        for old in CACHE.iterdir():  # delete unfinished roots, and those unused for a week
             if old.is_dir() and (old.suffix or time.time() - old.stat().st_mtime > 7 * 86400):
                 shutil.rmtree(old)
-        # In a mount namespace of its own: whatever becomes of it, no /dev of this host stays mounted there.
-        made = subprocess.run(
+        # Use a private mount namespace, so that the host's /dev cannot stay mounted in the root after a failure.
+        result = subprocess.run(
             ["unshare", "--mount", "mmdebstrap", *OPTIONS, f"--include={packages}", "bookworm", unfinished],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-        if made.returncode != 0:
-            raise AssertionError(f"no clean root could be made:\n{made.stdout[-3000:]}")
+        if result.returncode != 0:
+            raise AssertionError(f"cannot build the container's root:\n{result.stdout[-3000:]}")
         unfinished.rename(root)
         return root
 
@@ -64,14 +64,14 @@ class Machine:
 
     def __enter__(self):
         try:
-            self._lay(clean_root(self.needs))
+            self._mount_overlay(clean_root(self.needs))
             self._boot()
         except BaseException:
             self.__exit__()
             raise
         return self
 
-    def _lay(self, below):
+    def _mount_overlay(self, below):
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755,size=4g", "tmpfs", self.directory], check=True)
         for name in ("over", "work", "root"):
             (self.directory / name).mkdir()
@@ -79,7 +79,7 @@ class Machine:
         subprocess.run(["mount", "-t", "overlay", "-o", layers, "overlay", self.root], check=True)
         (self.root / "etc/hosts").write_text("127.0.0.1 localhost machine\n")
         (self.root / "etc/hostname").write_text("machine\n")
-        (self.root / "etc/machine-id").write_text("b11a" * 8 + "\n")  # not its first boot
+        (self.root / "etc/machine-id").write_text("b11a" * 8 + "\n")  # skip systemd's first-boot setup
 
     def _boot(self):
         self.log = open(self.directory / "boot.log", "wb")
@@ -93,23 +93,23 @@ class Machine:
             if time.monotonic() > end or self.process.poll() is not None:
                 raise NoMachine((self.directory / "boot.log").read_text(errors="replace")[-3000:])
             time.sleep(0.2)
-        # As on any host, whatever the one is like that it runs on.
+        # Give /dev/null its usual mode, whatever its mode is on the outer host.
         self.run("chmod", "666", "/dev/null")
 
     def _find_leader(self):
-        """Its first process, as this host counts them."""
+        """Finds the container's init process, as a pid in the host's namespace."""
         children = pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
         self.leader = int((children.read_text().split() or [0])[0])
 
     def run(self, *words, check=True, **more):
-        """Runs a command there, as root, and returns what came of it."""
+        """Runs a command in the container as root and returns the CompletedProcess."""
         self._find_leader()
         inside = ["nsenter", "--all", f"--target={self.leader}", "--", *map(str, words)]
         done = subprocess.run(
             inside, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root"}, text=True,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False, **more)
         if check and done.returncode != 0:
-            raise AssertionError(f"{' '.join(map(str, words))} ended with {done.returncode}:\n{done.stdout}")
+            raise AssertionError(f"{' '.join(map(str, words))} exited with {done.returncode}:\n{done.stdout}")
         return done
 
     def __exit__(self, *_):

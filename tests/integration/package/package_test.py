@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""The Debian package on a machine with systemd, from its installation to its purge. The tests run in the
-order of their names. The guest is that of scripts/guest, emulated.
+"""Tests the Debian package in a container with systemd, from installation to purge.
+
+The tests run in the order of their names. They boot the guest from scripts/guest under emulation.
 """
 import functools
 import os
@@ -30,12 +31,12 @@ def package():
 
 
 def pack():
-    made = subprocess.run([ROOT / "scripts/package", PROFILE], check=True, stdout=subprocess.PIPE, text=True)
-    return pathlib.Path(made.stdout.strip())
+    result = subprocess.run([ROOT / "scripts/package", PROFILE], check=True, stdout=subprocess.PIPE, text=True)
+    return pathlib.Path(result.stdout.strip())
 
 
 def dependencies(deb):
-    """The names of the packages that it depends on."""
+    """Returns the names of the packages that `deb` depends on."""
     wanted = subprocess.run(["dpkg-deb", "--field", deb, "Depends"], check=True, stdout=subprocess.PIPE, text=True)
     return [re.match(r"[\w.+-]+", one)[0] for one in wanted.stdout.strip().split(", ")]
 
@@ -43,12 +44,12 @@ def dependencies(deb):
 class File(unittest.TestCase):
     def test_lintian_finds_nothing(self):
         strict = ["--fail-on=error,warning", "--tag-display-limit=0", "--allow-root"]
-        said = subprocess.run(["lintian", *strict, package()],
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-        self.assertEqual((said.returncode, said.stdout), (0, ""))
+        output = subprocess.run(["lintian", *strict, package()],
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        self.assertEqual((output.returncode, output.stdout), (0, ""))
 
     @full
-    def test_is_the_same_when_it_is_made_again(self):
+    def test_the_package_is_reproducible(self):
         first = package().read_bytes()
         self.assertEqual(pack().read_bytes(), first)
 
@@ -59,88 +60,88 @@ class Service(unittest.TestCase):
         cls.deb = package()
         try:
             cls.machine = cls.enterClassContext(Machine(needs=dependencies(cls.deb)))
-        except NoMachine as why:  # nothing of the package is there yet
-            raise unittest.SkipTest(f"no systemd can run here: {why}") from why
+        except NoMachine as reason:  # the package is not installed yet, so it is not at fault
+            raise unittest.SkipTest(f"no systemd can run here: {reason}") from reason
         cls.root = cls.machine.root
         subprocess.run([ROOT / "scripts/guest", "--agent"], check=True, stdout=subprocess.DEVNULL)
         cls.guest = subprocess.check_output([ROOT / "scripts/guest", "--print"], text=True).strip()
-        # There is no mirror of Debian's there to make it from.
+        # Copy the guest in, because the container has no Debian mirror to build it from.
         (cls.root / "var/cache/blixard").mkdir()
         subprocess.run(["cp", "-r", cls.guest, cls.root / "var/cache/blixard/guest"], check=True)
 
-    def run_there(self, *words, **more):
+    def run_inside(self, *words, **more):
         return self.machine.run(*words, **more).stdout.strip()
 
     def install(self):
         (self.root / "root/blixard.deb").write_bytes(self.deb.read_bytes())
-        return self.run_there("apt-get", "install", "--yes", "--reinstall", "--allow-downgrades", "/root/blixard.deb")
+        return self.run_inside("apt-get", "install", "--yes", "--reinstall", "--allow-downgrades", "/root/blixard.deb")
 
     def main_pid(self):
-        return self.run_there("systemctl", "show", "--property=MainPID", "--value", "blixard")
+        return self.run_inside("systemctl", "show", "--property=MainPID", "--value", "blixard")
 
     def vm_pids(self):
-        """As this host counts them: there is no pgrep on the machine."""
+        """Returns the pids of the container's QEMUs in the host's namespace, because the container has no pgrep."""
         found = subprocess.run(["pgrep", "--ns", str(self.machine.leader), "--nslist", "pid", "qemu-system"],
                                stdout=subprocess.PIPE, text=True, check=False)
         return found.stdout.split()
 
-    def becomes(self, wanted, *words):
-        """The output of a command there contains that before the deadline."""
+    def wait_for_output(self, wanted, *words):
+        """Repeats a command in the container until its output matches the regular expression `wanted`."""
         end = time.monotonic() + DEADLINE_SECONDS
-        while not re.search(wanted, said := self.run_there(*words, check=False)):
-            self.assertLess(time.monotonic(), end, said)
+        while not re.search(wanted, output := self.run_inside(*words, check=False)):
+            self.assertLess(time.monotonic(), end, output)
             time.sleep(0.2)
 
-    def is_restarted(self, former):
+    def wait_for_restart(self, old_pid):
         end = time.monotonic() + DEADLINE_SECONDS
-        while self.main_pid() in (former, "0"):
-            self.assertLess(time.monotonic(), end, f"process {former} goes on")
+        while self.main_pid() in (old_pid, "0"):
+            self.assertLess(time.monotonic(), end, f"process {old_pid} was not replaced")
             time.sleep(0.2)
 
     def test_2_init_and_the_first_vm_create_works(self):
         for compiler in ("cc", "c++", "clang", "cmake"):
             self.assertNotEqual(self.machine.run("which", compiler, check=False).returncode, 0)
         self.assertIn("sudo blixard init", self.install())
-        self.assertEqual(self.run_there("systemctl", "is-enabled", "blixard"), "enabled")
-        self.assertEqual(self.run_there("systemd-analyze", "verify", "--man=no", "blixard.service"), "")
-        self.assertIn("no default route", self.run_there("blixard", "init", check=False))
-        self.assertRegex(self.run_there("blixard", "init", "--address", "127.0.0.1"),
+        self.assertEqual(self.run_inside("systemctl", "is-enabled", "blixard"), "enabled")
+        self.assertEqual(self.run_inside("systemd-analyze", "verify", "--man=no", "blixard.service"), "")
+        self.assertIn("no default route", self.run_inside("blixard", "init", check=False))
+        self.assertRegex(self.run_inside("blixard", "init", "--address", "127.0.0.1"),
                          r"node 1 of cluster \w{16} runs on 127.0.0.1:7001\n.*sudo blixard join blx1")
-        self.assertEqual(self.run_there("stat", "-c", "%U %a", "/var/lib/blixard/tls/node.key"), "blixard 600")
-        self.assertIn("scheduled on node 1", self.run_there("blixard", "vm", "create", "web"))
-        self.run_there("blixard", "wait", "vm", "web", "--timeout", DEADLINE_SECONDS)
+        self.assertEqual(self.run_inside("stat", "-c", "%U %a", "/var/lib/blixard/tls/node.key"), "blixard 600")
+        self.assertIn("scheduled on node 1", self.run_inside("blixard", "vm", "create", "web"))
+        self.run_inside("blixard", "wait", "vm", "web", "--timeout", DEADLINE_SECONDS)
 
-    def test_3_the_node_has_a_user_of_its_own_and_vms_have_none_of_its_rights(self):
+    def test_3_the_node_has_its_own_user_and_vms_have_none_of_its_capabilities(self):
         [vm] = self.vm_pids()
-        self.assertEqual(self.run_there("stat", "-c", "%U", f"/proc/{self.main_pid()}"), "blixard")
+        self.assertEqual(self.run_inside("stat", "-c", "%U", f"/proc/{self.main_pid()}"), "blixard")
 
         def capabilities(status):
             return re.findall(r"Cap(?:Prm|Eff|Amb):\t(\w+)", status)
 
-        self.assertEqual(capabilities(self.run_there("cat", f"/proc/{self.main_pid()}/status")),
+        self.assertEqual(capabilities(self.run_inside("cat", f"/proc/{self.main_pid()}/status")),
                          ["0000000000003400"] * 3)
         self.assertEqual(capabilities(pathlib.Path(f"/proc/{vm}/status").read_text()), ["0" * 16] * 3)
 
-    def test_3_the_node_can_ask_whether_the_host_shuts_down(self):
+    def test_3_the_node_can_query_whether_the_host_is_shutting_down(self):
         asked = ["setpriv", "--reuid=blixard", "--regid=blixard", "--clear-groups", "systemctl", "is-system-running"]
-        self.assertRegex(self.run_there(*asked, check=False), "^(running|degraded)$")
+        self.assertRegex(self.run_inside(*asked, check=False), "^(running|degraded)$")
 
     @full
     def test_3_the_service_takes_backups_within_its_restrictions(self):
-        self.run_there("install", "-d", "-o", "blixard", "/srv/backups")
+        self.run_inside("install", "-d", "-o", "blixard", "/srv/backups")
         (self.root / "root/secrets").write_text("RESTIC_PASSWORD=of a test\n")
-        self.run_there("blixard", "vm", "create", "db", "--disk", "16M")
-        self.run_there("blixard", "wait", "vm", "db", "--timeout", DEADLINE_SECONDS)
+        self.run_inside("blixard", "vm", "create", "db", "--disk", "16M")
+        self.run_inside("blixard", "wait", "vm", "db", "--timeout", DEADLINE_SECONDS)
         at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
-        self.run_there("blixard", "policy", "create", "nightly", "--vm", "db", "--at", at, "--zone", "Europe/London",
-                       "--to", "/srv/backups", "--secrets", "/root/secrets")
-        said = self.run_there("blixard", "backup", "run", "db", check=False)
-        self.run_there("blixard", "vm", "delete", "db", "--force", "--now")
-        self.run_there("blixard", "wait", "vm", "db", "--for", "deleted", "--timeout", DEADLINE_SECONDS)
-        self.assertRegex(said, "is good: .* in /srv/backups/default/db")
+        self.run_inside("blixard", "policy", "create", "nightly", "--vm", "db", "--at", at, "--zone", "Europe/London",
+                        "--to", "/srv/backups", "--secrets", "/root/secrets")
+        output = self.run_inside("blixard", "backup", "run", "db", check=False)
+        self.run_inside("blixard", "vm", "delete", "db", "--force", "--now")
+        self.run_inside("blixard", "wait", "vm", "db", "--for", "deleted", "--timeout", DEADLINE_SECONDS)
+        self.assertRegex(output, "is good: .* in /srv/backups/default/db")
 
-    def later(self):
-        """The package of a later commit."""
+    def newer_package(self):
+        """Builds a package with a higher version number and returns its path in the container."""
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="blixard-later.")))
         subprocess.run(["dpkg-deb", "--raw-extract", self.deb, directory / "root"], check=True)
         control = directory / "root/DEBIAN/control"
@@ -151,65 +152,65 @@ class Service(unittest.TestCase):
 
     def test_4_an_upgrade_keeps_vms_running(self):
         node, vms = self.main_pid(), self.vm_pids()
-        self.run_there("apt-get", "install", "--yes", self.later())
-        self.is_restarted(node)
-        self.becomes(r"web +running", "blixard", "vm", "list")
+        self.run_inside("apt-get", "install", "--yes", self.newer_package())
+        self.wait_for_restart(node)
+        self.wait_for_output(r"web +running", "blixard", "vm", "list")
         self.assertEqual(self.vm_pids(), vms)
 
-    def test_5_wrong_settings_leave_the_node_alone(self):
+    def test_5_invalid_settings_leave_the_node_running(self):
         node = self.main_pid()
         settings = self.root / SETTINGS
-        for text, mode, why in (
+        for text, mode, reason in (
             ("id = 2\n", 0o644, "holds the data of node 1, not of node 2"),
-            ("id = 1\n", 0o600, "node.toml"),  # root's alone
+            ("id = 1\n", 0o600, "node.toml"),  # readable only by root
             ("id = 1\nmemry = '2G'\n", 0o644, "node.toml:2: unknown key memry"),
         ):
             settings.write_text(text)
             settings.chmod(mode)
-            said = self.install()
-            self.assertIn("NOT restarted", said)
-            self.assertIn(why, said)
+            output = self.install()
+            self.assertIn("NOT restarted", output)
+            self.assertIn(reason, output)
             reload = self.machine.run("systemctl", "reload", "blixard", check=False)
             self.assertNotEqual(reload.returncode, 0)
             self.assertEqual(self.main_pid(), node)
 
-    def test_6_changed_settings_are_taken_up_by_a_reload(self):
+    def test_6_changed_settings_are_applied_by_a_reload(self):
         node, vms = self.main_pid(), self.vm_pids()
         (self.root / SETTINGS).write_text("id = 1\nname = 'other'\n")
-        self.run_there("systemctl", "reload", "blixard")
-        self.becomes(r"(?m)^ *1 +other ", "blixard", "node", "list")
-        self.is_restarted(node)
+        self.run_inside("systemctl", "reload", "blixard")
+        self.wait_for_output(r"(?m)^ *1 +other ", "blixard", "node", "list")
+        self.wait_for_restart(node)
         self.assertEqual(self.vm_pids(), vms)
 
     def test_6_without_a_guest_the_node_starts_and_finds_it_later(self):
-        kept, aside = (self.root / "var/cache/blixard" / name for name in ("guest", "aside"))
-        kept.rename(aside)  # there is no mirror to make another one from
-        self.run_there("systemctl", "restart", "blixard-guest", "blixard")
-        self.assertEqual(self.run_there("systemctl", "is-failed", "blixard-guest", check=False), "inactive")
+        cached, aside = (self.root / "var/cache/blixard" / name for name in ("guest", "aside"))
+        cached.rename(aside)  # there is no mirror, so the guest cannot be rebuilt
+        self.run_inside("systemctl", "restart", "blixard-guest", "blixard")
+        self.assertEqual(self.run_inside("systemctl", "is-failed", "blixard-guest", check=False), "inactive")
         create = ("blixard", "vm", "create", "late")
-        self.becomes("has no guest in /var/cache/blixard/guest", *create)
-        shutil.rmtree(kept)
-        aside.rename(kept)
-        self.becomes("scheduled on node ", *create)
+        self.wait_for_output("has no guest in /var/cache/blixard/guest", *create)
+        shutil.rmtree(cached)
+        aside.rename(cached)
+        self.wait_for_output("scheduled on node ", *create)
 
-    def test_7_a_removal_leaves_the_data_and_a_purge_says_what_it_takes(self):
-        self.assertIn("/var/lib/blixard", self.run_there("dpkg", "--remove", "blixard"))
+    def test_7_a_removal_keeps_the_data_and_a_purge_reports_what_it_deletes(self):
+        self.assertIn("/var/lib/blixard", self.run_inside("dpkg", "--remove", "blixard"))
         self.assertTrue((self.root / "var/lib/blixard/disks").exists() or (self.root / "var/lib/blixard/vms").exists())
-        self.assertRegex(self.run_there("dpkg", "--purge", "blixard"), r"removing /var/lib/blixard \(\S+\)")
+        self.assertRegex(self.run_inside("dpkg", "--purge", "blixard"), r"removing /var/lib/blixard \(\S+\)")
         self.assertFalse((self.root / "var/lib/blixard").exists())
         self.assertFalse((self.root / "etc/blixard").exists())
 
     @full
-    def test_8_a_host_that_powers_off_ends_its_vms_in_good_order(self):
+    def test_8_a_host_that_powers_off_shuts_its_vms_down_cleanly(self):
         self.install()
         (self.root / SETTINGS).write_text("id = 1\nbootstrap = true\n")
-        kept = self.root / "var/cache/blixard/guest"
-        kept.parent.mkdir(exist_ok=True)
-        subprocess.run(["cp", "-r", self.guest, kept], check=True)
-        self.run_there("systemctl", "start", "blixard")
-        self.run_there("blixard", "vm", "create", "web")
-        self.run_there("blixard", "wait", "vm", "web", "--timeout", DEADLINE_SECONDS)
-        self.run_there("systemctl", "poweroff", check=False)
+        cached = self.root / "var/cache/blixard/guest"
+        cached.parent.mkdir(exist_ok=True)
+        subprocess.run(["cp", "-r", self.guest, cached], check=True)
+        self.run_inside("systemctl", "start", "blixard")
+        self.run_inside("blixard", "vm", "create", "web")
+        self.run_inside("blixard", "wait", "vm", "web", "--timeout", DEADLINE_SECONDS)
+        self.run_inside("systemctl", "poweroff", check=False)
         self.machine.process.wait(timeout=DEADLINE_SECONDS)
         [console] = (self.root / "var/lib/blixard/vms").glob("*/console.log")
         self.assertIn("blixard guest powers off", console.read_text(errors="replace"))

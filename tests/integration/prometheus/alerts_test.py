@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The alert rules in made-up situations, by promtool (Debian's prometheus)."""
+"""Tests the alert rules against synthetic scenarios, using promtool from Debian's prometheus package."""
 import pathlib
 import re
 import subprocess
@@ -22,24 +22,24 @@ def promtool(*words):
 
 class Alerts(unittest.TestCase):
     rules = (ALERTS / "rules.yml").read_text()
-    situations = (ALERTS / "rules_test.yml").read_text()
+    scenarios = (ALERTS / "rules_test.yml").read_text()
 
-    def test_each_comes_when_it_should_and_not_otherwise(self):
+    def test_each_alert_fires_exactly_when_it_should(self):
         with tempfile.TemporaryDirectory(prefix="blixard-alerts.") as directory:
-            # promtool compares annotations whole: what to do is not said twice.
+            # promtool compares all annotations, so strip the descriptions instead of repeating them in the tests.
             (pathlib.Path(directory) / "rules.yml").write_text(DESCRIPTION.sub("", self.rules))
-            (pathlib.Path(directory) / "rules_test.yml").write_text(self.situations)
-            code, said = promtool("test", "rules", f"{directory}/rules_test.yml")
-        self.assertEqual(code, 0, said)
+            (pathlib.Path(directory) / "rules_test.yml").write_text(self.scenarios)
+            code, output = promtool("test", "rules", f"{directory}/rules_test.yml")
+        self.assertEqual(code, 0, output)
 
-    def test_each_says_what_to_do_and_has_a_situation_in_which_it_comes(self):
-        code, said = promtool("check", "rules", ALERTS / "rules.yml")
-        self.assertEqual(code, 0, said)
+    def test_each_alert_has_a_description_and_a_scenario_in_which_it_fires(self):
+        code, output = promtool("check", "rules", ALERTS / "rules.yml")
+        self.assertEqual(code, 0, output)
         names = re.findall(r"- alert: (\w+)", self.rules)
         self.assertEqual(len(names), len(DESCRIPTION.findall(self.rules)))
         for name in names:
             with self.subTest(name):
-                self.assertRegex(self.situations, rf"alertname: {name}\n +exp_alerts: \[{{")
+                self.assertRegex(self.scenarios, rf"alertname: {name}\n +exp_alerts: \[{{")
 
 
 if __name__ == "__main__":

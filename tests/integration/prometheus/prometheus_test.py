@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Lets a real Prometheus scrape three real nodes, and asks it what an operator would ask.
+"""Has a real Prometheus scrape three real nodes, and runs the queries that an operator would.
 
-Needs BLIXARD_BIN (ctest sets it), and Debian's prometheus package for prometheus and promtool. Every
-wait polls to a deadline; everything listens on 127.0.0.1; only processes started here are ended.
+Needs BLIXARD_BIN (ctest sets it), and Debian's prometheus package for prometheus and promtool. Every wait polls
+until a deadline. Everything listens on 127.0.0.1, and only processes started here are killed.
 """
 import http.server
 import json
@@ -35,7 +35,7 @@ KEYS = 20
 
 
 def get(address, path):
-    """Status and body of an HTTP answer; (0, reason) if nobody answers."""
+    """Returns the status and body of an HTTP GET, or (0, reason) if there is no response."""
     try:
         with urllib.request.urlopen(f"http://{address}{path}", timeout=10) as answer:
             return answer.status, answer.read().decode()
@@ -46,11 +46,11 @@ def get(address, path):
         return 0, str(failed)
 
 
-def eventually(what, holds):
-    """Polls `holds` until it returns something true, and returns that; fails at the deadline."""
+def eventually(what, condition):
+    """Polls `condition` until it returns a true value, and returns that value. Fails at the deadline."""
     end = time.monotonic() + DEADLINE_SECONDS
     while True:
-        result = holds()
+        result = condition()
         if result:
             return result
         if time.monotonic() > end:
@@ -59,7 +59,7 @@ def eventually(what, holds):
 
 
 class Node:
-    """One node process with its data directory and what its ready line said."""
+    """One node process, with the addresses from its ready line."""
 
     def __init__(self, directory, number, how):
         self.number = number
@@ -67,7 +67,7 @@ class Node:
         self.process = subprocess.Popen(
             [BLIXARD, "node", "--id", str(number), "--data-dir", str(directory / f"node{number}"),
              "--bind", f"127.0.0.1:{free_port()}", "--metrics", f"127.0.0.1:{free_port()}", *how],
-            env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # trying KVM takes 5 s where it does not work
+            env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # probing KVM takes 5 s where it does not work
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self.log)
         self.events = queue.Queue()
         threading.Thread(target=self._read_events, daemon=True).start()
@@ -84,7 +84,7 @@ class Node:
         try:
             return self.events.get(timeout=DEADLINE_SECONDS)
         except queue.Empty:
-            raise AssertionError(f"node {self.number} said nothing") from None
+            raise AssertionError(f"node {self.number} printed no event") from None
 
     def is_ready(self):
         return get(self.metrics, "/readyz")[0] == 200
@@ -102,8 +102,9 @@ class Node:
 
 
 class ExamplePage(http.server.BaseHTTPRequestHandler):
-    """/metrics/vms of a node whose VM has what no process has: a guest, an agent, links, copies, backups. Unit
-    tests compare these files with what a node writes."""
+    """Serves a sample /metrics/vms page with series that a process VM lacks: guest, agent, NICs, replicas and backups.
+    Unit tests check that these files match what a node writes.
+    """
 
     def do_GET(self):
         self.send_response(200)
@@ -117,7 +118,7 @@ class ExamplePage(http.server.BaseHTTPRequestHandler):
 
 
 class Prometheus:
-    """A Prometheus that scrapes the given addresses every second; of `example` only the VMs."""
+    """A Prometheus that scrapes `targets` every second. From `example` it scrapes only /metrics/vms."""
 
     def __init__(self, directory, targets, example):
         self.address = f"127.0.0.1:{free_port()}"
@@ -136,8 +137,8 @@ class Prometheus:
              f"--web.listen-address={self.address}", "--log.level=warn"],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
 
-    def ask(self, query):
-        """The samples of an instant query as floats."""
+    def query(self, query):
+        """Returns the samples of an instant query as floats."""
         status, body = get(self.address, "/api/v1/query?" + urllib.parse.urlencode({"query": query}))
         if status != 200:
             return []
@@ -155,7 +156,7 @@ class Prometheus:
 
 
 class PrometheusTest(unittest.TestCase):
-    """The tests run in the order of their names: the last ones stop nodes."""
+    """The tests run in the order of their names, because the last ones kill nodes."""
 
     @classmethod
     def setUpClass(cls):
@@ -180,64 +181,64 @@ class PrometheusTest(unittest.TestCase):
                             "kv", "put", f"key{key}", "value"],
                            check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
 
-    def becomes(self, query, expected):
-        """The query has exactly one sample, of this value, before the deadline."""
-        eventually(lambda: f"{query} is {expected}; it is {self.prometheus.ask(query)}",
-                   lambda: self.prometheus.ask(query) == [float(expected)])
+    def wait_for_value(self, query, expected):
+        """Waits until the query returns exactly one sample, with the value `expected`."""
+        eventually(lambda: f"{query} is {expected}; it is {self.prometheus.query(query)}",
+                   lambda: self.prometheus.query(query) == [float(expected)])
 
-    def holds(self, condition):
-        """A comparison (which Prometheus answers with the samples it holds for) has an answer."""
-        eventually(condition, lambda: self.prometheus.ask(condition))
+    def wait_until_true(self, condition):
+        """Waits until a PromQL comparison returns a sample, which means that it is true for some series."""
+        eventually(condition, lambda: self.prometheus.query(condition))
 
     def test_1_all_nodes_are_scraped(self):
-        self.becomes('sum(up{job="blixard"})', 3)
-        self.becomes('sum(up{job="blixard-vms"})', 4)
+        self.wait_for_value('sum(up{job="blixard"})', 3)
+        self.wait_for_value('sum(up{job="blixard-vms"})', 4)
         _, body = get(self.prometheus.address, "/api/v1/targets")
         targets = json.loads(body)["data"]["activeTargets"]
         self.assertEqual([target["lastError"] for target in targets], [""] * 7)
 
     def test_1_there_is_one_leader_and_all_agree_on_it(self):
-        self.becomes("sum(blixard_raft_is_leader)", 1)
-        self.becomes("sum(blixard_raft_has_leader)", 3)
-        self.becomes('count(count_values("leader", blixard_raft_leader_id))', 1)
-        self.becomes("max(blixard_raft_term) - min(blixard_raft_term)", 0)
-        self.becomes('count(blixard_raft_members{kind="voter"} == 3)', 3)
+        self.wait_for_value("sum(blixard_raft_is_leader)", 1)
+        self.wait_for_value("sum(blixard_raft_has_leader)", 3)
+        self.wait_for_value('count(count_values("leader", blixard_raft_leader_id))', 1)
+        self.wait_for_value("max(blixard_raft_term) - min(blixard_raft_term)", 0)
+        self.wait_for_value('count(blixard_raft_members{kind="voter"} == 3)', 3)
 
-    def test_1_commands_are_counted_on_their_way(self):
-        self.becomes(f"count(blixard_state_keys == {KEYS})", 3)
-        self.holds(f'sum(blixard_raft_proposals_total{{outcome="applied"}}) >= {KEYS}')
-        self.holds(f"sum(blixard_raft_commit_duration_seconds_count) >= {KEYS}")
-        self.becomes("max(blixard_raft_applied_index) - min(blixard_raft_applied_index)", 0)
-        self.becomes("max(blixard_raft_commit_index) - min(blixard_raft_commit_index)", 0)
-        self.holds("sum(blixard_router_forwarded_total) > 0")
+    def test_1_commands_are_counted_at_each_stage(self):
+        self.wait_for_value(f"count(blixard_state_keys == {KEYS})", 3)
+        self.wait_until_true(f'sum(blixard_raft_proposals_total{{outcome="applied"}}) >= {KEYS}')
+        self.wait_until_true(f"sum(blixard_raft_commit_duration_seconds_count) >= {KEYS}")
+        self.wait_for_value("max(blixard_raft_applied_index) - min(blixard_raft_applied_index)", 0)
+        self.wait_for_value("max(blixard_raft_commit_index) - min(blixard_raft_commit_index)", 0)
+        self.wait_until_true("sum(blixard_router_forwarded_total) > 0")
         for metric in ("wal_fsync_duration_seconds_count", "wal_syncs_total", "wal_records_total",
                        "wal_written_bytes_total", "wal_sync_entries_count",
                        "state_apply_duration_seconds_count", "net_connections"):
             with self.subTest(metric):
-                self.becomes(f"count(blixard_{metric} > 0)", 3)
+                self.wait_for_value(f"count(blixard_{metric} > 0)", 3)
 
     def test_1_consensus_traffic_is_seen_by_class_and_peer(self):
         for name in ("sent", "received"):
-            self.becomes(f'count(blixard_router_{name}_total{{class="critical"}} > 0)', 3)
-        self.becomes('count(blixard_router_queued_frames{class="low"})', 3)
-        self.becomes("count(blixard_raft_follower_lag_entries)", 2)
-        self.becomes("sum(blixard_raft_follower_lag_entries)", 0)
-        self.holds("count(blixard_raft_heartbeat_gap_seconds_count > 0) >= 2")
+            self.wait_for_value(f'count(blixard_router_{name}_total{{class="critical"}} > 0)', 3)
+        self.wait_for_value('count(blixard_router_queued_frames{class="low"})', 3)
+        self.wait_for_value("count(blixard_raft_follower_lag_entries)", 2)
+        self.wait_for_value("sum(blixard_raft_follower_lag_entries)", 0)
+        self.wait_until_true("count(blixard_raft_heartbeat_gap_seconds_count > 0) >= 2")
 
     def test_1_histograms_give_quantiles(self):
         p50 = ("histogram_quantile(0.5, sum by (le) "
                "(rate(blixard_raft_heartbeat_gap_seconds_bucket[30s])))")
-        self.holds(f"{p50} > 0.001")
-        self.holds(f"{p50} < 1")
+        self.wait_until_true(f"{p50} > 0.001")
+        self.wait_until_true(f"{p50} < 1")
 
     def test_1_the_inventory_is_the_same_on_every_node(self):
-        self.becomes('count(blixard_cluster_nodes{state="ready"} == 3)', 3)
+        self.wait_for_value('count(blixard_cluster_nodes{state="ready"} == 3)', 3)
         for resource in ("vcpus", "memory_bytes"):
-            self.holds(f"min(blixard_cluster_capacity_{resource}) > 0")
-            self.becomes(f"max(blixard_cluster_capacity_{resource}) - "
-                         f"min(blixard_cluster_capacity_{resource})", 0)
-        self.becomes("sum(blixard_cluster_vms)", 0)
-        self.holds("min(blixard_vm_lease_remaining_seconds) > 0")
+            self.wait_until_true(f"min(blixard_cluster_capacity_{resource}) > 0")
+            self.wait_for_value(f"max(blixard_cluster_capacity_{resource}) - "
+                                f"min(blixard_cluster_capacity_{resource})", 0)
+        self.wait_for_value("sum(blixard_cluster_vms)", 0)
+        self.wait_until_true("min(blixard_vm_lease_remaining_seconds) > 0")
 
     def test_1_each_query_of_the_dashboard_shows_something(self):
         subprocess.run([BLIXARD, "ctl", "--connect", self.nodes[0].bind, "vm", "create", "shown",
@@ -246,32 +247,32 @@ class PrometheusTest(unittest.TestCase):
         for panel in json.loads(DASHBOARD.read_text())["panels"]:
             for target in panel.get("targets", []):
                 with self.subTest(panel["title"]):
-                    self.holds(target["expr"].replace("$cluster", ".*"))
-        self.becomes('blixard_vm_running{tenant="default",vm="shown"}', 1)
-        self.holds('blixard_vm_host_memory_bytes{vm="shown"} > 1e5')
-        self.holds('rate(blixard_vm_cpu_seconds_total{vm="shown"}[1m]) < 0.5')
-        self.assertEqual(self.prometheus.ask('blixard_vm_network_sent_bytes_total{vm="shown"}'), [])
+                    self.wait_until_true(target["expr"].replace("$cluster", ".*"))
+        self.wait_for_value('blixard_vm_running{tenant="default",vm="shown"}', 1)
+        self.wait_until_true('blixard_vm_host_memory_bytes{vm="shown"} > 1e5')
+        self.wait_until_true('rate(blixard_vm_cpu_seconds_total{vm="shown"}[1m]) < 0.5')
+        self.assertEqual(self.prometheus.query('blixard_vm_network_sent_bytes_total{vm="shown"}'), [])
         self.check_with_promtool("/metrics/vms")
         subprocess.run([BLIXARD, "ctl", "--connect", self.nodes[0].bind, "vm", "delete", "shown"],
                        check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
-        self.becomes("sum(blixard_cluster_vms)", 0)
-        self.becomes("count(blixard_vm_running)", 1)
+        self.wait_for_value("sum(blixard_cluster_vms)", 0)
+        self.wait_for_value("count(blixard_vm_running)", 1)
 
-    def test_1_each_alert_about_a_vm_finds_the_one_that_is_in_trouble(self):
+    def test_1_each_vm_alert_matches_the_unhealthy_vm(self):
         conditions = re.findall(r"expr: >-\n +(.*\btenant, vm\b.*)", RULES.read_text())
         self.assertEqual(len(conditions), 5)
         for condition in conditions:
-            self.holds(f'({condition}) and on (tenant, vm) blixard_vm_running{{tenant="shop",vm="db"}}')
+            self.wait_until_true(f'({condition}) and on (tenant, vm) blixard_vm_running{{tenant="shop",vm="db"}}')
 
     def test_1_processes_and_build_are_described(self):
-        self.becomes("count(count by (version) (blixard_build_info))", 1)
-        self.becomes("count(process_resident_memory_bytes > 1e6)", 3)
-        self.becomes("count(process_open_fds > 5)", 3)
-        self.becomes("count(time() - process_start_time_seconds < 600)", 3)
-        self.holds("min(process_cpu_seconds_total) > 0")
-        self.holds('sum(blixard_cache_entries{cache="summary"}) >= 0')
+        self.wait_for_value("count(count by (version) (blixard_build_info))", 1)
+        self.wait_for_value("count(process_resident_memory_bytes > 1e6)", 3)
+        self.wait_for_value("count(process_open_fds > 5)", 3)
+        self.wait_for_value("count(time() - process_start_time_seconds < 600)", 3)
+        self.wait_until_true("min(process_cpu_seconds_total) > 0")
+        self.wait_until_true('sum(blixard_cache_entries{cache="summary"}) >= 0')
 
-    def test_1_promtool_finds_nothing_to_criticise(self):
+    def test_1_promtool_reports_no_problems(self):
         self.check_with_promtool("/metrics")
 
     def check_with_promtool(self, path):
@@ -287,14 +288,14 @@ class PrometheusTest(unittest.TestCase):
                      for node in self.nodes}
         [leader] = [node for node in self.nodes if is_leader[node.number]]
         leader.kill()
-        self.becomes('sum(up{job="blixard"})', 2)
-        self.becomes("sum(blixard_raft_is_leader)", 1)
-        self.becomes("sum(blixard_raft_has_leader)", 2)
+        self.wait_for_value('sum(up{job="blixard"})', 2)
+        self.wait_for_value("sum(blixard_raft_is_leader)", 1)
+        self.wait_for_value("sum(blixard_raft_has_leader)", 2)
         for node in self.nodes:
             if node is not leader:
                 eventually(f"node {node.number} is ready", node.is_ready)
 
-    def test_3_a_node_without_a_quorum_is_live_but_not_ready_and_says_why(self):
+    def test_3_a_node_without_a_quorum_is_live_but_not_ready_and_reports_why(self):
         running = [node for node in self.nodes if node.process.poll() is None]
         running[0].kill()
         last = running[1]
@@ -305,7 +306,7 @@ class PrometheusTest(unittest.TestCase):
         self.assertIs(answer["ready"], False)
         self.assertTrue(answer["reasons"])
         self.assertEqual(get(last.metrics, "/livez")[0], 200)
-        self.becomes("sum(blixard_raft_is_leader)", 0)
+        self.wait_for_value("sum(blixard_raft_is_leader)", 0)
 
 
 if __name__ == "__main__":

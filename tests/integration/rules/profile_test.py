@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""scripts/profile: what it makes of what perf prints."""
+"""Tests how scripts/profile parses the output of perf."""
 import importlib.machinery
 import importlib.util
 import pathlib
@@ -38,7 +38,7 @@ class ProfileTest(unittest.TestCase):
         self.assertEqual(counts[(("blixard-io", "thread"), ("[libstdc++.so.6]", "library"),
                                  ("net::loop::run", "node"))], 2)
 
-    def test_the_picture_is_as_tall_as_the_good_stacks_and_says_what_is_missing(self):
+    def test_stacks_that_were_not_unwound_do_not_make_the_flame_graph_taller(self):
         def height(text):
             counts, _ = profile.read_stacks(text, PROGRAM)
             return profile.depth(profile.tree(counts), 0)

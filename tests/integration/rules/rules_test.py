@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""scripts/rules: each rule fires on a file that breaks it, and not on one that only looks like it."""
+"""Tests scripts/rules: each rule reports a file that violates it, and accepts a similar file that does not."""
 import pathlib
 import subprocess
 import sys
@@ -13,8 +13,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 RULES = ROOT / "scripts" / "rules"
 
 
-def complaints(path, text, mode=0o644, others=None):
-    """What scripts/rules says about a tree that holds this one file, and the `others` by their paths."""
+def violations(path, text, mode=0o644, others=None):
+    """Returns the output of scripts/rules for a tree with this file and `others`, which maps paths to contents."""
     with tempfile.TemporaryDirectory(prefix="blixard-rules.") as root:
         file = pathlib.Path(root, path)
         file.parent.mkdir(parents=True)
@@ -108,43 +108,43 @@ class RulesTest(unittest.TestCase):
         ("runtime/vm/a.cpp", 'if (status == "paused") go_on();  // QEMU says so'),
     ]
 
-    def test_what_breaks_a_rule_is_named(self):
-        for path, code, complaint in self.REFUSED:
+    def test_each_violation_is_reported(self):
+        for path, code, message in self.REFUSED:
             with self.subTest(code=code[:40]):
-                self.assertIn(complaint, complaints(path, "// The idea.\n" + code + "\n"))
+                self.assertIn(message, violations(path, "// The idea.\n" + code + "\n"))
 
-    def test_what_only_looks_like_it_is_left_alone(self):
+    def test_similar_code_that_breaks_no_rule_is_accepted(self):
         for path, code in self.ALLOWED:
             with self.subTest(code=code[:40]):
-                self.assertEqual(complaints(path, "// The idea.\n" + code + "\n"), "")
+                self.assertEqual(violations(path, "// The idea.\n" + code + "\n"), "")
 
-    def test_a_file_opens_with_its_idea_in_the_header_or_where_there_is_none(self):
-        self.assertIn("comment", complaints("runtime/vm/a.hpp", "#pragma once\n"))
-        self.assertIn("comment", complaints("runtime/vm/a.cpp", "int a;\n"))
-        self.assertEqual(complaints("runtime/vm/a.cpp", '#include "runtime/vm/a.hpp"\n'), "")
+    def test_a_header_or_a_source_file_without_one_needs_an_opening_comment(self):
+        self.assertIn("comment", violations("runtime/vm/a.hpp", "#pragma once\n"))
+        self.assertIn("comment", violations("runtime/vm/a.cpp", "int a;\n"))
+        self.assertEqual(violations("runtime/vm/a.cpp", '#include "runtime/vm/a.hpp"\n'), "")
 
     def test_a_directory_has_at_most_40_source_files(self):
         for count, expected in ((40, ""), (41, "runtime/vm/: 41 source files; the limit is 40\n")):
             others = {f"runtime/vm/{number}.cpp": "// Idea.\n" for number in range(count - 1)}
-            self.assertEqual(complaints("runtime/vm/a.cpp", "// Idea.\n", others=others), expected)
+            self.assertEqual(violations("runtime/vm/a.cpp", "// Idea.\n", others=others), expected)
 
     def test_a_new_subdirectory_needs_a_layer(self):
         self.assertIn("runtime/vm/new/ has no rules",
-                      complaints("runtime/vm/new/a.cpp", "// Idea.\n", others={"CMakeLists.txt": ""}))
+                      violations("runtime/vm/new/a.cpp", "// Idea.\n", others={"CMakeLists.txt": ""}))
 
-    def test_a_complaint_tells_the_line(self):
-        self.assertTrue(complaints("runtime/consensus/raft/a.cpp", "// Idea.\n\nint x;\nint r = rand();\n")
+    def test_a_violation_includes_the_line_number(self):
+        self.assertTrue(violations("runtime/consensus/raft/a.cpp", "// Idea.\n\nint x;\nint r = rand();\n")
                         .startswith("runtime/consensus/raft/a.cpp:4: "))
 
-    def test_a_renamed_folder_does_not_end_its_checks(self):
-        said = complaints("runtime/paxos/a.cpp", '// Idea.\n#include "runtime/vm/a.hpp"\n',
-                          others={"CMakeLists.txt": ""})
-        self.assertIn("the rules name runtime/consensus/raft/, which is not in the tree", said)
-        self.assertIn("the rules name runtime/cli/commands/cluster/token.cpp, which is not in the tree", said)
-        self.assertIn("runtime/paxos/ has no rules", said)
-        self.assertIn("runtime/paxos/ may not include runtime/vm/", said)
+    def test_renaming_a_directory_does_not_disable_its_checks(self):
+        output = violations("runtime/paxos/a.cpp", '// Idea.\n#include "runtime/vm/a.hpp"\n',
+                            others={"CMakeLists.txt": ""})
+        self.assertIn("the rules name runtime/consensus/raft/, which is not in the tree", output)
+        self.assertIn("the rules name runtime/cli/commands/cluster/token.cpp, which is not in the tree", output)
+        self.assertIn("runtime/paxos/ has no rules", output)
+        self.assertIn("runtime/paxos/ may not include runtime/vm/", output)
 
-    def test_a_private_name_is_unique_in_its_folder(self):
+    def test_a_private_name_is_unique_in_its_directory(self):
         def private(code):
             return f"// Idea.\nnamespace {{\n{code}\n}}  // namespace\n"
 
@@ -157,12 +157,12 @@ class RulesTest(unittest.TestCase):
             ("a.cpp", private("int thing::list() {}"), False),
         ):
             with self.subTest(text):
-                said = complaints("runtime/vm/b.cpp", ours, others={f"runtime/vm/{name}": text})
-                self.assertEqual(said, f"runtime/vm/b.cpp:3: `list` is also declared in {name}\n" if clashes else "")
+                output = violations("runtime/vm/b.cpp", ours, others={f"runtime/vm/{name}": text})
+                self.assertEqual(output, f"runtime/vm/b.cpp:3: `list` is also declared in {name}\n" if clashes else "")
 
-    def test_a_script_can_be_run(self):
-        self.assertIn("chmod +x", complaints("tests/a.py", "#!/usr/bin/env python3\n"))
-        self.assertEqual(complaints("tests/a.py", "#!/usr/bin/env python3\n", mode=0o755), "")
+    def test_a_script_must_be_executable(self):
+        self.assertIn("chmod +x", violations("tests/a.py", "#!/usr/bin/env python3\n"))
+        self.assertEqual(violations("tests/a.py", "#!/usr/bin/env python3\n", mode=0o755), "")
 
 
 if __name__ == "__main__":

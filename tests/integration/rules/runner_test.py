@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""scripts/test cannot pass over a failure. Each case gives it a small project in which something is wrong."""
+"""Tests that scripts/test never hides a failure. Each case runs it on a small project with one defect."""
 import os
 import pathlib
 import shutil
@@ -20,7 +20,7 @@ enable_testing()
 include(Targets)
 add_subdirectory(tests)
 """
-INTEGRATION = """blixard_claim(file *.py)
+INTEGRATION = """blixard_claim(file *_test.py)
 blixard_add_test(one COMMAND ${Python3_EXECUTABLE} ${file} CASES ENVIRONMENT BLIXARD_BIN=${CMAKE_SOURCE_DIR}/node)
 """
 CASES = '''import pathlib, sys
@@ -81,7 +81,7 @@ class Runner(unittest.TestCase):
     def tries(self):
         return (self.root / "tests/integration/tries").read_text().split()
 
-    def test_a_sound_project_passes(self):
+    def test_a_correct_project_passes(self):
         self.check(PASSES, 0, "5 passed, 0 failed, 0 skipped", CI="true")
 
     def test_a_skip_does_not_hide_a_failure(self):
@@ -109,7 +109,7 @@ class Runner(unittest.TestCase):
         self.check("def test_wrong(self): self.assertFalse(is_first_try())\n", 1)
         self.assertEqual(len(self.tries()), 1)
 
-    def test_a_timeout_beside_a_wrong_result_is_not_retried(self):
+    def test_a_timeout_together_with_a_wrong_result_is_not_retried(self):
         self.check(IS_SLOW_ONCE + "def test_wrong(self): self.fail()\n", 1)
         self.assertEqual(len(self.tries()), 1)
 
@@ -128,17 +128,17 @@ class Runner(unittest.TestCase):
         self.write("tests/unit/CMakeLists.txt", 'blixard_add_test(unit COMMAND sh -c "! mkdir tried")\n')
         self.check(PASSES, 1, "Failed:\n  unit (dev)")
 
-    def test_a_missing_program_is_no_skip(self):
+    def test_a_missing_program_is_a_failure_and_not_a_skip(self):
         self.write("tests/unit/CMakeLists.txt", "blixard_add_test(unit COMMAND ${CMAKE_SOURCE_DIR}/gone)\n")
         self.check(PASSES, 1, "Failed:\n  unit (dev)")
 
-    def test_a_renamed_folder_fails(self):
+    def test_a_renamed_directory_fails(self):
         (self.root / "tests/actors").rename(self.root / "tests/agents")
         self.check(PASSES, 1, "tests/actors/all", "Failed:\n  the dev build")
 
-    def test_a_test_in_a_folder_of_no_tier_fails(self):
+    def test_a_test_in_a_directory_that_no_tier_runs_fails(self):
         self.write("tests/raft/CMakeLists.txt", "blixard_add_test(raft COMMAND true)\n")
-        self.check(PASSES, 1, "raft is in a folder that no tier of scripts/test runs")
+        self.check(PASSES, 1, "raft is in a directory that no tier of scripts/test runs")
 
     def test_a_test_file_that_nothing_declares_fails(self):
         self.write("tests/unit/moved/log_test.cpp", "")

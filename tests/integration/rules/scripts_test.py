@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""scripts/guest and scripts/build on hosts that are not like the one they were written on. Packages
-come from a folder of the test; nothing is fetched.
+"""Tests scripts/guest and scripts/build on differently configured hosts. Packages come from a test directory, and
+nothing is downloaded.
 """
 import gzip
 import lzma
@@ -35,7 +35,9 @@ class Case(unittest.TestCase):
 
 class Guest(Case):
     def apt_with(self, modules, suffix, pack):
-        """An apt that knows one package, a kernel whose modules lie there and are packed so."""
+        """Returns an environment with a fake apt that offers one kernel package. Its modules are in the directory
+        `modules`, have the extra suffix `suffix`, and are compressed with `pack`.
+        """
         wanted = re.search(r"^modules=\((.*?)\)", (ROOT / "scripts/guest").read_text(), re.S | re.M)
         tree = self.directory / "tree"
         kernel = tree / modules / "6.1.0-cloud-amd64/kernel"
@@ -51,8 +53,8 @@ class Guest(Case):
             directory = core if module == "failover" else drivers
             (directory / f"{module}.ko{suffix}").write_bytes(pack(f"module {module}".encode()))
         deb = self.directory / f"{KERNEL}_1.deb"
-        made = run("dpkg-deb", "--build", "--root-owner-group", tree, deb)
-        self.assertEqual(made.returncode, 0, made.stderr)
+        result = run("dpkg-deb", "--build", "--root-owner-group", tree, deb)
+        self.assertEqual(result.returncode, 0, result.stderr)
         tools = self.directory / "bin"
         tools.mkdir()
         for name, line in (
@@ -63,31 +65,31 @@ class Guest(Case):
             (tools / name).chmod(0o755)
         return {"PATH": f"{tools}:{os.environ['PATH']}"}
 
-    def makes_a_guest(self, *packed):
+    def assert_builds_guest(self, *packed):
         env = self.apt_with(*packed)
-        made = run(ROOT / "scripts/guest", env={**env, "BLIXARD_GUEST_DIR": self.directory / "guest"})
-        self.assertEqual(made.returncode, 0, made.stderr)
+        result = run(ROOT / "scripts/guest", env={**env, "BLIXARD_GUEST_DIR": self.directory / "guest"})
+        self.assertEqual(result.returncode, 0, result.stderr)
         self.assertEqual((self.directory / "guest/vmlinuz").read_text(), "a kernel")
         image = gzip.decompress((self.directory / "guest/initrd.img").read_bytes())
         self.assertIn(b"module virtio_net", image)
         self.assertIn(b"module button", image)
 
-    def test_is_made_of_the_kernel_of_debian_12(self):
-        self.makes_a_guest("lib/modules", "", bytes)
+    def test_is_built_from_the_debian_12_kernel(self):
+        self.assert_builds_guest("lib/modules", "", bytes)
 
-    def test_is_made_of_the_kernel_of_debian_13(self):
-        self.makes_a_guest("usr/lib/modules", ".xz", lzma.compress)
+    def test_is_built_from_the_debian_13_kernel(self):
+        self.assert_builds_guest("usr/lib/modules", ".xz", lzma.compress)
 
-    def test_has_the_agent_unless_that_is_not_wanted_or_not_to_be_had(self):
+    def test_includes_the_agent_unless_it_is_disabled_or_unavailable(self):
         guest = self.directory / "guest"
         env = {**self.apt_with("lib/modules", "", bytes), "BLIXARD_GUEST_DIR": guest}
 
         def has_agent(*flags):
-            made = run(ROOT / "scripts/guest", *flags, env=env)
-            self.assertEqual(made.returncode, 0, made.stderr)
-            is_there = b"bin/qemu-ga\0" in gzip.decompress((guest / "initrd.img").read_bytes())
-            self.assertEqual((guest / "agent").exists(), is_there)
-            return is_there
+            result = run(ROOT / "scripts/guest", *flags, env=env)
+            self.assertEqual(result.returncode, 0, result.stderr)
+            is_included = b"bin/qemu-ga\0" in gzip.decompress((guest / "initrd.img").read_bytes())
+            self.assertEqual((guest / "agent").exists(), is_included)
+            return is_included
 
         self.assertIn("will have no agent", run(ROOT / "scripts/guest", env=env).stderr)
         refused = run(ROOT / "scripts/guest", "--agent", env=env)
@@ -99,7 +101,7 @@ class Guest(Case):
         steps = [[], ["--force"], [], ["--no-agent"], [], ["--agent"]]
         self.assertEqual([has_agent(*flags) for flags in steps], [False, True, True, False, False, True])
 
-    def test_lies_where_the_nodes_look_whatever_the_environment_has(self):
+    def test_is_stored_where_nodes_look_for_it_in_any_environment(self):
         home = pwd.getpwuid(os.getuid()).pw_dir
         for env, where in (
             ({}, f"{home}/.cache/blixard/guest"),
@@ -108,13 +110,13 @@ class Guest(Case):
             ({"HOME": "/h", "BLIXARD_GUEST_DIR": "~/g"}, "/h/g"),
         ):
             with self.subTest(env=env):
-                said = run(ROOT / "scripts/guest", "--print", env={"PATH": os.environ["PATH"], **env})
-                self.assertEqual((said.returncode, said.stdout), (0, where + "\n"), said.stderr)
+                result = run(ROOT / "scripts/guest", "--print", env={"PATH": os.environ["PATH"], **env})
+                self.assertEqual((result.returncode, result.stdout), (0, where + "\n"), result.stderr)
 
 
 class Build(Case):
     def checkout(self, name, *lines):
-        """A small one, with that in its CMakeLists.txt, that is built."""
+        """Creates and builds a small checkout whose CMakeLists.txt ends with `lines`."""
         root = self.directory / name
         (root / "scripts").mkdir(parents=True)
         for script in ("build", "deps"):
@@ -130,7 +132,7 @@ class Build(Case):
         self.assertEqual(built.returncode, 0, built.stderr)
         return built
 
-    def test_finds_what_a_package_brought_that_was_installed_since_the_last_one(self):
+    def test_reconfigures_after_a_package_was_installed(self):
         tool = self.directory / "tool"
         first = self.checkout(
             "first", f"find_program(TOOL tool PATHS {self.directory})",

@@ -1,4 +1,6 @@
-"""What the tests of targets share: a cluster with the VM `web`, and a policy that never comes due by itself."""
+"""Shared setup for the tests of backup targets: a cluster with the VM `web`, and a policy that is never due during a
+test.
+"""
 import concurrent.futures
 import pathlib
 import shutil
@@ -19,11 +21,11 @@ class BackedUp(Case):
         self.restic = restic.Restic(self.directory)
         self.target = self.directory / "target"
         self.target.mkdir()
-        self.beside = concurrent.futures.ThreadPoolExecutor()
-        self.addCleanup(self.beside.shutdown, wait=False)
+        self.background = concurrent.futures.ThreadPoolExecutor()
+        self.addCleanup(self.background.shutdown, wait=False)
 
     def start(self, *flags, nodes=1, more=b""):
-        """`flags`: of the VM. `more`: on its disk."""
+        """Starts a cluster with the VM `web`. `flags` go to `vm create`, and `more` is appended to its disk image."""
         directory = self.directory / f"cluster{len(self.clusters)}"
         directory.mkdir()
         cluster = Cluster(directory, ["--backend", "qemu", "--disk", "10G", "--memory", "4G"], self.restic.env)
@@ -37,7 +39,7 @@ class BackedUp(Case):
         return cluster
 
     def stopped(self, more=b""):
-        """The VM has run: a disk that was never used has no backups."""
+        """Returns a cluster whose VM has run and is now stopped. A disk that was never used is not backed up."""
         cluster = self.start(more=more)
         cluster.ok("wait", "vm", "web", "--for=running", timeout=TIMEOUT)
         cluster.ok("vm", "stop", "web", "--force")
@@ -45,7 +47,7 @@ class BackedUp(Case):
         return cluster
 
     def policy(self, *flags, to=None, secrets=None):
-        """The words that create it."""
+        """Returns the command that creates the policy."""
         at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
         return ("policy", "create", "nightly", "--vm", "web", "--at", at, "--zone", "UTC", "--test", "off",
                 "--to", str(to or self.target), "--secrets", str(secrets or self.restic.secrets), *flags)
@@ -60,5 +62,5 @@ class BackedUp(Case):
         return answer["error"]["message"]
 
     def listed(self, cluster, *flags):
-        """[(time, good)], oldest first."""
+        """Returns the VM's backups as [(time, is good)], oldest first."""
         return [(b["taken_ms"], b["good"]) for b in cluster.ok("backup", "list", "web", *flags)["backups"]]

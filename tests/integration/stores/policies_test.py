@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Policies in running nodes: the leader's real clock, the question at a terminal, where secrets must not be."""
+"""Tests policies on running nodes: scheduling by the leader's clock, the passphrase prompt, and that secrets do not
+leak.
+"""
 import time
 
 import pexpect
@@ -10,23 +12,23 @@ from restic import PASSPHRASE
 
 
 class Policies(BackedUp):
-    def test_a_time_that_has_passed_while_the_node_was_off_is_made_up_for_once(self):
+    def test_runs_missed_while_the_node_was_down_are_made_up_once(self):
         cluster = self.cluster(1)
         cluster.ok("vm", "create", "desk", "--backend", "process", "--command", "sleep 600", "--label", "hours=day")
         at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
         cluster.ok("policy", "create", "evening", "--do", "stop", "--label", "hours=day", "--at", at, "--zone", "UTC")
-        eventually("the leader has said when", lambda: cluster.ok("policy", "show", "evening")["next_ms"])
+        eventually("the leader has scheduled the next run", lambda: cluster.ok("policy", "show", "evening")["next_ms"])
         self.assertEqual(cluster.ok("vm", "show", "desk")["desired"], "running")
         cluster[0].kill()
         cluster[0].env = shifted_clock_env(61, self.directory)
         cluster[0].start()
         cluster.wait_ready()
-        eventually("it is told to stop", lambda: cluster.ok("vm", "show", "desk")["desired"] == "stopped")
+        eventually("the policy has stopped the VM", lambda: cluster.ok("vm", "show", "desk")["desired"] == "stopped")
         (due,) = cluster.ok("event", "list", "--kind", "policy.due")["events"]
         self.assertIn("after it has missed 2 dates", due["text"])
         self.assertIn("policy evening", [e["who"] for e in cluster.ok("vm", "show", "desk")["events"]])
 
-    def test_a_typed_passphrase_is_shown_nowhere_and_backups_and_snapshots_follow(self):
+    def test_a_typed_passphrase_never_leaks_and_the_policies_take_backups_and_snapshots(self):
         cluster = self.start()
         node = cluster[0]
         history = self.directory / "history"
@@ -50,18 +52,18 @@ class Policies(BackedUp):
             return policy["counts"]["good"] == 1 and policy["cluster_state"]["state"] == "good"
 
         eventually("the VM and the state have a good backup", is_done, 4 * TIMEOUT)
-        (cover,) = cluster.ok("vm", "show", "web")["policies"]
-        self.assertEqual(self.listed(cluster), [(cover["good_ms"], True)])
+        (coverage,) = cluster.ok("vm", "show", "web")["policies"]
+        self.assertEqual(self.listed(cluster), [(coverage["good_ms"], True)])
         series = 'blixard_vm_backup_good_timestamp_seconds{tenant="default",vm="web",policy="nightly"} '
-        eventually("Prometheus can know",
-                   lambda: f"{series}{cover['good_ms'] // 1000}\n" in fetch(node.metrics, "/metrics/vms")[1])
+        eventually("the metrics show the backup",
+                   lambda: f"{series}{coverage['good_ms'] // 1000}\n" in fetch(node.metrics, "/metrics/vms")[1])
         self.assertIn('blixard_backup_vms{state="good"} 1', fetch(node.metrics, "/metrics")[1])
 
         cluster.ok("policy", "create", "rolling", "--do", "snapshot", "--all", "--keep", "1")
         taken = []
         for _ in range(2):
             cluster.ok("policy", "run", "rolling")
-            taken += eventually("one snapshot, a new one", lambda: [
+            taken += eventually("exactly one snapshot exists, and it is new", lambda: [
                 s["name"] for all_ in [cluster.ok("snapshot", "list")["snapshots"]] for s in all_
                 if len(all_) == 1 and s["name"] not in taken and
                 not cluster.ok("policy", "show", "rolling")["counts"]["owed"]])

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Backups come back from their target: in a test, in another cluster, and when all hosts are gone."""
+"""Tests restoring backups from their target: in a backup test, into another cluster, and after all hosts are lost."""
 import contextlib
 import pathlib
 import shutil
@@ -20,13 +20,13 @@ class Restore(BackedUp):
         self.source = ("--from", str(self.target), "--secrets", str(self.secrets))
 
     def host(self, name):
-        """A cluster of one node, in a folder of that name."""
+        """Starts a single-node cluster in the directory `name` and returns the node."""
         cluster = Cluster(self.directory / name, FLAGS, self.restic.env)
         cluster.directory.mkdir(exist_ok=True)
         self.clusters.append(cluster)
         node = cluster.add()
         cluster.wait_ready()
-        eventually("level 2", lambda: node.ok("cluster", "status")["level"] >= 2)
+        eventually("the feature level is at least 2", lambda: node.ok("cluster", "status")["level"] >= 2)
         return node
 
     def create(self, node, name, disk, *flags):
@@ -34,41 +34,42 @@ class Restore(BackedUp):
         node.ok("image", "add", name, str(self.directory / name))
         node.ok("vm", "create", name, "--image", name, "--memory", "32M", "--label", "env=prod", *flags)
 
-    def said(self, node, vm):
+    def printed(self, node, vm):
         code, answer = node.ctl("vm", "logs", vm, "-n", "100000")
         return counting_disk.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
-    def counts(self, node, vm):
-        return eventually(f"{vm} counts", lambda: self.said(node, vm))
+    def wait_for_count(self, node, vm):
+        return eventually(f"{vm} counts", lambda: self.printed(node, vm))
 
     def events(self, node, kind):
         return [e["text"] for e in node.ok("event", "list", "--kind", kind)["events"]]
 
-    def has_only(self, node, *vms):
-        """No other VM, and nothing that a restore or a test has on its way."""
-        def there():
+    def assert_only(self, node, *vms):
+        """Asserts that only `vms` exist, and that no restore or backup test has left anything behind."""
+        def leftovers():
             return ([vm["name"] for vm in node.ok("vm", "list")["vms"]], node.ok("task", "list")["tasks"],
                     [i["name"] for i in node.ok("image", "list")["images"] if i["name"].startswith("backup-")],
                     [d["name"] for d in node.ok("disk", "list")["disks"] if "backup-test" in d["name"]],
                     list(node.data.glob("images/job-*")))
-        eventually(lambda: f"only {vms}: {there()}", lambda: there() == (list(vms), [], [], [], []))
+        eventually(lambda: f"only {vms}: {leftovers()}", lambda: leftovers() == (list(vms), [], [], [], []))
         self.assertEqual(node.ok("trash", "list")["vms"], [])
 
-    def test_all_hosts_are_gone_and_only_the_target_and_its_passphrase_are_left(self):
+    def test_everything_is_restored_from_only_the_target_and_its_passphrase(self):
         first = self.host("first")
         self.create(first, "web", counting_disk.image(), "--stopped")
         first.ok("disk", "create", "data", "--size", "1M")
         first.ok("disk", "attach", "data", "web")
         first.ok("vm", "start", "web")
         first.ok("kv", "put", "motd", "hello")
-        was, before = first.ok("vm", "show", "web"), max(self.counts(first, "web"))
+        original, before = first.ok("vm", "show", "web"), max(self.wait_for_count(first, "web"))
         first.ok(*self.policy())
         first.ok("policy", "set", "nightly", "--test", "on", "--expect", "done 0", "--cluster-state", "on")
         first.ok("policy", "run", "nightly")
-        passed = eventually("the night's test", lambda: self.events(first, "vm.backup_test_passed"), 180)
+        passed = eventually("the scheduled backup test passes", lambda: self.events(first, "vm.backup_test_passed"),
+                            180)
         self.assertIn("'done 0' appeared on the console", passed[0])
         eventually("the state is stored", lambda: len(list(self.target.glob("clusters/*/snapshots"))) == 2, 120)
-        self.has_only(first, "web")
+        self.assert_only(first, "web")
         first.end()
         shutil.rmtree(first.data)
         (store,) = self.target.glob("default/web.*")
@@ -77,15 +78,15 @@ class Restore(BackedUp):
         kept = counting_disk.stored_count((self.directory / "kept").read_bytes())
         self.assertGreaterEqual(kept, before)
 
-        def is_back(node):
-            self.assertEqual(self.counts(node, "web")[0], kept + 1)
+        def assert_restored(node):
+            self.assertEqual(self.wait_for_count(node, "web")[0], kept + 1)
             now = node.ok("vm", "show", "web")
             for same in "uuid", "labels", "memory_bytes":
-                self.assertEqual(now[same], was[same], same)
-            self.assertEqual(now["nics"][0]["address"], was["nics"][0]["address"])
-            self.assertEqual([d["name"] for d in now["disks"]], [d["name"] for d in was["disks"]])
+                self.assertEqual(now[same], original[same], same)
+            self.assertEqual(now["nics"][0]["address"], original["nics"][0]["address"])
+            self.assertEqual([d["name"] for d in now["disks"]], [d["name"] for d in original["disks"]])
 
-        # In a cluster that has never seen it, by the API.
+        # Restore through the API into a cluster that has never seen the VM.
         other = self.host("other")
         self.assertIn("knows no target", self.refusal(other, "backup", "restore", "--vm", "web"))
         wrong = self.directory / "wrong"
@@ -94,13 +95,13 @@ class Restore(BackedUp):
                       self.refusal(other, "backup", "restore", "--vm", "web", *self.source[:3], str(wrong)))
         api = Api(other.url)
         self.addCleanup(api.close)
-        made = api.ok("backup/restore", vm="web", secrets=self.secrets.read_text(), **{"from": str(self.target)})
-        self.assertEqual(made["name"], "web")
-        is_back(other)
+        restored = api.ok("backup/restore", vm="web", secrets=self.secrets.read_text(), **{"from": str(self.target)})
+        self.assertEqual(restored["name"], "web")
+        assert_restored(other)
         self.assertNotIn(restic.PASSPHRASE, other.log())
         other.end()
 
-        # The cluster itself, as apps/manual/how-to/backups.md has it.
+        # Restore the cluster itself, following apps/manual/how-to/backups.md.
         data = str(self.directory / "again" / "node1")
         code, _, err = run("restore", *self.source[:3], str(wrong), "--data-dir", data)
         self.assertEqual((code, "the passphrase does not open" in err), (1, True), err)
@@ -115,10 +116,10 @@ class Restore(BackedUp):
         again.ok("wait", "vm", "web", "--for", "deleted")
         again.ok("disk", "delete", "data")
         again.ok("backup", "restore", "--vm", "web")
-        is_back(again)
+        assert_restored(again)
 
     @full
-    def test_a_backup_that_is_of_no_use_fails_its_test_and_no_test_leaves_anything(self):
+    def test_an_unusable_backup_fails_its_test_and_tests_leave_nothing_behind(self):
         node = self.host("only")
         self.create(node, "web", HANGS)
         node.ok("wait", "vm", "web")
@@ -128,14 +129,15 @@ class Restore(BackedUp):
         node.ok("backup", "run", "web")
         self.assertIn("has failed its test: no agent answered and 'login:' did not appear on the console within 1 s",
                       self.refusal(node, "backup", "test", "web", "--within", "1"))
-        self.has_only(node, "web")
+        self.assert_only(node, "web")
 
-        # Its VM has a card that leads nowhere, and goes when the node has died in the midst of it.
+        # The test VM has an unconnected NIC, and is deleted if the node dies during the test.
         client = subprocess.Popen([BIN, "ctl", "--connect", node.address, "backup", "test", "web"], env=environment(),
                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)
-        test = eventually("its VM runs", lambda: next((vm for vm in node.ok("vm", "list")["vms"] if vm["pid"]), None))
+        test = eventually("the test VM is running",
+                          lambda: next((vm for vm in node.ok("vm", "list")["vms"] if vm["pid"]), None))
         self.assertEqual((test["nics"], test["labels"]), ([], {}))
         words = pathlib.Path(f"/proc/{test['pid']}/cmdline").read_text().split("\0")
         self.assertIn("virtio-net-pci,mac=" + node.ok("vm", "show", "web")["nics"][0]["mac"], words)
@@ -143,16 +145,16 @@ class Restore(BackedUp):
         node.kill()
         node.start()
         self.clusters[0].wait_ready()
-        self.has_only(node, "web")
+        self.assert_only(node, "web")
         self.assertFalse(is_alive(test["pid"]))
 
-        # No room is no bad backup.
+        # A lack of capacity does not count as a failed backup test.
         node.ok("quota", "set", "default", "--vms", "1")
         self.assertIn("could not be tested", self.refusal(node, "backup", "test", "web"))
         node.ok("quota", "delete", "default")
         self.assertEqual(len(self.events(node, "vm.backup_test_failed")), 1)
 
-        # A disk that names a file of the host.
+        # Reject a backed-up disk whose backing file is a file on the host.
         (store,) = self.target.glob("default/web.*")
         shutil.copytree(store, self.directory / "whole")
         stage = self.directory / "stage"
@@ -165,14 +167,14 @@ class Restore(BackedUp):
         restore = ("backup", "restore", "--vm", "web", "--as", "web2")
         self.assertIn("the backup is damaged", self.refusal(node, *restore, "--taken", "1970"))
 
-        # A store whose data is damaged.
+        # A store with damaged data fails the test.
         for pack in packs:
             pack.chmod(0o600)
             pack.write_bytes(bytes(b ^ 1 for b in pack.read_bytes()))
         self.assertRegex(self.refusal(node, "backup", "test", "web"), "has failed its test: .* damaged")
-        self.has_only(node, "web")
+        self.assert_only(node, "web")
 
-        # What an earlier VM of the name has left says nothing of this one.
+        # Backups of an earlier VM with the same name do not count for the new VM.
         node.ok("vm", "delete", "web", "--now")
         node.ok("wait", "vm", "web", "--for", "deleted")
         node.ok("vm", "create", "web", "--image", "web", "--memory", "32M", "--stopped")

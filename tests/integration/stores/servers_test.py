@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Backups on servers of this host: OpenSSH for SFTP, and rclone for S3 over TLS."""
+"""Tests backups to local servers: OpenSSH for SFTP, and rclone for S3 over TLS."""
 import getpass
 import os
 import pathlib
@@ -7,12 +7,12 @@ import shutil
 import socket
 import subprocess
 
-from backed_up import BackedUp  # finds the library
+from backed_up import BackedUp  # adds lib/ to sys.path
 import restic
 from harness import eventually, free_port, main
 
 SSHD = pathlib.Path("/usr/sbin/sshd")
-# Debian's is too old to serve S3; scripts/deps puts a newer one there.
+# Debian's rclone is too old to serve S3, so scripts/deps installs a newer one here.
 RCLONE = shutil.which("rclone", path=pathlib.Path.home() / ".cache/blixard/rclone/bin")
 
 
@@ -35,7 +35,7 @@ class Servers(BackedUp):
         file.write_text(self.restic.secrets.read_text() + "".join(parts))
         return file
 
-    def takes_backups_until_it_is_gone(self, cluster, server, url, secrets, directory):
+    def check_backup_restore_and_outage(self, cluster, server, url, secrets, directory):
         cluster.ok(*self.policy(to=url, secrets=secrets))
         run = self.back_up(cluster)
         self.assertEqual(restic.run_restic(directory / run["path"], "dump", "--no-lock", "latest", "disk.qcow2")[:3],
@@ -45,7 +45,7 @@ class Servers(BackedUp):
         server.wait()
         self.assertIn(f"the target {url} cannot be reached", self.refusal(cluster))
 
-    def test_sftp_goes_only_to_the_known_host_with_the_given_key(self):
+    def test_sftp_requires_the_known_host_key_and_the_given_client_key(self):
         if not SSHD.exists():
             self.skipTest("openssh-server is not installed")
         private, public = {}, {}
@@ -59,7 +59,7 @@ class Servers(BackedUp):
             "PidFile none\nStrictModes no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n"
             "Subsystem sftp internal-sftp\n")
         command = [SSHD, "-D", "-e", "-f", self.directory / "sshd_config"]
-        if os.getuid() == 0 and not os.path.isdir("/run/sshd"):  # which root's needs: it gets a /run of its own
+        if os.getuid() == 0 and not os.path.isdir("/run/sshd"):  # as root, sshd needs this directory
             if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
                 self.skipTest("there is no /run/sshd")
             command = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs /run && mkdir /run/sshd && exec "$@"',
@@ -73,9 +73,9 @@ class Servers(BackedUp):
 
         for key, host, cause in (("client", "other", "is not the expected one"), ("other", "host", "refuses the keys")):
             self.assertIn(cause, self.refusal(cluster, *self.policy(to=url, secrets=secrets(key, host))))
-        self.takes_backups_until_it_is_gone(cluster, server, url, secrets("client", "host"), self.target)
+        self.check_backup_restore_and_outage(cluster, server, url, secrets("client", "host"), self.target)
 
-    def test_s3_goes_only_to_a_trusted_server_with_the_given_keys(self):
+    def test_s3_requires_a_trusted_certificate_and_the_given_keys(self):
         if not RCLONE:
             self.skipTest("there is no server for S3: `scripts/deps test` installs one where there is micromamba")
         key, certificate = self.directory / "key.pem", self.directory / "certificate.pem"
@@ -93,8 +93,8 @@ class Servers(BackedUp):
         for parts, cause in (([keys], "is not the expected one"),
                              ([keys.replace("+", "-"), trusted], "refuses the keys")):
             self.assertIn(cause, self.refusal(cluster, *self.policy(to=url, secrets=self.secrets(*parts))))
-        self.takes_backups_until_it_is_gone(cluster, server, url, self.secrets(keys, trusted),
-                                            self.target / "bucket/backups")
+        self.check_backup_restore_and_outage(cluster, server, url, self.secrets(keys, trusted),
+                                             self.target / "bucket/backups")
 
 
 if __name__ == "__main__":

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Backups in a folder: what is in them, and what comes of a run when the target, restic or a node fails."""
+"""Tests backups to a directory: their content, and the outcome of a run when the target, restic or a node fails."""
 import json
 import os
 import pathlib
 import signal
 import subprocess
 
-from backed_up import BackedUp  # finds the library
+from backed_up import BackedUp  # adds lib/ to sys.path
 import counting_disk
 import disk
 import restic
@@ -14,26 +14,26 @@ from harness import TIMEOUT, eventually, full, is_alive, main, run
 
 
 class Stores(BackedUp):
-    def counted(self, cluster, beyond=0):
-        def said():
+    def wait_for_count(self, cluster, beyond=0):
+        def last_number():
             code, answer = cluster.ctl("vm", "logs", "web", "-n", "100000")
             last = max(counting_disk.printed_numbers(answer["result"]["lines"]), default=0) if code == 0 else 0
             return last > beyond and last
 
-        return eventually("the guest counts", said)
+        return eventually("the guest counts", last_number)
 
     def largest_pack(self, store):
         return max((self.target / store / "data").glob("*/*"), key=lambda pack: pack.stat().st_size)
 
-    def test_a_backup_has_all_disks_of_a_running_vm_and_needs_no_blixard_to_be_read(self):
+    def test_a_backup_has_all_disks_of_a_running_vm_and_is_readable_without_blixard(self):
         cluster = self.start("--stopped")
         cluster.ok("disk", "create", "data", "--size", "64M")
         cluster.ok("disk", "attach", "data", "web")
         cluster.ok("vm", "start", "web")
         cluster.ok(*self.policy("--keep", "1"))
-        before = self.counted(cluster, 3)
+        before = self.wait_for_count(cluster, 3)
         self.restic.hold("backup")
-        running = self.beside.submit(self.back_up, cluster)
+        running = self.background.submit(self.back_up, cluster)
         process = pathlib.Path(f"/proc/{self.restic.held()}")
         shown = [(process / part).read_text() for part in ("cmdline", "environ")]
         self.assertEqual([t["kind"] for t in cluster.ok("task", "list")["tasks"]], ["backup"])
@@ -50,7 +50,7 @@ class Stores(BackedUp):
         self.assertEqual([d["bytes"] for d in again["disks"]][1:], [64 << 20])
         cluster.ok("vm", "delete", "web2", "--force", "--now")
 
-        cluster.ok("policy", "run", "nightly")  # the state of the cluster, too
+        cluster.ok("policy", "run", "nightly")  # also backs up the cluster state
         eventually("the policy has run", lambda: len(cluster.ok("backup", "list")["stores"]) == 2
                    and cluster.ok("policy", "show", "nightly")["counts"]["owed"] == 0)
         stores = cluster.ok("backup", "list")["stores"]
@@ -88,13 +88,14 @@ class Stores(BackedUp):
         one.ok("policy", "delete", "nightly")
         self.assertEqual(len(self.listed(one)), 2)
         self.assertEqual([b["taken_ms"] for b in one.ok(*delete)["backups"]], [ours["taken_ms"]])
-        (event,) = eventually("it is told", lambda: one.ok("event", "list", "--kind", "backup.delete")["events"])
+        (event,) = eventually("the event is recorded",
+                              lambda: one.ok("event", "list", "--kind", "backup.delete")["events"])
         self.assertIn(f"was deleted from {self.target}", event["text"])
         self.assertEqual([f for f in (self.target / ours["path"] / "data").rglob("*") if f.is_file()], [])
         self.assertEqual([s["path"] for s in other.ok("backup", "list")["stores"]], [theirs["path"]])
 
     @full
-    def test_a_target_that_is_full_read_only_or_not_mounted_says_so_and_loses_nothing(self):
+    def test_a_full_read_only_or_unmounted_target_is_reported_and_loses_nothing(self):
         self.target = disk.mount(self, "16m")
         cluster = self.stopped()
         cluster.ok(*self.policy())
@@ -110,7 +111,7 @@ class Stores(BackedUp):
         self.assertEqual(self.listed(cluster), kept)
         subprocess.run(["mount", "-o", "remount,rw", self.target], check=True)
 
-        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", self.target], check=True)  # as empty as a bare mount point
+        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", self.target], check=True)  # looks like an empty mount point
         try:
             self.assertIn("is empty, or not mounted", self.refusal(cluster))
             self.assertEqual(list(self.target.iterdir()), [])
@@ -119,12 +120,12 @@ class Stores(BackedUp):
         self.assertEqual(self.back_up(cluster)["warning"], "")
 
     @full
-    def test_a_store_that_has_lost_data_or_has_a_flipped_byte_is_left_for_a_new_one(self):
+    def test_a_store_with_lost_or_corrupt_data_is_replaced_by_a_new_one(self):
         data = self.random.randbytes(1 << 20)
         cluster = self.stopped(more=data)
         cluster.ok(*self.policy())
         first = self.back_up(cluster)["path"]
-        # What `prune` does beside a writer without a lock. The next `restic backup` exits with 0.
+        # Delete a pack, as `prune` does while a writer holds no lock. The next `restic backup` still exits with 0.
         self.largest_pack(first).unlink()
         second = self.back_up(cluster)
         self.assertEqual(second["path"], first + "-2")
@@ -157,7 +158,7 @@ class Stores(BackedUp):
 
         _, first = newest()
         self.assertIn(data[-4096:], first)
-        for _ in range(2):  # the backup that has read the disk is gone by the second time
+        for _ in range(2):  # by the second run, the backup that read the disk has been deleted
             self.back_up(cluster)
             self.assertEqual(newest(), (True, first))
         self.largest_pack(store).unlink()
@@ -166,7 +167,7 @@ class Stores(BackedUp):
         self.assertEqual(newest(), (False, first))
 
     @full
-    def test_a_run_that_hangs_ends_at_its_time_limit_and_one_whose_vm_is_deleted_does_not(self):
+    def test_a_hung_run_stops_at_its_time_limit_and_a_run_survives_the_deletion_of_its_vm(self):
         cluster = self.stopped()
         cluster.ok(*self.policy("--time-limit", "1s"))
         self.restic.hold("snapshots")
@@ -176,13 +177,13 @@ class Stores(BackedUp):
         self.assertEqual(cluster.ok("policy", "show", "nightly")["time_limit_seconds"], 3600)
 
         self.restic.hold("backup")
-        running = self.beside.submit(cluster.ctl, "backup", "run", "web")
+        running = self.background.submit(cluster.ctl, "backup", "run", "web")
         self.restic.held()
         cluster.ok("vm", "delete", "web", "--now")
         cluster.ok("wait", "vm", "web", "--for", "deleted")
         self.restic.release()
         running.result()
-        eventually("it is told", lambda: cluster.ok("event", "list", "--kind", "backup.done")["events"])
+        eventually("the event is recorded", lambda: cluster.ok("event", "list", "--kind", "backup.done")["events"])
         self.assertEqual([good for _, good in self.listed(cluster)], [True])
 
     @full
@@ -191,28 +192,29 @@ class Stores(BackedUp):
         cluster.ok(*self.policy("--keep", "1d"))
         for step in ("snapshots", "init", "backup", "check", "tag"):
             self.restic.hold(step)
-            running = self.beside.submit(self.refusal, cluster)
+            running = self.background.submit(self.refusal, cluster)
             os.kill(self.restic.held(), signal.SIGKILL)
             self.assertIn("it was killed", running.result(), step)
             self.restic.release()
         self.assertEqual([good for _, good in self.listed(cluster)], [False, False])
 
         self.restic.hold("forget")
-        running = self.beside.submit(cluster.ctl, "backup", "run", "web")
+        running = self.background.submit(cluster.ctl, "backup", "run", "web")
         pid = self.restic.held()
         cluster[0].kill()
         eventually("restic dies with its node", lambda: not is_alive(pid))
         self.restic.release()
         self.assertTrue((cluster[0].data / "backup").exists())
         cluster[0].start()
-        eventually("its files go", lambda: not (cluster[0].data / "backup").exists())
+        eventually("the files are deleted", lambda: not (cluster[0].data / "backup").exists())
         cluster.wait_ready()
         running.result()
 
         (store,) = self.target.glob("default/*")
         with subprocess.Popen([restic.PROGRAM, "--no-cache", "-q", "-r", store, "backup", "--stdin"],
                               stdin=subprocess.PIPE, env={"RESTIC_PASSWORD": restic.PASSPHRASE}) as writer:
-            eventually("it has its lock", lambda: [f for f in (store / "locks").iterdir() if "tmp" not in f.name])
+            eventually("the other restic holds its lock",
+                       lambda: [f for f in (store / "locks").iterdir() if "tmp" not in f.name])
             self.assertIn("another restic is working", self.refusal(cluster))
             writer.kill()
         last = self.back_up(cluster)
@@ -222,10 +224,10 @@ class Stores(BackedUp):
     def test_a_run_outlives_the_leader_but_not_the_lease_of_its_node(self):
         cluster = self.start("--node", "2", nodes=3)
         cluster.ok(*self.policy("--cluster-state", "off"))
-        self.counted(cluster)
+        self.wait_for_count(cluster)
         node, others = cluster[1], [cluster[0], cluster[2]]
         self.restic.hold("check")
-        running = self.beside.submit(self.back_up, node)
+        running = self.background.submit(self.back_up, node)
         self.restic.held()
         leader = next((n for n in others if n is cluster.leader()), others[0])
         leader.kill()
@@ -241,11 +243,11 @@ class Stores(BackedUp):
         self.assertEqual([b for b in self.listed(node) if b[1]], [(kept, True)])
 
     @full
-    def test_another_node_takes_over_from_one_that_stands_still_past_its_lease(self):
+    def test_another_node_takes_over_from_one_that_hangs_past_its_lease(self):
         cluster = self.start("--node", "2", nodes=3)
         node, other = cluster[1], cluster[0]
         cluster.ok("wait", "vm", "web", "--for=running", timeout=TIMEOUT)
-        eventually("its disk has two good copies",
+        eventually("the disk has two in-sync replicas",
                    lambda: [c["state"] for c in cluster.ok("disk", "show", "web")["copies"]] == ["sync"] * 2)
         cluster.ok("vm", "stop", "web", "--force")
         cluster.ok("wait", "vm", "web", "--for=stopped", timeout=TIMEOUT)
@@ -255,12 +257,13 @@ class Stores(BackedUp):
         pid = self.restic.held()
         node.suspend()
         try:
-            eventually("another node has got as far", lambda: self.restic.held() != pid)
-            eventually("the first restic has died with the lease", lambda: not is_alive(pid))
+            eventually("another node has reached the same step", lambda: self.restic.held() != pid)
+            eventually("the first restic was killed when the lease expired", lambda: not is_alive(pid))
         finally:
             node.resume()
         self.restic.release()
-        good_ms = eventually("it is good", lambda: cluster.ok("vm", "show", "web")["policies"][0]["good_ms"])
+        good_ms = eventually("the VM has a good backup",
+                             lambda: cluster.ok("vm", "show", "web")["policies"][0]["good_ms"])
         self.assertEqual(self.listed(other), [(good_ms, True)])
 
 

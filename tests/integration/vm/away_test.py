@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""The node with the other copy of a disk dies, hangs or is cut off: the guest goes on, the cluster says
-how its copies are, and a node that comes back gets what has changed and no more.
+"""Tests a disk whose second replica is on a node that dies, hangs or is partitioned. The guest keeps running, the
+cluster reports the state of the replicas, and a returning node receives only the blocks that changed.
 
-The hosts are network namespaces, so that a cut is one, and what a node gets is counted.
+The hosts are network namespaces, so that a partition is real and the traffic to a node can be counted.
 """
 import os
 import pathlib
@@ -13,8 +13,8 @@ import lan  # noqa: E402
 import recording_disk  # noqa: E402
 from harness import Case, Cluster, eventually, main  # noqa: E402
 
-DATA_BYTES = 64 << 20  # on the disk, besides records
-CHANGED_BYTES_MAX = 8 << 20  # with all that the cluster says meanwhile
+DATA_BYTES = 64 << 20  # data on the disk in addition to the records
+CHANGED_BYTES_MAX = 8 << 20  # includes all other cluster traffic in that time
 
 
 def setUpModule():
@@ -22,7 +22,7 @@ def setUpModule():
     lan.enter()
 
 
-class Away(Case):
+class ReplicaOutage(Case):
     def setUp(self):
         super().setUp()
         self.nodes = Cluster(self.directory, ["--backend", "qemu", "--disk", "10G", "--network", "off"])
@@ -36,22 +36,22 @@ class Away(Case):
         self.nodes.ok(
             "vm", "create", "db", "--image", "records", "--memory", "32M", "--vcpus", "1"
         )
-        self.are("sync", "sync")
-        self.writes_more()
+        self.wait_for_replicas("sync", "sync")
+        self.wait_for_writes()
 
     def show(self):
         return self.nodes.ok("vm", "show", "db")
 
-    def copies(self):
+    def replicas(self):
         return self.show()["disks"][0]["copies"]
 
-    def are(self, *states):
-        """Waits until the copies, the writer's first, are thus."""
-        home = self.show()["node"]
+    def wait_for_replicas(self, *states):
+        """Waits until the replicas have these states. The first is the replica on the VM's node."""
+        vm_node = self.show()["node"]
         eventually(
-            lambda: f"the copies are {states}: {self.show()}",
+            lambda: f"the replicas are {states}: {self.show()}",
             lambda: [
-                c["state"] for c in sorted(self.copies(), key=lambda c: c["node"] != home)
+                c["state"] for c in sorted(self.replicas(), key=lambda c: c["node"] != vm_node)
             ] == list(states),
         )
 
@@ -60,47 +60,47 @@ class Away(Case):
         log = self.nodes.node(vm["node"]).data / "vms" / str(vm["id"]) / "console.log"
         return log.read_text(errors="replace")
 
-    def writes_more(self, records=20):
+    def wait_for_writes(self, records=20):
         goal = recording_disk.last(self.console(), "done") + records
         eventually(
-            lambda: f"it writes beyond {goal}: {self.show()}",
+            lambda: f"the guest writes beyond {goal}: {self.show()}",
             lambda: recording_disk.last(self.console(), "done") >= goal,
         )
 
-    def says(self, beginning):
-        """What is told of a VM may come some seconds later. "": nothing."""
+    def wait_for_reason(self, beginning):
+        """Waits until the VM's reason starts with `beginning`, which may take some seconds. "" means no reason."""
         eventually(
-            lambda: f"'{beginning}' is what it says: {self.show()}",
+            lambda: f"the reason starts with '{beginning}': {self.show()}",
             lambda: self.show()["reason"][: len(beginning) or None] == beginning,
         )
 
-    def test_the_guest_goes_on_and_a_node_that_comes_back_gets_what_has_changed(self):
+    def test_the_guest_keeps_running_and_a_returning_node_receives_only_the_changes(self):
         vm = self.show()
-        there = next(c["node"] for c in self.copies() if c["node"] != vm["node"])
-        node = self.nodes.node(there)
+        replica_node = next(c["node"] for c in self.replicas() if c["node"] != vm["node"])
+        node = self.nodes.node(replica_node)
         faults = {
             "killed": (node.kill, node.start),
             "suspended": (node.suspend, node.resume),
-            "cut off": (lambda: lan.cut(there), lambda: lan.heal(there)),
+            "cut off": (lambda: lan.cut(replica_node), lambda: lan.heal(replica_node)),
         }
         for what, (begin, end) in faults.items():
             with self.subTest(what):
                 begin()
-                self.writes_more()
-                self.are("sync", "out")
-                self.says(f"the copy of its disk on node {there}: ")
-                self.writes_more()
-                before = lan.bytes_sent_to(there)
+                self.wait_for_writes()
+                self.wait_for_replicas("sync", "out")
+                self.wait_for_reason(f"the copy of its disk on node {replica_node}: ")
+                self.wait_for_writes()
+                before = lan.bytes_sent_to(replica_node)
                 end()
-                self.are("sync", "sync")
-                got = lan.bytes_sent_to(there) - before
+                self.wait_for_replicas("sync", "sync")
+                got = lan.bytes_sent_to(replica_node) - before
                 self.assertLess(got, CHANGED_BYTES_MAX)
-                self.says("")
+                self.wait_for_reason("")
                 upto = recording_disk.last(self.console(), "done")
                 file = node.data / "disks" / vm["disks"][0]["id"] / "data"
                 self.assertEqual(recording_disk.missing(file, upto), [])
         self.assertEqual(recording_disk.last(self.console(), "failed"), 0)
-        self.assertEqual(self.show()["pid"], vm["pid"], "it never ended")
+        self.assertEqual(self.show()["pid"], vm["pid"], "the VM must not have restarted")
 
 
 if __name__ == "__main__":

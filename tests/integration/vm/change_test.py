@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`vm set` changes what `vm create` took, at once or with the next start, and new VMs are made like others."""
+"""Tests that `vm set` changes the settings of `vm create`, immediately or at the next start, and tests `--like`."""
 import pathlib
 import shutil
 import sys
@@ -20,13 +20,13 @@ class Change(Case):
         return self.nodes.ok("vm", "show", name)
 
     def restart(self, name):
-        """Returns it as it runs then."""
+        """Restarts the VM and returns it once it is running again."""
         before = self.show(name)["pid"]
         self.nodes.ok("vm", "restart", name)
-        eventually(f"{name} runs anew", lambda: self.show(name)["pid"] not in (0, before))
+        eventually(f"{name} has restarted", lambda: self.show(name)["pid"] not in (0, before))
         return self.nodes.ok("wait", "vm", name)
 
-    def test_a_process_has_its_new_command_with_its_next_start_and_goes_where_it_is_wanted(self):
+    def test_a_new_command_and_a_new_node_take_effect_at_the_next_start(self):
         self.nodes = self.cluster(2)
         vm = self.nodes.ok("vm", "create", "Job", "--command", "sleep 1000", "--env", "A=1", "--node", "1")
         self.assertEqual(vm["name"], "job")
@@ -43,10 +43,10 @@ class Change(Case):
         self.assertIn("on another node: 'vm restart job' moves it there", text)
         self.assertEqual(self.show("job")["node"], 1)
         self.nodes.ok("vm", "restart", "job")
-        eventually("it goes to node 2", lambda: self.show("job")["node"] == 2)
+        eventually("the VM is on node 2", lambda: self.show("job")["node"] == 2)
         self.nodes.ok("wait", "vm", "job")
 
-    def test_scripts_make_vms_like_others_as_often_as_they_like(self):
+    def test_create_with_like_and_if_missing_is_idempotent(self):
         self.nodes = self.cluster(1)
         self.nodes.ok(
             "vm", "create", "web1", "--command", "sleep 1000", "--label", "tier=web", "--priority", "7",
@@ -59,14 +59,15 @@ class Change(Case):
             (["sleep", "1000"], {"tier": "web"}, 7, 96 << 20),
         )
         self.assertEqual(self.nodes.ok(*again)["id"], first["id"])
-        self.assertEqual(self.nodes.ctl("vm", "create", "web9", "--tenant", "acme")[0], 6, "without the flag")
+        self.assertEqual(self.nodes.ctl("vm", "create", "web9", "--tenant", "acme")[0], 6,
+                         "without --if-missing it must fail")
         self.nodes.ok("vm", "set", "web9", "--memory", "128M", "--tenant", "acme")
         code, answer = self.nodes.ctl(*again)
         self.assertEqual((code, answer["error"]["code"]), (6, "already_exists"))
         self.assertEqual(answer["error"]["hint"], "`vm set web9 --tenant acme --memory 96M` changes it to match")
 
     @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "QEMU is not installed")
-    def test_a_guest_has_another_address_and_kernel_with_its_next_start(self):
+    def test_a_new_network_and_kernel_arguments_take_effect_at_the_next_start(self):
         guests.make()
         self.nodes = self.cluster(1, "--backend", "qemu")
         self.nodes.ok("network", "create", "lab", "--subnet", "10.88.0.0/24")
@@ -81,10 +82,11 @@ class Change(Case):
         )
         self.assertEqual([n["address"] for n in vm["nics"]], ["10.77.3.3"])
         self.assertEqual([n["network"] for n in vm["next_start"]["nics"]], ["lab"])
-        self.assertEqual(vm["publish"], [{"host": 8443, "guest": 443, "protocol": "tcp"}], "at once")
+        self.assertEqual(vm["publish"], [{"host": 8443, "guest": 443, "protocol": "tcp"}],
+                         "published ports must change immediately")
         self.assertEqual(vm["pid"], before["pid"])
         self.nodes.ok("vm", "restart", "web")
-        eventually("it has it", lambda: self.show("web")["next_start"] is None, 180)
+        eventually("the pending changes are applied", lambda: self.show("web")["next_start"] is None, 180)
         vm = self.show("web")
         self.assertEqual(vm["nics"][0]["network"], "lab")
         words = command_line(vm)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""The real cloud-init and the real agent in a Debian guest: it is who it was told to be, lets in who may,
-holds its file systems still for a snapshot, and uses a processor that it gets while it runs. Copies of its memory are
-machines of their own.
+"""Tests the real cloud-init and guest agent in a Debian guest. The guest gets the configured identity, admits the
+configured user, freezes its file systems for a snapshot, and uses a hot-plugged vCPU. Clones started from its memory
+snapshot each get their own identity.
 
-Emulated, it takes minutes, most of them waiting for the guest. The image is made of Debian's packages by
-mmdebstrap, once, and kept in ~/.cache/blixard/debian ($XDG_CACHE_HOME).
+Under emulation this takes minutes, mostly waiting for the guest. mmdebstrap builds the image once from Debian
+packages, and it is cached in ~/.cache/blixard/debian ($XDG_CACHE_HOME).
 """
 import fcntl
 import hashlib
@@ -21,42 +21,43 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import lan  # noqa: E402
 from console_test import Client  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
-from identity_test import RANDOM, answers, has_begun, says  # noqa: E402
+from identity_test import RANDOM, wait_for_ping, wait_until_started, guest_exec  # noqa: E402
 
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
 IMAGE = CACHE / "blixard" / "debian"
 PACKAGES = (
     "cloud-init,linux-image-cloud-amd64,initramfs-tools,systemd-sysv,udev,openssh-server,sudo,qemu-guest-agent"
 )
-BOOT_SECONDS = 900  # emulated, on a machine that does other things too
+BOOT_SECONDS = 900  # the guest is emulated, and the machine may be busy
 ANSWER_SECONDS = 20
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f me"
 
-# A line each: host name, machine-id, the key that sshd offers at $0 and the one on the disk, addresses, random bytes.
-WHO = f"""hostname; cat /etc/machine-id
+# Prints one line each: the host name, machine-id, the key that sshd offers at $0, the key on disk, the addresses, and
+# random bytes.
+IDENTITY = f"""hostname; cat /etc/machine-id
 ssh-keyscan -T {BOOT_SECONDS} -t ed25519 $0 | cut -d' ' -f3; cut -d' ' -f2 /etc/ssh/ssh_host_ed25519_key.pub
 echo $(ip -4 -o addr show eth0 | awk -F'[ /]+' '{{print $4}}'); {RANDOM}"""
 HAS_LEASE = "until grep -qsx ADDRESS=$0 /run/systemd/netif/leases/*; do sleep 0.5; done"
 
-# Only what is asked for: no search for the sources of other clouds, and nothing else that takes a minute here.
+# Disable the search for other clouds' data sources, and other steps that take a minute under emulation.
 SETTINGS = "datasource_list: [NoCloud]\nssh_genkeytypes: [ed25519]\nlocale: false\n"
-TIMEOUT = "[Manager]\nDefaultDeviceTimeoutSec=1h\nDefaultTimeoutStartSec=1h\n"  # the console's device is late
+SYSTEMD_TIMEOUTS = "[Manager]\nDefaultDeviceTimeoutSec=1h\nDefaultTimeoutStartSec=1h\n"  # the console appears late
 DRIVERS = "virtio_pci\nvirtio_blk\next4\n"
 UNUSED = ("apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer", "e2scrub_all.timer",
           "e2scrub_reap.service", "fstrim.timer", "systemd-pstore.service")
 
 
 def make_root(root):
-    """Debian in that folder, ready for its first boot."""
+    """Installs Debian in the directory `root`, ready for its first boot."""
     customize = [
         f"printf '%s' '{DRIVERS}' > \"$1/etc/initramfs-tools/modules\"",
         "echo MODULES=list > \"$1/etc/initramfs-tools/conf.d/here\"",
         "chroot \"$1\" update-initramfs -u",
         f"chroot \"$1\" systemctl mask {' '.join(UNUSED)}",
         f"printf '%s' '{SETTINGS}' > \"$1/etc/cloud/cloud.cfg.d/90_here.cfg\"",
-        f"printf '%s' '{TIMEOUT}' > \"$1/etc/systemd/system.conf\"",
+        f"printf '%s' '{SYSTEMD_TIMEOUTS}' > \"$1/etc/systemd/system.conf\"",
     ]
-    # In a mount namespace of its own: whatever becomes of it, no /dev of this host stays mounted there.
+    # Use a private mount namespace, so that the host's /dev cannot stay mounted in the root after a failure.
     subprocess.run(
         ["unshare", "--mount", "mmdebstrap", "--variant=minbase", f"--include={PACKAGES}",
          *(f"--customize-hook={line}" for line in customize), "bookworm", root],
@@ -65,17 +66,17 @@ def make_root(root):
 
 
 def make_image():
-    """vmlinuz, initrd.img and root.img in IMAGE, unless they are there, made as they are now."""
-    recipe = hashlib.sha256(repr((PACKAGES, SETTINGS, TIMEOUT, DRIVERS, UNUSED)).encode()).hexdigest()
+    """Builds vmlinuz, initrd.img and root.img in IMAGE, unless they were already built from the same recipe."""
+    recipe = hashlib.sha256(repr((PACKAGES, SETTINGS, SYSTEMD_TIMEOUTS, DRIVERS, UNUSED)).encode()).hexdigest()
     IMAGE.mkdir(parents=True, exist_ok=True)
     with open(IMAGE / "lock", "w", encoding="utf-8") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        made = IMAGE / "recipe"
-        if made.exists() and made.read_text() == recipe:
+        stamp = IMAGE / "recipe"
+        if stamp.exists() and stamp.read_text() == recipe:
             return
         if shutil.which("mmdebstrap") is None or os.geteuid() != 0:
             raise unittest.SkipTest("the image takes mmdebstrap and root")
-        made.unlink(missing_ok=True)
+        stamp.unlink(missing_ok=True)
         root = IMAGE / "root"
         shutil.rmtree(root, ignore_errors=True)
         make_root(root)
@@ -85,19 +86,20 @@ def make_image():
             file.truncate(2 << 30)
         subprocess.run(["mke2fs", "-q", "-t", "ext4", "-d", root, IMAGE / "root.img"], check=True)
         shutil.rmtree(root)
-        made.write_text(recipe)
+        stamp.write_text(recipe)
 
 
 def setUpModule():
     lan.require("nft", "busybox")
-    make_image()  # which needs the outside
+    make_image()  # first, because it needs Internet access
     lan.enter()
 
 
-class Talk(Client):
-    def says(self, text, answer):
-        """Types it, again and again where nobody answers: `login` drops what comes before it is
-        ready. Returns what came since."""
+class GuestConsole(Client):
+    def type_until(self, text, answer):
+        """Types `text` until the output matches `answer`, and returns the new output. It repeats because `login`
+        discards input that arrives before it is ready.
+        """
         begin = len(self.seen)
 
         def answered():
@@ -116,14 +118,14 @@ class CloudInit(Case):
     def logs(self, cluster):
         return "\n".join(cluster.ok("vm", "logs", "web", "-n", "3000")["lines"])
 
-    def comes_up(self, cluster, times):
+    def wait_for_boot(self, cluster, times):
         eventually(
-            lambda: f"it comes up: {self.logs(cluster)[-3000:]}",
+            lambda: f"the guest has booted: {self.logs(cluster)[-3000:]}",
             lambda: self.logs(cluster).count("finished at") >= times,
             BOOT_SECONDS,
         )
 
-    def test_a_guest_sets_itself_up_once_and_lets_its_user_in(self):
+    def test_a_guest_is_configured_once_and_its_user_can_log_in(self):
         secret = subprocess.run(
             ["openssl", "passwd", "-6", "open sesame"], capture_output=True, text=True, check=True
         ).stdout.strip()
@@ -137,12 +139,12 @@ class CloudInit(Case):
             "--image", "debian", "--hostname", "www", "--user", "alice",
             "--ssh-key", str(key), "--password-hash", secret,
         )  # fmt: skip
-        self.comes_up(cluster, 1)
+        self.wait_for_boot(cluster, 1)
         self.assertIn("DataSourceNoCloud", self.logs(cluster))
-        guest = Talk(cluster[0], "web")
+        guest = GuestConsole(cluster[0], "web")
         self.addCleanup(guest.end)
-        self.logs_in(guest)
-        seen = guest.says(
+        self.log_in(guest)
+        seen = guest.type_until(
             "cat .ssh/authorized_keys /var/lib/cloud/data/instance-id; sudo id -u; echo en''d\n",
             rb"\nend\r",
         )
@@ -150,38 +152,38 @@ class CloudInit(Case):
         uuid = cluster.ok("vm", "show", "web")["uuid"]
         self.assertIn(uuid, seen)
         self.assertTrue(cluster.ok("snapshot", "create", "web", "before")["frozen"])
-        self.has_copies_of_their_own(cluster)
+        self.check_clones_have_own_identity(cluster)
         self.assertIsNone(cluster.ok("vm", "set", "web", "--vcpus", "2")["runs_as"])
-        guest.says("echo now $(nproc)\n", rb"\nnow 2\r|\rnow 2\r")
+        guest.type_until("echo now $(nproc)\n", rb"\nnow 2\r|\rnow 2\r")
         cluster.ok("vm", "restart", "web")
-        self.comes_up(cluster, 2)
-        self.logs_in(guest)
-        seen = guest.says("ls /var/lib/cloud/instances; echo on''ce\n", rb"\nonce\r")
+        self.wait_for_boot(cluster, 2)
+        self.log_in(guest)
+        seen = guest.type_until("ls /var/lib/cloud/instances; echo on''ce\n", rb"\nonce\r")
         self.assertEqual(re.findall(r"[0-9a-f]{8}-[0-9a-f-]{27}", seen), [uuid])
 
-    def has_copies_of_their_own(self, cluster):
-        says(cluster, "web", "systemctl start systemd-networkd")
+    def check_clones_have_own_identity(self, cluster):
+        guest_exec(cluster, "web", "systemctl start systemd-networkd")
         address = cluster.ok("vm", "show", "web")["nics"][0]["address"]
-        answers(address)
-        known = [says(cluster, "web", WHO, address).splitlines()]
+        wait_for_ping(address)
+        known = [guest_exec(cluster, "web", IDENTITY, address).splitlines()]
         cluster.ok("snapshot", "create", "web@warm", "--memory", timeout=BOOT_SECONDS)
         for name in ("one", "two"):
             cluster.ok("vm", "create", name, "--image", "web@warm", timeout=BOOT_SECONDS)
-            shown = has_begun(cluster, name)
+            shown = wait_until_started(cluster, name)
             self.assertEqual(shown["warm"]["state"], "warm", shown["warm"])
             address = shown["nics"][0]["address"]
-            answers(address)
-            says(cluster, name, HAS_LEASE, address)
-            known.append(says(cluster, name, WHO, address).splitlines())
+            wait_for_ping(address)
+            guest_exec(cluster, name, HAS_LEASE, address)
+            known.append(guest_exec(cluster, name, IDENTITY, address).splitlines())
             host, _, offered, key, addresses, _ = known[-1]
             self.assertEqual((host, offered, addresses), (name, key, address))
             cluster.ok("vm", "delete", name, "--force", timeout=BOOT_SECONDS)
-        for of_all in zip(*known, strict=True):
-            self.assertEqual(len(set(of_all)), 3, of_all)
+        for values in zip(*known, strict=True):
+            self.assertEqual(len(set(values)), 3, values)
 
-    def logs_in(self, guest):
-        guest.says("alice\n", rb"Password:")
-        guest.says("open sesame\n", rb"alice@www:~\$")
+    def log_in(self, guest):
+        guest.type_until("alice\n", rb"Password:")
+        guest.type_until("open sesame\n", rb"alice@www:~\$")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""People on a VM's console, from any node: what they see, what gets there, whom they hold up."""
+"""Tests VM consoles from any node: the output that clients see, the input that reaches the VM, and slow clients."""
 import os
 import pathlib
 import pty
@@ -15,13 +15,13 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BIN, TIMEOUT, SharedCluster, environment, eventually, main  # noqa: E402
 
 ECHO = """sh -c 'echo begin; while read -r line; do echo "got $line"; done'"""
-# Some 10,000 lines a second.
+# Prints about 10,000 lines per second.
 FLOOD = """sh -c 'i=0; while :; do j=0; while [ $j -lt 500 ]; do i=$((i+1)); j=$((j+1));
  echo "line $i"; done; sleep 0.05; done'"""
 
 
 class Client:
-    """`vm console` with pipes; all that it prints is collected, unless nobody reads it."""
+    """Runs `vm console` on pipes. Its output is collected in `seen`, unless `reads` is false."""
 
     def __init__(self, node, name, *flags, reads=True):
         self.process = subprocess.Popen(
@@ -44,7 +44,7 @@ class Client:
         self.process.stdin.write(text.encode())
         self.process.stdin.flush()
 
-    def shows(self, text):
+    def wait_for_output(self, text):
         eventually(lambda: f"{text!r} in {self.seen[-500:]!r}", lambda: text.encode() in self.seen)
 
     def end(self):
@@ -67,23 +67,23 @@ class Consoles(SharedCluster):
         self.addCleanup(client.end)
         return client
 
-    def test_all_see_what_was_printed_and_what_each_of_them_types(self):
+    def test_all_clients_see_earlier_output_and_each_others_input(self):
         self.vm("shared", ECHO)
         one, two = (self.attach(self.nodes.node(n), "shared") for n in (1, 2))
-        looks = self.attach(self.nodes.node(3), "shared", "--read-only")
-        for client in (one, two, looks):
-            client.shows("begin\n")
-        looks.type("never\n")
+        read_only = self.attach(self.nodes.node(3), "shared", "--read-only")
+        for client in (one, two, read_only):
+            client.wait_for_output("begin\n")
+        read_only.type("never\n")
         one.type("first\n")
-        two.shows("got first\n")
+        two.wait_for_output("got first\n")
         two.type("second\n")
-        for client in (one, two, looks):
-            client.shows("got second\n")
+        for client in (one, two, read_only):
+            client.wait_for_output("got second\n")
         later = self.attach(self.nodes.node(1), "shared")
-        later.shows("got second\n")
+        later.wait_for_output("got second\n")
         self.assertEqual(re.findall(b"got .*", later.seen), [b"got first", b"got second"])
 
-    def test_a_script_types_its_input_and_ends_when_the_vm_is_silent(self):
+    def test_a_script_sends_its_input_and_exits_when_the_vm_is_silent(self):
         self.vm("script", ECHO)
         done = subprocess.run(
             [BIN, "ctl", "--connect", self.nodes[0].address, "vm", "console", "script"],
@@ -94,18 +94,18 @@ class Consoles(SharedCluster):
             [int(n) for n in re.findall(rb"got (\d+) x{90}\n", done.stdout)], list(range(1000))
         )
 
-    def test_thousands_of_lines_a_second_are_whole_though_somebody_else_never_reads(self):
+    def test_fast_output_arrives_complete_although_another_client_never_reads(self):
         self.vm("flood", FLOOD)
         stuck = self.attach(self.nodes.node(1), "flood", reads=False)
         reads = self.attach(self.nodes.node(2), "flood")
-        eventually("it has seen many", lambda: reads.seen.count(b"\n") > 30_000)
+        eventually("the client has read 30,000 lines", lambda: reads.seen.count(b"\n") > 30_000)
         lines = [int(n) for n in re.findall(rb"^line (\d+)$", reads.seen[:400_000], re.M)]
         self.assertEqual(lines, list(range(lines[0], lines[0] + len(lines))))
         self.assertIsNone(stuck.process.poll())
 
-    def test_a_terminal_is_as_before_when_somebody_leaves_or_is_ended(self):
+    def test_terminal_settings_are_restored_on_detach_and_on_sigterm(self):
         self.vm("tty", ECHO)
-        for leaves in (True, False):
+        for detaches in (True, False):
             master, slave = pty.openpty()
             before = termios.tcgetattr(slave)
             client = subprocess.Popen(
@@ -117,11 +117,11 @@ class Consoles(SharedCluster):
             self.assertNotEqual(termios.tcgetattr(slave), before)
             os.write(master, b"typed\n")
             self.read_until(master, b"got typed")
-            if leaves:
+            if detaches:
                 os.write(master, b"\x1d")
             else:
                 client.terminate()
-            self.assertEqual(client.wait(TIMEOUT), 0 if leaves else -signal.SIGTERM)
+            self.assertEqual(client.wait(TIMEOUT), 0 if detaches else -signal.SIGTERM)
             self.assertEqual(termios.tcgetattr(slave), before)
             os.close(master)
             os.close(slave)
@@ -133,7 +133,7 @@ class Consoles(SharedCluster):
             seen += os.read(terminal, 4096)
         return seen
 
-    def test_it_says_why_there_is_no_console(self):
+    def test_the_console_of_an_unknown_vm_is_not_found(self):
         code, answer = self.nodes.ctl("vm", "console", "nobody")
         self.assertEqual((code, answer["error"]["code"]), (3, "not_found"))
 

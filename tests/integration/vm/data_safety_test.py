@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Copies are compared beside a guest that writes, and a deleted VM comes back with its data."""
+"""Tests that replicas can be verified while the guest writes, and that a deleted VM can be restored with its data."""
 import os
 import pathlib
 import shutil
@@ -12,9 +12,9 @@ import writing_guest  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 from power import Power  # noqa: E402
 
-SECONDS = 180  # emulated, on a machine that does other things too
+SECONDS = 180  # the guest is emulated, and the machine may be busy
 CONFLICT = 6
-ROTTEN_AT = 60 << 20  # behind all that the guest writes
+CORRUPT_AT = 60 << 20  # beyond everything that the guest writes
 
 
 def secrets_in(node):
@@ -22,10 +22,10 @@ def secrets_in(node):
     try:
         return [p.name for p in files if b"hunter2" in p.read_bytes()]
     except FileNotFoundError:
-        return ["one that is just going"]
+        return ["a file that is being deleted"]
 
 
-class Keep(Case):
+class DataSafety(Case):
     def delete(self, cluster, *words):
         cluster.ok("vm", "delete", "db", "--force", *words)
         cluster.ok("wait", "vm", "db", "--for", "deleted", "--timeout", str(SECONDS), timeout=SECONDS)
@@ -33,7 +33,7 @@ class Keep(Case):
     def ready(self, cluster):
         return [vm["ready"] for vm in cluster.ok("trash", "list")["vms"]]
 
-    def test_a_process_comes_back_with_its_files_or_not_at_all(self):
+    def test_a_process_vm_is_undeleted_only_if_its_files_exist(self):
         cluster = self.cluster(1)
         node = cluster[0]
         command = "sh -c 'echo once >>data; cat data; exec sleep 600'"
@@ -42,32 +42,32 @@ class Keep(Case):
         def starts():
             return [p.read_text().count("once") for p in node.data.glob("vms/**/data")]
 
-        eventually("it writes", lambda: starts() == [1])
+        eventually("the VM has written its file", lambda: starts() == [1])
         self.assertNotEqual(secrets_in(node), [])
         self.delete(cluster)
-        eventually(lambda: f"its secret goes: {secrets_in(node)}", lambda: not secrets_in(node))
+        eventually(lambda: f"the VM's secret is erased: {secrets_in(node)}", lambda: not secrets_in(node))
         self.assertEqual(cluster.ok("disk", "list")["disks"], [])
 
         (directory,) = node.data.glob("vms/*")
         directory.rename(self.directory / "away")
-        eventually("its node misses the files", lambda: self.ready(cluster) == [[]])
+        eventually("the node reports the files as missing", lambda: self.ready(cluster) == [[]])
         code, refused = cluster.ctl("vm", "undelete", "db")
         self.assertEqual(code, CONFLICT)
         self.assertIn("is not on node 1 any more", refused["error"]["message"])
         (self.directory / "away").rename(directory)
-        eventually("it finds them again", lambda: self.ready(cluster) == [[1]])
+        eventually("the node finds the files again", lambda: self.ready(cluster) == [[1]])
 
-        back = cluster.ok("vm", "undelete", "db")
-        self.assertEqual((back["phase"], back["env"]), ("stopped", {}))
+        restored = cluster.ok("vm", "undelete", "db")
+        self.assertEqual((restored["phase"], restored["env"]), ("stopped", {}))
         cluster.ok("vm", "start", "db")
-        eventually("it finds what it wrote", lambda: starts() == [2])
+        eventually("the VM finds its data", lambda: starts() == [2])
 
         cluster.ok("cluster", "set", "--keep-deleted", "1s")
         self.delete(cluster)
-        eventually("its time is over", lambda: not list(node.data.glob("vms/*")))
+        eventually("the trash entry has expired", lambda: not list(node.data.glob("vms/*")))
         self.assertEqual(cluster.ctl("vm", "undelete", "db")[1]["error"]["code"], "not_found")
 
-    def test_the_oldest_makes_room_on_a_file_system_that_is_nearly_full(self):
+    def test_the_oldest_vm_in_the_trash_is_purged_when_the_file_system_is_nearly_full(self):
         if not Power(self, 1).is_real:
             self.skipTest("the node has no file system of its own")
         cluster = self.cluster(1, "--disk", "900M")
@@ -76,13 +76,14 @@ class Keep(Case):
         for _ in range(2):
             command = "sh -c 'fallocate -l 60M data; touch done; exec sleep 600'"
             ids.append(cluster.ok("vm", "create", "db", "--disk", "100M", "--command", command)["id"])
-            eventually("it has written", lambda: list(data.glob(f"vms/{ids[-1]}/**/done")))
+            eventually("the VM has written its file", lambda: list(data.glob(f"vms/{ids[-1]}/**/done")))
             self.delete(cluster)
         free = os.statvfs(data)
-        with open(data / "ballast", "wb") as ballast:  # a tenth is 100 MiB
+        with open(data / "ballast", "wb") as ballast:  # leave less than a tenth (100 MiB) free
             os.posix_fallocate(ballast.fileno(), 0, free.f_bavail * free.f_frsize - (70 << 20))
-        eventually("the oldest goes", lambda: not (data / "vms" / str(ids[0])).exists())
-        eventually("its node has said so", lambda: cluster.ok("event", "list", "--kind", "trash.expired")["events"])
+        eventually("the oldest VM is purged", lambda: not (data / "vms" / str(ids[0])).exists())
+        eventually("the purge is recorded as an event",
+                   lambda: cluster.ok("event", "list", "--kind", "trash.expired")["events"])
         self.assertEqual(cluster.ok("vm", "undelete", "db")["id"], ids[1])
 
     def count(self, cluster, word):
@@ -93,11 +94,11 @@ class Keep(Case):
     def verify(self, cluster, *words):
         code, answer = cluster.ctl("disk", "verify", "db", "--timeout", str(SECONDS), *words, timeout=SECONDS)
         self.assertIn("result", answer, answer)
-        (copy,) = answer["result"]["verified"]["copies"]
-        return code, copy["differing_blocks"], copy["repaired"]
+        (replica,) = answer["result"]["verified"]["copies"]
+        return code, replica["differing_blocks"], replica["repaired"]
 
     @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "qemu-system-x86_64 is not installed")
-    def test_rot_is_found_and_repaired_and_the_guest_comes_back_from_the_trash(self):
+    def test_corruption_is_found_and_repaired_and_the_guest_is_restored_from_the_trash(self):
         cluster = self.cluster(2, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         image = self.directory / "disk.raw"
         image.write_bytes(recording_disk.image())
@@ -107,37 +108,37 @@ class Keep(Case):
         def in_sync():
             return [c["state"] for c in cluster.ok("disk", "show", "db")["copies"]] == ["sync"] * 2
 
-        eventually("it writes to both copies", lambda: self.count(cluster, "done") > 0 and in_sync(), SECONDS)
+        eventually("the guest writes to both replicas", lambda: self.count(cluster, "done") > 0 and in_sync(), SECONDS)
         self.assertEqual(self.verify(cluster), (0, 0, False))
 
         vm = cluster.ok("vm", "show", "db")
         files = {n.number: n.data / "disks" / vm["disks"][0]["id"] / "data" for n in cluster}
         with open(files[3 - vm["node"]], "r+b") as other:
-            other.seek(ROTTEN_AT)
+            other.seek(CORRUPT_AT)
             other.write(b"!")
 
-        def rotten():
-            return files[3 - vm["node"]].read_bytes()[ROTTEN_AT] != 0
+        def is_corrupt():
+            return files[3 - vm["node"]].read_bytes()[CORRUPT_AT] != 0
 
         def metric():
             return cluster.node(vm["node"]).ok("metrics", "blixard_vm_copies_differing")["lines"][-1]
 
         self.assertEqual(self.verify(cluster), (CONFLICT, 1, False))
-        self.assertTrue(rotten() and in_sync(), "a comparison changes nothing")
+        self.assertTrue(is_corrupt() and in_sync(), "verifying must change nothing")
         self.assertIn("in 1 block of 64 KiB", cluster.ok("vm", "show", "db")["events"][-1]["text"])
         hint = cluster.ctl("disk", "verify", "db", timeout=SECONDS)[1]["error"]["hint"]
         self.assertRegex(hint, r"keeps the copy where the VM runs.*`vm move db --to \S+ --cold` first")
         eventually(metric, lambda: metric() == "blixard_vm_copies_differing 1")
         self.assertEqual(self.verify(cluster, "--repair"), (0, 1, True))
-        eventually("it is repaired", lambda: not rotten() and in_sync(), SECONDS)
+        eventually("the replica is repaired", lambda: not is_corrupt() and in_sync(), SECONDS)
 
         done = self.count(cluster, "done")
         self.delete(cluster)
         cluster.ok("vm", "undelete", "db")
         cluster.ok("vm", "start", "db")
-        eventually("it finds its records", lambda: self.count(cluster, "found") >= done, SECONDS)
+        eventually("the guest finds its records", lambda: self.count(cluster, "found") >= done, SECONDS)
         self.delete(cluster, "--now")
-        eventually("its files go", lambda: not any(f.exists() for f in files.values()))
+        eventually("the files are deleted", lambda: not any(f.exists() for f in files.values()))
         self.assertEqual(self.ready(cluster), [])
 
 

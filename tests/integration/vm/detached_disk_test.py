@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Copies of a disk that no VM has: they come to where a VM waits for it, and to others when a node stays
-away."""
+"""Tests the replicas of a detached disk. They are copied to the node where a VM waits for the disk, and are recreated
+elsewhere when a node stays down.
+"""
 import pathlib
 import shutil
 import sys
@@ -10,7 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import writing_guest  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 
-BOOT_SECONDS = 240  # emulated, on a machine that does other things too
+BOOT_SECONDS = 240  # the guest is emulated, and the machine may be busy
 
 
 def setUpModule():
@@ -18,20 +19,20 @@ def setUpModule():
         raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
-class LooseDisk(Case):
+class DetachedDisk(Case):
     def last(self, node, vm, word):
         code, answer = node.ctl("vm", "logs", vm, "-n", "100000")
         return writing_guest.last("\n".join(answer["result"]["lines"]), word) if code == 0 else 0
 
-    def writes(self, node, vm, beyond):
+    def wait_for_writes(self, node, vm, beyond):
         return eventually(
             lambda: f"{vm} writes beyond {beyond}: {node.ok('vm', 'show', vm)}",
             lambda: (done := self.last(node, vm, "done")) > beyond and done,
             BOOT_SECONDS,
         )
 
-    def is_on(self, node, *places):
-        """Waits until good copies are on these nodes, and nothing elsewhere."""
+    def wait_for_replicas_on(self, node, *places):
+        """Waits until exactly these nodes have a replica, and all replicas are in sync."""
         wanted = [(place, "sync") for place in places]
         eventually(
             lambda: f"data is on {places}: {node.ok('disk', 'show', 'data')}",
@@ -42,65 +43,65 @@ class LooseDisk(Case):
             BOOT_SECONDS,
         )
 
-    def other_place(self, node, without=0):
-        """Waits until node 1 and one other have good copies, and nobody else one: the other."""
+    def other_replica_node(self, node, without=0):
+        """Waits until only node 1 and one other node have replicas, both in sync. Returns the other node's id."""
 
-        def look():
-            copies = node.ok("disk", "show", "data")["copies"]
-            places = {c["node"] for c in copies if c["state"] == "sync"}
-            two = len(copies) == 2 and len(places) == 2 and 1 in places
+        def check():
+            replicas = node.ok("disk", "show", "data")["copies"]
+            places = {c["node"] for c in replicas if c["state"] == "sync"}
+            two = len(replicas) == 2 and len(places) == 2 and 1 in places
             return two and without not in places and (places - {1}).pop()
 
         return eventually(
-            lambda: f"two have copies: {node.ok('disk', 'show', 'data')}", look, BOOT_SECONDS
+            lambda: f"two nodes have replicas: {node.ok('disk', 'show', 'data')}", check, BOOT_SECONDS
         )
 
-    def lacks(self, cluster, place, upto):
+    def missing_records(self, cluster, place, upto):
         disk = cluster.node(1).ok("disk", "show", "data")["id"]
         return writing_guest.records(cluster.node(place).data / "disks" / disk / "data", upto)
 
-    def test_it_goes_to_a_vm_elsewhere_and_outlives_a_node(self):
+    def test_the_disk_follows_a_vm_to_another_node_and_survives_the_loss_of_a_node(self):
         cluster = self.cluster(
-            3, "--backend", "qemu", "--disk", "10G", "--memory", "4G", "--copies-after", "5s"
+            3, "--backend", "qemu", "--disk", "10G", "--memory", "4G", "--replicas-after", "5s"
         )
         first = cluster.node(1)
         cluster.wait_voters()
         guest = writing_guest.flags(self.directory, {"writer": writing_guest.PLUGGED.encode()})
-        cluster.ok("disk", "create", "data", "--size", "64M", "--copies", "1")
+        cluster.ok("disk", "create", "data", "--size", "64M", "--replicas", "1")
         cluster.ok("vm", "create", "old", "--node", "3", "--stopped", *guest)
         cluster.ok("disk", "attach", "data", "old")
         cluster.ok("vm", "start", "old")
-        done = self.writes(first, "old", 5)
+        done = self.wait_for_writes(first, "old", 5)
         cluster.ok("vm", "stop", "old", "--force")
         cluster.ok("wait", "vm", "old", "--for", "stopped")
         done = max(done, self.last(first, "old", "done"))
         cluster.ok("vm", "delete", "old", "--keep-disk")
-        self.is_on(first, 3)
+        self.wait_for_replicas_on(first, 3)
 
-        # To one that runs, and has its disks on other nodes.
+        # Attach the disk to a running VM whose own replicas are on other nodes.
         cluster.ok("node", "cordon", "3")
         cluster.ok("vm", "create", "db", "--node", "1", "--disk", "64M", *guest)
         cluster.ok("disk", "attach", "data", "db")
-        now = self.writes(first, "db", done)
-        self.assertGreaterEqual(self.last(first, "db", "found"), done, "acknowledged records are gone")
-        self.other_place(first)
+        now = self.wait_for_writes(first, "db", done)
+        self.assertGreaterEqual(self.last(first, "db", "found"), done, "acknowledged records are lost")
+        self.other_replica_node(first)
 
         cluster.ok("node", "uncordon", "3")
         cluster.ok("disk", "detach", "data")
-        eventually("no VM has it", lambda: first.ok("disk", "show", "data")["vm"] == "")
+        eventually("the disk is detached", lambda: first.ok("disk", "show", "data")["vm"] == "")
         now = max(now, self.last(first, "db", "done"))
-        second = cluster.node(self.other_place(first))
+        second = cluster.node(self.other_replica_node(first))
         second.end()
-        third = self.other_place(first, without=second.number)
-        self.assertEqual([self.lacks(cluster, place, now) for place in (1, third)], [[], []])
+        third = self.other_replica_node(first, without=second.number)
+        self.assertEqual([self.missing_records(cluster, place, now) for place in (1, third)], [[], []])
         second.start()
         disk = first.ok("disk", "show", "data")["id"]
         eventually(
-            "who was replaced gives its copy up",
+            "the replaced node deletes its replica",
             lambda: not (second.data / "disks" / disk / "data").exists(),
         )
 
-        # An older file is put back: its node notices when it starts, and gets a good one.
+        # Replace the replica's file. Its node detects that at startup and resynchronises it.
         holder = cluster.node(third)
         file = holder.data / "disks" / disk / "data"
         holder.end()
@@ -108,8 +109,8 @@ class LooseDisk(Case):
         file.write_bytes(bytes(64 << 20))
         holder.start()
         eventually(
-            lambda: f"node {third} has everything again: {first.ok('disk', 'show', 'data')}",
-            lambda: file.exists() and self.lacks(cluster, third, now) == [],
+            lambda: f"the replica on node {third} is in sync again: {first.ok('disk', 'show', 'data')}",
+            lambda: file.exists() and self.missing_records(cluster, third, now) == [],
             BOOT_SECONDS,
         )
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""CDs, the watchdog and limits of disks, as guests of a few hundred bytes see them."""
+"""Tests CDs, the watchdog and disk I/O limits, using guests of a few hundred bytes."""
 import pathlib
 import shutil
 import sys
@@ -25,10 +25,10 @@ class Devices(Case):
         (self.directory / name).write_bytes(data)
         return self.nodes.ctl("image", "add", name, str(self.directory / name))[1]
 
-    def refused(self, why, *words):
+    def refused(self, message, *words):
         code, answer = self.nodes.ctl(*words)
         self.assertNotEqual(code, 0, answer)
-        self.assertIn(why, str(answer))
+        self.assertIn(message, str(answer))
 
     def vm(self, verb="show", *more):
         return self.nodes.ok("vm", verb, "pc", *more)
@@ -37,14 +37,14 @@ class Devices(Case):
         code, answer = self.nodes.ctl("vm", "logs", "pc", "-n", "100000")
         return answer["result"]["lines"] if code == 0 else []
 
-    def says(self, line):
-        """Waits until the guest has said so last."""
+    def wait_for_line(self, line):
+        """Waits until `line` is the last line on the guest's console."""
         eventually(
-            lambda: f"the guest says {line}: {self.console()[-5:]} {self.vm()}",
+            lambda: f"the guest prints {line}: {self.console()[-5:]} {self.vm()}",
             lambda: self.console()[-1:] == [line],
         )
 
-    def test_a_system_is_installed_from_a_cd_that_changes_moves_and_is_ejected(self):
+    def test_a_vm_installs_from_a_cd_migrates_and_has_the_cd_changed_and_ejected(self):
         self.nodes = self.cluster(3, *NODE)
         code = small_cd.boot_image(self.directory)
         setup = small_cd.image("setup", code)
@@ -58,47 +58,48 @@ class Devices(Case):
         def holders():
             return self.nodes.ok("image", "show", "setup")["files"][0]["nodes"]
 
-        eventually("two nodes have it", lambda: len(holders()) == 2)
+        eventually("two nodes have the image", lambda: len(holders()) == 2)
         lacking = ({1, 2, 3} - set(holders())).pop()
         home = str(holders()[0])
         self.vm("create", "--cdrom", "setup", "--disk", "1M", "--node", home, *SMALL)
-        self.says("setup")
+        self.wait_for_line("setup")
         self.refused("is in a drive of VM 'pc'", "image", "delete", "setup")
 
         self.vm("set", "--node", "any", "--boot", "cdrom")
         self.vm("restart")
         eventually("the CD boots before the system", lambda: self.console().count("cd booted") == 2)
-        self.vm("move", "--to", str(lacking), "--live")
-        eventually(lambda: f"it has moved: {self.vm()}", lambda: self.vm()["node"] == lacking)
-        self.says("setup")
-        self.assertEqual(self.console().count("cd booted"), 2, "it goes on, with a CD that was fetched")
+        self.vm("migrate", "--to", str(lacking), "--live")
+        eventually(lambda: f"the VM has migrated: {self.vm()}", lambda: self.vm()["node"] == lacking)
+        self.wait_for_line("setup")
+        self.assertEqual(self.console().count("cd booted"), 2, "the guest must continue with the fetched CD")
         pid = self.vm("set", "--cdrom", "rescue")["pid"]
-        self.says("rescue")
+        self.wait_for_line("rescue")
         self.assertEqual(self.vm()["pid"], pid)
         self.nodes.ok("image", "delete", "setup")
 
         self.vm("suspend")
-        eventually("it is suspended", lambda: self.vm()["phase"] == "suspended")
+        eventually("the VM is suspended", lambda: self.vm()["phase"] == "suspended")
         self.refused("keeps its CDs", "vm", "set", "pc", "--eject")
         self.vm("resume")
-        eventually("it runs", lambda: self.vm()["phase"] == "running")
+        eventually("the VM is running", lambda: self.vm()["phase"] == "running")
         self.nodes.ok("snapshot", "create", "pc@installed")
         self.assertEqual(self.console().count("cd booted"), 3)
         self.vm("set", "--eject")
-        self.says("disk booted")
+        self.wait_for_line("disk booted")
 
         more = ("--cdrom", "rescue", "--boot", "disk", "--watchdog", "--return-memory")
-        waits = self.vm("set", *more)["next_start"]
-        self.assertEqual(waits, {"boot": "disk", "watchdog": True, "return_memory": True})
+        pending = self.vm("set", *more)["next_start"]
+        self.assertEqual(pending, {"boot": "disk", "watchdog": True, "return_memory": True})
         self.vm("restart")
         eventually(
             lambda: f"its watchdog fires: {self.vm()}",
             lambda: any("watchdog has reset" in e["text"] for e in self.vm()["events"]),
         )
-        eventually("its system boots again", lambda: self.console().count("disk booted") > 2)
+        eventually("the installed system boots again", lambda: self.console().count("disk booted") > 2)
 
-    def counts_a_second(self):
-        """Each takes a read and a write. A busy machine makes it less, and never more."""
+    def counts_per_second(self):
+        """Returns the guest's counts per second. Each count is one read and one write; a busy machine only lowers it.
+        """
         began = time.monotonic()
         first = max(counting_disk.printed_numbers(self.console()), default=0)
         last = eventually(
@@ -107,7 +108,7 @@ class Devices(Case):
         )
         return (last - first - 1) / (time.monotonic() - began)
 
-    def test_limits_change_while_it_runs_and_a_restored_vm_does_without_its_cd_and_its_device(self):
+    def test_limits_change_at_runtime_and_a_restore_drops_an_unavailable_cd_and_device(self):
         self.nodes = self.cluster(1, *NODE, "--device", "dongle=usb:ffff:fffe")
         self.add("counter", counting_disk.image())
         self.vm("create", "--image", "counter", "--device", "dongle", *SMALL)
@@ -115,15 +116,15 @@ class Devices(Case):
             "another VM has its device", "vm", "create", "other", "--image", "counter",
             "--device", "dongle",
         )  # fmt: skip
-        eventually("it is fast", lambda: self.counts_a_second() > 4)
+        eventually("the disk is not throttled", lambda: self.counts_per_second() > 4)
         self.vm("set", "--iops", "4")
-        eventually("it is slow", lambda: self.counts_a_second() < 2.5)
+        eventually("the disk is throttled", lambda: self.counts_per_second() < 2.5)
         self.nodes.ok("disk", "set", "pc", "--iops", "1000")
-        eventually("its disk has a limit of its own", lambda: self.counts_a_second() > 4)
+        eventually("the disk's own limit overrides the VM's", lambda: self.counts_per_second() > 4)
         self.nodes.ok("disk", "set", "pc", "--iops", "0")
-        eventually("it is slow again", lambda: self.counts_a_second() < 2.5)
+        eventually("the disk is throttled again", lambda: self.counts_per_second() < 2.5)
         self.vm("set", "--iops", "0")
-        eventually("it is fast again", lambda: self.counts_a_second() > 4)
+        eventually("the disk is no longer throttled", lambda: self.counts_per_second() > 4)
         self.assertEqual(self.vm()["devices"]["reason"], "")
         self.refused("cannot be saved", "vm", "suspend", "pc")
 
@@ -134,10 +135,10 @@ class Devices(Case):
         self.nodes.ok("backup", "create", "pc", str(self.directory / "pc.qcow2"))
         self.vm("set", "--eject")
         self.nodes.ok("image", "delete", "tools")
-        code, _, said = run("ctl", "--connect", self.nodes[0].address, "backup", "restore", self.directory / "pc.qcow2",
-                            "twin")
-        self.assertEqual(code, 0, said)
-        self.assertIn("without its CD tools: there is no such image; without its device dongle: not free", said)
+        code, _, err = run("ctl", "--connect", self.nodes[0].address, "backup", "restore", self.directory / "pc.qcow2",
+                           "twin")
+        self.assertEqual(code, 0, err)
+        self.assertIn("without its CD tools: there is no such image; without its device dongle: not free", err)
         self.nodes.ok("wait", "vm", "twin")
 
 

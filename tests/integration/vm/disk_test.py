@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A host goes down and comes back: what its VMs have written is there, and goes only with them."""
+"""Tests that a VM's data survives a restart of its host, and is deleted only together with the VM."""
 import pathlib
 import shutil
 import sys
@@ -14,15 +14,15 @@ class Disks(Case):
     def show(self, cluster, name):
         return cluster.ok("vm", "show", name)
 
-    def becomes(self, cluster, name, **wanted):
-        def look():
+    def wait_for_vm(self, cluster, name, **wanted):
+        def check():
             vm = self.show(cluster, name)
             return vm if all(vm[k] == v for k, v in wanted.items()) else None
 
-        return eventually(lambda: f"{name} becomes {wanted}: {self.show(cluster, name)}", look)
+        return eventually(lambda: f"{name} becomes {wanted}: {self.show(cluster, name)}", check)
 
     def written(self, node, name):
-        """How often a VM of that name has begun to write there."""
+        """Returns how many starts of the VM `name` are recorded in the data files on `node`."""
         texts = [p.read_text() for p in node.data.glob("**/data") if p.is_file()]
         return sum(t.split().count(name) for t in texts if "\0" not in t)
 
@@ -40,7 +40,7 @@ class Disks(Case):
 
         down = "its disk is on node 3, which is down"
         for name in ("db", "deleted", "given-up"):
-            self.becomes(cluster, name, phase="pending", reason=down)
+            self.wait_for_vm(cluster, name, phase="pending", reason=down)
         code, refused = cluster.ctl("vm", "start", "db")
         self.assertEqual((code, refused["error"]["code"]), (8, "unplaceable"))
         self.assertIn("bring node 3 back", refused["error"]["hint"])
@@ -50,24 +50,25 @@ class Disks(Case):
 
         host.start()
         for name in ("db", "given-up"):
-            self.becomes(cluster, name, phase="running", node=3)
+            self.wait_for_vm(cluster, name, phase="running", node=3)
             eventually(
                 lambda n=name: f"{n} finds what it wrote: {self.written(host, n)}",
                 lambda n=name: self.written(host, n) == 2,
             )
-        eventually("the deleted one's files go", lambda: self.written(host, "deleted") == 0)
+        eventually("the deleted VM's files are removed", lambda: self.written(host, "deleted") == 0)
 
     @full
-    def test_a_data_directory_that_was_not_mounted_tells_how_its_disks_are_used_again(self):
+    def test_a_node_that_once_started_without_its_data_directory_explains_how_to_reuse_its_disks(self):
         cluster = self.cluster(3, "--vcpus", "8")
         host, others = cluster.node(3), [n.address for n in cluster][:2]
         words = ("--node", "3", "--memory", "32M", "--disk", "1M", "--command", WRITER)
         cluster.ok("vm", "create", "db", *words)
-        eventually("it writes", lambda: self.written(host, "db") == 1)
+        eventually("the VM has written its file", lambda: self.written(host, "db") == 1)
         host.end()
         unmounted = host.data.rename(self.directory / "unmounted")
         host.start("--join", ",".join(others))
-        eventually("it is another one", lambda: "this node has a lease" in host.log()[-500:])
+        eventually("the node has rejoined with an empty directory",
+                   lambda: "this node has a lease" in host.log()[-500:])
         host.end()
         shutil.rmtree(host.data)
         unmounted.rename(host.data)
@@ -80,8 +81,8 @@ class Disks(Case):
             if path.name not in ("disks", "vms"):
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
         host.start("--join", ",".join(others))
-        self.becomes(cluster, "db", phase="running", node=3)
-        eventually("it finds what it wrote", lambda: self.written(host, "db") == 2)
+        self.wait_for_vm(cluster, "db", phase="running", node=3)
+        eventually("the VM finds its data", lambda: self.written(host, "db") == 2)
 
 
 if __name__ == "__main__":

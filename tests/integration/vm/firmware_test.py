@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""VMs with UEFI: their variables go wherever their disks go, and what does not boot says why.
+"""Tests UEFI VMs: firmware variables follow the VM's disks, and a VM that cannot boot reports why.
 
-An emulated OVMF computes for 4 s before it starts anything, and longer with a TPM: each boot here has several jobs.
+Emulated OVMF takes 4 s to start a loader, and longer with a TPM, so each boot here checks several things.
 """
 import pathlib
 import shutil
@@ -12,7 +12,7 @@ import efi_guest  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 
 NODE = ("--backend", "qemu", "--disk", "10G", "--memory", "4G")
-BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 FIRMWARE_DISK_BYTES = 4 << 20
 
 
@@ -23,26 +23,27 @@ def setUpModule():
 class Firmware(Case):
     def begin(self, nodes):
         self.nodes = self.cluster(nodes, *NODE)
-        eventually("the cluster knows UEFI", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        eventually("the feature level is at least 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         disk = efi_guest.disk(self.directory / "disk.raw", efi_guest.loader(self.directory))
         return self.nodes[0].ok("image", "add", "system", str(disk))
 
     def vm(self, name):
         return self.nodes.ok("vm", "show", name)
 
-    def said(self, name):
+    def printed(self, name):
         code, answer = self.nodes.ctl("vm", "logs", name, "-n", "100000")
         return efi_guest.printed_numbers(answer["result"]["lines"]) if code == 0 else []
 
-    def counts(self, name, beyond=0):
+    def wait_for_count(self, name, beyond=0):
         return eventually(lambda: f"{name} counts: {self.vm(name)}",
-                          lambda: max(said := self.said(name), default=0) > beyond and said, BOOT_SECONDS)
+                          lambda: max(numbers := self.printed(name), default=0) > beyond and numbers, BOOT_SECONDS)
 
-    def says(self, name, reason):
-        eventually(lambda: f"{name} says why: {self.vm(name)}", lambda: reason in self.vm(name)["reason"], BOOT_SECONDS)
+    def wait_for_reason(self, name, reason):
+        eventually(lambda: f"{name} has the expected reason: {self.vm(name)}",
+                   lambda: reason in self.vm(name)["reason"], BOOT_SECONDS)
 
-    def is_copied(self, name):
-        eventually(lambda: f"its disks have copies: {self.vm(name)}",
+    def wait_until_in_sync(self, name):
+        eventually(lambda: f"both replicas are in sync: {self.vm(name)}",
                    lambda: [c["state"] for c in self.vm(name)["disks"][0]["copies"]] == ["sync", "sync"])
 
     def stop(self, name):
@@ -58,52 +59,52 @@ class Firmware(Case):
         return [file for node in self.nodes for file in node.data.glob("disks/*/data")
                 if file.stat().st_size == FIRMWARE_DISK_BYTES]
 
-    def test_variables_follow_the_vm_and_secure_boot_says_what_it_refuses(self):
+    def test_variables_follow_the_vm_and_secure_boot_reports_a_rejected_loader(self):
         self.assertEqual(self.begin(2)["firmware"], "uefi")
         self.assertEqual(self.refused("vm", "create", "web", "--image", "system", "--firmware", "bios")["message"],
                          "image 'system' starts only with UEFI")
         tpm = "--tpm" if shutil.which("swtpm") else "--no-tpm"
         on_sata = ("--os", "windows", tpm, "--vcpus", "1", "--memory", "128M")
         self.assertEqual(self.nodes.ok("vm", "create", "web", "--image", "system", *on_sata)["firmware"], "uefi")
-        self.assertEqual(self.counts("web")[0], 1)
-        self.is_copied("web")
+        self.assertEqual(self.wait_for_count("web")[0], 1)
+        self.wait_until_in_sync("web")
         self.assertEqual([d["name"] for d in self.nodes.ok("disk", "list")["disks"]], ["web"])
         self.assertIn("only while it is stopped", self.refused("vm", "set", "web", "--firmware", "secure")["message"])
 
-        self.nodes.ok("vm", "move", "web", "--to", str(3 - self.vm("web")["node"]), "--live")
-        moved = eventually("the move ends", lambda: (vm := self.vm("web"))["move"] is None and vm["last_move"])
-        self.assertEqual(moved["outcome"], "arrived")
-        self.counts("web", max(self.said("web"), default=0))
-        self.is_copied("web")
+        self.nodes.ok("vm", "migrate", "web", "--to", str(3 - self.vm("web")["node"]), "--live")
+        migration = eventually("the migration ends", lambda: (vm := self.vm("web"))["move"] is None and vm["last_move"])
+        self.assertEqual(migration["outcome"], "arrived")
+        self.wait_for_count("web", max(self.printed("web"), default=0))
+        self.wait_until_in_sync("web")
 
-        before = self.said("web")[-1]
+        before = self.printed("web")[-1]
         self.nodes.ok("snapshot", "create", "web", "good")
         self.nodes.ok("backup", "create", "web", str(self.directory / "web.qcow2"))
         self.stop("web")
 
         self.nodes.ok("vm", "set", "web", "--firmware", "secure", "--no-tpm", "--hardware", "virtio")
         self.nodes.ok("vm", "start", "web")
-        self.says("web", "secure boot refuses its loader")
-        self.is_copied("web")
+        self.wait_for_reason("web", "secure boot refuses its loader")
+        self.wait_until_in_sync("web")
         self.stop("web")
         here, there = (file.read_bytes() for file in self.firmware_disks())
-        self.assertTrue(here == there, "what the node wrote before the start is on the other copy")
+        self.assertTrue(here == there, "the node's writes before the start must be replicated")
         self.assertIn(b"Windows UEFI CA 2023", here)
         self.nodes.ok("vm", "delete", "web", "--keep-disk", "--yes")
-        eventually("its variables go with it", lambda: not self.firmware_disks())
+        eventually("the firmware disks are deleted with the VM", lambda: not self.firmware_disks())
 
-        self.nodes.ok("vm", "create", "clone", "--image", "good", "--copies", "1")
+        self.nodes.ok("vm", "create", "clone", "--image", "good", "--replicas", "1")
         self.nodes.ok("wait", "vm", "clone")
         self.stop("clone")
         [variables] = self.firmware_disks()
         self.assertGreaterEqual(efi_guest.stored(variables.read_bytes()), before)
 
         self.nodes.ok("backup", "restore", str(self.directory / "web.qcow2"), "again")
-        self.assertGreater(self.counts("again")[0], before)
+        self.assertGreater(self.wait_for_count("again")[0], before)
         if tpm == "--tpm":
-            eventually("its TPM is kept", lambda: self.vm("again")["tpm"] == "kept")
+            eventually("the TPM state is stored", lambda: self.vm("again")["tpm"] == "kept")
 
-    def test_a_host_without_ovmf_gets_no_such_vm_and_no_copy_of_one(self):
+    def test_a_node_without_ovmf_gets_neither_a_uefi_vm_nor_its_replica(self):
         self.begin(1)
         self.nodes.env = {"BLIXARD_OVMF_DIR": str(self.directory)}
         self.nodes.add()

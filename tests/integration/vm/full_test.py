@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Nodes without room for a guest's writes, or for a copy of its disk: the guest hears of no error, and
-`vm show` says what is the matter."""
+"""Tests nodes that have no space for a guest's writes or for a replica of its disk. The guest sees no I/O error, and
+`vm show` reports the problem.
+"""
 import os
 import pathlib
 import shutil
@@ -29,7 +30,7 @@ class Full(Case):
         self.nodes.ok("image", "add", "records", str(disk))
         vm = self.nodes.ok("vm", "create", "db", *SMALL)
         self.records = recording_disk.Records(self.nodes, {"db": vm["id"]})
-        self.writes_more()
+        self.wait_for_writes()
 
     def show(self):
         return self.nodes.ok("vm", "show", "db")
@@ -37,45 +38,45 @@ class Full(Case):
     def states(self):
         return sorted(c["state"] for c in self.show()["disks"][0]["copies"])
 
-    def becomes(self, what, holds):
-        return eventually(lambda: f"{what}: {self.show()}", holds)
+    def wait_until(self, what, condition):
+        return eventually(lambda: f"{what}: {self.show()}", condition)
 
-    def writes_more(self):
-        """And has lost nothing, nor heard of an error."""
+    def wait_for_writes(self):
+        """Waits for 20 more records, and asserts that none was lost and that the guest saw no error."""
         goal = self.records.done("db") + 20
 
-        def does():
-            self.assertEqual(self.records.look(), [])
+        def has_written():
+            self.assertEqual(self.records.check(), [])
             return self.records.done("db") >= goal
 
-        self.becomes(f"it writes beyond {goal}", does)
+        self.wait_until(f"the guest writes beyond {goal}", has_written)
 
-    def test_a_guest_waits_for_room_on_its_node_and_goes_on_without_a_copy_that_has_none(self):
+    def test_a_guest_pauses_when_its_node_is_full_and_continues_when_only_a_replica_is(self):
         if not Power(self, 3).is_real:
             self.skipTest("the nodes have no file systems of their own")
         self.start(3, "--disk", "900M")
-        self.becomes("it has two copies", lambda: self.states() == ["sync"] * 2)
-        home = self.show()["node"]
-        there = next(c["node"] for c in self.show()["disks"][0]["copies"] if c["node"] != home)
+        self.wait_until("the disk has two in-sync replicas", lambda: self.states() == ["sync"] * 2)
+        vm_node = self.show()["node"]
+        replica_node = next(c["node"] for c in self.show()["disks"][0]["copies"] if c["node"] != vm_node)
 
-        ballast = fill(self.nodes.node(there).data)
-        self.becomes("the copy is out", lambda: self.states() == ["out", "sync"])
-        self.assertIn(f"on node {there}: ", self.show()["reason"])
+        ballast = fill(self.nodes.node(replica_node).data)
+        self.wait_until("the replica is out of date", lambda: self.states() == ["out", "sync"])
+        self.assertIn(f"on node {replica_node}: ", self.show()["reason"])
         self.assertIn("No space left", self.show()["reason"])
-        self.writes_more()
+        self.wait_for_writes()
         os.truncate(ballast, 0)
-        self.becomes("it is good again", lambda: self.states() == ["sync"] * 2)
+        self.wait_until("the replica is in sync again", lambda: self.states() == ["sync"] * 2)
 
-        ballast = fill(self.nodes.node(home).data)
-        self.becomes("it waits", lambda: self.show()["phase"] == "paused")
+        ballast = fill(self.nodes.node(vm_node).data)
+        self.wait_until("the VM is paused", lambda: self.show()["phase"] == "paused")
         self.assertIn("host disk full", self.show()["reason"])
         os.truncate(ballast, 0)
-        self.becomes("it goes on", lambda: self.show()["phase"] == "running")
-        self.writes_more()
-        self.becomes("with both copies", lambda: self.states() == ["sync"] * 2)
+        self.wait_until("the VM resumes", lambda: self.show()["phase"] == "running")
+        self.wait_for_writes()
+        self.wait_until("both replicas are in sync", lambda: self.states() == ["sync"] * 2)
 
     @full
-    def test_without_room_for_a_second_copy_it_runs_with_one_and_says_so(self):
+    def test_without_space_for_a_second_replica_it_runs_with_one_and_reports_it(self):
         self.start(2, each=(("--disk", "1G"), ("--disk", "16M")))
         self.assertEqual(self.states(), ["sync"])
         _, text, _ = run("ctl", "--connect", self.nodes[0].address, "vm", "show", "db")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Health checks, `vm exec` and `vm copy`: with processes where these do, and with one real guest that has the real
-agent.
+"""Tests health checks, `vm exec` and `vm copy`. It uses process VMs where they suffice, and one real guest with the
+real agent for the rest.
 """
 import json
 import os
@@ -18,7 +18,7 @@ from api import Api, schema_errors, tls_context  # noqa: E402
 from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, free_port, main  # noqa: E402
 
 QUICK = ("--health-interval", "1", "--health-threshold", "2", "--backoff", "1")
-# The guest reboots inside the same QEMU, as one does that boots from its own disk.
+# Drops -no-reboot, so that the guest reboots within the same QEMU process, as a guest that boots from disk does.
 QEMU_THAT_REBOOTS = """#!/bin/bash
 [[ $* != *guest_agent* ]] || for word; do shift; [ "$word" = -no-reboot ] || set -- "$@" "$word"; done
 exec qemu-system-x86_64 "$@"
@@ -27,20 +27,20 @@ exec qemu-system-x86_64 "$@"
 
 def setUpModule():
     lan.require(*hosts.TOOLS)
-    Guest.boots = guests.with_agent()
+    Guest.boot_flags = guests.with_agent()
     hosts.enter()
 
 
-def becomes(cluster, name, state):
-    def is_so():
+def wait_for_health(cluster, name, state):
+    def check():
         vm = cluster.ok("vm", "show", name)
         return vm["health"]["state"] == state and vm
 
-    return eventually(f"{name} is {state}", is_so, hosts.BOOT_SECONDS)
+    return eventually(f"{name} is {state}", check, hosts.BOOT_SECONDS)
 
 
 class Processes(Case):
-    def test_an_unwell_vm_is_restarted_then_moved_and_a_drain_waits_until_it_is_well(self):
+    def test_an_unhealthy_vm_is_restarted_then_relocated_and_a_drain_waits_until_it_is_healthy(self):
         cluster = self.cluster(2)
         port, page = free_port(), self.directory / "up"
         page.touch()
@@ -50,12 +50,14 @@ class Processes(Case):
         self.assertEqual(first["health"]["state"], "well")
 
         page.unlink()
-        self.assertIn(f"port {port} answers with status 404", becomes(cluster, "web", "unwell")["health"]["reason"])
-        eventually("its node counts it",
+        self.assertIn(f"port {port} answers with status 404",
+                      wait_for_health(cluster, "web", "unwell")["health"]["reason"])
+        eventually("the node's metrics count the unhealthy VM",
                    lambda: any("blixard_vm_local_unwell 1" in fetch(n.metrics, "/metrics")[1] for n in cluster))
-        eventually("it moves", lambda: cluster.ok("vm", "show", "web")["node"] not in (0, first["node"]))
+        eventually("the VM is on another node",
+                   lambda: cluster.ok("vm", "show", "web")["node"] not in (0, first["node"]))
         page.touch()
-        moved = becomes(cluster, "web", "well")
+        moved = wait_for_health(cluster, "web", "well")
         self.assertGreaterEqual(moved["crashes"], 2)
         kinds = [e["kind"] for e in cluster.ok("event", "list", "--vm", "web")["events"] if "well" in e["kind"]]
         self.assertEqual((kinds[:2], kinds[-1]), (["vm.well", "vm.unwell"], "vm.well"))
@@ -71,10 +73,10 @@ class Processes(Case):
 
 
 class Guest(Case):
-    boots = ()
+    boot_flags = ()
 
     def command(self, *words):
-        """By the node that does not have the VM."""
+        """Returns the command line and environment for a command sent through the node that does not run the VM."""
         node = self.nodes.node(1)
         return [BIN, "ctl", "--connect", node.address, *words], environment(**node.client_env)
 
@@ -86,14 +88,14 @@ class Guest(Case):
     def sh(self, script, *flags):
         return self.ctl("vm", "exec", "db", *flags, "--", "sh", "-c", script)
 
-    def test_a_guest_with_an_agent(self):
+    def test_exec_copy_and_health_checks_work_through_the_agent(self):
         qemu = self.directory / "qemu"
         qemu.write_text(QEMU_THAT_REBOOTS)
         qemu.chmod(0o755)
         self.nodes = hosts.Hosts(self.directory, without_wireguard=(1, 2), env={"BLIXARD_QEMU": str(qemu)})
         self.clusters.append(self.nodes)
         self.nodes.start(2)
-        self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boots,
+        self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boot_flags,
                       "--health", "exec:test -e /tmp/www/index.html", *QUICK, "--health-timeout", "60")
         self.nodes.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
         for part in (self.commands, self.files, self.files_over_http, self.health, self.reboot, self.without_agent):
@@ -117,12 +119,12 @@ class Guest(Case):
         code, _, err = self.sh("sleep 777; true", "--timeout", "0.5")
         self.assertEqual(code, 7)
         self.assertIn(b"was killed", err)
-        eventually("its child has ended, too", lambda: not sleeps())
+        eventually("the command's child process has exited too", lambda: not sleeps())
         command, env = self.command("vm", "exec", "db", "sleep", "777")
         with subprocess.Popen(command, env=env, stderr=subprocess.DEVNULL) as client:
-            eventually("it runs", sleeps)
+            eventually("the command is running", sleeps)
             client.send_signal(signal.SIGINT)
-        eventually("Ctrl-C has ended it", lambda: not sleeps())
+        eventually("Ctrl-C has killed the command", lambda: not sleeps())
 
     def files(self):
         here, back = self.directory / "a file", self.directory / "back"
@@ -157,18 +159,20 @@ class Guest(Case):
         self.assertEqual(api.raw("GET", "/v1/vm/copy?from=db:/nothing").status, 404)
 
     def reboot(self):
-        """Its check fails from the reboot on, more often than a VM that was well may."""
+        """After a reboot, the check fails more often than the threshold allows. The VM must count as starting instead
+        of being restarted.
+        """
         self.sh("touch /tmp/booted")
         self.nodes.ok("vm", "set", "db", "--health", "exec:echo >>/tmp/checks; test -e /tmp/booted",
                       "--health-threshold", "5", "--restart", "on-failure")
-        eventually("it is checked", lambda: self.sh("test $(wc -l </tmp/checks) -gt 1")[0] == 0)
-        pid = becomes(self.nodes, "db", "well")["pid"]
+        eventually("the health check has run", lambda: self.sh("test $(wc -l </tmp/checks) -gt 1")[0] == 0)
+        pid = wait_for_health(self.nodes, "db", "well")["pid"]
         self.sh("(sleep 1; reboot -f) >/dev/null 2>&1 &")
-        becomes(self.nodes, "db", "starting")
-        eventually("it has failed six times", lambda: self.sh("test $(wc -l </tmp/checks) -gt 6")[0] == 0,
+        wait_for_health(self.nodes, "db", "starting")
+        eventually("the health check has failed six times", lambda: self.sh("test $(wc -l </tmp/checks) -gt 6")[0] == 0,
                    hosts.BOOT_SECONDS)
         self.sh("touch /tmp/booted")
-        vm = becomes(self.nodes, "db", "well")
+        vm = wait_for_health(self.nodes, "db", "well")
         self.assertEqual((vm["pid"], vm["crashes"]), (pid, 0))
         self.nodes.ok("vm", "set", "db", "--health-threshold", "2", "--restart", "never")
 
@@ -178,25 +182,27 @@ class Guest(Case):
                                    f"http://{lan.PREFIX}1:8080/") != "000"
 
         self.nodes.ok("vm", "set", "db", "--health", "http:80/index.html", "--restart", "never")
-        pid = becomes(self.nodes, "db", "well")["pid"]
-        eventually("its port leads to it", is_published)
+        pid = wait_for_health(self.nodes, "db", "well")["pid"]
+        eventually("the published port is open", is_published)
         self.sh("rm /tmp/www/index.html")
-        self.assertIn("status 404", becomes(self.nodes, "db", "unwell")["health"]["reason"])
-        eventually("its port does not", lambda: not is_published())
+        self.assertIn("status 404", wait_for_health(self.nodes, "db", "unwell")["health"]["reason"])
+        eventually("the published port is closed", lambda: not is_published())
         self.sh("touch /tmp/www/index.html")
-        self.assertEqual(becomes(self.nodes, "db", "well")["pid"], pid)
-        eventually("its port leads to it again", is_published)
+        self.assertEqual(wait_for_health(self.nodes, "db", "well")["pid"], pid)
+        eventually("the published port is open again", is_published)
 
     def without_agent(self):
         self.nodes.ok("vm", "set", "db", "--health", "agent")
-        becomes(self.nodes, "db", "well")
+        wait_for_health(self.nodes, "db", "well")
         self.sh("kill $(ps | awk '/etc.agen[t]/ { print $1 }') $PPID")
-        self.assertIn("apt-get install -y qemu-guest-agent", becomes(self.nodes, "db", "unwell")["health"]["reason"])
+        self.assertIn("apt-get install -y qemu-guest-agent",
+                      wait_for_health(self.nodes, "db", "unwell")["health"]["reason"])
         code, _, err = self.sh("true")
         self.assertEqual(code, 6)
         self.assertIn(b"apt-get install -y qemu-guest-agent", err)
         self.nodes.ok("vm", "set", "db", "--restart", "on-failure")
-        eventually("it is shut down", lambda: self.nodes.ok("vm", "show", "db")["crashes"] == 1, hosts.BOOT_SECONDS)
+        eventually("the unhealthy VM is shut down", lambda: self.nodes.ok("vm", "show", "db")["crashes"] == 1,
+                   hosts.BOOT_SECONDS)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""What `vm show` tells a person about a VM's life: where it is and why, why it restarted or moved,
-and what becomes of one that no node can run.
+"""Tests the history that `vm show` reports: where a VM was placed and why, why it restarted or failed over, and what
+happens to a VM that no node can run.
 """
 import os
 import pathlib
@@ -26,16 +26,16 @@ class History(Case):
     def texts(self, cluster, name):
         return [e["text"] for e in self.show(cluster, name)["events"]]
 
-    def becomes(self, cluster, name, holds):
-        """Waits until `holds` is true of the VM; returns it."""
+    def wait_for_vm(self, cluster, name, condition):
+        """Waits until `condition` is true for the VM, and returns the VM."""
 
-        def look():
+        def check():
             vm = self.show(cluster, name)
-            return vm if holds(vm) else None
+            return vm if condition(vm) else None
 
-        return eventually(lambda: f"{name} becomes: {self.show(cluster, name)}", look)
+        return eventually(lambda: f"{name} reaches the expected state: {self.show(cluster, name)}", check)
 
-    def test_a_vm_says_where_it_was_placed_and_why_there(self):
+    def test_history_shows_where_a_vm_was_placed_and_why(self):
         cluster = self.cluster(3)
         begin_ms = time.time() * 1000 - 1
         vm = self.create(cluster, "web", "--command", FOREVER)
@@ -58,11 +58,11 @@ class History(Case):
         self.assertIn("history:\n", shown)
         self.assertIn(placed["text"], shown)
 
-    def test_a_vm_that_was_killed_runs_again_and_says_why(self):
+    def test_a_killed_vm_is_restarted_and_its_history_shows_why(self):
         cluster = self.cluster(1)
         vm = self.create(cluster, "web", "--command", FOREVER, "--backoff", "1")
         os.kill(vm["pid"], signal.SIGKILL)
-        self.becomes(
+        self.wait_for_vm(
             cluster, "web", lambda v: v["phase"] == "running" and v["pid"] not in (0, vm["pid"])
         )
         events = self.texts(cluster, "web")[-2:]
@@ -74,7 +74,7 @@ class History(Case):
         _, listed, _ = run("ctl", "--connect", cluster[0].address, "vm", "list")
         self.assertRegex(listed, r"web +running +1 +process +1 +32M +1\b")
 
-    def test_a_vm_that_outlives_its_daemon_has_nothing_to_tell(self):
+    def test_a_node_restart_adds_nothing_to_the_history_of_an_adopted_vm(self):
         cluster = self.cluster(1)
         self.create(cluster, "web", "--command", FOREVER)
         vm = self.show(cluster, "web")
@@ -82,12 +82,12 @@ class History(Case):
         self.assertTrue(is_alive(vm["pid"]))
         cluster[0].start()
         cluster.wait_ready()
-        eventually("the daemon adopted it", lambda: "(web): adopted" in cluster[0].log())
+        eventually("the node has adopted the VM", lambda: "(web): adopted" in cluster[0].log())
         self.create(cluster, "next", "--command", FOREVER)
         self.assertEqual(self.show(cluster, "web"), vm)
 
-    def counted(self, node):
-        """{operation: how often it ended} and {counter: value}, as a scrape of the node shows them."""
+    def scrape(self, node):
+        """Scrapes the node and returns {operation: completed count} and {counter: value}."""
         body = fetch(node.metrics, "/metrics")[1]
         ended = re.findall(
             r'^blixard_vm_operation_duration_seconds_count\{operation="(\w+)"\} (\d+)$', body, re.M
@@ -95,49 +95,49 @@ class History(Case):
         counters = re.findall(r"^blixard_vm_(\w+)_total (\d+)$", body, re.M)
         return {o: int(n) for o, n in ended if n != "0"}, {c: int(n) for c, n in counters}
 
-    def test_what_was_done_to_it_is_counted_and_timed_in_the_metrics(self):
+    def test_vm_operations_are_counted_and_timed_in_the_metrics(self):
         cluster = self.cluster(1)
         vm = self.create(cluster, "web", "--command", FOREVER, "--backoff", "1")
-        for word, phase in (
+        for verb, phase in (
             ("pause", "paused"),
             ("resume", "running"),
             ("restart", "running"),
             ("stop", "stopped"),
             ("start", "running"),
         ):
-            was = self.show(cluster, "web")["pid"]
-            cluster.ok("vm", word, "web")
-            vm = self.becomes(
+            old_pid = self.show(cluster, "web")["pid"]
+            cluster.ok("vm", verb, "web")
+            vm = self.wait_for_vm(
                 cluster,
                 "web",
-                lambda v: v["phase"] == phase and (word != "restart" or v["pid"] not in (0, was)),
+                lambda v: v["phase"] == phase and (verb != "restart" or v["pid"] not in (0, old_pid)),
             )
         os.kill(vm["pid"], signal.SIGKILL)
-        self.becomes(
+        self.wait_for_vm(
             cluster, "web", lambda v: v["phase"] == "running" and v["pid"] not in (0, vm["pid"])
         )
         once = {"pause": 1, "resume": 1, "restart": 1, "stop": 1}
         eventually(
-            lambda: f"each is counted: {self.counted(cluster[0])}",
-            lambda: self.counted(cluster[0])[0] == {**once, "start": 3},
+            lambda: f"each operation is counted: {self.scrape(cluster[0])}",
+            lambda: self.scrape(cluster[0])[0] == {**once, "start": 3},
         )
-        counters = self.counted(cluster[0])[1]
+        counters = self.scrape(cluster[0])[1]
         self.assertEqual([counters[c] for c in ("starts", "restarts", "crashes")], [4, 1, 1])
 
         cluster[0].kill()
         cluster[0].start()
         cluster.wait_ready()
-        eventually("adopted", lambda: self.counted(cluster[0])[0] == {"adopt": 1})
-        self.assertEqual(self.counted(cluster[0])[1]["adopted"], 1)
+        eventually("the adoption is counted", lambda: self.scrape(cluster[0])[0] == {"adopt": 1})
+        self.assertEqual(self.scrape(cluster[0])[1]["adopted"], 1)
         cluster.ok("vm", "delete", "web")
-        eventually(lambda: f"deleted: {self.counted(cluster[0])}",
-                   lambda: self.counted(cluster[0])[0] == {"adopt": 1, "delete": 1})
+        eventually(lambda: f"the deletion is counted: {self.scrape(cluster[0])}",
+                   lambda: self.scrape(cluster[0])[0] == {"adopt": 1, "delete": 1})
 
-    def test_a_vm_of_a_dead_node_says_why_it_moved(self):
+    def test_history_shows_why_a_vm_of_a_dead_node_failed_over(self):
         cluster = self.cluster(3)
         vm = self.create(cluster, "web", "--command", FOREVER)
         cluster.node(vm["node"]).kill()
-        self.becomes(
+        self.wait_for_vm(
             cluster, "web", lambda v: v["phase"] == "running" and v["node"] != vm["node"]
         )
         lost, placed, runs = self.texts(cluster, "web")[-3:]
@@ -149,19 +149,19 @@ class History(Case):
     def test_a_vm_that_no_node_can_run_is_tried_on_each_and_then_less_and_less_often(self):
         cluster = self.cluster(3, "--backend", "qemu", "--backend", "process")
         cluster.ok("vm", "create", "bad", "--kernel", "/no/such/kernel")
-        vm = self.becomes(cluster, "bad", lambda v: len(v["gave_up"]) == 3)
+        vm = self.wait_for_vm(cluster, "bad", lambda v: len(v["gave_up"]) == 3)
         self.assertEqual(sorted(vm["gave_up"]), [1, 2, 3])
         self.assertEqual(vm["phase"], "pending")
         self.assertIn("/no/such/kernel", vm["reason"])
         self.assertGreater(vm["retry_ms"], vm["phase_ms"])
-        # A busy loop of tries would write many entries in these seconds; the next one is due after 5.
+        # A busy retry loop would write many entries in these 3 s. The next attempt is due after 5 s.
         first = cluster.ok("cluster", "status")["commit_index"]
         time.sleep(3)
         self.assertLess(cluster.ok("cluster", "status")["commit_index"] - first, 10)
-        # Whoever has put the kernel there need not wait.
+        # After fixing the cause, a user can retry immediately with `vm restart`.
         cluster.ok("vm", "restart", "bad")
-        self.becomes(cluster, "bad", lambda v: len(v["gave_up"]) == 3)
-        # And it stands in nobody's way.
+        self.wait_for_vm(cluster, "bad", lambda v: len(v["gave_up"]) == 3)
+        # The failing VM does not block other VMs.
         self.create(cluster, "good", "--command", FOREVER)
 
 

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Copies of one memory are machines of their own before their programs go on. The default guest with its agent, on a
-node with a network of its own; what takes systemd and sshd is in cloud_init_test.py.
+"""Tests that clones of a memory snapshot get their own identity before their programs resume.
+
+It uses the default guest with its agent, on a node in a private network. The parts that need systemd and sshd are in
+cloud_init_test.py.
 """
 import pathlib
 import subprocess
@@ -15,8 +17,8 @@ from harness import Case, eventually, main  # noqa: E402
 BOOT_SECONDS = 400
 RANDOM = "head -c 16 /dev/urandom | od -An -tx1"
 
-# A program that counts, and a hook that looks twice how far it is. Copies often draw different bytes by luck, so the
-# kernel notes who adds entropy and who reseeds.
+# Sets up the source guest: a program that counts, and a hook that reads the count twice. Clones often get different
+# random bytes by chance, so the kernel also traces the ioctls that add entropy and reseed.
 SOURCE = r"""
 mkdir -p /etc/blixard/renew.d
 echo 0123456789abcdef0123456789abcdef >/etc/machine-id
@@ -41,71 +43,71 @@ setsid sh -c 'while usleep 50000; do echo >>/tmp/count; done' >/dev/null 2>&1 &
 
 def setUpModule():
     lan.require("qemu-system-x86_64", "nft", "busybox")
-    Identity.boots = guests.with_agent()
+    Identity.boot_flags = guests.with_agent()
     lan.enter()
 
 
-def says(cluster, vm, script, *words):
-    """What a script prints in that guest; it must succeed."""
+def guest_exec(cluster, vm, script, *words):
+    """Runs a script in the guest, asserts that it succeeds, and returns its output."""
     seconds = str(BOOT_SECONDS)
     done = cluster.ok("vm", "exec", vm, "--timeout", seconds, "--", "sh", "-ec", script, *words, timeout=BOOT_SECONDS)
     assert done["exit_code"] == 0, done
     return done["stdout"].strip()
 
 
-def has_begun(cluster, vm):
-    """What `vm show` says once its agent answers, and it is known how it has started."""
+def wait_until_started(cluster, vm):
+    """Waits until the agent responds and the start is known to be warm or cold. Returns the result of `vm show`."""
     def shown():
-        is_there = cluster.ctl("vm", "exec", vm, "true", timeout=BOOT_SECONDS)[0] == 0
+        has_agent = cluster.ctl("vm", "exec", vm, "true", timeout=BOOT_SECONDS)[0] == 0
         now = cluster.ok("vm", "show", vm)
-        return is_there and (now["warm"] or {}).get("state") != "planned" and now
+        return has_agent and (now["warm"] or {}).get("state") != "planned" and now
 
-    return eventually(f"{vm} has begun", shown, BOOT_SECONDS)
+    return eventually(f"{vm} has started", shown, BOOT_SECONDS)
 
 
-def answers(address):
-    def is_heard():
+def wait_for_ping(address):
+    def responds():
         return subprocess.run(["busybox", "ping", "-c1", "-W2", address], capture_output=True).returncode == 0
 
-    eventually(f"{address} answers", is_heard, BOOT_SECONDS)
+    eventually(f"{address} answers", responds, BOOT_SECONDS)
 
 
 class Identity(Case):
-    boots = ()
+    boot_flags = ()
 
-    def test_copies_share_nothing_by_which_machines_are_told_apart(self):
+    def test_clones_share_no_identifying_state(self):
         cluster = self.cluster(1, "--backend", "qemu", "--network", "routed")
         cluster.ok("network", "create", "far", "--subnet", "10.88.0.0/24")
-        cluster.ok("vm", "create", "base", "--memory", "128M", "--disk", "1M", *self.boots)
-        base = has_begun(cluster, "base")["nics"][0]
-        eventually("it has booted", lambda: says(cluster, "base", "pidof acpid || true"), BOOT_SECONDS)
-        says(cluster, "base", SOURCE + RANDOM, base["address"])  # the generator has just been used
+        cluster.ok("vm", "create", "base", "--memory", "128M", "--disk", "1M", *self.boot_flags)
+        base = wait_until_started(cluster, "base")["nics"][0]
+        eventually("the guest has booted", lambda: guest_exec(cluster, "base", "pidof acpid || true"), BOOT_SECONDS)
+        guest_exec(cluster, "base", SOURCE + RANDOM, base["address"])  # use the generator just before the snapshot
         cluster.ok("snapshot", "create", "base@warm", "--memory", timeout=BOOT_SECONDS)
-        self.counts_on(cluster, "base")
+        self.assert_still_counts(cluster, "base")
 
-        drawn, ids = set(), {says(cluster, "base", "cat /etc/machine-id")}
+        drawn, ids = set(), {guest_exec(cluster, "base", "cat /etc/machine-id")}
         for name, *flags in (["near"], ["twin"], ["beyond", "--network", "far"]):
             before = int(time.time())
             cluster.ok("vm", "create", name, "--image", "base@warm", *flags)
-            shown = has_begun(cluster, name)
+            shown = wait_until_started(cluster, name)
             self.assertEqual(shown["warm"]["state"], "warm", shown["warm"])
-            random, seeded, machine, now, first, second, *names = says(
+            random, seeded, machine, now, first, second, *names = guest_exec(
                 cluster, name, "cat /tmp/drawn /etc/machine-id; date +%s; cat /tmp/seen /etc/hosts; hostname"
             ).splitlines()
             self.assertEqual(seeded, "40085203 5207", "RNDADDENTROPY, then RNDRESEEDCRNG, before the hooks")
             drawn.add(random)
             ids.add(machine)
             self.assertGreaterEqual(int(now), before - 1)
-            self.assertEqual(first, second, "programs stand still until the hooks have ended")
+            self.assertEqual(first, second, "programs must be frozen until the hooks finish")
             self.assertEqual(names, [f"127.0.1.1 {name}.vm.internal {name} database", "10.0.0.1 base", name])
-            self.counts_on(cluster, name)
-            self.has_only_its_own(cluster, name, shown["nics"][0], base)
+            self.assert_still_counts(cluster, name)
+            self.assert_own_addresses(cluster, name, shown["nics"][0], base)
         self.assertEqual((len(drawn), len(ids)), (3, 4))
-        self.assertIn("192.0.2.0/24 via", says(cluster, "near", "ip route"))
-        answers(base["address"])
+        self.assertIn("192.0.2.0/24 via", guest_exec(cluster, "near", "ip route"))
+        wait_for_ping(base["address"])
 
         cluster.ok("vm", "create", "unfit", "--image", "base@warm")
-        start = eventually("it is given up", lambda: self.cold(cluster, "unfit"), BOOT_SECONDS)
+        start = eventually("the warm start is abandoned", lambda: self.cold(cluster, "unfit"), BOOT_SECONDS)
         self.assertIn("/etc/blixard/renew.d/look has ended with 3: no token for it", start["reason"])
 
     def cold(self, cluster, name):
@@ -113,20 +115,21 @@ class Identity(Case):
         self.assertNotEqual(start["state"], "warm")
         return start["state"] == "cold" and start
 
-    def counts_on(self, cluster, name):
-        so_far = says(cluster, name, "wc -c </tmp/count")
-        eventually(f"the programs of {name} go on", lambda: says(cluster, name, "wc -c </tmp/count") != so_far,
+    def assert_still_counts(self, cluster, name):
+        so_far = guest_exec(cluster, name, "wc -c </tmp/count")
+        eventually(f"the programs of {name} are running",
+                   lambda: guest_exec(cluster, name, "wc -c </tmp/count") != so_far,
                    BOOT_SECONDS)
 
-    def has_only_its_own(self, cluster, name, own, source):
-        link = says(cluster, name, "ip addr show eth0")
+    def assert_own_addresses(self, cluster, name, own, source):
+        nic = guest_exec(cluster, name, "ip addr show eth0")
         for key, form in (("mac", "ether {} "), ("address", "inet {}/"), ("address6", "inet6 {}/")):
             if key != "address6":  # a host may have no IPv6
-                self.assertIn(form.format(own[key]), link)
-            self.assertNotIn(form.format(source[key]), link)
-        answers(own["address"])
-        if f"inet6 {source['address6']}/" in says(cluster, "base", "ip addr show eth0"):
-            answers(own["address6"])
+                self.assertIn(form.format(own[key]), nic)
+            self.assertNotIn(form.format(source[key]), nic)
+        wait_for_ping(own["address"])
+        if f"inet6 {source['address6']}/" in guest_exec(cluster, "base", "ip addr show eth0"):
+            wait_for_ping(own["address6"])
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""`--network nat`, as scripts/run uses it: several nodes on one host, whose guests have the addresses that are shown,
-reach out, and answer on published ports wherever they run."""
+"""Tests `--network nat` as scripts/run uses it, with several nodes on one host. Guests have the addresses that Blixard
+shows, can reach the outside, and respond on published ports on whichever node they run.
+"""
 import http.server
 import pathlib
 import re
@@ -20,7 +21,7 @@ BOOT_SECONDS = 400
 def setUpModule():
     lan.require("qemu-system-x86_64")
     guests.make(agent=True)
-    lan.enter()  # the ports are the test's own, and so is everything that a guest can reach
+    lan.enter()  # a private network isolates the ports and everything that a guest can reach
 
 
 class Outside(http.server.BaseHTTPRequestHandler):
@@ -36,26 +37,27 @@ class Nat(Case):
     def ok(self, *words):
         return self.nodes.ok(*words, timeout=BOOT_SECONDS)
 
-    def runs(self, name):
+    def wait_until_running(self, name):
         return self.ok("wait", "vm", name, "--timeout", str(BOOT_SECONDS))
 
     def shell(self, name, script):
         return self.ok("vm", "exec", name, "--timeout", str(BOOT_SECONDS), "--", "sh", "-ec", script)["stdout"].strip()
 
-    def answers(self, port, text="blixard guest\n"):
+    def wait_for_page(self, port, text="blixard guest\n"):
         eventually(f"port {port} answers {text!r}", lambda: fetch(f"127.0.0.1:{port}", "/") == (200, text),
                    BOOT_SECONDS)
 
     def check_addresses(self, name, count):
-        """The guest has `count` addresses, and they are those that `vm list`, `vm show` and the JSON show."""
-        has = re.findall(r"inet6? (\S+)/", self.shell(name, "ip addr show scope global"))
-        self.assertEqual(len(has), count)
+        """Asserts that the guest has `count` addresses, and that `vm list`, `vm show` and the JSON show the same ones.
+        """
+        addresses = re.findall(r"inet6? (\S+)/", self.shell(name, "ip addr show scope global"))
+        self.assertEqual(len(addresses), count)
         for words in (("vm", "list"), ("vm", "show", name)):
             text = run("ctl", "--connect", self.nodes.running()[0].address, *words)[1]
             text = "\n".join(line for line in text.splitlines() if words[1] == "show" or line.startswith(name))
-            self.assertEqual(re.findall(r"\b10\.77\.[\d.]+|\bfd\w\w:[\w:]+", text), has, text)
+            self.assertEqual(re.findall(r"\b10\.77\.[\d.]+|\bfd\w\w:[\w:]+", text), addresses, text)
         nics = self.ok("vm", "show", name)["nics"]
-        self.assertEqual([nic[key] for nic in nics for key in ("address", "address6") if nic[f"has_{key}"]], has)
+        self.assertEqual([nic[key] for nic in nics for key in ("address", "address6") if nic[f"has_{key}"]], addresses)
 
     def restart_with(self, network):
         node = self.nodes[0]
@@ -68,8 +70,8 @@ class Nat(Case):
         self.begin(3, "nat")
         self.assertEqual(self.ok("node", "show", "1")["network"], "nat")
         self.ok("vm", "create", "web", "--publish", "8080:80")
-        first = self.runs("web")["node"]
-        self.answers(8080)
+        first = self.wait_until_running("web")["node"]
+        self.wait_for_page(8080)
         self.check_addresses("web", 1)
         with http.server.HTTPServer((lan.TEST, 0), Outside) as server:
             threading.Thread(target=server.handle_request, daemon=True).start()
@@ -77,27 +79,28 @@ class Nat(Case):
 
         self.shell("web", "echo remembered >/tmp/www/index.html")
         second = first % 3 + 1
-        self.ok("vm", "move", "web", "--to", str(second), "--live")
-        eventually("the migration ends", lambda: self.runs("web")["node"] == second, BOOT_SECONDS)
-        self.answers(8080, "remembered\n")
+        self.ok("vm", "migrate", "web", "--to", str(second), "--live")
+        eventually("the migration ends", lambda: self.wait_until_running("web")["node"] == second, BOOT_SECONDS)
+        self.wait_for_page(8080, "remembered\n")
 
         self.nodes.node(second).kill()
-        self.answers(8080)
-        self.assertNotEqual(self.runs("web")["node"], second)
+        self.wait_for_page(8080)
+        self.assertNotEqual(self.wait_until_running("web")["node"], second)
 
-    def test_ports_change_while_it_runs_and_one_that_is_taken_is_reported_and_opened_later(self):
+    def test_ports_change_at_runtime_and_a_port_in_use_is_reported_and_opened_later(self):
         self.begin(1, "nat")
         with socket.create_server(("127.0.0.1", 8080)):
             self.ok("vm", "create", "web", "--publish", "8080:80", "--port", "8081:80", "--health", "http:80/")
-            eventually("the reason", lambda: "port 8080 of 127.0.0.1 cannot be opened" in self.runs("web")["reason"])
-        self.answers(8080)
-        eventually("the reason is gone", lambda: not self.runs("web")["reason"])
+            eventually("the VM's reason reports the port",
+                       lambda: "port 8080 of 127.0.0.1 cannot be opened" in self.wait_until_running("web")["reason"])
+        self.wait_for_page(8080)
+        eventually("the reason is gone", lambda: not self.wait_until_running("web")["reason"])
         self.ok("vm", "set", "web", "--publish", "8082:80", "--no-publish", "8080")
-        self.answers(8082)
+        self.wait_for_page(8082)
         self.assertEqual(fetch("127.0.0.1:8080", "/")[0], 0)
 
         self.restart_with("nat")
-        self.answers(8082)
+        self.wait_for_page(8082)
         self.shell("web", "killall httpd")
         eventually("the port of the unhealthy VM is closed", lambda: "refused" in fetch("127.0.0.1:8082", "/")[1])
 
@@ -105,11 +108,11 @@ class Nat(Case):
     def test_a_warm_clone_has_its_own_address_and_port(self):
         self.begin(1, "nat")
         self.ok("vm", "create", "base", "--disk", "16M")
-        self.runs("base")
+        self.wait_until_running("base")
         self.ok("snapshot", "create", "base", "warm", "--memory")
         self.ok("vm", "create", "clone", "--image", "base@warm", "--ip", "10.77.3.9", "--publish", "8080:80")
-        self.assertEqual(self.runs("clone")["warm"]["state"], "warm")
-        self.answers(8080)
+        self.assertEqual(self.wait_until_running("clone")["warm"]["state"], "warm")
+        self.wait_for_page(8080)
         self.check_addresses("clone", 1)
 
     @full
@@ -119,18 +122,18 @@ class Nat(Case):
             self.ok("vm", "suspend", "web")
             self.restart_with(network)
             self.ok("vm", "resume", "web")
-            self.runs("web")
+            self.wait_until_running("web")
             self.assertEqual(self.shell("web", "cat /tmp/mark"), "remembered")
 
         self.begin(1, "auto")
         self.ok("vm", "create", "web", "--publish", "8080:80")
-        self.runs("web")
+        self.wait_until_running("web")
         self.check_addresses("web", 0)
         suspend_and_resume_with("nat")
         self.check_addresses("web", 0)
         self.ok("vm", "restart", "web")
-        self.answers(8080)
-        self.runs("web")
+        self.wait_for_page(8080)
+        self.wait_until_running("web")
         self.check_addresses("web", 1)
         suspend_and_resume_with("auto")
         self.check_addresses("web", 1)
@@ -145,16 +148,16 @@ class Nat(Case):
         first, second = self.nodes.add(), self.nodes.add()
         self.nodes.wait_ready().wait_voters()
         self.ok("vm", "create", "web", "--node", "1")
-        pid = self.runs("web")["pid"]
-        for node in (first, second):  # the first reports its VM while the level is still 2
+        pid = self.wait_until_running("web")["pid"]
+        for node in (first, second):  # the first node reports its VM while the feature level is still 2
             node.terminate()
             node.program, node.env = BIN, {**node.env, "BLIXARD_NETWORK": "nat"}
             node.start()
             self.nodes.wait_ready()
             self.shell("web", "true")
-        eventually("the address is gone", lambda: not self.runs("web")["nics"][0]["has_address"])
+        eventually("the address is gone", lambda: not self.wait_until_running("web")["nics"][0]["has_address"])
         self.check_addresses("web", 0)
-        self.assertEqual(self.runs("web")["pid"], pid)
+        self.assertEqual(self.wait_until_running("web")["pid"], pid)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Networks of VMs on three hosts, which are network namespaces on a LAN that the test makes and is on
-itself: VMs reach each other by name from host to host, the outside, and are reached, and they keep
-their addresses when they move.
+"""Tests VM networking across three hosts, which are network namespaces on a LAN that the test is also attached to. VMs
+reach each other by name across hosts, reach the outside, can be reached from it, and keep their addresses when they
+migrate.
 """
 import http.server
 import pathlib
@@ -23,8 +23,8 @@ def setUpModule():
     hosts.enter()
 
 
-class Names(socketserver.BaseRequestHandler):
-    """A DNS server that knows one address for every name."""
+class DnsHandler(socketserver.BaseRequestHandler):
+    """A DNS server that resolves every name to the same address."""
 
     def handle(self):
         data, sock = self.request
@@ -35,8 +35,8 @@ class Names(socketserver.BaseRequestHandler):
                     + (answer if count[1] else b""), self.client_address)
 
 
-class Visitors(http.server.BaseHTTPRequestHandler):
-    """Says from which address it is asked."""
+class AddressEcho(http.server.BaseHTTPRequestHandler):
+    """Responds with the client's address."""
 
     def do_GET(self):
         self.send_response(200)
@@ -47,12 +47,12 @@ class Visitors(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Listener(threading.Thread):
-    """Hears everything on the LAN, and keeps between whom a word was said."""
+class Sniffer(threading.Thread):
+    """Sniffs the LAN and records the pairs of hosts between which `marker` was sent in clear text."""
 
-    def __init__(self, word):
+    def __init__(self, marker):
         super().__init__(daemon=True)
-        self.word, self.heard = word, set()
+        self.marker, self.host_pairs = marker, set()
         every_protocol = 3
         self.socket = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(every_protocol))
         self.start()
@@ -60,8 +60,8 @@ class Listener(threading.Thread):
     def run(self):
         while True:
             packet = self.socket.recv(65536)
-            if self.word in packet:
-                self.heard.add(frozenset(packet[i + 3] for i in (12, 16)))
+            if self.marker in packet:
+                self.host_pairs.add(frozenset(packet[i + 3] for i in (12, 16)))
 
 
 class Network(Case):
@@ -76,25 +76,25 @@ class Network(Case):
         self.addCleanup(server.shutdown)
 
     def create(self, cluster, name, *flags):
-        """What it has of the network of its first link."""
-        made = cluster.ok("vm", "create", name, "--memory", "128M", *hosts.guest(self.directory), *flags)
-        return made["nics"][0]
+        """Creates a VM and returns its first NIC."""
+        created = cluster.ok("vm", "create", name, "--memory", "128M", *hosts.guest(self.directory), *flags)
+        return created["nics"][0]
 
-    def reaches(self, node, vm, whom):
-        """IPv6 may take a moment longer than the address by which the guest was heard."""
-        eventually(f"{vm} reaches {whom}",
-                   lambda: "1 packets received" in run_in_guest(node, vm, f"ping -c 1 -W 5 {whom}"))
+    def wait_for_ping(self, node, vm, target):
+        """Waits until `vm` can ping `target`. IPv6 may come up slightly later than IPv4."""
+        eventually(f"{vm} reaches {target}",
+                   lambda: "1 packets received" in run_in_guest(node, vm, f"ping -c 1 -W 5 {target}"))
 
-    def moves_live(self, cluster, name, there):
+    def migrate_live(self, cluster, name, destination):
         cluster.ok("vm", "set", name, "--node", "any")
-        cluster.ok("vm", "move", name, "--to", str(there), "--live")
-        moved = eventually("the move ends", lambda: (vm := cluster.ok("vm", "show", name))["move"] is None
-                           and vm["last_move"], hosts.BOOT_SECONDS)
-        self.assertEqual((moved["outcome"], moved["reason"]), ("arrived", ""))
+        cluster.ok("vm", "migrate", name, "--to", str(destination), "--live")
+        migration = eventually("the migration ends", lambda: (vm := cluster.ok("vm", "show", name))["move"] is None
+                               and vm["last_move"], hosts.BOOT_SECONDS)
+        self.assertEqual((migration["outcome"], migration["reason"]), ("arrived", ""))
 
-    def test_vms_reach_each_other_over_hosts_and_keep_their_addresses(self):
-        self.serve(socketserver.ThreadingUDPServer((TEST, 53), Names))
-        self.serve(http.server.ThreadingHTTPServer((TEST, 80), Visitors))
+    def test_vms_reach_each_other_across_hosts_and_keep_their_addresses(self):
+        self.serve(socketserver.ThreadingUDPServer((TEST, 53), DnsHandler))
+        self.serve(http.server.ThreadingHTTPServer((TEST, 80), AddressEcho))
         cluster = self.hosts(3, without_wireguard=(3,))
         first, second, third = cluster
         cluster.ok("network", "set", "default", "--dns", TEST)
@@ -110,30 +110,30 @@ class Network(Case):
         for address in (web, db, other):
             wait_for_guest(second, address)
 
-        with self.subTest("by name, and not by one that nobody has"):
-            self.reaches(third, web, "db")
-            self.reaches(third, db, "web")
+        with self.subTest("names resolve, and unknown names do not"):
+            self.wait_for_ping(third, web, "db")
+            self.wait_for_ping(third, db, "web")
             self.assertIn("NXDOMAIN", run_in_guest(first, web, "nslookup nobody.vm.internal"))
             self.assertIn(other, run_in_guest(first, web, "nslookup db.shop.vm.internal"))
-        with self.subTest("or it is said why not"):
-            def between(whom):
-                return "\n".join(cluster.ok("vm", "explain", "web", "--reach", whom)["lines"])
-            self.assertIn("something listens there", between("db:80"))
-            self.assertIn("nothing listens there", between("db:81"))
-            self.assertIn("no rule allows traffic", between("shop/db:80"))
-        with self.subTest("by IPv6, too"):
+        with self.subTest("vm explain reports whether a port is reachable"):
+            def explain_reach(target):
+                return "\n".join(cluster.ok("vm", "explain", "web", "--reach", target)["lines"])
+            self.assertIn("something listens there", explain_reach("db:80"))
+            self.assertIn("nothing listens there", explain_reach("db:81"))
+            self.assertIn("no rule allows traffic", explain_reach("shop/db:80"))
+        with self.subTest("IPv6 works too"):
             six = cluster.ok("vm", "show", "db")["nics"][0]["address6"]
             self.assertIn(six, run_in_guest(third, web, "nslookup db.vm.internal"))
-            self.reaches(third, web, six)
-        with self.subTest("encrypted, where both hosts can"):
-            listener = Listener(b"a word in passing")
+            self.wait_for_ping(third, web, six)
+        with self.subTest("traffic is encrypted if both hosts have WireGuard"):
+            sniffer = Sniffer(b"a word in passing")
             for address in (web, other):
                 run_on_host(second, "curl", "-sm", "8", "-d", "a word in passing", f"http://{address}/")
-            eventually("it is heard from a host without", lambda: listener.heard)
-            self.assertEqual(listener.heard, {frozenset((2, 3))})
-        with self.subTest("the outside, by its host's address"):
+            eventually("clear text is seen to the host without WireGuard", lambda: sniffer.host_pairs)
+            self.assertEqual(sniffer.host_pairs, {frozenset((2, 3))})
+        with self.subTest("outgoing traffic uses the host's address"):
             self.assertEqual(run_in_guest(first, web, "wget -qO- http://some.where/"), f"{PREFIX}1")
-        with self.subTest("not another tenant's, nor the cluster itself"):
+        with self.subTest("other tenants and the cluster's own ports are unreachable"):
             self.assertIn("0 packets received", run_in_guest(first, web, f"ping -c 1 -W 1 {other}"))
             for address in (PREFIX + "1", PREFIX + "2", "10.77.255.1", "10.77.255.2"):
                 self.assertIn("refused", run_in_guest(first, web, f"nc {address} 7001 </dev/null"))
@@ -143,49 +143,49 @@ class Network(Case):
                 self.assertEqual(page, "blixard guest\n")
             self.assertEqual(run_on_host(first, "curl", "-sm", "8", "http://127.0.0.1:8081/"),
                              "blixard guest\n")
-        with self.subTest("not on ::1, which refuses at once: localhost goes on to 127.0.0.1"):
+        with self.subTest("::1 refuses immediately, so localhost falls back to 127.0.0.1"):
             for node in (first, second):
                 tried = run_on_host(node, "curl", "-sm", "8", "-w", "%{exitcode}", "http://[::1]:8080/")
-                self.assertEqual(tried, "7")  # no connection; 28: no answer
+                self.assertEqual(tried, "7")  # curl: 7 is connection refused, 28 a timeout
                 self.assertEqual(run_on_host(node, "curl", "-sm", "8", "http://localhost:8080/"),
                                  "blixard guest\n")
 
-        with self.subTest("on the hosts' own LAN"):
+        with self.subTest("a bridged VM is on the hosts' LAN"):
             mac = "00:50:56:0a:0b:0c"
             self.create(cluster, "printer", "--node", "2", "--network", "bridge:br0", "--mac", mac)
             lan.serve_dhcp(self, {mac: PREFIX + "99"})
-            eventually("it answers there", lambda: output_of("curl", "-sm", "2", f"http://{PREFIX}99/"),
+            eventually("the VM responds on the LAN", lambda: output_of("curl", "-sm", "2", f"http://{PREFIX}99/"),
                        hosts.BOOT_SECONDS)
 
-        with self.subTest("after a live move, with MAC addresses that were chosen"):
-            for there in (1, 2):
-                self.moves_live(cluster, "db", there)
-                self.reaches(first, web, "db")
-            self.moves_live(cluster, "printer", 1)
-            eventually("it answers on the LAN", lambda: output_of("curl", "-sm", "2", f"http://{PREFIX}99/"))
+        with self.subTest("explicit MAC addresses work after a live migration"):
+            for destination in (1, 2):
+                self.migrate_live(cluster, "db", destination)
+                self.wait_for_ping(first, web, "db")
+            self.migrate_live(cluster, "printer", 1)
+            eventually("the VM responds on the LAN", lambda: output_of("curl", "-sm", "2", f"http://{PREFIX}99/"))
             run_in_guest(first, PREFIX + "99", "poweroff")
             reason = lambda: cluster.ok("vm", "show", "printer")["reason"]  # noqa: E731
             eventually(reason, lambda: "the guest powered off" in reason())
 
-        with self.subTest("while the daemon is away, and when it is back"):
+        with self.subTest("the network works while the node is down and after its restart"):
             home = cluster.ok("vm", "show", "db")["node"]
             away = next(n for n in cluster if n.number == home)
             away.kill()
             self.assertIn("up", run_in_guest(first, db, "echo up"))
-            self.assertIn(f"node {home}, where the VM is, does not answer", between("db:80"))
+            self.assertIn(f"node {home}, where the VM is, does not answer", explain_reach("db:80"))
             away.start()
             cluster.wait_ready()
-            self.reaches(first, web, "db")
-        with self.subTest("from another host, with the same address"):
+            self.wait_for_ping(first, web, "db")
+        with self.subTest("a cold migration keeps the address"):
             home = cluster.ok("vm", "show", "db")["node"]
-            there = next(n for n in cluster if n.number not in (home, 1))
-            cluster.ok("vm", "move", "db", "--to", str(there.number), "--cold")
-            eventually("it has moved",
-                       lambda: cluster.ok("vm", "show", "db")["node"] == there.number)
+            destination = next(n for n in cluster if n.number not in (home, 1))
+            cluster.ok("vm", "migrate", "db", "--to", str(destination.number), "--cold")
+            eventually("the VM has migrated",
+                       lambda: cluster.ok("vm", "show", "db")["node"] == destination.number)
             wait_for_guest(first, db)
             self.assertEqual(cluster.ok("vm", "show", "db")["nics"][0]["address"], db)
-            self.reaches(first, web, "db")
-        with self.subTest("a node that has no network any more leaves nothing of it on its host"):
+            self.wait_for_ping(first, web, "db")
+        with self.subTest("a node restarted with --network off cleans up its host"):
             self.assertIn("bx1", run_on_host(second, "ip", "link"))
             second.kill()
             second.start("--network", "off")

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""The network goes away for a while, for one host or for all: VMs that nobody else could run stand still
-and go on, with the same memory, disk and connections.
+"""Tests temporary network outages of one host or all hosts. VMs that no other node could run are frozen, and then
+resume with the same memory, disk and connections.
 
     OUTAGES=20 LONGEST=60 python3 tests/integration/vm/outage_test.py    (scripts/soak outages)
 
-A node that hears nobody is one whose peers are stopped; one that nobody hears is stopped itself.
+Outages are simulated with SIGSTOP. To make a node receive nothing, its peers are stopped; to make it send nothing,
+the node itself is stopped.
 """
 import os
 import pathlib
@@ -28,7 +29,7 @@ SHORTEST = 3
 LEASE_SECONDS = 6
 BOOT_SECONDS = 180
 
-# Counts over one connection, and ends if that breaks or an answer is another one.
+# Sends increasing numbers over one connection, and exits if the connection breaks or an echo is wrong.
 TALKER = """
 import socket, sys, time
 line = socket.create_connection(("127.0.0.1", int(sys.argv[1]))).makefile("rw")
@@ -39,7 +40,7 @@ for n in range(1 << 60):
     time.sleep(0.02)
 """
 
-# Before the guest writes: it takes one connection and no second, and answers each line with itself.
+# Starts an echo server in the guest before it begins to write. The server accepts only one connection.
 ECHO = """
 nc -l -p 7 -e cat &
 until netstat -ltn | grep -q ':7 '; do usleep 50000; done
@@ -47,17 +48,17 @@ until netstat -ltn | grep -q ':7 '; do usleep 50000; done
 
 
 class Listener(socketserver.ThreadingTCPServer):
-    """Answers each line with itself."""
+    """An echo server."""
 
     daemon_threads = True
 
     def __init__(self):
         self.connections, self.last = 0, 0
-        super().__init__(("127.0.0.1", 0), Answerer)
+        super().__init__(("127.0.0.1", 0), EchoHandler)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
 
-class Answerer(socketserver.StreamRequestHandler):
+class EchoHandler(socketserver.StreamRequestHandler):
     def handle(self):
         self.server.connections += 1
         for line in self.rfile:
@@ -91,7 +92,7 @@ class Outages(Case):
         guest = writing_guest.flags(self.directory, {"writer": (ECHO + writing_guest.WRITER).encode()})
         port = free_port()
         self.nodes.ok(
-            "vm", "create", "writer", "--node", "1", "--disk", "1G", "--copies", "2",
+            "vm", "create", "writer", "--node", "1", "--disk", "1G", "--replicas", "2",
             "--port", f"{port}:7", *guest,
         )
         self.pids = {}
@@ -100,16 +101,16 @@ class Outages(Case):
             self.pids[name] = self.nodes.ok(*words, timeout=BOOT_SECONDS + 5)["pid"]
         eventually("the guest listens and writes", self.written, BOOT_SECONDS)
         self.caller = writing_guest.Caller(socket.create_connection(("127.0.0.1", port)))
-        self.both_go_on()
-        self.copies_in_sync()
+        self.assert_both_progress()
+        self.replicas_in_sync()
 
-    def copies_in_sync(self):
-        """Their files."""
+    def replicas_in_sync(self):
+        """Waits until both replicas are in sync and returns their files."""
 
         def files():
             [disk] = self.nodes.ok("vm", "show", "writer")["disks"]
-            good = [self.nodes.node(c["node"]) for c in disk["copies"] if c["state"] == "sync"]
-            return len(good) == 2 and [node.data / "disks" / disk["id"] / "data" for node in good]
+            in_sync = [self.nodes.node(c["node"]) for c in disk["copies"] if c["state"] == "sync"]
+            return len(in_sync) == 2 and [node.data / "disks" / disk["id"] / "data" for node in in_sync]
 
         return eventually("the disk has two good copies", files)
 
@@ -121,15 +122,15 @@ class Outages(Case):
     def written(self):
         return writing_guest.last(self.console(), "done")
 
-    def both_go_on(self):
-        said, written, answered = self.listener.last, self.written(), self.caller.last
-        eventually("the process talks on", lambda: self.listener.last > said)
-        eventually("the guest writes on", lambda: self.written() > written, BOOT_SECONDS)
+    def assert_both_progress(self):
+        sent, written, answered = self.listener.last, self.written(), self.caller.last
+        eventually("the process VM keeps sending", lambda: self.listener.last > sent)
+        eventually("the guest keeps writing", lambda: self.written() > written, BOOT_SECONDS)
         eventually("the guest answers", lambda: self.caller.last > answered or self.caller.broken)
-        self.assertIsNone(self.caller.broken, "the guest's connection has ended")
+        self.assertIsNone(self.caller.broken, "the guest's connection was broken")
 
     def outage(self, who, seconds):
-        """Of all hosts, of all but the one with the VMs, or of that one."""
+        """Suspends all nodes ("all"), all but the VMs' node ("others"), or only that node ("one")."""
         out = {"all": [1, 2, 3], "others": [2, 3], "one": [1]}[who]
         for number in out:
             self.nodes.node(number).suspend()
@@ -138,27 +139,27 @@ class Outages(Case):
         for number in out:
             self.nodes.node(number).resume()
         if seconds > LEASE_SECONDS + 2:
-            self.assertEqual(runs, [], "they run without a lease")
+            self.assertEqual(runs, [], "VMs were running without a lease")
 
-    def test_vms_that_can_run_nowhere_else_go_on_after_each(self):
-        dice = random.Random(OUTAGES)
+    def test_vms_that_cannot_fail_over_resume_after_each_outage(self):
+        rng = random.Random(OUTAGES)
         for i in range(OUTAGES):
             who = ("others", "one", "all")[i % 3]
-            seconds = LONGEST if i == 0 else dice.uniform(SHORTEST, LONGEST)
+            seconds = LONGEST if i == 0 else rng.uniform(SHORTEST, LONGEST)
             with self.subTest(outage=i, of=who, seconds=round(seconds, 1)):
                 self.outage(who, seconds)
                 for pid in self.pids.values():
-                    eventually("it computes again", lambda p=pid: is_executing(p))
-                self.both_go_on()
+                    eventually("the VM is executing again", lambda p=pid: is_executing(p))
+                self.assert_both_progress()
                 self.nodes.wait_ready()
         for name, pid in self.pids.items():
-            eventually("the cluster has it as it was", lambda n=name, p=pid: (
+            eventually("the VM is running with its old pid", lambda n=name, p=pid: (
                 lambda vm: vm["phase"] == "running" and vm["pid"] == p
             )(self.nodes.ok("vm", "show", n)))
-        self.assertEqual(self.listener.connections, 1, "it had to connect again")
+        self.assertEqual(self.listener.connections, 1, "the process VM had to reconnect")
         self.assertEqual(self.console().count("guest ready"), 1, "the guest was booted again")
         written = self.written()
-        for file in self.copies_in_sync():
+        for file in self.replicas_in_sync():
             self.assertEqual(writing_guest.records(file, written), [], file)
 
 

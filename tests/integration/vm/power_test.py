@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Hosts die, or lose their power, under guests that write and sync numbered records: what a guest was
-told is done is there where it goes on. KILLS says how often (4 in the test suite; `scripts/soak disks`
-does more)."""
+"""Tests host crashes and power failures while guests write and sync numbered records. Every acknowledged write must
+still exist wherever the guest restarts.
+
+KILLS sets the number of failures (4 in the test suite; `scripts/soak disks` runs more).
+"""
 import os
 import pathlib
 import shutil
@@ -17,7 +19,7 @@ from power import Power  # noqa: E402
 KILLS = int(os.environ.get("KILLS", "4"))
 REPORT_EVERY = 10
 NAMES = ("db", "mail")
-SETTLED_SECONDS = 300  # on a machine that does other things too
+SETTLED_SECONDS = 300  # the machine may be busy
 MORE = 10  # records that a guest has to write before the next fault
 
 
@@ -37,48 +39,48 @@ class Outage(Case):
         small = ("--image", "records", "--memory", "32M", "--vcpus", "1")
         ids = {name: self.nodes.ok("vm", "create", name, *small)["id"] for name in NAMES}
         self.records = recording_disk.Records(self.nodes, ids)
-        self.go_on()
+        self.wait_for_writes()
 
     def show(self, name):
         return self.nodes.ok("vm", "show", name)
 
-    def go_on(self):
-        """Waits until all guests write. None of them has to do again what it had done."""
+    def wait_for_writes(self):
+        """Waits until all guests are writing, and asserts that none of them has lost or repeated a record."""
         done = {name: self.records.done(name) for name in NAMES}
 
         def all_write():
-            self.assertEqual(self.records.look(), [])
+            self.assertEqual(self.records.check(), [])
             return all(self.records.done(name) >= done[name] + MORE for name in NAMES)
 
-        eventually(lambda: f"all write beyond {done}: {[self.show(n) for n in NAMES]}", all_write,
+        eventually(lambda: f"all guests write beyond {done}: {[self.show(n) for n in NAMES]}", all_write,
                    SETTLED_SECONDS)
         for name in NAMES:
             vm = self.show(name)
             file = self.nodes.node(vm["node"]).data / "disks" / vm["disks"][0]["id"] / "data"
             self.assertEqual(recording_disk.missing(file, done[name]), [], name)
 
-    def have_two_copies(self):
+    def wait_until_in_sync(self):
         for name in NAMES:
             eventually(
-                lambda n=name: f"two good copies of {n}: {self.show(n)}",
+                lambda n=name: f"{n} has two in-sync replicas: {self.show(n)}",
                 lambda n=name: [c["state"] for c in self.show(n)["disks"][0]["copies"]]
                 == ["sync"] * 2,
                 SETTLED_SECONDS,
             )
 
-    def test_of_one_host(self):
+    def test_no_write_is_lost_when_one_host_fails(self):
         begin = time.monotonic()
         for number in range(1, KILLS + 1):
-            self.have_two_copies()
+            self.wait_until_in_sync()
             host = self.nodes.node(self.show(self.random.choice(NAMES))["node"])
-            ends = self.power.cut if number % 2 == 0 else self.power.kill
-            self.assertEqual(ends(host, look=self.records.look), [])
-            self.go_on()
+            fail_host = self.power.cut if number % 2 == 0 else self.power.kill
+            self.assertEqual(fail_host(host, observe=self.records.check), [])
+            self.wait_for_writes()
             host.start()
             self.nodes.wait_ready()
             if number % REPORT_EVERY == 0:
                 print(
-                    f"{number} hosts ended, {self.power.losses} of them without what was not synced: "
+                    f"{number} host failures, {self.power.losses} of which lost unsynced data: "
                     f"{[self.records.done(n) for n in NAMES]} records done and none missing, in "
                     f"{time.monotonic() - begin:.0f} s",
                     file=sys.stderr,
@@ -87,14 +89,14 @@ class Outage(Case):
         self.assertTrue(self.power.losses or not self.power.is_real or KILLS < 2)
 
     @full
-    def test_of_all_hosts(self):
-        for ends in (self.power.cut, self.power.kill):
-            self.have_two_copies()
-            self.assertEqual(ends(*self.nodes, look=self.records.look), [])
+    def test_no_write_is_lost_when_all_hosts_fail(self):
+        for fail_host in (self.power.cut, self.power.kill):
+            self.wait_until_in_sync()
+            self.assertEqual(fail_host(*self.nodes, observe=self.records.check), [])
             for node in self.nodes:
                 node.start()
             self.nodes.wait_ready()
-            self.go_on()
+            self.wait_for_writes()
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
-// A guard with real QEMU and no daemon: why the guest ended, and its orderly stop.
+// Tests a guard with real QEMU and no node: the reason that it reports for the guest's exit, and a
+// graceful shutdown.
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/vm/host/host.hpp"
 #include "runtime/vm/qemu/qemu.hpp"
@@ -15,7 +16,7 @@ class qemu_guard : public ::testing::Test {
     if (detect_qemu().binary.empty()) GTEST_SKIP() << detect_qemu().why;
     ASSERT_EQ(std::system(SCRIPTS_GUEST), 0) << "scripts/guest failed";
   }
-  /// The default guest with other arguments for its kernel.
+  /// Returns a launch plan for the default guest with extra kernel arguments.
   static launch_plan plan(std::uint64_t memory_bytes, const std::string& append) {
     const auto guest = default_guest();
     qemu_request r;
@@ -40,7 +41,7 @@ class qemu_guard : public ::testing::Test {
   temp_dir dir_;
 };
 
-TEST_F(qemu_guard, a_guest_with_too_little_memory_says_so) {
+TEST_F(qemu_guard, reports_a_guest_with_too_little_memory) {
   const auto end = lone_guard{dir_.path(), plan(64 * limits::MiB, "")}.end();
   EXPECT_EQ(end.shutdown, "guest-reset");
   EXPECT_FALSE(end.finished);
@@ -59,13 +60,13 @@ TEST_F(qemu_guard, a_guest_that_powers_itself_off_is_finished) {
 
 TEST_F(qemu_guard, a_panic_is_a_failure_with_the_kernels_own_reason) {
   const auto end = lone_guard{dir_.path(), plan(192 * limits::MiB, "rdinit=/bin/busybox")}.end();
-  EXPECT_EQ(end.exit_code, 0) << "which is why it takes the event to tell";
+  EXPECT_EQ(end.exit_code, 0) << "QEMU exits with 0, so only its event reveals the panic";
   EXPECT_FALSE(end.finished);
   EXPECT_EQ(end.reason.rfind("the guest's kernel panicked: Attempted to kill init!", 0), 0U)
       << end.reason;
 }
 
-TEST_F(qemu_guard, a_panic_of_a_guest_that_would_stand_still_for_ever_is_noticed) {
+TEST_F(qemu_guard, detects_a_panic_even_if_the_guest_would_hang_forever) {
   const std::string script =
       "cd /lib/modules; busybox mount -t proc proc /proc; busybox insmod pvpanic.ko; "
       "busybox insmod pvpanic-mmio.ko; echo c >/proc/sysrq-trigger";
@@ -80,7 +81,7 @@ TEST_F(qemu_guard, a_panic_of_a_guest_that_would_stand_still_for_ever_is_noticed
 
 TEST_F(qemu_guard, sigterm_to_all_processes_while_a_guest_boots_lets_it_power_off) {
   lone_guard guard{dir_.path(), plan(192 * limits::MiB, "")};
-  ASSERT_TRUE(guard.prints("Linux version"));  // up to here a power button is nobody's
+  ASSERT_TRUE(guard.prints("Linux version"));  // the guest cannot handle the power button yet
   ::kill(static_cast<pid_t>(guard.state().pid), SIGTERM);
   guard.signal(SIGTERM);
   const auto end = guard.end();

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Real QEMU under real nodes: what a person does with a VM, from create to delete, and what a node
-offers and refuses. Emulated (TCG), so that it runs anywhere; the guest is that of scripts/guest.
+"""Tests real QEMU under real nodes: a VM's lifecycle from create to delete, and the backends that a node offers or
+rejects. It uses emulation (TCG), so that it runs anywhere, and the guest from scripts/guest.
 """
 import os
 import pathlib
@@ -15,7 +15,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 from harness import Case, eventually, full, is_alive, main, start_ticks  # noqa: E402
 
-BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 
 
 def setUpModule():
@@ -36,21 +36,21 @@ class Qemu(Case):
     def console(self, cluster, name):
         return "\n".join(cluster.ok("vm", "logs", name, "-n", "1000")["lines"])
 
-    def boots(self, cluster, name, times=1):
-        """Waits until the guest's first program has said so that many times."""
+    def wait_for_boot(self, cluster, name, times=1):
+        """Waits until the guest's init has reported `times` completed boots."""
         eventually(
             lambda: f"{name} boots: {self.console(cluster, name)[-2000:]}",
             lambda: self.console(cluster, name).count("blixard guest ready") >= times,
             BOOT_SECONDS,
         )
 
-    def test_a_vm_lives_from_create_to_delete(self):
+    def test_a_vm_goes_through_its_lifecycle_from_create_to_delete(self):
         cluster = self.one_node()
         cluster.ok("vm", "create", "web", "--memory", "192M")
         vm = self.wait(cluster, "web")
         self.assertEqual((vm["backend"], vm["accelerator"]), ("qemu", "tcg"))
         self.assertIn(b"qemu-system", pathlib.Path(f"/proc/{vm['pid']}/cmdline").read_bytes())
-        self.boots(cluster, "web")
+        self.wait_for_boot(cluster, "web")
         self.assertIn("Linux version", self.console(cluster, "web"))
 
         cluster.ok("vm", "pause", "web")
@@ -59,7 +59,7 @@ class Qemu(Case):
         self.assertEqual(self.wait(cluster, "web")["pid"], vm["pid"])
 
         cluster.ok("vm", "restart", "web")
-        self.boots(cluster, "web", 2)
+        self.wait_for_boot(cluster, "web", 2)
         again = self.wait(cluster, "web")
         self.assertNotEqual(again["pid"], vm["pid"])
 
@@ -72,30 +72,30 @@ class Qemu(Case):
         self.wait(cluster, "web", "deleted")
         eventually("nothing is left", lambda: not list(cluster[0].data.glob("vms/*")))
 
-    def test_a_vm_outlives_its_daemon_and_a_dead_qemu_is_started_again(self):
+    def test_a_vm_survives_a_node_restart_and_a_dead_qemu_is_restarted(self):
         cluster = self.one_node()
         cluster.ok("vm", "create", "web", "--memory", "192M", "--backoff", "1")
         self.wait(cluster, "web")
-        self.boots(cluster, "web")
+        self.wait_for_boot(cluster, "web")
         vm = cluster.ok("vm", "show", "web")
-        born = start_ticks(vm["pid"])
+        started = start_ticks(vm["pid"])
         cluster[0].kill()
         cluster[0].start()
         cluster.wait_ready()
-        eventually("it is adopted", lambda: "(web): adopted" in cluster[0].log())
+        eventually("the node has adopted the VM", lambda: "(web): adopted" in cluster[0].log())
         self.assertEqual(cluster.ok("vm", "show", "web"), vm)
-        self.assertEqual(start_ticks(vm["pid"]), born)
+        self.assertEqual(start_ticks(vm["pid"]), started)
 
         begin = time.monotonic()
         os.kill(vm["pid"], signal.SIGKILL)
         eventually("the death is noticed", lambda: cluster.ok("vm", "show", "web")["crashes"] == 1)
-        self.assertLess(time.monotonic() - begin, 5, "1 s, and some for a busy machine")
-        self.boots(cluster, "web", 2)
+        self.assertLess(time.monotonic() - begin, 5, "the limit is 1 s, plus a margin for a busy machine")
+        self.wait_for_boot(cluster, "web", 2)
         texts = [e["text"] for e in cluster.ok("vm", "show", "web")["events"]]
         self.assertTrue(any("killed by signal 9" in t for t in texts), texts)
 
     @full
-    def test_a_guest_that_panics_ends_whatever_arguments_it_was_given(self):
+    def test_a_guest_panic_counts_as_a_crash_with_custom_kernel_arguments(self):
         cluster = self.one_node()
         cluster.ok("vm", "create", "web", "--memory", "192M", "--append", "rdinit=/nope root=/nope")
         eventually(
@@ -105,7 +105,7 @@ class Qemu(Case):
         )
         self.assertIn("Kernel panic", self.console(cluster, "web"))
 
-    def test_a_node_runs_only_what_it_was_told_to_offer(self):
+    def test_a_node_runs_only_its_configured_backends(self):
         cluster = self.one_node("process")
         cluster.ok("vm", "create", "web", "--memory", "192M")
         self.assertEqual(self.wait(cluster, "web")["backend"], "process")
@@ -113,7 +113,7 @@ class Qemu(Case):
         self.assertEqual((code, answer["error"]["code"]), (8, "unplaceable"))
         self.assertIn("needs backend qemu", str(answer["result"]["rejected"]))
 
-    def test_without_the_default_guest_qemu_runs_what_brings_its_own(self):
+    def test_without_the_default_guest_qemu_runs_only_vms_with_their_own_kernel(self):
         guest = guests.directory()
         cluster = self.one_node(env={"BLIXARD_GUEST_DIR": str(self.directory)})
         own = ("--kernel", str(guest / "vmlinuz"), "--initrd", str(guest / "initrd.img"))

@@ -1,7 +1,7 @@
-// The supervisor with real QEMU and the default guest: boot, pause, power-down, death, adoption.
+// Tests the supervisor with real QEMU and the default guest: boot, pause, power-down, crashes and
+// adoption.
 //
-// The guest comes from scripts/guest (made here when it is missing). Where QEMU is not installed
-// the tests are skipped and say so.
+// scripts/guest builds the guest if it is missing. The tests are skipped if QEMU is not installed.
 #include <netinet/in.h>
 #include <sys/socket.h>
 
@@ -42,7 +42,7 @@ sockaddr_in loopback(std::uint16_t port) {
   return address;
 }
 
-/// A port that was free a moment ago.
+/// Returns a port that was free a moment ago.
 std::uint16_t free_port() {
   const unique_fd fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   auto address = loopback(0);
@@ -52,7 +52,7 @@ std::uint16_t free_port() {
   return ntohs(address.sin_port);
 }
 
-/// The answer to GET /, or nothing when there is none (yet).
+/// Returns the response to GET /, or an empty string if there is none yet.
 std::string http_get(std::uint16_t port) {
   const unique_fd fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   const auto address = loopback(port);
@@ -82,7 +82,7 @@ class qemu_vm : public ::testing::Test {
     supervisor_->retain({}, false);
     EXPECT_TRUE(eventually([&] { return supervisor_->held().empty(); }));
   }
-  /// Replaces the supervisor, as a restarted daemon would.
+  /// Replaces the supervisor, as a node restart would.
   void begin() {
     supervisor_.reset();
     supervisor_options o;
@@ -124,10 +124,12 @@ TEST_F(qemu_vm, the_default_guest_boots_and_its_serial_console_is_kept) {
   EXPECT_EQ(all.back().accelerator(), detect_qemu().accelerator);
   EXPECT_TRUE(is_alive(pid));
   ASSERT_TRUE(boots(1)) << console(1);
-  EXPECT_NE(console(1).find("Linux version"), std::string::npos) << "the boot text is part of it";
+  EXPECT_NE(console(1).find("Linux version"), std::string::npos)
+      << "the console includes the boot messages";
 }
 
-/// The default guest with other last words of its boot: it never says that it is up.
+/// Copies the default guest with its ready message changed, so that it never reports a completed
+/// boot.
 void make_mute_guest(const temp_dir& to) {
   const auto guest = default_guest();
   ASSERT_TRUE(guest);
@@ -143,7 +145,7 @@ TEST_F(qemu_vm, a_guest_is_running_when_it_is_up_and_not_before) {
   EXPECT_NE(console(1).find(default_guest_ready), std::string::npos);
 }
 
-TEST_F(qemu_vm, a_guest_that_hangs_in_its_boot_is_killed_with_its_console_as_the_reason) {
+TEST_F(qemu_vm, a_guest_that_hangs_during_boot_is_killed_with_its_console_as_the_reason) {
   const temp_dir mute;
   make_mute_guest(mute);
   ::setenv("BLIXARD_GUEST_DIR", mute.path().c_str(), 1);
@@ -162,7 +164,7 @@ TEST_F(qemu_vm, power_down_lets_the_guest_shut_down) {
   const auto vm = guest_vm(1);
   run(vm);
   ASSERT_TRUE(boots(1)) << console(1);
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   reports_.wait_phase(pb::PHASE_STOPPED);
   EXPECT_NE(console(1).find("blixard guest powers off"), std::string::npos) << console(1);
   const auto state = decode_state(read_file(dir_ / "vms/1/state.json").value_or(""));
@@ -173,10 +175,10 @@ TEST_F(qemu_vm, power_down_lets_the_guest_shut_down) {
 TEST_F(qemu_vm, pause_and_resume_through_qmp) {
   const auto vm = guest_vm(1);
   run(vm);
-  const auto paused = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
+  const auto paused = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   reports_.wait_phase(pb::PHASE_PAUSED);
-  supervisor_->set_desired(but(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
+  supervisor_->set_desired(with_change(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
   reports_.wait(
       [](const auto& r) { return r.phase() == pb::PHASE_RUNNING && r.generation() == 3; });
   EXPECT_TRUE(boots(1)) << console(1);
@@ -203,7 +205,7 @@ TEST_F(qemu_vm, a_second_supervisor_adopts_a_running_guest) {
   EXPECT_EQ(run(vm), pid);
   EXPECT_EQ(supervisor_->stats().adopted, 1U);
   EXPECT_EQ(supervisor_->stats().starts, 0U);
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   reports_.wait_phase(pb::PHASE_STOPPED);
   EXPECT_FALSE(is_alive(pid));
 }
@@ -211,7 +213,7 @@ TEST_F(qemu_vm, a_second_supervisor_adopts_a_running_guest) {
 TEST_F(qemu_vm, an_adopted_paused_guest_is_seen_as_paused) {
   const auto vm = guest_vm(1);
   run(vm);
-  const auto paused = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
+  const auto paused = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   const auto from = reports_.wait_phase(pb::PHASE_PAUSED);
   begin();
@@ -220,11 +222,11 @@ TEST_F(qemu_vm, an_adopted_paused_guest_is_seen_as_paused) {
   EXPECT_EQ(supervisor_->stats().starts, 0U);
 }
 
-TEST_F(qemu_vm, a_hung_qemu_is_killed_at_its_deadline_and_delays_nobody) {
+TEST_F(qemu_vm, a_hung_qemu_is_killed_at_its_deadline_and_delays_no_other_vm) {
   const auto hung = guest_vm(1);
   const auto pid = run(hung);
-  ::kill(static_cast<pid_t>(pid), SIGSTOP);  // QMP does not answer any more
-  supervisor_->set_desired(but(hung, [](pb::Vm& v) {
+  ::kill(static_cast<pid_t>(pid), SIGSTOP);  // QMP stops responding
+  supervisor_->set_desired(with_change(hung, [](pb::Vm& v) {
     v.set_desired(pb::DESIRED_STOPPED);
     v.set_force_stop(true);
   }));
@@ -233,7 +235,7 @@ TEST_F(qemu_vm, a_hung_qemu_is_killed_at_its_deadline_and_delays_nobody) {
   EXPECT_FALSE(is_alive(pid));
 }
 
-TEST_F(qemu_vm, a_missing_kernel_is_named_and_not_tried_again_here) {
+TEST_F(qemu_vm, a_missing_kernel_is_named_and_not_retried_on_this_node) {
   auto vm = guest_vm(1);
   vm->mutable_spec()->mutable_qemu()->set_kernel("/no/such/kernel");
   supervisor_->set_desired(vm);
@@ -241,7 +243,7 @@ TEST_F(qemu_vm, a_missing_kernel_is_named_and_not_tried_again_here) {
   EXPECT_EQ(reports_.at(at).reason(), "kernel /no/such/kernel: No such file or directory");
 }
 
-TEST_F(qemu_vm, a_kernel_that_is_none_ends_with_qemus_own_words) {
+TEST_F(qemu_vm, an_invalid_kernel_fails_with_qemus_error_message) {
   auto vm = guest_vm(1);
   ASSERT_TRUE(write_file(dir_ / "kernel", "this is no kernel", false));
   vm->mutable_spec()->mutable_qemu()->set_kernel(dir_ / "kernel");

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Disks with copies under real guests, which write and sync: moved, drained, attached, recovered."""
+"""Tests replicated disks under real guests that write and sync: migration, drain, attach and recovery."""
 import os
 import pathlib
 import shutil
@@ -12,7 +12,7 @@ import recording_disk  # noqa: E402
 import writing_guest  # noqa: E402
 from harness import Case, eventually, full, main, run  # noqa: E402
 
-BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 
 
 def setUpModule():
@@ -20,9 +20,11 @@ def setUpModule():
         raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
-class Copies(Case):
-    def start(self, nodes, *names, copies="2", more=(), is_shut_down=True):
-        """A guest that nobody is to shut down needs no kernel: it is up in a moment, and writes the same."""
+class Replicas(Case):
+    def start(self, nodes, *names, replicas="2", more=(), is_shut_down=True):
+        """Starts a cluster and the VMs. If the test never shuts the guests down (`is_shut_down` is false), they need no
+        kernel, and a boot sector that writes the same records starts much faster.
+        """
         cluster = self.cluster(nodes, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         if is_shut_down:
             guest = ("--disk", "64M", *writing_guest.flags(self.directory))
@@ -32,14 +34,14 @@ class Copies(Case):
             cluster.ok("image", "add", "records", str(disk))
             guest = ("--image", "records", "--memory", "32M", "--vcpus", "1")
         for name in names:
-            cluster.ok("vm", "create", name, "--copies", copies, *more, *guest)
+            cluster.ok("vm", "create", name, "--replicas", replicas, *more, *guest)
         for name in names:
-            self.writes(cluster, name)
-            self.has_copies(cluster, name, int(copies))
+            self.wait_for_writes(cluster, name)
+            self.wait_for_replicas(cluster, name, int(replicas))
         return cluster
 
     def console(self, cluster, name):
-        """Of its last run: after a move what it printed before comes first."""
+        """Returns the console output of the VM's latest run. After a migration the log starts with earlier runs."""
         code, answer = cluster.ctl("vm", "logs", name, "-n", "100000")
         text = "\n".join(answer["result"]["lines"]) if code == 0 else ""
         return text.rpartition("[blixard] start of")[2]
@@ -47,8 +49,8 @@ class Copies(Case):
     def done(self, cluster, name):
         return writing_guest.last(self.console(cluster, name), "done")
 
-    def writes(self, cluster, name, beyond=0):
-        """Waits until the guest has more than so many records."""
+    def wait_for_writes(self, cluster, name, beyond=0):
+        """Waits until the guest has written more than `beyond` records."""
         return eventually(
             lambda: f"{name} writes beyond {beyond}: {cluster.ctl('vm', 'show', name)}"
             f"{self.console(cluster, name)[-1000:]}",
@@ -56,8 +58,8 @@ class Copies(Case):
             BOOT_SECONDS,
         )
 
-    def finds(self, cluster, name, upto):
-        """Waits until a guest has come up that finds so many records, and returns how many."""
+    def wait_for_found(self, cluster, name, upto):
+        """Waits until a guest has booted and found at least `upto` records. Returns how many it found."""
         return eventually(
             lambda: f"{name} finds {upto}: {self.console(cluster, name)[-1000:]}",
             lambda: (found := writing_guest.last(self.console(cluster, name), "found")) >= upto
@@ -68,15 +70,15 @@ class Copies(Case):
     def disk(self, cluster, name):
         return cluster.ok("vm", "show", name)["disks"][0]
 
-    def good(self, cluster, name):
+    def in_sync_nodes(self, cluster, name):
         return sorted(
             c["node"] for c in self.disk(cluster, name)["copies"] if c["state"] == "sync"
         )
 
-    def has_copies(self, cluster, name, count):
+    def wait_for_replicas(self, cluster, name, count):
         return eventually(
-            lambda: f"{name} has {count} good copies: {cluster.ok('vm', 'show', name)}",
-            lambda: len(self.good(cluster, name)) == count and self.good(cluster, name),
+            lambda: f"{name} has {count} in-sync replicas: {cluster.ok('vm', 'show', name)}",
+            lambda: len(self.in_sync_nodes(cluster, name)) == count and self.in_sync_nodes(cluster, name),
             BOOT_SECONDS,
         )
 
@@ -85,38 +87,38 @@ class Copies(Case):
         return writing_guest.records(cluster.node(node).data / "disks" / disk / "data", upto)
 
     @full
-    def test_a_vm_moves_with_its_disk(self):
-        self.moves(copies=2)
+    def test_a_vm_migrates_with_its_replicated_disk(self):
+        self.check_cold_migration(replicas=2)
 
     @full
-    def test_so_does_one_whose_disk_is_on_one_node(self):
-        self.moves(copies=1)
+    def test_a_vm_migrates_with_a_disk_that_has_one_replica(self):
+        self.check_cold_migration(replicas=1)
 
-    def moves(self, copies):
-        cluster = self.start(3, "db", copies=str(copies))
+    def check_cold_migration(self, replicas):
+        cluster = self.start(3, "db", replicas=str(replicas))
         vm = cluster.ok("vm", "show", "db")
         done = self.done(cluster, "db")
-        to = ({1, 2, 3} - set(self.good(cluster, "db"))).pop()
-        cluster.ok("vm", "move", "db", "--to", str(to), "--cold")
+        to = ({1, 2, 3} - set(self.in_sync_nodes(cluster, "db"))).pop()
+        cluster.ok("vm", "migrate", "db", "--to", str(to), "--cold")
         eventually(
-            lambda: f"it runs there: {cluster.ok('vm', 'show', 'db')}",
+            lambda: f"the VM runs on the target: {cluster.ok('vm', 'show', 'db')}",
             lambda: (now := cluster.ok("vm", "show", "db"))["node"] == to
             and now["phase"] == "running",
             BOOT_SECONDS,
         )
-        self.writes(cluster, "db", self.finds(cluster, "db", done))
+        self.wait_for_writes(cluster, "db", self.wait_for_found(cluster, "db", done))
         eventually(
-            lambda: f"the copy that it has left goes: {cluster.ok('vm', 'show', 'db')}",
+            lambda: f"the replica on the source is deleted: {cluster.ok('vm', 'show', 'db')}",
             lambda: vm["node"] not in [c["node"] for c in self.disk(cluster, "db")["copies"]],
         )
-        self.has_copies(cluster, "db", copies)
+        self.wait_for_replicas(cluster, "db", replicas)
 
     @full
-    def test_a_node_is_drained_with_its_vms_and_its_copies(self):
+    def test_a_drain_evacuates_vms_and_replicas(self):
         cluster = self.start(4, "db")
         cluster.wait_voters()
         node = cluster.ok("vm", "show", "db")["node"]
-        other = next(n for n in self.good(cluster, "db") if n != node)
+        other = next(n for n in self.in_sync_nodes(cluster, "db") if n != node)
         cluster.ok("vm", "create", "stays", "--node", str(node), "--memory", "192M")
         code, refused = cluster.ctl("node", "drain", str(node))
         self.assertEqual((code, refused["error"]["code"]), (6, "invalid_state"))
@@ -125,13 +127,13 @@ class Copies(Case):
         for drained in (node, other):
             cluster.ok("node", "drain", str(drained), "--settle", "0", timeout=BOOT_SECONDS)
             eventually(
-                lambda n=drained: f"node {n} keeps nothing: {cluster.ok('vm', 'show', 'db')}",
+                lambda n=drained: f"node {n} has no replica: {cluster.ok('vm', 'show', 'db')}",
                 lambda n=drained: n not in [c["node"] for c in self.disk(cluster, "db")["copies"]]
-                and len(self.good(cluster, "db")) == 2,
+                and len(self.in_sync_nodes(cluster, "db")) == 2,
                 BOOT_SECONDS,
             )
         self.assertEqual(cluster.ok("vm", "show", "db")["last_move"]["outcome"], "arrived")
-        self.writes(cluster, "db", self.done(cluster, "db"))
+        self.wait_for_writes(cluster, "db", self.done(cluster, "db"))
         self.assertEqual(writing_guest.last(self.console(cluster, "db"), "failed"), 0)
 
     @full
@@ -144,10 +146,10 @@ class Copies(Case):
             cluster.ok("vm", "create", name, "--stopped", *guest)
             cluster.ok("disk", "attach", "data", name)
             cluster.ok("vm", "start", name)
-            self.writes(cluster, name, done)
+            self.wait_for_writes(cluster, name, done)
             found = writing_guest.last(self.console(cluster, name), "found")
-            self.assertGreaterEqual(found, done, "acknowledged records are gone")
-            self.has_copies(cluster, name, 2)
+            self.assertGreaterEqual(found, done, "acknowledged records are lost")
+            self.wait_for_replicas(cluster, name, 2)
             if name == "db":
                 cluster.ok("vm", "stop", name, "--force")
                 cluster.ok("wait", "vm", name, "--for", "stopped")
@@ -156,7 +158,7 @@ class Copies(Case):
                 cluster.ok("vm", "delete", name)
         cluster.ok("vm", "delete", "web", "--force", "--keep-disk")
         disk = eventually(
-            "no VM has it",
+            "the disk is detached",
             lambda: (d := cluster.ok("disk", "show", "data"))["vm"] == "" and d,
         )
         files = [cluster.node(n).data / "disks" / disk["id"] / "data" for n in (1, 2, 3)]
@@ -165,14 +167,14 @@ class Copies(Case):
         eventually("its files are gone", lambda: not any(f.exists() for f in files))
 
     @full
-    def test_in_a_cluster_made_of_the_host_with_the_older_copy_a_vm_waits_for_the_newer_one(self):
+    def test_after_recovery_from_the_node_with_the_older_replica_a_vm_waits_for_the_newer_one(self):
         cluster = self.start(3, "db", is_shut_down=False)
         lost = cluster.ok("cluster", "status")["cluster_id"]
         first = cluster.node(cluster.ok("vm", "show", "db")["node"])
-        newer = cluster.node(next(n for n in self.good(cluster, "db") if n != first.number))
+        newer = cluster.node(next(n for n in self.in_sync_nodes(cluster, "db") if n != first.number))
         done = self.done(cluster, "db")
         first.end()
-        self.writes(newer, "db", done + 5)
+        self.wait_for_writes(newer, "db", done + 5)
         done = self.done(newer, "db")
         for node in cluster:
             node.end()
@@ -182,42 +184,42 @@ class Copies(Case):
         self.assertEqual(code, 0, err)
         first.start()
         eventually(
-            lambda: f"it waits: {first.ok('vm', 'show', 'db')}",
+            lambda: f"the VM is waiting: {first.ok('vm', 'show', 'db')}",
             lambda: "may be the newest" in first.ok("vm", "show", "db")["reason"],
         )
         for path in newer.data.iterdir():
             if path.name not in ("disks", "vms"):
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
         newer.start("--join", first.address)
-        self.finds(first, "db", done)
+        self.wait_for_found(first, "db", done)
 
-    def test_a_copy_that_may_be_behind_has_all_up_to_some_moment(self):
-        cluster = self.start(3, "db", more=("--copy-lag", "10s"))
+    def test_a_lagging_replica_has_all_writes_up_to_some_point(self):
+        cluster = self.start(3, "db", more=("--replica-lag", "10s"))
         other = next(
-            n for n in self.good(cluster, "db") if n != cluster.ok("vm", "show", "db")["node"]
+            n for n in self.in_sync_nodes(cluster, "db") if n != cluster.ok("vm", "show", "db")["node"]
         )
-        done = self.writes(cluster, "db", self.done(cluster, "db") + 5)
-        cluster.ok("vm", "move", "db", "--to", str(other), "--cold")
-        found = self.finds(cluster, "db", done)  # a move loses nothing
+        done = self.wait_for_writes(cluster, "db", self.done(cluster, "db") + 5)
+        cluster.ok("vm", "migrate", "db", "--to", str(other), "--cold")
+        found = self.wait_for_found(cluster, "db", done)  # a cold migration loses nothing
         self.assertEqual(cluster.ok("vm", "show", "db")["node"], other)
-        self.has_copies(cluster, "db", 2)
+        self.wait_for_replicas(cluster, "db", 2)
         cluster.node(other).end()
-        found = self.finds(cluster, "db", found)
-        there = cluster.ok("vm", "show", "db")["node"]
-        self.assertNotEqual(there, other)
-        self.assertEqual(self.missing(cluster, "db", there, found), [])
+        found = self.wait_for_found(cluster, "db", found)
+        new_node = cluster.ok("vm", "show", "db")["node"]
+        self.assertNotEqual(new_node, other)
+        self.assertEqual(self.missing(cluster, "db", new_node, found), [])
 
-    def test_a_killed_qemu_starts_again_with_its_disk_and_brings_the_copy_up(self):
+    def test_a_killed_qemu_restarts_with_its_disk_and_resynchronises_the_replica(self):
         cluster = self.start(2, "db", is_shut_down=False)
         vm = cluster.ok("vm", "show", "db")
         before = self.done(cluster, "db")
         os.kill(vm["pid"], signal.SIGKILL)
         eventually(
-            "it runs again",
+            "the VM is running again",
             lambda: writing_guest.last(self.console(cluster, "db"), "found") >= before,
             BOOT_SECONDS,
         )
-        self.has_copies(cluster, "db", 2)
+        self.wait_for_replicas(cluster, "db", 2)
 
 
 if __name__ == "__main__":

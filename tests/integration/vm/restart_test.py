@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Daemons and hosts that stop on purpose: a restart costs no VM, and a host that shuts down lets its
-VMs end in good order first."""
+"""Tests planned stops. Restarting a node does not affect its VMs, and a host shutdown first stops its VMs gracefully.
+"""
 import os
 import pathlib
 import re
@@ -13,11 +13,11 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, Cluster, eventually, fetch, is_alive, main  # noqa: E402
 
-AWAY_SECONDS = 9  # longer than a usual lease with its margin
+DOWN_SECONDS = 9  # longer than a normal lease plus its margin
 
-# Takes a second to end, and writes down that it could.
+# A VM that takes a second to exit on SIGTERM, and records that it was given the time.
 ORDERLY = """\
-trap 'sleep 1; echo "$BLIXARD_VM ended in good order" >>"$1"; exit 0' TERM
+trap 'sleep 1; echo "$BLIXARD_VM ended gracefully" >>"$1"; exit 0' TERM
 echo "$BLIXARD_VM runs" >>"$1"
 while :; do sleep 0.1; done
 """
@@ -25,23 +25,23 @@ while :; do sleep 0.1; done
 
 class Restart(Case):
     def create(self, cluster, name, *flags):
-        """Creates a VM that writes down its beginning and its end; returns it as it runs."""
+        """Creates a VM that records its start and its exit, and returns it once it is running."""
         script = self.directory / "vm.sh"
         script.write_text(ORDERLY)
         self.notes = self.directory / "notes"
         command = shlex.join(["/bin/sh", str(script), str(self.notes)])
         cluster.ok("vm", "create", name, "--memory", "32M", "--command", command, *flags)
         vm = cluster.ok("wait", "vm", name, "--for=running", "--timeout", "60")
-        eventually(f"{name} has begun", lambda: f"{name} runs" in self.written())
+        eventually(f"{name} has started", lambda: f"{name} runs" in self.written())
         return vm
 
     def written(self):
         return self.notes.read_text() if self.notes.exists() else ""
 
-    def test_a_node_that_says_ready_takes_a_vm_at_once(self):
+    def test_a_node_accepts_a_vm_as_soon_as_it_is_ready(self):
         cluster = Cluster(self.directory, ["--backend", "process"])
         self.clusters.append(cluster)
-        for name in ("first", "second"):  # a new cluster, and the same after a restart
+        for name in ("first", "second"):  # a new cluster, then the same one after a restart
             if cluster.nodes:
                 cluster[0].terminate()
                 cluster[0].start()
@@ -52,12 +52,12 @@ class Restart(Case):
 
     def test_an_upgrade_may_take_longer_than_a_lease(self):
         cluster = self.cluster(3)
-        # Whoever leads has granted the leases, and a new leader has to wait for them, too.
+        # Stop the leader: it granted the leases, and the new leader must honour them too.
         leader = cluster.leader()
         vm = self.create(cluster, "web", "--node", str(leader.number))
         self.assertEqual(leader.terminate()[0], 0)
-        back = time.monotonic() + AWAY_SECONDS
-        while time.monotonic() < back:
+        restart_at = time.monotonic() + DOWN_SECONDS
+        while time.monotonic() < restart_at:
             self.assertTrue(is_alive(vm["pid"]))
             time.sleep(0.2)
         self.assertEqual(cluster.ok("vm", "show", "web")["node"], vm["node"])
@@ -67,7 +67,7 @@ class Restart(Case):
         self.assertNotIn("ended", self.written())
 
     def on_hosts_that_shut_down(self, size, **more):
-        """A cluster whose nodes hear that from systemd, when they ask."""
+        """Returns a cluster whose fake systemctl reports that the host is shutting down."""
         tools = self.directory / "bin"
         tools.mkdir()
         systemctl = tools / "systemctl"
@@ -75,7 +75,7 @@ class Restart(Case):
         systemctl.chmod(0o755)
         return self.cluster(size, env={"PATH": f"{tools}:{os.environ['PATH']}", **more})
 
-    def test_a_host_that_shuts_down_gives_its_vms_the_time_that_they_were_promised(self):
+    def test_a_host_that_shuts_down_gives_its_vms_their_full_stop_timeout(self):
         systemd = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         systemd.bind(str(self.directory / "notify"))
         cluster = self.on_hosts_that_shut_down(1, NOTIFY_SOCKET=str(self.directory / "notify"))
@@ -90,30 +90,30 @@ class Restart(Case):
             text = fetch(node.metrics, "/metrics")[1]
             return float(re.search(r"^blixard_vm_lease_remaining_seconds (\S+)", text, re.M)[1])
 
-        eventually("the node has a lease for all of that time", lambda: lease() > 590)
+        eventually("the node's lease covers the stop timeout", lambda: lease() > 590)
         systemd.settimeout(60)
-        while (said := systemd.recv(4096).decode()) and "EXTEND_TIMEOUT_USEC" not in said:
+        while (message := systemd.recv(4096).decode()) and "EXTEND_TIMEOUT_USEC" not in message:
             pass
-        asked = re.search(r"EXTEND_TIMEOUT_USEC=(\d+)", said)[1]
-        self.assertGreater(int(asked), 0, "systemd is to wait for as long")
+        extension = re.search(r"EXTEND_TIMEOUT_USEC=(\d+)", message)[1]
+        self.assertGreater(int(extension), 0, "the node must extend systemd's timeout")
         shown = cluster.ok("vm", "show", "slow")
         self.assertEqual((shown["phase"], shown["reason"]),
                          ("stopping", "asked to stop, since its host shuts down"))
         (node.data / "vms" / str(vm["id"]) / "work" / "over").touch()
         self.assertEqual(node.process.wait(60), 0)
 
-    def test_vms_of_a_host_that_shuts_down_end_in_good_order_and_go_on_elsewhere(self):
+    def test_vms_of_a_host_that_shuts_down_stop_gracefully_and_restart_elsewhere(self):
         cluster = self.on_hosts_that_shut_down(3)
         vm = self.create(cluster, "web")
         self.assertEqual(cluster.node(vm["node"]).terminate()[0], 0)
         self.assertFalse(is_alive(vm["pid"]))
-        self.assertIn("web ended in good order", self.written())
+        self.assertIn("web ended gracefully", self.written())
 
         def elsewhere():
             now = cluster.ok("vm", "show", "web")
             return now["phase"] == "running" and now["node"] != vm["node"]
 
-        eventually("it runs elsewhere", elsewhere)
+        eventually("the VM runs on another node", elsewhere)
 
 
 if __name__ == "__main__":

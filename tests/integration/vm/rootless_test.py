@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""A node that is not root: its VMs have the same network, in a namespace of the node's own, also with other
-hosts."""
+"""Tests a node that does not run as root. Its VMs get the same networking, including to other hosts, inside the node's
+own network namespace.
+"""
 import os
 import pathlib
 import shutil
@@ -23,7 +24,7 @@ def setUpModule():
 
 
 class Hosts(hosts.Hosts):
-    """The first node is another user's, who may make links, as on most hosts."""
+    """The first node runs as an unprivileged user who can open /dev/net/tun, as on most hosts."""
 
     def _host(self, number):
         program = pathlib.Path(super()._host(number))
@@ -41,8 +42,8 @@ class Hosts(hosts.Hosts):
         return str(program)
 
 
-def end_what_is_left(data: pathlib.Path) -> None:
-    """The processes that outlive the daemon, where it does not start to end them itself."""
+def kill_leftovers(data: pathlib.Path) -> None:
+    """Kills the network processes that outlive the node, in case the node cannot be restarted to stop them."""
     for name in ("network-uplink", "network-space"):
         try:
             pid, start = map(int, (data / name).read_text().split())
@@ -55,7 +56,7 @@ def end_what_is_left(data: pathlib.Path) -> None:
 
 class Rootless(Case):
     def guest(self):
-        """Where that user can read it."""
+        """Returns the guest's boot flags, with the kernel copied to where the unprivileged user can read it."""
         flags = list(hosts.guest(self.directory))
         flags[1] = shutil.copy(flags[1], self.directory / "vmlinuz")
         return flags
@@ -63,42 +64,43 @@ class Rootless(Case):
     def test_vms_have_addresses_and_ports_without_root(self):
         cluster = Hosts(self.directory, without_wireguard=(1, 2))
         self.clusters.append(cluster)
-        self.addCleanup(end_what_is_left, self.directory / "node1")
+        self.addCleanup(kill_leftovers, self.directory / "node1")
         cluster.start(2)
-        self.addCleanup(self.end_space, cluster[0])
+        self.addCleanup(self.remove_namespace, cluster[0])
         node, other = cluster
         shown = node.ok("node", "show", "1")
         self.assertEqual(shown["network"], "routed")
         self.assertIn("in a namespace of the node's own", shown["network_reason"])
-        made = cluster.ok("vm", "create", "web", "--node", "1", "--memory", "128M", *self.guest(),
-                          "--publish", "8080:80", "--port", "8081:80")
-        address = made["nics"][0]["address"]
+        created = cluster.ok("vm", "create", "web", "--node", "1", "--memory", "128M", *self.guest(),
+                             "--publish", "8080:80", "--port", "8081:80")
+        address = created["nics"][0]["address"]
 
         def page(where, url):
             return hosts.run_on_host(where, "curl", "-sm", "5", f"http://{url}/") == "blixard guest\n"
 
         def is_reached():
             return page(node, "127.0.0.1:8080") and page(node, "127.0.0.1:8081")
-        eventually("it answers", is_reached, hosts.BOOT_SECONDS)
-        with self.subTest("from another host, and by a port there"):
-            eventually("by its address", lambda: page(other, address))
-            eventually("by that port", lambda: page(other, "127.0.0.1:8080") or page(node, f"{PREFIX}2:8080"))
-        with self.subTest("its traffic is counted there"):
+        eventually("the VM responds", is_reached, hosts.BOOT_SECONDS)
+        with self.subTest("the VM is reachable from another host, by address and by published port"):
+            eventually("the VM responds at its address", lambda: page(other, address))
+            eventually("the VM responds on the published port", lambda: page(other, "127.0.0.1:8080")
+                       or page(node, f"{PREFIX}2:8080"))
+        with self.subTest("its traffic is counted"):
             def traffic():
-                return is_reached() and node.ok("vm", "figures", "web")["figures"]
+                return is_reached() and node.ok("vm", "stats", "web")["figures"]
             eventually(traffic, lambda: (traffic() or {}).get("network_out_bytes_per_second", 0) > 0)
-        with self.subTest("while the daemon is away, and when it is back"):
+        with self.subTest("the network works while the node is down and after its restart"):
             node.kill()
             self.assertTrue(is_reached())
             node.start()
-            eventually("it answers again", is_reached)
+            eventually("the VM responds again", is_reached)
             self.assertEqual(cluster.ok("vm", "show", "web")["restarts"], 0)
-        with self.subTest("its way to the host is made again"):
+        with self.subTest("the uplink to the host is restarted"):
             pid = int((node.data / "network-uplink").read_text().split()[0])
             os.kill(pid, signal.SIGKILL)
-            eventually("it answers again", is_reached)
+            eventually("the VM responds again", is_reached)
             self.assertIn("slirp4netns has exited", node.log())
-        with self.subTest("started by root it has its host's network, and the port for it"):
+        with self.subTest("restarted as root, the node uses the host's network"):
             node.end()
             program = pathlib.Path(node.program)
             program.write_text(program.read_text().replace(AS_USER, ""))
@@ -107,8 +109,8 @@ class Rootless(Case):
             eventually("the link between the hosts is up",
                        lambda: ",UP" in hosts.run_on_host(node, "ip", "link", "show", "dev", "bx0"))
 
-    def end_space(self, node):
-        """A next life without a network removes what the last one has left."""
+    def remove_namespace(self, node):
+        """Restarts the node without networking, which removes the namespace that it left behind."""
         node.end()
         if (node.data / "network-space").exists():
             node.start("--network", "off")

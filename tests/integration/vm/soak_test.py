@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""VMs are created, used and deleted all the time while nodes are killed and hang: no VM ever lives
-twice, and in the end each is exactly what its owner was told.
+"""Continuously creates, operates and deletes VMs while nodes are killed and suspended. No VM may ever run twice, and at
+the end each must be in the state that was acknowledged to its client.
 
-/proc is looked at all the time, and each VM holds a lock (see vm_watch). KILLS says how many faults
-(6 in the test suite; `scripts/soak vms` does many more), BACKEND what runs the VMs: process, or qemu
-(`scripts/soak qemu`: emulated guests, fewer of them, found in /proc alone).
+/proc is scanned throughout, and each process VM checks for other runs of itself (see vm_watch.py). KILLS sets the
+number of faults (6 in the test suite; `scripts/soak vms` runs many more). BACKEND is process or qemu; `scripts/soak
+qemu` runs fewer, emulated guests, which are checked only through /proc.
 """
 import collections
 import os
@@ -20,13 +20,13 @@ from vm_watch import VmWatch, overlap_detecting_command  # noqa: E402
 KILLS = int(os.environ.get("KILLS", "6"))
 BACKEND = os.environ.get("BACKEND", "process")
 REPORT_EVERY = 10
-LEASE_SECONDS = 8  # a dead node's VMs may run elsewhere after this: 6 s, a margin, and a little
+LEASE_SECONDS = 8  # a dead node's VMs may fail over after this: 6 s plus margins
 SETTLED_SECONDS = 120
 
 
 class Soak(Case):
     def fault(self, cluster):
-        """One fault, until it is over. Half of them last longer than a lease."""
+        """Injects one fault and undoes it. Half of the faults outlast a lease."""
         what = self.random.choice(("one", "one", "one", "leader", "hang", "all"))
         victims = [self.random.choice(cluster.nodes)]
         if what == "leader":
@@ -45,28 +45,28 @@ class Soak(Case):
         return what + (" past its lease" if seconds >= LEASE_SECONDS else "")
 
     def differences(self, cluster, load, watch):
-        """What of the cluster's words, or of /proc, is not as the owners were told."""
+        """Returns the ways in which the cluster's state or /proc differs from what the clients expect."""
         vms = {v["name"]: v for v in cluster.ok("vm", "list")["vms"]}
-        alive, wrong = watch.alive(), []
+        alive, problems = watch.alive(), []
         for name, state in load.expected.items():
             vm = vms.pop(name, None)
-            said = vm["phase"] if vm else "absent"
-            if said != ("absent" if state == "deleted" else state):
-                wrong.append(f"{name} is {said} and should be {state}: {vm and vm['reason']}")
-            elif said in ("running", "paused"):
-                there = alive.pop(vm["id"], [])
-                if there != [(vm["node"], vm["pid"])]:
-                    wrong.append(f"{name}: {there} live, not {vm['pid']} on node {vm['node']}")
-        return wrong + [f"{vm} is in the list" for vm in vms] + [f"{a} live" for a in alive.items()]
+            phase = vm["phase"] if vm else "absent"
+            if phase != ("absent" if state == "deleted" else state):
+                problems.append(f"{name} is {phase} and should be {state}: {vm and vm['reason']}")
+            elif phase in ("running", "paused"):
+                processes = alive.pop(vm["id"], [])
+                if processes != [(vm["node"], vm["pid"])]:
+                    problems.append(f"{name}: {processes} are running, not {vm['pid']} on node {vm['node']}")
+        return problems + [f"{vm} is in the list" for vm in vms] + [f"{a} is still running" for a in alive.items()]
 
-    def settles(self, cluster, load, watch):
-        wrong = []
+    def wait_until_settled(self, cluster, load, watch):
+        problems = []
 
-        def look():
-            wrong[:] = self.differences(cluster, load, watch)
-            return not wrong
+        def check():
+            problems[:] = self.differences(cluster, load, watch)
+            return not problems
 
-        eventually(lambda: f"all is as it was told: {wrong}", look, SETTLED_SECONDS)
+        eventually(lambda: f"every VM is in its acknowledged state: {problems}", check, SETTLED_SECONDS)
 
     def delete_all(self, cluster, load):
         for name, state in load.expected.items():
@@ -74,7 +74,7 @@ class Soak(Case):
                 cluster.ok("vm", "delete", name)
                 load.expected[name] = "deleted"
 
-    def test_no_vm_ever_lives_twice_and_each_ends_as_its_owner_was_told(self):
+    def test_no_vm_ever_runs_twice_and_each_ends_in_its_acknowledged_state(self):
         cluster = self.cluster(3, "--vcpus", "64", "--memory", "64G", "--backend", BACKEND)
         watch = VmWatch(self.directory)
         self.addCleanup(watch.stop)
@@ -93,15 +93,15 @@ class Soak(Case):
                 print(
                     f"{number} faults {dict(kinds)}; commands {dict(load.done)}, {load.retries} "
                     f"repeated; {len(watch.seen)} runs of VMs, at most {watch.most} at a time, "
-                    f"in {watch.scans} looks: none twice",
+                    f"in {watch.scans} scans: none twice",
                     file=sys.stderr,
                     flush=True,
                 )
         load.stop()
-        self.assertGreater(len(watch.seen), KILLS, "next to nothing ran")
-        self.settles(cluster, load, watch)
+        self.assertGreater(len(watch.seen), KILLS, "too few VMs ran")
+        self.wait_until_settled(cluster, load, watch)
         self.delete_all(cluster, load)
-        self.settles(cluster, load, watch)
+        self.wait_until_settled(cluster, load, watch)
         eventually(
             "nothing of any VM is left",
             lambda: not [p for n in cluster for p in n.data.glob("vms/*")],

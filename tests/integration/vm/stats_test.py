@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What VMs use, between real processes: measured on their nodes, and asked for by way of any node."""
+"""Tests VM resource statistics on real nodes: each node measures its VMs, and any node can be queried."""
 import json
 import pathlib
 import re
@@ -19,19 +19,19 @@ from harness import BIN, TIMEOUT, Case, environment, eventually, fetch, main, ru
 MIB = 1 << 20
 NOT_FOUND = 3
 BOOT_SECONDS = 180
-# Its memory and its work are those of a child.
-WORKS = f"""sh -c '{sys.executable} -c "import os, time
+# A VM whose memory and CPU time are used by a child process.
+BUSY_COMMAND = f"""sh -c '{sys.executable} -c "import os, time
 held, parent = bytes(range(256)) * 200000, os.getppid()
 while os.getppid() == parent: time.sleep(0.05), sum(range(200000))"; true'"""
 
 
 class Tenants(tls_test.TlsCase):
-    def test_top_has_the_vms_of_all_nodes_for_those_who_may_see_them_and_names_a_silent_node(self):
+    def test_top_lists_permitted_vms_of_all_nodes_and_names_an_unresponsive_node(self):
         nodes = self.tls_cluster(3)
-        eventually("all know rights", lambda: nodes.ok("cluster", "status")["level"] >= 2)
+        eventually("the feature level is at least 2", lambda: nodes.ok("cluster", "status")["level"] >= 2)
         at = ("ctl", "--connect", nodes[0].address)
         root = self.certs.env("node-1")
-        nodes.ok("vm", "create", "db", "--tenant", "shop", "--node", "2", "--memory", "256M", "--command", WORKS)
+        nodes.ok("vm", "create", "db", "--tenant", "shop", "--node", "2", "--memory", "256M", "--command", BUSY_COMMAND)
         nodes.ok("vm", "create", "ledger", "--tenant", "bank", "--node", "3", "--memory", "32M",
                  "--command", "sleep 600")
 
@@ -43,19 +43,20 @@ class Tenants(tls_test.TlsCase):
                          [("shop", "db", 2), ("bank", "ledger", 3)])
         self.assertTrue(48 * MIB < db["figures"]["host_memory_bytes"] < 128 * MIB, db)
         self.assertLess(ledger["figures"]["host_memory_bytes"], 16 * MIB)
-        self.assertNotRegex(json.dumps(db["figures"]), "network|guest", "a process has neither")
+        self.assertNotRegex(json.dumps(db["figures"]), "network|guest", "a process VM has no network or guest stats")
         hosts = nodes[0].ok("node", "top", "--sort", "name", "--timeout", "30")["nodes"]
         self.assertEqual([(host["node"], host["vms"]) for host in hosts], [(1, 0), (2, 1), (3, 1)])
         self.assertTrue(48 * MIB < hosts[0]["figures"]["host_memory_bytes"] < hosts[0]["memory_bytes"])
 
-        past = nodes[0].ok("vm", "figures", "db", "--tenant", "shop")
+        past = nodes[0].ok("vm", "stats", "db", "--tenant", "shop")
         hour, day = (past[period]["figures"]["host_memory_bytes"] for period in ("hour", "day"))
         self.assertEqual((len(hour), len(day), hour[0], day[0]), (60, 144, None, None))
         self.assertGreater(max(filter(None, hour)), MIB)
         shown = re.compile(r"last day: .*\n  cpu .*\n  host memory +\d+M")
-        eventually("vm show has it", lambda: shown.search(run(*at, "vm", "show", "db", "--tenant=shop", env=root)[1]))
+        eventually("vm show includes the statistics",
+                   lambda: shown.search(run(*at, "vm", "show", "db", "--tenant=shop", env=root)[1]))
 
-        # Once in a pipe, again and again on a terminal.
+        # `vm top` prints once to a pipe, and refreshes on a terminal.
         code, out, _ = run(*at, "vm", "top", "--timeout", "30", env=root)
         self.assertEqual((code, out.count("NAME"), "\x1b" in out), (0, 1, False))
         screen = pexpect.spawn(BIN, [*at, "vm", "top"], env=environment(**root), timeout=TIMEOUT, encoding="utf-8")
@@ -71,14 +72,14 @@ class Tenants(tls_test.TlsCase):
         alice = {"BLIXARD_TOKEN": nodes.ok("token", "create", "alice")["word"]}
         code, out, _ = run(*at, "vm", "top", "--timeout", "30", env=alice)
         self.assertEqual((code, "shop/db" in out, "ledger" in out), (0, True, False))
-        there, absent = (run(*at, "vm", "figures", name, "--tenant=bank", env=alice) for name in ("ledger", "absent"))
-        self.assertEqual((there[0], there[2].replace("ledger", "absent")), (NOT_FOUND, absent[2]))
+        hidden, absent = (run(*at, "vm", "stats", name, "--tenant=bank", env=alice) for name in ("ledger", "absent"))
+        self.assertEqual((hidden[0], hidden[2].replace("ledger", "absent")), (NOT_FOUND, absent[2]))
         status, page = fetch(nodes[2].metrics, "/metrics/vms")
         self.assertEqual((status, "ledger" in page, "vm-metrics" in page), (403, False, True))
         self.assertNotIn("ledger", fetch(nodes[2].metrics, "/metrics")[1])
         nodes[1].terminate()
         nodes[1].start("--vm-metrics", "on")
-        eventually("what was taken over is measured again",
+        eventually("the adopted VM is measured again",
                    lambda: 'cpu_seconds_total{tenant="shop",vm="db"}' in fetch(nodes[1].metrics, "/metrics/vms")[1])
 
         nodes[2].suspend()
@@ -88,17 +89,17 @@ class Tenants(tls_test.TlsCase):
 
 
 class Guest(Case):
-    def test_a_guest_says_how_much_of_its_memory_and_of_its_disk_it_uses(self):
+    def test_a_guest_reports_its_memory_and_disk_usage(self):
         if shutil.which("qemu-system-x86_64") is None:
             self.skipTest("qemu-system-x86_64 is not installed")
         nodes = self.cluster(1, "--backend", "qemu", env={"BLIXARD_GUEST_DIR": str(guests.make(agent=True))})
         nodes.ok("vm", "create", "web", "--memory", "192M", "--disk", "64M")
         nodes.ok("wait", "vm", "web", "--timeout", str(BOOT_SECONDS), timeout=BOOT_SECONDS + 5)
 
-        def figures():
-            return nodes.ok("vm", "figures", "web")["figures"]
-        eventually(figures, lambda: "guest_memory_bytes" in figures())
-        now = figures()
+        def stats():
+            return nodes.ok("vm", "stats", "web")["figures"]
+        eventually(stats, lambda: "guest_memory_bytes" in stats())
+        now = stats()
         self.assertTrue(4 * MIB < now["guest_memory_bytes"] < min(192 * MIB, now["host_memory_bytes"]), now)
         self.assertLess(now["disk_stored_bytes"], MIB, "nothing was written")
         self.assertNotIn("disk_full_percent", now, "it has no file system")
@@ -107,12 +108,12 @@ class Guest(Case):
         eventually("its agent runs", lambda: nodes.ctl("vm", "exec", "web", "true")[0] == 0)
         nodes.ok("vm", "exec", "web", "--", "sh", "-c", fills, timeout=BOOT_SECONDS)
         nodes.ok("vm", "pause", "web")
-        nodes.ok("vm", "resume", "web")  # a guest is asked when it begins to run
-        eventually(figures, lambda: figures().get("disk_full_percent", 0) > 45, BOOT_SECONDS)
-        now = nodes.ok("vm", "figures", "web")
+        nodes.ok("vm", "resume", "web")  # the node queries a guest's agent when the guest resumes
+        eventually(stats, lambda: stats().get("disk_full_percent", 0) > 45, BOOT_SECONDS)
+        now = nodes.ok("vm", "stats", "web")
         self.assertEqual([one["mount"] for one in now["file_systems"]], ["/m"])
         self.assertLess(now["figures"]["disk_full_percent"], 55)
-        eventually(figures, lambda: 28 * MIB < figures()["disk_stored_bytes"] < 38 * MIB)
+        eventually(stats, lambda: 28 * MIB < stats()["disk_stored_bytes"] < 38 * MIB)
 
 
 if __name__ == "__main__":

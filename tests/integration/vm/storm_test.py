@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""Daemons, guards (and the relays in them), QEMUs and whole hosts are killed and suspended in random
-order, one or two at a time, under guests that write and sync numbered records all the time. No record
-that was told to be done is ever done again or missing, no guest sees an error, and copies that are good
-are equal.
+"""Kills and suspends nodes, guards (with their relays), QEMUs and whole hosts in random order, one or two at a time,
+while guests continuously write and sync numbered records. No acknowledged record may be lost or written twice, no
+guest may see an I/O error, and in-sync replicas must be identical.
 
-FAULTS says how many (4 in the test suite; `scripts/soak storm` does more).
+FAULTS sets the number of faults (4 in the test suite; `scripts/soak storm` runs more).
 """
 import collections
 import os
@@ -23,9 +22,9 @@ from power import Power  # noqa: E402
 FAULTS = int(os.environ.get("FAULTS", "4"))
 NAMES = ("db", "mail", "web")
 REPORT_EVERY = 10
-SETTLED_SECONDS = 300  # on a machine that does other things too
+SETTLED_SECONDS = 300  # the machine may be busy
 MORE = 20
-LEASE_SECONDS = 8  # a dead node's VMs may run elsewhere after this: 6 s, a margin, and a little
+LEASE_SECONDS = 8  # a dead node's VMs may fail over after this: 6 s plus margins
 
 
 def setUpModule():
@@ -44,9 +43,9 @@ class Storm(Case):
         small = ("--image", "records", "--memory", "32M", "--vcpus", "1", "--backoff", "1")
         ids = {name: self.nodes.ok("vm", "create", name, *small)["id"] for name in NAMES}
         self.records = recording_disk.Records(self.nodes, ids)
-        self.settles()
+        self.wait_until_settled()
 
-    # --- faults. Each returns what ends it
+    # --- faults; each returns a function that undoes it
 
     def suspend(self, processes):
         alive = [(p, start_ticks(p)) for p in processes]
@@ -61,7 +60,7 @@ class Storm(Case):
         return resume
 
     def process_of(self, what):
-        """Of the guard or the QEMU of any VM that lives."""
+        """Returns the pid of the guard or QEMU of a random running VM, or None."""
         found = [p for n in self.nodes.running() for p in self.power.vm_processes(n, what)]
         return self.random.choice(found) if found else None
 
@@ -75,8 +74,8 @@ class Storm(Case):
         return self.suspend([process] if process else [])
 
     def end_host(self, node, ends):
-        wrong = ends(node, look=self.records.look)
-        self.assertEqual(wrong, [])
+        problems = ends(node, observe=self.records.check)
+        self.assertEqual(problems, [])
         return node.start
 
     def kill_daemon(self, node):
@@ -84,7 +83,7 @@ class Storm(Case):
         return node.start
 
     def fault(self):
-        """Begins one; returns its name and what ends it."""
+        """Injects a random fault. Returns its name and a function that undoes it."""
         node = self.random.choice(self.nodes.running())
         faults = {
             "daemon killed": lambda: self.kill_daemon(node),
@@ -101,7 +100,7 @@ class Storm(Case):
         return name, faults[name]()
 
     def some_faults(self):
-        """One or two that overlap, until they are over."""
+        """Injects one fault or two overlapping ones, undoes them, and returns their names."""
         names, ends = [], []
         for _ in range(self.random.choice((1, 1, 2))):
             if self.nodes.running():
@@ -115,9 +114,9 @@ class Storm(Case):
             end()
         return names
 
-    # --- afterwards
+    # --- checks after the faults
 
-    def is_well(self, name, beyond):
+    def is_healthy(self, name, beyond):
         code, vm = self.nodes.ctl("vm", "show", name)
         if code != 0 or self.records.done(name) < beyond:
             return False
@@ -126,20 +125,20 @@ class Storm(Case):
             c["state"] for c in vm["disks"][0]["copies"]
         ] == ["sync"] * 2
 
-    def settles(self):
-        """All guests write again, on two good copies, which have everything."""
+    def wait_until_settled(self):
+        """Waits until all guests write again to two in-sync replicas, and asserts that both have every record."""
         self.nodes.wait_ready()
-        self.assertEqual(self.records.look(), [])
+        self.assertEqual(self.records.check(), [])
         beyond = {name: self.records.done(name) + MORE for name in NAMES}
 
-        def look():
-            self.assertEqual(self.records.look(), [])
-            return all(self.is_well(name, beyond[name]) for name in NAMES)
+        def all_healthy():
+            self.assertEqual(self.records.check(), [])
+            return all(self.is_healthy(name, beyond[name]) for name in NAMES)
 
         eventually(
             lambda: f"all write beyond {beyond}: "
             + "\n".join(str(self.nodes.ctl("vm", "show", name)) for name in NAMES),
-            look,
+            all_healthy,
             SETTLED_SECONDS,
         )
         for name in NAMES:
@@ -152,12 +151,12 @@ class Storm(Case):
             self.nodes.node(c["node"]).data / "disks" / disk["id"] / "data" for c in disk["copies"]
         ]
 
-    def test_no_record_that_was_told_to_be_done_is_lost_whatever_dies_or_hangs(self):
+    def test_no_acknowledged_record_is_lost_whichever_process_dies_or_hangs(self):
         kinds, begin, number = collections.Counter(), time.monotonic(), 0
         while number < FAULTS:
             names = self.some_faults()
             kinds.update(names)
-            self.settles()
+            self.wait_until_settled()
             number += len(names)
             if number // REPORT_EVERY != (number - len(names)) // REPORT_EVERY:
                 done = {name: self.records.done(name) for name in NAMES}
@@ -170,7 +169,7 @@ class Storm(Case):
         for name in NAMES:
             self.nodes.ok("vm", "pause", name)
             one, two = (file.read_bytes() for file in self.files(name))
-            self.assertTrue(one == two, f"the copies of {name} differ")
+            self.assertTrue(one == two, f"the replicas of {name} differ")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""A real guest keeps a shell variable, and what it has written, through suspending and whatever dies meanwhile."""
+"""Tests that a real guest keeps a shell variable and its disk writes across suspend and resume, even if the node's
+processes die in between.
+"""
 import itertools
 import json
 import os
@@ -15,7 +17,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, eventually, fetch, is_alive, main  # noqa: E402
 
-BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
 
 
 def setUpModule():
@@ -26,17 +28,17 @@ def setUpModule():
 class Suspend(Case):
     def setUp(self):
         super().setUp()
-        systemctl = self.directory / "systemctl"  # SIGTERM means that the host shuts down
+        systemctl = self.directory / "systemctl"  # makes the node treat SIGTERM as a host shutdown
         systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
         systemctl.chmod(0o755)
         self.nodes = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G",
                                   env={"PATH": f"{self.directory}:{os.environ['PATH']}"})
         self.nodes.ok("vm", "create", "db", "--memory", "128M", "--disk", "16M")
-        vm = self.becomes("running")
+        vm = self.wait_for_phase("running")
         self.host = self.nodes.node(vm["node"])
         self.files = self.host.data / "vms" / str(vm["id"])
         self.memory = self.files / "memory"
-        self.questions = itertools.count()
+        self.command_numbers = itertools.count()
 
     def vm(self, verb, *flags):
         return self.nodes.ok("vm", verb, "db", *flags, timeout=BOOT_SECONDS)
@@ -44,15 +46,15 @@ class Suspend(Case):
     def refusal(self, verb):
         return self.nodes.ctl("vm", verb, "db", timeout=BOOT_SECONDS)[1]["error"]
 
-    def becomes(self, phase):
+    def wait_for_phase(self, phase):
         return self.nodes.ok("wait", "vm", "db", f"--for={phase}", "--timeout", str(BOOT_SECONDS))
 
     def guard(self):
         return json.loads((self.files / "state.json").read_text())
 
     def shell(self, command):
-        """The one word that the command prints in the guest."""
-        mark = f"said{next(self.questions)}"
+        """Runs a command in the guest and returns its output, which must be a single word."""
+        mark = f"reply{next(self.command_numbers)}"
         (self.files / "console.in").write_text(f'{command} >/tmp/o; echo {mark}""=$(cat /tmp/o).\n')
         return eventually(f"the guest answers `{command}`", lambda: re.search(
             rf"{mark}=(\S*)\.", (self.files / "console.log").read_text(errors="replace")), BOOT_SECONDS)[1]
@@ -65,31 +67,31 @@ class Suspend(Case):
     def kinds(self):
         return [event["kind"] for event in self.nodes.ok("event", "list", "--vm", "db")["events"]]
 
-    def test_a_guest_goes_on_with_its_memory_and_only_once(self):
+    def test_a_guest_resumes_from_its_saved_memory_exactly_once(self):
         self.assertEqual(self.shell("x=remembered; echo $x"), "remembered")
-        for step in (self.a_file_that_cannot_be_written_lets_it_go_on, self.it_outlives_all_processes_of_its_node,
-                     self.it_waits_for_a_host_that_shuts_down):
+        for step in (self.check_failed_save_keeps_running, self.check_survives_host_restart,
+                     self.check_suspends_on_host_shutdown):
             step()
             self.assertEqual(self.shell("echo $x | dd of=/dev/vda conv=fsync; head -c 10 /dev/vda"), "remembered")
             self.assertEqual([path.name for path in self.files.glob("memory*")], [])
         self.assertNotIn("vm.memory_lost", self.kinds())
-        self.a_damaged_file_is_refused_until_somebody_discards_it()
+        self.check_damaged_file_is_rejected()
 
-    def a_file_that_cannot_be_written_lets_it_go_on(self):
+    def check_failed_save_keeps_running(self):
         guard = self.guard()["guard_pid"]
         before = resource.prlimit(guard, resource.RLIMIT_FSIZE)
         resource.prlimit(guard, resource.RLIMIT_FSIZE, (20 << 20, before[1]))
         self.assertIn("its memory could not be saved: cannot write", self.refusal("suspend")["message"])
         resource.prlimit(guard, resource.RLIMIT_FSIZE, before)
-        self.becomes("running")
-        eventually("the part that was written is gone", lambda: not any(self.files.glob("memory*")))
+        self.wait_for_phase("running")
+        eventually("the partial memory file is deleted", lambda: not any(self.files.glob("memory*")))
 
-    def it_outlives_all_processes_of_its_node(self):
+    def check_survives_host_restart(self):
         qemu = self.vm("show")["pid"]
-        self.nodes.ok("disk", "set", "db", "--size", "32M")  # from its next boot on
+        self.nodes.ok("disk", "set", "db", "--size", "32M")  # takes effect at the next boot
         self.shell("date -s 2001-01-01 >/dev/null; echo set")
         suspended = self.vm("suspend")
-        noticeable = time.monotonic() + 3  # to a guest whose hardware clock has whole seconds
+        noticeable = time.monotonic() + 3  # the guest's hardware clock counts whole seconds
         self.assertEqual((suspended["phase"], suspended["saved_memory"]["step"]), ("suspended", "saved"))
         self.assertFalse(is_alive(qemu))
         self.assertIn("blixard_vm_local_suspended 1", fetch(self.host.metrics, "/metrics")[1])
@@ -97,21 +99,22 @@ class Suspend(Case):
         self.host.end()
         self.host.start()
         self.nodes.wait_ready()
-        eventually("it has stood still for long enough", lambda: time.monotonic() > noticeable)
+        eventually("the VM has been suspended for 3 s", lambda: time.monotonic() > noticeable)
         self.assertEqual(self.vm("resume")["phase"], "running")
-        eventually("it has set its clock", lambda: time.time() - int(self.shell("date +%s")) < 3600)
+        eventually("the guest's clock is set", lambda: time.time() - int(self.shell("date +%s")) < 3600)
 
-    def it_waits_for_a_host_that_shuts_down(self):
+    def check_suspends_on_host_shutdown(self):
         self.vm("set", "--on-host-stop", "suspend")
         plan = self.files / "spec.json"
-        eventually("its guard can know", lambda: json.loads(plan.read_text())["suspends_with_host"])
+        eventually("the launch plan has the setting", lambda: json.loads(plan.read_text())["suspends_with_host"])
         self.host.process.send_signal(signal.SIGTERM)
         self.assertEqual(self.host.process.wait(BOOT_SECONDS), 0)
-        eventually("it waits", lambda: "it resumes when that node is back" in self.vm("show")["reason"], BOOT_SECONDS)
+        eventually("the VM is waiting", lambda: "it resumes when that node is back" in self.vm("show")["reason"],
+                   BOOT_SECONDS)
         self.host.start()
-        self.assertEqual(self.becomes("running")["node"], self.host.number)
+        self.assertEqual(self.wait_for_phase("running")["node"], self.host.number)
 
-    def a_damaged_file_is_refused_until_somebody_discards_it(self):
+    def check_damaged_file_is_rejected(self):
         self.vm("suspend")
         self.flip(10 << 20)
         self.assertIn("stays suspended: the file of its memory is damaged", self.refusal("resume")["message"])
@@ -122,7 +125,7 @@ class Suspend(Case):
         self.assertIn("`vm start db --discard-memory`", refused["hint"])
         self.assertEqual(self.vm("show")["phase"], "suspended")
         self.vm("start", "--discard-memory")
-        self.becomes("running")
+        self.wait_for_phase("running")
         self.assertFalse(self.memory.exists())
         self.assertEqual(self.shell("echo new$x"), "new")
         self.assertEqual(self.shell("head -c 10 /dev/vda"), "remembered")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A node is updated from the first release: its running guest goes on, and the guest's disk, which
-lay in the VM's own folder, becomes one that no longer goes with it.
+"""Tests upgrading a node from the first release. Its running guest is unaffected, and the disk that was stored in the
+VM's directory becomes a regular disk that is independent of that directory.
 """
 import pathlib
 import shutil
@@ -21,20 +21,20 @@ BOOT_SECONDS = 180
 )
 @needs_release
 class Takeover(Case):
-    def runs(self, cluster):
+    def wait_until_running(self, cluster):
         words = ("wait", "vm", "db", "--timeout", str(BOOT_SECONDS))
         return cluster.ok(*words, timeout=BOOT_SECONDS + 5)
 
-    def test_a_guest_runs_on_and_keeps_its_disk(self):
+    def test_a_guest_keeps_running_and_keeps_its_disk(self):
         guests.make()
         cluster = Cluster(self.directory, ["--backend", "qemu", "--backend", "process"])
         self.clusters.append(cluster)
         cluster.program = RELEASED
         node = cluster.add()
         cluster.wait_ready()
-        eventually("it is registered", lambda: node.ok("node", "list")["nodes"])
+        eventually("the node is registered", lambda: node.ok("node", "list")["nodes"])
         cluster.ok("vm", "create", "db", "--memory", "192M", "--disk", "4M")
-        before = self.runs(cluster)
+        before = self.wait_until_running(cluster)
         old = node.data / "vms" / str(before["id"]) / "disk.raw"
         with open(old, "r+b") as disk:
             disk.seek(1 << 20)
@@ -43,22 +43,23 @@ class Takeover(Case):
         node.program = BIN
         node.start()
         cluster.wait_ready()
-        eventually("it is adopted", lambda: "(db): adopted" in node.log())
-        self.assertEqual(self.runs(cluster)["pid"], before["pid"])
+        eventually("the node has adopted the VM", lambda: "(db): adopted" in node.log())
+        self.assertEqual(self.wait_until_running(cluster)["pid"], before["pid"])
 
-        def figures():
+        def stats():
             return cluster.ok("vm", "figures", "db")["figures"]
-        eventually("it is measured", lambda: "cpu" in figures())
-        self.assertNotIn("guest_memory_bytes", figures(), "its QEMU has no balloon")
+        eventually("the VM has statistics", lambda: "cpu" in stats())
+        self.assertNotIn("guest_memory_bytes", stats(), "its QEMU has no balloon")
 
         cluster.ok("vm", "restart", "db")
-        eventually("another QEMU", lambda: self.runs(cluster)["pid"] != before["pid"], BOOT_SECONDS)
+        eventually("a new QEMU is running", lambda: self.wait_until_running(cluster)["pid"] != before["pid"],
+                   BOOT_SECONDS)
         [new] = node.data.glob("disks/*/data")
         self.assertTrue(new.samefile(old))
         with open(new, "rb") as disk:
             disk.seek(1 << 20)
             self.assertEqual(disk.read(18), b"rows of a database")
-        command = pathlib.Path(f"/proc/{self.runs(cluster)['pid']}/cmdline").read_bytes()
+        command = pathlib.Path(f"/proc/{self.wait_until_running(cluster)['pid']}/cmdline").read_bytes()
         self.assertIn(str(new).encode(), command)
 
 

@@ -1,6 +1,6 @@
-# A boot sector that counts in its TPM, through the BIOS (TCG_PassThroughToTPM). It counts once at
-# its start and once for each line that is typed, and prints "count 0001". A new TPM begins at 1.
-# At an "o" it counts and powers off at once. At an "r" it resets the machine.
+# A boot sector that keeps a counter in its TPM, accessed through the BIOS (TCG_PassThroughToTPM). It increments the
+# counter at boot and for each line typed, and prints it as "count 0001". A new TPM starts at 1. On "o" it increments
+# and powers off immediately. On "r" it resets the machine.
         .code16
         .set serial, 0x3f8
         .set answer, 0x8000
@@ -8,7 +8,7 @@
 start:  xor %ax, %ax
         mov %ax, %ds
         mov %ax, %es
-        mov $base + define - start, %di     # refused where the counter is there
+        mov $base + define - start, %di     # fails harmlessly if the counter exists
         call ask
 count:  mov $base + increment - start, %di
         call ask
@@ -18,7 +18,7 @@ count:  mov $base + increment - start, %di
         mov $6, %cx
         mov $serial, %dx
         rep outsb
-        mov answer + 4 + 22, %bx            # the last two of its eight bytes
+        mov answer + 4 + 22, %bx            # the last two of the counter's eight bytes
         xchg %bl, %bh
         mov $4, %cx
 digit:  rol $4, %bx
@@ -68,7 +68,7 @@ ask:    movw $0, answer + 4 + 22
         .macro command bytes, code
         .word 8 + \bytes, 0, 256, 0
         .byte 0x80, 2, 0, 0, 0, \bytes, 0, 0, 1, \code
-        .byte 0x40, 0, 0, 1                 # by the owner
+        .byte 0x40, 0, 0, 1                 # owner authorization
         .endm
         .macro no_password
         .byte 0, 0, 0, 9, 0x40, 0, 0, 9, 0, 0, 0, 0, 0
