@@ -1,7 +1,8 @@
-# Blixard: virtual machines on a group of hosts, one process per host.
+# Blixard: virtual machines on a cluster of hosts, one process per host.
 #
-# One static library per folder of runtime/, so that the layers of scripts/DEVELOPING.md are also link-time layers.
-# scripts/build picks the compiler and the profile; scripts/cmake/Targets.cmake has the functions that declare targets.
+# Each library of runtime/ is a separate static library, so the layers in scripts/rules are also link-time layers.
+# scripts/build selects the compiler and the profile; scripts/cmake/Targets.cmake has the functions that declare
+# targets.
 cmake_minimum_required(VERSION 3.25)
 project(blixard VERSION 0.1.0 LANGUAGES CXX)
 
@@ -11,7 +12,7 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 list(PREPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
 
-option(BLIXARD_TESTS "build tests and benchmarks with all the rest, as scripts/build does" OFF)
+option(BLIXARD_TESTS "include tests and benchmarks in the default target, as scripts/build does" OFF)
 set(BLIXARD_PROFILE release CACHE STRING "release, dev, debug, asan or tsan; scripts/build describes them")
 set(BLIXARD_UNITS ON)
 if(BLIXARD_PROFILE STREQUAL release)
@@ -24,8 +25,8 @@ elseif(NOT BLIXARD_PROFILE MATCHES "^(dev|asan|tsan)$")
 elseif(NOT CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   message(FATAL_ERROR "The profile ${BLIXARD_PROFILE} needs clang++")
 else()
-  # One precompiled header serves both levels of optimisation. They differ in the macro __OPTIMIZE__, which clang
-  # would refuse.
+  # Optimised and unoptimised sources share one precompiled header. clang would reject that, because the macro
+  # __OPTIMIZE__ differs, so its validation is turned off.
   set(BLIXARD_HOT_OPTIONS -O2 -Xclang -fno-validate-pch)
   add_compile_options(-O0 -fpch-instantiate-templates)
 endif()
@@ -45,23 +46,24 @@ endif()
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  # PWD: what clang writes into a precompiled header as its folder is then right in every checkout.
+  # clang records the working directory in a precompiled header. This PWD makes that path valid in every checkout.
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env PWD=/proc/self/cwd
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
     CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
 else()
-  add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)  # as ccache does: the program names no checkout
+  # like ccache, keep the checkout's path out of the program
+  add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 endif()
 find_program(MOLD mold)
 if(MOLD)
-  # g++ 12 and clang 14 both know -fuse-ld=mold.
+  # g++ 12 and clang 14 both support -fuse-ld=mold.
   add_link_options(-fuse-ld=mold)
 endif()
 
 add_compile_options(-Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Werror
-  -fno-omit-frame-pointer -Wno-missing-field-initializers)  # designated initializers leave defaults out
+  -fno-omit-frame-pointer -Wno-missing-field-initializers)  # designated initializers omit fields that have defaults
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # With -D for ccache: a precompiled header must hash the same in every build folder.
+  # ccache needs this to hash a precompiled header identically in every build directory.
   add_compile_options(-fpch-preprocess)
 else()
   add_compile_options(-Xclang -fno-pch-timestamp)
@@ -93,5 +95,5 @@ add_subdirectory(apps)
 if(BLIXARD_TESTS)
   add_subdirectory(tests)
 else()
-  add_subdirectory(tests EXCLUDE_FROM_ALL)  # who installs needs none; `tests/all` builds them
+  add_subdirectory(tests EXCLUDE_FROM_ALL)  # not needed for installing; the target `tests/all` builds them
 endif()

@@ -1,5 +1,5 @@
-# Debian's libcaf-dev ships neither a CMake config nor a find module.
-# Defines CAF::core; its headers are SYSTEM so that our warnings stay ours.
+# Defines CAF::core, because Debian's libcaf-dev ships neither a CMake config nor a find module. The headers are marked
+# SYSTEM, so that this project's warning flags do not apply to them.
 find_path(CAF_INCLUDE_DIR caf/config.hpp)
 find_library(CAF_CORE_LIBRARY caf_core)
 if(CAF_INCLUDE_DIR)

@@ -1,24 +1,24 @@
-# The functions that declare libraries.
+# Functions that declare libraries.
 #
-# Most of the time of compiling one file goes to the headers that it shares with its neighbours. Two things avoid that:
+# Compiling a file spends most of its time on headers that other files also include. Two measures reduce that cost:
 #
-# - The sources of a target are compiled in a few *units*: generated files that include them. Therefore a name in an
-#   anonymous namespace must be unique in its folder; scripts/rules checks that.
-# - The standard library, JSON and the Protobuf schema are precompiled.
+# - A target's sources are compiled in a few *units*: generated files that include them. A name in an anonymous
+#   namespace must therefore be unique in its library; scripts/rules checks this.
+# - The standard library, the JSON library and the Protobuf schema are precompiled.
 #
 # The profiles `dev`, `asan` and `tsan` optimise only the sources that a library lists as HOT.
 
-# A unit has about this many bytes of source, so that none takes more than about 20 s to compile again.
+# Approximate bytes of source per unit, chosen so that recompiling a unit takes at most about 20 s.
 set(BLIXARD_UNIT_BYTES 260000)
 set(BLIXARD_HOT_UNIT_BYTES 130000)
 set(BLIXARD_TEST_UNIT_BYTES 130000)
 
-# For a target that needs no source of its own, which CMake does not allow.
+# A placeholder source, because CMake does not allow a library without sources.
 set(BLIXARD_EMPTY_SOURCE ${CMAKE_BINARY_DIR}/empty.cpp)
 file(CONFIGURE OUTPUT ${BLIXARD_EMPTY_SOURCE} CONTENT "")
 
-# blixard_units(RESULT NAME BYTES file...): writes the units NAME.1.cpp, NAME.2.cpp and so on, of similar sizes.
-# CMake's UNITY_BUILD writes absolute paths, with which ccache could not serve another checkout.
+# blixard_units(RESULT NAME BYTES file...): writes the units NAME.1.cpp, NAME.2.cpp and so on, of similar sizes. CMake's
+# UNITY_BUILD is not used because it writes absolute paths, which keep checkouts from sharing ccache entries.
 function(blixard_units result name bytes_max)
   set(units)
   set(total 0)
@@ -39,7 +39,8 @@ function(blixard_units result name bytes_max)
     string(APPEND includes_${number} "#include \"${file}\"\n")
   endforeach()
   list(REMOVE_DUPLICATES units)
-  # A file's own names are visible in the next file, and g++ takes an included file for a header.
+  # Silence two warnings that units cause: a file's private names are visible in the following files, and g++ treats an
+  # included source file as a header.
   set(head "#pragma GCC diagnostic ignored \"-Wshadow\"\n")
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     string(APPEND head "#pragma GCC diagnostic ignored \"-Wsubobject-linkage\"\n")
@@ -55,8 +56,8 @@ function(blixard_units result name bytes_max)
   set(${result} ${units} PARENT_SCOPE)
 endfunction()
 
-# blixard_claim(RESULT pattern...): returns the matching files that no target has claimed yet. It searches this directory
-# and those subdirectories that have no CMakeLists.txt. A pattern that matches nothing is an error.
+# blixard_claim(RESULT pattern...): returns the matching files that no target has claimed yet. It searches this
+# directory and those subdirectories that have no CMakeLists.txt. A pattern that matches nothing is an error.
 function(blixard_claim result)
   get_property(claimed GLOBAL PROPERTY blixard_claimed)
   file(GLOB nested CONFIGURE_DEPENDS */CMakeLists.txt)
@@ -87,18 +88,19 @@ function(blixard_subdirectories)
   endforeach()
 endfunction()
 
-# CMake passes these paths in a form that ccache does not make relative: another checkout would compile everything.
+# CMake's default options pass absolute paths that ccache cannot rewrite, so every checkout would compile everything.
 if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   set(CMAKE_CXX_COMPILE_OPTIONS_CREATE_PCH -Xclang -emit-pch -Xclang -include -Xclang cmake_pch.hxx -x c++-header)
   set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -include-pch <PCH_FILE>)
 endif()
 
-# blixard_precompile(NAME [HEADERS <h>...] [OPTIONS flag...] [LINK library...]): a precompiled header for others to use.
+# blixard_precompile(NAME [HEADERS <h>...] [OPTIONS flag...] [LINK library...]): declares a precompiled header that
+# other targets can use.
 function(blixard_precompile name)
   cmake_parse_arguments(arg "" "" "HEADERS;OPTIONS;LINK" ${ARGN})
   add_library(${name} STATIC EXCLUDE_FROM_ALL ${BLIXARD_EMPTY_SOURCE})
   target_compile_options(${name} PRIVATE ${arg_OPTIONS})
-  target_include_directories(${name} PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${name}.dir)  # has cmake_pch.hxx
+  target_include_directories(${name} PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${name}.dir)  # for cmake_pch.hxx
   target_link_libraries(${name} PRIVATE blixard_schema_headers ${arg_LINK})
   set_property(TARGET ${name} PROPERTY CXX_COMPILER_LAUNCHER
     ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/fresh-header ${CMAKE_CXX_COMPILER_LAUNCHER})
@@ -107,8 +109,8 @@ function(blixard_precompile name)
     <variant> <vector> <nlohmann/json.hpp> <tl/expected.hpp> <messages/schema/cluster.pb.h> ${arg_HEADERS})
 endfunction()
 
-# blixard_use_precompiled(TARGET [NAME]). With a precompiled header g++ 12 forgets where <string> has turned off three
-# warnings, which are false there (GCC's bug 64117).
+# blixard_use_precompiled(TARGET [NAME]): compiles TARGET with a precompiled header. With such a header, g++ 12 ignores
+# the pragmas that suppress three false warnings in <string> (GCC bug 64117), so these warnings are turned off.
 function(blixard_use_precompiled target)
   set(name ${ARGN} blixard_pch)
   list(GET name 0 name)
@@ -129,10 +131,10 @@ function(blixard_hot target)
   set_property(TARGET ${target} PROPERTY hot_objects "$<FILTER:$<TARGET_OBJECTS:${target}>,INCLUDE,/(${names}).o$>")
 endfunction()
 
-# blixard_library(NAME [HOT pattern...] [SOURCES pattern...] [LINK library...]): the static library blixard_NAME.
-# Without SOURCES it has all of the folder's .cpp files that no earlier target has; `SOURCES none` leaves it with
-# its HOT files. It uses the precompiled header if it links blixard_proto, so that a change of the schema leaves the
-# other libraries alone.
+# blixard_library(NAME [HOT pattern...] [SOURCES pattern...] [LINK library...]): declares the static library
+# blixard_NAME. By default it contains all .cpp files of the directory that no earlier target has claimed; with `SOURCES
+# none`, only the HOT files. It uses the precompiled header only if it links blixard_proto, so that a schema change does
+# not rebuild the other libraries.
 function(blixard_library name)
   cmake_parse_arguments(arg "" "" "HOT;SOURCES;LINK" ${ARGN})
   if(NOT arg_SOURCES AND NOT arg_HOT STREQUAL "*.cpp")
@@ -151,8 +153,8 @@ function(blixard_library name)
   endif()
 endfunction()
 
-# blixard_link_hot_first(TARGET library...): of several copies of an inline function or a template, the linker keeps the
-# first. This puts the optimised objects of the libraries in front, or they would call unoptimised copies.
+# blixard_link_hot_first(TARGET library...): links the libraries' optimised objects first. The linker keeps the first
+# definition of an inline function or template, so hot code would otherwise call unoptimised definitions.
 function(blixard_link_hot_first target)
   foreach(library IN LISTS ARGN)
     if(TARGET ${library})

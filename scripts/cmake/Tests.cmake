@@ -1,12 +1,13 @@
-# The functions that declare tests. scripts/test runs them.
+# Functions that declare tests. scripts/test runs them.
 #
-# A test's first label is its folder below tests/. The label `full` keeps it out of the quick tier.
+# A test's first label is its directory below tests/. The label `full` excludes a test from the quick tier.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(BLIXARD_TEST_REPORTS ${CMAKE_BINARY_DIR}/test-reports)
 
-# blixard_add_test(NAME COMMAND word... [FULL] [CASES] [TIMEOUT seconds] [ENVIRONMENT name=value...] [FOLDER label]).
-# CASES: the command writes a JUnit report of its cases, as GoogleTest and tests/integration/lib/suite.py do; without
-# one it has failed. Any other command may exit with 77 to be skipped, after printing why.
+# blixard_add_test(NAME COMMAND word... [FULL] [CASES] [TIMEOUT seconds] [ENVIRONMENT name=value...] [FOLDER label])
+#
+# With CASES, the command must write a JUnit report of its cases, as GoogleTest and tests/integration/lib/suite.py do; a
+# missing report is a failure. Without CASES, the command can skip the test by printing a reason and exiting with 77.
 function(blixard_add_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "FULL;CASES" "TIMEOUT;FOLDER" "COMMAND;ENVIRONMENT")
   if(NOT arg_TIMEOUT)
@@ -32,8 +33,9 @@ function(blixard_add_test name)
   set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${arg_TIMEOUT} ENVIRONMENT "${arg_ENVIRONMENT}")
 endfunction()
 
-# blixard_test(NAME [SOURCES pattern...] [LINK library...] [FULL]): a GoogleTest program, which is one test to ctest.
-# Without SOURCES it has all of the folder's .cpp files that no earlier target has. It is never optimised.
+# blixard_test(NAME [SOURCES pattern...] [LINK library...] [FULL]): declares a GoogleTest program, which ctest runs as
+# one test. By default it contains all .cpp files of the directory that no earlier target has claimed. Test code is
+# never optimised.
 function(blixard_test name)
   cmake_parse_arguments(arg "FULL" "" "SOURCES;LINK" ${ARGN})
   if(NOT arg_SOURCES)
@@ -53,7 +55,7 @@ function(blixard_test name)
   blixard_add_test(${name} COMMAND ${name} CASES ${tier})
 endfunction()
 
-# blixard_check_test_files(): a test file that no target has would never run, and nobody would notice.
+# blixard_check_test_files(): fails if a test file belongs to no target, because that test would silently never run.
 function(blixard_check_test_files)
   file(GLOB_RECURSE files CONFIGURE_DEPENDS *_test.cpp *_test.py *_bench.cpp *_fuzz.cpp)
   get_property(claimed GLOBAL PROPERTY blixard_claimed)
