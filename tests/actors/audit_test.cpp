@@ -1,4 +1,4 @@
-// Notes for the audit: which reads leave one, how often, and that they are bounded.
+// Tests of audit notes: which queries create one, how they are deduplicated, and their limits.
 #include "actors/routing/audit.hpp"
 
 #include <google/protobuf/text_format.h>
@@ -12,7 +12,7 @@
 namespace blixard::actors {
 namespace {
 
-/// Empty: none.
+/// Returns the query's audit note as text, or an empty string if it creates none.
 std::string note_for(const std::string& query) {
   pb::Query q;
   EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(query, &q)) << query;
@@ -30,7 +30,7 @@ pb::Event typed(const std::string& who, const std::string& vm, std::uint32_t err
   return note;
 }
 
-/// Proposes all that waits: "alice web, bob db, ".
+/// Proposes all queued notes and returns them as text: "alice web, bob db, ".
 std::string taken(audit_notes& notes, std::uint64_t now_ns) {
   std::string out;
   while (const auto bytes = notes.next(now_ns)) {
@@ -42,7 +42,7 @@ std::string taken(audit_notes& notes, std::uint64_t now_ns) {
   return out;
 }
 
-TEST(audit, reads_that_matter_have_a_note_without_what_was_typed_or_passed) {
+TEST(audit, sensitive_queries_create_a_note_without_their_input_or_arguments) {
   EXPECT_EQ(note_for("console_write { name: 'db' data: 'hush' }"), "db code: TYPED_ON_CONSOLE");
   EXPECT_EQ(note_for("guest_exec { name: 'db' argv: 'login' argv: 'hush' }"),
             "db code: RAN_IN_GUEST names: \"login\"");
@@ -61,7 +61,7 @@ TEST(audit, reads_that_matter_have_a_note_without_what_was_typed_or_passed) {
   EXPECT_EQ(note_for("vm_list {}"), "");
 }
 
-TEST(audit, a_job_has_the_note_of_its_command_for_when_it_is_refused) {
+TEST(audit, a_node_job_has_the_note_of_its_command_in_case_it_is_refused) {
   const auto adds = " code: COMMAND n: " + std::to_string(pb::Command::kImageAdd);
   EXPECT_EQ(note_for("job_start { image { name: 'i' url: 'https://a:hush@b/' } }"), "i" + adds);
   EXPECT_EQ(note_for("upload { data: 'hush' purpose { name: 'i' } }"), "i" + adds);
@@ -69,29 +69,29 @@ TEST(audit, a_job_has_the_note_of_its_command_for_when_it_is_refused) {
             "s" + adds + " n: 1 names: \"db\"");
 }
 
-TEST(audit, a_note_comes_once_an_hour_for_each_name_and_object_and_a_refusal_for_each_name) {
+TEST(audit, notes_repeat_hourly_per_user_and_object_and_refusals_per_user) {
   audit_notes notes;
   for (const auto& note : {typed("alice", "web"), typed("alice", "web"), typed("alice", "db"),
                            typed("bob", "web"), typed("eve", "a", 13), typed("eve", "b", 13)})
     EXPECT_TRUE(notes.offer(note, 0, 1));
   EXPECT_EQ(taken(notes, 0), "alice web, alice db, bob web, eve a, ");
-  notes.offer(typed("alice", "web"), audit_notes::again_after_ns - 1, 1);
-  EXPECT_EQ(taken(notes, audit_notes::again_after_ns), "");
-  notes.offer(typed("alice", "web"), audit_notes::again_after_ns, 1);
-  EXPECT_EQ(taken(notes, audit_notes::again_after_ns), "alice web, ");
+  notes.offer(typed("alice", "web"), audit_notes::repeat_after_ns - 1, 1);
+  EXPECT_EQ(taken(notes, audit_notes::repeat_after_ns), "");
+  notes.offer(typed("alice", "web"), audit_notes::repeat_after_ns, 1);
+  EXPECT_EQ(taken(notes, audit_notes::repeat_after_ns), "alice web, ");
 }
 
-TEST(audit, a_note_is_proposed_until_the_cluster_has_taken_it) {
+TEST(audit, a_note_is_proposed_until_the_cluster_accepts_it) {
   audit_notes notes;
   notes.offer(typed("alice", "web"), 0, 1);
   EXPECT_TRUE(notes.next(0));
-  EXPECT_FALSE(notes.next(0)) << "one at a time";
+  EXPECT_FALSE(notes.next(0)) << "only one note is in flight at a time";
   notes.answered(false, 5);
   EXPECT_EQ(taken(notes, audit_notes::retry_after_ns), "");
   EXPECT_EQ(taken(notes, audit_notes::retry_after_ns + 5), "alice web, ");
 }
 
-TEST(audit, only_so_many_notes_wait_and_only_so_many_are_remembered) {
+TEST(audit, queued_and_remembered_notes_are_bounded) {
   audit_notes notes;
   std::size_t n = 0;
   for (; n < audit_notes::waiting_max; ++n)
@@ -99,7 +99,7 @@ TEST(audit, only_so_many_notes_wait_and_only_so_many_are_remembered) {
   EXPECT_FALSE(notes.offer(typed("bob", "web"), 0, 1));
   (void)taken(notes, 0);
   notes.offer(typed("bob", "web"), 0, 1);
-  EXPECT_EQ(taken(notes, 0), "bob web, ") << "one that was lost does not count as made";
+  EXPECT_EQ(taken(notes, 0), "bob web, ") << "a dropped note must not count as recorded";
   for (; n < audit_notes::remembered_max; ++n) {
     notes.offer(typed("alice", std::to_string(n)), 0, 1);
     (void)taken(notes, 0);

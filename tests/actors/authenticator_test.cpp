@@ -1,4 +1,5 @@
-// Claims about the router's door: who it says asks, what it decides itself, and when it waits.
+// Tests of the router's authenticator: how it identifies callers, which requests it rejects itself,
+// and which it holds until the node's state is up to date.
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
@@ -29,7 +30,7 @@ net::proof of_node(std::uint64_t id, const std::string& key = "key") {
   return {net::certified{net::certified::role::node, node_id{id}, {}}, key};
 }
 
-/// A router that leads and has caught up, in a cluster of level 2 where "*" has nothing.
+/// A router on an up-to-date leader. The cluster is at feature level 2, and "*" has no role.
 struct door : ::testing::Test, member_environment {
   state::testing::fixture cluster;
 
@@ -58,10 +59,10 @@ struct door : ::testing::Test, member_environment {
     auto c = written<pb::Command>(text);
     c.mutable_who()->set_node(1);
     EXPECT_EQ(cluster.run(c).message(), "") << text;
-    info.committed_elsewhere = cluster.sm.applied_index().value();
+    info.highest_commit_seen = cluster.sm.applied_index().value();
   }
   void apply(bool has_caught_up = true) {
-    info.permissions.store(std::make_shared<const state::permissions_view>(cluster.sm.for_doors()));
+    info.permissions.store(std::make_shared<const state::permissions_view>(cluster.sm.for_authenticator()));
     ++info.permissions_version;
     published_state now;
     now.applied = cluster.sm.applied_index();
@@ -74,17 +75,17 @@ struct door : ::testing::Test, member_environment {
       run();
     }
   }
-  void sends(const net::proof& shown, frame_kind kind, const slice& body,
+  void sends(const net::proof& credentials, frame_kind kind, const slice& body,
              std::uint64_t connection) {
-    inbound in{connection_id{connection}, {}, {}, std::make_shared<const net::proof>(shown)};
+    inbound in{connection_id{connection}, {}, {}, std::make_shared<const net::proof>(credentials)};
     in.frames.push_back(frame::make({.kind = kind, .request = request_id{1}}, body));
     caf::anon_send(to.router, std::move(in));
     run();
   }
-  /// Whether it is proposed at once.
-  bool commands(const net::proof& shown, const std::string& text, std::uint64_t connection = 9) {
+  /// Sends the command. Returns true if it is proposed immediately.
+  bool commands(const net::proof& credentials, const std::string& text, std::uint64_t connection = 9) {
     const auto before = proposed().size();
-    sends(shown, frame_kind::command, to_slice(written<pb::Command>(text)), connection);
+    sends(credentials, frame_kind::command, to_slice(written<pb::Command>(text)), connection);
     return proposed().size() > before;
   }
   std::vector<pb::Command> proposed() const {
@@ -93,7 +94,7 @@ struct door : ::testing::Test, member_environment {
       for (const auto& one : batch.list) EXPECT_TRUE(parse(out.emplace_back(), one.frame->body()));
     return out;
   }
-  /// The leader says how far the log is committed.
+  /// Answers the router's last read with the leader's commit index.
   void answer_look() {
     const auto from = seen.read_batches.back().list.back().from;
     pb::Answer a;
@@ -108,22 +109,22 @@ struct door : ::testing::Test, member_environment {
     caf::anon_send(to.router, answers{{{from, no}}});
     run();
   }
-  /// What the door itself says to that request.
-  std::optional<error> verdict(const net::proof& shown, frame_kind kind, const slice& body) {
-    const door_info known{
+  /// Returns the error with which the authenticator itself rejects the request, if any.
+  std::optional<error> verdict(const net::proof& credentials, frame_kind kind, const slice& body) {
+    const authenticator_state known{
         .self = info.self, .has_tls = true, .own_key = "own", .known = info.permissions.load()};
-    visitor v{.shown = std::make_shared<const net::proof>(shown)};
+    client_identity v{.credentials = std::make_shared<const net::proof>(credentials)};
     identify(known, cluster.clock_ms, v);
-    return why_not(
+    return check_access(
         known, v, *frame::make({.kind = kind}, body),
         kind == frame_kind::admin ? state::subject::other : state::subject_of(kind, body));
   }
-  errc asks(const net::proof& shown, const std::string& text) {
-    const auto why = verdict(shown, frame_kind::local, to_slice(written<pb::Query>(text)));
+  errc asks(const net::proof& credentials, const std::string& text) {
+    const auto why = verdict(credentials, frame_kind::local, to_slice(written<pb::Query>(text)));
     return why ? why->code : errc::ok;
   }
-  errc changes_members(const net::proof& shown, const std::string& text) {
-    const auto why = verdict(shown, frame_kind::admin, to_slice(written<pb::AdminRequest>(text)));
+  errc changes_members(const net::proof& credentials, const std::string& text) {
+    const auto why = verdict(credentials, frame_kind::admin, to_slice(written<pb::AdminRequest>(text)));
     return why ? why->code : errc::ok;
   }
   void remove(std::uint64_t id) {
@@ -139,22 +140,22 @@ const std::string stop = "vm_action { name: 'db' action: VM_STOP }";
 const std::string new_token =
     "token_create { hash: '" + a_hash + "' name: 'alice' lasts_seconds: 60 }";
 
-TEST_F(door, says_who_commands_and_leaves_a_put_as_it_came) {
+TEST_F(door, adds_the_caller_to_commands_except_puts) {
   ASSERT_TRUE(commands(client_link("alice"), stop));
   ASSERT_TRUE(commands(client_link("alice"), put));
   EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1)");
   EXPECT_FALSE(proposed()[1].has_who());
 }
 
-TEST_F(door, says_the_time_whatever_the_clock_of_a_client_says) {
+TEST_F(door, overrides_the_timestamp_sent_by_a_client) {
   ASSERT_TRUE(commands(client_link("alice"), "time_ms: 9000000000000 " + new_token));
   EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
   EXPECT_LE(proposed()[0].time_ms(), unix_time_ms());
 }
 
-TEST_F(door, says_the_time_also_where_it_knows_no_names) {
+TEST_F(door, sets_the_timestamp_for_anonymous_clients_too) {
   state::testing::fixture open;
-  info.permissions.store(std::make_shared<const state::permissions_view>(open.sm.for_doors()));
+  info.permissions.store(std::make_shared<const state::permissions_view>(open.sm.for_authenticator()));
   ++info.permissions_version;
   tick();
   inbound in{connection_id{9}};
@@ -167,12 +168,12 @@ TEST_F(door, says_the_time_also_where_it_knows_no_names) {
   EXPECT_FALSE(proposed()[0].has_who());
 }
 
-TEST_F(door, lets_no_client_say_who_it_is) {
+TEST_F(door, rejects_a_client_that_sets_its_own_identity) {
   EXPECT_FALSE(commands(client_link("alice"), stop + " who { node: 1 }"));
   EXPECT_EQ(asks(client_link("alice"), "vm_list {} who { node: 1 }"), errc::permission_denied);
 }
 
-TEST_F(door, keys_and_members_take_a_role_in_all_tenants) {
+TEST_F(door, key_value_and_membership_requests_require_a_role_in_all_tenants) {
   commit("access_set { name: 'vera' tenant: '*' role: ROLE_VIEWER }");
   apply();
   EXPECT_FALSE(commands(client_link("bob"), put, 1));
@@ -184,14 +185,14 @@ TEST_F(door, keys_and_members_take_a_role_in_all_tenants) {
   EXPECT_EQ(changes_members(of_node(2), "remove: 2"), errc::ok);
 }
 
-TEST_F(door, an_open_connection_loses_its_rights_with_the_entry_that_takes_them) {
+TEST_F(door, an_open_connection_loses_its_permissions_when_the_revocation_is_applied) {
   EXPECT_TRUE(commands(client_link("alice"), put));
   commit("access_set { name: 'alice' }");
   apply();
   EXPECT_FALSE(commands(client_link("alice"), put));
 }
 
-TEST_F(door, a_node_that_lags_takes_the_keys_of_a_revoked_name_for_five_seconds_at_most) {
+TEST_F(door, a_lagging_node_accepts_puts_from_a_revoked_user_for_at_most_five_seconds) {
   commit("access_set { name: 'alice' }");
   tick(router::lag_max_ns / router::tick_ns);
   EXPECT_TRUE(commands(client_link("alice"), put));
@@ -203,7 +204,7 @@ TEST_F(door, a_node_that_lags_takes_the_keys_of_a_revoked_name_for_five_seconds_
   EXPECT_TRUE(commands(client_link("alice"), put));
 }
 
-TEST_F(door, a_node_that_has_just_started_passes_nothing_on_by_the_rights_of_before) {
+TEST_F(door, a_restarted_node_does_not_forward_requests_based_on_stale_permissions) {
   apply(false);
   EXPECT_FALSE(commands(client_link("alice"), put, 1));
   EXPECT_FALSE(commands(of_node(2), put, 2));
@@ -219,7 +220,7 @@ TEST_F(door, a_node_that_has_just_started_passes_nothing_on_by_the_rights_of_bef
   EXPECT_EQ(note.event_note().why().code(), pb::Why::ASKED_FOR_KEYS);
 }
 
-TEST_F(door, says_who_asks_for_a_change_of_the_cluster_whatever_the_client_says) {
+TEST_F(door, records_the_real_caller_of_a_membership_request) {
   const auto request = written<pb::AdminRequest>("transfer: 2 who { name: 'alice' }");
   sends(of_node(2), frame_kind::admin, to_slice(request), 1);
   tick();
@@ -229,7 +230,7 @@ TEST_F(door, says_who_asks_for_a_change_of_the_cluster_whatever_the_client_says)
   EXPECT_EQ(proposed()[0].who().node(), 2U);
 }
 
-TEST_F(door, nor_does_it_serve_them_itself_while_it_may_catch_up) {
+TEST_F(door, a_restarted_node_does_not_serve_reads_based_on_stale_permissions) {
   apply(false);
   const auto read = to_slice(written<pb::Query>("kv_get { key: 'k' }"));
   sends(client_link("alice"), frame_kind::local, read, 1);
@@ -239,19 +240,19 @@ TEST_F(door, nor_does_it_serve_them_itself_while_it_may_catch_up) {
   EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 1"));
 }
 
-TEST_F(door, a_new_token_waits_until_this_node_has_applied_it_and_keeps_its_order) {
+TEST_F(door, requests_with_a_new_token_wait_in_order_until_the_node_has_applied_it) {
   commit(new_token);
   EXPECT_FALSE(commands(with_token(a_hash), stop));
   answer_look();
   apply();
-  EXPECT_FALSE(commands(with_token(a_hash), put)) << "it would overtake";
+  EXPECT_FALSE(commands(with_token(a_hash), put)) << "the put must not overtake the held command";
   tick();
   ASSERT_EQ(proposed().size(), 2U);
   EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1 token: "686868")");
   EXPECT_TRUE(proposed()[1].has_kv_put());
 }
 
-TEST_F(door, any_number_of_forged_tokens_cost_two_reads_and_no_entry) {
+TEST_F(door, any_number_of_forged_tokens_costs_two_reads_and_no_log_entry) {
   for (std::uint64_t c = 1; c <= 100; ++c) EXPECT_FALSE(commands(with_token("forged"), stop, c));
   answer_look();
   answer_look();
@@ -262,7 +263,7 @@ TEST_F(door, any_number_of_forged_tokens_cost_two_reads_and_no_entry) {
   EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 200"));
 }
 
-TEST_F(door, no_more_than_the_bound_wait) {
+TEST_F(door, held_requests_are_bounded) {
   apply(false);
   for (std::uint64_t c = 1; c <= router::held_max + 5; ++c)
     sends(client_link("alice"), frame_kind::command, kv_put("k")->body(), c);
@@ -271,7 +272,7 @@ TEST_F(door, no_more_than_the_bound_wait) {
   EXPECT_EQ(proposed().size(), router::held_max);
 }
 
-TEST_F(door, a_token_ends_by_its_clock_and_an_invitation_asks_one_thing) {
+TEST_F(door, a_token_expires_and_a_join_token_may_only_request_a_certificate) {
   commit(new_token);
   commit("token_create { hash: '" + std::string(32, 'i') + "' lasts_seconds: 60 }");
   apply();
@@ -282,7 +283,7 @@ TEST_F(door, a_token_ends_by_its_clock_and_an_invitation_asks_one_thing) {
   EXPECT_EQ(asks(with_token(a_hash), "kv_get {}"), errc::unauthenticated);
 }
 
-TEST_F(door, a_node_that_is_no_member_may_only_ask_to_join_as_itself) {
+TEST_F(door, a_non_member_may_only_ask_to_join_under_its_own_id) {
   EXPECT_EQ(changes_members(of_node(3), "join { node: 3 itself: true }"), errc::ok);
   EXPECT_EQ(asks(of_node(3), "node_show { id: 3 }"), errc::ok);
   EXPECT_THAT(
@@ -292,7 +293,7 @@ TEST_F(door, a_node_that_is_no_member_may_only_ask_to_join_as_itself) {
       ::testing::Each(errc::permission_denied));
 }
 
-TEST_F(door, a_removed_id_joins_again_once_it_is_invited) {
+TEST_F(door, a_removed_node_may_rejoin_once_it_has_a_join_token) {
   remove(2);
   const std::string join = "join { node: 2 itself: true }";
   EXPECT_EQ(asks(of_node(2), "kv_get {}"), errc::permission_denied);
@@ -302,7 +303,7 @@ TEST_F(door, a_removed_id_joins_again_once_it_is_invited) {
   EXPECT_EQ(changes_members(of_node(2), join), errc::ok);
 }
 
-TEST_F(door, without_rows_all_is_as_before_but_for_the_certificate_of_a_removed_node) {
+TEST_F(door, without_access_entries_only_the_certificate_of_a_removed_node_is_rejected) {
   for (const std::string name : {"*", "alice", "bob"})
     commit("access_set { name: '" + name + "' forget: true }");
   remove(2);
@@ -312,7 +313,7 @@ TEST_F(door, without_rows_all_is_as_before_but_for_the_certificate_of_a_removed_
               ElementsAre(errc::ok, errc::ok, errc::ok, errc::permission_denied));
 }
 
-TEST_F(door, after_a_refusal_a_connection_has_one_command_a_second_for_ten_seconds) {
+TEST_F(door, a_refusal_limits_the_connection_to_one_command_a_second_for_ten_seconds) {
   const auto bob = client_link("bob");
   ASSERT_TRUE(commands(bob, stop));
   refuse_last();
@@ -325,14 +326,14 @@ TEST_F(door, after_a_refusal_a_connection_has_one_command_a_second_for_ten_secon
   EXPECT_TRUE(commands(bob, stop));
 }
 
-TEST_F(door, new_connections_do_not_get_a_refused_name_around_that) {
+TEST_F(door, a_refused_user_cannot_avoid_the_rate_limit_by_reconnecting) {
   for (std::uint64_t c = 1; c <= 1000; ++c)
     if (commands(client_link("bob"), stop, c)) refuse_last();
-  EXPECT_EQ(proposed().size(), slow_lane::refusals_of_a_name + 1);
+  EXPECT_EQ(proposed().size(), denial_limiter::denials_per_user + 1);
   EXPECT_TRUE(commands(client_link("alice"), stop, 1001));
 }
 
-TEST_F(door, what_a_node_does_itself_it_does_in_its_own_name) {
+TEST_F(door, a_nodes_own_commands_carry_its_identity) {
   for (const char* text : {"vm_move { name: 'db' }", "vm_report { node: 1 }"}) {
     const auto body = to_slice(written<pb::Command>(text));
     caf::anon_send(to.router, local_request{frame::make({.kind = frame_kind::command}, body),

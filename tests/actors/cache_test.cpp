@@ -1,4 +1,5 @@
-// Claims about the cache actor: who gets which decision, and that one plan serves all who wait.
+// Tests of the cache and planner actors: each request gets the right placement decision, and
+// concurrent requests share one plan.
 #include "actors/cache/cache.hpp"
 
 #include <gtest/gtest.h>
@@ -50,10 +51,10 @@ struct cached : member_environment {
   static origin caller(std::uint64_t request) {
     return {.where = origin::kind::connection, .request = request_id{request}};
   }
-  /// The planner is done with the job.
+  /// Runs planning job `i` and delivers its result, as the planner would.
   void finish(std::size_t i) {
     const auto job = seen.jobs.at(i);
-    caf::anon_send(to.cache, plan_found{job, job->run()});
+    caf::anon_send(to.cache, plan_result{job, job->run()});
     run();
   }
   void use_the_planner() {
@@ -62,11 +63,11 @@ struct cached : member_environment {
   }
   void place(place_vm vm) {
     const auto nodes = std::make_shared<state::inventory>(*machine.inventory());
-    ++nodes->sums.vms[pb::PHASE_PENDING];  // it is made up
-    caf::anon_send(to.planner, places_wanted{{std::move(vm)}, nodes});
+    ++nodes->sums.vms[pb::PHASE_PENDING];  // the VM is not in the state machine
+    caf::anon_send(to.planner, placement_request{{std::move(vm)}, nodes});
     run();
   }
-  /// What was proposed, in order.
+  /// Returns the proposed commands, in order.
   std::vector<std::pair<origin, pb::Command>> proposed() const {
     std::vector<std::pair<origin, pb::Command>> out;
     for (const auto& batch : seen.proposals_batches)
@@ -88,11 +89,11 @@ struct cached : member_environment {
   }
 };
 
-TEST(cache_actor, a_create_is_proposed_with_the_planners_choice_and_why) {
+TEST(cache_actor, a_create_is_proposed_with_the_planners_decision_and_candidates) {
   cached c;
   c.create("web", 5);
   ASSERT_EQ(c.seen.jobs.size(), 1U);
-  EXPECT_TRUE(c.proposed().empty()) << "it waits for the plan";
+  EXPECT_TRUE(c.proposed().empty()) << "the command waits for the plan";
   c.finish(0);
   const auto all = c.proposed();
   ASSERT_EQ(all.size(), 1U);
@@ -100,13 +101,13 @@ TEST(cache_actor, a_create_is_proposed_with_the_planners_choice_and_why) {
   const auto& decision = all[0].second.vm_create().decision();
   EXPECT_EQ(decision.node(), 1U);
   EXPECT_EQ(decision.fitting(), 2U);
-  ASSERT_EQ(decision.candidates_size(), 2) << "apply may choose again among the best";
+  ASSERT_EQ(decision.candidates_size(), 2) << "apply may choose another candidate";
   EXPECT_EQ(decision.candidates(0).node(), 1U);
   EXPECT_EQ(decision.candidates(1).node(), 2U);
   EXPECT_EQ(all[0].second.vm_create().spec().name(), "web");
 }
 
-TEST(cache_actor, a_thousand_creates_at_once_are_planned_once) {
+TEST(cache_actor, a_thousand_concurrent_creates_are_planned_once) {
   cached c;
   for (std::uint64_t i = 1; i <= 1000; ++i) c.create("vm" + std::to_string(i), i);
   ASSERT_EQ(c.seen.jobs.size(), 1U);
@@ -116,23 +117,23 @@ TEST(cache_actor, a_thousand_creates_at_once_are_planned_once) {
   const auto all = c.proposed();
   ASSERT_EQ(all.size(), 1000U);
   for (std::size_t i = 0; i < all.size(); ++i) {
-    EXPECT_EQ(all[i].first.request, request_id{i + 1}) << "in the order in which they asked";
+    EXPECT_EQ(all[i].first.request, request_id{i + 1}) << "in order of arrival";
     EXPECT_EQ(all[i].second.vm_create().decision().node(), 1U);
   }
   EXPECT_EQ(c.stats_of("placement").in_flight(), 0U);
   c.create("one-more", 1001);
-  EXPECT_EQ(c.proposed().size(), 1001U) << "known by now: no plan, no wait";
+  EXPECT_EQ(c.proposed().size(), 1001U) << "the plan is cached, so nothing waits";
   EXPECT_EQ(c.stats_of("placement").hits(), 1U);
 }
 
-TEST(cache_actor, creates_one_after_the_other_are_planned_once_though_each_changes_the_inventory) {
+TEST(cache_actor, consecutive_creates_are_planned_once_although_each_changes_the_inventory) {
   cached c;
   for (std::uint64_t i = 1; i <= 10; ++i) {
     c.create("vm" + std::to_string(i), i);
     if (i == 1) c.finish(0);
-    ASSERT_EQ(c.proposed().size(), i) << "nobody waited for a plan";
+    ASSERT_EQ(c.proposed().size(), i) << "no create should be waiting for a plan";
     const auto proposed = c.proposed().back().second;
-    EXPECT_EQ(proposed.vm_create().decision().node(), 1 + (i - 1) % 2) << "the emptier one";
+    EXPECT_EQ(proposed.vm_create().decision().node(), 1 + (i - 1) % 2) << "the emptier node";
     c.apply(proposed);
   }
   EXPECT_EQ(c.seen.jobs.size(), 1U);
@@ -140,7 +141,7 @@ TEST(cache_actor, creates_one_after_the_other_are_planned_once_though_each_chang
   EXPECT_EQ(c.stats_of("placement").misses(), 1U);
 }
 
-TEST(cache_actor, a_new_inventory_is_planned_anew_while_the_old_plan_is_under_way) {
+TEST(cache_actor, a_new_inventory_gets_a_new_plan_while_the_old_plan_is_in_progress) {
   cached c;
   c.create("a", 1);
   auto taken = cached::create_command("b");
@@ -153,7 +154,7 @@ TEST(cache_actor, a_new_inventory_is_planned_anew_while_the_old_plan_is_under_wa
   const auto all = c.proposed();
   ASSERT_EQ(all.size(), 2U);
   EXPECT_EQ(all[0].first.request, request_id{2});
-  EXPECT_EQ(all[0].second.vm_create().decision().node(), 2U) << "node 1 has less by now";
+  EXPECT_EQ(all[0].second.vm_create().decision().node(), 2U) << "node 1 has less capacity";
   EXPECT_EQ(all[1].second.vm_create().decision().node(), 1U) << "apply checks it again";
 }
 
@@ -176,7 +177,7 @@ TEST(planner_actor, a_vm_in_its_back_off_is_not_placed) {
   EXPECT_EQ(c.proposed()[0].second.vm_place().decision().node(), 1U);
 }
 
-TEST(planner_actor, a_refusal_that_the_vm_shows_already_is_not_proposed_again) {
+TEST(planner_actor, a_refusal_that_is_already_stored_is_not_proposed_again) {
   cached c;
   c.use_the_planner();
   auto vm = std::make_shared<pb::Vm>();
@@ -187,14 +188,15 @@ TEST(planner_actor, a_refusal_that_the_vm_shows_already_is_not_proposed_again) {
   c.place({vm});
   ASSERT_EQ(c.proposed().size(), 1U);
   auto told = std::make_shared<pb::Vm>(*vm);
-  const auto refusal = state::plan(*c.machine.inventory(), vm->spec());  // as apply writes it down
+  // what the state machine would store
+  const auto refusal = state::plan(*c.machine.inventory(), vm->spec());
   *told->mutable_rejected() = refusal.rejected();
   *told->mutable_fixes() = refusal.fixes();
   c.place({told});
   EXPECT_EQ(c.proposed().size(), 1U);
 }
 
-TEST(cache_actor, explain_and_status_are_answered_to_who_asked) {
+TEST(cache_actor, explain_and_status_answers_reach_their_callers) {
   cached c;
   auto create = cached::create_command("web");
   create.mutable_vm_create()->mutable_decision()->set_node(2);
@@ -209,7 +211,7 @@ TEST(cache_actor, explain_and_status_are_answered_to_who_asked) {
   EXPECT_EQ(c.seen.answers[0].to.request, request_id{7});
   const auto explained = answer_in(c.seen.answers[0].frame);
   EXPECT_EQ(explained.decision().candidates_size(), 2);
-  EXPECT_EQ(explained.decision().node(), 2U) << "where it is, not where it would go";
+  EXPECT_EQ(explained.decision().node(), 2U) << "the VM's actual node, not the best one";
 
   caf::anon_send(c.to.cache, complete_answer{cached::caller(8), std::make_shared<pb::Answer>(),
                                              c.machine.inventory(), nullptr});
@@ -218,7 +220,7 @@ TEST(cache_actor, explain_and_status_are_answered_to_who_asked) {
   EXPECT_EQ(answer_in(c.seen.answers[1].frame).status().summary().nodes_total(), 2U);
 }
 
-TEST(cache_actor, what_is_known_of_a_link_goes_with_its_peer) {
+TEST(cache_actor, link_quality_is_forgotten_when_the_peer_disappears) {
   cached c;
   const auto quality_of_2 = [&] {
     auto partial = std::make_shared<pb::Answer>();
@@ -239,7 +241,7 @@ TEST(cache_actor, what_is_known_of_a_link_goes_with_its_peer) {
   EXPECT_EQ(c.stats_of("peer").size(), 0U);
 }
 
-TEST(cache_actor, what_is_no_create_is_refused) {
+TEST(cache_actor, rejects_a_command_that_is_not_a_create) {
   cached c;
   caf::anon_send(c.to.cache, plan_command{cached::caller(4), kv_put("k")});
   c.run();
@@ -255,17 +257,17 @@ TEST(planner_actor, surveys_a_large_cluster_for_the_status) {
   auto web = cached::create_command("web");
   web.mutable_vm_create()->mutable_spec()->mutable_placement()->set_node(1);
   c.apply(web);
-  const auto question = std::make_shared<reserve_question>(reserve_question{
+  const auto question = std::make_shared<survey_input>(survey_input{
       c.machine.for_hosts(), c.machine.applied_index(), std::make_shared<latest_survey>()});
-  EXPECT_EQ(survey_for_status(*question), nullptr) << "the loop does not make it";
-  caf::anon_send(c.to.planner, reserve_wanted{question});
+  EXPECT_EQ(survey_for_status(*question), nullptr) << "the survey must not run on the I/O loop";
+  caf::anon_send(c.to.planner, survey_request{question});
   c.run();
   const auto survey = survey_for_status(*question);
   ASSERT_NE(survey, nullptr);
   EXPECT_EQ(survey->shown(question->of, {}, {}).nodes(0).counts(pb::Fate::PINNED), 1U);
 }
 
-TEST(planner_actor, sends_back_what_it_found) {
+TEST(planner_actor, returns_its_plan_to_the_cache) {
   cached c;
   c.use_the_planner();
   c.create("web", 5);

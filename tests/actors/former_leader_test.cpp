@@ -1,5 +1,5 @@
-// Claims about requests that were passed on to a node which then stopped leading: with the real
-// transport and router, and other nodes that answer, or hang with their connections open.
+// Tests of requests that were forwarded to a node which then lost its leadership. They use the real
+// transport and router; the other nodes either answer, or hang with their connections open.
 #include <gtest/gtest.h>
 
 #include <thread>
@@ -11,7 +11,7 @@
 namespace blixard::actors::test {
 namespace {
 
-/// Another node: keeps what it is asked until it is told to answer.
+/// A peer that stores the requests it receives until the test calls answer().
 struct other_node final : net::transport_handler {
   other_node(net::loop& l, std::uint64_t id)
       : io(l, pool, *this, config_of(id)), where(*io.listen()) {}
@@ -62,7 +62,7 @@ struct follower {
     end_hosted(system, loop, to.router);
     to = {};
   }
-  /// Runs `what` as a client on a thread of its own, on a node whose peers are all connected.
+  /// Waits until all peers are connected, then calls `what` with a client on a separate thread.
   template <class F>
   void with_client(F&& what) {
     std::thread caller{[&] {
@@ -102,7 +102,7 @@ errc answer_of(client& c, std::uint64_t request) {
   return static_cast<errc>(a.error());
 }
 
-TEST(former_leader, that_hangs_holds_no_request_once_another_node_leads) {
+TEST(former_leader, that_hangs_does_not_keep_requests_once_another_node_leads) {
   follower f;
   f.second.answers_at_once = true;
   f.with_client([&](client& c) {
@@ -110,12 +110,12 @@ TEST(former_leader, that_hangs_holds_no_request_once_another_node_leads) {
     ask(c, frame_kind::query, 2);
     f.await([&] { return f.first.asked.size() == 2; });
     f.follow_second();
-    EXPECT_EQ(answer_of(c, 2), errc::conflict) << "a read is asked again";
+    EXPECT_EQ(answer_of(c, 2), errc::conflict) << "a read is retried on the new leader";
     EXPECT_EQ(answer_of(c, 1), errc::leadership_lost);
   });
 }
 
-TEST(former_leader, that_only_lost_an_election_still_says_what_became_of_a_command) {
+TEST(former_leader, that_only_lost_an_election_still_reports_the_outcome_of_a_command) {
   follower f;
   f.with_client([&](client& c) {
     ask(c, frame_kind::command, 1);
@@ -126,7 +126,7 @@ TEST(former_leader, that_only_lost_an_election_still_says_what_became_of_a_comma
   });
 }
 
-TEST(former_leader, that_did_nothing_does_not_bring_commands_out_of_order) {
+TEST(former_leader, that_rejects_commands_does_not_cause_them_to_be_reordered) {
   follower f;
   f.with_client([&](client& c) {
     ask(c, frame_kind::command, 1);
@@ -140,11 +140,12 @@ TEST(former_leader, that_did_nothing_does_not_bring_commands_out_of_order) {
     f.await([&] { return f.second.asked.size() == 4; });
     std::vector<std::size_t> sizes;
     for (const auto& a : f.second.asked) sizes.push_back(a->body().size());
-    EXPECT_EQ(sizes, (std::vector<std::size_t>{104, 101, 102, 103})) << "reads wait for nobody";
+    EXPECT_EQ(sizes, (std::vector<std::size_t>{104, 101, 102, 103}))
+        << "reads do not wait for earlier commands";
   });
 }
 
-TEST(former_leader, that_hangs_holds_later_commands_until_it_is_given_up) {
+TEST(former_leader, that_hangs_delays_later_commands_until_the_earlier_ones_fail) {
   follower f;
   f.second.answers_at_once = true;
   f.with_client([&](client& c) {
@@ -157,7 +158,7 @@ TEST(former_leader, that_hangs_holds_later_commands_until_it_is_given_up) {
   });
 }
 
-TEST(former_leader, that_stops_has_peers_keep_what_they_passed_on) {
+TEST(former_leader, that_is_stopping_answers_forwarded_commands_with_not_leader) {
   follower f;
   f.with_client([&](client&) {
     run_on(f.loop, [&] {

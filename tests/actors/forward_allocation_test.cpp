@@ -1,11 +1,11 @@
-// Counts operator new and the bytes that are copied on the way of a forwarded request, with the
-// real transport, router and loop.
+// Counts the allocations and copied bytes of a forwarded request, with the real transport, router
+// and event loop.
 //
 //   client ──► node 1: transport, router (a follower) ──► node 2: a transport that answers
 //   (own thread)          └────────────── all on one loop, on one thread ──────────────┘
 //
-// One request at a time, so that nothing is shared out over a batch: whatever the way there and
-// back allocates would show up once per request.
+// Requests are sent one at a time, so that batching cannot hide a cost: any allocation in the round
+// trip shows up once per request.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -23,11 +23,11 @@ namespace {
 
 constexpr int warm_up = 2000;
 constexpr int counted = 2000;
-/// What a way there and back costs the node that forwards, summed over the counted requests.
+/// The forwarding node's costs, summed over the measured round trips.
 struct costs {
   std::uint64_t allocations = 0;
   std::uint64_t copied_in = 0;  // body bytes moved after the read
-  std::uint64_t staged = 0;     // bytes copied side by side for a gathered write
+  std::uint64_t staged = 0;     // bytes copied into the buffer of a gathered write
 
   [[nodiscard]] costs since(const costs& start) const {
     return {allocations - start.allocations, copied_in - start.copied_in, staged - start.staged};
@@ -54,10 +54,10 @@ struct leader final : net::transport_handler {
   net::address where;
 };
 
-/// Parameter: bytes of a request's body, and of its answer's.
+/// The parameter is the body size of the request and of its answer, in bytes.
 class forwarding : public testing::TestWithParam<std::size_t> {};
 
-TEST_P(forwarding, costs_no_allocation_and_copies_small_payloads_into_the_write_only) {
+TEST_P(forwarding, allocates_nothing_and_copies_only_small_payloads_into_the_write_buffer) {
   const std::size_t value_bytes = GetParam();
   if (!block_pool::enabled) GTEST_SKIP() << "the pool is off under this sanitizer";
   sharing_config config;
@@ -86,7 +86,8 @@ TEST_P(forwarding, costs_no_allocation_and_copies_small_payloads_into_the_write_
   std::thread caller{[&] {
     client c{where};
     const auto body = command_of(value_bytes);
-    // Until then requests are held, and the tick that releases them does not tick here.
+    // Wait for the connection. An earlier request would be held until a tick, and this test has
+    // none.
     for (bool connected = false; !connected;)
       run_on(loop, [&] { connected = io.connected(node_id{2}) && far.io.connected(node_id{1}); });
     for (int i = 1; i <= warm_up + counted; ++i) {
@@ -109,13 +110,13 @@ TEST_P(forwarding, costs_no_allocation_and_copies_small_payloads_into_the_write_
   caller.join();
 
   EXPECT_EQ(answers, warm_up + counted);
-  ASSERT_GT(at_start.allocations, 0u) << "nothing is counted";
+  ASSERT_GT(at_start.allocations, 0u) << "the allocation counter does not work";
   const auto cost = at_end.since(at_start);
   EXPECT_EQ(cost.allocations, 0u) << "in " << counted << " requests";
   EXPECT_EQ(cost.copied_in, 0u);
   const bool is_small = value_bytes <= net::write_batch::copy_max_bytes;
   const auto copied_per_frame = frame_header_bytes + (is_small ? value_bytes : 0);
-  EXPECT_EQ(cost.staged, 2 * counted * copied_per_frame);  // there and back
+  EXPECT_EQ(cost.staged, 2 * counted * copied_per_frame);  // request and answer
   EXPECT_THAT(
       registry.text("router_forwarded"),
       testing::HasSubstr("\nblixard_router_forwarded_total " + std::to_string(warm_up + counted)));

@@ -1,5 +1,5 @@
-// Claims about actors that live on the I/O loop, and about flags that outlive a hanging actor
-// system.
+// Tests of actors that run on the I/O loop, and of the published flags, which must stay readable
+// while the actor system hangs.
 #include "actors/hosted.hpp"
 
 #include <gtest/gtest.h>
@@ -48,7 +48,7 @@ TEST(hosted_actor, runs_on_the_loop_thread_and_urgent_messages_first) {
   std::vector<std::string> order;
   std::promise<std::thread::id> ran;
   auto actor = spawn_hosted<probe>(system, where, &order, &ran);
-  // Queued before the loop runs: the urgent one overtakes a thousand others.
+  // All are queued before the loop runs, so the urgent message must overtake a thousand others.
   for (int i = 0; i < 1000; ++i) caf::anon_send(actor, tick_atom::value);
   caf::anon_send<caf::message_priority::high>(actor, flush_atom::value);
   std::thread thread{[&] { loop.run(); }};
@@ -117,7 +117,7 @@ TEST(published_flags, are_readable_from_a_plain_thread_while_the_actor_system_is
   std::thread io{[&] { loop.run(); }};
   scheduler_blocked.get_future().wait();
   loop_blocked.get_future().wait();
-  // The one scheduler thread and the loop both hang now.
+  // The only scheduler thread and the loop are both blocked at this point.
   std::thread reader{[&] {
     EXPECT_TRUE(flags.is_leader());
     EXPECT_TRUE(flags.initialized());

@@ -1,4 +1,4 @@
-// Claims about the node-state actor: when a read is evaluated, and when it waits.
+// Tests of the node-state actor: when a read is evaluated, and when it has to wait.
 #include "actors/node_state/node_state.hpp"
 
 #include <gtest/gtest.h>
@@ -10,7 +10,8 @@ namespace {
 
 constexpr connection_id greedy{1}, modest{2};
 
-/// A state with the keys `small` (1 byte) and `large` (1 MiB), and clients that read when told to.
+/// A state with the keys `small` (1 byte) and `large` (1 MiB). Clients in `do_not_read` act as if
+/// they had stopped reading their answers.
 struct stateful : member_environment {
   std::vector<caller> do_not_read;
 
@@ -32,12 +33,13 @@ struct stateful : member_environment {
     caf::anon_send(to.state, tick_atom::value);
     run();
   }
-  /// Turns until so many reads of that client are answered: a turn may be short of time, too.
+  /// Runs turns until `n` reads of the client are answered. The number of turns varies, because a
+  /// turn also has a time limit.
   void end_turns_until(const origin& who, std::size_t n) {
     for (int i = 0; i < 1000 && answered_to(who) < n; ++i) end_turn();
     EXPECT_EQ(answered_to(who), n);
   }
-  /// As the router of that peer passes it on, or a client asks.
+  /// Returns a read of `key`, as sent by a client or forwarded by a peer.
   static read_request get(const std::string& key, const origin& from) {
     pb::Query q;
     q.mutable_kv_get()->set_key(key);
@@ -46,7 +48,7 @@ struct stateful : member_environment {
   static origin client(connection_id c, std::uint64_t deadline_ns = 0) {
     return {.where = origin::kind::connection, .connection = c, .deadline_ns = deadline_ns};
   }
-  /// So many reads whose index is confirmed, in one message.
+  /// Delivers `n` reads with a confirmed read index, in one message.
   void ask(const std::string& key, std::size_t n, const origin& from, std::uint64_t index = 2) {
     ready_reads r{log_index{index}, {}};
     for (; n > 0; --n) r.list.push_back(get(key, from));
@@ -71,7 +73,7 @@ TEST(node_state, a_turn_answers_a_bounded_amount_and_the_rest_follows) {
   }
 }
 
-TEST(node_state, who_asks_for_little_does_not_wait_for_who_asks_for_much) {
+TEST(node_state, small_reads_do_not_wait_for_another_clients_large_reads) {
   stateful s;
   s.ask("large", 9, s.client(greedy));
   s.end_turn();
@@ -80,7 +82,7 @@ TEST(node_state, who_asks_for_little_does_not_wait_for_who_asks_for_much) {
   EXPECT_LT(s.answered_to(s.client(greedy)), 9u);
 }
 
-TEST(node_state, a_list_is_made_elsewhere_and_has_one_moment) {
+TEST(node_state, a_list_is_built_by_a_worker_from_one_consistent_state) {
   stateful s;
   committed batch;
   for (std::uint64_t i = 3; i <= 9; ++i)
@@ -103,23 +105,23 @@ TEST(node_state, a_list_is_made_elsewhere_and_has_one_moment) {
   EXPECT_EQ(list.kv_items().next(), list.kv_items().items().rbegin()->key());
 }
 
-TEST(node_state, a_list_of_a_state_that_was_replaced_is_asked_for_again) {
+TEST(node_state, a_list_of_a_state_that_was_replaced_is_rerouted) {
   stateful s;
   pb::Query all;
   all.mutable_kv_list();
   const auto question = frame::make({.kind = frame_kind::query}, to_slice(all));
-  auto turns = std::make_shared<list_turns>();
-  turns->being_made = 1;
-  turns->over = true;
+  auto turns = std::make_shared<list_workers>();
+  turns->in_progress = 1;
+  turns->cancelled = true;
   list_read read{.asked = {s.client(greedy), question}, .list = state::machine{}.list(all)};
   s.system.spawn<list_worker>(s.to, turns, std::make_shared<list_read>(std::move(read)));
   s.run();
   ASSERT_EQ(s.seen.reroutes.size(), 1u);
   EXPECT_EQ(s.seen.reroutes.front().frame, question);
-  EXPECT_EQ(turns->being_made, 0u);
+  EXPECT_EQ(turns->in_progress, 0u);
 }
 
-TEST(node_state, nothing_is_made_for_who_does_not_read) {
+TEST(node_state, no_answers_are_built_for_a_client_that_does_not_read) {
   stateful s;
   const origin peer{.where = origin::kind::peer, .peer = node_id{3}};
   s.do_not_read = {{node_id{}, greedy}, {node_id{3}, connection_id{}}};
@@ -135,7 +137,7 @@ TEST(node_state, nothing_is_made_for_who_does_not_read) {
   s.end_turns_until(peer, 3);
 }
 
-TEST(node_state, reads_that_wait_are_bounded_and_late_ones_are_forgotten) {
+TEST(node_state, waiting_reads_are_bounded_and_expired_ones_are_dropped) {
   stateful s;
   s.do_not_read = {{node_id{}, greedy}};
   s.ask("small", limits::reads_max + 2, s.client(greedy, 1));  // their deadline has passed
@@ -148,7 +150,7 @@ TEST(node_state, reads_that_wait_are_bounded_and_late_ones_are_forgotten) {
   s.end_turns_until(s.client(greedy), 1);
 }
 
-TEST(node_state, a_long_answer_is_left_to_the_peer_that_passed_the_question_on) {
+TEST(node_state, a_large_answer_is_left_to_the_peer_that_forwarded_the_read) {
   stateful s;
   const origin peer{.where = origin::kind::peer, .peer = node_id{3}};
   s.ask("large", 1, peer);
@@ -161,7 +163,7 @@ TEST(node_state, a_long_answer_is_left_to_the_peer_that_passed_the_question_on) 
   s.end_turns_until(peer, 1);
 }
 
-TEST(node_state, a_read_of_a_state_that_is_not_here_waits_for_it) {
+TEST(node_state, a_read_waits_until_its_index_is_applied) {
   stateful s;
   s.ask("new", 1, s.client(modest), 3);
   EXPECT_TRUE(s.seen.answers.empty());
@@ -173,7 +175,7 @@ TEST(node_state, a_read_of_a_state_that_is_not_here_waits_for_it) {
   s.end_turns_until(s.client(modest), 1);
 }
 
-TEST(node_state, where_the_state_does_not_come_the_leader_has_to_answer) {
+TEST(node_state, a_read_is_rerouted_to_the_leader_if_its_index_is_not_applied_in_time) {
   stateful s;
   s.flags.set_raft({.leader = node_id{2}});
   s.ask("new", 1, s.client(modest), 3);

@@ -1,4 +1,4 @@
-// A node's actors on a real loop behind the real transport, and a client that talks to them.
+// Helpers for running a node's actors on a real event loop and transport, and a client for them.
 #pragma once
 
 #include <fcntl.h>
@@ -34,14 +34,14 @@ inline net::transport_config config_of(std::uint64_t id) {
   return c;
 }
 
-/// Blocking, on the thread that calls it.
+/// A client with blocking I/O.
 class client {
  public:
   explicit client(const net::address& to) : fd_(*net::start_connect(to)) {
     pollfd p{fd_.get(), POLLOUT, 0};
     (void)::poll(&p, 1, 10'000);
     ::fcntl(fd_.get(), F_SETFL, 0);
-    const timeval timeout{10, 0};  // an answer that never comes ends the test
+    const timeval timeout{10, 0};  // a missing answer fails the test instead of hanging it
     ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     send(*net::encode_hello({}));
     receive();
@@ -79,7 +79,7 @@ void run_on(net::loop& loop, F&& what) {
   while (!done) std::this_thread::yield();
 }
 
-/// Ends actors that live on the loop, which nobody runs any more.
+/// Stops hosted actors. The loop must not be running on another thread; this function runs it.
 template <class... Actors>
 void end_hosted(caf::actor_system& system, net::loop& loop, const Actors&... all) {
   (post<caf::message_priority::high>(

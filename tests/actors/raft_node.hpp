@@ -1,4 +1,5 @@
-// The raft actor between stubs of its neighbours, with the other members played by the test.
+// A fixture that runs the Raft actor with stubs for the other actors. The test plays the other
+// cluster members.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -8,7 +9,7 @@
 
 namespace blixard::actors::test {
 
-/// A message to this node.
+/// Returns a message from node `id` to the node under test.
 inline raft::message message_from(std::uint64_t id, raft::message_type type, term in = term{2}) {
   raft::message m{type, node_id{id}, {}};
   m.term = in;
@@ -51,7 +52,7 @@ struct raft_node : member_environment {
       run();
     }
   }
-  /// The disk has everything that was handed to it.
+  /// Reports that all writes requested so far are durable.
   void sync() {
     if (!seen.persists.empty())
       caf::anon_send<caf::message_priority::high>(to.raft, persisted{seen.persists.back().seq});
@@ -71,7 +72,7 @@ struct raft_node : member_environment {
         to.raft, raft_frames{m.from, {frame::make({.kind = frame_kind::raft}, std::move(pieces))}});
     run();
   }
-  /// Of three, with the vote of one of the others.
+  /// Wins an election in a three-node cluster with the vote of node `voter`.
   void become_leader_of_three(std::uint64_t voter = 2) {
     tick(4);
     receive(message_from(voter, raft::message_type::prevote_resp));
@@ -79,7 +80,7 @@ struct raft_node : member_environment {
     receive(message_from(voter, raft::message_type::vote_resp));
     sync();
   }
-  /// The same, and everybody has the first entry of the term.
+  /// Wins an election, then commits and applies the first entry of the term.
   void lead_three() {
     become_leader_of_three();
     others_acknowledge(2);
@@ -93,7 +94,7 @@ struct raft_node : member_environment {
       receive(std::move(m));
     }
   }
-  /// Both answer the newest heartbeat.
+  /// Makes nodes 2 and 3 answer the latest heartbeat.
   void others_answer_heartbeat() {
     std::uint64_t context = 0;
     for (const auto& f : seen.peer_frames)
@@ -110,7 +111,7 @@ struct raft_node : member_environment {
     caf::anon_send(to.raft, applied_up_to{log_index{index}});
     run();
   }
-  /// Appends to node 2 that bring a commit index and no entries.
+  /// Returns the number of appends sent to node 2 that carry only a commit index.
   std::size_t notices() const {
     std::size_t n = 0;
     for (const auto& f : seen.peer_frames) {

@@ -1,17 +1,17 @@
-// Claims about the raft actor: snapshots on their way, and how much of the log stays.
+// Tests of the Raft actor: snapshot transfer, and how much of the log is retained.
 #include "tests/actors/raft_node.hpp"
 
 namespace blixard::actors::test {
 namespace {
 
-/// As it is received: one piece.
+/// Returns a frame with one contiguous body, as the transport delivers it.
 frame_ptr one_chunk(const std::vector<slice>& pieces) {
   std::vector<std::byte> bytes;
   for (const auto& p : pieces) bytes.insert(bytes.end(), p.bytes().begin(), p.bytes().end());
   return frame::make({.kind = frame_kind::raft}, slice::copy_of(std::span<const std::byte>{bytes}));
 }
 
-/// A snapshot message of leader 2 in term 2 for this node.
+/// Returns a snapshot message from leader 2 in term 2 to the node under test.
 raft::message snapshot_message(std::uint64_t index, const slice& data) {
   auto m = message_from(2, raft::message_type::snapshot);
   m.to = node_id{1};
@@ -33,7 +33,7 @@ struct snapshot_follower : raft_node {
     caf::anon_send(to.raft, raft_frames{message.from, {one_chunk(pieces)}});
     run();
   }
-  /// The newest answer to a chunk: how much is here, and whether the chunk left a gap.
+  /// Returns the latest answer to a chunk: the bytes received, and whether the chunk left a gap.
   std::pair<std::uint64_t, bool> answer() const {
     std::pair<std::uint64_t, bool> newest{UINT64_MAX, false};
     for (const auto& f : seen.peer_frames)
@@ -49,7 +49,7 @@ struct snapshot_follower : raft_node {
   }
 };
 
-TEST(raft_actor, each_chunk_of_a_snapshot_is_answered_with_what_is_here_and_kept_for_a_restart) {
+TEST(raft_actor, each_snapshot_chunk_is_answered_with_the_bytes_received_and_stored_for_a_restart) {
   snapshot_follower n;
   n.chunk(0, 1000);
   EXPECT_EQ(n.answer(), (std::pair{std::uint64_t{1000}, false}));
@@ -65,29 +65,30 @@ TEST(raft_actor, each_chunk_of_a_snapshot_is_answered_with_what_is_here_and_kept
   n.chunk(2000, 1000);
   EXPECT_TRUE(n.installed());
   n.chunk(2000, 1000);
-  EXPECT_EQ(n.answer(), (std::pair{std::uint64_t{3000}, false})) << "it is committed here";
+  EXPECT_EQ(n.answer(), (std::pair{std::uint64_t{3000}, false}))
+      << "the snapshot is already committed";
 }
 
-TEST(raft_actor, a_chunk_of_an_older_leader_changes_nothing) {
+TEST(raft_actor, a_chunk_from_an_earlier_leader_is_ignored) {
   snapshot_follower n;
   n.receive(message_from(3, raft::message_type::heartbeat, term{9}));
   n.chunk(0, 3000);
   EXPECT_FALSE(n.installed());
 }
 
-// Members came and went while this node was away: the leader of now is none that it knows, and the
-// snapshot is what would tell it.
-TEST(raft_actor, a_leader_that_the_old_configuration_does_not_know_brings_its_snapshot) {
+// The membership changed while this node was away. The current leader is not in the node's
+// configuration, and only the snapshot would add it.
+TEST(raft_actor, accepts_a_snapshot_from_a_leader_that_is_not_in_the_old_configuration) {
   snapshot_follower n;
   n.message.from = node_id{9};
   n.chunk(0, 3000);
-  EXPECT_FALSE(n.installed()) << "a stranger gets no memory";
+  EXPECT_FALSE(n.installed()) << "chunks from an unknown peer are not buffered";
   n.receive(message_from(9, raft::message_type::heartbeat));
   n.chunk(0, 3000);
   EXPECT_TRUE(n.installed());
 }
 
-/// A leader whose log begins behind entry 2.
+/// A leader whose log starts after entry 2.
 struct snapshot_leader : raft_node {
   explicit snapshot_leader(std::uint64_t tick_ns = 0)
       : raft_node({node_id{1}, node_id{2}, node_id{3}}, 0, tick_ns) {}
@@ -106,7 +107,7 @@ struct snapshot_leader : raft_node {
                                     .data = slice::copy_of(std::string(600'000, 's'))}});
     run();
   }
-  /// Node 3 has lost its log, and says so.
+  /// Makes node 3 report that it has lost its log.
   void node_3_is_empty() {
     auto m = message_from(3, raft::message_type::heartbeat_resp);
     m.repair = 99;
@@ -145,11 +146,12 @@ struct snapshot_leader : raft_node {
   }
 };
 
-TEST(raft_actor, a_snapshot_goes_on_where_the_receiver_is_and_ends_with_its_last_answer) {
+TEST(raft_actor,
+     a_snapshot_transfer_resumes_at_the_receivers_offset_and_ends_with_its_last_answer) {
   snapshot_leader n;
   n.lead_with_snapshot();
   n.node_3_is_empty();
-  ASSERT_EQ(n.chunks().size(), 1u) << "the first alone, until it is answered";
+  ASSERT_EQ(n.chunks().size(), 1u) << "only the first chunk is sent until it is answered";
   const auto first = n.chunks().front();
   EXPECT_EQ(first.chunk.offset, 0u);
   EXPECT_EQ(first.chunk.total, 600'000u);
@@ -157,12 +159,13 @@ TEST(raft_actor, a_snapshot_goes_on_where_the_receiver_is_and_ends_with_its_last
             raft::name_of({log_index{3}, term{2}, {}, slice::copy_of(std::string(600'000, 's'))})
                 .content);
   n.answer(1000, false, first.msg.nonce + 1);
-  EXPECT_EQ(n.chunks().size(), 1u) << "an answer about other bytes";
-  n.answer(500'000, false, first.msg.nonce);  // it has kept that much from before
+  EXPECT_EQ(n.chunks().size(), 1u) << "an answer for a different snapshot is ignored";
+  // the receiver kept this much from an earlier transfer
+  n.answer(500'000, false, first.msg.nonce);
   ASSERT_EQ(n.chunks().size(), 2u);
   EXPECT_EQ(n.chunks().back().chunk.offset, 500'000u);
   EXPECT_EQ(n.chunks().back().chunk.data.size(), 100'000u);
-  n.answer(300'000, true, first.msg.nonce);  // and has lost part of it
+  n.answer(300'000, true, first.msg.nonce);  // the receiver has lost part of it
   ASSERT_EQ(n.chunks().size(), 3u);
   EXPECT_EQ(n.chunks().back().chunk.offset, 300'000u);
   n.answer(600'000, false, first.msg.nonce);
@@ -170,7 +173,7 @@ TEST(raft_actor, a_snapshot_goes_on_where_the_receiver_is_and_ends_with_its_last
   EXPECT_EQ(n.chunks().size(), 3u);
 }
 
-/// Of three, with the help of node 3 alone: node 2 is away.
+/// The leader of a three-node cluster in which node 2 is unreachable.
 struct leader_without_2 : snapshot_leader {
   leader_without_2() : snapshot_leader(1'000'000'000) {}
   void lead() {
@@ -185,7 +188,7 @@ struct leader_without_2 : snapshot_leader {
     sync();
     apply(match);
   }
-  /// Of a mebibyte, each.
+  /// Commits `n` puts of half a mebibyte each.
   void put_halves(std::uint64_t n) {
     for (std::uint64_t i = 0; i < n; ++i) {
       propose(kv_put("a", std::string(limits::MiB / 2, 'v'), {}), request_id{10 + i});
@@ -208,7 +211,7 @@ struct leader_without_2 : snapshot_leader {
   }
 };
 
-TEST(raft_actor, memory_keeps_some_of_the_log_for_a_member_that_is_away) {
+TEST(raft_actor, part_of_the_log_stays_in_memory_for_an_unreachable_member) {
   leader_without_2 n;
   n.lead();
   n.pass(15);
@@ -218,7 +221,7 @@ TEST(raft_actor, memory_keeps_some_of_the_log_for_a_member_that_is_away) {
   EXPECT_EQ(n.seen.snapshots_wanted, 0);
 }
 
-TEST(raft_actor, a_short_disk_asks_for_a_snapshot_only_where_there_is_something_new_for_it) {
+TEST(raft_actor, low_disk_space_triggers_a_snapshot_only_if_there_are_new_entries) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   const auto disk_is_short = [&n] {
     caf::anon_send(n.to.raft, disk_space{false, true});
@@ -226,24 +229,25 @@ TEST(raft_actor, a_short_disk_asks_for_a_snapshot_only_where_there_is_something_
   };
   disk_is_short();
   EXPECT_EQ(n.seen.snapshots_wanted, 0);
-  EXPECT_EQ(n.seen.compacted, std::vector{log_index{1}}) << "what the last one covers can go";
+  EXPECT_EQ(n.seen.compacted, std::vector{log_index{1}})
+      << "entries that the last snapshot covers are deleted";
   n.lead_three();
   disk_is_short();
   EXPECT_EQ(n.seen.snapshots_wanted, 1);
 }
 
-TEST(raft_actor, who_is_behind_the_log_in_memory_gets_a_snapshot_that_is_taken_then) {
+TEST(raft_actor, a_snapshot_is_taken_on_demand_for_a_member_behind_the_in_memory_log) {
   leader_without_2 n;
   n.lead();
   n.pass(15);
   n.put_halves(20);
   n.pass(2);
-  EXPECT_EQ(n.seen.snapshots_wanted, 0) << "nobody needs one, and it is not time for one";
-  EXPECT_TRUE(n.seen.compacted.empty()) << "the log on the disk ends with a snapshot only";
+  EXPECT_EQ(n.seen.snapshots_wanted, 0) << "no member needs a snapshot, and none is due";
+  EXPECT_TRUE(n.seen.compacted.empty()) << "the log on disk is compacted only after a snapshot";
   n.node_2_is_back();
   EXPECT_EQ(n.seen.snapshots_wanted, 1);
   n.pass(5);
-  EXPECT_EQ(n.seen.snapshots_wanted, 1) << "one is on its way";
+  EXPECT_EQ(n.seen.snapshots_wanted, 1) << "a snapshot is already in progress";
   caf::anon_send(n.to.raft,
                  snapshot_stored{{.index = log_index{22},
                                   .term = term{2},
@@ -257,14 +261,14 @@ TEST(raft_actor, who_is_behind_the_log_in_memory_gets_a_snapshot_that_is_taken_t
   EXPECT_EQ(n.seen.snapshots_wanted, 1);
 }
 
-TEST(raft_actor, a_snapshot_is_due_by_bytes_of_log_too) {
+TEST(raft_actor, the_size_of_the_log_also_triggers_a_snapshot) {
   leader_without_2 n;
   n.lead();
   n.put_halves(2 * limits::snapshot_log_bytes / limits::MiB);
   EXPECT_EQ(n.seen.snapshots_wanted, 1);
 }
 
-TEST(raft_actor, the_log_stays_for_a_member_that_answers_however_late_it_is) {
+TEST(raft_actor, the_log_is_retained_for_a_lagging_member_that_still_answers) {
   leader_without_2 n;
   n.lead();
   n.node_2_is_back();

@@ -1,4 +1,4 @@
-// Claims about the raft actor: what it lets out, and when.
+// Tests of the Raft actor: which messages, writes and answers it sends, and when.
 #include <set>
 
 #include "tests/actors/raft_node.hpp"
@@ -6,7 +6,7 @@
 namespace blixard::actors::test {
 namespace {
 
-TEST(raft_actor, a_single_voter_commits_only_what_its_disk_has) {
+TEST(raft_actor, a_single_voter_commits_only_durable_entries) {
   raft_node n({node_id{1}});
   n.lead();
   n.propose(kv_put("a"), request_id{3});
@@ -18,12 +18,12 @@ TEST(raft_actor, a_single_voter_commits_only_what_its_disk_has) {
   EXPECT_EQ(n.seen.commits.back().origins.front().second.request, request_id{3});
 }
 
-TEST(raft_actor, what_is_proposed_after_leading_again_is_not_taken_for_what_was_lost_before) {
+TEST(raft_actor, proposals_of_a_new_term_are_not_confused_with_overwritten_ones) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   for (std::uint64_t i = 0; i < 4; ++i) n.propose(kv_put("lost"), request_id{10 + i});
   n.run();
-  // Another leader, whose log is shorter, replaces them; then this node leads again.
+  // Another leader with a shorter log overwrites these entries. Then this node leads again.
   auto m = message_from(2, raft::message_type::append, term{3});
   m.log_index = log_index{2};
   m.log_term = term{2};
@@ -49,8 +49,7 @@ TEST(raft_actor, what_is_proposed_after_leading_again_is_not_taken_for_what_was_
   EXPECT_EQ(applied, (std::set<std::uint64_t>{20, 21}));
 }
 
-// Members that are behind several changes of the configuration do not know their leader.
-TEST(raft_actor, a_committed_entry_of_the_next_leader_decides_all_that_stood_behind_its_place) {
+TEST(raft_actor, a_committed_entry_of_the_next_leader_fails_all_proposals_from_its_index_on) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   for (std::uint64_t i = 1; i <= 3; ++i) n.propose(kv_put("a"), request_id{i});
@@ -62,12 +61,13 @@ TEST(raft_actor, a_committed_entry_of_the_next_leader_decides_all_that_stood_beh
   m.entries.push_back({term{3}, log_index{3}, entry_kind::normal, {}});
   n.receive(std::move(m));
   n.sync();
-  ASSERT_EQ(n.seen.answers.size(), 3u) << "nothing else is written that could tell the others";
+  ASSERT_EQ(n.seen.answers.size(), 3u) << "no later entry may come to resolve the other proposals";
   for (const auto& a : n.seen.answers)
     EXPECT_EQ(answer_in(a.frame).error(), static_cast<std::uint32_t>(errc::not_leader));
 }
 
-TEST(raft_actor, a_leader_is_not_sent_away_by_members_that_are_behind) {
+// A member that has missed several configuration changes may not recognise its leader.
+TEST(raft_actor, a_leader_ignores_removal_notices_from_lagging_members) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, 100'000'000);
   n.lead_three();
   for (int i = 0; i < 60; ++i) {
@@ -80,17 +80,17 @@ TEST(raft_actor, a_leader_is_not_sent_away_by_members_that_are_behind) {
   EXPECT_EQ(n.exit_code, 0);
 }
 
-TEST(raft_actor, a_leader_of_which_nothing_is_known_here_is_not_told_that_it_was_removed) {
+TEST(raft_actor, an_unknown_leader_is_not_sent_removal_notices) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, 100'000'000);
   n.apply(1);
   for (int i = 0; i < 20; ++i) {
     n.receive(message_from(9, raft::message_type::heartbeat));
     n.tick(1);
   }
-  const auto told = std::ranges::count_if(n.seen.peer_frames, [](const peer_frame& f) {
+  const auto notices_sent = std::ranges::count_if(n.seen.peer_frames, [](const peer_frame& f) {
     return f.to == node_id{9} && f.frame->header().kind == frame_kind::removed;
   });
-  EXPECT_LE(told, 1) << "before it was heard as a leader";
+  EXPECT_LE(notices_sent, 1) << "at most one notice, before it was recognised as the leader";
 }
 
 void ask_to_remove_itself(raft_node& n) {
@@ -101,7 +101,7 @@ void ask_to_remove_itself(raft_node& n) {
   n.run();
 }
 
-TEST(raft_actor, a_leader_that_is_to_be_removed_hands_over_and_lets_the_next_one_do_it) {
+TEST(raft_actor, a_leader_transfers_leadership_and_forwards_its_own_removal) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   n.others_answer_heartbeat();
@@ -112,17 +112,17 @@ TEST(raft_actor, a_leader_that_is_to_be_removed_hands_over_and_lets_the_next_one
     return m && m->msg.type == raft::message_type::timeout_now;
   };
   EXPECT_EQ(std::ranges::count_if(n.seen.peer_frames, asked), 1);
-  EXPECT_EQ(n.seen.persists.size(), written) << "it proposes nothing meanwhile";
+  EXPECT_EQ(n.seen.persists.size(), written) << "nothing is proposed during the transfer";
   EXPECT_TRUE(n.seen.reroutes.empty());
   n.receive(message_from(2, raft::message_type::heartbeat, term{3}));
   EXPECT_FALSE(n.flags.is_leader());
-  ASSERT_EQ(n.seen.reroutes.size(), 1U) << "its clients have a leader to be passed on to";
+  ASSERT_EQ(n.seen.reroutes.size(), 1U) << "the request is forwarded to the new leader";
   EXPECT_EQ(n.seen.reroutes[0].frame->header().kind, frame_kind::admin);
   n.tick(2);
   EXPECT_EQ(n.seen.reroutes.size(), 1U);
 }
 
-TEST(raft_actor, a_new_leader_changes_members_once_it_has_committed_something) {
+TEST(raft_actor, a_new_leader_changes_membership_only_after_its_first_commit) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.become_leader_of_three();
   pb::AdminRequest remove;
@@ -139,7 +139,7 @@ TEST(raft_actor, a_new_leader_changes_members_once_it_has_committed_something) {
   EXPECT_EQ(n.seen.persists.back().entries.back().kind, entry_kind::conf);
 }
 
-TEST(raft_actor, a_change_that_waited_for_the_first_commit_until_it_was_late_is_not_made) {
+TEST(raft_actor, a_membership_change_that_expires_before_the_first_commit_is_dropped) {
   constexpr std::uint64_t tick_ns = 1000;
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, tick_ns);
   n.become_leader_of_three();
@@ -158,17 +158,18 @@ TEST(raft_actor, a_change_that_waited_for_the_first_commit_until_it_was_late_is_
   EXPECT_EQ(n.seen.persists.back().entries.back().index, log_index{2}) << "only its empty entry";
 }
 
-TEST(raft_actor, a_removed_leader_leads_until_those_who_stay_know_and_then_goes) {
+TEST(raft_actor, a_removed_leader_leads_until_the_others_know_of_the_commit_and_then_exits) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   ask_to_remove_itself(n);
-  for (int i = 0; i < 7; ++i) {  // nobody takes over
+  for (int i = 0; i < 7; ++i) {  // no other node takes over
     n.tick(1);
     n.others_answer_heartbeat();
   }
   n.others_acknowledge(3);
   n.apply(3);
-  EXPECT_EQ(n.exit_code, 0) << "nobody else knows that it is committed: they could not elect";
+  EXPECT_EQ(n.exit_code, 0)
+      << "the others do not know of the commit yet, so they could not elect a leader";
   EXPECT_TRUE(n.flags.is_leader());
   n.others_acknowledge(3);
   n.others_answer_heartbeat();
@@ -180,7 +181,7 @@ TEST(raft_actor, a_removed_leader_leads_until_those_who_stay_know_and_then_goes)
   EXPECT_EQ(n.exit_code, 13);
 }
 
-TEST(raft_actor, a_leader_that_found_no_successor_stays_if_the_others_are_no_majority_by_then) {
+TEST(raft_actor, a_leader_without_a_successor_refuses_its_removal_if_the_others_have_no_majority) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   n.others_answer_heartbeat();
@@ -198,20 +199,20 @@ TEST(raft_actor, a_leader_that_found_no_successor_stays_if_the_others_are_no_maj
     for (const auto& e : written.entries) EXPECT_NE(e.kind, entry_kind::conf);
 }
 
-TEST(raft_actor, the_others_hear_of_a_commit_once_its_command_is_applied_and_answered) {
+TEST(raft_actor, followers_are_notified_of_a_commit_after_the_command_is_applied) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   n.propose(kv_put("a"), request_id{3});
   n.run();
   const auto before = n.notices();
   n.others_acknowledge(3);
-  ASSERT_EQ(n.committed_commands(), 1u) << "a quorum has it, whatever the leader's own disk does";
+  ASSERT_EQ(n.committed_commands(), 1u) << "a quorum has the entry, even without the leader's disk";
   EXPECT_EQ(n.notices(), before);
   n.apply(3);
   EXPECT_EQ(n.notices(), before + 1);
 }
 
-TEST(raft_actor, a_commit_index_alone_is_no_write_of_its_own_for_a_tenth_of_a_second) {
+TEST(raft_actor, writing_only_a_commit_index_is_delayed_by_a_tenth_of_a_second) {
   raft_node n({node_id{1}});
   n.lead();
   n.propose(kv_put("a"), request_id{3});
@@ -227,7 +228,7 @@ TEST(raft_actor, a_commit_index_alone_is_no_write_of_its_own_for_a_tenth_of_a_se
   EXPECT_EQ(n.seen.persists.back().hard->commit, log_index{3});
 }
 
-TEST(raft_actor, what_arrives_in_one_turn_is_one_write) {
+TEST(raft_actor, proposals_of_one_turn_share_one_write) {
   raft_node n({node_id{1}});
   n.lead();
   const auto before = n.seen.persists.size();
@@ -237,7 +238,7 @@ TEST(raft_actor, what_arrives_in_one_turn_is_one_write) {
   EXPECT_EQ(n.seen.persists.back().entries.size(), 100u);
 }
 
-TEST(raft_actor, a_lone_small_entry_does_not_hold_the_chunk_it_came_in) {
+TEST(raft_actor, a_single_small_entry_is_copied_out_of_its_receive_buffer) {
   raft_node n({node_id{1}});
   n.lead();
   const auto f = kv_put("a");
@@ -250,7 +251,7 @@ TEST(raft_actor, a_lone_small_entry_does_not_hold_the_chunk_it_came_in) {
   EXPECT_LE(kept.owner()->capacity(), kept.size());
 }
 
-TEST(raft_actor, an_entry_of_a_full_batch_keeps_the_bytes_of_the_frame_it_came_in) {
+TEST(raft_actor, an_entry_of_a_full_batch_shares_the_buffer_of_its_frame) {
   raft_node n({node_id{1}});
   n.lead();
   const auto f = kv_put(std::string(consensus::member::sparse_bytes, 'k'));
@@ -264,18 +265,19 @@ TEST(raft_actor, an_entry_of_a_full_batch_keeps_the_bytes_of_the_frame_it_came_i
 
 TEST(raft_actor, a_vote_request_waits_for_the_disk) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
-  n.tick(4);  // pre-votes leave at once: they promise nothing
+  n.tick(4);  // pre-votes are sent immediately, because they promise nothing
   ASSERT_EQ(n.seen.peer_frames.size(), 2u);
   const auto before = n.seen.peer_frames.size();
   n.receive(message_from(2, raft::message_type::prevote_resp));
   ASSERT_FALSE(n.seen.persists.empty());
   EXPECT_EQ(n.seen.persists.back().hard->vote, node_id{1});
-  EXPECT_EQ(n.seen.peer_frames.size(), before) << "vote requests left before the vote was durable";
+  EXPECT_EQ(n.seen.peer_frames.size(), before)
+      << "vote requests were sent before the vote was durable";
   n.sync();
   EXPECT_EQ(n.seen.peer_frames.size(), before + 2);
 }
 
-TEST(raft_actor, who_does_not_lead_sends_commands_and_reads_back_untouched) {
+TEST(raft_actor, a_follower_returns_commands_and_reads_to_the_router) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.propose(kv_put("a"), request_id{1});
   reads r;
@@ -288,7 +290,7 @@ TEST(raft_actor, who_does_not_lead_sends_commands_and_reads_back_untouched) {
   EXPECT_TRUE(n.seen.persists.empty());
 }
 
-TEST(raft_actor, more_proposals_than_the_bound_are_overloaded_with_a_time) {
+TEST(raft_actor, proposals_over_the_limit_are_refused_with_a_retry_time) {
   raft_node n({node_id{1}});
   n.lead();
   const auto f = kv_put("a");
@@ -300,7 +302,7 @@ TEST(raft_actor, more_proposals_than_the_bound_are_overloaded_with_a_time) {
   EXPECT_GT(a.retry_after_ms(), 0u);
 }
 
-// Two learners of one voter: not two voters meanwhile, of whom none may fail.
+// Promoting the learners one at a time would pass through two voters, which tolerate no failure.
 TEST(raft_actor, learners_that_have_caught_up_become_voters_together) {
   raft_node n({node_id{1}}, 0, 0, {node_id{2}, node_id{3}});
   n.lead();
@@ -329,7 +331,7 @@ TEST(raft_actor, learners_that_have_caught_up_become_voters_together) {
   EXPECT_EQ(proposed()[0].changes,
             (std::vector<raft::conf_change::single>{{raft::conf_op::voter, node_id{2}},
                                                     {raft::conf_op::voter, node_id{3}}}));
-  // Applied: joint, where the old half still decides too, and left at once.
+  // Applying the change enters joint consensus, and the leader immediately proposes to leave it.
   n.apply(3);
   const auto outgoing = [&] { return n.info.registry->text("blixard_raft_outgoing_voters"); };
   EXPECT_THAT(outgoing(), testing::HasSubstr("blixard_raft_outgoing_voters 1\n"));
@@ -338,7 +340,7 @@ TEST(raft_actor, learners_that_have_caught_up_become_voters_together) {
   ASSERT_EQ(proposed().size(), 2u);
   EXPECT_TRUE(proposed()[1].changes.empty());
   pass_time(3);
-  EXPECT_EQ(proposed().size(), 2u);  // nothing else is changed meanwhile
+  EXPECT_EQ(proposed().size(), 2u);  // no other change is proposed meanwhile
   n.sync();
   n.others_acknowledge(4, term{3});
   n.apply(4);
@@ -364,7 +366,7 @@ TEST(raft_actor, each_member_is_counted_in_one_kind) {
     EXPECT_THAT(shown, testing::HasSubstr("{kind=\"" + std::string(counted) + "\n"));
 }
 
-TEST(raft_actor, a_leader_says_how_many_more_may_be_lost) {
+TEST(raft_actor, a_leader_reports_how_many_more_voters_may_fail) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, 0, {node_id{5}});
   const auto spare = [&] { return n.info.registry->text("blixard_raft_spare_voters"); };
   n.lead_three();
@@ -375,7 +377,7 @@ TEST(raft_actor, a_leader_says_how_many_more_may_be_lost) {
   EXPECT_THAT(spare(), testing::HasSubstr("blixard_raft_spare_voters 1\n"));
 }
 
-TEST(raft_actor, a_read_of_a_single_voter_is_evaluated_behind_what_it_must_see) {
+TEST(raft_actor, a_single_voter_evaluates_a_read_at_the_last_committed_index) {
   raft_node n({node_id{1}});
   n.lead();
   n.propose(kv_put("a"), request_id{1});
@@ -390,7 +392,7 @@ TEST(raft_actor, a_read_of_a_single_voter_is_evaluated_behind_what_it_must_see) 
   EXPECT_EQ(n.seen.evaluated.front().index, n.seen.commits.back().entries.back().index);
 }
 
-TEST(raft_actor, a_question_about_the_cluster_gets_a_view_of_its_own_moment) {
+TEST(raft_actor, a_status_query_publishes_a_current_view) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   for (std::uint64_t i = 0; i < 5; ++i) n.propose(kv_put("a"), request_id{i + 1});
@@ -419,13 +421,13 @@ void ask_many(raft_node& n, std::size_t count, std::uint64_t deadline_ns) {
   n.run();
 }
 
-TEST(raft_actor, reads_in_rounds_that_nobody_confirms_are_bounded_and_end_with_their_deadlines) {
+TEST(raft_actor, unconfirmed_reads_are_bounded_and_expire_at_their_deadlines) {
   constexpr std::uint64_t tick_ns = 10'000'000;
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, tick_ns);
   n.lead_three();
   for (int round = 0; round < 3; ++round) {
     n.seen.answers.clear();
-    // Two rounds of the core; all in them give up within the next ticks.
+    // The reads fill two read-index rounds, and all of them expire within two ticks.
     const auto deadline = (n.ticked + 2) * tick_ns;
     ask_many(n, limits::reads_max - 1, deadline);
     ask_many(n, 1, deadline);
@@ -436,13 +438,13 @@ TEST(raft_actor, reads_in_rounds_that_nobody_confirms_are_bounded_and_end_with_t
               static_cast<std::uint32_t>(errc::overloaded));
     for (int i = 0; i < 20; ++i) {
       n.tick(1);
-      n.others_acknowledge(2);  // it goes on leading
+      n.others_acknowledge(2);  // keeps the node leading
     }
     ASSERT_TRUE(n.flags.is_leader());
   }
 }
 
-TEST(raft_actor, a_lease_outlives_the_queries_of_its_round_that_gave_up) {
+TEST(raft_actor, a_lease_is_granted_even_if_the_reads_of_its_round_expired) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, 10'000'000);
   n.lead_three();
   caf::anon_send(n.to.raft, leaseholders{{{node_id{2}, 7, false}}});
@@ -453,13 +455,13 @@ TEST(raft_actor, a_lease_outlives_the_queries_of_its_round_that_gave_up) {
   ask_many(n, 1, (n.ticked + 2) * 10'000'000);
   for (int i = 0; i < 20; ++i) {
     n.tick(1);
-    n.others_acknowledge(2);  // a quorum that takes its time
+    n.others_acknowledge(2);  // the quorum is slow to confirm the round
   }
   n.others_answer_heartbeat();
   EXPECT_EQ(n.seen.peer_frames.back().frame->header().kind, frame_kind::lease_grant);
 }
 
-TEST(raft_actor, a_lease_is_extended_for_the_node_that_asks_and_for_no_other) {
+TEST(raft_actor, a_node_can_renew_only_its_own_lease) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
   caf::anon_send(n.to.raft, leaseholders{{{node_id{2}, 7, false}, {node_id{3}, 7, false}}});
@@ -479,7 +481,8 @@ TEST(raft_actor, a_lease_is_extended_for_the_node_that_asks_and_for_no_other) {
   EXPECT_EQ(granted_when_asked_by(node_id{2}), 1);
 }
 
-// The entries from 2 through 3 of leader 2 in term 2, with the number of our repair and its last.
+// Returns an append of entries 2 and 3 from leader 2 in term 2, with the id of this node's log
+// repair and the last index that the repair needs.
 raft::message repairing_append(std::uint64_t repair, std::uint64_t last) {
   auto m = message_from(2, raft::message_type::append);
   m.log_index = log_index{1};
@@ -491,7 +494,7 @@ raft::message repairing_append(std::uint64_t repair, std::uint64_t last) {
   return m;
 }
 
-TEST(raft_actor, a_damaged_log_is_shown_until_it_is_repaired_and_then_the_disk_is_told) {
+TEST(raft_actor, a_damaged_log_is_reported_until_its_repair_is_durable) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}}, 77);
   n.tick(20);
   EXPECT_TRUE(n.info.raft.load()->recovering);
@@ -499,7 +502,7 @@ TEST(raft_actor, a_damaged_log_is_shown_until_it_is_repaired_and_then_the_disk_i
   EXPECT_NE(shown.find("blixard_raft_recovering 1"), std::string::npos) << shown;
   EXPECT_FALSE(n.flags.is_leader());
   n.receive(repairing_append(77, 3));
-  EXPECT_EQ(n.seen.repaired, 0) << "its own disk has not got it yet";
+  EXPECT_EQ(n.seen.repaired, 0) << "the entries are not durable yet";
   n.sync();
   EXPECT_EQ(n.seen.repaired, 1);
   EXPECT_FALSE(n.info.raft.load()->recovering);

@@ -1,4 +1,5 @@
-// Claims about the router: where a frame goes, and what becomes of it when it cannot go there.
+// Tests of the router: where it sends each frame, and what happens if the destination is
+// unavailable.
 #include "actors/routing/router.hpp"
 
 #include <gtest/gtest.h>
@@ -51,7 +52,7 @@ struct routed : member_environment {
     caf::anon_send(to.router, std::move(in));
     run();
   }
-  /// A client, or another node, sends so many commands with a value of that size.
+  /// Sends `n` commands of `bytes` bytes each, from a client or from node `peer`.
   void ask_with(std::size_t n, std::size_t bytes, connection_id by, node_id peer = {}) {
     inbound in{by, peer, {}};
     for (std::size_t i = 0; i < n; ++i) {
@@ -81,7 +82,7 @@ struct routed : member_environment {
   }
 };
 
-TEST(router, commands_wait_for_a_leader_and_then_go_in_one_batch) {
+TEST(router, commands_wait_for_a_leader_and_are_then_proposed_in_one_batch) {
   routed r;
   r.ask(kv_put("a", request_id{1}));
   r.ask(kv_put("b", request_id{2}));
@@ -92,7 +93,7 @@ TEST(router, commands_wait_for_a_leader_and_then_go_in_one_batch) {
   EXPECT_EQ(r.seen.proposals_batches.front().list.size(), 2u);
 }
 
-TEST(router, an_answer_finds_its_asker_under_the_askers_own_id) {
+TEST(router, an_answer_reaches_its_caller_with_the_callers_request_id) {
   routed r;
   r.lead();
   r.ask(kv_put("a", request_id{77}));
@@ -106,7 +107,7 @@ TEST(router, an_answer_finds_its_asker_under_the_askers_own_id) {
   EXPECT_EQ(answer_in(r.got.front().frame).error(), static_cast<std::uint32_t>(errc::conflict));
 }
 
-TEST(router, a_stopping_node_refuses_what_is_new) {
+TEST(router, a_stopping_node_refuses_new_requests) {
   routed r;
   r.lead();
   caf::anon_send(r.to.router, stop_atom::value);
@@ -116,30 +117,30 @@ TEST(router, a_stopping_node_refuses_what_is_new) {
   EXPECT_TRUE(r.seen.proposals_batches.empty());
 }
 
-TEST(router, more_held_requests_than_the_bound_are_overloaded) {
+TEST(router, held_requests_over_the_limit_are_refused_as_overloaded) {
   routed r;
   for (std::uint64_t i = 0; i < router::held_max + 3; ++i) r.ask(kv_put("a", request_id{i + 1}));
   EXPECT_EQ(r.got.size(), 3u);
   EXPECT_EQ(answer_in(r.got.front().frame).error(), static_cast<std::uint32_t>(errc::overloaded));
 }
 
-TEST(router, requests_of_clients_have_a_bound_in_bytes_over_all_connections) {
+TEST(router, client_requests_share_one_byte_limit_across_connections) {
   using routing::inbound_use;
   routed r;
   for (std::uint64_t c = 1; c <= 4; ++c) r.ask_with(20, limits::MiB, connection_id{c});
   EXPECT_EQ(r.charged(inbound_use::requests), 63 * (limits::MiB + frame_header_bytes));
   EXPECT_EQ(r.budget.refused(inbound_use::requests).get(), 17u);
-  // What is held meanwhile is passed on, and charged until it is answered or late.
+  // The held requests are proposed, and stay charged until they are answered or expire.
   r.lead();
   EXPECT_EQ(r.proposed(), 63u);
   EXPECT_GT(r.charged(inbound_use::requests), 0u);
   r.tick(11);
   EXPECT_EQ(r.charged(inbound_use::requests), 0u);
   r.ask_with(1, limits::MiB, connection_id{5});
-  EXPECT_EQ(r.proposed(), 64u) << "who was refused at the bound lost no credit of anybody";
+  EXPECT_EQ(r.proposed(), 64u) << "refused requests must not use up credits";
 }
 
-TEST(router, what_only_nodes_propose_is_taken_from_nodes_only) {
+TEST(router, node_only_commands_are_accepted_only_from_members) {
   routed r;
   r.lead();
   pb::Command down;
@@ -158,12 +159,12 @@ TEST(router, what_only_nodes_propose_is_taken_from_nodes_only) {
     caf::anon_send(r.to.router, members_changed{{{node_id{3}, "127.0.0.1:3", removed}}});
   };
   members(true);
-  EXPECT_EQ(sent_by(node_id{3}), 1u) << "it was removed, and its lease has not ended";
+  EXPECT_EQ(sent_by(node_id{3}), 1u) << "the node was removed, although its lease has not expired";
   members(false);
-  EXPECT_EQ(sent_by(node_id{3}), 2u) << "it was taken in again";
+  EXPECT_EQ(sent_by(node_id{3}), 2u) << "the node has rejoined";
 }
 
-TEST(router, an_answer_and_the_end_of_a_connection_give_the_bytes_back) {
+TEST(router, answering_or_closing_the_connection_releases_the_bytes) {
   using routing::inbound_use;
   routed r;
   r.lead();
@@ -171,7 +172,7 @@ TEST(router, an_answer_and_the_end_of_a_connection_give_the_bytes_back) {
   r.ask_with(2, 1000, connection_id{2});
   answers one;
   const auto& first = r.seen.proposals_batches.front().list.front();
-  for (int i = 0; i < 2; ++i)  // the second time it finds nobody
+  for (int i = 0; i < 2; ++i)  // the second answer matches no request
     one.list.push_back({first.from, error_answer(first.from.request,
                                                  make_error(errc::conflict, "x"), node_id{1})});
   caf::anon_send(r.to.router, std::move(one));
@@ -182,7 +183,7 @@ TEST(router, an_answer_and_the_end_of_a_connection_give_the_bytes_back) {
   EXPECT_EQ(r.charged(inbound_use::requests), 2 * (1000 + frame_header_bytes));
 }
 
-TEST(router, what_peers_pass_on_is_bounded_in_bytes_while_it_waits_for_a_leader) {
+TEST(router, forwarded_requests_that_wait_for_a_leader_have_a_byte_limit) {
   using routing::inbound_use;
   routed r;
   r.ask_with(80, limits::MiB, connection_id{1}, node_id{2});
@@ -191,10 +192,10 @@ TEST(router, what_peers_pass_on_is_bounded_in_bytes_while_it_waits_for_a_leader)
   EXPECT_EQ(r.proposed(), 63u);
   EXPECT_EQ(r.charged(inbound_use::held), 0u);
   r.ask_with(80, limits::MiB, connection_id{1}, node_id{2});
-  EXPECT_EQ(r.proposed(), 143u) << "where somebody leads nothing is held";
+  EXPECT_EQ(r.proposed(), 143u) << "nothing is held while there is a leader";
 }
 
-TEST(router, what_is_held_until_it_is_late_gives_its_bytes_back) {
+TEST(router, held_requests_release_their_bytes_when_they_expire) {
   routed r;
   r.ask_with(5, 1000, connection_id{1}, node_id{2});
   r.ask_with(5, 1000, connection_id{2});
@@ -203,7 +204,7 @@ TEST(router, what_is_held_until_it_is_late_gives_its_bytes_back) {
   EXPECT_EQ(r.charged(routing::inbound_use::requests), 0u);
 }
 
-TEST(router, a_small_request_that_is_held_does_not_keep_the_chunk_that_it_came_in) {
+TEST(router, a_small_held_request_is_copied_out_of_its_receive_buffer) {
   routed r;
   auto chunk = buffer::make(limits::MiB);
   std::memcpy(chunk->data(), command_of(100).data(), 100);
@@ -218,10 +219,10 @@ TEST(router, a_small_request_that_is_held_does_not_keep_the_chunk_that_it_came_i
   EXPECT_EQ(r.proposed(), 1u);
 }
 
-TEST(router, a_local_request_is_answered_at_its_deadline_and_only_then) {
+TEST(router, a_local_request_times_out_at_its_deadline_and_is_answered_once) {
   routed r;
   r.lead();
-  r.ask(kv_put("a", request_id{5}));  // a deadline of a second; whoever works on it is silent
+  r.ask(kv_put("a", request_id{5}));  // has a deadline of one second; the Raft stub never answers
   r.tick(9);
   EXPECT_TRUE(r.got.empty());
   r.tick(2);
@@ -236,17 +237,18 @@ TEST(router, a_local_request_is_answered_at_its_deadline_and_only_then) {
   EXPECT_EQ(r.got.size(), 1u) << "the answer came too late";
 }
 
-TEST(router, a_clients_credit_comes_back_at_its_deadline_whatever_became_of_the_request) {
+TEST(router, a_clients_credit_is_returned_at_the_deadline_of_the_request) {
   routed r;
   r.lead();
   for (std::size_t round = 1; round <= 3; ++round) {
     r.client_asks(limits::client_outstanding_max);
     EXPECT_EQ(r.proposed(), round * limits::client_outstanding_max);
     r.client_asks(1);
-    EXPECT_EQ(r.proposed(), round * limits::client_outstanding_max) << "all its credits are out";
+    EXPECT_EQ(r.proposed(), round * limits::client_outstanding_max)
+        << "the client has no credits left";
     r.tick(11);
   }
-  // The answers of the first round, far too late: they give back no credit of somebody else.
+  // Late answers to the first round must not return the credits of newer requests.
   r.client_asks(limits::client_outstanding_max);
   answers late;
   for (const auto& p : r.seen.proposals_batches.front().list)
@@ -258,7 +260,7 @@ TEST(router, a_clients_credit_comes_back_at_its_deadline_whatever_became_of_the_
   EXPECT_EQ(r.proposed(), 4 * limits::client_outstanding_max);
 }
 
-TEST(router, a_request_without_a_deadline_does_not_keep_its_credit_for_ever) {
+TEST(router, a_request_without_a_deadline_returns_its_credit_after_the_default_timeout) {
   routed r;
   r.lead();
   r.client_asks(limits::client_outstanding_max, 0);
@@ -270,18 +272,18 @@ TEST(router, a_request_without_a_deadline_does_not_keep_its_credit_for_ever) {
   EXPECT_EQ(r.proposed(), limits::client_outstanding_max + 1);
 }
 
-TEST(router, a_connection_that_closed_owes_nothing_and_is_owed_nothing) {
+TEST(router, closing_a_connection_resets_its_credits) {
   routed r;
   r.lead();
   r.client_asks(limits::client_outstanding_max);
   caf::anon_send(r.to.router, connection_closed{connection_id{9}, node_id{}});
   r.client_asks(limits::client_outstanding_max);
-  r.tick(11);  // what was open of the first life must not come back a second time
+  r.tick(11);  // credits of the closed connection must not be returned twice
   r.client_asks(limits::client_outstanding_max + 5);
   EXPECT_EQ(r.proposed(), 3 * limits::client_outstanding_max);
 }
 
-TEST(router, a_vote_overtakes_everything_that_came_before_it_in_the_same_read) {
+TEST(router, a_vote_overtakes_earlier_frames_of_the_same_read) {
   routed r;
   r.lead();
   inbound in{connection_id{1}, node_id{2}, {}};

@@ -1,5 +1,5 @@
-// Claims about the threads that encode snapshots. They are real threads: a test waits until one has
-// ended, or has sent what it has.
+// Tests of the threads that encode snapshots. These are real threads, so each test waits until the
+// thread has exited or sent its snapshot.
 #include "actors/node_state/snapshot_worker.hpp"
 
 #include "tests/actors/stubs.hpp"
@@ -16,10 +16,10 @@ state::machine with_keys(std::uint64_t count) {
   return out;
 }
 
-TEST(snapshot_encoder, ends_without_a_snapshot_when_the_process_ends) {
+TEST(snapshot_encoder, exits_without_a_snapshot_when_the_process_is_stopping) {
   member_environment s;
   s.to.wal = s.system.spawn<wal_stub>(s.seen);
-  s.info.process_ends = true;
+  s.info.is_exiting = true;
   const auto machine = with_keys(1000);
   const auto others = s.system.registry().running();
   spawn_snapshot_encoder(s.system, s.info, s.to.wal, machine.view(), {cluster_id{7}, {}});
@@ -28,7 +28,7 @@ TEST(snapshot_encoder, ends_without_a_snapshot_when_the_process_ends) {
   EXPECT_TRUE(s.seen.offered.empty());
 }
 
-TEST(snapshot_encoder, offers_its_snapshot_otherwise_and_ends_with_the_log) {
+TEST(snapshot_encoder, offers_its_snapshot_to_the_wal_and_exits_with_the_wal) {
   member_environment s;
   s.to.wal = s.system.spawn<wal_stub>(s.seen);
   const auto machine = with_keys(1000);

@@ -1,6 +1,6 @@
-// Counts the locks that a node takes for `cluster status`, with the real transport, loop and
-// actors: raft, node-state and cache each add their part, and whoever is woken for it must not need
-// a queue with a mutex.
+// Checks that a node takes no lock to answer `cluster status`, using the real transport, event loop
+// and actors. The Raft, node-state and cache actors each add to the answer, and waking them must
+// not involve a queue with a mutex.
 //
 //   client ──► transport ─► router ─► raft ─► node-state ─► cache ─► router ─► transport ──► client
 //   (own thread)      └────────────────── all on one loop, on one thread ──────────┘
@@ -29,7 +29,7 @@ bool locks_are_counted() {
   return bench::locks().taken > before;
 }
 
-/// A disk that is done at once.
+/// A WAL stub that acknowledges every write immediately.
 class quick_disk final : public hosted<wal_actor::base> {
  public:
   quick_disk(caf::actor_config& c, host* where, const links& to) : hosted(c, where), to_(to) {}
@@ -39,7 +39,7 @@ class quick_disk final : public hosted<wal_actor::base> {
             },
             [](sync_atom) {},
             [](const store_snapshot&) {},
-            [](const snapshot_filed&) {},
+            [](const snapshot_file_written&) {},
             [](const keep_chunk&) {},
             [](const compact_request&) {},
             [](repaired_atom) {}};
@@ -49,7 +49,7 @@ class quick_disk final : public hosted<wal_actor::base> {
   const links& to_;
 };
 
-/// A cluster of one, with all that answers for it.
+/// A single-node cluster with all the actors that answer a status query.
 struct single_node {
   sharing_config config;
   caf::actor_system system{config};
@@ -94,7 +94,7 @@ struct single_node {
     to.state = spawn_hosted<node_state>(system, state_host, to, info, std::move(machine),
                                         std::move(self), &loop);
   }
-  /// On the loop.
+  /// Must be called on the loop's thread.
   void tick() {
     post<caf::message_priority::high>(to.raft, tick_atom::value);
     post(to.state, tick_atom::value);
@@ -105,7 +105,7 @@ struct single_node {
   }
 };
 
-/// Parameter: how it is asked, by what the leader knows or by what this node does.
+/// The parameter is the kind of query: answered by the leader, or from this node's local state.
 class status : public testing::TestWithParam<frame_kind> {};
 
 TEST_P(status, is_answered_without_a_lock) {

@@ -1,4 +1,5 @@
-// Actors that only write down what they got, and a system whose scheduler the test steps.
+// Stub actors that record the messages they receive, and an actor system that the test runs step by
+// step.
 #pragma once
 
 #include <caf/actor_registry.hpp>
@@ -15,7 +16,7 @@
 
 namespace blixard::actors::test {
 
-/// What the stubs wrote down, in order of arrival per kind.
+/// The messages that the stubs received, by kind and in order of arrival.
 struct record {
   std::vector<answered> answers;
   std::vector<peer_frame> peer_frames;
@@ -23,7 +24,7 @@ struct record {
   std::vector<reroute> reroutes;
   std::vector<proposals> proposals_batches;
   std::vector<reads> read_batches;
-  std::vector<std::string> raft_order;  // kinds of messages at the raft stub
+  std::vector<std::string> raft_order;  // kinds of the messages that the Raft stub received
   std::vector<persist_request> persists;
   std::vector<committed> commits;
   std::vector<ready_reads> evaluated;
@@ -32,8 +33,8 @@ struct record {
   std::vector<bool> disk_full;
   int repaired = 0;
   int snapshots_wanted = 0;
-  std::vector<log_index> offered;    // snapshots, to the WAL
-  std::vector<log_index> snapshots;  // stored
+  std::vector<log_index> offered;    // snapshots sent to the WAL
+  std::vector<log_index> snapshots;  // snapshots reported as stored
   std::vector<keep_chunk> kept;
   std::vector<log_index> compacted;
   std::vector<frame_ptr> local_requests;
@@ -105,7 +106,7 @@ class wal_stub final : public wal_actor::base {
     return {[this](const persist_request& m) { r_.persists.push_back(m); },
             [](sync_atom) {},
             [this](const store_snapshot& m) { r_.offered.push_back(m.snap.index); },
-            [](const snapshot_filed&) {},
+            [](const snapshot_file_written&) {},
             [this](const keep_chunk& m) { r_.kept.push_back(m); },
             [this](const compact_request& m) { r_.compacted.push_back(m.through); },
             [this](repaired_atom) { ++r_.repaired; }};
@@ -136,13 +137,13 @@ class state_stub final : public state_actor::base {
   record& r_;
 };
 
-/// Keeps the jobs: the test says when one is done.
+/// Records planning jobs without running them, so that the test decides when each finishes.
 class planner_stub final : public planner_actor::base {
  public:
   planner_stub(caf::actor_config& c, record& r) : planner_actor::base(c), r_(r) {}
   behavior_type make_behavior() override {
-    return {[this](const plan_wanted& m) { r_.jobs.push_back(m.job); }, [](const places_wanted&) {},
-            [](const reserve_wanted&) {}, [](look_atom) {}, [](const heartbeat&) {}};
+    return {[this](const plan_request& m) { r_.jobs.push_back(m.job); }, [](const placement_request&) {},
+            [](const survey_request&) {}, [](poll_atom) {}, [](const heartbeat&) {}};
   }
 
  private:
@@ -154,9 +155,10 @@ class testing_config : public caf::actor_system_config {
   testing_config() { set("scheduler.policy", caf::atom("testing")); }
 };
 
-/// One node's surroundings: nothing runs until `run()`.
+/// The environment of one node's actors. Messages are processed only during `run()`.
 struct member_environment {
-  // Behind these: an actor that a delayed message refers to lives as long as the system.
+  // These three must outlive `system`: a delayed message keeps its actor alive until the system
+  // ends.
   record seen;
   metrics::registry registry{"test"};
   published flags;
@@ -194,7 +196,7 @@ inline frame_ptr kv_put(const std::string& key, const std::string& value, reques
 inline frame_ptr kv_put(const std::string& key, request_id request = request_id{1}) {
   return kv_put(key, "v", request);
 }
-/// A command of exactly that many bytes, of which there are at least a hundred.
+/// Returns a command of exactly `bytes` bytes; `bytes` must be at least 100.
 inline slice command_of(std::size_t bytes) {
   pb::Command c;
   auto& value = *c.mutable_kv_put()->mutable_value();

@@ -1,4 +1,4 @@
-// Claims about which operation on a VM took how long.
+// Tests of how VM operations (start, stop, pause and so on) are detected and timed.
 #include "actors/host/vm_operations.hpp"
 
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 namespace blixard::actors {
 namespace {
 
-/// One VM: wishes and reports at times that the test names.
+/// One VM, with desired states and reports at times that the test chooses.
 struct tracked {
   vm_operations operations;
   pb::Vm vm;
@@ -17,7 +17,7 @@ struct tracked {
     vm.set_desired(desired);
     operations.wanted(vm, found, now);
   }
-  /// The operation that ends with this report, as text.
+  /// Reports a phase. Returns the operation that this completes as text, or an empty string.
   std::string report(std::uint64_t now, pb::Phase phase, const std::string& reason = {},
                      bool gone = false) {
     pb::VmReport_One r;
@@ -34,7 +34,7 @@ struct tracked {
   }
 };
 
-TEST(vm_operations, each_is_timed_from_the_wish_to_its_fulfilment) {
+TEST(vm_operations, each_operation_is_timed_from_the_request_to_its_completion) {
   tracked t;
   t.want(100, pb::DESIRED_RUNNING);
   EXPECT_EQ(t.report(110, pb::PHASE_STARTING), "");
@@ -58,12 +58,12 @@ TEST(vm_operations, each_is_timed_from_the_wish_to_its_fulfilment) {
   t.want(700, pb::DESIRED_DELETED);
   EXPECT_EQ(t.report(701, pb::PHASE_DELETING), "");
   EXPECT_EQ(t.report(710, pb::PHASE_DELETING, "", true), "delete 10");
-  EXPECT_EQ(t.report(711, pb::PHASE_RUNNING), "") << "nothing is known of it any more";
-  t.want(712, pb::DESIRED_DELETED);  // the state has not heard yet that it is gone
+  EXPECT_EQ(t.report(711, pb::PHASE_RUNNING), "") << "the deleted VM is not tracked";
+  t.want(712, pb::DESIRED_DELETED);  // the replicated state does not reflect the deletion yet
   EXPECT_EQ(t.report(713, pb::PHASE_DELETING, "", true), "") << "one deletion is counted once";
 }
 
-TEST(vm_operations, a_restart_by_the_policy_is_a_start) {
+TEST(vm_operations, a_restart_by_the_restart_policy_counts_as_a_start) {
   tracked t;
   t.want(0, pb::DESIRED_RUNNING);
   (void)t.report(1, pb::PHASE_RUNNING);
@@ -72,7 +72,7 @@ TEST(vm_operations, a_restart_by_the_policy_is_a_start) {
   EXPECT_EQ(t.report(23, pb::PHASE_RUNNING), "start 3");
 }
 
-TEST(vm_operations, what_does_not_work_has_failed) {
+TEST(vm_operations, an_unsuccessful_operation_counts_as_failed) {
   tracked t;
   t.want(0, pb::DESIRED_RUNNING);
   EXPECT_EQ(t.report(4, pb::PHASE_FAILED, "no kernel"), "start failed 4");
@@ -80,10 +80,11 @@ TEST(vm_operations, what_does_not_work_has_failed) {
   EXPECT_EQ(t.report(9, pb::PHASE_RUNNING), "start 4");
   t.want(10, pb::DESIRED_PAUSED);
   EXPECT_EQ(t.report(13, pb::PHASE_RUNNING, "pause failed: QEMU did not answer"), "pause failed 3");
-  EXPECT_EQ(t.report(14, pb::PHASE_RUNNING, "pause failed: again"), "") << "once";
+  EXPECT_EQ(t.report(14, pb::PHASE_RUNNING, "pause failed: again"), "")
+      << "a failure is counted once";
 }
 
-TEST(vm_operations, one_that_was_found_is_adopted_or_started) {
+TEST(vm_operations, a_vm_found_at_startup_counts_as_adopted_or_started) {
   tracked alive;
   alive.want(0, pb::DESIRED_RUNNING, true);
   EXPECT_EQ(alive.report(2, pb::PHASE_RUNNING), "adopt 2");
@@ -93,10 +94,10 @@ TEST(vm_operations, one_that_was_found_is_adopted_or_started) {
   EXPECT_EQ(dead.report(7, pb::PHASE_RUNNING), "start 2");
   tracked stopped;
   stopped.want(0, pb::DESIRED_STOPPED, true);
-  EXPECT_EQ(stopped.report(1, pb::PHASE_STOPPED), "") << "nothing was asked for";
+  EXPECT_EQ(stopped.report(1, pb::PHASE_STOPPED), "") << "no operation was requested";
 }
 
-TEST(vm_operations, reports_about_an_older_wish_end_nothing) {
+TEST(vm_operations, a_report_about_an_older_generation_completes_nothing) {
   tracked t;
   t.want(0, pb::DESIRED_RUNNING);
   (void)t.report(1, pb::PHASE_RUNNING);

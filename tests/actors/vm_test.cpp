@@ -1,4 +1,4 @@
-// Claims about the VM actor: what it reports, how often, and when it may ask for a lease.
+// Tests of the VM actor: what it reports, how often, and when it may request a lease.
 #include "actors/host/vm.hpp"
 
 #include <gtest/gtest.h>
@@ -17,7 +17,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// A data directory that is removed in the end.
+/// A temporary data directory, removed on destruction.
 class directory {
  public:
   directory() { EXPECT_NE(::mkdtemp(path_.data()), nullptr); }
@@ -76,7 +76,7 @@ struct managed : member_environment {
     caf::anon_send(to.vm, vm_observed{std::move(r)});
     run();
   }
-  /// The last report that went out.
+  /// Returns the last report that the actor sent.
   pb::Command reported() {
     pb::Command c;
     if (seen.local_requests.empty()) return c;
@@ -90,7 +90,7 @@ struct managed : member_environment {
     caf::anon_send(to.vm, local_answer{request, answer_frame(request, a)});
     run();
   }
-  /// When this node asked for a lease, the nth time.
+  /// Returns the time at which the node sent its nth lease request.
   [[nodiscard]] std::uint64_t asked_at(std::size_t nth) const {
     pb::LeaseRenewal r;
     EXPECT_TRUE(parse(r, seen.renewals.at(nth).frame->body()));
@@ -112,7 +112,7 @@ struct managed : member_environment {
 
 // ---------------------------------------------------------------- files
 
-TEST(vm_actor, removes_what_the_cluster_says_and_tells_what_it_keeps) {
+TEST(vm_actor, removes_the_files_that_the_cluster_lists_and_reports_the_others) {
   managed m;
   const std::string kept(uuid_bytes, 'k');
   const std::string given_up(uuid_bytes, 'g');
@@ -143,7 +143,7 @@ TEST(vm_actor, removes_what_the_cluster_says_and_tells_what_it_keeps) {
 
 // ---------------------------------------------------------------- leases
 
-TEST(vm_actor, asks_for_no_lease_before_it_is_registered) {
+TEST(vm_actor, requests_no_lease_before_it_is_registered) {
   managed m;
   m.start();
   m.tick();
@@ -156,28 +156,29 @@ TEST(vm_actor, asks_for_no_lease_before_it_is_registered) {
   EXPECT_EQ(r.node(), m.info.self.value());
 }
 
-TEST(vm_actor, asks_for_no_lease_while_a_vm_that_is_not_its_own_may_live) {
+TEST(vm_actor, requests_no_lease_while_an_unassigned_vm_may_still_be_alive) {
   managed m;
   const auto directory = m.data.path() + "/vms/7";
   fs::create_directories(directory);
-  // Held as by a guard that was stopped when its lease ran out.
+  // Hold the lock, like a guard that was suspended when its lease expired.
   auto alive = *take_lock(directory + "/" + vm::name_of::lock);
   m.start();
   m.sync(5);
   m.tick();
-  EXPECT_TRUE(m.seen.renewals.empty()) << "with a lease that VM could go on, and it runs elsewhere";
+  EXPECT_TRUE(m.seen.renewals.empty())
+      << "a lease would let this VM resume, although it runs on another node";
   m.grant(5, vm::boottime_ns());
-  EXPECT_EQ(m.lease(), vm::lease_value{}) << "nor is one taken that comes unasked";
+  EXPECT_EQ(m.lease(), vm::lease_value{}) << "an unrequested grant is ignored";
   alive.reset();
   for (int i = 0; i < 20'000 && m.seen.renewals.empty(); ++i) {
     ::poll(nullptr, 0, 1);
     m.tick();
   }
   EXPECT_EQ(m.seen.renewals.size(), 1U);
-  EXPECT_TRUE(fs::exists(directory)) << "what is not deleted keeps its files";
+  EXPECT_TRUE(fs::exists(directory)) << "a VM that was not deleted keeps its files";
 }
 
-TEST(vm_actor, with_a_lease_that_still_runs_nothing_was_placed_elsewhere) {
+TEST(vm_actor, requests_a_lease_despite_an_unassigned_vm_if_the_old_lease_is_still_valid) {
   managed m;
   const auto directory = m.data.path() + "/vms/7";
   fs::create_directories(directory);
@@ -188,7 +189,7 @@ TEST(vm_actor, with_a_lease_that_still_runs_nothing_was_placed_elsewhere) {
   EXPECT_EQ(m.seen.renewals.size(), 1U);
 }
 
-TEST(vm_actor, a_lease_counts_from_when_it_was_asked_for_and_for_this_incarnation_only) {
+TEST(vm_actor, a_lease_starts_at_the_time_of_the_request_and_only_for_this_incarnation) {
   managed m;
   m.start();
   m.sync(5);
@@ -201,10 +202,11 @@ TEST(vm_actor, a_lease_counts_from_when_it_was_asked_for_and_for_this_incarnatio
   m.grant(5, sent);
   EXPECT_EQ(m.lease(), (vm::lease_value{5, sent + 6'000'000'000}));
   m.grant(5, before);
-  EXPECT_EQ(m.lease().deadline_ns, sent + 6'000'000'000) << "a late grant takes nothing back";
+  EXPECT_EQ(m.lease().deadline_ns, sent + 6'000'000'000)
+      << "a late grant must not shorten the lease";
 }
 
-TEST(vm_actor, a_lease_is_granted_by_whom_it_was_asked_for_and_to_this_question_only) {
+TEST(vm_actor, a_grant_must_come_from_the_node_that_was_asked_and_match_a_request) {
   managed m;
   m.start();
   m.sync(5);
@@ -216,7 +218,7 @@ TEST(vm_actor, a_lease_is_granted_by_whom_it_was_asked_for_and_to_this_question_
   EXPECT_EQ(m.lease().deadline_ns, sent + 6'000'000'000);
 }
 
-TEST(vm_actor, takes_a_longer_lease_only_for_the_time_that_the_node_is_away) {
+TEST(vm_actor, accepts_a_longer_lease_only_for_a_planned_stop) {
   managed m;
   m.start();
   m.sync(5);
@@ -226,9 +228,9 @@ TEST(vm_actor, takes_a_longer_lease_only_for_the_time_that_the_node_is_away) {
   m.info.plan = stop_plan::asked;
   caf::anon_send(m.to.vm, pause_atom::value);
   m.run();
-  ASSERT_EQ(m.seen.renewals.size(), 2U) << "at once";
+  ASSERT_EQ(m.seen.renewals.size(), 2U) << "the request is sent immediately";
   m.grant(5, m.asked_at(1));
-  EXPECT_EQ(m.info.plan, stop_plan::asked) << "that was no longer one";
+  EXPECT_EQ(m.info.plan, stop_plan::asked) << "this grant has only the normal length";
   m.grant(5, m.asked_at(1), true, {}, 60'000);
   EXPECT_EQ(m.lease().deadline_ns, m.asked_at(1) + 60'000'000'000);
   EXPECT_EQ(m.info.plan, stop_plan::granted);
@@ -236,26 +238,26 @@ TEST(vm_actor, takes_a_longer_lease_only_for_the_time_that_the_node_is_away) {
 
 // ---------------------------------------------------------------- reports
 
-TEST(vm_actor, what_was_seen_is_reported_until_it_is_acknowledged) {
+TEST(vm_actor, an_observed_phase_is_reported_until_it_is_acknowledged) {
   managed m;
   m.start();
   m.observe(1, pb::PHASE_RUNNING);
-  EXPECT_TRUE(m.seen.local_requests.empty()) << "nobody knows this process yet";
+  EXPECT_TRUE(m.seen.local_requests.empty()) << "this incarnation is not registered yet";
   m.sync(5);
   ASSERT_EQ(m.seen.local_requests.size(), 1U);
   EXPECT_EQ(m.reported().vm_report().vms(0).phase(), pb::PHASE_RUNNING);
   EXPECT_GT(m.reported().time_ms(), 0);
   m.tick();
-  EXPECT_EQ(m.seen.local_requests.size(), 1U) << "one at a time";
+  EXPECT_EQ(m.seen.local_requests.size(), 1U) << "only one report is in flight at a time";
   m.answer(errc::no_leader);
   m.tick();
-  ASSERT_EQ(m.seen.local_requests.size(), 2U) << "again";
+  ASSERT_EQ(m.seen.local_requests.size(), 2U) << "the report is retried";
   m.answer(errc::ok);
   m.tick();
   EXPECT_EQ(m.seen.local_requests.size(), 2U);
 }
 
-TEST(vm_actor, a_newer_report_takes_the_place_of_one_that_got_lost) {
+TEST(vm_actor, a_newer_report_replaces_a_lost_one) {
   managed m;
   m.start();
   m.sync(5);
@@ -271,7 +273,7 @@ TEST(vm_actor, a_newer_report_takes_the_place_of_one_that_got_lost) {
   EXPECT_EQ(c.vm_report().vms(1).vm(), 2U);
 }
 
-TEST(vm_actor, a_flood_of_reports_goes_out_in_pieces) {
+TEST(vm_actor, many_reports_are_sent_in_batches) {
   managed m;
   m.start();
   m.sync(5);
@@ -291,7 +293,7 @@ TEST(vm_actor, a_flood_of_reports_goes_out_in_pieces) {
 
 // ---------------------------------------------------------------- consoles
 
-TEST(vm_actor, a_console_is_read_on_from_where_the_answer_before_ended) {
+TEST(vm_actor, a_console_read_continues_where_the_previous_answer_ended) {
   managed m;
   const auto directory = m.data.path() + "/vms/7";
   fs::create_directories(directory);
@@ -310,7 +312,7 @@ TEST(vm_actor, a_console_is_read_on_from_where_the_answer_before_ended) {
   EXPECT_EQ(ask(first.next()).lines_size(), 0);
   std::ofstream{console, std::ios::app} << "a\na\na\n";
   const auto second = ask(first.next());
-  EXPECT_EQ(second.lines_size(), 3) << "all that came, also where it repeats";
+  EXPECT_EQ(second.lines_size(), 3) << "all new lines, even if they repeat old ones";
   EXPECT_FALSE(second.skipped() || second.partial());
   EXPECT_TRUE(ask("of another node").skipped());
 }

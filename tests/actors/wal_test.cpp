@@ -1,4 +1,4 @@
-// Claims about the WAL actor, on a simulated disk.
+// Tests of the WAL actor, on a simulated disk.
 #include "actors/raft/wal.hpp"
 
 #include <gtest/gtest.h>
@@ -14,7 +14,7 @@ entry make_entry(std::uint64_t index) {
   return {.term = term{1}, .index = log_index{index}, .data = slice::copy_of("command")};
 }
 
-/// Outlives the actor, which `member_environment` ends.
+/// State that must outlive the actor, which `member_environment` stops in its destructor.
 struct under_the_wal {
   storage::sim_disk disk;
   int fatal_code = 0;
@@ -41,19 +41,21 @@ struct wal_node : under_the_wal, member_environment {
     p.hard = hard_state{term{1}, node_id{1}, log_index{}};
     caf::anon_send(to.wal, std::move(p));
   }
-  /// As the encoder does it: the file is filled by who has made the snapshot.
+  /// Stores a snapshot as the encoder does: the actor that created the snapshot also writes the
+  /// file.
   void store(snapshot snap) {
     const auto files = [](caf::event_based_actor*, wal_node* node) -> caf::behavior {
-      return {[node](const file_snapshot& f) {
+      return {[node](const write_snapshot_file& f) {
         f.filing->fill();
-        caf::anon_send(node->to.wal, snapshot_filed{f.filing});
+        caf::anon_send(node->to.wal, snapshot_file_written{f.filing});
       }};
     };
-    const auto filer = system.spawn(files, this);
-    caf::anon_send(to.wal, store_snapshot{std::move(snap), filer});
+    const auto file_writer = system.spawn(files, this);
+    caf::anon_send(to.wal, store_snapshot{std::move(snap), file_writer});
     run();
   }
-  /// The index and the sequence number of the first entry that finds no space.
+  /// Appends until the disk is full. Returns the index (and sequence number) of the entry that did
+  /// not fit.
   std::uint64_t fill_the_disk() {
     disk.set_faults({.capacity_bytes = 300'000});
     std::uint64_t next = 0;
@@ -74,7 +76,7 @@ snapshot make_snapshot(std::uint64_t index) {
           .data = slice::copy_of("state")};
 }
 
-TEST(wal_actor, requests_that_queued_up_share_one_sync_and_are_acknowledged_together) {
+TEST(wal_actor, queued_requests_share_one_sync_and_are_acknowledged_together) {
   wal_node n;
   for (std::uint64_t i = 1; i <= 50; ++i) n.persist(i, i);
   n.run();
@@ -95,12 +97,12 @@ TEST(wal_actor, counts_the_syncs_that_each_entry_waits_for) {
   n.persist(3, 3, net::monotonic_ns());
   n.run();
   EXPECT_EQ(waits(), 3) << "no sync was running";
-  n.persist(4, 4, 1);  // before the last sync, which did not take it
+  n.persist(4, 4, 1);  // requested before the last sync, which did not include it
   n.run();
   EXPECT_EQ(waits(), 5);
 }
 
-TEST(wal_actor, a_full_disk_is_waited_for_and_nothing_is_acknowledged_meanwhile) {
+TEST(wal_actor, retries_on_a_full_disk_and_acknowledges_nothing_meanwhile) {
   wal_node n;
   n.disk.fail_write(1, ENOSPC);
   n.persist(1, 1);
@@ -115,9 +117,9 @@ TEST(wal_actor, a_full_disk_is_waited_for_and_nothing_is_acknowledged_meanwhile)
   EXPECT_EQ(n.fatal_code, 0);
 }
 
-TEST(wal_actor, a_segment_that_cannot_be_opened_is_waited_for_like_a_full_disk) {
+TEST(wal_actor, retries_if_a_segment_cannot_be_opened) {
   wal_node n;
-  n.disk.fail_write(1, EMFILE);  // the store asks for no other file here, the error is the same
+  n.disk.fail_write(1, EMFILE);  // simulates a failed open: the store sees the same error
   n.persist(1, 1);
   n.run();
   EXPECT_EQ(n.seen.disk_full, std::vector<bool>{true});
@@ -141,7 +143,8 @@ TEST(wal_actor, a_snapshot_is_not_stored_before_the_entries_that_it_covers) {
   EXPECT_EQ(n.seen.snapshots, std::vector<log_index>{log_index{1}});
 }
 
-TEST(wal_actor, a_log_that_filled_the_disk_is_let_go_for_a_snapshot_of_what_still_waits) {
+TEST(wal_actor,
+     a_log_that_fills_the_disk_is_replaced_by_a_snapshot_that_covers_the_pending_entries) {
   wal_node n(4096, 1 << 20);
   const std::uint64_t next = n.fill_the_disk();
   ASSERT_LT(n.seen.acknowledged.back().seq, persist_seq{next});
@@ -153,7 +156,7 @@ TEST(wal_actor, a_log_that_filled_the_disk_is_let_go_for_a_snapshot_of_what_stil
   EXPECT_EQ(n.fatal_code, 0);
 }
 
-TEST(wal_actor, a_snapshot_of_a_peer_does_not_wait_for_entries_that_find_no_space) {
+TEST(wal_actor, a_snapshot_from_a_peer_does_not_wait_for_entries_that_do_not_fit) {
   wal_node n(4096, 1 << 20);
   const std::uint64_t next = n.fill_the_disk();
   persist_request p{.seq = persist_seq{next + 1}};
@@ -166,21 +169,21 @@ TEST(wal_actor, a_snapshot_of_a_peer_does_not_wait_for_entries_that_find_no_spac
   EXPECT_EQ(n.fatal_code, 0);
 }
 
-TEST(wal_actor, a_snapshot_that_its_own_thread_found_no_space_for_is_stored_from_the_reserve) {
+TEST(wal_actor, a_snapshot_that_did_not_fit_is_stored_using_the_reserve) {
   wal_node n(1 << 20, 4 << 20);
   n.disk.set_faults({.capacity_bytes = 3 << 20});
   n.persist(1, 1);
   n.run();
   n.disk.set_faults({.capacity_bytes = n.disk.used()});
-  auto filing = std::make_shared<snapshot_filing>();
+  auto filing = std::make_shared<snapshot_write_job>();
   filing->snap = make_snapshot(1);
   filing->done = tl::unexpected(storage::system_error(ENOSPC, "write", "a snapshot"));
-  caf::anon_send(n.to.wal, snapshot_filed{filing});
+  caf::anon_send(n.to.wal, snapshot_file_written{filing});
   n.run();
   EXPECT_EQ(n.seen.snapshots, std::vector<log_index>{log_index{1}});
 }
 
-TEST(wal_actor, a_failed_sync_is_fatal_at_once) {
+TEST(wal_actor, a_failed_sync_is_immediately_fatal) {
   wal_node n;
   n.disk.fail_sync(1, EIO);
   n.persist(1, 1);
@@ -189,7 +192,7 @@ TEST(wal_actor, a_failed_sync_is_fatal_at_once) {
   EXPECT_TRUE(n.seen.acknowledged.empty());
 }
 
-TEST(wal_actor, what_was_acknowledged_survives_a_power_cut) {
+TEST(wal_actor, acknowledged_entries_survive_a_power_cut) {
   wal_node n;
   for (std::uint64_t i = 1; i <= 20; ++i) n.persist(i, i);
   n.run();

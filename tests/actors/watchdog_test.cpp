@@ -1,4 +1,4 @@
-// Claims about actors that die or hang: neither goes unnoticed.
+// Tests that an actor which dies or hangs is detected.
 #include "actors/watchdog.hpp"
 
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@ class thrower final : public caf::event_based_actor {
   }
 };
 
-TEST(vital, an_actor_whose_handler_throws_ends_the_process_and_is_named) {
+TEST(vital, an_exception_in_a_handler_aborts_the_process_and_names_the_actor) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
   EXPECT_DEATH(
       {
@@ -35,7 +35,7 @@ TEST(vital, a_heartbeat_passes_through_the_mailbox) {
   s.to.planner = s.system.spawn<planner>(s.to, s.info);
   std::atomic<std::uint64_t> last{0};
   caf::anon_send(s.to.planner, heartbeat{&last});
-  EXPECT_EQ(last, 0U) << "nobody has worked yet";
+  EXPECT_EQ(last, 0U) << "the actor has not run yet";
   s.run();
   EXPECT_NE(last, 0U);
 }
