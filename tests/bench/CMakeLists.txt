@@ -1,8 +1,8 @@
-# Benchmarks: Google Benchmark, the ordinary and the hot path in one run.
+# Microbenchmarks (Google Benchmark). Each measures a conventional implementation and Blixard's in the same run.
 #
-# blixard_bench(NAME SOURCES ... LINK ... [SMOKE FILTER]): program NAME with every operator new and
-# every mutex counted (counted.hpp), and a ctest that runs each benchmark for a moment, so that none
-# rots; with a FILTER only those (what takes long to set up is left out).
+# blixard_bench(NAME SOURCES ... LINK ... [SMOKE FILTER]) declares the program NAME, which counts allocations and mutex
+# locks (counted.hpp). It also declares a smoke test that runs each benchmark briefly, to keep them working. FILTER
+# restricts the smoke test, to leave out benchmarks with a slow setup.
 add_library(blixard_bench_support STATIC allocations.cpp locks.cpp)
 target_link_libraries(blixard_bench_support PUBLIC benchmark::benchmark ${CMAKE_DL_LIBS})
 

@@ -1,4 +1,4 @@
-// The replaced operator new; see allocations.hpp.
+// The replacement operator new; see allocations.hpp.
 #include "tests/bench/allocations.hpp"
 
 #include <cstddef>
@@ -26,7 +26,7 @@ namespace blixard::bench {
 std::uint64_t allocations() noexcept { return count; }
 }  // namespace blixard::bench
 
-// The array and nothrow forms of the library call these.
+// The standard library's array and nothrow forms call these.
 void* operator new(std::size_t size) { return allocate(size, 1); }
 void* operator new(std::size_t size, std::align_val_t alignment) {
   return allocate(size, static_cast<std::size_t>(alignment));

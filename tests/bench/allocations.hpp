@@ -1,7 +1,7 @@
-// Counts heap allocations: linking this replaces the global operator new.
+// Counts heap allocations. Linking this library replaces the global operator new.
 //
 //   const auto before = bench::allocations();
-//   ... what is measured, on this thread ...
+//   ... the measured code, on this thread ...
 //   state.counters["allocs"] = bench::allocations() - before;
 #pragma once
 
@@ -9,7 +9,7 @@
 
 namespace blixard::bench {
 
-/// Calls of operator new on the calling thread since it started.
+/// Returns the number of calls to operator new on the calling thread since it started.
 [[nodiscard]] std::uint64_t allocations() noexcept;
 
 }  // namespace blixard::bench

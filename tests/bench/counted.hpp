@@ -1,5 +1,5 @@
-// Adds to a benchmark's figures what an iteration of the calling thread cost besides time: heap
-// allocations, locks taken and locks waited for.
+// Adds per-iteration counters to a benchmark: the calling thread's heap allocations, the locks that
+// it took, and the locks that it had to wait for.
 #pragma once
 
 #include <benchmark/benchmark.h>

@@ -1,4 +1,4 @@
-// The replaced locks; see locks.hpp. Each tries first, so that it knows whether it has to wait.
+// The replacement lock functions; see locks.hpp. Each first calls trylock, to detect contention.
 #include "tests/bench/locks.hpp"
 
 #include <dlfcn.h>
@@ -28,7 +28,8 @@ lock_count locks() noexcept { return count; }
 #if BLIXARD_COUNT_LOCKS
 namespace {
 
-/// The library's own function, looked up once. constinit: locks are taken before main.
+/// Calls the C library's function, which is looked up once. Instances must be constinit, because
+/// locks are taken before main.
 template <class Lock>
 class real {
  public:

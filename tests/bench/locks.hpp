@@ -1,9 +1,9 @@
-// Counts mutexes: linking this replaces pthread_mutex_lock and the locks of pthread_rwlock, through
-// which std::mutex, std::shared_mutex and the libraries' own locks all go. Not under the
-// sanitizers, which replace them too: then nothing is counted.
+// Counts lock acquisitions. Linking this library replaces pthread_mutex_lock and the pthread_rwlock
+// lock functions, which std::mutex, std::shared_mutex and third-party libraries all use. Nothing is
+// counted under the sanitizers, because they replace the same functions.
 //
 //   const auto before = bench::locks();
-//   ... what is measured, on this thread ...
+//   ... the measured code, on this thread ...
 //   state.counters["locks"] = bench::locks().taken - before.taken;
 #pragma once
 
@@ -13,10 +13,10 @@ namespace blixard::bench {
 
 struct lock_count {
   std::uint64_t taken = 0;
-  std::uint64_t waited = 0;  // of these, those that somebody else held at that moment
+  std::uint64_t waited = 0;  // acquisitions that found the lock held by another thread
 };
 
-/// Of the calling thread since it started.
+/// Returns the counts of the calling thread since it started.
 [[nodiscard]] lock_count locks() noexcept;
 
 }  // namespace blixard::bench

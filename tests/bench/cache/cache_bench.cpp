@@ -1,16 +1,16 @@
-// Placement and summaries: from the cache, and computed in full.
+// Measures placement decisions and cluster summaries, with and without the cache.
 //
-// Placement: range(0) nodes, 2,000 VMs. `plan_full_scan` and `plan_cached` are asked as a burst of
-// `vm create` of one shape asks: each decision is committed, so that the inventory moves every
-// time; what committing costs is the same for both and is not counted. `plan_again` asks while
-// nothing moves. `planned` is how often per request the cached way had to scan after all; it is in
-// the time.
+// Placement uses range(0) nodes and 2,000 VMs. `plan_full_scan` and `plan_cached` model a burst of
+// identical `vm create` commands. Each decision is committed, so the inventory changes every time;
+// the commit is not timed. `plan_again` repeats a request on an unchanged inventory. The counter
+// `planned` is the number of cache misses per request; their cost is included in the time.
 //
-// Summaries: 10,000 nodes and range(0) VMs. A miss of the cache is `summary_from_aggregates`: the
-// sums are kept at apply. `summary_by_adding_up` is what an answer would cost without them.
+// Summaries use 10,000 nodes and range(0) VMs. `summary_from_aggregates` is a cache miss, which
+// reads totals that the state machine maintains. `summary_by_adding_up` is the cost without those
+// totals.
 //
-// allocs, locks and lock_waits are per operation (not for the moving inventory: they would count
-// committing, too).
+// allocs, locks and lock_waits are per operation. They are omitted where the inventory changes,
+// because they would include the commits.
 #include <benchmark/benchmark.h>
 
 #include <chrono>
@@ -74,7 +74,7 @@ class cluster {
   }
 };
 
-/// Made once for each size: a million VMs take seconds.
+/// Builds each size only once, because creating a million VMs takes seconds.
 const cluster& cluster_of(std::uint64_t nodes, std::int64_t vms) {
   static std::map<std::pair<std::uint64_t, std::int64_t>, std::unique_ptr<const cluster>> all;
   auto& one = all[{nodes, vms}];
@@ -82,7 +82,7 @@ const cluster& cluster_of(std::uint64_t nodes, std::int64_t vms) {
   return *one;
 }
 
-/// As the cache actor asks for a `vm create`.
+/// The options that the cache actor uses for `vm create`.
 constexpr state::plan_options as_the_node_asks{.listed_max = 8, .rejected_max = 0};
 
 pb::VmSpec request() {
@@ -101,11 +101,11 @@ pb::VmSpec request_that_fits_everywhere(pb::Strategy strategy) {
   return spec;
 }
 
-/// A burst of creates of one shape. `decide` is timed, committing is not.
+/// Runs a burst of identical creates. Times `decide`, but not the commit.
 template <class Decide>
 void place_and_commit(benchmark::State& state, const pb::VmSpec& spec, Decide decide) {
   using clock = std::chrono::steady_clock;
-  cluster c(static_cast<std::uint64_t>(state.range(0)), 2000);  // changed here: its own
+  cluster c(static_cast<std::uint64_t>(state.range(0)), 2000);  // not shared: it is modified
   std::uint64_t made = 0;
   for (auto _ : state) {
     const auto in = c.sm.inventory();
@@ -126,7 +126,7 @@ void full_scans(benchmark::State& state, const pb::VmSpec& spec) {
   });
 }
 
-/// A miss is planned on the spot.
+/// Plans each cache miss synchronously.
 void through_the_cache(benchmark::State& state, const pb::VmSpec& spec) {
   placement_cache cache;
   place_and_commit(state, spec, [&](const auto& in) {
@@ -148,7 +148,7 @@ BENCHMARK(plan_full_scan)->Arg(1'000)->Arg(10'000)->UseManualTime()->Unit(benchm
 void plan_cached(benchmark::State& state) { through_the_cache(state, request()); }
 BENCHMARK(plan_cached)->Arg(1'000)->Arg(10'000)->UseManualTime()->Unit(benchmark::kMicrosecond);
 
-/// Every node fits: the most scores to compute and to put in order.
+/// Every node fits, which is the worst case for scoring and sorting.
 void plan_where_all_fit(benchmark::State& state) {
   full_scans(state, request_that_fits_everywhere(static_cast<pb::Strategy>(state.range(1))));
 }
@@ -164,7 +164,7 @@ void sizes_and_strategies(benchmark::internal::Benchmark* b) {
 BENCHMARK(plan_where_all_fit)->Apply(sizes_and_strategies);
 BENCHMARK(plan_cached_where_all_fit)->Apply(sizes_and_strategies);
 
-/// Nothing has changed since the last one who asked.
+/// Repeats a request on an unchanged inventory.
 void plan_again(benchmark::State& state) {
   const auto& c = cluster_of(static_cast<std::uint64_t>(state.range(0)), 2000);
   const auto in = c.sm.inventory();
@@ -178,7 +178,7 @@ void plan_again(benchmark::State& state) {
 }
 BENCHMARK(plan_again)->Arg(1'000)->Arg(10'000)->Unit(benchmark::kMicrosecond);
 
-/// A thousand who ask for the same shape at once, nothing being known: each plans.
+/// Baseline: a thousand identical requests arrive together, and each is planned separately.
 void thousand_misses_ordinary(benchmark::State& state) {
   const auto& c = cluster_of(1'000, 2000);
   const auto in = c.sm.inventory();
@@ -190,7 +190,7 @@ void thousand_misses_ordinary(benchmark::State& state) {
 }
 BENCHMARK(thousand_misses_ordinary)->Unit(benchmark::kMillisecond);
 
-/// The same in one flight: the first plans, the others are told.
+/// The same with the cache: the first request is planned, and the others wait for its result.
 void thousand_misses_hot(benchmark::State& state) {
   const auto& c = cluster_of(1'000, 2000);
   const auto in = c.sm.inventory();
@@ -203,7 +203,7 @@ void thousand_misses_hot(benchmark::State& state) {
       benchmark::DoNotOptimize(cache.ask(in, spec, as_the_node_asks, w, 0));
     const auto& job = std::get<placement_cache::job>(first);
     if (cache.finish(*job, job->run(), 0).size() != 1'000)
-      state.SkipWithError("somebody was not told");
+      state.SkipWithError("a waiter did not get the result");
     planned += cache.stats().misses.get();
   }
   state.counters["planned"] =
@@ -252,9 +252,9 @@ void summary_hit(benchmark::State& state) {
 }
 BENCHMARK(summary_hit)->Arg(20'000)->Arg(1'000'000);
 
-/// What a change of one VM costs while every inventory is handed out.
+/// Measures a one-node change when a new inventory is published after every change.
 void publish_inventory(benchmark::State& state) {
-  cluster c(10'000, 0);  // changed here: its own
+  cluster c(10'000, 0);  // not shared: it is modified
   std::uint64_t i = 0;
   state::applied_result r;
   for (auto _ : state) {

@@ -1,6 +1,7 @@
-// What a second copy of a disk costs: QEMU's own benchmark on a plain file, on two files of one
-// quorum (what the disk itself takes for two copies), and on a file here and one on another node,
-// which is a process of its own on this machine. And the relay alone, request by request.
+// Measures the cost of a second disk replica. `qemu-img bench` runs on three configurations: a
+// plain file, a quorum of two local files (the storage cost of two replicas), and a local file with
+// a replica on another node, which is a separate process on this host. `relay_request` measures the
+// relay alone.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
@@ -29,10 +30,10 @@ struct request {
   const char* bytes;
   const char* count;
   const char* depth;
-  const char* flush_every;  // null: reads
+  const char* flush_every;  // null for a read benchmark
 };
 
-/// Seconds that `qemu-img bench` says it took; below 0: it did not work.
+/// Returns the seconds that `qemu-img bench` reports, or a negative value if it failed.
 double measure(const request& r, const std::string& image, const unique_fd& socket = {}) {
   std::vector<std::string> args{"qemu-img", "bench", "--image-opts", "-t", "writeback", "-s",
                                 r.bytes,    "-c",    r.count,        "-d", r.depth};
@@ -66,14 +67,15 @@ double median(std::vector<double> of) {
   return of[of.size() / 2];
 }
 
-/// All three in each turn. The ratios are above 1 where the copied disk is the faster one.
+/// Measures all three configurations in each iteration. A ratio above 1 means that the replicated
+/// disk is faster.
 void run(benchmark::State& state, const request& r) {
   const auto requests = std::atof(r.count);
   std::vector<double> to_plain, to_two_files;
   for (auto _ : state) {
     const directory here, there, copied;
     const auto fresh = [](const directory& in,
-                          const char* name) {  // not in memory, nor on the disk
+                          const char* name) {  // a sparse file: neither cached nor allocated
       const auto path = in.path() + name;
       std::ofstream out{path};
       std::filesystem::resize_file(path, disk_bytes);
@@ -84,7 +86,7 @@ void run(benchmark::State& state, const request& r) {
     const auto two_files =
         measure(r, quorum + file(0, fresh(here, "/b")) + file(1, fresh(there, "/b")));
     if (std::min({plain, seconds, two_files}) < 0)
-      return state.SkipWithError("qemu-img bench did not work");
+      return state.SkipWithError("qemu-img bench failed");
     state.SetIterationTime(seconds / requests);
     to_plain.push_back(plain / seconds);
     to_two_files.push_back(two_files / seconds);
@@ -94,7 +96,7 @@ void run(benchmark::State& state, const request& r) {
 }
 
 void synced_write(benchmark::State& state) { run(state, {"4096", "500", "1", "1"}); }
-/// The last flush would not be waited for if there were no request behind it.
+/// Uses 257 requests, because qemu-img waits for the last flush only if another request follows it.
 void sequential_write(benchmark::State& state) { run(state, {"1048576", "257", "8", "64"}); }
 void read(benchmark::State& state) { run(state, {"4096", "20000", "4", nullptr}); }
 
@@ -102,7 +104,7 @@ BENCHMARK(synced_write)->UseManualTime()->Iterations(5);
 BENCHMARK(sequential_write)->UseManualTime()->Iterations(5);
 BENCHMARK(read)->UseManualTime()->Iterations(5);
 
-/// A write of 4 KiB from the socket to another node and back, in one thread.
+/// Measures the round trip of one 4 KiB write, from the relay's socket to a replica, in one thread.
 void relay_request(benchmark::State& state) {
   test::relay_by_hand relay;
   for (int i = 0; i < 200; ++i) relay.write();

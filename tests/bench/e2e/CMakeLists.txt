@@ -1,6 +1,5 @@
-# Three nodes of Blixard against three of Debian's etcd. Without gRPC there is no load generator for
-# etcd, and the comparison says so (compare.py exits with 77, which ctest counts as skipped).
-# Not by pkg-config, which needs 20 s for the many parts of Abseil.
+# End-to-end benchmarks. The comparison with etcd needs gRPC for its load generator; without it, compare.py exits with
+# 77, which ctest counts as skipped. gRPC is not located with pkg-config, which takes 20 s to resolve Abseil.
 find_library(GRPC_CPP_LIBRARY grpc++)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin)
 set(etcd_load none)
@@ -23,10 +22,10 @@ endif()
 add_executable(put_floor floor.cpp ${CMAKE_SOURCE_DIR}/apps/cli/histogram.cpp)
 target_link_libraries(put_floor PRIVATE nlohmann_json::nlohmann_json)
 
-# Runs in a guest that has no libraries.
+# Static, because it runs in a guest without shared libraries.
 add_executable(guest_disk guest_disk.cpp)
 target_link_options(guest_disk PRIVATE -static)
-add_dependencies(guest_disk blixard)  # `tests/bench/all` builds what the benchmarks run
+add_dependencies(guest_disk blixard)  # so that `tests/bench/all` also builds the program under test
 
 add_executable(scheduler_settings scheduler.cpp ${CMAKE_SOURCE_DIR}/apps/cli/histogram.cpp)
 target_link_libraries(scheduler_settings PRIVATE CAF::core)
@@ -35,7 +34,7 @@ blixard_add_test(bench_scheduler_smoke FULL COMMAND scheduler_settings --smoke)
 blixard_claim(compare_test compare_test.py)
 blixard_add_test(bench_compare_test FULL COMMAND ${Python3_EXECUTABLE} ${compare_test})
 
-# smoke(NAME [argument...]): asks whether the benchmark NAME.py works, not how fast.
+# smoke(NAME [argument...]): declares a test that checks that the benchmark NAME.py works, regardless of its results.
 function(smoke name)
   blixard_add_test(bench_${name}_smoke FULL
     COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py --bin $<TARGET_FILE:blixard> ${ARGN} --smoke)

@@ -1,21 +1,20 @@
 #!/usr/bin/env python3
-"""What three nodes of Blixard cost when idle, how long a killed leader is missed, how calm load leaves them.
+"""Measures a three-node cluster's idle cost, its recovery from a killed leader, and its stability under load.
 
     availability.py --bin BLIXARD --floor PUT_FLOOR [--kills N] [--calm S] [--idle S] [--lone S]
                     [--quick] [--smoke] [--json FILE]
 
-idle      processor time of each node over S seconds without a client, and its memory when fresh.
-lone      one put every 10 ms for S seconds, on a cluster with nothing else to do: how far the slowest are
-          from the median. The floor (floor.cpp) does the same before it: what its slowest ones need is the
-          machine's doing.
-failover  a client writes through the two other nodes, one put at a time, while the leader's process gets
-          SIGKILL. Counted is the longest time between two accepted writes of that run: detection, election,
-          the client's way to the new leader, its first write. Then the node comes back, and the next one
-          has its turn.
-calm      64 clients write for S seconds; a term that moves is an election that nothing called for.
+idle      The CPU time of each node over S seconds without clients, and its memory after startup.
+lone      One put every 10 ms for S seconds on an otherwise idle cluster; compares p99.9 with the median. The floor
+          (floor.cpp) runs the same load first, to show how much of that spread the host causes.
+failover  A client writes through the two followers, one put at a time, while the leader gets SIGKILL. The result is
+          the longest gap between two accepted writes, which covers detection, the election, finding the new leader
+          and its first write. The node is then restarted, and the next leader is killed.
+calm      64 clients write for S seconds without faults. Any change of term is an unnecessary election.
 
-Default settings (heartbeat 50 ms, election 150 to 300 ms), real file system, one machine.
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Uses the default settings (heartbeat 50 ms, election timeout 150 to 300 ms), a real file system and one host.
+
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -31,11 +30,11 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from compare import Floor, Report, cpu_seconds, rss_bytes, say
+from compare import Floor, Report, cpu_seconds, rss_bytes, eprint
 from on_cluster import bench, parser_of, result_of, run
 
 if TYPE_CHECKING:
-    from harness import Cluster  # when it runs, only compare.py knows where that is
+    from harness import Cluster  # imported later at run time, once compare.py has set sys.path
 
 IDLE_CPU, RSS_MIB, GAP_P50_MS, GAP_WORST_MS, LONE_SPREAD = 0.02, 40, 400, 1000, 5
 LONE_PER_SECOND = 100
@@ -49,18 +48,18 @@ def idle(cluster: Cluster, seconds: int) -> Report:
 
 
 def lone(program: str, cluster: Cluster, seconds: int) -> Report:
-    say(f"{seconds} s of a put every {1000 // LONE_PER_SECOND} ms")
+    eprint(f"{seconds} s of a put every {1000 // LONE_PER_SECOND} ms")
     result = result_of(bench(program, [cluster.leader()], 1, seconds, "--rate", str(LONE_PER_SECOND)))
     return {name: result[name] for name in ("operations", "p50_us", "p99_us", "p999_us", "max_us")}
 
 
-def lone_floor(program: str, folder: str | None, seconds: int) -> Report:
-    """The same of the bare program."""
-    with tempfile.TemporaryDirectory(prefix="blixard-floor.", dir=folder) as data:
+def lone_floor(program: str, directory: str | None, seconds: int) -> Report:
+    """Runs the `lone` load against the floor."""
+    with tempfile.TemporaryDirectory(prefix="blixard-floor.", dir=directory) as data:
         floor = Floor(pathlib.Path(data), program)
         try:
             floor.start()
-            say(f"the floor: {seconds} s of a put every {1000 // LONE_PER_SECOND} ms")
+            eprint(f"the floor: {seconds} s of a put every {1000 // LONE_PER_SECOND} ms")
             command = [program, "lone", "--connect", floor.port, "--seconds", str(seconds),
                        "--rate", str(LONE_PER_SECOND)]
             return json.loads(subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True,
@@ -79,8 +78,8 @@ def failover(program: str, cluster: Cluster, kills: int) -> list[float]:
         leader.kill()
         result = result_of(load)
         gaps.append(result["longest_gap_ms"])
-        say(f"[{number + 1}/{kills}] leader {leader.number} killed: {gaps[-1]:.0f} ms without an accepted write, "
-            f"{result['errors']} of unknown outcome")
+        eprint(f"[{number + 1}/{kills}] leader {leader.number} killed: {gaps[-1]:.0f} ms without an accepted write, "
+               f"{result['errors']} of unknown outcome")
         leader.start()
         cluster.wait_ready()
     return gaps
@@ -92,33 +91,35 @@ def term_of(cluster: Cluster) -> int:
 
 def calm(program: str, cluster: Cluster, seconds: int) -> Report:
     before = term_of(cluster)
-    say(f"{seconds} s of load from 64 clients")
+    eprint(f"{seconds} s of load from 64 clients")
     result = result_of(bench(program, list(cluster), 64, seconds))
     return {"seconds": seconds, "elections": term_of(cluster) - before, "operations": result["operations"],
             "errors": result["errors"], "longest_gap_ms": result["longest_gap_ms"]}
 
 
-def figures_of(report: Report) -> list[tuple[str, str, float, float | None, float | None]]:
-    """(what, unit, value, at most or None, the floor's or None): also what table.py shows."""
+def summary_of(report: Report) -> list[tuple[str, str, float, float | None, float | None]]:
+    """Returns (name, unit, value, maximum or None, the floor's value or None) for each result. table.py shows these
+    too.
+    """
     alone, floor = report["lone"], report["lone_floor"]
     busiest = max(report["idle"]["cpu_share"])
-    out = [("idle, processor time of the busiest node", "%", 100 * busiest, 100 * IDLE_CPU, None),
-           ("fresh, memory of the largest node", "MiB", max(report["idle"]["rss_mib"]), RSS_MIB, None),
-           ("lone put on an idle cluster, p50", "us", alone["p50_us"], None, floor["p50_us"]),
-           ("  its p99.9, as a multiple of that", "x", alone["p999_us"] / alone["p50_us"], LONE_SPREAD,
+    out = [("idle: CPU use of the busiest node", "%", 100 * busiest, 100 * IDLE_CPU, None),
+           ("after startup: memory of the largest node", "MiB", max(report["idle"]["rss_mib"]), RSS_MIB, None),
+           ("single put on an idle cluster, p50", "us", alone["p50_us"], None, floor["p50_us"]),
+           ("  p99.9 / p50", "x", alone["p999_us"] / alone["p50_us"], LONE_SPREAD,
             floor["p999_us"] / floor["p50_us"])]
     if report["gaps_ms"]:
-        out += [(f"leader killed {len(report['gaps_ms'])} times, first write after, p50", "ms",
+        out += [(f"leader killed {len(report['gaps_ms'])} times: write gap, p50", "ms",
                  statistics.median(report["gaps_ms"]), GAP_P50_MS, None),
                 ("  worst", "ms", max(report["gaps_ms"]), GAP_WORST_MS, None)]
     return [*out, (f"elections in {report['calm']['seconds']} s of load", "", report["calm"]["elections"], 0, None)]
 
 
 def print_report(report: Report) -> None:
-    rows = [("FIGURE", "VALUE", "UNIT", "AT MOST", "MET", "FLOOR")]
-    for what, unit, value, target, floor in report["figures"]:
-        judged = ("", "") if target is None else (f"{target:g}", "yes" if value <= target else "NO")
-        rows.append((what, f"{value:.3g}", unit, *judged, "" if floor is None else f"{floor:.3g}"))
+    rows = [("METRIC", "VALUE", "UNIT", "AT MOST", "MET", "FLOOR")]
+    for what, unit, value, target, floor in report["results"]:
+        verdict = ("", "") if target is None else (f"{target:g}", "yes" if value <= target else "NO")
+        rows.append((what, f"{value:.3g}", unit, *verdict, "" if floor is None else f"{floor:.3g}"))
     widths = [max(map(len, column)) for column in zip(*rows)]
     for line in rows:
         print("  ".join(text.rjust(width) if i in (1, 3, 5) else text.ljust(width)
@@ -128,7 +129,7 @@ def print_report(report: Report) -> None:
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "1 kill, 1 s of everything", quick="5 kills, 10 s of load")
     parser.add_argument("--floor", required=True, help="the program put_floor")
-    parser.add_argument("--kills", type=int, default=20, help="of the leader")
+    parser.add_argument("--kills", type=int, default=20, help="how often to kill the leader")
     parser.add_argument("--lone", type=int, default=20, help="seconds of one put at a time")
     parser.add_argument("--calm", type=int, default=30, help="seconds of load without a fault")
     parser.add_argument("--idle", type=int, default=10, help="seconds without a client")
@@ -146,7 +147,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     report["lone"] = lone(options.bin, cluster, options.lone)
     report["gaps_ms"] = failover(options.bin, cluster, options.kills)
     report["calm"] = calm(options.bin, cluster, options.calm)
-    report["figures"] = figures_of(report)
+    report["results"] = summary_of(report)
     return report
 
 

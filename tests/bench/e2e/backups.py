@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
-"""What the backup of an unchanged disk costs its host, and the guest that writes meanwhile.
+"""Measures the host's cost of backing up an unchanged disk, and the effect of a backup on a guest that is writing.
 
     backups.py --bin BLIXARD --guest GUEST_DISK [--mebibytes N] [--rounds N] [--smoke] [--json FILE]
 
-One node, and a folder as the target. The VM has a disk of 2 GiB with so much data, half of which can be compressed.
-After the first backup come those that are measured: processor time of the node, its restic and qemu-img, and the VM's
-QEMU; the most memory that one restic had. Before one more the guest writes one block, so that all of the disk is packed
-and read. In further ones it writes all the while (guest_disk.cpp), and times its writes.
+Uses one node and a directory as the backup target. The VM has a 2 GiB disk with N MiB of data that compresses to
+half. After an initial backup, it measures backups of the unchanged disk: the CPU time of the node, its restic and
+qemu-img processes and the VM's QEMU, and the peak memory of any restic or qemu-img. Before the next backup the guest
+changes one block, so that the whole disk is packed and read. During the remaining backups the guest writes
+continuously (guest_disk.cpp) and times its writes.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -24,15 +25,15 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from compare import Report, say
+from compare import Report, eprint
 from disks import MIB, START, Guest
 from on_cluster import parser_of, run
 
 if TYPE_CHECKING:
-    from harness import Cluster  # when it runs, only compare.py knows where that is
+    from harness import Cluster  # imported later at run time, once compare.py has set sys.path
 
 PROCESSOR_SECONDS, LONGEST_WRITE_MS, MEMORY_MB = 3.0, 50.0, 200.0
-WRITTEN_MIB = 64  # the guest's part of its disk
+WRITTEN_MIB = 64  # the region of the disk that the guest writes
 
 
 def processor_seconds(node: int, qemu: int) -> dict[str, float]:
@@ -44,9 +45,9 @@ def processor_seconds(node: int, qemu: int) -> dict[str, float]:
 
 
 def children_megabytes(pid: int) -> Iterator[float]:
-    """The most that each has had so far."""
+    """Yields the peak memory of each running restic or qemu-img child."""
     for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
-        with contextlib.suppress(OSError):  # it has ended meanwhile
+        with contextlib.suppress(OSError):  # the process has exited
             for child in children.read_text().split():
                 status = pathlib.Path(f"/proc/{child}/status").read_text()
                 if found := re.search(r"^Name:\t(?:restic|qemu-img)$.*^VmHWM:\s*(\d+)", status, re.M | re.S):
@@ -54,7 +55,7 @@ def children_megabytes(pid: int) -> Iterator[float]:
 
 
 def create(cluster: Cluster, options: argparse.Namespace) -> Guest:
-    import writing_guest  # where the cluster's library is
+    import writing_guest  # available once compare.py has set sys.path
     image, secrets, target = (cluster.directory / name for name in ("image", "secrets", "target"))
     with open(image, "wb") as file:
         file.seek(WRITTEN_MIB * MIB)
@@ -71,7 +72,7 @@ def create(cluster: Cluster, options: argparse.Namespace) -> Guest:
                "--to", str(target), "--secrets", str(secrets))
     there = cluster[0].data / "vms" / str(vm["id"])
     guest = Guest("the VM", there / "console.log", lambda text: (there / "console.in").open("w").write(text) and None)
-    guest.await_word("^measures")
+    guest.wait_for_output("^measures")
     return guest
 
 
@@ -82,7 +83,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
                       "memory_mb": 0.0}
 
     def back_up(writes: bool) -> float:
-        """The guest's longest write; or seconds of processor, if it does not write."""
+        """Runs one backup. Returns the guest's longest write in ms if `writes`, otherwise the CPU seconds used."""
         before, longest = processor_seconds(node, qemu), 0.0
         with concurrent.futures.ThreadPoolExecutor() as beside:
             backup = beside.submit(cluster.ok, "backup", "run", "web")
@@ -94,7 +95,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
                     time.sleep(0.02)
             backup.result()
         used = {who: round(now - before[who], 2) for who, now in processor_seconds(node, qemu).items()}
-        say(f"longest write: {longest:.0f} ms" if writes else f"seconds of processor: {used}")
+        eprint(f"longest write: {longest:.0f} ms" if writes else f"CPU seconds: {used}")
         return longest if writes else sum(used.values())
 
     report["first_s"] = back_up(writes=False)
@@ -104,26 +105,26 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     for _ in range(options.rounds):
         report["idle_longest_ms"].append(guest.ask("longest", options.writes) / 1000)
         report["longest_ms"].append(back_up(writes=True))
-    say(str(report))
+    eprint(str(report))
     return report
 
 
 def print_report(report: Report) -> None:
     print(f"unchanged disk with {report['mebibytes']} MiB: {statistics.median(report['processor_s']):.1f} s"
-          f" of processor (wanted: <= {PROCESSOR_SECONDS:g}); a changed one: {report['changed_s']:.1f} s;"
+          f" of CPU (target: <= {PROCESSOR_SECONDS:g}); changed disk: {report['changed_s']:.1f} s;"
           f" the first backup: {report['first_s']:.1f} s")
-    print(f"longest write of the guest: {statistics.median(report['longest_ms']):.0f} ms (wanted: <="
+    print(f"longest write of the guest: {statistics.median(report['longest_ms']):.0f} ms (target: <="
           f" {LONGEST_WRITE_MS:g}); without a backup: {statistics.median(report['idle_longest_ms']):.0f} ms")
-    print(f"memory: {report['memory_mb']:.0f} MB (wanted: <= {MEMORY_MB:g})")
+    print(f"memory: {report['memory_mb']:.0f} MB (target: <= {MEMORY_MB:g})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "one round with 4 MiB", quick="one round")
     parser.add_argument("--guest", required=True, help="the program guest_disk")
-    parser.add_argument("--mebibytes", type=int, default=540, help="of data")
+    parser.add_argument("--mebibytes", type=int, default=540, help="amount of data on the disk")
     parser.add_argument("--disk-mebibytes", type=int, default=2048)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--writes", type=int, default=5000, help="without a backup, for comparison")
+    parser.add_argument("--writes", type=int, default=5000, help="writes to time without a backup, as the baseline")
     options = parser.parse_args(arguments)
     if options.quick or options.smoke:
         options.rounds = 1

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""What one client that lists or completes VMs again and again costs another one that writes.
+"""Measures how a client that repeatedly lists or completes VMs affects the latency of another client's puts.
 
     beside_lists.py --bin BLIXARD [--seconds S] [--rounds N] [--quick] [--smoke] [--json FILE]
 
-One node with 10,000 VMs, then with 600,000. One client puts, one operation at a time, in turns: alone, beside a
-client that asks for `vm list` as soon as it has the answer, and beside one that completes a name that few VMs
-have. What is compared is the p99 of a turn with that of the same round alone; reported is the median over the rounds.
+Uses one node with 10,000 VMs, and then with 600,000. One client sends one put at a time. Each round has three runs:
+alone, alongside a client that repeats `vm list` without a pause, and alongside a client that completes a prefix
+which few VMs match. The result is the median over the rounds of a run's p99 divided by the p99 alone.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from compare import Failed, Report, say
+from compare import Failed, Report, eprint
 from on_cluster import bench, parser_of, result_of, run
 
 if TYPE_CHECKING:
-    from harness import Cluster, Node  # when it runs, only compare.py knows where that is
+    from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 BESIDE_RATIO = 2.0
 SIZES, LABELS = (10_000, 600_000), "--label role=web --label zone=a"
@@ -32,10 +32,10 @@ NOTHING, LIST, COMPLETION = "alone", "vm list", "completion"
 
 
 class Reader:
-    """Asks the same question again and again, and reads the answers as cheaply as it can."""
+    """A client that repeats one query and discards the answers as cheaply as possible."""
 
     def __init__(self, node: Node, query: bytes) -> None:
-        import wire  # compare.py knows where it is
+        import wire  # available once compare.py has set sys.path
         host, port = node.address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=60)
         self.buffer = memoryview(bytearray(1 << 20))
@@ -68,11 +68,11 @@ def make_vms(program: str, node: Node, first: int, last: int) -> None:
                           text=True, timeout=3600, check=False)
     made = done.stdout.count('"op":"ok"')
     if made != last - first:
-        raise Failed(f"{made} of {last - first} VMs were made: {done.stdout[:300]}{done.stderr[:300]}")
+        raise Failed(f"{made} of {last - first} VMs were created: {done.stdout[:300]}{done.stderr[:300]}")
 
 
 def turn(program: str, node: Node, what: str, vms: int, seconds: int) -> tuple[float, int]:
-    """The p99 of the puts, and how many answers the other client got."""
+    """Returns the p99 of the puts, and the number of answers that the other client received."""
     reader = None if what == NOTHING else Reader(node, query_of(what, vms))
     load, answers = bench(program, [node], 1, seconds), 0
     while reader and load.poll() is None:
@@ -82,32 +82,32 @@ def turn(program: str, node: Node, what: str, vms: int, seconds: int) -> tuple[f
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
-    node, had, figures = cluster.leader(), 0, []
+    node, had, results = cluster.leader(), 0, []
     for vms in options.sizes:
         make_vms(options.bin, node, had, vms)
         had = vms
-        result_of(bench(options.bin, [node], 16, options.seconds))  # the keys, and a warm log
+        result_of(bench(options.bin, [node], 16, options.seconds))  # creates the keys and warms up the log
         rounds: dict[str, list[float]] = {what: [] for what in (NOTHING, LIST, COMPLETION)}
         for number in range(options.rounds):
             for what in list(rounds)[:: -1 if number % 2 else 1]:
                 p99, answers = turn(options.bin, node, what, vms, options.seconds)
                 rounds[what].append(p99)
-                say(f"{vms} VMs, {what}: p99 of puts {p99:.0f} us, {answers} answers")
+                eprint(f"{vms} VMs, {what}: p99 of puts {p99:.0f} us, {answers} answers")
         for what in (LIST, COMPLETION):
             ratio = statistics.median(beside / alone for beside, alone in zip(rounds[what], rounds[NOTHING]))
-            figures.append((f"p99 of puts beside {what}, {vms:,} VMs", statistics.median(rounds[what]),
+            results.append((f"p99 of puts during {what}, {vms:,} VMs", statistics.median(rounds[what]),
                             statistics.median(rounds[NOTHING]), ratio, BESIDE_RATIO))
-    return {"figures": figures}
+    return {"results": results}
 
 
 def print_report(report: Report) -> None:
-    for what, beside, alone, ratio, target in report["figures"]:
-        print(f"{what}: {beside:.0f} us, alone {alone:.0f} us: {ratio:.2f} x (wanted: <= {target:g} x)")
+    for what, beside, alone, ratio, target in report["results"]:
+        print(f"{what}: {beside:.0f} us, alone {alone:.0f} us: {ratio:.2f} x (target: <= {target:g} x)")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "one round with 300 VMs", quick="10,000 VMs only")
-    parser.add_argument("--seconds", type=int, default=3, help="of each turn")
+    parser.add_argument("--seconds", type=int, default=3, help="duration of each run")
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args(arguments)
     options.sizes = (300,) if options.smoke else SIZES[:1] if options.quick else SIZES

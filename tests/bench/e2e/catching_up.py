@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
-"""What clients notice of a follower that stands still, is gone, or comes back far behind.
+"""Measures client latency while a follower is frozen, down, or catching up from far behind.
 
     catching_up.py --bin BLIXARD [--seconds S] [--entries N] [--rate R] [--quick] [--smoke] [--json FILE]
 
-Clients put 256 B values at a fixed rate (an open loop: latency counts from when a put was due, so that a
-pause of the cluster is seen by all puts that it delays) through all nodes that run. Measured is their p99 in
-turns: normal, one follower stopped (SIGSTOP), normal, one follower killed, normal, and while the killed one
-comes back after the others have written N more entries at full speed: it gets a snapshot, then the log behind it.
-Each is compared with the median of the normal turns of the same run.
+Clients put 256 B values at a fixed rate through all running nodes. The load is an open loop: latency counts from
+when a put was due, so a pause of the cluster affects every put that it delays. The p99 is measured in these phases:
+normal, one follower frozen (SIGSTOP), normal, one follower killed, rejoining, and normal. Before the killed node
+rejoins, the others write N more entries at full speed, so it receives a snapshot and then the rest of the log. Each
+phase is compared with the median of the normal phases.
 
-Default settings, real file system, one machine: the node that catches up also takes processor time from the others.
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Uses the default settings, a real file system and one host, so the rejoining node also takes CPU time from the
+others.
+
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -22,15 +24,15 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from compare import Failed, Report, say
+from compare import Failed, Report, eprint
 from on_cluster import bench, parser_of, result_of, run
 
 if TYPE_CHECKING:
-    from harness import Cluster, Node  # when it runs, only compare.py knows where that is
+    from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 STOPPED_RATIO, REJOIN_RATIO = 1.5, 2.0
 CLIENTS, KEYS = 16, 1_000_000
-CLOSE = 1000  # entries behind the leader: caught up
+CLOSE = 1000  # a node at most this many entries behind the leader has caught up
 
 
 def steady(program: str, nodes: Iterable[Node], seconds: int, rate: int) -> subprocess.Popen[str]:
@@ -42,8 +44,8 @@ def turn(name: str, load: subprocess.Popen[str], report: list[Report]) -> None:
     report.append({"turn": name, "p50_us": result["p50_us"], "p99_us": result["p99_us"],
                    "longest_gap_ms": result["longest_gap_ms"], "errors": result["errors"],
                    "ops_per_second": result["ops_per_second"]})
-    say(f"{name}: p50 {result['p50_us']:.0f} us, p99 {result['p99_us']:.0f} us, longest gap "
-        f"{result['longest_gap_ms']:.0f} ms, {result['errors']} errors")
+    eprint(f"{name}: p50 {result['p50_us']:.0f} us, p99 {result['p99_us']:.0f} us, longest gap "
+           f"{result['longest_gap_ms']:.0f} ms, {result['errors']} errors")
 
 
 def position(node: Node) -> int:
@@ -55,7 +57,7 @@ def fill(program: str, nodes: Sequence[Node], entries: int) -> None:
     goal = position(leader) + entries
     while position(leader) < goal:
         result_of(bench(program, nodes, 256, 2))
-        say(f"{max(0, goal - position(leader))} entries to go")
+        eprint(f"{max(0, goal - position(leader))} entries to go")
 
 
 def is_caught_up(leader: Node, node: Node) -> bool:
@@ -66,7 +68,7 @@ def is_caught_up(leader: Node, node: Node) -> bool:
 
 def rejoin(program: str, cluster: Cluster, down: Node, options: argparse.Namespace,
            report: list[Report]) -> float:
-    """Turn after turn, until the node has what the leader has; the worst of them counts."""
+    """Restarts the node and measures in phases until it has caught up. Returns the seconds that this took."""
     leader = cluster.leader()
     others = [n for n in cluster if n is not down]
     began = None
@@ -84,7 +86,7 @@ def rejoin(program: str, cluster: Cluster, down: Node, options: argparse.Namespa
         turn("rejoin", load, report)
         if took is not None:
             return took
-    raise Failed(f"not caught up in {options.rejoin_turns} turns")
+    raise Failed(f"not caught up in {options.rejoin_turns} phases")
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
@@ -96,7 +98,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     def normal() -> None:
         turn("normal", steady(program, list(cluster), options.seconds, options.rate), turns)
 
-    steady(program, list(cluster), 2, options.rate).wait()  # a young log is slower
+    steady(program, list(cluster), 2, options.rate).wait()  # warm-up, because a new log is slower
     normal()
     followers[0].suspend()
     turn("stopped", steady(program, [leader, followers[1]], options.seconds, options.rate), turns)
@@ -112,18 +114,18 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     normal()
     report = {"turns": turns, "rejoin_seconds": took, "entries": options.entries, "rate": options.rate,
               "snapshots_sent": leader.log().count("sending snapshot") - before}
-    report["figures"] = figures_of(report)
+    report["results"] = summary_of(report)
     return report
 
 
 def p99(report: Report, name: str) -> float:
-    """The median of the normal turns, the worst of the others."""
+    """Returns the median p99 of the normal phases, or the worst p99 of any other kind of phase."""
     all_of_them = [t["p99_us"] for t in report["turns"] if t["turn"] == name]
     return statistics.median(all_of_them) if name == "normal" else max(all_of_them)
 
 
-def figures_of(report: Report) -> list[tuple[str, float, float, float]]:
-    """What was measured, its p99, the normal one, the ratio that is allowed."""
+def summary_of(report: Report) -> list[tuple[str, float, float, float]]:
+    """Returns (name, p99, normal p99, maximum ratio) for each result."""
     normal = p99(report, "normal")
     back = (f"p99, rejoin, {report['entries']} entries behind, in {report['rejoin_seconds']:.1f} s, "
             f"{report['snapshots_sent']} snapshot(s)")
@@ -134,7 +136,7 @@ def figures_of(report: Report) -> list[tuple[str, float, float, float]]:
 
 def print_report(report: Report) -> None:
     rows = [("PUTS AT A FIXED RATE, us", "VALUE", "NORMAL", "RATIO", "TARGET", "MET")]
-    for name, value, normal, target in report["figures"]:
+    for name, value, normal, target in report["results"]:
         rows.append((name, f"{value:.0f}", f"{normal:.0f}", f"{value / normal:.2f}", f"<= {target}",
                      "yes" if value <= target * normal else "NO"))
     widths = [max(map(len, column)) for column in zip(*rows)]
@@ -145,10 +147,10 @@ def print_report(report: Report) -> None:
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "1 s each, 20,000 entries", quick="3 s each, 200,000 entries")
-    parser.add_argument("--seconds", type=int, default=8, help="of each turn")
-    parser.add_argument("--rejoin-seconds", type=int, default=4, help="of each turn while the node comes back")
-    parser.add_argument("--rejoin-turns", type=int, default=10, help="at most")
-    parser.add_argument("--entries", type=int, default=1_000_000, help="that the node is behind")
+    parser.add_argument("--seconds", type=int, default=8, help="duration of each phase")
+    parser.add_argument("--rejoin-seconds", type=int, default=4, help="duration of each rejoin phase")
+    parser.add_argument("--rejoin-turns", type=int, default=10, help="maximum number of rejoin phases")
+    parser.add_argument("--entries", type=int, default=1_000_000, help="how far the node falls behind")
     parser.add_argument("--rate", type=int, default=2000, help="puts per second")
     options = parser.parse_args(arguments)
     if options.quick:

@@ -1,23 +1,25 @@
 #!/usr/bin/env python3
-"""Three nodes of Blixard against three of etcd, and against the floor, in one run, on one machine.
+"""Compares three Blixard nodes with three etcd members and with the floor, in one run on one host.
 
     compare.py --bin BLIXARD --etcd-load ETCD_LOAD --floor PUT_FLOOR [--seconds S] [--rounds N] [--quick]
                [--json FILE]
 
-All run at once with their data on the same real file system and their default settings; a load goes to
-one of them at a time, in turns (ours, etcd, floor, and the other way round). A ratio is the median of
-the ratios of the turns, so that what else the machine does hits all alike: only the ratios mean
-something, the absolute figures are those of this machine at this moment. The generators are one process
-with closed loops of one outstanding request, the same keys and value sizes, and one connection to each
-node, the leader first (one client talks to the leader). Blixard's finds out who leads and sends there what
-only the leader can answer; etcd's cannot. What a figure
-costs is measured too: processor time per operation, of the servers and of the generator, and memory.
-The floor (floor.cpp) is a bare program that does for a put what must be done, between three processes:
-its clients all talk to the leader. It has no reads. So that like is set beside like, one load has all
-clients of all three systems at the leader; that is the one that the floor's throughput is a target for.
+All three systems run at the same time, with default settings and their data on the same real file system. The load
+goes to one system at a time, and the order (Blixard, etcd, floor) is reversed in every other round. Each ratio is
+the median of the rounds' ratios, so other activity on the host affects all systems equally. Only the ratios are
+meaningful; absolute values depend on the host and the moment. CPU time per operation (of the servers and of the load
+generator) and memory are also measured.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed or an operation ended with an error,
-77 etcd or its load generator is missing.
+Each load generator is one process that runs closed loops with one outstanding request each. All use the same keys
+and value sizes, and one connection per node, starting with the leader, so a single client talks to the leader.
+Blixard's generator tracks the leader and sends leader-only requests directly to it; etcd's cannot.
+
+The floor (floor.cpp) is a minimal three-process program that does only the unavoidable work of a replicated put. It
+has no reads, and its clients all connect to the leader. For a fair comparison, one load therefore connects all
+clients to the leader in every system. The throughput target relative to the floor applies to that load.
+
+Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error or a failed operation, and 77 if etcd
+or its load generator is missing.
 """
 from __future__ import annotations
 
@@ -55,21 +57,21 @@ RATE, P50, P99 = "ops_per_second", "p50_us", "p99_us"
 SERVER_CPU, CLIENT_CPU = "server_cpu_us_per_op", "generator_cpu_us_per_op"
 METRICS = [(RATE, "operations/s", "{:.0f}"), (P50, "p50 us", "{:.0f}"), (P99, "p99 us", "{:.0f}"),
            (SERVER_CPU, "server cpu us/op", "{:.1f}"), (CLIENT_CPU, "load cpu us/op", "{:.1f}")]
-# (load, clients, metric): the ratio that is wanted, as "at least" (positive) or "at most" (negative).
+# The target ratio by (load, clients, metric). A positive value is a minimum, and a negative value a maximum.
 TARGETS = {(PUT, 64, RATE): 10.0, (PUT, 256, RATE): 10.0, (PUT, 1, P50): -0.25, (READ, 64, RATE): 20.0,
            (STALE, 64, RATE): 20.0}
 FLOOR_TARGETS = {(PUT, 1, P50): -1.3, (PUT_AT_LEADER, 64, RATE): 0.7}
 RSS_TARGET = 0.2
 
-Report = dict[str, Any]  # what is written as JSON
+Report = dict[str, Any]  # written as JSON
 Result = TypeVar("Result")
 
 
 class Failed(Exception):
-    """A part of the comparison did not work; the text says which."""
+    """A step of a benchmark failed."""
 
 
-def say(*words: str, sep: str = " ") -> None:
+def eprint(*words: str, sep: str = " ") -> None:
     print(*words, sep=sep, file=sys.stderr, flush=True)
 
 
@@ -85,7 +87,7 @@ def wait_for(what: str, holds: Callable[[], Result | None], seconds: int = 60) -
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that were free a moment ago, all different."""
+    """Returns distinct ports that were free a moment ago."""
     sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
     ports = [s.getsockname()[1] for s in sockets]
     for s in sockets:
@@ -94,10 +96,10 @@ def free_ports(count: int) -> list[int]:
 
 
 class Etcd:
-    """Three members of etcd with its defaults."""
+    """Three etcd members with default settings."""
 
-    def __init__(self, folder: pathlib.Path, program: str) -> None:
-        self.folder, self.program = folder, program
+    def __init__(self, directory: pathlib.Path, program: str) -> None:
+        self.directory, self.program = directory, program
         self.processes: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
@@ -107,21 +109,21 @@ class Etcd:
         members = ",".join(f"m{i}={peer}" for i, peer in enumerate(peers))
         env = {k: v for k, v in os.environ.items() if not k.startswith("ETCD_")}
         for i, (client, peer) in enumerate(zip(self.clients, peers)):
-            command = [self.program, "--name", f"m{i}", "--data-dir", str(self.folder / f"m{i}"),
+            command = [self.program, "--name", f"m{i}", "--data-dir", str(self.directory / f"m{i}"),
                        "--listen-client-urls", f"http://{client}", "--advertise-client-urls",
                        f"http://{client}", "--listen-peer-urls", peer, "--initial-advertise-peer-urls",
                        peer, "--initial-cluster", members, "--initial-cluster-state", "new",
                        "--logger", "zap"]
-            with open(self.folder / f"m{i}.log", "wb") as log:
+            with open(self.directory / f"m{i}.log", "wb") as log:
                 self.processes.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
                                                        stderr=log, env=env))
         wait_for("etcd has a leader", lambda: self.leader() is not None)
 
     def leader(self) -> int | None:
-        """Index of the leader, or None: asked over etcd's JSON gateway."""
+        """Returns the index of the leader, or None. Uses etcd's JSON gateway."""
         for i, client in enumerate(self.clients):
             if self.processes[i].poll() is not None:
-                raise Failed(f"etcd member {i} ended, see {self.folder}/m{i}.log")
+                raise Failed(f"etcd member {i} exited, see {self.directory}/m{i}.log")
             try:
                 request = urllib.request.Request(f"http://{client}/v3/maintenance/status", data=b"{}")
                 with urllib.request.urlopen(request, timeout=5) as answer:
@@ -133,7 +135,7 @@ class Etcd:
         return None
 
     def addresses(self) -> list[str]:
-        """The leader's first."""
+        """Returns the client addresses, starting with the leader's."""
         def ordered() -> list[str] | None:
             first = self.leader()
             return None if first is None else self.clients[first:] + self.clients[:first]
@@ -155,13 +157,13 @@ class Etcd:
 
 
 class Blixard:
-    """Three nodes of the binary, by way of the integration tests' library."""
+    """A Blixard cluster, started with the integration tests' library."""
 
-    def __init__(self, folder: pathlib.Path, program: str) -> None:
+    def __init__(self, directory: pathlib.Path, program: str) -> None:
         os.environ["BLIXARD_BIN"] = program
         sys.path.insert(0, str(LIBRARY))
         import harness  # reads BLIXARD_BIN
-        self.cluster = harness.Cluster(folder, [])
+        self.cluster = harness.Cluster(directory, [])
 
     def start(self, nodes: int = 3) -> None:
         for _ in range(nodes):
@@ -180,17 +182,17 @@ class Blixard:
 
 
 class Floor:
-    """The bare program, as a leader with two followers."""
+    """The floor program (floor.cpp), as a leader with two followers."""
 
-    def __init__(self, folder: pathlib.Path, program: str) -> None:
-        self.folder, self.program = folder, program
+    def __init__(self, directory: pathlib.Path, program: str) -> None:
+        self.directory, self.program = directory, program
         self.processes: list[subprocess.Popen[str]] = []
 
     def start(self) -> None:
         ports: list[str] = []
         for number in (1, 2, 3):
             more = ["--followers", *ports] if number == 3 else []
-            process = subprocess.Popen([self.program, "node", "--file", str(self.folder / f"floor{number}"), *more],
+            process = subprocess.Popen([self.program, "node", "--file", str(self.directory / f"floor{number}"), *more],
                                        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
             self.processes.append(process)
             assert process.stdout, "a pipe"
@@ -210,7 +212,7 @@ class Floor:
 
 
 System = Etcd | Blixard | Floor
-Turn = dict[str, Report]  # by system
+Turn = dict[str, Report]  # one round's results, by system
 
 
 def cpu_seconds(pids: Iterable[int]) -> float:
@@ -234,7 +236,7 @@ def children_cpu() -> float:
 
 
 def measure(system: System, generator: list[str], load: str, clients: int, seconds: float) -> Report:
-    """One turn: the generator's figures, with what they cost per operation in microseconds."""
+    """Runs one load. Returns the generator's results, with the CPU time per operation in microseconds added."""
     addresses = system.addresses()[:1 if load == PUT_AT_LEADER else None]
     command = [*generator, "--connect", ",".join(addresses), "--clients", str(clients),
                "--value-bytes", str(VALUE_BYTES), "--seconds", str(seconds), *FLAGS[load]]
@@ -249,10 +251,11 @@ def measure(system: System, generator: list[str], load: str, clients: int, secon
     return out
 
 
-def fdatasync_us(folder: pathlib.Path, count: int = 200) -> float:
-    """Median of one 4 KiB append with fdatasync: the floor under every durable write here."""
+def fdatasync_us(directory: pathlib.Path, count: int = 200) -> float:
+    """Returns the median time of an fdatasync after a 4 KiB append: the minimum cost of a durable write on this disk.
+    """
     took = []
-    with open(folder / "probe", "wb", buffering=0) as probe:
+    with open(directory / "probe", "wb", buffering=0) as probe:
         for _ in range(count):
             probe.write(bytes(4096))
             begin = time.monotonic()
@@ -266,7 +269,7 @@ def is_met(ratio: float, target: float) -> bool:
 
 
 def summarize(load: str, clients: int, turns: list[Turn]) -> list[Report]:
-    """Rows of the table for one load: medians of both systems, and the median of the turns' ratios."""
+    """Returns the table rows for one load: each system's medians, and the median of the rounds' ratios."""
     def ratio_to(other: str, name: str) -> float:
         return statistics.median(t[OURS][name] / t[other][name] if t[other][name] else float("inf") for t in turns)
 
@@ -287,7 +290,7 @@ def summarize(load: str, clients: int, turns: list[Turn]) -> list[Report]:
 
 def print_table(rows: list[Report]) -> None:
     titles = {name: (title, form) for name, title, form in METRICS}
-    lines = [("LOAD", "CLIENTS", "FIGURE", "OURS", "ETCD", "RATIO", "TARGET", "MET", "FLOOR", "RATIO", "TARGET",
+    lines = [("LOAD", "CLIENTS", "METRIC", "OURS", "ETCD", "RATIO", "TARGET", "MET", "FLOOR", "RATIO", "TARGET",
               "MET")]
 
     def against(row: Report, other: str) -> tuple[str, str, str, str]:
@@ -310,64 +313,64 @@ def print_table(rows: list[Report]) -> None:
         print("  ".join(cells).rstrip())
 
 
-def taking_part(load: str) -> tuple[str, ...]:
+def systems_for(load: str) -> tuple[str, ...]:
     return (OURS, ETCD, FLOOR) if load in (PUT, PUT_AT_LEADER) else (OURS, ETCD)
 
 
 def compare(systems: dict[str, System], generators: dict[str, list[str]], loads: list[tuple[str, int]],
             seconds: float, rounds: int) -> tuple[list[Report], list[Report], int]:
-    """All turns of all loads: (rows of the table, raw figures, errors)."""
+    """Runs all rounds of all loads. Returns the table rows, the raw results and the number of errors."""
     rows, raw, errors = [], [], 0
     number = 0
-    total = rounds * sum(len(taking_part(load)) for load, _ in loads)
+    total = rounds * sum(len(systems_for(load)) for load, _ in loads)
     for load, clients in loads:
         turns = []
         for turn in range(rounds):
-            figures = {}
-            for name in taking_part(load)[::-1 if turn % 2 else 1]:
-                got = figures[name] = measure(systems[name], generators[name], load, clients, seconds)
+            results = {}
+            for name in systems_for(load)[::-1 if turn % 2 else 1]:
+                got = results[name] = measure(systems[name], generators[name], load, clients, seconds)
                 number += 1
-                say(f"[{number}/{total}] {load}, {clients} clients, {name}: {got[RATE]:.0f}/s, "
-                    f"p50 {got[P50]:.0f} us, p99 {got[P99]:.0f} us"
-                    + (f", {got['errors']} ERRORS" if got["errors"] else ""))
+                eprint(f"[{number}/{total}] {load}, {clients} clients, {name}: {got[RATE]:.0f}/s, "
+                       f"p50 {got[P50]:.0f} us, p99 {got[P99]:.0f} us"
+                       + (f", {got['errors']} ERRORS" if got["errors"] else ""))
                 errors += got["errors"]
-            turns.append(figures)
+            turns.append(results)
         raw.append({"load": load, "clients": clients, "turns": turns})
         rows += summarize(load, clients, turns)
     return rows, raw, errors
 
 
-def file_system(folder: pathlib.Path) -> str:
-    """Type of the file system that holds a folder."""
+def file_system(directory: pathlib.Path) -> str:
+    """Returns the type of the file system that contains the directory."""
     best = ("", "unknown")
     for line in pathlib.Path("/proc/mounts").read_text().splitlines():
         point, kind = line.split()[1:3]
-        if pathlib.Path(point) in (folder, *folder.parents):
+        if pathlib.Path(point) in (directory, *directory.parents):
             best = max(best, (point, kind), key=lambda found: len(found[0]))
     return best[1]
 
 
-def run(options: argparse.Namespace, folder: pathlib.Path) -> Report:
-    kind = file_system(folder)
+def run(options: argparse.Namespace, directory: pathlib.Path) -> Report:
+    kind = file_system(directory)
     if kind in ("tmpfs", "ramfs") and not options.smoke:
-        raise Failed(f"{folder} is in memory ({kind}): fsync is free there; choose another --dir")
+        raise Failed(f"{directory} is in memory ({kind}): fsync costs nothing there; choose another --dir")
     loads = SMOKE if options.smoke else QUICK if options.quick else LOADS
     rounds = 1 if options.smoke else options.rounds
     report = {"file_system": kind, "cpus": os.cpu_count(), "load_average": os.getloadavg()[0],
-              "fdatasync_p50_us": fdatasync_us(folder), "seconds": options.seconds, "rounds": rounds,
+              "fdatasync_p50_us": fdatasync_us(directory), "seconds": options.seconds, "rounds": rounds,
               "value_bytes": VALUE_BYTES}
-    systems: dict[str, System] = {OURS: Blixard(folder, options.bin), ETCD: Etcd(folder, options.etcd),
-                                  FLOOR: Floor(folder, options.floor)}
+    systems: dict[str, System] = {OURS: Blixard(directory, options.bin), ETCD: Etcd(directory, options.etcd),
+                                  FLOOR: Floor(directory, options.floor)}
     generators = {OURS: [options.bin, "bench", "kv", "-o", "json"], ETCD: [options.etcd_load],
                   FLOOR: [options.floor, "load"]}
     try:
         for name, system in systems.items():
-            say(f"starting three nodes of {name}")
+            eprint(f"starting three nodes of {name}")
             system.start()
         report["fresh_rss_bytes"] = {n: [rss_bytes(p) for p in s.pids()] for n, s in systems.items()}
         if not options.smoke:
             for name in systems:
-                measure(systems[name], generators[name], PUT, 64, 1)  # warm
+                measure(systems[name], generators[name], PUT, 64, 1)  # warm-up
         rows, raw, errors = compare(systems, generators, loads, options.seconds, rounds)
         report["rss_bytes"] = {n: [rss_bytes(p) for p in s.pids()] for n, s in systems.items()}
     finally:
@@ -379,12 +382,12 @@ def run(options: argparse.Namespace, folder: pathlib.Path) -> Report:
 
 def print_report(report: Report) -> None:
     print_table(report["rows"])
-    for when, what in (("fresh_rss_bytes", "fresh"), ("rss_bytes", "after the loads")):
+    for when, what in (("fresh_rss_bytes", "after startup"), ("rss_bytes", "after the loads")):
         sizes = {n: ", ".join(f"{b / 2**20:.0f}" for b in report[when][n]) for n in (OURS, ETCD)}
-        print(f"memory of the three nodes {what}, MiB: ours {sizes[OURS]}; etcd {sizes[ETCD]}")
+        print(f"memory of the three nodes {what}, MiB: Blixard {sizes[OURS]}; etcd {sizes[ETCD]}")
     print(f"{report['cpus']} cores, load average at the start {report['load_average']:.1f}, "
           f"{report['file_system']}, fdatasync of 4 KiB {report['fdatasync_p50_us']:.0f} us; "
-          f"{report['rounds']} rounds of {report['seconds']} s, ratios are ours / theirs")
+          f"{report['rounds']} rounds of {report['seconds']} s, ratios are Blixard / other")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
@@ -393,12 +396,12 @@ def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--etcd-load", required=True, help="the load generator for etcd")
     parser.add_argument("--floor", required=True, help="the program put_floor")
     parser.add_argument("--etcd", default="etcd", help="the program etcd")
-    parser.add_argument("--dir", default=None, help="where the data is kept while it runs [$TMPDIR, /tmp]")
-    parser.add_argument("--seconds", type=float, default=None, help="of one turn [2]")
-    parser.add_argument("--rounds", type=int, default=3, help="turns of each system per load")
-    parser.add_argument("--quick", action="store_true", help="fewer loads, and 1.5 s for a turn")
-    parser.add_argument("--smoke", action="store_true", help="2 s in all: does it work?")
-    parser.add_argument("--json", type=pathlib.Path, default=None, help="write everything here")
+    parser.add_argument("--dir", default=None, help="directory for temporary data [$TMPDIR, /tmp]")
+    parser.add_argument("--seconds", type=float, default=None, help="duration of each run [2]")
+    parser.add_argument("--rounds", type=int, default=3, help="runs of each system per load")
+    parser.add_argument("--quick", action="store_true", help="fewer loads, and 1.5 s per run")
+    parser.add_argument("--smoke", action="store_true", help="only check that the benchmark works")
+    parser.add_argument("--json", type=pathlib.Path, default=None, help="write all results to this file")
     options = parser.parse_args(arguments)
     if options.seconds is None:
         options.seconds = 0.5 if options.smoke else 1.5 if options.quick else 2.0
@@ -411,26 +414,26 @@ def main(arguments: Sequence[str]) -> int:
     for program, package in ((options.etcd, "etcd-server"),
                              (options.etcd_load, "libgrpc++-dev, protobuf-compiler-grpc")):
         if shutil.which(program) is None:
-            say(f"compare.py: skipped: there is no {program} (Debian packages: {package})")
+            eprint(f"compare.py: skipped: {program} is missing (Debian packages: {package})")
             return SKIPPED
-    # An end by signal must end the servers too.
+    # Turn SIGTERM into a normal exit, so that the servers are stopped too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
     try:
-        report = run(options, folder)
+        report = run(options, directory)
     except (Failed, AssertionError, subprocess.TimeoutExpired) as failed:
-        say(f"compare.py: {failed}")
-        for log in sorted(folder.glob("*.log")):
-            say(f"--- {log.name}", *log.read_text(errors="replace").splitlines()[-10:], sep="\n")
+        eprint(f"compare.py: {failed}")
+        for log in sorted(directory.glob("*.log")):
+            eprint(f"--- {log.name}", *log.read_text(errors="replace").splitlines()[-10:], sep="\n")
         return 1
     finally:
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
     print_report(report)
     if options.json:
         options.json.parent.mkdir(parents=True, exist_ok=True)
         options.json.write_text(json.dumps(report, indent=1) + "\n")
     if report["errors"]:
-        say(f"compare.py: {report['errors']} operations ended with an error")
+        eprint(f"compare.py: {report['errors']} operations failed")
     return 1 if report["errors"] else 0
 
 

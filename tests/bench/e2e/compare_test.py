@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""compare.py: what it makes of the answers of the systems that it compares."""
+"""Tests how compare.py interprets the answers of the systems that it compares."""
 import pathlib
 import sys
 import unittest
@@ -10,7 +10,7 @@ from compare import Etcd  # noqa: E402
 
 
 class EtcdTest(unittest.TestCase):
-    def test_the_addresses_begin_with_the_leader_that_one_answer_names(self):
+    def test_addresses_start_with_the_leader_and_need_only_one_answer(self):
         etcd = Etcd(pathlib.Path("unused"), "etcd")
         etcd.clients = ["a", "b", "c"]
         with unittest.mock.patch.object(etcd, "leader", side_effect=[1, None, None]):

@@ -1,17 +1,16 @@
 #!/usr/bin/env python3
-"""What a guest pays for a disk that is on one or two nodes, next to the same QEMU without us.
+"""Measures a guest's disk with one and two replicas, compared with the same QEMU without Blixard.
 
     disks.py --bin BLIXARD --guest GUEST_DISK --floor PUT_FLOOR [--rounds N] [--quick] [--smoke] [--json FILE]
 
-Three guests run guest_disk.cpp: a VM with one copy of its disk, one with two, and one of a QEMU with the flags of
-the first that this program has started itself. They are asked in turns, in another order each time, while the others
-wait. In the same turn the host says what it can do: a write of 4 KiB with its sync, a round trip on loopback
-(floor.cpp), and two files written at a time, since here both copies lie on one disk.
+Three guests run guest_disk.cpp: a VM with one replica, a VM with two, and a plain QEMU that this program starts with
+the first VM's flags. They are measured one at a time, in a different order in each round. Each round also measures
+the host: a synced 4 KiB write, a loopback round trip (floor.cpp), and writing two files in parallel, because both
+replicas are on one disk here. Each result is the median of the rounds' ratios.
 
-A ratio is that of one turn; reported is the median over the turns. At the end snapshots are taken of the second VM
-while it writes: its longest write tells how long it stands still.
+Finally, snapshots are taken of the second VM while it writes. Its longest write shows how long a snapshot stalls it.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -28,61 +27,61 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from compare import Failed, Report, say
+from compare import Failed, Report, eprint
 from forwarding import ping
 from on_cluster import parser_of, run
 
 if TYPE_CHECKING:
-    from harness import Cluster  # when it runs, only compare.py knows where that is
+    from harness import Cluster  # imported later at run time, once compare.py has set sys.path
 
 MIB = 1 << 20
 BOOT_SECONDS = 120
-ONE_COPY, READS, SEQUENTIAL = 0.95, 0.9, 0.8  # of what it is compared with, at least
+ONE_REPLICA, READS, SEQUENTIAL = 0.95, 0.9, 0.8  # minimum speeds relative to the baseline
 START = "clear >/dev/null; exec /measure /dev/vda\n"
 
 
 class Guest:
-    """Answers on its console, which is a log, and hears what is written to `say`."""
+    """A guest that runs guest_disk.cpp. `send` writes to its console, and its output appears in the file `log`."""
 
-    def __init__(self, name: str, log: pathlib.Path, hears: Callable[[str], None]) -> None:
-        self.name, self.log, self.hears, self.heard = name, log, hears, 0
+    def __init__(self, name: str, log: pathlib.Path, send: Callable[[str], None]) -> None:
+        self.name, self.log, self.send, self.offset = name, log, send, 0
 
-    def await_word(self, pattern: str) -> re.Match[str]:
+    def wait_for_output(self, pattern: str) -> re.Match[str]:
         until = time.monotonic() + BOOT_SECONDS
         while time.monotonic() < until:
             text = self.log.read_text(errors="replace") if self.log.exists() else ""
-            if found := re.compile(pattern, re.M).search(text, self.heard):
-                self.heard = found.end()
+            if found := re.compile(pattern, re.M).search(text, self.offset):
+                self.offset = found.end()
                 return found
             time.sleep(0.02)
-        raise Failed(f"{self.name} does not say {pattern}: {text[-500:]!r}")
+        raise Failed(f"{self.name} did not print {pattern}: {text[-500:]!r}")
 
     def ask(self, what: str, count: int) -> float:
-        """Microseconds for one request."""
-        self.hears(f"{what} {count}\n")
-        took = int(self.await_word(r"^took (-?\d+)\r?\n")[1])
+        """Runs a command of guest_disk.cpp. Returns the microseconds per request."""
+        self.send(f"{what} {count}\n")
+        took = int(self.wait_for_output(r"^took (-?\d+)\r?\n")[1])
         if took <= 0:
-            raise Failed(f"{self.name}: {what} did not work")
+            raise Failed(f"{self.name}: {what} failed")
         return took / 1000
 
 
-def plain_qemu(spec: pathlib.Path, folder: pathlib.Path, disk: pathlib.Path) -> tuple[subprocess.Popen[str], Guest]:
-    """The QEMU of a VM with one copy, on another file and without its guard."""
+def plain_qemu(spec: pathlib.Path, directory: pathlib.Path, disk: pathlib.Path) -> tuple[subprocess.Popen[str], Guest]:
+    """Starts QEMU with the arguments of a single-replica VM, but with another disk file and without a guard."""
     program, *argv = json.loads(spec.read_text())["argv"]
     kept = [program]
     for flag, value in zip(argv, [*argv[1:], "-"]):
         if flag.startswith("-") and not re.search("guard|net", value):
             kept += [flag] if value.startswith("-") else [flag, re.sub("filename=.*/data", f"filename={disk}", value)]
-    folder.mkdir()
-    with open(folder / "console", "wb") as log:
-        qemu = subprocess.Popen(kept, cwd=folder, stdin=subprocess.PIPE, stdout=log, text=True)
+    directory.mkdir()
+    with open(directory / "console", "wb") as log:
+        qemu = subprocess.Popen(kept, cwd=directory, stdin=subprocess.PIPE, stdout=log, text=True)
 
-    def hears(text: str) -> None:
+    def send(text: str) -> None:
         assert qemu.stdin, "a pipe"
         qemu.stdin.write(text)
         qemu.stdin.flush()
 
-    return qemu, Guest("QEMU alone", folder / "console", hears)
+    return qemu, Guest("plain QEMU", directory / "console", send)
 
 
 def synced_write_us(path: pathlib.Path, count: int) -> float:
@@ -97,7 +96,7 @@ def synced_write_us(path: pathlib.Path, count: int) -> float:
 
 
 def two_files_us(paths: Sequence[pathlib.Path], mebibytes: int) -> float:
-    """For one MiB in both of them."""
+    """Writes both files in parallel. Returns the microseconds per MiB."""
     def fill(path: pathlib.Path) -> None:
         with open(path, "r+b", buffering=0) as file:
             for _ in range(mebibytes):
@@ -113,18 +112,18 @@ def two_files_us(paths: Sequence[pathlib.Path], mebibytes: int) -> float:
     return (time.perf_counter() - began) / mebibytes * 1e6
 
 
-def create(cluster: Cluster, options: argparse.Namespace, copies: int) -> tuple[pathlib.Path, Guest]:
-    """A VM on the first node; its folder there."""
-    import writing_guest  # where the cluster's library is
-    folder = cluster.directory / f"guest{copies}"
-    folder.mkdir()
+def create(cluster: Cluster, options: argparse.Namespace, replicas: int) -> tuple[pathlib.Path, Guest]:
+    """Creates a VM on the first node. Returns its directory on that node, and its guest."""
+    import writing_guest  # available once compare.py has set sys.path
+    directory = cluster.directory / f"guest{replicas}"
+    directory.mkdir()
     files = {"writer": START.encode(), "measure": pathlib.Path(options.guest).read_bytes()}
-    vm = cluster.ok("vm", "create", f"copies{copies}", "--node", "1", "--disk", "128M", "--copies", str(copies),
-                    *writing_guest.flags(folder, files))
+    vm = cluster.ok("vm", "create", f"replicas{replicas}", "--node", "1", "--disk", "128M", "--replicas", str(replicas),
+                    *writing_guest.flags(directory, files))
     there = cluster[0].data / "vms" / str(vm["id"])
-    guest = Guest(f"a VM with {copies} copies", there / "console.log",
+    guest = Guest(f"a VM with {replicas} replicas", there / "console.log",
                   lambda text: (there / "console.in").open("w").write(text) and None)
-    guest.await_word("^measures")
+    guest.wait_for_output("^measures")
     return there, guest
 
 
@@ -136,17 +135,17 @@ def turn_of(guests: dict[str, Guest], options: argparse.Namespace, files: Sequen
         for name in order:
             turn[f"{what}_{name}_us"] = guests[name].ask(what, count)
     turn["two_files_us"] = two_files_us(files, options.mebibytes)
-    say(", ".join(f"{name.removesuffix('_us').replace('_', ' ')} {value:.0f} us" for name, value in turn.items()))
+    eprint(", ".join(f"{name.removesuffix('_us').replace('_', ' ')} {value:.0f} us" for name, value in turn.items()))
     return turn
 
 
 def longest_us(cluster: Cluster, guest: Guest, writes: int, snapshot: str = "") -> float:
-    """Of the guest's synced writes; while a snapshot of it is taken, if that has a name."""
+    """Returns the guest's longest synced write. If `snapshot` is set, takes a snapshot with that name meanwhile."""
     took: list[float] = []
     writer = threading.Thread(target=lambda: took.append(guest.ask("longest", writes)))
     writer.start()
     if snapshot:
-        cluster.ok("snapshot", "create", "copies2", snapshot, timeout=60)
+        cluster.ok("snapshot", "create", "replicas2", snapshot, timeout=60)
     writer.join()
     if not took:
         raise Failed("the guest did not write")
@@ -154,18 +153,18 @@ def longest_us(cluster: Cluster, guest: Guest, writes: int, snapshot: str = "") 
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
-    folder = cluster.directory
-    files = [folder / "file1", folder / "file2"]
+    directory = cluster.directory
+    files = [directory / "file1", directory / "file2"]
     for file in files:
         file.write_bytes(b"x" * 64 * MIB)
     spec, one = create(cluster, options, 1)
     _, two = create(cluster, options, 2)
-    disk = folder / "plain.raw"
+    disk = directory / "plain.raw"
     with open(disk, "wb") as made:
         made.truncate(128 * MIB)
-    qemu, plain = plain_qemu(spec / "spec.json", folder / "plain", disk)
+    qemu, plain = plain_qemu(spec / "spec.json", directory / "plain", disk)
     try:
-        plain.await_word("^measures")
+        plain.wait_for_output("^measures")
         guests = {"plain": plain, "one": one, "two": two}
         turns = [turn_of(guests, options, files, number) for number in range(options.rounds)]
         longest = [(longest_us(cluster, two, options.beside, f"s{number}"), longest_us(cluster, two, options.beside))
@@ -173,13 +172,12 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     finally:
         qemu.kill()
         qemu.wait()
-    return {"turns": turns, "figures": list(figures_of(turns)), "longest_us": longest}
+    return {"turns": turns, "results": list(summary_of(turns)), "longest_us": longest}
 
 
-def figures_of(turns: list[Report]) -> Iterator[tuple[str, float, float, float, str]]:
-    """What, microseconds of ours and of what it is compared with, how many times faster ours is, what is wanted
-    of that."""
-    def figure(what: str, ours: str, theirs: Callable[[Report], float],
+def summary_of(turns: list[Report]) -> Iterator[tuple[str, float, float, float, str]]:
+    """Yields (name, Blixard's microseconds, the baseline's, Blixard's relative speed, target) for each result."""
+    def metric(what: str, ours: str, theirs: Callable[[Report], float],
                least: float) -> tuple[str, float, float, float, str]:
         return (what, statistics.median(t[ours] for t in turns), statistics.median(map(theirs, turns)),
                 statistics.median(theirs(t) / t[ours] for t in turns), f">= {least:g}")
@@ -188,23 +186,23 @@ def figures_of(turns: list[Report]) -> Iterator[tuple[str, float, float, float, 
         return lambda turn: turn[f"{what}_plain_us"]
 
     for what, name in (("read of 4 KiB", "read"), ("synced write of 4 KiB", "synced"), ("write of 1 MiB", "fill")):
-        yield figure(f"one copy: {what}", f"{name}_one_us", plain(name), ONE_COPY)
-    yield figure("two copies: read of 4 KiB", "read_two_us", plain("read"), READS)
-    yield figure("two copies: synced write of 4 KiB, to both syncs and 2 round trips", "synced_two_us",
+        yield metric(f"one replica: {what}", f"{name}_one_us", plain(name), ONE_REPLICA)
+    yield metric("two replicas: read of 4 KiB", "read_two_us", plain("read"), READS)
+    yield metric("two replicas: synced write of 4 KiB, vs. both syncs and 2 round trips", "synced_two_us",
                  lambda t: t["synced_plain_us"] + t["sync_us"] + 2 * t["round_trip_us"], 1)
-    yield figure("two copies: write of 1 MiB, to what the disk carries", "fill_two_us",
+    yield metric("two replicas: write of 1 MiB, vs. the disk's throughput", "fill_two_us",
                  lambda t: max(t["two_files_us"], t["fill_plain_us"]), SEQUENTIAL)
 
 
 def print_report(report: Report) -> None:
-    for what, ours, theirs, ratio, wanted in report["figures"]:
-        print(f"{what}: {ours:.0f} us, {ratio:.2f} of {theirs:.0f} us (wanted: {wanted})")
+    for what, ours, theirs, ratio, wanted in report["results"]:
+        print(f"{what}: {ours:.0f} us, {ratio:.2f} of {theirs:.0f} us (target: {wanted})")
     beside, alone = (statistics.median(us) / 1000 for us in zip(*report["longest_us"]))
-    print(f"two copies: longest synced write while a snapshot is taken: {beside:.1f} ms, without one {alone:.1f} ms")
+    print(f"two replicas: longest synced write during a snapshot: {beside:.1f} ms, without one {alone:.1f} ms")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
-    parser = parser_of(__doc__, "one round of little", quick="three rounds")
+    parser = parser_of(__doc__, "one short round", quick="three rounds")
     parser.add_argument("--guest", required=True, help="the program guest_disk")
     parser.add_argument("--floor", required=True, help="the program put_floor")
     parser.add_argument("--rounds", type=int, default=9)

@@ -1,11 +1,11 @@
-// A load generator for etcd that is as good as `blixard bench kv` is for Blixard.
+// A load generator for etcd, equivalent to `blixard bench kv`.
 //
-// One thread, one completion queue, a few channels with a connection each, and N closed loops of
-// one outstanding request: the next request of a client starts when its answer is here. As there,
-// a request is made when it is due, a channel is connected before the first one, and latency counts
-// from the start of a request to the moment its answer is at hand. The result has the names of
-// `blixard bench kv -o json`. What remains different is gRPC's own cost per call, which is why the
-// comparison also records the processor time of both generators.
+// It uses one thread, one completion queue, a few channels with one connection each, and N closed
+// loops: each client sends its next request when the previous answer arrives. As in `blixard bench
+// kv`, requests are built when they are due, channels connect before the first request, and latency
+// runs from the start of a request until its answer is available. The output uses the keys of
+// `blixard bench kv -o json`. The remaining difference is gRPC's cost per call, which is why the
+// comparison also records the CPU time of both generators.
 #include <etcd_kv.grpc.pb.h>
 #include <grpcpp/grpcpp.h>
 
@@ -30,12 +30,12 @@ using clock_type = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 
 constexpr milliseconds pause_after_error{10};
-constexpr milliseconds drain{1'000};  // for answers after the time is up
+constexpr milliseconds drain{1'000};  // how long to wait for answers after the run
 
 struct load_options {
   std::vector<std::string> addresses;
   std::size_t clients = 64;
-  std::size_t connections = 0;  // 0: one to each address
+  std::size_t connections = 0;  // 0 means one per address
   std::size_t value_bytes = 256;
   std::size_t keys = 10'000;
   double reads = 0;
@@ -45,9 +45,9 @@ struct load_options {
   std::uint64_t seed = 1;
 };
 
-/// What a call needs while it is outstanding; its address is the tag in the completion queue.
+/// The state of an outstanding call. Its address is the tag in the completion queue.
 struct call {
-  std::unique_ptr<grpc::ClientContext> context;  // one per call, gRPC allows no second use
+  std::unique_ptr<grpc::ClientContext> context;  // gRPC does not allow reusing a context
   std::unique_ptr<grpc::ClientAsyncResponseReader<etcdserverpb::PutResponse>> put;
   std::unique_ptr<grpc::ClientAsyncResponseReader<etcdserverpb::RangeResponse>> range;
   etcdserverpb::PutResponse put_answer;
@@ -64,7 +64,7 @@ class load {
     prepare();
   }
 
-  /// Runs to the end; false if a channel could not connect.
+  /// Runs the load. Returns false if a channel could not connect.
   bool run() {
     for (const auto& channel : channels_)
       if (!channel->WaitForConnected(deadline_after(options_.timeout_seconds))) return false;
@@ -128,7 +128,7 @@ class load {
     for (std::size_t i = 0; i < calls_.size(); ++i) calls_[i].channel = i % count;
   }
 
-  /// What all requests have in common, as in `blixard bench kv`.
+  /// Fills in the fields that all requests share, as `blixard bench kv` does.
   void prepare() {
     std::mt19937_64 bytes(options_.seed ^ 0x9E3779B97F4A7C15ULL);
     auto& value = *put_.mutable_value();
@@ -168,14 +168,14 @@ class load {
     ++outstanding_;
   }
 
-  /// Takes one answer, or waits a moment; false when the time for late answers is up too.
+  /// Handles one answer, or waits briefly. Returns false once the time for late answers has passed.
   bool step() {
     const auto now = clock_type::now();
     if (now >= end_ + drain) return false;
     wake_paused(now);
     void* tag = nullptr;
     bool good = false;
-    // A short wait only where a paused client must be woken: each timed wait costs the queue.
+    // Use a short timeout only if a paused client must be woken, because timeouts are expensive.
     const milliseconds wait{paused_.empty() ? 200 : 5};
     if (queue_.AsyncNext(&tag, &good, std::chrono::system_clock::now() + wait) ==
         grpc::CompletionQueue::GOT_EVENT)
@@ -206,7 +206,7 @@ class load {
     });
   }
 
-  /// Ends what is still outstanding, so that no tag outlives its call.
+  /// Cancels outstanding calls, so that no tag outlives its call.
   void shut_down() {
     for (auto& c : calls_)
       if (c.context) c.context->TryCancel();
@@ -248,19 +248,21 @@ int main(int argc, char** argv) {
       ->delimiter(',')
       ->required();
   app.add_option("--clients", o.clients, "closed loops")->check(CLI::Range(1, 100'000));
-  app.add_option("--connections", o.connections, "that the clients share [one to each address]");
+  app.add_option("--connections", o.connections,
+                 "connections, shared by the clients [one per address]");
   app.add_option("--value-bytes", o.value_bytes)->check(CLI::Range(0, 1 << 20));
   app.add_option("--keys", o.keys)->check(CLI::Range(1, 10'000'000));
   app.add_option("--reads", o.reads, "share of gets")->check(CLI::Range(0.0, 1.0));
-  app.add_flag("--stale", o.serializable, "serializable gets: answered by the node that is asked");
+  app.add_flag("--stale", o.serializable, "serializable gets, answered by the local member");
   app.add_option("--seconds", o.seconds)->check(CLI::PositiveNumber);
-  app.add_option("--timeout", o.timeout_seconds, "of one operation")->check(CLI::PositiveNumber);
+  app.add_option("--timeout", o.timeout_seconds, "seconds per operation")
+      ->check(CLI::PositiveNumber);
   app.add_option("--seed", o.seed);
   CLI11_PARSE(app, argc, argv);
 
   load run(o);
   if (!run.run()) {
-    std::fprintf(stderr, "etcd_load: nobody answers at %s\n", o.addresses[0].c_str());
+    std::fprintf(stderr, "etcd_load: cannot connect to %s\n", o.addresses[0].c_str());
     return 1;
   }
   const auto result = run.result();

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""What events cost a node: the share of the instructions of a command that goes into them.
+"""Measures the share of a command's instructions that a node spends on recording events.
 
     events.py --bin BLIXARD [--smoke] [--json FILE]
 
-Counted as in permissions.py, by callgrind, in one node with TLS. The share is what `write_events` executes with all that
-it calls, and so leaves out the name that a VM's own history has.
+As in permissions.py, callgrind counts the instructions of one node with TLS. The share is the inclusive cost of
+`write_events`, so it does not include storing the user's name in a VM's own history.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -20,27 +20,29 @@ import sys
 import tempfile
 import time
 
-from compare import Failed, Report, say
+from compare import Failed, Report, eprint
 from on_cluster import parser_of
 from permissions import BATCH, ROOT, Counted
 
 TARGETS = {"put": 0.0, "vm create": 0.02, "vm delete": 0.02, "quota set": 0.02}
 
 
-def of_events(counted: Counted) -> int:
-    """Of the last count. A dump names a function once, and has the cost of a call on the line behind it."""
-    dump = max(counted.folder.glob("out.*"), key=lambda path: int(path.suffix[1:])).read_text(errors="replace")
+def event_cost(counted: Counted) -> int:
+    """Returns the cost of write_events in the last dump. In callgrind's format, a function's name appears only once,
+    and the cost of a call is on the following line.
+    """
+    dump = max(counted.directory.glob("out.*"), key=lambda path: int(path.suffix[1:])).read_text(errors="replace")
     ids = set(re.findall(r"^c?fn=\((\d+)\) blixard::state::write_events\(", dump, re.M))
     calls = re.findall(r"^cfn=\((\d+)\).*\ncalls=.*\n\S+ (\d+)", dump, re.M)
     return sum(int(cost) for called, cost in calls if called in ids)
 
 
-def measure(folder: pathlib.Path, program: str, times: int) -> dict[str, tuple[float, float]]:
-    """Instructions for each command: of its events, and all."""
+def measure(directory: pathlib.Path, program: str, times: int) -> dict[str, tuple[float, float]]:
+    """Returns the instructions per command: those spent on events, and the total."""
     import harness
     import wire
     from wire import field
-    counted = Counted(folder, program)
+    counted = Counted(directory, program)
     names = [b"vm-%d" % i for i in range(BATCH * times)]
     work = {
         "put": (wire.COMMAND, [wire.kv_put(name, b"v" * 128) for name in names]),
@@ -50,18 +52,18 @@ def measure(folder: pathlib.Path, program: str, times: int) -> dict[str, tuple[f
     try:
         counted.node.start("--bootstrap")
         counted.connect()
-        # Refused until the cluster has the newest level that its program knows.
-        harness.eventually("rights are known", lambda: not counted.send(
+        # This command is refused until the cluster has reached the program's feature level.
+        harness.eventually("permissions are supported", lambda: not counted.send(
             wire.COMMAND, [field(210, field(1, b"other") + field(2, b"*") + field(3, 1))]))
         idle, idle_seconds = counted.count(lambda: time.sleep(times / 10))
-        figures = {}
+        results = {}
         for what, (kind, commands) in work.items():
             executed, seconds = counted.count(lambda: counted.do(kind, commands))
-            figures[what] = (of_events(counted) / len(commands),
+            results[what] = (event_cost(counted) / len(commands),
                              (executed - idle * seconds / idle_seconds) / len(commands))
-        if figures["vm create"][0] == 0:
-            raise Failed("callgrind does not name write_events: the program needs its symbols")
-        return figures
+        if results["vm create"][0] == 0:
+            raise Failed("write_events is not in callgrind's output: the program must not be stripped")
+        return results
     finally:
         counted.node.end()
 
@@ -70,18 +72,18 @@ def main() -> int:
     options = parser_of(__doc__, "one batch").parse_args()
     os.environ["BLIXARD_BIN"] = options.bin
     sys.path.insert(0, str(ROOT / "tests/integration/lib"))
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
     try:
-        figures = measure(folder / "node", options.bin, 1 if options.smoke else 40)
+        results = measure(directory / "node", options.bin, 1 if options.smoke else 40)
     except (AssertionError, Failed, subprocess.SubprocessError) as failed:
-        say(f"events.py: {failed}")
+        eprint(f"events.py: {failed}")
         return 1
     finally:
-        shutil.rmtree(folder, ignore_errors=True)
-    report: Report = {"figures": [(what, part, whole, part / whole, TARGETS[what])
-                                  for what, (part, whole) in figures.items()]}
-    for what, part, whole, share, target in report["figures"]:
-        print(f"{what}: {part:,.0f} of {whole:,.0f} instructions: {share:.1%} (wanted: <= {target:.0%})")
+        shutil.rmtree(directory, ignore_errors=True)
+    report: Report = {"results": [(what, part, whole, part / whole, TARGETS[what])
+                                  for what, (part, whole) in results.items()]}
+    for what, part, whole, share, target in report["results"]:
+        print(f"{what}: {part:,.0f} of {whole:,.0f} instructions: {share:.1%} (target: <= {target:.0%})")
     if options.json:
         options.json.write_text(json.dumps(report, indent=1) + "\n")
     return 0

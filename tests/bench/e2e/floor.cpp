@@ -1,12 +1,12 @@
-// The floor under a replicated put: the same way of the bytes and the same writes, and nothing
-// else.
+// The floor: the minimum cost of a replicated put. This program sends the same bytes and does the
+// same writes as a cluster, and nothing else.
 //
 //   client ──► leader ──► two followers        leader and followers: write + fdatasync
-//   client ◄── leader: once two of the three disks have it
+//   client ◄── leader: once two of the three disks have the entry
 //
-// No elections, terms, checks, state machine, bounds or errors: every failure ends the program. One
-// thread polls the sockets, one writes the file; what arrives while a sync runs is the next batch.
-// What Blixard takes longer than this is its own doing.
+// It has no elections, terms, checks, state machine or limits, and exits on any error. One thread
+// polls the sockets and another writes the file; entries that arrive during a sync form the next
+// batch. Any time that Blixard needs beyond this is Blixard's own overhead.
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -39,14 +39,14 @@ namespace {
 
 using clock_type = std::chrono::steady_clock;
 
-/// In front of every payload; alone as an answer or an acknowledgement.
+/// Precedes every payload. An answer or an acknowledgement is a header without a payload.
 struct header {
-  std::uint64_t id = 0;  // client's request, or number of the entry
+  std::uint64_t id = 0;  // the client's request id, or the entry's number
   std::uint64_t bytes = 0;
 };
 
 constexpr std::size_t chunk_bytes = 1 << 20;
-constexpr std::size_t file_bytes = 64 << 20;  // written in a circle: what is there is overwritten
+constexpr std::size_t file_bytes = 64 << 20;  // the file is overwritten cyclically
 
 [[noreturn]] void die(const char* what) {
   std::perror(what);
@@ -58,7 +58,7 @@ int checked(long result, const char* what) {
   return static_cast<int>(result);
 }
 
-/// A connected stream with what is to be sent and what was received and not used.
+/// A connected socket with its input and output buffers.
 struct stream {
   explicit stream(int connected) : fd(connected) {
     const int on = 1;
@@ -78,7 +78,7 @@ struct stream {
     }
     out.clear();
   }
-  /// False at the end of the stream.
+  /// Returns false at the end of the stream.
   bool receive() {
     static std::array<char, chunk_bytes> chunk;
     const auto n = ::recv(fd, chunk.data(), chunk.size(), MSG_DONTWAIT);
@@ -86,7 +86,7 @@ struct stream {
     if (n > 0) in.insert(in.end(), chunk.data(), chunk.data() + n);
     return n != 0;
   }
-  /// Calls `use(header, payload)` for every whole message.
+  /// Calls `use(header, payload)` for every complete message.
   template <class F>
   void messages(F&& use) {
     std::size_t at = 0;
@@ -109,7 +109,7 @@ struct listening {
   int port = 0;
 };
 
-/// On a free port.
+/// Listens on a free port.
 listening listen_on_loopback() {
   const int fd = checked(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), "socket");
   sockaddr_in where{};
@@ -132,7 +132,7 @@ int connect_to(const std::string& port) {
   return fd;
 }
 
-/// The thread that writes and syncs: one batch at a time, in order.
+/// Writes and syncs on a separate thread, one batch at a time and in order.
 class disk {
  public:
   disk(const std::string& path, int wake_fd) : wake_fd_(wake_fd) {
@@ -186,7 +186,7 @@ class disk {
   std::atomic<std::uint64_t> durable_{0};
 };
 
-/// A leader if it has followers; a follower acknowledges to whoever sends it entries.
+/// A leader if it has followers. Otherwise a follower, which acknowledges entries to their sender.
 class node {
  public:
   node(const std::string& file, const std::vector<std::string>& followers)
@@ -249,7 +249,7 @@ class node {
     if (!s.receive()) {
       checked(epoll_ctl(epoll_, EPOLL_CTL_DEL, fd, nullptr), "epoll_ctl");
       close(fd);
-      s.fd = -1;  // what still waits for it is not sent
+      s.fd = -1;  // pending answers for this stream are dropped
       return;
     }
     s.messages([&](const header& h, const char* payload) { take(s, h, payload); });
@@ -272,7 +272,8 @@ class node {
     batch_.clear();
   }
 
-  /// Answers what two of three disks have; a follower acknowledges what its own has.
+  /// A leader answers the entries that two of three disks have. A follower acknowledges the entries
+  /// on its own disk.
   void answer() {
     std::uint64_t done = disk_.durable();
     if (!followers_.empty()) {
@@ -316,7 +317,7 @@ struct load_options {
   double seconds = 3;
 };
 
-/// Closed loops of one outstanding request each, on one connection to the leader.
+/// Runs closed loops with one outstanding request each, on one connection to the leader.
 int run_load(const load_options& o) {
   stream s(connect_to(o.port));
   const std::vector<char> value(o.value_bytes, 'v');
@@ -359,7 +360,7 @@ int run_load(const load_options& o) {
   return 0;
 }
 
-/// One put at a time, `rate` per second, on servers that have nothing else to do.
+/// Sends `rate` puts per second, one at a time, to otherwise idle servers.
 int run_lone(const load_options& o, double rate) {
   const stream s(connect_to(o.port));
   std::vector<char> message(sizeof(header) + o.value_bytes, 'v');
@@ -388,7 +389,7 @@ int run_lone(const load_options& o, double rate) {
   return 0;
 }
 
-/// A message there and back between two processes, one at a time: what loopback alone takes.
+/// Measures the loopback round trip between two processes, one message at a time.
 int run_ping(std::size_t bytes, double seconds) {
   std::array<int, 2> ends{};
   const auto [listener, port] = listen_on_loopback();
@@ -425,26 +426,27 @@ int run_ping(std::size_t bytes, double seconds) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app{"The floor under a replicated put"};
+  CLI::App app{"The minimum cost of a replicated put"};
   app.require_subcommand(1);
   std::string file;
   std::vector<std::string> followers;
-  auto* serve = app.add_subcommand("node", "Serves; prints its port");
+  auto* serve = app.add_subcommand("node", "Runs a server and prints its port");
   serve->add_option("--file", file)->required();
-  serve->add_option("--followers", followers, "their ports: makes a leader")->expected(2);
+  serve->add_option("--followers", followers, "the followers' ports; makes this node the leader")
+      ->expected(2);
   load_options o;
-  auto* load = app.add_subcommand("load", "Puts values; prints what came of it");
+  auto* load = app.add_subcommand("load", "Puts values and prints the results");
   load->add_option("--connect", o.port, "the leader's port")->required();
   load->add_option("--clients", o.clients);
   load->add_option("--value-bytes", o.value_bytes);
   load->add_option("--seconds", o.seconds);
   double rate = 100;
-  auto* lone = app.add_subcommand("lone", "Puts one value at a time; prints what came of it");
+  auto* lone = app.add_subcommand("lone", "Puts one value at a time and prints the results");
   lone->add_option("--connect", o.port, "the leader's port")->required();
   lone->add_option("--rate", rate, "puts per second")->check(CLI::PositiveNumber);
   lone->add_option("--value-bytes", o.value_bytes);
   lone->add_option("--seconds", o.seconds);
-  auto* ping = app.add_subcommand("ping", "Sends a message back and forth; prints what that takes");
+  auto* ping = app.add_subcommand("ping", "Measures the loopback round trip");
   ping->add_option("--value-bytes", o.value_bytes);
   ping->add_option("--seconds", o.seconds);
   CLI11_PARSE(app, argc, argv);

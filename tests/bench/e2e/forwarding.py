@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
-"""What the way through a follower adds, against a bare round trip on loopback.
+"""Measures the latency that forwarding through a follower adds, relative to a bare loopback round trip.
 
     forwarding.py --bin BLIXARD --floor PUT_FLOOR [--seconds S] [--rounds N] [--apart] [--smoke] [--json FILE]
 
-One client, one operation at a time, in turns: a bare round trip of as many bytes between two processes with
-blocking sockets (floor.cpp, "ping"), linearizable gets and puts at the leader, the same at a follower, which
-sends them to the leader. What the follower adds is the difference of the two medians of a turn; reported
-is the median over the turns, and its ratio to that turn's bare round trip.
+One client sends one operation at a time. Each round measures a bare round trip of the same size between two
+processes with blocking sockets (floor.cpp, "ping"), and linearizable gets and puts at the leader and at a follower.
+The added latency is the difference between the follower's median and the leader's. The results are the medians over
+the rounds of that difference, and of its ratio to the bare round trip.
 
-With --apart the follower that is asked, and who asks it, have half of the cores, the other two nodes the rest.
+With --apart, the follower and its client run on one half of the cores, and the other two nodes on the other half.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from compare import VALUE_BYTES, Failed, Report, say
+from compare import VALUE_BYTES, Failed, Report, eprint
 from on_cluster import bench, parser_of, result_of, run
 
 if TYPE_CHECKING:
-    from harness import Cluster, Node  # when it runs, only compare.py knows where that is
+    from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 FORWARD_ROUND_TRIPS = 2.0
 ALL_CORES = os.sched_getaffinity(0)
@@ -43,8 +43,8 @@ def ping(program: str, seconds: int) -> float:
     return json.loads(done.stdout)["p50_us"]
 
 
-def keep_to(pid: int, cores: Iterable[int]) -> None:
-    """All threads of a process, and what it starts."""
+def pin(pid: int, cores: Iterable[int]) -> None:
+    """Pins all threads of a process, and its future children, to the cores."""
     subprocess.run(["taskset", "--all-tasks", "--pid", "--cpu-list", ",".join(map(str, cores)), str(pid)],
                    stdout=subprocess.DEVNULL, check=True)
 
@@ -55,14 +55,14 @@ def set_apart(asked: Node, others: Iterable[Node]) -> None:
         raise Failed("--apart needs two cores")
     half = len(cores) // 2
     for node in others:
-        keep_to(node.pid, cores[:half])
-    keep_to(asked.pid, cores[half:])
-    keep_to(os.getpid(), cores[half:])
+        pin(node.pid, cores[:half])
+    pin(asked.pid, cores[half:])
+    pin(os.getpid(), cores[half:])
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     leader, (follower, other) = cluster.leader(), cluster.followers()
-    result_of(bench(options.bin, list(cluster), 16, options.seconds))  # the keys, and a warm log
+    result_of(bench(options.bin, list(cluster), 16, options.seconds))  # creates the keys and warms up the log
     if options.apart:
         set_apart(follower, (leader, other))
     turns = []
@@ -73,12 +73,13 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
                 got = result_of(bench(options.bin, [node], 1, options.seconds, *flags))
                 turn[f"{kind}_{where}_us"] = got["p50_us"]
         turns.append(turn)
-        say(", ".join(f"{name.removesuffix('_us').replace('_', ' ')} {value:.0f} us" for name, value in turn.items()))
-    return {"turns": turns, "figures": list(figures_of(turns))}
+        eprint(", ".join(f"{name.removesuffix('_us').replace('_', ' ')} {value:.0f} us"
+                         for name, value in turn.items()))
+    return {"turns": turns, "results": list(summary_of(turns))}
 
 
-def figures_of(turns: list[dict[str, float]]) -> Iterator[tuple[str, float, float, float, float]]:
-    """What, microseconds that forwarding adds, the bare round trip, their ratio, what is allowed."""
+def summary_of(turns: list[dict[str, float]]) -> Iterator[tuple[str, float, float, float, float]]:
+    """Yields (name, added microseconds, bare round trip, their ratio, maximum ratio) for each result."""
     def median(of: Callable[[dict[str, float]], float]) -> float:
         return statistics.median(of(t) for t in turns)
 
@@ -91,15 +92,15 @@ def figures_of(turns: list[dict[str, float]]) -> Iterator[tuple[str, float, floa
 
 
 def print_report(report: Report) -> None:
-    for what, added, bare, ratio, target in report["figures"]:
-        print(f"{what}: {added:.1f} us, {ratio:.2f} bare round trips of {bare:.1f} us (wanted: <= {target:g})")
+    for what, added, bare, ratio, target in report["results"]:
+        print(f"{what}: {added:.1f} us, {ratio:.2f} bare round trips of {bare:.1f} us (target: <= {target:g})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "one round", quick="3 rounds")
     parser.add_argument("--floor", required=True, help="the program put_floor")
-    parser.add_argument("--seconds", type=int, default=1, help="of each turn")
-    parser.add_argument("--apart", action="store_true", help="a core of its own for the follower and who asks it")
+    parser.add_argument("--seconds", type=int, default=1, help="duration of each run")
+    parser.add_argument("--apart", action="store_true", help="give the follower and its client separate cores")
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args(arguments)
     options.rounds = 1 if options.smoke else 3 if options.quick else options.rounds

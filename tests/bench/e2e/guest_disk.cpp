@@ -1,9 +1,10 @@
-// Runs in a guest and measures its disk. Reads one command a line, says how many nanoseconds one
-// request took, the median, and with "fill" one MiB, all of them synced at the end:
-//   synced COUNT   writes of 4 KiB, each synced
-//   longest COUNT  the same, and not the median, but the longest
-//   read COUNT     reads of 4 KiB
-//   fill MIB       writes of 1 MiB, one behind the other, by way of the guest's cache
+// Runs inside a guest and measures its disk. It reads one command per line, and prints a time in
+// nanoseconds:
+//   synced COUNT   the median of COUNT synced 4 KiB writes
+//   longest COUNT  the longest of COUNT synced 4 KiB writes
+//   read COUNT     the median of COUNT 4 KiB reads
+//   fill MIB       the time per MiB of sequential writes through the guest's cache, with a final
+//   sync
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -19,7 +20,7 @@ namespace {
 
 constexpr std::size_t block = 4096;
 constexpr std::size_t mebibyte = 1 << 20;
-constexpr std::size_t area = 64 * mebibyte;  // is written once before anything is measured
+constexpr std::size_t area = 64 * mebibyte;  // written once before any measurement
 
 using clock = std::chrono::steady_clock;
 
@@ -35,13 +36,13 @@ bool fill(int disk, char* data, std::size_t mebibytes) {
   return ::fdatasync(disk) == 0;
 }
 
-/// The median or the longest; below 0: an error.
+/// Returns the median or the longest time of `count` requests, or a negative value on an error.
 long long each(int disk, char* data, std::size_t count, bool writes, bool longest) {
   std::vector<long long> took;
   for (std::size_t i = 0; i < count; ++i) {
     const auto at = static_cast<off_t>(i * 7919 % (area / block) * block);
     const auto begin = clock::now();
-    std::memcpy(data, &begin, sizeof begin);  // a write changes the disk: backups can tell
+    std::memcpy(data, &begin, sizeof begin);  // new data, so that backups see a change
     const auto n = writes ? ::pwrite(disk, data, block, at) : ::pread(disk, data, block, at);
     if (n != static_cast<ssize_t>(block) || (writes && ::fdatasync(disk) != 0)) return -1;
     took.push_back(since(begin));

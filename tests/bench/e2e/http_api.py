@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""What the HTTP API costs: a call against the native client, puts beside open streams, the memory of idle ones.
+"""Measures the HTTP API: call latency, the effect of event streams on puts, and the memory of idle streams.
 
     http_api.py --bin BLIXARD [--smoke] [--json FILE]
 
-Calls go one at a time to the leader of three nodes, in turns through one kept connection to the API and through one
-`ctl --jsonl`: both give the same JSON. Reported are medians. Puts are those of `bench kv` with 64 clients, alone and
-beside 100 event streams that are read. Memory is what a node with TLS gains by 1,000 idle streams, and by 100 consoles
-of a VM that prints without a pause, which nobody reads.
+Calls are sent one at a time to the leader of three nodes, alternating between a persistent HTTP connection and one
+`ctl --jsonl` process; both return the same JSON. The results are medians. Puts come from `bench kv` with 64 clients,
+with and without 100 event streams that are being read. Memory is the growth of a node with TLS from 1,000 idle
+streams, and from 100 unread consoles of a VM that prints continuously.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ from compare import Failed, Report
 from on_cluster import bench, parser_of, result_of, run
 
 if TYPE_CHECKING:
-    from harness import Cluster, Node  # when it runs, only compare.py knows where that is
+    from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
-Figure = tuple[str, float, str]  # what, the value, what is wanted
+Metric = tuple[str, float, str]  # name, value, target
 CALLS = {"kv put k v": ("kv/put", '{"key":"k","value":"v"}'), "kv get k": ("kv/get?key=k", ""),
          "vm show v0": ("vm/show?name=v0", ""), "vm list": ("vm/list", "")}
 
@@ -48,9 +48,9 @@ def microseconds(call: Callable[[], bytes], times: int) -> float:
     return statistics.median(took) * 1e6
 
 
-def calls(node: Node, options: argparse.Namespace) -> list[Figure]:
+def calls(node: Node, options: argparse.Namespace) -> list[Metric]:
     import api
-    figures = []
+    results = []
     words = [options.bin, "ctl", "--connect", node.address, "--jsonl"]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as ctl, \
             api.connect(node.url) as line, line.makefile("rb") as answers:
@@ -73,12 +73,12 @@ def calls(node: Node, options: argparse.Namespace) -> list[Figure]:
             rounds = [(microseconds(lambda: by_http(request), options.calls),
                        microseconds(lambda: native(command), options.calls)) for _ in range(options.rounds)]
             http_us, native_us = (statistics.median(side) for side in zip(*rounds))
-            figures.append((f"{command}: {http_us:.0f} us / {native_us:.0f} us native",
+            results.append((f"{command}: {http_us:.0f} us / {native_us:.0f} us native",
                             statistics.median(a / b for a, b in rounds), "<= 1.3"))
-    return figures
+    return results
 
 
-def puts(node: Node, options: argparse.Namespace) -> list[Figure]:
+def puts(node: Node, options: argparse.Namespace) -> list[Metric]:
     import api
 
     def rate(streams: int) -> float:
@@ -89,20 +89,20 @@ def puts(node: Node, options: argparse.Namespace) -> list[Figure]:
                 for stream in opened:
                     stream.skip_to_pulse()
         return float(result_of(load)["ops_per_second"])
-    rate(0)  # the keys, and a warm log
+    rate(0)  # creates the keys and warms up the log
     ratios = []
     for number in range(options.rounds):
         rates = {streams: rate(streams) for streams in (0, options.streams // 10)[:: -1 if number % 2 else 1]}
         ratios.append(rates[options.streams // 10] / rates[0])
-    return [(f"puts beside {options.streams // 10} streams / alone", statistics.median(ratios), ">= 0.95")]
+    return [(f"puts with {options.streams // 10} streams / without", statistics.median(ratios), ">= 0.95")]
 
 
-def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
+def memory(directory: pathlib.Path, options: argparse.Namespace) -> list[Metric]:
     import api
     import certificates
     import harness
-    certs = certificates.Certificates(folder / "certs", 9)
-    node = harness.Node(folder, 9, ["--backend", "process", *certs.flags("node-9")])
+    certs = certificates.Certificates(directory / "certs", 9)
+    node = harness.Node(directory, 9, ["--backend", "process", *certs.flags("node-9")])
     node.client_env = certs.env("node-9")
 
     def megabytes() -> float:
@@ -110,12 +110,12 @@ def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
     with contextlib.ExitStack() as stack:
         stack.callback(node.end)
         node.start("--bootstrap")
-        harness.eventually("names are known", lambda: node.ok("cluster", "status")["level"] >= 2)
+        harness.eventually("feature level 2", lambda: node.ok("cluster", "status")["level"] >= 2)
         node.ok("vm", "create", "loud", "--memory", "32M", "--command", "yes")
         node.ok("wait", "vm", "loud")
         tls = ssl.create_default_context(cafile=certs.files("client")[0])
         tls.set_ecdh_curve("X25519")  # as browsers and curl do; some builds of Python offer only P-256
-        client = api.Api(node.url, node.ok("token", "create", "alice")["word"], tls)
+        client = api.Api(node.url, node.ok("token", "create", "alice")["token"], tls)
         before = megabytes()
         streams = [stack.enter_context(contextlib.closing(api.Events(client, tenant="quiet")))
                    for _ in range(options.streams)]
@@ -135,12 +135,12 @@ def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     node = cluster.leader()
-    return {"figures": calls(node, options) + puts(node, options) + memory(pathlib.Path(cluster.directory), options)}
+    return {"results": calls(node, options) + puts(node, options) + memory(pathlib.Path(cluster.directory), options)}
 
 
 def print_report(report: Report) -> None:
-    for what, value, wanted in report["figures"]:
-        print(f"{what}: {value:.2f} (wanted: {wanted})")
+    for what, value, wanted in report["results"]:
+        print(f"{what}: {value:.2f} (target: {wanted})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:

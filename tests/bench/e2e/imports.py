@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""How long `vm import` takes, next to `qemu-img convert` of the same file.
+"""Measures `vm import`, compared with `qemu-img convert` of the same file.
 
     imports.py --bin BLIXARD [--smoke] [--json FILE]
 
-One node, without TLS. The disk has 128 MiB of data, which can be compressed to a half. It comes as a compressed vmdk,
-as in an OVA, as a qcow2, and as a qcow2 of which seven eighths are empty. `qemu-img` makes a raw file of it and syncs
-that, as the node does. Both take turns, and the figures are medians. Each turn has other data, since a node keeps a
-file only once.
+Uses one node without TLS. The disk has 128 MiB of data that compresses to half. It is imported as a compressed vmdk
+(as in an OVA), as a qcow2, and as a qcow2 that is seven eighths empty. `qemu-img` converts it to a raw file and
+syncs it, as the node does. The two alternate, and the results are medians. Each round uses new data, because a node
+stores identical files only once.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed, 77 there is no QEMU.
+Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error, and 77 if QEMU is missing.
 """
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from on_cluster import parser_of
-from with_qemu import PATIENCE, Figure, medians, run_with_qemu, seconds_of
+from with_qemu import TIMEOUT, Metric, medians, run_with_qemu, seconds_of
 
 if TYPE_CHECKING:
     from harness import Cluster
@@ -49,12 +49,12 @@ def turn_of(cluster: Cluster, kind: str) -> tuple[float, float]:
     convert("-t", "writeback", "-f", "raw", "-O", kind, *OPTIONS[kind], cluster.directory / "disk.raw", source)
     theirs = seconds_of(convert, "-t", "writeback", "-f", kind, "-O", "raw", source, plain)
     plain.unlink()
-    ours = seconds_of(lambda: cluster.ok("vm", "import", str(source), "--memory", "64M", timeout=PATIENCE))
+    ours = seconds_of(lambda: cluster.ok("vm", "import", str(source), "--memory", "64M", timeout=TIMEOUT))
     cluster.ok("vm", "delete", "source", "--now")
     return ours, theirs
 
 
-def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Figure]:
+def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Metric]:
     cluster.add()
     cluster.wait_ready()
     for what, kind, times_larger in DISKS:
@@ -63,7 +63,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Figure]:
             make_disk(cluster.directory / "disk.raw", 1 if options.smoke else 128, times_larger)
             turns.append(turn_of(cluster, kind))
         ours, theirs = medians(turns)
-        yield Figure(f"{what}, beside qemu-img", "s", ours, theirs, None)
+        yield Metric(f"{what}, vs. qemu-img", "s", ours, theirs, None)
 
 
 if __name__ == "__main__":

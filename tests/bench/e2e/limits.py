@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""What a guest gets of `--iops` and `--bandwidth`, and whether they slow down a new copy of its disk.
+"""Measures the accuracy of `--iops` and `--bandwidth`, and whether they slow down the creation of a new replica.
 
     limits.py --bin BLIXARD --guest GUEST_DISK [--smoke] [--json FILE]
 
-Three nodes, and a guest that runs guest_disk.cpp on a disk with two copies. It reads blocks of 4 KiB one after the
-other, and writes large ones, for three seconds' worth of each limit. Then a third copy is made, in turns without a
-limit and with one under which its 64 MiB would take a minute. These times are medians.
+Uses three nodes and a guest that runs guest_disk.cpp on a disk with two replicas. Under each limit, the guest reads
+4 KiB blocks one at a time, or writes large blocks, for about three seconds. Then a third replica is added,
+alternately without a limit and with a limit at which its 64 MiB would take a minute. These times are medians.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed, 77 there is no QEMU.
+Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error, and 77 if QEMU is missing.
 """
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING
 
 from disks import Guest, create
 from on_cluster import parser_of
-from with_qemu import PATIENCE, Figure, medians, run_with_qemu, seconds_of
+from with_qemu import TIMEOUT, Metric, medians, run_with_qemu, seconds_of
 
 if TYPE_CHECKING:
     from harness import Cluster
 
-VM = "copies2"
+VM = "replicas2"
 WITHIN = "<= 1.1 x"
 
 
@@ -32,43 +32,43 @@ def limit(cluster: Cluster, iops: int = 0, mebibytes: int = 0) -> None:
     cluster.ok("vm", "set", VM, "--iops", str(iops), "--bandwidth", f"{mebibytes}M")
 
 
-def asked_and_got(cluster: Cluster, guest: Guest, seconds: float) -> Iterator[Figure]:
+def measure_limits(cluster: Cluster, guest: Guest, seconds: float) -> Iterator[Metric]:
     for iops in (100, 1000):
         limit(cluster, iops=iops)
         count = int(iops * seconds)
-        guest.ask("read", iops // 5)  # QEMU lets a tenth of a second's worth pass at once
-        yield Figure(f"reads under --iops {iops}", "/s", count / seconds_of(guest.ask, "read", count), iops, WITHIN)
+        guest.ask("read", iops // 5)  # uses up QEMU's burst allowance of a tenth of a second
+        yield Metric(f"reads under --iops {iops}", "/s", count / seconds_of(guest.ask, "read", count), iops, WITHIN)
     for mebibytes in (5, 20):
         limit(cluster, mebibytes=mebibytes)
         got = 1e6 / guest.ask("fill", int(mebibytes * seconds))
-        yield Figure(f"writes under --bandwidth {mebibytes}M", "MiB/s", got, mebibytes, WITHIN)
+        yield Metric(f"writes under --bandwidth {mebibytes}M", "MiB/s", got, mebibytes, WITHIN)
 
 
-def set_copies(cluster: Cluster, count: int) -> None:
+def set_replicas(cluster: Cluster, count: int) -> None:
     from harness import eventually
-    cluster.ok("vm", "set", VM, "--copies", str(count))
-    eventually(f"{count} copies are in sync", lambda: ["sync"] * count == [
-        copy["state"] for disk in cluster.ok("vm", "show", VM)["disks"] for copy in disk["copies"]], PATIENCE)
+    cluster.ok("vm", "set", VM, "--replicas", str(count))
+    eventually(f"{count} replicas are in sync", lambda: ["sync"] * count == [
+        copy["state"] for disk in cluster.ok("vm", "show", VM)["disks"] for copy in disk["copies"]], TIMEOUT)
 
 
-def new_copy_seconds(cluster: Cluster, iops: int, mebibytes: int) -> float:
+def new_replica_seconds(cluster: Cluster, iops: int, mebibytes: int) -> float:
     limit(cluster, iops, mebibytes)
-    set_copies(cluster, 2)
-    return seconds_of(set_copies, cluster, 3)
+    set_replicas(cluster, 2)
+    return seconds_of(set_replicas, cluster, 3)
 
 
-def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Figure]:
+def measure(cluster: Cluster, options: argparse.Namespace) -> Iterator[Metric]:
     from harness import eventually
     for _ in range(3):
         cluster.add()
     cluster.wait_ready().wait_voters()
-    eventually("the cluster knows limits", lambda: cluster.ok("cluster", "status")["level"] >= 2)
+    eventually("feature level 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
     _, guest = create(cluster, options, 2)
-    yield from asked_and_got(cluster, guest, 0.2 if options.smoke else 3)
-    turns = [(new_copy_seconds(cluster, 10, 1), new_copy_seconds(cluster, 0, 0))
+    yield from measure_limits(cluster, guest, 0.2 if options.smoke else 3)
+    turns = [(new_replica_seconds(cluster, 10, 1), new_replica_seconds(cluster, 0, 0))
              for _ in range(1 if options.smoke else 3)]
     limited, free = medians(turns)
-    yield Figure("a new copy under --bandwidth 1M, beside no limit", "s", limited, free, "<= 1.5 x")
+    yield Metric("new replica with --bandwidth 1M, vs. no limit", "s", limited, free, "<= 1.5 x")
 
 
 if __name__ == "__main__":

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""What it costs a cluster to have many nodes, of which five vote: puts, a killed leader, idle processor time; and
-that no put waits for the others.
+"""Measures how put throughput, leader failover and idle CPU use change with the number of nodes, five of which vote.
 
     many_nodes.py --bin BLIXARD [--sizes 3,7,9,25,50] [--seconds S] [--kills N] [--quick] [--smoke] [--json FILE]
 
-All nodes share one machine and one disk, which no real cluster does: those that do not vote have their data in
-memory (/dev/shm), since nobody waits for their disks. What is compared is each size with the first.
+It also checks that puts do not wait for non-voting nodes. Unlike in a real cluster, all nodes share one host and one
+disk. The non-voting nodes therefore keep their data in memory (/dev/shm); no request waits for their disks. Each
+size is compared with the first.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed.
+Exits with 0 if the benchmark ran (even if it missed a target), and with 1 on an error.
 """
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from compare import Blixard, Failed, Report, say
+from compare import Blixard, Failed, Report, eprint
 from on_cluster import bench, parser_of, result_of
 
 if TYPE_CHECKING:
-    from harness import Cluster, Node  # when it runs, only compare.py knows where that is
+    from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 VOTERS = 5
-PUTS_RATIO = 0.8  # with nine nodes, of the puts with three
-FROZEN_RATIO = 0.9  # while all that do not vote stand still, of the puts while they run
+PUTS_RATIO = 0.8  # minimum throughput of nine nodes, relative to three
+FROZEN_RATIO = 0.9  # minimum throughput with all non-voting nodes frozen, relative to normal
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -45,17 +45,17 @@ def processor_seconds(cluster: Cluster) -> list[float]:
     return out
 
 
-def start(system: Blixard, folder: pathlib.Path, memory: pathlib.Path, size: int) -> None:
+def start(system: Blixard, directory: pathlib.Path, memory: pathlib.Path, size: int) -> None:
     for number in range(1, size + 1):
         if number > VOTERS:
             (memory / f"node{number}").mkdir()
-            (folder / f"node{number}").symlink_to(memory / f"node{number}")
+            (directory / f"node{number}").symlink_to(memory / f"node{number}")
         system.cluster.add()
     system.cluster.wait_ready()
 
 
 def idle_share(cluster: Cluster, seconds: int) -> float:
-    """Of one processor, by the median node."""
+    """Returns the median node's idle CPU use, as a fraction of one core."""
     before = processor_seconds(cluster)
     time.sleep(seconds)
     return statistics.median(b - a for a, b in zip(before, processor_seconds(cluster))) / seconds
@@ -72,8 +72,8 @@ def learners_of(cluster: Cluster, leader: Node) -> list[Node]:
 
 
 @contextlib.contextmanager
-def standing_still(nodes: list[Node]) -> Iterator[None]:
-    """They stay connected and say nothing: who waits for one of them waits for good."""
+def freeze(nodes: list[Node]) -> Iterator[None]:
+    """Freezes the nodes. They stay connected but never answer, so any request that waits for them would hang."""
     for node in nodes:
         node.suspend()
     try:
@@ -84,7 +84,7 @@ def standing_still(nodes: list[Node]) -> Iterator[None]:
 
 
 def gap(program: str, cluster: Cluster) -> float:
-    """Milliseconds without an accepted write after the leader was killed."""
+    """Kills the leader. Returns the milliseconds without an accepted write."""
     leader = cluster.leader()
     load = bench(program, [n for n in cluster if n is not leader][:3], 1, 3)
     time.sleep(1)
@@ -96,30 +96,31 @@ def gap(program: str, cluster: Cluster) -> float:
 
 
 def measure(options: argparse.Namespace, size: int) -> Report:
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
     memory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir if options.smoke else "/dev/shm"))
-    system = Blixard(folder, options.bin)
+    system = Blixard(directory, options.bin)
     try:
-        start(system, folder, memory, size)
+        start(system, directory, memory, size)
         idle = idle_share(system.cluster, options.seconds)
-        result_of(bench(options.bin, [system.cluster.leader()], 16, 1))  # a warm log
+        result_of(bench(options.bin, [system.cluster.leader()], 16, 1))  # warms up the log
         leader = system.cluster.leader()
         puts = puts_per_second(options, leader)
         learners = learners_of(system.cluster, leader)
-        with standing_still(learners):
+        with freeze(learners):
             frozen = puts_per_second(options, leader) if learners else None
         gaps = [gap(options.bin, system.cluster) for _ in range(options.kills)]
-        say(f"{size} nodes: {puts:.0f} puts/s, idle {100 * idle:.2f} % of a processor each, leader killed: {gaps} ms")
+        eprint(f"{size} nodes: {puts:.0f} puts/s, idle {100 * idle:.2f} % of a core each, leader killed: {gaps} ms")
         return {"nodes": size, "puts": puts, "puts_frozen": frozen, "idle": idle, "gaps_ms": gaps}
     finally:
         system.end()
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
         shutil.rmtree(memory, ignore_errors=True)
 
 
-def figures_of(sizes: list[Report]) -> list[tuple[str, float, float, float | None]]:
-    """(what, value, as a multiple of the first size unless it says something else, at least or None): also what
-    table.py shows."""
+def summary_of(sizes: list[Report]) -> list[tuple[str, float, float, float | None]]:
+    """Returns (name, value, ratio, minimum ratio or None) for each result. table.py shows these too. The ratio is
+    relative to the first size, unless the name states another baseline.
+    """
     first = sizes[0]
     out: list[tuple[str, float, float, float | None]] = []
     for s in sizes:
@@ -127,7 +128,7 @@ def figures_of(sizes: list[Report]) -> list[tuple[str, float, float, float | Non
         out.append((f"puts/s of 16 clients, {s['nodes']} nodes", s["puts"], s["puts"] / first["puts"], target))
     for s in sizes:
         if s["puts_frozen"] is not None:
-            out.append((f"puts/s while all but the voters of {s['nodes']} nodes stand still, beside those of before",
+            out.append((f"puts/s with non-voters frozen, vs. running, {s['nodes']} nodes",
                         s["puts_frozen"], s["puts_frozen"] / s["puts"], FROZEN_RATIO))
     for s in sizes:
         if s["gaps_ms"] and first["gaps_ms"]:
@@ -135,7 +136,7 @@ def figures_of(sizes: list[Report]) -> list[tuple[str, float, float, float | Non
             out.append((f"ms without a write, leader killed, {s['nodes']} nodes", worst,
                         worst / max(first["gaps_ms"]), None))
     for s in sizes:
-        out.append((f"% of a processor, an idle node of {s['nodes']}", 100 * s["idle"],
+        out.append((f"% of a core per idle node, {s['nodes']} nodes", 100 * s["idle"],
                     s["idle"] / max(first["idle"], 1e-9), None))
     return out
 
@@ -143,9 +144,9 @@ def figures_of(sizes: list[Report]) -> list[tuple[str, float, float, float | Non
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "three and six nodes for a second", quick="three, seven and nine nodes")
     parser.add_argument("--sizes", default="3,7,9,25,50", help="numbers of nodes")
-    parser.add_argument("--seconds", type=int, default=4, help="of each load")
+    parser.add_argument("--seconds", type=int, default=4, help="duration of each load")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--kills", type=int, default=3, help="of the leader")
+    parser.add_argument("--kills", type=int, default=3, help="how often to kill the leader")
     options = parser.parse_args(arguments)
     if options.quick:
         options.sizes = "3,7,9"
@@ -160,14 +161,14 @@ def main(arguments: Sequence[str]) -> int:
     try:
         sizes = [measure(options, size) for size in options.sizes]
     except (AssertionError, Failed, subprocess.TimeoutExpired) as failed:
-        say(f"many_nodes.py: {failed}")
+        eprint(f"many_nodes.py: {failed}")
         return 1
-    figures = figures_of(sizes)
-    for what, value, ratio, target in figures:
-        print(f"{what}: {value:.3g}, {ratio:.2f} x{f' (wanted: >= {target:g})' if target else ''}")
+    results = summary_of(sizes)
+    for what, value, ratio, target in results:
+        print(f"{what}: {value:.3g}, {ratio:.2f} x{f' (target: >= {target:g})' if target else ''}")
     if options.json:
         options.json.parent.mkdir(parents=True, exist_ok=True)
-        options.json.write_text(json.dumps({"sizes": sizes, "figures": figures}, indent=1) + "\n")
+        options.json.write_text(json.dumps({"sizes": sizes, "results": results}, indent=1) + "\n")
     return 0
 
 

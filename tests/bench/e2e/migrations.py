@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""A live move beside QEMU's own migration by hand: the whole move, and how long the guest stands still.
+"""Compares the total time and the downtime of a live migration with those of a manual QEMU migration.
 
-Both guests are emulated and stop first, have a disk, and have filled half of their memory. They take turns, with and
-without TLS. By hand the second QEMU is started with the move, as ours is; both of them share one file as their disk,
-and TLS has a key that both know. Ours has a copy on each of two nodes, and is timed from the command to its answer.
+Both guests are emulated, have a disk, have filled half of their memory, and are paused before their memory is
+copied. The two methods alternate, with and without TLS. In the manual migration, starting the target QEMU is part of
+the time, as it is for Blixard; both QEMU processes share one disk file, and TLS uses a pre-shared key. Blixard's VM
+has a replica on each of two nodes, and is timed from the command to its answer.
 """
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from compare import Failed, Report, say
+from compare import Failed, Report, eprint
 from on_cluster import parser_of, run
 
 if TYPE_CHECKING:
@@ -28,15 +29,15 @@ if TYPE_CHECKING:
 
 TARGET = "<= 1.2"
 BOOT_SECONDS = 600
-# In large blocks: an emulated guest needs seconds for a MiB that it writes line by line.
+# Fills memory in large blocks, because an emulated guest needs seconds to write one MiB line by line.
 FILLS = """mount -o remount,size=90% /tmp; dd if=/dev/urandom of=/tmp/seed bs=64k count=16
 for i in $(seq {}); do echo /tmp/seed; done | xargs cat >/tmp/fill && echo filled
 """
-Times = tuple[float, float]  # of the whole move and of standing still, in seconds
+Times = tuple[float, float]  # total time and downtime, in seconds
 
 
 class Qemu:
-    """One by hand, and its monitor."""
+    """A manually started QEMU, and its QMP monitor."""
 
     def __init__(self, argv: Sequence[str]) -> None:
         ours, theirs = socket.socketpair()
@@ -48,21 +49,21 @@ class Qemu:
         self.statuses: list[str] = []
         self.ask("qmp_capabilities")
 
-    def hear(self) -> Report:
+    def receive(self) -> Report:
         if not (line := self.monitor.readline()):
-            raise Failed("QEMU has ended")
-        said: Report = json.loads(line)
-        if said.get("event") == "MIGRATION":
-            self.statuses.append(said["data"]["status"])
-        if "error" in said or "failed" in self.statuses:
-            raise Failed(f"QEMU: {said}")
-        return said
+            raise Failed("QEMU has exited")
+        message: Report = json.loads(line)
+        if message.get("event") == "MIGRATION":
+            self.statuses.append(message["data"]["status"])
+        if "error" in message or "failed" in self.statuses:
+            raise Failed(f"QEMU: {message}")
+        return message
 
     def ask(self, command: str, arguments: Report | None = None) -> Any:
         print(json.dumps({"execute": command, "arguments": arguments or {}}), file=self.monitor, flush=True)
-        while "return" not in (said := self.hear()):
+        while "return" not in (message := self.receive()):
             pass
-        return said["return"]
+        return message["return"]
 
     def prepare(self, tls: str) -> None:
         self.statuses.clear()
@@ -70,9 +71,9 @@ class Qemu:
                  {"capabilities": [{"capability": name, "state": True} for name in ("events", "return-path")]})
         self.ask("migrate-set-parameters", {"max-bandwidth": 1 << 40, "tls-creds": tls})
 
-    def completes(self) -> None:
+    def wait_until_completed(self) -> None:
         while "completed" not in self.statuses:
-            self.hear()
+            self.receive()
 
     def end(self) -> None:
         self.process.kill()
@@ -81,11 +82,11 @@ class Qemu:
             self.monitor.close()
 
 
-class ByHand:
-    def __init__(self, folder: pathlib.Path, guest: Sequence[str], mebibytes: int) -> None:
+class PlainQemu:
+    def __init__(self, directory: pathlib.Path, guest: Sequence[str], mebibytes: int) -> None:
         import harness
-        (folder / "keys.psk").write_text(f"qemu:{os.urandom(32).hex()}\n")
-        disk, console = folder / "by-hand.raw", folder / "by-hand.log"
+        (directory / "keys.psk").write_text(f"qemu:{os.urandom(32).hex()}\n")
+        disk, console = directory / "by-hand.raw", directory / "by-hand.log"
         with disk.open("wb") as file:
             file.truncate(1 << 26)
         self.argv = ["qemu-system-x86_64", "-machine", "q35", "-accel", "tcg", "-cpu", "max", "-m", str(mebibytes),
@@ -93,13 +94,13 @@ class ByHand:
                      "-append", f"console=ttyS0 no_timer_check {guest[5]}", "-serial", f"file:{console}",
                      "-drive", f"file={disk},format=raw,if=virtio"]
         for side in ("client", "server"):
-            self.argv += ["-object", f"tls-creds-psk,id={side},dir={folder},endpoint={side}"]
+            self.argv += ["-object", f"tls-creds-psk,id={side},dir={directory},endpoint={side}"]
         self.qemu = Qemu(self.argv)
-        harness.eventually("the guest by hand is up", lambda: b"filled" in console.read_bytes(), BOOT_SECONDS)
+        harness.eventually("the plain QEMU guest is up", lambda: b"filled" in console.read_bytes(), BOOT_SECONDS)
 
-    def move(self, tls: bool) -> Times:
-        import harness
-        where = {"uri": f"tcp:127.0.0.1:{harness.free_port()}"}
+    def migrate(self, tls: bool) -> Times:
+        import ports
+        where = {"uri": f"tcp:127.0.0.1:{ports.free_port()}"}
         begin = time.monotonic()
         source, self.qemu = self.qemu, Qemu([*self.argv, "-S", "-incoming", "defer"])
         try:
@@ -109,8 +110,8 @@ class ByHand:
             stopped = time.monotonic()
             source.ask("stop")
             source.ask("migrate", where)
-            source.completes()
-            self.qemu.completes()
+            source.wait_until_completed()
+            self.qemu.wait_until_completed()
             self.qemu.ask("cont")
             end = time.monotonic()
         finally:
@@ -119,64 +120,64 @@ class ByHand:
 
 
 def ours(cluster: Cluster, guest: Sequence[str], mebibytes: int) -> Callable[[], Times]:
-    """Starts the guest there, and returns what moves it."""
+    """Starts the guest in the cluster, and returns a function that migrates it."""
     import harness
-    harness.eventually("the cluster moves live", lambda: cluster.ok("cluster", "status")["level"] >= 2)
+    harness.eventually("feature level 2", lambda: cluster.ok("cluster", "status")["level"] >= 2)
     number = cluster.ok("vm", "create", "web", *guest, "--memory", f"{mebibytes}M", "--vcpus", "1", "--disk", "64M",
-                        "--copies", "2")["id"]
+                        "--replicas", "2")["id"]
 
-    def is_at_rest() -> bool:
-        copies = [copy["state"] for disk in cluster.ok("vm", "show", "web")["disks"] for copy in disk["copies"]]
+    def is_ready() -> bool:
+        states = [copy["state"] for disk in cluster.ok("vm", "show", "web")["disks"] for copy in disk["copies"]]
         logs = [node.data / "vms" / str(number) / "console.log" for node in cluster]
-        return copies == ["sync"] * 2 and any(log.exists() and b"filled" in log.read_bytes() for log in logs)
+        return states == ["sync"] * 2 and any(log.exists() and b"filled" in log.read_bytes() for log in logs)
 
-    def move() -> Times:
-        harness.eventually("our guest is up", is_at_rest, BOOT_SECONDS)
+    def migrate() -> Times:
+        harness.eventually("our guest is up", is_ready, BOOT_SECONDS)
         begin = time.monotonic()
-        moved = cluster.ok("vm", "move", "web", "--live", "--until-done")["last_move"]
+        moved = cluster.ok("vm", "migrate", "web", "--live", "--until-done")["last_move"]
         return time.monotonic() - begin, moved["still_ms"] / 1000
-    return move
+    return migrate
 
 
 def measure(plain: Cluster, options: argparse.Namespace) -> Report:
     import certificates
     import harness
     import writing_guest
-    folder = pathlib.Path(plain.directory)
-    guest = writing_guest.flags(folder, {"writer": FILLS.format(options.mebibytes // 2 - 64).encode()})[:6]
-    figures = []
+    directory = pathlib.Path(plain.directory)
+    guest = writing_guest.flags(directory, {"writer": FILLS.format(options.mebibytes // 2 - 64).encode()})[:6]
+    results = []
     with contextlib.ExitStack() as stack:
-        (folder / "tls").mkdir()
-        certs = certificates.Certificates(folder / "tls/certs", 1, 2)
-        secure = harness.Cluster(folder / "tls", ["--backend", "qemu", "--network", "off"])
+        (directory / "tls").mkdir()
+        certs = certificates.Certificates(directory / "tls/certs", 1, 2)
+        secure = harness.Cluster(directory / "tls", ["--backend", "qemu", "--network", "off"])
         secure.client_env = certs.env("node-1")
         stack.callback(secure.end)
         for number in (1, 2):
             secure.add(*certs.flags(f"node-{number}"))
         clusters = {True: secure.wait_voters()} if options.smoke else {False: plain, True: secure.wait_voters()}
-        moves = {tls: ours(cluster, guest, options.mebibytes) for tls, cluster in clusters.items()}
-        by_hand = ByHand(folder, guest, options.mebibytes)
-        stack.callback(lambda: by_hand.qemu.end())
-        for move in moves.values():  # all guests are up behind these
-            move()
-        for tls, move in moves.items():
-            say(f"moves {'with' if tls else 'without'} TLS")
-            rounds = [(move(), by_hand.move(tls)) for _ in range(options.rounds)]
-            say("; ".join(f"{a[0]:.2f} ({a[1]:.2f} still) / {b[0]:.2f} ({b[1]:.2f})" for a, b in rounds))
-            for i, what in enumerate(("whole move", "standing still")):
+        migrations = {tls: ours(cluster, guest, options.mebibytes) for tls, cluster in clusters.items()}
+        plain_qemu = PlainQemu(directory, guest, options.mebibytes)
+        stack.callback(lambda: plain_qemu.qemu.end())
+        for migrate in migrations.values():  # warm-up; afterwards all guests have booted
+            migrate()
+        for tls, migrate in migrations.items():
+            eprint(f"migrations {'with' if tls else 'without'} TLS")
+            rounds = [(migrate(), plain_qemu.migrate(tls)) for _ in range(options.rounds)]
+            eprint("; ".join(f"{a[0]:.2f} ({a[1]:.2f} downtime) / {b[0]:.2f} ({b[1]:.2f})" for a, b in rounds))
+            for i, what in enumerate(("total time", "downtime")):
                 ours_s, hand_s = (statistics.median(times[i] for times in side) for side in zip(*rounds))
-                figures.append((f"{what}, {options.mebibytes} MiB{', TLS' if tls else ''}: {ours_s:.2f} s / "
-                                f"{hand_s:.2f} s by hand", ours_s / hand_s, TARGET))
-    return {"figures": figures}
+                results.append((f"{what}, {options.mebibytes} MiB{', TLS' if tls else ''}: {ours_s:.2f} s / "
+                                f"{hand_s:.2f} s with plain QEMU", ours_s / hand_s, TARGET))
+    return {"results": results}
 
 
 def print_report(report: Report) -> None:
-    for what, value, wanted in report["figures"]:
-        print(f"{what}: {value:.2f} (wanted: {wanted})")
+    for what, value, wanted in report["results"]:
+        print(f"{what}: {value:.2f} (target: {wanted})")
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
-    options = parser_of(__doc__, "one move of a small guest, with TLS", "three moves").parse_args(arguments)
+    options = parser_of(__doc__, "one small migration, with TLS", "three migrations").parse_args(arguments)
     options.rounds, options.mebibytes = (1, 160) if options.smoke else (3 if options.quick else 7, 1024)
     return options
 

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
-"""How fast VMs speak to each other, beside a plain bridge between the same VMs.
+"""Measures throughput and latency between VMs, compared with a plain bridge between the same VMs.
 
     network.py --bin BLIXARD [--mebibytes N] [--rounds N] [--smoke] [--json FILE]
 
-Hosts are network namespaces on a LAN of this program's own. Each VM has two links: one to the cluster's network, one to
-a bridge of its host, which is on that LAN. A VM fetches a page from another one over the first and over the second, in
-turns, and pings it: on the same host, on one by WireGuard, on one by VXLAN. Needs root.
+The hosts are network namespaces on a private LAN. Each VM has two NICs: one on the cluster's network, and one on a
+bridge that connects its host to the LAN. One VM downloads a page from another VM and pings it, alternating between
+the two NICs. The other VM is on the same host, on a host reached by WireGuard, or on a host reached by VXLAN.
+Requires root.
 
-Exit codes: 0 it ran (met targets or not), 1 something failed, 77 it cannot run here.
+Exits with 0 if the benchmark ran (even if it missed a target), 1 on an error, and 77 if it cannot run on this host.
 """
 from __future__ import annotations
 
@@ -23,33 +24,33 @@ import unittest
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from compare import LIBRARY, Report, say
+from compare import LIBRARY, Report, eprint
 from on_cluster import parser_of
 
 if TYPE_CHECKING:
-    from hosts import Hosts  # when it runs, only compare.py knows where that is
+    from hosts import Hosts  # imported later at run time, once compare.py has set sys.path
 
 RATIO = 0.9
 PINGS = 200
 
 
 def fetch(node: object, peer: str, address: str, mebibytes: int) -> float:
-    """MiB/s at which `peer` gets a page from `address`."""
+    """Returns the MiB/s at which `peer` downloads a page from `address`."""
     import hosts
-    said = hosts.run_in_guest(node, peer, f"time wget -qO /dev/null http://{address}/page", 300)
-    minutes, seconds = re.findall(r"real\s+(\d+)m ([\d.]+)s", said)[0]
+    output = hosts.run_in_guest(node, peer, f"time wget -qO /dev/null http://{address}/page", 300)
+    minutes, seconds = re.findall(r"real\s+(\d+)m ([\d.]+)s", output)[0]
     return mebibytes / (60 * int(minutes) + float(seconds))
 
 
 def ping(node: object, peer: str, address: str) -> float:
-    """Round trip in us: the mean of many."""
+    """Returns the mean round-trip time in microseconds."""
     import hosts
-    said = hosts.run_in_guest(node, peer, f"ping -q -c {PINGS} -i 0.01 {address}", 300)
-    return 1000 * float(re.findall(r"min/avg/max = [\d.]+/([\d.]+)/", said)[0])
+    output = hosts.run_in_guest(node, peer, f"ping -q -c {PINGS} -i 0.01 {address}", 300)
+    return 1000 * float(re.findall(r"min/avg/max = [\d.]+/([\d.]+)/", output)[0])
 
 
 def start_vms(cluster: Hosts, options: argparse.Namespace) -> dict[str, tuple[str, str]]:
-    """Name -> its address in the cluster's network, and that on the LAN."""
+    """Creates the VMs. Returns each one's address on the cluster's network and on the LAN, by name."""
     import hosts
     import lan
     places = {"one": 1, "same host": 1, "other host, WireGuard": 2, "other host, VXLAN": 3}
@@ -67,25 +68,25 @@ def start_vms(cluster: Hosts, options: argparse.Namespace) -> dict[str, tuple[st
 
 def measure(cluster: Hosts, options: argparse.Namespace) -> Report:
     vms = start_vms(cluster, options)
-    asker, node = vms.pop("one")[0], cluster[0]
-    figures = []
+    client, node = vms.pop("one")[0], cluster[0]
+    results = []
     for what, ways in vms.items():
         rates: tuple[list[float], list[float]] = ([], [])
         trips: tuple[list[float], list[float]] = ([], [])
         for _ in range(options.rounds):
             for way, address in enumerate(ways):
-                rates[way].append(fetch(node, asker, address, options.mebibytes))
-                trips[way].append(ping(node, asker, address))
+                rates[way].append(fetch(node, client, address, options.mebibytes))
+                trips[way].append(ping(node, client, address))
         for unit, (ours, bridge), is_time in (("MiB/s", rates, False), ("us", trips, True)):
             pairs = [b / o if is_time else o / b for o, b in zip(ours, bridge)]
-            figures.append((what, unit, statistics.median(ours), statistics.median(bridge), statistics.median(pairs)))
-            say("{}: {:.3g} {}, by a bridge {:.3g}: {:.2f}".format(what, figures[-1][2], unit, *figures[-1][3:]))
-    return {"mebibytes": options.mebibytes, "rounds": options.rounds, "figures": figures}
+            results.append((what, unit, statistics.median(ours), statistics.median(bridge), statistics.median(pairs)))
+            eprint("{}: {:.3g} {}, bridge {:.3g}, ratio {:.2f}".format(what, results[-1][2], unit, *results[-1][3:]))
+    return {"mebibytes": options.mebibytes, "rounds": options.rounds, "results": results}
 
 
 def options_of(arguments: Sequence[str]) -> argparse.Namespace:
     parser = parser_of(__doc__, "one round with 4 MiB", quick="three rounds")
-    parser.add_argument("--mebibytes", type=int, default=64, help="of a page")
+    parser.add_argument("--mebibytes", type=int, default=64, help="size of the page")
     parser.add_argument("--rounds", type=int, default=7)
     options = parser.parse_args(arguments)
     if options.quick:
@@ -102,17 +103,17 @@ def main(options: argparse.Namespace) -> int:
     try:
         hosts.enter()
     except unittest.SkipTest as e:
-        say(f"network.py: {e}")
+        eprint(f"network.py: {e}")
         return 77
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
-    cluster = hosts.Hosts(folder, without_wireguard=(3,))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
+    cluster = hosts.Hosts(directory, without_wireguard=(3,))
     try:
         report = measure(cluster.start(3), options)
     finally:
         cluster.end()
-        shutil.rmtree(folder, ignore_errors=True)
-    for what, unit, ours, bridge, ratio in report["figures"]:
-        print(f"{what}: {ours:.3g} {unit}, by a bridge {bridge:.3g}: {ratio:.2f} of it (wanted: >= {RATIO:g})")
+        shutil.rmtree(directory, ignore_errors=True)
+    for what, unit, ours, bridge, ratio in report["results"]:
+        print(f"{what}: {ours:.3g} {unit}, bridge {bridge:.3g}, ratio {ratio:.2f} (target: >= {RATIO:g})")
     if options.json:
         import json
         options.json.parent.mkdir(parents=True, exist_ok=True)

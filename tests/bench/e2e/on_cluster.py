@@ -1,4 +1,4 @@
-"""What the programs share that measure a cluster of Blixard by itself: flags, load, and the frame around."""
+"""Shared code for the benchmarks that measure a Blixard cluster: flags, load generation, and setup and teardown."""
 from __future__ import annotations
 
 import argparse
@@ -10,22 +10,22 @@ import tempfile
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from compare import Blixard, Failed, Report, say
+from compare import Blixard, Failed, Report, eprint
 
 if TYPE_CHECKING:
-    from harness import Cluster, Node  # when it runs, only compare.py knows where that is
+    from harness import Cluster, Node  # imported later at run time, once compare.py has set sys.path
 
 
 def parser_of(doc: str, smoke: str, quick: str | None = None) -> argparse.ArgumentParser:
-    """The flags that all of them have; `smoke` and `quick` say what those leave of the measurement."""
+    """Returns a parser with the common flags. `smoke` and `quick` describe what those flags reduce the benchmark to."""
     parser = argparse.ArgumentParser(description=doc.splitlines()[0])
     parser.add_argument("--bin", required=True, help="the program blixard",
                         type=lambda path: str(pathlib.Path(path).resolve()))
-    parser.add_argument("--dir", default=None, help="where the data is kept while it runs [$TMPDIR, /tmp]")
+    parser.add_argument("--dir", default=None, help="directory for temporary data [$TMPDIR, /tmp]")
     if quick:
         parser.add_argument("--quick", action="store_true", help=quick)
-    parser.add_argument("--smoke", action="store_true", help=f"{smoke}: does it work?")
-    parser.add_argument("--json", type=pathlib.Path, default=None, help="write everything here")
+    parser.add_argument("--smoke", action="store_true", help=f"only check that the benchmark works: {smoke}")
+    parser.add_argument("--json", type=pathlib.Path, default=None, help="write all results to this file")
     return parser
 
 
@@ -44,18 +44,18 @@ def result_of(load: subprocess.Popen[str]) -> Report:
 
 def run(name: str, options: argparse.Namespace, measure: Callable[[Cluster, argparse.Namespace], Report],
         print_report: Callable[[Report], None], nodes: int = 3) -> int:
-    """Starts so many nodes, measures them, prints the report and writes it where it is wanted: the exit code."""
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
-    system = Blixard(folder, options.bin)
+    """Starts the nodes, runs `measure`, prints the report and writes it to --json. Returns the exit code."""
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
+    system = Blixard(directory, options.bin)
     try:
         system.start(nodes)
         report = measure(system.cluster, options)
     except (AssertionError, Failed, subprocess.TimeoutExpired) as failed:
-        say(f"{name}: {failed}")
+        eprint(f"{name}: {failed}")
         return 1
     finally:
         system.end()
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
     print_report(report)
     if options.json:
         options.json.parent.mkdir(parents=True, exist_ok=True)

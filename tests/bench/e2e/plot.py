@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Throughput and latency over clients as one SVG: plot.py compare.json OUT.svg
+"""Plots throughput and latency by number of clients as one SVG: plot.py compare.json OUT.svg
 
-Both axes are logarithmic. Left: operations per second. Right: the median (line) and the 99th percentile
-(dashes) of the latency. Puts above, linearizable gets below; etcd and, for puts, the floor beside ours.
+Both axes are logarithmic. The left panels show operations per second, and the right panels the median latency
+(solid) and p99 (dashed). The top row is puts, and the bottom row linearizable gets. Each panel shows Blixard and
+etcd, and for puts also the floor.
 """
 import html
 import json
@@ -21,13 +22,13 @@ Points = list[tuple[int, float]]  # (clients, value)
 
 
 def series(rows: list[Report], load: str, system: str, metric: str) -> Points:
-    """In the order of clients."""
+    """Returns the points, sorted by number of clients."""
     found = [(r["clients"], r[system]) for r in rows if r["load"] == load and r["metric"] == metric and system in r]
     return sorted(p for p in found if p[1] > 0)
 
 
 def decades(values: list[float]) -> tuple[int, int]:
-    """Powers of ten around all values."""
+    """Returns the exponents of the powers of ten that enclose all values."""
     low, high = math.floor(math.log10(min(values))), math.ceil(math.log10(max(values)))
     return low, max(high, low + 1)
 
@@ -40,7 +41,7 @@ def number(value: float) -> str:
 
 
 class Panel:
-    """One diagram: where its corner is, and what its axes span."""
+    """One chart, with its position and the ranges of its axes."""
 
     def __init__(self, x: int, y: int, clients: Iterable[int], values: list[float]) -> None:
         self.x, self.y = x, y
@@ -118,7 +119,7 @@ def svg(report: Report) -> str:
 def main(source: str, target: str) -> None:
     report = json.loads(pathlib.Path(source).read_text())
     if len({r["clients"] for r in report["rows"] if r["load"] == PUT}) < 2:
-        print("plot.py: one number of clients makes no plot", file=sys.stderr)
+        print("plot.py: a plot needs at least two different numbers of clients", file=sys.stderr)
         return
     pathlib.Path(target).write_text(svg(report))
 

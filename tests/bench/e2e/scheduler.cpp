@@ -1,14 +1,14 @@
-// Which settings of CAF's scheduler a node should have: what an actor on it waits for its first
-// message, against what the waiting costs an idle node.
+// Compares settings of CAF's scheduler: the wake-up latency of an actor against the CPU use of an
+// idle node.
 //
-// For each setting, in a process that does nothing else:
+// Each setting is measured in an otherwise idle process:
 //
-//   wake    one message every 10 ms to an actor that sleeps: time until its handler runs
-//   cpu     processor time of the whole process meanwhile, and with no message at all
-//   flood   100,000 messages wait at one actor, then one goes to another: how long that waits
+//   wake    a sleeping actor gets one message every 10 ms; the time until its handler runs
+//   cpu     the CPU time of the whole process during that test, and without any messages
+//   flood   one actor has 100,000 queued messages; the wait of one message to another actor
 //
-// Read it as a table of ratios between settings; the figures are those of this machine. What was
-// chosen stands in apps/node/node.cpp, why in tests/bench/README.md.
+// Compare the settings with each other; absolute values depend on the host. apps/node/node.cpp has
+// the chosen setting, and tests/bench/README.md the results.
 #include <sys/resource.h>
 
 #include <CLI/CLI.hpp>
@@ -35,7 +35,7 @@ using namespace std::chrono_literals;
 struct setting {
   const char* policy;
   std::size_t threads;
-  std::size_t throughput;  // messages of one actor before another has its turn; 0: no limit
+  std::size_t throughput;  // messages per actor before switching; 0 means no limit
 };
 
 constexpr setting settings[] = {
@@ -60,13 +60,13 @@ std::uint64_t now_ns() {
           .count());
 }
 
-/// Where an actor leaves how long its messages waited; the main thread reads it when told so.
+/// How long an actor's messages waited. The main thread reads `waited` once `count` is complete.
 struct record {
   blixard::apps::histogram waited;
   std::atomic<std::uint64_t> count{0};
 };
 
-/// Takes the time at which a message was sent, works for a while, notes how long it waited.
+/// Receives a send time, records how long the message waited, and then spins for `work`.
 class sleeper : public caf::event_based_actor {
  public:
   sleeper(caf::actor_config& config, record& to, std::chrono::nanoseconds work)
@@ -105,7 +105,8 @@ double cpu_share(auto&& during) {
   return (used() - before) / took.count();
 }
 
-/// Longest wait of a message to one actor while another has a long queue, of a few attempts.
+/// Returns the longest wait, over several attempts, of a message to one actor while another actor
+/// has a long queue.
 std::uint64_t flooded_wait_ns(caf::actor_system& system, std::uint64_t queued, int attempts) {
   record flooded, other;
   const auto busy = system.spawn<sleeper>(flooded, 2us);
@@ -148,9 +149,9 @@ void measure(const setting& s, std::chrono::milliseconds time, std::uint64_t que
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("scheduler_settings: CAF's scheduler, latency against idle processor time");
+  CLI::App app("scheduler_settings: CAF's scheduler, latency against idle CPU time");
   bool smoke = false;
-  app.add_flag("--smoke", smoke, "a moment for each: does it work?");
+  app.add_flag("--smoke", smoke, "only check that the benchmark works");
   CLI11_PARSE(app, argc, argv);
   std::printf("%-9s %7s %10s %11s %11s %9s %9s %12s\n", "POLICY", "THREADS", "THROUGHPUT",
               "WAKE P50 US", "WAKE P99 US", "IDLE %", "100/S %", "FLOODED MS");

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""One table of everything that was measured: table.py FOLDER [--json FILE]
+"""Prints all benchmark results as one table: table.py DIRECTORY [--json FILE]
 
-Reads what the parts left in FOLDER (compare.json, availability.json, catching_up.json, NAME_bench.json) and sets each
-figure beside what it is compared with in the same run: the ordinary way, etcd, or the floor. RATIO is
-ours to theirs as the row's TARGET reads it; a row without a target is there to be seen. What a part did
-not leave is "missing", which is not met. The Google Benchmarks that stand in no row are in details.txt.
+Reads the JSON files that the benchmarks wrote to DIRECTORY (compare.json, NAME_bench.json and so on). Each result is
+shown next to its baseline from the same run: the ordinary implementation, etcd or the floor. RATIO compares the two,
+in the direction that the row's TARGET uses. Rows without a target are informational. A result that was not written
+is shown as "missing" and counts as not met. details.txt lists all Google Benchmark results, including those without
+a row.
 """
 import argparse
 import json
@@ -21,17 +22,17 @@ from images import FETCH_RATIO, start_seconds
 from large_snapshot import GAP_P999_MS
 from network import RATIO as NETWORK_RATIO
 
-COLUMNS = ("part", "figure", "unit", "ours", "ordinary", "etcd", "floor", "ratio", "target", "met")
+COLUMNS = ("group", "metric", "unit", "ours", "ordinary", "etcd", "floor", "ratio", "target", "met")
 
-# The hot paths: (part, figure, unit, field, hot, ordinary or None, target). Names are regular expressions
-# for a Google Benchmark; part is the program's name without _bench. The target is about ours alone
-# (">= N", "<= N") or, with an "x", about the ratio: how many times better than the ordinary way.
+# The microbenchmark rows: (program, name, unit, field, hot, ordinary or None, target). `program` omits the suffix
+# _bench. `hot` and `ordinary` are regular expressions for Google Benchmark names. A target (">= N", "<= N") applies to
+# the hot value; with the suffix "x", it applies to how many times better that is than the ordinary one.
 NS, RATE_OF_BYTES, RATE_OF_ITEMS = "ns", "bytes_per_second", "items_per_second"
 LESS_IS_BETTER = (NS, "allocs", "allocs/entry", "locks", "torn")
 HOT_PATHS = [
     ("metrics", "counter event, 1 thread", "ns", NS,
      "counter_hot/.*threads:1", "counter_ordinary_lookup/.*threads:1", ">= 20 x"),
-    ("metrics", "  by itself", "ns", NS, "counter_hot/.*threads:1", None, "<= 3"),
+    ("metrics", "  absolute", "ns", NS, "counter_hot/.*threads:1", None, "<= 3"),
     ("metrics", "  2 threads on one counter", "ns", NS,
      "counter_hot/.*threads:2", "counter_ordinary_lookup/.*threads:2", "<= 5"),
     ("metrics", "  allocations", "", "allocs",
@@ -40,15 +41,15 @@ HOT_PATHS = [
     ("metrics", "  while its node is scraped", "ns", NS,
      "counter_hot_while_scraped.*", "counter_hot/.*threads:1", "<= 3"),
     ("metrics", "scrape of 5,000 series", "ns", NS, "scrape_5000_series", None, "<= 10e6"),
-    ("published", "flag read", "ns", NS, "flag<hot>/.*threads:1", "flag<ordinary>/.*threads:1", "<= 1"),
-    ("published", "status read, writer at 1 MHz", "ns", NS, "status_while_written<hot>/.*threads:1",
+    ("status_page", "flag read", "ns", NS, "flag<hot>/.*threads:1", "flag<ordinary>/.*threads:1", "<= 1"),
+    ("status_page", "status read, writer at 1 MHz", "ns", NS, "status_while_written<hot>/.*threads:1",
      "status_while_written<ordinary>/.*threads:1", "<= 10"),
-    ("published", "  2 readers, one writes, too", "ns", NS, "status_beside_writer<hot>/.*",
+    ("status_page", "  2 readers, one also writes", "ns", NS, "status_beside_writer<hot>/.*",
      "status_beside_writer<ordinary>/.*", ">= 10 x"),
-    ("published", "  locks", "", "locks", "status_beside_writer<hot>/.*", "status_beside_writer<ordinary>/.*",
+    ("status_page", "  locks", "", "locks", "status_beside_writer<hot>/.*", "status_beside_writer<ordinary>/.*",
      "<= 0.001"),
-    ("published", "  torn reads seen", "", "torn", "never_torn/iterations.*", "torn_control/.*", "<= 0"),
-    ("published", "  in so many reads", "", "iterations", "never_torn/iterations.*", "torn_control/.*", ">= 1e9"),
+    ("status_page", "  torn reads seen", "", "torn", "never_torn/iterations.*", "torn_control/.*", "<= 0"),
+    ("status_page", "  reads checked", "", "iterations", "never_torn/iterations.*", "torn_control/.*", ">= 1e9"),
     ("transport", "frames of 128 B, pipelined", "/s", RATE_OF_ITEMS,
      "pipelined_hot/.*bytes:128.*", "pipelined_ordinary/.*bytes:128.*", ">= 1.4 x"),
     ("transport", "  allocations per frame sent", "", "allocations_per_frame_sent",
@@ -58,13 +59,13 @@ HOT_PATHS = [
     ("transport", "  allocations", "", "allocs", "forward_hot", "forward_ordinary", "<= 0"),
     ("transport", "frames of 64 KiB, pipelined", "B/s", RATE_OF_BYTES,
      "pipelined_hot/.*bytes:65536.*", "pipelined_ordinary/.*bytes:65536.*", None),
-    ("disks", "two copies, to two files of one QEMU: synced write of 4 KiB", "", "to_two_files",
+    ("disks", "two replicas, vs. two local files: synced write of 4 KiB", "", "to_two_files",
      "synced_write/.*", None, ">= 0.9"),
-    ("disks", "  writes of 1 MiB, one after the other", "", "to_two_files", "sequential_write/.*", None, ">= 0.8"),
-    ("disks", "  reads of 4 KiB, to a plain file", "", "to_plain", "read/.*", None, ">= 0.9"),
+    ("disks", "  sequential writes of 1 MiB", "", "to_two_files", "sequential_write/.*", None, ">= 0.8"),
+    ("disks", "  reads of 4 KiB, vs. a plain file", "", "to_plain", "read/.*", None, ">= 0.9"),
     ("disks", "  allocations of the relay per write", "", "allocs", "relay_request/.*", None, "<= 0"),
-    ("figures", "of 300 guests, share of a processor", "%", "percent", "two_minutes/vms:300/guests:1", None, "<= 1"),
-    ("figures", "  of 300 processes", "%", "percent", "two_minutes/vms:300/guests:0", None, "<= 1"),
+    ("stats", "300 guests, share of a core", "%", "percent", "two_minutes/vms:300/guests:1", None, "<= 1"),
+    ("stats", "  300 processes", "%", "percent", "two_minutes/vms:300/guests:0", None, "<= 1"),
     ("routing", "lanes, one frame through", "ns", NS, "lanes_hot", "lanes_ordinary", None),
     ("routing", "critical behind 100,000 low", "ns", NS, "lanes_overtake/100000", None, "<= 1000"),
     ("routing", "buffer of 64 KiB", "ns", NS, "buffer_pool_hot/65536", "buffer_ordinary/65536", None),
@@ -79,19 +80,19 @@ HOT_PATHS = [
     ("wal", "256 B entries, header and CRC", "B/s", RATE_OF_BYTES, "encode/256", None, None),
     ("wal", "write and sync, entries in a batch: 64", "/s", RATE_OF_ITEMS,
      "store_append/64/real_time", "store_append/1/real_time", ">= 10 x"),
-    ("raft", "replicated in bytes, 256 at a time", "/s", "entries/s",
+    ("raft", "replicated with encoding, batches of 256", "/s", "entries/s",
      "replicated_hot/256", "replicated_ordinary/1", ">= 10 x"),
     ("raft", "  allocations per entry", "", "allocs/entry", "replicated_hot/256", "replicated_ordinary/1", "<= 0.05"),
-    ("raft", "  the core alone, objects", "/s", "entries/s",
+    ("raft", "  the core alone, without encoding", "/s", "entries/s",
      "replicate_and_commit/256", "replicate_and_commit/1", None),
     ("cache", "summary of 1,000,000 VMs, hit", "ns", NS,
      "summary_hit/1000000", "summary_by_adding_up/1000000", "<= 200"),
-    ("cache", "creates of one shape, 1,000 nodes", "ns", NS,
+    ("cache", "identical creates, 1,000 nodes", "ns", NS,
      "plan_cached/1000/manual_time", "plan_full_scan/1000/manual_time", ">= 50 x"),
-    ("cache", "creates of one shape, 10,000 nodes", "ns", NS,
+    ("cache", "identical creates, 10,000 nodes", "ns", NS,
      "plan_cached/10000/manual_time", "plan_full_scan/10000/manual_time", ">= 50 x"),
-    ("cache", "  planned anew, share", "", "planned", "plan_cached/10000/manual_time", None, None),
-    ("cache", "1,000 who ask at once", "ns", NS, "thousand_misses_hot", "thousand_misses_ordinary", None),
+    ("cache", "  cache misses, share", "", "planned", "plan_cached/10000/manual_time", None, None),
+    ("cache", "1,000 concurrent requests", "ns", NS, "thousand_misses_hot", "thousand_misses_ordinary", None),
     ("cache", "  plans made", "", "planned", "thousand_misses_hot", None, "<= 1"),
     ("state", "put applied, 100,000 keys", "ns", NS, "apply_put/100000", "ordinary_put/100000", None),
 ]
@@ -99,7 +100,7 @@ TO_NS = {"ns": 1, "us": 1e3, "ms": 1e6, "s": 1e9}
 
 
 def short(value: float | None) -> str:
-    """A number with three digits that mean something."""
+    """Formats a number with three significant digits."""
     if value is None:
         return ""
     for limit, suffix in ((1e9, "G"), (1e6, "M"), (1e3, "k")):
@@ -115,10 +116,10 @@ def is_met(value: float, target: str) -> bool:
 
 # ---------------------------------------------------------------- the hot paths
 
-def load_benchmarks(folder: pathlib.Path) -> dict[str, list[Report]]:
-    """Part -> list of results, errors left out. A program that was stopped has left half a file: nothing."""
+def load_benchmarks(directory: pathlib.Path) -> dict[str, list[Report]]:
+    """Returns each program's successful results. A program that was interrupted left invalid JSON, and has none."""
     found = {}
-    for path in sorted(folder.glob("*_bench.json")):
+    for path in sorted(directory.glob("*_bench.json")):
         try:
             results = json.loads(path.read_text()).get("benchmarks", [])
         except json.JSONDecodeError:
@@ -128,8 +129,9 @@ def load_benchmarks(folder: pathlib.Path) -> dict[str, list[Report]]:
 
 
 def value_of(results: list[Report], name: str, field: str) -> float | None:
-    """A time is what one thread waits for one event: Google Benchmark shares the run's time out over the
-    events of all threads."""
+    """Returns a field of the matching benchmark. Times are per thread: Google Benchmark divides the run's time by the
+    iterations of all threads, so they are multiplied by the number of threads.
+    """
     for r in results:
         if re.fullmatch(name, r["name"]):
             if field == NS:
@@ -138,27 +140,27 @@ def value_of(results: list[Report], name: str, field: str) -> float | None:
     return None
 
 
-def hot_path_rows(folder: pathlib.Path) -> Iterator[Report]:
-    benchmarks = load_benchmarks(folder)
-    for part, figure, unit, field, hot, ordinary, target in HOT_PATHS:
-        results = benchmarks.get(part, [])
+def hot_path_rows(directory: pathlib.Path) -> Iterator[Report]:
+    benchmarks = load_benchmarks(directory)
+    for group, metric, unit, field, hot, ordinary, target in HOT_PATHS:
+        results = benchmarks.get(group, [])
         ours = value_of(results, hot, field)
         theirs = value_of(results, ordinary, field) if ordinary else None
         ratio = None
         if ours and theirs:
             ratio = ours / theirs if field not in LESS_IS_BETTER else theirs / ours
-        judged = ratio if target and target.endswith("x") else ours
-        if target and judged is None:
-            yield {"part": part, "figure": figure, "unit": unit, "target": target, "met": False, "missing": True}
+        checked = ratio if target and target.endswith("x") else ours
+        if target and checked is None:
+            yield {"group": group, "metric": metric, "unit": unit, "target": target, "met": False, "missing": True}
             continue
-        yield {"part": part, "figure": figure, "unit": unit, "ours": ours, "ordinary": theirs, "ratio": ratio,
-               "target": target, "met": is_met(judged, target) if target and judged is not None else None}
+        yield {"group": group, "metric": metric, "unit": unit, "ours": ours, "ordinary": theirs, "ratio": ratio,
+               "target": target, "met": is_met(checked, target) if target and checked is not None else None}
 
 
 # ---------------------------------------------------------------- end to end
 
 NAMES = {RATE: ("", "/s"), P50: (", p50", "us"), P99: (", p99", "us"),
-         SERVER_CPU: (", servers' processor time", "us/op")}
+         SERVER_CPU: (", servers' CPU time", "us/op")}
 
 
 def wanted(found: Report | None) -> str | None:
@@ -167,13 +169,13 @@ def wanted(found: Report | None) -> str | None:
 
 
 def end_to_end_rows(report: Report) -> Iterator[Report]:
-    """A figure has a row against etcd, and one against the floor where that does the same."""
+    """Yields one row per result against etcd, and one against the floor if the floor supports that load."""
     for r in report["rows"]:
         if r["metric"] not in NAMES or (r["metric"] in (P99, SERVER_CPU) and r["clients"] != 64):
             continue
         suffix, unit = NAMES[r["metric"]]
         clients = "1 client" if r["clients"] == 1 else f"{r['clients']} clients"
-        base = {"part": "end to end", "figure": f"{r['load']}, {clients}{suffix}", "unit": unit, "ours": r[OURS]}
+        base = {"group": "end to end", "metric": f"{r['load']}, {clients}{suffix}", "unit": unit, "ours": r[OURS]}
         for other in (ETCD, FLOOR):
             against = r.get("to_" + other)
             if against:
@@ -182,183 +184,184 @@ def end_to_end_rows(report: Report) -> Iterator[Report]:
 
 
 def memory_rows(report: Report) -> Iterator[Report]:
-    for when, what, target in (("fresh_rss_bytes", "fresh", None), ("rss_bytes", "after all loads", RSS_TARGET)):
+    for when, what, target in (("fresh_rss_bytes", "after startup", None),
+                               ("rss_bytes", "after all loads", RSS_TARGET)):
         ours, etcd = (max(report[when][system]) / 2**20 for system in (OURS, ETCD))
         text = None if target is None else f"<= {target:g} x"
-        yield {"part": "end to end", "figure": f"memory of the largest node, {what}", "unit": "MiB", "ours": ours,
+        yield {"group": "end to end", "metric": f"memory of the largest node, {what}", "unit": "MiB", "ours": ours,
                "etcd": etcd, "ratio": ours / etcd, "target": text,
                "met": None if text is None else is_met(ours / etcd, text)}
 
 
 def availability_rows(report: Report) -> Iterator[Report]:
-    for name, unit, value, target, floor in report["figures"]:
+    for name, unit, value, target, floor in report["results"]:
         text = None if target is None else f"<= {target:g}"
-        yield {"part": "availability", "figure": name, "unit": unit, "ours": value, "floor": floor, "target": text,
+        yield {"group": "availability", "metric": name, "unit": unit, "ours": value, "floor": floor, "target": text,
                "met": None if text is None else is_met(value, text)}
 
 
 def catching_up_rows(report: Report) -> Iterator[Report]:
-    for name, p99, normal, target in report["figures"]:
+    for name, p99, normal, target in report["results"]:
         text = f"<= {target:g} x"
-        yield {"part": "catching up", "figure": name, "unit": "us", "ours": p99, "ordinary": normal,
+        yield {"group": "catching up", "metric": name, "unit": "us", "ours": p99, "ordinary": normal,
                "ratio": p99 / normal, "target": text, "met": is_met(p99 / normal, text)}
 
 
 def forwarding_rows(report: Report) -> Iterator[Report]:
-    for what, added, bare, ratio, target in report["figures"]:
-        yield {"part": "forwarding", "figure": what, "unit": "us", "ours": added, "floor": bare, "ratio": ratio,
+    for what, added, bare, ratio, target in report["results"]:
+        yield {"group": "forwarding", "metric": what, "unit": "us", "ours": added, "floor": bare, "ratio": ratio,
                "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
 
 
 def beside_lists_rows(report: Report) -> Iterator[Report]:
-    for what, beside, alone, ratio, target in report["figures"]:
-        yield {"part": "beside lists", "figure": what, "unit": "us", "ours": beside, "ordinary": alone, "ratio": ratio,
+    for what, beside, alone, ratio, target in report["results"]:
+        yield {"group": "during lists", "metric": what, "unit": "us", "ours": beside, "ordinary": alone, "ratio": ratio,
                "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
 
 
-def rights_rows(report: Report) -> Iterator[Report]:
-    for what, ours, without, ratio, target in report["figures"]:
-        yield {"part": "rights", "figure": what, "unit": "instructions", "ours": ours, "ordinary": without,
+def permissions_rows(report: Report) -> Iterator[Report]:
+    for what, ours, without, ratio, target in report["results"]:
+        yield {"group": "permissions", "metric": what, "unit": "instructions", "ours": ours, "ordinary": without,
                "ratio": ratio, "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
 
 
 def events_rows(report: Report) -> Iterator[Report]:
-    for what, of_events, whole, share, target in report["figures"]:
-        yield {"part": "events", "figure": f"of a {what}", "unit": "instructions", "ours": of_events, "ordinary": whole,
-               "ratio": share, "target": f"<= {target:g} x", "met": share <= target}
+    for what, events, whole, share, target in report["results"]:
+        yield {"group": "events", "metric": f"share of a {what}", "unit": "instructions", "ours": events,
+               "ordinary": whole, "ratio": share, "target": f"<= {target:g} x", "met": share <= target}
 
 
-def figure_rows(part: str, report: Report) -> Iterator[Report]:
-    for what, value, target in report["figures"]:
-        yield {"part": part, "figure": what, "unit": "", "ours": value, "target": target,
+def metric_rows(group: str, report: Report) -> Iterator[Report]:
+    for what, value, target in report["results"]:
+        yield {"group": group, "metric": what, "unit": "", "ours": value, "target": target,
                "met": is_met(value, target)}
 
 
 def http_api_rows(report: Report) -> Iterator[Report]:
-    return figure_rows("HTTP API", report)
+    return metric_rows("HTTP API", report)
 
 
-def moves_rows(report: Report) -> Iterator[Report]:
-    return figure_rows("live moves", report)
+def migrations_rows(report: Report) -> Iterator[Report]:
+    return metric_rows("live migration", report)
 
 
 def warm_rows(report: Report) -> Iterator[Report]:
-    for size, title in (("one", "one"), ("many", f"{report['many']} at once")):
-        ours, by_hand = report[f"warm_{size}"], report[f"by_hand_{size}"]
+    for size, title in (("one", "one"), ("many", f"{report['many']} in parallel")):
+        ours, plain_qemu = report[f"warm_{size}"], report[f"plain_qemu_{size}"]
         for key, what, unit in (("runs_s", "runs", "s"), ("answers_s", "answers", "s"), ("pss_mib", "Pss", "MiB")):
-            ratio, is_timed = ours[key] / by_hand[key], unit == "s"
-            yield {"part": "warm starts", "figure": f"{title}: {what}, beside QEMU by hand", "unit": unit,
-                   "ours": ours[key], "ordinary": by_hand[key], "ratio": ratio,
+            ratio, is_timed = ours[key] / plain_qemu[key], unit == "s"
+            yield {"group": "warm starts", "metric": f"{title}: {what}, vs. plain QEMU", "unit": unit,
+                   "ours": ours[key], "ordinary": plain_qemu[key], "ratio": ratio,
                    "target": f"<= {report['target']}" if is_timed else None,
                    "met": ratio <= report["target"] if is_timed else None}
     warm, cold = report["warm_one"]["answers_s"], report["cold"]["answers_s"]
-    yield {"part": "warm starts", "figure": "one: answers, beside a boot", "unit": "s", "ours": warm, "ordinary": cold,
+    yield {"group": "warm starts", "metric": "one: answers, vs. a boot", "unit": "s", "ours": warm, "ordinary": cold,
            "ratio": warm / cold, "target": None, "met": None}
 
 
 def suspend_rows(report: Report) -> Iterator[Report]:
-    yield {"part": "suspend", "figure": f"{report['mebibytes']} MiB, beside a plain write", "unit": "s",
+    yield {"group": "suspend", "metric": f"{report['mebibytes']} MiB, vs. a plain write", "unit": "s",
            "ours": report["suspend_s"], "ordinary": report["write_s"],
            "ratio": report["suspend_s"] / report["write_s"], "target": None, "met": None}
     share = report["resume_s"] / report["boot_s"]
-    yield {"part": "suspend", "figure": "resume, beside a boot", "unit": "s", "ours": report["resume_s"],
+    yield {"group": "suspend", "metric": "resume, vs. a boot", "unit": "s", "ours": report["resume_s"],
            "ordinary": report["boot_s"], "ratio": share, "target": f"<= {report['resume_target']:g} x",
            "met": share <= report["resume_target"]}
 
 
 def paired_rows(report: Report) -> Iterator[Report]:
-    """Of with_qemu.py."""
-    for what, unit, ours, theirs, target in report["figures"]:
+    """Yields the rows of a report from with_qemu.py."""
+    for what, unit, ours, theirs, target in report["results"]:
         ratio = ours / theirs if theirs else None
         met = None if target is None else is_met(ours / theirs if target.endswith("x") else ours, target)
-        yield {"part": report["part"], "figure": what, "unit": unit, "ours": ours, "ordinary": theirs,
+        yield {"group": report["group"], "metric": what, "unit": unit, "ours": ours, "ordinary": theirs,
                "ratio": ratio, "target": target, "met": met}
 
 
 def images_rows(report: Report) -> Iterator[Report]:
     fetched, carried = statistics.median(report["fetch_s"]), statistics.median(report["tcp_s"])
-    yield {"part": "images", "figure": f"{report['mebibytes']} MiB from another node", "unit": "s", "ours": fetched,
+    yield {"group": "images", "metric": f"{report['mebibytes']} MiB from another node", "unit": "s", "ours": fetched,
            "floor": carried, "ratio": report["fetch_ratio"], "target": f">= {FETCH_RATIO:g} x",
            "met": report["fetch_ratio"] >= FETCH_RATIO}
-    yield {"part": "images", "figure": "heartbeat gap p99.9 meanwhile", "unit": "ms", "ours": report["gap_ms"],
+    yield {"group": "images", "metric": "heartbeat gap p99.9 meanwhile", "unit": "ms", "ours": report["gap_ms"],
            "target": f"<= {GAP_P999_MS:g}", "met": report["gap_ms"] <= GAP_P999_MS}
     seconds, wanted = statistics.median(report["start_s"]), start_seconds(report)
-    yield {"part": "images", "figure": "vm create to QEMU", "unit": "s", "ours": seconds, "target": f"<= {wanted:g}",
+    yield {"group": "images", "metric": "vm create to QEMU", "unit": "s", "ours": seconds, "target": f"<= {wanted:g}",
            "met": seconds <= wanted}
 
 
 def backups_rows(report: Report) -> Iterator[Report]:
-    for figure, unit, ours, most in (
-            ("processor for an unchanged disk", "s", statistics.median(report["processor_s"]), PROCESSOR_SECONDS),
+    for metric, unit, ours, most in (
+            ("CPU time for an unchanged disk", "s", statistics.median(report["processor_s"]), PROCESSOR_SECONDS),
             ("longest write of the guest", "ms", statistics.median(report["longest_ms"]), LONGEST_WRITE_MS),
             ("memory", "MB", report["memory_mb"], MEMORY_MB)):
-        yield {"part": "backups", "figure": figure, "unit": unit, "ours": ours, "target": f"<= {most:g}",
+        yield {"group": "backups", "metric": metric, "unit": unit, "ours": ours, "target": f"<= {most:g}",
                "met": ours <= most}
 
 
 def disks_rows(report: Report) -> Iterator[Report]:
-    for what, ours, theirs, ratio, least in report["figures"]:
-        yield {"part": "disk of a guest", "figure": what, "unit": "us", "ours": ours, "ordinary": theirs,
+    for what, ours, theirs, ratio, least in report["results"]:
+        yield {"group": "disk of a guest", "metric": what, "unit": "us", "ours": ours, "ordinary": theirs,
                "ratio": ratio, "target": f"{least} x", "met": is_met(ratio, least)}
 
 
 def network_rows(report: Report) -> Iterator[Report]:
-    for what, unit, ours, bridge, ratio in report["figures"]:
-        yield {"part": "network", "figure": f"VM to VM, {what}", "unit": unit, "ours": ours, "ordinary": bridge,
+    for what, unit, ours, bridge, ratio in report["results"]:
+        yield {"group": "network", "metric": f"VM to VM, {what}", "unit": unit, "ours": ours, "ordinary": bridge,
                "ratio": ratio, "target": f">= {NETWORK_RATIO:g} x", "met": ratio >= NETWORK_RATIO}
 
 
 def many_nodes_rows(report: Report) -> Iterator[Report]:
-    for what, value, ratio, target in report["figures"]:
+    for what, value, ratio, target in report["results"]:
         text = None if target is None else f">= {target:g} x"
-        yield {"part": "many nodes", "figure": what, "unit": "", "ours": value, "ratio": ratio, "target": text,
+        yield {"group": "many nodes", "metric": what, "unit": "", "ours": value, "ratio": ratio, "target": text,
                "met": None if text is None else is_met(ratio, text)}
 
 
 def large_snapshot_rows(report: Report) -> Iterator[Report]:
-    for what, unit, value, target in report["figures"]:
-        yield {"part": "large snapshot", "figure": what, "unit": unit, "ours": value, "target": f"<= {target:g}",
+    for what, unit, value, target in report["results"]:
+        yield {"group": "large snapshot", "metric": what, "unit": unit, "ours": value, "target": f"<= {target:g}",
                "met": value <= target}
 
 
-# ---------------------------------------------------------------- all
+# ---------------------------------------------------------------- the whole table
 
-# With a command of its own, since it takes too long for scripts/bench.
+# These may be absent: they cannot run on every host, or (large_snapshot) take too long for scripts/bench.
 OPTIONAL = ("large_snapshot", "network", "suspend", "screen", "many_viewers", "imports", "limits", "warm")
 
 
-def rows_of(folder: pathlib.Path) -> list[Report]:
+def rows_of(directory: pathlib.Path) -> list[Report]:
     rows: list[Report] = []
     for name, make in (("compare", (end_to_end_rows, memory_rows)), ("availability", (availability_rows,)),
                        ("catching_up", (catching_up_rows,)), ("forwarding", (forwarding_rows,)),
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
                        ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
-                       ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("moves", (moves_rows,)),
+                       ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("migrations", (migrations_rows,)),
                        ("suspend", (suspend_rows,)), ("warm", (warm_rows,)),
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
                        ("limits", (paired_rows,)),
-                       ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
-        path = folder / f"{name}.json"
+                       ("permissions", (permissions_rows,)), ("large_snapshot", (large_snapshot_rows,))):
+        path = directory / f"{name}.json"
         if not path.exists() and name in OPTIONAL:
-            rows.append({"part": name.replace("_", " "), "figure": f"not run: tests/bench/e2e/{name}.py", "unit": "",
+            rows.append({"group": name.replace("_", " "), "metric": f"not run: tests/bench/e2e/{name}.py", "unit": "",
                          "target": None, "met": None})
             continue
         if not path.exists():
-            rows.append({"part": name, "figure": "all of it", "target": "to be run", "met": False, "missing": True})
+            rows.append({"group": name, "metric": "all results", "target": "to be run", "met": False, "missing": True})
             continue
         report = json.loads(path.read_text())
-        for part in make:
-            rows += part(report)
-    return rows + list(hot_path_rows(folder))
+        for to_rows in make:
+            rows += to_rows(report)
+    return rows + list(hot_path_rows(directory))
 
 
 def cells(r: Report) -> tuple[str, ...]:
     if r.get("missing"):
-        return (r["part"], r["figure"], r.get("unit", ""), "missing", "", "", "", "", r["target"], "NO")
+        return (r["group"], r["metric"], r.get("unit", ""), "missing", "", "", "", "", r["target"], "NO")
     met = {None: "", True: "yes", False: "NO"}[r["met"]]
     numbers = [short(r.get(c)) for c in ("ours", "ordinary", "etcd", "floor")]
     ratio = "" if r.get("ratio") is None else f"{r['ratio']:.3g}"
-    return (r["part"], r["figure"], r["unit"], *numbers, ratio, r["target"] or "", met)
+    return (r["group"], r["metric"], r["unit"], *numbers, ratio, r["target"] or "", met)
 
 
 def print_table(rows: list[Report]) -> None:
@@ -371,25 +374,25 @@ def print_table(rows: list[Report]) -> None:
     print(f"{sum(r['met'] for r in with_target)} of {len(with_target)} targets met")
 
 
-def write_details(folder: pathlib.Path) -> None:
+def write_details(directory: pathlib.Path) -> None:
     lines = []
-    for part, results in load_benchmarks(folder).items():
+    for group, results in load_benchmarks(directory).items():
         for r in results:
             counters = " ".join(f"{k}={short(v)}" for k, v in r.items()
                                 if isinstance(v, float) and k not in ("real_time", "cpu_time"))
-            lines.append(f"{part:10} {r['name']:50} {r['real_time']:12.4g} {r['time_unit']}  {counters}")
-    (folder / "details.txt").write_text("\n".join(lines) + "\n")
+            lines.append(f"{group:10} {r['name']:50} {r['real_time']:12.4g} {r['time_unit']}  {counters}")
+    (directory / "details.txt").write_text("\n".join(lines) + "\n")
 
 
 def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("folder", type=pathlib.Path)
+    parser.add_argument("directory", type=pathlib.Path)
     parser.add_argument("--json", type=pathlib.Path, default=None, help="write the rows here")
     options = parser.parse_args(arguments)
-    rows = rows_of(options.folder)
+    rows = rows_of(options.directory)
     print_table(rows)
-    write_details(options.folder)
-    for path in sorted(options.folder.glob("*.json")):
+    write_details(options.directory)
+    for path in sorted(options.directory.glob("*.json")):
         age = time.time() - path.stat().st_mtime
         if age > 900 and path != options.json:
             print(f"{path.name} is from an earlier run ({age / 60:.0f} min ago)")

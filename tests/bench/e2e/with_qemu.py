@@ -1,4 +1,4 @@
-"""The frame of the programs that start nodes with QEMU and set each of their figures beside another one."""
+"""Shared code for the benchmarks that run QEMU guests and compare each result with a baseline."""
 from __future__ import annotations
 
 import argparse
@@ -14,59 +14,58 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from compare import Failed, say
+from compare import Failed, eprint
 from permissions import ROOT
 
 if TYPE_CHECKING:
     from harness import Cluster
 
-PATIENCE = 180
+TIMEOUT = 180
 
 
-class Figure(NamedTuple):
+class Metric(NamedTuple):
     what: str
     unit: str
     ours: float
     theirs: float
-    target: str | None  # such as "<= 2 x" for ours / theirs, or "<= 2" for ours
+    target: str | None  # "<= 2 x" applies to ours / theirs, and "<= 2" to ours
 
 
 def seconds_of(work: Callable[..., object], *arguments: object) -> float:
-    begun = time.monotonic()
+    started = time.monotonic()
     work(*arguments)
-    return time.monotonic() - begun
+    return time.monotonic() - started
 
 
 def medians(turns: Iterable[Sequence[float]]) -> list[float]:
-    """Of each column."""
+    """Returns the median of each column."""
     return [statistics.median(column) for column in zip(*turns)]
 
 
 def run_with_qemu(name: str, options: argparse.Namespace,
-                  measure: Callable[[Cluster, argparse.Namespace], Iterable[Figure]]) -> int:
-    """`measure` gets a cluster without nodes. Prints its figures, and writes them where they are wanted: the exit
-    code."""
+                  measure: Callable[[Cluster, argparse.Namespace], Iterable[Metric]]) -> int:
+    """Calls `measure` with an empty cluster, prints its results and writes them to --json. Returns the exit code."""
     if shutil.which("qemu-system-x86_64") is None:
-        say(f"{name}: qemu-system-x86_64 is not installed")
+        eprint(f"{name}: qemu-system-x86_64 is not installed")
         return 77
     os.environ["BLIXARD_BIN"] = options.bin
     sys.path.insert(0, str(ROOT / "tests/integration/lib"))
     import harness
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir)).resolve()
-    cluster = harness.Cluster(folder, ["--backend", "qemu", "--disk", "20G", "--memory", "4G", "--vcpus", "16"])
-    figures = []
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir)).resolve()
+    cluster = harness.Cluster(directory, ["--backend", "qemu", "--disk", "20G", "--memory", "4G", "--vcpus", "16"])
+    results = []
     try:
         for f in measure(cluster, options):
-            wanted = f" (wanted: {f.target})" if f.target else ""
-            print(f"{f.what}: {f.ours:.4g} {f.unit}, beside {f.theirs:.4g}{wanted}", flush=True)
-            figures.append(f)
+            wanted = f" (target: {f.target})" if f.target else ""
+            print(f"{f.what}: {f.ours:.4g} {f.unit}, baseline {f.theirs:.4g}{wanted}", flush=True)
+            results.append(f)
     except (AssertionError, Failed, subprocess.SubprocessError) as failed:
-        say(f"{name}: {failed!r}")
+        eprint(f"{name}: {failed!r}")
         return 1
     finally:
         cluster.end()
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
     if options.json:
-        part = name.removesuffix(".py").replace("_", " ")
-        options.json.write_text(json.dumps({"part": part, "figures": figures}, indent=1) + "\n")
+        group = name.removesuffix(".py").replace("_", " ")
+        options.json.write_text(json.dumps({"group": group, "results": results}, indent=1) + "\n")
     return 0

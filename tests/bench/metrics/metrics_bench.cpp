@@ -1,8 +1,8 @@
-// Recording a metric: the ordinary way (prometheus-cpp's Family::Add, a label lookup per event),
-// prometheus-cpp with the handle kept, and the node's instruments. A label whose values come and
-// go, both ways. A scrape of 5,000 series, and what writers notice of it.
+// Measures recording a metric in three ways: prometheus-cpp with a label lookup per event
+// (Family::Add), prometheus-cpp with a stored handle, and Blixard's instruments. Also measures
+// labels with dynamic values, a scrape of 5,000 series, and the effect of scrapes on writers.
 //
-// allocs, locks and lock_waits are per event; the ordinary way lives here only.
+// allocs, locks and lock_waits are per event. The `ordinary` baselines exist only in this file.
 #include <benchmark/benchmark.h>
 #include <prometheus/counter.h>
 #include <prometheus/gauge.h>
@@ -27,7 +27,7 @@ using namespace blixard;
 using bench::counted;
 using metrics::metric;
 
-/// prometheus-cpp's own registry, as its documentation shows it.
+/// The baseline: prometheus-cpp's registry, used as its documentation shows.
 struct ordinary {
   prometheus::Registry registry;
   prometheus::Family<prometheus::Counter>& sent =
@@ -71,7 +71,7 @@ BENCHMARK(counter_kept_handle)->Threads(1)->Threads(2)->UseRealTime();
 
 void counter_hot(benchmark::State& state) {
   const auto c = the_registry().counter<metric::router_sent>(priority::critical);
-  c.add();  // the thread's first event takes its slot
+  c.add();  // the thread's first event allocates its slot
   const counted costs(state);
   for (auto _ : state) {
     c.add();
@@ -111,7 +111,7 @@ void gauge_hot(benchmark::State& state) {
 }
 BENCHMARK(gauge_hot);
 
-/// The lag of four followers, set one after the other: the label's values are known at run time.
+/// Sets the lag of four followers in turn. The label values are known only at run time.
 void peer_gauge_ordinary_lookup(benchmark::State& state) {
   auto& o = the_ordinary();
   const counted costs(state);
@@ -138,7 +138,7 @@ void peer_gauge_hot(benchmark::State& state) {
 }
 BENCHMARK(peer_gauge_hot);
 
-/// As many registries as make 5,000 lines of samples, as one page.
+/// Enough registries to produce 5,000 samples, scraped together.
 class page_of_5000 {
  public:
   page_of_5000() {
@@ -166,7 +166,7 @@ void scrape_5000_series(benchmark::State& state) {
 }
 BENCHMARK(scrape_5000_series)->Unit(benchmark::kMillisecond);
 
-/// Scrapes without a pause until it goes out of scope.
+/// Scrapes continuously on another thread until it is destroyed.
 class scraper {
  public:
   explicit scraper(const metrics::registry& page)
@@ -188,8 +188,8 @@ class scraper {
   std::thread thread_;
 };
 
-/// A writer while another thread scrapes its registry, all of one node, without a pause: it must
-/// not notice.
+/// Records while another thread continuously scrapes the registry. Scrapes must not slow the
+/// writer.
 void counter_hot_while_scraped(benchmark::State& state) {
   metrics::registry page("bench");
   const auto c = page.counter<metric::router_sent>(priority::critical);

@@ -1,4 +1,5 @@
-// The codec against the ordinary way (fill a pb::RaftMessage, serialise, parse, copy the data out).
+// Compares the Raft codec with a baseline that fills a pb::RaftMessage, serialises it, parses it
+// and copies the data out.
 #include <benchmark/benchmark.h>
 
 #include <string>
@@ -49,14 +50,15 @@ void encode_hot(benchmark::State& state) {
   const auto before = bench::allocations();
   for (auto _ : state) {
     pieces.clear();
-    e.forget();  // as for the first follower of a moment: nothing is there yet
+    e.forget();  // no cached encoding, as for the first follower of a batch
     size = e.encode(m, pieces);
     benchmark::DoNotOptimize(pieces.data());
   }
   report(state, entries, size, bench::allocations() - before);
 }
 
-/// All that a leader makes of 64 commands of 256 B: an append and the records of its log.
+/// Measures all the encoding that a leader does for 64 commands of 256 B: one append, and the log
+/// records.
 void encode_and_checksum(benchmark::State& state) {
   constexpr std::size_t entries = 64;
   constexpr std::size_t size = 256;

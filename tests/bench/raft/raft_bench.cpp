@@ -1,15 +1,16 @@
-// A leader and two followers in one thread, no I/O. Entries are proposed in batches, replicated,
-// acknowledged as durable, committed and applied on all three nodes, and compacted away.
+// Measures a leader and two followers in one thread, without I/O. Entries are proposed in batches,
+// replicated, acknowledged as durable, committed and applied on all three nodes, and then
+// compacted.
 //
-//   replicate_and_commit  the core alone: messages are handed over as objects
-//   replicated_hot        with all the bytes that a node makes: messages encoded, "received" and
-//                         decoded, records of all three logs with their checksums (wire.hpp)
-//   replicated_ordinary   the same as one writes it first: Protobuf objects, made and serialised
-//                         for each receiver, copied out where they arrive, serialised again for
-//                         the log
+//   replicate_and_commit  the core alone; messages are passed as objects
+//   replicated_hot        adds a node's encoding work: messages are encoded, copied and decoded,
+//   and
+//                         all three logs get their records and checksums (wire.hpp)
+//   replicated_ordinary   the baseline: Protobuf objects are built and serialised per receiver,
+//                         copied out on arrival, and serialised again for the log
 //
-// "entries/s" counts entries that are committed and applied on all three; "allocs/entry" every
-// operator new of all three nodes and of this driver.
+// "entries/s" counts entries that all three nodes have applied. "allocs/entry" counts every
+// operator new of the three nodes and of this driver.
 #include <benchmark/benchmark.h>
 
 #include "tests/bench/allocations.hpp"
@@ -23,7 +24,7 @@ template <class Cluster>
 void replicate(benchmark::State& state) {
   const auto batch = static_cast<std::uint64_t>(state.range(0));
   Cluster cluster;
-  // Commands lie in the buffers that a socket read filled: several in one.
+  // Several commands share one buffer, as they do after a socket read.
   constexpr std::size_t size = 256;
   const slice body = slice::copy_of(std::string(size * 64, 'x'));
   const auto round = [&] {

@@ -1,8 +1,8 @@
-// A leader and two followers in one thread, no I/O: what the benchmarks and the allocation test
-// drive. Writes are durable at once; messages are delivered in order.
+// A leader and two followers in one thread, without I/O, for the benchmarks and the allocation
+// test. Writes are immediately durable, and messages are delivered in order.
 //
-// `Way` says what becomes of an output between two cores: here nothing, the messages are handed
-// over as they are. wire.hpp has ways that make bytes of everything, as a node must.
+// The `Wire` parameter persists and delivers each core's output. `as_objects` passes messages
+// unchanged; wire.hpp has implementations that encode everything, as a real node must.
 #pragma once
 
 #include <array>
@@ -12,7 +12,7 @@
 
 namespace blixard::raft {
 
-/// Hands over objects.
+/// Passes messages as objects and persists nothing.
 struct as_objects {
   static void persist(const output& /*written*/) {}
   static void carry(message& m, core& to) { (void)to.step(std::move(m)); }
@@ -41,7 +41,7 @@ class three_cores {
   core& leader() { return *nodes_[0]; }
   core& at(std::size_t i) { return *nodes_[i]; }
 
-  /// Until nothing moves any more.
+  /// Runs until no core has any output.
   void settle() {
     for (bool moved = true; moved;) {
       moved = false;
@@ -49,7 +49,7 @@ class three_cores {
     }
   }
 
-  /// The state machine has a snapshot every now and then.
+  /// Compacts long logs, as if the state machine had taken a snapshot.
   void compact() {
     for (auto& n : nodes_)
       if (n->applied().value() > n->log().base().value() + kept)
@@ -75,7 +75,7 @@ class three_cores {
   std::array<std::unique_ptr<core>, 3> nodes_;
   std::array<output, 3> outputs_;
   std::array<Way, 3> ways_;
-  std::uint64_t clock_us_ = 0;  // so that the windows adapt here, too
+  std::uint64_t clock_us_ = 0;  // lets the flow-control windows adapt, as in a real node
 };
 
 using three_nodes = three_cores<as_objects>;

@@ -1,14 +1,14 @@
-// What becomes of a core's output between two nodes, without the system calls: bytes.
+// Encodes a Raft core's output as a node does, but without system calls.
 //
-//   core ── output ──► records of the log: header, checksum              (persist)
+//   core ── output ──► log records: header, checksum                      (persist)
 //                 ├──► message ► bytes ► socket ► bytes ► message ──► core  (carry)
 //
-// `wire_hot` uses the node's own pieces: a command's bytes are checksummed once per log and moved
-// once per receiver, by the copy that stands for the socket. `wire_ordinary` is what one writes
-// first: an object of the schema for each message, serialised for each receiver, parsed and copied
-// out there, and serialised once more for the log; the checksum is the same.
+// `wire_hot` uses the node's code: a command's bytes are checksummed once per log and copied once
+// per receiver, which stands in for the socket. `wire_ordinary` is the baseline: each message is a
+// Protobuf object that is serialised per receiver, parsed and copied out on arrival, and serialised
+// again for the log. Both use the same checksum.
 //
-// Only what a leader and followers in agreement say: no snapshots.
+// Only steady-state replication is supported; snapshots are not.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,7 @@
 
 namespace blixard::raft {
 
-/// The records of a log as it makes them: a header with a checksum beside each command's bytes.
+/// Encodes log records as the WAL does: a header with a checksum for each command.
 class log_records {
  public:
   void write(const std::vector<entry>& entries) {
@@ -70,7 +70,7 @@ class wire_hot {
  private:
   static constexpr std::size_t chunk_bytes = limits::large_buffer_bytes;
 
-  // The socket: what was sent piece by piece lies in one chunk that many messages share.
+  // Simulates the socket: copies the encoded slices into a receive buffer that many messages share.
   slice received(std::size_t size) {
     CHECK_LE(size, chunk_bytes);
     if (!chunk_ || used_ + size > chunk_bytes) {
@@ -112,7 +112,7 @@ class wire_ordinary {
     fill(out, m);
     std::string sent;
     out.SerializeToString(&sent);
-    const std::string arrived = sent;  // the socket
+    const std::string arrived = sent;  // simulates the socket
     pb::RaftMessage in;
     CHECK(in.ParseFromString(arrived));
     (void)to.step(read(in));

@@ -1,15 +1,15 @@
-// From one thread to another: what the loop's queue of posted tasks could be made of.
+// Compares three designs for the event loop's queue of tasks posted from other threads.
 //
-//   ordinary   std::mutex and std::deque; the reader swaps the whole queue out
-//   stack      what net::loop::post does: compare-and-swap of intrusive tasks, newest first; the
-//              reader takes all with one exchange and turns them round. Unbounded, no allocation
-//   ring       1,024 places, each with a turn number (after Vyukov): any number of writers, one
-//              reader. A writer that finds it full has to wait
+//   ordinary   std::mutex and std::deque; the reader swaps out the whole queue
+//   stack      as in net::loop::post: writers push intrusive tasks by compare-and-swap; the reader
+//              takes all with one exchange and reverses them. Unbounded, and allocates nothing
+//   ring       1,024 slots with sequence numbers (Vyukov's design), for many writers and one
+//              reader. A writer has to wait if the ring is full
 //
-// handed_over: a writer on another thread keeps at most 512 items on the way, so that nobody is
-// ever full; time is per item, as the reader sees it. There are two cores: nobody sleeps. locks and
-// lock_waits are the reader's. posted_and_slept is the real loop: an item each time that it
-// sleeps, which is how most come, with the wake-up that any queue needs.
+// In `handed_over`, a writer thread keeps at most 512 items in flight, so no queue fills up. Each
+// thread has a core, so neither sleeps. Time per item, locks and lock_waits are the reader's.
+// `posted_and_slept` posts to the real loop while it sleeps, which is the common case and includes
+// the wake-up that any queue needs.
 #include <benchmark/benchmark.h>
 
 #include <array>
@@ -49,7 +49,7 @@ class ordinary {
  private:
   std::mutex mutex_;
   std::deque<item*> queue_;
-  std::deque<item*> taken_;  // the reader's
+  std::deque<item*> taken_;  // used only by the reader
 };
 
 class stack {
@@ -121,7 +121,7 @@ class ring {
   };
   std::array<place, 1024> places_;
   alignas(64) std::atomic<std::uint64_t> end_{0};
-  alignas(64) std::uint64_t first_ = 0;  // the reader's
+  alignas(64) std::uint64_t first_ = 0;  // used only by the reader
 };
 
 template <class Queue>
@@ -157,7 +157,8 @@ BENCHMARK(handed_over<ordinary>)->UseRealTime();
 BENCHMARK(handed_over<stack>)->UseRealTime();
 BENCHMARK(handed_over<ring>)->UseRealTime();
 
-/// From posting to running, and back to the one who posted: the loop sleeps before each.
+/// Measures the time from posting a task to a sleeping loop until the loop has run it and sleeps
+/// again.
 void posted_and_slept(benchmark::State& state) {
   struct answer final : loop_task {
     void run() noexcept override { ran.store(true, std::memory_order_release); }

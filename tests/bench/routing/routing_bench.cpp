@@ -1,6 +1,6 @@
-// Buffers and lanes: the hot path of a frame against the ordinary one, in one run.
+// Compares the buffer pool and the priority lanes with a baseline, in one run.
 //
-//   ordinary   new / delete of a byte array per message; one std::deque per class
+//   ordinary   new and delete of a byte array per message; one std::deque per priority class
 //   hot        routing::buffer_pool; routing::lanes
 #include <benchmark/benchmark.h>
 
@@ -49,7 +49,8 @@ void buffer_pool_hot(benchmark::State& state) {
 }
 BENCHMARK(buffer_pool_hot)->Arg(1 << 10)->Arg(1 << 16)->Arg(1 << 20);
 
-// One thread acquires, another drops: the way of a frame from the loop to the log.
+// One thread acquires buffers and another releases them, as when a frame passes from the loop to
+// the WAL.
 template <class Acquire>
 void handed_over(benchmark::State& state, Acquire&& acquire) {
   constexpr std::size_t places = 64;
@@ -139,8 +140,8 @@ void lanes_superseding(benchmark::State& state) {
 }
 BENCHMARK(lanes_superseding);
 
-// A critical item behind n low ones: how long until it is out (the floor lets one low item go
-// before every sixteenth).
+// Measures how long a critical item takes to overtake n low-priority items. To prevent starvation,
+// one low-priority item precedes every sixteenth critical item.
 void lanes_overtake(benchmark::State& state) {
   lanes_config c;
   for (auto& l : c.lane) l = {.max_items = 1 << 20, .max_bytes = 1 << 30};

@@ -1,12 +1,13 @@
-// Frames over loopback between two threads: the transport against the ordinary way, in one run.
+// Sends frames over loopback between two threads, comparing the transport with a baseline in one
+// run.
 //
-//   ordinary   a thread per connection, blocking: read the header, read the body into a new vector,
-//              write header and body joined, one system call per frame
-//   hot        net::transport on two loops, gathered writes, slices of pooled read buffers
-//   tls        the same with mutual TLS
+//   ordinary   one blocking thread per connection; reads the header, then the body into a new
+//              vector, and writes header and body with one system call per frame
+//   hot        net::transport on two loops, with gathered writes and pooled read buffers
+//   tls        like hot, with mutual TLS
 //
-// Round trip: one frame of 128 B there and back at a time. Pipelined: a window of frames is kept on
-// the way; the receiver confirms what it got once per read.
+// The round-trip benchmarks echo one 128 B frame at a time. The pipelined benchmarks keep a window
+// of frames in flight, and the receiver acknowledges once per read.
 #include <arpa/inet.h>
 #include <benchmark/benchmark.h>
 #include <fcntl.h>
@@ -68,7 +69,7 @@ struct party final : transport_handler {
   address where;
 };
 
-// Two nodes; the second one's loop runs on its own thread.
+// Two connected nodes. The second node's loop runs on a separate thread.
 struct couple {
   explicit couple(std::uint64_t spin_ns) : couple(spin_ns, nullptr, nullptr) {}
   explicit couple(const test::test_authority& ca)
@@ -91,7 +92,7 @@ struct couple {
     far.io.stop();
     runner.join();
   }
-  /// Changes what the far side does; on its own thread.
+  /// Replaces the second node's frame handler, on that node's thread.
   void far_does(std::function<void(const connection_info&, std::span<const frame_ptr>)> fn) {
     std::atomic<bool> set{false};
     far.io.post([&] {
@@ -309,8 +310,9 @@ BENCHMARK(pipelined_ordinary)
 
 // ---------------------------------------------------------------- gathering
 
-// 64 frames in one system call, and read again: small bodies copied side by side as write_batch
-// does up to copy_max_bytes, or header and body of each referenced, whatever their size.
+// Sends 64 frames with one system call and reads them back. `gather_hot` copies bodies of up to
+// copy_max_bytes into one buffer, as write_batch does; `gather_referenced` uses separate iovecs for
+// every header and body.
 constexpr int gathered = 64;
 
 template <class Gather>
@@ -359,10 +361,9 @@ BENCHMARK(gather_referenced)->ArgName("bytes")->Arg(128)->Arg(256)->Arg(512);
 
 // ---------------------------------------------------------------- forwarding
 
-// A follower's part of a client's put of 256 B, from the received frame to the bytes of the next
-// write. Ordinary: decode the command, encode it again, header and body joined in a new vector.
-// Hot: the same body under another header, gathered. Both bodies end in the staged bytes of a
-// write.
+// A follower's work to forward a 256 B put, from the received frame to the next write. The baseline
+// decodes the command, encodes it again and joins header and body in a new vector. The hot path
+// reuses the body with a new header. Both then add the frame to a write batch.
 frame_ptr received_put() {
   pb::Command c;
   c.mutable_kv_put()->set_key("bench/4711");

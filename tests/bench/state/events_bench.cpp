@@ -1,5 +1,5 @@
-// Events: the memory of a full stream, a list that looks at all of it, a host of 3,000 VMs that
-// dies.
+// Measures events: the memory of a full event table, a list that scans all of it, and the failure
+// of a node with 3,000 VMs.
 #include <benchmark/benchmark.h>
 #include <malloc.h>
 
@@ -33,7 +33,7 @@ machine of_one_node(std::uint32_t level) {
   return sm;
 }
 
-/// Commands that fail, and so store nothing else; each name has `name_bytes`.
+/// Applies commands that fail, so that they store only an event. Each name is `name_bytes` long.
 void fill_stream(machine& sm, int events, std::size_t name_bytes) {
   const std::string name(name_bytes, 'n');
   pb::Command c;
@@ -47,7 +47,7 @@ void fill_stream(machine& sm, int events, std::size_t name_bytes) {
   for (int i = 0; i < events; ++i) run(sm, c);
 }
 
-/// Wanted: at most 45 MB, with names of any length.
+/// The target is at most 45 MB, for names of any length.
 void full_stream(benchmark::State& state) {
   for (auto _ : state) {
     const auto before = mallinfo2().uordblks;
@@ -59,7 +59,8 @@ void full_stream(benchmark::State& state) {
 }
 BENCHMARK(full_stream)->Args({1000, 8})->Args({120'000, 8})->Args({120'000, 63})->Iterations(1);
 
-/// A filter that finds nothing. A node does this away from its loop, but for the first steps.
+/// Lists events with a filter that matches none. A node runs all but the first steps off its I/O
+/// loop.
 void list_of_none(benchmark::State& state) {
   auto sm = of_one_node(limits::level);
   fill_stream(sm, static_cast<int>(state.range(0)), 8);
@@ -69,7 +70,7 @@ void list_of_none(benchmark::State& state) {
 }
 BENCHMARK(list_of_none)->Arg(1000)->Arg(120'000)->Unit(benchmark::kMillisecond);
 
-/// The one entry, at level 1, which has no events, and at level 2.
+/// Applies the entry that marks the node as down, at feature level 1 (no events) and at level 2.
 void host_dies(benchmark::State& state) {
   for (auto _ : state) {
     state.PauseTiming();

@@ -1,6 +1,8 @@
-// What it costs to know whether one host may fail, and to place the VMs of one that has.
+// Measures the check of whether the cluster can tolerate a node failure, and the placement of a
+// failed node's VMs.
 //
-// Arguments: nodes, VMs. No VM has a disk, so each is weighed against every node: the worst case.
+// The arguments are the numbers of nodes and VMs. No VM has a disk, so every node is a candidate
+// for every VM, which is the worst case.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
@@ -48,7 +50,7 @@ machine cluster_of(const benchmark::State& state) {
   return sm;
 }
 
-/// On the planner, which does other work between two steps.
+/// The whole check. It runs on the planner, which does other work between steps.
 void whole_survey(benchmark::State& state) {
   using clock = std::chrono::steady_clock;
   const auto sm = cluster_of(state);
@@ -57,7 +59,7 @@ void whole_survey(benchmark::State& state) {
     survey all{sm.for_hosts(), sm.applied_index()};
     for (bool more = true; more;) {
       const auto began = clock::now();
-      more = all.go_on();
+      more = all.proceed();
       longest = std::max(longest, clock::now() - began);
     }
     std::uint64_t placed = 0;
@@ -69,11 +71,11 @@ void whole_survey(benchmark::State& state) {
 }
 BENCHMARK(whole_survey)->Args({10, 100})->Args({1'000, 10'000})->Unit(benchmark::kMillisecond);
 
-/// On the loop, for each `cluster status`.
+/// The part that runs on the I/O loop for each `cluster status`.
 void survey_in_a_status(benchmark::State& state) {
   const auto sm = cluster_of(state);
   survey all{sm.for_hosts(), sm.applied_index()};
-  while (all.go_on()) {
+  while (all.proceed()) {
   }
   for (auto _ : state) benchmark::DoNotOptimize(all.shown(sm.for_hosts(), {}, {}));
 }
@@ -82,7 +84,7 @@ BENCHMARK(survey_in_a_status)
     ->Args({1'000, 10'000})
     ->Unit(benchmark::kMicrosecond);
 
-/// On the planner: one turn of the VMs of nodes that have failed.
+/// Places one batch of the failed nodes' VMs. This runs on the planner.
 void place_a_turn(benchmark::State& state) {
   auto sm = cluster_of(state);
   for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(state.range(0)) / 10; ++id) {

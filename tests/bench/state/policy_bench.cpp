@@ -1,6 +1,6 @@
-// What a night of backups costs the leader and the state, without the backups themselves.
+// Measures the cost of scheduling one night of backups, on the leader and in the state machine.
 //
-// Arguments: nodes, VMs. Each run ends at once.
+// The arguments are the numbers of nodes and VMs. No data is backed up: each run ends immediately.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
@@ -54,7 +54,7 @@ machine with_policy(std::uint64_t nodes, std::uint64_t vms) {
   return sm;
 }
 
-/// Returns how many there were.
+/// Ends all current runs and returns their number.
 std::uint64_t end_runs(machine& sm, std::uint64_t nodes) {
   std::uint64_t ended = 0;
   pb::Command c;
@@ -85,7 +85,7 @@ void a_night(benchmark::State& state) {
   for (auto _ : state) {
     unix_ms += 86'400'000;
     for (std::uint64_t done = 0, looks = 0; done < vms; done += end_runs(sm, nodes)) {
-      if (++looks > 100 + 10 * vms) return state.SkipWithError("not all VMs had their backup");
+      if (++looks > 100 + 10 * vms) return state.SkipWithError("not all VMs were backed up");
       look();
     }
   }

@@ -1,7 +1,7 @@
-// The state machine's costs: puts, a consistent view, a snapshot written and loaded.
+// Measures the state machine: puts, taking a consistent view, and writing and loading a snapshot.
 //
-// The ordinary way beside it: the command parsed into a Protobuf object, strings in a std::map, no
-// digest, no sessions, no consistent view.
+// The `ordinary` baseline parses each command into a Protobuf object and stores strings in a
+// std::map. It has no digest, sessions or consistent views.
 #include <benchmark/benchmark.h>
 #include <time.h>
 
@@ -25,7 +25,7 @@ namespace {
 
 std::string key_of(std::uint64_t i) { return "bench/key/" + std::to_string(i * 7919 % 1'000'003); }
 
-/// Encoded puts over `keys` keys, values of `value_bytes`.
+/// Returns one encoded put for each of `keys` keys, with values of `value_bytes` bytes.
 std::vector<slice> puts(std::size_t keys, std::size_t value_bytes) {
   std::vector<slice> out;
   for (std::size_t i = 0; i < keys; ++i) {
@@ -49,7 +49,7 @@ void count(benchmark::State& state, std::uint64_t allocations) {
       static_cast<double>(allocations) / static_cast<double>(state.iterations());
 }
 
-/// Overwrites of 256 B values over range(0) keys.
+/// Overwrites 256 B values in a store of range(0) keys.
 void apply_put(benchmark::State& state) {
   const auto commands = puts(static_cast<std::size_t>(state.range(0)), 256);
   machine sm;
@@ -65,7 +65,7 @@ void apply_put(benchmark::State& state) {
 }
 BENCHMARK(apply_put)->Arg(1'000)->Arg(100'000);
 
-/// The ordinary way: parse the command, keep strings in a std::map.
+/// The baseline: parses the command and stores strings in a std::map.
 void ordinary_put(benchmark::State& state) {
   const auto commands = puts(static_cast<std::size_t>(state.range(0)), 256);
   std::map<std::string, std::pair<std::string, std::uint64_t>> store;
@@ -86,10 +86,10 @@ BENCHMARK(ordinary_put)->Arg(1'000)->Arg(100'000);
 
 // ---------------------------------------------------------------- in a cold cache
 
-// Between two batches of a running node the caches of its processor are everybody's: other nodes',
-// the kernel's, the sockets'. Here three stores take turns, and before each turn 2 MiB are swept,
-// twice what a processor's second cache holds. Only the batch is timed; its commands are warm, as
-// what has just been received is.
+// Between two batches of a real node, other processes and the kernel evict its data from the CPU
+// caches. To model that, three stores take turns, and 2 MiB (twice the L2 cache) are overwritten
+// before each turn. Only the batch is timed. Its commands are in the cache, like freshly received
+// data.
 constexpr std::size_t cold_stores = 3;
 constexpr std::size_t cold_batch = 8;
 
@@ -99,7 +99,7 @@ void sweep_caches() {
   benchmark::ClobberMemory();
 }
 
-/// `run(store, picks)` for a batch of keys out of range(0), stores in turns.
+/// Calls `run(store, picks)` with a batch of random keys out of range(0), for each store in turn.
 template <class Run>
 void in_cold_cache(benchmark::State& state, const Run& run) {
   std::mt19937_64 random(1);
@@ -123,7 +123,7 @@ double seconds_of(const Work& work) {
   return std::chrono::duration<double>(std::chrono::steady_clock::now() - began).count();
 }
 
-/// Batches of puts over keys that are there, 256 B values.
+/// Overwrites existing keys with 256 B values, in batches.
 void put_in_cold_cache(benchmark::State& state) {
   const auto commands = puts(static_cast<std::size_t>(state.range(0)), 256);
   std::array<machine, cold_stores> stores;
@@ -186,7 +186,7 @@ void get_in_cold_cache(benchmark::State& state) {
 }
 BENCHMARK(get_in_cold_cache)->Arg(10'000)->Arg(100'000)->UseManualTime();
 
-/// A store of range(0) keys; the view is what pauses apply.
+/// Takes a view of a store of range(0) keys. No entry can be applied meanwhile.
 void take_view(benchmark::State& state) {
   machine sm;
   apply_all(sm, puts(static_cast<std::size_t>(state.range(0)), 16));
@@ -216,9 +216,9 @@ double thread_seconds() {
   return static_cast<double>(t.tv_sec) + static_cast<double>(t.tv_nsec) * 1e-9;
 }
 
-/// The longest put while `other` runs in a thread of its own, with a node's priority for snapshots.
-/// By the clock, which is the time of an iteration, and in this thread's processor time
-/// (worst_cpu_ms): what is between the two, somebody else was on this processor.
+/// Measures the longest put while `other` runs on a thread with the priority that a node uses for
+/// snapshots. The iteration time is wall-clock time; worst_cpu_ms is this thread's CPU time. The
+/// difference is time in which another thread had the core.
 template <class Other>
 void pause_beside(benchmark::State& state, const Other& other) {
   const auto commands = puts(static_cast<std::size_t>(state.range(0)), 256);
@@ -259,9 +259,9 @@ void pause_beside(benchmark::State& state, const Other& other) {
   state.counters["worst_cpu_ms"] = worst_cpu * 1e3;
 }
 
-/// What a snapshot of range(0) keys costs apply: the longest put, the view before it included,
-/// while another thread encodes and packs the view and lets it go. From the second round on also
-/// what the one before left behind in the heap.
+/// Measures the longest put (including taking the view) while another thread encodes, compresses
+/// and releases a snapshot of range(0) keys. Later iterations also include the effect of earlier
+/// ones on the heap.
 void pause_by_snapshot(benchmark::State& state) {
   std::size_t bytes = 0;
   pause_beside(state, [&](const auto& view, background& pace) {
@@ -282,8 +282,8 @@ BENCHMARK(pause_by_snapshot)
     ->UseManualTime()
     ->Unit(benchmark::kMillisecond);
 
-/// The same beside a thread that computes for about as long and touches nothing: what the machine
-/// costs and no snapshot.
+/// The control: the other thread spins for about as long without touching memory, which shows the
+/// delays caused by the host alone.
 void pause_by_busy_thread(benchmark::State& state) {
   const auto until = std::chrono::microseconds(2 * state.range(0));
   pause_beside(state, [&](const auto&, const background&) {

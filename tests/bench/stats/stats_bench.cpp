@@ -1,6 +1,7 @@
-// What figures cost a node, as the share of one processor (`percent`): all that it does for them in
-// two minutes, of real processes and files, with a scrape of /metrics/vms every 15 s. The target
-// for 300 VMs is 1 %. What QEMU and the guests spend on their answers is not in it.
+// Measures the CPU that a node spends on VM statistics, as a percentage of one core (`percent`). It
+// does two minutes' worth of sampling on real processes and files, with a scrape of /metrics/vms
+// every 15 s. The target for 300 VMs is 1 %. The time that QEMU and the guests need to answer is
+// not included.
 #include <benchmark/benchmark.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -35,7 +36,7 @@ constexpr std::string_view agent_line =
     R"("mountpoint": "/", "disk": [{"bus-type": "virtio", "bus": 0, "unit": 0, "dev": "/dev/vda1", )"
     R"("target": 0}], "used-bytes": 1234567890, "type": "ext4"}]})";
 
-/// Processes that wait, each under a parent of its own, as VMs are under their guards.
+/// Idle processes, each with a separate parent, like VMs under their guards.
 class crowd {
  public:
   explicit crowd(std::int64_t count) {
@@ -78,7 +79,7 @@ class crowd {
 void hear_guests(recorder& node, std::uint64_t count, moment now) {
   for (std::uint64_t id = 1; id <= count; ++id) {
     if (now.steady_ms % guest_memory_every_ms == 0)
-      node.guest_uses(vm_id{id}, vm::guest_memory_in(vm::parse_qmp(balloon_line).text)->used_bytes,
+      node.set_guest_memory(vm_id{id}, vm::guest_memory_in(vm::parse_qmp(balloon_line).text)->used_bytes,
                       now);
     if (now.steady_ms % guest_files_every_ms == 0)
       node.guest_has(vm_id{id}, vm::file_systems_in(vm::parse_qmp(agent_line).text), now);

@@ -1,2 +1,2 @@
-# A billion checks take some ten seconds: not in the smoke run.
+# A billion checks take about ten seconds, so the smoke test leaves them out.
 blixard_bench(status_page_bench SOURCES status_page_bench.cpp LINK blixard_base SMOKE -iterations)

@@ -1,16 +1,17 @@
-// Reading the node's status: the published page against a struct behind a shared_mutex.
+// Compares reading the node's status page (`hot`) with reading a struct behind a shared_mutex
+// (`ordinary`, which exists only in this file).
 //
-// One or two readers; in the *_while_written runs one, and one more thread that writes a million
-// times a second (writes_per_s says how often it did) and has a core for itself, because a writer
-// that waits for a core disturbs nobody and makes up for it later. items_per_second is reads of all
-// readers together; allocs, locks and lock_waits are per read. The ordinary way lives here only.
+// The plain benchmarks have one or two readers. The *_while_written benchmarks have one reader and
+// a thread that writes a million times a second; writes_per_s is the achieved rate. The writer has
+// a dedicated core, because a descheduled writer causes no contention. items_per_second counts the
+// reads of all readers; allocs, locks and lock_waits are per read.
 //
-// In status_beside_writer two threads read and one of them writes, too. Three threads on two cores
-// are no measure: where both readers share one, the lock is always held by one of them that waits
-// for the core, and the writer does not get it.
+// In status_beside_writer, two threads read and one of them also writes. A third thread would
+// distort the result on two cores: a descheduled reader would always hold the lock and starve the
+// writer.
 //
-// never_torn reads and checks every word, once a billion times; torn_control shows that the check
-// finds a torn read where there is no sequence number.
+// never_torn checks every word of each read, in one variant a billion times. torn_control shows
+// that this check does detect torn reads when there is no sequence number.
 #include <benchmark/benchmark.h>
 #include <sched.h>
 
@@ -60,7 +61,7 @@ struct hot {
   void write(const published_raft& value) { page.set_raft(value); }
 };
 
-/// A value all of whose words tell the same number.
+/// Returns a value whose fields are all derived from `n`.
 published_raft raft_of(std::uint64_t n) {
   return {.term = term{n},
           .leader = node_id{n},
@@ -71,8 +72,8 @@ published_raft raft_of(std::uint64_t n) {
           .leader_contact_ns = n};
 }
 
-/// Where readers and the writer run, for as long as it lives: the writer on the last core that the
-/// process may use, the readers on the others. With a single core there is nothing to choose.
+/// Pins the calling thread for this object's lifetime: the writer to the last available core, and
+/// readers to the other cores. Does nothing on a single core.
 class placed {
  public:
   enum class who : std::uint8_t { reader, writer };
@@ -95,7 +96,7 @@ class placed {
   cpu_set_t before_{};
 };
 
-/// Writes every microsecond until it goes out of scope.
+/// Writes every microsecond on another thread until it is destroyed.
 template <class T>
 class writer {
  public:
@@ -129,7 +130,7 @@ class writer {
   std::thread thread_;
 };
 
-/// Has a writer for as long as the readers of a run read; the first of them owns it.
+/// Runs a writer for the duration of a benchmark. The first reader thread owns the writer.
 template <class T>
 class written {
  public:
@@ -143,7 +144,7 @@ class written {
 
  private:
   benchmark::State& state_;
-  std::unique_ptr<writer<T>> writer_;  // before place_: it may use all cores
+  std::unique_ptr<writer<T>> writer_;  // before place_, to start on all cores
   placed place_{placed::who::reader};
 };
 
@@ -191,8 +192,7 @@ void status_while_written(benchmark::State& state) {
 BENCHMARK(status_while_written<ordinary>)->Threads(1)->UseRealTime();
 BENCHMARK(status_while_written<hot>)->Threads(1)->UseRealTime();
 
-/// A million writes per second at the most, by a thread that does something else in between. What
-/// it has no time for is left out.
+/// Lets a reader thread also write, at most a million times a second. Missed writes are skipped.
 template <class T>
 class writes_when_due {
  public:
@@ -219,7 +219,7 @@ class writes_when_due {
 
 template <class T>
 void status_beside_writer(benchmark::State& state) {
-  constexpr unsigned reads_per_look = 16;  // at the clock, which takes as long as some reads
+  constexpr unsigned reads_per_look = 16;  // the clock costs as much as several reads
   auto& target = shared<T>();
   const counted costs(state);
   if (state.thread_index() != 0) {
@@ -252,7 +252,7 @@ BENCHMARK(write<hot>);
 
 // ---------------------------------------------------------------- torn reads
 
-/// The control: the words of the group, each an atomic, without a sequence number.
+/// The control: the same fields as separate atomic words, without a sequence number.
 struct unguarded {
   static constexpr std::size_t word_count = sizeof(published_raft) / sizeof(std::uint64_t);
   std::array<std::atomic<std::uint64_t>, word_count> words{};
@@ -268,7 +268,7 @@ struct unguarded {
   }
 };
 
-/// Reads whose words are not all of one write.
+/// Returns the number of reads that mix words from different writes.
 template <class T>
 std::uint64_t count_torn(benchmark::State& state) {
   auto& target = shared<T>();
@@ -290,7 +290,7 @@ BENCHMARK(never_torn)->Iterations(1'000'000'000)->UseRealTime();
 void torn_control(benchmark::State& state) { count_torn<unguarded>(state); }
 BENCHMARK(torn_control)->UseRealTime();
 
-// ---------------------------------------------------------------- values replaced whole
+// ---------------------------------------------------------------- atomically replaced values
 
 struct members {
   std::array<std::uint64_t, 32> words{};

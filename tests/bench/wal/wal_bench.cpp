@@ -1,9 +1,9 @@
-// What a durable append costs, and which part of it is ours.
+// Measures a durable append, and how its cost divides between the disk and Blixard's code.
 //
-// append_sync_* measures the disk alone: 4 KiB and an fdatasync, on space that is zero-filled, only
-// allocated, or not there yet. This is why segments are filled with zeros ahead of the writes.
-// encode_* measures the CPU alone: records with their checksums, no disk (a file system that takes
-// everything). store_* is the whole path with a real disk; allocations per entry are counted.
+// append_sync measures the disk alone: a 4 KiB write and an fdatasync, on space that is
+// zero-filled, only allocated, or past the end of the file. Its results are the reason why segments
+// are zero-filled ahead of the writes. encode measures the CPU alone: record headers and checksums.
+// store_append measures the whole path on a real disk, and counts allocations per entry.
 #include <benchmark/benchmark.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -25,7 +25,7 @@ namespace {
 constexpr std::size_t block = 4096;
 constexpr std::size_t space = 16 * limits::MiB;
 
-/// A directory that goes with the benchmark. TMPDIR should be on the disk that is measured.
+/// A temporary directory. Set TMPDIR to a directory on the disk that you want to measure.
 class scratch {
  public:
   scratch() {
@@ -81,7 +81,7 @@ std::vector<entry> make_entries(std::size_t count, std::size_t bytes) {
   return all;
 }
 
-/// Header and checksum of records, as the log makes them.
+/// Encodes record headers and checksums, as the WAL does.
 void encode(benchmark::State& state) {
   const auto entries = make_entries(512, static_cast<std::size_t>(state.range(0)));
   std::vector<std::byte> heads(entries.size() * record_header_bytes);
@@ -106,7 +106,7 @@ void encode(benchmark::State& state) {
 }
 BENCHMARK(encode)->Arg(256)->Arg(4096);
 
-/// One write and one sync of `range` entries of 256 bytes through the store, on a real disk.
+/// Writes and syncs range(0) entries of 256 bytes through the store, on a real disk.
 void store_append(benchmark::State& state) {
   const scratch dir;
   posix_file_system fs;
@@ -128,7 +128,7 @@ void store_append(benchmark::State& state) {
     const auto before = bench::allocations();
     ok &= once();
     allocations += bench::allocations() - before;
-    state.PauseTiming();  // what an idle moment does
+    state.PauseTiming();  // a node does this when it is idle
     ok &= opened->disk->prepare().has_value();
     state.ResumeTiming();
   }
