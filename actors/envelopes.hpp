@@ -50,7 +50,7 @@ namespace blixard::cache {
 class plan_job;
 }
 namespace blixard::consensus {
-struct snapshot_filing;
+struct snapshot_write_job;
 }
 
 namespace blixard::actors {
@@ -71,7 +71,7 @@ using consensus::raft_frames;
 using consensus::read_request;
 using consensus::reads;
 using consensus::ready_reads;
-using consensus::snapshot_filing;
+using consensus::snapshot_write_job;
 using consensus::to_peers;
 using consensus::vm_sync;
 using consensus::vm_update;
@@ -83,7 +83,7 @@ struct inbound {
   connection_id connection;
   node_id peer;  // 0 for a client
   pooled_vector<frame_ptr> frames;
-  std::shared_ptr<const net::proof> shown;  // null without TLS
+  std::shared_ptr<const net::proof> credentials;  // null without TLS
 };
 struct connection_closed {
   connection_id connection;
@@ -155,7 +155,7 @@ struct applied_up_to {
 /// table.
 struct leaseholders {
   std::vector<state::leaseholder> list;
-  consensus::voter_set who_votes;
+  consensus::voter_set voters;
 };
 
 // ---------------------------------------------------------------- WAL
@@ -169,14 +169,14 @@ struct compact_request {
 /// reports `snapshot_stored` to the Raft actor.
 struct store_snapshot {
   snapshot snap;
-  caf::actor filer;
+  caf::actor file_writer;
 };
 /// These two messages carry the snapshot file to `file_writer` and back to the WAL actor.
-struct file_snapshot {
-  std::shared_ptr<snapshot_filing> filing;
+struct write_snapshot_file {
+  std::shared_ptr<snapshot_write_job> filing;
 };
-struct snapshot_filed {
-  std::shared_ptr<snapshot_filing> filing;
+struct snapshot_file_written {
+  std::shared_ptr<snapshot_write_job> filing;
 };
 struct snapshot_stored {
   snapshot snap;
@@ -227,23 +227,23 @@ struct plan_command {
 };
 /// On a cache miss, the cache actor sends the planner a `plan_request` and gets a `plan_result`.
 using plan_job_ptr = std::shared_ptr<const blixard::cache::plan_job>;
-struct plan_wanted {
+struct plan_request {
   plan_job_ptr job;
 };
-struct plan_found {
+struct plan_result {
   plan_job_ptr job;
   std::shared_ptr<state::ranking> found;  // ownership passes to the cache
 };
 /// VMs that need a node, in the order in which to place them, and the inventory to use.
-struct places_wanted {
+struct placement_request {
   std::vector<place_vm> vms;
   inventory_ptr inventory;
 };
 /// Asks the planner to check whether the cluster can tolerate a node failure
 /// (failover_reserve.hpp).
-struct reserve_question;
-struct reserve_wanted {
-  std::shared_ptr<reserve_question> question;
+struct survey_input;
+struct survey_request {
+  std::shared_ptr<survey_input> question;
 };
 /// A partial answer that needs cached data (the cluster summary or a placement decision). The cache
 /// actor completes the answer and sends it to `from`.
@@ -260,13 +260,13 @@ struct vm_observed {
   std::shared_ptr<const pb::VmReport_One> report;
 };
 /// A VM's guard proposes a change to the replicas of the VM's disks.
-struct copies_wished {
+struct replica_proposal {
   vm_id vm;
-  replication::wish change;
+  replication::proposal change;
 };
 /// Reports that a detached disk was replicated to another node or, if `unfit` is set, that the
 /// local replica does not have the expected contents and cannot be the source.
-struct disk_copied {
+struct disk_replicated {
   disks::detached_replicator::task what;
   bool unfit = false;
 };
@@ -316,7 +316,7 @@ using stop_atom = caf::atom_constant<caf::atom("stop")>;
 using leave_atom = caf::atom_constant<caf::atom("leave")>;
 using pause_atom = caf::atom_constant<caf::atom("pause")>;
 using repaired_atom = caf::atom_constant<caf::atom("repaired")>;
-using look_atom = caf::atom_constant<caf::atom("poll")>;
+using poll_atom = caf::atom_constant<caf::atom("poll")>;
 
 }  // namespace blixard::actors
 
@@ -344,8 +344,8 @@ BLIXARD_LOCAL_MESSAGE(persist_request)
 BLIXARD_LOCAL_MESSAGE(compact_request)
 BLIXARD_LOCAL_MESSAGE(store_snapshot)
 BLIXARD_LOCAL_MESSAGE(snapshot_stored)
-BLIXARD_LOCAL_MESSAGE(file_snapshot)
-BLIXARD_LOCAL_MESSAGE(snapshot_filed)
+BLIXARD_LOCAL_MESSAGE(write_snapshot_file)
+BLIXARD_LOCAL_MESSAGE(snapshot_file_written)
 BLIXARD_LOCAL_MESSAGE(keep_chunk)
 BLIXARD_LOCAL_MESSAGE(committed)
 BLIXARD_LOCAL_MESSAGE(ready_reads)
@@ -356,16 +356,16 @@ BLIXARD_LOCAL_MESSAGE(take_snapshot)
 BLIXARD_LOCAL_MESSAGE(machine_loaded)
 BLIXARD_LOCAL_MESSAGE(inventory_changed)
 BLIXARD_LOCAL_MESSAGE(plan_command)
-BLIXARD_LOCAL_MESSAGE(places_wanted)
-BLIXARD_LOCAL_MESSAGE(reserve_wanted)
+BLIXARD_LOCAL_MESSAGE(placement_request)
+BLIXARD_LOCAL_MESSAGE(survey_request)
 BLIXARD_LOCAL_MESSAGE(complete_answer)
-BLIXARD_LOCAL_MESSAGE(plan_wanted)
-BLIXARD_LOCAL_MESSAGE(plan_found)
+BLIXARD_LOCAL_MESSAGE(plan_request)
+BLIXARD_LOCAL_MESSAGE(plan_result)
 BLIXARD_LOCAL_MESSAGE(vm_update)
 BLIXARD_LOCAL_MESSAGE(vm_sync)
 BLIXARD_LOCAL_MESSAGE(vm_observed)
-BLIXARD_LOCAL_MESSAGE(copies_wished)
-BLIXARD_LOCAL_MESSAGE(disk_copied)
+BLIXARD_LOCAL_MESSAGE(replica_proposal)
+BLIXARD_LOCAL_MESSAGE(disk_replicated)
 BLIXARD_LOCAL_MESSAGE(lease_granted)
 BLIXARD_LOCAL_MESSAGE(logs_request)
 BLIXARD_LOCAL_MESSAGE(console_request)

@@ -12,7 +12,7 @@ slice encode_command(const pb::Command& c, const metrics::counter& encodes) {
 
 frame_ptr answer_frame(request_id request, const google::protobuf::MessageLite& answer) {
   return frame::make({.kind = frame_kind::answer, .cls = priority::normal, .request = request},
-                     to_slice(answer, buffer::make_brief));
+                     to_slice(answer, buffer::make_pooled));
 }
 
 frame_ptr error_answer(request_id request, const error& e, node_id self) {

@@ -108,7 +108,7 @@ using wal_actor = caf::typed_actor<
     // A snapshot of the local state machine. It is stored and then reported to the Raft actor.
     caf::reacts_to<store_snapshot>,
     // From the thread that wrote a snapshot file: move the file into place.
-    caf::reacts_to<snapshot_filed>,
+    caf::reacts_to<snapshot_file_written>,
     // From the Raft actor: a chunk of a peer's snapshot. It is stored so that the transfer can
     // resume after a restart, without any durability guarantee.
     caf::reacts_to<keep_chunk>,
@@ -150,19 +150,19 @@ using cache_actor = caf::typed_actor<caf::reacts_to<plan_command>, caf::reacts_t
                                      caf::reacts_to<inventory_changed>, caf::reacts_to<local_query>,
                                      // From the planner: resumes all requests that wait for this
                                      // result.
-                                     caf::reacts_to<plan_found>>;
+                                     caf::reacts_to<plan_result>>;
 
 /// PLANNER: computes placements on cache misses, so that the cache actor never blocks, and places
 /// pending VMs.
-using planner_actor = caf::typed_actor<caf::reacts_to<plan_wanted>,
+using planner_actor = caf::typed_actor<caf::reacts_to<plan_request>,
                                        // From the node-state actor: proposes a node for each VM, in
                                        // order.
-                                       caf::reacts_to<places_wanted>,
+                                       caf::reacts_to<placement_request>,
                                        // From the node-state actor: VMs or nodes have changed since
                                        // the last failover survey.
-                                       caf::reacts_to<reserve_wanted>,
+                                       caf::reacts_to<survey_request>,
                                        // INTERNAL: runs the next time slice of the failover survey.
-                                       caf::reacts_to<look_atom>,
+                                       caf::reacts_to<poll_atom>,
                                        // HIGH, from the node's timer: sent every second, for
                                        // /livez.
                                        caf::reacts_to<heartbeat>>;
@@ -171,11 +171,11 @@ using planner_actor = caf::typed_actor<caf::reacts_to<plan_wanted>,
 using vm_actor =
     caf::typed_actor<caf::reacts_to<vm_update>, caf::reacts_to<vm_sync>,
                      // From the supervisor's thread.
-                     caf::reacts_to<vm_observed>, caf::reacts_to<copies_wished>,
-                     caf::reacts_to<disk_copied>, caf::reacts_to<logs_request>,
+                     caf::reacts_to<vm_observed>, caf::reacts_to<replica_proposal>,
+                     caf::reacts_to<disk_replicated>, caf::reacts_to<logs_request>,
                      caf::reacts_to<console_request>,
                      // INTERNAL: checks for new output on consoles that have waiting readers.
-                     caf::reacts_to<look_atom>,
+                     caf::reacts_to<poll_atom>,
                      // The leader allows VMs to run until the granted lease expires.
                      caf::reacts_to<lease_granted>, caf::reacts_to<local_answer>,
                      // From the node-state actor: the node is stopping and may request a longer
@@ -198,7 +198,7 @@ using images_actor = caf::typed_actor<
 
 /// ENROLLMENT: admits new nodes, and keeps this node's certificate signed by the newest certificate
 /// authority (CA).
-using hosts_actor = caf::typed_actor<
+using enrollment_actor = caf::typed_actor<
     // From the node-state actor: host_certificate and rekey queries, with permissions already
     // checked.
     caf::reacts_to<local_query>,

@@ -57,7 +57,7 @@ struct links {
   planner_actor planner;
   vm_actor vm;
   images_actor images;
-  hosts_actor enrollment;
+  enrollment_actor enrollment;
 };
 
 /// The Raft actor's view of the members. Immutable; each update replaces the whole value.
@@ -85,7 +85,7 @@ struct link_view {
     std::int64_t certificate_ends = 0;  // expiry in Unix seconds; valid while connected
   };
   std::vector<one> links;
-  cluster_id missed_by;  // see net::transport::missed_by(); 0 if there is none
+  cluster_id expected_by_cluster;  // see net::transport::expected_by_cluster(); 0 if there is none
 };
 
 /// The state of the request for a longer lease, which a node makes before it stops.
@@ -98,19 +98,19 @@ struct shared_info {
   cluster_id cluster;
   std::string version;
   bool witness = false;                       // this node votes but stores no data
-  published* flags = nullptr;                 // written by the Raft and node-state actors
+  status_page* flags = nullptr;               // written by the Raft and node-state actors
   metrics::registry* registry = nullptr;      // each actor resolves its handles at startup
-  replaced<raft_view> raft;                   // writer: Raft actor
-  replaced<link_view> links;                  // writer: router
+  atomic_value<raft_view> raft;               // writer: Raft actor
+  atomic_value<link_view> links;              // writer: router
   std::shared_ptr<net::tls_credentials> tls;  // null without TLS
   /// Users, tokens and roles, as of the published applied index or later. Null until something has
   /// been applied. Writer: node-state, which then increments permissions_version (release).
-  replaced<state::permissions_view> permissions;
+  atomic_value<state::permissions_view> permissions;
   std::atomic<std::uint64_t> permissions_version{0};
   /// Backup status for the metrics; null unless this node is the leader. Writer: node-state.
-  replaced<state::backup_view> backup_updates;
+  atomic_value<state::backup_view> backup_status;
   /// The highest commit index received from a leader, even if the local log ends before it.
-  std::atomic<std::uint64_t> committed_elsewhere{0};  // writer: Raft actor
+  std::atomic<std::uint64_t> highest_commit_seen{0};  // writer: Raft actor
   /// The data directory (pb::Node.disk) from which this node's id is registered, as of the
   /// published applied index or earlier; 0 if there is none. Writer: node-state (release, after it
   /// has published the index).
@@ -142,7 +142,7 @@ struct shared_info {
   /// Set when no VM that could be migrated is left on this node. Writer: node-state.
   std::atomic<bool> evacuated{false};
   /// How long a replica may be out of date before another node gets a new replica.
-  std::int64_t copy_timeout_ms = 600'000;
+  std::int64_t replica_timeout_ms = 600'000;
   /// Manages the VM networks on this host; null if the node has none.
   network::host_network* network = nullptr;
   /// Records the resource usage of this host and its VMs; null if nothing is recorded.
@@ -154,7 +154,7 @@ struct shared_info {
   /// Runs this node's backups and queries backup targets; may be null.
   blixard::backups::service* backup_service = nullptr;
   /// Set when the process is about to exit, so that large data structures need not be freed.
-  std::atomic<bool> process_ends{false};  // writer: main thread
+  std::atomic<bool> is_exiting{false};  // writer: main thread
 };
 
 }  // namespace blixard::actors

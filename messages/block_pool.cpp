@@ -26,21 +26,21 @@ struct depot {
 };
 
 // One thread's free blocks of one size class.
-struct shelf {
+struct class_cache {
   block* free = nullptr;
   std::size_t count = 0;
   block* chains = nullptr;  // taken from the depot, not in use yet
 };
 
 struct cache {
-  std::array<shelf, class_count> shelves;
+  std::array<class_cache, class_count> classes;
   bool ended = false;  // the thread is exiting; use the heap from now on
 };
 
 // Zero-initialised and never destroyed, so that both work before main and while a thread ends.
 constinit std::array<depot, class_count> depots;
 constinit std::atomic<std::uint64_t> heap_served{0};
-constinit thread_local cache mine;
+constinit thread_local cache thread_cache;
 
 constexpr std::size_t class_of(std::size_t bytes) noexcept {
   const auto rounded = std::bit_ceil(bytes < smallest_bytes ? smallest_bytes : bytes);
@@ -57,7 +57,7 @@ void free_list(block* b) noexcept {
   }
 }
 
-void give_chain(std::size_t c, block* chain) noexcept {
+void push_chain(std::size_t c, block* chain) noexcept {
   auto& d = depots[c];
   if (d.count.load(std::memory_order_relaxed) * chain_blocks * bytes_of(c) >= depot_max_bytes) {
     free_list(chain);
@@ -73,16 +73,16 @@ void give_chain(std::size_t c, block* chain) noexcept {
 }
 
 // At thread exit, frees the thread's free lists and returns its unused chains to the depot.
-struct farewell {
-  ~farewell() {
-    mine.ended = true;
+struct thread_exit_cleanup {
+  ~thread_exit_cleanup() {
+    thread_cache.ended = true;
     for (std::size_t c = 0; c < class_count; ++c) {
-      auto& s = mine.shelves[c];
+      auto& s = thread_cache.classes[c];
       free_list(s.free);
       while (s.chains != nullptr) {
         block* chain = s.chains;
         s.chains = chain->next_chain;
-        give_chain(c, chain);
+        push_chain(c, chain);
       }
       s = {};
     }
@@ -90,8 +90,8 @@ struct farewell {
 };
 
 // Registers the cleanup at thread exit. Called before a list is first used on this thread.
-void remember_to_leave() {
-  static thread_local farewell at_end;
+void register_thread_cleanup() {
+  static thread_local thread_exit_cleanup at_end;
   (void)at_end;
 }
 
@@ -102,8 +102,8 @@ void* from_heap(std::size_t bytes) {
 
 // Allocates from an empty list: takes a chain from the depot, or one block from the heap.
 void* refill(std::size_t c) {
-  remember_to_leave();
-  auto& s = mine.shelves[c];
+  register_thread_cleanup();
+  auto& s = thread_cache.classes[c];
   if (s.chains == nullptr) {
     auto& d = depots[c];
     s.chains = d.chains.exchange(nullptr, std::memory_order_acquire);
@@ -124,8 +124,8 @@ void* refill(std::size_t c) {
 void* allocate(std::size_t bytes) {
   if (!enabled || bytes > block_max_bytes) return from_heap(bytes);
   const auto c = class_of(bytes);
-  if (mine.ended) return from_heap(bytes_of(c));
-  auto& s = mine.shelves[c];
+  if (thread_cache.ended) return from_heap(bytes_of(c));
+  auto& s = thread_cache.classes[c];
   if (s.free == nullptr) return refill(c);
   block* b = s.free;
   s.free = b->next;
@@ -135,13 +135,13 @@ void* allocate(std::size_t bytes) {
 
 void release(void* memory, std::size_t bytes) noexcept {
   if (memory == nullptr) return;
-  if (!enabled || bytes > block_max_bytes || mine.ended) {
+  if (!enabled || bytes > block_max_bytes || thread_cache.ended) {
     ::operator delete(memory);
     return;
   }
   const auto c = class_of(bytes);
-  auto& s = mine.shelves[c];
-  if (s.free == nullptr) remember_to_leave();
+  auto& s = thread_cache.classes[c];
+  if (s.free == nullptr) register_thread_cleanup();
   auto* b = new (memory) block{s.free, nullptr};
   s.free = b;
   if (++s.count < 2 * chain_blocks) return;
@@ -150,7 +150,7 @@ void release(void* memory, std::size_t bytes) noexcept {
   s.free = last->next;
   s.count -= chain_blocks;
   last->next = nullptr;
-  give_chain(c, b);
+  push_chain(c, b);
 }
 
 std::uint64_t heap_allocations() noexcept { return heap_served.load(std::memory_order_relaxed); }

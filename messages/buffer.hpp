@@ -83,11 +83,11 @@ class buffer {
 
   /// Allocates a buffer on the heap. It is freed when the last reference is dropped.
   [[nodiscard]] static ref<buffer> make(std::size_t capacity) {
-    return ref<buffer>::adopt(create(capacity, capacity < huge_bytes ? nullptr : huge_home()));
+    return ref<buffer>::adopt(create(capacity, capacity < huge_bytes ? nullptr : huge_recycler()));
   }
   /// Like make(), but allocates from the block pool. Use it only for short-lived data such as an
   /// answer or a header, because block sizes are rounded up to powers of two.
-  [[nodiscard]] static ref<buffer> make_brief(std::size_t capacity);
+  [[nodiscard]] static ref<buffer> make_pooled(std::size_t capacity);
   /// Allocates a buffer with one reference for a pool. It is returned to `home` instead of being
   /// freed.
   [[nodiscard]] static buffer* create(std::size_t capacity, recycler* home) {
@@ -131,9 +131,9 @@ class buffer {
   }
 
  private:
-  class brief_home;
-  class freed_elsewhere;
-  static recycler* huge_home() noexcept;
+  class block_pool_recycler;
+  class background_recycler;
+  static recycler* huge_recycler() noexcept;
   buffer(std::uint32_t capacity, recycler* home) noexcept : capacity_(capacity), home_(home) {}
   ~buffer() = default;
 
@@ -194,12 +194,12 @@ class slice {
 /// operation, which matters because other threads often update the same counter. `Count` is
 /// &buffer::release, or &buffer::add_ref for copies of slices that outlive this object.
 template <auto Count>
-class counted_in_rows {
+class refcount_batch {
  public:
-  counted_in_rows() = default;
-  counted_in_rows(const counted_in_rows&) = delete;
-  counted_in_rows& operator=(const counted_in_rows&) = delete;
-  ~counted_in_rows() { count(); }
+  refcount_batch() = default;
+  refcount_batch(const refcount_batch&) = delete;
+  refcount_batch& operator=(const refcount_batch&) = delete;
+  ~refcount_batch() { count(); }
 
   void add(const buffer* b) noexcept {
     if (b != owner_) count();

@@ -29,8 +29,8 @@ struct entry {
 
 /// Clears a list of entries. Consecutive entries that share a buffer need only one atomic
 /// decrement.
-void let_go(auto& entries) noexcept {
-  counted_in_rows<&buffer::release> dropped;
+void dispose(auto& entries) noexcept {
+  refcount_batch<&buffer::release> dropped;
   for (entry& e : entries) dropped.add(e.data.detach());
   entries.clear();
 }

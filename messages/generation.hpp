@@ -27,18 +27,18 @@ inline constexpr unsigned generation_bits = 24;
 
 /// Returns true if one cluster descends from the other, or both from a third. Unrelated ids match
 /// with a probability of 2^-40.
-[[nodiscard]] constexpr bool are_generations(cluster_id a, cluster_id b) noexcept {
+[[nodiscard]] constexpr bool are_related_clusters(cluster_id a, cluster_id b) noexcept {
   return a && b && a != b && (a.value() ^ b.value()) >> generation_bits == 0;
 }
 
 /// Returns true if two ids, either of which may still be unknown (0), can belong to the same
 /// cluster. Connections and parts of a data directory that fail this test are kept apart.
-[[nodiscard]] constexpr bool may_be_one(cluster_id a, cluster_id b) noexcept {
+[[nodiscard]] constexpr bool may_be_same_cluster(cluster_id a, cluster_id b) noexcept {
   return !a || !b || a == b;
 }
 
 /// The advice shown when two related clusters meet. Only an operator can decide which one to keep.
-inline constexpr const char* how_to_come_over =
+inline constexpr const char* related_clusters_advice =
     "one was recovered or restored from the other, and only one may run. Choose the one to keep. "
     "Stop the nodes of the other one, delete everything except the disks and vms subdirectories "
     "from their data directories, "

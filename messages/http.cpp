@@ -131,7 +131,7 @@ std::string_view reason_phrase(int status) {
 }
 
 /// Encodes the status line and all headers except Content-Length and Connection.
-std::string beginning_of(const http_answer& answer) {
+std::string encode_status_and_headers(const http_answer& answer) {
   std::string out = "HTTP/1.1 " + std::to_string(answer.status) + " ";
   out.append(reason_phrase(answer.status)).append(line_end);
   if (!answer.content_type.empty())
@@ -156,16 +156,16 @@ std::vector<std::string_view> http_list(std::string_view value, char separator) 
 }
 
 std::optional<std::string_view> http_request::header(std::string_view name) const {
-  for (const auto& [its_name, value] : headers)
-    if (equal_ignoring_case(its_name, name)) return value;
+  for (const auto& [header_name, value] : headers)
+    if (equal_ignoring_case(header_name, name)) return value;
   return std::nullopt;
 }
 
-bool http_request::lists(std::string_view name, std::string_view word) const {
-  for (const auto& [its_name, value] : headers)
-    if (equal_ignoring_case(its_name, name))
+bool http_request::lists(std::string_view name, std::string_view item) const {
+  for (const auto& [header_name, value] : headers)
+    if (equal_ignoring_case(header_name, name))
       for (const auto part : http_list(value, ','))
-        if (equal_ignoring_case(part, word)) return true;
+        if (equal_ignoring_case(part, item)) return true;
   return false;
 }
 
@@ -247,7 +247,7 @@ std::optional<std::vector<std::pair<std::string, std::string>>> parse_http_query
 }
 
 std::string encode_http_answer(const http_answer& answer, bool keep_alive, bool head_only) {
-  auto out = beginning_of(answer);
+  auto out = encode_status_and_headers(answer);
   if (!answer.content_type.empty())
     out.append("Content-Length: ").append(std::to_string(answer.body.size())).append(line_end);
   out += keep_alive ? "Connection: keep-alive\r\n\r\n" : "Connection: close\r\n\r\n";
@@ -256,7 +256,7 @@ std::string encode_http_answer(const http_answer& answer, bool keep_alive, bool 
 }
 
 std::string encode_http_opening(const http_answer& answer) {
-  return beginning_of(answer) +
+  return encode_status_and_headers(answer) +
          (answer.status == 101 ? "Connection: Upgrade\r\n\r\n" : "Connection: close\r\n\r\n");
 }
 

@@ -32,7 +32,7 @@ struct http_request {
   [[nodiscard]] std::optional<std::string_view> header(std::string_view name) const;
   /// Returns true if a header with that name lists the value, as in `Connection: keep-alive,
   /// Upgrade`.
-  [[nodiscard]] bool lists(std::string_view name, std::string_view word) const;
+  [[nodiscard]] bool lists(std::string_view name, std::string_view item) const;
 };
 
 /// Parses the first request head in `bytes`. Returns nothing if it is incomplete. On error, returns

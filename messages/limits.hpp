@@ -87,7 +87,7 @@ inline constexpr std::uint32_t level = 3;
 
 /// The default and maximum number of voters, regardless of cluster size. Each write waits for a
 /// majority of them.
-inline constexpr std::uint32_t voters_usual = 5;
+inline constexpr std::uint32_t voters_default = 5;
 inline constexpr std::uint32_t voters_max = 9;
 
 // --- node lease: a node may run VMs only while it holds one (runtime/vm/README.md)
@@ -129,7 +129,8 @@ inline constexpr auto vm_boot_deadline = 120s;
 /// Default of --stop-timeout, after which the VM is killed.
 inline constexpr auto vm_stop_timeout = 90s;
 inline constexpr auto vm_stop_timeout_max = 24h;
-inline constexpr auto vm_press_every = 5s;  // repeats the power button until the guest reacts
+inline constexpr auto vm_power_button_interval =
+    5s;  // repeats the power button until the guest reacts
 inline constexpr auto qmp_deadline = 5s;
 
 }  // namespace blixard::limits

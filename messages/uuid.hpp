@@ -18,12 +18,12 @@ namespace blixard {
 
 inline constexpr std::size_t uuid_bytes = 16;
 
-enum class made_for : std::uint8_t { machine = 1, disk = 2 };
+enum class uuid_kind : std::uint8_t { machine = 1, disk = 2 };
 
 /// Derives the id of a VM that was created without one. Every mixing step is invertible, so each
 /// (vm, created_index) in a cluster gets a different id.
-[[nodiscard]] inline std::string made_uuid(cluster_id cluster, vm_id vm,
-                                           std::uint64_t created_index, made_for what) {
+[[nodiscard]] inline std::string derived_uuid(cluster_id cluster, vm_id vm,
+                                              std::uint64_t created_index, uuid_kind what) {
   const auto mixed = [](std::uint64_t x) {  // the splitmix64 finaliser
     x = (x ^ (x >> 30U)) * 0xBF58476D1CE4E5B9ULL;
     x = (x ^ (x >> 27U)) * 0x94D049BB133111EBULL;

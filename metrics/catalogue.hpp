@@ -234,11 +234,11 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vm_adopted, "blixard_vm_adopted_total", counter, none, "Running VMs that this node process found at startup and took over.") \
   X(vm_lease_kills, "blixard_vm_lease_kills_total", counter, none, "VMs killed because this node's lease expired.") \
   X(vm_qmp_timeouts, "blixard_vm_qmp_timeouts_total", counter, none, "QMP commands to QEMU that timed out.") \
-  X(vm_moves_arrived, "blixard_vm_moves_arrived_total", counter, none, "Successful live migrations to this node.") \
-  X(vm_moves_failed, "blixard_vm_moves_failed_total", counter, none, "Failed live migrations, after which the VM stayed on this node or was restarted on it.") \
+  X(vm_migrations_arrived, "blixard_vm_moves_arrived_total", counter, none, "Successful live migrations to this node.") \
+  X(vm_migrations_failed, "blixard_vm_moves_failed_total", counter, none, "Failed live migrations, after which the VM stayed on this node or was restarted on it.") \
   X(vm_migration_downtime, "blixard_vm_move_standstill_seconds", durations, none, "Downtime of live migrations to this node.") \
   X(vm_verifications, "blixard_vm_verifications_total", counter, none, "Replica verifications completed on this node.") \
-  X(vm_copies_differing, "blixard_vm_copies_differing", gauge, none, "VMs on this node whose last replica verification found differing or unreadable blocks that were not repaired.") \
+  X(vm_replicas_differing, "blixard_vm_copies_differing", gauge, none, "VMs on this node whose last replica verification found differing or unreadable blocks that were not repaired.") \
   X(vm_trash, "blixard_vm_trash_bytes", gauge, none, "Disk space used on this node by deleted VMs that are still in the trash.") \
   X(vm_lease_remaining, "blixard_vm_lease_remaining_seconds", gauge, none, "Time left on this node's lease to run VMs; negative if the lease has expired.") \
   /* --- process and build: read on each scrape */ \
@@ -288,13 +288,14 @@ inline constexpr std::size_t metric_count = std::size(catalogue);
   return catalogue[static_cast<std::size_t>(m)];
 }
 /// Returns a metric's index among the metrics that have one series per peer.
-[[nodiscard]] constexpr std::size_t peer_place(metric m) noexcept {
+[[nodiscard]] constexpr std::size_t peer_metric_index(metric m) noexcept {
   std::size_t place = 0;
   for (std::size_t i = 0; i < static_cast<std::size_t>(m); ++i)
     place += catalogue[i].label == label::peer ? 1 : 0;
   return place;
 }
-inline constexpr std::size_t peer_metric_count = peer_place(static_cast<metric>(metric_count));
+inline constexpr std::size_t peer_metric_count =
+    peer_metric_index(static_cast<metric>(metric_count));
 [[nodiscard]] constexpr const label_info& info(label l) noexcept {
   return labels[static_cast<std::size_t>(l)];
 }

@@ -167,7 +167,7 @@ class exposer::server {
   void run();
   [[nodiscard]] int wait_ms(clock::time_point now) const;
   void accept_some(clock::time_point now);
-  void make_room();
+  void evict_one();
   void serve(connection& c, short events, clock::time_point now);
   void receive(connection& c, clock::time_point now);
   void answer_all(connection& c, clock::time_point now);
@@ -226,7 +226,7 @@ void exposer::server::accept_some(clock::time_point now) {
       if (exhausted) accept_again_ = now + std::chrono::milliseconds(100);
       return;
     }
-    if (connections_.size() >= limits_.connections_max) make_room();
+    if (connections_.size() >= limits_.connections_max) evict_one();
     auto& c = connections_.emplace_back();
     c.fd = std::move(fd);
     c.deadline = now + limits_.request_timeout;
@@ -235,7 +235,7 @@ void exposer::server::accept_some(clock::time_point now) {
 
 // Closes the oldest connection that is not sending a response: one that is idle or has a partial
 // request. A scraper simply reconnects.
-void exposer::server::make_room() {
+void exposer::server::evict_one() {
   const auto idle = std::ranges::find_if_not(connections_, &connection::is_answering);
   connections_.erase(idle != connections_.end() ? idle : connections_.begin());
 }

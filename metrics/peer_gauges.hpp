@@ -19,34 +19,35 @@
 
 namespace blixard::metrics {
 
-/// The metrics with one series per peer, in the order of peer_place().
+/// The metrics with one series per peer, in the order of peer_metric_index().
 inline constexpr auto peer_metrics = [] {
   std::array<metric, peer_metric_count> out{};
   for (std::size_t m = 0; m < metric_count; ++m)
-    if (catalogue[m].label == label::peer) out[peer_place(static_cast<metric>(m))] = metric(m);
+    if (catalogue[m].label == label::peer)
+      out[peer_metric_index(static_cast<metric>(m))] = metric(m);
   return out;
 }();
 
 class peer_gauges {
  public:
   /// The registry must outlive this object, and nothing else may manage its peer series.
-  explicit peer_gauges(registry& home) : home_(&home) { known_.reserve(peers_max); }
+  explicit peer_gauges(registry& owner) : registry_(&owner) { known_.reserve(peers_max); }
 
   /// Returns a peer's gauge, creating its series if necessary. The handle is valid through the next
   /// round.
   [[nodiscard]] gauge of(node_id peer, metric which = metric::raft_follower_lag) {
-    return entry_of(peer).handles[peer_place(which)];
+    return entry_of(peer).handles[peer_metric_index(which)];
   }
   /// Removes the series of peers that were not used since the last call.
   void end_round() {
     for (const auto& e : known_)
-      if (e.round != round_) home_->remove_peer(e.peer);
+      if (e.round != round_) registry_->remove_peer(e.peer);
     std::erase_if(known_, [this](const entry& e) { return e.round != round_; });
     ++round_;
   }
   /// Removes all series.
   void clear() {
-    home_->clear_peers();
+    registry_->clear_peers();
     known_.clear();
   }
   [[nodiscard]] std::size_t size() const noexcept { return known_.size(); }
@@ -72,7 +73,7 @@ class peer_gauges {
   const entry& resolve(node_id peer) {
     if (known_.size() == peers_max) {
       const auto oldest = std::ranges::min_element(known_, {}, &entry::round);
-      home_->remove_peer(oldest->peer);
+      registry_->remove_peer(oldest->peer);
       known_.erase(oldest);
     }
     known_.push_back({peer, round_, all_of(peer)});
@@ -80,12 +81,12 @@ class peer_gauges {
   }
   std::array<gauge, peer_metric_count> all_of(node_id peer) {
     return [&]<std::size_t... Metric>(std::index_sequence<Metric...>) {
-      return std::array{home_->add_peer(peer, peer_metrics[Metric])...};
+      return std::array{registry_->add_peer(peer, peer_metrics[Metric])...};
     }
     (std::make_index_sequence<peer_metric_count>{});
   }
 
-  registry* home_;
+  registry* registry_;
   std::vector<entry> known_;
   std::size_t next_ = 0;  // where the next search begins
   std::uint64_t round_ = 1;

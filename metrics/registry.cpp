@@ -219,7 +219,7 @@ void registry::impl::fill_peers(prometheus::MetricFamily& out, std::size_t which
 
 void registry::impl::fill(prometheus::MetricFamily& out, std::size_t m) const {
   if (catalogue[m].label == label::peer) {
-    fill_peers(out, peer_place(static_cast<metric>(m)));
+    fill_peers(out, peer_metric_index(static_cast<metric>(m)));
     return;
   }
   for (std::size_t i = 0; i < out.metric.size(); ++i) {
@@ -282,7 +282,7 @@ metrics::histogram registry::make_histogram(std::size_t series) noexcept {
 metrics::gauge registry::add_peer(node_id peer, metric which) {
   CHECK(peer);
   impl_->note_handle();
-  const auto place = peer_place(which);
+  const auto place = peer_metric_index(which);
   peer_slot* free = nullptr;
   for (auto& slot : impl_->peers) {
     const auto id = slot.id.load(std::memory_order_relaxed);
@@ -308,16 +308,16 @@ void registry::clear_peers() {
 }
 
 registry::binding::binding(binding&& o) noexcept
-    : home_(std::exchange(o.home_, nullptr)), series_(o.series_) {}
+    : registry_(std::exchange(o.registry_, nullptr)), series_(o.series_) {}
 
 registry::binding& registry::binding::operator=(binding&& o) noexcept {
-  std::swap(home_, o.home_);
+  std::swap(registry_, o.registry_);
   std::swap(series_, o.series_);
   return *this;
 }
 
 registry::binding::~binding() {
-  if (home_ != nullptr) home_->unbind(series_);
+  if (registry_ != nullptr) registry_->unbind(series_);
 }
 
 registry::binding registry::bind_series(std::size_t series, std::function<double()> read) {

@@ -95,8 +95,8 @@ class registry final : public prometheus::Collectable {
 
    private:
     friend class registry;
-    binding(registry* home, std::size_t series) noexcept : home_(home), series_(series) {}
-    registry* home_ = nullptr;
+    binding(registry* owner, std::size_t series) noexcept : registry_(owner), series_(series) {}
+    registry* registry_ = nullptr;
     std::size_t series_ = 0;
   };
   /// Makes `read` the source of a counter or gauge. It is called on each scrape, on the scraping

@@ -25,7 +25,7 @@ namespace {
 
 using metrics::metric;
 
-std::string drawn_uuid() {
+std::string random_uuid() {
   std::string out(uuid_bytes, '\0');
   CHECK_EQ(getrandom(out.data(), out.size(), 0), static_cast<ssize_t>(out.size()));
   return out;
@@ -36,12 +36,12 @@ std::string drawn_uuid() {
 class explainer final : public caf::event_based_actor {
  public:
   explainer(caf::actor_config& config, const links& to, complete_answer request,
-            std::shared_ptr<const state::ranking> found, state::eyes see)
+            std::shared_ptr<const state::ranking> found, state::node_observer node_view)
       : caf::event_based_actor(config),
         to_(to),
         request_(std::move(request)),
         found_(std::move(found)),
-        see_(std::move(see)) {
+        node_view_(std::move(node_view)) {
     set_exception_handler(must_not_throw("explainer"));
   }
 
@@ -50,8 +50,8 @@ class explainer final : public caf::event_based_actor {
     shown = found_->decision();
     const auto& vm = *request_.explain;
     if (shown.node() == 0) state::fix_as_pinned(*request_.inventory, vm, state::slot_of(vm), shown);
-    describe::put_words(shown, state::names_of(*request_.inventory));
-    explain_as_seen(see_, *request_.inventory, vm, shown);
+    describe::annotate(shown, state::names_of(*request_.inventory));
+    add_local_view(node_view_, *request_.inventory, vm, shown);
     // Report the VM's current node, if it has one. The candidates show where it would be placed
     // now.
     if (request_.explain->node() != 0) shown.set_node(request_.explain->node());
@@ -64,7 +64,7 @@ class explainer final : public caf::event_based_actor {
   const links& to_;
   complete_answer request_;
   std::shared_ptr<const state::ranking> found_;
-  state::eyes see_;
+  state::node_observer node_view_;
 };
 
 frame_ptr command_frame(const pb::Command& c, const frame_header& header,
@@ -109,7 +109,7 @@ cache::behavior_type cache::make_behavior() {
       [this](const complete_answer& request) { complete(request); },
       [this](const inventory_changed& change) { inventory_ = change.inventory; },
       [this](const local_query& q) { stats(q); },
-      [this](const plan_found& found) { planned(found); },
+      [this](const plan_result& found) { on_plan_result(found); },
   };
 }
 
@@ -120,19 +120,19 @@ void cache::decide(const inventory_ptr& in, const pb::VmSpec& spec,
   const auto waiter = ++last_waiter_;
   auto answer = placements_.ask(in, spec, options, waiter, net::monotonic_ns());
   if (const auto* known = std::get_if<found_ptr>(&answer)) {
-    std::visit([&](const auto& r) { go_on(r, *known); }, then);
+    std::visit([&](const auto& r) { resume_request(r, *known); }, then);
     return;
   }
   waiting_.emplace(waiter, std::move(then));
   if (auto* job = std::get_if<plan_job_ptr>(&answer))
-    send(to_.planner, plan_wanted{std::move(*job)});
+    send(to_.planner, plan_request{std::move(*job)});
 }
 
-void cache::planned(const plan_found& found) {
+void cache::on_plan_result(const plan_result& found) {
   for (const auto waiter : placements_.finish(*found.job, found.found, net::monotonic_ns())) {
     const auto node = waiting_.extract(waiter);
     CHECK(!node.empty());
-    std::visit([&](const auto& r) { go_on(r, found.found); }, node.mapped());
+    std::visit([&](const auto& r) { resume_request(r, found.found); }, node.mapped());
   }
 }
 
@@ -160,18 +160,18 @@ void cache::plan(const plan_command& command) {
   state::fill_defaults(spec);
   // Do not plan an invalid spec, which could take unbounded time. The state machine rejects the
   // command, with the reason, when it applies it.
-  creation wanted{command.from, command.frame, std::move(c)};
-  if (!state::validate(spec, inventory_->level)) return go_on(wanted, nullptr);
-  decide(inventory_, spec, consensus::as_kept(), std::move(wanted));
+  pending_create wanted{command.from, command.frame, std::move(c)};
+  if (!state::validate(spec, inventory_->level)) return resume_request(wanted, nullptr);
+  decide(inventory_, spec, consensus::logged_plan_options(), std::move(wanted));
 }
 
 /// Always generates the ids here. A client that could choose the id of another tenant's disk would
 /// gain access to that disk's file.
-void cache::go_on(const creation& r, const found_ptr& found) {
+void cache::resume_request(const pending_create& r, const found_ptr& found) {
   auto& create = *r.command->mutable_vm_create();
   if (found) *create.mutable_decision() = consensus::kept(found->decision());
-  create.set_uuid(drawn_uuid());
-  create.set_disk_id(drawn_uuid());
+  create.set_uuid(random_uuid());
+  create.set_disk_id(random_uuid());
   proposals out;
   out.list.push_back({r.from, command_frame(*r.command, r.frame->header(), encodes_)});
   send(to_.raft, std::move(out));
@@ -193,20 +193,20 @@ void cache::complete(const complete_answer& request) {
   const auto summary = summaries_.get(*request.inventory, node_id{}, net::monotonic_ns());
   if (summary) {
     auto& shown = *a.mutable_status()->mutable_summary();
-    auto whole = *summary;
+    auto merged = *summary;
     // The node-state actor has already counted the healthy nodes and their resources, as seen from
     // this node.
-    whole.set_nodes_healthy(shown.nodes_healthy());
-    *whole.mutable_total() = shown.total();
-    *whole.mutable_used() = shown.used();
-    shown = std::move(whole);
+    merged.set_nodes_healthy(shown.nodes_healthy());
+    *merged.mutable_total() = shown.total();
+    *merged.mutable_used() = shown.used();
+    shown = std::move(merged);
   }
   fill_links(*a.mutable_status());
   send(to_.router, answers{{{request.from, answer_frame(request.from.request, a)}}});
 }
 
-void cache::go_on(const complete_answer& r, const found_ptr& found) {
-  system().spawn<explainer>(to_, r, found, look_around(info_));
+void cache::resume_request(const complete_answer& r, const found_ptr& found) {
+  system().spawn<explainer>(to_, r, found, current_node_view(info_));
 }
 
 void cache::fill_links(pb::ClusterStatus& status) {

@@ -36,20 +36,20 @@ class cache final : public hosted<cache_actor::base> {
   void fill_links(pb::ClusterStatus& status);
 
   /// A `vm create` that has not been proposed yet.
-  struct creation {
+  struct pending_create {
     origin from;
     frame_ptr frame;
     std::shared_ptr<pb::Command> command;
   };
   /// The work that resumes once the placement decision is available.
-  using continuation = std::variant<creation, complete_answer>;
+  using continuation = std::variant<pending_create, complete_answer>;
 
   void decide(const inventory_ptr& in, const pb::VmSpec& spec, const state::plan_options& options,
               continuation then);
-  void planned(const plan_found& found);
+  void on_plan_result(const plan_result& found);
   using found_ptr = blixard::cache::placement_cache::value;
-  void go_on(const creation& r, const found_ptr& found);
-  void go_on(const complete_answer& r, const found_ptr& found);
+  void resume_request(const pending_create& r, const found_ptr& found);
+  void resume_request(const complete_answer& r, const found_ptr& found);
   void bind(metrics::registry& r, metrics::cache_name name, const blixard::cache::cache_stats& s);
 
   const links& to_;

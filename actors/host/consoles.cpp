@@ -24,13 +24,13 @@ std::string consoles::file_of(std::uint64_t vm, const char* name) const {
   return supervisor_.directory_of(vm_id{vm}) + "/" + name;
 }
 
-void consoles::answer(const console_request& r, vm::console_bytes piece) const {
+void consoles::answer(const console_request& r, vm::console_bytes chunk) const {
   pb::Answer a;
   a.set_index(r.index.value());
   a.set_term(info_.flags->term().value());
   a.set_node(info_.self.value());
-  a.mutable_console()->set_offset(piece.offset);
-  a.mutable_console()->set_data(std::move(piece.data));
+  a.mutable_console()->set_offset(chunk.offset);
+  a.mutable_console()->set_data(std::move(chunk.data));
   caf::anon_send(to_.router, answers{{{r.from, answer_frame(r.from.request, a)}}});
 }
 
@@ -73,26 +73,26 @@ void consoles::handle(const console_request& r) {
   const auto file = file_of(r.vm, vm::name_of::console);
   // Take the mark before reading, so that output written in the meantime counts as new.
   const auto seen = vm::console_mark_of(file);
-  auto piece = wanted.back() != 0 ? vm::read_last_bytes(
+  auto chunk = wanted.back() != 0 ? vm::read_last_bytes(
                                         file, std::min<std::size_t>(wanted.back(), chunk_max_bytes))
                                   : vm::read_bytes(file, wanted.offset(), chunk_max_bytes);
-  if (!piece.data.empty() || wanted.wait_ms() == 0 || waiting_.size() >= readers_max)
-    return answer(r, std::move(piece));
+  if (!chunk.data.empty() || wanted.wait_ms() == 0 || waiting_.size() >= readers_max)
+    return answer(r, std::move(chunk));
   const auto wait_ms = std::min(wanted.wait_ms(), wait_max_ms);
-  waiting_.push_back({r, piece.offset, now + wait_ms * std::uint64_t{1'000'000}, seen});
+  waiting_.push_back({r, chunk.offset, now + wait_ms * std::uint64_t{1'000'000}, seen});
 }
 
 void consoles::poll() {
   const auto now = net::monotonic_ns();
   std::erase_if(waiting_, [&](reader& w) {
-    if (w.asked.from.is_late(now)) return true;
-    const auto file = file_of(w.asked.vm, vm::name_of::console);
+    if (w.request.from.is_late(now)) return true;
+    const auto file = file_of(w.request.vm, vm::name_of::console);
     const auto seen = vm::console_mark_of(file);
     if (seen == w.seen && now < w.until_ns) return false;
-    auto piece = vm::read_bytes(file, w.offset, chunk_max_bytes);
+    auto chunk = vm::read_bytes(file, w.offset, chunk_max_bytes);
     w.seen = seen;
-    if (piece.data.empty() && now < w.until_ns) return false;
-    answer(w.asked, std::move(piece));
+    if (chunk.data.empty() && now < w.until_ns) return false;
+    answer(w.request, std::move(chunk));
     return true;
   });
 }

@@ -25,7 +25,7 @@ class consoles {
  public:
   /// The polling interval while a reader is waiting. It bounds the delay before typed input is
   /// echoed.
-  static constexpr std::chrono::milliseconds look_every{10};
+  static constexpr std::chrono::milliseconds poll_interval{10};
 
   consoles(const links& to, const shared_info& info, vm::supervisor& supervisor)
       : to_(to), info_(info), supervisor_(supervisor) {}
@@ -33,18 +33,18 @@ class consoles {
   void handle(const console_request& r);
   /// Answers each waiting reader that has new output or whose wait has timed out.
   void poll();
-  [[nodiscard]] bool awaited() const noexcept { return !waiting_.empty(); }
+  [[nodiscard]] bool has_waiting_readers() const noexcept { return !waiting_.empty(); }
 
  private:
   struct reader {
-    console_request asked;
+    console_request request;
     std::uint64_t offset = 0;
     std::uint64_t until_ns = 0;
     vm::console_mark seen;  // state of the console file at the last check
   };
   [[nodiscard]] std::string file_of(std::uint64_t vm, const char* name) const;
   void ask_guest(const console_request& r, pb::Query q) const;
-  void answer(const console_request& r, vm::console_bytes piece) const;
+  void answer(const console_request& r, vm::console_bytes chunk) const;
   void refuse(const console_request& r, const error& e) const;
 
   const links& to_;

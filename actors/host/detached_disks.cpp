@@ -23,8 +23,8 @@ void detached_disks::update(const consensus::vm_update& u) {
   if (u.nodes) nodes_ = u.nodes;
   changed_ = changed_ || !u.disks.empty() || u.nodes;
   for (const auto& [key, disk] : u.disks) {
-    const bool is_ours = disk && is_here(*disk, info_.self);
-    if (!is_ours || !is_good_on(disk->disk().copies(), info_.self)) seen_.erase(key);
+    const bool is_ours = disk && has_local_replica(*disk, info_.self);
+    if (!is_ours || !is_in_sync_on(disk->disk().copies(), info_.self)) checked_.erase(key);
     if (is_ours)
       here_[key] = disk;
     else
@@ -35,18 +35,18 @@ void detached_disks::update(const consensus::vm_update& u) {
 std::vector<disks::detached_replicator::task> detached_disks::due() const {
   std::vector<disks::detached_replicator::task> out;
   if (incarnation_ == 0) return out;
-  add_unseen(out);
-  const auto most = out.size() + copies_max;
+  add_unchecked(out);
+  const auto most = out.size() + tasks_max;
   for (const auto& [key, disk] : here_) {
     if (disk->node() != info_.self.value()) continue;
     const auto& copies = disk->disk().copies();
-    const auto* own = copy_on(copies, info_.self);
+    const auto* own = replica_on(copies, info_.self);
     const auto stamp = own == nullptr ? 0 : own->stamp();
     // A disk that is based on an image is not empty.
     const bool fresh = stamp == 0 && disk->disk().format().empty() && disk->disk().base().empty();
     for (const auto& c : copies) {
       const auto* n = nodes_ ? nodes_->find(node_id{c.node()}) : nullptr;
-      if (is_good(c) || n == nullptr || !state::is_healthy(*n->info)) continue;
+      if (is_in_sync(c) || n == nullptr || !state::is_healthy(*n->info)) continue;
       out.push_back({key, uuid_text(disk->disk().id()), disk->generation(), n->id,
                      n->info->address(), stamp, fresh ? disk->disk().bytes() : 0});
       if (out.size() == most) return out;
@@ -57,21 +57,22 @@ std::vector<disks::detached_replicator::task> detached_disks::due() const {
 
 /// Schedules checks of the local files, which may have been replaced with older ones while the node
 /// was down. Checks go first because replications take a long time.
-void detached_disks::add_unseen(std::vector<disks::detached_replicator::task>& to) const {
+void detached_disks::add_unchecked(std::vector<disks::detached_replicator::task>& to) const {
   for (const auto& [key, disk] : here_) {
-    if (to.size() == copies_max) return;
-    const auto* own = copy_on(disk->disk().copies(), info_.self);
-    if (own == nullptr || !is_good(*own) || own->stamp() == 0 || seen_.contains(key)) continue;
+    if (to.size() == tasks_max) return;
+    const auto* own = replica_on(disk->disk().copies(), info_.self);
+    if (own == nullptr || !is_in_sync(*own) || own->stamp() == 0 || checked_.contains(key))
+      continue;
     to.push_back({key, uuid_text(disk->disk().id()), disk->generation(), {}, {}, own->stamp(), 0});
   }
 }
 
-void detached_disks::tried(const disks::detached_replicator::task& what, bool unfit) {
+void detached_disks::on_task_done(const disks::detached_replicator::task& what, bool unfit) {
   if (!what.to) {
-    seen_.insert(what.key);
+    checked_.insert(what.key);
     changed_ = true;  // schedule the next checks
   }
-  if (!unfit) return what.to ? made_.push_back(what) : void();
+  if (!unfit) return what.to ? replicated_.push_back(what) : void();
   std::erase_if(unfit_, [&](const auto& t) { return t.key == what.key; });
   unfit_.push_back(what);
 }
@@ -80,20 +81,20 @@ void detached_disks::tried(const disks::detached_replicator::task& what, bool un
 bool detached_disks::is_current(const disks::detached_replicator::task& t) const {
   const auto found = here_.find(t.key);
   return found != here_.end() && found->second->generation() == t.generation &&
-         !is_good_on(found->second->disk().copies(), t.to);
+         !is_in_sync_on(found->second->disk().copies(), t.to);
 }
 
-bool detached_disks::is_elsewhere(const std::string& key) const {
+bool detached_disks::has_other_replica(const std::string& key) const {
   const auto found = here_.find(key);
   return found != here_.end() &&
          std::ranges::any_of(found->second->disk().copies(), [this](const auto& c) {
-           return is_good(c) && c.node() != info_.self.value();
+           return is_in_sync(c) && c.node() != info_.self.value();
          });
 }
 
 /// No task runs until this incarnation has registered, because the previous incarnation's reports
 /// about its replicas may still be in flight.
-void detached_disks::look_at_registration() {
+void detached_disks::update_incarnation() {
   const auto* own = nodes_ ? nodes_->find(info_.self) : nullptr;
   const bool is_known = own != nullptr && info_.registered.load(std::memory_order_acquire);
   const auto now = is_known ? own->info->incarnation() : 0;
@@ -103,17 +104,17 @@ void detached_disks::look_at_registration() {
 
 std::vector<pb::Command> detached_disks::tick() {
   if (!is_known_) return {};
-  look_at_registration();
+  update_incarnation();
   if (std::exchange(changed_, false)) {
     std::set<std::string> ids;
     for (const auto& [key, disk] : here_) ids.insert(uuid_text(disk->disk().id()));
-    supervisor_.copies_are(vm_id{}, std::move(ids));
-    for (auto* all : {&made_, &unfit_})
+    supervisor_.set_replicas(vm_id{}, std::move(ids));
+    for (auto* all : {&replicated_, &unfit_})
       std::erase_if(*all, [this](const auto& t) { return !is_current(t); });
     if (info_.detached != nullptr) info_.detached->set(info_.cluster, due());
   }
   std::vector<pb::Command> out;
-  const auto say = [&](const auto& t, pb::CopiesChange::What what, node_id copy) {
+  const auto add_change = [&](const auto& t, pb::CopiesChange::What what, node_id copy) {
     auto& c = out.emplace_back();
     c.set_time_ms(unix_time_ms());
     auto& change = *c.mutable_copies_change();
@@ -124,9 +125,9 @@ std::vector<pb::Command> detached_disks::tick() {
     change.set_what(what);
     change.set_copy(copy.value());
   };
-  for (const auto& t : made_) say(t, pb::CopiesChange::IN_SYNC, t.to);
+  for (const auto& t : replicated_) add_change(t, pb::CopiesChange::IN_SYNC, t.to);
   for (const auto& t : unfit_)  // the only in-sync replica is kept: there is no better one
-    if (is_elsewhere(t.key)) say(t, pb::CopiesChange::OUT, info_.self);
+    if (has_other_replica(t.key)) add_change(t, pb::CopiesChange::OUT, info_.self);
   return out;
 }
 

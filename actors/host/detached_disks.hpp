@@ -19,7 +19,7 @@ namespace blixard::actors {
 class detached_disks {
  public:
   /// The maximum number of checks, and of replications, that are scheduled at a time.
-  static constexpr std::size_t copies_max = 64;
+  static constexpr std::size_t tasks_max = 64;
 
   detached_disks(const shared_info& info, vm::supervisor& supervisor)
       : info_(info), supervisor_(supervisor) {}
@@ -28,26 +28,26 @@ class detached_disks {
   void update(const consensus::vm_update& u);
   /// Records the result of a task for reporting to the cluster: either the new replica is complete,
   /// or the local replica is `unfit` as a source.
-  void tried(const disks::detached_replicator::task& what, bool unfit);
+  void on_task_done(const disks::detached_replicator::task& what, bool unfit);
   /// Called on every tick, so that thousands of simultaneous changes are handled in one batch.
   /// Returns the commands to propose, and keeps returning them until the state reflects them.
   [[nodiscard]] std::vector<pb::Command> tick();
 
  private:
   [[nodiscard]] std::vector<disks::detached_replicator::task> due() const;
-  void look_at_registration();
-  void add_unseen(std::vector<disks::detached_replicator::task>& to) const;
+  void update_incarnation();
+  void add_unchecked(std::vector<disks::detached_replicator::task>& to) const;
   [[nodiscard]] bool is_current(const disks::detached_replicator::task& t) const;
   /// Returns true if another node also has an in-sync replica.
-  [[nodiscard]] bool is_elsewhere(const std::string& key) const;
+  [[nodiscard]] bool has_other_replica(const std::string& key) const;
 
   const shared_info& info_;
   vm::supervisor& supervisor_;
   std::shared_ptr<const state::inventory> nodes_;
   std::map<std::string, std::shared_ptr<const pb::NamedDisk>> here_;  // by key
-  std::vector<disks::detached_replicator::task> made_;
+  std::vector<disks::detached_replicator::task> replicated_;
   std::vector<disks::detached_replicator::task> unfit_;  // at most one entry per disk
-  std::set<std::string> seen_;     // keys in here_ whose files have been checked
+  std::set<std::string> checked_;  // keys in here_ whose files have been checked
   std::uint64_t incarnation_ = 0;  // of this process; 0 until it has registered
   bool is_known_ = false;          // here_ is complete
   bool changed_ = false;

@@ -11,26 +11,26 @@
 namespace blixard::actors {
 namespace {
 
-constexpr std::size_t disks_at_once = 1'000;
+constexpr std::size_t disks_per_page = 1'000;
 
 }  // namespace
 
-consensus::vm_update copies_here(const state::machine& m, node_id self) {
+consensus::vm_update local_replicas(const state::machine& m, node_id self) {
   consensus::vm_update out;
   for (auto& vm : m.vms_after(vm_id{}, limits::vms_max))
-    if (vm->node() != self.value() && (copy_on(*vm, self) != nullptr || comes_to(*vm, self))) {
+    if (vm->node() != self.value() && (replica_on(*vm, self) != nullptr || comes_to(*vm, self))) {
       const auto id = vm->id();
       out.list.push_back({std::move(vm), id, false});
     }
-  for (auto all = m.disks_after({}, disks_at_once); !all.empty();
-       all = m.disks_after(all.back()->key(), disks_at_once))
+  for (auto all = m.disks_after({}, disks_per_page); !all.empty();
+       all = m.disks_after(all.back()->key(), disks_per_page))
     for (auto& disk : all)
-      if (is_here(*disk, self)) out.disks[disk->key()] = disk;
+      if (has_local_replica(*disk, self)) out.disks[disk->key()] = disk;
   return out;
 }
 
-bool is_here(const pb::NamedDisk& disk, node_id self) {
-  return copy_on(disk.disk().copies(), self) != nullptr;
+bool has_local_replica(const pb::NamedDisk& disk, node_id self) {
+  return replica_on(disk.disk().copies(), self) != nullptr;
 }
 
 }  // namespace blixard::actors

@@ -12,9 +12,9 @@ class machine;
 namespace blixard::actors {
 
 /// Returns an update that lists all such disks. O(VMs).
-[[nodiscard]] consensus::vm_update copies_here(const state::machine& m, node_id self);
+[[nodiscard]] consensus::vm_update local_replicas(const state::machine& m, node_id self);
 
 /// Returns true if the detached disk has a replica on `self`.
-[[nodiscard]] bool is_here(const pb::NamedDisk& disk, node_id self);
+[[nodiscard]] bool has_local_replica(const pb::NamedDisk& disk, node_id self);
 
 }  // namespace blixard::actors

@@ -25,71 +25,71 @@
 
 namespace blixard::actors {
 
-class host_keeper final : public hosts_actor::base {
+class enrollment final : public enrollment_actor::base {
  public:
   /// The maximum number of joins in progress (connecting back, or waiting for the claim to be
   /// applied). Further requests are rejected with `overloaded`.
-  static constexpr std::size_t newcomers_max = 32;
+  static constexpr std::size_t pending_joins_max = 32;
   /// A host is rejected if its clock differs from this node's by more than this.
-  static constexpr std::int64_t clock_off_max_ms = 10 * 60'000;
+  static constexpr std::int64_t clock_skew_max_ms = 10 * 60'000;
 
-  host_keeper(caf::actor_config& config, const links& to, const shared_info& info);
+  enrollment(caf::actor_config& config, const links& to, const shared_info& info);
 
   behavior_type make_behavior() override;
 
  private:
-  struct newcomer {
+  struct pending_join {
     origin from;
     pb::HostClaim claim;
     std::string public_key;
-    unique_fd dialled;  // connection back to the host; closed once the claim is proposed
+    unique_fd probe;  // connection back to the host; closed once the claim is proposed
     std::uint64_t until_ns = 0;
   };
-  struct rekeying {
+  struct pending_rekey {
     origin from;
     std::string authority;       // in the form used in tokens
     std::uint64_t until_ns = 0;  // 0 until the new CA is applied
   };
-  using heard_fn = std::function<void(const pb::Answer&)>;
+  using answer_fn = std::function<void(const pb::Answer&)>;
 
-  void asked(const local_query& q);
-  void heard(const local_answer& a);
+  void on_query(const local_query& q);
+  void on_answer(const local_answer& a);
   void tick();
 
-  [[nodiscard]] std::optional<error> take_newcomer(const origin& from, const pb::Query& q);
-  void look_at_newcomers(int wait_ms);
-  void claim(const newcomer& n);
+  [[nodiscard]] std::optional<error> begin_join(const origin& from, const pb::Query& q);
+  void poll_pending_joins(int wait_ms);
+  void claim(const pending_join& n);
   void admit(const origin& from, node_id id, const std::string& public_key);
 
   [[nodiscard]] std::optional<error> rekey(const origin& from);
-  void follow_state();
+  void sync_with_state();
   void propose_own_key(const state::permissions_view& known);
-  void propose_invitation();
-  void ask_a_member();
-  void follow_certificate();
+  void propose_first_join_token();
+  void fetch_witness_certificate();
+  void track_certificate();
 
-  void propose(pb::Command command, heard_fn then);
+  void propose(pb::Command command, answer_fn then);
   void answer(const origin& to, pb::Answer a);
   void refuse(const origin& to, const error& why);
-  void worry(const std::string& why);
+  void warn_and_back_off(const std::string& why);
 
   const links& to_;
   const shared_info& info_;
-  const bool is_own_;  // the cluster has its own CA and signs its nodes' certificates
+  const bool has_own_ca_;  // the cluster has its own CA and signs its nodes' certificates
   const net::tls_directory directory_;
   metrics::counter encodes_;
   request_id last_request_;
-  std::map<request_id, heard_fn> proposed_;
-  std::map<std::string, newcomer> newcomers_;  // by join token id
-  std::optional<rekeying> rekeying_;
+  std::map<request_id, answer_fn> proposed_;
+  std::map<std::string, pending_join> pending_joins_;  // by join token id
+  std::optional<pending_rekey> pending_rekey_;
 
-  std::string invitation_;  // the first join token's secret, until the cluster has stored it
-  std::string adopted_;     // state::next_authority() when DIR/tls was last updated
-  std::string shown_;       // the CA in newest-ca.pem, in the form used in tokens
-  std::uint64_t rests_until_ns_ = 0;
+  std::string first_join_token_;  // the first join token's secret, until the cluster has stored it
+  std::string adopted_;           // state::next_authority() when DIR/tls was last updated
+  std::string published_ca_;      // the CA in newest-ca.pem, in the form used in tokens
+  std::uint64_t retry_at_ns_ = 0;
   std::uint64_t swept_ns_ = 0;
   std::size_t members_asked_ = 0;
-  std::string worry_;  // the last warning that was logged
+  std::string last_warning_;  // the last warning that was logged
 };
 
 }  // namespace blixard::actors

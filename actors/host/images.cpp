@@ -16,13 +16,13 @@
 namespace blixard::actors {
 namespace {
 
-constexpr std::uint64_t look_every_ns = 1'000'000'000;
+constexpr std::uint64_t refresh_interval_ns = 1'000'000'000;
 constexpr std::uint32_t deadline_ms = 5000;
 /// Buffer classes for file chunks. The middle class fits the chunk size and parallelism that nodes
 /// use when they fetch a file; the others serve clients.
 constexpr routing::buffer_classes chunk_buffers{
     {{4 * limits::KiB, 0, 4},
-     {images::chunk_head_max + images::fetched_bytes, 0, images::fetched_at_once},
+     {images::chunk_head_max + images::fetch_chunk_bytes, 0, images::fetch_window},
      {images::chunk_head_max + images::chunk_bytes, 0, 2}}};
 
 pb::Answer answer_in(const local_answer& a) {
@@ -36,13 +36,13 @@ pb::Answer answer_in(const local_answer& a) {
 // Only the router holds a reference to the receiving actor, so the actor exits when the router
 // releases it.
 void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done) {
-  const auto hears = to.router->home_system().spawn([done = std::move(done)]() -> caf::behavior {
+  const auto receiver = to.router->home_system().spawn([done = std::move(done)]() -> caf::behavior {
     return {[done](const local_answer& a) { done(answer_in(a)); }};
   });
   const frame_header header{
       .kind = frame_kind::query, .deadline_ms = deadline_ms, .request = request_id{1}};
   caf::anon_send(to.router, local_request{frame::make(header, to_slice(q)),
-                                          caf::actor_cast<caf::strong_actor_ptr>(hears)});
+                                          caf::actor_cast<caf::strong_actor_ptr>(receiver)});
 }
 
 image_manager::image_manager(caf::actor_config& config, const links& to, shared_info& info,
@@ -60,7 +60,7 @@ image_manager::behavior_type image_manager::make_behavior() {
   return {
       [this](const local_query& q) { answer(q); },
       [this](const image_command& c) { propose(c); },
-      [this](const local_answer& a) { heard(a); },
+      [this](const local_answer& a) { on_answer(a); },
       [this](tick_atom) { tick(); },
   };
 }
@@ -70,8 +70,8 @@ void image_manager::answer(const local_query& q) {
   pb::Query query;
   CHECK(parse(query, q.query->body()));  // it was already parsed on arrival
   const auto known = info_.permissions.load();
-  const auto has = known ? known->of(query.who()) : state::permissions{};
-  if (!store_.is_open_to(query, [&](std::string_view tenant) { return has.changes(tenant); })) {
+  const auto granted = known ? known->of(query.who()) : state::permissions{};
+  if (!store_.is_open_to(query, [&](std::string_view tenant) { return granted.changes(tenant); })) {
     const auto why = make_error(
         errc::permission_denied,
         state::name_of(query.who()) + " does not have the operator role in the tenant of this task",
@@ -81,19 +81,19 @@ void image_manager::answer(const local_query& q) {
   }
   if (query.has_file_read()) {
     const auto bytes = std::min<std::size_t>(query.file_read().bytes(), images::chunk_bytes);
-    auto piece = store_.read(query.file_read(), chunks_.acquire(images::chunk_head_max + bytes));
+    auto chunk = store_.read(query.file_read(), chunks_.acquire(images::chunk_head_max + bytes));
     store_.was_read(query.file_read());
     send(to_.router, answers{{{q.from, frame::make({.kind = frame_kind::answer,
                                                     .cls = priority::normal,
                                                     .request = q.from.request},
-                                                   std::move(piece))}}});
+                                                   std::move(chunk))}}});
     return;
   }
   open_tasks();
   auto a = store_.answer(query);
   a.set_node(info_.self.value());
   send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
-  if (query.has_job_start()) tell_of_tasks();  // a short job waits for this report's answer
+  if (query.has_job_start()) report_tasks();  // a short job waits for this report's answer
 }
 
 request_id image_manager::ask(frame_kind kind, slice body) {
@@ -120,9 +120,9 @@ void image_manager::propose(const image_command& c) {
   proposed_[ask(frame_kind::command, encode_command(command, encodes_))] = c.done;
 }
 
-void image_manager::heard(const local_answer& a) {
+void image_manager::on_answer(const local_answer& a) {
   const auto result = answer_in(a);
-  if (a.request == looking_) return take_page(result);
+  if (a.request == page_request_) return on_page(result);
   const auto asked = proposed_.extract(a.request);
   if (!asked.empty() && asked.mapped()) asked.mapped()(result);
 }
@@ -131,17 +131,17 @@ void image_manager::heard(const local_answer& a) {
 
 void image_manager::tick() {
   const auto now = net::monotonic_ns();
-  const bool due = now - looked_ns_ >= look_every_ns;
-  if (!info_.witness && !looking_ && (due || store_.is_curious())) look();
+  const bool due = now - refreshed_ns_ >= refresh_interval_ns;
+  if (!info_.witness && !page_request_ && (due || store_.needs_refresh())) refresh();
   const bool was_answered = proposed_.empty();
   open_tasks();
-  tell_of_tasks();
-  look_at_tasks();
+  report_tasks();
+  refresh_tasks();
   if (!due) return;
-  looked_ns_ = now;
+  refreshed_ns_ = now;
   store_.tick();
   if (!info_.registered.load(std::memory_order_acquire) || !was_answered) return;
-  if (auto updates = store_.updates(); updates && pace_.admits(*updates, now))
+  if (auto updates = store_.updates(); updates && throttle_.admits(*updates, now))
     propose({std::make_shared<const pb::Command>(std::move(*updates)), nullptr});
 }
 
@@ -149,37 +149,37 @@ void image_manager::open_tasks() {
   if (info_.level.load(std::memory_order_relaxed) >= state::tasks_level) store_.tasks().open();
 }
 
-void image_manager::tell_of_tasks() {
+void image_manager::report_tasks() {
   auto& board = store_.tasks();
   if (incarnation_ == 0) return;
   const auto due = [this](images::local_tasks& all) {
     return all.due(incarnation_, net::monotonic_ns());
   };
-  for (const auto& word : board.with(due))
-    propose(
-        {std::make_shared<const pb::Command>(word.command), [&board, word](const pb::Answer& a) {
-           board.with(
-               [&](images::local_tasks& all) { all.answered(word, a, net::monotonic_ns()); });
-         }});
+  for (const auto& report : board.with(due))
+    propose({std::make_shared<const pb::Command>(report.command),
+             [&board, report](const pb::Answer& a) {
+               board.with(
+                   [&](images::local_tasks& all) { all.answered(report, a, net::monotonic_ns()); });
+             }});
 }
 
-void image_manager::look_at_tasks() {
-  const auto is_curious = [](const images::local_tasks& all) { return all.is_curious(); };
-  if (looks_at_tasks_ || !store_.tasks().with(is_curious)) return;
-  looks_at_tasks_ = true;
+void image_manager::refresh_tasks() {
+  const auto needs_refresh = [](const images::local_tasks& all) { return all.needs_refresh(); };
+  if (is_refreshing_tasks_ || !store_.tasks().with(needs_refresh)) return;
+  is_refreshing_tasks_ = true;
   pb::Query q;
   q.set_stale(true);
   q.mutable_task_list()->set_node(info_.self.value());
   q.mutable_task_list()->set_only_jobs(true);
   proposed_[ask(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
-    looks_at_tasks_ = false;
+    is_refreshing_tasks_ = false;
     if (a.error() != 0) return;
     store_.tasks().with(
-        [&](images::local_tasks& all) { all.learn(log_index{a.index()}, a.tasks()); });
+        [&](images::local_tasks& all) { all.refresh(log_index{a.index()}, a.tasks()); });
   };
 }
 
-void image_manager::look() {
+void image_manager::refresh() {
   const auto applied = info_.flags->state().applied;
   const bool registered = info_.registered.load(std::memory_order_acquire);
   if (applied == seen_ && registered == was_registered_) return;
@@ -190,12 +190,12 @@ void image_manager::look() {
   pb::Query q;
   q.set_stale(true);
   q.mutable_image_list();
-  looking_ = ask(frame_kind::local, to_slice(q));
+  page_request_ = ask(frame_kind::local, to_slice(q));
 }
 
 /// Handles one page of a refresh, which reads all pages of images and then all pages of nodes.
-void image_manager::take_page(const pb::Answer& page) {
-  looking_ = {};
+void image_manager::on_page(const pb::Answer& page) {
+  page_request_ = {};
   if (page.error() != 0) {
     seen_ = {};
     return;
@@ -212,10 +212,10 @@ void image_manager::take_page(const pb::Answer& page) {
     nodes_.insert(nodes_.end(), page.nodes().nodes().begin(), page.nodes().nodes().end());
     for (const auto& node : page.nodes().nodes())
       if (node.id() == info_.self.value()) incarnation_ = was_registered_ ? node.incarnation() : 0;
-    if (page.nodes().next() == 0) return store_.learn(images_, nodes_, was_registered_);
+    if (page.nodes().next() == 0) return store_.refresh(images_, nodes_, was_registered_);
     q.mutable_node_list()->set_after(page.nodes().next());
   }
-  looking_ = ask(frame_kind::local, to_slice(q));
+  page_request_ = ask(frame_kind::local, to_slice(q));
 }
 
 }  // namespace blixard::actors

@@ -36,13 +36,13 @@ class image_manager final : public images_actor::base {
  private:
   void answer(const local_query& q);
   void propose(const image_command& c);
-  void heard(const local_answer& a);
+  void on_answer(const local_answer& a);
   void tick();
   void open_tasks();
-  void tell_of_tasks();
-  void look_at_tasks();
-  void look();
-  void take_page(const pb::Answer& page);
+  void report_tasks();
+  void refresh_tasks();
+  void refresh();
+  void on_page(const pb::Answer& page);
   [[nodiscard]] request_id ask(frame_kind kind, slice body);
 
   const links& to_;
@@ -52,16 +52,16 @@ class image_manager final : public images_actor::base {
   metrics::counter encodes_;
   request_id last_request_;
   std::map<request_id, std::function<void(const pb::Answer&)>> proposed_;
-  consensus::proposal_throttle pace_;  // limits the actor's own periodic reports
+  consensus::proposal_throttle throttle_;  // limits the actor's own periodic reports
 
-  request_id looking_;  // the pending page request; 0 if there is none
-  std::uint64_t looked_ns_ = 0;
+  request_id page_request_;  // the pending page request; 0 if there is none
+  std::uint64_t refreshed_ns_ = 0;
   log_index seen_;  // applied index when the last refresh began
   /// Whether the node was registered when the last refresh began. If so, the state that was read is
   /// not from before this process started.
   bool was_registered_ = false;
   std::uint64_t incarnation_ = 0;  // of this process; 0 if not known yet
-  bool looks_at_tasks_ = false;
+  bool is_refreshing_tasks_ = false;
   std::vector<pb::Image> images_;
   std::vector<pb::Node> nodes_;
 };

@@ -27,17 +27,18 @@ class port_probe final : public caf::event_based_actor {
   };
   /// `answer` is the answer computed from the state; the probe appends one line to it. The caller
   /// has incremented `busy`, and the probe decrements it.
-  port_probe(caf::actor_config& config, const links& to, const network::host_network& by,
-             origin from, pb::Answer answer, target at, std::shared_ptr<std::atomic<int>> busy);
+  port_probe(caf::actor_config& config, const links& to, const network::host_network& host_network,
+             origin from, pb::Answer answer, target destination,
+             std::shared_ptr<std::atomic<int>> busy);
 
   caf::behavior make_behavior() override;
 
  private:
   const links& to_;
-  const network::host_network& by_;
+  const network::host_network& network_;
   const origin from_;
   pb::Answer answer_;
-  const target at_;
+  const target destination_;
   const std::shared_ptr<std::atomic<int>> busy_;
 };
 

@@ -11,9 +11,9 @@
 
 namespace blixard::actors {
 
-std::vector<std::string> with_former_lines(std::vector<std::string> own,
-                                           const std::vector<std::string>& former,
-                                           std::size_t wanted) {
+std::vector<std::string> merge_previous_output(std::vector<std::string> own,
+                                               const std::vector<std::string>& former,
+                                               std::size_t wanted) {
   if (former.empty()) return own;
   const auto last_start = std::find_if(own.rbegin(), own.rend(), [](const std::string& line) {
     return line.starts_with(vm::start_note);
@@ -21,7 +21,7 @@ std::vector<std::string> with_former_lines(std::vector<std::string> own,
   auto at = last_start == own.rend() ? own.begin() : std::prev(last_start.base());
   // The limit must allow for the separator and at least one more line.
   if (static_cast<std::size_t>(own.end() - at) + 2 > wanted) {
-    if (wanted == usual_log_lines)
+    if (wanted == default_log_lines)
       own.front() =
           "[blixard] a larger -n shows earlier lines, including those from the previous node";
     return own;
@@ -32,11 +32,11 @@ std::vector<std::string> with_former_lines(std::vector<std::string> own,
   return own;
 }
 
-remote_console::remote_console(caf::actor_config& config, const links& to, node_id there,
-                               pb::VmLogs wanted, hearer then)
+remote_console::remote_console(caf::actor_config& config, const links& to, node_id node,
+                               pb::VmLogs wanted, lines_fn then)
     : caf::event_based_actor(config),
       to_(to),
-      there_(there),
+      node_(node),
       wanted_(std::move(wanted)),
       then_(std::move(then)) {
   set_exception_handler(must_not_throw("remote console"));
@@ -48,13 +48,13 @@ caf::behavior remote_console::make_behavior() {
   post(to_.router, local_request{frame::make({.kind = frame_kind::local,
                                               .deadline_ms = deadline_ms,
                                               .request = request_id{1},
-                                              .target = there_},
+                                              .target = node_},
                                              to_slice(q)),
                                  caf::actor_cast<caf::strong_actor_ptr>(this)});
-  return {[this](const local_answer& heard) {
+  return {[this](const local_answer& response) {
     pb::Answer a;
-    then_(parse(a, heard.frame->body()) && a.error() == 0 ? last_of(a.lines())
-                                                          : std::vector<std::string>{});
+    then_(parse(a, response.frame->body()) && a.error() == 0 ? last_of(a.lines())
+                                                             : std::vector<std::string>{});
     quit();
   }};
 }
@@ -64,7 +64,7 @@ std::vector<std::string> remote_console::last_of(const pb::TextLines& lines) {
   std::size_t bytes = 0;
   for (auto line = lines.lines().rbegin(); line != lines.lines().rend(); ++line) {
     bytes += line->size() + 1;
-    if (bytes > most_bytes) break;
+    if (bytes > max_bytes) break;
     out.push_back(*line);
   }
   std::ranges::reverse(out);

@@ -18,13 +18,13 @@ trash_monitor::trash_monitor(const shared_info& info, vm::supervisor& supervisor
     : info_(info),
       supervisor_(supervisor),
       verifications_(info.registry->counter<metrics::metric::vm_verifications>()),
-      copies_differing_(info.registry->gauge<metrics::metric::vm_copies_differing>()),
+      replicas_differing_(info.registry->gauge<metrics::metric::vm_replicas_differing>()),
       trash_bytes_(info.registry->gauge<metrics::metric::vm_trash>()),
-      moves_arrived_(info.registry->counter<metrics::metric::vm_moves_arrived>()),
-      moves_failed_(info.registry->counter<metrics::metric::vm_moves_failed>()),
-      pause_(info.registry->histogram<metrics::metric::vm_migration_downtime>()) {}
+      migrations_completed_(info.registry->counter<metrics::metric::vm_migrations_arrived>()),
+      migrations_failed_(info.registry->counter<metrics::metric::vm_migrations_failed>()),
+      downtime_(info.registry->histogram<metrics::metric::vm_migration_downtime>()) {}
 
-void trash_monitor::node_is(const pb::Node& node) {
+void trash_monitor::update_node(const pb::Node& node) {
   const auto text = [this](const std::string& id) {
     return id.empty() ? id : uuid_text(state::id_of_removal(id, info_.cluster));
   };
@@ -37,26 +37,26 @@ void trash_monitor::node_is(const pb::Node& node) {
     for (const auto& id : files.needed()) one.needed.push_back(text(id));
     all.push_back(std::move(one));
   }
-  supervisor_.trash_is(std::move(all));
+  supervisor_.set_trash(std::move(all));
   trash_bytes_.set(trash_bytes_of(node));
 }
 
 /// A migration is counted by the node that has the VM when the migration finishes.
-void trash_monitor::count_move(vm_id id, const pb::Vm* vm) {
-  const auto was = moving_.extract(id);
+void trash_monitor::count_migration(vm_id id, const pb::Vm* vm) {
+  const auto was = migrating_.extract(id);
   if (vm == nullptr) return;
   if (vm->has_arrival())
-    moving_[id] = vm->arrival().moved().index();
+    migrating_[id] = vm->arrival().moved().index();
   else if (vm->has_move())
-    moving_[id] = vm->move().index();
+    migrating_[id] = vm->move().index();
   if (was.empty() || was.mapped() != vm->moved().index()) return;
-  if (vm->moved().outcome() != pb::Moved::ARRIVED) return moves_failed_.add();
-  moves_arrived_.add();
-  pause_.observe(vm->moved().still_ms() * 1'000'000);
+  if (vm->moved().outcome() != pb::Moved::ARRIVED) return migrations_failed_.add();
+  migrations_completed_.add();
+  downtime_.observe(vm->moved().still_ms() * 1'000'000);
 }
 
-void trash_monitor::vm_is(vm_id id, const pb::Vm* vm) {
-  count_move(id, vm);
+void trash_monitor::update_vm(vm_id id, const pb::Vm* vm) {
+  count_migration(id, vm);
   const auto was = verifying_.extract(id);
   if (vm != nullptr && !was.empty() && was.mapped() == vm->verified().id()) verifications_.add();
   if (vm != nullptr && vm->has_verifying()) verifying_[id] = vm->verifying().id();
@@ -64,14 +64,14 @@ void trash_monitor::vm_is(vm_id id, const pb::Vm* vm) {
     differing_.insert(id);
   else
     differing_.erase(id);
-  copies_differing_.set(differing_.size());
+  replicas_differing_.set(differing_.size());
 }
 
 void trash_monitor::forget_vms() {
   verifying_.clear();
-  moving_.clear();
+  migrating_.clear();
   differing_.clear();
-  copies_differing_.set(differing_.size());
+  replicas_differing_.set(differing_.size());
 }
 
 void trash_monitor::add_updates(const vm::kept_files& found, const pb::Node& node,
@@ -92,10 +92,10 @@ void trash_monitor::add_updates(const vm::kept_files& found, const pb::Node& nod
 
 /// Purges one VM at a time: the next one only after the previous one's files are deleted and space
 /// is still low.
-std::optional<pb::Command> trash_monitor::room_wanted(const vm::kept_files& found,
-                                                      const pb::Node& node) {
-  if (!found.needs_room || !node.removals().empty()) return std::nullopt;
-  const auto* oldest = first_to_go(node);
+std::optional<pb::Command> trash_monitor::purge_command(const vm::kept_files& found,
+                                                        const pb::Node& node) {
+  if (!found.needs_space || !node.removals().empty()) return std::nullopt;
+  const auto* oldest = first_to_evict(node);
   const bool is_current = std::ranges::equal(found.trash, node.trash(), {}, &vm::trash_seen::key,
                                              &pb::TrashedFiles::key);
   if (oldest == nullptr || !is_current) return std::nullopt;

@@ -23,33 +23,33 @@ class trash_monitor {
   trash_monitor(const shared_info& info, vm::supervisor& supervisor);
 
   /// Called with this node's latest record in the cluster state.
-  void node_is(const pb::Node& node);
+  void update_node(const pb::Node& node);
   /// Called when a VM on this node changes. `vm` is null if the VM is no longer assigned to this
   /// node.
-  void vm_is(vm_id id, const pb::Vm* vm);
+  void update_vm(vm_id id, const pb::Vm* vm);
   /// Forgets all VMs. The caller then passes in the ones that are still assigned.
   void forget_vms();
 
   /// Adds a report to `to` for each trash entry whose files differ from the record in `node`.
   static void add_updates(const vm::kept_files& found, const pb::Node& node, pb::NodeFiles& to);
   /// Returns the command to propose to free disk space, if one is needed.
-  [[nodiscard]] static std::optional<pb::Command> room_wanted(const vm::kept_files& found,
-                                                              const pb::Node& node);
+  [[nodiscard]] static std::optional<pb::Command> purge_command(const vm::kept_files& found,
+                                                                const pb::Node& node);
 
  private:
-  void count_move(vm_id id, const pb::Vm* vm);
+  void count_migration(vm_id id, const pb::Vm* vm);
 
   const shared_info& info_;
   vm::supervisor& supervisor_;
   std::map<vm_id, std::uint64_t> verifying_;  // pb::Verifying.id
   std::set<vm_id> differing_;
-  std::map<vm_id, std::uint64_t> moving_;  // pb::Begun.index
+  std::map<vm_id, std::uint64_t> migrating_;  // pb::Begun.index
   metrics::counter verifications_;
-  metrics::gauge copies_differing_;
+  metrics::gauge replicas_differing_;
   metrics::gauge trash_bytes_;
-  metrics::counter moves_arrived_;
-  metrics::counter moves_failed_;
-  metrics::histogram pause_;
+  metrics::counter migrations_completed_;
+  metrics::counter migrations_failed_;
+  metrics::histogram downtime_;
 };
 
 }  // namespace blixard::actors

@@ -27,9 +27,9 @@ using metrics::vm_operation;
 
 constexpr std::size_t reports_per_command = 256;
 constexpr std::uint32_t report_deadline_ms = 3000;
-constexpr std::uint64_t files_again_ns = 3'000'000'000;
+constexpr std::uint64_t files_interval_ns = 3'000'000'000;
 constexpr std::uint64_t ns_per_s = 1'000'000'000;
-constexpr std::uint64_t host_again_ns = 2'000'000'000;
+constexpr std::uint64_t host_check_interval_ns = 2'000'000'000;
 
 }  // namespace
 
@@ -40,11 +40,11 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_info& 
       info_(info),
       supervisor_(supervisor),
       lease_(std::move(lease)),
-      own_({.usual_ns = to_ns(limits::lease_duration),
-            .renew_ns = to_ns(limits::lease_renew_every)}),
+      local_lease_({.usual_ns = to_ns(limits::lease_duration),
+                    .renew_ns = to_ns(limits::lease_renew_every)}),
       consoles_(to, info, supervisor),
       detached_(info, supervisor),
-      kept_(info, supervisor),
+      trash_(info, supervisor),
       encodes_(info.registry->counter<metric::raft_command_encodes>()),
       lease_remaining_(info.registry->gauge<metric::vm_lease_remaining>()),
       unhealthy_count_(info.registry->gauge<metric::vm_unhealthy>()),
@@ -59,8 +59,8 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_info& 
     failures_.push_back(r.counter<metric::vm_operation_failures>(static_cast<vm_operation>(o)));
   }
   bind(r);
-  look_at_host();
-  show_lease();
+  check_host();
+  publish_lease();
 }
 
 void vm_manager::bind(metrics::registry& r) {
@@ -81,16 +81,16 @@ vm_manager::behavior_type vm_manager::make_behavior() {
       [this](const vm_update& u) { update(u); },
       [this](const vm_sync& all) { sync(all); },
       [this](const vm_observed& o) { observe(o); },
-      [this](const copies_wished& w) { carry(w); },
-      [this](const disk_copied& d) { detached_.tried(d.what, d.unfit); },
+      [this](const replica_proposal& w) { propose_replica_change(w); },
+      [this](const disk_replicated& d) { detached_.on_task_done(d.what, d.unfit); },
       [this](const logs_request& r) { logs(r); },
       [this](const console_request& r) {
         consoles_.handle(r);
-        look_at_consoles();
+        poll_consoles();
       },
-      [this](look_atom) {
-        looks_again_ = false;
-        look_at_consoles();
+      [this](poll_atom) {
+        is_poll_scheduled_ = false;
+        poll_consoles();
       },
       [this](const lease_granted& g) { granted(g); },
       [this](const local_answer& a) { acknowledged(a); },
@@ -104,18 +104,18 @@ vm_manager::behavior_type vm_manager::make_behavior() {
 
 /// Passes a VM to the supervisor, with the addresses of its replica nodes and of its migration
 /// target. A VM that is assigned to another node is an incoming migration.
-void vm_manager::want(const std::shared_ptr<const pb::Vm>& vm) {
+void vm_manager::pass_to_supervisor(const std::shared_ptr<const pb::Vm>& vm) {
   const vm_id id{vm->id()};
   std::vector<std::uint64_t> others;
-  if (is_copied(*vm))
+  if (is_replicated(*vm))
     for (const auto& copy : vm->disks(0).copies()) others.push_back(copy.node());
   if (vm->move_to() != 0) others.push_back(vm->move_to());
   replication::node_addresses where;
   for (const auto node : others)
     if (const auto* n = nodes_ ? nodes_->find(node_id{node}) : nullptr)
       where[n->id] = n->info->address();
-  copied_.erase(id);
-  if (!others.empty()) copied_[id] = vm;
+  needs_addresses_.erase(id);
+  if (!others.empty()) needs_addresses_[id] = vm;
   if (assigned_.contains(id))
     supervisor_.set_desired(vm, std::move(where));
   else
@@ -123,76 +123,77 @@ void vm_manager::want(const std::shared_ptr<const pb::Vm>& vm) {
 }
 
 /// Passes the current node addresses to the guards, because a node's address can change.
-void vm_manager::learn_addresses(std::shared_ptr<const state::inventory> nodes) {
+void vm_manager::update_addresses(std::shared_ptr<const state::inventory> nodes) {
   if (!nodes) return;
   nodes_ = std::move(nodes);
-  const auto all = copied_;
-  for (const auto& [id, vm] : all) want(vm);
+  const auto all = needs_addresses_;
+  for (const auto& [id, vm] : all) pass_to_supervisor(vm);
 }
 
 /// Returns the ids of the VM's disks if the VM is on another node and has replicas on this one.
-std::set<std::string> vm_manager::copies_of(const pb::Vm* vm) const {
+std::set<std::string> vm_manager::replica_ids_of(const pb::Vm* vm) const {
   std::set<std::string> ids;
-  if (vm == nullptr || vm->node() == info_.self.value() || copy_on(*vm, info_.self) == nullptr)
+  if (vm == nullptr || vm->node() == info_.self.value() || replica_on(*vm, info_.self) == nullptr)
     return ids;
   for (const auto& disk : vm->disks()) ids.insert(uuid_text(disk.id()));
   return ids;
 }
 
 void vm_manager::update(const vm_update& u) {
-  if (u.nodes) own_.usual_is(u.usual_lease_s * ns_per_s);
-  learn_addresses(u.nodes);
+  if (u.nodes) local_lease_.set_usual_duration(u.usual_lease_s * ns_per_s);
+  update_addresses(u.nodes);
   detached_.update(u);
   // First, so that files that belong in the trash are never set aside.
-  if (u.node) kept_.node_is(*u.node);
+  if (u.node) trash_.update_node(*u.node);
   for (const auto& one : u.list) {
     const vm_id id{one.id};
-    supervisor_.copies_are(id, copies_of(one.vm.get()));
-    kept_.vm_is(id, one.assigned ? one.vm.get() : nullptr);
+    supervisor_.set_replicas(id, replica_ids_of(one.vm.get()));
+    trash_.update_vm(id, one.assigned ? one.vm.get() : nullptr);
     if (one.assigned) {
       assigned_.insert(id);
       operations_.wanted(*one.vm, false, net::monotonic_ns());
-      want(one.vm);
+      pass_to_supervisor(one.vm);
       continue;
     }
-    const bool was_known = copied_.erase(id) != 0;
+    const bool was_known = needs_addresses_.erase(id) != 0;
     if (assigned_.erase(id) != 0) {
       supervisor_.forget(id);
       unacknowledged_.erase(id);
     }
     if (one.vm && comes_to(*one.vm, info_.self))
-      want(one.vm);
+      pass_to_supervisor(one.vm);
     else if (was_known)
       supervisor_.expect(id, nullptr);
   }
-  if (u.node) take_removals(*(node_ = u.node));
+  if (u.node) apply_removals(*(node_ = u.node));
 }
 
 void vm_manager::sync(const vm_sync& all) {
   assigned_.clear();
-  copied_.clear();
-  supervisor_.copies_are({});  // an update with the replicas follows
+  needs_addresses_.clear();
+  supervisor_.set_replicas({});  // an update with the replicas follows
   detached_.clear();
-  kept_.forget_vms();
-  if (all.node) kept_.node_is(*all.node);
-  for (const auto& vm : all.list) kept_.vm_is(vm_id{vm->id()}, vm.get());
-  learn_addresses(all.nodes);
+  trash_.forget_vms();
+  if (all.node) trash_.update_node(*all.node);
+  for (const auto& vm : all.list) trash_.update_vm(vm_id{vm->id()}, vm.get());
+  update_addresses(all.nodes);
   for (const auto& vm : all.list) assigned_.insert(vm_id{vm->id()});
   const auto found = supervisor_.held();
   // If the incarnation is unchanged, the node was not declared down, so none of its VMs was
   // reassigned.
-  const bool same_incarnation = own_.incarnation() == all.incarnation && !own_.has_strangers();
+  const bool same_incarnation =
+      local_lease_.incarnation() == all.incarnation && !local_lease_.has_stale_vms();
   const bool still_runs = same_incarnation || found.empty() || lease_.valid_at(vm::boottime_ns());
   vm::supervisor::placements own;
   for (const auto& vm : all.list) own[vm_id{vm->id()}] = vm->placed_index();
   supervisor_.retain(std::move(own), !still_runs);
   for (const auto& vm : all.list) {
     operations_.wanted(*vm, found.contains(vm_id{vm->id()}), net::monotonic_ns());
-    want(vm);
+    pass_to_supervisor(vm);
   }
-  if (all.node) take_removals(*(node_ = all.node));
-  own_.usual_is(all.usual_lease_s * ns_per_s);
-  own_.begin(all.incarnation, still_runs);
+  if (all.node) apply_removals(*(node_ = all.node));
+  local_lease_.set_usual_duration(all.usual_lease_s * ns_per_s);
+  local_lease_.begin(all.incarnation, still_runs);
   tick();
 }
 
@@ -200,23 +201,23 @@ void vm_manager::sync(const vm_sync& all) {
 
 void vm_manager::observe(const vm_observed& o) {
   const vm_id id{o.report->vm()};
-  account(o.report);
+  update_metrics(o.report);
   unacknowledged_[id] = o.report;
   report();
 }
 
 /// Proposes a replica change without retrying. The guard repeats a proposal that is lost, and the
 /// state machine rejects one that is stale.
-void vm_manager::carry(const copies_wished& w) {
-  if (own_.incarnation() == 0 || !assigned_.contains(w.vm)) return;
+void vm_manager::propose_replica_change(const replica_proposal& w) {
+  if (local_lease_.incarnation() == 0 || !assigned_.contains(w.vm)) return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   *c.mutable_copies_change() = replication::change_of(w.change, w.vm, info_.self);
-  say(c);
+  propose_throttled(c);
 }
 
 void vm_manager::report() {
-  if (unacknowledged_.empty() || in_flight_request_ || own_.incarnation() == 0) return;
+  if (unacknowledged_.empty() || in_flight_request_ || local_lease_.incarnation() == 0) return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
   auto& list = *c.mutable_vm_report();
@@ -225,7 +226,7 @@ void vm_manager::report() {
   for (auto it = unacknowledged_.begin();
        it != unacknowledged_.end() && in_flight_.size() < reports_per_command;) {
     const auto next = it++;
-    if (!pace_.admits(*next->second, now)) continue;
+    if (!throttle_.admits(*next->second, now)) continue;
     *list.add_vms() = *next->second;
     in_flight_.insert(unacknowledged_.extract(next));
   }
@@ -234,8 +235,8 @@ void vm_manager::report() {
 
 /// Drops the command if the throttle rejects it. The caller repeats it later, as it does for a lost
 /// command.
-void vm_manager::say(const pb::Command& c) {
-  if (pace_.admits(c, net::monotonic_ns())) propose(c);
+void vm_manager::propose_throttled(const pb::Command& c) {
+  if (throttle_.admits(c, net::monotonic_ns())) propose(c);
 }
 
 request_id vm_manager::propose(const pb::Command& c) {
@@ -254,7 +255,7 @@ void vm_manager::acknowledged(const local_answer& a) {
   pb::Answer result;
   const bool applied = parse(result, a.frame->body()) && result.error() == 0;
   if (!applied && result.index() == 0)
-    for (const auto& [id, one] : in_flight_) pace_.take_back(consensus::subject_of(*one));
+    for (const auto& [id, one] : in_flight_) throttle_.take_back(consensus::subject_of(*one));
   // Failed reports are resent on the next tick, unless newer ones have replaced them.
   if (!applied) unacknowledged_.merge(in_flight_);
   in_flight_.clear();
@@ -263,7 +264,7 @@ void vm_manager::acknowledged(const local_answer& a) {
 
 // ---------------------------------------------------------------- files
 
-void vm_manager::take_removals(const pb::Node& node) {
+void vm_manager::apply_removals(const pb::Node& node) {
   std::map<std::string, std::string> now;
   for (const auto& removal : node.removals())
     if (auto id = state::id_of_removal(removal, info_.cluster); !id.empty())
@@ -281,44 +282,45 @@ void vm_manager::report_files() {
   const auto files = supervisor_.kept();
   const auto now = net::monotonic_ns();
   if (!files || !node_ || info_.level.load(std::memory_order_relaxed) == 0 ||
-      (files_sent_ns_ != 0 && now - files_sent_ns_ < files_again_ns))
+      (files_sent_ns_ != 0 && now - files_sent_ns_ < files_interval_ns))
     return;
   pb::Command c;
   c.set_time_ms(unix_time_ms());
-  auto& told = *c.mutable_node_files();
-  told.set_node(info_.self.value());
-  told.set_incarnation(own_.incarnation());
-  for (const auto& kept : files->list) *told.add_kept() = kept;
+  auto& file_report = *c.mutable_node_files();
+  file_report.set_node(info_.self.value());
+  file_report.set_incarnation(local_lease_.incarnation());
+  for (const auto& kept : files->list) *file_report.add_kept() = kept;
   for (const auto& id : files->removed)
-    if (const auto it = removals_.find(id); it != removals_.end()) told.add_removed(it->second);
+    if (const auto it = removals_.find(id); it != removals_.end())
+      file_report.add_removed(it->second);
   const auto same = [](const pb::KeptFiles& a, const pb::KeptFiles& b) {
     return a.SerializeAsString() == b.SerializeAsString();
   };
-  trash_monitor::add_updates(*files, *node_, told);
-  if (const auto purge = trash_monitor::room_wanted(*files, *node_)) {
+  trash_monitor::add_updates(*files, *node_, file_report);
+  if (const auto purge = trash_monitor::purge_command(*files, *node_)) {
     files_sent_ns_ = now;
-    say(*purge);
+    propose_throttled(*purge);
   }
-  if (told.removed().empty() && told.trash().empty() &&
-      std::ranges::equal(told.kept(), node_->kept(), same))
+  if (file_report.removed().empty() && file_report.trash().empty() &&
+      std::ranges::equal(file_report.kept(), node_->kept(), same))
     return;
   files_sent_ns_ = now;
-  say(c);
+  propose_throttled(c);
 }
 
 /// Checks the default guest and the free disk space, both of which can change while the node runs.
-void vm_manager::look_at_host() {
+void vm_manager::check_host() {
   const auto now = net::monotonic_ns();
-  if (now - host_seen_ns_ < host_again_ns) return;
-  host_seen_ns_ = now;
+  if (now - host_checked_ns_ < host_check_interval_ns) return;
+  host_checked_ns_ = now;
   info_.has_guest.store(vm::default_guest().has_value(), std::memory_order_relaxed);
   if (info_.data_dir.empty()) return;
   const auto before = info_.data_dir_space.load(std::memory_order_relaxed);
-  info_.data_dir_space.store(storage::look_at_room(info_.data_dir, before),
+  info_.data_dir_space.store(storage::check_free_space(info_.data_dir, before),
                              std::memory_order_relaxed);
 }
 
-void vm_manager::account(const std::shared_ptr<const pb::VmReport_One>& seen) {
+void vm_manager::update_metrics(const std::shared_ptr<const pb::VmReport_One>& seen) {
   const auto& r = *seen;
   if (const auto ended = operations_.seen(r, net::monotonic_ns())) {
     const auto i = static_cast<std::size_t>(ended->what);
@@ -357,27 +359,27 @@ void vm_manager::logs(const logs_request& r) {
   a.set_term(info_.flags->term().value());
   a.set_node(info_.self.value());
   auto& lines = *a.mutable_lines();
-  auto part = supervisor_.console(vm_id{r.vm}, r.lines, r.after);
-  for (auto& line : with_former_lines(std::move(part.lines), r.before, r.lines))
+  auto output = supervisor_.console(vm_id{r.vm}, r.lines, r.after);
+  for (auto& line : merge_previous_output(std::move(output.lines), r.before, r.lines))
     lines.add_lines(std::move(line));
-  lines.set_next(std::move(part.next));
-  lines.set_skipped(part.skipped);
-  lines.set_partial(part.partial);
+  lines.set_next(std::move(output.next));
+  lines.set_skipped(output.skipped);
+  lines.set_partial(output.partial);
   send(to_.router, answers{{{r.from, answer_frame(r.from.request, a)}}});
 }
 
-void vm_manager::look_at_consoles() {
+void vm_manager::poll_consoles() {
   consoles_.poll();
-  if (consoles_.awaited() && !std::exchange(looks_again_, true))
-    delayed_send(this, consoles::look_every, look_atom::value);
+  if (consoles_.has_waiting_readers() && !std::exchange(is_poll_scheduled_, true))
+    delayed_send(this, consoles::poll_interval, poll_atom::value);
 }
 
 // ---------------------------------------------------------------- lease
 
-void vm_manager::ask(node_id leader, std::uint64_t now) {
+void vm_manager::request_lease(node_id leader, std::uint64_t now) {
   pb::LeaseRenewal r;
   r.set_node(info_.self.value());
-  r.set_incarnation(own_.incarnation());
+  r.set_incarnation(local_lease_.incarnation());
   r.set_sent_ns(now);
   auto frame = frame::make({.kind = frame_kind::lease, .cls = priority::high, .target = leader},
                            to_slice(r));
@@ -392,24 +394,26 @@ void vm_manager::granted(const lease_granted& g) {
   if (!parse(grant, g.frame->body())) return;
   if (!grant.registered()) return;
   const auto lease_ns = grant.duration_ms() * 1'000'000;
-  const auto until =
-      own_.granted({g.from, grant.incarnation(), grant.sent_ns(), lease_ns}, vm::boottime_ns());
+  const auto until = local_lease_.granted({g.from, grant.incarnation(), grant.sent_ns(), lease_ns},
+                                          vm::boottime_ns());
   if (!until) return;
-  lease_.extend(own_.incarnation(), *until);
-  show_lease();
-  if (own_.holds_longer() && lease_ns > to_ns(limits::lease_duration))
+  lease_.extend(local_lease_.incarnation(), *until);
+  publish_lease();
+  if (local_lease_.holds_longer() && lease_ns > to_ns(limits::lease_duration))
     info_.plan.store(stop_plan::granted, std::memory_order_release);
 }
 
 void vm_manager::hold_longer() {
-  own_.hold_longer();
+  local_lease_.hold_longer();
   tick();
 }
 
 void vm_manager::tick() {
-  if (own_.has_strangers() && supervisor_.strangers_are_gone()) own_.strangers_are_gone();
+  if (local_lease_.has_stale_vms() && supervisor_.stale_vms_stopped())
+    local_lease_.stale_vms_stopped();
   const auto leader = info_.flags->leader();
-  if (const auto now = vm::boottime_ns(); own_.asks(leader, now)) ask(leader, now);
+  if (const auto now = vm::boottime_ns(); local_lease_.asks(leader, now))
+    request_lease(leader, now);
   // Resend all reports when the feature level rises: a higher level records more of each report,
   // and the supervisor reports only changes.
   const auto level = info_.level.load(std::memory_order_relaxed);
@@ -418,14 +422,14 @@ void vm_manager::tick() {
       if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
   report();
   report_files();
-  for (const auto& command : detached_.tick()) say(command);
-  look_at_host();
-  show_lease();
+  for (const auto& command : detached_.tick()) propose_throttled(command);
+  check_host();
+  publish_lease();
 }
 
 /// Publishes the lease state, so that the log and the node-state actor's answers can explain why
 /// VMs are frozen.
-void vm_manager::show_lease() {
+void vm_manager::publish_lease() {
   const auto ends = lease_.current().deadline_ns;
   const auto now = vm::boottime_ns();
   info_.lease_ends_ns.store(ends, std::memory_order_relaxed);

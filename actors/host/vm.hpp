@@ -45,53 +45,54 @@ class vm_manager final : public vm_actor::base {
   void update(const vm_update& u);
   void sync(const vm_sync& all);
   void observe(const vm_observed& o);
-  void carry(const copies_wished& w);
-  void want(const std::shared_ptr<const pb::Vm>& vm);
-  void learn_addresses(std::shared_ptr<const state::inventory> nodes);
-  [[nodiscard]] std::set<std::string> copies_of(const pb::Vm* vm) const;
+  void propose_replica_change(const replica_proposal& w);
+  void pass_to_supervisor(const std::shared_ptr<const pb::Vm>& vm);
+  void update_addresses(std::shared_ptr<const state::inventory> nodes);
+  [[nodiscard]] std::set<std::string> replica_ids_of(const pb::Vm* vm) const;
   void logs(const logs_request& r);
-  void look_at_consoles();
+  void poll_consoles();
   void granted(const lease_granted& g);
   void hold_longer();
   void acknowledged(const local_answer& a);
   void tick();
   void report();
-  void take_removals(const pb::Node& node);
+  void apply_removals(const pb::Node& node);
   void report_files();
-  void look_at_host();
+  void check_host();
   request_id propose(const pb::Command& c);
-  void say(const pb::Command& c);
-  void ask(node_id leader, std::uint64_t now);
-  void show_lease();
-  void account(const std::shared_ptr<const pb::VmReport_One>& seen);
+  void propose_throttled(const pb::Command& c);
+  void request_lease(node_id leader, std::uint64_t now);
+  void publish_lease();
+  void update_metrics(const std::shared_ptr<const pb::VmReport_One>& seen);
   void bind(metrics::registry& r);
 
   const links& to_;
   shared_info& info_;
   vm::supervisor& supervisor_;
   vm::lease_page lease_;
-  consensus::local_lease own_;
+  consensus::local_lease local_lease_;
   std::set<vm_id> assigned_;
   std::map<vm_id, std::shared_ptr<const pb::Vm>>
-      copied_;  // replicated or migrating VMs, whose guards need the addresses of other nodes
+      needs_addresses_;  // replicated or migrating VMs, whose guards need the addresses of other
+                         // nodes
   std::shared_ptr<const state::inventory> nodes_;  // null until the first update
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> unacknowledged_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> in_flight_;
-  consensus::proposal_throttle pace_;  // limits this node's reports about its VMs
+  consensus::proposal_throttle throttle_;  // limits this node's reports about its VMs
   /// 0 if there is none. The router answers by the request's deadline at the latest.
   request_id in_flight_request_;
   request_id last_request_;
   std::shared_ptr<const pb::Node> node_;         // this node's record in the cluster state
   std::map<std::string, std::string> removals_;  // file id -> entry in pb::Node.removals
   std::uint64_t files_sent_ns_ = 0;
-  std::uint64_t host_seen_ns_ = 0;
+  std::uint64_t host_checked_ns_ = 0;
   bool had_lease_ = false;
 
   consoles consoles_;
-  bool looks_again_ = false;
+  bool is_poll_scheduled_ = false;
 
   detached_disks detached_;
-  trash_monitor kept_;
+  trash_monitor trash_;
   vm_operations operations_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> last_reports_;
   std::uint32_t level_ = 0;  // the cluster's feature level at the last tick

@@ -8,7 +8,7 @@ using metrics::vm_operation;
 enum class verdict : std::uint8_t { open, done, failed };
 
 /// Decides whether a report for the requested generation finishes the operation.
-verdict judge(vm_operation what, const pb::VmReport_One& r) {
+verdict evaluate(vm_operation what, const pb::VmReport_One& r) {
   if (r.phase() == pb::PHASE_FAILED && what != vm_operation::remove) return verdict::failed;
   const bool running = r.phase() == pb::PHASE_RUNNING;
   const bool paused = r.phase() == pb::PHASE_PAUSED;
@@ -47,7 +47,8 @@ verdict judge(vm_operation what, const pb::VmReport_One& r) {
 
 }  // namespace
 
-std::optional<vm_operation> vm_operations::asked(const one& before, const pb::Vm& vm, bool found) {
+std::optional<vm_operation> vm_operations::requested_operation(const tracked_vm& before,
+                                                               const pb::Vm& vm, bool found) {
   const bool fresh = before.generation == 0;
   switch (vm.desired()) {
     case pb::DESIRED_DELETED:
@@ -77,7 +78,7 @@ std::optional<vm_operation> vm_operations::asked(const one& before, const pb::Vm
 void vm_operations::wanted(const pb::Vm& vm, bool found, std::uint64_t now_ns) {
   auto& o = vms_[vm_id{vm.id()}];
   if (vm.generation() <= o.generation) return;
-  o.under_way = asked(o, vm, found);
+  o.in_progress = requested_operation(o, vm, found);
   o.since_ns = now_ns;
   o.generation = vm.generation();
   o.restarts = vm.restarts();
@@ -91,16 +92,16 @@ std::optional<vm_operations::ended> vm_operations::seen(const pb::VmReport_One& 
   auto& o = it->second;
   // An unrequested start: by the restart policy, or of a VM that was found dead on adoption.
   const bool starts = r.phase() == pb::PHASE_STARTING && !r.gone();
-  if (starts && (!o.under_way || o.under_way == vm_operation::adopt)) {
-    o.under_way = vm_operation::start;
+  if (starts && (!o.in_progress || o.in_progress == vm_operation::adopt)) {
+    o.in_progress = vm_operation::start;
     o.since_ns = now_ns;
   }
   std::optional<ended> out;
-  if (o.under_way && (r.generation() == o.generation || r.gone())) {
-    const auto v = judge(*o.under_way, r);
+  if (o.in_progress && (r.generation() == o.generation || r.gone())) {
+    const auto v = evaluate(*o.in_progress, r);
     if (v != verdict::open) {
-      out = ended{*o.under_way, now_ns - o.since_ns, v == verdict::failed};
-      o.under_way.reset();
+      out = ended{*o.in_progress, now_ns - o.since_ns, v == verdict::failed};
+      o.in_progress.reset();
     }
   }
   if (r.gone()) vms_.erase(it);

@@ -33,17 +33,17 @@ class vm_operations {
   [[nodiscard]] std::optional<ended> seen(const pb::VmReport_One& r, std::uint64_t now_ns);
 
  private:
-  struct one {
+  struct tracked_vm {
     std::uint64_t generation = 0;  // 0 if not known yet
     std::uint64_t restarts = 0;
     pb::Desired desired = pb::DESIRED_STOPPED;
-    std::optional<metrics::vm_operation> under_way;
+    std::optional<metrics::vm_operation> in_progress;
     std::uint64_t since_ns = 0;
   };
-  [[nodiscard]] static std::optional<metrics::vm_operation> asked(const one& before,
-                                                                  const pb::Vm& vm, bool found);
+  [[nodiscard]] static std::optional<metrics::vm_operation> requested_operation(
+      const tracked_vm& before, const pb::Vm& vm, bool found);
 
-  std::unordered_map<vm_id, one> vms_;
+  std::unordered_map<vm_id, tracked_vm> vms_;
 };
 
 }  // namespace blixard::actors

@@ -21,19 +21,23 @@ namespace {
 struct backup_source {
   std::uint64_t id = 0;
   state::snapshot_view view;
-  std::shared_ptr<std::atomic<bool>> over;
+  std::shared_ptr<std::atomic<bool>> finished;
   pb::Who who;
 };
 
-class maker final : public caf::blocking_actor {
+class backup_sender final : public caf::blocking_actor {
  public:
-  maker(caf::actor_config& config, const links& to, const shared_info& info, backup_source of,
-        const origin& first)
-      : caf::blocking_actor(config), to_(to), info_(info), of_(std::move(of)), caller_(first) {}
+  backup_sender(caf::actor_config& config, const links& to, const shared_info& info,
+                backup_source source, const origin& first)
+      : caf::blocking_actor(config),
+        to_(to),
+        info_(info),
+        source_(std::move(source)),
+        caller_(first) {}
 
   void act() override {
     try {
-      hand_out();
+      send_chunks();
     } catch (...) {
       auto thrown = std::current_exception();
       (void)must_not_throw("backup")(thrown);
@@ -41,7 +45,7 @@ class maker final : public caf::blocking_actor {
   }
 
  private:
-  void hand_out() {
+  void send_chunks() {
     background pace;
     storage::snapshot_encoder file{1, [this](std::span<const std::byte> bytes) {
                                      chunk_.append(reinterpret_cast<const char*>(bytes.data()),
@@ -49,31 +53,31 @@ class maker final : public caf::blocking_actor {
                                      return storage::result<void>{};
                                    }};
     // The membership is omitted, because it is meaningless to a cluster restored from the backup.
-    auto done = file.start({.index = of_.view.index(), .term = of_.view.term()});
+    auto done = file.start({.index = source_.view.index(), .term = source_.view.term()});
     const state::snapshot_context context{.cluster = info_.cluster, .conf = {}, .is_backup = true};
-    const bool whole = of_.view.write(context, [&](std::span<const std::byte> bytes) {
+    const bool complete = source_.view.write(context, [&](std::span<const std::byte> bytes) {
       done = file.append(bytes);
       pace.rest_when_due();
-      return chunk_.size() < backups::chunk_bytes || (answer(false), goes_on());
+      return chunk_.size() < backups::chunk_bytes || (answer(false), should_continue());
     });
-    if (whole) {
+    if (complete) {
       done = file.finish();
       answer(true);
       task_.done();
     }
     task_.give_up();
     CHECK(done.has_value());  // writing to memory cannot fail
-    of_.over->store(true, std::memory_order_release);
-    let_go_of(std::move(of_.view), pace, info_);
+    source_.finished->store(true, std::memory_order_release);
+    release_view(std::move(source_.view), pace, info_);
   }
 
   void answer(bool last) {
     pb::Answer a;
-    a.set_index(of_.view.index().value());
-    a.set_term(of_.view.term().value());
+    a.set_index(source_.view.index().value());
+    a.set_term(source_.view.term().value());
     a.set_node(info_.self.value());
     auto& backup = *a.mutable_backup();
-    backup.set_id(of_.id);
+    backup.set_id(source_.id);
     backup.set_offset(offset_);
     offset_ += chunk_.size();
     backup.set_data(std::exchange(chunk_, {}));
@@ -83,36 +87,36 @@ class maker final : public caf::blocking_actor {
 
   /// Called after each chunk but the last. Returns true once the next chunk is requested, unless
   /// the task was stopped.
-  bool goes_on() {
+  bool should_continue() {
     if (!std::exchange(has_task_, true) && info_.tasks != nullptr) {
       pb::Task what;
       what.set_kind(pb::Task::CLUSTER_BACKUP);
       what.mutable_progress()->set_step(pb::Task::SENDING);
-      task_ = info_.tasks->begin(std::move(what), of_.who);
+      task_ = info_.tasks->begin(std::move(what), source_.who);
     }
     task_.progress(pb::Task::SENDING, offset_, 0);
-    if (!is_asked_again()) return false;
-    const auto stop = task_.standing().stop;
+    if (!wait_for_request()) return false;
+    const auto stop = task_.status().stop;
     if (stop)
       post(to_.router, answers{{{caller_, error_answer(caller_.request, *stop, info_.self)}}});
     return !stop;
   }
 
   /// Waits for the next request. Returns false on a timeout or if the process is exiting.
-  bool is_asked_again() {
-    constexpr std::chrono::milliseconds look_every{100};
+  bool wait_for_request() {
+    constexpr std::chrono::milliseconds poll_interval{100};
     const auto until = std::chrono::steady_clock::now() + backups::idle_max;
     for (bool asked = false; !asked;) {
       receive(
-          [&](const backup_asked& next) {
+          [&](const backup_chunk_request& next) {
             caller_ = next.from;
             asked = true;
           },
-          caf::after(look_every) >> [] {});
+          caf::after(poll_interval) >> [] {});
       // End a stopped task even while the client is idle. The client gets the error with its next
       // request.
-      if (const auto stop = task_.standing().stop) task_.end(*stop);
-      if (info_.process_ends.load(std::memory_order_relaxed) ||
+      if (const auto stop = task_.status().stop) task_.end(*stop);
+      if (info_.is_exiting.load(std::memory_order_relaxed) ||
           (!asked && std::chrono::steady_clock::now() > until))
         return false;
     }
@@ -121,7 +125,7 @@ class maker final : public caf::blocking_actor {
 
   const links& to_;
   const shared_info& info_;
-  backup_source of_;
+  backup_source source_;
   origin caller_;
   std::string chunk_;
   std::uint64_t offset_ = 0;
@@ -133,28 +137,29 @@ class maker final : public caf::blocking_actor {
 
 errc backups::begin(caf::actor_system& system, const origin& from, const pb::Who& who,
                     const state::machine& machine) {
-  forget_ended();
+  remove_finished();
   if (open_.size() >= open_max) return errc::overloaded;
   // Ids are unique across incarnations, so a request for a previous process's backup is never
   // answered from this state.
   last_id_ = std::max(last_id_ + 1, net::monotonic_ns());
-  auto over = std::make_shared<std::atomic<bool>>(false);
-  auto made =
-      system.spawn<maker>(to_, info_, backup_source{last_id_, machine.view(), over, who}, from);
-  open_.push_back({last_id_, std::move(made), std::move(over)});
+  auto finished = std::make_shared<std::atomic<bool>>(false);
+  auto made = system.spawn<backup_sender>(
+      to_, info_, backup_source{last_id_, machine.view(), finished, who}, from);
+  open_.push_back({last_id_, std::move(made), std::move(finished)});
   return errc::ok;
 }
 
 errc backups::send_next(const origin& from, std::uint64_t id) {
-  forget_ended();
-  const auto it = std::ranges::find(open_, id, &one::id);
+  remove_finished();
+  const auto it = std::ranges::find(open_, id, &open_backup::id);
   if (it == open_.end()) return errc::not_found;
-  caf::anon_send(it->sender, backup_asked{from});
+  caf::anon_send(it->sender, backup_chunk_request{from});
   return errc::ok;
 }
 
-void backups::forget_ended() {
-  std::erase_if(open_, [](const one& o) { return o.over->load(std::memory_order_acquire); });
+void backups::remove_finished() {
+  std::erase_if(open_,
+                [](const open_backup& o) { return o.finished->load(std::memory_order_acquire); });
 }
 
 }  // namespace blixard::actors

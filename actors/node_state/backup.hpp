@@ -28,7 +28,7 @@
 namespace blixard::actors {
 
 /// A client requests the next chunk.
-struct backup_asked {
+struct backup_chunk_request {
   origin from;
 };
 
@@ -51,19 +51,19 @@ class backups {
   [[nodiscard]] errc send_next(const origin& from, std::uint64_t id);
 
  private:
-  struct one {
+  struct open_backup {
     std::uint64_t id = 0;
     caf::actor sender;
-    std::shared_ptr<std::atomic<bool>> over;  // writer: the backup_sender
+    std::shared_ptr<std::atomic<bool>> finished;  // writer: the backup_sender
   };
-  void forget_ended();
+  void remove_finished();
 
   const links& to_;
   const shared_info& info_;
-  std::vector<one> open_;
+  std::vector<open_backup> open_;
   std::uint64_t last_id_ = 0;
 };
 
 }  // namespace blixard::actors
 
-CAF_ALLOW_UNSAFE_MESSAGE_TYPE(blixard::actors::backup_asked)
+CAF_ALLOW_UNSAFE_MESSAGE_TYPE(blixard::actors::backup_chunk_request)

@@ -26,7 +26,7 @@ namespace {
 /// Writes the state to `path`, in the same format as `cluster backup` (backup.hpp).
 blixard::backups::checked save_state(state::snapshot_view view, const shared_info& info,
                                      const std::string& path,
-                                     const std::function<bool()>& goes_on) {
+                                     const std::function<bool()>& should_continue) {
   background pace;
   std::ofstream out{path, std::ios::binary};
   storage::snapshot_encoder file{1, [&out](std::span<const std::byte> bytes) {
@@ -36,23 +36,23 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_inf
                                  }};
   auto done = file.start({.index = view.index(), .term = view.term()});
   const state::snapshot_context context{.cluster = info.cluster, .conf = {}, .is_backup = true};
-  const bool whole = view.write(context, [&](std::span<const std::byte> bytes) {
+  const bool complete = view.write(context, [&](std::span<const std::byte> bytes) {
     done = file.append(bytes);
     pace.rest_when_due();
-    return out.good() && goes_on();
+    return out.good() && should_continue();
   });
-  if (whole) done = file.finish();
+  if (complete) done = file.finish();
   CHECK(done.has_value());  // write errors are recorded in the stream
   out.close();
   const int code = errno;
-  let_go_of(std::move(view), pace, info);
-  if (!whole || !out) return tl::unexpected(system_error("cannot write " + path, code));
+  release_view(std::move(view), pace, info);
+  if (!complete || !out) return tl::unexpected(system_error("cannot write " + path, code));
   return {};
 }
 
-pb::Event note_of_deleted(const std::vector<pb::StoredBackup>& gone, const pb::Who& who,
-                          node_id self) {
-  const auto& newest = gone.back();
+pb::Event deletion_note(const std::vector<pb::StoredBackup>& deleted, const pb::Who& who,
+                        node_id self) {
+  const auto& newest = deleted.back();
   pb::Event note;
   *note.mutable_who() = who;
   note.set_noun("vm");
@@ -60,23 +60,24 @@ pb::Event note_of_deleted(const std::vector<pb::StoredBackup>& gone, const pb::W
   note.set_name(newest.store().vm());
   note.set_node(self.value());
   *note.mutable_why() = describe::make_reason(
-      pb::Why::BACKUP_WAS_DELETED, {static_cast<std::uint64_t>(newest.taken_ms()), gone.size()},
+      pb::Why::BACKUP_WAS_DELETED, {static_cast<std::uint64_t>(newest.taken_ms()), deleted.size()},
       {newest.store().url()});
   return note;
 }
 
 }  // namespace
 
-void tell_targets(const state::machine& machine, const shared_info& info) {
+void sync_backup_targets(const state::machine& machine, const shared_info& info) {
   if (info.backup_service != nullptr)
     info.backup_service->set_targets(machine.policies().targets());
 }
 
-void follow_runs(const state::machine& machine, const shared_info& info, state::hash128& told) {
+void sync_backup_runs(const state::machine& machine, const shared_info& info,
+                      state::hash128& sent_stamp) {
   auto* service = info.backup_service;
   if (service == nullptr || info.witness) return;
   const auto policies = machine.policies();
-  if (std::exchange(told, policies.targets_stamp()) != told)
+  if (std::exchange(sent_stamp, policies.targets_stamp()) != sent_stamp)
     service->set_targets(policies.targets());
   // Until this process has registered, the run in the state may belong to a previous incarnation.
   const auto self = machine.node(info.self);
@@ -84,39 +85,40 @@ void follow_runs(const state::machine& machine, const shared_info& info, state::
   if (run != nullptr && !(info.registered.load(std::memory_order_relaxed) && self &&
                           self->incarnation() == run->incarnation()))
     run = nullptr;
-  if (run == nullptr) return (void)service->hear(0, false);
-  if (!service->hear(run->id(), policies.is_cancelled(*run))) return;
+  if (run == nullptr) return (void)service->set_current_run(0, false);
+  if (!service->set_current_run(run->id(), policies.is_cancelled(*run))) return;
   blixard::backups::assignment work;
   work.run = *run;
   if (const auto* target = policies.target(run->url())) work.target = *target;
   if (const auto vm = machine.vm(vm_id{run->vm_id()})) work.vm = *vm;
   if (run->vm_id() == 0)
     work.save_state = [view = std::make_shared<state::snapshot_view>(machine.view()), &info](
-                          const std::string& path, const std::function<bool()>& goes_on) {
-      return save_state(std::move(*view), info, path, goes_on);
+                          const std::string& path, const std::function<bool()>& should_continue) {
+      return save_state(std::move(*view), info, path, should_continue);
     };
   service->begin(std::move(work));
 }
 
-pb::Answer answer_errand(const state::machine& machine, const shared_info& info, const links& to,
-                         const pb::Query& q) {
-  const auto& errand = q.store_errand();
-  if (!errand.again()) tell_targets(machine, info);
-  blixard::backups::errand_info known;
+pb::Answer answer_store_request(const state::machine& machine, const shared_info& info,
+                                const links& to, const pb::Query& q) {
+  const auto& request = q.store_errand();
+  if (!request.again()) sync_backup_targets(machine, info);
+  blixard::backups::target_request_info known;
   known.sees = [caller = machine.permissions_of(q.who())](std::string_view tenant) {
     return caller.sees(tenant.empty() ? state::everywhere : tenant);
   };
-  known.on_deleted = [&to, who = q.who(), self = info.self](const auto& gone) {
+  known.on_deleted = [&to, who = q.who(), self = info.self](const auto& deleted) {
     const frame_header header{.kind = frame_kind::local, .request = note_offered};
     post(to.router,
-         local_request{frame::make(header, to_slice(note_of_deleted(gone, who, self))), nullptr});
+         local_request{frame::make(header, to_slice(deletion_note(deleted, who, self))), nullptr});
   };
-  if (const auto vm = machine.vm(tenant_or_default(errand.remove().tenant()), errand.remove().vm()))
+  if (const auto vm =
+          machine.vm(tenant_or_default(request.remove().tenant()), request.remove().vm()))
     known.vm_id = vm->id();
   auto report =
       info.backup_service == nullptr
           ? tl::unexpected(make_error(errc::unsupported, "this node does not run backups"))
-          : info.backup_service->ask(errand, state::name_of(q.who()), std::move(known));
+          : info.backup_service->ask(request, state::name_of(q.who()), std::move(known));
   pb::Answer a;
   if (report) {
     *a.mutable_store_report() = std::move(*report);

@@ -11,15 +11,17 @@ namespace blixard::actors {
 
 /// Passes this node's current backup run to the service. Also passes the targets if their stamp
 /// differs from `sent_stamp`.
-void follow_runs(const state::machine& machine, const shared_info& info, state::hash128& told);
+void sync_backup_runs(const state::machine& machine, const shared_info& info,
+                      state::hash128& sent_stamp);
 
 /// Returns the answer to a StoreErrand, without its header. Never blocks. Deleted backups are
 /// recorded in an audit note, even if the client has disconnected by then.
-[[nodiscard]] pb::Answer answer_errand(const state::machine& machine, const shared_info& info,
-                                       const links& to, const pb::Query& q);
+[[nodiscard]] pb::Answer answer_store_request(const state::machine& machine,
+                                              const shared_info& info, const links& to,
+                                              const pb::Query& q);
 
 /// Passes the current targets to the service. Call this before serving a client, which may have set
 /// a target's secrets since the last tick.
-void tell_targets(const state::machine& machine, const shared_info& info);
+void sync_backup_targets(const state::machine& machine, const shared_info& info);
 
 }  // namespace blixard::actors

@@ -12,14 +12,14 @@ namespace {
 
 /// Returns the command as the authenticator and the leader would pass it on: with the caller's
 /// identity and this node's time, and without ids chosen by the client.
-tl::expected<pb::Command, error> command_in(const pb::Query& q, std::uint32_t level) {
+tl::expected<pb::Command, error> extract_command(const pb::Query& q, std::uint32_t level) {
   const auto bytes = slice::copy_of(q.trial());
   pb::Command out;
   if (!parse(out, bytes))
     return tl::unexpected(make_error(errc::invalid_argument, "not a command"));
   const auto kind = out.has_vm_create() ? frame_kind::planned : frame_kind::command;
   const auto about = state::subject_of(kind, bytes);
-  const auto verdict = state::judge_client_command(kind, bytes, level);
+  const auto verdict = state::check_client_command(kind, bytes, level);
   if (verdict == errc::unsupported)
     return tl::unexpected(make_error(
         verdict, "some members run an older version, which does not support this command"));
@@ -43,7 +43,7 @@ tl::expected<pb::Command, error> command_in(const pb::Query& q, std::uint32_t le
 dry_runs::~dry_runs() {
   {
     const std::lock_guard guard(lock_);
-    ends_ = true;
+    stopping_ = true;
   }
   changed_.notify_one();
   if (thread_.joinable()) thread_.join();
@@ -51,10 +51,10 @@ dry_runs::~dry_runs() {
 
 std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
                                      const state::machine& machine) {
-  auto command = command_in(q, machine.inventory()->level);
+  auto command = extract_command(q, machine.inventory()->level);
   if (!command) return std::move(command.error());
   const std::lock_guard guard(lock_);
-  if (!waiting_.has_room(q.who().name()))
+  if (!waiting_.has_capacity(q.who().name()))
     return error{errc::overloaded, "too many dry runs are waiting on the leader", "try again", 200};
   waiting_.push(q.who().name(), {from, std::move(*command), machine.view()});
   if (!thread_.joinable()) thread_ = std::thread([this, router = to_.router] { work(router); });
@@ -62,10 +62,10 @@ std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
   return std::nullopt;
 }
 
-std::optional<dry_runs::one> dry_runs::next() {
+std::optional<dry_runs::queued_run> dry_runs::next() {
   std::unique_lock guard(lock_);
-  changed_.wait(guard, [this] { return ends_ || !waiting_.empty(); });
-  if (ends_) return std::nullopt;
+  changed_.wait(guard, [this] { return stopping_ || !waiting_.empty(); });
+  if (stopping_) return std::nullopt;
   return waiting_.pop();
 }
 

@@ -20,8 +20,8 @@ namespace blixard::actors {
 
 class dry_runs {
  public:
-  static constexpr std::size_t of_one_name_max = 64;  // enough for two multi-VM commands
-  static constexpr std::size_t waiting_max = 4 * of_one_name_max;
+  static constexpr std::size_t per_user_max = 64;  // enough for two multi-VM commands
+  static constexpr std::size_t waiting_max = 4 * per_user_max;
 
   dry_runs(const links& to, const shared_info& info) : to_(to), info_(info) {}
   /// Dry runs that are still queued get no answer.
@@ -35,20 +35,20 @@ class dry_runs {
                                            const state::machine& machine);
 
  private:
-  struct one {
+  struct queued_run {
     origin from;
     pb::Command command;
     state::snapshot_view view;
   };
-  [[nodiscard]] std::optional<one> next();
+  [[nodiscard]] std::optional<queued_run> next();
   void work(const router_actor& router);
 
   const links& to_;
   const shared_info& info_;
   std::mutex lock_;
   std::condition_variable changed_;
-  fair_queue<one> waiting_{of_one_name_max, waiting_max};  // guarded by lock_
-  bool ends_ = false;                                      // guarded by lock_
+  fair_queue<queued_run> waiting_{per_user_max, waiting_max};  // guarded by lock_
+  bool stopping_ = false;                                      // guarded by lock_
   std::thread thread_;
 };
 

@@ -13,28 +13,29 @@
 namespace blixard::actors {
 namespace {
 
-void reject_unreachable(const state::eyes& see, const state::inventory& nodes, pb::Decision& d) {
+void reject_unreachable(const state::node_observer& node_view, const state::inventory& nodes,
+                        pb::Decision& d) {
   auto& candidates = *d.mutable_candidates();
-  bool has_lost_its_choice = false;
+  bool chosen_is_unreachable = false;
   for (auto at = candidates.begin(); at != candidates.end();) {
     const auto* node = nodes.find(node_id{at->node()});
-    if (node == nullptr || state::does_answer(*node->info, see(node->id))) {
+    if (node == nullptr || state::is_responsive(*node->info, node_view(node->id))) {
       ++at;
       continue;
     }
     auto& rejected = *d.add_rejected();
     rejected.set_node(at->node());
     rejected.add_reasons("is unreachable: it does not respond");
-    has_lost_its_choice = has_lost_its_choice || d.node() == at->node();
+    chosen_is_unreachable = chosen_is_unreachable || d.node() == at->node();
     d.set_fitting(d.fitting() - std::min(d.fitting(), 1U));
     at = candidates.erase(at);
   }
-  if (has_lost_its_choice) d.set_node(candidates.empty() ? 0 : candidates.begin()->node());
+  if (chosen_is_unreachable) d.set_node(candidates.empty() ? 0 : candidates.begin()->node());
 }
 
 /// Returns the cheapest fixes, considering only nodes that can run VMs.
-state::reasons fixes_without_witnesses(const state::eyes& see, const state::inventory& nodes,
-                                       const pb::Vm& vm) {
+state::reasons fixes_without_witnesses(const state::node_observer& node_view,
+                                       const state::inventory& nodes, const pb::Vm& vm) {
   const auto locations = state::locations_of(vm, nodes);
   state::plan_options options;
   options.locations = locations;
@@ -42,7 +43,7 @@ state::reasons fixes_without_witnesses(const state::eyes& see, const state::inve
   const auto wanted = state::make_request(nodes, vm.spec(), options);
   state::cheapest_fix fix;
   nodes.nodes.for_each([&](const state::node_usage& n) {
-    if (see(n.id).witness || state::is_out_of_sight(wanted, n)) return;
+    if (node_view(n.id).witness || state::is_excluded_node(wanted, n)) return;
     std::vector<state::objection> against;
     if (!state::find_objections(wanted, n, &against)) fix.offer(n.id, against);
   });
@@ -51,24 +52,25 @@ state::reasons fixes_without_witnesses(const state::eyes& see, const state::inve
 
 }  // namespace
 
-void explain_as_seen(const state::eyes& see, const state::inventory& nodes, const pb::Vm& vm,
-                     pb::Decision& decision) {
+void add_local_view(const state::node_observer& node_view, const state::inventory& nodes,
+                    const pb::Vm& vm, pb::Decision& decision) {
   state::explain_zones(nodes, vm, decision);
-  if (!see) return;
+  if (!node_view) return;
   const auto is_for_a_witness = [&](const state::reason& fix) {
-    return fix.code() == state::reason::FIX && fix.n_size() > 0 && see(node_id{fix.n(0)}).witness;
+    return fix.code() == state::reason::FIX && fix.n_size() > 0 &&
+           node_view(node_id{fix.n(0)}).witness;
   };
   if (std::ranges::any_of(decision.fixes(), is_for_a_witness)) {
-    *decision.mutable_fixes() = fixes_without_witnesses(see, nodes, vm);
-    describe::put_words(decision, state::names_of(nodes));
+    *decision.mutable_fixes() = fixes_without_witnesses(node_view, nodes, vm);
+    describe::annotate(decision, state::names_of(nodes));
   }
   for (auto& rejected : *decision.mutable_rejected()) {
-    if (!see(node_id{rejected.node()}).witness) continue;
+    if (!node_view(node_id{rejected.node()}).witness) continue;
     rejected.clear_why();
     rejected.clear_reasons();
     rejected.add_reasons("is a witness: it runs no VMs");
   }
-  reject_unreachable(see, nodes, decision);
+  reject_unreachable(node_view, nodes, decision);
 }
 
 }  // namespace blixard::actors

@@ -13,7 +13,7 @@ namespace blixard::actors {
 
 /// Removes unreachable nodes from the candidates, labels witnesses, and replaces suggested fixes
 /// that depend on a witness. The texts in `decision` must already be filled in.
-void explain_as_seen(const state::eyes& see, const state::inventory& nodes, const pb::Vm& vm,
-                     pb::Decision& decision);
+void add_local_view(const state::node_observer& node_view, const state::inventory& nodes,
+                    const pb::Vm& vm, pb::Decision& decision);
 
 }  // namespace blixard::actors

@@ -11,11 +11,11 @@ namespace {
 
 constexpr std::uint64_t survey_slice_ns = 1'000'000;
 constexpr std::uint64_t pause_per_work = 100;
-constexpr std::size_t surveyed_at_once_max = 32;  // applies to both VMs and nodes
+constexpr std::size_t inline_survey_max = 32;  // applies to both VMs and nodes
 
 /// Returns this thread's CPU time, so that being preempted on a busy host does not lengthen the
 /// pause.
-std::uint64_t processor_ns() noexcept {
+std::uint64_t thread_cpu_ns() noexcept {
   timespec t{};
   ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
   return static_cast<std::uint64_t>(t.tv_sec * 1'000'000'000 + t.tv_nsec);
@@ -23,13 +23,13 @@ std::uint64_t processor_ns() noexcept {
 
 }  // namespace
 
-std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q) {
+std::shared_ptr<const state::survey> survey_for_status(const survey_input& q) {
   auto latest = q.into->load();
   const bool is_small =
-      q.of.vms.size() <= surveyed_at_once_max && q.of.nodes->nodes.size() <= surveyed_at_once_max;
+      q.of.vms.size() <= inline_survey_max && q.of.nodes->nodes.size() <= inline_survey_max;
   if (!is_small || (latest && latest->is_of(q.of))) return latest;
   const auto made = std::make_shared<state::survey>(q.of, q.index);
-  while (made->go_on()) {
+  while (made->proceed()) {
   }
   return made;
 }
@@ -37,7 +37,7 @@ std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q
 failover_reserve::failover_reserve(metrics::registry& registry)
     : without_reserve_(registry.gauge<metrics::metric::vms_without_reserve>()) {}
 
-void failover_reserve::request(const reserve_question& q) {
+void failover_reserve::request(const survey_input& q) {
   if (is_surveying() || net::monotonic_ns() < due_ns_) return;
   next_ = std::make_shared<state::survey>(q.of, q.index);
   into_ = q.into;
@@ -46,11 +46,11 @@ void failover_reserve::request(const reserve_question& q) {
 
 void failover_reserve::run_slice() {
   if (!is_surveying()) return;
-  const auto used_ns = processor_ns();
+  const auto used_ns = thread_cpu_ns();
   const auto until_ns = net::monotonic_ns() + survey_slice_ns;
-  bool more = next_->go_on();
-  while (more && net::monotonic_ns() < until_ns) more = next_->go_on();
-  spent_ns_ += processor_ns() - used_ns;
+  bool more = next_->proceed();
+  while (more && net::monotonic_ns() < until_ns) more = next_->proceed();
+  spent_ns_ += thread_cpu_ns() - used_ns;
   if (more) return;
   without_reserve_.set(next_->vms_without_reserve());
   into_->store(std::exchange(next_, nullptr));

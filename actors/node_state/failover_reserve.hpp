@@ -23,9 +23,9 @@ class survey;
 namespace blixard::actors {
 
 /// The latest complete survey; null if there is none yet. Writer: the planner.
-using latest_survey = replaced<state::survey>;
+using latest_survey = atomic_value<state::survey>;
 
-struct reserve_question {
+struct survey_input {
   state::host_view of;
   log_index index;  // applied index of the state in `of`
   std::shared_ptr<latest_survey> into;
@@ -33,7 +33,7 @@ struct reserve_question {
 
 /// Returns the latest survey, or null if there is none. For a small cluster, where a survey costs
 /// no more than the status itself, computes a fresh one, which reflects the preceding command.
-[[nodiscard]] std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q);
+[[nodiscard]] std::shared_ptr<const state::survey> survey_for_status(const survey_input& q);
 
 /// Runs the surveys inside the planner actor.
 class failover_reserve {
@@ -41,7 +41,7 @@ class failover_reserve {
   explicit failover_reserve(metrics::registry& registry);
 
   /// Begins a survey, unless one is in progress or the pause after the last one has not elapsed.
-  void request(const reserve_question& q);
+  void request(const survey_input& q);
   [[nodiscard]] bool is_surveying() const noexcept { return next_ != nullptr; }
   /// Continues the survey for one millisecond.
   void run_slice();

@@ -11,31 +11,31 @@
 namespace blixard::actors {
 namespace {
 
-frame_ptr in_one_chunk(const frame_header& header, const std::vector<slice>& pieces,
+frame_ptr in_one_chunk(const frame_header& header, const std::vector<slice>& chunks,
                        std::size_t size) {
-  auto whole = buffer::make(size);
-  auto* to = whole->data();
-  for (const slice& p : pieces) to = std::ranges::copy(p.bytes(), to).out;
-  const auto* begin = whole->data();
-  return frame::make(header, slice{std::move(whole), begin, size});
+  auto joined = buffer::make(size);
+  auto* to = joined->data();
+  for (const slice& p : chunks) to = std::ranges::copy(p.bytes(), to).out;
+  const auto* begin = joined->data();
+  return frame::make(header, slice{std::move(joined), begin, size});
 }
 
 }  // namespace
 
-frame_ptr continue_list(list_read& r, std::size_t pieces) {
-  const auto left_to_peer = [&] {
+frame_ptr continue_list(list_read& r, std::size_t chunks) {
+  const auto is_delegated = [&] {
     return r.has_state && r.list->bytes() > sent_to_peers_max_bytes;
   };
   bool more = true;
-  for (; more && pieces > 0 && !left_to_peer(); --pieces) more = r.list->go_on();
-  if (more && !left_to_peer()) return {};
+  for (; more && chunks > 0 && !is_delegated(); --chunks) more = r.list->proceed();
+  if (more && !is_delegated()) return {};
   pb::Answer head;
   head.set_index(r.index.value());
   head.set_term(r.term.value());
   head.set_node(r.self.value());
   frame_header header{
       .kind = frame_kind::answer, .cls = priority::normal, .request = r.asked.from.request};
-  if (left_to_peer()) {
+  if (is_delegated()) {
     header.target = r.has_state;
     return frame::make(header, to_slice(head));
   }
@@ -49,8 +49,11 @@ frame_ptr continue_list(list_read& r, std::size_t pieces) {
 }
 
 list_worker::list_worker(caf::actor_config& config, const links& to,
-                         std::shared_ptr<list_turns> turns, std::shared_ptr<list_read> read)
-    : caf::event_based_actor(config), to_(to), turns_(std::move(turns)), read_(std::move(read)) {
+                         std::shared_ptr<list_workers> workers, std::shared_ptr<list_read> read)
+    : caf::event_based_actor(config),
+      to_(to),
+      workers_(std::move(workers)),
+      read_(std::move(read)) {
   set_exception_handler(must_not_throw("list worker"));
 }
 
@@ -61,7 +64,7 @@ caf::behavior list_worker::make_behavior() {
 
 void list_worker::make() {
   const auto from = read_->asked.from;
-  if (turns_->over.load(std::memory_order_relaxed)) {
+  if (workers_->cancelled.load(std::memory_order_relaxed)) {
     reroute again{from, read_->asked.query, node_id{}};
     end();
     post(to_.router, std::move(again));
@@ -76,7 +79,7 @@ void list_worker::make() {
 
 void list_worker::end() {
   read_.reset();
-  turns_->being_made.fetch_sub(1, std::memory_order_relaxed);
+  workers_->in_progress.fetch_sub(1, std::memory_order_relaxed);
   quit();
 }
 

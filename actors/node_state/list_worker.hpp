@@ -32,20 +32,20 @@ struct list_read {
 };
 
 /// Builds up to `chunks` more chunks. Returns the answer, or null if the list is not finished.
-[[nodiscard]] frame_ptr continue_list(list_read& r, std::size_t pieces);
+[[nodiscard]] frame_ptr continue_list(list_read& r, std::size_t chunks);
 
 /// Shared by the node-state actor and its list workers. The node-state actor increments
 /// `in_progress` and sets `cancelled`; each worker decrements `in_progress` before it answers.
-struct list_turns {
-  std::atomic<std::size_t> being_made{0};
+struct list_workers {
+  std::atomic<std::size_t> in_progress{0};
   /// Set when the listed state has been replaced. The workers then stop and have their queries
   /// dispatched again, because the last holder of the old state would have to free all of it.
-  std::atomic<bool> over{false};
+  std::atomic<bool> cancelled{false};
 };
 
 class list_worker final : public caf::event_based_actor {
  public:
-  list_worker(caf::actor_config& config, const links& to, std::shared_ptr<list_turns> turns,
+  list_worker(caf::actor_config& config, const links& to, std::shared_ptr<list_workers> workers,
               std::shared_ptr<list_read> read);
 
   caf::behavior make_behavior() override;
@@ -55,7 +55,7 @@ class list_worker final : public caf::event_based_actor {
   void end();
 
   const links& to_;
-  const std::shared_ptr<list_turns> turns_;
+  const std::shared_ptr<list_workers> workers_;
   std::shared_ptr<list_read> read_;
 };
 

@@ -28,17 +28,18 @@ namespace {
 
 // Request ids of this actor's own commands. A controller's request id is the value of its
 // consensus::duty.
-constexpr request_id register_request{static_cast<std::uint64_t>(consensus::duty::registers)};
+constexpr request_id register_request{
+    static_cast<std::uint64_t>(consensus::proposal_purpose::registers)};
 constexpr request_id lease_request{100};
 constexpr request_id down_request{101};
-constexpr std::uint64_t ticks_per_census = 4;
+constexpr std::uint64_t ticks_per_node_count = 4;
 constexpr std::uint64_t usual_lease_ns = std::chrono::nanoseconds(limits::lease_duration).count();
 
 }  // namespace
 
 node_state::node_state(caf::actor_config& config, host* where, const links& to, shared_info& info,
                        state::machine machine, std::shared_ptr<const pb::Node> self,
-                       net::loop* loop, std::function<bool(const caller&)> takes_answers,
+                       net::loop* loop, std::function<bool(const caller&)> accepts_answers,
                        std::function<void(const state::inventory&)> on_nodes)
     : hosted(config, where),
       to_(to),
@@ -47,8 +48,8 @@ node_state::node_state(caf::actor_config& config, host* where, const links& to, 
       self_(self),
       replica_(*this, std::move(machine), std::move(self), {.usual_lease_ns = usual_lease_ns}),
       machine_(replica_.state()),
-      reader_(system(), to, info, metrics_, machine_, std::move(takes_answers)),
-      controllers_(*this, replica_, info.copy_timeout_ms),
+      reader_(system(), to, info, metrics_, machine_, std::move(accepts_answers)),
+      controllers_(*this, replica_, info.replica_timeout_ms),
       loop_(loop),
       on_nodes_(std::move(on_nodes)) {
   set_exception_handler(must_not_throw("node-state"));
@@ -58,8 +59,7 @@ node_state::node_state(caf::actor_config& config, host* where, const links& to, 
 
 node_state::~node_state() {
   if (loop_ != nullptr) loop_->remove_hook(*this);
-  if (info_.process_ends.load(std::memory_order_relaxed))
-    leave_to_the_kernel(replica_.take_state());
+  if (info_.is_exiting.load(std::memory_order_relaxed)) leak_at_exit(replica_.take_state());
 }
 
 node_state::behavior_type node_state::make_behavior() {
@@ -68,7 +68,7 @@ node_state::behavior_type node_state::make_behavior() {
       [this](const ready_reads& r) { replica_.read(r); },
       [this](const local_query& q) { reader_.local(q); },
       [this](const install_snapshot& s) { replica_.install(s.snap); },
-      [this](machine_loaded& m) { use(m); },
+      [this](machine_loaded& m) { switch_machine(m); },
       [this](const take_snapshot& t) {
         // Taking the view is O(1). Another thread encodes it and passes the result to the WAL
         // actor.
@@ -76,9 +76,11 @@ node_state::behavior_type node_state::make_behavior() {
       },
       [this](tick_atom) { tick(); },
       [this](const status_query& q) { reader_.cluster_status(q); },
-      [this](const local_answer& a) { heard(a); },
-      [this](pause_atom) { ask_for_longer_lease(); },
-      [this](leave_atom) { ask(replica_.registration().departure(moment()), down_request); },
+      [this](const local_answer& a) { on_answer(a); },
+      [this](pause_atom) { request_longer_lease(); },
+      [this](leave_atom) {
+        send_command(replica_.registration().departure(moment()), down_request);
+      },
   };
 }
 
@@ -91,7 +93,7 @@ void node_state::apply(committed& batch) {
   metrics_.apply_duration.observe(net::monotonic_ns() - started);
 }
 
-void node_state::use(machine_loaded& m) {
+void node_state::switch_machine(machine_loaded& m) {
   reader_.drop_lists();
   controllers_.state_replaced();
   replica_.loaded(*m.machine);
@@ -109,7 +111,7 @@ void node_state::entry_applied(const entry&) {
 void node_state::answer(const origin& to, const entry& e, pb::Answer& result) {
   result.set_node(info_.self.value());
   if (e.kind == entry_kind::conf) add_members(result);
-  if (result.has_nodes()) state::show_conditions(look_around(info_), result);
+  if (result.has_nodes()) state::show_conditions(current_node_view(info_), result);
   answers_.list.push_back({to, answer_frame(to.request, result)});
 }
 
@@ -132,7 +134,7 @@ void node_state::add_members(pb::Answer& answer) const {
     m.set_node(info_.self.value());
     m.set_address(self_->address());
   }
-  const auto known = machine_.for_doors();
+  const auto known = machine_.for_authenticator();
   machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.info->state() == pb::NODE_LEFT) return;
     auto& m = *joined.add_members();
@@ -152,7 +154,7 @@ void node_state::new_inventory() {
 
 void node_state::new_nodes(std::vector<state::leaseholder>&& holders,
                            consensus::voter_set&& voters) {
-  follow_level();
+  update_level();
   publish_permissions();
   if (on_nodes_) on_nodes_(*machine_.inventory());
   members_changed members{.all = !info_.witness, .level = machine_.inventory()->level};
@@ -166,10 +168,10 @@ void node_state::new_nodes(std::vector<state::leaseholder>&& holders,
 
 void node_state::all_vms(vm_sync&& all) {
   send(to_.vm, std::move(all));
-  send(to_.vm, copies_here(machine_, info_.self));
+  send(to_.vm, local_replicas(machine_, info_.self));
 }
 
-void node_state::some_vms(vm_update&& changed) {
+void node_state::vms_changed(vm_update&& changed) {
   controllers_.changed(changed);
   if (replica_.registration().registered()) send(to_.vm, std::move(changed));
 }
@@ -177,7 +179,7 @@ void node_state::some_vms(vm_update&& changed) {
 void node_state::state_applied(log_index index) {
   const bool registered = replica_.registration().registered();
   info_.registered.store(registered, std::memory_order_release);
-  if (info_.network != nullptr) info_.network->hear(machine_.for_hosts(), registered);
+  if (info_.network != nullptr) info_.network->update(machine_.for_hosts(), registered);
   send(to_.raft, applied_up_to{index});
 }
 
@@ -187,46 +189,47 @@ void node_state::ask_elsewhere(read_request& r) {
   send(to_.router, reroute{r.from, std::move(r.query), leader == info_.self ? node_id{} : leader});
 }
 
-void node_state::show_own_disk() {
+void node_state::publish_registered_disk() {
   const auto self = machine_.node(info_.self);
-  const bool there = self && self->state() != pb::NODE_LEFT;
-  info_.registered_disk.store(there ? self->disk() : 0, std::memory_order_release);
+  const bool is_present = self && self->state() != pb::NODE_LEFT;
+  info_.registered_disk.store(is_present ? self->disk() : 0, std::memory_order_release);
 }
 
 void node_state::publish_backups() {
   metrics_.set(state::count_backups(machine_.policies().tables()));
-  const auto known = info_.backup_updates.load();
+  const auto known = info_.backup_status.load();
   if (!info_.flags->is_leader()) {
-    if (known) info_.backup_updates.store(nullptr);
+    if (known) info_.backup_status.store(nullptr);
   } else if (auto now = state::backup_view::of(machine_.policies()); !known || *known != now) {
-    info_.backup_updates.store(std::make_shared<const state::backup_view>(std::move(now)));
+    info_.backup_status.store(std::make_shared<const state::backup_view>(std::move(now)));
   }
 }
 
 void node_state::publish_permissions() {
   permissions_stamp_ = machine_.permissions_stamp();
-  info_.permissions.store(std::make_shared<const state::permissions_view>(machine_.for_doors()));
+  info_.permissions.store(
+      std::make_shared<const state::permissions_view>(machine_.for_authenticator()));
   info_.permissions_version.fetch_add(1, std::memory_order_release);
 }
 
 void node_state::publish() {
   const auto inventory = machine_.inventory();
-  published_state now_true;
-  now_true.applied = machine_.applied_index();
-  now_true.keys = machine_.size().keys;
-  for (std::size_t i = 0; i < now_true.vms.size(); ++i)
-    now_true.vms[i] = static_cast<std::uint32_t>(inventory->sums.vms[i]);
+  state_status current;
+  current.applied = machine_.applied_index();
+  current.keys = machine_.size().keys;
+  for (std::size_t i = 0; i < current.vms.size(); ++i)
+    current.vms[i] = static_cast<std::uint32_t>(inventory->sums.vms[i]);
   // `initialized` is set, and stays set, once this process knows a leader and has applied all
   // entries up to the commit index.
   if (published_.initialized == 0) {
     const auto raft = info_.flags->raft();
-    now_true.initialized = raft.leader && now_true.applied >= raft.commit ? 1 : 0;
+    current.initialized = raft.leader && current.applied >= raft.commit ? 1 : 0;
   } else {
-    now_true.initialized = 1;
+    current.initialized = 1;
   }
-  published_ = now_true;
-  info_.flags->set_state(now_true);
-  metrics_.keys.set(now_true.keys);
+  published_ = current;
+  info_.flags->set_state(current);
+  metrics_.keys.set(current.keys);
   const auto size = machine_.size();
   metrics_.bytes.set(size.bytes);
   metrics_.sessions.set(size.sessions);
@@ -237,33 +240,33 @@ void node_state::publish() {
 
 void node_state::tick() {
   publish();
-  show_own_disk();
-  follow_runs(machine_, info_, targets_stamp_);
+  publish_registered_disk();
+  sync_backup_runs(machine_, info_, targets_stamp_);
   // The log does not record which nodes are unreachable, so they are counted here. That is slow
   // with thousands of nodes, so it is not done on every tick.
-  if (ticks_++ % ticks_per_census == 0) {
-    metrics_.set(state::count_nodes(*machine_.inventory(), look_around(info_)));
+  if (ticks_++ % ticks_per_node_count == 0) {
+    metrics_.set(state::count_nodes(*machine_.inventory(), current_node_view(info_)));
     publish_backups();
   }
   const auto now = moment();
   reader_.expire(now.now_ns);
-  reader_.look_at_reserve();
+  reader_.request_survey();
   if (info_.evacuates.load(std::memory_order_acquire))
     info_.evacuated.store(!state::can_evacuate(machine_, info_.self), std::memory_order_release);
   replica_.tick();
   if (loop_ == nullptr) end_of_turn();
   const bool leads = info_.flags->is_leader();
-  const auto vouched = leads ? vouched_witnesses(info_) : std::vector<std::uint64_t>{};
-  controllers_.tick({info_.flags->leader(), leads, info_.witness, vouched}, now);
+  const auto witnesses = leads ? up_to_date_witnesses(info_) : std::vector<std::uint64_t>{};
+  controllers_.tick({info_.flags->leader(), leads, info_.witness, witnesses}, now);
 }
 
-void node_state::propose(consensus::duty why, slice command) {
-  ask(std::move(command), request_id{static_cast<std::uint64_t>(why)});
+void node_state::propose(consensus::proposal_purpose why, slice command) {
+  send_command(std::move(command), request_id{static_cast<std::uint64_t>(why)});
 }
 
 consensus::registration::moment node_state::moment() const {
   const auto raft = info_.raft.load();
-  const auto room = info_.data_dir_space.load(std::memory_order_relaxed);
+  const auto space = info_.data_dir_space.load(std::memory_order_relaxed);
   // These texts contain program and device names, which may not be valid UTF-8.
   std::vector<std::string> problems;
   if (info_.network != nullptr)
@@ -273,8 +276,8 @@ consensus::registration::moment node_state::moment() const {
           .unix_ms = unix_time_ms(),
           .cluster = info_.cluster,
           .lease_ends_ns = info_.lease_ends_ns.load(std::memory_order_relaxed),
-          .disk_full = (raft && raft->disk_full) || room != storage::free_space::enough,
-          .read_only = room == storage::free_space::read_only,
+          .disk_full = (raft && raft->disk_full) || space != storage::free_space::enough,
+          .read_only = space == storage::free_space::read_only,
           .certificate_ends = info_.certificate_ends.load(std::memory_order_relaxed),
           .guest_missing = info_.has_guest.load(std::memory_order_relaxed)
                                ? std::string{}
@@ -283,7 +286,7 @@ consensus::registration::moment node_state::moment() const {
           .network_problems = std::move(problems)};
 }
 
-void node_state::follow_level() {
+void node_state::update_level() {
   const auto level = machine_.inventory()->level;
   info_.level.store(level, std::memory_order_relaxed);
   // This node was started with an older version after the cluster's feature level had risen.
@@ -291,7 +294,7 @@ void node_state::follow_level() {
     info_.fatal(static_cast<int>(exit_code::format_too_new), state::too_new(level));
 }
 
-void node_state::ask_for_longer_lease() {
+void node_state::request_longer_lease() {
   const auto vms = machine_.vms_on(info_.self);
   const bool runs_any = std::ranges::any_of(vms, [](const auto& vm) {
     return vm->desired() == pb::DESIRED_RUNNING || vm->desired() == pb::DESIRED_PAUSED;
@@ -305,11 +308,11 @@ void node_state::ask_for_longer_lease() {
     return info_.plan.store(stop_plan::refused, std::memory_order_release);
   const auto seconds = info_.planned_lease.load(std::memory_order_acquire).count();
   info_.evacuation_time.store(time, std::memory_order_release);
-  ask(registration.longer_lease(static_cast<std::uint32_t>(seconds), moment(), evacuates),
-      lease_request);
+  send_command(registration.longer_lease(static_cast<std::uint32_t>(seconds), moment(), evacuates),
+               lease_request);
 }
 
-void node_state::ask(slice command, request_id id) {
+void node_state::send_command(slice command, request_id id) {
   if (command.empty()) return;
   metrics_.command_encodes.add();
   send(to_.router,
@@ -320,7 +323,7 @@ void node_state::ask(slice command, request_id id) {
 
 // The outcome of most commands is visible in the state. The reason for a rejected registration is
 // not, so it is logged here.
-void node_state::heard(const local_answer& a) {
+void node_state::on_answer(const local_answer& a) {
   pb::Answer result;
   if (!parse(result, a.frame->body())) return;
   if (a.request == lease_request) {

@@ -25,18 +25,18 @@
 namespace blixard::actors {
 
 class node_state final : public hosted<state_actor::base>,
-                         private consensus::replica::listener,
+                         private consensus::state_replica::listener,
                          private consensus::controllers::listener,
                          private net::turn_hook {
  public:
   /// `self` is the record with which this node registers: id, name, address, capacity, backends,
-  /// labels and version. `takes_answers` returns whether a connection or peer can accept more
+  /// labels and version. `accepts_answers` returns whether a connection or peer can accept more
   /// answers, and is polled again at the end of each iteration of `loop`. Tests may omit both; then
   /// callers always accept answers, and each tick ends an iteration. `on_nodes` is called when the
   /// nodes in the state change.
   node_state(caf::actor_config& config, host* where, const links& to, shared_info& info,
              state::machine machine, std::shared_ptr<const pb::Node> self,
-             net::loop* loop = nullptr, std::function<bool(const caller&)> takes_answers = {},
+             net::loop* loop = nullptr, std::function<bool(const caller&)> accepts_answers = {},
              std::function<void(const state::inventory&)> on_nodes = {});
 
   ~node_state() override;
@@ -52,40 +52,40 @@ class node_state final : public hosted<state_actor::base>,
   void new_inventory() override;
   void new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) override;
   void all_vms(vm_sync&& all) override;
-  void some_vms(vm_update&& changed) override;
+  void vms_changed(vm_update&& changed) override;
   void state_applied(log_index index) override;
   void load(const snapshot& s) override;
   void evaluate(const ready_reads& r) override { reader_.read(r); }
   void ask_elsewhere(read_request& r) override;
 
   // consensus::controllers::listener
-  void propose(consensus::duty why, slice command) override;
+  void propose(consensus::proposal_purpose why, slice command) override;
   void place(std::vector<place_vm>&& vms) override {
-    send(to_.planner, places_wanted{std::move(vms), machine_.inventory()});
+    send(to_.planner, placement_request{std::move(vms), machine_.inventory()});
   }
 
   void apply(committed& batch);
-  void use(machine_loaded& m);
+  void switch_machine(machine_loaded& m);
   void add_members(pb::Answer& answer) const;
-  void follow_level();
+  void update_level();
   void publish();
   void publish_permissions();
   void publish_backups();
   void end_of_turn() noexcept override { reader_.end_turn(); }
 
   void tick();
-  void show_own_disk();
+  void publish_registered_disk();
   [[nodiscard]] consensus::registration::moment moment() const;
-  void ask_for_longer_lease();
+  void request_longer_lease();
   /// Proposes a command. Does nothing if the command is empty.
-  void ask(slice command, request_id id);
-  void heard(const local_answer& a);
+  void send_command(slice command, request_id id);
+  void on_answer(const local_answer& a);
 
   const links& to_;
   shared_info& info_;
   state_metrics metrics_;
   std::shared_ptr<const pb::Node> self_;
-  consensus::replica replica_;
+  consensus::state_replica replica_;
   const state::machine& machine_;  // owned by replica_
   state_reader reader_;
   answers answers_;            // answers for the batch that is being applied
@@ -93,7 +93,7 @@ class node_state final : public hosted<state_actor::base>,
   std::uint64_t ticks_ = 0;
   state::hash128 permissions_stamp_;  // stamp of the permissions last published
   state::hash128 targets_stamp_;      // stamp of the targets last sent to the backup service
-  published_state published_;
+  state_status published_;
   std::string refusal_;  // why the last registration was rejected; empty if it was not
   consensus::controllers controllers_;
   net::loop* loop_;

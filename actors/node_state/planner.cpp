@@ -21,27 +21,27 @@ planner::planner(caf::actor_config& config, const links& to, const shared_info& 
 
 planner::behavior_type planner::make_behavior() {
   return {
-      [this](const plan_wanted& w) {
-        send(to_.cache, plan_found{w.job, w.job->run()});
+      [this](const plan_request& w) {
+        send(to_.cache, plan_result{w.job, w.job->run()});
       },
-      [this](const places_wanted& w) { place(w); },
-      [this](const reserve_wanted& w) {
+      [this](const placement_request& w) { place(w); },
+      [this](const survey_request& w) {
         reserve_.request(*w.question);
-        survey_soon();
+        schedule_survey_slice();
       },
-      [this](look_atom) {
-        surveys_soon_ = false;
+      [this](poll_atom) {
+        is_slice_scheduled_ = false;
         reserve_.run_slice();
-        survey_soon();
+        schedule_survey_slice();
       },
       [](const heartbeat& h) { beat(h); },
   };
 }
 
-void planner::place(const places_wanted& wanted) {
+void planner::place(const placement_request& wanted) {
   proposals out;
   for (auto& c : consensus::place_commands(*wanted.inventory, wanted.vms)) {
-    if (!pace_.admits(c, net::monotonic_ns())) continue;
+    if (!throttle_.admits(c, net::monotonic_ns())) continue;
     c.set_time_ms(unix_time_ms());
     out.list.push_back(
         {origin{}, frame::make({.kind = frame_kind::command}, encode_command(c, encodes_))});
@@ -50,8 +50,9 @@ void planner::place(const places_wanted& wanted) {
 }
 
 /// Queues the next slice behind the messages that are already in the mailbox.
-void planner::survey_soon() {
-  if (reserve_.is_surveying() && !std::exchange(surveys_soon_, true)) send(this, look_atom::value);
+void planner::schedule_survey_slice() {
+  if (reserve_.is_surveying() && !std::exchange(is_slice_scheduled_, true))
+    send(this, poll_atom::value);
 }
 
 }  // namespace blixard::actors

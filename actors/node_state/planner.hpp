@@ -17,14 +17,14 @@ class planner final : public planner_actor::base {
   behavior_type make_behavior() override;
 
  private:
-  void place(const places_wanted& wanted);
-  void survey_soon();
+  void place(const placement_request& wanted);
+  void schedule_survey_slice();
 
   const links& to_;
-  consensus::proposal_throttle pace_;  // limits placement proposals
+  consensus::proposal_throttle throttle_;  // limits placement proposals
   metrics::counter encodes_;
   failover_reserve reserve_;
-  bool surveys_soon_ = false;  // a poll_atom is in the mailbox
+  bool is_slice_scheduled_ = false;  // a poll_atom is in the mailbox
 };
 
 }  // namespace blixard::actors

@@ -12,15 +12,15 @@ caller caller_of(const origin& from) noexcept {
 
 }  // namespace
 
-bool read_scheduler::has_room(const caller& who) const {
-  const bool is_elsewhere = who.peer || who.connection;
-  return !is_elsewhere || !takes_answers_ || takes_answers_(who);
+bool read_scheduler::can_accept(const caller& who) const {
+  const bool is_remote = who.peer || who.connection;
+  return !is_remote || !accepts_answers_ || accepts_answers_(who);
 }
 
 bool read_scheduler::is_due(const origin& from) const {
   const auto who = caller_of(from);
   const bool is_next = reads_.empty() || !reads_.has(who);
-  return is_next && !is_over() && has_room(who);
+  return is_next && !is_budget_spent() && can_accept(who);
 }
 
 // Delaying a read is safe: it only sees a newer state than required.
@@ -37,8 +37,8 @@ void read_scheduler::expire(std::uint64_t now_ns) {
 }
 
 void read_scheduler::drop_lists() {
-  lists_->over.store(true, std::memory_order_relaxed);
-  lists_ = std::make_shared<list_turns>();
+  lists_->cancelled.store(true, std::memory_order_relaxed);
+  lists_ = std::make_shared<list_workers>();
 }
 
 }  // namespace blixard::actors

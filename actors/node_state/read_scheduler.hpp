@@ -36,10 +36,10 @@ class read_scheduler {
   /// the state. Further lists wait as queries.
   static constexpr std::size_t lists_max = 4;
 
-  /// `takes_answers` returns whether a connection or peer can accept more answers; null means
+  /// `accepts_answers` returns whether a connection or peer can accept more answers; null means
   /// always.
-  explicit read_scheduler(std::function<bool(const caller&)> takes_answers)
-      : takes_answers_(std::move(takes_answers)) {}
+  explicit read_scheduler(std::function<bool(const caller&)> accepts_answers)
+      : accepts_answers_(std::move(accepts_answers)) {}
 
   /// Returns true if a read from `from` can run now: no earlier read from that caller is waiting,
   /// the caller can accept the answer, and the turn has budget left.
@@ -54,9 +54,9 @@ class read_scheduler {
   void expire(std::uint64_t now_ns);
 
   [[nodiscard]] bool lists_are_full() const noexcept {
-    return lists_->being_made.load(std::memory_order_relaxed) >= lists_max;
+    return lists_->in_progress.load(std::memory_order_relaxed) >= lists_max;
   }
-  [[nodiscard]] const std::shared_ptr<list_turns>& lists() const noexcept { return lists_; }
+  [[nodiscard]] const std::shared_ptr<list_workers>& lists() const noexcept { return lists_; }
   /// Cancels the lists in progress, because the state that they read was replaced.
   void drop_lists();
 
@@ -67,32 +67,32 @@ class read_scheduler {
   void end_turn(std::uint64_t now_ns, const Evaluate& evaluate) {
     bytes_ = ns_ = 0;
     if (reads_.empty() && lists_waiting_.empty()) return;
-    const auto room = [this](const caller& who) { return has_room(who); };
+    const auto accepts = [this](const caller& who) { return can_accept(who); };
     const auto serve = [&](auto& waiting, const auto& more) {
       if (more())
-        waiting.serve(room, [&](const read_request& r) {
+        waiting.serve(accepts, [&](const read_request& r) {
           if (!r.from.is_late(now_ns)) evaluate(r);
           return more();
         });
     };
-    serve(reads_, [this] { return !is_over(); });
-    serve(lists_waiting_, [this] { return !lists_are_full() && !is_over(); });
+    serve(reads_, [this] { return !is_budget_spent(); });
+    serve(lists_waiting_, [this] { return !lists_are_full() && !is_budget_spent(); });
     bytes_ = ns_ = 0;
   }
 
  private:
-  [[nodiscard]] bool is_over() const noexcept {
+  [[nodiscard]] bool is_budget_spent() const noexcept {
     return bytes_ >= turn_max_bytes || ns_ >= turn_max_ns;
   }
-  [[nodiscard]] bool has_room(const caller& who) const;
+  [[nodiscard]] bool can_accept(const caller& who) const;
 
-  std::function<bool(const caller&)> takes_answers_;
+  std::function<bool(const caller&)> accepts_answers_;
   std::size_t bytes_ = 0;  // spent in this turn
   std::uint64_t ns_ = 0;
   /// Together with lists_waiting_, holds at most limits::reads_max reads.
   routing::caller_queue<caller, read_request> reads_;
   routing::caller_queue<caller, read_request> lists_waiting_;
-  std::shared_ptr<list_turns> lists_ = std::make_shared<list_turns>();
+  std::shared_ptr<list_workers> lists_ = std::make_shared<list_workers>();
 };
 
 }  // namespace blixard::actors

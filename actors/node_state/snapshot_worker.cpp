@@ -17,9 +17,7 @@
 namespace blixard::actors {
 namespace {
 
-bool process_ends(const shared_info& info) {
-  return info.process_ends.load(std::memory_order_relaxed);
-}
+bool is_exiting(const shared_info& info) { return info.is_exiting.load(std::memory_order_relaxed); }
 
 class encoder final : public caf::event_based_actor {
  public:
@@ -38,20 +36,21 @@ class encoder final : public caf::event_based_actor {
     monitor(to_);
     set_down_handler([this](const caf::down_msg&) { quit(); });
     send(this, flush_atom::value);
-    return {[this](flush_atom) { encode(); }, [this](const file_snapshot& f) { file(f.filing); }};
+    return {[this](flush_atom) { encode(); },
+            [this](const write_snapshot_file& f) { file(f.filing); }};
   }
   void on_exit() override { to_ = nullptr; }
 
  private:
   void encode() {
     storage::packer packed;
-    view_->write(context_, [&](std::span<const std::byte> piece) {
-      packed.add(piece);
+    view_->write(context_, [&](std::span<const std::byte> chunk) {
+      packed.add(chunk);
       pace_->rest_when_due();
-      return !process_ends(info_);
+      return !is_exiting(info_);
     });
-    if (process_ends(info_)) {
-      let_go_of(*std::exchange(view_, std::nullopt), *pace_, info_);
+    if (is_exiting(info_)) {
+      release_view(*std::exchange(view_, std::nullopt), *pace_, info_);
       quit();
       return;
     }
@@ -60,12 +59,12 @@ class encoder final : public caf::event_based_actor {
                   .conf = context_.conf,
                   .data = packed.finish()};
     // Release the old state before the file is written.
-    let_go_of(*std::exchange(view_, std::nullopt), *pace_, info_);
+    release_view(*std::exchange(view_, std::nullopt), *pace_, info_);
     send(to_, store_snapshot{std::move(snap), caf::actor_cast<caf::actor>(this)});
   }
-  void file(const std::shared_ptr<snapshot_filing>& filing) {
+  void file(const std::shared_ptr<snapshot_write_job>& filing) {
     filing->fill();
-    send(to_, snapshot_filed{filing});
+    send(to_, snapshot_file_written{filing});
     quit();
   }
 
@@ -105,7 +104,7 @@ class loader final : public caf::event_based_actor {
   void drop(state::machine& old) {
     auto all = old.view();
     old = state::machine{};
-    let_go_of(std::move(all), *pace_, info_);
+    release_view(std::move(all), *pace_, info_);
     quit();
   }
 
@@ -119,10 +118,10 @@ class loader final : public caf::event_based_actor {
 
 // The pauses protect other threads, but would delay the process's exit by seconds when there are
 // millions of objects.
-void let_go_of(state::snapshot_view view, background& pace, const shared_info& info) {
-  if (process_ends(info)) return leave_to_the_kernel(std::move(view));
-  view.let_go([&] {
-    if (!process_ends(info)) pace.rest_from_freeing();
+void release_view(state::snapshot_view view, background& pace, const shared_info& info) {
+  if (is_exiting(info)) return leak_at_exit(std::move(view));
+  view.dispose([&] {
+    if (!is_exiting(info)) pace.rest_from_freeing();
   });
 }
 

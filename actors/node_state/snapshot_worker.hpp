@@ -23,6 +23,6 @@ void spawn_snapshot_loader(caf::actor_system& system, const shared_info& info,
                            const state_actor& to, slice bytes);
 
 /// Frees a view on a background thread, with pauses unless the process is exiting.
-void let_go_of(state::snapshot_view view, background& pace, const shared_info& info);
+void release_view(state::snapshot_view view, background& pace, const shared_info& info);
 
 }  // namespace blixard::actors

@@ -33,7 +33,7 @@ struct state_metrics {
         vcpus_used(r.gauge<metric::cluster_vcpus_allocated>()),
         memory_used(r.gauge<metric::cluster_memory_allocated>()),
         disk_used(r.gauge<metric::cluster_disk_allocated>()),
-        backups_by_standing(
+        backups_by_status(
             each<metric::backup_vms, pb::Cover::Standing>(r, pb::Cover::Standing_ARRAYSIZE)),
         failed_tests(r.gauge<metric::backup_failed_tests>()),
         policies_with_problems(r.gauge<metric::policies_troubled>()) {}
@@ -52,10 +52,10 @@ struct state_metrics {
     disk_used.set(seen.allocated.disk_bytes);
   }
   void set(const state::backup_census& seen) const {
-    backups_by_standing[pb::Cover::NEVER].set(seen.vms.never());
-    backups_by_standing[pb::Cover::GOOD].set(seen.vms.good());
-    backups_by_standing[pb::Cover::FAILING].set(seen.vms.failing());
-    backups_by_standing[pb::Cover::LATE].set(seen.vms.late());
+    backups_by_status[pb::Cover::NEVER].set(seen.vms.never());
+    backups_by_status[pb::Cover::GOOD].set(seen.vms.good());
+    backups_by_status[pb::Cover::FAILING].set(seen.vms.failing());
+    backups_by_status[pb::Cover::LATE].set(seen.vms.late());
     failed_tests.set(seen.vms.failed_tests());
     policies_with_problems.set(seen.troubled_policies);
   }
@@ -73,7 +73,7 @@ struct state_metrics {
   metrics::gauge keys, bytes, sessions, events;
   std::vector<metrics::gauge> nodes_by_condition, vms_by_phase;
   metrics::gauge vcpus, memory, disk, vcpus_used, memory_used, disk_used;
-  std::vector<metrics::gauge> backups_by_standing;
+  std::vector<metrics::gauge> backups_by_status;
   metrics::gauge failed_tests, policies_with_problems;
 };
 

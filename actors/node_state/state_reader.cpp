@@ -39,12 +39,12 @@ namespace {
 // also timed.
 constexpr std::size_t per_read_bytes = 256;
 // The cost charged if another actor builds the answer.
-constexpr std::size_t passed_on_bytes = 16 * limits::KiB;
+constexpr std::size_t delegated_read_bytes = 16 * limits::KiB;
 // The number of list chunks built on the I/O loop: about 50 us of work.
-constexpr std::size_t chunks_at_once = 4;
+constexpr std::size_t chunks_on_loop = 4;
 
 std::uint32_t lines_of(const pb::VmLogs& wanted) {
-  return wanted.lines() == 0 ? usual_log_lines : wanted.lines();
+  return wanted.lines() == 0 ? default_log_lines : wanted.lines();
 }
 
 /// Returns true if the node may still hold files of the VM. That is assumed for a node that is
@@ -61,18 +61,18 @@ bool may_keep_files(const pb::Node& node, const pb::VmSpec& vm) {
 
 /// Reduces the status to what a joining node needs: the cluster's id, and whether that node is a
 /// member.
-pb::Answer as_seen_from_outside(pb::Answer a, std::uint64_t node) {
-  pb::ClusterStatus less;
-  less.set_cluster_id(a.status().cluster_id());
-  less.set_term(a.status().term());
+pb::Answer status_for_non_member(pb::Answer a, std::uint64_t node) {
+  pb::ClusterStatus reduced;
+  reduced.set_cluster_id(a.status().cluster_id());
+  reduced.set_term(a.status().term());
   for (const auto& member : a.status().members())
-    if (member.id() == node) *less.add_members() = member;
-  *a.mutable_status() = std::move(less);
+    if (member.id() == node) *reduced.add_members() = member;
+  *a.mutable_status() = std::move(reduced);
   return a;
 }
 
 /// Removes the VM's previous nodes from `traces` if they report that they no longer hold its files.
-void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
+void drop_stale_traces(const state::inventory& nodes, pb::Vm& vm) {
   if (nodes.level == 0) return;  // at feature level 0, nodes do not report their files
   const auto has_none = [&](std::uint64_t id) {
     const auto* node = nodes.find(node_id{id});
@@ -84,7 +84,7 @@ void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
 
 /// Returns true if `node` is reachable and new enough to snapshot the disks of a VM that is not
 /// assigned to it.
-bool copies_without_vm(const shared_info& info, node_id node) {
+bool can_snapshot_replica(const shared_info& info, node_id node) {
   constexpr std::uint32_t since_level = 2;
   const auto view = info.links.load();
   return view && std::ranges::any_of(view->links, [&](const link_view::one& l) {
@@ -145,13 +145,13 @@ void state_reader::evaluate(const origin& from, const frame_ptr& query, answers&
   const auto began_ns = q.has_kv_get() ? 0 : net::monotonic_ns();
   answer_query(from, q, query, out);
   reads_.spend(per_read_bytes + (out.list.size() > before ? out.list.back().frame->wire_size()
-                                                          : passed_on_bytes),
+                                                          : delegated_read_bytes),
                began_ns == 0 ? 0 : net::monotonic_ns() - began_ns);
 }
 
 void state_reader::end_turn() {
-  if (!followers_.empty() && machine_.last_event_index() != followed_to_)
-    serve_followers(net::monotonic_ns());
+  if (!event_waiters_.empty() && machine_.last_event_index() != checked_event_index_)
+    serve_event_waiters(net::monotonic_ns());
   answers out;
   reads_.end_turn(net::monotonic_ns(),
                   [&](const read_request& r) { evaluate(r.from, r.query, out); });
@@ -160,13 +160,13 @@ void state_reader::end_turn() {
 
 /// A short list is answered immediately, even if all list workers are busy.
 void state_reader::begin_list(list_read r, answers& out) {
-  if (auto answer = continue_list(r, chunks_at_once)) {
+  if (auto answer = continue_list(r, chunks_on_loop)) {
     out.list.push_back({r.asked.from, std::move(answer)});
     return;
   }
   if (reads_.lists_are_full()) return wait(r.asked.from, r.asked.query, true);
   r.asked.query = with_own_memory(r.asked.query);
-  reads_.lists()->being_made.fetch_add(1, std::memory_order_relaxed);
+  reads_.lists()->in_progress.fetch_add(1, std::memory_order_relaxed);
   system_.spawn<list_worker>(to_, reads_.lists(), std::make_shared<list_read>(std::move(r)));
 }
 
@@ -186,19 +186,19 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kScreen, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
-      rule{q::kTop, uses::data, needs::any_role, &state_reader::about_stats},
-      rule{q::kVmFigures, uses::data, needs::sees_vm, &state_reader::about_stats},
+      rule{q::kTop, uses::data, needs::any_role, &state_reader::answer_stats},
+      rule{q::kVmFigures, uses::data, needs::sees_vm, &state_reader::answer_stats},
       rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
-      rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_hosts},
-      rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_hosts},
+      rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_enrollment},
+      rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_enrollment},
       rule{q::kTrial, uses::data, needs::any_operator, &state_reader::dry_run},
       rule{q::kDigest, uses::data, needs::any_role, &state_reader::digest},
-      rule{q::kStoreErrand, uses::data, needs::target_request, &state_reader::about_stores},
-      rule{q::kFileRead, uses::data, needs::file_read, &state_reader::about_images},
-      rule{q::kUpload, uses::data, needs::any_operator, &state_reader::about_images},
-      rule{q::kJobStart, uses::data, needs::job_start, &state_reader::about_images},
-      rule{q::kJobShow, uses::data, needs::any_operator, &state_reader::about_images},
-      rule{q::kJobEnd, uses::data, needs::any_operator, &state_reader::about_images}};
+      rule{q::kStoreErrand, uses::data, needs::target_request, &state_reader::answer_store_query},
+      rule{q::kFileRead, uses::data, needs::file_read, &state_reader::answer_image_query},
+      rule{q::kUpload, uses::data, needs::any_operator, &state_reader::answer_image_query},
+      rule{q::kJobStart, uses::data, needs::job_start, &state_reader::answer_image_query},
+      rule{q::kJobShow, uses::data, needs::any_operator, &state_reader::answer_image_query},
+      rule{q::kJobEnd, uses::data, needs::any_operator, &state_reader::answer_image_query}};
   const auto* found = std::ranges::find(rules, what, &rule::what);
   return found == rules.end() ? nullptr : found;
 }
@@ -212,10 +212,10 @@ std::optional<error> state_reader::refusal_of(const pb::Query& q, const rule* sp
 void state_reader::answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame,
                                 answers& out) {
   const auto* special = rule_of(q.q_case());
-  if (info_.witness && (special == nullptr || special->it_uses == uses::data))
+  if (info_.witness && (special == nullptr || special->data_use == uses::data))
     return refuse(from, no_data());
   const auto why = refusal_of(q, special);
-  if (!q.has_kv_get()) note_read(from, q, frame, why ? why->code : errc::ok);
+  if (!q.has_kv_get()) audit_read(from, q, frame, why ? why->code : errc::ok);
   if (why) {
     // Use the format of the state machine's errors, so that hidden objects look like missing ones.
     pb::Answer a;
@@ -234,7 +234,8 @@ void state_reader::ask_raft(const origin& from, const pb::Query& /*q*/, const fr
   post(to_.raft, status_query{from, frame});
 }
 
-void state_reader::ask_hosts(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
+void state_reader::ask_enrollment(const origin& from, const pb::Query& /*q*/,
+                                  const frame_ptr& frame) {
   post(to_.enrollment, local_query{from, with_own_memory(frame)});
 }
 
@@ -252,7 +253,7 @@ void state_reader::whoami(const origin& from, const pb::Query& q, const frame_pt
   machine_.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
     if (n.id != info_.self && state::is_healthy(*n.info) && !(raft && raft->conf.is_witness(n.id)))
       caller.add_addresses(n.info->address());
-    return static_cast<std::size_t>(caller.addresses_size()) < net::word::addresses_max;
+    return static_cast<std::size_t>(caller.addresses_size()) < net::token::addresses_max;
   });
   answer(from, a);
 }
@@ -283,8 +284,8 @@ void state_reader::ask_state(const origin& from, const pb::Query& q, const frame
   pb::Answer a;
   machine_.answer(q, a);
   correct_vm(a, q.stale());
-  if (a.has_vm()) leave_out_deleted_files(*machine_.inventory(), *a.mutable_vm());
-  if (a.has_nodes()) state::show_conditions(look_around(info_), a);
+  if (a.has_vm()) drop_stale_traces(*machine_.inventory(), *a.mutable_vm());
+  if (a.has_nodes()) state::show_conditions(current_node_view(info_), a);
   complete_header(a);
   const auto size = has_state ? a.ByteSizeLong() : 0;
   if (size <= sent_to_peers_max_bytes) {
@@ -293,12 +294,12 @@ void state_reader::ask_state(const origin& from, const pb::Query& q, const frame
   }
   reads_.spend(size);  // the answer was built even though it is not sent
   a.clear_result();
-  out.list.push_back({from, left_to_peer(from, a)});
+  out.list.push_back({from, delegate_to_peer(from, a)});
 }
 
 /// Returns a frame that asks the forwarding peer to answer the query itself, from this state or a
 /// newer one.
-frame_ptr state_reader::left_to_peer(const origin& from, const pb::Answer& head) {
+frame_ptr state_reader::delegate_to_peer(const origin& from, const pb::Answer& head) {
   const auto confirmed = answer_frame(from.request, head);
   auto header = confirmed->header();
   header.target = from.peer;
@@ -311,7 +312,7 @@ void state_reader::backup(const origin& from, const pb::Query& q, node_id has_st
     pb::Answer a;
     a.set_index(machine_.applied_index().value());
     complete_header(a);
-    out.list.push_back({from, left_to_peer(from, a)});
+    out.list.push_back({from, delegate_to_peer(from, a)});
     return;
   }
   const auto code =
@@ -332,7 +333,7 @@ state::list_options state_reader::options_for(const pb::Query& q) const {
                            q.has_task_show() || q.has_cluster_plan();
   return {.without_lease = ended ? info_.self : node_id{},
           .since_ms = ended.value_or(0),
-          .see = names_nodes ? look_around(info_) : state::eyes{},
+          .see = names_nodes ? current_node_view(info_) : state::node_observer{},
           .now_ms = unix_time_ms()};
 }
 
@@ -351,10 +352,10 @@ void state_reader::correct_vm(pb::Answer& a, bool stale) const {
   const auto ended = lease_ended_ms();
   if (stale && where == info_.self && ended)
     return state::show_without_lease(*a.mutable_vm(), *ended);
-  const auto see = look_around(info_);
+  const auto see = current_node_view(info_);
   const auto node = machine_.node(where);
-  if (see && node && !does_answer(*node, see(where)))
-    state::show_silent(*a.mutable_vm(), state::names_of(*machine_.inventory()));
+  if (see && node && !is_responsive(*node, see(where)))
+    state::show_unreachable(*a.mutable_vm(), state::names_of(*machine_.inventory()));
 }
 
 error state_reader::no_data() const {
@@ -380,25 +381,25 @@ void state_reader::cluster_status(const status_query& question) {
   const auto view = info_.raft.load();
   status.set_cluster_id(info_.cluster.value());
   if (view) complete_status(*view, info_, *machine_.inventory(), status);
-  if (q.who().outside()) return answer(question.from, as_seen_from_outside(*a, q.who().node()));
+  if (q.who().outside()) return answer(question.from, status_for_non_member(*a, q.who().node()));
   status.set_applied_index(machine_.applied_index().value());
   status.set_voters(machine_.voters_wanted());
   status.set_failover_after_seconds(machine_.failover_after_seconds());
-  const auto vouched = vouched_witnesses(info_);
+  const auto witnesses = up_to_date_witnesses(info_);
   auto& behind = *status.mutable_behind();
-  for (const auto id : vouched)
+  for (const auto id : witnesses)
     behind.erase(std::remove(behind.begin(), behind.end(), id), behind.end());
-  const reserve_question now{machine_.for_hosts(), machine_.applied_index(), survey_};
+  const survey_input now{machine_.for_hosts(), machine_.applied_index(), survey_};
   if (const auto survey = info_.witness ? nullptr : survey_for_status(now))
     *status.mutable_reserve() =
-        survey->shown(now.of, look_around(info_), machine_.permissions_of(q.who()));
+        survey->shown(now.of, current_node_view(info_), machine_.permissions_of(q.who()));
   post(to_.cache, complete_answer{question.from, std::move(a), machine_.inventory(), nullptr});
 }
 
-void state_reader::look_at_reserve() {
-  reserve_question now{machine_.for_hosts(), machine_.applied_index(), survey_};
+void state_reader::request_survey() {
+  survey_input now{machine_.for_hosts(), machine_.applied_index(), survey_};
   if (const auto latest = survey_->load(); !latest || !latest->is_of(now.of))
-    post(to_.planner, reserve_wanted{std::make_shared<reserve_question>(std::move(now))});
+    post(to_.planner, survey_request{std::make_shared<survey_input>(std::move(now))});
 }
 
 /// Returns the state machine's answer for a VM that does not exist, including the applied index.
@@ -419,11 +420,11 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
     answer(from, no_vm(wanted.tenant(), wanted.name()));
     return;
   }
-  if (vm->has_move() || state::is_about_leaving(*machine_.inventory(), *vm, wanted)) {
+  if (vm->has_move() || state::explains_migration(*machine_.inventory(), *vm, wanted)) {
     pb::Answer a;  // a rare query, so it is not cached
     machine_.answer(q, a);
     if (a.has_decision())
-      explain_as_seen(look_around(info_), *machine_.inventory(), *vm, *a.mutable_decision());
+      add_local_view(current_node_view(info_), *machine_.inventory(), *vm, *a.mutable_decision());
     complete_header(a);
     answer(from, a);
     return;
@@ -437,8 +438,8 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
 /// Returns the VM if it is on this node. Otherwise returns null, after forwarding the query to the
 /// VM's node or answering with an error. If the VM has no node, `consequence` completes the error
 /// message.
-vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const char* what_follows,
-                             const frame_ptr& frame) {
+vm_ptr state_reader::local_vm_or_forward(const origin& from, const pb::VmRef& wanted,
+                                         const char* consequence, const frame_ptr& frame) {
   auto vm = machine_.vm(wanted.tenant(), wanted.name());
   if (!vm) {
     answer(from, no_vm(wanted.tenant(), wanted.name()));
@@ -451,20 +452,20 @@ vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const 
     complete_header(a);
     a.set_index(machine_.applied_index().value());
     a.set_error(static_cast<std::uint32_t>(errc::invalid_state));
-    a.set_message("VM '" + wanted.name() + "' is not on any node, so " + what_follows);
-    a.set_hint(
-        describe::say(state::why_of(*vm), limits::level, state::names_of(*machine_.inventory())));
+    a.set_message("VM '" + wanted.name() + "' is not on any node, so " + consequence);
+    a.set_hint(describe::sentence_for(state::why_of(*vm), limits::level,
+                                      state::names_of(*machine_.inventory())));
     if (vm->desired() == pb::DESIRED_STOPPED)
       a.set_hint("`vm start " + wanted.name() + "` places it on a node");
     answer(from, a);
     return nullptr;
   }
-  pass_on(from, *vm, frame, where);
+  forward_to_node(from, *vm, frame, where);
   return nullptr;
 }
 
-void state_reader::pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame,
-                           node_id where) {
+void state_reader::forward_to_node(const origin& from, const pb::Vm& vm, const frame_ptr& frame,
+                                   node_id where) {
   // Another node has already forwarded the query here, so the VM has migrated in the meantime.
   if (frame->header().kind == frame_kind::local && frame->header().target)
     return refuse(from, make_error(errc::invalid_state, "VM " + vm.spec().name() + " is migrating",
@@ -474,7 +475,7 @@ void state_reader::pass_on(const origin& from, const pb::Vm& vm, const frame_ptr
   post(to_.router, reroute{from, frame->with_header(header), where});
 }
 
-bool state_reader::answers_us(node_id node) const {
+bool state_reader::is_reachable(node_id node) const {
   if (node == info_.self) return true;
   const auto view = info_.links.load();
   if (!view) return false;
@@ -495,18 +496,18 @@ void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr
   pb::VmRef vm;
   vm.set_tenant(wanted.to_tenant().empty() ? wanted.tenant() : wanted.to_tenant());
   vm.set_name(wanted.to());
-  const auto untried = [&](const std::string& why) {
+  const auto answer_untested = [&](const std::string& why) {
     a.mutable_lines()->add_lines("the port was not tested: " + why);
     answer(from, a);
   };
-  const auto there = machine_.vm(vm.tenant(), vm.name());
-  if (there && there->node() != 0 && !answers_us(node_id{there->node()}))
-    return untried("node " + std::to_string(there->node()) +
-                   ", which runs the VM, does not respond");
-  if (!vm_here(from, vm, "it is not listening on any port", frame)) return;
+  const auto target_vm = machine_.vm(vm.tenant(), vm.name());
+  if (target_vm && target_vm->node() != 0 && !is_reachable(node_id{target_vm->node()}))
+    return answer_untested("node " + std::to_string(target_vm->node()) +
+                           ", which runs the VM, does not respond");
+  if (!local_vm_or_forward(from, vm, "it is not listening on any port", frame)) return;
   if (info_.network == nullptr) return answer(from, a);
   if (port_probes_->load() >= port_probe::concurrent_max)
-    return untried("this node is already testing as many ports as it can; try again");
+    return answer_untested("this node is already testing as many ports as it can; try again");
   port_probes_->fetch_add(1);
   system_.spawn<port_probe, caf::detached>(
       to_, *info_.network, from, std::move(a),
@@ -519,15 +520,15 @@ void state_reader::logs(const origin& from, const pb::Query& q, const frame_ptr&
   const auto& wanted = q.vm_logs();
   const auto vm = machine_.vm(wanted.tenant(), wanted.name());
   const node_id former{vm && !vm->traces().empty() ? *vm->traces().rbegin() : 0};
-  if (former && vm->node() == 0) return logs_of_none(from, q, frame, former);
+  if (former && vm->node() == 0) return logs_of_unplaced_vm(from, q, frame, former);
   pb::VmRef ref;
   ref.set_tenant(wanted.tenant());
   ref.set_name(wanted.name());
-  const auto here = vm_here(from, ref, "it has no console", frame);
+  const auto here = local_vm_or_forward(from, ref, "it has no console", frame);
   if (!here) return;
   logs_request r{from, here->id(), lines_of(wanted), machine_.applied_index(), wanted.after(), {}};
-  if (former && wanted.after().empty() && answers_us(former))
-    logs_with_former(std::move(r), wanted, former);
+  if (former && wanted.after().empty() && is_reachable(former))
+    logs_with_previous_node(std::move(r), wanted, former);
   else
     post(to_.vm, std::move(r));
 }
@@ -541,14 +542,14 @@ void state_reader::left_logs(const origin& from, const pb::Query& q, const frame
                    from, vm->id(), lines_of(wanted), machine_.applied_index(), wanted.after(), {}});
 }
 
-void state_reader::logs_of_none(const origin& from, const pb::Query& asked, const frame_ptr& frame,
-                                node_id last) {
+void state_reader::logs_of_unplaced_vm(const origin& from, const pb::Query& asked,
+                                       const frame_ptr& frame, node_id last) {
   const auto& wanted = asked.vm_logs();
   pb::Query q;
   if (asked.has_who()) *q.mutable_who() = asked.who();
   *q.mutable_vm_left_logs() = wanted;
   if (last == info_.self) return left_logs(from, q, frame);
-  if (!answers_us(last))
+  if (!is_reachable(last))
     return refuse(from, make_error(errc::unavailable,
                                    "VM '" + wanted.name() + "' is not on any node, and node " +
                                        state::names_of(*machine_.inventory())(last.value()) +
@@ -559,14 +560,15 @@ void state_reader::logs_of_none(const origin& from, const pb::Query& asked, cons
   post(to_.router, reroute{from, frame::make(header, to_slice(q)), last});
 }
 
-void state_reader::logs_with_former(logs_request here, const pb::VmLogs& wanted, node_id former) {
+void state_reader::logs_with_previous_node(logs_request here, const pb::VmLogs& wanted,
+                                           node_id former) {
   const auto names = state::names_of(*machine_.inventory());
-  const auto border = "---- above: on node " + names(former.value()) + "; below: on node " +
-                      names(info_.self.value()) + " ----";
+  const auto separator = "---- above: on node " + names(former.value()) + "; below: on node " +
+                         names(info_.self.value()) + " ----";
   system_.spawn<remote_console>(
       to_, former, wanted,
-      [&to = to_, here = std::move(here), border](std::vector<std::string> left) mutable {
-        if (!left.empty()) left.push_back(border);
+      [&to = to_, here = std::move(here), separator](std::vector<std::string> left) mutable {
+        if (!left.empty()) left.push_back(separator);
         here.before = std::move(left);
         post(to.vm, std::move(here));
       });
@@ -574,9 +576,9 @@ void state_reader::logs_with_former(logs_request here, const pb::VmLogs& wanted,
 
 void state_reader::console(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   pb::VmRef vm;
-  const auto is_about = [&vm](const auto& part) {
-    vm.set_tenant(part.tenant());
-    vm.set_name(part.name());
+  const auto is_about = [&vm](const auto& request) {
+    vm.set_tenant(request.tenant());
+    vm.set_name(request.name());
   };
   if (q.has_console_read()) is_about(q.console_read());
   if (q.has_console_write()) is_about(q.console_write());
@@ -584,15 +586,16 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
   if (q.has_guest_file()) is_about(q.guest_file());
   if (q.has_screen()) is_about(q.screen());
   const bool for_agent = q.has_guest_exec() || q.has_guest_file();
-  const bool is_passed_on = frame->header().kind == frame_kind::local && frame->header().target;
-  if (for_agent && is_passed_on && !machine_.vm(vm.tenant(), vm.name())) {
+  const bool is_forwarded = frame->header().kind == frame_kind::local && frame->header().target;
+  if (for_agent && is_forwarded && !machine_.vm(vm.tenant(), vm.name())) {
     // The forwarding node has the VM in its state, but this node has not applied its creation yet.
     auto why = make_error(errc::invalid_state, "VM '" + vm.name() + "' is not on its node yet");
     why.retry_after_ms = guest_limits::ask_again_ms;
     return refuse(from, why);
   }
-  const char* lacks = q.has_screen() ? "it has no screen" : "it has no console";
-  if (const auto here = vm_here(from, vm, for_agent ? "its guest is not running" : lacks, frame))
+  const char* missing = q.has_screen() ? "it has no screen" : "it has no console";
+  if (const auto here =
+          local_vm_or_forward(from, vm, for_agent ? "its guest is not running" : missing, frame))
     post(to_.vm,
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }
@@ -604,39 +607,41 @@ void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
   const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
   if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.vm()));
   const auto take_on = [&](node_id node) {
-    if (node != info_.self) return pass_on(from, *vm, frame, node);
+    if (node != info_.self) return forward_to_node(from, *vm, frame, node);
     post(to_.images, local_query{from, with_own_memory(frame)});
   };
   const node_id own{vm->node()};
-  if (own && (answers_us(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
+  if (own && (is_reachable(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
   const auto locations = state::locations_of(*vm, machine_.inventory()->level);
   if (locations.empty()) return take_on(own ? own : info_.self);
   if (std::ranges::find(locations, info_.self.value()) != locations.end())
     return take_on(info_.self);
-  const auto no = [&](std::uint64_t node, const char* why, const char* hint) {
+  const auto fail = [&](std::uint64_t node, const char* why, const char* hint) {
     refuse(from, make_error(errc::unavailable,
                             "the disks of VM '" + wanted.vm() + "' are on node " +
                                 state::names_of(*machine_.inventory())(node) + ", which " + why,
                             hint));
   };
-  for (const auto home : locations)
-    if (copies_without_vm(info_, node_id{home})) return take_on(node_id{home});
+  for (const auto location : locations)
+    if (can_snapshot_replica(info_, node_id{location})) return take_on(node_id{location});
   const auto older = std::ranges::find_if(
-      locations, [&](std::uint64_t home) { return answers_us(node_id{home}); });
-  if (older == locations.end()) return no(locations.front(), "does not respond", "see `node list`");
-  no(*older, "runs an older version", "update that node, or start the VM first");
+      locations, [&](std::uint64_t location) { return is_reachable(node_id{location}); });
+  if (older == locations.end())
+    return fail(locations.front(), "does not respond", "see `node list`");
+  fail(*older, "runs an older version", "update that node, or start the VM first");
 }
 
 /// Handles queries about image files and image jobs.
-void state_reader::about_images(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+void state_reader::answer_image_query(const origin& from, const pb::Query& q,
+                                      const frame_ptr& frame) {
   if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
-  if (q.job_start().has_restore()) tell_targets(machine_, info_);
+  if (q.job_start().has_restore()) sync_backup_targets(machine_, info_);
   post(to_.images, local_query{from, with_own_memory(frame)});
 }
 
-void state_reader::about_stores(const origin& from, const pb::Query& q,
-                                const frame_ptr& /*frame*/) {
-  auto a = answer_errand(machine_, info_, to_, q);
+void state_reader::answer_store_query(const origin& from, const pb::Query& q,
+                                      const frame_ptr& /*frame*/) {
+  auto a = answer_store_request(machine_, info_, to_, q);
   complete_header(a);
   answer(from, a);
 }
@@ -685,7 +690,7 @@ void state_reader::entry_applied() {
 void state_reader::expire(std::uint64_t now_ns) {
   std::erase_if(digests_, [&](const waiting_digest& w) { return w.from.is_late(now_ns); });
   reads_.expire(now_ns);
-  if (!followers_.empty()) serve_followers(now_ns);
+  if (!event_waiters_.empty()) serve_event_waiters(now_ns);
 }
 
 }  // namespace blixard::actors

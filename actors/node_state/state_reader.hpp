@@ -29,17 +29,17 @@ namespace blixard::actors {
 
 class state_reader {
  public:
-  /// `takes_answers` returns whether a connection or peer can accept more answers; null means
+  /// `accepts_answers` returns whether a connection or peer can accept more answers; null means
   /// always.
   state_reader(caf::actor_system& system, const links& to, const shared_info& info,
                const state_metrics& metrics, const state::machine& machine,
-               std::function<bool(const caller&)> takes_answers)
+               std::function<bool(const caller&)> accepts_answers)
       : system_(system),
         to_(to),
         info_(info),
         metrics_(metrics),
         machine_(machine),
-        reads_(std::move(takes_answers)) {}
+        reads_(std::move(accepts_answers)) {}
 
   /// Serves linearizable reads whose index has been applied.
   void read(const ready_reads& r);
@@ -52,7 +52,7 @@ class state_reader {
   /// Serves waiting reads at the end of a loop iteration, when sockets may accept data again.
   void end_turn();
   /// Asks the planner for a new failover survey if VMs or nodes have changed.
-  void look_at_reserve();
+  void request_survey();
   /// Drops requests whose deadline has passed.
   void expire(std::uint64_t now_ns);
 
@@ -63,8 +63,8 @@ class state_reader {
     origin from;
   };
 
-  static constexpr std::size_t followers_max = 1024;
-  struct follower {
+  static constexpr std::size_t event_waiters_max = 1024;
+  struct event_waiter {
     origin from;
     frame_ptr query;  // the query with its wait_ms cleared
     log_index after;
@@ -75,8 +75,8 @@ class state_reader {
   /// Returns true if the query was queued to wait for an event, or was rejected.
   [[nodiscard]] bool waits_for_events(const origin& from, const pb::Query& q,
                                       const frame_ptr& frame);
-  void serve_followers(std::uint64_t now_ns);
-  void note_read(const origin& from, const pb::Query& q, const frame_ptr& frame, errc refusal);
+  void serve_event_waiters(std::uint64_t now_ns);
+  void audit_read(const origin& from, const pb::Query& q, const frame_ptr& frame, errc refusal);
 
   void serve(const origin& from, const frame_ptr& query, answers& out);
   void evaluate(const origin& from, const frame_ptr& query, answers& out);
@@ -86,7 +86,7 @@ class state_reader {
   enum class uses : std::uint8_t { nothing, data };  // a witness has no data
   struct rule {
     pb::Query::QCase what;
-    uses it_uses;
+    uses data_use;
     state::query_needs needs;
     void (state_reader::*answer)(const origin&, const pb::Query&, const frame_ptr&);
   };
@@ -95,11 +95,11 @@ class state_reader {
   void answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
   void ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
   void ask_raft(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void ask_hosts(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void ask_enrollment(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void dry_run(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  [[nodiscard]] static frame_ptr left_to_peer(const origin& from, const pb::Answer& head);
+  [[nodiscard]] static frame_ptr delegate_to_peer(const origin& from, const pb::Answer& head);
   void backup(const origin& from, const pb::Query& q, node_id has_state, answers& out);
   [[nodiscard]] state::list_options options_for(const pb::Query& q) const;
   [[nodiscard]] std::optional<std::int64_t> lease_ended_ms() const;
@@ -111,22 +111,22 @@ class state_reader {
   void digest(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void send_digest(const origin& to);
   void explain(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  [[nodiscard]] bool answers_us(node_id node) const;
+  [[nodiscard]] bool is_reachable(node_id node) const;
   void reach(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void left_logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void logs_of_none(const origin& from, const pb::Query& asked, const frame_ptr& frame,
-                    node_id last);
-  void logs_with_former(logs_request here, const pb::VmLogs& wanted, node_id former);
+  void logs_of_unplaced_vm(const origin& from, const pb::Query& asked, const frame_ptr& frame,
+                           node_id last);
+  void logs_with_previous_node(logs_request here, const pb::VmLogs& wanted, node_id former);
   void console(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  [[nodiscard]] vm_ptr vm_here(const origin& from, const pb::VmRef& vm, const char* what_follows,
-                               const frame_ptr& frame);
-  void pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame, node_id where);
+  [[nodiscard]] vm_ptr local_vm_or_forward(const origin& from, const pb::VmRef& vm,
+                                           const char* consequence, const frame_ptr& frame);
+  void forward_to_node(const origin& from, const pb::Vm& vm, const frame_ptr& frame, node_id where);
   void snapshot(const origin& from, const pb::SnapshotTake& wanted, const frame_ptr& frame);
-  void about_images(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void about_stores(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void answer_image_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void answer_store_query(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void about_stats(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void answer_stats(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer(const origin& to, const pb::Answer& a);
   void refuse(const origin& to, const error& e);
   [[nodiscard]] pb::Answer no_vm(const std::string& tenant, const std::string& name) const;
@@ -138,8 +138,8 @@ class state_reader {
   const state::machine& machine_;
   read_scheduler reads_;
   std::vector<waiting_digest> digests_;  // waiting for an index that is not applied yet; bounded
-  std::vector<follower> followers_;
-  log_index followed_to_;  // the last event index when the waiters were last checked
+  std::vector<event_waiter> event_waiters_;
+  log_index checked_event_index_;  // the last event index when the waiters were last checked
   backups backups_{to_, info_};
   dry_runs dry_runs_{to_, info_};
   const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();

@@ -23,7 +23,7 @@ bool state_reader::waits_for_events(const origin& from, const pb::Query& q,
   if (wanted.wait_ms() == 0 || !wanted.has_after() ||
       machine_.last_event_index().value() > wanted.after())
     return false;
-  if (followers_.size() >= followers_max) {
+  if (event_waiters_.size() >= event_waiters_max) {
     auto e = make_error(errc::overloaded, "too many clients are waiting for events on this node",
                         "ask another node");
     e.retry_after_ms = 1000;
@@ -31,21 +31,21 @@ bool state_reader::waits_for_events(const origin& from, const pb::Query& q,
     return true;
   }
   auto wait_ms = std::min<std::uint64_t>(wanted.wait_ms(), wait_max_ms);
-  if (const std::uint64_t has_ms = frame->header().deadline_ms; has_ms != 0)
-    wait_ms = std::min(wait_ms, has_ms - std::min(has_ms, answer_ms));
-  pb::Query at_once = q;
-  at_once.mutable_event_list()->clear_wait_ms();
-  followers_.push_back({from, frame::make(frame->header(), to_slice(at_once)),
-                        log_index{wanted.after()}, net::monotonic_ns() + wait_ms * 1'000'000});
+  if (const std::uint64_t limit_ms = frame->header().deadline_ms; limit_ms != 0)
+    wait_ms = std::min(wait_ms, limit_ms - std::min(limit_ms, answer_ms));
+  pb::Query without_wait = q;
+  without_wait.mutable_event_list()->clear_wait_ms();
+  event_waiters_.push_back({from, frame::make(frame->header(), to_slice(without_wait)),
+                            log_index{wanted.after()}, net::monotonic_ns() + wait_ms * 1'000'000});
   return true;
 }
 
-void state_reader::serve_followers(std::uint64_t now_ns) {
-  followed_to_ = machine_.last_event_index();
+void state_reader::serve_event_waiters(std::uint64_t now_ns) {
+  checked_event_index_ = machine_.last_event_index();
   answers out;
-  for (auto all = std::exchange(followers_, {}); auto& one : all) {
-    if (followed_to_ <= one.after && now_ns < one.until_ns)
-      followers_.push_back(std::move(one));
+  for (auto all = std::exchange(event_waiters_, {}); auto& one : all) {
+    if (checked_event_index_ <= one.after && now_ns < one.until_ns)
+      event_waiters_.push_back(std::move(one));
     else
       serve(one.from, one.query, out);
   }
@@ -54,16 +54,16 @@ void state_reader::serve_followers(std::uint64_t now_ns) {
 
 /// Records an audit note for a query. A query may pass through several nodes; only the node that
 /// executes or rejects it records the note.
-void state_reader::note_read(const origin& from, const pb::Query& q, const frame_ptr& frame,
-                             errc refusal) {
+void state_reader::audit_read(const origin& from, const pb::Query& q, const frame_ptr& frame,
+                              errc refusal) {
   pb::Event note;
   if (!describe(q, info_.self, note)) return;
   if (refusal == errc::ok) {
     if (note.why().code() == pb::Why::COMMAND) return;  // a job: its task records the events
     const auto vm =
         note.noun() == describe::a_vm ? machine_.vm(note.tenant(), note.name()) : nullptr;
-    const bool is_left_to_peer = q.has_backup() && from.peer && frame->header().target == from.peer;
-    if (is_left_to_peer ||
+    const bool is_delegated = q.has_backup() && from.peer && frame->header().target == from.peer;
+    if (is_delegated ||
         (note.noun() == describe::a_vm && (!vm || node_id{vm->node()} != info_.self)))
       return;
   } else if (refusal != errc::permission_denied) {

@@ -11,7 +11,8 @@
 
 namespace blixard::actors {
 
-stats_reader::stats_reader(caf::actor_config& config, const links& to, origin from, maker answer)
+stats_reader::stats_reader(caf::actor_config& config, const links& to, origin from,
+                           answer_fn answer)
     : caf::event_based_actor(config), to_(to), from_(from), answer_(std::move(answer)) {
   set_exception_handler(must_not_throw("stats reader"));
 }
@@ -23,9 +24,10 @@ caf::behavior stats_reader::make_behavior() {
 
 /// Answers with the statistics of this node and its VMs. A query about a single VM is answered by
 /// that VM's node.
-void state_reader::about_stats(const origin& from, const pb::Query& q, const frame_ptr& frame) {
-  const auto vm =
-      q.has_top() ? nullptr : vm_here(from, q.vm_figures(), "it has no statistics", frame);
+void state_reader::answer_stats(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+  const auto vm = q.has_top()
+                      ? nullptr
+                      : local_vm_or_forward(from, q.vm_figures(), "it has no statistics", frame);
   if (!q.has_top() && !vm) return;
   const auto* recorder = info_.recorder;
   if (recorder == nullptr)
@@ -42,7 +44,7 @@ void state_reader::about_stats(const origin& from, const pb::Query& q, const fra
       *a.mutable_top() = recorder->top(wanted, sees, stats::this_moment());
     return a;
   };
-  system_.spawn<stats_reader>(to_, from, stats_reader::maker{std::move(make)});
+  system_.spawn<stats_reader>(to_, from, stats_reader::answer_fn{std::move(make)});
 }
 
 }  // namespace blixard::actors

@@ -12,16 +12,16 @@ namespace blixard::actors {
 
 class stats_reader final : public caf::event_based_actor {
  public:
-  using maker = std::function<pb::Answer()>;
+  using answer_fn = std::function<pb::Answer()>;
 
-  stats_reader(caf::actor_config& config, const links& to, origin from, maker answer);
+  stats_reader(caf::actor_config& config, const links& to, origin from, answer_fn answer);
 
   caf::behavior make_behavior() override;
 
  private:
   const links& to_;
   const origin from_;
-  const maker answer_;
+  const answer_fn answer_;
 };
 
 }  // namespace blixard::actors

@@ -12,7 +12,7 @@
 namespace blixard::actors {
 namespace {
 
-void show_progress(const raft::peer_status& p, pb::MemberStatus& m) {
+void set_progress_fields(const raft::peer_status& p, pb::MemberStatus& m) {
   m.set_match_index(p.match.value());
   m.set_rank(p.rank);
   m.set_progress(std::string(raft::to_string(p.state)));
@@ -37,31 +37,32 @@ std::string_view role_in(const raft_view& view, node_id id, const raft::peer_sta
   return view.conf.is_witness(id) ? "witness" : "follower";
 }
 
-bool is_linked(const link_view* links, node_id id) {
+bool is_connected(const link_view* links, node_id id) {
   if (links == nullptr) return true;
   const auto* link = find_in(links->links, id, &link_view::one::node);
   return link != nullptr && link->connected && !link->silent;
 }
 
 /// Returns this node's view of node `id`, which may be this node itself.
-state::node_sight sight_of(const raft_view& view, const link_view* links, node_id id, bool itself) {
+state::node_observation view_of(const raft_view& view, const link_view* links, node_id id,
+                                bool is_self) {
   const auto* peer = find_in(view.peers, id, &raft::peer_status::id);
-  state::node_sight out;
-  out.linked = itself || is_linked(links, id);
+  state::node_observation out;
+  out.linked = is_self || is_connected(links, id);
   // The leader uses heartbeat responses. Other nodes use the state of their connections, which also
   // reveals an unresponsive leader.
-  out.answers = itself || (peer != nullptr ? peer->recent_active : out.linked);
+  out.answers = is_self || (peer != nullptr ? peer->recent_active : out.linked);
   out.witness =
       peer != nullptr ? peer->witness : view.conf.is_voter(id) && view.conf.is_witness(id);
-  out.recovering = (itself && view.recovering) || (peer != nullptr && peer->recovering);
+  out.recovering = (is_self && view.recovering) || (peer != nullptr && peer->recovering);
   out.votes = view.conf.is_voter(id);
-  out.disk_full = itself && view.disk_full;
+  out.disk_full = is_self && view.disk_full;
   return out;
 }
 
 /// Returns the expiry time of the certificate that node `id` presented to this node, or 0 if it is
 /// unknown. Needed for witnesses, which do not register their certificates.
-std::int64_t certificate_shown(const shared_info& info, node_id id) {
+std::int64_t certificate_expiry(const shared_info& info, node_id id) {
   if (id == info.self) return info.certificate_ends.load(std::memory_order_relaxed);
   const auto view = info.links.load();
   const auto* link = view ? find_in(view->links, id, &link_view::one::node) : nullptr;
@@ -70,12 +71,12 @@ std::int64_t certificate_shown(const shared_info& info, node_id id) {
 
 /// Clears the expiry time unless it is within 14 days. This node's clock decides, because the
 /// client's clock may differ.
-void keep_if_it_ends_soon(pb::MemberStatus& m) {
+void hide_distant_expiry(pb::MemberStatus& m) {
   constexpr std::int64_t soon_s = 14 * 86'400;
   if (m.certificate_ends() - unix_time_ms() / 1000 > soon_s) m.clear_certificate_ends();
 }
 
-void count_as_seen(const state::census& seen, pb::Summary& summary) {
+void set_node_totals(const state::census& seen, pb::Summary& summary) {
   summary.set_nodes_healthy(seen.healthy);
   state::to_proto(seen.capacity, *summary.mutable_total());
   state::to_proto(seen.allocated, *summary.mutable_used());
@@ -83,13 +84,13 @@ void count_as_seen(const state::census& seen, pb::Summary& summary) {
 
 }  // namespace
 
-state::eyes look_around(const shared_info& info) {
+state::node_observer current_node_view(const shared_info& info) {
   const auto view = info.raft.load();
   if (!view) return {};
   const bool has_lease =
       info.witness || net::boottime_ns() < info.lease_ends_ns.load(std::memory_order_relaxed);
   return [view, links = info.links.load(), self = info.self, has_lease](node_id id) {
-    auto out = sight_of(*view, links.get(), id, id == self);
+    auto out = view_of(*view, links.get(), id, id == self);
     out.cut_off = id == self && !has_lease;
     return out;
   };
@@ -97,7 +98,7 @@ state::eyes look_around(const shared_info& info) {
 
 void complete_status(const raft_view& view, const shared_info& info, const state::inventory& nodes,
                      pb::ClusterStatus& status) {
-  const auto see = look_around(info);
+  const auto node_view = current_node_view(info);
   status.set_leader(view.leader.value());
   status.set_term(view.term.value());
   status.set_commit_index(view.commit.value());
@@ -106,16 +107,16 @@ void complete_status(const raft_view& view, const shared_info& info, const state
     const node_id id{m.id()};
     const auto* peer = find_in(view.peers, id, &raft::peer_status::id);
     m.set_role(std::string{role_in(view, id, peer)});
-    if (peer != nullptr) show_progress(*peer, m);
-    if (view.conf.is_witness(id)) m.set_certificate_ends(certificate_shown(info, id));
-    keep_if_it_ends_soon(m);
+    if (peer != nullptr) set_progress_fields(*peer, m);
+    if (view.conf.is_witness(id)) m.set_certificate_ends(certificate_expiry(info, id));
+    hide_distant_expiry(m);
     if (const auto* node = nodes.find(id))
-      m.set_state(std::string{to_string(condition_of(*node->info, see(id)))});
+      m.set_state(std::string{to_string(condition_of(*node->info, node_view(id)))});
   }
-  count_as_seen(count_nodes(nodes, see), *status.mutable_summary());
+  set_node_totals(count_nodes(nodes, node_view), *status.mutable_summary());
 }
 
-std::vector<std::uint64_t> vouched_witnesses(const shared_info& info) {
+std::vector<std::uint64_t> up_to_date_witnesses(const shared_info& info) {
   std::vector<std::uint64_t> out;
   const auto raft = info.raft.load();
   const auto view = info.links.load();

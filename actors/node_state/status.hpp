@@ -15,7 +15,7 @@ class ClusterStatus;
 namespace blixard::actors {
 
 /// Returns this node's current view of the members. May be called from any thread.
-[[nodiscard]] state::eyes look_around(const shared_info& info);
+[[nodiscard]] state::node_observer current_node_view(const shared_info& info);
 
 /// Adds the Raft view to `status`, which already lists the members from the state. `nodes` is the
 /// inventory of that same state.
@@ -24,6 +24,6 @@ void complete_status(const raft_view& view, const shared_info& info, const state
 
 /// Returns the witnesses that support the newest feature level. Witnesses do not register, so the
 /// level from their handshake is used instead.
-[[nodiscard]] std::vector<std::uint64_t> vouched_witnesses(const shared_info& info);
+[[nodiscard]] std::vector<std::uint64_t> up_to_date_witnesses(const shared_info& info);
 
 }  // namespace blixard::actors

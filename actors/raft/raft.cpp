@@ -17,22 +17,22 @@
 namespace blixard::actors {
 namespace {
 
-using consensus::fact;
+using consensus::member_event;
 
 // The leader shows a peer as unresponsive if it has received nothing from the peer for this long.
-constexpr std::uint64_t answers_within_ns = 1'500'000'000;
+constexpr std::uint64_t active_within_ns = 1'500'000'000;
 
-published_role role_of(raft::role r, bool voter) noexcept {
+status_role role_of(raft::role r, bool voter) noexcept {
   switch (r) {
     case raft::role::leader:
-      return published_role::leader;
+      return status_role::leader;
     case raft::role::candidate:
     case raft::role::precandidate:
-      return published_role::candidate;
+      return status_role::candidate;
     case raft::role::follower:
-      return voter ? published_role::follower : published_role::learner;
+      return voter ? status_role::follower : status_role::learner;
   }
-  return published_role::follower;
+  return status_role::follower;
 }
 
 consensus::options consensus_options(raft_options& o, const shared_info& info,
@@ -98,10 +98,10 @@ raft_driver::behavior_type raft_driver::make_behavior() {
       },
       [this](const admin_request& request) { member_.administer(request); },
       [this](const lease_frame& f) { renew_lease(f); },
-      [this](const removed_notice& n) { member_.told_removed(n.from); },
+      [this](const removed_notice& n) { member_.on_removal_notice(n.from); },
       [this](leaseholders& l) {
         member_.leaseholders(l.list);
-        member_.voter_set_is(std::move(l.who_votes));
+        member_.update_voter_set(std::move(l.voters));
       },
       [this](snapshot_stored& s) { member_.snapshot_stored(std::move(s.snap)); },
       [this](status_query& q) {
@@ -165,7 +165,7 @@ void raft_driver::grant(const consensus::lease_request& asked, std::uint64_t lea
     send(to_.router, to_peers{{{asked.node, false, std::move(frame)}}});
 }
 
-bool raft_driver::is_there(node_id id) const {
+bool raft_driver::is_present(node_id id) const {
   const auto view = info_.links.load();
   return !view || std::ranges::any_of(view->links,
                                       [id](const auto& l) { return l.node == id && l.connected; });
@@ -218,111 +218,113 @@ void raft_driver::leader_changed(node_id leader, blixard::term term) {
   send<caf::message_priority::high>(to_.router, actors::leader_changed{leader, term});
 }
 
-void raft_driver::note(fact what, node_id who, std::uint64_t a, std::uint64_t b) {
+void raft_driver::note(member_event what, node_id who, std::uint64_t a, std::uint64_t b) {
   count(what, a);
-  if (what >= fact::campaigns) log(what, who, a, b);  // the kinds before it are too frequent to log
+  if (what >= member_event::campaigns)
+    log(what, who, a, b);  // the kinds before it are too frequent to log
 }
 
-void raft_driver::count(fact what, std::uint64_t a) {
+void raft_driver::count(member_event what, std::uint64_t a) {
   switch (what) {
-    case fact::payload_copied:
+    case member_event::payload_copied:
       return metrics_.payload_copies.add();
-    case fact::committed:
+    case member_event::committed:
       metrics_.commit_duration.observe(a);
       return metrics_.applied_proposals.add();
-    case fact::refused:
+    case member_event::refused:
       return metrics_.refused.add();
-    case fact::outcome_lost:
+    case member_event::outcome_lost:
       return metrics_.unknown.add();
-    case fact::reads_by_lease:
+    case member_event::reads_by_lease:
       return metrics_.lease_reads.add(a);
-    case fact::reads_by_round:
+    case member_event::reads_by_round:
       metrics_.read_rounds.add();
       return metrics_.reads.add(a);
-    case fact::invalid_frame:
+    case member_event::invalid_frame:
       return metrics_.invalid.add();
-    case fact::waits_for_disk:
+    case member_event::waits_for_disk:
       return metrics_.persist_waits.add();
-    case fact::entries_encoded:
+    case member_event::entries_encoded:
       return metrics_.entries_encoded.add(a);
-    case fact::leader_heard:
+    case member_event::leader_contacted:
       return metrics_.heartbeat_gap.observe(a);
-    case fact::campaigns:
+    case member_event::campaigns:
       return metrics_.elections.add();
-    case fact::leads_no_more:
+    case member_event::steps_down:
       return peers_.clear();
-    case fact::repaired:
+    case member_event::repaired:
       metrics_.recovering.set(0);
       return metrics_.repairs.add();
-    case fact::snapshot_taken:
+    case member_event::snapshot_taken:
       return metrics_.snapshots_taken.add();
-    case fact::snapshot_installed:
+    case member_event::snapshot_installed:
       return metrics_.snapshots_installed.add();
-    case fact::snapshot_begins:
+    case member_event::snapshot_begins:
       return metrics_.snapshots_sent.add();
-    case fact::chunk_sent:
+    case member_event::chunk_sent:
       return metrics_.snapshot_bytes.add(a);
-    case fact::node_down:
+    case member_event::node_down:
       return metrics_.command_encodes.add();
-    case fact::round_begins:
-    case fact::round_ends:
-    case fact::leads:
-    case fact::beyond_repair:
-    case fact::snapshot_resumes:
-    case fact::snapshot_ends:
-    case fact::votes:
-    case fact::votes_no_more:
+    case member_event::round_begins:
+    case member_event::round_ends:
+    case member_event::leads:
+    case member_event::beyond_repair:
+    case member_event::snapshot_resumes:
+    case member_event::snapshot_ends:
+    case member_event::votes:
+    case member_event::demoted:
       return;
   }
 }
 
-void raft_driver::log(fact what, node_id who, std::uint64_t a, std::uint64_t b) const {
-  if (what == fact::leads) spdlog::info("leading in term {}", a);
-  if (what == fact::leads && b != 0)
+void raft_driver::log(member_event what, node_id who, std::uint64_t a, std::uint64_t b) const {
+  if (what == member_event::leads) spdlog::info("leading in term {}", a);
+  if (what == member_event::leads && b != 0)
     spdlog::warn(
         "all voters were started from copies of their data directories and have held a new "
         "election. They continue from the newest copy, which is this node's and ends at entry {}. "
         "Later writes are lost",
         b);
-  if (what == fact::leads_no_more) spdlog::info("no longer leading (term {})", a);
-  if (what == fact::repaired)
+  if (what == member_event::steps_down) spdlog::info("no longer leading (term {})", a);
+  if (what == member_event::repaired)
     spdlog::info("{} up to entry {}: this node is a full member again",
                  b != 0 ? "the old copy of the log has caught up" : "the damaged log is repaired",
                  a);
-  if (what == fact::beyond_repair)
+  if (what == member_event::beyond_repair)
     spdlog::error("too many members have logs that are {}: the other members cannot elect a leader",
                   b != 0 ? "copies that may be outdated" : "damaged");
-  if (what == fact::snapshot_begins)
+  if (what == member_event::snapshot_begins)
     spdlog::info("sending snapshot {} ({} bytes) to node {}", a, b, who.value());
-  if (what == fact::snapshot_resumes)
+  if (what == member_event::snapshot_resumes)
     spdlog::info("resuming the snapshot transfer to node {} at {} of {} bytes", who.value(), a, b);
-  if (what == fact::snapshot_ends && a == 0)
+  if (what == member_event::snapshot_ends && a == 0)
     spdlog::warn("the snapshot transfer to node {} did not complete", who.value());
-  if (what == fact::votes) spdlog::info("node {} has caught up: it becomes a voter", who.value());
-  if (what == fact::votes_no_more)
+  if (what == member_event::votes)
+    spdlog::info("node {} has caught up: it becomes a voter", who.value());
+  if (what == member_event::demoted)
     spdlog::info("node {} becomes a learner: other nodes vote instead", who.value());
-  if (what == fact::node_down)
+  if (what == member_event::node_down)
     spdlog::warn("node {} is {}: its lease has expired", who.value(), b != 0 ? "down" : "gone");
 }
 
 void raft_driver::publish() {
   const auto& core = member_.core();
   const auto& conf = core.configuration();
-  const published_raft now_true{.term = core.current_term(),
-                                .leader = core.lead(),
-                                .commit = core.commit(),
-                                .last = member_.last(),
-                                .role = role_of(core.role(), conf.is_voter(core.id())),
-                                .cluster_size = conf.voters.size(),
-                                .leader_contact_ns = member_.leader_contact_ns()};
-  info_.committed_elsewhere.store(member_.heard_committed().value(), std::memory_order_relaxed);
-  if (now_true == published_) return;
-  published_ = now_true;
-  info_.flags->set_raft(now_true);
-  metrics_.set(now_true, member_.commands_waiting());
+  const raft_status current{.term = core.current_term(),
+                            .leader = core.lead(),
+                            .commit = core.commit(),
+                            .last = member_.last(),
+                            .role = role_of(core.role(), conf.is_voter(core.id())),
+                            .cluster_size = conf.voters.size(),
+                            .leader_contact_ns = member_.leader_contact_ns()};
+  info_.highest_commit_seen.store(member_.leader_commit().value(), std::memory_order_relaxed);
+  if (current == published_) return;
+  published_ = current;
+  info_.flags->set_raft(current);
+  metrics_.set(current, member_.commands_waiting());
 }
 
-void raft_driver::show_members(const conf_state& conf) {
+void raft_driver::update_member_metrics(const conf_state& conf) {
   const auto witnesses = static_cast<std::uint64_t>(
       std::ranges::count_if(conf.voters, [&](node_id id) { return conf.is_witness(id); }));
   metrics_.voters.set(conf.voters.size() - witnesses);
@@ -332,14 +334,14 @@ void raft_driver::show_members(const conf_state& conf) {
 }
 
 /// Publishes how many more voters can fail before the majority is lost.
-void raft_driver::show_spare(const raft_view& view) {
-  const auto heard = std::ranges::count_if(
+void raft_driver::update_spare_voters(const raft_view& view) {
+  const auto active = std::ranges::count_if(
       view.peers, [](const auto& p) { return !p.learner && !p.recovering && p.recent_active; });
   const auto majority = static_cast<std::ptrdiff_t>(view.conf.voters.size() / 2 + 1);
-  metrics_.spare_voters.set(std::max<std::ptrdiff_t>(heard - majority, 0));
+  metrics_.spare_voters.set(std::max<std::ptrdiff_t>(active - majority, 0));
 }
 
-void raft_driver::show_peer(const raft::peer_status& p) {
+void raft_driver::update_peer_metrics(const raft::peer_status& p) {
   using metrics::metric;
   const auto last = member_.last().value();
   peers_.of(p.id).set(last - std::min(last, p.match.value()));
@@ -360,14 +362,14 @@ void raft_driver::view_changed() {
   view->recovering = core.recovering();
   view->disk_full = member_.disk_full();
   view->lease_reads = lease_reads_;
-  show_members(view->conf);
+  update_member_metrics(view->conf);
   if (core.is_leader()) {
-    view->peers = member_.peers(answers_within_ns);
+    view->peers = member_.peers(active_within_ns);
     for (const auto& p : view->peers)
-      if (p.id != core.id()) show_peer(p);
+      if (p.id != core.id()) update_peer_metrics(p);
     peers_.end_round();  // drops the series of removed members
   }
-  show_spare(*view);
+  update_spare_voters(*view);
   info_.raft.store(std::move(view));
 }
 

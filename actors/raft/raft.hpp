@@ -60,7 +60,7 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   [[nodiscard]] std::string describe(const snapshot& s) const override;
   void send(to_peers&& frames) override { send(to_.router, std::move(frames)); }
   void grant(const consensus::lease_request& asked, std::uint64_t lease_ns) override;
-  [[nodiscard]] bool is_there(node_id id) const override;
+  [[nodiscard]] bool is_present(node_id id) const override;
   [[nodiscard]] tl::expected<node_id, error> who_is_at(const std::string& address) const override;
   [[nodiscard]] std::uint32_t level() const override;
   void refuse(const origin& to, const error& why) override;
@@ -68,18 +68,18 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   void route(const origin& from, frame_ptr frame) override;
   void leader_changed(node_id leader, blixard::term term) override;
   void view_changed() override;
-  void note(consensus::fact what, node_id who, std::uint64_t a, std::uint64_t b) override;
+  void note(consensus::member_event what, node_id who, std::uint64_t a, std::uint64_t b) override;
   void end(int code, const std::string& why) override { options_.fatal(code, why); }
 
   using hosted::send;
 
   void renew_lease(const lease_frame& f);
-  void count(consensus::fact what, std::uint64_t a);
-  void log(consensus::fact what, node_id who, std::uint64_t a, std::uint64_t b) const;
+  void count(consensus::member_event what, std::uint64_t a);
+  void log(consensus::member_event what, node_id who, std::uint64_t a, std::uint64_t b) const;
   void publish();
-  void show_members(const conf_state& conf);
-  void show_spare(const raft_view& view);
-  void show_peer(const raft::peer_status& p);
+  void update_member_metrics(const conf_state& conf);
+  void update_spare_voters(const raft_view& view);
+  void update_peer_metrics(const raft::peer_status& p);
 
   const links& to_;
   shared_info& info_;
@@ -92,7 +92,7 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   consensus::member member_;
   bool flush_scheduled_ = false;
   node_id last_leader_;
-  published_raft published_;
+  raft_status published_;
 };
 
 }  // namespace blixard::actors

@@ -49,9 +49,9 @@ struct raft_metrics {
         commit_duration(r.histogram<metric::raft_commit_duration>()),
         heartbeat_gap(r.histogram<metric::raft_heartbeat_gap>()) {}
 
-  void set(const published_raft& p, std::size_t proposals) const {
+  void set(const raft_status& p, std::size_t proposals) const {
     term.set(p.term.value());
-    is_leader.set(p.role == published_role::leader ? 1 : 0);
+    is_leader.set(p.role == status_role::leader ? 1 : 0);
     has_leader.set(p.leader ? 1 : 0);
     leader.set(p.leader.value());
     commit.set(p.commit.value());

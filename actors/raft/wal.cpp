@@ -37,10 +37,10 @@ wal::behavior_type wal::make_behavior() {
       [this](persist_request& request) { collect(request); },
       [this](sync_atom) { write_and_sync(); },
       [this](store_snapshot& request) {
-        filer_ = std::move(request.filer);
+        file_writer_ = std::move(request.file_writer);
         disk_.store(std::move(request.snap));
       },
-      [this](const snapshot_filed& f) { disk_.place(*f.filing); },
+      [this](const snapshot_file_written& f) { disk_.place(*f.filing); },
       [this](const keep_chunk& c) { keep(c); },
       [this](const compact_request& request) { disk_.compact(request.through); },
       [this](repaired_atom) { disk_.forget_damage(); },
@@ -49,7 +49,7 @@ wal::behavior_type wal::make_behavior() {
 
 void wal::on_exit() {
   disk_.close();
-  filer_ = nullptr;
+  file_writer_ = nullptr;
 }
 
 void wal::collect(persist_request& request) {
@@ -59,12 +59,12 @@ void wal::collect(persist_request& request) {
 
 void wal::write_and_sync() {
   sync_queued_ = false;
-  if (disk_.idle()) late_queued_ = false;
+  if (disk_.idle()) housekeeping_queued_ = false;
   started_ns_ = net::monotonic_ns();
   if (disk_.begin(started_ns_)) disk_.finish(started_ns_);
   const std::chrono::nanoseconds pause(disk_.pause_ns());
   if (pause.count() == 0) return;
-  if (!std::exchange(disk_.refused() ? sync_queued_ : late_queued_, true))
+  if (!std::exchange(disk_.refused() ? sync_queued_ : housekeeping_queued_, true))
     delayed_send(this, pause, sync_atom::value);
 }
 
@@ -83,26 +83,26 @@ void wal::written(const std::vector<persist_request>& what, persist_seq last, bo
   if (!synced) return;
   std::size_t entries = 0;
   for (const auto& w : what) entries += w.entries.size();
-  account(took, entries);
+  update_metrics(took, entries);
 }
 
-void wal::space_is(const disk_space& now, const std::string& updates) {
+void wal::space_changed(const disk_space& now, const std::string& updates) {
   if (!updates.empty()) spdlog::log(now.full ? spdlog::level::err : spdlog::level::info, updates);
   send<caf::message_priority::high>(to_.raft, disk_space{now});
 }
 
-void wal::file(snapshot_filing&& filing) {
-  caf::anon_send(std::exchange(filer_, nullptr),
-                 file_snapshot{std::make_shared<snapshot_filing>(std::move(filing))});
+void wal::file(snapshot_write_job&& filing) {
+  caf::anon_send(std::exchange(file_writer_, nullptr),
+                 write_snapshot_file{std::make_shared<snapshot_write_job>(std::move(filing))});
 }
 
 void wal::stored(snapshot&& s) {
-  filer_ = nullptr;
+  file_writer_ = nullptr;
   send(to_.raft, snapshot_stored{std::move(s)});
 }
 
 void wal::not_stored(log_index index, const storage::storage_error& why) {
-  filer_ = nullptr;
+  file_writer_ = nullptr;
   spdlog::warn("snapshot at {} not stored: {}", index.value(), why.message);
   send(to_.raft, snapshot_stored{});
 }
@@ -119,7 +119,7 @@ void wal::count_waits(const std::vector<persist_request>& what, std::uint64_t no
   waits_.synced(started_ns_, now);
 }
 
-void wal::account(std::uint64_t sync_ns, std::size_t entries) {
+void wal::update_metrics(std::uint64_t sync_ns, std::size_t entries) {
   const auto& s = disk_.disk().stats();
   sync_duration_.observe(sync_ns);
   sync_entries_.observe(entries);

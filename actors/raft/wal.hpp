@@ -36,12 +36,12 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   void write_and_sync();
   void keep(const keep_chunk& c);
   void count_waits(const std::vector<persist_request>& what, std::uint64_t now);
-  void account(std::uint64_t sync_ns, std::size_t entries);
+  void update_metrics(std::uint64_t sync_ns, std::size_t entries);
 
   // consensus::disk_writer::listener
   void written(const std::vector<persist_request>& what, persist_seq last, bool synced) override;
-  void space_is(const disk_space& now, const std::string& updates) override;
-  void file(snapshot_filing&& filing) override;
+  void space_changed(const disk_space& now, const std::string& updates) override;
+  void file(snapshot_write_job&& filing) override;
   void stored(snapshot&& s) override;
   void not_stored(log_index index, const storage::storage_error& why) override;
   void failed(const storage::storage_error& why) override;
@@ -49,10 +49,10 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   const links& to_;
   consensus::disk_writer disk_;
   fatal_fn fatal_;
-  caf::actor filer_;              // the actor that writes the next snapshot file
-  bool sync_queued_ = false;      // a sync_atom is pending, possibly delayed after a rejected write
-  bool late_queued_ = false;      // a delayed sync_atom for housekeeping is pending
-  std::uint64_t started_ns_ = 0;  // start of the current write
+  caf::actor file_writer_;    // the actor that writes the next snapshot file
+  bool sync_queued_ = false;  // a sync_atom is pending, possibly delayed after a rejected write
+  bool housekeeping_queued_ = false;  // a delayed sync_atom for housekeeping is pending
+  std::uint64_t started_ns_ = 0;      // start of the current write
   std::uint64_t written_bytes_ = 0;
   std::uint64_t written_entries_ = 0;
   metrics::histogram sync_duration_;

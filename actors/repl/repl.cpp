@@ -31,8 +31,8 @@ repl_shell::behavior_type repl_shell::make_behavior() {
 }
 
 void repl_shell::on_exit() {
-  for (auto& [id, tell] : waiting_)
-    tell(tl::make_unexpected(make_error(errc::unavailable, "the node is stopping")));
+  for (auto& [id, callback] : waiting_)
+    callback(tl::make_unexpected(make_error(errc::unavailable, "the node is stopping")));
   waiting_.clear();
 }
 

@@ -16,11 +16,12 @@ namespace {
 constexpr std::size_t noted_name_max_bytes = 128;
 constexpr std::size_t noted_hash_bytes = 6;
 
-template <class Part>
-bool about_vm(const Part& part, pb::Why::Code what, std::string_view detail, pb::Event& note) {
+template <class Request>
+bool set_vm_note(const Request& request, pb::Why::Code what, std::string_view detail,
+                 pb::Event& note) {
   note.set_noun("vm");
-  note.set_tenant(describe::bounded(tenant_or_default(part.tenant()), noted_name_max_bytes));
-  note.set_name(describe::bounded(part.name(), noted_name_max_bytes));
+  note.set_tenant(describe::bounded(tenant_or_default(request.tenant()), noted_name_max_bytes));
+  note.set_name(describe::bounded(request.name(), noted_name_max_bytes));
   note.mutable_why()->set_code(what);
   if (!detail.empty())
     note.mutable_why()->add_names(describe::bounded(detail, noted_name_max_bytes));
@@ -35,15 +36,16 @@ std::string_view program_of(std::string_view word) {
 
 bool describe_read(const pb::Query& q, pb::Event& note) {
   if (!q.console_write().data().empty())
-    return about_vm(q.console_write(), pb::Why::TYPED_ON_CONSOLE, {}, note);
+    return set_vm_note(q.console_write(), pb::Why::TYPED_ON_CONSOLE, {}, note);
   if (q.screen().step() == pb::ScreenCall::OPEN)
-    return about_vm(q.screen(), pb::Why::OPENED_SCREEN, {}, note);
+    return set_vm_note(q.screen(), pb::Why::OPENED_SCREEN, {}, note);
   if (const auto& exec = q.guest_exec();
       !exec.argv().empty() && exec.step() == pb::GuestExec::START)
-    return about_vm(exec, pb::Why::RAN_IN_GUEST, program_of(exec.argv(0)), note);
+    return set_vm_note(exec, pb::Why::RAN_IN_GUEST, program_of(exec.argv(0)), note);
   if (const auto& file = q.guest_file(); q.has_guest_file())
-    return about_vm(file, file.read_bytes() != 0 ? pb::Why::READ_IN_GUEST : pb::Why::WROTE_IN_GUEST,
-                    file.path(), note);
+    return set_vm_note(file,
+                       file.read_bytes() != 0 ? pb::Why::READ_IN_GUEST : pb::Why::WROTE_IN_GUEST,
+                       file.path(), note);
   if (q.has_backup()) {
     note.set_noun("cluster");
     note.mutable_why()->set_code(pb::Why::READ_BACKUP);
@@ -53,15 +55,15 @@ bool describe_read(const pb::Query& q, pb::Event& note) {
   const auto& hash = q.file_read().hash();
   if (!q.has_file_read() || (hash.size() == sha256::bytes && q.who().name().empty())) return false;
   note.set_noun("file");
-  note.set_name(hex_of(std::string_view{hash}.substr(0, noted_hash_bytes)));
+  note.set_name(hex_encode(std::string_view{hash}.substr(0, noted_hash_bytes)));
   note.mutable_why()->set_code(pb::Why::READ_DISK_FILE);
   return true;
 }
 
 /// Describes a job request as the command that would have completed the job.
 bool describe_job(const pb::Query& q, pb::Event& note) {
-  const auto about = [&](const char* rule_set, std::string_view tenant, std::string_view name) {
-    note.set_noun(rule_set);
+  const auto about = [&](const char* resource, std::string_view tenant, std::string_view name) {
+    note.set_noun(resource);
     if (tenant != "*") note.set_tenant(describe::bounded(tenant, noted_name_max_bytes));
     note.set_name(describe::bounded(name, noted_name_max_bytes));
     *note.mutable_why() = describe::make_reason(pb::Why::COMMAND, {pb::Command::kImageAdd});
@@ -114,17 +116,17 @@ pb::Event note_of_keys(const pb::Who& who) {
 }
 
 bool audit_notes::offer(const pb::Event& note, std::uint64_t now_ns, std::int64_t unix_ms) {
-  while (!known_since_.empty() && (now_ns - known_since_.front().first >= again_after_ns ||
+  while (!known_since_.empty() && (now_ns - known_since_.front().first >= repeat_after_ns ||
                                    known_since_.size() > remembered_max)) {
     known_.erase(known_since_.front().second);
     known_since_.pop_front();
   }
-  pb::Event same = note.error() == 0 ? note : pb::Event{};
-  same.clear_who();
-  same.mutable_who()->set_name(note.who().name());
-  same.mutable_who()->set_node(note.who().node());
-  same.mutable_why()->set_code(note.why().code());
-  auto key = same.SerializeAsString();
+  pb::Event identity = note.error() == 0 ? note : pb::Event{};
+  identity.clear_who();
+  identity.mutable_who()->set_name(note.who().name());
+  identity.mutable_who()->set_node(note.who().node());
+  identity.mutable_why()->set_code(note.why().code());
+  auto key = identity.SerializeAsString();
   if (known_.contains(key)) return true;
   if (waiting_.size() >= waiting_max) return false;
   known_.insert(key);
@@ -139,14 +141,14 @@ bool audit_notes::offer(const pb::Event& note, std::uint64_t now_ns, std::int64_
 }
 
 std::optional<slice> audit_notes::next(std::uint64_t now_ns) {
-  if (waiting_.empty() || is_under_way_ || now_ns < not_before_ns_) return std::nullopt;
-  is_under_way_ = true;
+  if (waiting_.empty() || is_in_flight_ || now_ns < not_before_ns_) return std::nullopt;
+  is_in_flight_ = true;
   return waiting_.front();
 }
 
-void audit_notes::answered(bool is_taken, std::uint64_t now_ns) {
-  if (!std::exchange(is_under_way_, false)) return;
-  if (is_taken)
+void audit_notes::answered(bool is_committed, std::uint64_t now_ns) {
+  if (!std::exchange(is_in_flight_, false)) return;
+  if (is_committed)
     waiting_.pop_front();
   else
     not_before_ns_ = now_ns + retry_after_ns;

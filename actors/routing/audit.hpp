@@ -48,7 +48,7 @@ inline constexpr request_id note_proposed{2};
 /// proposes the commands.
 class audit_notes {
  public:
-  static constexpr std::uint64_t again_after_ns = 3'600'000'000'000;
+  static constexpr std::uint64_t repeat_after_ns = 3'600'000'000'000;
   static constexpr std::uint64_t retry_after_ns = 1'000'000'000;
   static constexpr std::size_t waiting_max = 1024;
   /// Beyond this many remembered notes, the oldest may be recorded again early.
@@ -59,14 +59,14 @@ class audit_notes {
   bool offer(const pb::Event& note, std::uint64_t now_ns, std::int64_t unix_ms);
   /// Returns the next command to propose, or nullopt if there is none or one is in flight.
   [[nodiscard]] std::optional<slice> next(std::uint64_t now_ns);
-  void answered(bool is_taken, std::uint64_t now_ns);
+  void answered(bool is_committed, std::uint64_t now_ns);
 
  private:
   std::unordered_set<std::string> known_;
   /// the keys in known_, oldest first
   std::deque<std::pair<std::uint64_t, std::string>> known_since_;
   std::deque<slice> waiting_;
-  bool is_under_way_ = false;
+  bool is_in_flight_ = false;
   std::uint64_t not_before_ns_ = 0;
 };
 

@@ -15,63 +15,65 @@ namespace {
 
 using state::subject;
 
-const pb::Node* row_of(const door_info& info, node_id id) {
+const pb::Node* row_of(const authenticator_state& info, node_id id) {
   const auto* found = info.known ? info.known->nodes->find(id) : nullptr;
   return found == nullptr ? nullptr : found->info.get();
 }
 
 /// Any host that has held the cluster's CA key can sign a certificate for any id, so a node is
 /// identified by its registered key.
-bool has_noted_key(const door_info& info, node_id id, const std::string& key) {
+bool has_registered_key(const authenticator_state& info, node_id id, const std::string& key) {
   if (id == info.self && key == info.own_key) return true;
   if (!info.known) return true;
   const auto noted = info.known->noted_key(id);
   return noted.empty() ? info.known->authorities.empty() : noted == key;
 }
 
-bool is_member(const door_info& info, node_id id) {
+bool is_member(const authenticator_state& info, node_id id) {
   const auto* row = row_of(info, id);
   return row != nullptr ? state::is_member(*row) : id == info.self || info.conf.contains(id);
 }
 
-visitor::kind by_token(const door_info& info, std::int64_t now_ms, visitor& v) {
-  const auto* token = info.known ? info.known->token(v.shown->token) : nullptr;
-  if (token == nullptr) return visitor::kind::unknown;
+client_identity::kind by_token(const authenticator_state& info, std::int64_t now_ms,
+                               client_identity& v) {
+  const auto* token = info.known ? info.known->token(v.credentials->token) : nullptr;
+  if (token == nullptr) return client_identity::kind::unknown;
   v.who.set_token(token->id());
   v.who.set_name(token->name());
   // expiry is checked when the token is claimed
-  if (token->name().empty()) return visitor::kind::invited;
+  if (token->name().empty()) return client_identity::kind::invited;
   v.ends_ms = token->ends_ms();
-  return now_ms < v.ends_ms ? visitor::kind::named : visitor::kind::ended;
+  return now_ms < v.ends_ms ? client_identity::kind::named : client_identity::kind::expired;
 }
 
-visitor::kind by_certificate(const door_info& info, visitor& v) {
-  if (!v.shown->holder) return visitor::kind::unknown;
-  const auto& holder = *v.shown->holder;
+client_identity::kind by_certificate(const authenticator_state& info, client_identity& v) {
+  if (!v.credentials->holder) return client_identity::kind::unknown;
+  const auto& holder = *v.credentials->holder;
   if (holder.as == net::certified::role::client) {
     v.who.set_name(holder.name);
     // The entry that adds the first CA also turns permissions on. Until it is applied, treat the
     // client as unknown.
-    if (info.signs_itself && !info.witness && !info.are_permissions_in_force())
-      return visitor::kind::unknown;
-    return visitor::kind::named;
+    if (info.has_own_ca && !info.witness && !info.are_permissions_in_force())
+      return client_identity::kind::unknown;
+    return client_identity::kind::named;
   }
   // While permissions are not enforced, a certificate of a node that was never a member is accepted
   // like a client's.
-  const bool was_none = row_of(info, holder.node) == nullptr && !is_member(info, holder.node);
-  if (was_none && !info.are_permissions_in_force()) return visitor::kind::named;
+  const bool was_never_member =
+      row_of(info, holder.node) == nullptr && !is_member(info, holder.node);
+  if (was_never_member && !info.are_permissions_in_force()) return client_identity::kind::named;
   v.who.set_node(holder.node.value());
   v.who.set_outside(!is_member(info, holder.node) ||
-                    !has_noted_key(info, holder.node, v.shown->key));
-  return v.who.outside() ? visitor::kind::outside : visitor::kind::named;
+                    !has_registered_key(info, holder.node, v.credentials->key));
+  return v.who.outside() ? client_identity::kind::outside : client_identity::kind::named;
 }
 
 /// Checks whether a non-member may join. While permissions are not enforced, a removed node with a
 /// user-supplied certificate may rejoin without a join token.
-std::optional<error> why_not_join(const door_info& info, const visitor& v) {
+std::optional<error> check_join(const authenticator_state& info, const client_identity& v) {
   const node_id id{v.who.node()};
   const auto hint = "an admin of '*' can run `node invite --id " + to_string(id) + "`";
-  if (!has_noted_key(info, id, v.shown->key))
+  if (!has_registered_key(info, id, v.credentials->key))
     return make_error(errc::unauthenticated,
                       "the cluster has not invited node " + to_string(id) + " with this key", hint);
   if (!info.are_permissions_in_force() || !info.known->authorities.empty() ||
@@ -89,19 +91,19 @@ std::optional<error> why_not_join(const door_info& info, const visitor& v) {
 
 /// A non-member may only ask to join, and make the queries that joining needs to find out whether
 /// its id is known.
-std::optional<error> why_not_from_outside(const door_info& info, const visitor& v,
-                                          const frame& request) {
+std::optional<error> check_non_member(const authenticator_state& info, const client_identity& v,
+                                      const frame& request) {
   const auto kind = request.header().kind;
   const auto id = v.who.node();
   pb::AdminRequest admin;
   if (kind == frame_kind::admin && parse(admin, request.body()) && admin.join().node() == id &&
       admin.join().itself())
-    return why_not_join(info, v);
+    return check_join(info, v);
   pb::Query q;
   const bool reads = kind == frame_kind::query || kind == frame_kind::local;
   if (reads && parse(q, request.body()) && q.node_show().id() == id) return std::nullopt;
   // A join begins with this query. The answer lists no other members.
-  if (reads && q.has_cluster_status()) return why_not_join(info, v);
+  if (reads && q.has_cluster_status()) return check_join(info, v);
   return make_error(errc::permission_denied,
                     is_member(info, node_id{id})
                         ? "this certificate is for node " + std::to_string(id) +
@@ -111,15 +113,15 @@ std::optional<error> why_not_from_outside(const door_info& info, const visitor& 
                     "use a member's certificate, a client certificate or a token");
 }
 
-std::optional<error> require_role(const door_info& info, const visitor& v, pb::Role role,
-                                  std::string_view what) {
-  state::judge j{v.who, info.known ? info.known->of(v.who) : state::permissions{}};
-  j.takes(role, state::everywhere, what);
+std::optional<error> require_role(const authenticator_state& info, const client_identity& v,
+                                  pb::Role role, std::string_view what) {
+  state::permission_check j{v.who, info.known ? info.known->of(v.who) : state::permissions{}};
+  j.require(role, state::everywhere, what);
   return j.refusal();
 }
 
-std::optional<error> why_not_by_name(const door_info& info, const visitor& v, frame_kind kind,
-                                     subject about) {
+std::optional<error> check_role(const authenticator_state& info, const client_identity& v,
+                                frame_kind kind, subject about) {
   if (kind == frame_kind::admin)
     return require_role(info, v, pb::ROLE_ADMIN, "changing the cluster");
   if (about == subject::key_read) return require_role(info, v, pb::ROLE_VIEWER, "reading keys");
@@ -129,60 +131,62 @@ std::optional<error> why_not_by_name(const door_info& info, const visitor& v, fr
 
 }  // namespace
 
-bool door_info::are_permissions_in_force() const noexcept { return known && known->is_in_force(); }
+bool authenticator_state::are_permissions_in_force() const noexcept {
+  return known && known->is_in_force();
+}
 
-void identify(const door_info& info, std::int64_t now_ms, visitor& v) {
+void identify(const authenticator_state& info, std::int64_t now_ms, client_identity& v) {
   const auto from = v.who.from();
   v.who.Clear();
   v.who.set_from(from);
   v.who.set_via(info.self.value());
   v.since_ms = now_ms;
   v.ends_ms = 0;
-  const bool knows_names = info.known && info.known->nodes->level >= state::permissions_level;
-  if (!v.shown) {
-    v.is = visitor::kind::named;
-    v.in_all = pb::ROLE_ADMIN;
+  const bool supports_users = info.known && info.known->nodes->level >= state::permissions_level;
+  if (!v.credentials) {
+    v.is = client_identity::kind::named;
+    v.global_role = pb::ROLE_ADMIN;
     v.who.set_node(info.self.value());
-    v.is_told = knows_names && info.are_permissions_in_force();
+    v.sends_identity = supports_users && info.are_permissions_in_force();
     v.signature = v.who.SerializeAsString();
     return;
   }
-  v.is = v.shown->token.empty() ? by_certificate(info, v) : by_token(info, now_ms, v);
+  v.is = v.credentials->token.empty() ? by_certificate(info, v) : by_token(info, now_ms, v);
   const auto has = info.known ? info.known->of(v.who) : state::permissions{};
-  v.in_all = v.is == visitor::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
-  v.is_told = knows_names && !info.witness;
+  v.global_role = v.is == client_identity::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
+  v.sends_identity = supports_users && !info.witness;
   v.signature = v.who.SerializeAsString();
 }
 
-std::optional<error> why_not(const door_info& info, const visitor& v, const frame& request,
-                             subject about) {
+std::optional<error> check_access(const authenticator_state& info, const client_identity& v,
+                                  const frame& request, subject about) {
   if (about == subject::forged)
     return make_error(errc::permission_denied,
                       "only a node may set the caller's identity in a request");
-  if (!v.shown && about == subject::permissions)
+  if (!v.credentials && about == subject::permissions)
     return make_error(errc::invalid_state,
                       "this cluster does not use TLS, so it cannot identify users",
                       "`blixard init` sets up a cluster with TLS");
-  if (about == subject::unreadable && (v.shown || v.is_told))
+  if (about == subject::unreadable && (v.credentials || v.sends_identity))
     return make_error(errc::invalid_argument, "not a command or a query");
   switch (v.is) {
-    case visitor::kind::named:
-      return why_not_by_name(info, v, request.header().kind, about);
-    case visitor::kind::outside:
-      return why_not_from_outside(info, v, request);
-    case visitor::kind::invited:
+    case client_identity::kind::named:
+      return check_role(info, v, request.header().kind, about);
+    case client_identity::kind::outside:
+      return check_non_member(info, v, request);
+    case client_identity::kind::invited:
       if (about == subject::invitation) return std::nullopt;
       return make_error(
           errc::permission_denied, "this is a join token, not an access token",
           "use it with `blixard join TOKEN`; `token create NAME` creates an access token");
-    case visitor::kind::ended:
+    case client_identity::kind::expired:
       return make_error(errc::unauthenticated,
                         "token " + v.who.token() + " of " + v.who.name() + " has expired",
                         "an admin can run `token create " + v.who.name() + "`");
-    case visitor::kind::unknown:
+    case client_identity::kind::unknown:
       break;
   }
-  if (v.shown && v.shown->token.empty() && v.shown->holder)
+  if (v.credentials && v.credentials->token.empty() && v.credentials->holder)
     return make_error(errc::unavailable, "this node has not loaded the permissions yet",
                       "try again");
   if (info.witness)
@@ -194,7 +198,7 @@ std::optional<error> why_not(const door_info& info, const visitor& v, const fram
                                                  : "an admin can run `token create NAME`");
 }
 
-frame_ptr signed_by(std::string_view signature, std::int64_t now_ms, const frame& request) {
+frame_ptr with_identity(std::string_view signature, std::int64_t now_ms, const frame& request) {
   const auto kind = request.header().kind;
   const bool reads = kind == frame_kind::query || kind == frame_kind::local;
   const int field = reads ? int{pb::Query::kWhoFieldNumber} : int{pb::Command::kWhoFieldNumber};
@@ -211,30 +215,30 @@ frame_ptr signed_by(std::string_view signature, std::int64_t now_ms, const frame
   return frame::make(request.header(), slice{std::move(memory), begin, size});
 }
 
-void slow_lane::refused(connection_id from, const std::string& name, std::uint64_t now_ns) {
+void denial_limiter::refused(connection_id from, const std::string& name, std::uint64_t now_ns) {
   for (auto* p : {&connections_[from], &names_[name]}) {
-    p->until_ns = now_ns + lasts_ns;
+    p->until_ns = now_ns + duration_ns;
     ++p->refusals;
   }
 }
 
-std::uint64_t slow_lane::wait_ns(connection_id from, const std::string& name,
-                                 std::uint64_t now_ns) {
-  pace* p = nullptr;
+std::uint64_t denial_limiter::wait_ns(connection_id from, const std::string& name,
+                                      std::uint64_t now_ns) {
+  limit* p = nullptr;
   if (const auto it = connections_.find(from); it != connections_.end()) p = &it->second;
   if (const auto it = names_.find(name);
-      it != names_.end() && it->second.refusals >= refusals_of_a_name)
+      it != names_.end() && it->second.refusals >= denials_per_user)
     p = &it->second;
   if (p == nullptr || now_ns >= p->until_ns) return 0;
   if (now_ns < p->next_ns) return p->next_ns - now_ns;
-  p->next_ns = now_ns + between_ns;
+  p->next_ns = now_ns + interval_ns;
   return 0;
 }
 
-void slow_lane::forget(std::uint64_t now_ns) {
-  const auto is_over = [&](const auto& one) { return now_ns >= one.second.until_ns; };
-  std::erase_if(connections_, is_over);
-  std::erase_if(names_, is_over);
+void denial_limiter::forget(std::uint64_t now_ns) {
+  const auto is_expired = [&](const auto& one) { return now_ns >= one.second.until_ns; };
+  std::erase_if(connections_, is_expired);
+  std::erase_if(names_, is_expired);
 }
 
 }  // namespace blixard::actors

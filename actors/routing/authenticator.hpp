@@ -33,65 +33,66 @@ struct permissions_view;
 namespace blixard::actors {
 
 /// The data on which the authenticator bases its decisions.
-struct door_info {
+struct authenticator_state {
   node_id self;
   /// A witness has no permission tables. Members serve its clients only while permissions are not
   /// enforced.
   bool witness = false;
   bool has_tls = false;
-  bool signs_itself = false;  // the cluster has its own CA, or is about to create it
-  std::string own_key;        // this node's key, in the format of net::proof::key
+  bool has_own_ca = false;  // the cluster has its own CA, or is about to create it
+  std::string own_key;      // this node's key, in the format of net::proof::key
   std::shared_ptr<const state::permissions_view> known;  // null until the state is available
   conf_state conf;
 
   [[nodiscard]] bool are_permissions_in_force() const noexcept;
 };
 
-struct visitor {
+struct client_identity {
   enum class kind : std::uint8_t {
     named,    // a client certificate, an access token or a member's certificate
     outside,  // the certificate of a non-member node, which may only ask to join
     invited,  // a join token, which may only request a certificate
     unknown,  // a token that this node does not know
-    ended     // an expired token
+    expired   // an expired token
   };
-  std::shared_ptr<const net::proof> shown;  // null without TLS
+  std::shared_ptr<const net::proof> credentials;  // null without TLS
   kind is = kind::unknown;
-  pb::Role in_all = pb::ROLE_NONE;
+  pb::Role global_role = pb::ROLE_NONE;
   pb::Who who;
-  std::string signature;      // `who`, serialised
-  bool is_told = false;       // `who` is appended to requests, for the state machine
-  std::int64_t since_ms = 0;  // when the identity was computed
-  std::int64_t ends_ms = 0;   // when the token expires; 0 if there is no token
+  std::string signature;        // `who`, serialised
+  bool sends_identity = false;  // `who` is appended to requests, for the state machine
+  std::int64_t since_ms = 0;    // when the identity was computed
+  std::int64_t ends_ms = 0;     // when the token expires; 0 if there is no token
 
   /// Returns true if the credentials may be valid, but newer than this node's state.
-  [[nodiscard]] bool is_in_doubt() const noexcept {
+  [[nodiscard]] bool may_be_too_new() const noexcept {
     return is == kind::outside || is == kind::unknown;
   }
 };
 
 /// Fills in all fields of `v` except `credentials` and the address in `who`.
-void identify(const door_info& info, std::int64_t now_ms, visitor& v);
+void identify(const authenticator_state& info, std::int64_t now_ms, client_identity& v);
 
 /// Returns the error with which to reject the request, or nullopt if it may proceed.
-[[nodiscard]] std::optional<error> why_not(const door_info& info, const visitor& v,
-                                           const frame& request, state::subject about);
+[[nodiscard]] std::optional<error> check_access(const authenticator_state& info,
+                                                const client_identity& v, const frame& request,
+                                                state::subject about);
 
 /// Returns the command or query with `signature` (a serialised pb::Who, possibly empty) appended. A
 /// command also gets this node's time instead of the client's, because token expiry and trash
 /// retention must not depend on a client's clock.
-[[nodiscard]] frame_ptr signed_by(std::string_view signature, std::int64_t now_ms,
-                                  const frame& request);
+[[nodiscard]] frame_ptr with_identity(std::string_view signature, std::int64_t now_ms,
+                                      const frame& request);
 
 /// Rate-limits clients whose commands are denied, because a denied command still takes up an entry
 /// in the log. After one denial, the connection may send one command per second for ten seconds.
 /// After many denials, the limit applies to all connections of that user.
-class slow_lane {
+class denial_limiter {
  public:
-  static constexpr std::uint64_t lasts_ns = 10'000'000'000;
-  static constexpr std::uint64_t between_ns = 1'000'000'000;
+  static constexpr std::uint64_t duration_ns = 10'000'000'000;
+  static constexpr std::uint64_t interval_ns = 1'000'000'000;
   /// each within duration_ns of the previous one
-  static constexpr std::uint32_t refusals_of_a_name = 50;
+  static constexpr std::uint32_t denials_per_user = 50;
 
   [[nodiscard]] bool empty() const noexcept { return connections_.empty() && names_.empty(); }
   void refused(connection_id from, const std::string& name, std::uint64_t now_ns);
@@ -103,13 +104,13 @@ class slow_lane {
   void forget(std::uint64_t now_ns);
 
  private:
-  struct pace {
+  struct limit {
     std::uint64_t until_ns = 0;
     std::uint64_t next_ns = 0;
     std::uint32_t refusals = 0;
   };
-  std::unordered_map<connection_id, pace> connections_;
-  std::unordered_map<std::string, pace> names_;
+  std::unordered_map<connection_id, limit> connections_;
+  std::unordered_map<std::string, limit> names_;
 };
 
 }  // namespace blixard::actors

@@ -38,7 +38,7 @@ class bridge final : public net::transport_handler {
   void on_stream(const net::connection_info& c, std::unique_ptr<net::byte_stream> s) override {
     if (on_disk_) on_disk_(c.node, c.chan, std::move(s));
   }
-  void on_streams_void(node_id peer) override {
+  void on_streams_revoked(node_id peer) override {
     if (on_void_) on_void_(peer);
   }
   void on_connected(const net::connection_info& c) override {
@@ -66,9 +66,11 @@ class bridge final : public net::transport_handler {
     else
       spdlog::warn("node {} refused the connection: {}", peer.value(), e.message);
   }
-  void on_stranger(const net::address& from, const error& e, std::uint64_t untold) override {
-    spdlog::warn("refused {}: {}{}{}", from.to_string(), e.message, hint_of(e),
-                 untold == 0 ? "" : ", and " + std::to_string(untold) + " similar connections");
+  void on_incoming_refused(const net::address& from, const error& e,
+                           std::uint64_t suppressed) override {
+    spdlog::warn(
+        "refused {}: {}{}{}", from.to_string(), e.message, hint_of(e),
+        suppressed == 0 ? "" : ", and " + std::to_string(suppressed) + " similar connections");
   }
   void on_unreachable(node_id peer, const net::address& where) override {
     spdlog::info("node {} cannot be reached at {} yet", peer.value(), where.to_string());

@@ -30,7 +30,7 @@ log_index index_of(const frame& answer) {
 
 // Checks the error code without parsing: field 1 of pb::Answer is encoded first, as a one-byte
 // varint.
-bool says(errc code, const frame& answer) noexcept {
+bool has_error(errc code, const frame& answer) noexcept {
   const auto bytes = answer.body().bytes();
   return bytes.size() >= 2 && bytes[0] == std::byte{0x08} &&
          bytes[1] == static_cast<std::byte>(code);
@@ -54,15 +54,15 @@ router::router(caf::actor_config& config, host* where, const links& to, shared_i
       overloaded_count_(info.registry->counter<metric::router_overloaded>()),
       invalid_count_(info.registry->counter<metric::router_invalid>()),
       denied_count_(info.registry->counter<metric::router_denied>()) {
-  door_.self = info.self;
-  door_.witness = info.witness;
-  door_.has_tls = info.tls != nullptr;
-  if (info.tls) door_.own_key = info.tls->key();
-  door_.signs_itself = info.tls && info.tls->files().of_cluster;
+  auth_.self = info.self;
+  auth_.witness = info.witness;
+  auth_.has_tls = info.tls != nullptr;
+  if (info.tls) auth_.own_key = info.tls->key();
+  auth_.has_own_ca = info.tls && info.tls->files().of_cluster;
   set_exception_handler(must_not_throw("router"));
-  std::random_device dice;
-  key_question_ = last_forward_ = request_id{std::uint64_t{dice()} << 32 | dice()};
-  begin_with_keys();
+  std::random_device random;
+  key_query_id_ = last_forward_ = request_id{std::uint64_t{random()} << 32 | random()};
+  load_peer_keys();
   auto& r = *info.registry;
   for (unsigned c = 0; c < priority_count; ++c) {
     const auto& lane = lanes_.counters(static_cast<priority>(c));
@@ -115,10 +115,10 @@ std::uint64_t router::deadline_of(const frame_header& h) const noexcept {
 
 // ---------------------------------------------------------------- incoming frames
 void router::receive(inbound& in) {
-  follow_permissions();
-  if (in.peer && in.shown && !sift(in)) return;
-  if (in.peer) heard_on_[in.peer] = in.connection;
-  auto* const client = in.peer ? nullptr : &guest_of(in);
+  refresh_permissions();
+  if (in.peer && in.credentials && !filter_peer_frames(in)) return;
+  if (in.peer) last_connection_[in.peer] = in.connection;
+  auto* const client = in.peer ? nullptr : &session_of(in);
   for (auto& f : in.frames) {
     const auto deadline = deadline_of(f->header());
     enter({in.connection, in.peer, std::move(f), {}, deadline}, client);
@@ -126,7 +126,7 @@ void router::receive(inbound& in) {
   schedule_drain();
 }
 
-void router::enter(arrival a, guest* client) {
+void router::enter(arrival a, client_session* client) {
   const auto& h = a.frame->header();
   if (client != nullptr && !is_request(h.kind)) {
     invalid_count_.add();
@@ -202,7 +202,7 @@ void router::drain() {
     if (!item) break;
     dispatch(item->value, out);
   }
-  hand_on(out);
+  send_collected(out);
   release_held();
   schedule_drain();
 }
@@ -254,7 +254,7 @@ void router::dispatch(arrival& a, collected& out) {
   }
 }
 
-void router::hand_on(collected& out) {
+void router::send_collected(collected& out) {
   for (auto& m : out.critical) send<caf::message_priority::high>(to_.raft, std::move(m));
   for (auto& m : out.raft) send(to_.raft, std::move(m));
   if (!out.commands.list.empty()) send(to_.raft, std::move(out.commands));
@@ -355,12 +355,12 @@ void router::hold(const origin& from, frame_ptr frame, request_id place) {
   if (!place) place = last_forward_ = last_forward_.next();
   held_.insert(std::ranges::upper_bound(held_, place, {}, &held::place),
                {from, std::move(frame), until, charged, place});
-  held_may_go_ = held_may_go_ || !behind;
+  can_release_held_ = can_release_held_ || !behind;
 }
 
 void router::release_held() {
-  if (!held_may_go_ || !leader_is_reachable()) return;
-  held_may_go_ = false;
+  if (!can_release_held_ || !leader_is_reachable()) return;
+  can_release_held_ = false;
   collected out;
   for (auto waiting = std::exchange(held_, {}); auto& h : waiting) {
     if (is_behind(h.from, *h.frame)) {
@@ -370,7 +370,7 @@ void router::release_held() {
     give_back(routing::inbound_use::held, h.charged);
     dispatch_request(h.from, std::move(h.frame), out);
   }
-  hand_on(out);
+  send_collected(out);
 }
 
 void router::forward(const origin& from, const frame_ptr& frame, node_id to) {
@@ -402,7 +402,7 @@ void router::dispatch_again(reroute& r) {
   if (!r.target) {
     collected out;
     dispatch_request(r.from, std::move(r.frame), out);
-    hand_on(out);
+    send_collected(out);
     return;
   }
   auto header = r.frame->header();
@@ -412,11 +412,11 @@ void router::dispatch_again(reroute& r) {
 
 void router::start_local(local_request& request) {
   const auto& h = request.frame->header();
-  if (!request.reply_to && h.request == note_offered) return take_note(*request.frame);
+  if (!request.reply_to && h.request == note_offered) return receive_note(*request.frame);
   if (local_.size() >= local_max) {
     overloaded_count_.add();
-    tell({std::move(request.reply_to), h.request},
-         error_answer(h.request, make_overloaded(100), info_.self));
+    reply_local({std::move(request.reply_to), h.request},
+                error_answer(h.request, make_overloaded(100), info_.self));
     return;
   }
   const auto deadline = deadline_of(h);
@@ -425,8 +425,8 @@ void router::start_local(local_request& request) {
                     .deadline_ns = deadline,
                     .ticket = local_.add({std::move(request.reply_to), h.request}, deadline)};
   collected out;
-  dispatch_request(from, signed_by_this_node(std::move(request.frame)), out);
-  hand_on(out);
+  dispatch_request(from, with_node_identity(std::move(request.frame)), out);
+  send_collected(out);
 }
 
 // ---------------------------------------------------------------- answers
@@ -435,18 +435,18 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
   const auto it = forwarded_.find(frame->header().request);
   if (it == forwarded_.end()) return;  // expired and already answered
   if (it->second.via != from) return;  // meant for a previous incarnation of this node
-  const bool went_nowhere =
-      says(errc::not_leader, *frame) && it->second.frame->header().kind != frame_kind::local;
-  if (went_nowhere && leader_ == from) {
+  const bool was_not_leader =
+      has_error(errc::not_leader, *frame) && it->second.frame->header().kind != frame_kind::local;
+  if (was_not_leader && leader_ == from) {
     leader_ = node_id{};
-    doubt_commands();
+    mark_commands_in_doubt();
   }
   const auto place = it->first;
   auto f = std::move(it->second);
   forwarded_.erase(it);
   // The node was not the leader after all. Dispatch the request again, or hold it until a leader is
   // known.
-  if (went_nowhere) {
+  if (was_not_leader) {
     if (f.in_doubt) {
       hold(f.from, std::move(f.frame), place);
       settle(f);
@@ -454,7 +454,7 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
     }
     collected out;
     dispatch_request(f.from, std::move(f.frame), out);
-    hand_on(out);
+    send_collected(out);
     return;
   }
   settle(f);
@@ -469,7 +469,7 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
 void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
   if (to.where == origin::kind::nobody) return;
   if (to.where == origin::kind::local) {
-    if (const auto caller = local_.close(to.ticket)) tell(*caller, answer);
+    if (const auto caller = local_.close(to.ticket)) reply_local(*caller, answer);
     return;
   }
   // If the deadline has passed, the client already has its timeout error and its credit.
@@ -478,7 +478,8 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
     if (!asked) return;
     give_back(routing::inbound_use::requests, asked->bytes);
     admission_.release(to.connection, priority::normal, now());
-    if (asked->is_command && says(errc::permission_denied, *answer)) note_refusal(to.connection);
+    if (asked->is_command && has_error(errc::permission_denied, *answer))
+      record_denied_command(to.connection);
   }
   auto frame = answer;
   if (frame->header().request != to.request || frame->header().cls != priority::normal) {
@@ -495,9 +496,9 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
     send_to_peer(to.peer, net::channel::main, frame, 0);
 }
 
-void router::tell(const local_caller& caller, const frame_ptr& answer) {
+void router::reply_local(const local_caller& caller, const frame_ptr& answer) {
   if (!caller.who && caller.request == note_proposed) return note_answered(*answer);
-  if (!caller.who) return looked_ahead(*answer);
+  if (!caller.who) return on_read_barrier(*answer);
   caf::anon_send(caf::actor_cast<caf::actor>(caller.who), local_answer{caller.request, answer});
 }
 
@@ -510,7 +511,7 @@ void router::refuse(const origin& to, const error& why) {
 
 void router::set_leader(const leader_changed& change) {
   leader_ = change.leader;
-  doubt_commands();
+  mark_commands_in_doubt();
   release_held();
   if (leader_) leave_former_leader();
 }
@@ -518,7 +519,7 @@ void router::set_leader(const leader_changed& change) {
 // A command that was forwarded to the former leader may be returned unexecuted, and is then sent
 // again. Later commands from the same connection wait until that is decided, so that they cannot
 // overtake it.
-void router::doubt_commands() {
+void router::mark_commands_in_doubt() {
   for (auto& [id, f] : forwarded_) {
     if (f.in_doubt || f.frame->header().kind != frame_kind::command ||
         f.from.where != origin::kind::connection)
@@ -535,14 +536,14 @@ void router::settle(const forwarded& f) {
   const auto it = in_doubt_.find(f.from.connection);
   if (--it->second > 0) return;
   in_doubt_.erase(it);
-  held_may_go_ = true;
+  can_release_held_ = true;
 }
 
 template <class P>
-std::vector<router::forwarded> router::take_forwarded(P is_meant) {
+std::vector<router::forwarded> router::take_forwarded(P predicate) {
   std::vector<forwarded> out;
   for (auto it = forwarded_.begin(); it != forwarded_.end();) {
-    if (!is_meant(it->second)) {
+    if (!predicate(it->second)) {
       ++it;
       continue;
     }
@@ -561,21 +562,22 @@ void router::leave_former_leader() {
   auto reads = take_forwarded([&](forwarded& f) {
     const auto kind = f.frame->header().kind;
     if (f.via == leader_)
-      f.given_up_ns = 0;
-    else if (f.changes_state && f.given_up_ns == 0)
-      f.given_up_ns = t + (kind == frame_kind::admin ? last_word_of_admin_ns : last_word_ns);
+      f.give_up_ns = 0;
+    else if (f.changes_state && f.give_up_ns == 0)
+      f.give_up_ns =
+          t + (kind == frame_kind::admin ? former_leader_admin_wait_ns : former_leader_wait_ns);
     return f.via != leader_ && kind == frame_kind::query;
   });
   collected out;
   for (auto& f : reads)
     if (!f.from.is_late(t)) dispatch_request(f.from, std::move(f.frame), out);
-  hand_on(out);
+  send_collected(out);
 }
 
 void router::give_up_former_leader() {
   const auto t = now();
   for (const auto& f : take_forwarded(
-           [t](const forwarded& each) { return each.given_up_ns != 0 && each.given_up_ns <= t; }))
+           [t](const forwarded& each) { return each.give_up_ns != 0 && each.give_up_ns <= t; }))
     refuse(f.from,
            make_error(errc::leadership_lost,
                       "node " + to_string(f.via) +
@@ -592,12 +594,13 @@ void router::closed(const connection_closed& c) {
         return true;
       });
     admission_.drop(c.connection, now());
-    guests_.erase(c.connection);
+    sessions_.erase(c.connection);
     return;
   }
   publish_links();  // now, because membership checks must not use a stale view
-  if (const auto it = heard_on_.find(c.peer); it != heard_on_.end() && it->second == c.connection)
-    heard_on_.erase(it);
+  if (const auto it = last_connection_.find(c.peer);
+      it != last_connection_.end() && it->second == c.connection)
+    last_connection_.erase(it);
   // Requests that were forwarded over this connection may or may not have been executed.
   for (auto& f : take_forwarded([&](const forwarded& each) { return each.via == c.peer; })) {
     if (f.frame->header().kind == frame_kind::query) {
@@ -622,7 +625,7 @@ void router::expire() {
     if (io_ != nullptr) (void)io_->send(r.connection, error_answer(r.request, late, info_.self));
   });
   local_.expire(t, [&](const local_caller& caller) {
-    tell(caller, error_answer(caller.request, late, info_.self));
+    reply_local(caller, error_answer(caller.request, late, info_.self));
   });
   (void)take_forwarded([t](const forwarded& f) { return f.from.deadline_ns <= t; });
   give_up_former_leader();
@@ -641,8 +644,8 @@ void router::tick() {
   if (!leader_) leader_ = info_.flags->leader();
   expire();
   release_held();  // the leader may have become reachable
-  watch_door();
-  watch_keys();
+  tick_auth();
+  tick_keys();
   propose_note();
   publish_links();
 }

@@ -72,8 +72,8 @@ class router final : public hosted<router_actor::base> {
   /// How long to wait for a former leader to report the outcome of a forwarded command. A node that
   /// merely lost an election reports immediately, and a hung node never does. Membership changes
   /// get longer, because a leader that removes itself completes the change through its successor.
-  static constexpr std::uint64_t last_word_ns = 300'000'000;
-  static constexpr std::uint64_t last_word_of_admin_ns = 2'000'000'000;
+  static constexpr std::uint64_t former_leader_wait_ns = 300'000'000;
+  static constexpr std::uint64_t former_leader_admin_wait_ns = 2'000'000'000;
   static constexpr std::size_t local_max = 16'384;  // open requests from local actors
   /// With TLS, a node stops serving clients if it has not applied entries that were committed this
   /// long ago.
@@ -92,15 +92,15 @@ class router final : public hosted<router_actor::base> {
     bool is_admitted = false;        // `ticket` is valid
   };
   /// A client connection and its identity.
-  struct guest : visitor {
+  struct client_session : client_identity {
     connection_id connection;
     std::uint64_t version = 0;  // auth_version_ when it was last identified
     std::size_t waiting = 0;    // number of its requests in auth_queue_
     // the read barrier that settles its identity; 0 if it has not needed one
-    std::uint64_t look = 0;
-    std::uint64_t good_ns = 0;  // when it connected or last had valid credentials
+    std::uint64_t barrier = 0;
+    std::uint64_t last_valid_ns = 0;  // when it connected or last had valid credentials
   };
-  struct waiting_at_door {
+  struct queued_for_auth {
     arrival what;
     state::subject about;
     std::uint64_t until_ns = 0;
@@ -122,7 +122,7 @@ class router final : public hosted<router_actor::base> {
     frame_ptr frame;  // as it was received
     node_id via;
     bool changes_state = false;
-    std::uint64_t given_up_ns = 0;  // when to stop waiting for `via`; 0 means at the deadline
+    std::uint64_t give_up_ns = 0;  // when to stop waiting for `via`; 0 means at the deadline
     bool in_doubt = false;  // a client's command that was forwarded before the leader changed
   };
   struct held {
@@ -141,13 +141,13 @@ class router final : public hosted<router_actor::base> {
   };
 
   void receive(inbound& in);
-  void enter(arrival a, guest* client);
+  void enter(arrival a, client_session* client);
   void queue(priority cls, arrival a);
   void schedule_drain();
   void drain();
   void dispatch(arrival& a, collected& out);
   void dispatch_request(const origin& from, frame_ptr frame, collected& out);
-  void hand_on(collected& out);
+  void send_collected(collected& out);
   void to_leader(const origin& from, frame_ptr frame, collected& out);
   [[nodiscard]] bool leader_is_reachable() const;
   [[nodiscard]] bool is_behind(const origin& from, const frame& f) const;
@@ -160,16 +160,16 @@ class router final : public hosted<router_actor::base> {
   /// `leader` is the node that produced the answer, so that the client can connect to it directly.
   void reply(const origin& to, const frame_ptr& answer, node_id leader = {});
   void refuse(const origin& to, const error& why);
-  void tell(const local_caller& caller, const frame_ptr& answer);
+  void reply_local(const local_caller& caller, const frame_ptr& answer);
   void send_to_peers(const to_peers& out);
   void send_to_peer(node_id to, net::channel c, const frame_ptr& f, std::uint64_t key);
   void start_local(local_request& request);
   void set_leader(const leader_changed& change);
-  void doubt_commands();
+  void mark_commands_in_doubt();
   void settle(const forwarded& f);
   /// Removes and returns the forwarded requests for which `predicate(forwarded&)` is true.
   template <class P>
-  std::vector<forwarded> take_forwarded(P is_meant);
+  std::vector<forwarded> take_forwarded(P predicate);
   void leave_former_leader();
   void give_up_former_leader();
   void set_members(const members_changed& change);
@@ -188,41 +188,42 @@ class router final : public hosted<router_actor::base> {
   [[nodiscard]] std::uint64_t now() const noexcept;
 
   // --- router_keys.cpp
-  void begin_with_keys();
-  void note_keys_of_state();
-  void follow_keys(const routing::peer_keys::updates& changed);
+  void load_peer_keys();
+  void update_keys_from_state();
+  void apply_key_changes(const routing::peer_keys::updates& changed);
   /// Removes the frames that a peer with a certificate is not allowed to send. Returns false if the
   /// whole connection is rejected.
-  [[nodiscard]] bool sift(inbound& in);
-  [[nodiscard]] bool is_about_a_key(const inbound& in, const frame& f);
-  void doubt_by_configuration();
-  void watch_keys();
+  [[nodiscard]] bool filter_peer_frames(inbound& in);
+  [[nodiscard]] bool handle_key_frame(const inbound& in, const frame& f);
+  void check_keys_against_configuration();
+  void tick_keys();
 
   // --- router_audit.cpp
-  [[nodiscard]] frame_ptr signed_admin(const pb::Who* who, frame_ptr f);
-  void note_denial(const visitor& v, const frame& f, state::subject about);
-  void leave_note(const pb::Event& note);
-  void take_note(const frame& offered);
+  [[nodiscard]] frame_ptr admin_with_identity(const pb::Who* who, frame_ptr f);
+  void note_denial(const client_identity& v, const frame& f, state::subject about);
+  void record_note(const pb::Event& note);
+  void receive_note(const frame& offered);
   void propose_note();
   void note_answered(const frame& answer);
 
   // --- router_auth.cpp
   [[nodiscard]] bool is_from_member(const arrival& a);
-  void follow_permissions();
-  [[nodiscard]] guest& guest_of(const inbound& in);
-  guest& up_to_date(guest& g);
-  void enter_from_client(guest& g, arrival a);
-  [[nodiscard]] std::optional<error> why_not_proposed(const frame& f, state::subject about) const;
-  [[nodiscard]] bool has_to_wait(guest& g, frame_kind kind);
-  void let_in(guest& g, arrival a, state::subject about);
-  [[nodiscard]] std::optional<error> why_not_now(guest& g, const frame& f, state::subject about);
-  void turn_away(const arrival& a, const error& why);
-  void note_refusal(connection_id of);
-  [[nodiscard]] frame_ptr signed_by_this_node(frame_ptr f);
-  void look_ahead();
-  void looked_ahead(const frame& answer);
-  void open_door();
-  void watch_door();
+  void refresh_permissions();
+  [[nodiscard]] client_session& session_of(const inbound& in);
+  client_session& refresh_session(client_session& g);
+  void enter_from_client(client_session& g, arrival a);
+  [[nodiscard]] std::optional<error> check_proposal(const frame& f, state::subject about) const;
+  [[nodiscard]] bool has_to_wait(client_session& g, frame_kind kind);
+  void accept_request(client_session& g, arrival a, state::subject about);
+  [[nodiscard]] std::optional<error> authorize(client_session& g, const frame& f,
+                                               state::subject about);
+  void reject_request(const arrival& a, const error& why);
+  void record_denied_command(connection_id of);
+  [[nodiscard]] frame_ptr with_node_identity(frame_ptr f);
+  void begin_read_barrier();
+  void on_read_barrier(const frame& answer);
+  void process_auth_queue();
+  void tick_auth();
 
   const links& to_;
   shared_info& info_;
@@ -246,29 +247,29 @@ class router final : public hosted<router_actor::base> {
       forwarded_;
   std::unordered_map<connection_id, std::size_t> in_doubt_;  // commands in doubt, per connection
   std::deque<held> held_;                                    // sorted by `place`
-  bool held_may_go_ = false;  // some held requests can be sent once the leader is reachable
+  bool can_release_held_ = false;  // some held requests can be sent once the leader is reachable
   std::unordered_map<node_id, std::string> members_;
   std::unordered_set<node_id> removed_;  // entries of members_ that have been removed
   /// the connection on which each peer last sent frames
-  std::unordered_map<node_id, connection_id> heard_on_;
+  std::unordered_map<node_id, connection_id> last_connection_;
   routing::peer_keys keys_;
-  request_id key_question_;  // request id of all key queries; never used for a forwarded request
-  door_info door_;
+  request_id key_query_id_;  // request id of all key queries; never used for a forwarded request
+  authenticator_state auth_;
   /// shared_info::permissions_version when auth_ was updated
   std::uint64_t permissions_version_ = 0;
-  std::uint64_t door_version_ = 1;  // incremented whenever auth_ changes
-  std::unordered_map<connection_id, guest> guests_;
-  std::deque<waiting_at_door> at_door_;  // at most held_max, in order of arrival
-  std::uint64_t looks_begun_ = 0;        // barriers_done_ + 1 while a read barrier is in progress
-  std::uint64_t looks_done_ = 0;
-  std::optional<log_index> look_index_;  // the commit index that the current barrier returned
-  bool has_caught_up_ = false;           // at least once since the process started
-  log_index owed_;                       // the commit index at lag_since_ns_
-  std::uint64_t owed_ns_ = 0;
+  std::uint64_t auth_version_ = 1;  // incremented whenever auth_ changes
+  std::unordered_map<connection_id, client_session> sessions_;
+  std::deque<queued_for_auth> auth_queue_;  // at most held_max, in order of arrival
+  std::uint64_t barriers_begun_ = 0;  // barriers_done_ + 1 while a read barrier is in progress
+  std::uint64_t barriers_done_ = 0;
+  std::optional<log_index> barrier_index_;  // the commit index that the current barrier returned
+  bool has_caught_up_ = false;              // at least once since the process started
+  log_index lag_index_;                     // the commit index at lag_since_ns_
+  std::uint64_t lag_since_ns_ = 0;
   bool lags_ = false;
-  slow_lane slow_;
+  denial_limiter limiter_;
   audit_notes notes_;
-  bool notes_have_room_ = true;
+  bool notes_have_space_ = true;
   std::vector<metrics::registry::binding> bindings_;
   metrics::counter forwarded_count_;
   metrics::counter overloaded_count_;

@@ -13,36 +13,37 @@
 namespace blixard::actors {
 
 /// Sets `who` and the time in an admin request, overwriting any values from the client.
-frame_ptr router::signed_admin(const pb::Who* who, frame_ptr f) {
+frame_ptr router::admin_with_identity(const pb::Who* who, frame_ptr f) {
   pb::AdminRequest request;
   if (!parse(request, f->body())) return f;  // the leader rejects it
   request.clear_who();
   if (who != nullptr) *request.mutable_who() = *who;
   request.set_time_ms(unix_time_ms());
   // A leadership transfer writes no log entry, so it needs a note.
-  if (request.has_transfer()) leave_note(note_of(request, request.who()));
+  if (request.has_transfer()) record_note(note_of(request, request.who()));
   return frame::make(f->header(), to_slice(request));
 }
 
-void router::note_denial(const visitor& v, const frame& f, state::subject about) {
+void router::note_denial(const client_identity& v, const frame& f, state::subject about) {
   pb::AdminRequest request;
   const bool is_admin = f.header().kind == frame_kind::admin && parse(request, f.body());
   if (!is_admin && about != state::subject::key_read && about != state::subject::key_write) return;
   auto note = is_admin ? note_of(request, v.who) : note_of_keys(v.who);
   note.set_error(static_cast<std::uint32_t>(errc::permission_denied));
-  leave_note(note);
+  record_note(note);
 }
 
-void router::leave_note(const pb::Event& note) {
+void router::record_note(const pb::Event& note) {
   if (info_.witness || info_.level.load(std::memory_order_relaxed) < state::events_level) return;
-  const bool had_room = std::exchange(notes_have_room_, notes_.offer(note, now(), unix_time_ms()));
-  if (had_room && !notes_have_room_)
+  const bool had_space =
+      std::exchange(notes_have_space_, notes_.offer(note, now(), unix_time_ms()));
+  if (had_space && !notes_have_space_)
     spdlog::warn("{} audit notes are waiting to be committed: further notes are dropped",
                  audit_notes::waiting_max);
 }
 
-void router::take_note(const frame& offered) {
-  if (pb::Event note; parse(note, offered.body())) leave_note(note);
+void router::receive_note(const frame& offered) {
+  if (pb::Event note; parse(note, offered.body())) record_note(note);
 }
 
 void router::propose_note() {

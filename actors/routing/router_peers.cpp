@@ -27,7 +27,7 @@ void router::send_to_peers(const to_peers& out) {
 // removed node that must be notified.
 void router::send_to_peer(node_id to, net::channel c, const frame_ptr& f, std::uint64_t key) {
   if (io_->send_to(to, c, f, key) || io_->connected(to)) return;
-  if (const auto it = heard_on_.find(to); it != heard_on_.end())
+  if (const auto it = last_connection_.find(to); it != last_connection_.end())
     (void)io_->send(it->second, f, key);
 }
 
@@ -59,7 +59,7 @@ void router::publish_links() {
   for (const auto& p : io_->peers())
     view->links.push_back(
         {p.node, p.connected, p.silent, p.rtt_us, p.where, p.level, p.certificate_ends});
-  view->missed_by = io_->missed_by();
+  view->expected_by_cluster = io_->expected_by_cluster();
   info_.links.store(std::move(view));
 }
 

@@ -42,8 +42,8 @@ class first_host {
   or_error<void> run();
 
  private:
-  [[nodiscard]] or_error<void> settle();
-  [[nodiscard]] or_error<void> why_not() const;
+  [[nodiscard]] or_error<void> choose_settings();
+  [[nodiscard]] or_error<void> check_preconditions() const;
   [[nodiscard]] bool is_alone() const;
   [[nodiscard]] or_error<void> make_files();
   [[nodiscard]] or_error<void> start(bool has_changed);
@@ -53,10 +53,10 @@ class first_host {
   const std::optional<storage::identity> data_;
   const bool has_cluster_;
   node_config config_;
-  std::string word_;  // empty if this run prints no token
+  std::string token_;  // empty if this run prints no token
 };
 
-or_error<void> first_host::settle() {
+or_error<void> first_host::choose_settings() {
   if (!host_.settings.get("id")) host_.settings.set("id", {data_ ? to_string(data_->node) : "1"});
   if (!has_cluster_) {
     host_.settings.erase("join");
@@ -72,30 +72,31 @@ bool first_host::is_alone() const {
                              [&](const auto& member) { return member.id == config_.id; });
 }
 
-or_error<void> first_host::why_not() const {
-  const auto no = [](std::string why, std::string hint) {
+or_error<void> first_host::check_preconditions() const {
+  const auto fail = [](std::string why, std::string hint) {
     return tl::unexpected(make_error(errc::invalid_state, std::move(why), std::move(hint)));
   };
   const auto id = to_string(config_.id);
   if (data_ && data_->node != config_.id)
-    return no(host_.data_dir + " holds the data of node " + to_string(data_->node) +
-                  ", not of node " + id,
-              "run it with --id " + to_string(data_->node));
+    return fail(host_.data_dir + " holds the data of node " + to_string(data_->node) +
+                    ", not of node " + id,
+                "run it with --id " + to_string(data_->node));
   if (!is_alone() && (!host_.has_tls() || !directory_.public_key()))
-    return no("this host is node " + id +
-                  " of a cluster with other members, but has no key for that cluster",
-              "if it has lost its key, run `blixard node invite --id " + id +
-                  "` on a member and `blixard join TOKEN` here. Otherwise remove the other members "
-                  "first");
+    return fail(
+        "this host is node " + id +
+            " of a cluster with other members, but has no key for that cluster",
+        "if it has lost its key, run `blixard node invite --id " + id +
+            "` on a member and `blixard join TOKEN` here. Otherwise remove the other members "
+            "first");
   if (!has_cluster_ && host_.has_tls() && !directory_.signer())
-    return no("this host has joined a cluster, but its node has not run yet",
-              "start the node; or delete " + directory_.path() + " to create a new cluster here");
+    return fail("this host has joined a cluster, but its node has not run yet",
+                "start the node; or delete " + directory_.path() + " to create a new cluster here");
   const auto bind = net::address::parse(to_string(config_.bind));
   if (!bind) return tl::unexpected(bind.error());
   if (host_.running() != 0) return {};
   if (const auto port = net::listen_on(*bind); !port)
-    return no(port.error().message,
-              "choose an address of this host and a free port with --address");
+    return fail(port.error().message,
+                "choose an address of this host and a free port with --address");
   return {};
 }
 
@@ -104,26 +105,26 @@ or_error<void> first_host::make_files() {
   // Only the first join token is created here; later ones come from `node invite`.
   const bool is_new = !has_cluster_ || !directory_.signer();
   auto secret = directory_.invitation();
-  if (secret.empty() && is_new) secret = net::draw_secret();
+  if (secret.empty() && is_new) secret = net::generate_secret();
   if (auto made = directory_.found(config_.id); !made || secret.empty()) return made;
-  word_ = net::word{.is = net::word::kind::invitation,
-                    .authority = net::authorities_in(directory_.trusted()).front(),
-                    .secret = secret,
-                    .addresses = {address_of(config_)}}
-              .text();
+  token_ = net::token{.is = net::token::kind::invitation,
+                      .authority = net::authorities_in(directory_.trusted()).front(),
+                      .secret = secret,
+                      .addresses = {address_of(config_)}}
+               .text();
   return directory_.keep_invitation(secret);
 }
 
 or_error<void> first_host::start(bool has_changed) {
   const auto id = to_string(config_.id);
   const auto where = to_string(address_of(config_));
-  const bool runs_as_it_should = !has_changed && host_.running() != 0;
-  if (!runs_as_it_should && !host_.has_service()) {
+  const bool is_up_to_date = !has_changed && host_.running() != 0;
+  if (!is_up_to_date && !host_.has_service()) {
     std::printf("node %s is set up on %s; %s", id.c_str(), where.c_str(),
                 host_.how_to_start().c_str());
     return {};
   }
-  if (!runs_as_it_should) {
+  if (!is_up_to_date) {
     if (auto started = host_setup::start_service(); !started) return started;
     // With `bootstrap` still set, an unmounted data directory would lead to a second cluster.
     host_.settings.erase("bootstrap");
@@ -136,21 +137,22 @@ or_error<void> first_host::start(bool has_changed) {
 }
 
 or_error<void> first_host::run() {
-  auto done =
-      settle().and_then([&] { return why_not(); }).and_then([&] { return host_.prepare(); });
+  auto done = choose_settings().and_then([&] { return check_preconditions(); }).and_then([&] {
+    return host_.prepare();
+  });
   if (!done) return done;
   const bool had_key = directory_.public_key().has_value();
   done = host_.as_owner([&] { return make_files(); })
              .and_then([&] { return host_.save(); })
-             .and_then([&] { return start(!word_.empty() || !had_key || !host_.was_saved()); });
+             .and_then([&] { return start(!token_.empty() || !had_key || !host_.was_saved()); });
   if (!done) return done;
-  if (word_.empty())
+  if (token_.empty())
     std::puts("to add a node:  `sudo blixard node invite` prints the command to run on its host");
   else
     std::printf(
         "to add a node, run this on its host within an hour:  sudo blixard join %s\n"
         "to add more nodes:  `sudo blixard node invite --count 5` prints their commands\n",
-        word_.c_str());
+        token_.c_str());
   return {};
 }
 

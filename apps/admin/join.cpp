@@ -45,49 +45,49 @@ constexpr const char* join_usage =
 
 constexpr auto answer_max = 15s;  // the cluster may be electing a leader
 constexpr auto ready_max = 60s;
-constexpr std::size_t word_max_bytes = 4096;
+constexpr std::size_t token_max_bytes = 4096;
 
-tl::unexpected<error> not_so(std::string why, std::string hint) {
+tl::unexpected<error> state_error(std::string why, std::string hint) {
   return tl::unexpected(make_error(errc::invalid_state, std::move(why), std::move(hint)));
 }
 
-or_error<net::word> invitation_in(const strings& words) {
+or_error<net::token> read_join_token(const strings& words) {
   std::string text;
   for (const auto& part : words) text += part;  // a terminal may have wrapped the line
   if (text.empty() || text == "-") {
     const bool is_typed = ::isatty(STDIN_FILENO) == 1;
     if (is_typed) std::fputs("join token: ", stderr);
     text.clear();
-    for (int c = 0; text.size() < word_max_bytes && (c = std::getchar()) != EOF;) {
+    for (int c = 0; text.size() < token_max_bytes && (c = std::getchar()) != EOF;) {
       if (is_typed && c == '\n') break;
       text += static_cast<char>(c);
     }
   }
   // The user may have pasted the whole command that `node invite` prints.
   if (const auto at = text.find("blx1"); at != std::string::npos) text.erase(0, at);
-  auto token = net::word::parse(text);
-  if (!token || (token->is == net::word::kind::invitation && !token->addresses.empty()))
+  auto token = net::token::parse(text);
+  if (!token || (token->is == net::token::kind::invitation && !token->addresses.empty()))
     return token;
   return tl::unexpected(make_error(
       errc::invalid_argument, "this is an access token, not a join token",
       "use it with `blixard login`; an admin can create a join token with `node invite`"));
 }
 
-bool may_pass(errc code) {
-  constexpr std::array passing{errc::unavailable, errc::no_leader,       errc::not_leader,
-                               errc::overloaded,  errc::leadership_lost, errc::connection_lost,
-                               errc::timeout};
-  return std::ranges::find(passing, code) != passing.end();
+bool is_transient(errc code) {
+  constexpr std::array transient{errc::unavailable, errc::no_leader,       errc::not_leader,
+                                 errc::overloaded,  errc::leadership_lost, errc::connection_lost,
+                                 errc::timeout};
+  return std::ranges::find(transient, code) != transient.end();
 }
 
 /// Asks the members in turn until one returns a success or a permanent error.
-or_error<pb::Answer> ask_members(client::options whom, frame_kind kind, pb::Query q) {
+or_error<pb::Answer> ask_members(client::options options, frame_kind kind, pb::Query q) {
   const auto until = steady::now() + answer_max;
   for (;;) {
     if (q.has_host_certificate()) q.mutable_host_certificate()->set_now_ms(unix_time_ms());
-    auto got = ask_once(whom, kind, q);
-    if (got || !may_pass(got.error().code) || steady::now() > until) return got;
-    std::rotate(whom.addresses.begin(), whom.addresses.begin() + 1, whom.addresses.end());
+    auto got = ask_once(options, kind, q);
+    if (got || !is_transient(got.error().code) || steady::now() > until) return got;
+    std::rotate(options.addresses.begin(), options.addresses.begin() + 1, options.addresses.end());
     std::this_thread::sleep_for(200ms);
   }
 }
@@ -112,17 +112,18 @@ bool is_empty_cluster(const std::string& dir, node_id self) {
 /// Moves the log to a new directory former-N. VM disks stay in place, where the node finds them
 /// again. If the move is interrupted, former.tmp remains as a marker.
 or_error<void> set_log_aside(const std::string& dir) {
-  const auto half = dir + "/former.tmp";
-  if (auto made = make_directory(half); !made) return made;
+  const auto temporary = dir + "/former.tmp";
+  if (auto made = make_directory(temporary); !made) return made;
   for (const std::string name :
        {"node.json", "meta", "wal", "snap", "peers.json", "peer-keys", "lease", "status", "tls"})
-    if (::rename((dir + "/" + name).c_str(), (half + "/" + name).c_str()) != 0 && errno != ENOENT)
-      return tl::unexpected(system_error("cannot move " + name + " to " + half));
+    if (::rename((dir + "/" + name).c_str(), (temporary + "/" + name).c_str()) != 0 &&
+        errno != ENOENT)
+      return tl::unexpected(system_error("cannot move " + name + " to " + temporary));
   int number = 1;
-  const auto whole = [&] { return dir + "/former-" + std::to_string(number); };
-  while (::access(whole().c_str(), F_OK) == 0) ++number;
-  const auto to = whole();
-  if (::rename(half.c_str(), to.c_str()) != 0)
+  const auto numbered = [&] { return dir + "/former-" + std::to_string(number); };
+  while (::access(numbered().c_str(), F_OK) == 0) ++number;
+  const auto to = numbered();
+  if (::rename(temporary.c_str(), to.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename to " + to));
   std::printf("moved the log of this host's previous node to %s\n", to.c_str());
   return sync_path(dir);
@@ -130,25 +131,25 @@ or_error<void> set_log_aside(const std::string& dir) {
 
 class new_host {
  public:
-  new_host(host_setup host, net::word token, std::optional<storage::identity> data)
-      : host_(std::move(host)), word_(std::move(token)), directory_(host_.data_dir), data_(data) {}
+  new_host(host_setup host, net::token token, std::optional<storage::identity> data)
+      : host_(std::move(host)), token_(std::move(token)), directory_(host_.data_dir), data_(data) {}
 
   or_error<void> run();
 
  private:
   [[nodiscard]] or_error<pb::HostAdmission> ask(bool only_checks) const;
-  [[nodiscard]] or_error<void> settle();
+  [[nodiscard]] or_error<void> choose_settings();
   [[nodiscard]] bool has_joined() const;
-  [[nodiscard]] or_error<void> check_word();
+  [[nodiscard]] or_error<void> check_token();
   [[nodiscard]] or_error<void> check_data(cluster_id theirs);
   [[nodiscard]] or_error<void> claim();
   [[nodiscard]] or_error<void> check_is_member();
   [[nodiscard]] or_error<void> install();
   [[nodiscard]] or_error<void> start();
-  [[nodiscard]] or_error<void> tell_when_ready() const;
+  [[nodiscard]] or_error<void> wait_and_report() const;
 
   host_setup host_;
-  const net::word word_;
+  const net::token token_;
   const net::tls_directory directory_;
   const std::optional<storage::identity> data_;
   const std::string key_path_ = host_.data_dir + "/join.key";
@@ -161,40 +162,40 @@ class new_host {
 or_error<pb::HostAdmission> new_host::ask(bool only_checks) const {
   pb::Query q;
   auto& wanted = *q.mutable_host_certificate();
-  wanted.set_public_key(net::public_half(key_).value_or(""));
+  wanted.set_public_key(net::public_key_der(key_).value_or(""));
   wanted.set_only_checks(only_checks);
   if (!only_checks) wanted.set_address(to_string(address_of(config_)));
   if (keeps_log_) wanted.set_data_of(data_->node.value());
-  return ask_members({.addresses = word_.addresses,
-                      .tls = net::tls_credentials::trusting(word_.authority),
-                      .token = word_.secret},
+  return ask_members({.addresses = token_.addresses,
+                      .tls = net::tls_credentials::trusting(token_.authority),
+                      .token = token_.secret},
                      frame_kind::local, std::move(q))
       .map([](const pb::Answer& a) { return a.admission(); });
 }
 
 /// Validates the settings, so that errors are reported before the token is used up.
-or_error<void> new_host::settle() {
+or_error<void> new_host::choose_settings() {
   host_.settings.erase("bootstrap");
   if (!host_.settings.get("id")) host_.settings.set("id", {"1"});  // until the cluster assigns one
-  return host_.choose_address(word_.addresses.front())
+  return host_.choose_address(token_.addresses.front())
       .and_then([&] { return host_.config(); })
       .map([&](node_config config) { config_ = std::move(config); });
 }
 
 bool new_host::has_joined() const {
   const auto trusted = net::authorities_in(directory_.trusted());
-  return std::ranges::find(trusted, word_.authority) != trusted.end() && host_.running() != 0 &&
+  return std::ranges::find(trusted, token_.authority) != trusted.end() && host_.running() != 0 &&
          ::access(key_path_.c_str(), F_OK) != 0 &&
          net::tls_credentials::load(directory_.files(), config_.id);
 }
 
 /// Validates the token and chooses the key: the one from an earlier run with this token, or else a
 /// new one.
-or_error<void> new_host::check_word() {
+or_error<void> new_host::check_token() {
   or_error<pb::HostAdmission> got;
   for (const auto& path : {key_path_, directory_.files().key}) {
     key_ = read_file(path).value_or("");
-    if (!net::public_half(key_)) continue;
+    if (!net::public_key_der(key_)) continue;
     got = ask(true);
     if (got ? got->node() != 0 : got.error().code != errc::conflict) break;
   }
@@ -212,11 +213,11 @@ or_error<void> new_host::check_data(cluster_id theirs) {
   if (keeps_log_) return ask(true).map([](const auto&) {});
   const bool is_half_moved = ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
   if (is_half_moved || is_empty_cluster(host_.data_dir, data_->node)) return {};
-  return not_so(
+  return state_error(
       host_.data_dir + " holds the data of node " + to_string(data_->node) + " of cluster " +
           hex_digits(data_->cluster.value()) + ", but the join token is for cluster " +
           hex_digits(theirs.value()),
-      are_generations(data_->cluster, theirs)
+      are_related_clusters(data_->cluster, theirs)
           ? "one was recovered or restored from the other. Stop this node, delete everything "
             "except disks and vms from its data directory, and run this command again"
           : "stop that node and move its data away, or choose another directory with --data-dir. "
@@ -228,9 +229,10 @@ or_error<void> new_host::claim() {
   if (!bind) return tl::unexpected(bind.error());
   const auto port = net::listen_on(*bind);  // a member connects back to this port
   if (!port)
-    return not_so(port.error().message,
-                  "choose an address of this host and a free port with --address. The join token "
-                  "was not used");
+    return state_error(
+        port.error().message,
+        "choose an address of this host and a free port with --address. The join token "
+        "was not used");
   return host_.as_owner([&] { return write_file(key_path_, key_, true); })
       .and_then([&] { return ask(false); })
       .map([&](pb::HostAdmission got) { admission_ = std::move(got); });
@@ -246,7 +248,7 @@ or_error<void> new_host::check_is_member() {
   if (!tls) return tl::unexpected(tls.error());
   pb::Query q;
   q.mutable_node_show()->set_id(admission_.node());
-  const auto got = ask_members({.addresses = word_.addresses, .tls = *tls}, frame_kind::query, q);
+  const auto got = ask_members({.addresses = token_.addresses, .tls = *tls}, frame_kind::query, q);
   if (!got) return tl::unexpected(got.error());
   keeps_log_ = std::ranges::any_of(got->nodes().nodes(), [](const pb::Node& n) {
     return !n.removed() && n.state() != pb::NODE_LEFT;
@@ -258,12 +260,12 @@ or_error<void> new_host::install() {
   config_.id = node_id{admission_.node()};
   host_.settings.set("id", {to_string(config_.id)});
   host_.settings.set("join", {admission_.members().begin(), admission_.members().end()});
-  const bool is_its_own = data_ && !data_->cluster && data_->node == config_.id;
-  const bool is_in_the_way = (data_ && !keeps_log_ && !is_its_own) ||
+  const bool is_own_data = data_ && !data_->cluster && data_->node == config_.id;
+  const bool must_move_log = (data_ && !keeps_log_ && !is_own_data) ||
                              ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
   return host_
       .as_owner([&] {
-        return (is_in_the_way ? set_log_aside(host_.data_dir) : or_error<void>{}).and_then([&] {
+        return (must_move_log ? set_log_aside(host_.data_dir) : or_error<void>{}).and_then([&] {
           return directory_.enter(key_, admission_.certificate());
         });
       })
@@ -273,51 +275,52 @@ or_error<void> new_host::install() {
 
 or_error<void> new_host::start() {
   if (host_.has_service())
-    return host_setup::start_service().and_then([&] { return tell_when_ready(); });
+    return host_setup::start_service().and_then([&] { return wait_and_report(); });
   std::printf("node %s of cluster %s is set up on %s; %s", to_string(config_.id).c_str(),
               hex_digits(admission_.cluster_id()).c_str(), to_string(address_of(config_)).c_str(),
               host_.how_to_start().c_str());
   return {};
 }
 
-or_error<void> new_host::tell_when_ready() const {
+or_error<void> new_host::wait_and_report() const {
   const auto tls = net::tls_credentials::load(directory_.files(), std::nullopt);
   if (!tls) return tl::unexpected(tls.error());
   pb::Query q;
   q.mutable_cluster_status();
   const auto is_member = [](const pb::MemberStatus& m) { return m.role() != "none"; };
   const auto is_ready = [&](const auto& m) { return is_member(m) && m.state() == "ready"; };
-  const auto is_there = [&](const pb::MemberStatus& m) {
+  const auto is_present = [&](const pb::MemberStatus& m) {
     return m.id() == config_.id.value() &&
            (is_ready(m) || m.state() == "cordoned" || m.state() == "draining");
   };
   const auto id = to_string(config_.id);
   for (const auto until = steady::now() + ready_max; steady::now() < until;
        std::this_thread::sleep_for(200ms)) {
-    const auto got = ask_once({.addresses = word_.addresses, .tls = *tls}, frame_kind::query, q);
-    if (!got || std::ranges::none_of(got->status().members(), is_there)) continue;
+    const auto got = ask_once({.addresses = token_.addresses, .tls = *tls}, frame_kind::query, q);
+    if (!got || std::ranges::none_of(got->status().members(), is_present)) continue;
     std::printf("node %s has joined: %td of %td nodes are ready\n", id.c_str(),
                 std::ranges::count_if(got->status().members(), is_ready),
                 std::ranges::count_if(got->status().members(), is_member));
     return {};
   }
-  return not_so("node " + id + " is running, but is not ready after a minute; it keeps trying",
-                "`journalctl -u blixard` shows what it is waiting for");
+  return state_error("node " + id + " is running, but is not ready after a minute; it keeps trying",
+                     "`journalctl -u blixard` shows what it is waiting for");
 }
 
 or_error<void> new_host::run() {
-  if (auto done = settle(); !done) return done;
+  if (auto done = choose_settings(); !done) return done;
   if (has_joined()) {
     std::printf("this host is already node %s of that cluster\n", to_string(config_.id).c_str());
     return {};
   }
-  if (auto done = check_word().and_then([&] { return host_.prepare(); }); !done) return done;
+  if (auto done = check_token().and_then([&] { return host_.prepare(); }); !done) return done;
   const bool was_running = host_.running() != 0;
   if (host_.has_service())  // even if it is between automatic restarts
     if (auto done = host_setup::service("stop"); !done) return done;
   if (const auto pid = host_.running(); pid != 0)
-    return not_so("a node is running on " + host_.data_dir + " as process " + std::to_string(pid),
-                  "stop it, and run this command again. The join token was not used");
+    return state_error(
+        "a node is running on " + host_.data_dir + " as process " + std::to_string(pid),
+        "stop it, and run this command again. The join token was not used");
   if (auto done = claim(); !done) {
     if (was_running && host_.has_service()) (void)host_setup::service("start");
     return done;
@@ -331,7 +334,7 @@ int run_join(const strings& args) {
   if (shows_help(args, join_usage)) return 0;
   auto host = host_setup::of("join", args, {"id", "bind", "bootstrap", "join", "repl"});
   if (!host) return report_error(host.error());
-  auto token = invitation_in(host->words);
+  auto token = read_join_token(host->words);
   if (!token) return report_error(token.error());
   const auto done = host->data_owner().and_then([&](const auto& data) {
     return new_host{std::move(*host), std::move(*token), data}.run();

@@ -31,7 +31,7 @@
 namespace blixard::apps {
 namespace {
 
-using consensus::remains;
+using consensus::surviving_state;
 
 constexpr const char* recover_usage =
     "usage: blixard recover --data-dir D [--dry-run] [--cluster-id ID] [--others-are-off]\n"
@@ -45,7 +45,7 @@ constexpr const char* recover_usage =
     "  --others-are-off           all other hosts are off, so VMs can start immediately\n";
 
 constexpr std::size_t shown_max = 50;              // waiting VMs, and unreachable members
-constexpr std::size_t asked_at_once = 32;          // members
+constexpr std::size_t parallel_probes = 32;        // members
 constexpr std::uint32_t probe_timeout_ms = 1'500;  // per member
 
 struct recover_flags {
@@ -76,41 +76,42 @@ int parse_recover_flags(const strings& args, recover_flags& flags) {
 
 // ---------------------------------------------------------------- probing the other members
 
-struct member_word {
+struct probe_result {
   pb::Node node;
-  bool answers = false;  // it appears to run as a member of the lost cluster
-  std::string says;
+  bool responds = false;  // it appears to run as a member of the lost cluster
+  std::string description;
 };
 
 /// Extracts the reason for `address` from a client error of the form "... (ADDRESS: reason)".
-std::string why_silent(const std::string& said, const std::string& address) {
-  const auto at = said.find(address + ": ");
-  if (at == std::string::npos || !said.ends_with(')')) return said;
+std::string failure_reason(const std::string& text, const std::string& address) {
+  const auto at = text.find(address + ": ");
+  if (at == std::string::npos || !text.ends_with(')')) return text;
   const auto begin = at + address.size() + 2;
-  return said.substr(begin, said.size() - 1 - begin);
+  return text.substr(begin, text.size() - 1 - begin);
 }
 
 /// A node that completes the handshake is alive even if the request fails, for example because it
 /// has too many clients.
-void take_word(const client::reply& reply, const client::greeting& from, cluster_id ours,
-               member_word& out) {
-  const auto why = reply ? std::string{} : why_silent(reply.error().message, out.node.address());
+void record_reply(const client::reply& reply, const client::greeting& from, cluster_id ours,
+                  probe_result& out) {
+  const auto why =
+      reply ? std::string{} : failure_reason(reply.error().message, out.node.address());
   if (from.cluster && from.cluster != ours) {
-    out.says = "no: that address belongs to cluster " + hex_digits(from.cluster.value());
+    out.description = "no: that address belongs to cluster " + hex_digits(from.cluster.value());
     return;
   }
-  out.answers = reply || from.node || reply.error().code == errc::unauthenticated;
-  if (out.answers)
-    out.says = reply ? "yes" : "yes: " + why;
+  out.responds = reply || from.node || reply.error().code == errc::unauthenticated;
+  if (out.responds)
+    out.description = reply ? "yes" : "yes: " + why;
   else if (why == client::no_answer)
-    out.says = "in doubt: " + why + "; it may be hung or cut off";
+    out.description = "in doubt: " + why + "; it may be hung or cut off";
   else
-    out.says = "no: " + why;
+    out.description = "no: " + why;
 }
 
-member_word probe_member(pb::Node node, cluster_id ours,
-                         const std::shared_ptr<net::tls_credentials>& tls) {
-  member_word out{std::move(node), false, "no: its address is not known"};
+probe_result probe_member(pb::Node node, cluster_id ours,
+                          const std::shared_ptr<net::tls_credentials>& tls) {
+  probe_result out{std::move(node), false, "no: its address is not known"};
   const auto where = parse_endpoint(out.node.address());
   if (!where) return out;
   client::client client{
@@ -120,18 +121,18 @@ member_word probe_member(pb::Node node, cluster_id ours,
   who.mutable_cluster_status();
   client.submit(
       {.kind = frame_kind::local, .body = to_slice(who), .timeout_ms = probe_timeout_ms},
-      [&](const client::reply& reply) { take_word(reply, client.last_greeting(), ours, out); });
+      [&](const client::reply& reply) { record_reply(reply, client.last_greeting(), ours, out); });
   while (client.outstanding() > 0) client.poll(static_cast<int>(probe_timeout_ms));
   return out;
 }
 
-std::vector<member_word> ask_others(const remains& r,
-                                    const std::shared_ptr<net::tls_credentials>& tls) {
+std::vector<probe_result> probe_members(const surviving_state& r,
+                                        const std::shared_ptr<net::tls_credentials>& tls) {
   const auto others = consensus::others_in(r);
-  std::vector<member_word> out;
-  for (std::size_t first = 0; first < others.size(); first += asked_at_once) {
-    std::vector<std::future<member_word>> some;
-    for (std::size_t i = first; i < std::min(first + asked_at_once, others.size()); ++i)
+  std::vector<probe_result> out;
+  for (std::size_t first = 0; first < others.size(); first += parallel_probes) {
+    std::vector<std::future<probe_result>> some;
+    for (std::size_t i = first; i < std::min(first + parallel_probes, others.size()); ++i)
       some.push_back(std::async(std::launch::async, probe_member, others[i], r.owner.cluster, tls));
     for (auto& one : some) out.push_back(one.get());
   }
@@ -147,7 +148,7 @@ std::string age_text(std::int64_t then_ms) {
          format_duration_ns(static_cast<std::uint64_t>(age) * 1'000'000) + " ago";
 }
 
-std::string doubt_text(const remains& r) {
+std::string doubt_text(const surviving_state& r) {
   if (r.last <= r.commit) return {};
   const auto count = r.last.value() - r.commit.value();
   return std::to_string(count) + (count == 1 ? " entry" : " entries") + " after " +
@@ -156,7 +157,7 @@ std::string doubt_text(const remains& r) {
          "succeeded";
 }
 
-void print_report(const remains& r, const std::vector<member_word>& others) {
+void print_report(const surviving_state& r, const std::vector<probe_result>& others) {
   text_fields head;
   head.add("cluster", hex_digits(r.owner.cluster.value()));
   head.add("node", to_string(r.owner.node));
@@ -172,30 +173,30 @@ void print_report(const remains& r, const std::vector<member_word>& others) {
   text_table table({">ID", "ADDRESS", "ANSWERS"});
   std::size_t silent = 0;
   for (const auto& o : others)
-    if (o.answers || ++silent <= shown_max)
-      table.add({std::to_string(o.node.id()), o.node.address(), printable(o.says)});
+    if (o.responds || ++silent <= shown_max)
+      table.add({std::to_string(o.node.id()), o.node.address(), printable(o.description)});
   if (!table.empty()) std::printf("\n%s", table.str().c_str());
 }
 
-void tell(const std::vector<consensus::vm_outcome>& vms) {
+void print_outcomes(const std::vector<consensus::vm_outcome>& vms) {
   const auto runs = std::ranges::count_if(vms, [](const auto& v) { return v.why_not.empty(); });
   const auto waits = static_cast<std::size_t>(vms.size()) - static_cast<std::size_t>(runs);
   std::printf("\n%zu VMs should be running: %zu would run here, %zu would wait.\n", vms.size(),
               static_cast<std::size_t>(runs), waits);
-  std::size_t told = 0;
+  std::size_t printed = 0;
   for (const auto& v : vms) {
-    if (v.why_not.empty() || told == shown_max) continue;
-    ++told;
+    if (v.why_not.empty() || printed == shown_max) continue;
+    ++printed;
     const auto line = (v.tenant == default_tenant ? "" : v.tenant + "/") + v.name + ": " +
                       v.why_not + (v.fix.empty() ? "" : "; " + v.fix);
     std::printf("  %s\n", printable(line).c_str());
   }
-  if (waits > told) std::printf("  and %zu more\n", waits - told);
+  if (waits > printed) std::printf("  and %zu more\n", waits - printed);
 }
 
 // ---------------------------------------------------------------- confirmation
 
-constexpr const char* risk =
+constexpr const char* risk_warning =
     "\n"
     "Blixard cannot tell a destroyed host from one that is cut off. If the other nodes are still\n"
     "running, their VMs will run both there and here, and the writes of the two sides are never\n"
@@ -204,7 +205,7 @@ constexpr const char* risk =
 
 /// Returns 0 if the user has confirmed the recovery, or else the exit code.
 int confirm_recovery(const recover_flags& flags, cluster_id lost) {
-  std::fputs(risk, stderr);
+  std::fputs(risk_warning, stderr);
   std::string typed = flags.cluster;
   if (typed.empty() && ::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) {
     std::fputs("Type the cluster's id to continue: ", stderr);
@@ -218,8 +219,8 @@ int confirm_recovery(const recover_flags& flags, cluster_id lost) {
   return report_error(ctl_exit::failed, "that is not the cluster's id: nothing was changed");
 }
 
-int refuse_while(const std::vector<member_word>& others) {
-  const auto one = std::ranges::find(others, true, &member_word::answers);
+int refuse_if_any_responds(const std::vector<probe_result>& others) {
+  const auto one = std::ranges::find(others, true, &probe_result::responds);
   if (one == others.end()) return 0;
   return report_error(
       ctl_exit::failed,
@@ -238,7 +239,8 @@ int failed(const std::string& dir, const storage::storage_error& e) {
 }
 
 /// Examines the data directory without changing it. Fails if a node is running on it.
-storage::result<storage::recovery> look(storage::file_system& fs, const std::string& dir) {
+storage::result<storage::recovery> examine_directory(storage::file_system& fs,
+                                                     const std::string& dir) {
   if (const auto owner = storage::stored_owner(fs, dir); !owner)
     return tl::unexpected(owner.error());
   std::unique_ptr<storage::file_lock> held;
@@ -252,11 +254,11 @@ storage::result<storage::recovery> look(storage::file_system& fs, const std::str
 
 /// Revokes the old cluster's lease, which may last up to a minute. Possibly uncommitted entries may
 /// assign VMs to this node that run elsewhere, and those must not start under that lease.
-void end_lease(const std::string& dir) {
+void revoke_lease(const std::string& dir) {
   if (auto page = vm::lease_page::open(dir + "/lease")) page->revoke();
 }
 
-int say_done(const std::string& dir, const storage::identity& now, const std::string& when) {
+int print_success(const std::string& dir, const storage::identity& now, const std::string& when) {
   const auto id = to_string(now.node);
   std::printf(
       "\n"
@@ -270,10 +272,10 @@ int say_done(const std::string& dir, const storage::identity& now, const std::st
 }
 
 /// Returns why the directory cannot be recovered, or an empty string if it can.
-std::string objection(const remains& r) {
+std::string why_unrecoverable(const surviving_state& r) {
   const auto self = r.owner.node;
   if (!r.owner.cluster) return "it has never been part of a cluster";
-  if (!may_be_one(r.snapshot_of, r.owner.cluster))
+  if (!may_be_same_cluster(r.snapshot_of, r.owner.cluster))
     return "its snapshot belongs to cluster " + hex_digits(r.snapshot_of.value()) +
            ", but its node.json names cluster " + hex_digits(r.owner.cluster.value());
   if (r.conf.is_witness(self)) return "node " + to_string(self) + " is a witness: it has no data";
@@ -292,7 +294,7 @@ int recover_cluster(const recover_flags& flags) {
               .value_or(nullptr);
   storage::posix_file_system fs;
   const auto& dir = flags.data_dir;
-  auto found = look(fs, dir);
+  auto found = examine_directory(fs, dir);
   if (!found) return failed(dir, found.error());
   if (found->corrupt && !found->corrupt->repairable)
     return report_error(ctl_exit::failed,
@@ -308,24 +310,25 @@ int recover_cluster(const recover_flags& flags) {
       return report_error(ctl_exit::failed, "a recovery of " + dir + " was interrupted",
                           "run it without --dry-run");
     const auto now = consensus::finish_recovery(fs, dir, *left);
-    return now ? say_done(dir, *now, start_of_vms(false)) : failed(dir, now.error());
+    return now ? print_success(dir, *now, vm_start_notice(false)) : failed(dir, now.error());
   }
-  if (const auto why = objection(*left); !why.empty())
+  if (const auto why = why_unrecoverable(*left); !why.empty())
     return report_error(ctl_exit::failed, dir + ": " + why);
-  const auto others = ask_others(*left, *tls);
+  const auto others = probe_members(*left, *tls);
   print_report(*left, others);
-  tell(consensus::outcomes_of_vms(std::move(*left)));
-  if (const int no = refuse_while(others); no != 0) return no;
+  print_outcomes(consensus::outcomes_of_vms(std::move(*left)));
+  if (const int code = refuse_if_any_responds(others); code != 0) return code;
   if (flags.dry_run) return 0;
   std::fflush(stdout);
-  if (const int no = confirm_recovery(flags, owner.cluster); no != 0) return no;
-  end_lease(dir);
+  if (const int code = confirm_recovery(flags, owner.cluster); code != 0) return code;
+  revoke_lease(dir);
   const auto now = consensus::recover(fs, dir, owner,
                                       {.random = random_bits(),
                                        .salt = random_bits(),
                                        .unix_ms = unix_time_ms(),
                                        .others_are_off = flags.others_are_off});
-  return now ? say_done(dir, *now, start_of_vms(flags.others_are_off)) : failed(dir, now.error());
+  return now ? print_success(dir, *now, vm_start_notice(flags.others_are_off))
+             : failed(dir, now.error());
 }
 
 }  // namespace

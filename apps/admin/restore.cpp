@@ -92,7 +92,7 @@ int parse_restore_flags(const strings& args, restore_flags& flags) {
 
 /// Returns the name of an entry that must not be in a new node's directory, or an empty string if
 /// there is none or the directory does not exist.
-std::string found_in(const std::string& dir) {
+std::string unexpected_entry(const std::string& dir) {
   constexpr std::array<std::string_view, 3> harmless{"disks", "vms", "lost+found"};
   std::error_code failed;
   for (const auto& entry : std::filesystem::directory_iterator{dir, failed})
@@ -130,7 +130,7 @@ bool had_own_authority(const state::machine& machine) {
   return had;
 }
 
-int found_cluster(const restore_flags& flags, storage::file_system& fs, consensus::backup from) {
+int create_cluster(const restore_flags& flags, storage::file_system& fs, consensus::backup from) {
   const auto& dir = flags.data_dir;
   const auto former = from.cluster;
   const auto size = from.machine.size();
@@ -149,7 +149,7 @@ int found_cluster(const restore_flags& flags, storage::file_system& fs, consensu
       "VMs with a disk wait for the node that has it.\n",
       size.keys, size.vms, hex_digits(former.value()).c_str(), dir.c_str(),
       hex_digits(id->value()).c_str(), static_cast<unsigned long long>(flags.id), dir.c_str(),
-      start_of_vms(flags.others_are_off).c_str());
+      vm_start_notice(flags.others_are_off).c_str());
   if (signs)
     std::printf(
         "The cluster has a new certificate authority: joining nodes and users need new tokens.\n"
@@ -164,7 +164,7 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
   auto fetched = fetch_state(*target, flags.source);
   if (!fetched)
     return report_error(ctl_exit::failed, fetched.error().message, fetched.error().hint);
-  if (const int code = found_cluster(flags, fs, std::move(fetched->state)); code != 0) return code;
+  if (const int code = create_cluster(flags, fs, std::move(fetched->state)); code != 0) return code;
   std::printf(
       "The backup was taken at %s. Its policies need their secrets again: see `policy list`.\n"
       "If a VM's disks are lost, start the node and restore the VM from the target:\n"
@@ -176,14 +176,14 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
 }
 
 int restore_cluster(const restore_flags& flags) {
-  if (const auto there = found_in(flags.data_dir); !there.empty())
-    return report_error(ctl_exit::failed, flags.data_dir + " is not empty: it contains " + there,
+  if (const auto name = unexpected_entry(flags.data_dir); !name.empty())
+    return report_error(ctl_exit::failed, flags.data_dir + " is not empty: it contains " + name,
                         "a backup is restored into an empty directory");
   storage::posix_file_system fs;
   if (!flags.source.url.empty()) return run_from_target(flags, fs);
   auto from = consensus::read_backup(fs, flags.file);
   if (!from) return report_error(ctl_exit::failed, from.error().message);
-  return found_cluster(flags, fs, std::move(*from));
+  return create_cluster(flags, fs, std::move(*from));
 }
 
 }  // namespace

@@ -23,7 +23,7 @@ namespace {
 constexpr std::uint64_t state_file_max_bytes = 4 * limits::state_max_bytes;
 
 /// If the target holds several clusters, the user must choose one.
-tl::expected<pb::StoredBackup, error> state_to_take(std::vector<pb::StoredBackup> all,
+tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup> all,
                                                     const restore_source& from) {
   std::erase_if(all, [&](const pb::StoredBackup& one) {
     return !one.good() || !hex_digits(one.store().cluster()).starts_with(from.cluster);
@@ -65,7 +65,7 @@ tl::expected<fetched_state, error> fetch_state(const backup_target& target,
                                                const restore_source& from) {
   auto all = backups::backups_of(target, {}, {}, {});
   if (!all) return tl::unexpected(static_cast<const error&>(all.error()));
-  const auto one = state_to_take(std::move(*all), from);
+  const auto one = choose_backup(std::move(*all), from);
   if (!one) return tl::unexpected(one.error());
 
   std::error_code ignored;

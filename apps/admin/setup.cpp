@@ -40,11 +40,11 @@ constexpr const char* service_data = "/var/lib/blixard";
 constexpr const char* service_user = "blixard";
 constexpr const char* service_unit = "blixard.service";
 
-tl::unexpected<error> wrong(std::string message, std::string hint = {}) {
+tl::unexpected<error> usage_error(std::string message, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
-std::string whole_path(const std::string& path) {
+std::string absolute_path(const std::string& path) {
   std::error_code ignored;
   auto out = std::filesystem::absolute(expand_home(path, home_directory()), ignored).string();
   while (out.size() > 1 && out.back() == '/') out.pop_back();
@@ -76,19 +76,19 @@ or_error<typed_flags> split_flags(const std::string& command, const strings& arg
     if (s != nullptr && flag.substr(2) == s->alias) flag = "--" + std::string(s->name);
     if (std::ranges::find(known, flag) == known.end()) {
       const auto meant = flag == "--bind" ? "did you mean --address?" : did_you_mean(flag, known);
-      return wrong("unknown flag " + flag, meant.empty() ? help : meant);
+      return usage_error("unknown flag " + flag, meant.empty() ? help : meant);
     }
     std::string value = "true";
     if (equals != std::string::npos)
       value = at->substr(equals + 1);
     else if (s == nullptr || s->kind != setting_kind::toggle)
       value = std::next(at) == args.end() ? "" : *++at;
-    if (value.empty() || !is_utf8(value)) return wrong(flag + " needs a value", help);
+    if (value.empty() || !is_utf8(value)) return usage_error(flag + " needs a value", help);
     if (flag == "--config" || (s != nullptr && (s->value == "DIR" || s->value == "FILE")))
-      value = whole_path(value);
-    node_config dry_run;
-    if (const auto fits = s == nullptr ? or_error<void>{} : s->apply(dry_run, value); !fits)
-      return wrong(flag + ": " + fits.error().message, fits.error().hint);
+      value = absolute_path(value);
+    node_config scratch;
+    if (const auto fits = s == nullptr ? or_error<void>{} : s->apply(scratch, value); !fits)
+      return usage_error(flag + ": " + fits.error().message, fits.error().hint);
     out.values[flag.substr(2)].push_back(std::move(value));
   }
   return out;
@@ -97,7 +97,7 @@ or_error<typed_flags> split_flags(const std::string& command, const strings& arg
 // ---------------------------------------------------------------- addresses
 
 /// Returns the interface of the default route, or an empty string if there is none.
-std::string link_of_default_route(int family) {
+std::string default_route_interface(int family) {
   const bool is_v4 = family == AF_INET;
   std::ifstream in{is_v4 ? "/proc/net/route" : "/proc/net/ipv6_route"};
   for (std::string line; std::getline(in, line);) {
@@ -123,7 +123,7 @@ std::string host_of_default_route() {
   if (::getifaddrs(&all) != 0) return {};
   std::string out;
   for (const int family : {AF_INET, AF_INET6}) {
-    const auto link = link_of_default_route(family);
+    const auto link = default_route_interface(family);
     for (const auto* a = all; a != nullptr && out.empty(); a = a->ifa_next)
       if (a->ifa_addr != nullptr && a->ifa_addr->sa_family == family && link == a->ifa_name)
         if (auto host = host_in(a->ifa_addr); !host.starts_with("fe80:")) out = std::move(host);
@@ -146,8 +146,8 @@ or_error<endpoint> typed_address(const std::string& text, std::uint16_t port) {
   for (const auto& whole : {text, text + own_port, "[" + text + "]" + own_port})
     if (const auto a = net::address::parse(whole); a && a->port() != 0)
       return parse_endpoint(a->to_string());
-  return wrong("--address: \"" + text + "\" is not an IP address with an optional port",
-               "such as --address 10.0.0.1 or --address 10.0.0.1:7001");
+  return usage_error("--address: \"" + text + "\" is not an IP address with an optional port",
+                     "such as --address 10.0.0.1 or --address 10.0.0.1:7001");
 }
 
 // ---------------------------------------------------------------- the service
@@ -168,7 +168,7 @@ bool systemctl(strings words, bool is_silent) {
   return failed == 0 && ::waitpid(pid, &status, 0) == pid && status == 0;
 }
 
-std::string for_a_shell(const std::string& word) {
+std::string shell_quote(const std::string& word) {
   const auto is_plain = [](unsigned char c) {
     return std::isalnum(c) != 0 || c == '/' || c == '.' || c == '-' || c == '_';
   };
@@ -201,18 +201,18 @@ or_error<host_setup> host_setup::of(const std::string& command, const strings& a
   if (auto read = out.read_settings(); !read) return tl::unexpected(read.error());
   for (const auto& [name, values] : flags->values) out.settings.set(name, values);
   if (out.settings.get("tls-cert") || out.settings.get("tls-key"))
-    return wrong(
+    return usage_error(
         "this node is set up with your own certificates (tls-cert, tls-key), and `blixard " +
             command + "` is only for clusters with a built-in certificate authority",
         "start it with `blixard node`, or remove tls-cert and tls-key from the flags and from " +
             out.config_path_);
-  out.data_dir = whole_path(out.settings.get("data-dir").value_or(service_data));
+  out.data_dir = absolute_path(out.settings.get("data-dir").value_or(service_data));
   out.settings.set("data-dir", {out.data_dir});
   const auto has = [&](const char* name) {
     return ::access((out.data_dir + name).c_str(), F_OK) == 0;
   };
   if (has("/tls/ca.pem") && !out.has_tls() && !has("/join.key"))
-    return wrong(
+    return usage_error(
         out.data_dir + "/tls holds certificates that `blixard " + command + "` did not create",
         "move that directory away: the cluster stores its own certificates there");
   out.has_service_ = out.config_path_ == service_settings &&
@@ -245,7 +245,7 @@ or_error<std::optional<storage::identity>> host_setup::data_owner() const {
 bool host_setup::has_tls() const { return has_own_tls(data_dir, system_sources()); }
 
 pid_t host_setup::running() const {
-  const auto page = published_reader::open(data_dir + "/status");
+  const auto page = status_page_reader::open(data_dir + "/status");
   return page && page->is_writer_alive() ? static_cast<pid_t>(page->pid()) : 0;
 }
 
@@ -256,24 +256,24 @@ or_error<void> host_setup::choose_address(const std::optional<endpoint>& towards
   auto host = address_.value_or(towards ? host_towards(*towards) : "");
   if (host.empty()) host = host_of_default_route();
   if (host.empty())
-    return wrong("this host has no default route, so its address is not known",
-                 "specify it with --address, such as --address 10.0.0.1");
+    return usage_error("this host has no default route, so its address is not known",
+                       "specify it with --address, such as --address 10.0.0.1");
   const auto chosen = typed_address(host, port);
   if (!chosen) return tl::unexpected(chosen.error());
-  const auto told = parse_endpoint(settings.get("advertise").value_or(""));
-  if (told && is_loopback(*told) && !is_loopback(*chosen)) settings.erase("advertise");
+  const auto advertised = parse_endpoint(settings.get("advertise").value_or(""));
+  if (advertised && is_loopback(*advertised) && !is_loopback(*chosen)) settings.erase("advertise");
   settings.set("bind", {to_string(*chosen)});
   return {};
 }
 
 or_error<node_config> host_setup::config() const {
-  config_sources as_it_will_be;
-  as_it_will_be.home = home_directory();
-  as_it_will_be.read_file = [&](const std::string& path) -> or_error<std::string> {
+  config_sources sources;
+  sources.home = home_directory();
+  sources.read_file = [&](const std::string& path) -> or_error<std::string> {
     return path == config_path_ ? settings.text() : "-----BEGIN ";
   };
-  auto parsed = parse_node_config(strings{"--config", config_path_}, as_it_will_be);
-  if (!parsed) return wrong(parsed.error().message, parsed.error().hint);
+  auto parsed = parse_node_config(strings{"--config", config_path_}, sources);
+  if (!parsed) return usage_error(parsed.error().message, parsed.error().hint);
   return std::move(parsed->config);
 }
 
@@ -326,7 +326,7 @@ or_error<void> host_setup::start_service() {
 std::string host_setup::how_to_start() const {
   const auto pid = running();
   return (pid == 0 ? "start it" : "stop process " + std::to_string(pid) + " and start it again") +
-         ":\n  blixard node --config " + for_a_shell(config_path_) + "\n";
+         ":\n  blixard node --config " + shell_quote(config_path_) + "\n";
 }
 
 endpoint address_of(const node_config& config) { return config.advertise.value_or(config.bind); }

@@ -15,7 +15,8 @@ tl::expected<std::vector<endpoint>, error> connect_addresses(
     const std::optional<std::string>& flag) {
   std::string text = flag.value_or("");
   if (!flag)
-    if (const char* value = std::getenv("BLIXARD_CONNECT"); value != nullptr) text = bare(value);
+    if (const char* value = std::getenv("BLIXARD_CONNECT"); value != nullptr)
+      text = trim_and_unquote(value);
   if (text.empty() && !flag) text = default_connect;
   auto out = parse_endpoints(text);
   if (!out) return out;
@@ -53,7 +54,7 @@ int report_error(int code, const std::string& message, const std::string& hint) 
   return code;
 }
 
-std::string start_of_vms(bool others_are_off) {
+std::string vm_start_notice(bool others_are_off) {
   if (others_are_off) return "The VMs start immediately.";
   constexpr auto minutes =
       std::chrono::duration_cast<std::chrono::minutes>(limits::failover_after_max).count();

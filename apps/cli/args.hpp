@@ -54,7 +54,7 @@ void add_tls_flags(flag_parser& parser, tls_flags& to);
 int report_error(int code, const std::string& message, const std::string& hint = {});
 
 /// Returns a sentence that tells the user when the VMs of a recovered or restored cluster start.
-[[nodiscard]] std::string start_of_vms(bool others_are_off);
+[[nodiscard]] std::string vm_start_notice(bool others_are_off);
 
 /// Reports an unknown flag with the closest match in `known`, or an unexpected argument.
 /// @returns ctl_exit::usage.

@@ -76,7 +76,7 @@ class flag_reader {
 };
 
 tl::expected<load_options, std::string> options_of(const bench_flags& f,
-                                                   const client::options& way) {
+                                                   const client::options& connection) {
   load_options o;
   flag_reader in;
   const std::uint64_t one = 1;
@@ -94,8 +94,8 @@ tl::expected<load_options, std::string> options_of(const bench_flags& f,
   o.stale = f.stale;
   if (o.value_bytes > limits::value_max_bytes)
     return tl::unexpected(std::string("--value-bytes: values have at most 1 MiB"));
-  o.addresses = way.addresses;
-  o.way_in = way;
+  o.addresses = connection.addresses;
+  o.connect_options = connection;
   // A node accepts 256 outstanding requests per connection.
   constexpr std::size_t clients_per_connection = 200;
   if (f.connections.empty())
@@ -231,11 +231,11 @@ int run_bench(const strings& args) {
     std::fputs(tls_usage, stdout);
     return 0;
   }
-  const auto way = way_in(flags.connect, flags.tls);
-  if (!way)
-    return report_error(cli::ctl_exit_code(way.error().code), way.error().message,
-                        way.error().hint);
-  const auto options = options_of(flags, *way);
+  const auto connection = connect_options(flags.connect, flags.tls);
+  if (!connection)
+    return report_error(cli::ctl_exit_code(connection.error().code), connection.error().message,
+                        connection.error().hint);
+  const auto options = options_of(flags, *connection);
   if (!options)
     return report_error(ctl_exit::usage, options.error(), "see blixard bench kv --help");
   const auto progress = progress_bar(options->duration_ms);

@@ -17,11 +17,11 @@ namespace {
 
 constexpr std::uint32_t completion_timeout_ms = 500;
 
-strings ask_for_names(const cli::completion& wanted) {
-  auto way = way_in(std::nullopt, {});
-  if (!way) return {};
-  client::client client(std::move(*way));
-  return shell::ask_names(client, wanted, completion_timeout_ms);
+strings fetch_live_names(const cli::completion& wanted) {
+  auto options = connect_options(std::nullopt, {});
+  if (!options) return {};
+  client::client client(std::move(*options));
+  return shell::fetch_completions(client, wanted, completion_timeout_ms);
 }
 
 strings flags_of_node() {
@@ -48,7 +48,7 @@ int run_complete(const strings& args) {
   else if (line.starts_with("node ") && word.starts_with("-"))
     found = {word, flags_of_node(), cli::completes::nothing};
   if (found.live != cli::completes::nothing && found.live != cli::completes::file)
-    std::ranges::move(ask_for_names(found), std::back_inserter(found.candidates));
+    std::ranges::move(fetch_live_names(found), std::back_inserter(found.candidates));
   std::ranges::sort(found.candidates);
   auto& all = found.candidates;
   all.erase(std::unique(all.begin(), all.end()), all.end());

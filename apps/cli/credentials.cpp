@@ -18,32 +18,32 @@
 namespace blixard::apps {
 namespace {
 
-constexpr const char* how_to_get_in = "on a cluster host, use sudo; elsewhere, run `blixard login`";
+constexpr const char* login_hint = "on a cluster host, use sudo; elsewhere, run `blixard login`";
 
 std::string text_of_variable(const char* name) {
   const char* value = std::getenv(name);
-  return value == nullptr ? std::string{} : std::string{bare(value)};
+  return value == nullptr ? std::string{} : std::string{trim_and_unquote(value)};
 }
 
 std::vector<endpoint> default_addresses() { return *parse_endpoints(default_connect); }
 
-std::string text_of_login(const login& kept) {
+std::string text_of_login(const login& saved) {
   std::string where;
-  for (const auto& a : kept.addresses) where += (where.empty() ? "" : ",") + to_string(a);
-  return kept.token.text() + "\n" + (where.empty() ? "" : where + "\n");
+  for (const auto& a : saved.addresses) where += (where.empty() ? "" : ",") + to_string(a);
+  return saved.token.text() + "\n" + (where.empty() ? "" : where + "\n");
 }
 
 /// Returns the options for a saved login. If a node's certificate chain reaches the login's CA
 /// through a newer CA, the cluster was rekeyed. The login then saves the new CA, so that the old
 /// key alone can no longer impersonate a node. If the file cannot be written, the next command
 /// tries again.
-client::options by_login(const login& kept) {
-  auto out = kept.options();
-  out.on_greeting = [kept](const client::greeting& node) {
-    if (node.authority.empty() || node.authority == kept.token.authority) return;
-    auto newer = kept;
+client::options options_from_login(const login& saved) {
+  auto out = saved.options();
+  out.on_greeting = [saved](const client::greeting& node) {
+    if (node.authority.empty() || node.authority == saved.token.authority) return;
+    auto newer = saved;
     newer.token.authority = node.authority;
-    (void)newer.save(&kept);
+    (void)newer.save(&saved);
   };
   out.hint_if_unreached =
       "these addresses come from your login; use --connect HOST:PORT for other nodes";
@@ -51,13 +51,13 @@ client::options by_login(const login& kept) {
 }
 
 /// Returns options without TLS or addresses if the node's files are missing or unreadable.
-tl::expected<client::options, error> by_files_of_this_host() {
+tl::expected<client::options, error> options_from_local_node() {
   client::options out;
   const auto may_read = [&out](const std::string& path) {
     if (::access(path.c_str(), R_OK) == 0) return true;
     if (errno == EACCES)
       out.hint_if_unreached =
-          std::string{"use --connect HOST:PORT to choose a node; "} + how_to_get_in;
+          std::string{"use --connect HOST:PORT to choose a node; "} + login_hint;
     return false;
   };
   auto file = path_variable("BLIXARD_CONFIG");
@@ -68,7 +68,7 @@ tl::expected<client::options, error> by_files_of_this_host() {
   const auto node = parse_node_config(strings{"--config", file}, sources);
   if (!node) {
     out.hint_if_unreached =
-        "cannot use the local node's settings (" + node.error().message + "); " + how_to_get_in;
+        "cannot use the local node's settings (" + node.error().message + "); " + login_hint;
     return out;
   }
   const auto& config = node->config;
@@ -90,21 +90,21 @@ tl::expected<client::options, error> by_files_of_this_host() {
   return out;
 }
 
-tl::expected<client::options, error> by_what_is_found() {
-  const auto kept = login::read();
-  if (kept) return by_login(*kept);
-  if (kept.error().code != errc::not_found) return tl::unexpected(kept.error());
-  return by_files_of_this_host();
+tl::expected<client::options, error> implicit_options() {
+  const auto saved = login::read();
+  if (saved) return options_from_login(*saved);
+  if (saved.error().code != errc::not_found) return tl::unexpected(saved.error());
+  return options_from_local_node();
 }
 
-tl::expected<client::options, error> by_what_is_given(const tls_flags& flags) {
+tl::expected<client::options, error> explicit_options(const tls_flags& flags) {
   auto tls = client_tls(flags);
   if (!tls) return tl::unexpected(tls.error());
   client::options out;
   out.tls = std::move(*tls);
   const auto text = text_of_variable("BLIXARD_TOKEN");
   if (out.tls || text.empty()) return out;
-  auto token = word_of_a_person(text);
+  auto token = parse_access_token(text);
   if (token) return login{std::move(*token), {}}.options();
   token.error().message = "BLIXARD_TOKEN: " + token.error().message;
   return tl::unexpected(token.error());
@@ -121,17 +121,17 @@ tl::expected<std::vector<endpoint>, error> named_addresses(
   });
 }
 
-tl::expected<client::options, error> way_in(const std::optional<std::string>& connect,
-                                            const tls_flags& tls) {
+tl::expected<client::options, error> connect_options(const std::optional<std::string>& connect,
+                                                     const tls_flags& tls) {
   const auto named = named_addresses(connect);
   if (!named) return tl::unexpected(named.error());
-  auto out = by_what_is_given(tls);
+  auto out = explicit_options(tls);
   if (!out) return out;
   if (!out->tls) {
-    auto found = by_what_is_found();
+    auto found = implicit_options();
     if (!found && named->empty()) return found;
     if (found) out = std::move(*found);
-    out->hint_if_tls = found ? how_to_get_in : found.error().message + "; " + found.error().hint;
+    out->hint_if_tls = found ? login_hint : found.error().message + "; " + found.error().hint;
     out->plain_on_loopback = !named->empty();
   }
   if (!named->empty()) {
@@ -142,9 +142,9 @@ tl::expected<client::options, error> way_in(const std::optional<std::string>& co
   return out;
 }
 
-tl::expected<net::word, error> word_of_a_person(std::string_view text) {
-  auto token = net::word::parse(text);
-  if (!token || token->is == net::word::kind::token) return token;
+tl::expected<net::token, error> parse_access_token(std::string_view text) {
+  auto token = net::token::parse(text);
+  if (!token || token->is == net::token::kind::token) return token;
   return tl::unexpected(make_error(
       errc::invalid_argument, "this is a join token, not an access token",
       "use it with `sudo blixard join TOKEN`; `token create NAME` creates an access token"));
@@ -168,9 +168,9 @@ tl::expected<login, error> login::read() {
   const auto text = read_named_file(file, 64 * limits::KiB);
   if (!text) return unusable(text.error());
   const auto line_end = std::min(text->find('\n'), text->size());
-  auto token = word_of_a_person(text->substr(0, line_end));
+  auto token = parse_access_token(text->substr(0, line_end));
   if (!token) return unusable(token.error());
-  const std::string rest{bare(text->substr(line_end))};
+  const std::string rest{trim_and_unquote(text->substr(line_end))};
   auto addresses = rest.empty() ? std::vector<endpoint>{} : parse_endpoints(rest);
   if (!addresses) return unusable(make_error(errc::invalid_argument, "line 2 has no addresses"));
   return login{std::move(*token), std::move(*addresses)};
@@ -178,8 +178,8 @@ tl::expected<login, error> login::read() {
 
 tl::expected<void, error> login::save(const login* instead_of) const {
   const std::filesystem::path file{path()};
-  std::error_code told_below;
-  std::filesystem::create_directories(file.parent_path().parent_path(), told_below);
+  std::error_code ignored;
+  std::filesystem::create_directories(file.parent_path().parent_path(), ignored);
   ::mkdir(file.parent_path().c_str(), 0700);
   archive::atomic_file next{file.string(), 0600};
   if (auto begun = next.begin(); !begun) {

@@ -23,8 +23,8 @@
 namespace blixard::apps {
 
 /// Errors: those of connect_addresses() and client_tls(); invalid_argument for a malformed token.
-[[nodiscard]] tl::expected<client::options, error> way_in(const std::optional<std::string>& connect,
-                                                          const tls_flags& tls);
+[[nodiscard]] tl::expected<client::options, error> connect_options(
+    const std::optional<std::string>& connect, const tls_flags& tls);
 
 /// Returns the addresses from --connect or BLIXARD_CONNECT, or none if neither is set.
 [[nodiscard]] tl::expected<std::vector<endpoint>, error> named_addresses(
@@ -32,7 +32,7 @@ namespace blixard::apps {
 
 /// The contents of the login file, one member per line.
 struct login {
-  net::word token;
+  net::token token;
   std::vector<endpoint> addresses;  // if not empty, these override the token's
 
   /// Returns $XDG_CONFIG_HOME/blixard/login, or ~/.config/blixard/login.
@@ -46,6 +46,6 @@ struct login {
 };
 
 /// Parses a token, and rejects join tokens.
-[[nodiscard]] tl::expected<net::word, error> word_of_a_person(std::string_view text);
+[[nodiscard]] tl::expected<net::token, error> parse_access_token(std::string_view text);
 
 }  // namespace blixard::apps

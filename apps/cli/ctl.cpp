@@ -134,15 +134,15 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
     return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
   }
   if (shell::wants_viewer(inv)) {
-    const shell::interruption left;
-    const auto end = shell::run_viewer(client, inv, left.fd(), stderr);
+    const shell::interruption viewer_interrupted;
+    const auto end = shell::run_viewer(client, inv, viewer_interrupted.fd(), stderr);
     return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
   }
-  inv = cli::as_run_for({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
-                        std::move(inv));
+  inv = cli::adapt_to_output({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
+                             std::move(inv));
   const bool refreshes = inv.spec->act != act;
   const shell::interruption interrupted;
-  if (const auto ok = shell::number_nodes(client, inv); !ok)
+  if (const auto ok = shell::resolve_nodes(client, inv); !ok)
     return show(cli::result_of(ok.error()), &inv, inv.value("-o").value_or(output) == "json");
   cli::task task(inv, {}, 10'000);
   auto shown = task.shown();  // copied, because the task is moved into the driver
@@ -158,8 +158,8 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   if (::isatty(STDERR_FILENO) == 1) hooks.progress = shell::show_progress;
   if (::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) hooks.confirm = confirm;
   const auto end = shell::run_task(client, std::move(task), hooks);
-  if (!json) shell::name_nodes(client, end, shown);
-  interrupted.pass_on();
+  if (!json) shell::fetch_node_names_for(client, end, shown);
+  interrupted.reraise();
   return show(end, &shown, json);
 }
 
@@ -263,14 +263,14 @@ int run_ctl(const strings& args) {
                           "such as 2 or 0.5");
     timeout_ms = *ms;
   }
-  const auto way = way_in(flags.connect, flags.tls);
+  const auto connection = connect_options(flags.connect, flags.tls);
   client::options options;
   options.addresses = *addresses;
-  if (way) options = *way;
+  if (connection) options = *connection;
   if (flags.jsonl) {
     if (!words.empty())
       return report_error(ctl_exit::usage, "--jsonl reads its commands from standard input");
-    if (!way) return show(cli::result_of(way.error()), nullptr, false);
+    if (!connection) return show(cli::result_of(connection.error()), nullptr, false);
     // Connect to several nodes, so that commands can go directly to the leader.
     options.lanes = std::min(options.addresses.size(), lines_connections_max);
     client::client client(std::move(options));
@@ -285,8 +285,8 @@ int run_ctl(const strings& args) {
   const bool json =
       (inv ? inv->value("-o").value_or(flags.output) : output_of(words, flags)) == "json";
   if (!inv) return show(cli::result_of(inv.error()), nullptr, json);
-  if (!way && inv->spec->act != cli::action::help)
-    return show(cli::result_of(way.error()), nullptr, json);
+  if (!connection && inv->spec->act != cli::action::help)
+    return show(cli::result_of(connection.error()), nullptr, json);
   client::client client(std::move(options));
   return run_one(client, std::move(*inv), flags.output);
 }

@@ -57,7 +57,7 @@ class load {
 
  private:
   static client::options client_options(const load_options& o) {
-    auto out = o.way_in;
+    auto out = o.connect_options;
     out.addresses = o.addresses;
     out.lanes = std::max<std::size_t>(1, o.connections);
     return out;
@@ -98,7 +98,7 @@ class load {
 
   static slice encode(const google::protobuf::MessageLite& m) {
     const auto size = m.ByteSizeLong();
-    auto bytes = buffer::make_brief(std::max<std::size_t>(size, 1));
+    auto bytes = buffer::make_pooled(std::max<std::size_t>(size, 1));
     auto* to = bytes->data();
     m.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(to));
     return slice{std::move(bytes), to, size};
@@ -145,12 +145,12 @@ class load {
     while (client_.outstanding() > 0 && monotonic_ns() < until) client_.poll(10);
   }
 
-  void start(std::uint32_t who, std::uint64_t intended_ns) {
+  void start(std::uint32_t client_index, std::uint64_t intended_ns) {
     const bool read = options_.reads > 0 && coin_(random_) < options_.reads;
     const auto slot = take_slot();
-    flights_[slot] = {intended_ns, who, read};
+    flights_[slot] = {intended_ns, client_index, read};
     // The capture is two machine words, so std::function stores it without allocating.
-    client_.submit(make_request(read), who,
+    client_.submit(make_request(read), client_index,
                    [this, slot](const client::reply& r) { finish(slot, r); });
   }
 
@@ -167,7 +167,7 @@ class load {
   /// An operation in flight.
   struct flight {
     std::uint64_t at_ns = 0;
-    std::uint32_t who = 0;
+    std::uint32_t client_index = 0;
     bool read = false;
   };
 
@@ -188,9 +188,9 @@ class load {
     }
     if (draining_ || options_.rate > 0) return;
     if (code == errc::ok)
-      start(s.who, now);
+      start(s.client_index, now);
     else
-      paused_.push_back({now + pause_after_error_ns, s.who});
+      paused_.push_back({now + pause_after_error_ns, s.client_index});
   }
 
   void wake_paused(std::uint64_t now) {

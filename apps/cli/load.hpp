@@ -21,7 +21,7 @@ namespace blixard::apps {
 
 struct load_options {
   std::vector<endpoint> addresses;
-  client::options way_in;  // its addresses and lanes are overridden
+  client::options connect_options;  // its addresses and lanes are overridden
   std::size_t clients = 64;
   std::size_t connections = 1;  // shared by the clients, spread over the addresses
   std::size_t value_bytes = 256;

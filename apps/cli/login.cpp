@@ -32,7 +32,7 @@ constexpr const char* login_usage =
 constexpr std::size_t pasted_max_bytes = 4096;
 
 /// Reads one line without echo. Returns nullopt after Ctrl-C.
-std::optional<std::string> ask_for_word() {
+std::optional<std::string> prompt_for_token() {
   constexpr char ctrl_d = 0x04;
   constexpr char erase = 0x7f;
   const shell::raw_terminal quiet{STDIN_FILENO, shell::raw_terminal::mode::keys, true};
@@ -51,17 +51,17 @@ std::optional<std::string> ask_for_word() {
   return c == shell::ctrl_c ? std::nullopt : std::optional{out};
 }
 
-std::optional<std::string> word_given(const strings& words) {
+std::optional<std::string> read_token(const strings& words) {
   std::string out;
   for (const auto& part : words) out += part;
   if (!words.empty()) return out;
-  if (::isatty(STDIN_FILENO) == 1) return ask_for_word();
+  if (::isatty(STDIN_FILENO) == 1) return prompt_for_token();
   out.resize(pasted_max_bytes);
   out.resize(std::fread(out.data(), 1, out.size(), stdin));
   return out;
 }
 
-int not_logged_in(const error& why) {
+int report_login_error(const error& why) {
   std::fputs(cli::render_failure(cli::result_of(why), nullptr).c_str(), stderr);
   return cli::ctl_exit_code(why.code);
 }
@@ -70,10 +70,10 @@ int log_in(login wanted) {
   client::client nodes(wanted.options());
   const auto whoami = *cli::parse_command(strings{"whoami"});
   const auto who = shell::run_task(nodes, cli::task(whoami, {}, 10'000), {});
-  if (!who.ok()) return not_logged_in(who.failure);
+  if (!who.ok()) return report_login_error(who.failure);
   if (auto newest = nodes.last_greeting().authority; !newest.empty())
     wanted.token.authority = std::move(newest);
-  if (const auto kept = wanted.save(); !kept) return not_logged_in(kept.error());
+  if (const auto saved = wanted.save(); !saved) return report_login_error(saved.error());
   std::printf("logged in as %s", cli::render_text(who, whoami).c_str());
   for (const char* variable : {"BLIXARD_TLS_CERT", "BLIXARD_TOKEN"})
     if (!path_variable(variable).empty())
@@ -99,11 +99,11 @@ int run_login(const strings& args) {
   for (const auto& one : words)
     if (one.starts_with("-")) return unknown_flag(one, parser.names(), "blixard login --help");
   auto addresses = named_addresses(connect);
-  if (!addresses) return not_logged_in(addresses.error());
-  const auto text = word_given(words);
+  if (!addresses) return report_login_error(addresses.error());
+  const auto text = read_token(words);
   if (!text) return ctl_exit::failed;
-  auto token = word_of_a_person(*text);
-  if (!token) return not_logged_in(token.error());
+  auto token = parse_access_token(*text);
+  if (!token) return report_login_error(token.error());
   return log_in({std::move(*token), std::move(*addresses)});
 }
 

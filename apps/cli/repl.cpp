@@ -29,7 +29,7 @@ int run_piped_lines(client::client& client) {
   shell::shell_options options;
   options.stop_fd = interrupted.fd();
   const int code = shell::run_shell(client, options);
-  interrupted.pass_on();
+  interrupted.reraise();
   return code;
 }
 
@@ -52,11 +52,11 @@ int run_repl(const strings& args) {
     return 0;
   }
   if (!rest->empty()) return unknown_flag(rest->front(), parser.names(), "blixard repl --help");
-  auto way = way_in(connect, tls_given);
-  if (!way)
-    return report_error(cli::ctl_exit_code(way.error().code), way.error().message,
-                        way.error().hint);
-  client::client client(std::move(*way));
+  auto options = connect_options(connect, tls_given);
+  if (!options)
+    return report_error(cli::ctl_exit_code(options.error().code), options.error().message,
+                        options.error().hint);
+  client::client client(std::move(*options));
   if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) return run_piped_lines(client);
   const auto status = shell::ask_once(client, cli::build::local_status(3000));
   if (!status.ok()) {

@@ -15,7 +15,7 @@ namespace blixard::apps {
 namespace {
 
 /// Escapes text for a man page, so that roff interprets none of its characters.
-std::string plain(std::string_view text) {
+std::string roff_escaped(std::string_view text) {
   std::string out;
   for (const char c : text) {
     if (c == '\\')
@@ -36,16 +36,16 @@ std::string title(std::string_view name, std::string_view section) {
 }
 
 std::string item(std::string_view term, std::string_view text) {
-  return ".TP\n.B " + plain(term) + "\n" + plain(text) + "\n";
+  return ".TP\n.B " + roff_escaped(term) + "\n" + roff_escaped(text) + "\n";
 }
 
 std::string command_entry(const cli::command_spec& c) {
-  std::string out = ".SS " + plain(c.name()) + "\n" + plain(cli::usage_of(c)) + "\n.PP\n" +
-                    plain(c.summary) + ".\n";
+  std::string out = ".SS " + roff_escaped(c.name()) + "\n" + roff_escaped(cli::usage_of(c)) +
+                    "\n.PP\n" + roff_escaped(c.summary) + ".\n";
   for (const auto& f : c.flags)
     out += item(std::string(f.name) + (f.value.empty() ? "" : " ") + std::string(f.value),
                 cli::help_of(f));
-  return out + ".PP\nExample: " + plain(c.example) + "\n";
+  return out + ".PP\nExample: " + roff_escaped(c.example) + "\n";
 }
 
 std::string commands_page() {

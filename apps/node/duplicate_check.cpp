@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::uint32_t lookup_timeout_ms = 1000;
 
-slice question(node_id about) {
+slice node_query(node_id about) {
   pb::Query q;
   q.set_stale(true);
   q.mutable_node_show()->set_id(about.value());
@@ -24,7 +24,7 @@ slice question(node_id about) {
 /// Asks the members for the last address of `self`. Returns nullopt if none answers within two
 /// seconds.
 std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> members,
-                                        const asks_as& as) {
+                                        const probe_identity& as) {
   if (members.empty()) return std::nullopt;
   client::client client{{.addresses = std::move(members),
                          .connect_timeout_ms = lookup_timeout_ms / 4,
@@ -32,7 +32,7 @@ std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> memb
                          .tls = as.tls}};
   std::optional<endpoint> found;
   client.submit(
-      {.kind = frame_kind::local, .body = question(self), .timeout_ms = 2 * lookup_timeout_ms},
+      {.kind = frame_kind::local, .body = node_query(self), .timeout_ms = 2 * lookup_timeout_ms},
       [&](const client::reply& reply) {
         pb::Answer a;
         if (!reply || !a.ParseFromArray(reply->data(), static_cast<int>(reply->size())) ||
@@ -46,14 +46,14 @@ std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> memb
 
 }  // namespace
 
-node_id who_is_at(const endpoint& where, const asks_as& as) {
+node_id who_is_at(const endpoint& where, const probe_identity& as) {
   client::client client{{.addresses = {where},
                          .connect_timeout_ms = lookup_timeout_ms,
                          .cluster = as.cluster,
                          .tls = as.tls}};
   node_id found;
   client.submit(
-      {.kind = frame_kind::local, .body = question(node_id{1}), .timeout_ms = lookup_timeout_ms},
+      {.kind = frame_kind::local, .body = node_query(node_id{1}), .timeout_ms = lookup_timeout_ms},
       [](const client::reply&) {});
   while (client.outstanding() > 0 && !found) {
     client.poll(static_cast<int>(lookup_timeout_ms));
@@ -66,7 +66,7 @@ node_id who_is_at(const endpoint& where, const asks_as& as) {
 
 namespace {
 
-start_result<void> runs_already(const node_config& config, const endpoint& place) {
+start_result<void> already_running_error(const node_config& config, const endpoint& place) {
   return tl::unexpected(start_error{
       static_cast<int>(exit_code::foreign_data),
       fmt::format(
@@ -77,18 +77,18 @@ start_result<void> runs_already(const node_config& config, const endpoint& place
 
 }  // namespace
 
-start_result<void> check_own_place(const node_config& config, const node_disk& disk,
-                                   const tls_ptr& tls) {
+start_result<void> check_advertised_address(const node_config& config, const node_disk& disk,
+                                            const tls_ptr& tls) {
   if (!disk.cluster || !config.advertise ||
       who_is_at(*config.advertise, {disk.cluster, tls}) != config.id)
     return {};
-  return runs_already(config, *config.advertise);
+  return already_running_error(config, *config.advertise);
 }
 
-start_result<void> check_is_alone(const node_config& config, const node_disk& disk,
-                                  const std::vector<actors::member_address>& members,
-                                  const std::string& own, const tls_ptr& tls) {
-  const asks_as as{disk.cluster, tls};
+start_result<void> check_previous_addresses(const node_config& config, const node_disk& disk,
+                                            const std::vector<actors::member_address>& members,
+                                            const std::string& own, const tls_ptr& tls) {
+  const probe_identity as{disk.cluster, tls};
   std::vector<endpoint> places;  // previous addresses of this id
   std::vector<endpoint> others = config.join;
   for (const auto& m : members)
@@ -100,7 +100,7 @@ start_result<void> check_is_alone(const node_config& config, const node_disk& di
       places.push_back(*last);
   for (const auto& place : places)
     if (to_string(place) != own && who_is_at(place, as) == config.id)
-      return runs_already(config, place);
+      return already_running_error(config, place);
   return {};
 }
 

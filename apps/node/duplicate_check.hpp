@@ -13,24 +13,25 @@
 
 namespace blixard::apps {
 
-struct asks_as {
+struct probe_identity {
   cluster_id cluster;
   tls_ptr tls;
 };
 
 /// Returns the id of the node of this cluster that responds at `where` within a second, or 0.
-[[nodiscard]] node_id who_is_at(const endpoint& where, const asks_as& as);
+[[nodiscard]] node_id who_is_at(const endpoint& where, const probe_identity& as);
 
 /// Checks that no process with this node's id runs at its advertised address. Call this before
 /// listening. Fails with exit code 6.
-[[nodiscard]] start_result<void> check_own_place(const node_config& config, const node_disk& disk,
-                                                 const tls_ptr& tls);
+[[nodiscard]] start_result<void> check_advertised_address(const node_config& config,
+                                                          const node_disk& disk,
+                                                          const tls_ptr& tls);
 
 /// Checks that no process with this node's id runs at one of its previous addresses. Call this
 /// before contacting peers. `members` is the last known member list, including this node, and `own`
 /// is this node's current address. Fails with exit code 6.
-[[nodiscard]] start_result<void> check_is_alone(const node_config& config, const node_disk& disk,
-                                                const std::vector<actors::member_address>& members,
-                                                const std::string& own, const tls_ptr& tls);
+[[nodiscard]] start_result<void> check_previous_addresses(
+    const node_config& config, const node_disk& disk,
+    const std::vector<actors::member_address>& members, const std::string& own, const tls_ptr& tls);
 
 }  // namespace blixard::apps

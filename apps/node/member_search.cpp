@@ -21,7 +21,7 @@ constexpr std::uint64_t advise_every_ns = 60'000'000'000;
 }  // namespace
 
 member_search::member_search(const actors::shared_info& info, std::vector<endpoint> places,
-                             asks_as as, found_fn found)
+                             probe_identity as, found_fn found)
     : info_(info),
       places_(std::move(places)),
       as_(std::move(as)),
@@ -31,7 +31,7 @@ member_search::member_search(const actors::shared_info& info, std::vector<endpoi
 member_search::~member_search() {
   {
     const std::lock_guard guard(lock_);
-    ended_ = true;
+    stopping_ = true;
   }
   changed_.notify_one();
   thread_.join();
@@ -42,7 +42,7 @@ void member_search::run() {
   do {
     const auto links = info_.links.load();
     if (!links) continue;
-    look(*links);
+    search(*links);
     advise(*links);
   } while (wait());
 }
@@ -50,22 +50,22 @@ void member_search::run() {
 /// Sleeps until the next search. Returns false if the thread should stop.
 bool member_search::wait() {
   std::unique_lock guard(lock_);
-  return !changed_.wait_for(guard, search_interval, [this] { return ended_; });
+  return !changed_.wait_for(guard, search_interval, [this] { return stopping_; });
 }
 
-bool member_search::is_over() {
+bool member_search::is_stopping() {
   const std::lock_guard guard(lock_);
-  return ended_;
+  return stopping_;
 }
 
-void member_search::look(const actors::link_view& links) {
+void member_search::search(const actors::link_view& links) {
   const auto is_missing = [](const auto& l) { return !l.connected; };
   if (std::ranges::none_of(links.links, is_missing)) return;
   for (const auto& place : places_) {
     const auto where = net::address::parse(to_string(place));
-    const auto is_there = [&](const auto& l) { return l.connected && l.where == *where; };
-    if (!where || std::ranges::any_of(links.links, is_there)) continue;
-    if (is_over()) return;
+    const auto is_present = [&](const auto& l) { return l.connected && l.where == *where; };
+    if (!where || std::ranges::any_of(links.links, is_present)) continue;
+    if (is_stopping()) return;
     const node_id who = who_is_at(place, as_);
     if (std::ranges::any_of(links.links,
                             [&](const auto& l) { return l.node == who && !l.connected; }))

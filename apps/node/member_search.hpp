@@ -25,7 +25,7 @@ class member_search {
   using found_fn = std::function<void(node_id, const net::address&)>;
   /// `info` must outlive this object. `places` are the addresses to try. `found` is called on the
   /// search thread.
-  member_search(const actors::shared_info& info, std::vector<endpoint> places, asks_as as,
+  member_search(const actors::shared_info& info, std::vector<endpoint> places, probe_identity as,
                 found_fn found);
   /// Blocks for at most a second, and usually not at all.
   ~member_search();
@@ -35,19 +35,19 @@ class member_search {
  private:
   void run();
   [[nodiscard]] bool wait();
-  [[nodiscard]] bool is_over();
-  void look(const actors::link_view& links);
+  [[nodiscard]] bool is_stopping();
+  void search(const actors::link_view& links);
   void advise(const actors::link_view& links);
 
   const actors::shared_info& info_;
   const std::vector<endpoint> places_;
-  const asks_as as_;
+  const probe_identity as_;
   const found_fn found_;
   std::uint64_t leaderless_since_ns_ = 0;  // 0 while there is a leader
   std::uint64_t advised_ns_ = 0;
   std::mutex lock_;
   std::condition_variable changed_;
-  bool ended_ = false;  // guarded by lock_
+  bool stopping_ = false;  // guarded by lock_
   std::thread thread_;
 };
 

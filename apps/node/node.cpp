@@ -152,12 +152,12 @@ class node {
   node_disk disk_;
   std::string advertise_;
   net::address bound_;
-  std::chrono::steady_clock::time_point listens_since_;
+  std::chrono::steady_clock::time_point listening_since_;
   const std::uint64_t descriptors_ = descriptor_limit();  // before the node raises it
 
   // Members are destroyed in reverse order, so everything that the actors refer to comes first.
   metrics::registry registry_{version};
-  std::unique_ptr<published> flags_;
+  std::unique_ptr<status_page> flags_;
   actors::shared_info info_;
   actors::links links_;
   routing::buffer_pool pool_;
@@ -167,7 +167,7 @@ class node {
   std::unique_ptr<net::loop> wal_loop_;  // its thread may block on disk I/O
   /// The time of a component's last heartbeat; 0 if the component has not started.
   struct pulse {
-    const char* part;
+    const char* component;
     std::atomic<std::uint64_t> last_ns{0};
   };
   pulse main_pulse_{"main loop"};  // router, raft, node-state, cache
@@ -191,8 +191,8 @@ class node {
                            fatal(static_cast<int>(exit_code::foreign_data), why);
                          },
                          [this](node_id writer) {
-                           receiver_.end_those_of(writer);
-                           memory_->end_those_of(writer);
+                           receiver_.close_connections_of(writer);
+                           memory_->close_connections_of(writer);
                          }};
   std::unique_ptr<net::transport> io_;
   std::vector<metrics::registry::binding> bindings_;
@@ -214,7 +214,7 @@ class node {
   std::unique_ptr<actors::host> cache_host_;
   std::unique_ptr<actors::host> wal_host_;
   actors::repl_actor repl_;
-  std::unique_ptr<succession_watch> succession_;
+  std::unique_ptr<replacement_check> replacement_check_;
   std::unique_ptr<member_search> search_;
   std::thread loop_thread_;
   std::thread wal_thread_;
@@ -255,16 +255,16 @@ start_result<void> node::open() {
                             .clients_max = clients_allowed(),
                             .inbound = inbound_.get(),
                             .tls = tls_});
-  if (auto ok = check_own_place(config_, disk_, tls_); !ok) return ok;
+  if (auto ok = check_advertised_address(config_, disk_, tls_); !ok) return ok;
   auto bound = io_->listen();
   if (!bound)
     return tl::unexpected(start_error{static_cast<int>(exit_code::bind), bound.error().message});
   bound_ = *bound;
-  listens_since_ = std::chrono::steady_clock::now();
+  listening_since_ = std::chrono::steady_clock::now();
   advertise_ = config_.advertise ? to_string(*config_.advertise) : bound_.to_string();
   if (const auto own = net::address::parse(advertise_); !own || !net::can_be_dialled(*own))
-    return tl::unexpected(
-        start_error{static_cast<int>(exit_code::configuration), not_dialled(advertise_)});
+    return tl::unexpected(start_error{static_cast<int>(exit_code::configuration),
+                                      unusable_address_message(advertise_)});
   for (const auto& [id, where] : config_.dial) {
     const auto dialled = to_address(where);
     if (!dialled) return tl::unexpected(dialled.error());
@@ -279,7 +279,7 @@ start_result<void> node::open_lease() {
     return tl::unexpected(
         start_error{static_cast<int>(exit_code::no_space), lease.error().message});
   lease_.emplace(std::move(*lease));
-  lease_is_at(lease_path_);
+  set_lease_path(lease_path_);
   return {};
 }
 
@@ -302,7 +302,7 @@ start_result<void> node::join_if_needed() {
     flags_->set_cluster(disk_.cluster);
     spdlog::info("admitted to cluster {:016x}", disk_.cluster.value());
   } else {
-    if (auto ok = check_is_alone(config_, disk_, peers, advertise_, tls_); !ok) return ok;
+    if (auto ok = check_previous_addresses(config_, disk_, peers, advertise_, tls_); !ok) return ok;
     if (!config_.join.empty())
       if (auto ok = check_join(config_, tls_, disk_.cluster); !ok) return ok;
   }
@@ -333,15 +333,17 @@ start_result<void> node::start_vms() {
       .data_dir = config_.data_dir,
       .self = config_.id,
       .tls = tls_,
-      .done = [this](const auto& what) { caf::anon_send(links_.vm, actors::disk_copied{what}); },
+      .done =
+          [this](const auto& what) { caf::anon_send(links_.vm, actors::disk_replicated{what}); },
       .unfit =
           [this](const auto& what) {
-            caf::anon_send(links_.vm, actors::disk_copied{what, true});
+            caf::anon_send(links_.vm, actors::disk_replicated{what, true});
           },
       .note = [](const std::string& line) { spdlog::info("{}", line); }});
   info_.detached = detached_.get();
   memory_ = std::make_unique<vm::memory_channel>(vm::memory_channel::settings{
-      config_.id, tls_, [this](auto asked) { supervisor_->take_question(std::move(asked)); }});
+      config_.id, tls_,
+      [this](auto asked) { supervisor_->handle_migration_request(std::move(asked)); }});
   options.memory = memory_.get();
   options.claim_disk = [this](const std::string& disk) {
     detached_->release(disk);
@@ -368,21 +370,21 @@ metrics::readiness node::liveness() const {
     const auto last = p->last_ns.load(std::memory_order_relaxed);
     if (last == 0 || now <= last + hung_after_ns) continue;
     r.reasons.push_back(
-        fmt::format("the {} has been stuck for {} s", p->part, (now - last) / s_ns));
+        fmt::format("the {} has been stuck for {} s", p->component, (now - last) / s_ns));
     if (p == &main_pulse_) break;  // the main loop sends the others' heartbeats
   }
   return r;
 }
 
 start_result<void> node::start_metrics() {
-  auto page = published::create(config_.data_dir + "/status", config_.id, disk_.cluster);
+  auto page = status_page::create(config_.data_dir + "/status", config_.id, disk_.cluster);
   if (!page)
     return tl::unexpected(start_error{static_cast<int>(exit_code::no_space), page.error().message});
   flags_ = std::move(*page);
   info_.self = config_.id;
   info_.witness = disk_.witness;
   info_.data_dir = config_.data_dir;
-  info_.copy_timeout_ms = static_cast<std::int64_t>(config_.copies_after_ms);
+  info_.replica_timeout_ms = static_cast<std::int64_t>(config_.replicas_after_ms);
   info_.flags = flags_.get();
   info_.registry = &registry_;
   bindings_.push_back(registry_.bind<metrics::metric::net_tls_expires>(
@@ -399,7 +401,7 @@ start_result<void> node::start_metrics() {
       {.live = [this] { return liveness(); },
        .metrics = [this] { return registry_.text(); },
        .ready = [this] { return readiness_of(info_, config_); },
-       .vms = [this] { return vm_page(config_, recorder_, info_.backup_updates.load().get()); }});
+       .vms = [this] { return vm_page(config_, recorder_, info_.backup_status.load().get()); }});
   if (!started)
     return tl::unexpected(start_error{static_cast<int>(exit_code::bind), started.error().message});
   exposer_ = std::move(*started);
@@ -450,20 +452,20 @@ void node::spawn() {
   links_.cache = actors::spawn_hosted<actors::cache>(sys, *cache_host_, links_, info_);
   links_.planner = sys.spawn<actors::planner>(links_, info_);
   auto self = describe_node(config_, advertise_, lease_->disk(), network_);
-  succession_ = std::make_unique<succession_watch>(
+  replacement_check_ = std::make_unique<replacement_check>(
       info_, self->disk(), advertise_, config_.name, tls_,
       [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });
   links_.vm = sys.spawn<actors::vm_manager>(links_, info_, *supervisor_, std::move(*lease_));
   links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, info_, *images_);
   links_.enrollment = config_.tls.of_cluster
-                          ? sys.spawn<actors::host_keeper, caf::detached>(links_, info_)
-                          : sys.spawn<actors::host_keeper>(links_, info_);
+                          ? sys.spawn<actors::enrollment, caf::detached>(links_, info_)
+                          : sys.spawn<actors::enrollment>(links_, info_);
   links_.state = actors::spawn_hosted<actors::node_state>(
       sys, *state_host_, links_, info_, std::move(disk_.machine), std::move(self), loop_.get(),
       [io = io_.get()](const actors::caller& who) {
-        if (who.peer) return io->takes_answers(who.peer);
+        if (who.peer) return io->accepts_answers(who.peer);
         // Never wait for a closed connection; the router drops the answer.
-        return io->takes_answers(who.connection) || !io->info(who.connection);
+        return io->accepts_answers(who.connection) || !io->info(who.connection);
       },
       [io = io_.get()](const state::inventory& now) { io->set_ended(state::ended_clusters(now)); });
   disk_.raft.entries.clear();
@@ -478,12 +480,12 @@ void node::await_former_members() const {
   const bool is_new = config_.bootstrap && disk_.last_index == log_index{1};
   const std::chrono::milliseconds between_dials{net::transport_config{}.backoff_max_ms};
   if (is_new && config_.bind.port != 0)
-    std::this_thread::sleep_until(listens_since_ + between_dials + 250ms);
+    std::this_thread::sleep_until(listening_since_ + between_dials + 250ms);
 }
 
 void node::start_timers() {
   loop_->every(config_.tick_ms * ms_ns, [this] {
-    keep_heap_in_order();  // on the thread that applies entries, even when it is idle
+    sort_freed_chunks();  // on the thread that applies entries, even when it is idle
     actors::post<caf::message_priority::high>(links_.raft, actors::tick_atom::value);
   });
   loop_->every(actors::router::tick_ns,
@@ -523,8 +525,8 @@ void node::announce() {
                {"recovering", disk_.repair != 0},
                {"fault_points", fault::compiled_in},
                {"version", version}});
-  tell_service_manager("READY=1\nSTATUS=node " + to_string(config_.id) + " on " +
-                       bound_.to_string());
+  notify_service_manager("READY=1\nSTATUS=node " + to_string(config_.id) + " on " +
+                         bound_.to_string());
 }
 
 int node::wait_for_stop() {
@@ -538,8 +540,8 @@ int node::wait_for_stop() {
     options.script_answers_json = true;
     options.stop_fd = signals_.fd();  // a signal also stops the shell
     const int code = shell::run_shell(port, options);
-    if (signals_.told()) return 0;
-    signals_.tell();
+    if (signals_.stop_requested()) return 0;
+    signals_.request_stop();
     return code;
   }
   signals_.wait();
@@ -556,16 +558,16 @@ std::thread run_loop(net::loop& loop, const char* name) {
 }
 
 void node::stop() {
-  leave_vms({info_, links_, *supervisor_, signals_, config_.data_dir});
+  prepare_vms_for_stop({info_, links_, *supervisor_, signals_, config_.data_dir});
   caf::anon_send(links_.router, actors::stop_atom::value);
   caf::anon_send(links_.raft, actors::stop_atom::value);
-  succession_.reset();
+  replacement_check_.reset();
   search_.reset();
   const auto& unanswered = inbound_->bytes(routing::inbound_use::requests);
-  const auto has_duties = [&] {
+  const auto has_pending_work = [&] {
     return (flags_->is_leader() && flags_->cluster_size() > 1) || unanswered.get() > 0;
   };
-  for (int i = 0; i < 100 && has_duties(); ++i) std::this_thread::sleep_for(10ms);
+  for (int i = 0; i < 100 && has_pending_work(); ++i) std::this_thread::sleep_for(10ms);
   if (http_) http_->stop();
   backups_->stop();
   supervisor_->stop();
@@ -574,7 +576,7 @@ void node::stop() {
   images_->stop();
   loop_->post([this] { io_->shutdown(500, [this] { loop_->stop(); }); });
   loop_thread_.join();
-  info_.process_ends.store(true, std::memory_order_relaxed);
+  info_.is_exiting.store(true, std::memory_order_relaxed);
   // Hosted actors exit on the loop, so keep running it until they have handled their last message.
   const auto end = [](const auto& actor) {
     if (actor)
@@ -644,11 +646,11 @@ int node::run() {
   loop_thread_ = run_loop(*loop_, "blixard-io");
   wal_thread_ = run_loop(*wal_loop_, "blixard-wal");
   if (http_) http_->start();
-  search_ =
-      std::make_unique<member_search>(info_, config_.join, asks_as{disk_.cluster, tls_},
-                                      [this](node_id id, const net::address& where) {
-                                        loop_->post([this, id, where] { io_->hear_of(id, where); });
-                                      });
+  search_ = std::make_unique<member_search>(
+      info_, config_.join, probe_identity{disk_.cluster, tls_},
+      [this](node_id id, const net::address& where) {
+        loop_->post([this, id, where] { io_->add_address_hint(id, where); });
+      });
   signals_.serving();
   wait_until_ready(info_, signals_, [this] {
     caf::anon_send(links_.state, actors::tick_atom::value);
@@ -658,7 +660,7 @@ int node::run() {
                      [this] { caf::anon_send(links_.enrollment, actors::tick_atom::value); });
   announce();
   const auto code = wait_for_stop();
-  tell_service_manager("STOPPING=1");
+  notify_service_manager("STOPPING=1");
   stop();
   return code;
 }

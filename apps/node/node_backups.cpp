@@ -21,12 +21,12 @@ std::unique_ptr<backups::service> make_backup_service(
   backups::service::settings s;
   s.here.directory = data_dir + "/backup";
   s.here.do_job = [&image_store](const pb::JobStart& job, const backups::watcher& watch,
-                                 const std::function<bool()>& goes_on) {
-    return image_store.do_job(job, {watch, goes_on});
+                                 const std::function<bool()>& should_continue) {
+    return image_store.do_job(job, {watch, should_continue});
   };
   s.here.path_of = [files](const pb::ImageFile& file) { return files.path_of(file.hash()); };
-  s.here.has_room_for = [files](const std::string& path) {
-    return images::has_room(files.directory(), images::space_of(path));
+  s.here.check_space_for_copy = [files](const std::string& path) {
+    return images::check_free_space(files.directory(), images::space_of(path));
   };
   s.propose = [&to](pb::Command c) {
     caf::anon_send(to.images, actors::image_command{

@@ -31,7 +31,7 @@ tl::unexpected<start_error> refused(exit_code code, std::string why) {
 
 /// Returns the pid of the node that runs on this data directory, or 0.
 pid_t running_node(const std::string& data_dir) {
-  const auto page = published_reader::open(data_dir + "/status");
+  const auto page = status_page_reader::open(data_dir + "/status");
   return page && page->is_writer_alive() ? static_cast<pid_t>(page->pid()) : 0;
 }
 
@@ -89,8 +89,8 @@ bool holds(pid_t pid, std::set<std::string> sockets) {
 start_result<void> check_port(const net::address& where, pid_t node) {
   const auto taken = net::listen_on(where);
   if (taken) return {};
-  const auto in_the_way = listeners_at(where);
-  if (node != 0 && !in_the_way.empty() && holds(node, in_the_way)) return {};
+  const auto conflicting = listeners_at(where);
+  if (node != 0 && !conflicting.empty() && holds(node, conflicting)) return {};
   return refused(exit_code::bind, taken.error().message);
 }
 
@@ -145,15 +145,15 @@ start_result<void> check_dialled(const node_config& config) {
 
 start_result<void> check_advertised(const node_config& config) {
   if (!config.advertise) return {};
-  const auto told = net::address::parse(to_string(*config.advertise));
-  if (told && net::can_be_dialled(*told)) return {};
-  return refused(exit_code::configuration, not_dialled(to_string(*config.advertise)));
+  const auto advertised = net::address::parse(to_string(*config.advertise));
+  if (advertised && net::can_be_dialled(*advertised)) return {};
+  return refused(exit_code::configuration, unusable_address_message(to_string(*config.advertise)));
 }
 
 // ---------------------------------------------------------------- data directory
 
 /// Returns `path` if it exists, or else its nearest existing ancestor.
-std::string existing_part(std::string path) {
+std::string existing_ancestor(std::string path) {
   std::error_code ignored;
   while (!path.empty() && path != "/" && !std::filesystem::exists(path, ignored))
     path = std::filesystem::path(path).parent_path().string();
@@ -169,13 +169,13 @@ start_result<cluster_id> check_data(const node_config& config) {
         start_error{storage::exit_code(owner.error().code), owner.error().message});
   const bool has_cluster = owner->has_value() && (*owner)->cluster.value() != 0;
   if (!has_cluster && !config.bootstrap && config.join.empty())
-    return refused(exit_code::configuration, no_cluster_yet(config));
+    return refused(exit_code::configuration, no_cluster_message(config));
   if (has_cluster)
     if (auto ok = check_witness(config); !ok) return tl::unexpected(ok.error());
-  const auto dry_run = existing_part(config.data_dir) + "/.blixard-check";
-  const auto written = write_file(dry_run, std::string(written_bytes, '\n'), true);
-  ::unlink((dry_run + ".tmp").c_str());
-  ::unlink(dry_run.c_str());
+  const auto test_file = existing_ancestor(config.data_dir) + "/.blixard-check";
+  const auto written = write_file(test_file, std::string(written_bytes, '\n'), true);
+  ::unlink((test_file + ".tmp").c_str());
+  ::unlink(test_file.c_str());
   if (written) return has_cluster ? (*owner)->cluster : cluster_id{};
   const bool is_full = written.error().code == errc::disk_full;
   return refused(is_full ? exit_code::no_space : exit_code::write_failed, written.error().message);

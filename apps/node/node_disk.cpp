@@ -90,7 +90,7 @@ start_result<void> accept_damage(const node_config& config, storage::store::open
 }
 
 // Returns true if a configuration entry in the log applies `op` to this node.
-bool log_makes(node_id self, raft::conf_op op, const storage::recovery& found) {
+bool log_has_change(node_id self, raft::conf_op op, const storage::recovery& found) {
   return std::ranges::any_of(found.entries, [&](const entry& e) {
     if (e.kind != entry_kind::conf) return false;
     const auto change = raft::decode_conf_change(e.data);
@@ -102,11 +102,11 @@ bool log_makes(node_id self, raft::conf_op op, const storage::recovery& found) {
 // The role recorded in the log or snapshot is permanent, regardless of the flags of later starts.
 start_result<bool> is_witness(const node_config& config, const storage::recovery& found) {
   const auto& conf = found.snap.conf;
-  if (conf.is_witness(config.id) || log_makes(config.id, raft::conf_op::witness, found))
+  if (conf.is_witness(config.id) || log_has_change(config.id, raft::conf_op::witness, found))
     return true;
   const bool has_data = conf.contains(config.id) ||
-                        log_makes(config.id, raft::conf_op::learner, found) ||
-                        log_makes(config.id, raft::conf_op::voter, found);
+                        log_has_change(config.id, raft::conf_op::learner, found) ||
+                        log_has_change(config.id, raft::conf_op::voter, found);
   if (!config.witness || !has_data) return config.witness;
   return fail(exit_code::configuration,
               "this node is a member with data: it cannot become a witness. Omit --witness, or "
@@ -114,7 +114,7 @@ start_result<bool> is_witness(const node_config& config, const storage::recovery
 }
 
 // Warns because the original may have kept running after the copy was made.
-void tell_of_copy(const node_config& config, const storage::recovery& found) {
+void warn_about_copy(const node_config& config, const storage::recovery& found) {
   if (knows_others(config, found))
     spdlog::warn(
         "{} is a copy of this node's data directory, maybe an old one: this node does not vote "
@@ -143,9 +143,9 @@ struct members {
   const tls_ptr& tls;
 };
 
-attempt query_members(const members& whom, frame_kind kind, const slice& body,
+attempt query_members(const members& to, frame_kind kind, const slice& body,
                       std::uint32_t timeout_ms = 5000) {
-  client::client client{{.addresses = whom.addresses, .tls = whom.tls}};
+  client::client client{{.addresses = to.addresses, .tls = to.tls}};
   attempt out;
   bool done = false;
   client.submit({.kind = kind, .body = body, .timeout_ms = timeout_ms},
@@ -179,16 +179,16 @@ bool lists_as_member(const pb::ClusterStatus& status, node_id id) {
 
 // Returns whether this id is or ever was a member. Returns nullopt if no member could answer;
 // `last` then holds the error.
-std::optional<bool> ask_whether_known(const members& whom, node_id self, attempt& last) {
+std::optional<bool> ask_whether_known(const members& to, node_id self, attempt& last) {
   pb::Query status;
   status.mutable_cluster_status();
-  last = query_members(whom, frame_kind::query, to_slice(status));
+  last = query_members(to, frame_kind::query, to_slice(status));
   if (!last.answer) return std::nullopt;
   if (lists_as_member(last.answer->status(), self)) return true;
   // Removed nodes remain in the inventory.
   pb::Query node;
   node.mutable_node_show()->set_id(self.value());
-  last = query_members(whom, frame_kind::query, to_slice(node));
+  last = query_members(to, frame_kind::query, to_slice(node));
   if (last.code == errc::not_found) return false;
   return last.answer ? std::optional{true} : std::nullopt;
 }
@@ -198,12 +198,12 @@ admission_ticket ticket_from(const pb::Answer& a, bool was_member) {
                      .members = {},
                      .was_member = was_member,
                      .term = blixard::term{a.term()}};
-  routing::peer_keys::notes keys;
+  routing::peer_keys::key_records keys;
   for (const auto& m : a.joined().members()) {
     t.members.push_back({node_id{m.node()}, m.address()});
     keys[node_id{m.node()}].key = m.key();
   }
-  t.keys.hear_all(log_index{a.index()}, std::move(keys));
+  t.keys.apply_node_list(log_index{a.index()}, std::move(keys));
   return t;
 }
 
@@ -221,7 +221,7 @@ start_result<node_disk> open_disk(const node_config& config) {
   for (const auto& w : found.warnings) spdlog::warn("{}", w);
   if (found.corrupt)
     if (auto r = accept_damage(config, *opened); !r) return tl::unexpected(r.error());
-  if (found.copied) tell_of_copy(config, found);
+  if (found.copied) warn_about_copy(config, found);
   const auto witness = is_witness(config, found);
   if (!witness) return tl::unexpected(witness.error());
   node_disk disk{.files = std::move(files),
@@ -241,14 +241,14 @@ start_result<node_disk> open_disk(const node_config& config) {
                                                            : exit_code::corruption,
                   "snapshot: " + loaded.error().message);
     disk.machine = std::move(loaded->machine);
-    const auto whose = loaded->context.cluster;
+    const auto snapshot_cluster = loaded->context.cluster;
     // Detects a directory that was assembled from the files of two different clusters.
-    if (!may_be_one(whose, disk.cluster))
+    if (!may_be_same_cluster(snapshot_cluster, disk.cluster))
       return fail(
           exit_code::foreign_data,
           fmt::format(
               "{}/snap holds the data of cluster {:016x}, but {}/node.json names cluster {:016x}",
-              config.data_dir, whose.value(), config.data_dir, disk.cluster.value()));
+              config.data_dir, snapshot_cluster.value(), config.data_dir, disk.cluster.value()));
   }
   disk.raft = consensus::take_log(found);
   if (disk.cluster.value() != 0) {
@@ -260,7 +260,7 @@ start_result<node_disk> open_disk(const node_config& config) {
   if (config.bootstrap) {
     if (auto r = bootstrap(config, disk); !r) return tl::unexpected(r.error());
   } else if (config.join.empty()) {
-    return fail(exit_code::configuration, no_cluster_yet(config));
+    return fail(exit_code::configuration, no_cluster_message(config));
   }
   return disk;
 }
@@ -314,8 +314,8 @@ start_result<void> check_join(const node_config& config, const tls_ptr& tls, clu
               fmt::format("{} holds the data of cluster {:016x}, and --join names a member of "
                           "cluster {:016x}: {}",
                           config.data_dir, ours.value(), theirs,
-                          are_generations(ours, cluster_id{theirs})
-                              ? how_to_come_over
+                          are_related_clusters(ours, cluster_id{theirs})
+                              ? related_clusters_advice
                               : "give this node an empty data directory"));
 }
 
@@ -327,13 +327,13 @@ start_result<void> check_witness(const node_config& config) {
   return is_witness(config, *found).map([](bool) {});
 }
 
-std::string no_cluster_yet(const node_config& config) {
+std::string no_cluster_message(const node_config& config) {
   return config.data_dir +
          " holds no cluster yet: start the first node with --bootstrap, the others with --join "
          "HOST:PORT of a member";
 }
 
-std::string not_dialled(const std::string& address) {
+std::string unusable_address_message(const std::string& address) {
   return "advertise: \"" + address + "\" is not an address that others can connect to";
 }
 
@@ -354,7 +354,7 @@ start_result<void> check_certificate(const node_config& config, const tls_ptr& t
 
 start_result<admission_ticket> ask_to_join(const node_config& config, const tls_ptr& tls,
                                            const std::string& advertise, std::uint64_t disk) {
-  const members whom{config.join, tls};
+  const members to{config.join, tls};
   pb::AdminRequest request;
   request.mutable_join()->set_node(config.id.value());
   request.mutable_join()->set_address(advertise);
@@ -373,19 +373,19 @@ start_result<admission_ticket> ask_to_join(const node_config& config, const tls_
   const auto began = std::chrono::steady_clock::now();
   // start of the current run of conflicts
   auto refused = std::chrono::steady_clock::time_point::max();
-  bool is_told = false;
+  bool has_notified = false;
   while (is_service || std::chrono::steady_clock::now() < began + 60s) {
     // Report readiness after a minute, so that `systemctl start` does not block forever.
-    if (is_service && !is_told && std::chrono::steady_clock::now() > began + 60s) {
-      tell_service_manager("READY=1\nSTATUS=not admitted yet: " + why);
-      is_told = true;
+    if (is_service && !has_notified && std::chrono::steady_clock::now() > began + 60s) {
+      notify_service_manager("READY=1\nSTATUS=not admitted yet: " + why);
+      has_notified = true;
     }
     attempt got;
     if (was_member) {
-      got = query_members(whom, frame_kind::admin, to_slice(request));
+      got = query_members(to, frame_kind::admin, to_slice(request));
       if (got.answer) return ticket_from(*got.answer, *was_member);
     } else {
-      was_member = ask_whether_known(whom, config.id, got);
+      was_member = ask_whether_known(to, config.id, got);
       if (was_member) continue;
     }
     if (got.why != why) spdlog::info("not admitted yet: {}", got.why);

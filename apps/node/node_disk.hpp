@@ -106,9 +106,9 @@ struct admission_ticket {
 
 /// Returns the error message for a data directory without a cluster, when neither --bootstrap nor
 /// --join is given.
-[[nodiscard]] std::string no_cluster_yet(const node_config& config);
+[[nodiscard]] std::string no_cluster_message(const node_config& config);
 /// Returns the error message for an advertised address that other nodes cannot connect to.
-[[nodiscard]] std::string not_dialled(const std::string& address);
+[[nodiscard]] std::string unusable_address_message(const std::string& address);
 
 /// Checks that the other members accept this certificate, or a node without one. Fails with exit
 /// code 14; passes if no member responds. A normal start skips this check, because switching a

@@ -18,7 +18,7 @@
 namespace blixard::apps {
 namespace {
 
-tl::unexpected<start_error> no_http(exit_code code, const std::string& what, const error& why) {
+tl::unexpected<start_error> http_error(exit_code code, const std::string& what, const error& why) {
   return tl::unexpected(start_error{
       static_cast<int>(code), what + why.message + (why.hint.empty() ? "" : ": " + why.hint)});
 }
@@ -66,7 +66,7 @@ tl::expected<api::certificate_texts, error> read_web_certificate(const node_conf
 
 api::server_limits limits_of(const node_config& config) {
   api::server_limits out;
-  out.connections_max = std::min(out.connections_max, clients_for(descriptor_limit()) / 2);
+  out.connections_max = std::min(out.connections_max, max_clients_for(descriptor_limit()) / 2);
   out.bodies_max_bytes = out.answers_max_bytes =
       std::max<std::size_t>(config.memory_cap_bytes / 16, 2 * out.body_max_bytes);
   return out;
@@ -78,18 +78,18 @@ start_result<void> check_http(const node_config& config) {
   const auto& http = config.http;
   if (!http.address) return {};
   if (const auto where = net::address::parse(to_string(*http.address)); !where)
-    return no_http(exit_code::configuration, "http: ", where.error());
+    return http_error(exit_code::configuration, "http: ", where.error());
   std::error_code ignored;
   if (!http.page_dir.empty() && !std::filesystem::is_directory(http.page_dir, ignored))
-    return no_http(exit_code::configuration, "page-dir: ",
-                   make_error(errc::not_found, http.page_dir + " is not a directory"));
+    return http_error(exit_code::configuration, "page-dir: ",
+                      make_error(errc::not_found, http.page_dir + " is not a directory"));
   if (http.cert.empty()) return {};
   const auto ok = api::web_certificate([&] { return read_web_certificate(config); }).renew();
-  return ok ? start_result<void>{} : no_http(exit_code::tls, "", ok.error());
+  return ok ? start_result<void>{} : http_error(exit_code::tls, "", ok.error());
 }
 
 start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
-                                 std::function<node_id()> leader, net::loop& of_io,
+                                 std::function<node_id()> leader, net::loop& io_loop,
                                  net::transport& io) {
   if (auto ok = check_http(config); !ok) return tl::unexpected(ok.error());
   if (!config.http.address) return http_ptr{};
@@ -103,12 +103,12 @@ start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
                               .limits = limits_of(config)};
   options.page.reserve(page::files().size());
   for (const auto& f : page::files()) options.page.push_back({f.path, f.content_type, f.bytes});
-  auto opened = api::server::open(std::move(options), of_io, io);
+  auto opened = api::server::open(std::move(options), io_loop, io);
   if (opened) {
     spdlog::info("the API and the web UI are at {}", url_of(opened->get(), config));
     return std::move(*opened);
   }
-  if (config.http.is_chosen) return no_http(exit_code::bind, "http: ", opened.error());
+  if (config.http.is_chosen) return http_error(exit_code::bind, "http: ", opened.error());
   spdlog::warn(
       "the API and the web UI are unavailable on this node: {}. Choose another address with --http",
       opened.error().message);

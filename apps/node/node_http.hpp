@@ -18,7 +18,7 @@ using http_ptr = std::unique_ptr<api::server>;
 /// Starts listening. Returns null if HTTP is off, or if the default address is in use, which only
 /// causes a warning.
 [[nodiscard]] start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
-                                               std::function<node_id()> leader, net::loop& of_io,
+                                               std::function<node_id()> leader, net::loop& io_loop,
                                                net::transport& io);
 /// Validates the HTTP settings. Does not check whether the port is free.
 [[nodiscard]] start_result<void> check_http(const node_config& config);

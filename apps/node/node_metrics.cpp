@@ -10,9 +10,9 @@ namespace blixard::apps {
 namespace {
 
 using metrics::metric;
-using routing::tally;
+using routing::counter;
 
-auto value_of(const tally& t) {
+auto value_of(const counter& t) {
   return [&t] { return static_cast<double>(t.get()); };
 }
 
@@ -89,11 +89,11 @@ std::vector<metrics::registry::binding> bind_disk(metrics::registry& r,
 
 tl::expected<std::string, std::string> vm_page(const node_config& config,
                                                const stats::recorder& recorder,
-                                               const state::backup_view* of_backups) {
-  const bool is_no_secret = !config.tls.configured() && is_loopback(config.metrics);
-  if (config.vm_metrics == "on" || (config.vm_metrics == "auto" && is_no_secret))
+                                               const state::backup_view* backups) {
+  const bool is_open_anyway = !config.tls.configured() && is_loopback(config.metrics);
+  if (config.vm_metrics == "on" || (config.vm_metrics == "auto" && is_open_anyway))
     return stats::exposition_of(recorder.all(stats::this_moment())) +
-           (of_backups != nullptr ? of_backups->exposition() : "");
+           (backups != nullptr ? backups->exposition() : "");
   return tl::unexpected<std::string>(
       "this page would list the VMs of all tenants to anyone who can reach this address; set "
       "vm-metrics = \"on\" in the node's settings to allow that");

@@ -31,6 +31,6 @@ namespace blixard::apps {
 /// run `vm list` without credentials. `backups` may be null.
 [[nodiscard]] tl::expected<std::string, std::string> vm_page(const node_config& config,
                                                              const stats::recorder& recorder,
-                                                             const state::backup_view* of_backups);
+                                                             const state::backup_view* backups);
 
 }  // namespace blixard::apps

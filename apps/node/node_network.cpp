@@ -29,7 +29,7 @@ namespace blixard::apps {
 namespace {
 
 constexpr std::uint32_t ethernet_mtu = 1500;
-constexpr std::uint32_t least_mtu = 1280;
+constexpr std::uint32_t min_mtu = 1280;
 
 // For leave_network(), which runs on a fatal exit and has no access to the node object. Set once,
 // by the main thread, during startup.
@@ -49,7 +49,7 @@ std::string address_text(const sockaddr* address) {
 
 /// The nftables features that the firewall policy uses, which a kernel may support only for IPv4.
 /// These rules are checked but never installed.
-constexpr const char* walls6 = R"(table ip6 blixard_try {
+constexpr const char* ipv6_test_rules = R"(table ip6 blixard_try {
   chain a { type filter hook prerouting priority raw; fib saddr . iif oif missing drop; }
   chain b { type filter hook forward priority filter; reject with icmpv6 type admin-prohibited; }
   chain c { type nat hook prerouting priority dstnat; dnat to ::1; }
@@ -64,7 +64,7 @@ bool has_ipv6() {
   std::ifstream{"/proc/sys/net/ipv6/conf/all/disable_ipv6"} >> off;
   return off == "0" &&
          unique_fd{::socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMPV6)}.get() >= 0 &&
-         network::run_tool({network::find_tool("nft"), "-c", "-f", "-"}, walls6).ok();
+         network::run_tool({network::find_tool("nft"), "-c", "-f", "-"}, ipv6_test_rules).ok();
 }
 
 /// Returns the MTU of the interface that has `address`, or 0 if no interface on this host has it.
@@ -85,30 +85,30 @@ std::uint32_t mtu_at(const std::string& address) {
 }
 
 /// Returns the size of the headers that the tunnel between hosts adds to a VM's packet.
-std::uint32_t head_bytes(const network::host& here) {
+std::uint32_t encapsulation_bytes(const network::host& here) {
   const std::uint32_t outer = here.address.find(':') == std::string::npos ? 20 : 40;
   const std::uint32_t wireguard = 8 + 32;
   const std::uint32_t vxlan = 8 + 8 + 14;
   return outer + (here.has_tunnel ? wireguard : vxlan);
 }
 
-node_network none(std::string reason) {
+node_network no_network(std::string reason) {
   node_network out;
   out.reason = std::move(reason);
   return out;
 }
 
 /// Like no_network(), but also removes a network that an earlier run created.
-node_network none_any_more(node_id self, std::string reason) {
-  if (network::reconciler::clear_away(self))
+node_network remove_network(node_id self, std::string reason) {
+  if (network::reconciler::remove_leftovers(self))
     spdlog::info("this node has removed its VM network from the host: {}", reason);
-  return none(std::move(reason));
+  return no_network(std::move(reason));
 }
 
 /// Returns the local address of the tunnel between hosts. Behind NAT, the advertised address is not
 /// local, so the bind address is used.
-std::string own_address(const std::string& advertised, bool has_it, const std::string& bound) {
-  if (has_it) return advertised;
+std::string own_address(const std::string& advertised, bool is_local, const std::string& bound) {
+  if (is_local) return advertised;
   if (bound != "0.0.0.0" && bound != "::") return bound;
   return advertised.find(':') == std::string::npos ? "0.0.0.0" : "::";
 }
@@ -134,12 +134,12 @@ void connect_hosts(const node_config& config, network::reconciler& reconciler, n
 
 /// Forwards a host port into the node's private namespace, so that other hosts can reach the
 /// tunnel.
-void lead_in(const network::uplink& by, network::host& here, node_network& out) {
+void forward_tunnel_port(const network::uplink& by, network::host& here, node_network& out) {
   const auto port = static_cast<std::uint16_t>(network::main_port(here));
   std::string why;
   if (here.address.find(':') != std::string::npos)
     why = "slirp4netns cannot forward IPv6 ports";
-  else if (!by.let_in({{port, true}, false}))
+  else if (!by.add_forwards({{port, true}, false}))
     why = "port " + std::to_string(port) + " (UDP) cannot be opened";
   out.is_relayed = true;  // matters to hosts that have no WireGuard tunnel to this one
   out.is_alone = !why.empty();
@@ -151,10 +151,10 @@ void lead_in(const network::uplink& by, network::host& here, node_network& out) 
 
 /// Runs `what` in the network namespace of the VMs.
 template <class What>
-void go_and(const std::shared_ptr<network::private_namespace>& space, What what) {
+void run_in_namespace(const std::shared_ptr<network::private_namespace>& space, What what) {
   if (!space) return what();
   std::thread{[&] {
-    space->go_there();
+    space->attach_thread();
     what();
   }}.join();
 }
@@ -166,7 +166,7 @@ bool offers(const node_config& config, const char* backend) {
 bool offers_qemu(const node_config& config) { return offers(config, "qemu"); }
 
 /// Returns true if the node needs no private namespace, even if an earlier run had one.
-bool has_no_space(const node_config& config) {
+bool needs_no_namespace(const node_config& config) {
   return config.witness || config.network == "off" || config.network == "nat" || ::geteuid() == 0 ||
          may_manage_network();
 }
@@ -188,7 +188,7 @@ tl::expected<network::reconciler, error> prepare(const node_config& config, bool
 }  // namespace
 
 network_space enter_network_space(const node_config& config) {
-  if (has_no_space(config)) return nullptr;
+  if (needs_no_namespace(config)) return nullptr;
   const auto where = config.advertise.value_or(config.bind);
   if (!offers_qemu(config) || (is_loopback(where) && config.network != "routed")) return nullptr;
   // The node itself enters the namespace, so its process workloads would lose sudo and their
@@ -207,43 +207,45 @@ node_network open_network(const node_config& config, const std::string& advertis
                           const std::vector<std::uint16_t>& ports, const network_space& space) {
   // Remove an earlier run's namespace. Its slirp4netns would keep host ports open, including the
   // tunnel's.
-  if (space && !*space && has_no_space(config))
-    network::private_namespace::clear_away(config.data_dir);
-  if (config.witness) return none_any_more(config.id, "a witness runs no VMs");
-  if (config.network == "off") return none_any_more(config.id, "--network off");
+  if (space && !*space && needs_no_namespace(config))
+    network::private_namespace::remove_leftovers(config.data_dir);
+  if (config.witness) return remove_network(config.id, "a witness runs no VMs");
+  if (config.network == "off") return remove_network(config.id, "--network off");
   if (config.network == "nat") {
-    auto out = none_any_more(config.id,
-                             "VMs can reach external networks and this host, but not each other");
+    auto out = remove_network(config.id,
+                              "VMs can reach external networks and this host, but not each other");
     out.has_nat = true;
     return out;
   }
   if (!offers_qemu(config) || vm::detect_qemu().binary.empty())
-    return none("this node does not offer QEMU");
+    return no_network("this node does not offer QEMU");
   const auto where = parse_endpoint(advertise);
   const bool alone = !where || is_loopback(*where);
   if (alone && config.network != "routed")
-    return none("no other host can reach " + advertise +
-                "; use --network routed or nat to give VMs a network anyway");
-  if (!space) return none("the node is not root, and " + space.error().message);
-  network::host here{
-      .self = config.id, .address = {}, .is_own_space = *space != nullptr, .own_ports = ports};
+    return no_network("no other host can reach " + advertise +
+                      "; use --network routed or nat to give VMs a network anyway");
+  if (!space) return no_network("the node is not root, and " + space.error().message);
+  network::host here{.self = config.id,
+                     .address = {},
+                     .in_private_namespace = *space != nullptr,
+                     .own_ports = ports};
   const auto mtu = alone ? 0 : mtu_at(where->host);
   if (!alone) here.address = own_address(where->host, mtu != 0, config.bind.host);
   node_network out;
   out.is_alone = alone;
   std::optional<tl::expected<network::reconciler, error>> made;
-  go_and(*space, [&] { made.emplace(prepare(config, alone, advertise, here, out)); });
+  run_in_namespace(*space, [&] { made.emplace(prepare(config, alone, advertise, here, out)); });
   auto& reconciler = *made;
   if (!reconciler) {
     spdlog::log(config.network == "routed" ? spdlog::level::warn : spdlog::level::info,
                 "VMs on this node get no IP addresses: {}", reconciler.error().message);
-    return none(reconciler.error().message);
+    return no_network(reconciler.error().message);
   }
-  here.mtu = std::max((mtu == 0 ? ethernet_mtu : std::min(mtu, ethernet_mtu)) - head_bytes(here),
-                      least_mtu);
+  here.mtu = std::max(
+      (mtu == 0 ? ethernet_mtu : std::min(mtu, ethernet_mtu)) - encapsulation_bytes(here), min_mtu);
   out.link_mtu = here.mtu;
   if (*space) {
-    if (!alone) lead_in((*space)->way_out(), here, out);
+    if (!alone) forward_tunnel_port((*space)->host_uplink(), here, out);
     out.reason += "; in a private network namespace, because the node is not root";
     out.space = (*space)->path();
     // The host's routes are not visible inside the namespace.

@@ -33,7 +33,7 @@ void return_large_memory() {
 
 std::size_t clients_allowed() {
   const auto descriptors = raise_descriptor_limit();
-  const auto clients = clients_for(descriptors);
+  const auto clients = max_clients_for(descriptors);
   if (clients < limits::connections_max)
     spdlog::warn(
         "the open file limit is {}, which is enough for {} clients; raise it to {} for the maximum "

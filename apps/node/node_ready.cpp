@@ -14,8 +14,8 @@ namespace {
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
 constexpr auto ready_poll_interval = 10ms;
-constexpr auto alone_max = 500ms;       // while no majority is connected
-constexpr auto leaderless_max = 2s;     // with a majority, which may need several elections
+constexpr auto no_majority_max = 500ms;  // while no majority is connected
+constexpr auto leaderless_max = 2s;      // with a majority, which may need several elections
 constexpr auto unregistered_max = 10s;  // the previous incarnation's lease may have to expire first
 constexpr std::uint64_t lag_max = 1000;
 
@@ -25,14 +25,15 @@ bool has_lease(const actors::shared_info& info) {
 
 /// The only member of a new cluster immediately raises the feature level to its own. A VM created
 /// before that would get no address.
-bool has_its_rules(const actors::shared_info& info) {
+bool has_current_level(const actors::shared_info& info) {
   const auto raft = info.raft.load();
   return !raft || raft->conf.voters.size() != 1 ||
          info.level.load(std::memory_order_relaxed) >= limits::level;
 }
 
 bool can_take_vms(const actors::shared_info& info) {
-  return info.registered.load(std::memory_order_acquire) && has_lease(info) && has_its_rules(info);
+  return info.registered.load(std::memory_order_acquire) && has_lease(info) &&
+         has_current_level(info);
 }
 
 /// Returns true if enough voters are connected to elect a leader. If no voters are known yet, any
@@ -53,7 +54,7 @@ bool sees_a_majority(const actors::shared_info& info) {
 std::uint64_t lag_of(const actors::shared_info& info) {
   const auto s = info.flags->read();
   const auto committed =
-      std::max(s.raft.commit.value(), info.committed_elsewhere.load(std::memory_order_relaxed));
+      std::max(s.raft.commit.value(), info.highest_commit_seen.load(std::memory_order_relaxed));
   return committed - std::min(committed, s.state.applied.value());
 }
 
@@ -61,7 +62,7 @@ bool is_worth_waiting(const actors::shared_info& info, clock::duration waited) {
   if (const auto raft = info.raft.load(); raft && raft->recovering) return false;
   if (lag_of(info) > lag_max) return false;
   if (info.flags->leader()) return waited < unregistered_max;
-  return waited < (sees_a_majority(info) ? leaderless_max : alone_max);
+  return waited < (sees_a_majority(info) ? leaderless_max : no_majority_max);
 }
 
 }  // namespace
@@ -72,7 +73,7 @@ metrics::readiness readiness_of(const actors::shared_info& info, const node_conf
   const auto s = info.flags->read();
   const auto view = info.raft.load();
   const auto silent_ns = now_ns - std::min(now_ns, s.raft.leader_contact_ns);
-  if (const auto links = info.links.load(); links && links->missed_by)
+  if (const auto links = info.links.load(); links && links->expected_by_cluster)
     r.reasons.emplace_back(
         "members of another cluster are trying to reach this node, which is the only member of its "
         "own cluster");
@@ -89,20 +90,20 @@ metrics::readiness readiness_of(const actors::shared_info& info, const node_conf
     r.reasons.emplace_back("no lease: this node may not run VMs");
   if (lag_of(info) > lag_max)
     r.reasons.emplace_back("more than 1000 committed entries are not applied yet");
-  const auto room = storage::look_at_room(config.data_dir, info.data_dir_space.load());
-  if (room != storage::free_space::enough || (view && view->disk_full))
+  const auto space = storage::check_free_space(config.data_dir, info.data_dir_space.load());
+  if (space != storage::free_space::enough || (view && view->disk_full))
     r.reasons.emplace_back("the data directory cannot be written");
   return r;
 }
 
 void wait_until_ready(const actors::shared_info& info, const stop_signals& signals,
-                      const std::function<void()>& hurry) {
+                      const std::function<void()>& send_ticks) {
   const auto began = clock::now();
   const auto is_done = [&] {
     return info.witness ? static_cast<bool>(info.flags->leader()) : can_take_vms(info);
   };
-  while (!signals.told() && !is_done() && is_worth_waiting(info, clock::now() - began)) {
-    hurry();
+  while (!signals.stop_requested() && !is_done() && is_worth_waiting(info, clock::now() - began)) {
+    send_ticks();
     std::this_thread::sleep_for(ready_poll_interval);
   }
 }

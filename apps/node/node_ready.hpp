@@ -24,6 +24,6 @@ namespace blixard::apps {
 /// to stop. `send_ticks` is called periodically to trigger work that would otherwise wait for the
 /// next tick.
 void wait_until_ready(const actors::shared_info& info, const stop_signals& signals,
-                      const std::function<void()>& hurry);
+                      const std::function<void()>& send_ticks);
 
 }  // namespace blixard::apps

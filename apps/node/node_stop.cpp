@@ -24,7 +24,7 @@ std::atomic<const std::string*> lease_path{nullptr};
 
 /// Requests a final lease of the given duration. Returns false if no leader grants it in time; the
 /// normal lease then applies.
-bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
+bool request_final_lease(const stopping_node& node, std::chrono::seconds duration) {
   using actors::stop_plan;
   const auto has = [&](stop_plan p) { return node.info.plan.load(std::memory_order_acquire) == p; };
   node.info.planned_lease.store(duration, std::memory_order_release);
@@ -38,42 +38,43 @@ bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
 /// Live-migrates the VMs that support it, for as long as the cluster settings allow. The lease is
 /// requested first and is long enough for the VMs that stay, because the other hosts may be
 /// shutting down too.
-void let_vms_leave(const stopping_node& node) {
+void migrate_vms_away(const stopping_node& node) {
   constexpr auto leaderless_max = 5s;
   auto& info = node.info;
   const auto stop = std::chrono::ceil<std::chrono::seconds>(vm::longest_stop(node.data_dir));
   info.evacuates.store(true, std::memory_order_release);
-  if (hold_lease(node, std::clamp<std::chrono::seconds>(stop + stop_max + leaderless_max,
-                                                        limits::planned_lease,
-                                                        limits::planned_lease_max))) {
+  if (request_final_lease(node, std::clamp<std::chrono::seconds>(stop + stop_max + leaderless_max,
+                                                                 limits::planned_lease,
+                                                                 limits::planned_lease_max))) {
     const auto time = info.evacuation_time.load(std::memory_order_acquire);
     node.signals.allow(time + 2 * stop_max);
-    ask_for_time(time + 3 * stop_max);
+    extend_service_timeout(time + 3 * stop_max);
     spdlog::info("the host is shutting down: its VMs have up to {} s to migrate to other nodes",
                  time.count());
     const auto until = clock::now() + time;
-    for (auto led = clock::now(); !info.evacuated.load(std::memory_order_acquire) &&
-                                  clock::now() < std::min(until, led + leaderless_max);
+    for (auto leader_seen = clock::now();
+         !info.evacuated.load(std::memory_order_acquire) &&
+         clock::now() < std::min(until, leader_seen + leaderless_max);
          std::this_thread::sleep_for(20ms))
-      if (info.flags->leader()) led = clock::now();
+      if (info.flags->leader()) leader_seen = clock::now();
   }
   info.evacuates.store(false, std::memory_order_release);
 }
 
 /// Shuts the VMs down, and then reports the node as down, so that the cluster need not wait for the
 /// lease to expire.
-void let_vms_finish(const stopping_node& node) {
+void shut_down_vms(const stopping_node& node) {
   node.supervisor.report_host_stop();
   node.supervisor.stop();  // or it would restart the VMs
   const vm::stopping_vms vms{node.data_dir};
   node.signals.allow(vms.longest() + 2 * stop_max);
-  ask_for_time(vms.longest() + 3 * stop_max);
+  extend_service_timeout(vms.longest() + 3 * stop_max);
   const auto longest = std::chrono::ceil<std::chrono::seconds>(vms.longest());
   spdlog::info("the host is shutting down: its VMs ({}) have up to {} s to shut down", vms.count(),
                longest.count());
   const auto lease = std::clamp<std::chrono::seconds>(longest + stop_max, limits::planned_lease,
                                                       limits::planned_lease_max);
-  if (!hold_lease(node, lease) && vms.count() != 0)
+  if (!request_final_lease(node, lease) && vms.count() != 0)
     spdlog::warn(
         "no leader has granted a longer lease: VMs are killed when the normal lease expires");
   if (!vms.wait()) return;
@@ -86,7 +87,7 @@ void let_vms_finish(const stopping_node& node) {
 
 }  // namespace
 
-void lease_is_at(const std::string& path) { lease_path = &path; }
+void set_lease_path(const std::string& path) { lease_path = &path; }
 
 void abandon_vms() {
   const auto* const path = lease_path.exchange(nullptr);
@@ -94,13 +95,13 @@ void abandon_vms() {
   if (auto page = vm::lease_page::open(*path)) page->abandon();
 }
 
-void leave_vms(const stopping_node& node) {
+void prepare_vms_for_stop(const stopping_node& node) {
   if (node.signals.signal() != SIGTERM) return;
   if (vm::host_shuts_down()) {
-    let_vms_leave(node);
-    return let_vms_finish(node);
+    migrate_vms_away(node);
+    return shut_down_vms(node);
   }
-  if (hold_lease(node, limits::planned_lease))
+  if (request_final_lease(node, limits::planned_lease))
     spdlog::info("the VMs can keep running for {} s without this node",
                  std::chrono::seconds(limits::planned_lease).count());
 }

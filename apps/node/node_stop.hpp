@@ -30,13 +30,13 @@ struct stopping_node {
 
 /// Sets the path of this process's lease page, once the page is open. `path` must outlive all
 /// threads.
-void lease_is_at(const std::string& path);
+void set_lease_path(const std::string& path);
 /// Marks the VMs as abandoned, so that they are killed when the lease expires. Called when the node
 /// is no longer a member. May be called from any thread.
 void abandon_vms();
 
 /// Prepares the VMs for the node's exit, and returns when that is done. The actors must still be
 /// running.
-void leave_vms(const stopping_node& node);
+void prepare_vms_for_stop(const stopping_node& node);
 
 }  // namespace blixard::apps

@@ -13,7 +13,7 @@
 namespace blixard::apps {
 namespace {
 
-tl::unexpected<start_error> without_certificate(const error& why) {
+tl::unexpected<start_error> tls_error(const error& why) {
   return tl::unexpected(
       start_error{static_cast<int>(exit_code::tls),
                   why.hint.empty() ? why.message : why.message + ": " + why.hint});
@@ -27,7 +27,7 @@ start_result<tls_ptr> read_certificate(const node_config& config,
   auto loaded = net::tls_credentials::load(config.tls, config.id, std::move(on_event));
   if (loaded) return std::move(*loaded);
   auto why = loaded.error();
-  if (!config.tls.of_cluster) return without_certificate(why);
+  if (!config.tls.of_cluster) return tls_error(why);
   storage::posix_file_system files;
   if (const auto owner = storage::owner_for(files, config.data_dir, config.id); !owner)
     return tl::unexpected(
@@ -36,7 +36,7 @@ start_result<tls_ptr> read_certificate(const node_config& config,
     why.hint = "if the files are lost, run `blixard node invite --id " + to_string(config.id) +
                "` on a member and `blixard join TOKEN` here; on a cluster's only node, run "
                "`blixard init`. The data is kept";
-  return without_certificate(why);
+  return tls_error(why);
 }
 
 // The owner is checked so that a wrong --id cannot replace the certificate of the node that owns
@@ -50,7 +50,7 @@ bool signs_certificate(const node_config& config) {
 start_result<tls_ptr> load_certificate(const node_config& config) {
   if (signs_certificate(config)) {
     if (const auto done = net::tls_directory{config.data_dir}.renew(config.id); !done)
-      return without_certificate(done.error());
+      return tls_error(done.error());
     spdlog::info("signed a new certificate for this node: {}", config.tls.cert);
   }
   auto tls = read_certificate(config, [](bool ok, const std::string& line) {
@@ -61,7 +61,7 @@ start_result<tls_ptr> load_certificate(const node_config& config) {
 }
 
 void wait_for_authority(const actors::shared_info& info, const stop_signals& signals,
-                        const std::function<void()>& hurry) {
+                        const std::function<void()>& send_ticks) {
   if (!info.tls || !info.tls->files().of_cluster) return;
   const net::tls_directory directory{info.data_dir};
   const auto is_done = [&] {
@@ -71,9 +71,9 @@ void wait_for_authority(const actors::shared_info& info, const stop_signals& sig
            !directory.is_due(info.self);
   };
   const auto until = std::chrono::steady_clock::now() + std::chrono::seconds{10};
-  while (info.registered.load(std::memory_order_acquire) && !signals.told() && !is_done() &&
-         std::chrono::steady_clock::now() < until) {
-    hurry();
+  while (info.registered.load(std::memory_order_acquire) && !signals.stop_requested() &&
+         !is_done() && std::chrono::steady_clock::now() < until) {
+    send_ticks();
     std::this_thread::sleep_for(std::chrono::milliseconds{10});
   }
 }

@@ -22,6 +22,6 @@ namespace blixard::apps {
 /// Waits until the cluster has stored its CA and the join token that `init` printed, for at most 10
 /// s. Calls `send_ticks` periodically in the meantime.
 void wait_for_authority(const actors::shared_info& info, const stop_signals& signals,
-                        const std::function<void()>& hurry);
+                        const std::function<void()>& send_ticks);
 
 }  // namespace blixard::apps

@@ -27,8 +27,8 @@ vm::supervisor_options vm_options(const node_config& config, const actors::links
   options.copied.node = config.id.value();
   options.copied.tls = {absolute(config.tls.ca), absolute(config.tls.cert),
                         absolute(config.tls.key)};
-  options.on_wish = [&links](vm_id vm, const replication::wish& w) {
-    caf::anon_send(links.vm, actors::copies_wished{vm, w});
+  options.on_proposal = [&links](vm_id vm, const replication::proposal& w) {
+    caf::anon_send(links.vm, actors::replica_proposal{vm, w});
   };
   options.on_log = [](const char* level, const std::string& line) {
     spdlog::log(spdlog::level::from_str(level), "{}", line);

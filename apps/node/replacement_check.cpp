@@ -17,9 +17,9 @@ namespace blixard::apps {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr auto succession_poll_interval = 2s;
+constexpr auto replacement_poll_interval = 2s;
 constexpr std::uint32_t member_timeout_ms = 400;  // per member
-constexpr std::uint64_t name_every_looks = 32;    // in checks; more often at first
+constexpr std::uint64_t name_check_every = 32;    // in checks; more often at first
 constexpr std::uint32_t names_level = 2;          // first feature level that stores witness names
 
 struct caller {
@@ -46,40 +46,40 @@ std::optional<pb::Answer> query_member(const endpoint& where, const caller& as,
 
 }  // namespace
 
-bool names_successor(const pb::Answer& answer, node_id self, std::uint64_t disk,
-                     log_index applied) {
+bool shows_replacement(const pb::Answer& answer, node_id self, std::uint64_t disk,
+                       log_index applied) {
   if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
   const auto& node = answer.nodes().nodes(0);
   return node_id{node.id()} == self && node.disk() != 0 && node.disk() != disk &&
          log_index{answer.index()} > applied;
 }
 
-bool names_as_former(const pb::Answer& answer, node_id self, std::uint64_t disk) {
+bool shows_former_disk(const pb::Answer& answer, node_id self, std::uint64_t disk) {
   if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
   const auto& node = answer.nodes().nodes(0);
   return node_id{node.id()} == self &&
          std::ranges::find(node.former_disks(), disk) != node.former_disks().end();
 }
 
-bool names_as_left(const pb::Answer& answer, node_id self, log_index applied) {
+bool shows_removal(const pb::Answer& answer, node_id self, log_index applied) {
   if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
   const auto& node = answer.nodes().nodes(0);
   return applied.value() != 0 && node_id{node.id()} == self && node.state() == pb::NODE_LEFT &&
          log_index{answer.index()} > applied;
 }
 
-bool names_elsewhere(const pb::Answer& answer, node_id self, std::uint64_t disk,
-                     const std::string& address) {
+bool shows_other_address(const pb::Answer& answer, node_id self, std::uint64_t disk,
+                         const std::string& address) {
   if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
   const auto& node = answer.nodes().nodes(0);
   return node_id{node.id()} == self && node.disk() == disk && !node.removed() &&
          node.state() != pb::NODE_LEFT && node.address() != address;
 }
 
-succession_watch::succession_watch(const actors::shared_info& info, std::uint64_t disk,
-                                   std::string address, std::string name,
-                                   std::shared_ptr<net::tls_credentials> tls,
-                                   std::function<void(const std::string&)> found)
+replacement_check::replacement_check(const actors::shared_info& info, std::uint64_t disk,
+                                     std::string address, std::string name,
+                                     std::shared_ptr<net::tls_credentials> tls,
+                                     std::function<void(const std::string&)> found)
     : info_(info),
       disk_(disk),
       address_(std::move(address)),
@@ -88,47 +88,48 @@ succession_watch::succession_watch(const actors::shared_info& info, std::uint64_
       found_(std::move(found)),
       thread_([this] { run(); }) {}
 
-succession_watch::~succession_watch() {
+replacement_check::~replacement_check() {
   {
     const std::lock_guard guard(lock_);
-    ended_ = true;
+    stopping_ = true;
   }
   changed_.notify_one();
   thread_.join();
 }
 
-void succession_watch::run() {
+void replacement_check::run() {
   prctl(PR_SET_NAME, "blixard-succ");
-  bool was_lonely = false;
+  bool was_isolated = false;
   bool is_named = !info_.witness;
-  for (std::uint64_t look = 1; wait(); ++look) {
-    const bool lonely = is_lonely();
-    const bool is_due = std::has_single_bit(look) || look % name_every_looks == 0;
-    if (!is_named && !lonely && is_due) is_named = tell_name();
-    if (!std::exchange(was_lonely, lonely) || !lonely) continue;
+  for (std::uint64_t round = 1; wait(); ++round) {
+    const bool isolated = is_isolated();
+    const bool is_due = std::has_single_bit(round) || round % name_check_every == 0;
+    if (!is_named && !isolated && is_due) is_named = update_name();
+    if (!std::exchange(was_isolated, isolated) || !isolated) continue;
     if (const auto why = ask_members(); !why.empty()) return found_(why);
   }
 }
 
 /// Sleeps until the next check. Returns false if the thread should stop.
-bool succession_watch::wait() {
+bool replacement_check::wait() {
   std::unique_lock guard(lock_);
-  return !changed_.wait_for(guard, succession_poll_interval, [this] { return ended_; });
+  return !changed_.wait_for(guard, replacement_poll_interval, [this] { return stopping_; });
 }
 
-bool succession_watch::is_lonely() const {
+bool replacement_check::is_isolated() const {
   if (info_.witness) {
     // A witness never campaigns, so it never forgets its leader. Use the time of the last contact
     // instead.
-    const auto heard = info_.flags->read().raft.leader_contact_ns;
+    const auto last_contact_ns = info_.flags->read().raft.leader_contact_ns;
     const auto now = net::monotonic_ns();
-    return std::chrono::nanoseconds(now - std::min(now, heard)) > succession_poll_interval;
+    return std::chrono::nanoseconds(now - std::min(now, last_contact_ns)) >
+           replacement_poll_interval;
   }
   const bool belongs = info_.flags->leader() && info_.registered.load(std::memory_order_acquire);
   return !belongs && info_.registered_disk.load(std::memory_order_acquire) == disk_;
 }
 
-std::string succession_watch::ask_members() {
+std::string replacement_check::ask_members() {
   // Read this before querying any member: up to this index, the id was registered from this disk.
   const auto applied = info_.flags->state().applied;
   const auto links = info_.links.load();
@@ -140,16 +141,16 @@ std::string succession_watch::ask_members() {
   for (const auto& l : links->links) {
     {
       const std::lock_guard guard(lock_);
-      if (ended_) return {};
+      if (stopping_) return {};
     }
     const auto where = parse_endpoint(l.where.to_string());
     if (!where) continue;
     const auto answer = query_member(*where, {info_.cluster, tls_}, question);
     if (!answer) continue;
-    if (names_as_left(*answer, info_.self, applied))
+    if (shows_removal(*answer, info_.self, applied))
       return "this node was removed from the cluster while it was offline";
-    if (info_.witness ? names_as_former(*answer, info_.self, disk_)
-                      : names_successor(*answer, info_.self, disk_, applied))
+    if (info_.witness ? shows_former_disk(*answer, info_.self, disk_)
+                      : shows_replacement(*answer, info_.self, disk_, applied))
       return "node " + to_string(info_.self) +
              " has started with another data directory while this process was offline: this "
              "process "
@@ -159,27 +160,27 @@ std::string succession_watch::ask_members() {
                   : "The disks of its VMs are still in the subdirectories disks and vms of its "
                     "data directory. To keep using them, stop the other process, delete everything "
                     "except these two subdirectories, and start this node with --join");
-    if (names_elsewhere(*answer, info_.self, disk_, address_)) tell_address(*where, question);
+    if (shows_other_address(*answer, info_.self, disk_, address_)) update_address(*where, question);
   }
   return {};
 }
 
 /// Updates the address with a join request, as `cluster join` does. A linearizable read comes
 /// first, because acting on a stale state could add a removed node again.
-void succession_watch::tell_address(const endpoint& member, const slice& question) const {
+void replacement_check::update_address(const endpoint& member, const slice& question) const {
   const caller as{info_.cluster, tls_};
-  const auto sure = query_member(member, as, question, frame_kind::query);
-  if (!sure || !names_elsewhere(*sure, info_.self, disk_, address_)) return;
+  const auto confirmed = query_member(member, as, question, frame_kind::query);
+  if (!confirmed || !shows_other_address(*confirmed, info_.self, disk_, address_)) return;
   pb::AdminRequest request;
   request.mutable_join()->set_node(info_.self.value());
   request.mutable_join()->set_address(address_);
-  const auto told = query_member(member, as, to_slice(request), frame_kind::admin);
-  if (told && told->error() == 0)
+  const auto result = query_member(member, as, to_slice(request), frame_kind::admin);
+  if (result && result->error() == 0)
     spdlog::info("the cluster has recorded this node's new address {}", address_);
 }
 
 /// Updates the name with a join request too. Such a request never re-adds a removed witness.
-bool succession_watch::tell_name() const {
+bool replacement_check::update_name() const {
   const auto links = info_.links.load();
   if (!links) return false;
   const auto leader =
@@ -200,8 +201,8 @@ bool succession_watch::tell_name() const {
   request.mutable_join()->set_node(info_.self.value());
   request.mutable_join()->set_address(self->address());
   request.mutable_join()->set_name(name_);
-  const auto told = query_member(*where, as, to_slice(request), frame_kind::admin);
-  return told && told->error() == 0;
+  const auto result = query_member(*where, as, to_slice(request), frame_kind::admin);
+  return result && result->error() == 0;
 }
 
 }  // namespace blixard::apps

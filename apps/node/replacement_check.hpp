@@ -50,46 +50,46 @@ namespace blixard::apps {
 
 /// Returns true if a member's `node_show` answer shows that another disk replaced `disk`, which was
 /// registered at or before `applied`.
-[[nodiscard]] bool names_successor(const pb::Answer& answer, node_id self, std::uint64_t disk,
-                                   log_index applied);
+[[nodiscard]] bool shows_replacement(const pb::Answer& answer, node_id self, std::uint64_t disk,
+                                     log_index applied);
 
 /// The equivalent for a witness: returns true if the answer lists `disk` among the replaced disks.
-[[nodiscard]] bool names_as_former(const pb::Answer& answer, node_id self, std::uint64_t disk);
+[[nodiscard]] bool shows_former_disk(const pb::Answer& answer, node_id self, std::uint64_t disk);
 
 /// Returns true if the answer shows that this node left the cluster after `applied`, when it was
 /// still a member. Returns false if the node has applied nothing, because it may have rejoined
 /// since.
-[[nodiscard]] bool names_as_left(const pb::Answer& answer, node_id self, log_index applied);
+[[nodiscard]] bool shows_removal(const pb::Answer& answer, node_id self, log_index applied);
 
 /// Returns true if the answer lists this node, with this disk, as a member at a different address.
-[[nodiscard]] bool names_elsewhere(const pb::Answer& answer, node_id self, std::uint64_t disk,
-                                   const std::string& address);
+[[nodiscard]] bool shows_other_address(const pb::Answer& answer, node_id self, std::uint64_t disk,
+                                       const std::string& address);
 
 /// Checks every two seconds, on its own thread. Queries the members once two consecutive checks
 /// have found no leader or no registration.
-class succession_watch {
+class replacement_check {
  public:
   /// `info` must outlive this object. `disk` comes from this node's lease page; `address` and
   /// `name` are the advertised values. `tls` holds the credentials for the queries, and is null
   /// without TLS. `found` is called at most once, on the check's thread, with a message for the
   /// user.
-  succession_watch(const actors::shared_info& info, std::uint64_t disk, std::string address,
-                   std::string name, std::shared_ptr<net::tls_credentials> tls,
-                   std::function<void(const std::string&)> found);
+  replacement_check(const actors::shared_info& info, std::uint64_t disk, std::string address,
+                    std::string name, std::shared_ptr<net::tls_credentials> tls,
+                    std::function<void(const std::string&)> found);
   /// Blocks for at most three seconds, and usually not at all.
-  ~succession_watch();
-  succession_watch(const succession_watch&) = delete;
-  succession_watch& operator=(const succession_watch&) = delete;
+  ~replacement_check();
+  replacement_check(const replacement_check&) = delete;
+  replacement_check& operator=(const replacement_check&) = delete;
 
  private:
   void run();
   [[nodiscard]] bool wait();
-  [[nodiscard]] bool is_lonely() const;
+  [[nodiscard]] bool is_isolated() const;
   /// Returns why this node is no longer a member, or an empty string if no member reports that.
   [[nodiscard]] std::string ask_members();
-  void tell_address(const endpoint& member, const slice& question) const;
+  void update_address(const endpoint& member, const slice& question) const;
   /// Returns false if the update must be retried.
-  [[nodiscard]] bool tell_name() const;
+  [[nodiscard]] bool update_name() const;
 
   const actors::shared_info& info_;
   const std::uint64_t disk_;
@@ -99,7 +99,7 @@ class succession_watch {
   const std::function<void(const std::string&)> found_;
   std::mutex lock_;
   std::condition_variable changed_;
-  bool ended_ = false;  // guarded by lock_
+  bool stopping_ = false;  // guarded by lock_
   std::thread thread_;
 };
 

@@ -19,7 +19,7 @@ inline constexpr std::size_t mac_bytes = 6;
 
 /// Returns why no VM can have this MAC address, as a phrase to follow the address, or an empty
 /// string if it is valid.
-[[nodiscard]] constexpr std::string_view why_no_mac(std::string_view mac) noexcept {
+[[nodiscard]] constexpr std::string_view mac_problem(std::string_view mac) noexcept {
   if (mac.size() != mac_bytes) return "is not a MAC address";
   if ((mac[0] & 1) != 0) return "is a multicast address";
   if (mac.find_first_not_of('\0') == std::string_view::npos)
@@ -37,7 +37,7 @@ inline constexpr std::size_t mac_bytes = 6;
 
 /// Returns the generated MAC address, after which the interface is named on the host
 /// (runtime/guard/shared/tap.hpp).
-[[nodiscard]] inline const std::string& made_mac_of(const pb::Nic& nic) noexcept {
+[[nodiscard]] inline const std::string& generated_mac_of(const pb::Nic& nic) noexcept {
   return nic.made_mac().empty() ? nic.mac() : nic.made_mac();
 }
 

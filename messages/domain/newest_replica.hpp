@@ -12,7 +12,7 @@ namespace blixard {
 inline constexpr std::uint64_t former_cluster = ~std::uint64_t{0};
 
 /// Returns true if any replica of the VM's disks could be the newest.
-[[nodiscard]] inline bool is_unsure_of_copies(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline bool is_newest_replica_unknown(const pb::Vm& vm) noexcept {
   return vm.disks_open() && vm.disks_opener() == former_cluster;
 }
 

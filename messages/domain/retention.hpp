@@ -36,9 +36,9 @@ struct dated {
 }
 
 /// Applies the rules to a sequence of backups, which must be passed from newest to oldest.
-class keeper_by_rules {
+class retention_filter {
  public:
-  explicit keeper_by_rules(const pb::KeepRules& rules)
+  explicit retention_filter(const pb::KeepRules& rules)
       : all_{{{rules.last()}, {rules.days()}, {rules.weeks()}, {rules.months()}, {rules.years()}}} {
   }
 
@@ -77,10 +77,10 @@ class keeper_by_rules {
 [[nodiscard]] inline std::vector<std::size_t> to_forget(std::span<const dated> good,
                                                         const pb::KeepRules& rules,
                                                         std::uint32_t today) {
-  keeper_by_rules of_all{rules};
-  keeper_by_rules of_due{rules};
+  retention_filter all_filter{rules};
+  retention_filter scheduled_filter{rules};
   std::vector<std::size_t> out;
-  if (of_all.is_used_up()) return out;
+  if (all_filter.is_used_up()) return out;
 
   std::vector<std::size_t> newest_first(good.size());
   std::iota(newest_first.begin(), newest_first.end(), std::size_t{0});
@@ -91,8 +91,8 @@ class keeper_by_rules {
   for (const std::size_t i : newest_first) {
     const auto date = good[i].date;
     if (date > today || date < 19700101 || !day_of(date).ok()) continue;
-    const bool stays_as_due = !good[i].is_asked && of_due.keeps(date);
-    if (!of_all.keeps(date) && !stays_as_due) out.push_back(i);
+    const bool is_kept_as_scheduled = !good[i].is_asked && scheduled_filter.keeps(date);
+    if (!all_filter.keeps(date) && !is_kept_as_scheduled) out.push_back(i);
   }
   std::ranges::sort(out);
   return out;

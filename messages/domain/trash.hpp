@@ -17,7 +17,7 @@ namespace blixard {
 
 /// Returns the files that the node evicts first when it needs space, or null if evicting would free
 /// nothing.
-[[nodiscard]] inline const pb::TrashedFiles* first_to_go(const pb::Node& node) noexcept {
+[[nodiscard]] inline const pb::TrashedFiles* first_to_evict(const pb::Node& node) noexcept {
   const auto it = std::ranges::find_if(
       node.trash(), [](const auto& files) { return !files.held() && files.bytes() != 0; });
   return it == node.trash().end() ? nullptr : &*it;

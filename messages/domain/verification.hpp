@@ -13,7 +13,7 @@ namespace blixard {
 /// and another replica is in sync.
 [[nodiscard]] inline bool can_be_verified(const pb::Vm& vm) noexcept {
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
-  return is_wanted && can_be_copied(vm) && vm.disks(0).copies_size() > 1;
+  return is_wanted && can_be_replicated(vm) && vm.disks(0).copies_size() > 1;
 }
 
 [[nodiscard]] inline bool is_flawed(const pb::Verified::Copy& copy) noexcept {
@@ -31,7 +31,7 @@ namespace blixard {
 /// longer matter.
 [[nodiscard]] inline bool needs_attention(const pb::Verified& found, const pb::Disk& disk) {
   const auto is_left = [&](std::uint64_t node) {
-    return copy_on(disk.copies(), node_id{node}) != nullptr;
+    return replica_on(disk.copies(), node_id{node}) != nullptr;
   };
   if (std::ranges::find(found.disks(), disk.id()) == found.disks().end()) return false;
   if (found.unreadable() != 0 && is_left(found.node())) return true;

@@ -12,14 +12,14 @@ namespace blixard {
 }
 
 /// Returns true if both checks probe the same thing, ignoring their timing and thresholds.
-[[nodiscard]] inline bool asks_the_same(const pb::HealthCheck& a, const pb::HealthCheck& b) {
+[[nodiscard]] inline bool is_same_probe(const pb::HealthCheck& a, const pb::HealthCheck& b) {
   return a.kind() == b.kind() && a.port() == b.port() && a.path() == b.path() &&
          a.command() == b.command();
 }
 
 /// Returns true if the VM is running and has passed its health check, if it has one. Everything
 /// that waits for a VM waits for this.
-[[nodiscard]] inline bool runs_well(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline bool is_running_healthy(const pb::Vm& vm) noexcept {
   return vm.phase() == pb::PHASE_RUNNING &&
          (!has_health_check(vm.spec()) || vm.health() == pb::HEALTH_WELL ||
           vm.health() == pb::HEALTH_UNCHECKED);
@@ -27,7 +27,7 @@ namespace blixard {
 
 /// Returns true if the VM's DNS name and published ports should route to it. A running VM that is
 /// given a check keeps receiving traffic until the check fails.
-[[nodiscard]] inline bool takes_clients(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline bool receives_traffic(const pb::Vm& vm) noexcept {
   return !has_health_check(vm.spec()) ||
          (vm.phase() == pb::PHASE_RUNNING && vm.health() != pb::HEALTH_STARTING &&
           vm.health() != pb::HEALTH_UNWELL);

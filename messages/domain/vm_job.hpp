@@ -19,12 +19,12 @@ inline constexpr std::size_t output_bytes = 1536;
 inline constexpr std::uint32_t exit_code = 255;
 }  // namespace job_limits
 
-[[nodiscard]] inline bool goes_on_exit(const pb::VmSpec& spec) noexcept {
+[[nodiscard]] inline bool is_deleted_on_exit(const pb::VmSpec& spec) noexcept {
   return spec.on_exit() == pb::ON_EXIT_DELETE;
 }
 
 [[nodiscard]] inline bool is_job(const pb::VmSpec& spec) noexcept {
-  return spec.ttl_seconds() != 0 || goes_on_exit(spec);
+  return spec.ttl_seconds() != 0 || is_deleted_on_exit(spec);
 }
 
 /// The first number of pb::Why::JOB_ENDED. These values are stored and must not change.

@@ -14,7 +14,7 @@
 namespace blixard {
 
 /// Moves the pending settings into the spec. Called when the VM has restarted or is about to.
-inline void take_next(pb::Vm& vm) {
+inline void apply_pending_settings(pb::Vm& vm) {
   if (!vm.has_next()) return;
   const pb::VmNext next = std::move(*vm.mutable_next());
   vm.clear_next();
@@ -37,9 +37,9 @@ inline void take_next(pb::Vm& vm) {
 }
 
 /// Returns the VM with the settings that its node uses to start it.
-[[nodiscard]] inline pb::Vm as_it_starts(pb::Vm vm) {
-  take_next(vm);
-  return as_it_runs_here(std::move(vm));
+[[nodiscard]] inline pb::Vm with_start_spec(pb::Vm vm) {
+  apply_pending_settings(vm);
+  return with_effective_spec(std::move(vm));
 }
 
 }  // namespace blixard

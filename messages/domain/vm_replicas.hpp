@@ -20,7 +20,7 @@ namespace blixard {
 
 /// Returns the VM with the spec that it actually runs with. If its new spec does not fit on its
 /// node, the VM keeps running with the old one (see pb::Vm.runs_as).
-[[nodiscard]] inline pb::Vm as_it_runs_here(pb::Vm vm) {
+[[nodiscard]] inline pb::Vm with_effective_spec(pb::Vm vm) {
   if (!vm.outgrown()) return vm;
   vm.mutable_spec()->set_vcpus(vm.runs_as().vcpus());
   vm.mutable_spec()->set_memory_bytes(vm.runs_as().memory_bytes());
@@ -32,7 +32,7 @@ namespace blixard {
 
 /// Returns true if the VM's disks can be replicated. A user-supplied image file cannot, and neither
 /// can the files of a process.
-[[nodiscard]] inline bool can_be_copied(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline bool can_be_replicated(const pb::Vm& vm) noexcept {
   const auto& spec = vm.spec();
   return (disk_bytes_of(spec) != 0 || firmware_disk_of(vm) != nullptr) &&
          spec.qemu().disk_image().empty() && !vm.disks().empty() &&
@@ -41,34 +41,35 @@ namespace blixard {
 
 /// Returns true if the VM's disks are replicated or should be. Every start then follows the
 /// replication rules.
-[[nodiscard]] inline bool is_copied(const pb::Vm& vm) noexcept {
-  return can_be_copied(vm) && (vm.spec().copies() > 1 || vm.disks(0).copies_size() > 1);
+[[nodiscard]] inline bool is_replicated(const pb::Vm& vm) noexcept {
+  return can_be_replicated(vm) && (vm.spec().copies() > 1 || vm.disks(0).copies_size() > 1);
 }
 
-using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
+using disk_replicas = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 
 /// Returns true if the replica is in sync.
-[[nodiscard]] inline bool is_good(const pb::Disk::Copy& c) noexcept {
+[[nodiscard]] inline bool is_in_sync(const pb::Disk::Copy& c) noexcept {
   return c.state() == pb::Disk::COPY_IN_SYNC;
 }
 
 /// Returns null if the node has no replica.
-[[nodiscard]] inline const pb::Disk::Copy* copy_on(const disk_copies& all, node_id node) noexcept {
+[[nodiscard]] inline const pb::Disk::Copy* replica_on(const disk_replicas& all,
+                                                      node_id node) noexcept {
   const auto it = std::ranges::find(all, node.value(), &pb::Disk::Copy::node);
   return it == all.end() ? nullptr : &*it;
 }
-[[nodiscard]] inline bool is_good_on(const disk_copies& all, node_id node) noexcept {
-  const auto* c = copy_on(all, node);
-  return c != nullptr && is_good(*c);
+[[nodiscard]] inline bool is_in_sync_on(const disk_replicas& all, node_id node) noexcept {
+  const auto* c = replica_on(all, node);
+  return c != nullptr && is_in_sync(*c);
 }
 
 /// Returns the VM's replica on the node, or null if there is none.
-[[nodiscard]] inline const pb::Disk::Copy* copy_on(const pb::Vm& vm, node_id node) noexcept {
-  return vm.disks().empty() ? nullptr : copy_on(vm.disks(0).copies(), node);
+[[nodiscard]] inline const pb::Disk::Copy* replica_on(const pb::Vm& vm, node_id node) noexcept {
+  return vm.disks().empty() ? nullptr : replica_on(vm.disks(0).copies(), node);
 }
 /// Returns true if the node has an in-sync replica, so that the VM could start there immediately.
-[[nodiscard]] inline bool is_good_on(const pb::Vm& vm, node_id node) noexcept {
-  return !vm.disks().empty() && is_good_on(vm.disks(0).copies(), node);
+[[nodiscard]] inline bool is_in_sync_on(const pb::Vm& vm, node_id node) noexcept {
+  return !vm.disks().empty() && is_in_sync_on(vm.disks(0).copies(), node);
 }
 
 /// Returns true if no replica of the disk has a stamp (runtime/disks/replication) yet, because the
@@ -85,15 +86,15 @@ using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 
 /// Describes what binds the VM to its node, as a phrase that fits "VM db ... node 2". Returns an
 /// empty string if `vm migrate` can move it.
-[[nodiscard]] inline std::string_view what_binds(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline std::string_view node_binding_text(const pb::Vm& vm) noexcept {
   const auto pinned = vm.spec().placement().node();
   if (pinned != 0 && pinned == vm.node()) return "is pinned to";
   if (vm.has_suspension()) return "is suspended, with its memory on";
   if (vm.disks().empty()) return {};
-  if (!can_be_copied(vm)) return "has a disk that can only be on";
+  if (!can_be_replicated(vm)) return "has a disk that can only be on";
   const auto& copies = vm.disks(0).copies();
   const bool elsewhere = std::ranges::any_of(
-      copies, [&](const auto& c) { return c.node() != vm.node() && is_good(c); });
+      copies, [&](const auto& c) { return c.node() != vm.node() && is_in_sync(c); });
   // A new replica can be created only while the VM runs.
   if (vm.desired() == pb::DESIRED_STOPPED && !elsewhere)
     return "is stopped, with all of its disk only on";
@@ -101,19 +102,19 @@ using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 }
 
 /// Returns true if a migration was requested and the VM's disks are in sync on the target.
-[[nodiscard]] inline bool is_ready_to_move(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline bool is_ready_to_migrate(const pb::Vm& vm) noexcept {
   const node_id to{vm.move_to()};
   return to && to.value() != vm.node() && vm.node() != 0 &&
-         (vm.disks().empty() || is_good_on(vm, to));
+         (vm.disks().empty() || is_in_sync_on(vm, to));
 }
 /// Returns true if a cold migration is ready, so the VM should now stop on its current node.
 [[nodiscard]] inline bool is_leaving(const pb::Vm& vm) noexcept {
-  return is_ready_to_move(vm) && !vm.moving().live();
+  return is_ready_to_migrate(vm) && !vm.moving().live();
 }
 /// Returns true if a live migration is ready to send the VM's memory. The VM's generation
 /// identifies the attempt.
-[[nodiscard]] inline bool moves_live(const pb::Vm& vm) noexcept {
-  return is_ready_to_move(vm) && vm.moving().live();
+[[nodiscard]] inline bool is_migrating_live(const pb::Vm& vm) noexcept {
+  return is_ready_to_migrate(vm) && vm.moving().live();
 }
 /// Returns true if a handover of the VM's last guest may still be in flight to the cluster. Its
 /// node must not start another guest until the cluster has recorded that the VM is not running.

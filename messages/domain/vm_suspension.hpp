@@ -16,7 +16,7 @@ namespace blixard {
 
 /// Returns true if the node should save the VM's memory instead of shutting it down, or already
 /// has.
-[[nodiscard]] inline bool is_to_be_suspended(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline bool should_be_suspended(const pb::Vm& vm) noexcept {
   return vm.has_suspension() && vm.desired() == pb::DESIRED_STOPPED;
 }
 
@@ -36,9 +36,9 @@ struct saved_run {
 /// Returns true if the VM may resume from that memory. The same rule applies as for a frozen guest:
 /// the VM has not been on another node since, and has not been restarted or stopped. The cluster
 /// does not need to have a record of the saved memory.
-[[nodiscard]] inline bool goes_on_from(const pb::Vm& vm, const saved_run& run) noexcept {
+[[nodiscard]] inline bool can_resume_from(const pb::Vm& vm, const saved_run& run) noexcept {
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
-  return (is_wanted || is_to_be_suspended(vm)) && run.placed != 0 &&
+  return (is_wanted || should_be_suspended(vm)) && run.placed != 0 &&
          run.placed == vm.placed_index() && run.restarts == vm.restarts();
 }
 

@@ -17,7 +17,7 @@ inline constexpr int memory_file_count = 2;
 }
 
 /// Returns true if the VM's next start should use the memory of a snapshot.
-[[nodiscard]] inline bool is_to_start_warm(const pb::Vm& vm) noexcept {
+[[nodiscard]] inline bool should_start_warm(const pb::Vm& vm) noexcept {
   return vm.has_warm() && vm.warm().step() == pb::WarmStart::PLANNED;
 }
 

@@ -20,7 +20,7 @@ namespace blixard {
   return vm.windows().virtio_disk().empty() || vm.windows().virtio_disk() != own_disk_id(vm);
 }
 
-[[nodiscard]] inline bool starts_with_emulated_links(const pb::Vm& vm) {
+[[nodiscard]] inline bool starts_with_emulated_nics(const pb::Vm& vm) {
   return vm.spec().hardware() != pb::HARDWARE_VIRTIO;
 }
 

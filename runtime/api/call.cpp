@@ -20,10 +20,10 @@ using cli::command_result;
 using cli::result_of;
 using cli::task;
 
-constexpr std::uint32_t usual_timeout_ms = 10'000;
-constexpr std::uint64_t usual_wait_ms = 60'000;
+constexpr std::uint32_t default_timeout_ms = 10'000;
+constexpr std::uint64_t default_wait_ms = 60'000;
 
-bool is_for_the_log(const client::request& r) {
+bool appends_to_log(const client::request& r) {
   return r.kind == frame_kind::command || r.kind == frame_kind::planned;
 }
 
@@ -44,8 +44,8 @@ class call final : public exchange {
   ~call() override {
     cancel_all();
     if (has_ended_) return;
-    if (work_ && !plan_.wanted.dry_run && work_->what_goes_on().empty())
-      for (const auto& r : work_->last_words()) node_.cancel(node_.submit(r, {}));
+    if (work_ && !plan_.wanted.dry_run && work_->background_hint().empty())
+      for (const auto& r : work_->cleanup_requests()) node_.cancel(node_.submit(r, {}));
     const auto lost = result_of(make_error(errc::connection_lost,
                                            "the client disconnected before this request completed",
                                            "the request may have been partly applied"));
@@ -55,10 +55,11 @@ class call final : public exchange {
 
   void turn() override {
     // Authenticate before claiming a key or reading a file.
-    if (!std::exchange(has_begun_, true)) return plan_.claim || file_ ? ask_door() : begin();
+    if (!std::exchange(has_begun_, true)) return plan_.claim || file_ ? authenticate() : begin();
     if (!timer_ms_) return;
     // The destructor cleans up the partial upload.
-    if (file_ && file_->is_silent()) return client_.answer(body_is_late("nothing was changed"));
+    if (file_ && file_->is_silent())
+      return client_.answer(body_timeout_response("nothing was changed"));
     if (client_.now().mono_ms < *timer_ms_ && !(file_ && file_->has_moved())) return;
     timer_ms_.reset();
     take(work_->on_timer(client_.now()));
@@ -67,8 +68,8 @@ class call final : public exchange {
  private:
   [[nodiscard]] cli::invocation& command() { return plan_.wanted.command; }
 
-  void ask_door() {
-    if (!plan_.has_shown_something) return claim();
+  void authenticate() {
+    if (!plan_.has_credentials) return claim();
     pb::Query q;
     q.mutable_whoami();
     q.set_stale(true);
@@ -88,19 +89,19 @@ class call final : public exchange {
 
   void begin() {
     const auto own_ms = parse_duration_ms(command().value("--timeout").value_or(""));
-    wait_until_ms_ = client_.now().mono_ms + own_ms.value_or(usual_wait_ms);
+    wait_until_ms_ = client_.now().mono_ms + own_ms.value_or(default_wait_ms);
     if (waits() && command().spec->group == "disk" && !command().has("--timeout"))
-      command().flags["--timeout"] = {std::to_string(usual_wait_ms) + "ms"};
-    number_nodes(
+      command().flags["--timeout"] = {std::to_string(default_wait_ms) + "ms"};
+    resolve_nodes(
         command(),
         [this](const client::request& r, client::reply_fn done) { ask(r, std::move(done)); },
         [this](const tl::expected<void, error>& ok) {
           if (!ok) return end(result_of(ok.error()));
           // Run as an interactive caller, for whom commands such as `node drain` and `disk verify`
           // wait until they complete.
-          const bool stays = command().spec->group != "vm" && waits();
-          run(task(command(), plan_.op, usual_timeout_ms,
-                   stays ? cli::caller::person : cli::caller::program));
+          const bool waits_for_completion = command().spec->group != "vm" && waits();
+          run(task(command(), plan_.op, default_timeout_ms,
+                   waits_for_completion ? cli::caller::person : cli::caller::program));
         });
   }
 
@@ -122,12 +123,12 @@ class call final : public exchange {
       client_.wake_at(*timer_ms_);
     }
     for (const auto& r : s.send) send(r);
-    if (s.what == task::step::kind::ask) take(work_->on_choice(true, client_.now()));
+    if (s.what == task::step::kind::ask) take(work_->on_confirmation(true, client_.now()));
     if (s.what == task::step::kind::finish && s.result) task_ended(std::move(*s.result));
   }
 
   void send(const client::request& r) {
-    const bool is_dry_run = plan_.wanted.dry_run && is_for_the_log(r);
+    const bool is_dry_run = plan_.wanted.dry_run && appends_to_log(r);
     ask(is_dry_run ? dry_run_of(r) : r,
         [this, is_dry_run, which = sent_++](const client::reply& answer) {
           // Stop after the dry-run entry: later steps would see a state in which nothing has
@@ -177,13 +178,13 @@ class call final : public exchange {
   /// Waits for one VM. Waiting in sequence costs no time, because the VMs progress in parallel.
   void wait_for(const std::string& vm) {
     const auto now_ms = client_.now().mono_ms;
-    constexpr std::uint64_t one_look_ms = 100;
-    const auto left_ms = std::max(wait_until_ms_, now_ms + one_look_ms) - now_ms;
+    constexpr std::uint64_t min_wait_ms = 100;
+    const auto left_ms = std::max(wait_until_ms_, now_ms + min_wait_ms) - now_ms;
     const auto wait = cli::parse_command(std::vector<std::string>{
         "wait", "vm", "--for", plan_.wanted.wait, "--tenant", cli::build::tenant_of(command()),
         "--timeout", std::to_string(left_ms) + "ms", "--", vm});
     if (!wait) return end(result_of(wait.error()));
-    run(task(*wait, {}, usual_timeout_ms, cli::caller::program));
+    run(task(*wait, {}, default_timeout_ms, cli::caller::program));
   }
 
   void take_phase(command_result r) {
@@ -210,7 +211,7 @@ class call final : public exchange {
     const auto& session = plan_.op.client;
     if (session.empty() || r.failure.message.find(session) == std::string::npos)
       return answer_to(*plan_.by, plan_.wanted, r);
-    if (r.failure.code == errc::conflict) return key_of_another_request();
+    if (r.failure.code == errc::conflict) return key_reused_response();
     return failure(make_error(r.failure.code,
                               "this Idempotency-Key has expired: its response is no longer stored",
                               "this request changed nothing; use a new key for a new request"));
@@ -239,17 +240,17 @@ std::unique_ptr<exchange> make_call(call_plan plan, client::port& node, client_e
   return std::make_unique<call>(std::move(plan), node, client);
 }
 
-void number_nodes(cli::invocation& command, const ask_fn& ask,
-                  const std::function<void(tl::expected<void, error>)>& done,
-                  cli::names_from whom) {
-  if (!cli::names_a_node(command)) return done({});
-  ask(cli::ask_for_names(usual_timeout_ms, whom),
-      [&command, ask, done, whom](const client::reply& r) {
+void resolve_nodes(cli::invocation& command, const ask_fn& ask,
+                   const std::function<void(tl::expected<void, error>)>& done,
+                   cli::names_from source) {
+  if (!cli::has_node_names(command)) return done({});
+  ask(cli::ask_for_names(default_timeout_ms, source),
+      [&command, ask, done, source](const client::reply& r) {
         const auto known = result_of(r);
-        if (whom == cli::names_from::this_node && cli::is_from_a_witness(known))
-          return number_nodes(command, ask, done, cli::names_from::leader);
+        if (source == cli::names_from::this_node && cli::is_from_a_witness(known))
+          return resolve_nodes(command, ask, done, cli::names_from::leader);
         if (!known.ok()) return done(tl::unexpected(known.failure));
-        done(cli::put_numbers(cli::node_names(known), command));
+        done(cli::resolve_node_names(cli::node_names(known), command));
       });
 }
 

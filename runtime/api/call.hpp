@@ -24,7 +24,7 @@ struct call_plan {
   using claimed = tl::expected<end_fn, http_answer>;
 
   const route* by = nullptr;
-  order wanted;
+  parsed_request wanted;
   cli::operation_id op;  // derived from the idempotency key
   /// Optional hook that may change the response before it is sent. Called exactly once; if the
   /// client disconnects, it is called with an "outcome unknown" error.
@@ -33,19 +33,19 @@ struct call_plan {
   /// response to send instead of running the command. Called only after authentication, so a
   /// revoked token cannot read a cached response and an unauthenticated client cannot evict one.
   std::function<claimed()> claim;
-  bool has_shown_something = false;  // false without TLS, where there is no authentication
-  announced_body body;               // for uploads
+  bool has_credentials = false;  // false without TLS, where there is no authentication
+  announced_body body;           // for uploads
 };
 
 /// `node` and `client` must outlive the exchange.
 [[nodiscard]] std::unique_ptr<exchange> make_call(call_plan plan, client::port& node,
                                                   client_end& client);
 
-/// number_nodes() replaces the node names in `command` with node IDs and then calls `done`,
+/// resolve_nodes() replaces the node names in `command` with node IDs and then calls `done`,
 /// immediately if there are no names. It sends its query through `ask`.
 using ask_fn = std::function<void(const client::request&, client::reply_fn)>;
-void number_nodes(cli::invocation& command, const ask_fn& ask,
-                  const std::function<void(tl::expected<void, error>)>& done,
-                  cli::names_from whom = cli::names_from::this_node);
+void resolve_nodes(cli::invocation& command, const ask_fn& ask,
+                   const std::function<void(tl::expected<void, error>)>& done,
+                   cli::names_from source = cli::names_from::this_node);
 
 }  // namespace blixard::api

@@ -8,15 +8,16 @@ namespace blixard::api {
 namespace {
 
 // Browsers accept a __Host- cookie only from this exact host, and only over TLS.
-constexpr std::string_view cookie_begins = "__Host-blixard=";
-constexpr int cookie_lasts_s = 7 * 24 * 3600;
+constexpr std::string_view cookie_prefix = "__Host-blixard=";
+constexpr int cookie_max_age_s = 7 * 24 * 3600;
 
-std::string set_cookie(const std::string& value, int lasts_s) {
-  return "Set-Cookie: " + std::string(cookie_begins) + value +
-         "; Path=/; Max-Age=" + std::to_string(lasts_s) + "; HttpOnly; Secure; SameSite=Strict\r\n";
+std::string set_cookie(const std::string& value, int max_age_s) {
+  return "Set-Cookie: " + std::string(cookie_prefix) + value +
+         "; Path=/; Max-Age=" + std::to_string(max_age_s) +
+         "; HttpOnly; Secure; SameSite=Strict\r\n";
 }
 
-tl::unexpected<error> nobody(std::string why) {
+tl::unexpected<error> no_credentials(std::string why) {
   return tl::unexpected(
       make_error(errc::unauthenticated, std::move(why),
                  "send `Authorization: Bearer TOKEN`; create a token with `token create NAME`"));
@@ -24,13 +25,13 @@ tl::unexpected<error> nobody(std::string why) {
 
 std::optional<std::string_view> cookie_in(const http_request& request) {
   for (const auto one : http_list(request.header("cookie").value_or(""), ';'))
-    if (one.starts_with(cookie_begins)) return one.substr(cookie_begins.size());
+    if (one.starts_with(cookie_prefix)) return one.substr(cookie_prefix.size());
   return std::nullopt;
 }
 
 }  // namespace
 
-std::optional<error> why_not_this_host(const http_request& request) {
+std::optional<error> check_host_header(const http_request& request) {
   const auto host = request.header("host");
   if (!host) return std::nullopt;  // not a browser
   const auto name = host->substr(0, host->ends_with(']') ? host->size() : host->rfind(':'));
@@ -41,7 +42,7 @@ std::optional<error> why_not_this_host(const http_request& request) {
                     "use 127.0.0.1 or localhost in the URL");
 }
 
-std::optional<error> why_foreign(const http_request& request, bool has_tls) {
+std::optional<error> check_origin(const http_request& request, bool has_tls) {
   const auto site = request.header("sec-fetch-site").value_or("none");
   const auto origin = request.header("origin");
   const auto is_from = [&](const std::string& scheme) {
@@ -66,19 +67,21 @@ tl::expected<net::proof, error> proof_in(const http_request& request, net::proof
   if (const auto header = request.header("authorization")) {
     constexpr std::string_view scheme = "bearer ";
     if (!equal_ignoring_case(header->substr(0, scheme.size()), scheme))
-      return nobody("the Authorization header has no Bearer token");
+      return no_credentials("the Authorization header has no Bearer token");
     text = header->substr(scheme.size());
   }
   if (!text && of_connection.holder) return of_connection;
-  if (!text) return nobody("the request has no token, cookie or client certificate");
+  if (!text) return no_credentials("the request has no token, cookie or client certificate");
   return parse_token(*text).map([&](const net::token& token) {
     of_connection.token = net::hash_of_secret(token.secret);
     return of_connection;
   });
 }
 
-std::string cookie_for(const net::token& token) { return set_cookie(token.text(), cookie_lasts_s); }
+std::string cookie_for(const net::token& token) {
+  return set_cookie(token.text(), cookie_max_age_s);
+}
 
-std::string end_of_cookie() { return set_cookie("", 0); }
+std::string expired_cookie() { return set_cookie("", 0); }
 
 }  // namespace blixard::api

@@ -20,9 +20,9 @@ namespace blixard::api {
 
 /// Returns an error unless `Host` is a loopback address. Without TLS, this prevents DNS rebinding:
 /// a page whose name points at 127.0.0.1 has the API's origin, and only `Host` reveals it.
-[[nodiscard]] std::optional<error> why_not_this_host(const http_request& request);
+[[nodiscard]] std::optional<error> check_host_header(const http_request& request);
 /// Returns an error if the request comes from a page that this node did not serve.
-[[nodiscard]] std::optional<error> why_foreign(const http_request& request, bool has_tls);
+[[nodiscard]] std::optional<error> check_origin(const http_request& request, bool has_tls);
 
 /// Returns the connection's certificate, if any, together with the token from `Authorization` or,
 /// failing that, from the cookie. Fails with `unauthenticated` if there are no credentials or the
@@ -34,6 +34,6 @@ namespace blixard::api {
 
 /// Return the Set-Cookie header lines that set and clear the login cookie.
 [[nodiscard]] std::string cookie_for(const net::token& token);
-[[nodiscard]] std::string end_of_cookie();
+[[nodiscard]] std::string expired_cookie();
 
 }  // namespace blixard::api

@@ -31,7 +31,7 @@ certificate_list certificates_in(const std::string& text) {
 struct web_certificate::parsed {
   std::unique_ptr<X509, decltype(&X509_free)> own{nullptr, X509_free};
   std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key{nullptr, EVP_PKEY_free};
-  certificate_list above;
+  certificate_list intermediates;
   certificate_list of_clients;
 };
 
@@ -45,8 +45,8 @@ tl::expected<void, error> web_certificate::renew() {
   if (parsed_ && *texts == texts_) return {};
   auto fresh = std::make_unique<parsed>();
   fresh->of_clients = certificates_in(texts->of_clients);
-  fresh->above = certificates_in(texts->chain);
-  fresh->own.reset(sk_X509_shift(fresh->above.get()));
+  fresh->intermediates = certificates_in(texts->chain);
+  fresh->own.reset(sk_X509_shift(fresh->intermediates.get()));
   const auto no_pass_phrase = [](char*, int, int, void*) { return -1; };
   fresh->key.reset(
       PEM_read_bio_PrivateKey(reader_of(texts->key).get(), nullptr, no_pass_phrase, nullptr));
@@ -65,12 +65,12 @@ tl::expected<void, error> web_certificate::renew() {
   return {};
 }
 
-void web_certificate::show_on(ssl_st* connection) const {
+void web_certificate::install_on(ssl_st* connection) const {
   if (!parsed_) return;
   if (parsed_->own) {
     SSL_certs_clear(connection);
-    SSL_use_cert_and_key(connection, parsed_->own.get(), parsed_->key.get(), parsed_->above.get(),
-                         1);
+    SSL_use_cert_and_key(connection, parsed_->own.get(), parsed_->key.get(),
+                         parsed_->intermediates.get(), 1);
   }
   for (int i = 0; i < sk_X509_num(parsed_->of_clients.get()); ++i)
     SSL_add_client_CA(connection, sk_X509_value(parsed_->of_clients.get(), i));

@@ -36,7 +36,7 @@ class web_certificate {
   /// Reloads the files. On error, the previous certificate stays in use.
   [[nodiscard]] tl::expected<void, error> renew();
   /// Installs the certificate on a new connection. Call from tls_stream_options::prepare.
-  void show_on(ssl_st* connection) const;
+  void install_on(ssl_st* connection) const;
 
  private:
   struct parsed;

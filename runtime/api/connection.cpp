@@ -23,7 +23,7 @@ error bad_request(std::string message, std::string hint = {}) {
   return make_error(errc::invalid_argument, std::move(message), std::move(hint));
 }
 
-error too_busy(std::string message) {
+error overloaded_error(std::string message) {
   auto out = make_error(errc::overloaded, std::move(message), "try again, or use another node");
   out.retry_after_ms = 1000;
   return out;
@@ -36,11 +36,11 @@ void release_if_empty(std::string& bytes) {
 
 }  // namespace
 
-connection::connection(common& with, std::uint64_t id, const net::address& remote,
+connection::connection(server_shared& shared, std::uint64_t id, const net::address& remote,
                        std::unique_ptr<net::byte_stream> stream,
                        std::shared_ptr<const net::tls_outcome> tls)
-    : with_(with),
-      loop_(with.door.own),
+    : shared_(shared),
+      loop_(shared.gateway.server_loop),
       id_(id),
       remote_(remote),
       stream_(std::move(stream)),
@@ -51,9 +51,9 @@ connection::connection(common& with, std::uint64_t id, const net::address& remot
 }
 
 connection::~connection() {
-  let_go_of_request();
+  release_request();
   loop_.unwatch(stream_->fd());
-  with_.door.waiting_bytes -= out_.size();
+  shared_.gateway.waiting_bytes -= out_.size();
 }
 
 cli::task_clock connection::now() const { return {loop_.now_ns() / ns_per_ms, unix_time_ms()}; }
@@ -74,7 +74,7 @@ void connection::enter(phase next) {
 }
 
 void connection::wake() {
-  if (!std::exchange(is_awake_, true)) with_.wake(id_);
+  if (!std::exchange(is_awake_, true)) shared_.wake(id_);
 }
 
 void connection::wake_at(std::uint64_t mono_ms) {
@@ -83,7 +83,7 @@ void connection::wake_at(std::uint64_t mono_ms) {
   timer_ = loop_.after((std::max(mono_ms, now_ms) - now_ms) * ns_per_ms, [this] { wake(); });
 }
 
-bool connection::go_on() {
+bool connection::proceed() {
   do flush();
   while (advance());
   is_awake_ = false;
@@ -95,7 +95,7 @@ bool connection::go_on() {
 
 /// Performs one step. Returns true if another step may be possible.
 bool connection::advance() {
-  if (exchange_ && !is_exchanging()) let_go_of_request();
+  if (exchange_ && !is_exchanging()) release_request();
   const auto before = phase_;
   switch (phase_) {
     case phase::head:
@@ -144,13 +144,13 @@ void connection::on_io(std::uint32_t events) noexcept {
 }
 
 void connection::read() {
-  const iovec into{with_.scratch.data(), with_.scratch.size()};
+  const iovec into{shared_.scratch.data(), shared_.scratch.size()};
   const auto got = stream_->read({&into, 1});
   if (held_ == 0 && out_.empty()) unsent_since_ms_ = now().mono_ms;
   held_ = got.held;
   if (got.status == net::io_status::ok) {
     if (phase_ == phase::head && in_.empty() && !is_new_) since_ms_ = now().mono_ms;
-    in_.append(with_.scratch.data(), got.bytes);
+    in_.append(shared_.scratch.data(), got.bytes);
   } else if (got.status == net::io_status::end || got.status == net::io_status::cut) {
     input_ended_ = true;
     if (phase_ == phase::exchange) since_ms_ = now().mono_ms;
@@ -169,7 +169,7 @@ void connection::read() {
 void connection::write(std::string_view bytes) {
   if (unsent() == 0) unsent_since_ms_ = now().mono_ms;
   out_.append(bytes);
-  with_.door.waiting_bytes += bytes.size();
+  shared_.gateway.waiting_bytes += bytes.size();
   wake();
 }
 
@@ -184,7 +184,7 @@ void connection::flush() {
     if (held_ != 0) break;
   }
   if (sent_ != out_.size()) return;
-  with_.door.waiting_bytes -= out_.size();
+  shared_.gateway.waiting_bytes -= out_.size();
   out_.clear();
   sent_ = 0;
   release_if_empty(out_);
@@ -198,18 +198,20 @@ void connection::watch() {
 
 void connection::tick() {
   if (port_) port_->process();
-  const auto& most = with_.limits;
+  const auto& most = shared_.limits;
   const auto now_ms = now().mono_ms;
   const auto for_ms = now_ms - since_ms_;
-  const bool is_half = phase_ == phase::head && !in_.empty() && unsent() == 0;
-  if ((is_half && for_ms > most.head_ms) || (phase_ == phase::body && for_ms > most.body_ms))
+  const bool has_partial_head = phase_ == phase::head && !in_.empty() && unsent() == 0;
+  if ((has_partial_head && for_ms > most.head_ms) ||
+      (phase_ == phase::body && for_ms > most.body_ms))
     return drop(bad_request("the request did not arrive in time"), 408);
   if (unsent() != 0 && now_ms - unsent_since_ms_ > most.answer_ms) {
-    ++with_.counters.dropped;
+    ++shared_.counters.dropped;
     return enter(phase::closed);
   }
   // A client that has half-closed still gets its response, but only within answer_ms.
-  if ((phase_ == phase::head && !is_half && for_ms > (is_new_ ? most.head_ms : most.idle_ms)) ||
+  if ((phase_ == phase::head && !has_partial_head &&
+       for_ms > (is_new_ ? most.head_ms : most.idle_ms)) ||
       (phase_ == phase::exchange && input_ended_ && for_ms > most.answer_ms) ||
       (phase_ == phase::draining && for_ms > drain_ms))
     enter(phase::closed);
@@ -218,7 +220,7 @@ void connection::tick() {
 // ---------------------------------------------------------------- requests
 
 bool connection::read_head() {
-  const auto most = with_.limits.head_max_bytes;
+  const auto most = shared_.limits.head_max_bytes;
   const auto end = std::string_view(in_).substr(0, most).find("\r\n\r\n");
   if (end == std::string_view::npos) {
     if (is_new_ && !tls_ && in_.starts_with("\x16\x03"))
@@ -228,7 +230,7 @@ bool connection::read_head() {
       refuse(bad_request("the request headers are larger than " + format_size(most)), 431);
     return phase_ != phase::head;
   }
-  ++with_.counters.requests;
+  ++shared_.counters.requests;
   is_new_ = false;
   arriving_ = std::make_unique<arriving>();
   arriving_->head = in_.substr(0, end + 4);
@@ -242,7 +244,7 @@ bool connection::read_head() {
   const auto& request = arriving_->request = std::move(**parsed);
   wants_head_only_ = request.method == "HEAD";
   keeps_alive_ = request.keep_alive;
-  auto admitted = with_.requests.admit(request, certificate());
+  auto admitted = shared_.requests.admit(request, certificate());
   if (!admitted) {
     keeps_alive_ = keeps_alive_ && !request.has_body();
     answer(admitted.error());
@@ -255,7 +257,8 @@ bool connection::read_head() {
     return true;
   }
   enter(phase::body);
-  if (request.lists("expect", "100-continue") && request.body_bytes <= with_.limits.body_max_bytes)
+  if (request.lists("expect", "100-continue") &&
+      request.body_bytes <= shared_.limits.body_max_bytes)
     write("HTTP/1.1 100 Continue\r\n\r\n");
   return true;
 }
@@ -270,41 +273,41 @@ bool connection::read_body() {
   else
     a.body.append(in_, 0, *used);
   in_.erase(0, used.value_or(0));
-  with_.body_bytes += a.body.size() - before;
-  const auto most = with_.limits.body_max_bytes;
+  shared_.body_bytes += a.body.size() - before;
+  const auto most = shared_.limits.body_max_bytes;
   if (!used)
     refuse(bad_request("the chunked request body is malformed"));
   else if (std::max<std::uint64_t>(a.request.body_bytes, a.body.size()) > most)
     refuse(make_error(errc::too_large, "the request body is larger than " + format_size(most)));
   else if (a.request.is_chunked ? a.chunks.is_complete() : a.body.size() == a.request.body_bytes)
     begin_exchange();
-  else if (with_.body_bytes > with_.limits.bodies_max_bytes && a.body.size() > ahead_max_bytes)
-    drop(too_busy("this node is receiving too many large requests"));
+  else if (shared_.body_bytes > shared_.limits.bodies_max_bytes && a.body.size() > ahead_max_bytes)
+    drop(overloaded_error("this node is receiving too many large requests"));
   return phase_ != phase::body;
 }
 
 void connection::begin_exchange() {
   auto& a = *arriving_;
   const bool streams = a.admitted.streams();
-  if (streams && with_.streams >= with_.limits.streams_max())
-    return refuse(
-        too_busy("this node has reached its limit of open streams, consoles and transfers"));
-  auto begun = with_.requests.begin(
+  if (streams && shared_.streams >= shared_.limits.streams_max())
+    return refuse(overloaded_error(
+        "this node has reached its limit of open streams, consoles and transfers"));
+  auto begun = shared_.requests.begin(
       a.request, std::move(a.admitted), a.body,
       [this](const auto& shown) -> client::port& { return port_for(shown); }, *this);
   if (!begun) return answer(begun.error());
-  let_go_of_request();
+  release_request();
   exchange_ = std::move(*begun);
   counts_as_stream_ = streams;
-  with_.streams += streams ? 1 : 0;
+  shared_.streams += streams ? 1 : 0;
   enter(phase::exchange);
 }
 
-void connection::let_go_of_request() {
-  if (arriving_) with_.body_bytes -= arriving_->body.size();
+void connection::release_request() {
+  if (arriving_) shared_.body_bytes -= arriving_->body.size();
   arriving_.reset();
   exchange_.reset();
-  with_.streams -= std::exchange(counts_as_stream_, false) ? 1 : 0;
+  shared_.streams -= std::exchange(counts_as_stream_, false) ? 1 : 0;
   loop_.cancel(timer_);
 }
 
@@ -317,7 +320,8 @@ std::optional<net::proof> connection::certificate() const {
 /// connection, so the port is reopened when the token changes.
 client::port& connection::port_for(const std::optional<net::proof>& shown) {
   const auto token = shown ? shown->token : std::string{};
-  if (!port_ || token != port_token_) port_.emplace(with_.door, remote_, shown, [this] { wake(); });
+  if (!port_ || token != port_token_)
+    port_.emplace(shared_.gateway, remote_, shown, [this] { wake(); });
   port_token_ = token;
   return *port_;
 }
@@ -327,7 +331,7 @@ client::port& connection::port_for(const std::optional<net::proof>& shown) {
 void connection::answer(const http_answer& whole) {
   write(encode_http_answer(whole, keeps_alive_, std::exchange(wants_head_only_, false)));
   // An exchange may be the caller, so it is destroyed later, in advance().
-  if (arriving_) let_go_of_request();
+  if (arriving_) release_request();
   enter(keeps_alive_ ? phase::head : phase::closing);
 }
 
@@ -337,7 +341,7 @@ void connection::refuse(const error& why, int status) {
 }
 
 void connection::drop(const error& why, int status) {
-  ++with_.counters.dropped;
+  ++shared_.counters.dropped;
   refuse(why, status);
 }
 

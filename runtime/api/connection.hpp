@@ -29,13 +29,13 @@
 namespace blixard::api {
 
 /// State shared by all connections of a server.
-struct common {
+struct server_shared {
   const server_limits limits;
-  node_door& door;
+  node_gateway& gateway;
   service& requests;
   server_counters& counters;
   std::function<void(std::uint64_t id)>
-      wake;  // calls go_on() on that connection later in this turn
+      wake;  // calls proceed() on that connection later in this turn
   std::vector<char> scratch = std::vector<char>(net::byte_stream::read_min_bytes);
   std::size_t body_bytes = 0;  // total size of incomplete request bodies
   std::size_t streams = 0;
@@ -44,14 +44,14 @@ struct common {
 class connection final : net::io_handler, client_end {
  public:
   /// The stream writes its handshake result to `tls`, which is null without TLS.
-  connection(common& with, std::uint64_t id, const net::address& remote,
+  connection(server_shared& shared, std::uint64_t id, const net::address& remote,
              std::unique_ptr<net::byte_stream> stream, std::shared_ptr<const net::tls_outcome> tls);
   ~connection();
   connection(const connection&) = delete;
   connection& operator=(const connection&) = delete;
 
   /// Makes as much progress as possible. Returns false once the connection is closed.
-  [[nodiscard]] bool go_on();
+  [[nodiscard]] bool proceed();
   /// Checks the deadlines.
   void tick();
 
@@ -88,7 +88,7 @@ class connection final : net::io_handler, client_end {
   [[nodiscard]] bool read_head();
   [[nodiscard]] bool read_body();
   void begin_exchange();
-  void let_go_of_request();
+  void release_request();
   void refuse(const error& why, int status = 0);
   void drop(const error& why, int status = 0);  // refuses, and counts the connection as dropped
   void watch();
@@ -96,7 +96,7 @@ class connection final : net::io_handler, client_end {
   [[nodiscard]] std::optional<net::proof> certificate() const;
   [[nodiscard]] client::port& port_for(const std::optional<net::proof>& shown);
 
-  common& with_;
+  server_shared& shared_;
   net::loop& loop_;
   const std::uint64_t id_;
   const net::address remote_;

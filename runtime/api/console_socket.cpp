@@ -30,11 +30,11 @@ class console_socket final : public exchange, shell::console_link::listener {
         node_(node),
         client_(client) {}
   ~console_socket() override {
-    if (looking_) node_.cancel(*looking_);
+    if (lookup_) node_.cancel(*lookup_);
   }
 
   void turn() override {
-    if (!link_) return look_at_vm();
+    if (!link_) return look_up_vm();
     read_frames();
     if (has_ended_) return;
     const auto now_ms = client_.now().mono_ms;
@@ -48,15 +48,15 @@ class console_socket final : public exchange, shell::console_link::listener {
   }
 
  private:
-  void look_at_vm() {
-    if (looking_) return;
+  void look_up_vm() {
+    if (lookup_) return;
     const auto question = cli::build::vm_show(console_, {});
     if (!question) return client_.answer(failure(question.error()));
-    looking_ = node_.submit(*question, [this](const client::reply& r) {
+    lookup_ = node_.submit(*question, [this](const client::reply& r) {
       const auto vm = cli::result_of(r);
       if (!vm.ok()) return client_.answer(failure(vm.failure));
       client_.open_stream(accepted_);
-      tell({{"terminal", vm.answer->vm().backend() != pb::BACKEND_PROCESS}});
+      send_json({{"terminal", vm.answer->vm().backend() != pb::BACKEND_PROCESS}});
       ping_at_ms_ = client_.now().mono_ms + ping_every_ms;
       listener& self = *this;
       link_.emplace(node_, console_, self);
@@ -67,7 +67,7 @@ class console_socket final : public exchange, shell::console_link::listener {
   void read_frames() {
     auto& bytes = client_.received();
     std::size_t used = 0;
-    while (!has_ended_ && link_->takes_keys() && client_.unsent() < websocket::frame_max_bytes) {
+    while (!has_ended_ && link_->accepts_keys() && client_.unsent() < websocket::frame_max_bytes) {
       const auto next = websocket::parse(std::string_view(bytes).substr(used));
       if (!next) return close(next.error());
       if (!*next) break;
@@ -84,25 +84,26 @@ class console_socket final : public exchange, shell::console_link::listener {
   }
 
   void on_output(std::string_view bytes, bool is_earlier) override {
-    send(opcode::binary, is_earlier ? shell::without_questions(bytes) : std::string(bytes));
+    send(opcode::binary, is_earlier ? shell::strip_terminal_queries(bytes) : std::string(bytes));
   }
   void on_note(const std::string& text, std::uint64_t skipped_bytes) override {
     nlohmann::ordered_json note{{"note", text}};
     if (skipped_bytes != 0) note["skipped"] = skipped_bytes;
-    tell(note);
+    send_json(note);
   }
   void on_keys_lost(const cli::command_result& why) override {
-    const bool is_sure = outcome_of(why.failure.code) == outcome::fail;
-    on_note((is_sure ? "your input was not delivered: " : "your last input may have been lost: ") +
-                why.failure.message,
-            0);
+    const bool is_definite = outcome_of(why.failure.code) == outcome::fail;
+    on_note(
+        (is_definite ? "your input was not delivered: " : "your last input may have been lost: ") +
+            why.failure.message,
+        0);
   }
   void on_end(const cli::command_result& why) override {
     send(opcode::text, failure_json(why.failure));
     close(close_code::normal);
   }
 
-  void tell(const nlohmann::ordered_json& what) {
+  void send_json(const nlohmann::ordered_json& what) {
     send(opcode::text, what.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace));
   }
   void send(opcode is, std::string_view payload) {
@@ -118,7 +119,7 @@ class console_socket final : public exchange, shell::console_link::listener {
   const http_answer accepted_;
   client::port& node_;
   client_end& client_;
-  std::optional<client::call_id> looking_;
+  std::optional<client::call_id> lookup_;
   std::optional<shell::console_link> link_;  // set once the WebSocket is open
   std::uint64_t ping_at_ms_ = 0;
   bool has_ended_ = false;

@@ -14,7 +14,7 @@ namespace blixard::api {
 namespace {
 
 constexpr std::uint32_t pulse_ms = 1'900;   // how long a query waits for events
-constexpr std::uint32_t gathers_ms = 50;    // pause between queries, unless more events are ready
+constexpr std::uint32_t gather_ms = 50;     // pause between queries, unless more events are ready
 constexpr std::uint32_t page_events = 256;  // a page also includes the rest of its last log entry
 
 class event_stream final : public exchange {
@@ -22,53 +22,53 @@ class event_stream final : public exchange {
   event_stream(event_plan plan, client::port& node, client_end& client)
       : plan_(std::move(plan)), node_(node), client_(client) {}
   ~event_stream() override {
-    if (asking_) node_.cancel(*asking_);
+    if (pending_) node_.cancel(*pending_);
   }
 
   void turn() override {
     if (!std::exchange(has_begun_, true))
-      return number_nodes(
+      return resolve_nodes(
           plan_.list, [this](const auto& r, client::reply_fn done) { ask(r, std::move(done)); },
           [this](const tl::expected<void, error>& ok) { ok ? begin() : fail(ok.error()); });
-    if (!asking_ && client_.unsent() == 0 && client_.now().mono_ms >= ask_at_ms_) ask_for_events();
+    if (!pending_ && client_.unsent() == 0 && client_.now().mono_ms >= ask_at_ms_) ask_for_events();
   }
 
  private:
   void begin() {
     const auto list = plan_.list.spec->build(plan_.list, {});
     if (!list) return fail(list.error());
-    if (!parse(question_, list->body)) return fail(make_error(errc::internal, "not a query"));
-    question_.set_stale(true);
-    auto& wanted = *question_.mutable_event_list();
+    if (!parse(query_, list->body)) return fail(make_error(errc::internal, "not a query"));
+    query_.set_stale(true);
+    auto& wanted = *query_.mutable_event_list();
     if (plan_.resume) wanted.set_after(*plan_.resume);
     wanted.set_limit(wanted.has_after() ? page_events : 1);
     ask_for_events();
   }
 
   void ask(const client::request& r, client::reply_fn done) {
-    asking_ = node_.submit(r, [this, then = std::move(done)](const client::reply& answer) {
-      asking_.reset();
+    pending_ = node_.submit(r, [this, then = std::move(done)](const client::reply& answer) {
+      pending_.reset();
       then(answer);
     });
   }
 
   void ask_for_events() {
-    ask(cli::build::make_request(question_.stale() ? frame_kind::local : frame_kind::query,
-                                 question_, {}),
+    ask(cli::build::make_request(query_.stale() ? frame_kind::local : frame_kind::query, query_,
+                                 {}),
         [this](const client::reply& r) { take(cli::result_of(r)); });
   }
 
   void take(const cli::command_result& r) {
-    if (question_.stale()) self_ = r.node;  // otherwise the leader answered
+    if (query_.stale()) self_ = r.node;  // otherwise the leader answered
     if (r.failure.code == errc::overloaded && is_open_)
-      return pause(std::max(gathers_ms, r.failure.retry_after_ms));
-    if (r.failure.code == errc::invalid_state && question_.stale()) {  // a witness has no events
-      question_.set_stale(false);
+      return pause(std::max(gather_ms, r.failure.retry_after_ms));
+    if (r.failure.code == errc::invalid_state && query_.stale()) {  // a witness has no events
+      query_.set_stale(false);
       return ask_for_events();
     }
     if (!r.ok()) return fail(r.failure);
     const auto& got = r.answer->events();
-    auto& wanted = *question_.mutable_event_list();
+    auto& wanted = *query_.mutable_event_list();
     if (wanted.after() != 0 && got.kept_from() != 0)
       return fail(make_error(errc::not_found,
                              "the events before index " + std::to_string(got.kept_from()) +
@@ -85,7 +85,7 @@ class event_stream final : public exchange {
     wanted.set_limit(page_events);
     wanted.set_wait_ms(pulse_ms);
     write_pulse(wanted.after());
-    pause(has_more ? 0 : gathers_ms);
+    pause(has_more ? 0 : gather_ms);
   }
 
   /// Only the last event of a log entry gets an ID, so a client that resumes after an ID has the
@@ -124,9 +124,9 @@ class event_stream final : public exchange {
   event_plan plan_;
   client::port& node_;
   client_end& client_;
-  pb::Query question_;
+  pb::Query query_;
   node_id self_;
-  std::optional<client::call_id> asking_;
+  std::optional<client::call_id> pending_;
   std::uint64_t ask_at_ms_ = 0;
   bool has_begun_ = false;
   bool is_open_ = false;

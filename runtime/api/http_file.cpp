@@ -12,12 +12,12 @@ namespace {
 /// Sanitises a file name for Content-Disposition; a guest's file name may contain any character.
 std::string name_for_header(std::string_view name) {
   constexpr std::size_t name_max_bytes = 200;
-  const auto is_odd = [](char c) {
+  const auto is_unsafe = [](char c) {
     return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' &&
            c != '-';
   };
   std::string out{name.substr(0, name_max_bytes)};
-  std::ranges::replace_if(out, is_odd, '_');
+  std::ranges::replace_if(out, is_unsafe, '_');
   return out;
 }
 
@@ -25,11 +25,11 @@ std::string name_for_header(std::string_view name) {
 
 std::optional<std::string> http_file::take(std::size_t bytes) {
   if (std::exchange(body_.waits_to_continue, false)) client_.write("HTTP/1.1 100 Continue\r\n\r\n");
-  auto& come = client_.received();
-  const auto more = std::min(bytes - gathered_.size(), come.size());
-  gathered_.append(come, 0, more);
-  come.erase(0, more);
-  if (more != 0 || awaits_ != awaits::bytes) heard_ms_ = client_.now().mono_ms;
+  auto& input = client_.received();
+  const auto more = std::min(bytes - gathered_.size(), input.size());
+  gathered_.append(input, 0, more);
+  input.erase(0, more);
+  if (more != 0 || awaits_ != awaits::bytes) received_ms_ = client_.now().mono_ms;
   awaits_ = gathered_.size() < bytes ? awaits::bytes : awaits::nothing;
   if (awaits_ == awaits::bytes) return std::nullopt;
   body_.bytes -= bytes;
@@ -47,7 +47,7 @@ void http_file::open(std::string_view name, std::optional<std::uint64_t> bytes) 
            "\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"});
 }
 
-bool http_file::has_room() {
+bool http_file::has_capacity() {
   awaits_ = client_.unsent() != 0 ? awaits::room : awaits::nothing;
   return awaits_ == awaits::nothing;
 }
@@ -69,7 +69,7 @@ bool http_file::has_moved() const {
 
 bool http_file::is_silent() const {
   return awaits_ == awaits::bytes && client_.received().empty() &&
-         client_.now().mono_ms >= heard_ms_ + silence_max_ms;
+         client_.now().mono_ms >= received_ms_ + silence_max_ms;
 }
 
 void http_file::close(bool is_whole) {
@@ -77,7 +77,7 @@ void http_file::close(bool is_whole) {
   client_.end_stream();
 }
 
-http_answer body_is_late(std::string hint) {
+http_answer body_timeout_response(std::string hint) {
   return failure(make_error(errc::invalid_argument, "the rest of the body did not arrive in time",
                             std::move(hint)),
                  408);

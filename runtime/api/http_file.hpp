@@ -32,7 +32,7 @@ class http_file final : public cli::file_stream {
   /// Starts a download. Without a size, it uses chunked encoding. Either way, the client can detect
   /// truncation.
   void open(std::string_view name, std::optional<std::uint64_t> bytes) override;
-  [[nodiscard]] bool has_room() override;
+  [[nodiscard]] bool has_capacity() override;
   void write(std::string_view bytes) override;
 
   /// Returns true if take() or has_room() had to wait and can now make progress.
@@ -51,12 +51,12 @@ class http_file final : public cli::file_stream {
   const char* type_;
   std::string gathered_;  // collected for the next take()
   awaits awaits_ = awaits::nothing;
-  std::uint64_t heard_ms_ = 0;
+  std::uint64_t received_ms_ = 0;
   bool is_open_ = false;
   bool is_chunked_ = false;
 };
 
 /// Returns the 408 response for a stalled upload. `hint` states what was not done.
-[[nodiscard]] http_answer body_is_late(std::string hint);
+[[nodiscard]] http_answer body_timeout_response(std::string hint);
 
 }  // namespace blixard::api

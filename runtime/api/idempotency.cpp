@@ -6,7 +6,7 @@
 
 namespace blixard::api {
 
-http_answer key_of_another_request() {
+http_answer key_reused_response() {
   return failure(make_error(errc::conflict, "this Idempotency-Key was used for a different request",
                             "this request changed nothing; use a new key for each request"),
                  422);
@@ -16,7 +16,7 @@ std::optional<http_answer> idempotency_cache::begin(const std::string& key,
                                                     const std::string& request) {
   const auto [at, is_new] = by_key_.try_emplace(key, entry{request, std::nullopt});
   if (is_new) return std::nullopt;
-  if (at->second.request != request) return key_of_another_request();
+  if (at->second.request != request) return key_reused_response();
   if (at->second.answer) return at->second.answer;
   return failure(make_error(errc::conflict,
                             "the request with this Idempotency-Key is still running",

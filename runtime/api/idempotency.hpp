@@ -14,7 +14,7 @@
 namespace blixard::api {
 
 /// Returns the 422 response for a key that was used with a different request.
-[[nodiscard]] http_answer key_of_another_request();
+[[nodiscard]] http_answer key_reused_response();
 
 class idempotency_cache {
  public:

@@ -11,7 +11,7 @@ namespace blixard::api {
 struct node_port::calls {
   struct open_call {
     client::reply_fn done;
-    std::uint64_t given_up_ns = 0;
+    std::uint64_t deadline_ns = 0;
   };
 
   void end(client::call_id id, const client::reply& r) {
@@ -26,14 +26,14 @@ struct node_port::calls {
     if (answer.pieces().size() == 1) return end(id, answer.pieces().front().bytes());
     std::string whole;
     whole.reserve(answer.header().length);
-    for (const auto& piece : answer.pieces()) whole += piece.text();
+    for (const auto& chunk : answer.pieces()) whole += chunk.text();
     end(id, std::as_bytes(std::span{whole}));
   }
 
   void end_all_until(std::uint64_t time_ns, const error& why) {
     std::vector<client::call_id> late;
     for (const auto& [id, one] : open)
-      if (one.given_up_ns <= time_ns) late.push_back(id);
+      if (one.deadline_ns <= time_ns) late.push_back(id);
     for (const auto id : late) end(id, tl::unexpected(why));
   }
 
@@ -46,74 +46,75 @@ struct node_port::calls {
 /// after the node has closed the connection.
 class node_port::link final : public net::inner_client, public std::enable_shared_from_this<link> {
  public:
-  link(node_door& door, const net::address& remote, std::shared_ptr<const net::proof> shown,
+  link(node_gateway& gateway, const net::address& remote, std::shared_ptr<const net::proof> shown,
        std::weak_ptr<calls> caller)
-      : door_(door), remote_(remote), shown_(std::move(shown)), caller_(std::move(caller)) {}
+      : gateway_(gateway), remote_(remote), shown_(std::move(shown)), caller_(std::move(caller)) {}
 
   void send(const frame_ptr& request) {
-    if (!id_) id_ = door_.io.open_inner(remote_, shown_, shared_from_this());
-    if (auto ok = door_.io.receive_inner(id_, request); !ok)
-      tell([id = request->header().request.value(), why = ok.error()](calls& to) {
+    if (!id_) id_ = gateway_.io.open_inner(remote_, shown_, shared_from_this());
+    if (auto ok = gateway_.io.receive_inner(id_, request); !ok)
+      post_to_caller([id = request->header().request.value(), why = ok.error()](calls& to) {
         to.end(id, tl::unexpected(why));
       });
   }
   void close() {
-    if (id_) door_.io.close(id_);
+    if (id_) gateway_.io.close(id_);
   }
 
   void take(frame_ptr answer) override {
-    door_.waiting_bytes += answer->wire_size();
-    door_.own.post([&door = door_, caller = caller_, f = std::move(answer)] {
+    gateway_.waiting_bytes += answer->wire_size();
+    gateway_.server_loop.post([&gateway = gateway_, caller = caller_, f = std::move(answer)] {
       if (const auto to = caller.lock()) to->take(*f);
-      door.waiting_bytes -= f->wire_size();
+      gateway.waiting_bytes -= f->wire_size();
     });
   }
-  [[nodiscard]] bool takes_answers() const override {
-    return door_.waiting_bytes < door_.waiting_max_bytes;
+  [[nodiscard]] bool accepts_answers() const override {
+    return gateway_.waiting_bytes < gateway_.waiting_max_bytes;
   }
   void on_closed() override {
     id_ = {};
-    tell([](calls& to) {
+    post_to_caller([](calls& to) {
       to.end_all_until(UINT64_MAX, make_error(errc::connection_lost,
                                               "the node closed the connection before it answered"));
     });
   }
 
  private:
-  void tell(std::function<void(calls&)> what) {
+  void post_to_caller(std::function<void(calls&)> what) {
     if (caller_.expired()) return;
-    door_.own.post([caller = caller_, updates = std::move(what)] {
-      if (const auto to = caller.lock()) updates(*to);
+    gateway_.server_loop.post([caller = caller_, fn = std::move(what)] {
+      if (const auto to = caller.lock()) fn(*to);
     });
   }
 
-  node_door& door_;
+  node_gateway& gateway_;
   const net::address remote_;
   const std::shared_ptr<const net::proof> shown_;
   const std::weak_ptr<calls> caller_;
   connection_id id_;
 };
 
-node_port::node_port(node_door& door, const net::address& remote,
+node_port::node_port(node_gateway& gateway, const net::address& remote,
                      const std::optional<net::proof>& shown, std::function<void()> on_answered)
-    : door_(door),
+    : gateway_(gateway),
       calls_(std::make_shared<calls>()),
       link_(std::make_shared<link>(
-          door, remote, shown ? std::make_shared<const net::proof>(*shown) : nullptr, calls_)) {
+          gateway, remote, shown ? std::make_shared<const net::proof>(*shown) : nullptr, calls_)) {
   calls_->on_answered = std::move(on_answered);
 }
 
 node_port::~node_port() {
-  if (calls_->last != 0) door_.of_io.post([to = link_] { to->close(); });
+  if (calls_->last != 0) gateway_.io_loop.post([to = link_] { to->close(); });
 }
 
 client::call_id node_port::submit(const client::request& r, client::reply_fn done) {
   constexpr std::uint64_t grace_ms = 1000;  // the router reports timeouts on its next tick
   const auto id = ++calls_->last;
-  calls_->open[id] = {std::move(done), door_.own.now_ns() + (r.timeout_ms + grace_ms) * 1'000'000};
+  calls_->open[id] = {std::move(done),
+                      gateway_.server_loop.now_ns() + (r.timeout_ms + grace_ms) * 1'000'000};
   const frame_header header{
       .kind = r.kind, .deadline_ms = r.timeout_ms, .request = request_id{id}, .target = r.target};
-  door_.of_io.post([to = link_, request = frame::make(header, r.body)] { to->send(request); });
+  gateway_.io_loop.post([to = link_, request = frame::make(header, r.body)] { to->send(request); });
   return id;
 }
 
@@ -121,7 +122,7 @@ void node_port::cancel(client::call_id id) { calls_->open.erase(id); }
 
 void node_port::process() {
   if (calls_->open.empty()) return;
-  calls_->end_all_until(door_.own.now_ns(),
+  calls_->end_all_until(gateway_.server_loop.now_ns(),
                         make_error(errc::timeout, "the node did not answer in time"));
 }
 

@@ -22,9 +22,9 @@
 namespace blixard::api {
 
 /// State shared by all ports of a server. This object and the server's loop must outlive `io`.
-struct node_door {
-  net::loop& own;
-  net::loop& of_io;
+struct node_gateway {
+  net::loop& server_loop;
+  net::loop& io_loop;
   net::transport& io;
   const std::size_t waiting_max_bytes;  // above this, the node stops answering reads
   /// Bytes of answers in transit between the two loops or buffered in connections. Both threads
@@ -36,8 +36,8 @@ struct node_door {
 class node_port final : public client::port {
  public:
   /// `on_answered` is called after each `done`.
-  node_port(node_door& door, const net::address& remote, const std::optional<net::proof>& shown,
-            std::function<void()> on_answered);
+  node_port(node_gateway& gateway, const net::address& remote,
+            const std::optional<net::proof>& shown, std::function<void()> on_answered);
   ~node_port() override;
   node_port(const node_port&) = delete;
   node_port& operator=(const node_port&) = delete;
@@ -53,7 +53,7 @@ class node_port final : public client::port {
  private:
   struct calls;
   class link;
-  node_door& door_;
+  node_gateway& gateway_;
   const std::shared_ptr<calls> calls_;
   const std::shared_ptr<link> link_;
 };

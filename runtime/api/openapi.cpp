@@ -14,7 +14,7 @@ namespace {
 using json = nlohmann::ordered_json;
 
 /// The parts of the document that are not derived from the command table.
-constexpr std::string_view frame_of_document = R"json({
+constexpr std::string_view document_template = R"json({
   "openapi": "3.0.3",
   "info": {"title": "Blixard", "description": "Blixard's commands over HTTP. Any node serves the whole cluster."},
   "servers": [{"url": "/"}],
@@ -44,18 +44,18 @@ json file_content() {
   return {{"application/octet-stream", {{"schema", {{"type", "string"}, {"format", "binary"}}}}}};
 }
 
-json schema_of(const member& m) {
-  json one{{"type", m.is == member::value::toggle   ? "boolean"
-                    : m.is == member::value::number ? "integer"
-                                                    : "string"}};
-  if (m.is == member::value::number) one["format"] = "int64";
+json schema_of(const parameter& m) {
+  json one{{"type", m.is == parameter::value::toggle   ? "boolean"
+                    : m.is == parameter::value::number ? "integer"
+                                                       : "string"}};
+  if (m.is == parameter::value::number) one["format"] = "int64";
   if (!m.choices.empty()) one["enum"] = cli::split_choices(m.choices);
   return m.repeated ? json{{"type", "array"}, {"items", std::move(one)}} : one;
 }
 
 json parameters_of(const route& r) {
   auto out = json::array();
-  for (const auto& m : r.members) {
+  for (const auto& m : r.parameters) {
     json one{{"name", m.name}, {"in", "query"}, {"required", m.required}, {"schema", schema_of(m)}};
     if (!m.help.empty()) one["description"] = m.help;
     out.push_back(std::move(one));
@@ -64,9 +64,9 @@ json parameters_of(const route& r) {
   return out;
 }
 
-json body_of(const std::vector<member>& members) {
+json body_of(const std::vector<parameter>& parameters) {
   json schema{{"type", "object"}, {"additionalProperties", false}, {"properties", json::object()}};
-  for (const auto& m : members) {
+  for (const auto& m : parameters) {
     auto one = schema_of(m);
     if (!m.help.empty()) one["description"] = m.help;
     schema["properties"][m.name] = std::move(one);
@@ -122,7 +122,7 @@ json operation_of(const route& r, const result_schemas& results) {
                                          : json::array({reference_to("parameters/IdempotencyKey")});
   if (!r.reads)
     out["requestBody"] =
-        uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.members);
+        uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.parameters);
   out["responses"] = responses_of(r.is, results.of(*r.spec));
   if (cli::is_vm_screen(*r.spec)) {
     auto& content = out["responses"]["200"]["content"];
@@ -132,13 +132,13 @@ json operation_of(const route& r, const result_schemas& results) {
   return out;
 }
 
-json cookie_operation(const char* id, const char* summary, const std::vector<member>& members,
+json cookie_operation(const char* id, const char* summary, const std::vector<parameter>& parameters,
                       const json& result) {
   return {{"operationId", id},
           {"tags", json::array({"tools"})},
           {"summary", summary},
           {"security", json::array()},
-          {"requestBody", body_of(members)},
+          {"requestBody", body_of(parameters)},
           {"responses", responses_of(route::kind::call, result)}};
 }
 
@@ -154,7 +154,7 @@ std::string openapi_text(std::string_view version) {
   paths["/v1/logout"]["post"] =
       cookie_operation("logout", "clear the login cookie", {}, any_object());
 
-  auto out = json::parse(frame_of_document);
+  auto out = json::parse(document_template);
   out["info"]["version"] = version;
   out["paths"] = std::move(paths);
   auto& schemas = out["components"]["schemas"];

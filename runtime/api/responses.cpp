@@ -12,7 +12,7 @@ namespace {
 using json = nlohmann::ordered_json;
 
 /// Adds the headers that some errors require.
-void add_headers_of(const error& e, http_answer& to) {
+void add_error_headers(const error& e, http_answer& to) {
   if (e.code == errc::unauthenticated) to.headers += "WWW-Authenticate: Bearer\r\n";
   if (e.code == errc::overloaded)
     to.headers +=
@@ -117,11 +117,11 @@ std::string failure_json(const error& e) { return cli::render_json(cli::result_o
 
 http_answer failure(const error& e, int status) {
   auto out = json_answer(status != 0 ? status : status_of(e.code), failure_json(e));
-  add_headers_of(e, out);
+  add_error_headers(e, out);
   return out;
 }
 
-http_answer answer_to(const route& r, const order& o, const cli::command_result& end) {
+http_answer answer_to(const route& r, const parsed_request& o, const cli::command_result& end) {
   auto text = cli::render_json(end, &o.command);
   if (!o.fields.empty() && (end.ok() || end.each)) {
     auto whole = json::parse(text);
@@ -132,7 +132,7 @@ http_answer answer_to(const route& r, const order& o, const cli::command_result&
   }
   if (o.dry_run) text.insert(1, "\"dry_run\":true,");
   auto out = json_answer(status_of(end.failure.code), std::move(text));
-  add_headers_of(end.failure, out);
+  add_error_headers(end.failure, out);
   return out;
 }
 

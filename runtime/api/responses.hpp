@@ -19,7 +19,8 @@ namespace blixard::api {
 [[nodiscard]] http_answer failure(const error& e, int status = 0);
 /// Returns the response for a command's result. For a read, naming an unknown key in `fields` is an
 /// error; for a change, which has already happened, it is ignored.
-[[nodiscard]] http_answer answer_to(const route& r, const order& o, const cli::command_result& end);
+[[nodiscard]] http_answer answer_to(const route& r, const parsed_request& o,
+                                    const cli::command_result& end);
 
 /// Returns an error as one line of JSON, for streams.
 [[nodiscard]] std::string failure_json(const error& e);

@@ -118,13 +118,13 @@ void add_empty_items(Message& m, int depth) {
       add_empty_items(*m.GetReflection()->AddMessage(&m, f), depth + 1);
 }
 
-json sample_of(const kind_of_result& kind, const cli::invocation& shown_by, bool is_full) {
+json sample_of(const kind_of_result& kind, const cli::invocation& sample_command, bool is_full) {
   auto answer = std::make_shared<pb::Answer>();
   const auto* field = pb::Answer::descriptor()->FindFieldByName(std::string(kind.field));
   CHECK(field != nullptr);
   auto& result = *pb::Answer::GetReflection()->MutableMessage(answer.get(), field);
   is_full ? fill(result, 0) : add_empty_items(result, 0);
-  return json::parse(cli::render_json({.answer = answer}, &shown_by)).at("result");
+  return json::parse(cli::render_json({.answer = answer}, &sample_command)).at("result");
 }
 
 /// Derives a schema from a value in the full sample and in the empty sample. Either pointer is null
@@ -159,11 +159,11 @@ json schema_from(const json* full, const json* empty) {
 
 /// Allows any key in objects whose keys depend on the values, since a sample shows only some of
 /// them.
-void open_up(json& schema) {
-  if (schema.contains("items")) open_up(schema["items"]);
+void allow_any_keys(json& schema) {
+  if (schema.contains("items")) allow_any_keys(schema["items"]);
   if (!schema.contains("properties")) return;
   auto& all = schema["properties"];
-  for (auto& one : all) open_up(one);
+  for (auto& one : all) allow_any_keys(one);
   for (const auto* key : {"next_start", "vms_by_phase", "figures"})
     if (all.contains(key)) {
       all[key].erase("properties");
@@ -193,19 +193,19 @@ json any_object() { return {{"type", "object"}, {"additionalProperties", true}};
 result_schemas::result_schemas() {
   for (const auto& kind : kinds_of_results) {
     const auto commands = cli::split_choices(kind.commands);
-    const auto shown_by = example_of(commands.front());
-    const auto full = sample_of(kind, shown_by, true);
-    const auto empty = sample_of(kind, shown_by, false);
+    const auto sample_command = example_of(commands.front());
+    const auto full = sample_of(kind, sample_command, true);
+    const auto empty = sample_of(kind, sample_command, false);
     auto schema = schema_from(&full, &empty);
-    open_up(schema);
+    allow_any_keys(schema);
     for (auto& part : schema["properties"]) refer_to_named(part);
     named_[std::string(kind.name)] = std::move(schema);
     for (const auto& command : commands) name_by_command_[command] = kind.name;
   }
-  add_what_no_sample_shows();
+  add_unsampled_keys();
 }
 
-void result_schemas::add_what_no_sample_shows() {
+void result_schemas::add_unsampled_keys() {
   const json text{{"type", "string"}};
   const json number{{"type", "integer"}, {"format", "int64"}};
   named_["Vm"]["properties"]["cpu"]["nullable"] = true;  // null for a process VM

@@ -31,7 +31,7 @@ class result_schemas {
   [[nodiscard]] const nlohmann::ordered_json& named() const noexcept { return named_; }
 
  private:
-  void add_what_no_sample_shows();
+  void add_unsampled_keys();
   void refer_to_named(nlohmann::ordered_json& schema) const;
 
   nlohmann::ordered_json named_ = nlohmann::ordered_json::object();

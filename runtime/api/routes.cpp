@@ -24,17 +24,17 @@ using cli::build::refuse;
 
 // ---------------------------------------------------------------- building routes
 
-constexpr auto verbs_that_read =
+constexpr auto read_only_verbs =
     std::to_array<std::string_view>({"list", "show", "status", "get", "logs", "explain", "top",
                                      "plan", "digest", "stats", "whoami", "metrics", "hotpaths"});
-constexpr auto flags_of_terminals =
+constexpr auto terminal_flags =
     std::to_array<std::string_view>({"-o", "--yes", "--wide", "--follow", "--once", "--open"});
 /// Flags of `event list` that are not filters.
-constexpr auto flags_of_pages =
+constexpr auto paging_flags =
     std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});
 
 /// Flags that name a source other than the request body.
-constexpr auto flags_of_other_sources =
+constexpr auto file_source_flags =
     std::to_array<std::string_view>({"--on-node", "--from", "--taken"});
 
 struct with_file {
@@ -57,7 +57,7 @@ bool is_among(std::span<const std::string_view> all, std::string_view one) {
 }
 
 /// Converts "--stop-timeout" to "stop_timeout", and "HOST:PORT" to "host_port".
-std::string member_name(std::string_view word) {
+std::string parameter_name(std::string_view word) {
   std::string out(word.substr(word.find_first_not_of('-')));
   for (char& c : out) {
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
@@ -68,27 +68,27 @@ std::string member_name(std::string_view word) {
 
 bool takes_url(const cli::arg_spec& a) { return a.name.ends_with("|URL"); }
 
-member member_of(const cli::arg_spec& a) {
+parameter parameter_of(const cli::arg_spec& a) {
   // new names are one string with braces
   const bool is_list = a.several && a.kind != completes::name;
-  return {.name = takes_url(a) ? "url" : member_name(a.name),
-          .to = member::goes::argument,
-          .is = takes_url(a) ? member::value::url : member::value::text,
+  return {.name = takes_url(a) ? "url" : parameter_name(a.name),
+          .to = parameter::target::argument,
+          .is = takes_url(a) ? parameter::value::url : parameter::value::text,
           .choices = a.kind == completes::choice ? a.choices : "",
           .required = !a.optional && !is_list,
           .repeated = is_list || a.rest};
 }
 
-member member_of(const cli::flag_spec& f) {
-  member out{.name = member_name(f.name),
-             .flag = f.name,
-             .help = std::string(f.help),
-             .choices = f.kind == completes::choice ? f.choices : "",
-             .repeated = f.repeated};
-  if (f.value.empty()) out.is = member::value::toggle;
-  if (f.value == "N" || f.value == "INDEX") out.is = member::value::number;
+parameter parameter_of(const cli::flag_spec& f) {
+  parameter out{.name = parameter_name(f.name),
+                .flag = f.name,
+                .help = std::string(f.help),
+                .choices = f.kind == completes::choice ? f.choices : "",
+                .repeated = f.repeated};
+  if (f.value.empty()) out.is = parameter::value::toggle;
+  if (f.value == "N" || f.value == "INDEX") out.is = parameter::value::number;
   if (f.kind == completes::file) {
-    out.is = member::value::text_of_file;
+    out.is = parameter::value::text_of_file;
     out.help = "the text of a " + out.help;  // the web UI recognises this prefix
   }
   return out;
@@ -113,26 +113,29 @@ bool is_one_entry(const command_spec& c) {
   return !cli::task(*example, {"example", 1}, 1000, cli::caller::program).start({}).result;
 }
 
-void add(route& r, member m) {
-  if (std::ranges::find(r.members, m.name, &member::name) == r.members.end())
-    r.members.push_back(std::move(m));
+void add(route& r, parameter m) {
+  if (std::ranges::find(r.parameters, m.name, &parameter::name) == r.parameters.end())
+    r.parameters.push_back(std::move(m));
 }
 
 void add_flag(route& r, cli::flag_spec flag) {
-  add(r, member_of(flag));
-  const auto help = "alias of " + member_name(flag.name);
+  add(r, parameter_of(flag));
+  const auto help = "alias of " + parameter_name(flag.name);
   flag.name = cli::alias_of(flag.name);
   flag.help = help;
-  if (!flag.name.empty()) add(r, member_of(flag));
+  if (!flag.name.empty()) add(r, parameter_of(flag));
 }
 
-void add_members_of_the_api(route& r) {
+void add_api_parameters(route& r) {
   const auto& c = *r.spec;
   const auto wait = [&](std::string help, std::string_view choices) {
-    add(r, {.name = "wait", .to = member::goes::wait, .help = std::move(help), .choices = choices});
+    add(r, {.name = "wait",
+            .to = parameter::target::wait,
+            .help = std::move(help),
+            .choices = choices});
   };
   add(r, {.name = "fields",
-          .to = member::goes::fields,
+          .to = parameter::target::fields,
           .help = "comma-separated keys to return, of the result or of each list item"});
   if (!r.is_one_entry) return;
   if (c.group == "vm")
@@ -144,8 +147,8 @@ void add_members_of_the_api(route& r) {
     wait("with back=true: respond when the VMs have returned to the node", "back");
   if (c.group != "kv")
     add(r, {.name = "dry_run",
-            .to = member::goes::dry_run,
-            .is = member::value::toggle,
+            .to = parameter::target::dry_run,
+            .is = parameter::value::toggle,
             .help = "return the result that the command would have, without changing anything"});
 }
 
@@ -167,18 +170,18 @@ route route_of(const command_spec& c) {
                          : c.name() == "event follow" ? route::kind::events
                                                       : route::kind::call);
   const bool streams = r.is != route::kind::call;
-  r.reads = streams || c.group == "wait" || is_among(verbs_that_read, c.verb);
+  r.reads = streams || c.group == "wait" || is_among(read_only_verbs, c.verb);
   r.is_one_entry = !r.reads && std::ranges::none_of(c.args, is_local_file) && is_one_entry(c);
   if (r.is == route::kind::events) r.spec = &row_of("event list");  // polled repeatedly
   for (const auto& a : r.spec->args) {
     if (is_local_file(a)) break;
-    add(r, member_of(a));
+    add(r, parameter_of(a));
   }
   for (const auto flags : {r.spec->flags, cli::common_flags()})
     for (const auto& f : flags)
-      if (!is_among(flags_of_terminals, f.name) && !(streams && is_among(flags_of_pages, f.name)))
+      if (!is_among(terminal_flags, f.name) && !(streams && is_among(paging_flags, f.name)))
         add_flag(r, f);
-  if (!streams) add_members_of_the_api(r);
+  if (!streams) add_api_parameters(r);
   return r;
 }
 
@@ -189,12 +192,12 @@ route route_of(const with_file& how) {
   r.reads = how.is == route::kind::download;
   r.file_at = how.argument;
   for (const auto& a : r.spec->args)
-    if (&a != &r.spec->args[r.file_at]) add(r, member_of(a));
+    if (&a != &r.spec->args[r.file_at]) add(r, parameter_of(a));
   for (const auto& f : r.spec->flags)
     if (f.kind != completes::file && f.name != "--timeout" &&
-        !is_among(flags_of_other_sources, f.name) && !is_among(flags_of_terminals, f.name))
+        !is_among(file_source_flags, f.name) && !is_among(terminal_flags, f.name))
       add_flag(r, f);
-  if (!r.reads) add_members_of_the_api(r);
+  if (!r.reads) add_api_parameters(r);
   return r;
 }
 
@@ -210,9 +213,9 @@ bool has_route_without_file(const command_spec& c) {
 /// The values of each parameter of a route, by index. An enabled switch has one value.
 using given_values = std::vector<std::vector<std::string>>;
 
-tl::expected<std::size_t, error> place_of(const route& r, const std::string& name) {
+tl::expected<std::size_t, error> index_of(const route& r, const std::string& name) {
   std::vector<std::string> known;
-  for (const auto& m : r.members) {
+  for (const auto& m : r.parameters) {
     if (m.name == name) return known.size();
     known.push_back(m.name);
   }
@@ -222,22 +225,22 @@ tl::expected<std::size_t, error> place_of(const route& r, const std::string& nam
   return refuse(r.path + " has no parameter " + cli::build::quoted(name), hint);
 }
 
-tl::expected<void, error> take_text(const member& m, std::string text,
+tl::expected<void, error> take_text(const parameter& m, std::string text,
                                     std::vector<std::string>& values) {
-  if (m.is == member::value::toggle) {
+  if (m.is == parameter::value::toggle) {
     if (text == "false") return {};
     if (text != "true" && !text.empty()) return refuse(m.name + " must be true or false");
   }
-  if (!values.empty() && !m.repeated && m.to != member::goes::fields)
+  if (!values.empty() && !m.repeated && m.to != parameter::target::fields)
     return refuse(m.name + " accepts only one value");
   values.push_back(std::move(text));
   return {};
 }
 
-tl::expected<void, error> take_json(const member& m, const nlohmann::json& value,
+tl::expected<void, error> take_json(const parameter& m, const nlohmann::json& value,
                                     std::vector<std::string>& values) {
   if (value.is_null()) return {};
-  if (m.is == member::value::toggle)
+  if (m.is == parameter::value::toggle)
     return value.is_boolean() ? take_text(m, value.dump(), values)
                               : refuse(m.name + " must be true or false");
   const auto take_one = [&](const nlohmann::json& one) -> tl::expected<void, error> {
@@ -254,24 +257,24 @@ tl::expected<void, error> take_json(const member& m, const nlohmann::json& value
 }
 
 /// Builds a command line from the parameters, and collects the API's own parameters separately.
-class order_maker {
+class request_builder {
  public:
-  explicit order_maker(const route& r) : by_(r) {
+  explicit request_builder(const route& r) : by_(r) {
     if (!r.spec->group.empty()) words_.emplace_back(r.spec->group);
     words_.emplace_back(r.spec->verb);
   }
 
-  tl::expected<void, error> add(const member& m, std::vector<std::string>& values) {
+  tl::expected<void, error> add(const parameter& m, std::vector<std::string>& values) {
     if (values.empty() && m.required) return refuse(m.name + " is missing");
-    if (m.to == member::goes::argument && !values.empty() && left_out_ != nullptr)
-      return refuse(m.name + " requires " + left_out_->name);
-    if (m.to == member::goes::argument && values.empty()) left_out_ = &m;
+    if (m.to == parameter::target::argument && !values.empty() && omitted_ != nullptr)
+      return refuse(m.name + " requires " + omitted_->name);
+    if (m.to == parameter::target::argument && values.empty()) omitted_ = &m;
     for (auto& value : values)
       if (auto ok = add_one(m, std::move(value)); !ok) return ok;
     return {};
   }
 
-  tl::expected<order, error> finish() {
+  tl::expected<parsed_request, error> finish() {
     if (by_.has_file())
       args_.emplace(args_.begin() + static_cast<std::ptrdiff_t>(by_.file_at), the_body);
     words_.emplace_back("--");
@@ -284,30 +287,30 @@ class order_maker {
   }
 
  private:
-  tl::expected<void, error> add_one(const member& m, std::string value) {
+  tl::expected<void, error> add_one(const parameter& m, std::string value) {
     switch (m.to) {
-      case member::goes::argument:
-        if (m.is == member::value::url && !value.starts_with("http://") &&
+      case parameter::target::argument:
+        if (m.is == parameter::value::url && !value.starts_with("http://") &&
             !value.starts_with("https://"))
           return refuse("url must start with http:// or https://",
                         "to upload a local file, use PUT /v1/image/add?image=NAME");
         args_.push_back(std::move(value));
         break;
-      case member::goes::flag:
+      case parameter::target::flag:
         words_.emplace_back(m.flag);
-        if (m.is == member::value::text_of_file) value = name_for(std::move(value));
-        if (m.is != member::value::toggle) words_.push_back(std::move(value));
+        if (m.is == parameter::value::text_of_file) value = name_for(std::move(value));
+        if (m.is != parameter::value::toggle) words_.push_back(std::move(value));
         break;
-      case member::goes::fields:
+      case parameter::target::fields:
         for (const auto field : http_list(value, ',')) out_.fields.emplace_back(field);
         break;
-      case member::goes::wait:
+      case parameter::target::wait:
         if (const auto all = cli::split_choices(m.choices); std::ranges::count(all, value) == 0)
           return refuse("wait: " + cli::build::quoted(value) + " is not valid",
                         "use one of " + std::string(m.choices));
         out_.wait = std::move(value);
         break;
-      case member::goes::dry_run:
+      case parameter::target::dry_run:
         out_.dry_run = true;
         break;
     }
@@ -325,15 +328,15 @@ class order_maker {
   const route& by_;
   std::vector<std::string> words_;
   std::vector<std::string> args_;
-  const member* left_out_ = nullptr;  // an earlier argument that was omitted
-  order out_;
+  const parameter* omitted_ = nullptr;  // an earlier argument that was omitted
+  parsed_request out_;
 };
 
-tl::expected<order, error> order_of(const route& r, given_values given) {
-  order_maker maker(r);
+tl::expected<parsed_request, error> build_request(const route& r, given_values given) {
+  request_builder builder(r);
   for (std::size_t i = 0; i < given.size(); ++i)
-    if (auto ok = maker.add(r.members[i], given[i]); !ok) return tl::unexpected(ok.error());
-  return maker.finish();
+    if (auto ok = builder.add(r.parameters[i], given[i]); !ok) return tl::unexpected(ok.error());
+  return builder.finish();
 }
 
 /// Does not use ordered_json, whose insertion time is linear in the number of keys.
@@ -377,30 +380,30 @@ tl::expected<const route*, error> find_route(std::string_view path, std::string_
                 hint.empty() ? "/v1/openapi.json lists all paths" : hint, errc::not_found);
 }
 
-tl::expected<order, error> order_in_query(const route& r, std::string_view query) {
+tl::expected<parsed_request, error> parse_query_request(const route& r, std::string_view query) {
   auto pairs = parse_http_query(query);
   if (!pairs) return refuse("the query has a % without two hexadecimal digits", "write % as %25");
-  given_values given(r.members.size());
+  given_values given(r.parameters.size());
   for (auto& [name, value] : *pairs) {
-    const auto at = place_of(r, name);
+    const auto at = index_of(r, name);
     if (!at) return tl::unexpected(at.error());
-    if (auto ok = take_text(r.members[*at], std::move(value), given[*at]); !ok)
+    if (auto ok = take_text(r.parameters[*at], std::move(value), given[*at]); !ok)
       return tl::unexpected(ok.error());
   }
-  return order_of(r, std::move(given));
+  return build_request(r, std::move(given));
 }
 
-tl::expected<order, error> order_in_body(const route& r, std::string_view body) {
+tl::expected<parsed_request, error> parse_body_request(const route& r, std::string_view body) {
   const auto object = object_in(body);
   if (!object) return tl::unexpected(object.error());
-  given_values given(r.members.size());
+  given_values given(r.parameters.size());
   for (const auto& [name, value] : object->items()) {
-    const auto at = place_of(r, name);
+    const auto at = index_of(r, name);
     if (!at) return tl::unexpected(at.error());
-    if (auto ok = take_json(r.members[*at], value, given[*at]); !ok)
+    if (auto ok = take_json(r.parameters[*at], value, given[*at]); !ok)
       return tl::unexpected(ok.error());
   }
-  return order_of(r, std::move(given));
+  return build_request(r, std::move(given));
 }
 
 tl::expected<std::string, error> token_in_body(std::string_view body) {

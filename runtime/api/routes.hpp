@@ -23,12 +23,12 @@ namespace blixard::api {
 /// The placeholder path of a file that is the request or response body.
 inline constexpr std::string_view the_body = "the body";
 
-struct member {
-  enum class goes : std::uint8_t { argument, flag, fields, wait, dry_run };
+struct parameter {
+  enum class target : std::uint8_t { argument, flag, fields, wait, dry_run };
   enum class value : std::uint8_t { text, number, toggle, text_of_file, url };
 
   std::string name;
-  goes to = goes::flag;
+  target to = target::flag;
   value is = value::text;
   std::string_view flag;  // including the dashes
   std::string help;
@@ -46,7 +46,7 @@ struct route {
   bool reads = false;         // GET; otherwise POST, or PUT for an upload
   bool is_one_entry = false;  // one log entry with an operation ID, unless for several VMs
   std::size_t file_at = 0;    // for uploads and downloads: index of the file argument
-  std::vector<member> members;
+  std::vector<parameter> parameters;
 
   [[nodiscard]] bool has_file() const { return is == kind::upload || is == kind::download; }
   /// Returns the method in lower case, as OpenAPI spells it.
@@ -64,7 +64,7 @@ struct route {
                                                            std::string_view method = {});
 
 /// A parsed API request: the command and the API's own parameters.
-struct order {
+struct parsed_request {
   cli::invocation command;
   std::vector<std::string> fields;  // empty for all
   std::string wait;                 // the state to wait for; empty for no waiting
@@ -72,8 +72,10 @@ struct order {
 };
 
 /// Parse a query string or a JSON body. Both fail with invalid_argument.
-[[nodiscard]] tl::expected<order, error> order_in_query(const route& r, std::string_view query);
-[[nodiscard]] tl::expected<order, error> order_in_body(const route& r, std::string_view body);
+[[nodiscard]] tl::expected<parsed_request, error> parse_query_request(const route& r,
+                                                                      std::string_view query);
+[[nodiscard]] tl::expected<parsed_request, error> parse_body_request(const route& r,
+                                                                     std::string_view body);
 /// Returns the token in a login body. Fails with invalid_argument, without quoting the body.
 [[nodiscard]] tl::expected<std::string, error> token_in_body(std::string_view body);
 

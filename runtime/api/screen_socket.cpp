@@ -18,18 +18,19 @@ class screen_socket final : public exchange {
   screen_socket(pb::ScreenCall vm, http_answer accepted, client::port& node, client_end& client)
       : accepted_(std::move(accepted)), node_(node), client_(client), link_(node, std::move(vm)) {}
   ~screen_socket() override {
-    if (link_.was_opened() || !link_.end()) node_.cancel(node_.submit(link_.last_words(), {}));
+    if (link_.was_opened() || !link_.end()) node_.cancel(node_.submit(link_.close_request(), {}));
   }
 
   void turn() override {
     if (has_ended_) return;
     const auto now_ms = client_.now().mono_ms;
-    if (link_.was_opened()) pass_on(now_ms);
+    if (link_.was_opened()) forward_data(now_ms);
     if (has_ended_) return;
-    link_.go_on(now_ms, client_.unsent() == 0);
+    link_.proceed(now_ms, client_.unsent() == 0);
     if (const auto& why = link_.end()) return end(*why);
     // Deliver the client's remaining input to the VM before closing.
-    if (is_left_ && !link_.has_input()) return close(websocket::encode_close(close_code::normal));
+    if (client_closed_ && !link_.has_input())
+      return close(websocket::encode_close(close_code::normal));
     if (is_open_) client_.wake_at(std::min(ping_at_ms_, link_.due_ms(now_ms)));
   }
 
@@ -39,7 +40,7 @@ class screen_socket final : public exchange {
   // proxies close connections that are idle for a minute
   static constexpr std::uint64_t ping_ms = 20'000;
 
-  void pass_on(std::uint64_t now_ms) {
+  void forward_data(std::uint64_t now_ms) {
     if (!std::exchange(is_open_, true)) {
       client_.open_stream(accepted_);
       ping_at_ms_ = now_ms + ping_ms;
@@ -58,14 +59,15 @@ class screen_socket final : public exchange {
   void read_frames() {
     auto& bytes = client_.received();
     std::size_t used = 0;
-    while (!is_left_ && link_.takes_input() && client_.unsent() < 2 * websocket::frame_max_bytes) {
+    while (!client_closed_ && link_.takes_input() &&
+           client_.unsent() < 2 * websocket::frame_max_bytes) {
       const auto next = websocket::parse(std::string_view(bytes).substr(used));
       if (!next) return close(websocket::encode_close(next.error()));
       if (!*next) break;
       const auto& f = **next;
       used += f.size;
       if (f.is == opcode::close)
-        is_left_ = true;
+        client_closed_ = true;
       else if (f.is == opcode::ping)
         client_.write(websocket::encode(opcode::pong, f.payload));
       else if (f.is != opcode::pong)
@@ -103,7 +105,7 @@ class screen_socket final : public exchange {
   shell::screen_link link_;
   std::uint64_t ping_at_ms_ = 0;
   bool is_open_ = false;
-  bool is_left_ = false;  // the client sent a close frame
+  bool client_closed_ = false;  // the client sent a close frame
   bool has_ended_ = false;
 };
 

@@ -18,13 +18,13 @@ namespace blixard::api {
 
 class server::listener final : net::io_handler {
  public:
-  listener(server_options options, net::loop& of_io, net::transport& io)
+  listener(server_options options, net::loop& io_loop, net::transport& io)
       : options_(std::move(options)),
         certificate_(options_.certificate),
-        door_{loop_, of_io, io, options_.limits.answers_max_bytes},
+        gateway_{loop_, io_loop, io, options_.limits.answers_max_bytes},
         service_(page_files(options_.page, options_.page_dir), options_.version, options_.leader),
-        common_{options_.limits, door_, service_, counters_,
-                [this](std::uint64_t id) { loop_.run_later([this, id] { go_on(id); }); }} {}
+        shared_{options_.limits, gateway_, service_, counters_,
+                [this](std::uint64_t id) { loop_.run_later([this, id] { proceed(id); }); }} {}
 
   tl::expected<void, error> open() {
     if (options_.tls) {
@@ -97,14 +97,14 @@ class server::listener final : net::io_handler {
       outcome = std::make_shared<net::tls_outcome>();
       stream = std::make_unique<net::tls_stream>(
           std::move(one.fd),
-          net::tls_stream_options{.prepare = [this](ssl_st* s) { certificate_.show_on(s); }},
+          net::tls_stream_options{.prepare = [this](ssl_st* s) { certificate_.install_on(s); }},
           options_.tls->context(loop_.now_ns()).get(), scratch_, outcome);
     } else {
       stream = net::make_socket_stream(std::move(one.fd));
     }
     const auto id = ++last_id_;
     connections_[id] =
-        std::make_unique<connection>(common_, id, one.remote, std::move(stream), outcome);
+        std::make_unique<connection>(shared_, id, one.remote, std::move(stream), outcome);
     counters_.connections = connections_.size();
     if (!ticks_) ticks_ = loop_.every(options_.limits.tick_ms * ms_ns, [this] { tick(); });
   }
@@ -118,10 +118,10 @@ class server::listener final : net::io_handler {
       options_.warn("the API keeps its previous certificate: " + why);
   }
 
-  void go_on(std::uint64_t id) {
+  void proceed(std::uint64_t id) {
     const auto at = connections_.find(id);
-    if (at != connections_.end() && !at->second->go_on()) close(at);
-    if (door_.waiting_bytes > 2 * door_.waiting_max_bytes) drop_slow_readers(0);
+    if (at != connections_.end() && !at->second->proceed()) close(at);
+    if (gateway_.waiting_bytes > 2 * gateway_.waiting_max_bytes) drop_slow_readers(0);
   }
 
   /// Runs only while there are connections, so an idle node does not wake up.
@@ -159,7 +159,7 @@ class server::listener final : net::io_handler {
     const auto backlog = [&](const connection& c) {
       return now_ms - c.unsent_since_ms() >= for_ms ? c.unsent() : 0;
     };
-    while (door_.waiting_bytes >= door_.waiting_max_bytes && drop_heaviest(backlog)) {
+    while (gateway_.waiting_bytes >= gateway_.waiting_max_bytes && drop_heaviest(backlog)) {
     }
   }
 
@@ -168,9 +168,9 @@ class server::listener final : net::io_handler {
   web_certificate certificate_;
   net::tls_scratch scratch_;
   server_counters counters_;
-  node_door door_;
+  node_gateway gateway_;
   service service_;
-  common common_;
+  server_shared shared_;
   unique_fd fd_;
   net::address address_;
   connection_map connections_;
@@ -181,9 +181,9 @@ class server::listener final : net::io_handler {
   std::thread thread_;
 };
 
-tl::expected<std::unique_ptr<server>, error> server::open(server_options options, net::loop& of_io,
-                                                          net::transport& io) {
-  auto made = std::make_unique<listener>(std::move(options), of_io, io);
+tl::expected<std::unique_ptr<server>, error> server::open(server_options options,
+                                                          net::loop& io_loop, net::transport& io) {
+  auto made = std::make_unique<listener>(std::move(options), io_loop, io);
   if (auto ok = made->open(); !ok) return tl::unexpected(std::move(ok.error()));
   return std::unique_ptr<server>(new server(std::move(made)));
 }

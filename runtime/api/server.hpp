@@ -44,7 +44,7 @@ class server {
   /// and its loop, which may still deliver answers to it. Fails with unavailable (address) or
   /// invalid_argument (certificate).
   [[nodiscard]] static tl::expected<std::unique_ptr<server>, error> open(server_options options,
-                                                                         net::loop& of_io,
+                                                                         net::loop& io_loop,
                                                                          net::transport& io);
   /// @pre The server was never started, or has been stopped.
   ~server();

@@ -27,8 +27,8 @@ tl::unexpected<http_answer> refused(const error& why, int status = 0) {
   return tl::unexpected(failure(why, status));
 }
 
-tl::unexpected<http_answer> wrong(int status, std::string message, std::string hint,
-                                  std::string_view header = {}) {
+tl::unexpected<http_answer> invalid_request(int status, std::string message, std::string hint,
+                                            std::string_view header = {}) {
   auto out =
       failure(make_error(errc::invalid_argument, std::move(message), std::move(hint)), status);
   out.headers += header;
@@ -37,26 +37,27 @@ tl::unexpected<http_answer> wrong(int status, std::string message, std::string h
 
 /// Checks the method and content type. This prevents CSRF: GET changes nothing, and a form on
 /// another site cannot send JSON.
-tl::expected<void, http_answer> check_form(const http_request& request, bool reads, bool streams) {
+tl::expected<void, http_answer> check_method_and_type(const http_request& request, bool reads,
+                                                      bool streams) {
   if (reads) {
     if (request.method != "GET" && (streams || request.method != "HEAD"))
-      return wrong(405, "this path is read-only",
-                   "use GET, and put the parameters in the query string",
-                   streams ? "Allow: GET\r\n" : "Allow: GET, HEAD\r\n");
+      return invalid_request(405, "this path is read-only",
+                             "use GET, and put the parameters in the query string",
+                             streams ? "Allow: GET\r\n" : "Allow: GET, HEAD\r\n");
     if (request.has_body())
-      return wrong(400, "a GET request must not have a body",
-                   "put the parameters in the query string");
+      return invalid_request(400, "a GET request must not have a body",
+                             "put the parameters in the query string");
     return {};
   }
   if (request.method != "POST")
-    return wrong(405, "this path requires POST", "send the parameters as a JSON object",
-                 "Allow: POST\r\n");
+    return invalid_request(405, "this path requires POST", "send the parameters as a JSON object",
+                           "Allow: POST\r\n");
   const auto type = http_list(request.header("content-type").value_or(""), ';');
   if (type.empty() || !equal_ignoring_case(type.front(), "application/json"))
-    return wrong(415, "the body must be JSON", "send Content-Type: application/json");
+    return invalid_request(415, "the body must be JSON", "send Content-Type: application/json");
   if (!request.query.empty())
-    return wrong(400, "a POST request must not have a query string",
-                 "put the parameters in the JSON object");
+    return invalid_request(400, "a POST request must not have a query string",
+                           "put the parameters in the JSON object");
   return {};
 }
 
@@ -66,7 +67,7 @@ std::string hash_of_parts(std::initializer_list<std::string_view> parts) {
     hash.add(std::to_string(part.size()) + ":");
     hash.add(part);
   }
-  return hex_of(hash.end().substr(0, 16));
+  return hex_encode(hash.end().substr(0, 16));
 }
 
 /// Returns a hash that is the same for all spellings of one command.
@@ -90,7 +91,7 @@ std::string session_of(const std::optional<net::proof>& shown, std::string_view 
 
 /// Returns true if the request was refused before it had any effect, for a reason that may be
 /// temporary.
-bool is_worth_repeating(const cli::command_result& r) {
+bool is_retryable_refusal(const cli::command_result& r) {
   const int status = status_of(r.failure.code);
   return !r.each && (status == 401 || status == 429 || status == 503);
 }
@@ -102,13 +103,13 @@ service::service(page_files files, std::string version, std::function<node_id()>
 
 tl::expected<service::admitted, http_answer> service::admit(
     const http_request& request, const std::optional<net::proof>& of_connection) const {
-  if (const auto why = of_connection ? std::nullopt : why_not_this_host(request))
+  if (const auto why = of_connection ? std::nullopt : check_host_header(request))
     return refused(*why, 421);
   if (!request.path.starts_with("/v1/")) {
-    const auto ok = check_form(request, true, false);
+    const auto ok = check_method_and_type(request, true, false);
     return tl::unexpected(ok ? files_.answer(request) : ok.error());
   }
-  if (const auto why = why_foreign(request, of_connection.has_value())) return refused(*why);
+  if (const auto why = check_origin(request, of_connection.has_value())) return refused(*why);
   admitted out{.shown = of_connection};
   if (request.path == "/v1/login") out.is = admitted::kind::login;
   if (request.path == "/v1/logout") out.is = admitted::kind::logout;
@@ -125,14 +126,16 @@ tl::expected<service::admitted, http_answer> service::admit(
   out.by = *by;
   if (out.uploads()) {
     if (request.method != "PUT")
-      return wrong(405, "this path requires PUT", "upload the file with curl -T FILE",
-                   "Allow: PUT\r\n");
+      return invalid_request(405, "this path requires PUT", "upload the file with curl -T FILE",
+                             "Allow: PUT\r\n");
     const bool may_be_empty = out.by->spec->group == "vm" && request.header("content-length");
     if (request.body_bytes != 0 || (may_be_empty && !request.is_chunked)) return out;
-    return wrong(411, "an upload requires the file as the body, and a Content-Length header",
-                 "curl -T FILE sends both");
+    return invalid_request(411,
+                           "an upload requires the file as the body, and a Content-Length header",
+                           "curl -T FILE sends both");
   }
-  if (auto ok = check_form(request, out.by->reads && !is_about_cookie, out.streams()); !ok)
+  if (auto ok = check_method_and_type(request, out.by->reads && !is_about_cookie, out.streams());
+      !ok)
     return tl::unexpected(std::move(ok.error()));
   return out;
 }
@@ -143,11 +146,11 @@ service::begun service::begin(const http_request& request, admitted a, std::stri
     return begin_command(request, a, body, node(a.shown), client);
   if (a.is == admitted::kind::logout) {
     auto out = json_answer(200, cli::render_json({}, nullptr));
-    out.headers += end_of_cookie();
+    out.headers += expired_cookie();
     return tl::unexpected(std::move(out));
   }
   // The authenticator checks the token. A stale `whoami` query works even without a quorum.
-  call_plan plan{.by = a.by, .wanted = order_in_query(*a.by, "stale").value()};
+  call_plan plan{.by = a.by, .wanted = parse_query_request(*a.by, "stale").value()};
   if (a.is == admitted::kind::description) {
     if (!a.shown) return tl::unexpected(json_answer(200, description()));
     plan.on_end = [this](const cli::command_result& who, http_answer& answer) {
@@ -169,8 +172,8 @@ service::begun service::begin_command(const http_request& request, const admitte
                                       std::string_view body, client::port& node,
                                       client_end& client) {
   const auto& by = *a.by;
-  auto wanted =
-      by.reads || a.uploads() ? order_in_query(by, request.query) : order_in_body(by, body);
+  auto wanted = by.reads || a.uploads() ? parse_query_request(by, request.query)
+                                        : parse_body_request(by, body);
   if (!wanted) return refused(wanted.error());
   if (auto accepted = cli::is_vm_screen(*by.spec) ? websocket::accept(request) : std::nullopt) {
     auto vm = cli::screen_call_of(wanted->command);
@@ -183,33 +186,35 @@ service::begun service::begin_command(const http_request& request, const admitte
   if (!is_call) return begin_stream(request, by, std::move(*wanted), node, client);
   call_plan plan{.by = &by,
                  .wanted = std::move(*wanted),
-                 .has_shown_something = a.shown.has_value(),
+                 .has_credentials = a.shown.has_value(),
                  .body = {request.body_bytes, request.lists("expect", "100-continue")}};
   const auto key = request.header("idempotency-key");
   if (!key || by.reads || by.has_file() || plan.wanted.dry_run)
     return make_call(std::move(plan), node, client);
   if (key->empty() || key->size() > key_max_bytes)
-    return wrong(400, "Idempotency-Key must have 1 to 255 characters", "use a UUID, for example");
+    return invalid_request(400, "Idempotency-Key must have 1 to 255 characters",
+                           "use a UUID, for example");
   const auto session = session_of(a.shown, *key);
   const auto& command = plan.wanted.command;
   const bool is_several =
       cli::creates_several(command) ||
-      (by.spec->act == cli::action::several && cli::names_several(command).value_or(false));
+      (by.spec->act == cli::action::several && cli::targets_several_vms(command).value_or(false));
   if (by.is_one_entry && !is_several) {
     plan.op = {session, 1};
     return make_call(std::move(plan), node, client);
   }
   plan.claim = [this, session, hash = hash_of_command(command)]() -> call_plan::claimed {
-    if (auto before = kept_.begin(session, hash)) return tl::unexpected(std::move(*before));
+    if (auto before = idempotency_.begin(session, hash)) return tl::unexpected(std::move(*before));
     return [this, session](const cli::command_result& r, const http_answer& answer) {
-      kept_.end(session, is_worth_repeating(r) ? std::nullopt : std::optional{answer});
+      idempotency_.end(session, is_retryable_refusal(r) ? std::nullopt : std::optional{answer});
     };
   };
   return make_call(std::move(plan), node, client);
 }
 
-service::begun service::begin_stream(const http_request& request, const route& by, order wanted,
-                                     client::port& node, client_end& client) const {
+service::begun service::begin_stream(const http_request& request, const route& by,
+                                     parsed_request wanted, client::port& node,
+                                     client_end& client) const {
   if (by.is == route::kind::download) return make_backup_download(node, client);
   if (by.is == route::kind::upload)
     return make_image_upload(
@@ -218,17 +223,17 @@ service::begun service::begin_stream(const http_request& request, const route& b
   if (by.is == route::kind::console) {
     auto accepted = websocket::accept(request);
     if (!accepted)
-      return wrong(426, "the console requires a WebSocket",
-                   "to read recent output without one, use /v1/vm/logs",
-                   "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n");
+      return invalid_request(426, "the console requires a WebSocket",
+                             "to read recent output without one, use /v1/vm/logs",
+                             "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n");
     return make_console_socket(std::move(wanted.command), std::move(*accepted), node, client);
   }
   event_plan plan{.list = std::move(wanted.command), .leader = leader_};
   if (const auto last = request.header("last-event-id").value_or(""); !last.empty()) {
     const auto index = parse_unsigned(last);
     if (!index)
-      return wrong(400, "Last-Event-ID is not a log index",
-                   "send the last id that you received from the stream");
+      return invalid_request(400, "Last-Event-ID is not a log index",
+                             "send the last id that you received from the stream");
     plan.resume = *index;
   }
   return make_event_stream(std::move(plan), node, client);

@@ -56,14 +56,15 @@ class service {
   using begun = tl::expected<std::unique_ptr<exchange>, http_answer>;
   [[nodiscard]] begun begin_command(const http_request& request, const admitted& a,
                                     std::string_view body, client::port& node, client_end& client);
-  [[nodiscard]] begun begin_stream(const http_request& request, const route& by, order wanted,
-                                   client::port& node, client_end& client) const;
+  [[nodiscard]] begun begin_stream(const http_request& request, const route& by,
+                                   parsed_request wanted, client::port& node,
+                                   client_end& client) const;
   [[nodiscard]] const std::string& description();
 
   const page_files files_;
   const std::string version_;
   const std::function<node_id()> leader_;
-  idempotency_cache kept_;
+  idempotency_cache idempotency_;
   std::string description_;  // the OpenAPI document, generated on first use
 };
 

@@ -19,7 +19,7 @@ namespace blixard::api {
 namespace {
 
 constexpr std::uint32_t chunk_timeout_ms = 10'000;
-constexpr std::uint64_t chunk_again_ms = 1'000;
+constexpr std::uint64_t chunk_retry_ms = 1'000;
 constexpr int chunk_tries_max = 30;
 
 /// An exchange with at most one outstanding request to the node.
@@ -27,15 +27,15 @@ class transfer : public exchange {
  public:
   transfer(client::port& node, client_end& client) : node_(node), client_(client) {}
   ~transfer() override {
-    if (asking_) node_.cancel(*asking_);
+    if (pending_) node_.cancel(*pending_);
   }
 
  protected:
-  [[nodiscard]] bool is_asking() const noexcept { return asking_.has_value(); }
+  [[nodiscard]] bool has_pending_request() const noexcept { return pending_.has_value(); }
   [[nodiscard]] client_end& other_end() const noexcept { return client_; }
   void ask(const client::request& r) {
-    asking_ = node_.submit(r, [this](const client::reply& answer) {
-      asking_.reset();
+    pending_ = node_.submit(r, [this](const client::reply& answer) {
+      pending_.reset();
       take(answer);
     });
   }
@@ -48,7 +48,7 @@ class transfer : public exchange {
 
   client::port& node_;
   client_end& client_;
-  std::optional<client::call_id> asking_;
+  std::optional<client::call_id> pending_;
 };
 
 class image_upload final : public transfer {
@@ -60,19 +60,19 @@ class image_upload final : public transfer {
 
   /// Discards a partial upload. An import that has already become a task continues.
   ~image_upload() override {
-    if (doing_ == work::upload) {
-      notify(cli::end_on_node(image_.upload(), {}));
-      notify(job_.end_before_start({}));
+    if (step_ == work::upload) {
+      notify(cli::job_end_request(image_.upload(), {}));
+      notify(job_.cancel_upload_request({}));
     }
-    if (doing_ == work::job && job_.what_goes_on().empty())
-      for (const auto& r : job_.last_words()) notify(r);
+    if (step_ == work::job && job_.background_hint().empty())
+      for (const auto& r : job_.cleanup_requests()) notify(r);
   }
 
   void turn() override {
-    if (doing_ == work::nothing) return begin();
-    if (is_asking() || other_end().now().mono_ms < ask_at_ms_) return;
-    if (doing_ == work::job) return go_on(job_.on_timer());
-    if (doing_ == work::upload) send_chunk();
+    if (step_ == work::nothing) return begin();
+    if (has_pending_request() || other_end().now().mono_ms < ask_at_ms_) return;
+    if (step_ == work::job) return proceed(job_.on_timer());
+    if (step_ == work::upload) send_chunk();
   }
 
  private:
@@ -84,32 +84,33 @@ class image_upload final : public transfer {
     image_ = std::move(*image);
     image_.set_upload(random_bits());
     if (image_.tenant().empty()) return ask_name();
-    doing_ = work::level;  // an older member would ignore the tenant and share the image
+    step_ = work::level;  // an older member would ignore the tenant and share the image
     ask(cli::build::local_status(chunk_timeout_ms));
   }
 
   void ask_name() {
-    doing_ = work::name;
+    step_ = work::name;
     pb::Query q;
     q.set_image_show(image_.name());
     ask_cluster(q);
   }
 
   void take(const client::reply& answer) override {
-    if (doing_ == work::job) {
+    if (step_ == work::job) {
       const auto next = job_.on_reply(answer);
-      if (next) return go_on(*next);
-      doing_ = work::ended;
-      auto made = job_.end();  // the commands in its hint keep the placeholder FILE
-      made.failure.message = cli::in_words_of(made, std::string{the_body}).failure.message;
-      return end(made);
+      if (next) return proceed(*next);
+      step_ = work::ended;
+      auto job_result = job_.end();  // the commands in its hint keep the placeholder FILE
+      job_result.failure.message =
+          cli::with_local_path(job_result, std::string{the_body}).failure.message;
+      return end(job_result);
     }
     const auto got = cli::result_of(answer);
-    if (doing_ == work::upload) return take_chunk(got);
-    if (doing_ == work::name) return take_name(got);
+    if (step_ == work::upload) return take_chunk(got);
+    if (step_ == work::name) return take_name(got);
     if (!got.ok()) return end(got);
     if (got.answer->status().level() < cli::permissions_level)
-      return end(cli::result_of(cli::members_are_older()));
+      return end(cli::result_of(cli::feature_level_error()));
     ask_name();
   }
 
@@ -120,7 +121,7 @@ class image_upload final : public transfer {
           make_error(errc::already_exists, "image '" + image_.name() + "' already exists",
                      "choose another name, or run `image delete " + image_.name() + "` first")));
     if (got.failure.code != errc::not_found) return end(got);
-    doing_ = work::upload;
+    step_ = work::upload;
     chunk_.set_id(image_.upload());
     chunk_.set_total(plan_.bytes);
     chunk_.set_takes(plan_.bytes);
@@ -137,16 +138,16 @@ class image_upload final : public transfer {
     }
     pb::Query q;
     *q.mutable_upload() = chunk_;
-    ask(cli::ask_node(q, {}, chunk_timeout_ms));
+    ask(cli::node_query(q, {}, chunk_timeout_ms));
   }
 
   void wait_for_bytes() {
-    if (other_end().now().mono_ms < gives_up_ms_) return other_end().wake_at(gives_up_ms_);
-    other_end().answer(body_is_late("no image was added"));
+    if (other_end().now().mono_ms < deadline_ms_) return other_end().wake_at(deadline_ms_);
+    other_end().answer(body_timeout_response("no image was added"));
   }
 
   void take_chunk(const cli::command_result& got) {
-    if (cli::is_passing(got) && ++tries_ <= chunk_tries_max) return pause(chunk_again_ms);
+    if (cli::is_transient_failure(got) && ++tries_ <= chunk_tries_max) return pause(chunk_retry_ms);
     if (!got.ok()) return end(got);
     const auto done = chunk_.offset() + chunk_.data().size();
     if (got.answer->job().done_bytes() != done)
@@ -155,20 +156,22 @@ class image_upload final : public transfer {
     if (std::exchange(plan_.waits_to_continue, false))
       other_end().write("HTTP/1.1 100 Continue\r\n\r\n");
     tries_ = 0;
-    gives_up_ms_ = other_end().now().mono_ms + http_file::silence_max_ms;
+    deadline_ms_ = other_end().now().mono_ms + http_file::silence_max_ms;
     chunk_.clear_total();
     chunk_.clear_takes();
     chunk_.clear_data();
     chunk_.set_offset(done);
     if (done < plan_.bytes) return;
-    doing_ = work::job;
+    step_ = work::job;
     pb::JobStart what;
     *what.mutable_image() = image_;
     what.set_lasts(true);
-    go_on(job_.start(std::move(what), got.node));
+    proceed(job_.start(std::move(what), got.node));
   }
 
-  void go_on(const cli::task::step& s) { s.send.empty() ? pause(s.wait_ms) : ask(s.send.front()); }
+  void proceed(const cli::task::step& s) {
+    s.send.empty() ? pause(s.wait_ms) : ask(s.send.front());
+  }
 
   void pause(std::uint64_t ms) {
     ask_at_ms_ = other_end().now().mono_ms + ms;
@@ -183,10 +186,10 @@ class image_upload final : public transfer {
   cli::node_job job_;
   pb::ImageImport image_;
   pb::Upload chunk_;  // the chunk in flight, or the next one without its data
-  work doing_ = work::nothing;
+  work step_ = work::nothing;
   int tries_ = 0;
   std::uint64_t ask_at_ms_ = 0;
-  std::uint64_t gives_up_ms_ = 0;
+  std::uint64_t deadline_ms_ = 0;
 };
 
 class backup_download final : public transfer {
@@ -194,10 +197,10 @@ class backup_download final : public transfer {
   using transfer::transfer;
 
   void turn() override {
-    if (is_asking() || !file_.has_room()) return;
+    if (has_pending_request() || !file_.has_capacity()) return;
     pb::Query q;
     q.mutable_backup()->set_id(id_);
-    bytes_ == 0 ? ask_cluster(q) : ask(cli::ask_node(q, from_, chunk_timeout_ms));
+    bytes_ == 0 ? ask_cluster(q) : ask(cli::node_query(q, from_, chunk_timeout_ms));
   }
 
  private:
@@ -209,12 +212,12 @@ class backup_download final : public transfer {
     if (!got.ok())
       return bytes_ == 0 ? other_end().answer(failure(got.failure)) : file_.close(false);
     if (bytes_ == 0) file_.open("cluster.backup", std::nullopt);
-    const auto& piece = got.answer->backup();
-    file_.write(piece.data());
-    bytes_ += piece.data().size();
-    id_ = piece.id();
+    const auto& chunk = got.answer->backup();
+    file_.write(chunk.data());
+    bytes_ += chunk.data().size();
+    id_ = chunk.id();
     from_ = got.node;
-    if (piece.last()) file_.close(true);
+    if (chunk.last()) file_.close(true);
   }
 
   http_file file_{other_end()};

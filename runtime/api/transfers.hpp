@@ -15,7 +15,7 @@ namespace blixard::api {
 
 struct upload_plan {
   const route* by = nullptr;
-  order wanted;
+  parsed_request wanted;
   std::uint64_t bytes = 0;         // size of the body, read from client_end::received()
   bool waits_to_continue = false;  // `Expect: 100-continue`
 };

@@ -37,7 +37,7 @@ page_files::page_files(std::span<const page_file> files, std::string directory)
   for (const auto& f : files) {
     sha256 hash;
     hash.add(f.bytes);
-    files_.emplace(f.path, known{f, "\"" + hex_of(hash.end().substr(0, 12)) + "\""});
+    files_.emplace(f.path, known{f, "\"" + hex_encode(hash.end().substr(0, 12)) + "\""});
   }
 }
 

@@ -23,12 +23,12 @@ std::optional<http_answer> accept(const http_request& request) {
   const auto key = request.header("sec-websocket-key").value_or("");
   if (!request.lists("connection", "upgrade") || !request.lists("upgrade", "websocket") ||
       request.header("sec-websocket-version") != "13" ||
-      bytes_of_base64(key).value_or("").size() != 16)
+      base64_decode(key).value_or("").size() != 16)
     return std::nullopt;
   const auto text = std::string(key) + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
   std::array<unsigned char, SHA_DIGEST_LENGTH> hash{};
   SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(), hash.data());
-  const auto proof = base64_of({reinterpret_cast<const char*>(hash.data()), hash.size()});
+  const auto proof = base64_encode({reinterpret_cast<const char*>(hash.data()), hash.size()});
   return http_answer{.status = 101,
                      .content_type = {},
                      .headers = "Upgrade: websocket\r\nSec-WebSocket-Accept: " + proof + "\r\n"};

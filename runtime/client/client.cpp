@@ -20,13 +20,13 @@ namespace {
 constexpr std::uint64_t never = UINT64_MAX;
 // How long a leader hint is used. It then expires, so that the client does not stick to a leader
 // that has been partitioned from the cluster.
-constexpr std::uint64_t leader_believed_ns = 1'000 * ns_per_ms;
+constexpr std::uint64_t leader_hint_ttl_ns = 1'000 * ns_per_ms;
 constexpr std::uint64_t look_for_leader_every_ns = 5'000 * ns_per_ms;
 // A node with outstanding requests is pinged after this much silence, and counts as hung if the
 // ping is unanswered for as long again.
 constexpr std::uint64_t silence_ns = 500 * ns_per_ms;
-constexpr std::uint32_t who_leads_timeout_ms = 1'000;
-constexpr std::uint64_t ask_again_ns = 200 * ns_per_ms;
+constexpr std::uint32_t leader_query_timeout_ms = 1'000;
+constexpr std::uint64_t leader_query_interval_ns = 200 * ns_per_ms;
 // Maximum outstanding requests on the leader's connection, safely below the node's own limit.
 constexpr std::size_t leader_outstanding_max =
     limits::client_outstanding_max - limits::client_outstanding_max / 8;
@@ -45,13 +45,13 @@ struct slot {
   reply_fn done;
   std::size_t lane = 0;
   std::uint64_t deadline_ns = never;
-  bool is_own = false;               // submitted by the client itself
-  std::size_t refusals = 0;          // refusals by nodes that did not process it
-  std::uint64_t rests_until_ns = 0;  // paused after all nodes refused; 0 if not
-  bool appended = false;             // its bytes are in a link's output stream
-  std::size_t link = 0;              // that link
-  std::uint64_t stream_start = 0;    // its offset in that stream
-  std::uint64_t heard_before = 0;    // bytes received on that link by then
+  bool is_internal = false;           // submitted by the client itself
+  std::size_t refusals = 0;           // refusals by nodes that did not process it
+  std::uint64_t paused_until_ns = 0;  // paused after all nodes refused; 0 if not
+  bool appended = false;              // its bytes are in a link's output stream
+  std::size_t link = 0;               // that link
+  std::uint64_t stream_start = 0;     // its offset in that stream
+  std::uint64_t received_before = 0;  // bytes received on that link by then
 };
 
 /// A connection and its bookkeeping.
@@ -66,15 +66,15 @@ struct link {
   bool retired = false;         // abandoned by its lane; closed when nothing is outstanding
 
   // Hang detection, used while requests are outstanding and there are other addresses:
-  std::uint64_t heard_ns = 0;   // time of the last input, or of the first outstanding request
-  std::uint64_t pinged_ns = 0;  // 0 if no ping was sent since then
-  std::uint64_t ask_ns = 0;     // when to ask another node for the leader, once hung
-  call_id question = 0;         // the outstanding leader query, or 0
+  std::uint64_t received_ns = 0;  // time of the last input, or of the first outstanding request
+  std::uint64_t pinged_ns = 0;    // 0 if no ping was sent since then
+  std::uint64_t ask_ns = 0;       // when to ask another node for the leader, once hung
+  call_id question = 0;           // the outstanding leader query, or 0
 };
 
 /// Returns true if an encoded pb::Answer has the error `unavailable`, which a stopping node returns
 /// without processing the request. The error code is the first field, so no parsing is needed.
-bool says_unavailable(std::span<const std::byte> answer) noexcept {
+bool is_unavailable_error(std::span<const std::byte> answer) noexcept {
   constexpr auto code = std::byte{static_cast<std::uint8_t>(errc::unavailable)};
   static_assert(pb::Answer::kErrorFieldNumber == 1 && code < std::byte{0x80});
   return answer.size() >= 2 && answer[0] == std::byte{1 << 3} && answer[1] == code;
@@ -124,7 +124,7 @@ class client::impl {
     s.deadline_ns = monotonic_ns() + r.timeout_ms * ns_per_ms;
     s.appended = false;
     s.refusals = 0;
-    s.rests_until_ns = 0;
+    s.paused_until_ns = 0;
     next_deadline_ns_ = std::min(next_deadline_ns_, s.deadline_ns);
     ++outstanding_;
     if (lane_of(s.lane).state() == lane_state::ready && routes_[s.lane].waiting.empty())
@@ -148,7 +148,7 @@ class client::impl {
     if (now >= next_deadline_ns_) expire(now);
     for (std::size_t i = 0; i < routes_.size(); ++i) advance(i);
     if (retired_ > 0) serve_retired();
-    call_back();
+    run_failure_callbacks();
   }
 
   /// Returns the milliseconds until process() is due, or -1 if only input can make it due.
@@ -212,16 +212,16 @@ class client::impl {
 
   reply_fn free_slot(slot& s) {
     free_.push_back(s.id & ((std::uint64_t{1} << slot_bits) - 1));
-    take_back(s);
+    detach_from_link(s);
     s.id = 0;
     s.deadline_ns = never;
     s.request.body = {};
-    if (!std::exchange(s.is_own, false)) --outstanding_;
+    if (!std::exchange(s.is_internal, false)) --outstanding_;
     return std::exchange(s.done, {});
   }
 
   /// Removes a request from the accounting of the link that it was appended to.
-  void take_back(slot& s) {
+  void detach_from_link(slot& s) {
     if (!std::exchange(s.appended, false)) return;
     --links_[s.link].outstanding;
     if (s.request.in_order) --in_order_;
@@ -237,11 +237,11 @@ class client::impl {
     }
     auto& to = links_[s.link];
     if (to.outstanding == 0) {
-      to.heard_ns = now;
+      to.received_ns = now;
       to.pinged_ns = 0;
-      if (has_choice()) next_deadline_ns_ = std::min(next_deadline_ns_, now + silence_ns);
+      if (has_other_addresses()) next_deadline_ns_ = std::min(next_deadline_ns_, now + silence_ns);
     }
-    s.heard_before = to.io.heard();
+    s.received_before = to.io.bytes_received();
     s.stream_start =
         to.io.append({.kind = s.request.kind,
                       .cls = priority::normal,
@@ -276,10 +276,10 @@ class client::impl {
     return k.io.state() == lane_state::ready && k.io.peer() == leader_;
   }
 
-  void hear_of_leader(node_id who) {
+  void set_leader_hint(node_id leader) {
     const auto now = monotonic_ns();
-    leader_ = who;
-    leader_until_ns_ = now + leader_believed_ns;
+    leader_ = leader;
+    leader_until_ns_ = now + leader_hint_ttl_ns;
     if (now < look_again_ns_ ||
         std::ranges::any_of(routes_, [&](const route& r) { return leads(links_[r.link]); }))
       return;
@@ -291,7 +291,7 @@ class client::impl {
   /// Fails a request. Its callback runs at the end of process().
   void fail(slot& s, error e) { finished_.push_back({free_slot(s), std::move(e)}); }
 
-  void call_back() {
+  void run_failure_callbacks() {
     // Callbacks may submit requests that fail immediately, so run only the current batch.
     auto batch = std::exchange(finished_, {});
     for (auto& [done, e] : batch)
@@ -307,7 +307,7 @@ class client::impl {
       if (auto ok = lane.writable(); !ok) return lose(i, ok.error());
     if (connecting || (event.events & (EPOLLIN | EPOLLERR | EPOLLHUP)) == 0) return;
     if (auto ok = lane.readable(); !ok) return lose(i, ok.error());
-    links_[i].heard_ns = monotonic_ns();
+    links_[i].received_ns = monotonic_ns();
     links_[i].pinged_ns = 0;
     receive(i);
   }
@@ -321,8 +321,8 @@ class client::impl {
       auto* s = find(header.request.value());
       if (header.kind != frame_kind::answer || s == nullptr || !s->appended || s->link != i)
         continue;
-      if (header.target) hear_of_leader(header.target);
-      if (says_unavailable(body) && goes_elsewhere(*s)) continue;
+      if (header.target) set_leader_hint(header.target);
+      if (is_unavailable_error(body) && retry_on_next_node(*s)) continue;
       const auto done = free_slot(*s);
       if (done) done(body);
     }
@@ -331,32 +331,32 @@ class client::impl {
   /// Requeues a refused request for the lane's next node, which also gets all new requests. Pauses
   /// after each full round. Returns false if the request targets a specific node, would overtake
   /// ordered requests, or has been refused too often.
-  bool goes_elsewhere(slot& s) {
+  bool retry_on_next_node(slot& s) {
     const auto round = options_.addresses.size();
-    if (!has_choice() || s.request.target || (s.request.in_order && in_order_ > 1) ||
+    if (!has_other_addresses() || s.request.target || (s.request.in_order && in_order_ > 1) ||
         ++s.refusals >= round * refused_rounds_max)
       return false;
-    take_back(s);
+    detach_from_link(s);
     const auto& k = links_[s.link];
     if (leader_ == k.io.peer()) leader_ = {};
     if (!k.retired) retire(s.link);
     if (s.refusals % round == 0) {
-      s.rests_until_ns = monotonic_ns() + refused_pause_ns;
-      next_deadline_ns_ = std::min(next_deadline_ns_, s.rests_until_ns);
+      s.paused_until_ns = monotonic_ns() + refused_pause_ns;
+      next_deadline_ns_ = std::min(next_deadline_ns_, s.paused_until_ns);
     } else {
       routes_[s.lane].waiting.push_back(s.id);
     }
     return true;
   }
 
-  /// Removes the requests for which `goes_again(slot&)` is true from a link. They wait for the
+  /// Removes the requests for which `should_requeue(slot&)` is true from a link. They wait for the
   /// lane's next connection, in their original order and ahead of new requests.
   template <class F>
-  void take_off(std::size_t i, F goes_again) {
+  void requeue_if(std::size_t i, F should_requeue) {
     std::vector<const slot*> again;
     for (auto& s : slots_) {
-      if (s.id == 0 || !s.appended || s.link != i || !goes_again(s)) continue;
-      take_back(s);
+      if (s.id == 0 || !s.appended || s.link != i || !should_requeue(s)) continue;
+      detach_from_link(s);
       again.push_back(&s);
     }
     std::ranges::sort(again, std::greater{}, &slot::stream_start);
@@ -371,15 +371,16 @@ class client::impl {
     auto& r = routes_[k.lane];
     const auto& address = options_.addresses[k.address];
     const bool was_ready = k.io.state() == lane_state::ready;
-    take_off(i, [&](slot& s) {
+    requeue_if(i, [&](slot& s) {
       if (s.stream_start >= k.io.written()) return true;  // definitely not sent
       fail(s, make_error(errc::connection_lost,
                          "the connection to " + to_string(address) + " was lost: " + why));
       return false;
     });
-    const bool goes_plain = options_.plain_on_loopback && is_loopback(address) && k.io.met_no_tls();
+    const bool falls_back_to_plain =
+        options_.plain_on_loopback && is_loopback(address) && k.io.remote_lacks_tls();
     k.io.close();
-    if (k.retired || (goes_plain && k.io.start(address, client_lane::without_tls))) return;
+    if (k.retired || (falls_back_to_plain && k.io.start(address, client_lane::without_tls))) return;
     if (was_ready) r.tries_left = 0;  // a new round begins with the next address
     if (reason.code == errc::unauthenticated) r.refusal = reason;
     r.failures += (r.failures.empty() ? "" : "; ") + to_string(address) + ": " + why;
@@ -480,16 +481,16 @@ class client::impl {
   /// addresses to try.
   [[nodiscard]] bool hangs(const slot& s) const {
     const auto& k = links_[s.link];
-    return has_choice() && !k.retired && k.io.heard() == s.heard_before;
+    return has_other_addresses() && !k.retired && k.io.bytes_received() == s.received_before;
   }
 
-  [[nodiscard]] bool has_choice() const noexcept { return options_.addresses.size() > 1; }
+  [[nodiscard]] bool has_other_addresses() const noexcept { return options_.addresses.size() > 1; }
 
   /// Checks whether a node with outstanding requests is hung. Returns the time of the next check.
   std::uint64_t watch(std::size_t i, std::uint64_t now) {
     auto& k = links_[i];
     if (k.outstanding == 0 || k.io.state() != lane_state::ready) return never;
-    if (now < k.heard_ns + silence_ns) return k.heard_ns + silence_ns;
+    if (now < k.received_ns + silence_ns) return k.received_ns + silence_ns;
     if (k.pinged_ns == 0) {
       (void)k.io.append({.kind = frame_kind::hello, .deadline_ms = 1}, {});
       k.pinged_ns = now;
@@ -501,13 +502,13 @@ class client::impl {
     }
     if (k.question != 0) return never;  // the query has its own deadline
     if (now < k.ask_ns) return k.ask_ns;
-    ask_who_leads(i);
+    query_leader(i);
     return never;
   }
 
   /// Asks the lane's next node who the leader is, to resolve the requests outstanding on hung link
   /// `i`.
-  void ask_who_leads(std::size_t i) {
+  void query_leader(std::size_t i) {
     pb::Query query;
     query.set_stale(true);
     query.mutable_cluster_status();
@@ -515,14 +516,14 @@ class client::impl {
     links_[i].question = submit({.kind = frame_kind::local,
                                  .body = slice::copy_of(bytes),
                                  .target = {},
-                                 .timeout_ms = who_leads_timeout_ms},
+                                 .timeout_ms = leader_query_timeout_ms},
                                 links_[i].lane, [this, i](const reply& r) {
                                   pb::Answer a;
                                   const bool ok =
                                       r && a.ParseFromArray(r->data(), static_cast<int>(r->size()));
-                                  hear_who_leads(i, node_id{ok ? a.status().leader() : 0});
+                                  on_leader_reply(i, node_id{ok ? a.status().leader() : 0});
                                 });
-    find(links_[i].question)->is_own = true;
+    find(links_[i].question)->is_internal = true;
     --outstanding_;
   }
 
@@ -530,21 +531,21 @@ class client::impl {
   /// still the leader, it may yet complete its requests. Otherwise reads are resent and commands
   /// fail with an unknown outcome, because even unsent bytes may be delivered when the node
   /// resumes. Local requests keep waiting.
-  void hear_who_leads(std::size_t i, node_id who) {
+  void on_leader_reply(std::size_t i, node_id leader) {
     auto& k = links_[i];
     const auto hung = k.io.peer();
     k.question = 0;
-    k.ask_ns = monotonic_ns() + ask_again_ns;
+    k.ask_ns = monotonic_ns() + leader_query_interval_ns;
     next_deadline_ns_ = std::min(next_deadline_ns_, k.ask_ns);
-    if (!who || who == hung) return;
+    if (!leader || leader == hung) return;
     k.ask_ns = never;
-    hear_of_leader(who);
-    take_off(i, [&](slot& s) {
+    set_leader_hint(leader);
+    requeue_if(i, [&](slot& s) {
       const auto kind = s.request.kind;
       if (kind != frame_kind::query && kind != frame_kind::local)
         fail(s, make_error(errc::leadership_lost,
                            "node " + to_string(hung) + " is not responding, and node " +
-                               to_string(who) + " is now the leader",
+                               to_string(leader) + " is now the leader",
                            "the command may or may not have been applied"));
       return kind == frame_kind::query;
     });
@@ -580,7 +581,7 @@ class client::impl {
           if (hangs(s)) retire(s.link);
           fail(s, make_error(errc::timeout,
                              "no answer within " + std::to_string(s.request.timeout_ms) + " ms"));
-        } else if (s.rests_until_ns != 0) {
+        } else if (s.paused_until_ns != 0) {
           fail(s, make_error(errc::unavailable,
                              "all nodes refused the request because they are stopping"));
         } else {
@@ -589,14 +590,14 @@ class client::impl {
         }
       }
       if (s.id == 0) continue;
-      if (s.rests_until_ns != 0 && now >= s.rests_until_ns) {
-        s.rests_until_ns = 0;
+      if (s.paused_until_ns != 0 && now >= s.paused_until_ns) {
+        s.paused_until_ns = 0;
         routes_[s.lane].waiting.push_back(s.id);
       }
       next_deadline_ns_ = std::min(
-          {next_deadline_ns_, s.deadline_ns, s.rests_until_ns != 0 ? s.rests_until_ns : never});
+          {next_deadline_ns_, s.deadline_ns, s.paused_until_ns != 0 ? s.paused_until_ns : never});
     }
-    if (has_choice())
+    if (has_other_addresses())
       for (std::size_t i = 0; i < links_.size(); ++i) {
         const auto next = watch(i, now);
         next_deadline_ns_ = std::min(next_deadline_ns_, next);

@@ -68,11 +68,12 @@ std::unique_ptr<net::byte_stream> client_lane::make_stream(unique_fd fd) {
   if (!options_.tls) return net::make_socket_stream(std::move(fd));
   tls_ = std::make_shared<net::tls_outcome>();
   return std::make_unique<net::tls_stream>(
-      std::move(fd), net::tls_stream_options{.dials = true, .meant = {}, .plain_answer = {}},
+      std::move(fd),
+      net::tls_stream_options{.dials = true, .expected_node = {}, .plain_answer = {}},
       options_.tls->context(monotonic_ns()).get(), scratch_, tls_);
 }
 
-bool client_lane::met_no_tls() const noexcept {
+bool client_lane::remote_lacks_tls() const noexcept {
   return tls_ && tls_->problem && tls_->problem->what == net::tls_failure::plaintext;
 }
 
@@ -99,7 +100,7 @@ void client_lane::close() noexcept {
   peer_ = {};
   out_.clear();
   sent_ = 0;
-  written_ = appended_ = heard_ = 0;
+  written_ = appended_ = received_ = 0;
   in_begin_ = in_end_ = 0;
 }
 
@@ -178,7 +179,7 @@ tl::expected<void, error> client_lane::writable() {
   return greet();
 }
 
-void client_lane::make_room() {
+void client_lane::reserve_input() {
   if (in_begin_ > 0) {
     std::memmove(in_.data(), in_.data() + in_begin_, in_end_ - in_begin_);
     in_end_ -= in_begin_;
@@ -193,13 +194,13 @@ void client_lane::make_room() {
 }
 
 tl::expected<void, error> client_lane::readable() {
-  make_room();
-  const iovec room{in_.data() + in_end_, in_.size() - in_end_};
-  const auto got = stream_->read({&room, 1});
+  reserve_input();
+  const iovec region{in_.data() + in_end_, in_.size() - in_end_};
+  const auto got = stream_->read({&region, 1});
   switch (got.status) {
     case net::io_status::ok:
       in_end_ += got.bytes;
-      heard_ += got.bytes;
+      received_ += got.bytes;
       break;
     case net::io_status::would_block:
     case net::io_status::needs_read:
@@ -219,9 +220,9 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
   pb::Hello hello;
   if (!hello.ParseFromArray(body.data(), static_cast<int>(body.size())))
     return failed("it does not use the Blixard protocol");
-  const node_id who{hello.node_id()};
-  if (!tls_ || tls_->other->node == who)
-    greeted_ = {who, cluster_id{hello.cluster_id()}, tls_ ? tls_->authority : ""};
+  const node_id node{hello.node_id()};
+  if (!tls_ || tls_->other->node == node)
+    greeted_ = {node, cluster_id{hello.cluster_id()}, tls_ ? tls_->authority : ""};
   if (hello.error() != 0) {
     auto why = make_error(errc::unavailable, hello.error_message().empty() ? "it refuses clients"
                                                                            : hello.error_message());
@@ -233,7 +234,7 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
   }
   if (options_.cluster && cluster_id{hello.cluster_id()} != options_.cluster)
     return failed("it belongs to another cluster");
-  peer_ = who;
+  peer_ = node;
   if (tls_ && tls_->other->node != peer_)
     return tl::unexpected(make_error(errc::unauthenticated,
                                      "it claims to be node " + to_string(peer_) +

@@ -46,7 +46,7 @@ class client_lane {
   /// Starts connecting. Fails if the address cannot be resolved or dialled.
   tl::expected<void, error> start(const endpoint& to, security how = as_in_options);
   /// Returns true if this side used TLS and the remote side did not.
-  [[nodiscard]] bool met_no_tls() const noexcept;
+  [[nodiscard]] bool remote_lacks_tls() const noexcept;
   /// Closes the socket, discards all buffered bytes and returns to `idle`.
   void close() noexcept;
 
@@ -55,7 +55,7 @@ class client_lane {
   /// Returns the bytes passed to the kernel or to TLS on this connection.
   [[nodiscard]] std::uint64_t written() const noexcept { return written_; }
   /// Returns the bytes received on this connection.
-  [[nodiscard]] std::uint64_t heard() const noexcept { return heard_; }
+  [[nodiscard]] std::uint64_t bytes_received() const noexcept { return received_; }
   [[nodiscard]] bool wants_flush() const noexcept {
     return state_ == lane_state::ready && sent_ < out_.size() && !blocked_;
   }
@@ -79,7 +79,7 @@ class client_lane {
   void watch(bool write);
   tl::expected<void, error> greet();
   tl::expected<void, error> accept_hello(std::span<const std::byte> body);
-  void make_room();
+  void reserve_input();
   [[nodiscard]] std::unique_ptr<net::byte_stream> make_stream(unique_fd fd);
   [[nodiscard]] error broken(const net::io_result& by) const;
 
@@ -98,7 +98,7 @@ class client_lane {
   std::size_t sent_ = 0;  // bytes of out_ already written
   std::uint64_t written_ = 0;
   std::uint64_t appended_ = 0;
-  std::uint64_t heard_ = 0;
+  std::uint64_t received_ = 0;
   std::vector<std::byte> in_;
   std::size_t in_begin_ = 0;
   std::size_t in_end_ = 0;

@@ -13,39 +13,40 @@ void describe_rejections(google::protobuf::RepeatedPtrField<pb::NodeReason>& rej
   for (auto& node : rejected) {
     if (node.why().empty()) continue;
     node.clear_reasons();
-    for (const auto& why : node.why()) node.add_reasons(say(why, limits::level, names));
+    for (const auto& why : node.why()) node.add_reasons(sentence_for(why, limits::level, names));
   }
 }
 
 void describe_event(pb::VmEvent& event, const namer& names) {
-  if (event.has_why()) event.set_text(say_times(event.why(), event.times(), names));
+  if (event.has_why()) event.set_text(times_sentence(event.why(), event.times(), names));
 }
 
 }  // namespace
 
-void put_words(pb::Vm& vm, const namer& names) {
-  if (vm.has_why()) vm.set_reason(say(vm.why(), limits::level, names));
-  if (vm.has_health_why()) vm.set_health_reason(say(vm.health_why(), limits::level, names));
-  if (!vm.fixes().empty()) vm.set_fix(say_fixes(vm.fixes(), limits::level, names));
+void annotate(pb::Vm& vm, const namer& names) {
+  if (vm.has_why()) vm.set_reason(sentence_for(vm.why(), limits::level, names));
+  if (vm.has_health_why())
+    vm.set_health_reason(sentence_for(vm.health_why(), limits::level, names));
+  if (!vm.fixes().empty()) vm.set_fix(fixes_sentence(vm.fixes(), limits::level, names));
   if (vm.moving().has_why())
-    vm.mutable_moving()->set_reason(say(vm.moving().why(), limits::level, names));
+    vm.mutable_moving()->set_reason(sentence_for(vm.moving().why(), limits::level, names));
   if (vm.moved().has_why())
-    vm.mutable_moved()->set_reason(say(vm.moved().why(), limits::level, names));
+    vm.mutable_moved()->set_reason(sentence_for(vm.moved().why(), limits::level, names));
   if (vm.warm().has_why())
-    vm.mutable_warm()->set_reason(say(vm.warm().why(), limits::level, names));
+    vm.mutable_warm()->set_reason(sentence_for(vm.warm().why(), limits::level, names));
   describe_rejections(*vm.mutable_rejected(), names);
   for (auto& event : *vm.mutable_events()) describe_event(event, names);
 }
 
-void put_words(pb::Decision& decision, const namer& names) {
+void annotate(pb::Decision& decision, const namer& names) {
   if (!decision.fixes().empty())
-    decision.set_fix(say_fixes(decision.fixes(), limits::level, names));
+    decision.set_fix(fixes_sentence(decision.fixes(), limits::level, names));
   describe_rejections(*decision.mutable_rejected(), names);
 }
 
-void put_words(pb::Answer& answer, const namer& names) {
-  if (answer.has_vm()) put_words(*answer.mutable_vm(), names);
-  if (answer.has_decision()) put_words(*answer.mutable_decision(), names);
+void annotate(pb::Answer& answer, const namer& names) {
+  if (answer.has_vm()) annotate(*answer.mutable_vm(), names);
+  if (answer.has_decision()) annotate(*answer.mutable_decision(), names);
 }
 
 bool has_reasons(const pb::Vm& vm) noexcept {

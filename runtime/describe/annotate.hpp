@@ -7,10 +7,10 @@
 
 namespace blixard::describe {
 
-void put_words(pb::Vm& vm, const namer& names = {});
-void put_words(pb::Decision& decision, const namer& names = {});
+void annotate(pb::Vm& vm, const namer& names = {});
+void annotate(pb::Decision& decision, const namer& names = {});
 /// Annotates the VM or the decision in the answer, if it has one.
-void put_words(pb::Answer& answer, const namer& names = {});
+void annotate(pb::Answer& answer, const namer& names = {});
 
 /// Returns true if the VM has a reason code that needs a sentence, not counting its events.
 [[nodiscard]] bool has_reasons(const pb::Vm& vm) noexcept;

@@ -11,7 +11,7 @@ std::string blocks_text(std::uint64_t n) {
   return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64 KiB";
 }
 
-std::string differs_text(const voice& v, const reason& why) {
+std::string differs_text(const text_context& v, const reason& why) {
   const auto from = v.node(number_of(why, 1));
   return "the replica on " + v.node(number_of(why, 0)) + " differs from the one on " + from +
          " in " + (number_of(why, 3) != 0 ? "at least " : "") + blocks_text(number_of(why, 2)) +
@@ -27,7 +27,7 @@ std::string without_text(const reason& why) {
 
 }  // namespace
 
-std::string of_keeping(const voice& v, const reason& why) {
+std::string data_safety_sentence(const text_context& v, const reason& why) {
   const auto first = number_of(why, 0);
   switch (why.code()) {
     case reason::TOLD_TO_VERIFY:

@@ -8,6 +8,6 @@
 namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic.
-[[nodiscard]] std::string of_keeping(const voice& v, const reason& why);
+[[nodiscard]] std::string data_safety_sentence(const text_context& v, const reason& why);
 
 }  // namespace blixard::describe

@@ -18,7 +18,7 @@ std::string disk_limits_text(const reason& why) {
 
 }  // namespace
 
-std::string of_devices(const reason& why) {
+std::string device_sentence(const reason& why) {
   switch (why.code()) {
     case reason::LACKS_DEVICE:
       return "has no device " + quote(name_of(why, 0));

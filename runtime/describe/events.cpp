@@ -346,13 +346,13 @@ std::string filled_in(std::string_view text, const reason& why) {
 }
 
 /// Example: "is viewer in shop, and that requires the operator role".
-std::string lack_text(const reason& lack) {
+std::string missing_role_text(const reason& lack) {
   const auto has = number_of(lack, 0);
-  const auto takes = number_of(lack, 1);
+  const auto required = number_of(lack, 1);
   const auto& tenant = name_of(lack, 0);
   return (has == pb::ROLE_NONE ? "has no role" : "is " + role_text(has)) +
          (tenant.empty() ? "" : " in " + name_text(tenant)) + ", and that requires the " +
-         role_text(takes) + " role";
+         role_text(required) + " role";
 }
 
 std::string failure_text(std::uint32_t number) {
@@ -379,23 +379,23 @@ std::string failure_text(std::uint32_t number) {
   }
 }
 
-std::string not_done_text(const pb::Event& event, const namer& names) {
+std::string failed_command_text(const pb::Event& event, const namer& names) {
   const auto& why = event.why();
   const auto* is = wording_of(why);
   const auto asked = is != nullptr && !is->asked.empty() ? filled_in(is->asked, why)
                      : why.code() == reason::COMMAND
                          ? "run `" + command_name(why, ' ') + "`"
-                         : "perform this action: " + say(why, limits::level, names);
+                         : "perform this action: " + sentence_for(why, limits::level, names);
   if (event.error() != static_cast<std::uint32_t>(errc::permission_denied))
     return "could not " + asked + ": " + failure_text(event.error());
   if (why.because().code() != reason::LACKS_ROLE) return "refused to " + asked + ": not allowed";
   const auto& name = event.who().name();
   return "refused to " + asked + ": " + (name.empty() ? "the client" : name_text(name)) + " " +
-         lack_text(why.because());
+         missing_role_text(why.because());
 }
 
 /// Returns the event's subject, such as "web", "disk shop/data" or "node 2".
-std::string subject_text(const pb::Event& event, const voice& v) {
+std::string subject_text(const pb::Event& event, const text_context& v) {
   const auto& resource = event.noun();
   if (resource == "node") return v.node(event.node());
   if (event.name().empty()) return resource;
@@ -414,7 +414,7 @@ bool has_sentence(int command) {
   return std::ranges::find(command_rows, command, &command_row::field) != command_rows.end();
 }
 
-std::string of_event(const voice& v, const reason& why) {
+std::string event_sentence(const text_context& v, const reason& why) {
   const auto first = number_of(why, 0);
   const auto* is = wording_of(why);
   switch (why.code()) {
@@ -423,7 +423,7 @@ std::string of_event(const voice& v, const reason& why) {
     case reason::CHANGED:
       return changes_text(why);
     case reason::LACKS_ROLE:
-      return lack_text(why);
+      return missing_role_text(why);
     case reason::MORE_EVENTS:
       return "and " + std::to_string(first) +
              " more events at this log index, which were not stored";
@@ -447,8 +447,8 @@ std::string of_event(const voice& v, const reason& why) {
   }
 }
 
-std::string say_times(const reason& why, std::uint32_t times, const namer& names) {
-  auto text = say(why, limits::level, names);
+std::string times_sentence(const reason& why, std::uint32_t times, const namer& names) {
+  auto text = sentence_for(why, limits::level, names);
   if (times > 1) text += " [" + std::to_string(times) + " times]";
   return text;
 }
@@ -480,11 +480,11 @@ std::vector<std::string> known_kinds() {
   return {all.begin(), all.end()};
 }
 
-void put_words(pb::Event& event, const namer& names) {
+void annotate(pb::Event& event, const namer& names) {
   event.set_kind(kind_of(event));
-  const auto subject = subject_text(event, voice{limits::level, names});
-  const auto what = event.error() != 0 ? not_done_text(event, names)
-                                       : say_times(event.why(), event.times(), names);
+  const auto subject = subject_text(event, text_context{limits::level, names});
+  const auto what = event.error() != 0 ? failed_command_text(event, names)
+                                       : times_sentence(event.why(), event.times(), names);
   event.set_text(subject.empty() ? what : subject + ": " + what);
 }
 

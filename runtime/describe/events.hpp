@@ -30,14 +30,15 @@ inline constexpr std::uint64_t no_limit = UINT64_MAX;
 /// Returns every kind that this version can produce, and their prefixes such as "vm". Sorted.
 [[nodiscard]] std::vector<std::string> known_kinds();
 /// Fills in `kind` and `text`.
-void put_words(pb::Event& event, const namer& names = {});
+void annotate(pb::Event& event, const namer& names = {});
 /// Returns the sentence with its repeat count (pb::VmEvent.times), for events and a VM's history.
-[[nodiscard]] std::string say_times(const reason& why, std::uint32_t times, const namer& names);
+[[nodiscard]] std::string times_sentence(const reason& why, std::uint32_t times,
+                                         const namer& names);
 
 /// Returns true if the command with that field number in pb::Command has a specific sentence.
 [[nodiscard]] bool has_sentence(int command);
 
 /// Returns an empty string for a code of another topic.
-[[nodiscard]] std::string of_event(const voice& v, const reason& why);
+[[nodiscard]] std::string event_sentence(const text_context& v, const reason& why);
 
 }  // namespace blixard::describe

@@ -4,7 +4,7 @@
 
 namespace blixard::describe {
 
-std::string of_firmware(const reason& why) {
+std::string firmware_sentence(const reason& why) {
   switch (why.code()) {
     case reason::LACKS_FIRMWARE:
       return number_of(why, 0) == 0 ? "has no UEFI firmware for VMs"

@@ -8,6 +8,6 @@
 namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic.
-[[nodiscard]] std::string of_firmware(const reason& why);
+[[nodiscard]] std::string firmware_sentence(const reason& why);
 
 }  // namespace blixard::describe

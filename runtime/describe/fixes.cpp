@@ -10,13 +10,13 @@ namespace {
 struct obstacle {
   const reason& why;
   std::uint64_t id;
-  bool is_home;  // the VM's disk is on this node, so no other node helps
+  bool has_disk;  // the VM's disk is on this node, so no other node helps
   std::string node;
-  const voice& v;
+  const text_context& v;
 };
 
 std::string state_fix(const obstacle& o) {
-  const std::string id = o.v.called(o.id);
+  const std::string id = o.v.name_or_id(o.id);
   const std::string again = "let " + o.node + " join again";
   const auto joins = [&] {
     return o.v.level == 0 ? again
@@ -46,11 +46,11 @@ std::string state_fix(const obstacle& o) {
 std::string amount_fix(const obstacle& o) {
   const auto need = number_of(o.why, 0);
   const auto free = number_of(o.why, 1);
-  const bool has_it = need <= number_of(o.why, 2);
-  const auto make_room = [&] { return "free " + amount(o.why, need - free) + " on " + o.node; };
-  if (o.is_home)
-    return has_it ? make_room() : "give " + o.node + " at least " + amount(o.why, need);
-  std::string out = has_it ? make_room() : "add a node with at least " + amount(o.why, need);
+  const bool fits_when_empty = need <= number_of(o.why, 2);
+  const auto free_up = [&] { return "free " + amount(o.why, need - free) + " on " + o.node; };
+  if (o.has_disk)
+    return fits_when_empty ? free_up() : "give " + o.node + " at least " + amount(o.why, need);
+  std::string out = fits_when_empty ? free_up() : "add a node with at least " + amount(o.why, need);
   if (free > 0) out += " or ask for at most " + amount(o.why, free);
   return out;
 }
@@ -65,9 +65,9 @@ std::string label_fix(const obstacle& o) {
 }
 
 std::string pin_fix(const obstacle& o) {
-  const std::string pinned = o.v.called(number_of(o.why, 0));
+  const std::string pinned = o.v.name_or_id(number_of(o.why, 0));
   if (o.v.level == 0) return "pin the VM to " + o.node + " instead of node " + pinned;
-  return "create it with --node " + o.v.called(o.id) + " instead of --node " + pinned;
+  return "create it with --node " + o.v.name_or_id(o.id) + " instead of --node " + pinned;
 }
 
 std::string fix_of(const obstacle& o) {
@@ -117,12 +117,12 @@ std::string fix_of(const obstacle& o) {
     case reason::DISK_ELSEWHERE:
       return "bring " + node_names(o.why.n(), o.v.names) + " back";
     default:
-      return "fix this problem on " + o.node + ": " + o.v.say(o.why);
+      return "fix this problem on " + o.node + ": " + o.v.sentence_for(o.why);
   }
 }
 
 /// The fix of last resort, for when no node with the VM's disk is up.
-std::string do_without(const voice& v, const reason& fix) {
+std::string accept_loss_text(const text_context& v, const reason& fix) {
   std::string out = v.level < codes_level
                         ? "start it elsewhere without what is there: `vm start "
                         : "start it elsewhere and accept the loss of data: `vm start ";
@@ -131,20 +131,20 @@ std::string do_without(const voice& v, const reason& fix) {
   return out + " --accept-loss`";
 }
 
-std::string say_fix(const voice& v, const reason& fix) {
+std::string fix_sentence(const text_context& v, const reason& fix) {
   switch (fix.code()) {
     case reason::ADD_NODE:
       return "add a node: none is registered";
     case reason::PIN_TO_KNOWN:
       return "pin the VM to a node of the cluster: " + v.node(number_of(fix, 0)) + " is not known";
     case reason::DO_WITHOUT:
-      return do_without(v, fix);
+      return accept_loss_text(v, fix);
     case reason::FIX: {
       const auto id = number_of(fix, 0);
       return fix_of({fix.because(), id, number_of(fix, 1) != 0, v.node(id), v});
     }
     default:
-      return v.say(fix);
+      return v.sentence_for(fix);
   }
 }
 
@@ -177,12 +177,12 @@ std::string amount(const reason& why, std::uint64_t n) {
   return plain_amount(why, n) + what;
 }
 
-std::string say_fixes(const reasons& fixes, std::uint32_t level, const namer& names) {
-  const voice v{level, names};
+std::string fixes_sentence(const reasons& fixes, std::uint32_t level, const namer& names) {
+  const text_context v{level, names};
   std::string out;
   for (const auto& fix : fixes) {
     if (!out.empty()) out += fix.code() == reason::DO_WITHOUT ? ", or " : ", and ";
-    out += say_fix(v, fix);
+    out += fix_sentence(v, fix);
   }
   return out;
 }

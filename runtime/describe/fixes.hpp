@@ -7,16 +7,16 @@
 namespace blixard::describe {
 
 /// The inputs for wording a sentence: the feature level and the names of the nodes.
-struct voice {
+struct text_context {
   std::uint32_t level;
   const namer& names;  // must outlive this object
 
-  [[nodiscard]] std::string called(std::uint64_t node) const {
+  [[nodiscard]] std::string name_or_id(std::uint64_t node) const {
     return names ? names(node) : std::to_string(node);
   }
-  [[nodiscard]] std::string node(std::uint64_t id) const { return "node " + called(id); }
-  [[nodiscard]] std::string say(const reason& why) const {
-    return describe::say(why, level, names);
+  [[nodiscard]] std::string node(std::uint64_t id) const { return "node " + name_or_id(id); }
+  [[nodiscard]] std::string sentence_for(const reason& why) const {
+    return describe::sentence_for(why, level, names);
   }
 };
 

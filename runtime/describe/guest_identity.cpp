@@ -2,7 +2,7 @@
 
 namespace blixard::describe {
 
-std::string of_guest_identity(const pb::Why& why) {
+std::string guest_identity_sentence(const pb::Why& why) {
   const auto with = [&](const std::string& what) {
     return why.said().empty() ? what : what + ": " + why.said();
   };

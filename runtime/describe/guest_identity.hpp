@@ -8,6 +8,6 @@
 namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic.
-[[nodiscard]] std::string of_guest_identity(const pb::Why& why);
+[[nodiscard]] std::string guest_identity_sentence(const pb::Why& why);
 
 }  // namespace blixard::describe

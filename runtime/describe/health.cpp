@@ -4,7 +4,7 @@
 
 namespace blixard::describe {
 
-std::string of_health(const pb::Why& why, const std::string& cause) {
+std::string health_sentence(const pb::Why& why, const std::string& cause) {
   const auto n = [&](int i) -> std::uint64_t { return i < why.n_size() ? why.n(i) : 0; };
   const auto within = [&](int i) { return " within " + std::to_string(n(i) / 1000) + " s"; };
   const auto port = "port " + std::to_string(n(0));

@@ -14,6 +14,6 @@ inline constexpr std::string_view installs_agent =
 
 /// Returns an empty string for a code of another topic. `cause` is the sentence for
 /// `why.because()`.
-[[nodiscard]] std::string of_health(const pb::Why& why, const std::string& cause);
+[[nodiscard]] std::string health_sentence(const pb::Why& why, const std::string& cause);
 
 }  // namespace blixard::describe

@@ -23,7 +23,7 @@ std::string job_end_text(const pb::Why& why, const std::string& cause) {
 
 }  // namespace
 
-std::string of_jobs(const pb::Why& why, const std::string& cause) {
+std::string job_sentence(const pb::Why& why, const std::string& cause) {
   switch (why.code()) {
     case pb::Why::JOB_ENDED:
       return job_end_text(why, cause);

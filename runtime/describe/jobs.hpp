@@ -9,6 +9,6 @@ namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic. `cause` is the sentence for
 /// `why.because()`.
-[[nodiscard]] std::string of_jobs(const pb::Why& why, const std::string& cause);
+[[nodiscard]] std::string job_sentence(const pb::Why& why, const std::string& cause);
 
 }  // namespace blixard::describe

@@ -2,7 +2,7 @@
 
 namespace blixard::describe {
 
-std::string of_memory(const voice& v, const reason& why) {
+std::string memory_sentence(const text_context& v, const reason& why) {
   switch (why.code()) {
     case reason::TARGET_REFUSES:
       return v.node(number_of(why, 0)) + " cannot receive the VM's memory: " + why.said();

@@ -6,13 +6,13 @@
 namespace blixard::describe {
 namespace {
 
-std::string tries_text(std::uint64_t n) {
+std::string attempts_text(std::uint64_t n) {
   return std::to_string(n) + (n == 1 ? " attempt" : " attempts");
 }
 
 }  // namespace
 
-std::string of_move(const voice& v, const reason& why, const std::string& cause) {
+std::string migration_sentence(const text_context& v, const reason& why, const std::string& cause) {
   const auto node = [&](int i) { return v.node(number_of(why, i)); };
   const auto with = [&](const std::string& text) {
     return cause.empty() ? text : text + ": " + cause;
@@ -21,7 +21,7 @@ std::string of_move(const voice& v, const reason& why, const std::string& cause)
     case reason::COLD_AS_ASKED:
       return "--cold was given";
     case reason::COLD_AFTER_FAILURES:
-      return with("live migration failed after " + tries_text(number_of(why, 0)));
+      return with("live migration failed after " + attempts_text(number_of(why, 0)));
     case reason::MOVE_STALLED:
       return "no progress for " + std::to_string(number_of(why, 0) / 1000) + " s";
     case reason::MEMORY_DIFFERS:
@@ -42,7 +42,7 @@ std::string of_move(const voice& v, const reason& why, const std::string& cause)
     case reason::TRY_FAILED:
       return with("an attempt to migrate it live to " + node(0) + " failed");
     case reason::MOVE_FAILED:
-      return with("stays on " + node(2) + " after " + tries_text(number_of(why, 1)) +
+      return with("stays on " + node(2) + " after " + attempts_text(number_of(why, 1)) +
                   " to migrate it live to " + node(0));
     case reason::MOVES_COLD:
       return with("migrates cold to " + node(0));

@@ -4,7 +4,7 @@ namespace blixard::describe {
 namespace {
 
 /// Each of these sentences must be able to follow "it migrates cold: ".
-std::string cold_text(const voice& v, const reason& why) {
+std::string cold_text(const text_context& v, const reason& why) {
   const auto node = [&](int i) { return v.node(number_of(why, i)); };
   const auto differ = [&](const std::string& has) {
     return node(0) + has + name_of(why, 0) + ", and " + node(1) + has + name_of(why, 1);
@@ -46,14 +46,14 @@ std::string cold_text(const voice& v, const reason& why) {
   }
 }
 
-std::string cannot_return_text(const voice& v, const reason& why) {
+std::string cannot_return_text(const text_context& v, const reason& why) {
   const auto node = v.node(number_of(why, 0));
   if (number_of(why, 1) == 0) return "does not fit on " + node;
   if (number_of(why, 1) == 1) return "cannot leave its current node";
   return "is stopped, and " + node + " has no replica of its disk";
 }
 
-std::string gets_machine_text(const voice& v, const reason& why) {
+std::string gets_machine_text(const text_context& v, const reason& why) {
   const auto& cpu = name_of(why, 0);
   const auto& type = name_of(why, 1);
   return "gets " + (cpu.empty() ? "the host's CPU model" : "CPU model " + cpu) +
@@ -63,7 +63,7 @@ std::string gets_machine_text(const voice& v, const reason& why) {
 
 }  // namespace
 
-std::string of_mobility(const voice& v, const reason& why) {
+std::string mobility_sentence(const text_context& v, const reason& why) {
   const auto node = [&] { return v.node(number_of(why, 0)); };
   switch (why.code()) {
     case reason::LACKS_CPU:

@@ -10,6 +10,6 @@
 namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic.
-[[nodiscard]] std::string of_mobility(const voice& v, const reason& why);
+[[nodiscard]] std::string mobility_sentence(const text_context& v, const reason& why);
 
 }  // namespace blixard::describe

@@ -67,7 +67,7 @@ std::string date_text(std::uint64_t date) {
   return out.size() == 8 ? out.insert(6, "-").insert(4, "-") : out;
 }
 
-std::string of_policy(const reason& why, const std::string& cause) {
+std::string policy_sentence(const reason& why, const std::string& cause) {
   const auto first = number_of(why, 0);
   const auto second = number_of(why, 1);
   switch (why.code()) {

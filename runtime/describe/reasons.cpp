@@ -26,9 +26,10 @@ namespace blixard::describe {
 namespace {
 
 /// Formats the node ids from index `first` on, as in "2, 3".
-std::string node_list(const voice& v, const reason& why, int first) {
+std::string node_list(const text_context& v, const reason& why, int first) {
   std::string out;
-  for (int i = first; i < why.n_size(); ++i) out += (out.empty() ? "" : ", ") + v.called(why.n(i));
+  for (int i = first; i < why.n_size(); ++i)
+    out += (out.empty() ? "" : ", ") + v.name_or_id(why.n(i));
   return out;
 }
 
@@ -84,7 +85,7 @@ std::string label_text(const reason& why) {
 }
 
 /// Describes what a VM lacks on its node after `vm set`.
-std::string need_text(const voice& v, const std::string& node, const reason& lack) {
+std::string need_text(const text_context& v, const std::string& node, const reason& lack) {
   const auto need = number_of(lack, 0);
   const auto free = number_of(lack, 1);
   switch (lack.code()) {
@@ -97,12 +98,12 @@ std::string need_text(const voice& v, const std::string& node, const reason& lac
     case reason::PORT_TAKEN:
       return "port " + std::to_string(need) + " on " + node + ", which another VM uses";
     default:
-      return "more than " + node + " has: " + v.say(lack);
+      return "more than " + node + " has: " + v.sentence_for(lack);
   }
 }
 
 /// The wording of need_text() at feature levels 0 and 1.
-std::string shortage_text(const voice& v, const reason& lack) {
+std::string shortage_text(const text_context& v, const reason& lack) {
   const auto free = number_of(lack, 1);
   switch (lack.code()) {
     case reason::MORE_VCPUS:
@@ -112,7 +113,7 @@ std::string shortage_text(const voice& v, const reason& lack) {
     case reason::PORT_TAKEN:
       return "port " + std::to_string(number_of(lack, 0)) + ", which another VM has there";
     default:
-      return v.say(lack);
+      return v.sentence_for(lack);
   }
 }
 
@@ -124,7 +125,7 @@ std::string score_text(std::uint64_t hundredths_and_one) {
   return ", score " + std::to_string(hundredths / 100) + (digits.size() < 2 ? ".0" : ".") + digits;
 }
 
-std::string placed_text(const voice& v, const reason& why) {
+std::string placed_text(const text_context& v, const reason& why) {
   const auto strategy = number_of(why, 1);
   std::string out = "placed on " + v.node(number_of(why, 0)) + ": ";
   out += strategy == is_pinned ? "pinned" : strategy_name(static_cast<pb::Strategy>(strategy));
@@ -133,7 +134,7 @@ std::string placed_text(const voice& v, const reason& why) {
   return out;
 }
 
-std::string running_text(const voice& v, const reason& why) {
+std::string running_text(const text_context& v, const reason& why) {
   std::string out =
       "runs on " + v.node(number_of(why, 0)) + " as process " + std::to_string(number_of(why, 1));
   if (why.names().empty()) return out;
@@ -147,7 +148,7 @@ std::string image_text(const reason& why) {
   return (number_of(why, 0) == 0 ? "image " : "snapshot ") + quote(name_of(why, 0));
 }
 
-std::string given_up_text(const voice& v, const reason& why) {
+std::string given_up_text(const text_context& v, const reason& why) {
   const auto from = number_of(why, 0);
   return "the user accepted the loss of its disk, whose files stay on node " +
          node_list(v, why, 1) +
@@ -156,7 +157,7 @@ std::string given_up_text(const voice& v, const reason& why) {
 
 // Each of the following functions covers one topic, and returns an empty string for other codes.
 
-std::string of_run(const voice& v, const reason& why, const std::string& cause) {
+std::string run_sentence(const text_context& v, const reason& why, const std::string& cause) {
   const auto with = [&](std::string_view what) {
     return cause.empty() ? std::string{what} : std::string{what} + ": " + cause;
   };
@@ -212,7 +213,7 @@ std::string of_run(const voice& v, const reason& why, const std::string& cause) 
   }
 }
 
-std::string of_place(const voice& v, const reason& why, const std::string& cause) {
+std::string placement_sentence(const text_context& v, const reason& why, const std::string& cause) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
     case reason::NODE_GAVE_UP:
@@ -271,7 +272,7 @@ std::string of_place(const voice& v, const reason& why, const std::string& cause
   }
 }
 
-std::string of_command(const voice& v, const reason& why) {
+std::string command_sentence(const text_context& v, const reason& why) {
   switch (why.code()) {
     case reason::CREATED:
       return "created";
@@ -300,7 +301,7 @@ std::string of_command(const voice& v, const reason& why) {
   }
 }
 
-std::string of_disk(const voice& v, const reason& why) {
+std::string disk_sentence(const text_context& v, const reason& why) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
     case reason::GOT_DISK:
@@ -331,7 +332,7 @@ std::string of_disk(const voice& v, const reason& why) {
   }
 }
 
-std::string of_node(const voice& v, const reason& why) {
+std::string node_sentence(const text_context& v, const reason& why) {
   const auto first = number_of(why, 0);
   switch (why.code()) {
     case reason::PINNED:
@@ -373,7 +374,7 @@ std::string of_node(const voice& v, const reason& why) {
 }
 
 /// The part of as_released() that covers disks and replicas.
-std::string released_disk_sentence(const voice& v, const reason& why) {
+std::string released_disk_sentence(const text_context& v, const reason& why) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
     case reason::DISK_AWAY:
@@ -422,7 +423,7 @@ std::string released_disk_sentence(const voice& v, const reason& why) {
 
 /// Returns the released wording for feature levels 0 and 1 if later levels use another, and
 /// otherwise an empty string. These sentences are part of the replicated state: never change them.
-std::string as_released(const voice& v, const reason& why, const std::string& cause) {
+std::string as_released(const text_context& v, const reason& why, const std::string& cause) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
     case reason::LEASE_ENDED:
@@ -471,7 +472,7 @@ std::string as_released(const voice& v, const reason& why, const std::string& ca
 }
 
 /// Shows a code that this version does not support, with all its values.
-std::string unknown_text(const voice& v, const reason& why, const std::string& cause) {
+std::string unknown_text(const text_context& v, const reason& why, const std::string& cause) {
   std::string out = "reason " + std::to_string(why.code());
   if (!why.n().empty()) out += " (" + node_list({v.level, {}}, why, 0) + ")";
   for (const auto& name : why.names()) out += " " + quote(name);
@@ -490,7 +491,7 @@ reason make_reason(reason::Code code, std::initializer_list<std::uint64_t> n,
   return out;
 }
 
-reason said(std::string_view text) {
+reason verbatim_reason(std::string_view text) {
   reason out;
   if (text.empty()) return out;
   out.set_code(reason::SAID);
@@ -505,43 +506,43 @@ reason because(reason why, const reason& cause) {
 
 std::string node_names(const google::protobuf::RepeatedField<std::uint64_t>& nodes,
                        const namer& names) {
-  const voice v{limits::level, names};
+  const text_context v{limits::level, names};
   std::string out = nodes.size() == 1 ? "node " : "nodes ";
   for (int i = 0; i < nodes.size(); ++i) {
     if (i != 0) out += i + 1 == nodes.size() ? " and " : ", ";
-    out += v.called(nodes[i]);
+    out += v.name_or_id(nodes[i]);
   }
   return out;
 }
 
-std::string say(const reason& why, std::uint32_t level, const namer& names) {
-  const voice v{level, names};
+std::string sentence_for(const reason& why, std::uint32_t level, const namer& names) {
+  const text_context v{level, names};
   if (why.code() == reason::NOTHING) return {};
-  const std::string cause = why.has_because() ? v.say(why.because()) : std::string{};
+  const std::string cause = why.has_because() ? v.sentence_for(why.because()) : std::string{};
   std::string out = level < codes_level ? as_released(v, why, cause) : std::string{};
-  if (out.empty()) out = of_run(v, why, cause);
-  if (out.empty()) out = of_event(v, why);
-  if (out.empty()) out = of_place(v, why, cause);
-  if (out.empty()) out = of_command(v, why);
-  if (out.empty()) out = of_disk(v, why);
-  if (out.empty()) out = of_devices(why);
-  if (out.empty()) out = of_guest_identity(why);
-  if (out.empty()) out = of_node(v, why);
-  if (out.empty()) out = of_firmware(why);
-  if (out.empty()) out = of_memory(v, why);
-  if (out.empty()) out = of_keeping(v, why);
-  if (out.empty()) out = of_jobs(why, cause);
-  if (out.empty()) out = of_policy(why, cause);
-  if (out.empty()) out = of_task(v, why, cause);
-  if (out.empty()) out = of_move(v, why, cause);
-  if (out.empty()) out = of_mobility(v, why);
-  if (out.empty()) out = of_tpm_and_windows(why);
-  if (out.empty()) out = of_warm_start(v, why, cause);
-  if (out.empty()) out = of_restores(why, cause);
-  if (out.empty()) out = of_suspension(v, why, cause);
-  if (out.empty()) out = of_health(why, cause);
+  if (out.empty()) out = run_sentence(v, why, cause);
+  if (out.empty()) out = event_sentence(v, why);
+  if (out.empty()) out = placement_sentence(v, why, cause);
+  if (out.empty()) out = command_sentence(v, why);
+  if (out.empty()) out = disk_sentence(v, why);
+  if (out.empty()) out = device_sentence(why);
+  if (out.empty()) out = guest_identity_sentence(why);
+  if (out.empty()) out = node_sentence(v, why);
+  if (out.empty()) out = firmware_sentence(why);
+  if (out.empty()) out = memory_sentence(v, why);
+  if (out.empty()) out = data_safety_sentence(v, why);
+  if (out.empty()) out = job_sentence(why, cause);
+  if (out.empty()) out = policy_sentence(why, cause);
+  if (out.empty()) out = task_sentence(v, why, cause);
+  if (out.empty()) out = migration_sentence(v, why, cause);
+  if (out.empty()) out = mobility_sentence(v, why);
+  if (out.empty()) out = tpm_sentence(why);
+  if (out.empty()) out = warm_start_sentence(v, why, cause);
+  if (out.empty()) out = restore_sentence(why, cause);
+  if (out.empty()) out = suspension_sentence(v, why, cause);
+  if (out.empty()) out = health_sentence(why, cause);
   if (out.empty() && why.code() != reason::SAID) out = unknown_text(v, why, cause);
-  if (why.has_then()) out += " (" + v.say(why.then()) + ")";
+  if (why.has_then()) out += " (" + v.sentence_for(why.then()) + ")";
   return out;
 }
 

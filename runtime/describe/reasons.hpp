@@ -31,7 +31,7 @@ inline constexpr std::uint32_t codes_level = 2;
 [[nodiscard]] reason make_reason(reason::Code code, std::initializer_list<std::uint64_t> n = {},
                                  std::initializer_list<std::string_view> names = {});
 /// Wraps text from another program, such as QEMU, in a reason. Empty text gives an empty reason.
-[[nodiscard]] reason said(std::string_view text);
+[[nodiscard]] reason verbatim_reason(std::string_view text);
 /// Returns `why` with `cause` attached, unless `cause` is empty.
 [[nodiscard]] reason because(reason why, const reason& cause);
 
@@ -43,12 +43,12 @@ using namer = std::function<std::string(std::uint64_t node)>;
 
 /// Returns the sentence for a reason, or an empty string for an empty reason. A code from a newer
 /// version is shown as its number and its values.
-[[nodiscard]] std::string say(const reason& why, std::uint32_t level = limits::level,
-                              const namer& names = {});
+[[nodiscard]] std::string sentence_for(const reason& why, std::uint32_t level = limits::level,
+                                       const namer& names = {});
 
 /// Joins the suggested fixes into one sentence.
-[[nodiscard]] std::string say_fixes(const reasons& fixes, std::uint32_t level = limits::level,
-                                    const namer& names = {});
+[[nodiscard]] std::string fixes_sentence(const reasons& fixes, std::uint32_t level = limits::level,
+                                         const namer& names = {});
 
 /// Formats a list of nodes: "node 3", "nodes 3 and 5".
 [[nodiscard]] std::string node_names(const google::protobuf::RepeatedField<std::uint64_t>& nodes,

@@ -8,20 +8,20 @@
 
 namespace blixard::describe {
 
-std::string of_restores(const reason& why, const std::string& cause) {
+std::string restore_sentence(const reason& why, const std::string& cause) {
   const auto first = number_of(why, 0);
   const auto backup = [&] {
     return first == 0 ? std::string{"its backup"}
                       : "the backup from " + format_utc(static_cast<std::int64_t>(first));
   };
-  const auto behind = cause.empty() ? "" : ": " + cause;
+  const auto cause_suffix = cause.empty() ? "" : ": " + cause;
   switch (why.code()) {
     case reason::BACKUP_TEST_PASSED:
-      return backup() + " passed its test" + behind;
+      return backup() + " passed its test" + cause_suffix;
     case reason::BACKUP_TEST_FAILED:
-      return backup() + " failed its test" + behind;
+      return backup() + " failed its test" + cause_suffix;
     case reason::BACKUP_NOT_TESTED:
-      return backup() + " could not be tested" + behind;
+      return backup() + " could not be tested" + cause_suffix;
     case reason::AGENT_ANSWERED:
       return "the guest agent responded";
     case reason::TEXT_APPEARED:
@@ -30,7 +30,7 @@ std::string of_restores(const reason& why, const std::string& cause) {
       return "no guest agent responded and " + quote(name_of(why, 0)) +
              " did not appear on the console within " + std::to_string(first) + " s";
     case reason::ENDED_IN_TEST:
-      return "the VM did not come up" + behind;
+      return "the VM did not come up" + cause_suffix;
     case reason::CAME_FROM_BACKUP:
       return "restored from a backup of VM " + quote(name_of(why, 0)) +
              (first == 0 ? "" : ", taken at " + format_utc(static_cast<std::int64_t>(first)));

@@ -9,7 +9,7 @@ namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic. `cause` is the sentence for
 /// `why.because()`.
-[[nodiscard]] std::string of_restores(const reason& why, const std::string& cause);
+[[nodiscard]] std::string restore_sentence(const reason& why, const std::string& cause);
 
 /// Builds the reason for a test result, such as "the backup from 2026-12-26 02:00:07Z passed its
 /// test: the guest agent responded".

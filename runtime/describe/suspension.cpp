@@ -4,7 +4,8 @@
 
 namespace blixard::describe {
 
-std::string of_suspension(const voice& v, const reason& why, const std::string& cause) {
+std::string suspension_sentence(const text_context& v, const reason& why,
+                                const std::string& cause) {
   const auto first = number_of(why, 0);
   const auto with_cause = [&](const std::string& text) {
     return cause.empty() ? text : text + ": " + cause;

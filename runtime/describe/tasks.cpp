@@ -12,7 +12,7 @@ std::string with_tenant(const std::string& tenant, const std::string& name) {
   return tenant.empty() || tenant == default_tenant ? name : tenant + "/" + name;
 }
 
-std::string title_of(const voice& v, const pb::Task& task) {
+std::string title_of(const text_context& v, const pb::Task& task) {
   const auto subject = with_tenant(task.tenant(), task.vm().empty() ? task.name() : task.vm());
   switch (task.kind()) {
     case pb::Task::DRAIN:
@@ -48,7 +48,7 @@ std::string title_of(const voice& v, const pb::Task& task) {
 }
 
 /// Rebuilds the task's title from a reason that about() has built.
-std::string title_in(const voice& v, const reason& why) {
+std::string title_in(const text_context& v, const reason& why) {
   pb::Task task;
   const auto kind = number_of(why, 1);
   if (kind <= pb::Task::Kind_MAX) task.set_kind(static_cast<pb::Task::Kind>(kind));
@@ -76,18 +76,18 @@ reason about(const pb::Task& task, reason::Code what) {
   return out;
 }
 
-void put_words(pb::Task& task, const namer& names) {
-  const voice v{limits::level, names};
+void annotate(pb::Task& task, const namer& names) {
+  const text_context v{limits::level, names};
   task.set_what(title_of(v, task));
   for (const auto& why : task.waits())
     task.add_waiting(why.code() == reason::NODE_SILENT
                          ? v.node(number_of(why, 0)) + " is unreachable"
-                         : v.say(why));
+                         : v.sentence_for(why));
 }
 
-std::string of_task(const voice& v, const reason& why, const std::string& cause) {
+std::string task_sentence(const text_context& v, const reason& why, const std::string& cause) {
   const auto node = [&] { return v.node(number_of(why, 0)); };
-  const auto became = [&](const char* what) {
+  const auto outcome = [&](const char* what) {
     return title_in(v, why) + what + (cause.empty() ? "" : ": " + cause);
   };
   switch (why.code()) {
@@ -116,15 +116,15 @@ std::string of_task(const voice& v, const reason& why, const std::string& cause)
     case reason::DOES_NOT_RUN:
       return "the VM is not running; the task continues when it starts";
     case reason::TASK_BEGUN:
-      return became(" has started");
+      return outcome(" has started");
     case reason::TASK_DONE:
-      return became(" is done");
+      return outcome(" is done");
     case reason::TASK_FAILED:
-      return became(" has failed");
+      return outcome(" has failed");
     case reason::TASK_CANCELLED:
-      return became(" was cancelled");
+      return outcome(" was cancelled");
     case reason::TASK_TO_STOP:
-      return became(" is being cancelled");
+      return outcome(" is being cancelled");
     case reason::NODE_BEGAN_ANEW:
       return node() + " was restarted";
     case reason::MOVE_CANCELLED:

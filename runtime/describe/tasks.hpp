@@ -13,10 +13,11 @@ namespace blixard::describe {
 [[nodiscard]] reason about(const pb::Task& task, reason::Code what);
 
 /// Fills in `what` and `waiting`.
-void put_words(pb::Task& task, const namer& names);
+void annotate(pb::Task& task, const namer& names);
 
 /// Returns an empty string for a code of another topic. `cause` is the sentence for
 /// `why.because()`.
-[[nodiscard]] std::string of_task(const voice& v, const reason& why, const std::string& cause);
+[[nodiscard]] std::string task_sentence(const text_context& v, const reason& why,
+                                        const std::string& cause);
 
 }  // namespace blixard::describe

@@ -2,7 +2,7 @@
 
 namespace blixard::describe {
 
-std::string of_tpm_and_windows(const reason& why) {
+std::string tpm_sentence(const reason& why) {
   switch (why.code()) {
     case reason::LACKS_SWTPM:
       return "does not have swtpm, which is required for a TPM";

@@ -8,6 +8,6 @@
 namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic.
-[[nodiscard]] std::string of_tpm_and_windows(const reason& why);
+[[nodiscard]] std::string tpm_sentence(const reason& why);
 
 }  // namespace blixard::describe

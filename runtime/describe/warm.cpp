@@ -2,7 +2,8 @@
 
 namespace blixard::describe {
 
-std::string of_warm_start(const voice& v, const reason& why, const std::string& cause) {
+std::string warm_start_sentence(const text_context& v, const reason& why,
+                                const std::string& cause) {
   const auto name = [&](int place) { return name_of(why, place); };
   const auto and_then = [](const std::string& text, const std::string& more) {
     return more.empty() ? text : text + ": " + more;

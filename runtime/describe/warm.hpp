@@ -9,7 +9,7 @@ namespace blixard::describe {
 
 /// Returns an empty string for a code of another topic. `cause` is the sentence for
 /// `why.because()`.
-[[nodiscard]] std::string of_warm_start(const voice& v, const reason& why,
-                                        const std::string& cause);
+[[nodiscard]] std::string warm_start_sentence(const text_context& v, const reason& why,
+                                              const std::string& cause);
 
 }  // namespace blixard::describe

@@ -22,10 +22,10 @@ class boot_watch {
   static constexpr std::uint64_t starts_within_ms = 6 * 3'600'000;
 
   /// All times are measured from the creation of the VM.
-  explicit boot_watch(const pb::TestWishes& wishes);
+  explicit boot_watch(const pb::TestWishes& options);
 
   /// Adds the next console output, in chunks of any size.
-  void hear(std::string_view printed);
+  void add_output(std::string_view printed);
   /// Returns nullopt while the result is undecided.
   [[nodiscard]] std::optional<pb::BackupTest> verdict(const pb::Vm& vm, std::uint64_t now_ms);
 

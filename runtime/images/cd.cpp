@@ -66,7 +66,7 @@ std::optional<pb::Cd> cd_in(const std::string& path) {
   return out;
 }
 
-void note_cd(const std::string& path, pb::Image& image) {
+void record_cd_info(const std::string& path, pb::Image& image) {
   const auto cd = cd_in(path);
   if (!cd) return;
   *image.mutable_cd() = *cd;
@@ -75,7 +75,7 @@ void note_cd(const std::string& path, pb::Image& image) {
   if (!cd->bios()) image.set_firmware(cd->uefi() ? pb::FIRMWARE_UEFI : pb::FIRMWARE_NONE);
 }
 
-tl::expected<void, error> check_whole_cd(const std::string& path, const std::string& shown) {
+tl::expected<void, error> check_cd_complete(const std::string& path, const std::string& shown) {
   constexpr std::size_t blocks_at = 80;
   constexpr std::size_t block_bytes_at = 128;
   const auto volume = cd_sector(path, first_descriptor);

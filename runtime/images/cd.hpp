@@ -16,11 +16,11 @@ namespace blixard::images {
 
 /// If the file is a CD image, records that in `image`. A hybrid image keeps the firmware that it
 /// needs as a disk.
-void note_cd(const std::string& path, pb::Image& image);
+void record_cd_info(const std::string& path, pb::Image& image);
 
 /// Checks a CD image against the size in its volume descriptor. `shown` is the file name for error
 /// messages. Returns errc::invalid_argument if the image is truncated.
-[[nodiscard]] tl::expected<void, error> check_whole_cd(const std::string& path,
-                                                       const std::string& shown);
+[[nodiscard]] tl::expected<void, error> check_cd_complete(const std::string& path,
+                                                          const std::string& shown);
 
 }  // namespace blixard::images

@@ -58,23 +58,23 @@ bool read_chunk(CodedInputStream& in, chunk_view& out) {
 
 }  // namespace
 
-slice answer_with(const chunk_view& piece, node_id from, ref<buffer> memory) {
+slice encode_chunk(const chunk_view& chunk, node_id from, ref<buffer> memory) {
   // Protobuf merges repeated occurrences of a message field, so the data can be appended
   // separately.
   pb::Answer about;
   about.set_node(from.value());
-  about.mutable_piece()->set_offset(piece.offset);
-  about.mutable_piece()->set_total(piece.total);
+  about.mutable_piece()->set_offset(chunk.offset);
+  about.mutable_piece()->set_total(chunk.total);
   std::string head = about.SerializeAsString();
   std::string inner;
-  add_length(inner, pb::FilePiece::kDataFieldNumber, piece.data.size());
-  add_length(head, pb::Answer::kPieceFieldNumber, inner.size() + piece.data.size());
+  add_length(inner, pb::FilePiece::kDataFieldNumber, chunk.data.size());
+  add_length(head, pb::Answer::kPieceFieldNumber, inner.size() + chunk.data.size());
   head += inner;
   CHECK_LE(head.size(), chunk_head_max);
-  CHECK_LE(chunk_head_max + piece.data.size(), memory->capacity());
+  CHECK_LE(chunk_head_max + chunk.data.size(), memory->capacity());
   auto* begin = memory->data() + chunk_head_max - head.size();
   std::memcpy(begin, head.data(), head.size());
-  return {std::move(memory), begin, head.size() + piece.data.size()};
+  return {std::move(memory), begin, head.size() + chunk.data.size()};
 }
 
 std::optional<chunk_view> chunk_in(std::span<const std::byte> answer) {

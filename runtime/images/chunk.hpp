@@ -26,7 +26,7 @@ inline constexpr std::size_t chunk_head_max = 128;
 
 /// Encodes the response in place. The chunk's data must already be in `memory` at offset
 /// chunk_head_max.
-[[nodiscard]] slice answer_with(const chunk_view& piece, node_id from, ref<buffer> memory);
+[[nodiscard]] slice encode_chunk(const chunk_view& chunk, node_id from, ref<buffer> memory);
 
 /// Returns a view into `answer`, or nullopt if the response does not contain a chunk.
 [[nodiscard]] std::optional<chunk_view> chunk_in(std::span<const std::byte> answer);

@@ -37,7 +37,7 @@ void rename_in(std::string& text, const std::string& path, const std::string& sh
     text.replace(at, path.size(), shown);
 }
 
-tl::expected<image_info, error> look(const std::string& path) {
+tl::expected<image_info, error> detect(const std::string& path) {
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error(path));
   if (!S_ISREG(info.st_mode))
@@ -64,8 +64,8 @@ tl::expected<image_info, error> look(const std::string& path) {
 
 }  // namespace
 
-tl::expected<image_info, error> examine(const std::string& path, const std::string& shown) {
-  auto found = look(path);
+tl::expected<image_info, error> detect_format(const std::string& path, const std::string& shown) {
+  auto found = detect(path);
   if (!found) {
     rename_in(found.error().message, path, shown);
     rename_in(found.error().hint, path, shown);
@@ -73,10 +73,10 @@ tl::expected<image_info, error> examine(const std::string& path, const std::stri
   return found;
 }
 
-tl::expected<void, error> check_whole(const std::string& path, const image_info& info,
-                                      const std::string& shown,
-                                      const std::function<bool()>& go_on) {
-  if (info.format != "qcow2") return check_whole_cd(path, shown);
+tl::expected<void, error> check_complete(const std::string& path, const image_info& info,
+                                         const std::string& shown,
+                                         const std::function<bool()>& keep_going) {
+  if (info.format != "qcow2") return check_cd_complete(path, shown);
   const auto damaged = [&] {
     return tl::unexpected(make_error(errc::invalid_argument, shown + " is incomplete or damaged",
                                      "copy or download it again, and compare its sha256"));
@@ -90,8 +90,9 @@ tl::expected<void, error> check_whole(const std::string& path, const image_info&
   if (const auto size = size_of(path);
       table_bytes > size || big_endian(*head, table_at) > size - table_bytes)
     return damaged();
-  constexpr int only_wastes_space = 3;
-  auto done = run_program({"qemu-img", "check", "-f", "qcow2", path}, go_on, only_wastes_space);
+  constexpr int leaked_clusters_exit_code = 3;
+  auto done = run_program({"qemu-img", "check", "-f", "qcow2", path}, keep_going,
+                          leaked_clusters_exit_code);
   if (done || done.error().code != errc::internal) return done;
   return damaged();
 }

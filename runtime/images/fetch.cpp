@@ -29,14 +29,14 @@ class transfer {
         hash_(hash),
         next_(begin),
         done_(begin),
-        early_(fd, begin),
+        write_back_(fd, begin),
         client_({.addresses = from.nodes, .cluster = from.cluster, .tls = from.tls}) {}
 
   checked run(const progress_fn& progress) {
     while (done_ < from_.bytes) {
       while (failure_.code == errc::ok && next_ < from_.bytes &&
-             client_.outstanding() < fetched_at_once)
-        ask();
+             client_.outstanding() < fetch_window)
+        request_next();
       if (failure_.code != errc::ok) return tl::unexpected(failure_);
       client_.poll(turn_ms);
       if (!progress(done_))
@@ -47,18 +47,18 @@ class transfer {
 
  private:
   /// A received range of the file. It is all zeroes except for `data`, which starts at `offset`.
-  struct part {
+  struct received_range {
     std::uint64_t end = 0;
     std::uint64_t offset = 0;
     std::string data;
   };
 
-  void ask() {
+  void request_next() {
     pb::Query q;
     auto& read = *q.mutable_file_read();
     read.set_hash(from_.hash);
     read.set_offset(next_);
-    const auto length = std::min(fetched_bytes, from_.bytes - next_);
+    const auto length = std::min(fetch_chunk_bytes, from_.bytes - next_);
     read.set_bytes(static_cast<std::uint32_t>(length));
     client_.submit({.kind = frame_kind::local,
                     .body = to_slice(q),
@@ -70,34 +70,34 @@ class transfer {
 
   void take(const client::reply& r, std::uint64_t at, std::uint64_t length) {
     if (!r) return fail(r.error());
-    const auto piece = chunk_in(*r);
-    if (!piece) return fail(error_in(*r));
+    const auto chunk = chunk_in(*r);
+    if (!chunk) return fail(error_in(*r));
     const auto end = at + length;
-    const bool is_hole = piece->data.empty() && piece->offset >= end;
+    const bool is_hole = chunk->data.empty() && chunk->offset >= end;
     const bool fits =
-        piece->total == from_.bytes &&
-        (is_hole || (piece->offset >= at && piece->offset + piece->data.size() <= end));
+        chunk->total == from_.bytes &&
+        (is_hole || (chunk->offset >= at && chunk->offset + chunk->data.size() <= end));
     if (!fits)
       return fail(make_error(errc::conflict, "the other node sent the wrong part of the image"));
-    const auto offset = is_hole ? end : piece->offset;
+    const auto offset = is_hole ? end : chunk->offset;
     if (at == done_)
-      write(end, offset, piece->data);
+      write(end, offset, chunk->data);
     else
-      came_[at] = {end, offset, std::string{piece->data}};
-    const auto data = std::min(piece->offset, from_.bytes) / fetched_bytes * fetched_bytes;
+      pending_[at] = {end, offset, std::string{chunk->data}};
+    const auto data = std::min(chunk->offset, from_.bytes) / fetch_chunk_bytes * fetch_chunk_bytes;
     if (is_hole && data > next_) {  // skip the rest of the hole
-      came_[next_] = {data, data, {}};
+      pending_[next_] = {data, data, {}};
       next_ = data;
     }
-    for (auto first = came_.begin(); first != came_.end() && first->first == done_;
-         first = came_.erase(first))
+    for (auto first = pending_.begin(); first != pending_.end() && first->first == done_;
+         first = pending_.erase(first))
       write(first->second.end, first->second.offset, first->second.data);
   }
 
   static error error_in(std::span<const std::byte> answer) {
     pb::Answer a;
-    const bool is_one = a.ParseFromArray(answer.data(), static_cast<int>(answer.size()));
-    if (!is_one || a.error() == 0)
+    const bool is_parsed = a.ParseFromArray(answer.data(), static_cast<int>(answer.size()));
+    if (!is_parsed || a.error() == 0)
       return make_error(errc::internal, "the other node sent an invalid response");
     return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
   }
@@ -112,7 +112,7 @@ class transfer {
     hash_.add(data);
     hash_.add_zeroes(end - behind);
     done_ = end;
-    early_.written(done_);
+    write_back_.written(done_);
   }
 
   void fail(error why) {
@@ -124,8 +124,8 @@ class transfer {
   sha256& hash_;
   std::uint64_t next_;  // next offset to request
   std::uint64_t done_;  // the file is written up to this offset
-  write_back early_;
-  std::map<std::uint64_t, part> came_;  // ranges that arrived out of order
+  write_back write_back_;
+  std::map<std::uint64_t, received_range> pending_;  // ranges that arrived out of order
   error failure_{.code = errc::ok};
   client::client client_;
 };
@@ -135,7 +135,7 @@ class transfer {
 checked fetch(const fetch_source& from, const std::string& path, const progress_fn& progress) {
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot create " + path));
-  const auto begin = std::min(size_of(path), from.bytes) / fetched_bytes * fetched_bytes;
+  const auto begin = std::min(size_of(path), from.bytes) / fetch_chunk_bytes * fetch_chunk_bytes;
   sha256 hash;
   auto got = add_file(hash, fd.get(), begin, progress).and_then([&] {
     return transfer{from, fd.get(), begin, hash}.run(progress);

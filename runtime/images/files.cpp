@@ -62,7 +62,7 @@ checked for_each_chunk(int fd, std::uint64_t size, F&& f) {
 }
 
 /// Copies through a buffer. Used across file systems and if copy_file_range() is unsupported.
-checked carry_range(int from, int to, extent what, const std::string& name) {
+checked copy_range_buffered(int from, int to, extent what, const std::string& name) {
   std::string buffer(chunk_bytes, '\0');
   for (auto at = what.begin; at < what.end;) {
     const auto length = std::min(chunk_bytes, what.end - at);
@@ -89,7 +89,7 @@ checked copy_range(int from, int to, extent what, const std::string& name) {
       return tl::unexpected(
           make_error(errc::internal, "the source of " + name + " was truncated during the copy"));
     if (errno == EXDEV || errno == EINVAL || errno == ENOSYS || errno == EOPNOTSUPP)
-      return carry_range(from, to, {static_cast<std::uint64_t>(in), what.end}, name);
+      return copy_range_buffered(from, to, {static_cast<std::uint64_t>(in), what.end}, name);
     return tl::unexpected(system_error("cannot copy to " + name));
   }
   return {};
@@ -100,7 +100,7 @@ checked copy_range(int from, int to, extent what, const std::string& name) {
 // ------------------------------------------------------------------ hashes
 
 std::string hash_of_hex(std::string_view hex) {
-  return hex.size() == 2 * hash_bytes ? bytes_of_hex(hex) : std::string{};
+  return hex.size() == 2 * hash_bytes ? hex_decode(hex) : std::string{};
 }
 
 checked add_file(sha2& hash, int fd, std::uint64_t size, const progress_fn& progress) {
@@ -131,13 +131,14 @@ tl::expected<std::string, error> hash_file(const std::string& path, const progre
 // ------------------------------------------------------------------ content
 
 void write_back::written(std::uint64_t end) {
-  if (end < done_ + at_once) return;
+  if (end < done_ + batch_bytes) return;
   ::sync_file_range(fd_, static_cast<off_t>(done_), static_cast<off_t>(end - done_),
                     SYNC_FILE_RANGE_WRITE);
   done_ = end;
 }
 
-checked replica_file(const std::string& from, const std::string& to, const progress_fn& progress) {
+checked copy_sparse_file(const std::string& from, const std::string& to,
+                         const progress_fn& progress) {
   const auto in = open_to_read(from);
   if (!in) return tl::unexpected(system_error("cannot read " + from));
   const unique_fd out{::open(to.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
@@ -215,13 +216,13 @@ std::uint64_t space_of(const std::string& path) {
 }
 
 /// A sparse disk may be larger than the free space, but not larger than the whole file system.
-checked can_take(const std::string& directory, const std::string& shown, std::uint64_t total,
-                 std::uint64_t takes) {
+checked check_fits(const std::string& directory, const std::string& shown, std::uint64_t total,
+                   std::uint64_t takes) {
   struct statvfs info {};
   if (::statvfs(directory.c_str(), &info) != 0)
     return tl::unexpected(system_error("cannot get the free space of " + directory));
   const std::uint64_t all = std::uint64_t{info.f_blocks} * info.f_frsize;
-  if (total <= all) return has_room(directory, takes);
+  if (total <= all) return check_free_space(directory, takes);
   return tl::unexpected(make_error(errc::disk_full,
                                    shown + " needs " + format_size(total) +
                                        ", but the file system of " + directory + " holds only " +
@@ -230,7 +231,7 @@ checked can_take(const std::string& directory, const std::string& shown, std::ui
                                    "shrinks a mostly empty disk"));
 }
 
-checked has_room(const std::string& directory, std::uint64_t bytes) {
+checked check_free_space(const std::string& directory, std::uint64_t bytes) {
   struct statvfs info {};
   if (::statvfs(directory.c_str(), &info) != 0)
     return tl::unexpected(system_error("cannot get the free space of " + directory));
@@ -245,10 +246,11 @@ checked has_room(const std::string& directory, std::uint64_t bytes) {
 
 checked store::start() const { return make_directory(directory_); }
 
-bool store::is_of_backup(std::string_view hash) noexcept { return hash.size() != hash_bytes; }
+bool store::is_backup_file(std::string_view hash) noexcept { return hash.size() != hash_bytes; }
 
 std::string store::path_of(std::string_view hash) const {
-  return is_of_backup(hash) ? temporary("backup", hex_of(hash)) : directory_ + "/" + hex_of(hash);
+  return is_backup_file(hash) ? temporary("backup", hex_encode(hash))
+                              : directory_ + "/" + hex_encode(hash);
 }
 
 std::string store::temporary(std::string_view kind, std::string_view id) const {
@@ -286,9 +288,9 @@ std::set<std::string> store::owned_by(std::uint64_t cluster) const {
   return out;
 }
 
-checked store::note_owned(std::uint64_t cluster, const std::set<std::string>& hashes) const {
+checked store::save_owned(std::uint64_t cluster, const std::set<std::string>& hashes) const {
   std::string text = hex_digits(cluster) + "\n";
-  for (const auto& hash : hashes) text += hex_of(hash) + "\n";
+  for (const auto& hash : hashes) text += hex_encode(hash) + "\n";
   return write_file(directory_ + "/" + owner_name, text, false);
 }
 
@@ -301,9 +303,9 @@ void store::keep_backups() const {
 }
 
 void store::clear_unfinished(
-    const std::function<bool(std::string_view name)>& is_of_this_boot) const {
-  constexpr std::array<std::string_view, 3> were_being_made{"making-", "job-", "saved-"};
-  constexpr std::array<std::string_view, 2> are_of_one_boot{"upload-", "raw-"};
+    const std::function<bool(std::string_view name)>& is_from_this_boot) const {
+  constexpr std::array<std::string_view, 3> unfinished_prefixes{"making-", "job-", "saved-"};
+  constexpr std::array<std::string_view, 2> per_boot_prefixes{"upload-", "raw-"};
   const auto begins_with_any = [](std::string_view name, const auto& all) {
     return std::ranges::any_of(all, [&](std::string_view one) { return name.starts_with(one); });
   };
@@ -311,8 +313,8 @@ void store::clear_unfinished(
   for (fs::directory_iterator at{directory_, failed}, end; !failed && at != end;
        at.increment(failed)) {
     const auto name = at->path().filename().string();
-    if (begins_with_any(name, were_being_made) ||
-        (begins_with_any(name, are_of_one_boot) && !is_of_this_boot(name)))
+    if (begins_with_any(name, unfinished_prefixes) ||
+        (begins_with_any(name, per_boot_prefixes) && !is_from_this_boot(name)))
       ::unlink(at->path().c_str());
   }
 }

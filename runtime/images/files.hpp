@@ -35,8 +35,8 @@ namespace blixard::images {
 /// The unit in which files are read and sent.
 inline constexpr std::uint64_t chunk_bytes = 1 * limits::MiB;
 /// The size of one request between nodes, and the number of requests in flight.
-inline constexpr std::uint64_t fetched_bytes = 256 * limits::KiB;
-inline constexpr std::size_t fetched_at_once = 32;
+inline constexpr std::uint64_t fetch_chunk_bytes = 256 * limits::KiB;
+inline constexpr std::size_t fetch_window = 32;
 
 using checked = tl::expected<void, error>;
 /// Receives the number of bytes done. Returns false to cancel, for example when the node stops.
@@ -53,7 +53,7 @@ class write_back {
   void written(std::uint64_t end);
 
  private:
-  static constexpr std::uint64_t at_once = 16 * limits::MiB;
+  static constexpr std::uint64_t batch_bytes = 16 * limits::MiB;
   const int fd_;
   std::uint64_t done_;
 };
@@ -67,8 +67,8 @@ class write_back {
                                                          sha2&& hash = sha256{});
 /// Copies a file and preserves its holes, using a reflink if the file system supports it. The copy
 /// is not synced. Errors: those of hash_file.
-[[nodiscard]] checked replica_file(const std::string& from, const std::string& to,
-                                   const progress_fn& progress);
+[[nodiscard]] checked copy_sparse_file(const std::string& from, const std::string& to,
+                                       const progress_fn& progress);
 /// Creates a sparse file of `size` bytes, without syncing it. Errors: those of system_error.
 [[nodiscard]] checked make_empty(const std::string& path, std::uint64_t size);
 /// Writes `bytes` at `offset`, but skips zero blocks beyond the current end of the file. Extends
@@ -79,11 +79,11 @@ class write_back {
 [[nodiscard]] std::uint64_t space_of(const std::string& path);
 /// Checks in advance that a file fits into the directory. `total` is its size, `takes` the space
 /// that it will still allocate, and `shown` its name for error messages. Errors: disk_full.
-[[nodiscard]] checked can_take(const std::string& directory, const std::string& shown,
-                               std::uint64_t total, std::uint64_t takes);
+[[nodiscard]] checked check_fits(const std::string& directory, const std::string& shown,
+                                 std::uint64_t total, std::uint64_t takes);
 /// Checks that writing `bytes` leaves enough free space for the node's other data. Errors:
 /// disk_full.
-[[nodiscard]] checked has_room(const std::string& directory, std::uint64_t bytes);
+[[nodiscard]] checked check_free_space(const std::string& directory, std::uint64_t bytes);
 
 class store {
  public:
@@ -94,7 +94,7 @@ class store {
   [[nodiscard]] const std::string& directory() const noexcept { return directory_; }
   /// Returns the file's path. A `hash` that is not a sha256 identifies a backup file.
   [[nodiscard]] std::string path_of(std::string_view hash) const;
-  [[nodiscard]] static bool is_of_backup(std::string_view hash) noexcept;
+  [[nodiscard]] static bool is_backup_file(std::string_view hash) noexcept;
   [[nodiscard]] std::string temporary(std::string_view kind, std::string_view id) const;
   [[nodiscard]] bool has(std::string_view hash) const;
   /// Renames a temporary file to its `hash`, which the caller has verified. The file is durable on
@@ -105,15 +105,15 @@ class store {
   /// to another cluster.
   [[nodiscard]] std::set<std::string> owned_by(std::uint64_t cluster) const;
   /// Writes the `owner` file. Errors: those of system_error.
-  [[nodiscard]] checked note_owned(std::uint64_t cluster,
+  [[nodiscard]] checked save_owned(std::uint64_t cluster,
                                    const std::set<std::string>& hashes) const;
   /// Touches all backup files. A client reads them one after another, and the later ones must not
   /// expire in the meantime.
   void keep_backups() const;
   /// Removes the temporary files that cannot be resumed. Call it at startup. These are the files
   /// that an earlier process was still creating, and the unsynced files from before a host reboot,
-  /// for whose names `is_of_this_boot` returns false.
-  void clear_unfinished(const std::function<bool(std::string_view name)>& is_of_this_boot) const;
+  /// for whose names `is_from_this_boot` returns false.
+  void clear_unfinished(const std::function<bool(std::string_view name)>& is_from_this_boot) const;
   /// Removes temporary files that have not been touched for `older_than_s` seconds.
   void tidy(std::int64_t older_than_s) const;
 

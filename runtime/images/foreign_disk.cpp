@@ -27,7 +27,7 @@ std::string as_file_name(const block_node& node) {
   return "json:" + node.dump(-1, ' ', false, block_node::error_handler_t::replace);
 }
 
-tl::unexpected<error> makes_no_disk(const std::string& why) {
+tl::unexpected<error> invalid_disk(const std::string& why) {
   return tl::unexpected(
       make_error(errc::invalid_argument, "the files do not form a valid disk: " + why));
 }
@@ -35,8 +35,8 @@ tl::unexpected<error> makes_no_disk(const std::string& why) {
 class raw_maker {
  public:
   raw_maker(const std::vector<foreign_upload>& uploads, const std::string& target,
-            const std::function<bool()>& goes_on)
-      : uploads_(uploads), target_(target), goes_on_(goes_on) {}
+            const std::function<bool()>& should_continue)
+      : uploads_(uploads), target_(target), should_continue_(should_continue) {}
   ~raw_maker() {
     for (const auto& path : written_) ::unlink(path.c_str());
   }
@@ -69,19 +69,19 @@ class raw_maker {
   /// Validates a layer and returns its block node. `bytes` is the expected disk size; 0 means any.
   tl::expected<block_node, error> open(const pb::ForeignFile& layer, block_node below,
                                        std::uint64_t bytes) {
-    if (layer.place() >= uploads_.size()) return makes_no_disk("a file was not uploaded");
+    if (layer.place() >= uploads_.size()) return invalid_disk("a file was not uploaded");
     const auto& file = uploads_[layer.place()];
     const auto& format = layer.format();
     auto header = imports::header_of(
-        imports::open_stretch({.path = file.path, .bytes = size_of(file.path)}), format);
+        imports::open_range({.path = file.path, .bytes = size_of(file.path)}), format);
     if (!header) {
       header.error().message.insert(0, file.shown + " ");
       return tl::unexpected(header.error());
     }
     if (bytes != 0 && bytes != header->bytes)
-      return makes_no_disk(file.shown + " does not have the expected size");
+      return invalid_disk(file.shown + " does not have the expected size");
     if (header->backing.empty() != below.is_null())
-      return makes_no_disk(file.shown + " does not match the uploaded backing files");
+      return invalid_disk(file.shown + " does not match the uploaded backing files");
     auto node = node_of(format == "vhd" ? "vpc" : format, file.path);
     if (format == "vhd") node["force_size_calc"] = "current_size";
     if (format == "vmdk") {
@@ -108,18 +108,18 @@ class raw_maker {
   /// Checks for truncation, because QEMU reads missing data as zeroes. A vhdx may contain a log of
   /// its last writes, which is replayed on our copy.
   checked check(const foreign_upload& file, const std::string& format, const block_node& node) {
-    constexpr int only_wastes_space = 3;
+    constexpr int leaked_clusters_exit_code = 3;
     if (format == "vhdx") return run(file, {"qemu-img", "check", "-r", "all", as_file_name(node)});
     if (format != "qcow2" && format != "vmdk") return {};
-    return run(file, {"qemu-img", "check", as_file_name(node)}, only_wastes_space);
+    return run(file, {"qemu-img", "check", as_file_name(node)}, leaked_clusters_exit_code);
   }
 
   checked run(const foreign_upload& file, const std::vector<std::string>& argv, int harmless = 0) {
-    auto done = run_program(argv, goes_on_, harmless);
+    auto done = run_program(argv, should_continue_, harmless);
     if (done || done.error().code != errc::internal) return done;
-    const auto& said = done.error().message;  // starts with our temporary paths
-    const auto colon = said.rfind(": ");
-    const auto why = colon == std::string::npos ? said : said.substr(colon + 2);
+    const auto& message = done.error().message;  // starts with our temporary paths
+    const auto colon = message.rfind(": ");
+    const auto why = colon == std::string::npos ? message : message.substr(colon + 2);
     return tl::unexpected(make_error(
         errc::invalid_argument, file.shown + " is incomplete or damaged: " + imports::as_utf8(why),
         "copy or export it again"));
@@ -127,29 +127,29 @@ class raw_maker {
 
   const std::vector<foreign_upload>& uploads_;
   const std::string& target_;
-  const std::function<bool()>& goes_on_;
+  const std::function<bool()>& should_continue_;
   std::vector<std::string> written_;
 };
 
 }  // namespace
 
 checked make_raw(const pb::ForeignDisk& disk, const std::vector<foreign_upload>& uploads,
-                 const std::string& target, const std::function<bool()>& goes_on) {
+                 const std::string& target, const std::function<bool()>& should_continue) {
   if (disk.extents().empty() ||
       static_cast<std::size_t>(disk.extents_size()) > imports::files_max + 1)
-    return makes_no_disk("the disk has no extents, or too many");
+    return invalid_disk("the disk has no extents, or too many");
   std::uint64_t all = 0;
   for (const auto& extent : disk.extents()) {
     if (extent.bytes() == 0 || extent.bytes() % imports::sector_bytes != 0 ||
         extent.bytes() > imports::disk_max_bytes - all ||
         static_cast<std::size_t>(extent.layers_size()) > imports::layers_max)
-      return makes_no_disk("an extent has an invalid size or too many layers");
+      return invalid_disk("an extent has an invalid size or too many layers");
     all += extent.bytes();
   }
   const auto directory = target.substr(0, target.rfind('/'));
   auto done =
-      can_take(directory, "a disk", all, 0).and_then([&] { return make_empty(target, all); });
-  raw_maker maker{uploads, target, goes_on};
+      check_fits(directory, "a disk", all, 0).and_then([&] { return make_empty(target, all); });
+  raw_maker maker{uploads, target, should_continue};
   std::uint64_t at = 0;
   for (const auto& extent : disk.extents()) {
     if (done) done = maker.put(extent, at, all);

@@ -24,6 +24,7 @@ struct foreign_upload {
 /// be renamed to `target`. Errors: invalid_argument, unsupported, disk_full; those of run_program.
 [[nodiscard]] checked make_raw(const pb::ForeignDisk& disk,
                                const std::vector<foreign_upload>& uploads,
-                               const std::string& target, const std::function<bool()>& goes_on);
+                               const std::string& target,
+                               const std::function<bool()>& should_continue);
 
 }  // namespace blixard::images

@@ -26,13 +26,13 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::size_t copies_wanted = 2;
-constexpr int fetchers = 2;
-constexpr int makers = 2;
+constexpr std::size_t holders_wanted = 2;
+constexpr int fetch_threads = 2;
+constexpr int disk_threads = 2;
 constexpr auto fetch_again = 3s;
 constexpr std::size_t doublings_max = 7;
 constexpr auto gone_after = 10s;  // then an order for an unknown image fails
-constexpr int ask_less_often = 10;
+constexpr int recheck_factor = 10;
 constexpr std::int64_t temporary_s = 3600;
 /// The space for an unpacked image and one disk, as a multiple of the qcow2 size.
 constexpr std::uint64_t unpacked_to_file = 8;
@@ -44,18 +44,18 @@ pb::Answer refusal(errc code, std::string message) {
   return a;
 }
 
-bool is_there(const pb::Node& n) {
+bool is_up(const pb::Node& n) {
   return n.state() != pb::NODE_DOWN && n.state() != pb::NODE_LEFT && n.state() != pb::NODE_JOINING;
 }
 
-std::string begin_of_unpacked() { return "raw-" + std::to_string(vm::boot_id_hash()) + "-"; }
+std::string unpacked_prefix() { return "raw-" + std::to_string(vm::boot_id_hash()) + "-"; }
 
-using nodes_there = std::map<std::uint64_t, const pb::Node*>;
+using up_nodes = std::map<std::uint64_t, const pb::Node*>;
 
 /// Returns true if `node` is the first of the file's holders that is up.
-bool is_first_there(const pb::ImageFile& file, const nodes_there& there, std::uint64_t node) {
+bool is_first_up_holder(const pb::ImageFile& file, const up_nodes& up, std::uint64_t node) {
   const auto first =
-      std::ranges::find_if(file.nodes(), [&](auto holder) { return there.contains(holder); });
+      std::ranges::find_if(file.nodes(), [&](auto holder) { return up.contains(holder); });
   return first != file.nodes().end() && *first == node;
 }
 
@@ -95,10 +95,10 @@ image_store::image_store(settings s)
             {.propose = settings_.propose,
              .look_up = settings_.look_up,
              .snapshot = settings_.snapshot,
-             .copy_unplaced = std::bind_front(&image_store::copy_unplaced, this),
+             .copy_offline_disks = std::bind_front(&image_store::copy_offline_disks, this),
              .targets = settings_.targets,
              .cluster = [this] { return cluster_.value(); },
-             .vouch = std::bind_front(&verified_files::vouch, &sound_)},
+             .mark_verified = std::bind_front(&verified_files::mark_verified, &verified_)},
             settings_.timeout) {}
 
 image_store::~image_store() { stop(); }
@@ -106,8 +106,8 @@ image_store::~image_store() { stop(); }
 checked image_store::start(cluster_id cluster) {
   cluster_ = cluster;
   if (auto started = store_.start(); !started) return started;
-  store_.clear_unfinished([uploads = jobs::begin_of_uploads()](std::string_view name) {
-    return name.starts_with(uploads) || name.starts_with(begin_of_unpacked());
+  store_.clear_unfinished([uploads = jobs::upload_prefix()](std::string_view name) {
+    return name.starts_with(uploads) || name.starts_with(unpacked_prefix());
   });
   owned_ = store_.owned_by(cluster.value());
   for (auto& hash : store_.hashes())
@@ -118,8 +118,8 @@ checked image_store::start(cluster_id cluster) {
       (this->*work)();
     });
   };
-  for (int i = 0; i < fetchers; ++i) run("blixard-fetch", &image_store::fetch_some);
-  for (int i = 0; i < makers; ++i) run("blixard-disks", &image_store::make_some);
+  for (int i = 0; i < fetch_threads; ++i) run("blixard-fetch", &image_store::fetch_loop);
+  for (int i = 0; i < disk_threads; ++i) run("blixard-disks", &image_store::disk_loop);
   return {};
 }
 
@@ -160,25 +160,25 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
     return to_slice(refusal(why->code, why->message));
   if (!fd)
     return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
-                                                 hex_of(wanted.hash()).substr(0, 12)));
-  chunk_view piece{.total = size_of(path)};
-  if (wanted.map()) return to_slice(map_of(fd.get(), wanted.offset(), piece.total, settings_.self));
+                                                 hex_encode(wanted.hash()).substr(0, 12)));
+  chunk_view chunk{.total = size_of(path)};
+  if (wanted.map()) return to_slice(map_of(fd.get(), wanted.offset(), chunk.total, settings_.self));
   const std::uint64_t data_max = memory->capacity() - chunk_head_max;
   const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), data_max);
   const auto data = ::lseek(fd.get(), static_cast<off_t>(wanted.offset()), SEEK_DATA);
-  piece.offset = data < 0 ? std::max(end, piece.total) : static_cast<std::uint64_t>(data);
-  if (piece.offset < end) {
+  chunk.offset = data < 0 ? std::max(end, chunk.total) : static_cast<std::uint64_t>(data);
+  if (chunk.offset < end) {
     auto* const to = reinterpret_cast<char*>(memory->data() + chunk_head_max);
-    const auto n = ::pread(fd.get(), to, end - piece.offset, static_cast<off_t>(piece.offset));
+    const auto n = ::pread(fd.get(), to, end - chunk.offset, static_cast<off_t>(chunk.offset));
     if (n < 0)
       return to_slice(refusal(errc::internal, system_error("cannot read " + path).message));
-    piece.data = {to, static_cast<std::size_t>(n)};
+    chunk.data = {to, static_cast<std::size_t>(n)};
   }
-  return answer_with(piece, settings_.self, std::move(memory));
+  return encode_chunk(chunk, settings_.self, std::move(memory));
 }
 
 void image_store::was_read(const pb::FileRead& wanted) {
-  if (!store::is_of_backup(wanted.hash())) return;
+  if (!store::is_backup_file(wanted.hash())) return;
   if (!wanted.map()) jobs_.was_read(wanted);
   constexpr std::int64_t again_s = 60;
   const auto path = store_.path_of(wanted.hash());
@@ -192,17 +192,17 @@ void image_store::was_read(const pb::FileRead& wanted) {
 
 // ------------------------------------------------------------------ cluster state
 
-void image_store::learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
-                        bool is_current) {
-  nodes_there there;
+void image_store::refresh(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
+                          bool is_current) {
+  up_nodes up;
   for (const auto& n : nodes)
-    if (is_there(n)) there.emplace(n.id(), &n);
+    if (is_up(n)) up.emplace(n.id(), &n);
   const auto self = settings_.self.value();
   std::map<std::string, known_file> known;
   std::vector<std::string> missing;
   std::set<std::string> passing;
   for (const auto& image : images) {
-    if (image.passing() && is_first_there(image.files(0), there, self))
+    if (image.passing() && is_first_up_holder(image.files(0), up, self))
       passing.insert(image.name());
     for (int i = 0; i < image.files_size() + image.memory_files_size(); ++i) {
       const bool is_memory = i >= image.files_size();
@@ -217,42 +217,42 @@ void image_store::learn(const std::vector<pb::Image>& images, const std::vector<
       std::set<std::uint64_t> holders;
       for (const auto node : file.nodes()) {
         k.listed = k.listed || node == self;
-        const auto at = there.find(node);
-        if (at == there.end()) continue;
+        const auto at = up.find(node);
+        if (at == up.end()) continue;
         holders.insert(node);
         const auto where = parse_endpoint(at->second->address());
-        if (node != self && where) k.places.push_back(*where);
+        if (node != self && where) k.sources.push_back(*where);
       }
-      if (image.passing() || holders.empty() || holders.size() >= copies_wanted ||
+      if (image.passing() || holders.empty() || holders.size() >= holders_wanted ||
           holders.contains(self))
         continue;
-      const bool is_next = std::ranges::none_of(there, [&](const auto& other) {
+      const bool is_next = std::ranges::none_of(up, [&](const auto& other) {
         return !holders.contains(other.first) &&
                rank(ranked_as, other.first) < rank(ranked_as, self);
       });
-      if (is_next && there.contains(self)) missing.push_back(file.hash());
+      if (is_next && up.contains(self)) missing.push_back(file.hash());
     }
   }
   {
     const std::scoped_lock lock{mutex_};
     known_ = std::move(known);
-    learned_ = clock::now();
+    refreshed_at_ = clock::now();
     is_current_ = is_current;
     std::erase_if(damaged_, [this](const auto& hash) { return !known_.contains(hash); });
-    std::erase_if(passing_, [&](const auto& p) { return !passing.contains(p.first); });
-    for (const auto& name : passing) passing_.try_emplace(name, learned_ + settings_.passing_for);
-    if (const auto own = there.find(self); own != there.end())
-      incarnation_ = own->second->incarnation();
+    std::erase_if(temporary_images_, [&](const auto& p) { return !passing.contains(p.first); });
+    for (const auto& name : passing)
+      temporary_images_.try_emplace(name, refreshed_at_ + settings_.temporary_check_delay);
+    if (const auto own = up.find(self); own != up.end()) incarnation_ = own->second->incarnation();
     for (const auto& hash : missing) want(hash, false);
   }
   changed_.notify_all();
 }
 
-bool image_store::is_curious() const {
+bool image_store::needs_refresh() const {
   const std::scoped_lock lock{mutex_};
   return std::ranges::any_of(orders_, [this](const auto& o) {
     return std::ranges::any_of(o->disks, [&](const auto& d) {
-      const bool may_give_up = d.format == vm::memory_format && learned_ <= o->since;
+      const bool may_give_up = d.format == vm::memory_format && refreshed_at_ <= o->since;
       return o->needs(d) && (!known_.contains(d.hash) || (may_give_up && !store_.has(d.hash)));
     });
   });
@@ -261,22 +261,23 @@ bool image_store::is_curious() const {
 std::optional<pb::Command> image_store::updates() {
   const std::scoped_lock lock{mutex_};
   pb::Command c;
-  auto& told = *c.mutable_image_files();
-  told.set_node(settings_.self.value());
-  told.set_incarnation(incarnation_);
+  auto& report = *c.mutable_image_files();
+  report.set_node(settings_.self.value());
+  report.set_incarnation(incarnation_);
   for (const auto& [hash, file] : known_) {
     const bool here = store_.has(hash);
-    if (here && !file.listed) told.add_here(hash);
-    if (!here && file.listed) told.add_gone(hash);
+    if (here && !file.listed) report.add_here(hash);
+    if (!here && file.listed) report.add_gone(hash);
   }
   if (incarnation_ == 0) return std::nullopt;
   const auto now = clock::now();
-  for (auto& [name, ask] : passing_) {
+  for (auto& [name, ask] : temporary_images_) {
     if (ask > now) continue;
-    told.add_passing(name);
-    ask = now + ask_less_often * settings_.passing_for;
+    report.add_passing(name);
+    ask = now + recheck_factor * settings_.temporary_check_delay;
   }
-  if (told.here().empty() && told.gone().empty() && told.passing().empty()) return std::nullopt;
+  if (report.here().empty() && report.gone().empty() && report.passing().empty())
+    return std::nullopt;
   return c;
 }
 
@@ -295,14 +296,14 @@ std::optional<std::string> image_store::next_to_fetch() {
   const auto now = clock::now();
   for (const auto& [hash, f] : wanted_) {
     const auto known = known_.find(hash);
-    if (f.running || f.not_before > now || known == known_.end() || known->second.places.empty())
+    if (f.running || f.not_before > now || known == known_.end() || known->second.sources.empty())
       continue;
     if (best == nullptr || (f.urgent && !wanted_.at(*best).urgent)) best = &hash;
   }
   return best == nullptr ? std::nullopt : std::optional{*best};
 }
 
-void image_store::fetch_some() {
+void image_store::fetch_loop() {
   std::unique_lock lock{mutex_};
   while (!stopping_) {
     const auto hash = next_to_fetch();
@@ -336,7 +337,7 @@ void image_store::fetch_one(const std::string& hash) {
       return;
     }
     from.bytes = known->second.bytes;
-    from.nodes = known->second.places;
+    from.nodes = known->second.sources;
     name = known->second.name;
     is_memory = known->second.is_memory;
     // Start with another node after each failure, in case the first node's file is damaged.
@@ -345,18 +346,18 @@ void image_store::fetch_one(const std::string& hash) {
       std::rotate(from.nodes.begin(), from.nodes.begin() + first, from.nodes.end());
     }
   }
-  const auto path = store_.temporary("fetch", hex_of(hash));
+  const auto path = store_.temporary("fetch", hex_encode(hash));
   const auto progress = [&](std::uint64_t done) {
     const std::scoped_lock lock{mutex_};
     wanted_[hash].done = done;
-    return !stopping_ && has_room(store_.directory(), 0).has_value();
+    return !stopping_ && check_free_space(store_.directory(), 0).has_value();
   };
-  auto done = has_room(store_.directory(), 0)
+  auto done = check_free_space(store_.directory(), 0)
                   .and_then([&] { return fetch(from, path, progress); })
                   .and_then([&] { return store_.place(path, hash); });
-  if (auto room = has_room(store_.directory(), 0); !done && !room) done = room;
+  if (auto space = check_free_space(store_.directory(), 0); !done && !space) done = space;
   if (!done && done.error().code == errc::disk_full) ::unlink(path.c_str());
-  if (done && is_memory) sound_.vouch(hash);
+  if (done && is_memory) verified_.mark_verified(hash);
   const std::scoped_lock lock{mutex_};
   if (done) {
     wanted_.erase(hash);
@@ -381,12 +382,12 @@ void image_store::fetch_one(const std::string& hash) {
 // ------------------------------------------------------------------ disks
 
 void image_store::make_disks(std::vector<vm::disk_base> disks,
-                             std::function<void(vm::disks_made)> tell) {
+                             std::function<void(vm::disk_progress)> notify) {
   {
     const std::scoped_lock lock{mutex_};
     for (const auto& o : orders_)
       if (o->disks.front().disk == disks.front().disk) {  // the VM was restarted meanwhile
-        o->tell = std::move(tell);
+        o->notify = std::move(notify);
         return;
       }
     for (const auto& d : disks) {
@@ -402,7 +403,7 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
       f->second.not_before = {};
     }
     orders_.push_back(
-        std::make_shared<order>(order{std::move(disks), std::move(tell), clock::now()}));
+        std::make_shared<order>(order{std::move(disks), std::move(notify), clock::now()}));
   }
   changed_.notify_all();
 }
@@ -410,7 +411,7 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
 std::shared_ptr<image_store::order> image_store::next_order() {
   for (const auto& o : orders_) {
     if (o->running) continue;
-    give_up_memory(*o);
+    drop_unavailable_memory(*o);
     if (std::ranges::all_of(o->disks,
                             [&](const auto& d) { return !o->needs(d) || store_.has(d.hash); }))
       return o;
@@ -418,7 +419,7 @@ std::shared_ptr<image_store::order> image_store::next_order() {
   return nullptr;
 }
 
-void image_store::make_some() {
+void image_store::disk_loop() {
   std::unique_lock lock{mutex_};
   while (!stopping_) {
     const auto o = next_order();
@@ -428,7 +429,7 @@ void image_store::make_some() {
     }
     o->running = true;
     lock.unlock();
-    if (!has_sound_memory(*o)) {
+    if (!verify_memory_files(*o)) {
       lock.lock();
       o->running = false;
       changed_.notify_all();
@@ -440,11 +441,11 @@ void image_store::make_some() {
     lock.lock();
     std::erase(orders_, o);
     if (stopping_) return;
-    const auto tell = o->tell;
+    const auto notify = o->notify;
     lock.unlock();
-    tell({.ended = true,
-          .failure = done ? error{.code = errc::ok} : done.error(),
-          .memory_failure = o->memory_failure});
+    notify({.ended = true,
+            .failure = done ? error{.code = errc::ok} : done.error(),
+            .memory_failure = o->memory_failure});
     lock.lock();
   }
 }
@@ -452,15 +453,17 @@ void image_store::make_some() {
 checked image_store::make(const vm::disk_base& disk) const {
   if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
   const auto path = store_.temporary("making", disk.disk);
-  const auto go_on = [this](std::uint64_t) {
-    return !stopping_.load() && has_room(store_.directory(), 0).has_value();
+  const auto keep_going = [this](std::uint64_t) {
+    return !stopping_.load() && check_free_space(store_.directory(), 0).has_value();
   };
-  auto done = has_room(store_.directory(), 0).and_then([&] { return fill(disk, path, go_on); });
+  auto done = check_free_space(store_.directory(), 0).and_then([&] {
+    return fill(disk, path, keep_going);
+  });
   if (done && size_of(path) < disk.bytes &&
       ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
     done = tl::unexpected(system_error("cannot set the size of " + path));
   if (done) done = sync_path(path);
-  if (auto room = has_room(store_.directory(), 0); !done && !room) done = room;
+  if (auto space = check_free_space(store_.directory(), 0); !done && !space) done = space;
   const auto made = vm::path_of_made_disk(settings_.data_dir, disk.disk);
   if (done && ::rename(path.c_str(), made.c_str()) != 0)
     done = tl::unexpected(system_error("cannot rename " + path));
@@ -473,36 +476,37 @@ checked image_store::make(const vm::disk_base& disk) const {
 checked image_store::fill(const vm::disk_base& disk, const std::string& path,
                           const progress_fn& progress) const {
   const auto image = store_.path_of(disk.hash);
-  const auto go_on = [&] { return progress(0); };
-  const auto copy = [&](const std::string& from) { return replica_file(from, path, progress); };
+  const auto keep_going = [&] { return progress(0); };
+  const auto copy = [&](const std::string& from) { return copy_sparse_file(from, path, progress); };
   const auto unpack = [&](const std::string& to) {
-    return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to}, go_on);
+    return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to},
+                       keep_going);
   };
   if (disk.format != "qcow2") return copy(image);
   // The file is not synced, so its name contains the boot id and it is not reused after a reboot.
-  const auto raw = store_.directory() + "/" + begin_of_unpacked() + hex_of(disk.hash);
+  const auto raw = store_.directory() + "/" + unpacked_prefix() + hex_encode(disk.hash);
   const auto copy_raw = [&]() -> checked {
     auto copied = copy(raw);
     if (copied || stopping_.load()) return copied;
-    if (!go_on() && has_room(store_.directory(), 0)) return copied;  // cancelled
+    if (!keep_going() && check_free_space(store_.directory(), 0)) return copied;  // cancelled
     ::unlink(raw.c_str());  // there may be space for the disk without the cached file
     return unpack(path);
   };
   if (::utimensat(AT_FDCWD, raw.c_str(), nullptr, 0) == 0) return copy_raw();
-  if (!has_room(store_.directory(), unpacked_to_file * size_of(image))) return unpack(path);
+  if (!check_free_space(store_.directory(), unpacked_to_file * size_of(image))) return unpack(path);
   if (auto unpacked = unpack(path); !unpacked) return unpacked;
   if (::rename(path.c_str(), raw.c_str()) != 0)
     return tl::unexpected(system_error("cannot rename " + path));
   return copy_raw();
 }
 
-std::string image_store::how_far(const order& o) const {
+std::string image_store::progress_text(const order& o) const {
   for (const auto& d : o.disks) {
     if (!o.needs(d) || store_.has(d.hash)) continue;
     const auto known = known_.find(d.hash);
     if (known == known_.end()) return "looking up its image";
-    const auto& [name, bytes, is_memory, listed, places] = known->second;
-    if (places.empty()) return "waiting for image " + name + ": no node that has it is up";
+    const auto& [name, bytes, is_memory, listed, sources] = known->second;
+    if (sources.empty()) return "waiting for image " + name + ": no node that has it is up";
     const auto f = wanted_.find(d.hash);
     if (f != wanted_.end() && !f->second.why.empty() && !f->second.running)
       return "cannot fetch image " + name + ": " + f->second.why;
@@ -514,9 +518,9 @@ std::string image_store::how_far(const order& o) const {
   return o.disks.front().format == vm::medium_format ? "" : "creating its disk from the image";
 }
 
-bool image_store::is_hopeless(const order& o) const {
+bool image_store::is_image_deleted(const order& o) const {
   const auto now = clock::now();
-  return !o.running && now - o.since > gone_after && learned_ > o.since + gone_after / 2 &&
+  return !o.running && now - o.since > gone_after && refreshed_at_ > o.since + gone_after / 2 &&
          std::ranges::any_of(o.disks, [this](const auto& d) {
            return d.format != vm::memory_format && !known_.contains(d.hash) && !store_.has(d.hash);
          });
@@ -524,46 +528,46 @@ bool image_store::is_hopeless(const order& o) const {
 
 void image_store::tick() {
   jobs_.tidy();
-  std::vector<std::pair<std::function<void(vm::disks_made)>, vm::disks_made>> updates;
-  std::vector<std::string> useless;
+  std::vector<std::pair<std::function<void(vm::disk_progress)>, vm::disk_progress>> updates;
+  std::vector<std::string> expired;
   {
     const std::scoped_lock lock{mutex_};
     std::erase_if(orders_, [&](const auto& o) {
-      if (!is_hopeless(*o)) {
+      if (!is_image_deleted(*o)) {
         for (const auto& d : o->disks) want(d.hash, true);
-        updates.emplace_back(o->tell, vm::disks_made{.how_far = how_far(*o)});
+        updates.emplace_back(o->notify, vm::disk_progress{.progress_text = progress_text(*o)});
         return false;
       }
       updates.emplace_back(
-          o->tell,
-          vm::disks_made{.ended = true,
-                         .failure = make_error(errc::not_found, "its image no longer exists")});
+          o->notify,
+          vm::disk_progress{.ended = true,
+                            .failure = make_error(errc::not_found, "its image no longer exists")});
       return true;
     });
-    useless = forget_unnamed();
+    expired = expire_unused_files();
   }
-  for (const auto& [tell, what] : updates) tell(what);
-  for (const auto& path : useless) ::unlink(path.c_str());  // may be slow, so the mutex is not held
+  for (const auto& [notify, what] : updates) notify(what);
+  for (const auto& path : expired) ::unlink(path.c_str());  // may be slow, so the mutex is not held
   store_.tidy(temporary_s);
-  note_owned();
+  save_owned();
 }
 
 /// Records the files that belong to this cluster, so that the next process can delete them if their
 /// images are deleted in the meantime.
-void image_store::note_owned() {
+void image_store::save_owned() {
   std::set<std::string> owned;
   for (auto& hash : store_.hashes()) owned.insert(std::move(hash));
   {
     const std::scoped_lock lock{mutex_};
     for (const auto& hash : found_) owned.erase(hash);
   }
-  if (owned != owned_ && store_.note_owned(cluster_.value(), owned)) owned_ = std::move(owned);
+  if (owned != owned_ && store_.save_owned(cluster_.value(), owned)) owned_ = std::move(owned);
 }
 
 /// Returns the files that no image has used for a while. The delay protects files that a job is
 /// about to register. Files that are not known to belong to this cluster are kept, because the
 /// cluster may have been recovered from a state that does not list them.
-std::vector<std::string> image_store::forget_unnamed() {
+std::vector<std::string> image_store::expire_unused_files() {
   std::vector<std::string> out;
   const auto now = clock::now();
   if (!is_current_) return out;
@@ -572,11 +576,11 @@ std::vector<std::string> image_store::forget_unnamed() {
   });
   for (const auto& hash : store_.hashes()) {
     if (known_.contains(hash)) {
-      unnamed_.erase(hash);
+      unused_since_.erase(hash);
       found_.erase(hash);
       continue;
     }
-    const auto [since, is_new] = unnamed_.try_emplace(hash, now);
+    const auto [since, is_new] = unused_since_.try_emplace(hash, now);
     if (found_.contains(hash)) {
       if (is_new && settings_.log)
         settings_.log("warn", "no image uses the file " + store_.path_of(hash) +
@@ -588,7 +592,7 @@ std::vector<std::string> image_store::forget_unnamed() {
     });
     if (now - since->second < settings_.forget_after || in_use) continue;
     out.push_back(store_.path_of(hash));
-    unnamed_.erase(hash);
+    unused_since_.erase(hash);
   }
   return out;
 }

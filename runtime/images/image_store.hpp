@@ -2,7 +2,7 @@
 // disks from them.
 //
 //   actors/host/images.hpp ─► answer(), read(): clients' uploads and jobs, chunks for other nodes
-//                          ─► learn(): the cluster's images ─► fetch, report or delete files
+//                          ─► refresh(): the cluster's images ─► fetch, report or delete files
 //   supervisor ─► make_disks() ─► (fetch) ─► copy or convert ─► images/disk-UUID
 //
 // No call blocks on disk or network I/O, except to read or write a single chunk. A node stores a
@@ -52,7 +52,7 @@ class image_store {
     std::chrono::seconds forget_after{600};  // delay before deleting a file that no image uses
     // Delay before the cluster is asked whether a temporary image (pb::Image.passing) is still
     // needed.
-    std::chrono::seconds passing_for{60};
+    std::chrono::seconds temporary_check_delay{60};
     std::chrono::milliseconds timeout{20'000};  // client timeout; see `jobs`
   };
   explicit image_store(settings s);
@@ -87,10 +87,10 @@ class image_store {
 
   /// Passes in the cluster's current images and nodes. `is_current` means that this node has caught
   /// up with the cluster since it started. No file is deleted before then.
-  void learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
-             bool is_current);
-  /// Returns true if a pending disk order needs a call to learn().
-  [[nodiscard]] bool is_curious() const;
+  void refresh(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
+               bool is_current);
+  /// Returns true if a pending disk order needs a call to refresh().
+  [[nodiscard]] bool needs_refresh() const;
   /// Returns a command that reports added and lost files, and the temporary images that the cluster
   /// should check for deletion. Returns nullopt if there is nothing to report.
   [[nodiscard]] std::optional<pb::Command> updates();
@@ -98,17 +98,17 @@ class image_store {
   void tick();
 
   /// See vm::supervisor_options. Thread-safe.
-  void make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::disks_made)> tell);
+  void make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::disk_progress)> notify);
 
  private:
   struct known_file {
     std::string name;  // of one image that uses the file
     std::uint64_t bytes = 0;
     bool is_memory = false;
-    bool listed = false;           // the cluster lists this node as a holder
-    std::vector<endpoint> places;  // the other holders that are up
+    bool listed = false;            // the cluster lists this node as a holder
+    std::vector<endpoint> sources;  // the other holders that are up
   };
-  struct fetching {
+  struct fetch_state {
     bool urgent = false;  // a VM is waiting for the file
     bool running = false;
     std::uint64_t done = 0;
@@ -118,7 +118,7 @@ class image_store {
   };
   struct order {
     std::vector<vm::disk_base> disks;
-    std::function<void(vm::disks_made)> tell;
+    std::function<void(vm::disk_progress)> notify;
     clock::time_point since;
     bool running = false;
     pb::Why memory_failure = {};  // If set, the order proceeds without its vm::memory_format files.
@@ -129,33 +129,34 @@ class image_store {
   };
 
   void want(const std::string& hash, bool urgent);
-  void fetch_some();
+  void fetch_loop();
   [[nodiscard]] std::optional<std::string> next_to_fetch();
   void fetch_one(const std::string& hash);
-  void make_some();
+  void disk_loop();
   [[nodiscard]] std::shared_ptr<order> next_order();
   [[nodiscard]] checked make(const vm::disk_base& disk) const;
   [[nodiscard]] checked fill(const vm::disk_base& disk, const std::string& path,
                              const progress_fn& progress) const;
   /// Implements copy_fn, and runs in the job's thread (offline_disks.cpp).
-  [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_unplaced(
+  [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_offline_disks(
       const pb::Vm& vm, const std::string& target, const progress_of_disk& progress);
   [[nodiscard]] checked copy_base(const pb::Vm& vm, const vm::disk_base& disk,
                                   const std::string& path, const progress_fn& progress);
-  [[nodiscard]] std::string how_far(const order& o) const;
-  [[nodiscard]] bool is_hopeless(const order& o) const;
-  [[nodiscard]] std::vector<std::string> forget_unnamed();
-  void note_owned();
+  [[nodiscard]] std::string progress_text(const order& o) const;
+  [[nodiscard]] bool is_image_deleted(const order& o) const;
+  [[nodiscard]] std::vector<std::string> expire_unused_files();
+  void save_owned();
   // Defined in image_store_memory.cpp.
-  [[nodiscard]] std::optional<pb::Why> why_no_memory(const order& o, const std::string& hash) const;
-  void give_up_memory(order& o) const;
-  [[nodiscard]] bool has_sound_memory(order& o);
+  [[nodiscard]] std::optional<pb::Why> memory_unavailable_reason(const order& o,
+                                                                 const std::string& hash) const;
+  void drop_unavailable_memory(order& o) const;
+  [[nodiscard]] bool verify_memory_files(order& o);
   [[nodiscard]] std::optional<std::string> next_to_check();
   verified_files::verdict check_memory(const std::string& hash);
 
   const settings settings_;
   const store store_;
-  verified_files sound_{store_};
+  verified_files verified_{store_};
   jobs jobs_;
   cluster_id cluster_;
   std::atomic<bool> stopping_{false};
@@ -165,14 +166,14 @@ class image_store {
 
   mutable std::mutex mutex_;  // protects the members below; held only briefly
   std::condition_variable changed_;
-  std::map<std::string, known_file> known_;           // by hash
-  std::map<std::string, clock::time_point> passing_;  // temporary image name -> next check
-  clock::time_point learned_;
+  std::map<std::string, known_file> known_;                    // by hash
+  std::map<std::string, clock::time_point> temporary_images_;  // temporary image name -> next check
+  clock::time_point refreshed_at_;
   bool is_current_ = false;
   std::uint64_t incarnation_ = 0;
-  std::map<std::string, fetching> wanted_;
+  std::map<std::string, fetch_state> wanted_;
   std::vector<std::shared_ptr<order>> orders_;
-  std::map<std::string, clock::time_point> unnamed_;  // unused files, and since when
+  std::map<std::string, clock::time_point> unused_since_;  // unused files, and since when
   std::set<std::string> damaged_;  // damaged memory files that were not fetched again yet
   /// Files found at startup that no image has used since. They may belong to another cluster.
   std::set<std::string> found_;

@@ -10,34 +10,35 @@
 namespace blixard::images {
 
 /// Returns nullopt if the file is present or may still arrive. The caller must hold the mutex.
-std::optional<pb::Why> image_store::why_no_memory(const order& o, const std::string& hash) const {
+std::optional<pb::Why> image_store::memory_unavailable_reason(const order& o,
+                                                              const std::string& hash) const {
   // Wait for a view of the file's holders that is newer than the order.
-  if (store_.has(hash) || learned_ <= o.since) return std::nullopt;
+  if (store_.has(hash) || refreshed_at_ <= o.since) return std::nullopt;
   const auto known = known_.find(hash);
   if (known == known_.end()) {
     // VM and image updates reach this node by different paths, so the image may lag behind.
     constexpr std::chrono::seconds in_step_after{2};
-    if (learned_ - o.since < in_step_after) return std::nullopt;
+    if (refreshed_at_ - o.since < in_step_after) return std::nullopt;
     return describe::make_reason(pb::Why::WARM_IS_GONE);
   }
-  const auto& places = known->second.places;
+  const auto& sources = known->second.sources;
   const auto f = wanted_.find(hash);
   constexpr std::size_t tries_max = 3;
   const bool has_failed =
-      f != wanted_.end() && f->second.failures >= std::min(places.size(), tries_max);
-  if (!places.empty() && !has_failed) return std::nullopt;
+      f != wanted_.end() && f->second.failures >= std::min(sources.size(), tries_max);
+  if (!sources.empty() && !has_failed) return std::nullopt;
   if (damaged_.contains(hash))
     return describe::make_reason(pb::Why::WARM_FILE_DAMAGED, {settings_.self.value()});
   auto away = describe::make_reason(pb::Why::WARM_FILE_AWAY);
-  away.set_said(places.empty() ? "no node that has it is up" : f->second.why);
+  away.set_said(sources.empty() ? "no node that has it is up" : f->second.why);
   return away;
 }
 
 /// Lets the order proceed without its saved memory if that is unavailable. The caller must hold the
 /// mutex.
-void image_store::give_up_memory(order& o) const {
+void image_store::drop_unavailable_memory(order& o) const {
   for (const auto& d : o.disks) {
-    auto why = d.format == vm::memory_format ? why_no_memory(o, d.hash) : std::nullopt;
+    auto why = d.format == vm::memory_format ? memory_unavailable_reason(o, d.hash) : std::nullopt;
     if (!why) continue;
     o.memory_failure = std::move(*why);
     return;
@@ -47,12 +48,12 @@ void image_store::give_up_memory(order& o) const {
 /// The caller must hold the mutex.
 std::optional<std::string> image_store::next_to_check() {
   for (const auto& [hash, file] : known_)
-    if (file.is_memory && file.listed && sound_.take_turn(hash)) return hash;
+    if (file.is_memory && file.listed && verified_.claim_recheck(hash)) return hash;
   return std::nullopt;
 }
 
 verified_files::verdict image_store::check_memory(const std::string& hash) {
-  const auto found = sound_.check(hash, [this](std::uint64_t) { return !stopping_.load(); });
+  const auto found = verified_.check(hash, [this](std::uint64_t) { return !stopping_.load(); });
   if (found != verified_files::verdict::damaged) return found;
   if (settings_.log)
     settings_.log("warn", "the memory file " + store_.path_of(hash) +
@@ -63,12 +64,12 @@ verified_files::verdict image_store::check_memory(const std::string& hash) {
 }
 
 /// Returns false if one of the files is no longer present, in which case the order waits again.
-bool image_store::has_sound_memory(order& o) {
+bool image_store::verify_memory_files(order& o) {
   if (o.memory_failure.code() != pb::Why::NOTHING) return true;
   for (const auto& d : o.disks) {
     if (d.format != vm::memory_format) continue;
     const auto found = check_memory(d.hash);
-    if (found == verified_files::verdict::sound) continue;
+    if (found == verified_files::verdict::intact) continue;
     const std::scoped_lock lock{mutex_};
     if (found == verified_files::verdict::missing && store_.has(d.hash)) {
       o.memory_failure = describe::make_reason(pb::Why::WARM_SAID);

@@ -27,10 +27,10 @@ namespace blixard::images {
 namespace {
 
 imports::readable read_raw(const std::string& path) {
-  return imports::open_stretch({.path = path, .bytes = size_of(path)});
+  return imports::open_range({.path = path, .bytes = size_of(path)});
 }
 
-pb::Firmware needs_of(const std::string& path) {
+pb::Firmware firmware_needed_by(const std::string& path) {
   return vm::firmware_of(vm::head_of_disk(path, "raw"));
 }
 
@@ -60,10 +60,10 @@ class foreign_vm {
   progress_fn progress_of(pb::Task::Step step, std::uint64_t total);
   checked convert(const pb::ForeignDisk& disk, const std::string& path);
   /// Converts a disk temporarily and returns what `take` extracts from it.
-  tl::expected<std::string, error> look_into(const pb::ForeignDisk& disk,
-                                             std::string (*take)(const imports::readable&));
+  tl::expected<std::string, error> extract_from(const pb::ForeignDisk& disk,
+                                                std::string (*take)(const imports::readable&));
   [[nodiscard]] bool has_uefi() const;
-  [[nodiscard]] bool starts(const std::string& path) const;
+  [[nodiscard]] bool is_bootable(const std::string& path) const;
   tl::expected<std::string, error> variables();
 
   const pb::ImageImport& wanted_;
@@ -78,14 +78,14 @@ class foreign_vm {
 /// Also touches the files regularly. One disk may take hours, and temporary files expire after one
 /// hour.
 progress_fn foreign_vm::progress_of(pb::Task::Step step, std::uint64_t total) {
-  return [this, tell = progress_(step, total)](std::uint64_t done) {
+  return [this, report = progress_(step, total)](std::uint64_t done) {
     if (const auto now = std::chrono::steady_clock::now();
         now - touched_ > std::chrono::minutes{1}) {
       touched_ = now;
       for (const auto& file : uploads_) ::utimensat(AT_FDCWD, file.path.c_str(), nullptr, 0);
       for (const auto& path : files_) ::utimensat(AT_FDCWD, path.c_str(), nullptr, 0);
     }
-    return tell(done);
+    return report(done);
   };
 }
 
@@ -112,13 +112,13 @@ checked foreign_vm::convert(const pb::ForeignDisk& disk, const std::string& path
 }
 
 bool foreign_vm::has_uefi() const {
-  const auto said = wanted_.starts_by();
-  return said == pb::FIRMWARE_UNKNOWN ? needs_of(files_.front()) == pb::FIRMWARE_UEFI
-                                      : said != pb::FIRMWARE_BIOS;
+  const auto requested = wanted_.starts_by();
+  return requested == pb::FIRMWARE_UNKNOWN ? firmware_needed_by(files_.front()) == pb::FIRMWARE_UEFI
+                                           : requested != pb::FIRMWARE_BIOS;
 }
 
-bool foreign_vm::starts(const std::string& path) const {
-  const auto needs = needs_of(path);
+bool foreign_vm::is_bootable(const std::string& path) const {
+  const auto needs = firmware_needed_by(path);
   if (needs == pb::FIRMWARE_NONE) return false;
   if (wanted_.starts_by() == pb::FIRMWARE_UNKNOWN) return true;
   return needs != (has_uefi() ? pb::FIRMWARE_BIOS : pb::FIRMWARE_UEFI);
@@ -131,9 +131,10 @@ checked foreign_vm::make_disks() {
     files_.push_back(stem_ + "-raw" + std::to_string(files_.size()));
     if (auto made = convert(disk, files_.back()); !made) return made;
   }
-  const auto system = std::ranges::find_if(files_, [&](const auto& path) { return starts(path); });
+  const auto system =
+      std::ranges::find_if(files_, [&](const auto& path) { return is_bootable(path); });
   if (system == files_.end()) {
-    const auto needs = needs_of(files_.front());
+    const auto needs = firmware_needed_by(files_.front());
     notes_.push_back(needs == pb::FIRMWARE_NONE ? "no disk has a bootable operating system"
                      : needs == pb::FIRMWARE_UEFI
                          ? "the operating system needs UEFI: run `vm set " + wanted_.vm() +
@@ -149,7 +150,7 @@ checked foreign_vm::make_disks() {
   return {};
 }
 
-tl::expected<std::string, error> foreign_vm::look_into(
+tl::expected<std::string, error> foreign_vm::extract_from(
     const pb::ForeignDisk& disk, std::string (*take)(const imports::readable&)) {
   const auto path = stem_ + "-part";
   auto out = convert(disk, path).map([&] { return take(read_raw(path)); });
@@ -163,9 +164,9 @@ tl::expected<std::string, error> foreign_vm::variables() {
   vm::uefi_variables out;
   bool are_own = false;
   if (wanted_.foreign().has_variables()) {
-    const auto flash = look_into(wanted_.foreign().variables(), [](const imports::readable& disk) {
-      return disk.read(0, vm::uefi_flash_bytes);
-    });
+    const auto flash = extract_from(
+        wanted_.foreign().variables(),
+        [](const imports::readable& disk) { return disk.read(0, vm::uefi_flash_bytes); });
     if (!flash) return flash;
     auto own = vm::uefi_variables::read(*flash);
     are_own = own.has_value();
@@ -182,7 +183,7 @@ tl::expected<std::string, error> foreign_vm::variables() {
                        loader->path, loader->title);
     notes_.push_back("the VM boots " + loader->path);
   }
-  if (!loader && !are_own && starts(files_.front()))
+  if (!loader && !are_own && is_bootable(files_.front()))
     notes_.emplace_back(
         "no known boot loader was found on the EFI partition: choose one on the VM's screen");
   return out.bytes();
@@ -196,7 +197,7 @@ checked foreign_vm::make_firmware_disk() {
     bytes = std::move(*flash);
   }
   if (wanted_.foreign().has_tpm()) {
-    const auto state = look_into(wanted_.foreign().tpm(), imports::swtpm_state_in);
+    const auto state = extract_from(wanted_.foreign().tpm(), imports::swtpm_state_in);
     if (!state) return tl::unexpected(state.error());
     if (state->empty() || state->size() > vm::tpm_state_max_bytes)
       return tl::unexpected(make_error(errc::invalid_argument, "the VM's TPM state cannot be read",
@@ -226,14 +227,14 @@ checked foreign_vm::add_files_to(pb::Image& image) {
     if (place != 0)
       file.set_disk(place < disks.size() ? disks[place].name() : std::string{firmware_disk_name});
   }
-  image.set_firmware(needs_of(files_.front()));
+  image.set_firmware(firmware_needed_by(files_.front()));
   return {};
 }
 
 }  // namespace
 
-tl::expected<std::vector<std::string>, error> jobs::take_foreign(
-    job& j, const std::vector<coming_file>& uploads, pb::Image& image) const {
+tl::expected<std::vector<std::string>, error> jobs::convert_foreign(
+    job& j, const std::vector<incoming_file>& uploads, pb::Image& image) const {
   const auto& wanted = j.wanted.image();
   const auto disks = static_cast<std::size_t>(wanted.foreign().disks_size());
   if (wanted.upload() == 0 || disks == 0 || disks > imports::disks_max ||

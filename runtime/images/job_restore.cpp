@@ -38,7 +38,7 @@ namespace {
 constexpr std::chrono::milliseconds watch_every{250};
 constexpr std::size_t verdict_max_bytes = 400;
 
-std::string drawn_id() {
+std::string random_id() {
   std::string out(uuid_bytes, '\0');
   for (std::size_t at = 0; at < out.size(); at += sizeof(std::uint64_t)) {
     const auto bits = random_bits();
@@ -54,53 +54,56 @@ std::uint64_t largest_file_of(std::uint64_t disk_bytes) {
 
 }  // namespace
 
-class jobs::fetching {
+class jobs::backup_restorer {
  public:
-  fetching(const jobs& all, job& j)
+  backup_restorer(const jobs& all, job& j)
       : all_(all),
         job_(j),
         wanted_(j.wanted.restore()),
         tenant_(tenant_or_default(wanted_.tenant())) {}
-  ~fetching() {
+  ~backup_restorer() {
     // Remove the files that were not moved into the store.
     for (const auto& path : paths_) ::unlink(path.c_str());
   }
-  fetching(const fetching&) = delete;
-  fetching& operator=(const fetching&) = delete;
+  backup_restorer(const backup_restorer&) = delete;
+  backup_restorer& operator=(const backup_restorer&) = delete;
 
   [[nodiscard]] checked run() {
-    auto done = check_wishes()
+    auto done = check_request()
                     .and_then([&] { return all_.wait_for_task(job_); })
                     .and_then([&] { return find(); })
                     .and_then([&] { return read_manifest(); })
                     .and_then([&] { return check_vm(); })
-                    .and_then([&] { return bring_disks(); })
+                    .and_then([&] { return download_disks(); })
                     .and_then([&] { return make_vm(); });
-    return wanted_.has_test() ? judge(done.and_then([&] { return watch(); })) : done;
+    return wanted_.has_test() ? record_verdict(done.and_then([&] { return watch(); })) : done;
   }
   [[nodiscard]] const pb::BackupFetched& fetched() const noexcept { return out_; }
 
  private:
-  [[nodiscard]] checked check_wishes() const;
+  [[nodiscard]] checked check_request() const;
   [[nodiscard]] tl::expected<std::vector<backup_target>, error> targets() const;
   [[nodiscard]] checked find();
-  [[nodiscard]] tl::expected<std::uint64_t, error> id_of_living() const;
+  [[nodiscard]] tl::expected<std::uint64_t, error> id_of_existing_vm() const;
   [[nodiscard]] checked choose(std::vector<pb::StoredBackup> all);
   [[nodiscard]] checked read_manifest();
   [[nodiscard]] checked check_vm();
-  [[nodiscard]] checked bring_disks();
+  [[nodiscard]] checked download_disks();
   [[nodiscard]] checked bring(int place, std::uint64_t bytes_before);
   [[nodiscard]] checked make_vm();
   [[nodiscard]] tl::expected<pb::BackupTest, error> watch() const;
-  [[nodiscard]] checked judge(const tl::expected<pb::BackupTest, error>& seen);
+  [[nodiscard]] checked record_verdict(const tl::expected<pb::BackupTest, error>& seen);
 
-  [[nodiscard]] backups::store its_store(const progress_fn& progress) const {
-    return {target_, backup_.store().path(), {.goes_on = [progress] { return progress(0); }}};
+  [[nodiscard]] backups::store backup_store(const progress_fn& progress) const {
+    return {
+        target_, backup_.store().path(), {.should_continue = [progress] { return progress(0); }}};
   }
-  [[nodiscard]] bool goes_on() const { return all_.goes_on(job_); }
-  [[nodiscard]] std::uint64_t task() const { return job_.task.standing().id; }
+  [[nodiscard]] bool should_continue() const { return all_.should_continue(job_); }
+  [[nodiscard]] std::uint64_t task() const { return job_.task.status().id; }
   /// Returns true if a policy started this job, in which case a backup is expected to exist.
-  [[nodiscard]] bool is_regular() const { return static_cast<bool>(job_.watcher.goes_on); }
+  [[nodiscard]] bool is_scheduled() const {
+    return static_cast<bool>(job_.watcher.should_continue);
+  }
   /// The cluster records a verdict only for a VM's newest backup on the cluster's own targets.
   [[nodiscard]] bool keeps_verdict() const {
     return wanted_.has_test() && wanted_.taken().empty() && wanted_.from().secrets().empty();
@@ -143,14 +146,14 @@ class jobs::fetching {
 
 // ------------------------------------------------------------------ choosing the backup
 
-checked jobs::fetching::check_wishes() const {
+checked jobs::backup_restorer::check_request() const {
   if (is_dns_label(tenant_) && is_dns_label(wanted_.vm()) && is_in_bounds(wanted_.test()))
     return {};
   return tl::unexpected(make_error(errc::invalid_argument,
                                    "the request has an invalid tenant, VM name or test option"));
 }
 
-tl::expected<std::vector<backup_target>, error> jobs::fetching::targets() const {
+tl::expected<std::vector<backup_target>, error> jobs::backup_restorer::targets() const {
   const auto& from = wanted_.from();
   auto named = !from.secrets().empty() ? std::vector{from}
                : all_.others_.targets  ? all_.others_.targets()
@@ -172,18 +175,18 @@ tl::expected<std::vector<backup_target>, error> jobs::fetching::targets() const 
 }
 
 /// Searches all targets. An unreachable target does not prevent using the backups on the others.
-checked jobs::fetching::find() {
-  const auto places = targets();
-  if (!places) return tl::unexpected(places.error());
+checked jobs::backup_restorer::find() {
+  const auto sources = targets();
+  if (!sources) return tl::unexpected(sources.error());
   if (task() == 0)
     return tl::unexpected(make_error(errc::overloaded,
                                      "the cluster cannot start another task at the moment",
                                      "see `task list`, and run the command again"));
   std::vector<pb::StoredBackup> all;
   std::optional<backups::failure> problem;
-  for (const auto& place : *places) {
-    const auto there = backups::backups_of(place, tenant_, wanted_.vm(),
-                                           {.goes_on = [this] { return goes_on(); }});
+  for (const auto& place : *sources) {
+    const auto there = backups::backups_of(
+        place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }});
     if (there)
       all.insert(all.end(), there->begin(), there->end());
     else
@@ -192,12 +195,12 @@ checked jobs::fetching::find() {
   if (problem && all.empty()) return failed(*problem);
   if (problem) add_note("there may be a newer backup: " + problem->message);
   return choose(std::move(all)).map([&] {
-    target_ = *std::ranges::find(*places, backup_.store().url(), &backup_target::url);
+    target_ = *std::ranges::find(*sources, backup_.store().url(), &backup_target::url);
   });
 }
 
 /// Returns the id of the existing VM with this name, or 0 if there is none.
-tl::expected<std::uint64_t, error> jobs::fetching::id_of_living() const {
+tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() const {
   pb::Query q;
   q.mutable_vm_show()->set_tenant(tenant_);
   q.mutable_vm_show()->set_name(wanted_.vm());
@@ -210,9 +213,9 @@ tl::expected<std::uint64_t, error> jobs::fetching::id_of_living() const {
 /// Chooses the backup. Earlier VMs, or VMs of other clusters that share the target, may have had
 /// the same name. Their backups are used only if the existing VM has none, and never for its
 /// recorded verdict.
-checked jobs::fetching::choose(std::vector<pb::StoredBackup> all) {
-  const auto living = id_of_living();
-  if (!living) return tl::unexpected(living.error());
+checked jobs::backup_restorer::choose(std::vector<pb::StoredBackup> all) {
+  const auto existing = id_of_existing_vm();
+  if (!existing) return tl::unexpected(existing.error());
   std::ranges::stable_sort(all, {}, &pb::StoredBackup::taken_ms);
   const auto cluster = all_.others_.cluster();
   const auto newest = [&](const auto& counts) {
@@ -220,25 +223,25 @@ checked jobs::fetching::choose(std::vector<pb::StoredBackup> all) {
     std::erase_if(some, [&](const pb::StoredBackup& one) { return !counts(one.store()); });
     return backups::find_backup(some, wanted_.taken());
   };
-  auto found = newest([its = backups::path_of_vm(cluster, tenant_, wanted_.vm(), *living)](
+  auto found = newest([its = backups::path_of_vm(cluster, tenant_, wanted_.vm(), *existing)](
                           const pb::BackupStore& s) { return s.path().starts_with(its); });
   const bool is_its_own = found.has_value();
   if (!found) found = newest([&](const pb::BackupStore& s) { return s.cluster() == cluster; });
-  if (!found && !is_regular()) found = newest([](const pb::BackupStore&) { return true; });
+  if (!found && !is_scheduled()) found = newest([](const pb::BackupStore&) { return true; });
   const auto see = all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`";
   const auto has_none = [&](const std::string& more, const std::string& hint) {
-    is_bad_ = is_regular();
+    is_bad_ = is_scheduled();
     return tl::unexpected(
         make_error(errc::not_found, "VM '" + wanted_.vm() + "' has no good backup" + more, hint));
   };
   if (!found) return has_none(wanted_.taken().empty() ? "" : " that was taken at this time", see);
-  if (*living != 0 && !is_its_own && keeps_verdict())
+  if (*existing != 0 && !is_its_own && keeps_verdict())
     return has_none(" of its own: the backups with this name belong to another VM",
                     "`backup run " + wanted_.vm() +
                         "` creates a backup; --taken TIME tests one of the other VM's backups");
   if (found->store().cluster() != cluster)
     add_note("the backup is from cluster " + hex_digits(found->store().cluster()));
-  else if (*living != 0 && !is_its_own)
+  else if (*existing != 0 && !is_its_own)
     add_note("the backup is from an earlier VM with the same name");
   backup_ = std::move(*found);
   out_.set_taken_ms(backup_.taken_ms());
@@ -248,9 +251,9 @@ checked jobs::fetching::choose(std::vector<pb::StoredBackup> all) {
 // ------------------------------------------------------------------ the VM to create
 
 /// The repository's path determines the tenant and the VM name, regardless of the manifest.
-checked jobs::fetching::read_manifest() {
-  const auto text = its_store([this](std::uint64_t) {
-                      return goes_on();
+checked jobs::backup_restorer::read_manifest() {
+  const auto text = backup_store([this](std::uint64_t) {
+                      return should_continue();
                     }).read(backup_.id(), backups::manifest_file);
   if (!text) return failed(text.error());
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
@@ -260,12 +263,12 @@ checked jobs::fetching::read_manifest() {
     return bad("the backup is damaged: it describes another VM");
   manifest_.spec.set_tenant(tenant_);
 
-  auto wishes = wanted_.restore();
-  if (wanted_.has_test()) wishes.set_name(vm_of_test(task()));
-  auto create = archive::vm_of(manifest_, wishes);
+  auto options = wanted_.restore();
+  if (wanted_.has_test()) options.set_name(vm_of_test(task()));
+  auto create = archive::vm_of(manifest_, options);
   if (!create) return tl::unexpected(create.error());
-  create->set_uuid(drawn_id());
-  create->set_disk_id(drawn_id());
+  create->set_uuid(random_id());
+  create->set_disk_id(random_id());
   if (wanted_.has_test()) create->mutable_restored()->mutable_test();
   *return_.mutable_image() = archive::image_of(manifest_, {}, create->spec().name());
   *return_.mutable_create() = std::move(*create);
@@ -275,7 +278,7 @@ checked jobs::fetching::read_manifest() {
   return {};
 }
 
-checked jobs::fetching::check_vm() {
+checked jobs::backup_restorer::check_vm() {
   pb::Command c;
   *c.mutable_backup_return() = return_;
   c.mutable_backup_return()->set_only_check(true);
@@ -293,11 +296,11 @@ checked jobs::fetching::check_vm() {
 
 // ------------------------------------------------------------------ disks
 
-checked jobs::fetching::bring_disks() {
+checked jobs::backup_restorer::download_disks() {
   // A test must not fail for lack of space. It needs the download, the unpacked image and the disk.
   const std::uint64_t times = wanted_.has_test() ? 3 : 1;
-  auto done = can_take(all_.files_.directory(), "the backup", backup_.bytes(), 0).and_then([&] {
-    return has_room(all_.files_.directory(), times * backup_.bytes());
+  auto done = check_fits(all_.files_.directory(), "the backup", backup_.bytes(), 0).and_then([&] {
+    return check_free_space(all_.files_.directory(), times * backup_.bytes());
   });
   std::uint64_t bytes = 0;
   for (int i = 0; done && i < return_.image().files_size(); ++i) {
@@ -307,23 +310,23 @@ checked jobs::fetching::bring_disks() {
   return done;
 }
 
-checked jobs::fetching::bring(int place, std::uint64_t bytes_before) {
+checked jobs::backup_restorer::bring(int place, std::uint64_t bytes_before) {
   const auto& entry = manifest_.files[static_cast<std::size_t>(place)];
   const auto name = backups::disk_file(entry.disk);
   const auto path = paths_.emplace_back(
       all_.files_.temporary("job", hex_digits(job_.wanted.id()) + "-" + std::to_string(place)));
   const auto progress = all_.progress_of(job_, pb::Task::DOWNLOADING, backup_.bytes());
-  const auto dumped = its_store([&](std::uint64_t) {
+  const auto dumped = backup_store([&](std::uint64_t) {
                         return progress(std::min(bytes_before + size_of(path), backup_.bytes()));
                       }).dump(backup_.id(), name, path, largest_file_of(entry.disk_bytes));
   if (!dumped) return failed(dumped.error());
 
   auto& file = *return_.mutable_image()->mutable_files(place);
-  const coming_file coming{path, name, entry.sha256, file.disk()};
-  if (const auto taken = all_.take_in(job_, coming, file); !taken) {
+  const incoming_file coming{path, name, entry.sha256, file.disk()};
+  if (const auto taken = all_.verify_and_describe(job_, coming, file); !taken) {
     const auto code = taken.error().code;
-    const bool is_ours =
-        code == errc::cancelled || code == errc::disk_full || code == errc::internal || !goes_on();
+    const bool is_ours = code == errc::cancelled || code == errc::disk_full ||
+                         code == errc::internal || !should_continue();
     return is_ours ? taken : bad("the backup is damaged: " + taken.error().message);
   }
   if (file.format() != "qcow2" || file.disk_bytes() != entry.disk_bytes)
@@ -331,8 +334,8 @@ checked jobs::fetching::bring(int place, std::uint64_t bytes_before) {
   return {};
 }
 
-checked jobs::fetching::make_vm() {
-  if (!goes_on()) return tl::unexpected(all_.why_not(job_));
+checked jobs::backup_restorer::make_vm() {
+  if (!should_continue()) return tl::unexpected(all_.cancellation_error(job_));
   for (std::size_t i = 0; i < paths_.size(); ++i) {
     const auto& hash = return_.image().files(static_cast<int>(i)).hash();
     if (auto placed = all_.files_.place(paths_[i], hash); !placed) return placed;
@@ -349,7 +352,7 @@ checked jobs::fetching::make_vm() {
 
 /// Polls the test VM through the leader, so it may run on any node. The console is read after the
 /// VM's state, so that output from just before the guest exits still counts.
-tl::expected<pb::BackupTest, error> jobs::fetching::watch() const {
+tl::expected<pb::BackupTest, error> jobs::backup_restorer::watch() const {
   pb::Query show;
   show.mutable_vm_show()->set_tenant(tenant_);
   show.mutable_vm_show()->set_name(vm_of_test(task()));
@@ -363,7 +366,7 @@ tl::expected<pb::BackupTest, error> jobs::fetching::watch() const {
     if (vm.error() == static_cast<std::uint32_t>(errc::not_found))
       return tl::unexpected(make_error(errc::cancelled, "the test VM was deleted"));
     const auto printed = look_up(read).console();
-    guest.hear(printed.data());
+    guest.add_output(printed.data());
     if (!printed.data().empty())
       read.mutable_console_read()->set_offset(printed.offset() + printed.data().size());
     const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(clock::now() - begin);
@@ -373,19 +376,21 @@ tl::expected<pb::BackupTest, error> jobs::fetching::watch() const {
     if (printed.data().size() < limits::KiB) std::this_thread::sleep_for(watch_every);
   }
   const std::scoped_lock lock{job_.mutex};
-  return tl::unexpected(job_.no_room.code == errc::ok ? all_.why_not(job_) : job_.no_room);
+  return tl::unexpected(job_.space_error.code == errc::ok ? all_.cancellation_error(job_)
+                                                          : job_.space_error);
 }
 
-checked jobs::fetching::judge(const tl::expected<pb::BackupTest, error>& seen) {
+checked jobs::backup_restorer::record_verdict(const tl::expected<pb::BackupTest, error>& seen) {
   const bool names_none = !seen && seen.error().code == errc::not_found && backup_.id().empty();
-  if (!seen && (!goes_on() || (names_none && !is_regular()))) return tl::unexpected(seen.error());
+  if (!seen && (!should_continue() || (names_none && !is_scheduled())))
+    return tl::unexpected(seen.error());
   auto& test = *out_.mutable_test();
   if (seen) {
     test = *seen;
   } else {
     test.set_verdict(is_bad_ ? pb::BackupTest::FAILED : pb::BackupTest::NOT_TRIED);
     *test.mutable_why() =
-        describe::said(describe::bounded(seen.error().message, verdict_max_bytes));
+        describe::verbatim_reason(describe::bounded(seen.error().message, verdict_max_bytes));
   }
   test.set_taken_ms(backup_.taken_ms());
   if (keeps_verdict()) {
@@ -393,29 +398,29 @@ checked jobs::fetching::judge(const tl::expected<pb::BackupTest, error>& seen) {
     pb::Command c;
     c.mutable_backup_tested()->set_task(task());
     *c.mutable_backup_tested()->mutable_test() = test;
-    if (const auto told = propose(std::move(c)); !told) {
+    if (const auto recorded = propose(std::move(c)); !recorded) {
       out_.clear_test();
-      return tl::unexpected(told.error());
+      return tl::unexpected(recorded.error());
     }
   }
-  test.set_reason(describe::say(test.why()));
-  if (test.verdict() == pb::BackupTest::PASSED || is_regular()) return {};
+  test.set_reason(describe::sentence_for(test.why()));
+  if (test.verdict() == pb::BackupTest::PASSED || is_scheduled()) return {};
   const auto unseen =
       test.verdict() == pb::BackupTest::FAILED ? errc::invalid_state : errc::unavailable;
   return tl::unexpected(
       make_error(seen ? unseen : seen.error().code,
-                 "VM '" + wanted_.vm() + "': " + describe::say(describe::reason_of(test)),
+                 "VM '" + wanted_.vm() + "': " + describe::sentence_for(describe::reason_of(test)),
                  seen ? std::string{} : seen.error().hint));
 }
 
 tl::expected<pb::Image, error> jobs::fetch_backup(job& j) const {
-  fetching work{*this, j};
+  backup_restorer work{*this, j};
   const auto done = work.run();
   const std::scoped_lock lock{j.mutex};
   *j.shown.mutable_fetched() = work.fetched();
   return done.map([&] {
     pb::Image image;
-    image.set_name(image_of_task(j.task.standing().id));
+    image.set_name(image_of_task(j.task.status().id));
     return image;
   });
 }

@@ -24,7 +24,7 @@ constexpr std::size_t uploads_known_max = 256;
 constexpr std::uint64_t touch_every_bytes = 16 * limits::MiB;
 /// How long a cancellation is remembered, so that a client that was suspended at the time cannot
 /// simply restart its upload.
-constexpr std::chrono::milliseconds stop_is_kept = std::chrono::hours{1};
+constexpr std::chrono::milliseconds cancellation_kept_for = std::chrono::hours{1};
 
 pb::Task image_task(const std::string& name, const std::string& tenant, const std::string& vm) {
   pb::Task out;
@@ -77,30 +77,30 @@ bool is_same_work(const pb::JobStart& a, const pb::JobStart& b) {
 // ------------------------------------------------------------------ before the job
 
 /// An upload starts with a chunk that has the total size and no data.
-tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece,
+tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk,
                                                          const pb::Who& who) {
-  const auto& purpose = piece.purpose();
+  const auto& purpose = chunk.purpose();
   auto known = uploads_.find(purpose.job());
   if (known == uploads_.end()) {
-    if (purpose.job() == 0 || piece.total() == 0 || uploads_.size() >= uploads_known_max)
-      return write_chunk(piece);
+    if (purpose.job() == 0 || chunk.total() == 0 || uploads_.size() >= uploads_known_max)
+      return write_chunk(chunk);
     auto what = image_task(purpose.name(), purpose.tenant(), purpose.vm());
     if (purpose.foreign()) what.set_kind(pb::Task::IMPORT);
     what.mutable_progress()->set_step(pb::Task::UPLOADING);
-    what.mutable_progress()->set_total(piece.total());
+    what.mutable_progress()->set_total(chunk.total());
     known = uploads_.try_emplace(purpose.job()).first;
     known->second.task = board_.begin(std::move(what), who);
     known->second.tenant = purpose.tenant();
   }
   auto& u = known->second;
   u.asked = clock::now();
-  if (auto stop = u.task.standing().stop) return tl::unexpected(std::move(*stop));
-  if (piece.total() != 0) u.total = piece.total();
-  if (u.files.size() < uploads_known_max) u.files.insert(piece.id());
+  if (auto stop = u.task.status().stop) return tl::unexpected(std::move(*stop));
+  if (chunk.total() != 0) u.total = chunk.total();
+  if (u.files.size() < uploads_known_max) u.files.insert(chunk.id());
   // Touch the completed files, so that they do not expire while the last one is being uploaded.
-  if (piece.offset() % touch_every_bytes < piece.data().size())
+  if (chunk.offset() % touch_every_bytes < chunk.data().size())
     for (const auto id : u.files) ::utimensat(AT_FDCWD, path_of_upload(id).c_str(), nullptr, 0);
-  auto there = write_chunk(piece);
+  auto there = write_chunk(chunk);
   if (there)
     u.task.progress(pb::Task::UPLOADING, *there, u.total);
   else
@@ -127,13 +127,13 @@ tl::expected<pb::Image, error> jobs::do_job(const pb::JobStart& wanted, job_watc
 const jobs::job* jobs::same_job(const pb::JobStart& wanted, const pb::Who& who) const {
   const auto it = std::ranges::find_if(all_, [&](const auto& each) {
     const job& j = *each.second;
-    return wanted.lasts() && lasts(j) && !j.over && goes_on(j) && j.who.name() == who.name() &&
-           is_same_work(j.wanted, wanted);
+    return wanted.lasts() && outlives_client(j) && !j.over && should_continue(j) &&
+           j.who.name() == who.name() && is_same_work(j.wanted, wanted);
   });
   return it == all_.end() ? nullptr : it->second.get();
 }
 
-bool jobs::lasts(const job& j) { return j.wanted.lasts() && j.task.standing().id != 0; }
+bool jobs::outlives_client(const job& j) { return j.wanted.lasts() && j.task.status().id != 0; }
 
 // ------------------------------------------------------------------ after the job
 
@@ -148,55 +148,55 @@ void jobs::end_task(const job& j, const tl::expected<pb::Image, error>& made) {
 }
 
 const jobs::job* jobs::job_of_backup(std::string_view hash) const {
-  if (!store::is_of_backup(hash)) return nullptr;
+  if (!store::is_backup_file(hash)) return nullptr;
   std::uint64_t id = 0;
   for (const char c : hash.substr(0, sizeof id)) id = id << 8U | static_cast<unsigned char>(c);
   const auto it = all_.find(id);
   return it == all_.end() ? nullptr : it->second.get();
 }
 
-void jobs::was_read(const pb::FileRead& piece) const {
-  const auto* j = job_of_backup(piece.hash());
+void jobs::was_read(const pb::FileRead& chunk) const {
+  const auto* j = job_of_backup(chunk.hash());
   if (j == nullptr) return;
   const std::scoped_lock lock{j->mutex};
   std::uint64_t done = 0;
   std::uint64_t total = 0;
   for (const auto& file : j->shown.image().files()) {
-    if (file.hash() == piece.hash() && piece.offset() >= file.bytes())
-      return piece.gives_up() ? j->task.give_up() : j->task.done();
-    if (file.hash() == piece.hash()) done = total + piece.offset();
+    if (file.hash() == chunk.hash() && chunk.offset() >= file.bytes())
+      return chunk.gives_up() ? j->task.give_up() : j->task.done();
+    if (file.hash() == chunk.hash()) done = total + chunk.offset();
     total += file.bytes();
   }
   j->task.progress(pb::Task::SENDING, done, total);
 }
 
-std::optional<error> jobs::why_removed(const pb::FileRead& piece) const {
-  const auto* j = job_of_backup(piece.hash());
-  return j == nullptr ? std::nullopt : j->task.standing().stop;
+std::optional<error> jobs::why_removed(const pb::FileRead& chunk) const {
+  const auto* j = job_of_backup(chunk.hash());
+  return j == nullptr ? std::nullopt : j->task.status().stop;
 }
 
 void jobs::remove_backup(const job& j) const {
   const std::scoped_lock lock{j.mutex};
   for (const auto& file : j.shown.image().files())
-    if (store::is_of_backup(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
+    if (store::is_backup_file(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
 }
 
 /// Ends the cancelled tasks of uploads and finished jobs. A running job handles cancellation in its
 /// own thread.
 void jobs::end_stopped_tasks() {
   for (const auto& [id, j] : all_)
-    if (const auto stop = j->task.standing().stop; stop && j->over) {
+    if (const auto stop = j->task.status().stop; stop && j->over) {
       remove_backup(*j);
       j->task.end(*stop);
     }
   for (auto& [id, u] : uploads_)
-    if (const auto stop = u.task.standing().stop) {
+    if (const auto stop = u.task.status().stop) {
       for (const auto file : std::exchange(u.files, {})) ::unlink(path_of_upload(file).c_str());
       u.task.end(*stop);
     }
   std::erase_if(uploads_, [this](const auto& each) {
     const upload_task& u = each.second;
-    return clock::now() - u.asked >= (u.task.standing().stop ? stop_is_kept : timeout_);
+    return clock::now() - u.asked >= (u.task.status().stop ? cancellation_kept_for : timeout_);
   });
 }
 

@@ -28,7 +28,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::size_t at_once = 8;
+constexpr std::size_t running_max = 8;
 constexpr auto remembered = 10min;
 constexpr auto answer_within = 10s;
 constexpr int tries = 20;
@@ -48,7 +48,7 @@ std::string id_text(std::uint64_t id) {
   std::string bytes;
   for (unsigned shift = 64; shift != 0; shift -= 8)
     bytes.push_back(static_cast<char>(id >> (shift - 8)));
-  return hex_of(bytes);
+  return hex_encode(bytes);
 }
 
 bool is_url(const std::string& text) {
@@ -82,14 +82,15 @@ checked has_memory_to_save(const pb::Vm& vm, const pb::SnapshotTake& what) {
         make_error(errc::invalid_argument, "a backup cannot include the VM's memory"));
   if (vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED) return {};
   const auto& spec = vm.spec();
-  const auto whose = spec.tenant() == tenant_or_default({}) ? "" : " --tenant " + spec.tenant();
+  const auto tenant_flag =
+      spec.tenant() == tenant_or_default({}) ? "" : " --tenant " + spec.tenant();
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING;
   return tl::unexpected(make_error(
       errc::invalid_state,
       "VM '" + spec.name() + "' is " +
           std::string{is_suspended(vm) ? "suspended" : describe::phase_name(vm.phase())} +
           ": only the memory of a running guest can be saved",
-      "`" + std::string{is_wanted ? "wait vm " : "vm start "} + spec.name() + whose +
+      "`" + std::string{is_wanted ? "wait vm " : "vm start "} + spec.name() + tenant_flag +
           "` first, or leave out --memory"));
 }
 
@@ -104,16 +105,16 @@ void jobs::stop() {
 
 // ------------------------------------------------------------------ uploads
 
-bool jobs::goes_on(const job& j) const {
-  if (j.watcher.goes_on ? !j.watcher.goes_on()
-                        : clock::now() - j.asked.load() >= timeout_ && !lasts(j))
+bool jobs::should_continue(const job& j) const {
+  if (j.watcher.should_continue ? !j.watcher.should_continue()
+                                : clock::now() - j.asked.load() >= timeout_ && !outlives_client(j))
     j.given_up = true;
-  if (!j.is_proposed && j.task.standing().stop) j.given_up = true;
+  if (!j.is_proposed && j.task.status().stop) j.given_up = true;
   return !stopping_ && !j.given_up;
 }
 
-error jobs::why_not(const job& j) const {
-  if (auto stop = j.task.standing().stop; stop && !j.is_proposed) return std::move(*stop);
+error jobs::cancellation_error(const job& j) const {
+  if (auto stop = j.task.status().stop; stop && !j.is_proposed) return std::move(*stop);
   return stopping_ ? make_error(errc::unavailable, "the node is stopping")
                    : make_error(errc::cancelled, "cancelled: no client is waiting for it any more");
 }
@@ -121,32 +122,32 @@ error jobs::why_not(const job& j) const {
 /// Uploads are not synced, so the name contains the boot id and an upload starts over after a
 /// reboot.
 std::string jobs::path_of_upload(std::uint64_t id) const {
-  return files_.directory() + "/" + begin_of_uploads() + id_text(id);
+  return files_.directory() + "/" + upload_prefix() + id_text(id);
 }
 
-std::string jobs::begin_of_uploads() { return "upload-" + id_text(vm::boot_id_hash()) + "-"; }
+std::string jobs::upload_prefix() { return "upload-" + id_text(vm::boot_id_hash()) + "-"; }
 
-tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& piece) const {
-  const auto path = path_of_upload(piece.id());
+tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) const {
+  const auto path = path_of_upload(chunk.id());
   // Only the first chunk creates the file, because later chunks may still arrive after a rejection.
-  const bool begins = piece.offset() == 0 && !piece.data().empty();
+  const bool begins = chunk.offset() == 0 && !chunk.data().empty();
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC | (begins ? O_CREAT : 0), 0600)};
   if (!fd && (begins || errno != ENOENT))
     return tl::unexpected(system_error("cannot create " + path));
   const auto there = size_of(path);
-  if (auto fits = can_take(files_.directory(), "FILE", piece.total(),
-                           piece.takes() - std::min(piece.takes(), there));
+  if (auto fits = check_fits(files_.directory(), "FILE", chunk.total(),
+                             chunk.takes() - std::min(chunk.takes(), there));
       !fits) {
     ::unlink(path.c_str());
     return tl::unexpected(fits.error());
   }
-  if (fd && !piece.data().empty() && piece.offset() == there) {
-    auto done = has_room(files_.directory(), piece.data().size()).and_then([&] {
-      return write_sparse(fd.get(), piece.offset(), piece.data());
+  if (fd && !chunk.data().empty() && chunk.offset() == there) {
+    auto done = check_free_space(files_.directory(), chunk.data().size()).and_then([&] {
+      return write_sparse(fd.get(), chunk.offset(), chunk.data());
     });
     // Reject an unusable file after its first chunk instead of after the whole upload.
-    if (done && there == 0 && !piece.purpose().foreign())
-      if (auto found = examine(path, "FILE"); !found) done = tl::unexpected(found.error());
+    if (done && there == 0 && !chunk.purpose().foreign())
+      if (auto found = detect_format(path, "FILE"); !found) done = tl::unexpected(found.error());
     if (!done) {
       ::unlink(path.c_str());
       return tl::unexpected(done.error());
@@ -155,11 +156,11 @@ tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& piece) co
   return size_of(path);
 }
 
-pb::Answer jobs::upload(const pb::Upload& piece, const pb::Who& who) {
-  const auto there = upload_for_task(piece, who);
+pb::Answer jobs::upload(const pb::Upload& chunk, const pb::Who& who) {
+  const auto there = upload_for_task(chunk, who);
   if (!there) return error_answer(there.error());
   pb::Answer a;
-  a.mutable_job()->set_id(piece.id());
+  a.mutable_job()->set_id(chunk.id());
   a.mutable_job()->set_done_bytes(*there);
   return a;
 }
@@ -175,7 +176,7 @@ bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
   const auto id = q.job_start().id() | q.job_show() | q.job_end() | purpose.job();
   if (purpose.job() != 0 && !of_image(purpose.tenant())) return false;
   if (const auto u = uploads_.find(id); u != uploads_.end()) return of_image(u->second.tenant);
-  if (q.has_file_read() && !store::is_of_backup(q.file_read().hash()))
+  if (q.has_file_read() && !store::is_backup_file(q.file_read().hash()))
     return true;  // the state machine checks access to images
   const auto it = all_.find(id);
   const job* j = q.has_file_read()  ? job_of_backup(q.file_read().hash())
@@ -200,7 +201,7 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
     return show(same->wanted.id());
   }
   const auto busy = std::ranges::count_if(all_, [](const auto& j) { return !j.second->over; });
-  if (static_cast<std::size_t>(busy) >= at_once) {
+  if (static_cast<std::size_t>(busy) >= running_max) {
     auto e =
         make_error(errc::overloaded, "this node is already importing as many images as it can");
     e.retry_after_ms = 1000;
@@ -234,7 +235,7 @@ pb::Answer jobs::show(std::uint64_t id) const {
   const std::scoped_lock lock{it->second->mutex};
   pb::Answer a;
   *a.mutable_job() = it->second->shown;
-  a.mutable_job()->set_task(it->second->task.standing().id);
+  a.mutable_job()->set_task(it->second->task.status().id);
   return a;
 }
 
@@ -270,8 +271,8 @@ void jobs::run(job& j) const {
                                          : import(j);
   {
     const std::scoped_lock lock{j.mutex};
-    if (!image && j.no_room.code != errc::ok) image = tl::unexpected(j.no_room);
-    if (!image && !goes_on(j) && !stopping_) image = tl::unexpected(why_not(j));
+    if (!image && j.space_error.code != errc::ok) image = tl::unexpected(j.space_error);
+    if (!image && !should_continue(j) && !stopping_) image = tl::unexpected(cancellation_error(j));
     end_task(j, image);
     if (image) {
       *j.shown.mutable_image() = std::move(*image);
@@ -294,17 +295,17 @@ progress_fn jobs::progress_of(job& j, pb::Task::Step step, std::uint64_t total) 
     j.shown.set_doing(doing_of(step));
     j.shown.set_done_bytes(done);
     j.shown.set_total_bytes(total);
-    if (auto room = has_room(files_.directory(), 0); !room) j.no_room = room.error();
-    return goes_on(j) && j.no_room.code == errc::ok;
+    if (auto space = check_free_space(files_.directory(), 0); !space) j.space_error = space.error();
+    return should_continue(j) && j.space_error.code == errc::ok;
   };
 }
 
-std::vector<jobs::coming_file> jobs::sources_of(const job& j) const {
+std::vector<jobs::incoming_file> jobs::sources_of(const job& j) const {
   const auto& what = j.wanted.image();
   const auto of_job = [&](std::size_t place) {
     return files_.temporary("job", id_text(j.wanted.id()) + "-" + std::to_string(place));
   };
-  std::vector<coming_file> out;
+  std::vector<incoming_file> out;
   if (what.upload() == 0) {
     out.push_back({files_.temporary("job", id_text(j.wanted.id())),
                    what.path().empty() ? what.url() : what.path(),
@@ -327,7 +328,7 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   image.set_passing(what.passing());
   image.set_tenant(what.tenant());
   if (what.has_foreign()) {
-    const auto made = take_foreign(j, all, image);
+    const auto made = convert_foreign(j, all, image);
     for (const auto& one : all) ::unlink(one.path.c_str());
     if (!made) return tl::unexpected(made.error());
     checked placed;
@@ -339,12 +340,12 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   }
   auto done = what.upload() != 0 ? checked{} : bring(j, all.front().path);
   for (const auto& one : all)
-    if (done) done = take_in(j, one, *image.add_files());
+    if (done) done = verify_and_describe(j, one, *image.add_files());
   if (done)
     image.set_firmware(
-        firmware_in(all.front().path, image.files(0).format(), [&] { return goes_on(j); }));
-  if (done && all.size() == 1) note_cd(all.front().path, image);
-  if (done && !goes_on(j)) done = tl::unexpected(why_not(j));
+        firmware_in(all.front().path, image.files(0).format(), [&] { return should_continue(j); }));
+  if (done && all.size() == 1) record_cd_info(all.front().path, image);
+  if (done && !should_continue(j)) done = tl::unexpected(cancellation_error(j));
   for (int i = 0; done && i < image.files_size(); ++i)
     done = files_.place(all[static_cast<std::size_t>(i)].path, image.files(i).hash());
   for (const auto& one : all) ::unlink(one.path.c_str());  // unless they were moved into the store
@@ -360,15 +361,16 @@ tl::expected<vm::snapshot_info, error> jobs::order_snapshot(job& j,
   struct line {
     std::mutex mutex;
     std::function<bool(std::uint64_t done, std::uint64_t total)> progress;
-    std::promise<result> came;
+    std::promise<result> ready;
   };
   for (int i = 1;; ++i) {
-    if (auto room = has_room(files_.directory(), 0); !room) return tl::unexpected(room.error());
+    if (auto space = check_free_space(files_.directory(), 0); !space)
+      return tl::unexpected(space.error());
     const auto to = std::make_shared<line>();
     to->progress = [this, &j](std::uint64_t done, std::uint64_t total) {
       return progress_of(j, pb::Task::COPYING, total)(done);
     };
-    auto taken = to->came.get_future();
+    auto taken = to->ready.get_future();
     others_.snapshot({.tenant = std::string{tenant_or_default(what.tenant())},
                       .vm = what.vm(),
                       .target = target,
@@ -378,17 +380,17 @@ tl::expected<vm::snapshot_info, error> jobs::order_snapshot(job& j,
                             const std::scoped_lock lock{to->mutex};
                             return to->progress && to->progress(done, total);
                           },
-                      .done = [to](result r) { to->came.set_value(std::move(r)); },
+                      .done = [to](result r) { to->ready.set_value(std::move(r)); },
                       .memory = what.memory()});
     while (taken.wait_for(100ms) != std::future_status::ready) {
-      if (goes_on(j)) continue;
+      if (should_continue(j)) continue;
       const std::scoped_lock lock{to->mutex};
       to->progress = nullptr;
-      return tl::unexpected(why_not(j));
+      return tl::unexpected(cancellation_error(j));
     }
     auto info = taken.get();
     const bool again = !info && may_work_later(info.error().code) &&
-                       info.error().code != errc::unsupported && i < tries && goes_on(j);
+                       info.error().code != errc::unsupported && i < tries && should_continue(j);
     if (!again) return info;
     std::this_thread::sleep_for(try_again);
   }
@@ -413,7 +415,7 @@ tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::strin
       return tl::unexpected(can.error());
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
     return order_snapshot(j, target);
-  auto info = others_.copy_unplaced(*before, target, [&](std::uint64_t bytes) {
+  auto info = others_.copy_offline_disks(*before, target, [&](std::uint64_t bytes) {
     return progress_of(j, pb::Task::COPYING, bytes);
   });
   if (!info) return info;
@@ -438,17 +440,17 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   auto info = copy_disks(j, path);
   if (!info) return tl::unexpected(info.error());
   checked done;
-  for (std::size_t i = 0; i < info->disks.size() && info->still; ++i) {
+  for (std::size_t i = 0; i < info->disks.size() && info->offline_locks; ++i) {
     auto& disk = info->disks[i];
     const auto from = std::exchange(disk.file, path + "-" + std::to_string(i));
     if (done && from.empty()) done = make_empty(disk.file, disk.bytes);
     if (done && !from.empty())
-      done = replica_file(from, disk.file, progress_of(j, pb::Task::COPYING, disk.bytes));
+      done = copy_sparse_file(from, disk.file, progress_of(j, pb::Task::COPYING, disk.bytes));
     if (done && size_of(disk.file) < disk.bytes &&
         ::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
       done = tl::unexpected(system_error("cannot set the size of " + disk.file));
   }
-  info->still.reset();
+  info->offline_locks.reset();
   pb::Image image;
   image.set_name(what.name());
   auto& source = *image.mutable_source();
@@ -469,7 +471,7 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   if (info->memory)
     for (const auto* file : {&info->memory->ram, &info->memory->state}) ::unlink(file->c_str());
   for (const auto& file : image.files())
-    if (store::is_of_backup(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
+    if (store::is_backup_file(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
   return tl::unexpected(done.error());
 }
 
@@ -499,7 +501,7 @@ checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) cons
   free_reserved_space(disk.file);
   std::string hash;
   if (image.name().empty()) {
-    hash = bytes_of_hex(id_text(j.wanted.id())) + static_cast<char>(image.files_size());
+    hash = hex_decode(id_text(j.wanted.id())) + static_cast<char>(image.files_size());
     if (::rename(disk.file.c_str(), files_.path_of(hash).c_str()) != 0)
       return tl::unexpected(system_error("cannot rename " + disk.file));
   } else {
@@ -525,7 +527,7 @@ checked jobs::keep_memory(job& j, const vm::saved_memory& memory, pb::Image& ima
     const auto hash = hash_file(*path, progress_of(j, pb::Task::CHECKING, bytes));
     if (!hash) return tl::unexpected(hash.error());
     if (auto placed = files_.place(*path, *hash); !placed) return placed;
-    if (others_.vouch) others_.vouch(*hash);
+    if (others_.mark_verified) others_.mark_verified(*hash);
     auto& file = *image.add_memory_files();
     file.set_hash(*hash);
     file.set_bytes(bytes);
@@ -541,12 +543,12 @@ checked jobs::bring(job& j, const std::string& path) const {
       return tl::unexpected(
           make_error(errc::invalid_argument, what.path() + " is not an absolute path"));
     const auto size = size_of(what.path());
-    return examine(what.path(), what.path())
+    return detect_format(what.path(), what.path())
         .and_then([&](const image_info&) {
-          return can_take(files_.directory(), what.path(), size, space_of(what.path()));
+          return check_fits(files_.directory(), what.path(), size, space_of(what.path()));
         })
         .and_then([&] {
-          return replica_file(what.path(), path, progress_of(j, pb::Task::COPYING, size));
+          return copy_sparse_file(what.path(), path, progress_of(j, pb::Task::COPYING, size));
         });
   }
   if (!is_url(what.url()) || what.hash().empty())
@@ -555,7 +557,7 @@ checked jobs::bring(job& j, const std::string& path) const {
                    "an image needs a file, or an http(s) URL with a sha256 or sha512 checksum"));
   const auto headers = path + "-headers";
   std::optional<std::uint64_t> total;  // known once the response body arrives
-  const auto go_on = [&] {
+  const auto keep_going = [&] {
     const auto there = size_of(path);
     if (there != 0 && !total) total = announced_bytes(headers);
     return progress_of(j, pb::Task::DOWNLOADING, total.value_or(0))(there);
@@ -566,10 +568,10 @@ checked jobs::bring(job& j, const std::string& path) const {
                            "20",          "--speed-limit", "1",           "--speed-time",
                            "60",          "--output",      path,          "--dump-header",
                            headers,       "--url",         what.url()},
-                          go_on);
+                          keep_going);
   ::unlink(headers.c_str());
   if (done) return done;
-  if (auto room = has_room(files_.directory(), 0); !room) return room;
+  if (auto space = check_free_space(files_.directory(), 0); !space) return space;
   return tl::unexpected(
       make_error(done.error().code == errc::internal ? errc::unavailable : done.error().code,
                  what.url() + ": " + done.error().message, done.error().hint));
@@ -578,38 +580,39 @@ checked jobs::bring(job& j, const std::string& path) const {
 /// Detects the firmware that the image needs. If the first sectors are compressed, qemu-img unpacks
 /// only those.
 pb::Firmware jobs::firmware_in(const std::string& path, const std::string& format,
-                               const std::function<bool()>& go_on) const {
+                               const std::function<bool()>& keep_going) const {
   auto head = vm::head_of_disk(path, format);
   if (head.empty() && format == "qcow2") {
     const auto part = path + "-head";
     if (run_program({"qemu-img", "dd", "-f", "qcow2", "-O", "raw", "bs=65536", "count=1",
                      "if=" + path, "of=" + part},
-                    go_on))
+                    keep_going))
       head = vm::head_of_disk(part, "raw");
     ::unlink(part.c_str());
   }
   return head.empty() ? pb::FIRMWARE_UNKNOWN : vm::firmware_of(head);
 }
 
-checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const {
+checked jobs::verify_and_describe(job& j, const incoming_file& from, pb::ImageFile& as) const {
   const auto size = size_of(from.path);
   if (size == 0)
     return tl::unexpected(make_error(errc::not_found, "no data was received from " + from.shown));
-  const auto info = examine(from.path, from.shown);
+  const auto info = detect_format(from.path, from.shown);
   if (!info) return tl::unexpected(info.error());
   const auto progress = progress_of(j, pb::Task::CHECKING, size);
-  if (auto whole = check_whole(from.path, *info, from.shown, [&] { return progress(0); }); !whole)
+  if (auto whole = check_complete(from.path, *info, from.shown, [&] { return progress(0); });
+      !whole)
     return whole;
   const auto hash = hash_file(from.path, progress);
   if (!hash) return tl::unexpected(hash.error());
   const bool is_longer = from.hash.size() > sha256::bytes;
-  const auto proof = is_longer ? hash_file(from.path, progress, sha512{}) : hash;
-  if (!proof) return tl::unexpected(proof.error());
-  if (!from.hash.empty() && from.hash != *proof)
+  const auto actual = is_longer ? hash_file(from.path, progress, sha512{}) : hash;
+  if (!actual) return tl::unexpected(actual.error());
+  if (!from.hash.empty() && from.hash != *actual)
     return tl::unexpected(make_error(errc::conflict,
                                      from.shown + " has the " +
-                                         (is_longer ? "sha512 " : "sha256 ") + hex_of(*proof) +
-                                         ", not " + hex_of(from.hash),
+                                         (is_longer ? "sha512 " : "sha256 ") + hex_encode(*actual) +
+                                         ", not " + hex_encode(from.hash),
                                      "the file is damaged, or is not the version that you expect"));
   as.set_hash(*hash);
   as.set_bytes(size);
@@ -622,21 +625,21 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
 /// Waits until the job has a task id. The id lets the log order the job's result against a `task
 /// cancel`.
 checked jobs::wait_for_task(const job& j) const {
-  for (const auto until = clock::now() + task_begins_within; !j.task.standing().is_known;) {
-    if (!goes_on(j)) return tl::unexpected(why_not(j));
+  for (const auto until = clock::now() + task_begins_within; !j.task.status().is_known;) {
+    if (!should_continue(j)) return tl::unexpected(cancellation_error(j));
     if (clock::now() > until)
       return tl::unexpected(make_error(errc::timeout, "the cluster has not responded for a minute",
                                        "see `cluster status`"));
     std::this_thread::sleep_for(5ms);
   }
-  return goes_on(j) ? checked{} : tl::unexpected(why_not(j));
+  return should_continue(j) ? checked{} : tl::unexpected(cancellation_error(j));
 }
 
 tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) const {
   if (auto known = wait_for_task(j); !known) return tl::unexpected(known.error());
   j.is_proposed = true;
   pb::Command c;
-  c.mutable_image_add()->set_task(j.task.standing().id);
+  c.mutable_image_add()->set_task(j.task.status().id);
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(self_);
   if (j.who.via() != 0) *c.mutable_who() = j.who;
@@ -650,7 +653,7 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
 /// Sends a request and retries after transient errors.
 tl::expected<pb::Answer, error> jobs::ask(const job& j, const send_fn& send) const {
   for (int i = 1;; ++i) {
-    if (!goes_on(j)) return tl::unexpected(why_not(j));
+    if (!should_continue(j)) return tl::unexpected(cancellation_error(j));
     auto a = ask_once(j, send);
     const auto code = static_cast<errc>(a.error());
     if (code == errc::ok) return a;
@@ -663,18 +666,18 @@ tl::expected<pb::Answer, error> jobs::ask(const job& j, const send_fn& send) con
 pb::Answer jobs::ask_once(const job& j, const send_fn& send) const {
   struct slot {
     std::mutex mutex;
-    std::condition_variable came;
+    std::condition_variable ready;
     std::optional<pb::Answer> answer;
   };
   auto s = std::make_shared<slot>();  // the response may arrive after this function returns
   send([s](const pb::Answer& a) {
     const std::scoped_lock lock{s->mutex};
     s->answer = a;
-    s->came.notify_all();
+    s->ready.notify_all();
   });
   std::unique_lock lock{s->mutex};
-  for (auto left = answer_within; !s->answer && left > 0s && goes_on(j); left -= 1s)
-    s->came.wait_for(lock, 1s);
+  for (auto left = answer_within; !s->answer && left > 0s && should_continue(j); left -= 1s)
+    s->ready.wait_for(lock, 1s);
   return s->answer ? *s->answer : error_answer(make_error(errc::timeout, "the request timed out"));
 }
 

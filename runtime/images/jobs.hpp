@@ -32,21 +32,21 @@ namespace blixard::images {
 using propose_fn = std::function<void(pb::Command, std::function<void(const pb::Answer&)>)>;
 
 /// See vm::supervisor::take_snapshot.
-using snapshot_fn = std::function<void(vm::snapshot_order)>;
+using snapshot_fn = std::function<void(vm::snapshot_request)>;
 
 /// Sends a query to the leader on behalf of this node. The callback may run on any thread.
 using look_up_fn = std::function<void(const pb::Query&, std::function<void(const pb::Answer&)>)>;
 
 /// Returns the progress callback for copying a disk of the given size.
 using progress_of_disk = std::function<progress_fn(std::uint64_t bytes)>;
-/// Copies the disks of a VM that has no node into new files, named as for snapshot_order::target.
+/// Copies the disks of a VM that has no node into new files, named as for snapshot_request::target.
 using copy_fn = std::function<tl::expected<vm::snapshot_info, error>(
     const pb::Vm&, const std::string& target, const progress_of_disk&)>;
 
 /// The callbacks of a local caller that runs a job in place of a client.
 struct job_watcher {
   std::function<bool(pb::Task::Step step, std::uint64_t done, std::uint64_t total)> progress;
-  std::function<bool()> goes_on;
+  std::function<bool()> should_continue;
 };
 
 /// Returns the backup targets of the cluster's policies, including their secrets.
@@ -59,10 +59,10 @@ class jobs {
     propose_fn propose;
     look_up_fn look_up;
     snapshot_fn snapshot;
-    copy_fn copy_unplaced;
+    copy_fn copy_offline_disks;
     targets_fn targets = {};
-    std::function<std::uint64_t()> cluster = {};              // returns the cluster id
-    std::function<void(const std::string& hash)> vouch = {};  // see verified_files
+    std::function<std::uint64_t()> cluster = {};                      // returns the cluster id
+    std::function<void(const std::string& hash)> mark_verified = {};  // see verified_files
   };
   /// A client that has not polled for `timeout` is considered disconnected.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)
@@ -77,9 +77,9 @@ class jobs {
 
   void stop();
   /// Returns the file name prefix of the uploads that can be resumed.
-  [[nodiscard]] static std::string begin_of_uploads();
+  [[nodiscard]] static std::string upload_prefix();
   /// Writes the chunk if it is the next one. The response has the number of bytes received so far.
-  [[nodiscard]] pb::Answer upload(const pb::Upload& piece, const pb::Who& who);
+  [[nodiscard]] pb::Answer upload(const pb::Upload& chunk, const pb::Who& who);
   /// Starts a job. The resulting image is added on behalf of `who`.
   [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const pb::Who& who);
   /// Runs a job for this node itself, in the calling thread. Thread-safe. A snapshot job gets no
@@ -95,9 +95,9 @@ class jobs {
   /// Cancels a job or upload that the client no longer needs.
   [[nodiscard]] pb::Answer end(std::uint64_t id);
   /// Updates a backup's task after a client has requested a chunk. Does nothing for other files.
-  void was_read(const pb::FileRead& piece) const;
+  void was_read(const pb::FileRead& chunk) const;
   /// Returns why a backup file was removed, or nullopt if its task was not stopped.
-  [[nodiscard]] std::optional<error> why_removed(const pb::FileRead& piece) const;
+  [[nodiscard]] std::optional<error> why_removed(const pb::FileRead& chunk) const;
   /// Ends cancelled tasks, and removes jobs that ended a while ago.
   void tidy();
   [[nodiscard]] task_board& board() noexcept { return board_; }
@@ -116,9 +116,9 @@ class jobs {
     mutable std::atomic<clock::time_point> asked{clock::now()};
     // Set by the first thread that detects the cancellation, and never cleared.
     mutable std::atomic<bool> given_up{false};
-    mutable std::mutex mutex;  // protects `shown` and `no_room`
+    mutable std::mutex mutex;  // protects `shown` and `space_error`
     pb::Job shown;
-    error no_room{.code = errc::ok};  // set if the job ran out of disk space
+    error space_error{.code = errc::ok};  // set if the job ran out of disk space
     clock::time_point ended;
     std::atomic<bool> over{false};  // set by the job's thread as its last action
     std::thread thread;
@@ -132,7 +132,7 @@ class jobs {
     clock::time_point asked;
   };
   /// A file that will become part of an image.
-  struct coming_file {
+  struct incoming_file {
     std::string path;
     std::string shown;  // the file name for error messages
     std::string hash;   // expected checksum; empty if it is not checked
@@ -140,12 +140,12 @@ class jobs {
   };
 
   // Defined in job_tasks.cpp.
-  [[nodiscard]] tl::expected<std::uint64_t, error> upload_for_task(const pb::Upload& piece,
+  [[nodiscard]] tl::expected<std::uint64_t, error> upload_for_task(const pb::Upload& chunk,
                                                                    const pb::Who& who);
   [[nodiscard]] running_task task_for(const pb::JobStart& wanted, const pb::Who& who);
   /// Returns an identical job of the same user that is running as a task, or null if there is none.
   [[nodiscard]] const job* same_job(const pb::JobStart& wanted, const pb::Who& who) const;
-  [[nodiscard]] static bool lasts(const job& j);
+  [[nodiscard]] static bool outlives_client(const job& j);
   static void end_task(const job& j, const tl::expected<pb::Image, error>& made);
   [[nodiscard]] const job* job_of_backup(std::string_view hash) const;
   void remove_backup(const job& j) const;
@@ -153,18 +153,18 @@ class jobs {
 
   // Defined in job_import.cpp.
   /// Converts the uploads into the raw files of `image`, and returns their paths.
-  [[nodiscard]] tl::expected<std::vector<std::string>, error> take_foreign(
-      job& j, const std::vector<coming_file>& uploads, pb::Image& image) const;
+  [[nodiscard]] tl::expected<std::vector<std::string>, error> convert_foreign(
+      job& j, const std::vector<incoming_file>& uploads, pb::Image& image) const;
 
   // Defined in job_restore.cpp.
-  class fetching;
+  class backup_restorer;
   [[nodiscard]] tl::expected<pb::Image, error> fetch_backup(job& j) const;
 
   /// Returns the number of bytes of the file that have been received.
-  [[nodiscard]] tl::expected<std::uint64_t, error> write_chunk(const pb::Upload& piece) const;
-  [[nodiscard]] bool goes_on(const job& j) const;
-  [[nodiscard]] error why_not(const job& j) const;
-  [[nodiscard]] std::vector<coming_file> sources_of(const job& j) const;
+  [[nodiscard]] tl::expected<std::uint64_t, error> write_chunk(const pb::Upload& chunk) const;
+  [[nodiscard]] bool should_continue(const job& j) const;
+  [[nodiscard]] error cancellation_error(const job& j) const;
+  [[nodiscard]] std::vector<incoming_file> sources_of(const job& j) const;
   void run(job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
   [[nodiscard]] tl::expected<vm::snapshot_info, error> order_snapshot(
@@ -176,9 +176,10 @@ class jobs {
   [[nodiscard]] checked keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
   [[nodiscard]] checked keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const;
   [[nodiscard]] checked bring(job& j, const std::string& path) const;
-  [[nodiscard]] checked take_in(job& j, const coming_file& from, pb::ImageFile& as) const;
+  [[nodiscard]] checked verify_and_describe(job& j, const incoming_file& from,
+                                            pb::ImageFile& as) const;
   [[nodiscard]] pb::Firmware firmware_in(const std::string& path, const std::string& format,
-                                         const std::function<bool()>& go_on) const;
+                                         const std::function<bool()>& keep_going) const;
   [[nodiscard]] checked wait_for_task(const job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> add(const job& j, const pb::Image& image) const;
   /// Sends a request and passes the response to the given callback.

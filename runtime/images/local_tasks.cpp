@@ -18,8 +18,8 @@ bool may_work_later(errc code) noexcept {
          code == errc::connection_lost || code == errc::leadership_lost;
 }
 
-local_tasks::local_tasks(node_id self, std::uint64_t drawn, timing times)
-    : self_(self), client_("tasks-" + std::to_string(drawn)), times_(times) {}
+local_tasks::local_tasks(node_id self, std::uint64_t process_id, timing times)
+    : self_(self), client_("tasks-" + std::to_string(process_id)), times_(times) {}
 
 // ---------------------------------------------------------------- calls from workers
 
@@ -45,24 +45,24 @@ void local_tasks::forget(std::uint64_t number) {
   if (const auto it = all_.find(number); it != all_.end()) it->second.is_forgotten = true;
 }
 
-local_tasks::task_status local_tasks::standing_of(std::uint64_t number) const {
+local_tasks::task_status local_tasks::status_of(std::uint64_t number) const {
   const auto it = all_.find(number);
-  return it == all_.end() ? task_status{} : it->second.stands;
+  return it == all_.end() ? task_status{} : it->second.status;
 }
 
 // ---------------------------------------------------------------- exchange with the cluster
 
 bool local_tasks::has_updates(const work& w, std::uint64_t now_ns) const {
   const auto& now = w.what.progress();
-  if (now_ns - w.said_ns < times_.pause_ns) return false;
-  return now.step() != w.said.step() || tenths_of(now) != tenths_of(w.said) ||
-         (now.done() != w.said.done() && now_ns - w.said_ns >= times_.slow_ns);
+  if (now_ns - w.sent_ns < times_.pause_ns) return false;
+  return now.step() != w.sent.step() || tenths_of(now) != tenths_of(w.sent) ||
+         (now.done() != w.sent.done() && now_ns - w.sent_ns >= times_.slow_ns);
 }
 
-std::optional<pb::Command> local_tasks::next_word(work& w, std::uint64_t incarnation,
-                                                  std::uint64_t now_ns) {
-  if (!w.stands.is_known && !w.beginning) {
-    auto& c = w.beginning.emplace();
+std::optional<pb::Command> local_tasks::next_command(work& w, std::uint64_t incarnation,
+                                                     std::uint64_t now_ns) {
+  if (!w.status.is_known && !w.begin_command) {
+    auto& c = w.begin_command.emplace();
     c.set_client(client_);
     c.set_seq(++last_seq_);
     auto& task = *c.mutable_task_begin()->mutable_task();
@@ -71,11 +71,11 @@ std::optional<pb::Command> local_tasks::next_word(work& w, std::uint64_t incarna
     task.set_incarnation(incarnation);
     if (w.who.via() != 0) *c.mutable_who() = w.who;
   }
-  if (!w.stands.is_known) return w.beginning;
+  if (!w.status.is_known) return w.begin_command;
   if (!w.end && !has_updates(w, now_ns)) return std::nullopt;
   pb::Command c;
   auto& say = *c.mutable_task_say();
-  say.set_id(w.stands.id);
+  say.set_id(w.status.id);
   *say.mutable_progress() = w.what.progress();
   if (w.end) {
     say.set_ended(true);
@@ -85,12 +85,13 @@ std::optional<pb::Command> local_tasks::next_word(work& w, std::uint64_t incarna
   return c;
 }
 
-std::vector<local_tasks::word> local_tasks::due(std::uint64_t incarnation, std::uint64_t now_ns) {
+std::vector<local_tasks::proposal> local_tasks::due(std::uint64_t incarnation,
+                                                    std::uint64_t now_ns) {
   std::erase_if(all_, [](const auto& w) { return w.second.is_over && w.second.is_forgotten; });
-  std::vector<word> out;
+  std::vector<proposal> out;
   for (auto& [number, w] : all_) {
     if (w.is_over || now_ns < w.not_before_ns) continue;
-    auto command = next_word(w, incarnation, now_ns);
+    auto command = next_command(w, incarnation, now_ns);
     if (!command) continue;
     w.not_before_ns = now_ns + times_.answer_ns;
     out.push_back({number, std::move(*command)});
@@ -99,56 +100,57 @@ std::vector<local_tasks::word> local_tasks::due(std::uint64_t incarnation, std::
 }
 
 /// Handles a final response to TaskBegin, which a retry would not change.
-void local_tasks::take_beginning(work& w, const pb::Answer& answer) {
+void local_tasks::on_begin_response(work& w, const pb::Answer& answer) {
   const auto code = static_cast<errc>(answer.error());
-  w.said = w.beginning->task_begin().task().progress();
-  w.beginning.reset();
+  w.sent = w.begin_command->task_begin().task().progress();
+  w.begin_command.reset();
   if (code == errc::conflict) return;  // the node's incarnation has changed, or is about to
-  w.stands.is_known = true;
-  if (!answer.tasks().items().empty()) w.stands.id = answer.tasks().items(0).id();
+  w.status.is_known = true;
+  if (!answer.tasks().items().empty()) w.status.id = answer.tasks().items(0).id();
   if (code == errc::permission_denied)
-    w.stands.stop = make_error(code, answer.message(), answer.hint());
-  w.is_over = w.stands.id == 0;
+    w.status.stop = make_error(code, answer.message(), answer.hint());
+  w.is_over = w.status.id == 0;
 }
 
-void local_tasks::answered(const word& said, const pb::Answer& answer, std::uint64_t now_ns) {
-  const auto it = all_.find(said.number);
+void local_tasks::answered(const proposal& sent, const pb::Answer& answer, std::uint64_t now_ns) {
+  const auto it = all_.find(sent.number);
   if (it == all_.end()) return;
   auto& w = it->second;
   const auto code = static_cast<errc>(answer.error());
   w.not_before_ns = code == errc::ok ? now_ns : now_ns + times_.pause_ns;
   if (may_work_later(code)) return;
-  w.said_ns = now_ns;
-  if (said.command.has_task_begin()) {
-    if (w.beginning && w.beginning->seq() == said.command.seq()) take_beginning(w, answer);
+  w.sent_ns = now_ns;
+  if (sent.command.has_task_begin()) {
+    if (w.begin_command && w.begin_command->seq() == sent.command.seq())
+      on_begin_response(w, answer);
   } else if (code == errc::ok) {
-    w.said = said.command.task_say().progress();
-    w.is_over = w.is_over || said.command.task_say().ended();
+    w.sent = sent.command.task_say().progress();
+    w.is_over = w.is_over || sent.command.task_say().ended();
   }
 }
 
-bool local_tasks::is_curious() const {
+bool local_tasks::needs_refresh() const {
   return std::ranges::any_of(all_, [](const auto& each) {
     const work& w = each.second;
-    return w.stands.id != 0 && !w.end && !w.is_over;
+    return w.status.id != 0 && !w.end && !w.is_over;
   });
 }
 
-void local_tasks::learn(log_index at, const pb::TaskItems& rows) {
+void local_tasks::refresh(log_index at, const pb::TaskItems& rows) {
   for (auto& each : all_) {
     work& w = each.second;
-    const auto id = w.stands.id;
+    const auto id = w.status.id;
     if (id == 0 || id > at.value() || w.end || w.is_over) continue;
     const auto row = std::ranges::find(rows.items(), id, &pb::Task::id);
     const auto task = "task " + std::to_string(id);
     w.is_over = row == rows.items().end();
-    if (w.stands.stop) continue;
+    if (w.status.stop) continue;
     if (w.is_over)
-      w.stands.stop =
+      w.status.stop =
           make_error(errc::invalid_state, task + " has ended: its node was declared down meanwhile",
                      "run the command again");
     else if (row->cancelled())
-      w.stands.stop =
+      w.status.stop =
           make_error(errc::cancelled, task + " was cancelled",
                      "`event list --from " + std::to_string(id) + "` shows who cancelled it");
   }

@@ -2,7 +2,7 @@
 // commands that report them, and detects cancellations. Pure, so that the simulator can run it.
 //
 //   begin ─► TaskBegin (retried) ─► task id ─► TaskSay at every 10% ─► TaskSay: ended
-//                                     └─► learn(): cancelled or removed ─► `stop`
+//                                     └─► refresh(): cancelled or removed ─► `stop`
 //
 // TaskBegin has an operation id, so it is applied once however often it is sent. Later commands
 // carry the task id and may be applied twice. The work itself never waits for any of these
@@ -41,13 +41,13 @@ class local_tasks {
     std::uint64_t id = 0;  // 0 if the work has no task
     std::optional<error> stop;
   };
-  struct word {
+  struct proposal {
     std::uint64_t number = 0;
     pb::Command command;
   };
 
-  /// `drawn` is a random number that is unique to this process.
-  local_tasks(node_id self, std::uint64_t drawn, timing times);
+  /// `process_id` is a random number that is unique to this process.
+  local_tasks(node_id self, std::uint64_t process_id, timing times);
 
   /// Starts tracking work. Returns its local number, or 0 if there are too many tasks. `what` is
   /// the task for pb::TaskBegin.
@@ -57,34 +57,36 @@ class local_tasks {
   void end(std::uint64_t number, const error& how);
   /// Releases the entry once its status is no longer needed. @pre The work has ended.
   void forget(std::uint64_t number);
-  [[nodiscard]] task_status standing_of(std::uint64_t number) const;
+  [[nodiscard]] task_status status_of(std::uint64_t number) const;
 
   /// Returns the commands to propose. `incarnation` is the one with which this node has registered.
-  [[nodiscard]] std::vector<word> due(std::uint64_t incarnation, std::uint64_t now_ns);
-  void answered(const word& said, const pb::Answer& answer, std::uint64_t now_ns);
-  /// Returns true if a task is running, so that learn() must be called to detect its cancellation.
-  [[nodiscard]] bool is_curious() const;
+  [[nodiscard]] std::vector<proposal> due(std::uint64_t incarnation, std::uint64_t now_ns);
+  void answered(const proposal& sent, const pb::Answer& answer, std::uint64_t now_ns);
+  /// Returns true if a task is running, so that refresh() must be called to detect its
+  /// cancellation.
+  [[nodiscard]] bool needs_refresh() const;
   /// Passes in this node's tasks as of log index `at`.
-  void learn(log_index at, const pb::TaskItems& rows);
+  void refresh(log_index at, const pb::TaskItems& rows);
 
  private:
   struct work {
     pb::Task what;  // includes the latest progress
     pb::Who who;
-    task_status stands{.is_known = false, .id = 0, .stop = {}};
-    std::optional<pb::Command> beginning;  // the pending TaskBegin, which may already be applied
-    pb::Task::Progress said;
-    std::uint64_t said_ns = 0;
+    task_status status{.is_known = false, .id = 0, .stop = {}};
+    std::optional<pb::Command>
+        begin_command;  // the pending TaskBegin, which may already be applied
+    pb::Task::Progress sent;
+    std::uint64_t sent_ns = 0;
     std::uint64_t not_before_ns = 0;
     std::optional<error> end;
     bool is_over = false;  // the cluster has no row for this task and will never have one
     bool is_forgotten = false;
   };
 
-  [[nodiscard]] std::optional<pb::Command> next_word(work& w, std::uint64_t incarnation,
-                                                     std::uint64_t now_ns);
+  [[nodiscard]] std::optional<pb::Command> next_command(work& w, std::uint64_t incarnation,
+                                                        std::uint64_t now_ns);
   [[nodiscard]] bool has_updates(const work& w, std::uint64_t now_ns) const;
-  static void take_beginning(work& w, const pb::Answer& answer);
+  static void on_begin_response(work& w, const pb::Answer& answer);
 
   const node_id self_;
   const std::string client_;  // client id for operation ids

@@ -25,7 +25,7 @@ namespace blixard::images {
 namespace {
 
 constexpr std::chrono::seconds base_timeout{10};  // for an image that is unavailable
-constexpr std::chrono::milliseconds base_look_again{50};
+constexpr std::chrono::milliseconds base_poll_interval{50};
 
 tl::unexpected<error> vm_error(errc code, const pb::Vm& vm, const std::string& what,
                                std::string hint = {}) {
@@ -42,12 +42,12 @@ checked check_can_copy(const pb::Vm& vm, node_id here) {
     return vm_error(errc::invalid_state, vm,
                     "is not placed on a node, and the location of its disk is unknown",
                     "start the VM to place it on a node");
-  if (is_unsure_of_copies(vm))
+  if (is_newest_replica_unknown(vm))
     return vm_error(errc::invalid_state, vm,
                     "has several disk replicas, and it is not known which is the newest",
                     "start the VM to determine the newest replica");
   const auto is_elsewhere = [&](const pb::Disk& disk) {
-    return disk.copies().empty() ? !disk.format().empty() : !is_good_on(disk.copies(), here);
+    return disk.copies().empty() ? !disk.format().empty() : !is_in_sync_on(disk.copies(), here);
   };
   if (std::ranges::any_of(vm.disks(), is_elsewhere))
     return vm_error(errc::invalid_state, vm, "has no in-sync replica of its disks on this node",
@@ -57,7 +57,7 @@ checked check_can_copy(const pb::Vm& vm, node_id here) {
 
 }  // namespace
 
-tl::expected<vm::snapshot_info, error> image_store::copy_unplaced(
+tl::expected<vm::snapshot_info, error> image_store::copy_offline_disks(
     const pb::Vm& vm, const std::string& target, const progress_of_disk& progress) {
   if (auto can = check_can_copy(vm, settings_.self); !can) return tl::unexpected(can.error());
   const auto files = vm::files_of(vm, cluster_);
@@ -75,7 +75,7 @@ tl::expected<vm::snapshot_info, error> image_store::copy_unplaced(
     const auto base = std::ranges::find(files.bases, disk.id, &vm::disk_base::disk);
     std::error_code unknown;
     if (std::filesystem::exists(file, unknown))
-      done = replica_file(file, copy, progress(disk.bytes));
+      done = copy_sparse_file(file, copy, progress(disk.bytes));
     else if (disk.written)
       done = vm_error(errc::invalid_state, vm,
                       "has a disk whose file is missing on this node: " + file);
@@ -97,21 +97,21 @@ tl::expected<vm::snapshot_info, error> image_store::copy_unplaced(
 checked image_store::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std::string& path,
                                const progress_fn& progress) {
   const order wanted{{disk}, nullptr, clock::now()};
-  for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_look_again)) {
-    const bool goes_on = progress(0);
+  for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_poll_interval)) {
+    const bool should_continue = progress(0);
     const std::scoped_lock lock{mutex_};
     want(disk.hash, true);
     changed_.notify_all();
     const auto known = known_.find(disk.hash);
     const auto fetch = wanted_.find(disk.hash);
-    const bool is_stuck = known == known_.end() || known->second.places.empty() ||
+    const bool is_stuck = known == known_.end() || known->second.sources.empty() ||
                           (fetch != wanted_.end() && !fetch->second.why.empty());
-    const bool comes = fetch == wanted_.end() || fetch->second.running;
-    const bool gives_up = is_stuck && !comes && clock::now() - wanted.since > base_timeout;
-    if (goes_on && !gives_up) continue;
+    const bool is_arriving = fetch == wanted_.end() || fetch->second.running;
+    const bool gives_up = is_stuck && !is_arriving && clock::now() - wanted.since > base_timeout;
+    if (should_continue && !gives_up) continue;
     if (fetch != wanted_.end()) fetch->second.urgent = false;  // any other waiter sets it again
     if (gives_up)
-      return vm_error(errc::unavailable, vm, "cannot be copied: " + how_far(wanted),
+      return vm_error(errc::unavailable, vm, "cannot be copied: " + progress_text(wanted),
                       "see `image list`");
     return vm_error(errc::cancelled, vm, "was not copied: fetching its image was cancelled");
   }

@@ -4,10 +4,11 @@
 
 namespace blixard::images {
 
-checked run_program(const std::vector<std::string>& argv, const std::function<bool()>& goes_on,
-                    int harmless) {
-  const auto done = blixard::run_program(
-      argv, {.limit = std::chrono::milliseconds{0}, .errors_only = true, .goes_on = goes_on});
+checked run_program(const std::vector<std::string>& argv,
+                    const std::function<bool()>& should_continue, int harmless) {
+  const auto done = blixard::run_program(argv, {.limit = std::chrono::milliseconds{0},
+                                                .errors_only = true,
+                                                .should_continue = should_continue});
   if (done.is_missing)
     return tl::unexpected(make_error(errc::unsupported, "cannot run " + argv[0] + " on this node",
                                      "on Debian, run: apt-get install qemu-utils curl"));

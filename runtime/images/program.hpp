@@ -9,10 +9,10 @@
 
 namespace blixard::images {
 
-/// `goes_on` is polled, and the program is killed if it returns false. `harmless` is a further exit
-/// code that counts as success. Errors: unsupported if the program is not installed; disk_full;
-/// otherwise internal, with the last line of the program's error output.
+/// `should_continue` is polled, and the program is killed if it returns false. `harmless` is a
+/// further exit code that counts as success. Errors: unsupported if the program is not installed;
+/// disk_full; otherwise internal, with the last line of the program's error output.
 [[nodiscard]] checked run_program(const std::vector<std::string>& argv,
-                                  const std::function<bool()>& goes_on, int harmless = 0);
+                                  const std::function<bool()>& should_continue, int harmless = 0);
 
 }  // namespace blixard::images

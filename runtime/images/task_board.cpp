@@ -37,10 +37,10 @@ void running_task::end(const error& how) const {
   board_->all.end(number_, how);
 }
 
-local_tasks::task_status running_task::standing() const {
+local_tasks::task_status running_task::status() const {
   if (!board_) return {};
   const std::scoped_lock lock{board_->mutex};
-  return board_->all.standing_of(number_);
+  return board_->all.status_of(number_);
 }
 
 task_board::task_board(node_id self)

@@ -37,7 +37,7 @@ class running_task {
   void give_up() const;
   /// Only the first call counts.
   void end(const error& how) const;
-  [[nodiscard]] local_tasks::task_status standing() const;
+  [[nodiscard]] local_tasks::task_status status() const;
 
  private:
   std::shared_ptr<locked_tasks> board_;

@@ -31,11 +31,11 @@ void verified_files::remember(const std::string& hash, const stamp& as) {
   known_[hash] = {as, clock::now()};
 }
 
-void verified_files::vouch(const std::string& hash) {
+void verified_files::mark_verified(const std::string& hash) {
   if (const auto as = stamp_of(hash)) remember(hash, *as);
 }
 
-bool verified_files::take_turn(const std::string& hash) {
+bool verified_files::claim_recheck(const std::string& hash) {
   const std::scoped_lock lock{mutex_};
   const auto now = clock::now();
   const auto it = known_.find(hash);
@@ -46,16 +46,16 @@ bool verified_files::take_turn(const std::string& hash) {
 
 verified_files::verdict verified_files::check(const std::string& hash,
                                               const progress_fn& progress) {
-  if (const auto as = stamp_of(hash); as && is_known(hash, *as)) return verdict::sound;
+  if (const auto as = stamp_of(hash); as && is_known(hash, *as)) return verdict::intact;
   const std::scoped_lock lock{reading_};
   const auto as = stamp_of(hash);
   if (!as) return verdict::missing;
-  if (is_known(hash, *as)) return verdict::sound;
+  if (is_known(hash, *as)) return verdict::intact;
   const auto path = files_.path_of(hash);
   const auto found = hash_file(path, progress);
   if (found && *found == hash) {
     remember(hash, *as);
-    return verdict::sound;
+    return verdict::intact;
   }
   if (!found) return verdict::missing;  // unreadable, for example at the open file limit
   ::unlink(path.c_str());

@@ -18,19 +18,19 @@ namespace blixard::images {
 /// Thread-safe.
 class verified_files {
  public:
-  enum class verdict : std::uint8_t { sound, damaged, missing };
+  enum class verdict : std::uint8_t { intact, damaged, missing };
 
   explicit verified_files(const store& files) : files_(files) {}
 
   /// Marks a file as verified, because it was hashed just before it was stored.
-  void vouch(const std::string& hash);
+  void mark_verified(const std::string& hash);
   /// Verifies the file unless the cached result is valid. Only one file is read at a time. A
   /// damaged file is deleted. An unreadable file is kept and reported as `missing`, as is a check
   /// that `progress` cancels.
   [[nodiscard]] verdict check(const std::string& hash, const progress_fn& progress);
   /// Returns true once an hour if the file has not been verified meanwhile. The caller must then
   /// call check(), so that no VM start has to wait for it.
-  [[nodiscard]] bool take_turn(const std::string& hash);
+  [[nodiscard]] bool claim_recheck(const std::string& hash);
 
  private:
   using clock = std::chrono::steady_clock;

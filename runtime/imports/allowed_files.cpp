@@ -23,7 +23,7 @@ bool has_data(const struct stat& info) { return S_ISREG(info.st_mode) || S_ISBLK
 
 }  // namespace
 
-tl::expected<stretch, error> whole_file(const std::string& path) {
+tl::expected<file_range, error> whole_file(const std::string& path) {
   const auto shown = as_utf8(path, 400);
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error(shown));
@@ -33,10 +33,10 @@ tl::expected<stretch, error> whole_file(const std::string& path) {
   const auto size = fd ? ::lseek(fd.get(), 0, SEEK_END) : -1;
   if (size < 0) return tl::unexpected(system_error(shown));
   if (size == 0) return tl::unexpected(make_error(errc::invalid_argument, shown + " is empty"));
-  return stretch{shown, path, 0, static_cast<std::uint64_t>(size)};
+  return file_range{shown, path, 0, static_cast<std::uint64_t>(size)};
 }
 
-readable open_stretch(const stretch& s) {
+readable open_range(const file_range& s) {
   const auto fd = std::make_shared<unique_fd>(open_for_reading(s.path));
   return {s.bytes, [fd, begin = s.offset, all = s.bytes](std::uint64_t at, std::size_t bytes) {
             if (at >= all) return std::string{};
@@ -51,22 +51,22 @@ readable open_stretch(const stretch& s) {
 bool is_in_use(const std::string& path) {
   constexpr off_t may_write = 101;  // the byte that QEMU locks for write access
   const auto fd = open_for_reading(path);
-  struct flock asked {};
-  asked.l_type = F_WRLCK;
-  asked.l_whence = SEEK_SET;
-  asked.l_start = may_write;
-  asked.l_len = 1;
-  return fd && ::fcntl(fd.get(), F_OFD_GETLK, &asked) == 0 && asked.l_type != F_UNLCK;
+  struct flock lock {};
+  lock.l_type = F_WRLCK;
+  lock.l_whence = SEEK_SET;
+  lock.l_start = may_write;
+  lock.l_len = 1;
+  return fd && ::fcntl(fd.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
 }
 
-std::optional<stretch> shelf::in_archive(std::string_view name) const {
+std::optional<file_range> allowed_files::in_archive(std::string_view name) const {
   for (const auto& member : members_)
     if (base_name(member.name) == base_name(name) && member.bytes != 0)
-      return stretch{as_utf8(base_name(name)), archive_, member.offset, member.bytes};
+      return file_range{as_utf8(base_name(name)), archive_, member.offset, member.bytes};
   return std::nullopt;
 }
 
-std::string shelf::path_of(std::string name) const {
+std::string allowed_files::path_of(std::string name) const {
   constexpr std::size_t parts_max = 16;
   const std::string last{base_name(name)};
   if (last.empty() || last.starts_with('.') || name.find('\0') != std::string::npos) return {};
@@ -78,14 +78,14 @@ std::string shelf::path_of(std::string name) const {
        part != parts.rend() && !part->starts_with('.') && ends.size() < parts_max; ++part)
     ends.insert(ends.begin(), "/" + std::string{*part} + (ends.empty() ? "" : ends.front()));
   for (const auto& end : ends)
-    for (const auto& directory : named_)
+    for (const auto& directory : search_dirs_)
       if (auto path = directory + end; ::stat(path.c_str(), &info) == 0 && has_data(info))
         return path;
-  const auto path = beside_ + last;
+  const auto path = descriptor_dir_ + last;
   return ::lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) ? path : std::string{};
 }
 
-tl::expected<stretch, error> shelf::find(const std::vector<std::string>& names) const {
+tl::expected<file_range, error> allowed_files::find(const std::vector<std::string>& names) const {
   for (const auto& name : names) {
     if (auto member = in_archive(name)) return *member;
     if (const auto path = archive_.empty() ? path_of(name) : ""; !path.empty())
@@ -96,7 +96,8 @@ tl::expected<stretch, error> shelf::find(const std::vector<std::string>& names) 
     return tl::unexpected(make_error(errc::not_found, what + " is not in the archive"));
   return tl::unexpected(make_error(
       errc::not_found,
-      what + " was not found next to the descriptor" + (named_.empty() ? "" : " or in --files"),
+      what + " was not found next to the descriptor" +
+          (search_dirs_.empty() ? "" : " or in --files"),
       "paths in a descriptor and symbolic links are not followed: pass the file's directory with "
       "--files"));
 }

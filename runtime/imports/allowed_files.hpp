@@ -24,7 +24,7 @@
 namespace blixard::imports {
 
 /// A file, or a byte range within a file.
-struct stretch {
+struct file_range {
   std::string name;  // the name for messages
   std::string path;
   std::uint64_t offset = 0;
@@ -33,30 +33,31 @@ struct stretch {
 
 /// Returns the whole range of a regular file or block device. Errors: not_found, invalid_argument,
 /// permission_denied.
-[[nodiscard]] tl::expected<stretch, error> whole_file(const std::string& path);
+[[nodiscard]] tl::expected<file_range, error> whole_file(const std::string& path);
 /// The returned reader keeps the file open.
-[[nodiscard]] readable open_stretch(const stretch& s);
+[[nodiscard]] readable open_range(const file_range& s);
 /// Returns true if QEMU or a compatible program holds a write lock on the file.
 [[nodiscard]] bool is_in_use(const std::string& path);
 
-class shelf {
+class allowed_files {
  public:
-  /// `beside` is the descriptor's directory, and `named` lists the --files directories.
-  shelf(std::string beside, std::vector<std::string> named)
-      : beside_(std::move(beside)), named_(std::move(named)) {}
-  shelf(std::string archive, std::vector<tar_member> members)
+  /// `descriptor_dir` is the descriptor's directory, and `search_dirs` lists the --files
+  /// directories.
+  allowed_files(std::string descriptor_dir, std::vector<std::string> search_dirs)
+      : descriptor_dir_(std::move(descriptor_dir)), search_dirs_(std::move(search_dirs)) {}
+  allowed_files(std::string archive, std::vector<tar_member> members)
       : archive_(std::move(archive)), members_(std::move(members)) {}
 
   /// Returns the first of `names` that exists. Errors: not_found; those of whole_file.
-  [[nodiscard]] tl::expected<stretch, error> find(const std::vector<std::string>& names) const;
+  [[nodiscard]] tl::expected<file_range, error> find(const std::vector<std::string>& names) const;
 
  private:
-  [[nodiscard]] std::optional<stretch> in_archive(std::string_view name) const;
+  [[nodiscard]] std::optional<file_range> in_archive(std::string_view name) const;
   /// Returns an empty string if the file is not found.
   [[nodiscard]] std::string path_of(std::string name) const;
 
-  std::string beside_;
-  std::vector<std::string> named_;
+  std::string descriptor_dir_;
+  std::vector<std::string> search_dirs_;
   std::string archive_;  // if set, the two members above are unused
   std::vector<tar_member> members_;
 };

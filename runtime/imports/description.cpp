@@ -90,7 +90,7 @@ void description::lose_cd(std::string_view was) {
   lose("CD drive", was, "see --cdrom in `help vm set`");
 }
 
-void description::lose_device_of_host(std::string_view was) {
+void description::lose_host_device(std::string_view was) {
   lose("host device", was, "see --device in `help vm set`");
   warn("a passed-through host device cannot be imported: " + as_utf8(trimmed(was)),
        "a licence or a program may depend on it");
@@ -106,14 +106,14 @@ std::uint64_t description::number(std::string_view key, std::string_view text, s
 
 void description::add_card(std::string_view mac, std::string_view model, std::string_view network) {
   mac = trimmed(mac);
-  cards.push_back({mac_in(mac), as_utf8(trimmed(model)), as_utf8(trimmed(network))});
+  cards.push_back({parse_mac_bytes(mac), as_utf8(trimmed(model)), as_utf8(trimmed(network))});
   if (!mac.empty() && cards.back().mac.empty())
     stop("'" + as_utf8(mac) + "' is not a MAC address", "correct the descriptor");
 }
 
 void description::set_uuid(std::string_view text) {
   text = trimmed(text);
-  uuid = uuid_in(text);
+  uuid = parse_uuid_bytes(text);
   if (!text.empty() && uuid.empty())
     stop("'" + as_utf8(text) + "' is not a UUID", "correct the descriptor");
 }

@@ -60,7 +60,7 @@ struct problem {
   bool is_acceptable = false;  // --accept-loss can override it
 };
 
-enum class firmware : std::uint8_t { unsaid, bios, uefi, secure };
+enum class firmware : std::uint8_t { unspecified, bios, uefi, secure };
 
 struct description {
   std::string_view kind;  // "ovf", "vmx", "proxmox", "libvirt", or "disk" without a descriptor
@@ -69,7 +69,7 @@ struct description {
   std::uint64_t vcpus = 0;  // 0 if unspecified
   std::uint64_t memory_bytes = 0;
   std::string uuid;  // 16 bytes, in the order that the guest saw; empty if unspecified
-  firmware starts_by = firmware::unsaid;
+  firmware starts_by = firmware::unspecified;
   bool is_windows = false;
   bool has_tpm = false;
   bool has_watchdog = false;
@@ -90,7 +90,7 @@ struct description {
   /// Adds a problem unless `architecture` is x86 or empty.
   void need_x86(std::string_view architecture);
   void lose_cd(std::string_view was);
-  void lose_device_of_host(std::string_view was);
+  void lose_host_device(std::string_view was);
   /// Parses the value of the descriptor's `key`. An invalid number adds a problem and yields 0.
   [[nodiscard]] std::uint64_t number(std::string_view key, std::string_view text,
                                      std::uint64_t unit = 1);

@@ -21,7 +21,7 @@ tl::unexpected<error> damaged() {
   return tl::unexpected(
       make_error(errc::invalid_argument, "is incomplete or damaged", "copy or export it again"));
 }
-tl::unexpected<error> only_changes() {
+tl::unexpected<error> snapshot_delta() {
   return unusable(
       "contains only the changes since a snapshot",
       "delete the VM's snapshots in the source hypervisor to merge them, or export the VM");
@@ -34,7 +34,7 @@ std::string tail_of(const readable& file) {
   return file.read(file.size - std::min(file.size, sector_bytes), sector_bytes);
 }
 
-header_or_error of_qcow2(const readable& file, std::string_view head) {
+header_or_error parse_qcow2(const readable& file, std::string_view head) {
   constexpr std::uint64_t external_data = 4;
   constexpr std::uint64_t backing_format = 0xE2792ACA;
   constexpr std::uint64_t name_max_bytes = 1023;
@@ -61,7 +61,7 @@ header_or_error of_qcow2(const readable& file, std::string_view head) {
 }
 
 /// Checks that a vmdk descriptor, separate or embedded, has no parent and is not encrypted.
-tl::expected<void, error> stands_alone(std::string_view text) {
+tl::expected<void, error> check_self_contained(std::string_view text) {
   for (const auto line : split(text, '\n')) {
     const auto equals = line.find('=');
     if (equals == line.npos) continue;
@@ -69,14 +69,14 @@ tl::expected<void, error> stands_alone(std::string_view text) {
     const auto value = lower(unquoted(line.substr(equals + 1)));
     if ((key == "parentcid" && value != "ffffffff") ||
         (key == "parentfilenamehint" && !value.empty()))
-      return only_changes();
+      return snapshot_delta();
     if (key.starts_with("encryption.")) return encrypted();
   }
   return {};
 }
 
-header_or_error of_vmdk(const readable& file, std::string_view head) {
-  if (!has_at(head, 0, "KDMV")) return only_changes();  // COWD, ESXi's snapshot format
+header_or_error parse_vmdk(const readable& file, std::string_view head) {
+  if (!has_at(head, 0, "KDMV")) return snapshot_delta();  // COWD, ESXi's snapshot format
   const auto sectors = little(head, 12, 8);
   // With a capacity of 0, the data is in the files that the embedded descriptor names.
   if (sectors == 0) return unusable("refers to other files instead of containing data");
@@ -84,7 +84,8 @@ header_or_error of_vmdk(const readable& file, std::string_view head) {
   if (const auto at = little(head, 28, 8); at != 0) {
     const auto size = std::min(little(head, 36, 8), head_bytes / sector_bytes) * sector_bytes;
     const auto text = file.read(at * sector_bytes, size);
-    if (auto alone = stands_alone(std::string_view{text}.substr(0, text.find('\0'))); !alone)
+    if (auto alone = check_self_contained(std::string_view{text}.substr(0, text.find('\0')));
+        !alone)
       return tl::unexpected(alone.error());
   }
   // A stream-optimised vmdk has its real header in the second to last sector.
@@ -96,7 +97,7 @@ header_or_error of_vmdk(const readable& file, std::string_view head) {
 
 /// The vhdx tables identify their entries by GUID. The first four bytes suffice to distinguish
 /// them.
-header_or_error of_vhdx(const readable& file) {
+header_or_error parse_vhdx(const readable& file) {
   constexpr std::uint64_t regions_at = 0x30000;
   constexpr std::uint64_t entry_bytes = 32;
   const auto entry = [](std::string_view table, std::uint64_t count, std::uint64_t id) {
@@ -115,13 +116,13 @@ header_or_error of_vhdx(const readable& file) {
     return found.empty() ? std::string{} : file.read(begin + little(found, 16, 4), 8);
   };
   constexpr std::uint64_t has_parent = 2;
-  if ((little(item(0xCAA16737), 4, 4) & has_parent) != 0) return only_changes();
+  if ((little(item(0xCAA16737), 4, 4) & has_parent) != 0) return snapshot_delta();
   if (little(item(0x8141BF1D), 0, 4) != sector_bytes)
     return unusable("has 4,096-byte sectors, but only 512-byte sectors are supported");
   return disk_header{.bytes = little(item(0x2FA54224), 0, 8)};
 }
 
-header_or_error of_vhd(const readable& file, std::string_view head) {
+header_or_error parse_vhd(const readable& file, std::string_view head) {
   constexpr std::uint64_t fixed = 2;
   constexpr std::uint64_t dynamic = 3;
   const auto footer = tail_of(file);
@@ -129,18 +130,18 @@ header_or_error of_vhd(const readable& file, std::string_view head) {
   const disk_header out{.bytes = big(footer, 48, 8), .is_plain = big(footer, 60, 4) == fixed};
   if (out.is_plain) return out.bytes < file.size ? header_or_error{out} : damaged();
   // Reject a differencing disk, because QEMU would read its parent's data as zeroes.
-  if (big(footer, 60, 4) != dynamic || big(head, 60, 4) != dynamic) return only_changes();
+  if (big(footer, 60, 4) != dynamic || big(head, 60, 4) != dynamic) return snapshot_delta();
   return out;
 }
 
-header_or_error of_vdi(const readable& file, std::string_view head) {
-  if (const auto type = little(head, 0x4C, 4); type != 1 && type != 2) return only_changes();
+header_or_error parse_vdi(const readable& file, std::string_view head) {
+  if (const auto type = little(head, 0x4C, 4); type != 1 && type != 2) return snapshot_delta();
   const auto data_bytes = little(head, 0x178, 4) * little(head, 0x184, 4);
   if (data_bytes > file.size || little(head, 0x158, 4) > file.size - data_bytes) return damaged();
   return disk_header{.bytes = little(head, 0x170, 8)};
 }
 
-header_or_error of_any(const readable& file, std::string_view format) {
+header_or_error parse_any(const readable& file, std::string_view format) {
   if (format == "raw") return disk_header{.bytes = file.size, .is_plain = true};
   if (!is_one_of(format, "qcow2 vmdk vhdx vhd vdi"))
     return unusable("has the unsupported format '" + as_utf8(format) + "'",
@@ -149,10 +150,10 @@ header_or_error of_any(const readable& file, std::string_view format) {
   if (format != "vhd" && format_of(file) != format)
     return unusable("is declared as " + std::string{format} + ", but has another format");
   const auto head = file.read(0, head_bytes);
-  if (format == "qcow2") return of_qcow2(file, head);
-  if (format == "vmdk") return of_vmdk(file, head);
-  if (format == "vhdx") return of_vhdx(file);
-  return format == "vhd" ? of_vhd(file, head) : of_vdi(file, head);
+  if (format == "qcow2") return parse_qcow2(file, head);
+  if (format == "vmdk") return parse_vmdk(file, head);
+  if (format == "vhdx") return parse_vhdx(file);
+  return format == "vhd" ? parse_vhd(file, head) : parse_vdi(file, head);
 }
 
 /// Parses an extent line, such as:
@@ -163,13 +164,14 @@ tl::expected<vmdk_extent, error> extent_in(std::string_view line) {
   const auto quote = std::min(line.find('"'), line.size());
   const auto words = split(line.substr(0, quote), ' ');
   if (words.size() != 3) return damaged();
-  if (is_one_of(words[2], "VMFSSPARSE SESPARSE")) return only_changes();
+  if (is_one_of(words[2], "VMFSSPARSE SESPARSE")) return snapshot_delta();
   if (!is_one_of(words[2], "FLAT VMFS SPARSE ZERO"))
     return unusable("refers to a device on the source host",
                     "clone it into a file in the source hypervisor");
-  const auto behind = trimmed(line.substr(line.rfind('"') + 1));
+  const auto after_name = trimmed(line.substr(line.rfind('"') + 1));
   const auto bytes = amount(words[1], sector_bytes).value_or(0);
-  const auto offset = quote == line.size() || behind.empty() ? 0 : amount(behind, sector_bytes);
+  const auto offset =
+      quote == line.size() || after_name.empty() ? 0 : amount(after_name, sector_bytes);
   const vmdk_extent out{.bytes = bytes,
                         .file = std::string{unquoted(line.substr(quote))},
                         .is_sparse = words[2] == "SPARSE",
@@ -212,7 +214,7 @@ tl::expected<void, error> may_be_raw(const readable& file) {
   const auto head = file.read(0, head_bytes);
   for (const auto& one : others)
     if (head.starts_with(one.begin)) return unusable(one.is, one.hint);
-  if (has_at(head, 0, "\xbe\xba\xfe\xca")) return only_changes();  // ESXi's SEsparse
+  if (has_at(head, 0, "\xbe\xba\xfe\xca")) return snapshot_delta();  // ESXi's SEsparse
   if (has_at(head, 32769, "CD001"))
     return unusable("is a CD", "see `help image add`, and --cdrom in `help vm create`");
   if (file.size % sector_bytes == 0 && contains(head, "\0"sv)) return {};
@@ -221,7 +223,7 @@ tl::expected<void, error> may_be_raw(const readable& file) {
 }
 
 tl::expected<disk_header, error> header_of(const readable& file, std::string_view format) {
-  auto out = of_any(file, format);
+  auto out = parse_any(file, format);
   if (!out) return out;
   if (out->bytes == 0 || out->bytes > disk_max_bytes) return damaged();
   out->bytes = whole_sectors(out->bytes);
@@ -235,7 +237,7 @@ bool is_vmdk_text(const readable& file) {
 
 tl::expected<std::vector<vmdk_extent>, error> extents_of(const readable& file) {
   const auto text = decoded(file.read(0, head_bytes));
-  if (auto alone = stands_alone(text); !alone) return tl::unexpected(alone.error());
+  if (auto alone = check_self_contained(text); !alone) return tl::unexpected(alone.error());
   std::vector<vmdk_extent> out;
   for (const auto line : split(text, '\n')) {
     if (!is_one_of(line.substr(0, line.find(' ')), "RW RDONLY NOACCESS")) continue;

@@ -76,9 +76,10 @@ class libvirt_reader {
                 "its disk may not contain a kernel: see --kernel in `help vm set`");
     if (attribute(os, "firmware") != "efi" && attribute(loader, "type") != "pflash") return;
     // Firmware that supports Secure Boot enforces it only if keys are enrolled.
-    const auto began_as = attribute(variables, "template");
-    bool has_keys = began_as.empty() ? attribute(loader, "secure") == "yes"
-                                     : contains(began_as, ".ms.") || contains(began_as, "secboot");
+    const auto nvram_template = attribute(variables, "template");
+    bool has_keys = nvram_template.empty()
+                        ? attribute(loader, "secure") == "yes"
+                        : contains(nvram_template, ".ms.") || contains(nvram_template, "secboot");
     for (const auto feature : all_below(os, "feature"))
       if (attribute(feature, "name") == "enrolled-keys")
         has_keys = attribute(feature, "enabled") == "yes";
@@ -112,7 +113,7 @@ class libvirt_reader {
     else if (kind == "tpm")
       read_tpm(child(device, "backend"));
     else if (kind == "hostdev")
-      out_.lose_device_of_host(std::string{attribute(device, "type")} + " " + values_of(source));
+      out_.lose_host_device(std::string{attribute(device, "type")} + " " + values_of(source));
     else if (kind == "watchdog")  // libvirt adds the chipset's iTCO to every q35 machine
       out_.has_watchdog = out_.has_watchdog || attribute(device, "model") != "itco";
     else if (kind == "filesystem")

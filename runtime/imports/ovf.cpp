@@ -28,10 +28,10 @@ enum class resource : std::uint64_t {
 };
 
 /// Returns the bytes per unit for "byte * 2^20", "MegaBytes" and so on, or 0 for an unknown unit.
-std::uint64_t unit_of_ovf(std::string_view written, std::uint64_t unsaid) {
+std::uint64_t unit_of_ovf(std::string_view written, std::uint64_t unspecified) {
   auto text = lower(written);
   std::erase(text, ' ');
-  if (text.empty()) return unsaid;
+  if (text.empty()) return unspecified;
   if (text == "byte" || text == "bytes") return 1;
   for (unsigned shift = 10; const auto* words : {"kb kilobytes", "mb megabytes", "gb gigabytes"}) {
     if (is_one_of(text, words)) return std::uint64_t{1} << shift;
@@ -66,12 +66,13 @@ class ovf_reader {
     if (!size_.empty()) out_.translate("configuration", size_, "the appliance's default");
     const auto hardware = child(system_, "VirtualHardwareSection");
     for (const auto item : hardware.children())
-      if (is_one_of(name_of(item), "Item StorageItem EthernetPortItem") && counts(item))
+      if (is_one_of(name_of(item), "Item StorageItem EthernetPortItem") && applies(item))
         read_item(item);
     read_vmware(hardware);
     read_virtualbox(child(system_, "Machine"));
-    if (const auto asked = all_below(system_, "Property").size(); asked != 0)
-      out_.lose("properties", std::to_string(asked),
+    if (const auto count_of_properties = all_below(system_, "Property").size();
+        count_of_properties != 0)
+      out_.lose("properties", std::to_string(count_of_properties),
                 "appliance properties are not passed to the guest: configure it on its screen");
     if (child(system_, "EulaSection"))
       out_.lose("licence terms", "", "read them in the descriptor");
@@ -88,7 +89,7 @@ class ovf_reader {
 
   /// Returns false for items that are the bounds of a range or belong to another deployment
   /// configuration.
-  [[nodiscard]] bool counts(pugi::xml_node item) const {
+  [[nodiscard]] bool applies(pugi::xml_node item) const {
     const auto sizes = attribute(item, "configuration");
     return !is_one_of(attribute(item, "bound"), "min max") &&
            (sizes.empty() || is_one_of(size_, sizes));
@@ -123,14 +124,14 @@ class ovf_reader {
     if (kind == "vmware.vtpm")
       out_.has_tpm = true;
     else if (contains(lower(kind), "passthrough"))
-      out_.lose_device_of_host(title);
+      out_.lose_host_device(title);
     else
       out_.lose(title, kind);
   }
 
   std::uint64_t size_in(const std::string& what, std::string_view count, std::string_view units,
-                        unsigned unsaid_shift) {
-    if (const auto unit = unit_of_ovf(units, std::uint64_t{1} << unsaid_shift); unit != 0)
+                        unsigned default_shift) {
+    if (const auto unit = unit_of_ovf(units, std::uint64_t{1} << default_shift); unit != 0)
       return out_.number(what, count, unit);
     out_.stop(what + " is given in an unknown unit, '" + as_utf8(units) + "'",
               "use a unit such as 'byte * 2^20'");

@@ -16,12 +16,14 @@
 namespace blixard::imports {
 namespace {
 
-/// Returns an option from a list such as "a,key=value". With `usual`, a value without a key also
-/// matches.
-std::string_view option_of(std::string_view value, std::string_view key, bool usual = false) {
+/// Returns an option from a list such as "a,key=value". With `is_default_key`, a value without a
+/// key also matches.
+std::string_view option_of(std::string_view value, std::string_view key,
+                           bool is_default_key = false) {
   for (const auto part : split(value, ',')) {
     const auto equals = part.find('=');
-    if (equals == part.npos ? usual : part.substr(0, equals) == key) return part.substr(equals + 1);
+    if (equals == part.npos ? is_default_key : part.substr(0, equals) == key)
+      return part.substr(equals + 1);
   }
   return {};
 }
@@ -80,9 +82,9 @@ class proxmox_reader {
   }
 
  private:
-  std::string_view take(const std::string& key, std::string_view unsaid = {}) {
+  std::string_view take(const std::string& key, std::string_view unspecified = {}) {
     const auto found = keys_.extract(key);
-    return found ? found.mapped() : unsaid;
+    return found ? found.mapped() : unspecified;
   }
 
   void read_firmware() {
@@ -120,7 +122,7 @@ class proxmox_reader {
     else if (kind == "net")
       read_card(value);
     else if (kind == "hostpci" || (kind == "usb" && !contains(value, "spice")))
-      out_.lose_device_of_host(key + " " + std::string{value});
+      out_.lose_host_device(key + " " + std::string{value});
     else if (kind == "watchdog")
       out_.has_watchdog = true;
     else if (kind == "lock" || kind == "vmstate")

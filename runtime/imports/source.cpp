@@ -23,12 +23,12 @@ constexpr std::uint64_t variables_bytes = 540'672;  // the variable store of a 4
 constexpr std::uint64_t small_disk_max_bytes = 64 << 20U;
 constexpr std::size_t directory_entries_max = 10'000;
 
-error about(const stretch& file, error e) {
+error with_file_name(const file_range& file, error e) {
   e.message = file.name + " " + e.message;
   return e;
 }
 
-tl::unexpected<error> wrong(std::string why, std::string hint = {}) {
+tl::unexpected<error> invalid_source(std::string why, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
 }
 
@@ -40,27 +40,29 @@ std::string directory_of(std::string_view path) {
   return std::string{path.substr(0, path.size() - fs::path{path}.filename().string().size())};
 }
 
-bool is_there(const std::string& path) {
+bool path_exists(const std::string& path) {
   std::error_code ignored;
   return fs::exists(path, ignored);
 }
 
 /// Finds the files of a description, including their backing files.
-class gatherer {
+class source_builder {
  public:
-  gatherer(description vm, shelf files) : files_(std::move(files)) { out_.vm = std::move(vm); }
+  source_builder(description vm, allowed_files files) : files_(std::move(files)) {
+    out_.vm = std::move(vm);
+  }
 
   /// Reads the checksums from an OVF manifest, whose lines look like "SHA256(disk.vmdk)= 1f3a...".
   void read_manifest(const std::string& name) {
     const auto file = files_.find({name});
     if (!file) return;
-    const auto text = decoded(open_stretch(*file).read(0, descriptor_max_bytes));
+    const auto text = decoded(open_range(*file).read(0, descriptor_max_bytes));
     bool has_others = false;
     for (const auto line : split(text, '\n')) {
       const auto open = line.find('(');
       const auto close = line.rfind(')');
       if (open == line.npos || close == line.npos || close < open) continue;
-      auto hash = bytes_of_hex(trimmed(line.substr(line.rfind('=') + 1)));
+      auto hash = hex_decode(trimmed(line.substr(line.rfind('=') + 1)));
       if (hash.size() == sha256::bytes || hash.size() == sha512::bytes)
         hashes_[as_utf8(base_name(line.substr(open + 1, close - open - 1)))] = std::move(hash);
       else
@@ -70,7 +72,7 @@ class gatherer {
   }
 
   /// `given` lists the disk files if the user passed disks instead of a descriptor.
-  source gather(const std::vector<stretch>& given = {}) {
+  source gather(const std::vector<file_range>& given = {}) {
     auto& vm = out_.vm;
     for (std::size_t i = 0; i < vm.disks.size(); ++i) {
       auto disk = given.empty() ? disk_of(vm.disks[i]) : disk_in(given[i], vm.disks[i].file.format);
@@ -83,9 +85,9 @@ class gatherer {
     return std::move(out_);
   }
 
-  void note_use_of(const stretch& file) {
+  void check_in_use(const file_range& file) {
     // VMware's lock is a directory next to the file, or a file on ESXi.
-    if (!is_in_use(file.path) && !is_there(file.path + ".lck")) return;
+    if (!is_in_use(file.path) && !path_exists(file.path + ".lck")) return;
     if (!std::exchange(is_running_, true))
       out_.vm.warn(file.name + " is in use: the VM is running, or has crashed",
                    "shut the VM down: a disk that changes during the copy becomes inconsistent");
@@ -100,7 +102,7 @@ class gatherer {
     if (const auto bytes = whole_sectors(wanted.bytes); bytes > out->bytes())
       out->extents.push_back({{}, bytes - out->bytes()});
     if (out->bytes() == 0 || out->bytes() > disk_max_bytes)
-      return wrong("the disk " + wanted.slot + " has an invalid size");
+      return invalid_source("the disk " + wanted.slot + " has an invalid size");
     return out;
   }
 
@@ -110,27 +112,28 @@ class gatherer {
       file.error().hint = wanted.hint;
     if (!file) return tl::unexpected(file.error());
     if (file->bytes < wanted.bytes)
-      return wrong(file->name + " has " + std::to_string(file->bytes) + " bytes, but should have " +
-                       std::to_string(wanted.bytes),
-                   "copy or download it again");
+      return invalid_source(file->name + " has " + std::to_string(file->bytes) +
+                                " bytes, but should have " + std::to_string(wanted.bytes),
+                            "copy or download it again");
     if (wanted.format != by_suffix) return disk_in(*file, wanted.format);
     const auto suffix = suffix_of(file->path);
     return disk_in(*file, is_one_of(suffix, ".qcow2 .vmdk") ? suffix.substr(1) : "raw");
   }
 
   /// `format` is as in described_file.
-  disk_or_error disk_in(const stretch& file, std::string format) {
-    const auto data = open_stretch(file);
+  disk_or_error disk_in(const file_range& file, std::string format) {
+    const auto data = open_range(file);
     if ((format.empty() || format == "vmdk") && is_vmdk_text(data)) return split_disk(file, data);
     if (format.empty()) {
       format = format_of(data);
       // This could be a raw disk whose guest wrote a qcow2 header that names another VM's disk.
       if (const auto header = header_of(data, format);
           header && !header->backing.empty() && suffix_of(file.name) != ".qcow2")
-        return wrong(file.name + " starts with a qcow2 header that names a backing file",
-                     "rename it to end in .qcow2 if it is a qcow2 image, or in .raw otherwise");
+        return invalid_source(
+            file.name + " starts with a qcow2 header that names a backing file",
+            "rename it to end in .qcow2 if it is a qcow2 image, or in .raw otherwise");
       if (auto ok = format == "raw" ? may_be_raw(data) : tl::expected<void, error>{}; !ok)
-        return tl::unexpected(about(file, ok.error()));
+        return tl::unexpected(with_file_name(file, ok.error()));
     }
     return layers_from(file, format).map([&](extent one) {
       return source_disk{file.name, {std::move(one)}};
@@ -139,16 +142,16 @@ class gatherer {
 
   /// Finds a file that `file` refers to. A relative name is resolved against the directory of
   /// `file`.
-  [[nodiscard]] tl::expected<stretch, error> named_by(const stretch& file,
-                                                      const std::string& name) const {
+  [[nodiscard]] tl::expected<file_range, error> named_by(const file_range& file,
+                                                         const std::string& name) const {
     auto near = files_.find({name.starts_with('/') ? name : directory_of(file.path) + name});
     return near ? near : files_.find({name});
   }
 
-  disk_or_error split_disk(const stretch& text, const readable& data) {
+  disk_or_error split_disk(const file_range& text, const readable& data) {
     const auto lines = extents_of(data);
-    if (!lines) return tl::unexpected(about(text, lines.error()));
-    note_use_of(text);
+    if (!lines) return tl::unexpected(with_file_name(text, lines.error()));
+    check_in_use(text);
     source_disk out{.name = text.name};
     for (const auto& line : *lines) {
       auto one = line.file.empty() ? extent{{}, line.bytes} : extent_of(line, text);
@@ -158,10 +161,12 @@ class gatherer {
     return out;
   }
 
-  tl::expected<extent, error> extent_of(const vmdk_extent& line, const stretch& text) {
+  tl::expected<extent, error> extent_of(const vmdk_extent& line, const file_range& text) {
     auto file = named_by(text, line.file);
     if (!file) return tl::unexpected(file.error());
-    const auto incomplete = [&] { return wrong(file->name + " is incomplete", "copy it again"); };
+    const auto incomplete = [&] {
+      return invalid_source(file->name + " is incomplete", "copy it again");
+    };
     if (!line.is_sparse) {
       if (line.offset > file->bytes || line.bytes > file->bytes - line.offset) return incomplete();
       if (line.bytes != file->bytes) hashes_.erase(std::string{base_name(file->name)});
@@ -173,16 +178,16 @@ class gatherer {
     return out;
   }
 
-  tl::expected<extent, error> layers_from(stretch file, std::string format) {
+  tl::expected<extent, error> layers_from(file_range file, std::string format) {
     extent out;
     while (out.layers.size() < layers_max) {
-      const auto header = header_of(open_stretch(file), format);
-      if (!header) return tl::unexpected(about(file, header.error()));
+      const auto header = header_of(open_range(file), format);
+      if (!header) return tl::unexpected(with_file_name(file, header.error()));
       if (!seen_.emplace(file.path, file.offset).second && out.layers.empty())
-        return wrong(file.name + " is used for two disks",
-                     "give each disk a file with a unique name");
+        return invalid_source(file.name + " is used for two disks",
+                              "give each disk a file with a unique name");
       if (out.layers.empty()) out.bytes = header->bytes;
-      note_use_of(file);
+      check_in_use(file);
       if (header->snapshots != 0)
         out_.vm.lose("snapshots", std::to_string(header->snapshots) + " in " + file.name,
                      "only the current state of the disk is imported");
@@ -193,16 +198,18 @@ class gatherer {
         base.error().message = file.name + " is based on another file: " + base.error().message;
       if (!base) return tl::unexpected(base.error());
       // Detecting the format would trust a header that a guest may have written.
-      if (header->backing_format.empty() && format_of(open_stretch(*base)) != "raw")
-        return wrong(file.name + " does not specify the format of its backing file " + base->name,
-                     "merge the two files with `qemu-img convert`");
+      if (header->backing_format.empty() && format_of(open_range(*base)) != "raw")
+        return invalid_source(
+            file.name + " does not specify the format of its backing file " + base->name,
+            "merge the two files with `qemu-img convert`");
       format = header->backing_format.empty() ? "raw" : header->backing_format;
       file = std::move(*base);
     }
-    return wrong(out.layers.front().file.name + " is based on too many files, or on itself");
+    return invalid_source(out.layers.front().file.name +
+                          " is based on too many files, or on itself");
   }
 
-  [[nodiscard]] layer layer_of(stretch file, const std::string& format,
+  [[nodiscard]] layer layer_of(file_range file, const std::string& format,
                                const disk_header& header) const {
     if (header.is_plain && header.bytes < file.bytes) {
       file.bytes = header.bytes;
@@ -234,7 +241,7 @@ class gatherer {
       const bool is_raw =
           first != nullptr && !first->layers.empty() && first->layers.front().format == "raw";
       if (disk && disk->bytes() <= small_disk_max_bytes &&
-          (!is_raw || !swtpm_state_in(open_stretch(first->layers.front().file)).empty())) {
+          (!is_raw || !swtpm_state_in(open_range(first->layers.front().file)).empty())) {
         out_.tpm = std::move(*disk);
         return;
       }
@@ -244,48 +251,48 @@ class gatherer {
     out_.vm.warn("the keys in the VM's TPM will be lost: " + why.message, why.hint);
   }
 
-  const shelf files_;
+  const allowed_files files_;
   source out_;
   std::map<std::string, std::string> hashes_;  // by file name
   std::set<std::pair<std::string, std::uint64_t>> seen_;
   bool is_running_ = false;
 };
 
-tl::expected<source, error> described_by(const stretch& descriptor, shelf files) {
-  auto vm = describe(open_stretch(descriptor).read(0, descriptor_max_bytes + 1));
-  if (!vm) return tl::unexpected(about(descriptor, vm.error()));
+tl::expected<source, error> described_by(const file_range& descriptor, allowed_files files) {
+  auto vm = describe(open_range(descriptor).read(0, descriptor_max_bytes + 1));
+  if (!vm) return tl::unexpected(with_file_name(descriptor, vm.error()));
   if (vm->name.empty()) vm->name = stem_of(descriptor.name);
   const bool is_ovf = vm->kind == "ovf";
-  gatherer all{std::move(*vm), std::move(files)};
+  source_builder all{std::move(*vm), std::move(files)};
   if (is_ovf) all.read_manifest(stem_of(descriptor.name) + ".mf");
-  all.note_use_of(descriptor);
+  all.check_in_use(descriptor);
   return all.gather();
 }
 
-tl::expected<source, error> in_ova(const stretch& archive) {
-  const auto members = members_of(open_stretch(archive));
-  if (!members) return tl::unexpected(about(archive, members.error()));
+tl::expected<source, error> in_ova(const file_range& archive) {
+  const auto members = members_of(open_range(archive));
+  if (!members) return tl::unexpected(with_file_name(archive, members.error()));
   // Skip the "._" files that macOS adds to archives.
   const auto first = std::ranges::find_if(*members, [](const tar_member& m) {
     return suffix_of(m.name) == ".ovf" && !base_name(m.name).starts_with('.');
   });
   if (first == members->end())
-    return wrong(archive.name + " is an archive without an .ovf",
-                 "unpack it, and import the directory");
+    return invalid_source(archive.name + " is an archive without an .ovf",
+                          "unpack it, and import the directory");
   return described_by({as_utf8(base_name(first->name)), archive.path, first->offset, first->bytes},
-                      shelf{archive.path, *members});
+                      allowed_files{archive.path, *members});
 }
 
-source of_disks(const std::vector<stretch>& files, const std::string& name,
-                const std::vector<std::string>& directories) {
+source source_from_disks(const std::vector<file_range>& files, const std::string& name,
+                         const std::vector<std::string>& directories) {
   description vm{.kind = "disk", .name = as_utf8(name)};
   for (const auto& file : files) {
     const auto last = lower(file.path);
     const bool is_raw = last.ends_with(".raw") || last.ends_with("-flat.vmdk");
     vm.disks.push_back({.file = {.format = is_raw ? "raw" : last.ends_with(".vhd") ? "vhd" : ""}});
   }
-  const auto beside = directory_of(files.front().path);
-  return gatherer{std::move(vm), shelf{beside, directories}}.gather(files);
+  const auto descriptor_dir = directory_of(files.front().path);
+  return source_builder{std::move(vm), allowed_files{descriptor_dir, directories}}.gather(files);
 }
 
 /// Returns the regular, non-hidden files in the directory, sorted by name.
@@ -303,9 +310,9 @@ std::vector<std::string> files_in(const fs::path& directory) {
   return out;
 }
 
-bool starts_as_descriptor(const stretch& file) {
+bool starts_as_descriptor(const file_range& file) {
   return file.bytes <= descriptor_max_bytes &&
-         is_descriptor(open_stretch(file).read(0, descriptor_max_bytes));
+         is_descriptor(open_range(file).read(0, descriptor_max_bytes));
 }
 
 /// Returns the suffix that VMware appends to a disk's name, such as "flat", "s001" or "000002".
@@ -324,7 +331,7 @@ std::string vmdk_part_of(std::string_view path) {
 
 /// Checks for snapshots of a disk that was passed without a descriptor. A base disk does not refer
 /// to its snapshots, so importing it alone would silently lose the newer data.
-void mind_snapshots(source& found, const std::string& disk) {
+void check_for_snapshots(source& found, const std::string& disk) {
   const auto part = vmdk_part_of(disk);
   const auto stem = stem_of(disk);
   const auto whole = part.empty() ? stem : stem.substr(0, stem.size() - part.size() - 1);
@@ -345,8 +352,9 @@ tl::expected<source, error> in_directory(const std::string& directory,
                                          const std::vector<std::string>& directories) {
   const auto exported = fs::path{directory} / "Virtual Hard Disks";
   std::vector<std::string> descriptors;
-  std::vector<stretch> disks;
-  for (const auto& path : files_in(is_there(exported.string()) ? exported : fs::path{directory})) {
+  std::vector<file_range> disks;
+  for (const auto& path :
+       files_in(path_exists(exported.string()) ? exported : fs::path{directory})) {
     const auto suffix = suffix_of(path);
     const bool describes = is_one_of(suffix, ".ovf .vmx .conf .xml");
     if (!describes && !is_one_of(suffix, ".ova .vhdx .vhd .vdi .qcow2 .vmdk .raw .img")) continue;
@@ -360,16 +368,18 @@ tl::expected<source, error> in_directory(const std::string& directory,
   }
   if (descriptors.size() == 1) return open_source(descriptors.front(), directories);
   if (!descriptors.empty())
-    return wrong(as_utf8(directory) + " contains several VMs: " +
-                     as_utf8(base_name(descriptors[0])) + ", " + as_utf8(base_name(descriptors[1])),
-                 "specify the file of one VM");
+    return invalid_source(as_utf8(directory) +
+                              " contains several VMs: " + as_utf8(base_name(descriptors[0])) +
+                              ", " + as_utf8(base_name(descriptors[1])),
+                          "specify the file of one VM");
   if (disks.empty() || disks.size() > disks_max)
-    return wrong(as_utf8(directory) + " contains no VM descriptor, and " +
-                     (disks.empty() ? "no disk" : "too many disks for one VM"),
-                 "specify the file to import");
+    return invalid_source(as_utf8(directory) + " contains no VM descriptor, and " +
+                              (disks.empty() ? "no disk" : "too many disks for one VM"),
+                          "specify the file to import");
   std::error_code ignored;
-  auto out = of_disks(disks, fs::canonical(directory, ignored).filename().string(), directories);
-  for (const auto& disk : disks) mind_snapshots(out, disk.path);
+  auto out =
+      source_from_disks(disks, fs::canonical(directory, ignored).filename().string(), directories);
+  for (const auto& disk : disks) check_for_snapshots(out, disk.path);
   return out;
 }
 
@@ -386,9 +396,9 @@ tl::expected<source, error> open_source(const std::string& path,
   std::error_code ignored;
   for (const auto& directory : directories) {
     if (!fs::is_directory(directory, ignored))
-      return wrong("--files: " + as_utf8(directory) + " is not a directory");
+      return invalid_source("--files: " + as_utf8(directory) + " is not a directory");
     if (fs::equivalent(directory, "/", ignored))
-      return wrong(
+      return invalid_source(
           "--files: / is not allowed, because a descriptor could then name any file on this "
           "machine",
           "specify the directories that contain the disks");
@@ -398,12 +408,12 @@ tl::expected<source, error> open_source(const std::string& path,
   if (!file) return tl::unexpected(file.error());
   // Never probe a disk's content, because a guest could make it look like a descriptor or archive.
   if (!is_one_of(suffix_of(path), ".raw .img .vmdk .qcow2 .vhd .vhdx .vdi")) {
-    if (is_tar(open_stretch(*file))) return in_ova(*file);
+    if (is_tar(open_range(*file))) return in_ova(*file);
     if (is_one_of(suffix_of(path), ".ovf .vmx .conf .xml") || starts_as_descriptor(*file))
-      return described_by(*file, shelf{directory_of(path), directories});
+      return described_by(*file, allowed_files{directory_of(path), directories});
   }
-  auto out = of_disks({*file}, stem_of(path), directories);
-  mind_snapshots(out, path);
+  auto out = source_from_disks({*file}, stem_of(path), directories);
+  check_for_snapshots(out, path);
   return out;
 }
 

@@ -18,7 +18,7 @@ namespace blixard::imports {
 
 /// These three types mirror the messages in messages/schema/imports.proto.
 struct layer {
-  stretch file;
+  file_range file;
   std::string format;
   std::string hash;  // sha256 or sha512 from the manifest; empty if there is none
 };

@@ -30,7 +30,7 @@ bool is_tar_header(std::string_view block) {
 }
 
 /// The attributes that an extension header sets for the next entry.
-struct said_before {
+struct extended_header {
   std::string name;
   std::optional<std::uint64_t> bytes;
   bool is_sparse = false;
@@ -55,7 +55,7 @@ tl::expected<std::vector<tar_member>, error> members_of(const readable& file) {
     return tl::unexpected(make_error(code, why, hint));
   };
   std::vector<tar_member> out;
-  said_before next;
+  extended_header next;
   for (std::uint64_t at = 0, entries = 0; at < file.size; ++entries) {
     const auto block = file.read(at, sector_bytes);
     if (block.find_first_not_of('\0') == std::string::npos) break;

@@ -127,7 +127,7 @@ std::string_view without_number(std::string_view key) {
 std::string unescaped(std::string_view text, char mark) {
   std::string out;
   for (std::size_t at = 0; at < text.size(); ++at) {
-    const auto byte = text[at] == mark ? bytes_of_hex(text.substr(at + 1, 2)) : std::string{};
+    const auto byte = text[at] == mark ? hex_decode(text.substr(at + 1, 2)) : std::string{};
     out.push_back(byte.empty() ? text[at] : byte.front());
     at += 2 * byte.size();
   }

@@ -80,7 +80,7 @@ class vmx_reader {
     else if (kind == "vtpm")
       out_.has_tpm = true;
     else if (kind == "pcipassthru")
-      out_.lose_device_of_host(device + " " + take(device + ".id"));
+      out_.lose_host_device(device + " " + take(device + ".id"));
     else if (kind == "sharedfolder")
       out_.lose("shared folder", take(device + ".hostpath"));
     else if (!is_one_of(kind, "pcibridge vmci hpet usb ehci usb_xhci svga"))
@@ -91,7 +91,7 @@ class vmx_reader {
     const auto file = take(slot + ".filename");
     const auto type = lower(take(slot + ".devicetype"));
     if (contains(type, "cdrom") || lower(file).ends_with(".iso")) return out_.lose_cd(file);
-    if (contains(type, "passthru")) return out_.lose_device_of_host(slot + " " + file);
+    if (contains(type, "passthru")) return out_.lose_host_device(slot + " " + file);
     if (lower(take(slot + ".sharing")) == "multi-writer")
       out_.warn("other VMs also write to " + file, "the imported disk will not be shared");
     out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}});

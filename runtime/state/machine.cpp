@@ -64,11 +64,11 @@ std::string answer_text(const pb::Answer& answer) {
 
 /// Adds the derived text that is neither in the state nor in a remembered answer.
 void complete(const inventory& in, pb::Answer& answer) {
-  if (answer.has_vm() || answer.has_decision()) describe::put_words(answer, names_of(in));
+  if (answer.has_vm() || answer.has_decision()) describe::annotate(answer, names_of(in));
   if (answer.error() != 0 && !answer.decision().fix().empty())
     answer.set_hint(answer.decision().fix());
   if (answer.has_nodes())
-    for (auto& node : *answer.mutable_nodes()->mutable_nodes()) name_problems(node);
+    for (auto& node : *answer.mutable_nodes()->mutable_nodes()) append_problems_to_reason(node);
   show_conditions({}, answer);
 }
 
@@ -79,7 +79,7 @@ std::uint64_t hash_of_name(const pb::Who& who) {
   return hash_of(object_kind::session, 0, who.name()).low | 1;
 }
 
-std::string without_words(pb::Answer answer) {
+std::string without_texts(pb::Answer answer) {
   answer.clear_message();
   answer.clear_hint();
   return answer.SerializeAsString();
@@ -101,7 +101,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
   reset(out);
   applied = e.index;
   applied_term = e.term;
-  if (applied.value() % entries_per_order == 0) keep_heap_in_order();
+  if (applied.value() % entries_per_order == 0) sort_freed_chunks();
   vms_and_nodes.begin(e.index, &out.changed);
   out.answer->set_index(e.index.value());
   out.answer->set_term(e.term.value());
@@ -109,7 +109,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     pb::ConfChange change;
     if (change.ParseFromArray(e.data.data(), static_cast<int>(e.data.size()))) {
       begin_change(*this, change);
-      learn_members(at_work{*this}, change);
+      learn_members(command_context{*this}, change);
     }
     out.answer->mutable_done();
   } else if (e.data.empty()) {
@@ -118,11 +118,12 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     execute(e, out);
     complete(vms_and_nodes.inventory(), *out.answer);
   }
-  if (!out.changed.vms.empty() || !out.changed.nodes.empty()) follow_policies(at_work{*this});
+  if (!out.changed.vms.empty() || !out.changed.nodes.empty())
+    follow_policies(command_context{*this});
   if (out.changed.summary || !out.changed.vms.empty())
-    follow_tasks(at_work{*this}, !out.changed.nodes.empty());
+    update_tasks(command_context{*this}, !out.changed.nodes.empty());
   vms_and_nodes.begin(e.index, nullptr);
-  if (may_leave_events(*this)) record_events(*this, out.answer->error());
+  if (may_have_events(*this)) record_events(*this, out.answer->error());
   sort_unique(out.changed.vms);
   sort_unique(out.changed.nodes);
 }
@@ -144,14 +145,14 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
         sessions.remember(client, seq, applied.value(), answer.SerializeAsString(), command, {},
                           caller);
       else
-        sessions.remember(client, seq, applied.value(), without_words(answer), command,
+        sessions.remember(client, seq, applied.value(), without_texts(answer), command,
                           answer_text(answer), caller);
       return;
     case session_table::verdict::repeated:
       CHECK(answer.ParseFromString(*known.answer));
       if (known.texts) CHECK(answer.MergeFromString(*known.texts));
       out.duplicate = true;
-      if (injected(access_bug::event_for_repeat)) is_judged = !view_kv_put(e.data);
+      if (injected(access_bug::event_for_repeat)) has_pending_event = !view_kv_put(e.data);
       break;
     case session_table::verdict::another:
       refuse(answer, errc::conflict,
@@ -174,7 +175,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
 void machine::tables::execute(const entry& e, applied_result& out) {
   if (const auto one = view_kv_put(e.data)) {
     execute_once(one->client, one->seq, 0, e, out,
-                 [&](pb::Answer&) { put_key(at_work{*this}, *one, out); });
+                 [&](pb::Answer&) { put_key(command_context{*this}, *one, out); });
     return;
   }
   if (!scratch.ParseFromArray(e.data.data(), static_cast<int>(e.data.size()))) {
@@ -182,7 +183,7 @@ void machine::tables::execute(const entry& e, applied_result& out) {
     return;
   }
   if (level() < permissions_level) scratch.clear_who();
-  if (injected(access_bug::judged_before_repeat) && !scratch.who().name().empty() &&
+  if (injected(access_bug::checked_before_repeat) && !scratch.who().name().empty() &&
       permissions_of(scratch.who()).somewhere() == pb::ROLE_NONE &&
       sessions.look_up(scratch.client(), scratch.seq(), 0, 0).what != session_table::verdict::fresh)
     return dispatch(scratch, out);
@@ -197,21 +198,21 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
     return refuse(*out.answer, errc::internal, "the entry's command is not known to this version");
   if (!injected(access_bug::permissions_of_last_caller) || who.name().empty() ||
       who.name() != c.who().name())
-    of_caller = permissions_of(c.who());
+    caller_permissions = permissions_of(c.who());
   who = c.who();
-  judge j{who, of_caller};
+  permission_check j{who, caller_permissions};
   rule->needs(*this, c, j);
-  is_judged = true;
+  has_pending_event = true;
   lacked = j.lacks();
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
-  rule->run(at_work{*this}, c, out);
+  rule->run(command_context{*this}, c, out);
 }
 
 std::uint64_t machine::tables::stored_bytes() const noexcept {
   return std::apply([](const auto&... table) { return (table.stored_bytes() + ...); }, all);
 }
 
-bool machine::tables::has_room(std::uint64_t bytes, pb::Answer& answer) const {
+bool machine::tables::has_capacity(std::uint64_t bytes, pb::Answer& answer) const {
   if (stored_bytes() + bytes <= limits::state_max_bytes) return true;
   refuse(answer, errc::quota_exceeded,
          "the keys and VMs of the cluster would have more than " +
@@ -233,9 +234,9 @@ hash128 machine::tables::counters_hash() const {
                                               in.level};
   // Level 0 is not hashed, so that the digest matches that of the first release, which has no
   // level.
-  const std::size_t told = counters.size() - (in.level == 0 ? 1 : 0);
+  const std::size_t hashed = counters.size() - (in.level == 0 ? 1 : 0);
   return hash_of(object_kind::counters, 0,
-                 {reinterpret_cast<const char*>(counters.data()), told * sizeof counters[0]});
+                 {reinterpret_cast<const char*>(counters.data()), hashed * sizeof counters[0]});
 }
 
 hash128 machine::tables::digest() const {
@@ -290,7 +291,7 @@ const rule_book& rules() {
 
 }  // namespace
 
-bool all_admit(const at_work& w, const demand& more, pb::Answer& answer) {
+bool all_admit(const command_context& w, const demand& more, pb::Answer& answer) {
   return std::ranges::all_of(rules().admits,
                              [&](const auto admits) { return admits(w, more, answer); });
 }
@@ -322,17 +323,17 @@ void machine::tables::answer(const pb::Query& query, pb::Answer& out) const {
 
 void machine::tables::whole_list(const pb::Query& query, pb::Answer& out) const {
   const auto made = list(query, {});
-  while (made->go_on()) {
+  while (made->proceed()) {
   }
   std::string bytes;
-  for (const slice& piece : made->take(out)) bytes += piece.text();
+  for (const slice& chunk : made->take(out)) bytes += chunk.text();
   CHECK(out.ParseFromString(bytes));
 }
 
 std::unique_ptr<listing> machine::tables::list(const pb::Query& query,
                                                const list_options& asked) const {
   auto options = asked;
-  options.of_caller = permissions_of(query.who());
+  options.caller_permissions = permissions_of(query.who());
   if (!query.has_complete()) {
     const auto* rule = rule_of_query(static_cast<std::uint32_t>(query.q_case()));
     return rule == nullptr || rule->list == nullptr ? nullptr : rule->list(*this, query, options);
@@ -340,7 +341,7 @@ std::unique_ptr<listing> machine::tables::list(const pb::Query& query,
   const auto* rule = rule_of_names(static_cast<std::uint32_t>(query.complete().what()));
   // A kind of name that only a newer version supports gets an empty list.
   return rule == nullptr ? std::make_unique<name_listing>(std::string{})
-                         : rule->list(*this, query.complete().prefix(), options.of_caller);
+                         : rule->list(*this, query.complete().prefix(), options.caller_permissions);
 }
 
 // ---------------------------------------------------------------- machine
@@ -358,7 +359,7 @@ applied_result machine::apply(const entry& e) {
   return out;
 }
 
-void machine::stand_at(log_index index, blixard::term term) noexcept {
+void machine::skip_to_index(log_index index, blixard::term term) noexcept {
   t_->applied = index;
   t_->applied_term = term;
 }
@@ -426,7 +427,7 @@ std::vector<std::shared_ptr<const pb::Vm>> machine::pending_vms(const pb::Vm* af
                                                                 std::size_t max) const {
   const auto& pending = t_->vms_and_nodes.by<slot_index>().pending();
   std::vector<vm_ptr> out;
-  auto it = after == nullptr ? pending.begin() : pending.upper_bound(place_in_line::of(*after));
+  auto it = after == nullptr ? pending.begin() : pending.upper_bound(pending_position::of(*after));
   for (; it != pending.end() && out.size() < max; ++it) out.push_back(t_->vms_and_nodes.vm(it->id));
   return out;
 }

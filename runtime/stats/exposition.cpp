@@ -27,21 +27,23 @@ double disk_given(const measured_vm& m) {
   return m.stats.disk_bytes() == 0 ? unknown : static_cast<double>(m.stats.disk_bytes());
 }
 
-double is_well(const measured_vm& m) {
+double is_healthy(const measured_vm& m) {
   if (m.vm->health() == pb::HEALTH_WELL) return 1;
   return m.vm->health() == pb::HEALTH_UNWELL ? 0 : unknown;
 }
 
 /// A disk that was never used has no replicas, and does not count as missing any.
-bool has_copies(const pb::Vm& vm) { return can_be_copied(vm) && !vm.disks(0).copies().empty(); }
-
-double copies_wanted(const measured_vm& m) {
-  return has_copies(*m.vm) ? std::max(m.vm->spec().copies(), 1U) : unknown;
+bool has_replicas(const pb::Vm& vm) {
+  return can_be_replicated(vm) && !vm.disks(0).copies().empty();
 }
 
-double copies_in_sync(const measured_vm& m) {
-  if (!has_copies(*m.vm)) return unknown;
-  return static_cast<double>(std::ranges::count_if(m.vm->disks(0).copies(), is_good));
+double replicas_wanted(const measured_vm& m) {
+  return has_replicas(*m.vm) ? std::max(m.vm->spec().copies(), 1U) : unknown;
+}
+
+double replicas_in_sync(const measured_vm& m) {
+  if (!has_replicas(*m.vm)) return unknown;
+  return static_cast<double>(std::ranges::count_if(m.vm->disks(0).copies(), is_in_sync));
 }
 
 struct vm_family {
@@ -52,7 +54,7 @@ struct vm_family {
 constexpr std::array vm_families{
     vm_family{"blixard_vm_running", is_running, "1 if the VM is running, otherwise 0."},
     vm_family{
-        "blixard_vm_well", is_well,
+        "blixard_vm_well", is_healthy,
         "1 if the VM is healthy, 0 if it has failed its health check and not passed it since."},
     vm_family{"blixard_vm_vcpus", vcpus_given, "Number of vCPUs assigned to the VM."},
     vm_family{"blixard_vm_cpu_seconds_total", measured<pb::Figure::CPU>,
@@ -70,9 +72,9 @@ constexpr std::array vm_families{
               "Bytes read from host storage for the VM."},
     vm_family{"blixard_vm_disk_written_bytes_total", measured<pb::Figure::DISK_WRITE>,
               "Bytes written to host storage for the VM."},
-    vm_family{"blixard_vm_disk_copies_wanted", copies_wanted,
+    vm_family{"blixard_vm_disk_copies_wanted", replicas_wanted,
               "Configured number of replicas of the VM's disks."},
-    vm_family{"blixard_vm_disk_copies_in_sync", copies_in_sync,
+    vm_family{"blixard_vm_disk_copies_in_sync", replicas_in_sync,
               "Number of in-sync replicas of the VM's disks."},
     vm_family{"blixard_vm_network_received_bytes_total", measured<pb::Figure::NETWORK_IN>,
               "Bytes received by the VM on all network interfaces."},

@@ -44,7 +44,7 @@ std::array<double, N> first_numbers(std::string_view text) {
   return out;
 }
 
-double number_behind(std::string_view text, std::string_view key) {
+double number_after(std::string_view text, std::string_view key) {
   const auto at = text.find(key);
   return at == std::string_view::npos ? unknown : first_numbers<1>(text.substr(at + key.size()))[0];
 }
@@ -73,8 +73,8 @@ double stored_bytes(const std::vector<std::string>& files) {
   double sum = files.empty() ? unknown : 0;
   for (const auto& file : files) {
     struct stat info {};
-    const bool is_there = ::stat(file.c_str(), &info) == 0;
-    sum += is_there ? static_cast<double>(info.st_blocks) * stat_block_bytes : unknown;
+    const bool exists = ::stat(file.c_str(), &info) == 0;
+    sum += exists ? static_cast<double>(info.st_blocks) * stat_block_bytes : unknown;
   }
   return sum;
 }
@@ -121,8 +121,8 @@ void kernel::read_processes(const source& vm, values& out) {
     sum.threads += one->threads;
     if (sum.threads > threads_max) return;
     const auto io = text_of(directory + "/io");
-    read_bytes += number_behind(io, "\nread_bytes:");
-    written_bytes += number_behind(io, "\nwrite_bytes:");
+    read_bytes += number_after(io, "\nread_bytes:");
+    written_bytes += number_after(io, "\nwrite_bytes:");
     if (vm.ancestor != 0) add_children(pids[i], one->threads > 1, pids);
   }
   out[statistic::CPU] = seconds_of(sum.ticks);
@@ -188,8 +188,8 @@ host_reading kernel::read_host(const std::string& data_dir) {
   out.used[statistic::CPU] = seconds_of(ticks[1] + ticks[2] + ticks[3] + ticks[6] + ticks[7]);
 
   const auto memory = text_of("meminfo");
-  const auto total = 1024 * number_behind(memory, "MemTotal:");
-  out.used[statistic::HOST_MEMORY] = total - 1024 * number_behind(memory, "MemAvailable:");
+  const auto total = 1024 * number_after(memory, "MemTotal:");
+  out.used[statistic::HOST_MEMORY] = total - 1024 * number_after(memory, "MemAvailable:");
   if (is_known(total)) out.memory_bytes = static_cast<std::uint64_t>(total);
 
   struct statvfs disk {};

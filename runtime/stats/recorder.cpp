@@ -19,13 +19,13 @@ namespace {
 using stat_list = google::protobuf::RepeatedPtrField<pb::Figure>;
 
 pb::VmFigures head_of(const pb::Vm& vm) {
-  const auto& has = vm.has_runs_as() ? vm.runs_as() : vm.spec();
+  const auto& spec_in_use = vm.has_runs_as() ? vm.runs_as() : vm.spec();
   pb::VmFigures out;
   out.set_tenant(vm.spec().tenant());
   out.set_name(vm.spec().name());
   out.set_node(vm.node());
-  out.set_vcpus(has.vcpus());
-  out.set_memory_bytes(has.memory_bytes());
+  out.set_vcpus(spec_in_use.vcpus());
+  out.set_memory_bytes(spec_in_use.memory_bytes());
   out.set_disk_bytes(disk_bytes_of(vm.spec()));
   return out;
 }
@@ -81,23 +81,23 @@ void recorder::run() {
 }
 
 void recorder::measure(moment now) {
-  struct look {
+  struct sample {
     vm_id id;
     std::shared_ptr<const source> where;
     values reading;
   };
-  std::vector<look> looks;
+  std::vector<sample> samples;
   std::unique_lock hold{mutex_};
   for (const auto& [id, r] : vms_)
-    if (r.where) looks.push_back({id, r.where, nothing_known});
+    if (r.where) samples.push_back({id, r.where, nothing_known});
   hold.unlock();
 
   kernel counters{proc_};
-  for (auto& one : looks) one.reading = counters.read(*one.where);
+  for (auto& one : samples) one.reading = counters.read(*one.where);
   const auto host = counters.read_host(data_dir_);
 
   hold.lock();
-  for (const auto& one : looks)
+  for (const auto& one : samples)
     if (const auto it = vms_.find(one.id); it != vms_.end() && it->second.where == one.where)
       take(it->second, one.reading, now.steady_ms);
   host_ = host;
@@ -122,10 +122,10 @@ void recorder::track(std::shared_ptr<const pb::Vm> vm, std::optional<source> whe
   auto& r = vms_[vm_id{vm->id()}];
   r.vm = std::move(vm);
   if (where && r.where && *where == *r.where) return;
-  const bool goes_on =
+  const bool is_same_process =
       where && r.where && where->pid == r.where->pid && where->pid_start == r.where->pid_start;
   r.where = where ? std::make_shared<const source>(std::move(*where)) : nullptr;
-  if (goes_on) return;  // only its disks or interfaces changed
+  if (is_same_process) return;  // only its disks or interfaces changed
   r.used.interrupt();
   r.guest_memory = unknown;
   r.file_systems.clear();
@@ -136,12 +136,12 @@ void recorder::forget(vm_id id) {
   vms_.erase(id);
 }
 
-void recorder::guest_uses(vm_id id, std::uint64_t memory_bytes, moment now) {
+void recorder::set_guest_memory(vm_id id, std::uint64_t memory_bytes, moment now) {
   const std::scoped_lock hold{mutex_};
   const auto it = vms_.find(id);
   if (it == vms_.end() || !it->second.where) return;
   it->second.guest_memory = static_cast<double>(memory_bytes);
-  it->second.guest_memory_until_ms = now.steady_ms + fresh_for_turns * guest_memory_every_ms;
+  it->second.guest_memory_until_ms = now.steady_ms + fresh_for_intervals * guest_memory_every_ms;
 }
 
 void recorder::guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems, moment now) {
@@ -149,13 +149,13 @@ void recorder::guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems
   const auto it = vms_.find(id);
   if (it == vms_.end() || !it->second.where) return;
   it->second.file_systems = std::move(file_systems);
-  it->second.file_systems_until_ms = now.steady_ms + fresh_for_turns * guest_files_every_ms;
+  it->second.file_systems_until_ms = now.steady_ms + fresh_for_intervals * guest_files_every_ms;
 }
 
 // ---------------------------------------------------------------- queries
 
 bool recorder::is_fresh(moment now) const noexcept {
-  return now.steady_ms < measured_ms_ + fresh_for_turns * measure_every_ms;
+  return now.steady_ms < measured_ms_ + fresh_for_intervals * measure_every_ms;
 }
 
 pb::VmFigures recorder::stats_of(const record& r, moment now) const {
@@ -207,16 +207,16 @@ pb::VmFigures recorder::of(const pb::Vm& vm, moment now) const {
   const auto it = vms_.find(vm_id{vm.id()});
   if (it == vms_.end()) return head_of(vm);
   auto out = stats_of(it->second, now);
-  stat_list with_past;
+  stat_list with_history;
   for (std::size_t k = 0; k < kind_count; ++k) {
     pb::Figure one;
     one.set_kind(static_cast<kind>(k));
     if (const auto value = now_of(out, one.kind()); is_known(value)) one.set_now(value);
     if (auto past = it->second.hour.series(one.kind(), now)) *one.mutable_hour() = std::move(*past);
     if (auto past = it->second.day.series(one.kind(), now)) *one.mutable_day() = std::move(*past);
-    if (one.has_now() || one.has_day()) *with_past.Add() = std::move(one);
+    if (one.has_now() || one.has_day()) *with_history.Add() = std::move(one);
   }
-  *out.mutable_figures() = std::move(with_past);
+  *out.mutable_figures() = std::move(with_history);
   return out;
 }
 

@@ -37,7 +37,7 @@ inline constexpr std::uint64_t measure_every_ms = 5'000;
 inline constexpr std::uint64_t guest_memory_every_ms = 60'000;
 inline constexpr std::uint64_t guest_files_every_ms = 120'000;
 /// A value becomes unknown if it is not refreshed within this many polling intervals.
-inline constexpr std::uint64_t fresh_for_turns = 3;
+inline constexpr std::uint64_t fresh_for_intervals = 3;
 
 /// Returns the current time on the clock that the recorder's thread uses.
 [[nodiscard]] moment this_moment() noexcept;
@@ -63,7 +63,7 @@ class recorder {
   void track(std::shared_ptr<const pb::Vm> vm, std::optional<source> where);
   /// Removes a VM and its history.
   void forget(vm_id id);
-  void guest_uses(vm_id id, std::uint64_t memory_bytes, moment now);
+  void set_guest_memory(vm_id id, std::uint64_t memory_bytes, moment now);
   void guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems, moment now);
 
   /// Returns the host's statistics, and those of the running VMs whose tenant passes `sees`.

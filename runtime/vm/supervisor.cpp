@@ -60,14 +60,14 @@ class supervisor::impl final : public vm_environment {
   void forget(std::uint64_t id, std::uint64_t now_ms);
   void expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm,
               replication::node_addresses addresses, std::uint64_t now_ms);
-  void take_question(const memory_request& incoming_request, std::uint64_t now_ms);
+  void handle_migration_request(const memory_request& incoming_request, std::uint64_t now_ms);
   void retain(const placements& own, bool may_be_elsewhere, std::uint64_t now_ms);
   void expect_retain() { expected_.fetch_add(1, std::memory_order_relaxed); }
-  [[nodiscard]] bool strangers_are_gone() const noexcept {
+  [[nodiscard]] bool stale_vms_stopped() const noexcept {
     return cleared_.load(std::memory_order_acquire) == expected_.load(std::memory_order_relaxed);
   }
   void report_host_stop(std::uint64_t now_ms);
-  void take_snapshot(snapshot_order order, std::uint64_t now_ms);
+  void take_snapshot(snapshot_request order, std::uint64_t now_ms);
   void ask_guest(std::uint64_t id, guest_request request, std::uint64_t now_ms);
 
   [[nodiscard]] supervisor_stats stats() const noexcept;
@@ -75,8 +75,8 @@ class supervisor::impl final : public vm_environment {
   // vm_environment
   void watch(std::uint64_t vm, fd_role role, int fd) override;
   void report(const pb::VmReport_One& report) override;
-  void propose(std::uint64_t vm, const replication::wish& w) override {
-    if (options_.on_wish) options_.on_wish(vm_id{vm}, w);
+  void propose(std::uint64_t vm, const replication::proposal& w) override {
+    if (options_.on_proposal) options_.on_proposal(vm_id{vm}, w);
   }
   void claim_disks(std::uint64_t vm, std::vector<std::string> disks) override;
   void make_disks(std::uint64_t vm, std::vector<disk_base> disks) override;
@@ -291,7 +291,8 @@ void supervisor::impl::expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm
     incoming_.erase(id);
 }
 
-void supervisor::impl::take_question(const memory_request& incoming_request, std::uint64_t now_ms) {
+void supervisor::impl::handle_migration_request(const memory_request& incoming_request,
+                                                std::uint64_t now_ms) {
   const auto reject = [&incoming_request](error why) {
     incoming_request.answer(tl::unexpected(std::move(why)), {});
   };
@@ -313,7 +314,7 @@ void supervisor::impl::take_question(const memory_request& incoming_request, std
     return reject(
         make_error(errc::unavailable, "the VM's previous run on that node has not exited"));
   entry->second->expect(incoming->second.vm, incoming->second.addresses, now_ms);
-  entry->second->take_question(*request, incoming_request.answer, now_ms);
+  entry->second->handle_migration_request(*request, incoming_request.answer, now_ms);
 }
 
 void supervisor::impl::later(std::uint64_t vm, std::function<void()> work) {
@@ -347,7 +348,7 @@ void supervisor::impl::report_host_stop(std::uint64_t now_ms) {
   for (auto& [id, entry] : entries_) entry->on_host_stop(now_ms);
 }
 
-void supervisor::impl::take_snapshot(snapshot_order order, std::uint64_t now_ms) {
+void supervisor::impl::take_snapshot(snapshot_request order, std::uint64_t now_ms) {
   for (auto& [id, entry] : entries_)
     if (entry->has_name(order.tenant, order.vm)) return entry->snapshot(std::move(order), now_ms);
   order.done(tl::unexpected(make_error(errc::invalid_state, "the VM is not on this node",
@@ -399,14 +400,14 @@ void supervisor::impl::claim_disks(std::uint64_t vm, std::vector<std::string> di
 }
 
 void supervisor::impl::make_disks(std::uint64_t vm, std::vector<disk_base> disks) {
-  const auto notify = [this, vm,
-                       is_for_media = disks.front().format == medium_format](disks_made updates) {
-    updates.is_for_media = is_for_media;
-    post([vm, updates = std::move(updates)](impl& self, std::uint64_t now_ms) {
-      if (const auto it = self.entries_.find(vm); it != self.entries_.end())
-        it->second->on_disk_progress(updates, now_ms);
-    });
-  };
+  const auto notify =
+      [this, vm, is_for_media = disks.front().format == medium_format](disk_progress updates) {
+        updates.is_for_media = is_for_media;
+        post([vm, updates = std::move(updates)](impl& self, std::uint64_t now_ms) {
+          if (const auto it = self.entries_.find(vm); it != self.entries_.end())
+            it->second->on_disk_progress(updates, now_ms);
+        });
+      };
   if (options_.make_disks) return options_.make_disks(std::move(disks), notify);
   notify({.ended = true, .failure = make_error(errc::unsupported, "this node has no images")});
 }
@@ -473,9 +474,9 @@ void supervisor::expect(vm_id id, std::shared_ptr<const pb::Vm> vm,
           impl& self, std::uint64_t now_ms) { self.expect(id.value(), incoming, nodes, now_ms); });
 }
 
-void supervisor::take_question(memory_request request) {
+void supervisor::handle_migration_request(memory_request request) {
   impl_->post([incoming_request = std::move(request)](impl& self, std::uint64_t now_ms) {
-    self.take_question(incoming_request, now_ms);
+    self.handle_migration_request(incoming_request, now_ms);
   });
 }
 
@@ -486,9 +487,9 @@ void supervisor::retain(placements own, bool may_be_elsewhere) {
   });
 }
 
-bool supervisor::strangers_are_gone() const noexcept { return impl_->strangers_are_gone(); }
+bool supervisor::stale_vms_stopped() const noexcept { return impl_->stale_vms_stopped(); }
 
-void supervisor::take_snapshot(snapshot_order order) {
+void supervisor::take_snapshot(snapshot_request order) {
   impl_->post([order = std::move(order)](impl& self, std::uint64_t now_ms) mutable {
     self.take_snapshot(std::move(order), now_ms);
   });
@@ -500,7 +501,7 @@ void supervisor::ask_guest(vm_id id, guest_request request) {
   });
 }
 
-console_part supervisor::console(vm_id id, std::size_t lines, const std::string& after) const {
+console_batch supervisor::console(vm_id id, std::size_t lines, const std::string& after) const {
   const std::string path = impl_->store().directory_of(id) + "/" + name_of::console;
   return after.empty() ? read_last(path, lines) : read_since(path, after);
 }
@@ -508,12 +509,12 @@ console_part supervisor::console(vm_id id, std::size_t lines, const std::string&
 std::string supervisor::directory_of(vm_id id) const { return impl_->store().directory_of(id); }
 
 std::set<vm_id> supervisor::held() const { return impl_->store().held(); }
-void supervisor::copies_are(local_replicas all) { impl_->store().copies_are(std::move(all)); }
-void supervisor::copies_are(vm_id id, std::set<std::string> disks) {
-  impl_->store().copies_are(id, std::move(disks));
+void supervisor::set_replicas(local_replicas all) { impl_->store().set_replicas(std::move(all)); }
+void supervisor::set_replicas(vm_id id, std::set<std::string> disks) {
+  impl_->store().set_replicas(id, std::move(disks));
 }
-void supervisor::trash_is(std::vector<trashed_files> all) {
-  impl_->store().trash_is(std::move(all));
+void supervisor::set_trash(std::vector<trashed_files> all) {
+  impl_->store().set_trash(std::move(all));
 }
 std::shared_ptr<const kept_files> supervisor::kept() const { return impl_->store().kept(); }
 void supervisor::remove_kept(std::vector<std::string> ids) {

@@ -63,7 +63,7 @@ class supervisor {
   void expect(vm_id id, std::shared_ptr<const pb::Vm> vm,
               replication::node_addresses addresses = {});
   /// Handles a request from the source node of such a migration. Returns immediately. Thread-safe.
-  void take_question(memory_request request);
+  void handle_migration_request(memory_request request);
   /// The VMs that are assigned to this node, each with its pb::Vm.placed_index.
   using placements = std::map<vm_id, std::uint64_t>;
   /// Calls forget() for every known VM that is not in `own`. Set `may_be_elsewhere` if the node's
@@ -72,17 +72,17 @@ class supervisor {
   void retain(placements own, bool may_be_elsewhere);
   /// Returns true once every VM that the last retain() killed has exited, so that no VM is alive
   /// here that another node may be running. Thread-safe.
-  [[nodiscard]] bool strangers_are_gone() const noexcept;
+  [[nodiscard]] bool stale_vms_stopped() const noexcept;
 
   /// Takes a snapshot of a VM that is assigned to this node. Returns immediately. Thread-safe.
-  void take_snapshot(snapshot_order order);
+  void take_snapshot(snapshot_request order);
   /// Passes a client's request to the guest agent or the screen. Returns immediately. Thread-safe.
   void ask_guest(vm_id id, guest_request request);
 
   /// Returns the last `lines` lines that the VM's console files hold, oldest first, or the output
   /// since the cursor `after`. The result includes the cursor for the next call (console.hpp), and
   /// is empty if there is no output. Reads files on the caller's thread. Thread-safe.
-  [[nodiscard]] console_part console(vm_id id, std::size_t lines, const std::string& after) const;
+  [[nodiscard]] console_batch console(vm_id id, std::size_t lines, const std::string& after) const;
   /// Returns the directory that holds the VM's console output and input (console.hpp,
   /// console_input.hpp). Thread-safe.
   [[nodiscard]] std::string directory_of(vm_id id) const;
@@ -92,10 +92,10 @@ class supervisor {
   [[nodiscard]] std::set<vm_id> held() const;
   /// Sets the local replicas of disks whose VMs are on other nodes (disks.hpp), for all VMs or for
   /// one. Thread-safe; takes a short lock.
-  void copies_are(local_replicas all);
-  void copies_are(vm_id id, std::set<std::string> disks);
+  void set_replicas(local_replicas all);
+  void set_replicas(vm_id id, std::set<std::string> disks);
   /// Sets the local files of VMs in the trash, oldest first. Thread-safe; takes a short lock.
-  void trash_is(std::vector<trashed_files> all);
+  void set_trash(std::vector<trashed_files> all);
   /// Returns the set-aside files of VMs that are on other nodes, and the completed removals. A
   /// background scan updates the result after retain() and after each change, so a different
   /// pointer means different content. Null until the first scan has finished. Thread-safe; takes a

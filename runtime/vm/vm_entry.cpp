@@ -101,8 +101,9 @@ void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, replication::node_addres
   process_actions();
 }
 
-void vm_entry::take_question(const migration_request& request,
-                             migration_target_hook::responder answer, std::uint64_t now_ms) {
+void vm_entry::handle_migration_request(const migration_request& request,
+                                        migration_target_hook::responder answer,
+                                        std::uint64_t now_ms) {
   update_clock(now_ms);
   migration_target_.take(request, std::move(answer));
   process_actions();
@@ -183,13 +184,13 @@ void vm_entry::on_disks_claimed(const std::vector<std::string>& disks, claimed_d
   process_actions();
 }
 
-void vm_entry::on_disk_progress(const disks_made& updates, std::uint64_t now_ms) {
+void vm_entry::on_disk_progress(const disk_progress& updates, std::uint64_t now_ms) {
   update_clock(now_ms);
   updates.is_for_media ? devices_.on_media_progress(updates) : start_.on_disk_progress(updates);
   process_actions();
 }
 
-void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
+void vm_entry::snapshot(snapshot_request order, std::uint64_t now_ms) {
   update_clock(now_ms);
   const char* busy = "";
   if (vm_.is_up() && disks_.is_in_progress()) busy = "is having disks attached or detached";

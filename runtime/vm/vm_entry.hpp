@@ -52,8 +52,8 @@ class vm_entry {
   void expect(std::shared_ptr<const pb::Vm> vm, replication::node_addresses addresses,
               std::uint64_t now_ms);
   /// Handles a request from the source node, after expect(). The result goes to `answer`.
-  void take_question(const migration_request& request, migration_target_hook::responder answer,
-                     std::uint64_t now_ms);
+  void handle_migration_request(const migration_request& request,
+                                migration_target_hook::responder answer, std::uint64_t now_ms);
   /// Aborts an incoming migration unless the cluster confirms it soon. Called after the cluster
   /// state was replaced.
   void await_confirmation(std::uint64_t now_ms);
@@ -71,7 +71,7 @@ class vm_entry {
   void on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks,
                         std::uint64_t now_ms);
   /// Takes a snapshot. The result goes to order.done.
-  void snapshot(snapshot_order order, std::uint64_t now_ms);
+  void snapshot(snapshot_request order, std::uint64_t now_ms);
   /// Handles a request for the guest agent or the screen. The result goes to request.done.
   void ask_guest(guest_request request, std::uint64_t now_ms);
   [[nodiscard]] bool has_name(const std::string& tenant, const std::string& name) const {
@@ -79,7 +79,7 @@ class vm_entry {
            vm_.files.name == name;
   }
   /// Receives the progress of vm_environment::make_disks().
-  void on_disk_progress(const disks_made& updates, std::uint64_t now_ms);
+  void on_disk_progress(const disk_progress& updates, std::uint64_t now_ms);
   void forget(std::uint64_t now_ms);
   /// Called after the node's lease had expired. `placed` is the VM's current placed_index. Kills a
   /// run that belongs to an earlier placement, because the VM may have run on another node since.

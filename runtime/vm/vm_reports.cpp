@@ -102,7 +102,7 @@ pb::VmReport_One vm_reports::build_report() const {
   const bool host_stops = vm_.state.stopping && vm_.is_alive() && now != condition::stopping;
   r.set_phase(host_stops ? pb::PHASE_STOPPING : phase_of(now, wants_up, desired == want::deleted));
   if (auto why = current_reason(host_stops); why.code() != describe::reason::NOTHING) {
-    r.set_reason(clean_line(describe::say(why)));  // for nodes at feature levels 0 and 1
+    r.set_reason(clean_line(describe::sentence_for(why)));  // for nodes at feature levels 0 and 1
     *r.mutable_why() = std::move(why);
   }
   r.set_gave_up(now == condition::gave_up);
@@ -133,7 +133,7 @@ pb::VmReport_One vm_reports::build_report() const {
 }
 
 describe::reason vm_reports::current_reason(bool host_stops) const {
-  auto why = host_stops ? describe::said(vm_.state.reason) : vm_.lifecycle_state.why();
+  auto why = host_stops ? describe::verbatim_reason(vm_.state.reason) : vm_.lifecycle_state.why();
   if (!host_stops && vm_.state.problem != boot_problem::none &&
       (vm_.lifecycle_state.now() == condition::starting ||
        (vm_.is_up() && why.code() == describe::reason::NOTHING)))
@@ -141,9 +141,9 @@ describe::reason vm_reports::current_reason(bool host_stops) const {
                                     ? describe::reason::LOADER_REFUSED
                                     : describe::reason::NOTHING_TO_BOOT);
   if (why.code() == describe::reason::NOTHING && vm_.is_alive())
-    why = describe::said(vm_.state.copies);
+    why = describe::verbatim_reason(vm_.state.replicas);
   if (why.code() == describe::reason::NOTHING && vm_.is_alive())
-    why = describe::said(vm_.state.tpm_problem);
+    why = describe::verbatim_reason(vm_.state.tpm_problem);
   const bool has_no_reason = why.code() == describe::reason::NOTHING && vm_.is_alive();
   if (has_no_reason && vm_.wanted && is_placeholder(*vm_.wanted, vm_.context()))
     why = placeholder_reason();

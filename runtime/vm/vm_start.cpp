@@ -34,7 +34,7 @@ void vm_start::begin() {
     waits_for_ = step::disks;
     return vm_.environment.make_disks(vm_.id, std::move(disks));
   }
-  if (!is_copied(suspension_.resumes() ? *vm_.wanted : as_it_starts(*vm_.wanted)) ||
+  if (!is_replicated(suspension_.resumes() ? *vm_.wanted : with_start_spec(*vm_.wanted)) ||
       vm_.environment.options().copied.node == 0 ||
       backend_of(*vm_.wanted, vm_.context()) != backend_kind::qemu)
     return start_guard({});
@@ -47,9 +47,9 @@ bool vm_start::cancel() noexcept {
   return std::exchange(waits_for_, step::nothing) != step::nothing;
 }
 
-void vm_start::on_disk_progress(const disks_made& updates) {
+void vm_start::on_disk_progress(const disk_progress& updates) {
   if (waits_for_ != step::disks) return;  // the start was cancelled
-  if (!updates.ended) return vm_.lifecycle_state.preparing(updates.how_far, vm_.now_ms);
+  if (!updates.ended) return vm_.lifecycle_state.preparing(updates.progress_text, vm_.now_ms);
   waits_for_ = step::nothing;
   if (updates.failure.code != errc::ok) return fail(updates.failure, false);
   warm_.fetched(updates.memory_failure);

@@ -35,7 +35,7 @@ class vm_start final : public vm_hook {
   [[nodiscard]] bool cancel() noexcept;
 
   /// Receives the progress of vm_environment::make_disks().
-  void on_disk_progress(const disks_made& updates);
+  void on_disk_progress(const disk_progress& updates);
   /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.
   void on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks);
 

@@ -21,7 +21,7 @@ std::string note_for(const std::string& query) {
   return note.name() + " " + note.why().ShortDebugString();
 }
 
-pb::Event typed(const std::string& who, const std::string& vm, std::uint32_t error = 0) {
+pb::Event console_note(const std::string& who, const std::string& vm, std::uint32_t error = 0) {
   pb::Event note;
   note.mutable_who()->set_name(who);
   note.set_name(vm);
@@ -31,7 +31,7 @@ pb::Event typed(const std::string& who, const std::string& vm, std::uint32_t err
 }
 
 /// Proposes all queued notes and returns them as text: "alice web, bob db, ".
-std::string taken(audit_notes& notes, std::uint64_t now_ns) {
+std::string propose_all(audit_notes& notes, std::uint64_t now_ns) {
   std::string out;
   while (const auto bytes = notes.next(now_ns)) {
     pb::Command c;
@@ -54,9 +54,9 @@ TEST(audit, sensitive_queries_create_a_note_without_their_input_or_arguments) {
   EXPECT_EQ(note_for("guest_file { name: 'db' path: '/a' read_bytes: 9 }"),
             "db code: READ_IN_GUEST names: \"/a\"");
   EXPECT_EQ(note_for("backup {}"), " code: READ_BACKUP");
-  const std::string of_image = "file_read { hash: '0123456789abcdef0123456789abcdef' }";
-  EXPECT_EQ(note_for(of_image + " who { name: 'bob' }"), "303132333435 code: READ_DISK_FILE");
-  EXPECT_EQ(note_for(of_image + " who { node: 3 }"), "");
+  const std::string image_read = "file_read { hash: '0123456789abcdef0123456789abcdef' }";
+  EXPECT_EQ(note_for(image_read + " who { name: 'bob' }"), "303132333435 code: READ_DISK_FILE");
+  EXPECT_EQ(note_for(image_read + " who { node: 3 }"), "");
   EXPECT_EQ(note_for("console_read { name: 'db' }"), "");
   EXPECT_EQ(note_for("vm_list {}"), "");
 }
@@ -71,41 +71,42 @@ TEST(audit, a_node_job_has_the_note_of_its_command_in_case_it_is_refused) {
 
 TEST(audit, notes_repeat_hourly_per_user_and_object_and_refusals_per_user) {
   audit_notes notes;
-  for (const auto& note : {typed("alice", "web"), typed("alice", "web"), typed("alice", "db"),
-                           typed("bob", "web"), typed("eve", "a", 13), typed("eve", "b", 13)})
+  for (const auto& note :
+       {console_note("alice", "web"), console_note("alice", "web"), console_note("alice", "db"),
+        console_note("bob", "web"), console_note("eve", "a", 13), console_note("eve", "b", 13)})
     EXPECT_TRUE(notes.offer(note, 0, 1));
-  EXPECT_EQ(taken(notes, 0), "alice web, alice db, bob web, eve a, ");
-  notes.offer(typed("alice", "web"), audit_notes::repeat_after_ns - 1, 1);
-  EXPECT_EQ(taken(notes, audit_notes::repeat_after_ns), "");
-  notes.offer(typed("alice", "web"), audit_notes::repeat_after_ns, 1);
-  EXPECT_EQ(taken(notes, audit_notes::repeat_after_ns), "alice web, ");
+  EXPECT_EQ(propose_all(notes, 0), "alice web, alice db, bob web, eve a, ");
+  notes.offer(console_note("alice", "web"), audit_notes::repeat_after_ns - 1, 1);
+  EXPECT_EQ(propose_all(notes, audit_notes::repeat_after_ns), "");
+  notes.offer(console_note("alice", "web"), audit_notes::repeat_after_ns, 1);
+  EXPECT_EQ(propose_all(notes, audit_notes::repeat_after_ns), "alice web, ");
 }
 
 TEST(audit, a_note_is_proposed_until_the_cluster_accepts_it) {
   audit_notes notes;
-  notes.offer(typed("alice", "web"), 0, 1);
+  notes.offer(console_note("alice", "web"), 0, 1);
   EXPECT_TRUE(notes.next(0));
   EXPECT_FALSE(notes.next(0)) << "only one note is in flight at a time";
   notes.answered(false, 5);
-  EXPECT_EQ(taken(notes, audit_notes::retry_after_ns), "");
-  EXPECT_EQ(taken(notes, audit_notes::retry_after_ns + 5), "alice web, ");
+  EXPECT_EQ(propose_all(notes, audit_notes::retry_after_ns), "");
+  EXPECT_EQ(propose_all(notes, audit_notes::retry_after_ns + 5), "alice web, ");
 }
 
 TEST(audit, queued_and_remembered_notes_are_bounded) {
   audit_notes notes;
   std::size_t n = 0;
   for (; n < audit_notes::waiting_max; ++n)
-    ASSERT_TRUE(notes.offer(typed("alice", std::to_string(n)), 0, 1));
-  EXPECT_FALSE(notes.offer(typed("bob", "web"), 0, 1));
-  (void)taken(notes, 0);
-  notes.offer(typed("bob", "web"), 0, 1);
-  EXPECT_EQ(taken(notes, 0), "bob web, ") << "a dropped note must not count as recorded";
+    ASSERT_TRUE(notes.offer(console_note("alice", std::to_string(n)), 0, 1));
+  EXPECT_FALSE(notes.offer(console_note("bob", "web"), 0, 1));
+  (void)propose_all(notes, 0);
+  notes.offer(console_note("bob", "web"), 0, 1);
+  EXPECT_EQ(propose_all(notes, 0), "bob web, ") << "a dropped note must not count as recorded";
   for (; n < audit_notes::remembered_max; ++n) {
-    notes.offer(typed("alice", std::to_string(n)), 0, 1);
-    (void)taken(notes, 0);
+    notes.offer(console_note("alice", std::to_string(n)), 0, 1);
+    (void)propose_all(notes, 0);
   }
-  notes.offer(typed("alice", "0"), 0, 1);
-  EXPECT_EQ(taken(notes, 0), "alice 0, ");
+  notes.offer(console_note("alice", "0"), 0, 1);
+  EXPECT_EQ(propose_all(notes, 0), "alice 0, ");
 }
 
 }  // namespace

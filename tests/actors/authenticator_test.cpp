@@ -16,7 +16,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
 template <class Message>
-Message written(const std::string& text) {
+Message from_text(const std::string& text) {
   Message out;
   EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
   return out;
@@ -24,17 +24,19 @@ Message written(const std::string& text) {
 
 const std::string a_hash(32, 'h');
 
-net::proof client_link(const std::string& name) { return {net::certified{.name = name}, "key"}; }
+net::proof client_certificate(const std::string& name) {
+  return {net::certified{.name = name}, "key"};
+}
 net::proof with_token(const std::string& hash) { return {.token = hash}; }
-net::proof of_node(std::uint64_t id, const std::string& key = "key") {
+net::proof node_certificate(std::uint64_t id, const std::string& key = "key") {
   return {net::certified{net::certified::role::node, node_id{id}, {}}, key};
 }
 
 /// A router on an up-to-date leader. The cluster is at feature level 2, and "*" has no role.
-struct door : ::testing::Test, member_environment {
+struct authentication : ::testing::Test, member_environment {
   state::testing::fixture cluster;
 
-  door() {
+  authentication() {
     to.raft = system.spawn<raft_stub>(seen);
     to.state = system.spawn<state_stub>(seen);
     to.router = system.spawn<router>(static_cast<host*>(nullptr), to, info,
@@ -56,15 +58,16 @@ struct door : ::testing::Test, member_environment {
     run();
   }
   void commit(const std::string& text) {
-    auto c = written<pb::Command>(text);
+    auto c = from_text<pb::Command>(text);
     c.mutable_who()->set_node(1);
     EXPECT_EQ(cluster.run(c).message(), "") << text;
     info.highest_commit_seen = cluster.sm.applied_index().value();
   }
   void apply(bool has_caught_up = true) {
-    info.permissions.store(std::make_shared<const state::permissions_view>(cluster.sm.for_authenticator()));
+    info.permissions.store(
+        std::make_shared<const state::permissions_view>(cluster.sm.for_authenticator()));
     ++info.permissions_version;
-    published_state now;
+    state_status now;
     now.applied = cluster.sm.applied_index();
     now.initialized = has_caught_up ? 1 : 0;
     flags.set_state(now);
@@ -75,17 +78,19 @@ struct door : ::testing::Test, member_environment {
       run();
     }
   }
-  void sends(const net::proof& credentials, frame_kind kind, const slice& body,
-             std::uint64_t connection) {
+  void send_request(const net::proof& credentials, frame_kind kind, const slice& body,
+                    std::uint64_t connection) {
     inbound in{connection_id{connection}, {}, {}, std::make_shared<const net::proof>(credentials)};
     in.frames.push_back(frame::make({.kind = kind, .request = request_id{1}}, body));
     caf::anon_send(to.router, std::move(in));
     run();
   }
   /// Sends the command. Returns true if it is proposed immediately.
-  bool commands(const net::proof& credentials, const std::string& text, std::uint64_t connection = 9) {
+  bool is_proposed(const net::proof& credentials, const std::string& text,
+                   std::uint64_t connection = 9) {
     const auto before = proposed().size();
-    sends(credentials, frame_kind::command, to_slice(written<pb::Command>(text)), connection);
+    send_request(credentials, frame_kind::command, to_slice(from_text<pb::Command>(text)),
+                 connection);
     return proposed().size() > before;
   }
   std::vector<pb::Command> proposed() const {
@@ -95,7 +100,7 @@ struct door : ::testing::Test, member_environment {
     return out;
   }
   /// Answers the router's last read with the leader's commit index.
-  void answer_look() {
+  void answer_commit_index() {
     const auto from = seen.read_batches.back().list.back().from;
     pb::Answer a;
     a.set_index(cluster.sm.applied_index().value());
@@ -119,17 +124,18 @@ struct door : ::testing::Test, member_environment {
         known, v, *frame::make({.kind = kind}, body),
         kind == frame_kind::admin ? state::subject::other : state::subject_of(kind, body));
   }
-  errc asks(const net::proof& credentials, const std::string& text) {
-    const auto why = verdict(credentials, frame_kind::local, to_slice(written<pb::Query>(text)));
+  errc check_query(const net::proof& credentials, const std::string& text) {
+    const auto why = verdict(credentials, frame_kind::local, to_slice(from_text<pb::Query>(text)));
     return why ? why->code : errc::ok;
   }
-  errc changes_members(const net::proof& credentials, const std::string& text) {
-    const auto why = verdict(credentials, frame_kind::admin, to_slice(written<pb::AdminRequest>(text)));
+  errc check_admin_request(const net::proof& credentials, const std::string& text) {
+    const auto why =
+        verdict(credentials, frame_kind::admin, to_slice(from_text<pb::AdminRequest>(text)));
     return why ? why->code : errc::ok;
   }
   void remove(std::uint64_t id) {
     const auto change =
-        written<pb::ConfChange>("changes { op: CONF_REMOVE node: " + std::to_string(id) + " }");
+        from_text<pb::ConfChange>("changes { op: CONF_REMOVE node: " + std::to_string(id) + " }");
     cluster.apply_bytes(change.SerializeAsString(), entry_kind::conf);
     apply();
   }
@@ -140,27 +146,28 @@ const std::string stop = "vm_action { name: 'db' action: VM_STOP }";
 const std::string new_token =
     "token_create { hash: '" + a_hash + "' name: 'alice' lasts_seconds: 60 }";
 
-TEST_F(door, adds_the_caller_to_commands_except_puts) {
-  ASSERT_TRUE(commands(client_link("alice"), stop));
-  ASSERT_TRUE(commands(client_link("alice"), put));
+TEST_F(authentication, adds_the_caller_to_commands_except_puts) {
+  ASSERT_TRUE(is_proposed(client_certificate("alice"), stop));
+  ASSERT_TRUE(is_proposed(client_certificate("alice"), put));
   EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1)");
   EXPECT_FALSE(proposed()[1].has_who());
 }
 
-TEST_F(door, overrides_the_timestamp_sent_by_a_client) {
-  ASSERT_TRUE(commands(client_link("alice"), "time_ms: 9000000000000 " + new_token));
+TEST_F(authentication, overrides_the_timestamp_sent_by_a_client) {
+  ASSERT_TRUE(is_proposed(client_certificate("alice"), "time_ms: 9000000000000 " + new_token));
   EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
   EXPECT_LE(proposed()[0].time_ms(), unix_time_ms());
 }
 
-TEST_F(door, sets_the_timestamp_for_anonymous_clients_too) {
+TEST_F(authentication, sets_the_timestamp_for_anonymous_clients_too) {
   state::testing::fixture open;
-  info.permissions.store(std::make_shared<const state::permissions_view>(open.sm.for_authenticator()));
+  info.permissions.store(
+      std::make_shared<const state::permissions_view>(open.sm.for_authenticator()));
   ++info.permissions_version;
   tick();
   inbound in{connection_id{9}};
   in.frames.push_back(frame::make({.kind = frame_kind::command, .request = request_id{1}},
-                                  to_slice(written<pb::Command>("time_ms: 5 " + stop))));
+                                  to_slice(from_text<pb::Command>("time_ms: 5 " + stop))));
   caf::anon_send(to.router, std::move(in));
   run();
   ASSERT_EQ(proposed().size(), 1U);
@@ -168,46 +175,47 @@ TEST_F(door, sets_the_timestamp_for_anonymous_clients_too) {
   EXPECT_FALSE(proposed()[0].has_who());
 }
 
-TEST_F(door, rejects_a_client_that_sets_its_own_identity) {
-  EXPECT_FALSE(commands(client_link("alice"), stop + " who { node: 1 }"));
-  EXPECT_EQ(asks(client_link("alice"), "vm_list {} who { node: 1 }"), errc::permission_denied);
+TEST_F(authentication, rejects_a_client_that_sets_its_own_identity) {
+  EXPECT_FALSE(is_proposed(client_certificate("alice"), stop + " who { node: 1 }"));
+  EXPECT_EQ(check_query(client_certificate("alice"), "vm_list {} who { node: 1 }"),
+            errc::permission_denied);
 }
 
-TEST_F(door, key_value_and_membership_requests_require_a_role_in_all_tenants) {
+TEST_F(authentication, key_value_and_membership_requests_require_a_role_in_all_tenants) {
   commit("access_set { name: 'vera' tenant: '*' role: ROLE_VIEWER }");
   apply();
-  EXPECT_FALSE(commands(client_link("bob"), put, 1));
-  EXPECT_FALSE(commands(client_link("vera"), put, 2));
-  EXPECT_EQ(asks(client_link("bob"), "kv_get {}"), errc::permission_denied);
-  EXPECT_EQ(asks(client_link("bob"), "kv_list {}"), errc::permission_denied);
-  EXPECT_EQ(asks(client_link("vera"), "kv_list {}"), errc::ok);
-  EXPECT_EQ(changes_members(client_link("alice"), "remove: 2"), errc::permission_denied);
-  EXPECT_EQ(changes_members(of_node(2), "remove: 2"), errc::ok);
+  EXPECT_FALSE(is_proposed(client_certificate("bob"), put, 1));
+  EXPECT_FALSE(is_proposed(client_certificate("vera"), put, 2));
+  EXPECT_EQ(check_query(client_certificate("bob"), "kv_get {}"), errc::permission_denied);
+  EXPECT_EQ(check_query(client_certificate("bob"), "kv_list {}"), errc::permission_denied);
+  EXPECT_EQ(check_query(client_certificate("vera"), "kv_list {}"), errc::ok);
+  EXPECT_EQ(check_admin_request(client_certificate("alice"), "remove: 2"), errc::permission_denied);
+  EXPECT_EQ(check_admin_request(node_certificate(2), "remove: 2"), errc::ok);
 }
 
-TEST_F(door, an_open_connection_loses_its_permissions_when_the_revocation_is_applied) {
-  EXPECT_TRUE(commands(client_link("alice"), put));
+TEST_F(authentication, an_open_connection_loses_its_permissions_when_the_revocation_is_applied) {
+  EXPECT_TRUE(is_proposed(client_certificate("alice"), put));
   commit("access_set { name: 'alice' }");
   apply();
-  EXPECT_FALSE(commands(client_link("alice"), put));
+  EXPECT_FALSE(is_proposed(client_certificate("alice"), put));
 }
 
-TEST_F(door, a_lagging_node_accepts_puts_from_a_revoked_user_for_at_most_five_seconds) {
+TEST_F(authentication, a_lagging_node_accepts_puts_from_a_revoked_user_for_at_most_five_seconds) {
   commit("access_set { name: 'alice' }");
   tick(router::lag_max_ns / router::tick_ns);
-  EXPECT_TRUE(commands(client_link("alice"), put));
+  EXPECT_TRUE(is_proposed(client_certificate("alice"), put));
   tick(2);
-  EXPECT_FALSE(commands(client_link("alice"), put));
+  EXPECT_FALSE(is_proposed(client_certificate("alice"), put));
   commit("access_set { name: 'alice' tenant: '*' role: ROLE_OPERATOR }");
   apply();
   tick();
-  EXPECT_TRUE(commands(client_link("alice"), put));
+  EXPECT_TRUE(is_proposed(client_certificate("alice"), put));
 }
 
-TEST_F(door, a_restarted_node_does_not_forward_requests_based_on_stale_permissions) {
+TEST_F(authentication, a_restarted_node_does_not_forward_requests_based_on_stale_permissions) {
   apply(false);
-  EXPECT_FALSE(commands(client_link("alice"), put, 1));
-  EXPECT_FALSE(commands(of_node(2), put, 2));
+  EXPECT_FALSE(is_proposed(client_certificate("alice"), put, 1));
+  EXPECT_FALSE(is_proposed(node_certificate(2), put, 2));
   commit("access_set { name: 'alice' }");
   apply();
   tick();
@@ -220,9 +228,9 @@ TEST_F(door, a_restarted_node_does_not_forward_requests_based_on_stale_permissio
   EXPECT_EQ(note.event_note().why().code(), pb::Why::ASKED_FOR_KEYS);
 }
 
-TEST_F(door, records_the_real_caller_of_a_membership_request) {
-  const auto request = written<pb::AdminRequest>("transfer: 2 who { name: 'alice' }");
-  sends(of_node(2), frame_kind::admin, to_slice(request), 1);
+TEST_F(authentication, records_the_real_caller_of_a_membership_request) {
+  const auto request = from_text<pb::AdminRequest>("transfer: 2 who { name: 'alice' }");
+  send_request(node_certificate(2), frame_kind::admin, to_slice(request), 1);
   tick();
   ASSERT_EQ(proposed().size(), 1U);
   EXPECT_EQ(proposed()[0].event_note().why().code(), pb::Why::ASKED_TO_LEAD);
@@ -230,112 +238,117 @@ TEST_F(door, records_the_real_caller_of_a_membership_request) {
   EXPECT_EQ(proposed()[0].who().node(), 2U);
 }
 
-TEST_F(door, a_restarted_node_does_not_serve_reads_based_on_stale_permissions) {
+TEST_F(authentication, a_restarted_node_does_not_serve_reads_based_on_stale_permissions) {
   apply(false);
-  const auto read = to_slice(written<pb::Query>("kv_get { key: 'k' }"));
-  sends(client_link("alice"), frame_kind::local, read, 1);
+  const auto read = to_slice(from_text<pb::Query>("kv_get { key: 'k' }"));
+  send_request(client_certificate("alice"), frame_kind::local, read, 1);
   commit("access_set { name: 'alice' }");
   apply();
   tick();
   EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 1"));
 }
 
-TEST_F(door, requests_with_a_new_token_wait_in_order_until_the_node_has_applied_it) {
+TEST_F(authentication, requests_with_a_new_token_wait_in_order_until_the_node_has_applied_it) {
   commit(new_token);
-  EXPECT_FALSE(commands(with_token(a_hash), stop));
-  answer_look();
+  EXPECT_FALSE(is_proposed(with_token(a_hash), stop));
+  answer_commit_index();
   apply();
-  EXPECT_FALSE(commands(with_token(a_hash), put)) << "the put must not overtake the held command";
+  EXPECT_FALSE(is_proposed(with_token(a_hash), put))
+      << "the put must not overtake the held command";
   tick();
   ASSERT_EQ(proposed().size(), 2U);
   EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1 token: "686868")");
   EXPECT_TRUE(proposed()[1].has_kv_put());
 }
 
-TEST_F(door, any_number_of_forged_tokens_costs_two_reads_and_no_log_entry) {
-  for (std::uint64_t c = 1; c <= 100; ++c) EXPECT_FALSE(commands(with_token("forged"), stop, c));
-  answer_look();
-  answer_look();
-  for (std::uint64_t c = 1; c <= 100; ++c) EXPECT_FALSE(commands(with_token("forged"), stop, c));
+TEST_F(authentication, any_number_of_forged_tokens_costs_two_reads_and_no_log_entry) {
+  for (std::uint64_t c = 1; c <= 100; ++c) EXPECT_FALSE(is_proposed(with_token("forged"), stop, c));
+  answer_commit_index();
+  answer_commit_index();
+  for (std::uint64_t c = 1; c <= 100; ++c) EXPECT_FALSE(is_proposed(with_token("forged"), stop, c));
   tick(40);
   EXPECT_EQ(seen.read_batches.size(), 2U);
   EXPECT_TRUE(proposed().empty());
   EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 200"));
 }
 
-TEST_F(door, held_requests_are_bounded) {
+TEST_F(authentication, held_requests_are_bounded) {
   apply(false);
   for (std::uint64_t c = 1; c <= router::held_max + 5; ++c)
-    sends(client_link("alice"), frame_kind::command, kv_put("k")->body(), c);
+    send_request(client_certificate("alice"), frame_kind::command, kv_put("k")->body(), c);
   apply();
   tick();
   EXPECT_EQ(proposed().size(), router::held_max);
 }
 
-TEST_F(door, a_token_expires_and_a_join_token_may_only_request_a_certificate) {
+TEST_F(authentication, a_token_expires_and_a_join_token_may_only_request_a_certificate) {
   commit(new_token);
   commit("token_create { hash: '" + std::string(32, 'i') + "' lasts_seconds: 60 }");
   apply();
-  EXPECT_EQ(asks(with_token(a_hash), "kv_get {}"), errc::ok);
-  EXPECT_EQ(asks(with_token(std::string(32, 'i')), "host_certificate {}"), errc::ok);
-  EXPECT_EQ(asks(with_token(std::string(32, 'i')), "whoami {}"), errc::permission_denied);
+  EXPECT_EQ(check_query(with_token(a_hash), "kv_get {}"), errc::ok);
+  EXPECT_EQ(check_query(with_token(std::string(32, 'i')), "host_certificate {}"), errc::ok);
+  EXPECT_EQ(check_query(with_token(std::string(32, 'i')), "whoami {}"), errc::permission_denied);
   cluster.clock_ms += 60'000;
-  EXPECT_EQ(asks(with_token(a_hash), "kv_get {}"), errc::unauthenticated);
+  EXPECT_EQ(check_query(with_token(a_hash), "kv_get {}"), errc::unauthenticated);
 }
 
-TEST_F(door, a_non_member_may_only_ask_to_join_under_its_own_id) {
-  EXPECT_EQ(changes_members(of_node(3), "join { node: 3 itself: true }"), errc::ok);
-  EXPECT_EQ(asks(of_node(3), "node_show { id: 3 }"), errc::ok);
+TEST_F(authentication, a_non_member_may_only_ask_to_join_under_its_own_id) {
+  EXPECT_EQ(check_admin_request(node_certificate(3), "join { node: 3 itself: true }"), errc::ok);
+  EXPECT_EQ(check_query(node_certificate(3), "node_show { id: 3 }"), errc::ok);
   EXPECT_THAT(
-      (std::vector{changes_members(of_node(3), "join { node: 2 itself: true }"),
-                   changes_members(of_node(3), "remove: 2"), asks(of_node(3), "kv_get {}"),
-                   asks(of_node(3), "node_show { id: 2 }"), asks(of_node(3), "vm_list {}")}),
+      (std::vector{check_admin_request(node_certificate(3), "join { node: 2 itself: true }"),
+                   check_admin_request(node_certificate(3), "remove: 2"),
+                   check_query(node_certificate(3), "kv_get {}"),
+                   check_query(node_certificate(3), "node_show { id: 2 }"),
+                   check_query(node_certificate(3), "vm_list {}")}),
       ::testing::Each(errc::permission_denied));
 }
 
-TEST_F(door, a_removed_node_may_rejoin_once_it_has_a_join_token) {
+TEST_F(authentication, a_removed_node_may_rejoin_once_it_has_a_join_token) {
   remove(2);
   const std::string join = "join { node: 2 itself: true }";
-  EXPECT_EQ(asks(of_node(2), "kv_get {}"), errc::permission_denied);
-  EXPECT_EQ(changes_members(of_node(2), join), errc::unauthenticated);
+  EXPECT_EQ(check_query(node_certificate(2), "kv_get {}"), errc::permission_denied);
+  EXPECT_EQ(check_admin_request(node_certificate(2), join), errc::unauthenticated);
   commit("token_create { hash: '" + a_hash + "' host: 2 lasts_seconds: 60 }");
   apply();
-  EXPECT_EQ(changes_members(of_node(2), join), errc::ok);
+  EXPECT_EQ(check_admin_request(node_certificate(2), join), errc::ok);
 }
 
-TEST_F(door, without_access_entries_only_the_certificate_of_a_removed_node_is_rejected) {
+TEST_F(authentication, without_access_entries_only_the_certificate_of_a_removed_node_is_rejected) {
   for (const std::string name : {"*", "alice", "bob"})
     commit("access_set { name: '" + name + "' forget: true }");
   remove(2);
-  EXPECT_THAT((std::vector{asks(of_node(3), "kv_get {}"), asks(client_link("anyone"), "kv_get {}"),
-                           changes_members(of_node(2), "join { node: 2 itself: true }"),
-                           asks(of_node(2), "kv_get {}")}),
-              ElementsAre(errc::ok, errc::ok, errc::ok, errc::permission_denied));
+  EXPECT_THAT(
+      (std::vector{check_query(node_certificate(3), "kv_get {}"),
+                   check_query(client_certificate("anyone"), "kv_get {}"),
+                   check_admin_request(node_certificate(2), "join { node: 2 itself: true }"),
+                   check_query(node_certificate(2), "kv_get {}")}),
+      ElementsAre(errc::ok, errc::ok, errc::ok, errc::permission_denied));
 }
 
-TEST_F(door, a_refusal_limits_the_connection_to_one_command_a_second_for_ten_seconds) {
-  const auto bob = client_link("bob");
-  ASSERT_TRUE(commands(bob, stop));
+TEST_F(authentication, a_refusal_limits_the_connection_to_one_command_a_second_for_ten_seconds) {
+  const auto bob = client_certificate("bob");
+  ASSERT_TRUE(is_proposed(bob, stop));
   refuse_last();
   for (int tenths = 0; tenths < 100; ++tenths) {
-    for (int i = 0; i < 3; ++i) commands(bob, stop);
+    for (int i = 0; i < 3; ++i) is_proposed(bob, stop);
     tick();
   }
   EXPECT_EQ(proposed().size(), 11U);
-  EXPECT_TRUE(commands(bob, stop));
-  EXPECT_TRUE(commands(bob, stop));
+  EXPECT_TRUE(is_proposed(bob, stop));
+  EXPECT_TRUE(is_proposed(bob, stop));
 }
 
-TEST_F(door, a_refused_user_cannot_avoid_the_rate_limit_by_reconnecting) {
+TEST_F(authentication, a_refused_user_cannot_avoid_the_rate_limit_by_reconnecting) {
   for (std::uint64_t c = 1; c <= 1000; ++c)
-    if (commands(client_link("bob"), stop, c)) refuse_last();
+    if (is_proposed(client_certificate("bob"), stop, c)) refuse_last();
   EXPECT_EQ(proposed().size(), denial_limiter::denials_per_user + 1);
-  EXPECT_TRUE(commands(client_link("alice"), stop, 1001));
+  EXPECT_TRUE(is_proposed(client_certificate("alice"), stop, 1001));
 }
 
-TEST_F(door, a_nodes_own_commands_carry_its_identity) {
+TEST_F(authentication, a_nodes_own_commands_carry_its_identity) {
   for (const char* text : {"vm_move { name: 'db' }", "vm_report { node: 1 }"}) {
-    const auto body = to_slice(written<pb::Command>(text));
+    const auto body = to_slice(from_text<pb::Command>(text));
     caf::anon_send(to.router, local_request{frame::make({.kind = frame_kind::command}, body),
                                             caf::actor_cast<caf::strong_actor_ptr>(to.state)});
   }

@@ -187,12 +187,12 @@ TEST(planner_actor, a_refusal_that_is_already_stored_is_not_proposed_again) {
   state::fill_defaults(*vm->mutable_spec());
   c.place({vm});
   ASSERT_EQ(c.proposed().size(), 1U);
-  auto told = std::make_shared<pb::Vm>(*vm);
+  auto refused_vm = std::make_shared<pb::Vm>(*vm);
   // what the state machine would store
   const auto refusal = state::plan(*c.machine.inventory(), vm->spec());
-  *told->mutable_rejected() = refusal.rejected();
-  *told->mutable_fixes() = refusal.fixes();
-  c.place({told});
+  *refused_vm->mutable_rejected() = refusal.rejected();
+  *refused_vm->mutable_fixes() = refusal.fixes();
+  c.place({refused_vm});
   EXPECT_EQ(c.proposed().size(), 1U);
 }
 

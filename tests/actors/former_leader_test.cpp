@@ -16,19 +16,19 @@ struct other_node final : net::transport_handler {
   other_node(net::loop& l, std::uint64_t id)
       : io(l, pool, *this, config_of(id)), where(*io.listen()) {}
   void on_frames(const net::connection_info&, std::span<const frame_ptr> frames) override {
-    asked.insert(asked.end(), frames.begin(), frames.end());
-    if (answers_at_once) answer();
+    received.insert(received.end(), frames.begin(), frames.end());
+    if (answers_immediately) answer();
   }
   void answer(errc with = errc::conflict) {
-    for (const auto& f : std::exchange(asked, {}))
+    for (const auto& f : std::exchange(received, {}))
       (void)io.send_to(node_id{1}, net::channel::main,
                        error_answer(f->header().request, make_error(with, "x"), node_id{2}));
   }
   routing::buffer_pool pool;
   net::transport io;
   net::address where;
-  std::vector<frame_ptr> asked;
-  bool answers_at_once = false;
+  std::vector<frame_ptr> received;
+  bool answers_immediately = false;
 };
 
 struct follower {
@@ -36,7 +36,7 @@ struct follower {
   caf::actor_system system{config};
   net::loop loop;
   metrics::registry registry{"test"};
-  published flags;
+  status_page flags;
   shared_info info;
   links to;
   routing::buffer_pool pool;
@@ -104,11 +104,11 @@ errc answer_of(client& c, std::uint64_t request) {
 
 TEST(former_leader, that_hangs_does_not_keep_requests_once_another_node_leads) {
   follower f;
-  f.second.answers_at_once = true;
+  f.second.answers_immediately = true;
   f.with_client([&](client& c) {
     ask(c, frame_kind::command, 1);
     ask(c, frame_kind::query, 2);
-    f.await([&] { return f.first.asked.size() == 2; });
+    f.await([&] { return f.first.received.size() == 2; });
     f.follow_second();
     EXPECT_EQ(answer_of(c, 2), errc::conflict) << "a read is retried on the new leader";
     EXPECT_EQ(answer_of(c, 1), errc::leadership_lost);
@@ -119,7 +119,7 @@ TEST(former_leader, that_only_lost_an_election_still_reports_the_outcome_of_a_co
   follower f;
   f.with_client([&](client& c) {
     ask(c, frame_kind::command, 1);
-    f.await([&] { return f.first.asked.size() == 1; });
+    f.await([&] { return f.first.received.size() == 1; });
     f.follow_second();
     run_on(f.loop, [&] { f.first.answer(); });
     EXPECT_EQ(answer_of(c, 1), errc::conflict);
@@ -131,15 +131,15 @@ TEST(former_leader, that_rejects_commands_does_not_cause_them_to_be_reordered) {
   f.with_client([&](client& c) {
     ask(c, frame_kind::command, 1);
     ask(c, frame_kind::command, 2);
-    f.await([&] { return f.first.asked.size() == 2; });
+    f.await([&] { return f.first.received.size() == 2; });
     f.follow_second();
     ask(c, frame_kind::command, 3);
     ask(c, frame_kind::query, 4);
-    f.await([&] { return !f.second.asked.empty(); });
+    f.await([&] { return !f.second.received.empty(); });
     run_on(f.loop, [&] { f.first.answer(errc::not_leader); });
-    f.await([&] { return f.second.asked.size() == 4; });
+    f.await([&] { return f.second.received.size() == 4; });
     std::vector<std::size_t> sizes;
-    for (const auto& a : f.second.asked) sizes.push_back(a->body().size());
+    for (const auto& a : f.second.received) sizes.push_back(a->body().size());
     EXPECT_EQ(sizes, (std::vector<std::size_t>{104, 101, 102, 103}))
         << "reads do not wait for earlier commands";
   });
@@ -147,10 +147,10 @@ TEST(former_leader, that_rejects_commands_does_not_cause_them_to_be_reordered) {
 
 TEST(former_leader, that_hangs_delays_later_commands_until_the_earlier_ones_fail) {
   follower f;
-  f.second.answers_at_once = true;
+  f.second.answers_immediately = true;
   f.with_client([&](client& c) {
     ask(c, frame_kind::command, 1);
-    f.await([&] { return f.first.asked.size() == 1; });
+    f.await([&] { return f.first.received.size() == 1; });
     f.follow_second();
     ask(c, frame_kind::command, 2);
     EXPECT_EQ(answer_of(c, 1), errc::leadership_lost);
@@ -170,9 +170,9 @@ TEST(former_leader, that_is_stopping_answers_forwarded_commands_with_not_leader)
               {.kind = frame_kind::command, .deadline_ms = 60'000, .request = request_id{5}},
               command_of(100)));
     });
-    f.await([&] { return f.first.asked.size() == 1; });
+    f.await([&] { return f.first.received.size() == 1; });
     pb::Answer a;
-    EXPECT_TRUE(parse(a, f.first.asked.front()->body()));
+    EXPECT_TRUE(parse(a, f.first.received.front()->body()));
     EXPECT_EQ(static_cast<errc>(a.error()), errc::not_leader);
   });
 }

@@ -64,7 +64,7 @@ TEST_P(forwarding, allocates_nothing_and_copies_only_small_payloads_into_the_wri
   caf::actor_system system{config};
   net::loop loop;
   metrics::registry registry{"test"};
-  published flags;
+  status_page flags;
   shared_info info;
   info.self = node_id{1};
   info.registry = &registry;

@@ -1,4 +1,4 @@
-// Tests of actors that run on the I/O loop, and of the published flags, which must stay readable
+// Tests of actors that run on the I/O loop, and of the status_page flags, which must stay readable
 // while the actor system hangs.
 #include "actors/hosted.hpp"
 
@@ -93,15 +93,15 @@ class blocker final : public caf::event_based_actor {
   std::shared_future<void> until_;
 };
 
-TEST(published_flags, are_readable_from_a_plain_thread_while_the_actor_system_is_blocked) {
+TEST(status_flags, are_readable_from_a_plain_thread_while_the_actor_system_is_blocked) {
   two_worker_config config;
   caf::actor_system system{config};
   net::loop loop;
-  published flags;
+  status_page flags;
   flags.set_raft({.term = term{5},
                   .leader = node_id{1},
                   .commit = log_index{9},
-                  .role = published_role::leader,
+                  .role = status_role::leader,
                   .cluster_size = 3});
   flags.set_state({.applied = log_index{9}, .initialized = 1});
 

@@ -97,7 +97,7 @@ TEST(node_state, a_list_is_built_by_a_worker_from_one_consistent_state) {
   s.run();
   ASSERT_EQ(s.seen.answers.size(), 1u);
   std::string bytes;
-  for (const auto& piece : s.seen.answers[0].frame->pieces()) bytes += piece.text();
+  for (const auto& chunk : s.seen.answers[0].frame->pieces()) bytes += chunk.text();
   pb::Answer list;
   ASSERT_TRUE(list.ParseFromString(bytes));
   EXPECT_EQ(list.index(), 9u);
@@ -155,10 +155,10 @@ TEST(node_state, a_large_answer_is_left_to_the_peer_that_forwarded_the_read) {
   const origin peer{.where = origin::kind::peer, .peer = node_id{3}};
   s.ask("large", 1, peer);
   ASSERT_EQ(s.seen.answers.size(), 1u);
-  const auto& told = s.seen.answers.front().frame;
-  EXPECT_EQ(told->header().target, node_id{3});
-  EXPECT_EQ(answer_in(told).index(), 2u);
-  EXPECT_LT(told->wire_size(), 100u);
+  const auto& reply = s.seen.answers.front().frame;
+  EXPECT_EQ(reply->header().target, node_id{3});
+  EXPECT_EQ(answer_in(reply).index(), 2u);
+  EXPECT_LT(reply->wire_size(), 100u);
   s.ask("small", 1, peer);
   s.end_turns_until(peer, 1);
 }

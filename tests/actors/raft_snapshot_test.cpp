@@ -189,7 +189,7 @@ struct leader_without_2 : snapshot_leader {
     apply(match);
   }
   /// Commits `n` puts of half a mebibyte each.
-  void put_halves(std::uint64_t n) {
+  void put_half_mebibytes(std::uint64_t n) {
     for (std::uint64_t i = 0; i < n; ++i) {
       propose(kv_put("a", std::string(limits::MiB / 2, 'v'), {}), request_id{10 + i});
       run();
@@ -215,7 +215,7 @@ TEST(raft_actor, part_of_the_log_stays_in_memory_for_an_unreachable_member) {
   leader_without_2 n;
   n.lead();
   n.pass(15);
-  n.put_halves(1);
+  n.put_half_mebibytes(1);
   n.pass(2);
   n.node_2_is_back();
   EXPECT_EQ(n.seen.snapshots_wanted, 0);
@@ -223,16 +223,16 @@ TEST(raft_actor, part_of_the_log_stays_in_memory_for_an_unreachable_member) {
 
 TEST(raft_actor, low_disk_space_triggers_a_snapshot_only_if_there_are_new_entries) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
-  const auto disk_is_short = [&n] {
+  const auto report_low_space = [&n] {
     caf::anon_send(n.to.raft, disk_space{false, true});
     n.run();
   };
-  disk_is_short();
+  report_low_space();
   EXPECT_EQ(n.seen.snapshots_wanted, 0);
   EXPECT_EQ(n.seen.compacted, std::vector{log_index{1}})
       << "entries that the last snapshot covers are deleted";
   n.lead_three();
-  disk_is_short();
+  report_low_space();
   EXPECT_EQ(n.seen.snapshots_wanted, 1);
 }
 
@@ -240,7 +240,7 @@ TEST(raft_actor, a_snapshot_is_taken_on_demand_for_a_member_behind_the_in_memory
   leader_without_2 n;
   n.lead();
   n.pass(15);
-  n.put_halves(20);
+  n.put_half_mebibytes(20);
   n.pass(2);
   EXPECT_EQ(n.seen.snapshots_wanted, 0) << "no member needs a snapshot, and none is due";
   EXPECT_TRUE(n.seen.compacted.empty()) << "the log on disk is compacted only after a snapshot";
@@ -264,7 +264,7 @@ TEST(raft_actor, a_snapshot_is_taken_on_demand_for_a_member_behind_the_in_memory
 TEST(raft_actor, the_size_of_the_log_also_triggers_a_snapshot) {
   leader_without_2 n;
   n.lead();
-  n.put_halves(2 * limits::snapshot_log_bytes / limits::MiB);
+  n.put_half_mebibytes(2 * limits::snapshot_log_bytes / limits::MiB);
   EXPECT_EQ(n.seen.snapshots_wanted, 1);
 }
 
@@ -272,7 +272,7 @@ TEST(raft_actor, the_log_is_retained_for_a_lagging_member_that_still_answers) {
   leader_without_2 n;
   n.lead();
   n.node_2_is_back();
-  n.put_halves(20);
+  n.put_half_mebibytes(20);
   n.pass(2);
   EXPECT_EQ(n.seen.snapshots_wanted, 0);
 }

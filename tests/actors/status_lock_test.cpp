@@ -55,7 +55,7 @@ struct single_node {
   caf::actor_system system{config};
   net::loop loop;
   metrics::registry registry{"test"};
-  published flags;
+  status_page flags;
   shared_info info;
   links to;
   routing::buffer_pool pool;

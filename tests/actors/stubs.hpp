@@ -142,8 +142,9 @@ class planner_stub final : public planner_actor::base {
  public:
   planner_stub(caf::actor_config& c, record& r) : planner_actor::base(c), r_(r) {}
   behavior_type make_behavior() override {
-    return {[this](const plan_request& m) { r_.jobs.push_back(m.job); }, [](const placement_request&) {},
-            [](const survey_request&) {}, [](poll_atom) {}, [](const heartbeat&) {}};
+    return {[this](const plan_request& m) { r_.jobs.push_back(m.job); },
+            [](const placement_request&) {}, [](const survey_request&) {}, [](poll_atom) {},
+            [](const heartbeat&) {}};
   }
 
  private:
@@ -161,7 +162,7 @@ struct member_environment {
   // ends.
   record seen;
   metrics::registry registry{"test"};
-  published flags;
+  status_page flags;
   testing_config config;
   caf::actor_system system{config};
   shared_info info;

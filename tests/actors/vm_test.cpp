@@ -40,7 +40,7 @@ struct managed : member_environment {
   managed() {
     to.router = system.spawn<router_stub>(seen);
     to.raft = system.spawn<raft_stub>(seen);
-    published_raft r;
+    raft_status r;
     r.leader = info.self;
     flags.set_raft(r);
   }
@@ -91,7 +91,7 @@ struct managed : member_environment {
     run();
   }
   /// Returns the time at which the node sent its nth lease request.
-  [[nodiscard]] std::uint64_t asked_at(std::size_t nth) const {
+  [[nodiscard]] std::uint64_t requested_at(std::size_t nth) const {
     pb::LeaseRenewal r;
     EXPECT_TRUE(parse(r, seen.renewals.at(nth).frame->body()));
     return r.sent_ns();
@@ -115,8 +115,8 @@ struct managed : member_environment {
 TEST(vm_actor, removes_the_files_that_the_cluster_lists_and_reports_the_others) {
   managed m;
   const std::string kept(uuid_bytes, 'k');
-  const std::string given_up(uuid_bytes, 'g');
-  for (const auto& id : {kept, given_up}) {
+  const std::string released(uuid_bytes, 'g');
+  for (const auto& id : {kept, released}) {
     const auto directory = m.data.path() + "/disks/" + uuid_text(id);
     fs::create_directories(directory);
     ASSERT_TRUE(write_file(directory + "/data", "what a guest wrote", false));
@@ -124,21 +124,21 @@ TEST(vm_actor, removes_the_files_that_the_cluster_lists_and_reports_the_others) 
   m.start();
   m.info.level = 1;
   auto node = std::make_shared<pb::Node>();
-  node->add_removals(given_up);
+  node->add_removals(released);
   caf::anon_send(m.to.vm, vm_sync{5, {}, node});
   m.run();
-  pb::Command told;
-  for (int i = 0; i < 20'000 && told.node_files().removed().empty(); ++i) {
+  pb::Command last_report;
+  for (int i = 0; i < 20'000 && last_report.node_files().removed().empty(); ++i) {
     ::poll(nullptr, 0, 1);
     m.tick();
-    told = m.reported();
+    last_report = m.reported();
   }
-  ASSERT_EQ(told.node_files().removed_size(), 1);
-  EXPECT_EQ(told.node_files().removed(0), given_up);
-  ASSERT_EQ(told.node_files().kept_size(), 1);
-  EXPECT_EQ(told.node_files().kept(0).id(), kept);
+  ASSERT_EQ(last_report.node_files().removed_size(), 1);
+  EXPECT_EQ(last_report.node_files().removed(0), released);
+  ASSERT_EQ(last_report.node_files().kept_size(), 1);
+  EXPECT_EQ(last_report.node_files().kept(0).id(), kept);
   EXPECT_TRUE(fs::exists(m.data.path() + "/disks/" + uuid_text(kept) + "/data"));
-  EXPECT_FALSE(fs::exists(m.data.path() + "/disks/" + uuid_text(given_up)));
+  EXPECT_FALSE(fs::exists(m.data.path() + "/disks/" + uuid_text(released)));
 }
 
 // ---------------------------------------------------------------- leases
@@ -194,8 +194,8 @@ TEST(vm_actor, a_lease_starts_at_the_time_of_the_request_and_only_for_this_incar
   m.start();
   m.sync(5);
   m.sync(5);
-  const auto before = m.asked_at(0);
-  const auto sent = m.asked_at(1);
+  const auto before = m.requested_at(0);
+  const auto sent = m.requested_at(1);
   m.grant(4, sent);
   m.grant(5, sent, false);
   EXPECT_EQ(m.lease(), vm::lease_value{});
@@ -210,7 +210,7 @@ TEST(vm_actor, a_grant_must_come_from_the_node_that_was_asked_and_match_a_reques
   managed m;
   m.start();
   m.sync(5);
-  const auto sent = m.asked_at(0);
+  const auto sent = m.requested_at(0);
   m.grant(5, sent, true, node_id{9});
   m.grant(5, sent + 3600'000'000'000);
   EXPECT_EQ(m.lease(), vm::lease_value{});
@@ -222,17 +222,17 @@ TEST(vm_actor, accepts_a_longer_lease_only_for_a_planned_stop) {
   managed m;
   m.start();
   m.sync(5);
-  const auto first = m.asked_at(0);
+  const auto first = m.requested_at(0);
   m.grant(5, first, true, {}, 60'000);
   EXPECT_EQ(m.lease().deadline_ns, first + 6'000'000'000);
   m.info.plan = stop_plan::asked;
   caf::anon_send(m.to.vm, pause_atom::value);
   m.run();
   ASSERT_EQ(m.seen.renewals.size(), 2U) << "the request is sent immediately";
-  m.grant(5, m.asked_at(1));
+  m.grant(5, m.requested_at(1));
   EXPECT_EQ(m.info.plan, stop_plan::asked) << "this grant has only the normal length";
-  m.grant(5, m.asked_at(1), true, {}, 60'000);
-  EXPECT_EQ(m.lease().deadline_ns, m.asked_at(1) + 60'000'000'000);
+  m.grant(5, m.requested_at(1), true, {}, 60'000);
+  EXPECT_EQ(m.lease().deadline_ns, m.requested_at(1) + 60'000'000'000);
   EXPECT_EQ(m.info.plan, stop_plan::granted);
 }
 

@@ -15,12 +15,12 @@ entry make_entry(std::uint64_t index) {
 }
 
 /// State that must outlive the actor, which `member_environment` stops in its destructor.
-struct under_the_wal {
+struct wal_backing {
   storage::sim_disk disk;
   int fatal_code = 0;
 };
 
-struct wal_node : under_the_wal, member_environment {
+struct wal_node : wal_backing, member_environment {
   explicit wal_node(std::size_t segment_bytes = 1 << 20, std::uint64_t reserve_bytes = 0) {
     to.raft = system.spawn<raft_stub>(seen);
     auto opened = storage::store::open(disk, "data",

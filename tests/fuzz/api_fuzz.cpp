@@ -8,7 +8,7 @@
 namespace blixard::fuzz {
 namespace {
 
-void check(const api::route& r, const tl::expected<api::order, error>& got) {
+void check(const api::route& r, const tl::expected<api::parsed_request, error>& got) {
   if (!got) {
     CHECK(!got.error().message.empty());
     return;
@@ -25,12 +25,12 @@ void one(input in) {
   const auto& r = api::routes()[in.byte() % api::routes().size()];
   const slice bytes = whole(in.rest());
   const std::string_view text = bytes.text();
-  check(r, api::order_in_query(r, text));
-  check(r, api::order_in_body(r, text));
+  check(r, api::parse_query_request(r, text));
+  check(r, api::parse_body_request(r, text));
   (void)api::token_in_body(text);
   const http_request request{.headers = {{"Host", text}, {"Origin", text}, {"Cookie", text}}};
-  (void)api::why_not_this_host(request);
-  (void)api::why_foreign(request, true);
+  (void)api::check_host_header(request);
+  (void)api::check_origin(request, true);
   if (const auto shown = api::proof_in(request, {})) CHECK(!shown->token.empty());
   if (const auto frame = api::websocket::parse(text); frame && *frame) {
     CHECK((*frame)->size <= text.size());

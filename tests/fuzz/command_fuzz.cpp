@@ -31,7 +31,7 @@ void check_put_matches_protobuf(const slice& data) {
 // A command that is accepted from a client must not be one of the nodes' internal commands.
 void check_client_cannot_send_internal(const slice& data) {
   pb::Command c;
-  if (state::judge_client_command(frame_kind::command, data, limits::level) != errc::ok ||
+  if (state::check_client_command(frame_kind::command, data, limits::level) != errc::ok ||
       !c.ParseFromArray(data.data(), static_cast<int>(data.size())))
     return;
   CHECK(!c.has_vm_create() && !c.has_vm_place() && !c.has_vm_report());

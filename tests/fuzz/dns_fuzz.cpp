@@ -12,9 +12,10 @@ void one(input in) {
   if (!question) return;
   CHECK(question->end <= packet.size());
   CHECK(question->name.size() <= 2 * std::size_t{255});
-  auto answer = network::dns_answer(packet, *question, network::dns_code::fine, {0x0a4d0105});
+  auto answer = network::dns_answer(packet, *question, network::dns_code::no_error, {0x0a4d0105});
   CHECK(answer.substr(0, 2) == packet.substr(0, 2));
-  CHECK(network::fitted(std::string(70'000, 'x'), packet, *question).size() <= question->size_max);
+  CHECK(network::truncate_for_udp(std::string(70'000, 'x'), packet, *question).size() <=
+        question->size_max);
   (void)network::is_refusal(packet);
   answer[2] = '\1';  // change the flags so that the answer parses as a query
   answer[3] = '\0';

@@ -21,7 +21,7 @@ struct outcome {
 
 outcome read(std::string_view stream, std::size_t most) {
   // Use the smallest size, because each call creates a new pool.
-  constexpr std::size_t chunk = net::read_arena::min_room_bytes;
+  constexpr std::size_t chunk = net::read_arena::min_free_bytes;
   routing::buffer_pool pool{{{{1024, 0, 2}, {4096, 0, 2}, {chunk, 0, 2}}}};
   net::transport_counters counters;
   net::read_arena arena{pool, chunk};

@@ -17,16 +17,16 @@ void one(input in) {
   CHECK(again.has_value());
   CHECK(*again == *h);
   const net::local_identity us{node_id{1}, cluster_id{77}};
-  (void)net::judge_listener(*h, us, node_id{2});
-  const auto refused = net::judge_dialler(*h, us);
+  (void)net::check_listener(*h, us, node_id{2});
+  const auto refused = net::check_dialler(*h, us);
   // An accepted peer has a node id, and it differs from ours.
   if (!refused && h->role == net::peer_role::peer) CHECK(h->node && h->node != us.self);
   // With TLS, a peer is accepted only with its own node certificate, never with a client's.
   const net::certified client{.name = "ops"};
   const net::certified node{.as = net::certified::role::node, .node = node_id{2}};
   if (h->role == net::peer_role::client) return;
-  CHECK(net::judge_certificate(*h, client).has_value());
-  CHECK(net::judge_certificate(*h, node).has_value() == (h->node != node.node));
+  CHECK(net::check_certificate(*h, client).has_value());
+  CHECK(net::check_certificate(*h, node).has_value() == (h->node != node.node));
 }
 
 std::vector<std::string> examples() {

@@ -51,15 +51,15 @@ if(BLIXARD_PROFILE STREQUAL release)
   add_executable(blixard-sim-mutants ${sim_main} ${sim_heap})
   target_link_libraries(blixard-sim-mutants PRIVATE injected_sim injected_cluster)
 
-  set(recovery_bugs strangers_let_in new_cluster_keeps_id former_leases_forgotten
+  set(recovery_bugs unknown_peers_accepted new_cluster_keeps_id former_leases_forgotten
     unknown_leases_forgotten vm_numbers_again numbers_by_state witness_beside_one
     recovers_committed_only end_unheard events_not_in_backup)
   set(access_bugs revoked_token_counts empty_row_is_anybody permissions_of_last_caller
-    judged_before_repeat who_in_fingerprint repeat_by_any_name caller_not_in_snapshot word_used_twice
-    word_never_ends claim_gives_new_id id_given_again own_commands_unsigned
+    checked_before_repeat who_in_fingerprint repeat_by_any_name caller_not_in_snapshot token_used_twice
+    token_never_expires claim_gives_new_id id_given_again own_commands_unsigned
     event_for_repeat page_ends_in_entry)
   set(policy_bugs two_runs_of_a_vm old_attempt_counts run_outlives_its_node date_due_twice
-    lost_run_is_done cover_outlives_label backup_of_old_copy)
+    lost_run_is_done cover_outlives_label backup_of_old_replica)
   set(memory_bugs memory_used_twice discard_keeps_memory)
   set(job_bugs expires_by_calendar old_limit_counts)
   # Each bug must be found within 6,000 seeds. The rarest needs about 2,000 (see README.md), but any change to the
@@ -73,15 +73,15 @@ if(BLIXARD_PROFILE STREQUAL release)
       read_by_old_answers lease_without_drift lease_after_transfer vote_not_synced
       snapshot_without_dir_sync refused_segment_forgotten:1000 sessions_lost applied_twice leases_forgotten long_lease_forgotten
       lowered_lease_forgotten condemned_gets_lease other_disk_takes_over
-      lease_beside_strangers stay_keeps_its_number:1000 chunk_of_another:500 chunk_behind_a_gap
+      lease_despite_unknown_vms stay_keeps_its_number:1000 chunk_of_another:500 chunk_behind_a_gap
       incoming_unchecked leader_unknown repair_forgotten repair_by_old_append copy_is_original
       majority_of_copies witness_has_data
       witness_leads gate_ignored ack_before_sync ack_newest_sequence hard_state_not_written
       restart_forgets_vote restart_loses_tail ack_before_commit fail_when_unknown
       retry_without_session skip_after_install reorder_applied lease_without_margin
-      lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
+      lease_without_quorum everybody_votes removal_reported_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
       absent_know_all task_begun_twice image_without_task drain_ends_early drain_without_bound drain_asks_once
-      placed_by_id room_given_twice trash_keeps_nothing trash_outlives_files gone_too_early
+      placed_by_id capacity_given_twice trash_keeps_nothing trash_outlives_files gone_too_early
       ${recovery_bugs} ${access_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})

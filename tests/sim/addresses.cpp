@@ -33,7 +33,8 @@ world::link& world::link_of(member& from, const member& to) {
   const auto [at, is_new] = from.links.try_emplace(id);
   if (is_new) {
     const auto known = from.peers.find(id);
-    (void)at->second.at.know(known == from.peers.end() ? address_of(id, 0) : known->second, false);
+    (void)at->second.at.set_recorded(known == from.peers.end() ? address_of(id, 0) : known->second,
+                                     false);
   }
   return at->second;
 }
@@ -55,7 +56,7 @@ bool world::can_reach(member& from, member& to) {
 void world::learn_peer_address(member& who, const member& whom, const net::address& where) {
   auto& l = link_of(who, whom);
   l.next_dial = 0;
-  if (l.at.hear(where, is_up(l, whom))) l.incarnation = 0;
+  if (l.at.set_reported(where, is_up(l, whom))) l.incarnation = 0;
 }
 
 void world::on_peers_changed(const site& where, const state::machine& machine) {
@@ -66,16 +67,16 @@ void world::on_peers_changed(const site& where, const state::machine& machine) {
     const auto* peer = members_.find(n.id);
     if (!at || n.id == where.id || peer == nullptr) return;
     auto& l = link_of(self, *peer);
-    if (l.at.know(*at, is_up(l, *peer))) l.incarnation = l.next_dial = 0;
+    if (l.at.set_recorded(*at, is_up(l, *peer))) l.incarnation = l.next_dial = 0;
     self.peers[n.id] = *at;
   });
 }
 
 node_id world::who_is_at(const net::address& where) const {
-  const auto is_there = [&](const auto& each) {
+  const auto is_present = [&](const auto& each) {
     return each.second.process && each.second.where.at == where;
   };
-  const auto found = std::ranges::find_if(members_, is_there);
+  const auto found = std::ranges::find_if(members_, is_present);
   return found == members_.end() || !addresses_change_ ? node_id{} : found->first;
 }
 

@@ -95,14 +95,14 @@ void checker::recovered(node_id id, const storage::recovery& found, const durabl
     fail("durability", id, "a snapshot at " + to_string(durable.snap) + " was lost");
   for (log_index i = std::max(durable.snap, found.snap.index).next(); i <= durable.last();
        i = i.next()) {
-    const bool is_there = i <= found.last_index;
+    const bool is_present = i <= found.last_index;
     const auto t =
-        is_there ? found.entries[i.value() - found.entries.front().index.value()].term : term{};
+        is_present ? found.entries[i.value() - found.entries.front().index.value()].term : term{};
     const auto wanted = durable.terms[place_of(i)];
     if (t == wanted) continue;
     if (i >= durable.touched || found.snap.index >= durable.replaced_by) break;
     fail("durability", id,
-         (is_there ? "an entry of term " + to_string(t) + " has replaced " : "lost ") +
+         (is_present ? "an entry of term " + to_string(t) + " has replaced " : "lost ") +
              at(i, wanted));
   }
 }

@@ -133,7 +133,7 @@ void world::expect_progress() {
   // votes.
   const auto is_restored = [](const auto& each) {
     const auto& process = each.second.process;
-    return process && process->core().recovering() && process->core().was_copy();
+    return process && process->core().recovering() && process->core().was_restored();
   };
   const auto waits = std::ranges::any_of(members_, is_restored) ? timeout : 0;
   const auto bytes_before = bulk_bytes_;

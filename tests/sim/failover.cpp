@@ -94,12 +94,12 @@ struct world::failover {
     const auto view = state().for_hosts();
     const auto conf = w.leader()->core().configuration();
     state::survey all{view, state().applied_index()};
-    while (all.go_on()) {
+    while (all.proceed()) {
     }
     // Witnesses do not count, because the node that fails may have the only other copy of an entry.
-    const state::eyes see = [&](node_id id) {
+    const state::node_observer see = [&](node_id id) {
       const bool can_lead = w.is_up(id) && !conf.is_witness(id);
-      return state::node_sight{
+      return state::node_observation{
           .answers = can_lead,
           .recovering = can_lead && w.members_.at(id).process->core().recovering(),
           .votes = conf.is_voter(id)};

@@ -93,7 +93,7 @@ void officials::create_token(pb::TokenCreate& out) {
   out.set_hash(hash);
   if (!invites) out.set_name(people[dice_.below(people.size())]);
   out.set_lasts_seconds(invites ? 1 : 3600);
-  (invites ? invitations_ : tokens_).push_back({hex_of(hash.substr(0, 3)), out.name()});
+  (invites ? invitations_ : tokens_).push_back({hex_encode(hash.substr(0, 3)), out.name()});
 }
 
 /// Claims a node id. Two hosts compete for each join token.

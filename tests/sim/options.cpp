@@ -117,10 +117,10 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "lease_from_arrival",
     "condemned_gets_lease",
     "other_disk_takes_over",
-    "lease_beside_strangers",
+    "lease_despite_unknown_vms",
     "stay_keeps_its_number",
     "placed_by_id",
-    "room_given_twice",
+    "capacity_given_twice",
     "drain_ends_early",
     "drain_without_bound",
     "drain_asks_once",
@@ -141,7 +141,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "lease_without_quorum",
     "lease_without_margin",
     "everybody_votes",
-    "removal_told_by_one",
+    "removal_reported_by_one",
     "disk_binds_nobody",
     "lost_disk_comes_back",
     "discard_keeps_memory",
@@ -153,7 +153,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
 
 constexpr std::array<std::string_view, recovery_bug_count> recovery_bugs{
     "none",
-    "strangers_let_in",
+    "unknown_peers_accepted",
     "new_cluster_keeps_id",
     "former_leases_forgotten",
     "unknown_leases_forgotten",
@@ -172,22 +172,22 @@ constexpr std::array<std::string_view, access_bug_count> access_bugs{
     "revoked_token_counts",
     "empty_row_is_anybody",
     "permissions_of_last_caller",
-    "judged_before_repeat",
+    "checked_before_repeat",
     "who_in_fingerprint",
     "repeat_by_any_name",
     "caller_not_in_snapshot",
     "event_for_repeat",
     "events_not_in_backup",
     "page_ends_in_entry",
-    "word_used_twice",
-    "word_never_ends",
+    "token_used_twice",
+    "token_never_expires",
     "claim_gives_new_id",
     "id_given_again",
 };
 
 constexpr std::array<std::string_view, policy_bug_count> policy_bugs{
     "none",           "two_runs_of_a_vm", "old_attempt_counts",   "run_outlives_its_node",
-    "date_due_twice", "lost_run_is_done", "cover_outlives_label", "backup_of_old_copy",
+    "date_due_twice", "lost_run_is_done", "cover_outlives_label", "backup_of_old_replica",
 };
 
 }  // namespace

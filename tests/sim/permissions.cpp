@@ -61,7 +61,7 @@ void world::applied(const site& where, const entry& e, const pb::Answer& answer,
 slice driver::signed_by_this_node(const slice& command) const {
   if (!common_.permissions || has(mutant::own_commands_unsigned)) return command;
   const auto is_for_clients = [&](frame_kind kind) {
-    return state::judge_client_command(kind, command, limits::level) == errc::ok;
+    return state::check_client_command(kind, command, limits::level) == errc::ok;
   };
   pb::Command c;
   if (!(is_for_clients(frame_kind::command) || is_for_clients(frame_kind::planned)) ||
@@ -73,18 +73,18 @@ slice driver::signed_by_this_node(const slice& command) const {
 
 void driver::note_removals() {
   if (!common_.permissions) return;
-  routing::peer_keys::notes all;
+  routing::peer_keys::key_records all;
   machine().inventory()->nodes.for_each([&](const state::node_usage& n) {
     all[n.id].removed = n.info->removed() || n.info->state() == pb::NODE_LEFT;
   });
-  keys_.hear_all(machine().applied_index(), std::move(all));
+  keys_.apply_node_list(machine().applied_index(), std::move(all));
 }
 
 // Unlike the product, the driver does not query other nodes: it accepts a node that has rejoined
 // once the log shows that, or after a timeout. It also checks the configuration, because the
 // nemesis, unlike the product, removes nodes through joint configurations too.
 bool driver::ignores(node_id peer) const {
-  return keys_.standing_of(peer, {}) == routing::peer_standing::removed &&
+  return keys_.trust_of(peer, {}) == routing::peer_trust::removed &&
          !core().configuration().contains(peer) && !keys_.follows(peer, core().lead());
 }
 

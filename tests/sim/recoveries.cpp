@@ -38,7 +38,7 @@ T expect(storage::result<T> r, const char* what) {
   if constexpr (!std::is_void_v<T>) return std::move(*r);
 }
 
-consensus::remains remains_on(storage::sim_disk& disk) {
+consensus::surviving_state remains_on(storage::sim_disk& disk) {
   auto left =
       consensus::replay(expect(storage::store::examine(disk, data_dir), "examining the disk"));
   if (!left) throw failure("cluster recovery", left.error());
@@ -180,12 +180,12 @@ void world::meet(member& m, const member& other) {
                         .node = self.self,
                         .expected_node = other.where.id};
   const net::local_identity them{other.where.id, other.where.cluster, 0, ended};
-  const auto refusal = net::judge_dialler(ours, them);
+  const auto refusal = net::check_dialler(ours, them);
   const net::hello theirs{.role = net::peer_role::peer,
                           .cluster = them.cluster,
                           .node = them.self,
                           .refusal = refusal ? refusal->code : errc::ok};
-  const auto verdict = net::judge_listener(theirs, self, them.self);
+  const auto verdict = net::check_listener(theirs, self, them.self);
   const bool ends = verdict && verdict->code == errc::conflict;
   m.must_end = std::all_of(clusters_.begin() + m.where.generation + 1, clusters_.end(),
                            [](const cluster& c) { return c.ends_former; });

@@ -332,7 +332,7 @@ bool world::passes_handshake(const wire& w, const site& to) const {
                        .level = members_.at(w.from).where.level};
   const auto* process = members_.at(to.id).process.get();
   const auto level = process == nullptr ? 0 : process->machine().inventory()->level;
-  if (net::judge_dialler(who, {to.id, to.cluster, level})) return false;
+  if (net::check_dialler(who, {to.id, to.cluster, level})) return false;
   if (w.generation != to.generation)
     throw failure("clusters stay apart", "node " + to_string(to.id) +
                                              " receives a frame from node " + to_string(w.from) +

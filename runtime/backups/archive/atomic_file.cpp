@@ -36,12 +36,12 @@ atomic_file::done atomic_file::begin() {
     fd_.reset();
     return tl::unexpected(make_error(errc::conflict, "another backup is being written to " + path_,
                                      "wait for it to finish, or choose another file"));
-  } while (!is_there());
+  } while (!is_still_linked());
   return ::ftruncate(fd_.get(), 0) == 0 ? done{} : done{file_error("write", temporary_)};
 }
 
 /// The previous lock holder may have renamed or removed the file after this process opened it.
-bool atomic_file::is_there() const {
+bool atomic_file::is_still_linked() const {
   struct stat ours {};
   struct stat named {};
   return ::fstat(fd_.get(), &ours) == 0 && ::stat(temporary_.c_str(), &named) == 0 &&
@@ -76,14 +76,14 @@ tl::expected<std::size_t, error> atomic_file::read(std::uint64_t offset,
   return got;
 }
 
-atomic_file::done atomic_file::appear() {
+atomic_file::done atomic_file::rename_into_place() {
   if (std::rename(temporary_.c_str(), path_.c_str()) != 0) return file_error("create", path_);
   fd_.reset();
   return {};
 }
 
 atomic_file::done atomic_file::place() {
-  return appear().and_then(
+  return rename_into_place().and_then(
       [&] { return sync_path(std::filesystem::absolute(path_).parent_path().string()); });
 }
 

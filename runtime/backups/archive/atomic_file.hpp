@@ -42,12 +42,12 @@ class atomic_file {
   /// Syncs the file, so that its content survives a power failure.
   [[nodiscard]] done end();
   /// Renames the file to its final name. A power failure may undo the rename. @pre end()
-  [[nodiscard]] done appear();
-  /// Like appear(), but also syncs the directory to make the rename durable.
+  [[nodiscard]] done rename_into_place();
+  /// Like rename_into_place(), but also syncs the directory to make the rename durable.
   [[nodiscard]] done place();
 
  private:
-  [[nodiscard]] bool is_there() const;
+  [[nodiscard]] bool is_still_linked() const;
 
   const std::string path_;
   const std::string temporary_;

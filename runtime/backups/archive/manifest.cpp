@@ -30,7 +30,7 @@ std::string in_directory_of(const std::string& file, const std::string& name) {
 
 /// Returns the name that the first releases used, web-data.qcow2, which can collide with another
 /// VM's backup.
-std::string path_of_first_releases(const std::string& file, const std::string& disk) {
+std::string legacy_path(const std::string& file, const std::string& disk) {
   const fs::path own(file);
   return in_directory_of(file, own.stem().string() + "-" + disk + own.extension().string());
 }
@@ -42,11 +42,12 @@ json manifest_json(const manifest::file& f) {
           {"disk_bytes", f.disk_bytes},
           {"id", hex_digits(f.id)},
           {"bytes", f.bytes},
-          {"sha256", hex_of(f.sha256)}};
+          {"sha256", hex_encode(f.sha256)}};
 }
 
 json manifest_json(const pb::Nic& nic) {
-  return {{"network", nic.network()}, {"address", nic.address()}, {"mac", hex_of(nic.mac(), ":")}};
+  return {
+      {"network", nic.network()}, {"address", nic.address()}, {"mac", hex_encode(nic.mac(), ":")}};
 }
 
 // ---------------------------------------------------------------- parsing
@@ -82,12 +83,12 @@ manifest::file file_in(const unordered& j, std::string path, std::string disk) {
           .disk_bytes = number_at(j, "disk_bytes"),
           .id = id_at(j, "id"),
           .bytes = number_at(j, "bytes"),
-          .sha256 = bytes_of_hex(text_at(j, "sha256"))};
+          .sha256 = hex_decode(text_at(j, "sha256"))};
 }
 
 /// Locates an attached disk by FILE's current name, or else by the name recorded in the manifest.
 manifest::file attached_in(const unordered& j, const std::string& own, const std::string& disk) {
-  auto out = file_in(j, path_of_first_releases(own, disk), disk);
+  auto out = file_in(j, legacy_path(own, disk), disk);
   if (out.id == 0) return out;
   out.path = path_beside(own, disk, out.id);
   const auto then = fs::path(text_at(j, "disk")).filename().string();
@@ -105,7 +106,7 @@ pb::Restored machine_in(const unordered& j) {
     nic.set_address(text_at(one, "address"));
     auto mac = text_at(one, "mac");
     std::erase(mac, ':');
-    nic.set_mac(bytes_of_hex(mac));
+    nic.set_mac(hex_decode(mac));
   }
   return out;
 }
@@ -195,8 +196,9 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   out.files.push_back(file_in(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");
-    const bool is_there = std::ranges::count(out.files, disk, &manifest::file::disk) != 0;
-    if ((!is_dns_label(disk) && disk != firmware_disk_name) || is_there || disk == out.spec.name())
+    const bool is_duplicate = std::ranges::count(out.files, disk, &manifest::file::disk) != 0;
+    if ((!is_dns_label(disk) && disk != firmware_disk_name) || is_duplicate ||
+        disk == out.spec.name())
       return unusable_backup(manifest_of(path) + " has an invalid name for an attached disk");
     out.files.push_back(attached_in(one, path, disk));
   }

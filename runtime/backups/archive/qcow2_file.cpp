@@ -13,10 +13,10 @@ constexpr std::uint64_t entries = cluster / 8;  // per table cluster
 constexpr std::uint64_t counts = cluster / 2;   // 16-bit refcounts per refcount block
 constexpr std::string_view magic = "QFI\xfb";
 constexpr std::size_t header_bytes = 104;
-constexpr std::uint64_t our_extension = 0x426c6978;           // "Blix"
-constexpr std::uint64_t only_here = std::uint64_t{1} << 63U;  // QCOW_OFLAG_COPIED: refcount is 1
+constexpr std::uint64_t our_extension = 0x426c6978;             // "Blix"
+constexpr std::uint64_t copied_flag = std::uint64_t{1} << 63U;  // QCOW_OFLAG_COPIED: refcount is 1
 
-std::uint64_t parts(std::uint64_t n, std::uint64_t size) { return (n + size - 1) / size; }
+std::uint64_t divide_up(std::uint64_t n, std::uint64_t size) { return (n + size - 1) / size; }
 
 void append_big_endian(std::string& out, std::uint64_t value, unsigned bytes) {
   for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
@@ -34,14 +34,14 @@ bool is_zero(std::string_view bytes) {
   return std::ranges::all_of(bytes, [](char c) { return c == '\0'; });
 }
 
-std::uint64_t first_entries(std::uint64_t disk_bytes) {
-  return parts(parts(disk_bytes, cluster), entries);
+std::uint64_t l1_entries(std::uint64_t disk_bytes) {
+  return divide_up(divide_up(disk_bytes, cluster), entries);
 }
 
 struct header_info {
   std::uint64_t disk_bytes = 0;
   std::uint64_t id = 0;
-  std::uint64_t first_at = 0;   // cluster of the L1 table
+  std::uint64_t l1_at = 0;      // cluster of the L1 table
   std::uint64_t counts_at = 0;  // cluster of the refcount table
   std::uint64_t counts_clusters = 0;
 };
@@ -55,8 +55,8 @@ std::string header_of(const header_info& at) {
   append_big_endian(header, cluster_bits, 4);
   append_big_endian(header, at.disk_bytes, 8);
   append_big_endian(header, 0, 4);  // not encrypted
-  append_big_endian(header, first_entries(at.disk_bytes), 4);
-  append_big_endian(header, at.first_at * cluster, 8);
+  append_big_endian(header, l1_entries(at.disk_bytes), 4);
+  append_big_endian(header, at.l1_at * cluster, 8);
   append_big_endian(header, at.counts_at * cluster, 8);
   append_big_endian(header, at.counts_clusters, 4);
   append_big_endian(header, 0, 4);  // no internal snapshots
@@ -79,9 +79,9 @@ struct refcounts {
   explicit refcounts(std::uint64_t other_clusters) {
     for (std::uint64_t before = UINT64_MAX; before != blocks;) {
       before = blocks;
-      table_clusters = std::max<std::uint64_t>(1, parts(blocks, entries));
+      table_clusters = std::max<std::uint64_t>(1, divide_up(blocks, entries));
       all = other_clusters + blocks + table_clusters;
-      blocks = parts(all, counts);
+      blocks = divide_up(all, counts);
     }
   }
   std::uint64_t blocks = 0;
@@ -119,7 +119,7 @@ qcow2_file::done qcow2_file::put(std::uint64_t offset, std::string_view data) {
     if (is_zero(block)) continue;
     auto& table = tables_[offset / cluster / entries];
     table.resize(entries);
-    table[offset / cluster % entries] = next_ * cluster | only_here;
+    table[offset / cluster % entries] = next_ * cluster | copied_flag;
     if (auto written = write(next_++, block); !written) return written;
   }
   return {};
@@ -129,7 +129,7 @@ qcow2_file::done qcow2_file::write_table(const std::vector<std::uint64_t>& value
                                          std::uint64_t& at) {
   std::string bytes;
   for (const auto value : values) append_big_endian(bytes, value, 8);
-  bytes.resize(parts(std::max<std::size_t>(bytes.size(), 1), cluster) * cluster);
+  bytes.resize(divide_up(std::max<std::size_t>(bytes.size(), 1), cluster) * cluster);
   at = next_;
   next_ += bytes.size() / cluster;
   return write(at, bytes);
@@ -149,20 +149,20 @@ qcow2_file::done qcow2_file::write_counts(std::uint64_t& table, std::uint64_t& t
 }
 
 qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
-  std::vector<std::uint64_t> first(first_entries(disk_bytes));
+  std::vector<std::uint64_t> first(l1_entries(disk_bytes));
   for (const auto& [place, table] : tables_) {
     std::uint64_t at = 0;
     if (auto written = write_table(table, at); !written) return written;
-    first[place] = at * cluster | only_here;
+    first[place] = at * cluster | copied_flag;
   }
-  std::uint64_t first_at = 0;
+  std::uint64_t l1_at = 0;
   std::uint64_t counts_at = 0;
   std::uint64_t counts_clusters = 0;
-  if (auto written = write_table(first, first_at); !written) return written;
+  if (auto written = write_table(first, l1_at); !written) return written;
   if (auto written = write_counts(counts_at, counts_clusters); !written) return written;
   const auto header = header_of({.disk_bytes = disk_bytes,
                                  .id = id_,
-                                 .first_at = first_at,
+                                 .l1_at = l1_at,
                                  .counts_at = counts_at,
                                  .counts_clusters = counts_clusters});
   if (auto written = write(0, header); !written) return written;
@@ -172,7 +172,7 @@ qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
 // ---------------------------------------------------------------- sequential layout
 
 void qcow2_layout::add_data(std::uint64_t begin, std::uint64_t end) {
-  join({begin / cluster, parts(std::min(end, disk_bytes_), cluster)});
+  join({begin / cluster, divide_up(std::min(end, disk_bytes_), cluster)});
   while (runs_.size() > runs_max) {
     gap_max_ = 2 * gap_max_ + 1;
     for (const auto& one : std::exchange(runs_, {})) join(one);
@@ -192,10 +192,9 @@ void qcow2_layout::close() {
     for (auto table = one.begin / entries; table * entries < one.end; ++table)
       if (tables_.empty() || tables_.back() != table) tables_.push_back(table);
   }
-  const auto first_clusters =
-      std::max<std::uint64_t>(1, parts(first_entries(disk_bytes_), entries));
-  const refcounts needed(1 + first_clusters + tables_.size() + data);
-  counts_at_ = 1 + first_clusters;
+  const auto l1_clusters = std::max<std::uint64_t>(1, divide_up(l1_entries(disk_bytes_), entries));
+  const refcounts needed(1 + l1_clusters + tables_.size() + data);
+  counts_at_ = 1 + l1_clusters;
   blocks_at_ = counts_at_ + needed.table_clusters;
   tables_at_ = blocks_at_ + needed.blocks;
   data_at_ = tables_at_ + tables_.size();
@@ -212,7 +211,7 @@ std::string qcow2_layout::next_of_head() {
       const auto found = std::ranges::lower_bound(tables_, place);
       if (found == tables_.end() || *found != place) return 0;
       return (tables_at_ + static_cast<std::uint64_t>(found - tables_.begin())) * cluster |
-             only_here;
+             copied_flag;
     });
   if (at < blocks_at_)
     return part_of_table(at - counts_at_, [this](std::uint64_t block) {
@@ -221,7 +220,8 @@ std::string qcow2_layout::next_of_head() {
   if (at < tables_at_) return refcount_block(at - blocks_at_, all_);
   return part_of_table(tables_[at - tables_at_], [this](std::uint64_t place) {
     while (run_ < runs_.size() && runs_[run_].end <= place) ++run_;
-    return run_ < runs_.size() && runs_[run_].begin <= place ? placed_++ * cluster | only_here : 0;
+    return run_ < runs_.size() && runs_[run_].begin <= place ? placed_++ * cluster | copied_flag
+                                                             : 0;
   });
 }
 

@@ -14,23 +14,23 @@ namespace blixard::archive {
 namespace {
 
 /// Replaces the VM's original addresses with those that the user has specified.
-tl::expected<void, error> take_addresses(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
-  if (wishes.addresses().empty()) return {};
+tl::expected<void, error> take_addresses(const pb::RestoreWishes& options, pb::VmCreate& create) {
+  if (options.addresses().empty()) return {};
   auto& spec = *create.mutable_spec();
   if (spec.nics().empty()) spec.add_nics();
-  if (wishes.addresses_size() > spec.nics_size())
+  if (options.addresses_size() > spec.nics_size())
     return unusable_backup("--ip is given more often than the VM has networks");
   for (auto& nic : *spec.mutable_nics()) nic.clear_address();
-  for (int n = 0; n < wishes.addresses_size(); ++n)
-    spec.mutable_nics(n)->set_address(wishes.addresses(n));
+  for (int n = 0; n < options.addresses_size(); ++n)
+    spec.mutable_nics(n)->set_address(options.addresses(n));
   create.mutable_restored()->add_insists(pb::VmSpec::kNicsFieldNumber);
   return {};
 }
 
-void take_ports(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
-  if (wishes.ports().empty()) return;
+void take_ports(const pb::RestoreWishes& options, pb::VmCreate& create) {
+  if (options.ports().empty()) return;
   create.mutable_spec()->clear_ports();
-  for (const auto& wanted : wishes.ports()) {
+  for (const auto& wanted : options.ports()) {
     auto& port = *create.mutable_spec()->add_ports();
     port.set_host(wanted.host());
     port.set_guest(wanted.guest());
@@ -48,23 +48,23 @@ void add_missing(name_list& to, const Wanted& wanted, const Given& given, Same&&
       to.add(name(one));
 }
 
-/// Returns a note on the resources that are no longer available, or an empty string. `is` is the VM
-/// as it will be created.
-std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
+/// Returns a note on the resources that are no longer available, or an empty string. `planned` is
+/// the VM as it will be created.
+std::string left_out(const pb::VmCreate& wanted, const pb::Vm& planned) {
   const auto& spec = wanted.spec();
   name_list lost;
   const auto same_port = [](const auto& a, const auto& b) { return a.host() == b.host(); };
-  add_missing(lost, spec.publish(), is.spec().publish(), same_port,
+  add_missing(lost, spec.publish(), planned.spec().publish(), same_port,
               [](const auto& p) { return "published port " + std::to_string(p.host()); });
-  add_missing(lost, spec.ports(), is.spec().ports(), same_port,
+  add_missing(lost, spec.ports(), planned.spec().ports(), same_port,
               [](const auto& p) { return "forwarded port " + std::to_string(p.host()); });
   const bool insists =
       std::ranges::find(wanted.restored().insists(), pb::VmSpec::kNicsFieldNumber) !=
       wanted.restored().insists().end();
-  for (int n = 0; n < std::min(spec.nics_size(), is.spec().nics_size()); ++n)
-    if (const auto& mac = spec.nics(n).mac(); mac != is.spec().nics(n).mac())
-      lost.add("MAC address " + hex_of(mac, ":"));
-  if (spec.uuid() != is.spec().uuid()) lost.add("UUID");
+  for (int n = 0; n < std::min(spec.nics_size(), planned.spec().nics_size()); ++n)
+    if (const auto& mac = spec.nics(n).mac(); mac != planned.spec().nics(n).mac())
+      lost.add("MAC address " + hex_encode(mac, ":"));
+  if (spec.uuid() != planned.spec().uuid()) lost.add("UUID");
   std::string out;
   if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
   const auto gone = [&out](const char* what, const auto& had, const auto& has, const char* why) {
@@ -75,12 +75,12 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
     if (!names.empty())
       out += (out.empty() ? "restored without its " : "; without its ") + names.text() + why;
   };
-  gone("CD ", spec.cdroms(), is.spec().cdroms(), ": there is no such image");
-  gone("device ", spec.devices(), is.spec().devices(), ": not free on any node");
+  gone("CD ", spec.cdroms(), planned.spec().cdroms(), ": there is no such image");
+  gone("device ", spec.devices(), planned.spec().devices(), ": not free on any node");
   name_list moved;
   const auto add_moved = [&](const auto& nics) {
     add_missing(
-        moved, nics, is.nics(),
+        moved, nics, planned.nics(),
         [](const auto& a, const auto& b) {
           return !parse_ipv4(a.address()) || a.address() == b.address();
         },
@@ -92,7 +92,7 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   if (!moved.empty())
     out += std::string{out.empty() ? "" : "; "} + "another VM now has its " + moved.text() +
            ": it gets a new one";
-  if (!spec.first_boot().user_data().empty() && is.spec().first_boot().user_data().empty())
+  if (!spec.first_boot().user_data().empty() && planned.spec().first_boot().user_data().empty())
     out += std::string{out.empty() ? "" : "; "} +
            "the restored VM is a new machine, separate from the original, " +
            "and its user data is not run again";
@@ -100,11 +100,11 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
 }
 
 /// Adds a note for each disk whose name is already taken.
-void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& is) {
-  for (int i = 1; i < image.files_size() && i < is.disks_size(); ++i)
-    if (const auto& wanted = image.files(i).disk(); is.disks(i).name() != wanted)
+void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& planned) {
+  for (int i = 1; i < image.files_size() && i < planned.disks_size(); ++i)
+    if (const auto& wanted = image.files(i).disk(); planned.disks(i).name() != wanted)
       note += (note.empty() ? "" : "; ") + std::string{"the disk name "} + wanted +
-              " is taken: the restored disk is called " + is.disks(i).name();
+              " is taken: the restored disk is called " + planned.disks(i).name();
 }
 
 /// Pinning is dropped, because the node id may mean another node, or none, in this cluster.
@@ -116,23 +116,23 @@ void add_unpinned(std::string& note, const pb::VmSpec& had) {
 
 }  // namespace
 
-tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWishes& wishes) {
+tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWishes& options) {
   pb::VmCreate out;
   auto& spec = *out.mutable_spec();
   spec = m.spec;
   *out.mutable_restored() = m.had;
-  if (!wishes.name().empty()) spec.set_name(wishes.name());
+  if (!options.name().empty()) spec.set_name(options.name());
   if (!is_dns_label(spec.name()))
     return unusable_backup("\"" + excerpt(spec.name()) + "\" is not a name",
                            label_hint(spec.name()));
-  spec.set_desired(wishes.stopped() ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
+  spec.set_desired(options.stopped() ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
   spec.mutable_placement()->clear_node();
   if (spec.placement().strategy() == pb::STRATEGY_MANUAL)
     spec.mutable_placement()->clear_strategy();
   spec.clear_attached_bytes();
-  if (wishes.no_publish()) spec.clear_publish();
-  take_ports(wishes, out);
-  return take_addresses(wishes, out).map([&] { return out; });
+  if (options.no_publish()) spec.clear_publish();
+  take_ports(options, out);
+  return take_addresses(options, out).map([&] { return out; });
 }
 
 pb::Image image_of(const manifest& m, const std::string& name, const std::string& vm) {
@@ -153,11 +153,11 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
 }
 
 std::string what_differs(const manifest& m, const pb::VmCreate& wanted, const pb::Image& image,
-                         const pb::Vm* is) {
+                         const pb::Vm* planned) {
   std::string note;
-  if (is != nullptr) {
-    note = left_out(wanted, *is);
-    add_renamed(note, image, *is);
+  if (planned != nullptr) {
+    note = left_out(wanted, *planned);
+    add_renamed(note, image, *planned);
   }
   add_unpinned(note, m.spec);
   if (is_job(m.spec))

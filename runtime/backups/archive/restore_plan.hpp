@@ -15,13 +15,13 @@ namespace blixard::archive {
 /// Returns the command that recreates the backup's VM with the user's overrides. Errors:
 /// invalid_argument.
 [[nodiscard]] tl::expected<pb::VmCreate, error> vm_of(const manifest& m,
-                                                      const pb::RestoreWishes& wishes);
+                                                      const pb::RestoreWishes& options);
 /// Returns the temporary image (pb::Image.passing) that holds the disks for the VM named `vm`.
 [[nodiscard]] pb::Image image_of(const manifest& m, const std::string& name, const std::string& vm);
 
 /// Returns a note on the settings that cannot be restored, or an empty string if there are none.
-/// `is` is the VM as it will be created, or null if the cluster did not return it.
+/// `planned` is the VM as it will be created, or null if the cluster did not return it.
 [[nodiscard]] std::string what_differs(const manifest& m, const pb::VmCreate& wanted,
-                                       const pb::Image& image, const pb::Vm* is);
+                                       const pb::Image& image, const pb::Vm* planned);
 
 }  // namespace blixard::archive

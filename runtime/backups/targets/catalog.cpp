@@ -19,7 +19,7 @@ store catalog_of(const backup_target& target, const restic_options& options) {
 }
 
 /// Rewords the failure for a missing catalog in terms of the target.
-failure of_target(failure f, const backup_target& target) {
+failure as_target_failure(failure f, const backup_target& target) {
   if (f.cause != problem::no_store) return f;
   const bool is_s3 = target.is == backup_target::kind::s3;
   f.message = "the target " + target.url + (is_s3 ? " is empty" : " is empty, or not mounted");
@@ -58,7 +58,7 @@ tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_targe
                                                               bool with_emptied,
                                                               const restic_options& options) {
   auto entries = catalog_of(target, options).snapshots();
-  if (!entries) return tl::unexpected(of_target(entries.error(), target));
+  if (!entries) return tl::unexpected(as_target_failure(entries.error(), target));
   std::ranges::stable_sort(*entries, {}, [](const tagged& e) { return e.number("since"); });
   std::map<std::string, pb::BackupStore> by_path;
   for (const auto& entry : *entries) {
@@ -83,7 +83,7 @@ tl::expected<bool, failure> contact(const backup_target& target, bool may_create
   const auto noted = catalog.note({"contact"});
   if (noted) return false;
   if (noted.error().cause != problem::no_store || !may_create)
-    return tl::unexpected(of_target(noted.error(), target));
+    return tl::unexpected(as_target_failure(noted.error(), target));
   std::error_code unknown;
   if (target.is == backup_target::kind::directory &&
       !std::filesystem::is_directory(target.path, unknown))
@@ -99,7 +99,7 @@ store::done announce(const backup_target& target, const pb::BackupStore& which, 
   return catalog_of(target, options)
       .note({"store=" + which.path(), "cluster=" + hex_digits(which.cluster()),
              "since=" + std::to_string(unix_time_ms()), has_backups ? "used" : "emptied"})
-      .map_error([&](failure f) { return of_target(std::move(f), target); });
+      .map_error([&](failure f) { return as_target_failure(std::move(f), target); });
 }
 
 tl::expected<std::vector<pb::BackupStore>, failure> list_stores(const backup_target& target,

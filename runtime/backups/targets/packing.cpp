@@ -22,7 +22,7 @@
 namespace blixard::backups {
 namespace {
 
-constexpr off_t print_block_bytes = 64 * off_t{1024};
+constexpr off_t fingerprint_block_bytes = 64 * off_t{1024};
 
 tl::expected<void, error> convert(const packing& what) {
   const auto program = find_program("qemu-img");
@@ -31,12 +31,14 @@ tl::expected<void, error> convert(const packing& what) {
                                      "apt-get install qemu-utils"));
   const auto done = run_program(
       in_background({program, "convert", "-f", "raw", "-O", "qcow2", what.raw, what.to}),
-      {.limit = std::chrono::milliseconds{0}, .errors_only = true, .goes_on = what.goes_on});
+      {.limit = std::chrono::milliseconds{0},
+       .errors_only = true,
+       .should_continue = what.should_continue});
   if (done.ok()) return {};
   return tl::unexpected(make_error(errc::invalid_state, "qemu-img failed: " + done.reason()));
 }
 
-tl::expected<void, error> make_stand_in(const std::string& path, std::uint64_t bytes) {
+tl::expected<void, error> make_placeholder(const std::string& path, std::uint64_t bytes) {
   const unique_fd fd{::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644)};
   if (fd && ::ftruncate(fd.get(), static_cast<off_t>(bytes)) == 0) return {};
   return tl::unexpected(system_error("cannot create " + path));
@@ -45,24 +47,24 @@ tl::expected<void, error> make_stand_in(const std::string& path, std::uint64_t b
 }  // namespace
 
 tl::expected<std::string, error> fingerprint_of(const std::string& path,
-                                                const std::function<bool()>& goes_on) {
+                                                const std::function<bool()>& should_continue) {
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   const off_t size = fd ? ::lseek(fd.get(), 0, SEEK_END) : -1;
   if (size < 0) return tl::unexpected(system_error("cannot read " + path));
   sha256 hash;
   const auto add_number = [&hash](off_t n) { hash.add(hex_digits(static_cast<std::uint64_t>(n))); };
   add_number(size);
-  const std::string zeroes(print_block_bytes, '\0');
+  const std::string zeroes(fingerprint_block_bytes, '\0');
   std::string block = zeroes;
-  for (off_t at = 0; at < size; at += print_block_bytes) {
+  for (off_t at = 0; at < size; at += fingerprint_block_bytes) {
     const off_t data = ::lseek(fd.get(), at, SEEK_DATA);
     if (data < 0 && errno == ENXIO) break;
-    at = std::max(at, data - data % print_block_bytes);
-    const auto length = static_cast<std::size_t>(std::min(print_block_bytes, size - at));
+    at = std::max(at, data - data % fingerprint_block_bytes);
+    const auto length = static_cast<std::size_t>(std::min(fingerprint_block_bytes, size - at));
     const auto got = ::pread(fd.get(), block.data(), length, at);
     if (got != static_cast<ssize_t>(length))
       return tl::unexpected(system_error("cannot read " + path, got < 0 ? errno : EIO));
-    if (goes_on && !goes_on())
+    if (should_continue && !should_continue())
       return tl::unexpected(make_error(errc::cancelled, "the backup was stopped"));
     const std::string_view bytes{block.data(), length};
     if (zeroes.starts_with(bytes)) continue;
@@ -73,14 +75,15 @@ tl::expected<std::string, error> fingerprint_of(const std::string& path,
 }
 
 tl::expected<pb::PackedDisk, error> pack_disk(const packing& what) {
-  const auto fingerprint = fingerprint_of(what.raw, what.goes_on);
+  const auto fingerprint = fingerprint_of(what.raw, what.should_continue);
   if (!fingerprint) return tl::unexpected(fingerprint.error());
   const bool is_same = what.former != nullptr && what.former->fingerprint() == *fingerprint;
   pb::PackedDisk out;
   out.set_fingerprint(*fingerprint);
   out.set_packed_ms(is_same ? what.former->packed_ms() : what.now_ms);
-  const auto made = is_same ? make_stand_in(what.to, what.former->bytes())
-                            : what.has_room_for(what.raw).and_then([&] { return convert(what); });
+  const auto made =
+      is_same ? make_placeholder(what.to, what.former->bytes())
+              : what.check_space_for_copy(what.raw).and_then([&] { return convert(what); });
   return made.and_then([&] { return set_modified(what.to, out.packed_ms()); }).map([&] {
     std::error_code unknown;
     out.set_bytes(std::filesystem::file_size(what.to, unknown));

@@ -23,8 +23,8 @@ namespace blixard::backups {
 
 /// Returns the sha256 over a raw disk's size and over each non-zero block with its offset. Holes
 /// are skipped and hash the same as zeroes.
-[[nodiscard]] tl::expected<std::string, error> fingerprint_of(const std::string& path,
-                                                              const std::function<bool()>& goes_on);
+[[nodiscard]] tl::expected<std::string, error> fingerprint_of(
+    const std::string& path, const std::function<bool()>& should_continue);
 
 struct packing {
   std::string raw;
@@ -34,8 +34,8 @@ struct packing {
   /// `now_ms`.
   const pb::PackedDisk* former = nullptr;
   /// Checks that there is enough free space for a second copy of the file.
-  std::function<tl::expected<void, error>(const std::string& path)> has_room_for;
-  std::function<bool()> goes_on;
+  std::function<tl::expected<void, error>(const std::string& path)> check_space_for_copy;
+  std::function<bool()> should_continue;
 };
 /// Writes `what.to`. The result's name is not set. The file is a placeholder if the result's
 /// packed_ms is before `now_ms`.

@@ -26,9 +26,9 @@ namespace {
 using namespace std::chrono_literals;
 using steady = std::chrono::steady_clock;
 
-constexpr int look_every_ms = 100;
+constexpr int poll_interval_ms = 100;
 constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // later output is discarded
-constexpr auto tell_every = 250ms;
+constexpr auto feed_interval = 250ms;
 constexpr auto cleans_up_within = 3s;
 /// A process that waits for an unreachable NFS server may survive even SIGKILL.
 constexpr auto dies_within = 5s;
@@ -52,9 +52,9 @@ std::string path_of(slot s) { return "/dev/fd/" + std::to_string(s); }
 /// Returns a memfd with `text`. A pipe would not work, because `ssh` reads its files twice.
 unique_fd in_memory(const std::string& text) {
   unique_fd fd{::memfd_create("restic", MFD_CLOEXEC)};
-  const bool is_there = fd && ::fchmod(fd.get(), 0600) == 0 &&
-                        ::pwrite(fd.get(), text.data(), text.size(), 0) == std::ssize(text);
-  return is_there ? std::move(fd) : unique_fd{};
+  const bool is_written = fd && ::fchmod(fd.get(), 0600) == 0 &&
+                          ::pwrite(fd.get(), text.data(), text.size(), 0) == std::ssize(text);
+  return is_written ? std::move(fd) : unique_fd{};
 }
 
 /// Returns the ssh command for SFTP. `ssh` closes inherited descriptors, so it opens those of its
@@ -150,10 +150,10 @@ pid_t start(const std::vector<std::string>& argv, const std::string& directory,
 /// A running restic process. Collects its output until it exits or has to be stopped.
 class child {
  public:
-  child(pid_t pid, std::array<unique_fd, 2> heard, unique_fd watchdog, const restic_call& call,
+  child(pid_t pid, std::array<unique_fd, 2> read_end, unique_fd watchdog, const restic_call& call,
         const restic_options& options)
       : pid_(pid),
-        pipes_(std::move(heard)),
+        pipes_(std::move(read_end)),
         watchdog_(std::move(watchdog)),
         call_(call),
         options_(options) {}
@@ -161,16 +161,16 @@ class child {
   /// The returned diagnosis refers to this object's buffers.
   tl::expected<std::string, diagnosis> wait() {
     while (!has_ended()) {
-      if (!hear(look_every_ms) && !pipes_[1]) std::this_thread::sleep_for(2ms);
+      if (!read_pipes(poll_interval_ms) && !pipes_[1]) std::this_thread::sleep_for(2ms);
       if (const auto why = reason_to_end()) {
         end(why->cause != problem::stopped);
         return tl::unexpected(*why);
       }
-      tell_watchdog();
+      feed_watchdog();
     }
-    while (hear(0)) {
+    while (read_pipes(0)) {
     }
-    if (const auto why = too_much()) return tl::unexpected(*why);
+    if (const auto why = check_output_limit()) return tl::unexpected(*why);
     if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) return output_ + line_;
     if (WIFSIGNALED(*status_))
       return tl::unexpected(
@@ -186,15 +186,15 @@ class child {
 
   /// Sends the remaining lease time. If the pipe is full, the update is lost and the watchdog only
   /// fires earlier.
-  void tell_watchdog() {
-    if (!options_.lease_left || steady::now() - told_ < tell_every) return;
-    told_ = steady::now();
+  void feed_watchdog() {
+    if (!options_.lease_left || steady::now() - last_fed_ < feed_interval) return;
+    last_fed_ = steady::now();
     const auto line = lease_text(options_) + "\n";
     [[maybe_unused]] const auto written = ::write(watchdog_.get(), line.data(), line.size());
   }
 
   /// Reads available output. Returns false if none arrived within `wait_ms`.
-  bool hear(int wait_ms) {
+  bool read_pipes(int wait_ms) {
     if (!pipes_[0] && !pipes_[1]) return false;
     std::array<pollfd, 2> on{{{pipes_[0].get(), POLLIN, 0}, {pipes_[1].get(), POLLIN, 0}}};
     if (::poll(on.data(), on.size(), wait_ms) <= 0) return false;
@@ -242,7 +242,7 @@ class child {
     if (options_.progress) options_.progress(done, total);
   }
 
-  std::optional<diagnosis> too_much() {
+  std::optional<diagnosis> check_output_limit() {
     if (struct stat info{}; call_.output >= 0 && ::fstat(call_.output, &info) == 0)
       advance(static_cast<std::uint64_t>(info.st_size), 0);
     const auto bytes = call_.output >= 0 ? done_ : output_.size() + line_.size();
@@ -251,8 +251,8 @@ class child {
   }
 
   std::optional<diagnosis> reason_to_end() {
-    if (options_.goes_on && !options_.goes_on()) return diagnosis{problem::stopped};
-    if (const auto why = too_much()) return why;
+    if (options_.should_continue && !options_.should_continue()) return diagnosis{problem::stopped};
+    if (const auto why = check_output_limit()) return why;
     const auto found = diagnose(errors_);
     if (is_final(found.cause)) return found;
     if (steady::now() - advanced_ < call_.timeout) return std::nullopt;
@@ -262,13 +262,13 @@ class child {
   /// Stops restic. With `may_clean_up` it first gets time to remove its lock. A node that has lost
   /// the right to write must not do even that.
   void end(bool may_clean_up) {
-    const auto tell = [this](int signal, steady::duration timeout) {
+    const auto send_signal = [this](int signal, steady::duration timeout) {
       if (!has_ended()) ::kill(signal == SIGKILL ? -pid_ : pid_, signal);
       for (const auto until = steady::now() + timeout; !has_ended() && steady::now() < until;)
         std::this_thread::sleep_for(5ms);
     };
-    if (may_clean_up) tell(SIGINT, cleans_up_within);
-    tell(SIGKILL, dies_within);
+    if (may_clean_up) send_signal(SIGINT, cleans_up_within);
+    send_signal(SIGKILL, dies_within);
   }
 
   const pid_t pid_;
@@ -283,18 +283,18 @@ class child {
   std::string bar_;
   std::uint64_t done_ = 0;
   steady::time_point advanced_ = steady::now();
-  steady::time_point told_ = steady::now();
+  steady::time_point last_fed_ = steady::now();
 };
 
 struct pipe_ends {
   pipe_ends() {
     if (std::array<int, 2> fds{}; ::pipe2(fds.data(), O_CLOEXEC) == 0) {
-      heard = unique_fd{fds[0]};
-      said = unique_fd{fds[1]};
+      read_end = unique_fd{fds[0]};
+      write_end = unique_fd{fds[1]};
     }
   }
-  unique_fd heard;
-  unique_fd said;
+  unique_fd read_end;
+  unique_fd write_end;
 };
 
 }  // namespace
@@ -332,7 +332,7 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
   if (target.is == backup_target::kind::s3 &&
       (target.access_key.empty() || target.secret_key.empty()))
     return fail({problem::keys_refused});  // restic would query the cloud metadata address
-  if (options.goes_on && !options.goes_on()) return fail({problem::stopped});
+  if (options.should_continue && !options.should_continue()) return fail({problem::stopped});
   const std::array given{in_memory(call.input),
                          in_memory(target.passphrase),
                          in_memory("[default]\naws_access_key_id=" + target.access_key +
@@ -343,17 +343,17 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
   pipe_ends output;
   pipe_ends errors;
   pipe_ends watchdog;  // the read end stays open here, so writes never raise SIGPIPE
-  (void)::fcntl(watchdog.said.get(), F_SETFL, O_NONBLOCK);
+  (void)::fcntl(watchdog.write_end.get(), F_SETFL, O_NONBLOCK);
   const pid_t pid = start(arguments(target, path, call, options), call.directory,
-                          {given[0].get(), call.output >= 0 ? call.output : output.said.get(),
-                           errors.said.get(), given[1].get(), given[2].get(), given[3].get(),
-                           given[4].get(), given[5].get(), watchdog.heard.get()});
+                          {given[0].get(), call.output >= 0 ? call.output : output.write_end.get(),
+                           errors.write_end.get(), given[1].get(), given[2].get(), given[3].get(),
+                           given[4].get(), given[5].get(), watchdog.read_end.get()});
   if (pid == 0) return fail({problem::other, "restic could not be started: " + system_text()});
-  output.said.reset();
-  errors.said.reset();
+  output.write_end.reset();
+  errors.write_end.reset();
   child running{pid,
-                {std::move(output.heard), std::move(errors.heard)},
-                std::move(watchdog.said),
+                {std::move(output.read_end), std::move(errors.read_end)},
+                std::move(watchdog.write_end),
                 call,
                 options};
   auto result = running.wait();

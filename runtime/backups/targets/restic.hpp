@@ -23,7 +23,7 @@ namespace blixard::backups {
 
 struct restic_options {
   /// Polled ten times a second; restic is killed immediately if it returns false. Optional.
-  std::function<bool()> goes_on = {};
+  std::function<bool()> should_continue = {};
   /// Reports bytes while files are stored or fetched. `total` is 0 if it is unknown.
   std::function<void(std::uint64_t done, std::uint64_t total)> progress = {};
   std::uint32_t upload_kib = 0;  // KiB per second; 0 means unlimited

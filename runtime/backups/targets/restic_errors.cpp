@@ -10,14 +10,14 @@ namespace {
 constexpr std::size_t quoted_max_bytes = 200;
 constexpr std::string_view failed_on = "restic failed on ";
 
-struct sign {
+struct error_pattern {
   std::string_view words;
   problem cause;
 };
 
 // The first match wins. The patterns for a missing or damaged repository come last, because restic
 // also prints those messages when it merely cannot fetch `config` or another file.
-constexpr auto signs = std::to_array<sign>({
+constexpr auto error_patterns = std::to_array<error_pattern>({
     {"restic-temp-pack", problem::other},  // /tmp is full, not the target
     {"Host key verification failed", problem::unknown_server},
     {"x509: ", problem::unknown_server},
@@ -60,8 +60,8 @@ std::string_view line_around(std::string_view text, std::size_t at) {
   return text.substr(begin, text.find('\n', at) - begin);
 }
 
-std::string fit_to_show(std::string_view said, const backup_target& target) {
-  std::string line{said.starts_with("Fatal: ") ? said.substr(said.find(' ') + 1) : said};
+std::string sanitize(std::string_view output, const backup_target& target) {
+  std::string line{output.starts_with("Fatal: ") ? output.substr(output.find(' ') + 1) : output};
   for (const auto* secret : {&target.passphrase, &target.secret_key, &target.access_key})
     for (auto at = line.find(*secret); !secret->empty() && at != std::string::npos;
          at = line.find(*secret, at + 3))
@@ -73,21 +73,22 @@ std::string fit_to_show(std::string_view said, const backup_target& target) {
 }
 
 error error_of(problem cause, const backup_target& target, const std::string& store,
-               const std::string& said) {
+               const std::string& output) {
   const auto it = "the target " + target.url;
   switch (cause) {
     case problem::not_installed:
-      return make_error(errc::unsupported, said + " is not installed on this host",
+      return make_error(errc::unsupported, output + " is not installed on this host",
                         "apt-get install restic openssh-client");
     case problem::stopped:
       return make_error(errc::cancelled, "the operation on " + store + " was stopped");
     case problem::stalled:
       return make_error(errc::unavailable, it + " does not respond");
     case problem::unreachable:
-      return make_error(errc::unavailable, it + " cannot be reached: " + said);
+      return make_error(errc::unavailable, it + " cannot be reached: " + output);
     case problem::unknown_server:
       return make_error(
-          errc::invalid_state, "the server of " + target.url + " is not the expected one: " + said,
+          errc::invalid_state,
+          "the server of " + target.url + " is not the expected one: " + output,
           target.is == backup_target::kind::sftp
               ? "if its host key has changed, put the output of `ssh-keyscan` into the secrets file"
               : "append the server's CA certificate to the secrets file");
@@ -99,7 +100,7 @@ error error_of(problem cause, const backup_target& target, const std::string& st
     case problem::read_only:
       return make_error(errc::invalid_state, it + " is read-only");
     case problem::denied:
-      return make_error(errc::invalid_state, it + " denies access: " + said,
+      return make_error(errc::invalid_state, it + " denies access: " + output,
                         "the user that accesses the target must own its directory");
     case problem::wrong_passphrase:
       return make_error(errc::invalid_argument, "wrong passphrase for " + target.url,
@@ -110,40 +111,41 @@ error error_of(problem cause, const backup_target& target, const std::string& st
     case problem::no_store:
       return make_error(errc::not_found, "there is no repository " + store);
     case problem::damaged:
-      return make_error(errc::invalid_state, "the repository " + store + " is damaged: " + said);
+      return make_error(errc::invalid_state, "the repository " + store + " is damaged: " + output);
     case problem::other:
       break;
   }
-  return make_error(errc::invalid_state, std::string{failed_on} + store + ": " + said);
+  return make_error(errc::invalid_state, std::string{failed_on} + store + ": " + output);
 }
 
 }  // namespace
 
-diagnosis diagnose(std::string_view said) {
-  for (const auto& one : signs)
-    if (const auto at = said.find(one.words); at != std::string_view::npos)
-      return {one.cause, line_around(said, at)};
-  const auto fatal = said.rfind("Fatal: ");
-  const auto at = fatal != std::string_view::npos ? fatal : said.find_last_not_of(" \r\n");
-  return {problem::other, at == std::string_view::npos ? "" : line_around(said, at)};
+diagnosis diagnose(std::string_view output) {
+  for (const auto& one : error_patterns)
+    if (const auto at = output.find(one.words); at != std::string_view::npos)
+      return {one.cause, line_around(output, at)};
+  const auto fatal = output.rfind("Fatal: ");
+  const auto at = fatal != std::string_view::npos ? fatal : output.find_last_not_of(" \r\n");
+  return {problem::other, at == std::string_view::npos ? "" : line_around(output, at)};
 }
 
 failure failure_of(const diagnosis& found, const backup_target& target, const std::string& path) {
-  return {error_of(found.cause, target, target.url + "/" + path, fit_to_show(found.line, target)),
+  return {error_of(found.cause, target, target.url + "/" + path, sanitize(found.line, target)),
           found.cause};
 }
 
 bool blames_backup(const failure& f) {
-  // These messages indicate data loss only when reading a backup, so they are not in `signs`.
+  // These messages indicate data loss only when reading a backup, so they are not in
+  // `error_patterns`.
   constexpr auto losses = std::to_array<std::string_view>(
       {"not found in snapshot", "no such file or directory", "does not exist", "packs failed",
        "output is larger than expected"});
-  const auto is_said = [&](std::string_view words) {
+  const auto is_mentioned = [&](std::string_view words) {
     return f.message.find(words) != std::string::npos;
   };
   return f.cause == problem::damaged ||
          (f.cause == problem::other && f.message.starts_with(failed_on) &&
-          std::ranges::any_of(losses, is_said));
+          std::ranges::any_of(losses, is_mentioned));
 }
 
 }  // namespace blixard::backups

@@ -38,7 +38,7 @@ struct diagnosis {
   std::string_view line = {};  // the line that shows the cause, or else the last line
 };
 /// Diagnoses the standard error output of restic and its `ssh`.
-[[nodiscard]] diagnosis diagnose(std::string_view said);
+[[nodiscard]] diagnosis diagnose(std::string_view output);
 
 /// Returns true if retrying cannot help, although restic itself would retry for minutes.
 [[nodiscard]] constexpr bool is_final(problem cause) noexcept {

@@ -34,15 +34,15 @@ checked as_checked(const store::done& done) {
 
 class backup_run {
  public:
-  backup_run(const assignment& work, const workplace& here, backup_target target,
-             const watcher& watch, const std::function<bool()>& goes_on)
+  backup_run(const assignment& work, const run_environment& here, backup_target target,
+             const watcher& watch, const std::function<bool()>& should_continue)
       : work_(work),
         run_(work.run),
         here_(here),
         target_(std::move(target)),
         watch_(watch),
         options_{
-            .goes_on = goes_on,
+            .should_continue = should_continue,
             .progress = [&watch](std::uint64_t done,
                                  std::uint64_t total) { watch(pb::Task::SENDING, done, total); },
             .upload_kib = run_.upload_kib(),
@@ -52,7 +52,7 @@ class backup_run {
     backup_.set_asked(!run_.is_owed());
   }
 
-  pb::RunEnd go() {
+  pb::RunEnd execute() {
     // Open the target first, so that the guest is not disturbed if the target is unreachable.
     const auto done = as_checked(open()).and_then([this] { return gather(); }).and_then([this] {
       return as_checked(put());
@@ -61,8 +61,8 @@ class backup_run {
     end_.set_taken_ms(backup_.taken_ms());
     end_.set_bytes(backup_.bytes());
     end_.set_store(store_at(number_).path());
-    if (const auto tidied = tidy(); !tidied)
-      end_.set_warning("older backups were not deleted: " + tidied.error().message);
+    if (const auto retained = apply_retention(); !retained)
+      end_.set_warning("older backups were not deleted: " + retained.error().message);
     return end_;
   }
 
@@ -77,7 +77,7 @@ class backup_run {
                     : path_of_vm(here_.cluster, run_.tenant(), run_.vm(), run_.vm_id());
     if (number > 1) path += "-" + std::to_string(number);
     return {target_, std::move(path), options_,
-            run_.attempt() > 1 ? store::locks::all_go : store::locks::stale_go};
+            run_.attempt() > 1 ? store::locks::remove_all_locks : store::locks::remove_stale};
   }
 
   /// Opens the repository with the highest number. Probing one that does not exist is cheap.
@@ -94,32 +94,32 @@ class backup_run {
       found = std::move(next);
       ++number_;
     }
-    if (is(found, problem::no_store)) return begin_store();
-    if (is(found, problem::damaged)) return leave_store(found.error());
+    if (is(found, problem::no_store)) return create_store();
+    if (is(found, problem::damaged)) return abandon_store(found.error());
     if (!found) return tl::unexpected(found.error());
     former_ = std::move(*found);
     for (const auto& one : former_)
       if (one.good()) parent_ = one;
-    return former_.empty() ? name_store() : store::done{};
+    return former_.empty() ? announce_store() : store::done{};
   }
 
-  [[nodiscard]] store::done name_store() const {
+  [[nodiscard]] store::done announce_store() const {
     pb::BackupStore which;
     which.set_path(store_at(number_).path());
     which.set_cluster(here_.cluster);
     return announce(target_, which, true, options_);
   }
 
-  [[nodiscard]] store::done begin_store() const {
-    return name_store().and_then([this] { return store_at(number_).create(); });
+  [[nodiscard]] store::done create_store() const {
+    return announce_store().and_then([this] { return store_at(number_).create(); });
   }
 
-  store::done leave_store(const failure& damage) {
+  store::done abandon_store(const failure& damage) {
     if (number_ == stores_max) return tl::unexpected(damage);
     end_.set_warning(damage.message + "; this backup started a new repository");
     former_.clear();
     ++number_;
-    return begin_store();
+    return create_store();
   }
 
   // ---------------------------------------------------------------- preparing the files
@@ -131,8 +131,9 @@ class backup_run {
     // Without a later timestamp, a changed file could look unchanged to restic.
     if (parent_.taken_ms() >= backup_.taken_ms()) parent_.Clear();
     if (done)
-      done = run_.vm_id() == 0 ? work_.save_state(files() + "/" + state_file, options_.goes_on)
-                               : gather_vm();
+      done = run_.vm_id() == 0
+                 ? work_.save_state(files() + "/" + state_file, options_.should_continue)
+                 : gather_vm();
     std::error_code unknown;
     for (fs::directory_iterator it{files(), unknown}, end; !unknown && it != end;
          it.increment(unknown))
@@ -141,8 +142,8 @@ class backup_run {
   }
 
   /// If there are placeholders, takes a new snapshot and converts all disks in full.
-  store::done gather_whole() {
-    if (std::exchange(stand_ins_, 0) == 0) return {};
+  store::done gather_without_placeholders() {
+    if (std::exchange(placeholders_, 0) == 0) return {};
     parent_.Clear();
     backup_.clear_bytes();
     backup_.clear_disks();
@@ -156,7 +157,7 @@ class backup_run {
     job.set_id(run_.id());
     job.mutable_snapshot()->set_tenant(run_.tenant());
     job.mutable_snapshot()->set_vm(run_.vm());
-    const auto image = here_.do_job(job, watch_, options_.goes_on);
+    const auto image = here_.do_job(job, watch_, options_.should_continue);
     if (!image) return tl::unexpected(image.error());
     // Move all files now, because the image store deletes backup files that are not being read.
     checked done;
@@ -166,7 +167,7 @@ class backup_run {
     if (image->source().vm_id() != run_.vm_id())
       done = tl::unexpected(make_error(errc::conflict, "the VM's name now belongs to another VM"));
     auto vm = work_.vm;
-    take_next(vm);  // include changes that are pending until the next start
+    apply_pending_settings(vm);  // include changes that are pending until the next start
     archive::manifest about;
     about.taken_ms = backup_.taken_ms();
     about.frozen = image->source().frozen();
@@ -196,11 +197,11 @@ class backup_run {
                              .to = entry.path,
                              .now_ms = backup_.taken_ms(),
                              .former = former == known.end() ? nullptr : &*former,
-                             .has_room_for = here_.has_room_for,
-                             .goes_on = options_.goes_on});
+                             .check_space_for_copy = here_.check_space_for_copy,
+                             .should_continue = options_.should_continue});
     ::unlink(raw_of(file).c_str());
     if (!packed) return tl::unexpected(packed.error());
-    if (packed->packed_ms() != backup_.taken_ms()) ++stand_ins_;
+    if (packed->packed_ms() != backup_.taken_ms()) ++placeholders_;
     packed->set_name(file.disk());
     entry.bytes = packed->bytes();
     about.files.push_back(std::move(entry));
@@ -213,9 +214,9 @@ class backup_run {
   store::done put() {
     auto done = put_once();
     if (!done && done.error().cause == problem::damaged)
-      done = leave_store(done.error()).and_then([this] { return gather_whole(); }).and_then([this] {
-        return put_once();
-      });
+      done = abandon_store(done.error())
+                 .and_then([this] { return gather_without_placeholders(); })
+                 .and_then([this] { return put_once(); });
     // Remove this attempt's data, which takes space that other backups need.
     if (!done && done.error().cause == problem::full && run_.attempt() <= 1)
       (void)store_at(number_).prune(false);
@@ -228,15 +229,15 @@ class backup_run {
   tl::expected<store::added, failure> add_files(const store& to) {
     const auto add = [&] {
       return to.add(files(), run_.vm_id() == 0 ? "cluster" : run_.vm(), backup_,
-                    stand_ins_ == 0 ? std::string{} : parent_.id());
+                    placeholders_ == 0 ? std::string{} : parent_.id());
     };
     auto added = add();
     const bool is_doubtful =
-        added ? added->unread != stand_ins_ : added.error().cause == problem::other;
-    if (stand_ins_ == 0 || !is_doubtful) return added;
+        added ? added->unread != placeholders_ : added.error().cause == problem::other;
+    if (placeholders_ == 0 || !is_doubtful) return added;
     // Refresh the list, so that the bad backup is deleted later.
     if (auto now = to.list()) former_ = std::move(*now);
-    return gather_whole().and_then(add);
+    return gather_without_placeholders().and_then(add);
   }
 
   store::done put_once() {
@@ -245,10 +246,11 @@ class backup_run {
     if (!added) return tl::unexpected(added.error());
     end_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
-    auto done = to.check(run_.subset(), parts_read);
+    auto done = to.check(run_.subset(), check_subsets);
     // Check again, because restic also reports damage if the target temporarily fails to deliver a
     // file.
-    if (!done && done.error().cause == problem::damaged) done = to.check(run_.subset(), parts_read);
+    if (!done && done.error().cause == problem::damaged)
+      done = to.check(run_.subset(), check_subsets);
     return done.and_then([&] { return to.mark_good(added->id); });
   }
 
@@ -271,7 +273,7 @@ class backup_run {
 
   /// Deletes old backups. `prune` silently loses data if it runs alongside a writer whose lock was
   /// removed, so an attempt that may remove locks leaves pruning to the next scheduled run.
-  store::done tidy() {
+  store::done apply_retention() {
     const auto in = store_at(number_);
     auto done = in.forget(surplus());
     if (!done || !run_.prunes() || run_.attempt() > 1) return done;
@@ -282,14 +284,15 @@ class backup_run {
 
   const assignment& work_;
   const pb::Run& run_;
-  const workplace& here_;
+  const run_environment& here_;
   const backup_target target_;
   const watcher& watch_;
   const restic_options options_;
   int number_ = 1;                        // number of the current repository
   std::vector<pb::StoredBackup> former_;  // its existing backups
   pb::StoredBackup parent_;               // the last good one among them
-  std::uint64_t stand_ins_ = 0;  // files that are placeholders for those of `parent_` (packing.hpp)
+  std::uint64_t placeholders_ =
+      0;  // files that are placeholders for those of `parent_` (packing.hpp)
   pb::StoredBackup backup_;
   pb::RunEnd end_;
 };
@@ -314,16 +317,17 @@ pb::JobStart job_of(const pb::Run& run) {
 
 }  // namespace
 
-pb::RunEnd carry_out(const assignment& work, const workplace& here, const watcher& watch,
-                     const std::function<bool()>& goes_on) {
+pb::RunEnd execute_run(const assignment& work, const run_environment& here, const watcher& watch,
+                       const std::function<bool()>& should_continue) {
   if (work.run.kind() != pb::Run::BACKUP) {
     pb::RunEnd end;
     end.set_taken_ms(unix_time_ms());
-    return end_of(here.do_job(job_of(work.run), watch, goes_on).map([](const pb::Image&) {}), end);
+    return end_of(
+        here.do_job(job_of(work.run), watch, should_continue).map([](const pb::Image&) {}), end);
   }
   auto target = parse_target(work.run.url(), work.target.secrets());
   if (!target) return end_of(tl::unexpected(target.error()), {});
-  auto end = backup_run{work, here, std::move(*target), watch, goes_on}.go();
+  auto end = backup_run{work, here, std::move(*target), watch, should_continue}.execute();
   std::error_code ignored;
   fs::remove_all(here.directory, ignored);
   return end;

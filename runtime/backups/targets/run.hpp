@@ -28,35 +28,37 @@ using watcher = std::function<bool(pb::Task::Step step, std::uint64_t done, std:
 /// Limits the repositories per VM and target, including damaged ones.
 inline constexpr int stores_max = 8;
 /// Each run reads 1/N of the repository's data.
-inline constexpr std::uint32_t parts_read = 30;
+inline constexpr std::uint32_t check_subsets = 30;
 
 struct assignment {
   pb::Run run;
   pb::BackupTarget target;
   pb::Vm vm;
   /// For a run without a VM: writes the same file as `cluster backup`.
-  std::function<checked(const std::string& path, const std::function<bool()>& goes_on)> save_state;
+  std::function<checked(const std::string& path, const std::function<bool()>& should_continue)>
+      save_state;
 };
 
 /// The services that a run needs from its node.
-struct workplace {
+struct run_environment {
   std::uint64_t cluster = 0;
   std::string directory;  // a scratch directory for the run alone
-  /// Runs a job of runtime/images to completion. `goes_on` is as for the function below.
+  /// Runs a job of runtime/images to completion. `should_continue` is as for the function below.
   std::function<tl::expected<pb::Image, error>(const pb::JobStart&, const watcher& watch,
-                                               const std::function<bool()>& goes_on)>
+                                               const std::function<bool()>& should_continue)>
       do_job;
   /// Returns the path of a file of an unnamed snapshot.
   std::function<std::string(const pb::ImageFile&)> path_of;
   /// Checks that there is enough free space for a second copy of the file.
-  std::function<checked(const std::string& path)> has_room_for;
+  std::function<checked(const std::string& path)> check_space_for_copy;
   /// Returns the remaining lease time, or 0 if the node has no lease. Thread-safe.
   std::function<std::chrono::milliseconds()> lease_left;
 };
 
-/// Executes the attempt and returns its result, with id and node unset. `goes_on` is polled several
-/// times a second. Blocks.
-[[nodiscard]] pb::RunEnd carry_out(const assignment& work, const workplace& here,
-                                   const watcher& watch, const std::function<bool()>& goes_on);
+/// Executes the attempt and returns its result, with id and node unset. `should_continue` is polled
+/// several times a second. Blocks.
+[[nodiscard]] pb::RunEnd execute_run(const assignment& work, const run_environment& here,
+                                     const watcher& watch,
+                                     const std::function<bool()>& should_continue);
 
 }  // namespace blixard::backups

@@ -8,7 +8,7 @@
 namespace blixard::backups {
 namespace {
 
-constexpr std::chrono::milliseconds look_for_lease{100};
+constexpr std::chrono::milliseconds lease_poll_interval{100};
 
 std::string subject_of(const pb::Run& run) {
   return "policy " + run.policy() + ", " +
@@ -26,13 +26,13 @@ void service::stop() {
   {
     const std::scoped_lock lock{mutex_};
     stopping_ = true;
-    errands_.stop();
+    requests_.stop();
   }
   changed_.notify_all();
   if (thread_.joinable()) thread_.join();
 }
 
-bool service::hear(std::uint64_t run, bool cancelled) {
+bool service::set_current_run(std::uint64_t run, bool cancelled) {
   const std::scoped_lock lock{mutex_};
   cancelled_ = cancelled;
   if (run_.exchange(run) == run) return false;
@@ -56,12 +56,13 @@ std::vector<pb::BackupTarget> service::targets() const {
   return targets_;
 }
 
-tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& errand,
-                                                  const std::string& caller, errand_info info) {
+tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& request,
+                                                  const std::string& caller,
+                                                  target_request_info info) {
   const std::scoped_lock lock{mutex_};
   info.cluster = settings_.here.cluster;
   info.targets = targets_;
-  return errands_.ask(errand, caller, std::move(info));
+  return requests_.ask(request, caller, std::move(info));
 }
 
 // ---------------------------------------------------------------- worker thread
@@ -80,13 +81,13 @@ bool service::wait_during(const pb::Run& run, std::chrono::milliseconds time) {
 }
 
 void service::work() {
-  const background behind_others;
-  give_up_capabilities();
+  const background low_priority;
+  drop_capabilities();
   std::error_code ignored;
   std::filesystem::remove_all(settings_.here.directory, ignored);
   while (const auto taken = next()) {
     const auto& run = taken->run;
-    while (!has_lease() && wait_during(run, look_for_lease)) {
+    while (!has_lease() && wait_during(run, lease_poll_interval)) {
     }
     pb::Command c;
     auto& end = *c.mutable_run_end();
@@ -95,7 +96,7 @@ void service::work() {
     end.set_node(run.node());
     if (const auto& text = end.error() != 0 ? end.said() : end.warning(); !text.empty())
       settings_.log("warn", subject_of(run) + ": " + text);
-    for (bool again = is_wanted(run); again; again = wait_during(run, settings_.say_again))
+    for (bool again = is_wanted(run); again; again = wait_during(run, settings_.report_interval))
       settings_.propose(c);
   }
 }
@@ -106,14 +107,15 @@ pb::RunEnd service::attempt(const assignment& work) {
   std::atomic<bool> lost_lease{false};  // never reset; also accessed by the snapshot thread
   const auto until = clock::now() + std::chrono::seconds{run.limit_seconds()};
   const auto is_overdue = [&] { return run.limit_seconds() != 0 && clock::now() >= until; };
-  const std::function<bool()> goes_on = [&] {
+  const std::function<bool()> should_continue = [&] {
     if (!has_lease()) lost_lease = true;
     return is_wanted(run) && !cancelled_ && !lost_lease && !is_overdue();
   };
-  std::atomic<clock::time_point> said{clock::now()};
+  std::atomic<clock::time_point> last_report{clock::now()};
   const watcher watch = [&](pb::Task::Step step, std::uint64_t done, std::uint64_t total) {
-    if (run.kind() == pb::Run::BACKUP && clock::now() - said.load() >= settings_.say_again) {
-      said = clock::now();
+    if (run.kind() == pb::Run::BACKUP &&
+        clock::now() - last_report.load() >= settings_.report_interval) {
+      last_report = clock::now();
       pb::Command c;
       c.mutable_task_say()->set_id(run.id());
       auto& progress = *c.mutable_task_say()->mutable_progress();
@@ -122,10 +124,10 @@ pb::RunEnd service::attempt(const assignment& work) {
       progress.set_total(total);
       settings_.propose(std::move(c));
     }
-    return goes_on();
+    return should_continue();
   };
-  auto end = carry_out(work, settings_.here, watch, goes_on);
-  if (end.error() == 0 || goes_on()) return end;
+  auto end = execute_run(work, settings_.here, watch, should_continue);
+  if (end.error() == 0 || should_continue()) return end;
   end.set_error(static_cast<std::uint32_t>(lost_lease ? errc::unavailable : errc::cancelled));
   end.set_said(lost_lease ? "the node lost contact with the cluster" : "the run was stopped");
   end.set_overdue(!lost_lease && is_overdue());

@@ -28,12 +28,12 @@ namespace blixard::backups {
 class service {
  public:
   struct settings {
-    workplace here;  // start() sets its cluster id
+    run_environment here;  // start() sets its cluster id
     /// Proposes a command, which may be lost. Thread-safe.
     std::function<void(pb::Command)> propose;
     std::function<void(const char* level, const std::string&)> log;
     /// The interval for progress reports and for resending the result.
-    std::chrono::milliseconds say_again{3000};
+    std::chrono::milliseconds report_interval{3000};
   };
 
   explicit service(settings s) : settings_(std::move(s)) {}
@@ -49,7 +49,7 @@ class service {
 
   /// Passes in the run that is assigned to this node, or 0 for none. Returns true if the run is
   /// new, in which case the caller must call begin().
-  [[nodiscard]] bool hear(std::uint64_t run, bool cancelled);
+  [[nodiscard]] bool set_current_run(std::uint64_t run, bool cancelled);
   void begin(assignment work);
 
   void set_targets(std::vector<pb::BackupTarget> all);
@@ -57,9 +57,9 @@ class service {
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
 
   /// See target_requests::ask. Fills in the cluster id and the targets of `info`.
-  [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& errand,
+  [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
                                                          const std::string& caller,
-                                                         errand_info info);
+                                                         target_request_info info);
 
  private:
   void work();
@@ -81,7 +81,7 @@ class service {
   std::condition_variable changed_;
   std::optional<assignment> next_;
   std::vector<pb::BackupTarget> targets_;
-  errands errands_;
+  target_requests requests_;
 };
 
 }  // namespace blixard::backups

@@ -33,7 +33,7 @@ std::string text_in(const json& j, const char* key) {
 
 /// Formats the tag disk=NAME:FINGERPRINT:BYTES:TIME
 std::string tag_of(const pb::PackedDisk& disk) {
-  return std::string{disk_tag} + disk.name() + ":" + hex_of(disk.fingerprint()) + ":" +
+  return std::string{disk_tag} + disk.name() + ":" + hex_encode(disk.fingerprint()) + ":" +
          std::to_string(disk.bytes()) + ":" + std::to_string(disk.packed_ms());
 }
 
@@ -48,7 +48,7 @@ void add_disk_of(const std::string& tag, pb::StoredBackup& to) {
   };
   pb::PackedDisk disk;
   disk.set_name(next());
-  disk.set_fingerprint(bytes_of_hex(next()));
+  disk.set_fingerprint(hex_decode(next()));
   disk.set_bytes(parse_unsigned(next(), INT64_MAX).value_or(0));
   disk.set_packed_ms(static_cast<std::int64_t>(parse_unsigned(next(), INT64_MAX).value_or(0)));
   if (disk.bytes() != 0 && disk.packed_ms() != 0 && disk.packed_ms() <= to.taken_ms())
@@ -87,7 +87,8 @@ std::string path_of_vm(std::uint64_t cluster, std::string_view tenant, std::stri
                        std::uint64_t vm_id) {
   sha256 hash;
   hash.add(hex_digits(cluster) + hex_digits(vm_id));
-  return std::string{tenant} + "/" + std::string{vm} + "." + hex_of(hash.end().substr(0, id_bytes));
+  return std::string{tenant} + "/" + std::string{vm} + "." +
+         hex_encode(hash.end().substr(0, id_bytes));
 }
 
 std::string path_of_cluster(std::uint64_t cluster) { return "clusters/" + hex_digits(cluster); }
@@ -111,14 +112,14 @@ failure store::not_understood() const {
 }
 
 tl::expected<std::vector<tagged>, failure> store::snapshots() const {
-  const auto said = run_restic(target_, path_, {{"snapshots", "--json", "--no-lock"}}, options_);
-  if (!said) return tl::unexpected(said.error());
-  const auto all = json::parse(*said, nullptr, false);
+  const auto output = run_restic(target_, path_, {{"snapshots", "--json", "--no-lock"}}, options_);
+  if (!output) return tl::unexpected(output.error());
+  const auto all = json::parse(*output, nullptr, false);
   if (!all.is_array() && !all.is_null()) return tl::unexpected(not_understood());
   std::vector<tagged> out;
   for (const auto& one : all) {
     tagged snapshot{text_in(one, "id"), {}};
-    if (bytes_of_hex(snapshot.id).empty()) return tl::unexpected(not_understood());
+    if (hex_decode(snapshot.id).empty()) return tl::unexpected(not_understood());
     for (const auto& tag : one.value("tags", json::array()))
       if (tag.is_string()) snapshot.tags.push_back(tag.get<std::string>());
     out.push_back(std::move(snapshot));
@@ -155,30 +156,31 @@ store::done store::dump(const std::string& id, const std::string& file, const st
                         std::uint64_t max_bytes) const {
   const unique_fd fd{::open(to.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(failure{system_error("cannot create " + to)});
-  const auto said = run_restic(target_, path_,
-                               {.words = {"dump", "--no-lock", id, file},
-                                .timeout = long_timeout,
-                                .output = fd.get(),
-                                .output_max_bytes = max_bytes},
-                               options_);
-  if (said) return {};
+  const auto output = run_restic(target_, path_,
+                                 {.words = {"dump", "--no-lock", id, file},
+                                  .timeout = long_timeout,
+                                  .output = fd.get(),
+                                  .output_max_bytes = max_bytes},
+                                 options_);
+  if (output) return {};
   ::unlink(to.c_str());
-  if (said.error().cause != problem::full) return tl::unexpected(said.error());
+  if (output.error().cause != problem::full) return tl::unexpected(output.error());
   return tl::unexpected(failure{system_error("cannot write " + to, ENOSPC)});
 }
 
 // ---------------------------------------------------------------- writing
 
 tl::expected<std::string, failure> store::write(const restic_call& call) const {
-  auto said = run_restic(target_, path_, call, options_);
+  auto output = run_restic(target_, path_, call, options_);
   const auto again_after = [&](std::vector<std::string> unlock) {
-    said = run_restic(target_, path_, {std::move(unlock)}, options_);
-    if (said) said = run_restic(target_, path_, call, options_);
+    output = run_restic(target_, path_, {std::move(unlock)}, options_);
+    if (output) output = run_restic(target_, path_, call, options_);
   };
-  const auto is_locked = [&] { return !said && said.error().cause == problem::locked; };
+  const auto is_locked = [&] { return !output && output.error().cause == problem::locked; };
   if (is_locked()) again_after({"unlock"});
-  if (is_locked() && in_the_way_ == locks::all_go) again_after({"unlock", "--remove-all"});
-  return said;
+  if (is_locked() && lock_policy_ == locks::remove_all_locks)
+    again_after({"unlock", "--remove-all"});
+  return output;
 }
 
 store::done store::change(const restic_call& call) const {
@@ -199,12 +201,12 @@ tl::expected<store::added, failure> store::add(const std::string& directory,
   else
     call.words.insert(call.words.end(), {"--parent", parent, "--ignore-inode", "--ignore-ctime"});
   call.words.insert(call.words.end(), {"--host", host, "--tag", tags_of(about), "."});
-  const auto said = write(call);
-  if (!said) return tl::unexpected(said.error());
-  const auto at = std::min(said->rfind(R"({"message_type":"summary")"), said->size());
-  const auto summary = json::parse(said->substr(at, said->find('\n', at) - at), nullptr, false);
+  const auto output = write(call);
+  if (!output) return tl::unexpected(output.error());
+  const auto at = std::min(output->rfind(R"({"message_type":"summary")"), output->size());
+  const auto summary = json::parse(output->substr(at, output->find('\n', at) - at), nullptr, false);
   const auto id = text_in(summary, "snapshot_id");
-  if (bytes_of_hex(id).empty()) return tl::unexpected(not_understood());
+  if (hex_decode(id).empty()) return tl::unexpected(not_understood());
   return added{id, summary.value("data_added", std::uint64_t{0}),
                summary.value("files_unmodified", std::uint64_t{0})};
 }
@@ -226,9 +228,9 @@ store::done store::check(std::uint32_t part, std::uint32_t parts) const {
 
 /// Checks the output, because restic reports no changes and exits with 0 if it could not write.
 store::done store::mark_good(const std::string& id) const {
-  const auto said = write({{"tag", "--add", "good", id}});
-  if (!said) return tl::unexpected(said.error());
-  if (said->find("modified tags on 1 ") != std::string::npos) return {};
+  const auto output = write({{"tag", "--add", "good", id}});
+  if (!output) return tl::unexpected(output.error());
+  if (output->find("modified tags on 1 ") != std::string::npos) return {};
   return tl::unexpected(
       failure_of({problem::other, "the backup could not be marked as good"}, target_, path_));
 }
@@ -241,9 +243,9 @@ store::done store::forget(const std::vector<std::string>& ids) const {
   return change(call);
 }
 
-store::done store::prune(bool has_room) const {
+store::done store::prune(bool may_repack) const {
   restic_call call{{"prune"}, long_timeout};
-  if (!has_room) call.words.emplace_back("--max-repack-size=0");
+  if (!may_repack) call.words.emplace_back("--max-repack-size=0");
   return change(call);
 }
 

@@ -48,16 +48,17 @@ class store {
   using done = tl::expected<void, failure>;
   /// Which existing locks a writer may remove.
   enum class locks : std::uint8_t {
-    stale_go,  // Locks of dead processes on this host, and locks that are older than 30 minutes.
-    all_go,    // All locks. No other writer may be alive, or else `prune` could lose data.
+    remove_stale,      // Locks of dead processes on this host, and locks that are older than 30
+                       // minutes.
+    remove_all_locks,  // All locks. No other writer may be alive, or else `prune` could lose data.
   };
 
   store(backup_target target, std::string path, restic_options options = {},
-        locks in_the_way = locks::stale_go)
+        locks lock_policy = locks::remove_stale)
       : target_(std::move(target)),
         path_(std::move(path)),
         options_(std::move(options)),
-        in_the_way_(in_the_way) {}
+        lock_policy_(lock_policy) {}
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 
@@ -93,7 +94,7 @@ class store {
   [[nodiscard]] done mark_good(const std::string& id) const;
   [[nodiscard]] done forget(const std::vector<std::string>& ids) const;
   /// Frees data that no backup uses. If `has_room` is false, nothing is repacked.
-  [[nodiscard]] done prune(bool has_room = true) const;
+  [[nodiscard]] done prune(bool may_repack = true) const;
 
  private:
   [[nodiscard]] tl::expected<std::string, failure> write(const restic_call& call) const;
@@ -103,7 +104,7 @@ class store {
   backup_target target_;
   std::string path_;
   restic_options options_;
-  locks in_the_way_;
+  locks lock_policy_;
 };
 
 }  // namespace blixard::backups

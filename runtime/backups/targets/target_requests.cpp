@@ -14,16 +14,16 @@ namespace {
 /// The maximum number of items in one response.
 constexpr int listed_max = 4000;
 
-class errand_run {
+class request_runner {
  public:
-  errand_run(const pb::StoreErrand& errand, const errand_info& info,
-             const std::function<bool()>& goes_on)
-      : errand_(errand), info_(info), options_{.goes_on = goes_on} {}
+  request_runner(const pb::StoreErrand& request, const target_request_info& info,
+                 const std::function<bool()>& should_continue)
+      : request_(request), info_(info), options_{.should_continue = should_continue} {}
 
   /// A listing skips a target that fails, and reports the failure in a note.
-  tl::expected<pb::StoreReport, error> go() {
+  tl::expected<pb::StoreReport, error> execute() {
     const auto targets =
-        errand_.has_target() ? std::vector{with_secrets(errand_.target())} : info_.targets;
+        request_.has_target() ? std::vector{with_secrets(request_.target())} : info_.targets;
     std::optional<error> failed;
     for (const auto& named : targets) {
       const auto done = parse_target(named.url(), named.secrets()).and_then([this](const auto& t) {
@@ -36,8 +36,8 @@ class errand_run {
       report_.add_notes(failed->message);
     }
     const bool has_nothing = report_.stores().empty() && report_.backups().empty();
-    if (failed && (has_nothing || !errand_.has_list())) return tl::unexpected(*failed);
-    if (errand_.has_remove() && has_nothing) return tl::unexpected(why_none_went());
+    if (failed && (has_nothing || !request_.has_list())) return tl::unexpected(*failed);
+    if (request_.has_remove() && has_nothing) return tl::unexpected(nothing_deleted_error());
     auto& backups = *report_.mutable_backups();
     std::stable_sort(backups.pointer_begin(), backups.pointer_end(),
                      [](const auto* a, const auto* b) { return a->taken_ms() < b->taken_ms(); });
@@ -63,9 +63,9 @@ class errand_run {
   }
 
   store::done on(const backup_target& target) {
-    if (errand_.has_remove()) return remove(target, errand_.remove());
-    if (errand_.has_list()) return list(target, errand_.list());
-    return contact(target, errand_.contact().may_create(), options_).map([this](bool created) {
+    if (request_.has_remove()) return remove(target, request_.remove());
+    if (request_.has_list()) return list(target, request_.list());
+    return contact(target, request_.contact().may_create(), options_).map([this](bool created) {
       report_.set_created(created);
     });
   }
@@ -106,21 +106,21 @@ class errand_run {
     const auto last_good = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
       return b.good() && is_in_use(b.store());
     });
-    std::map<std::string, std::vector<pb::StoredBackup>> going;  // by repository
+    std::map<std::string, std::vector<pb::StoredBackup>> to_delete;  // by repository
     for (const auto& one : *all) {
       if (!wanted.all() && (wanted.taken().empty() || !was_taken(one, wanted.taken()))) continue;
       const bool is_newest = last_good != all->rend() &&
                              one.store().path() == last_good->store().path() &&
                              one.taken_ms() >= last_good->taken_ms();
-      if (one.store().cluster() != info_.cluster && !errand_.has_target())
-        spare("some backups belong to another cluster: to delete them, specify --from " +
-              target.url);
+      if (one.store().cluster() != info_.cluster && !request_.has_target())
+        add_note("some backups belong to another cluster: to delete them, specify --from " +
+                 target.url);
       else if (is_newest)
-        spare("the newest good backup is kept as long as the VM exists");
+        add_note("the newest good backup is kept as long as the VM exists");
       else
-        going[one.store().path()].push_back(one);
+        to_delete[one.store().path()].push_back(one);
     }
-    for (const auto& in_store : going) {
+    for (const auto& in_store : to_delete) {
       const auto had = std::ranges::count_if(
           *all, [&](const pb::StoredBackup& b) { return b.store().path() == in_store.first; });
       // Runs abandon a damaged repository for one with a higher number.
@@ -132,89 +132,90 @@ class errand_run {
     return {};
   }
 
-  void spare(const std::string& why) {
+  void add_note(const std::string& why) {
     if (std::ranges::find(report_.notes(), why) == report_.notes().end()) report_.add_notes(why);
   }
 
   /// A run may remove any lock, so only runs prune a repository that they write to. Such a
   /// repository is not marked as emptied either, because a run in progress would not list it again.
-  store::done forget(const backup_target& target, const std::vector<pb::StoredBackup>& going,
+  store::done forget(const backup_target& target, const std::vector<pb::StoredBackup>& to_delete,
                      bool is_written, bool are_all) {
-    const auto& which = going.front().store();
+    const auto& which = to_delete.front().store();
     const store in{target, which.path(), options_};
     std::vector<std::string> ids;
-    ids.reserve(going.size());
-    for (const auto& one : going) ids.push_back(one.id());
+    ids.reserve(to_delete.size());
+    for (const auto& one : to_delete) ids.push_back(one.id());
     if (auto done = in.forget(ids); !done) return done;
-    if (info_.on_deleted) info_.on_deleted(going);
-    for (const auto& one : going) add(one);
+    if (info_.on_deleted) info_.on_deleted(to_delete);
+    for (const auto& one : to_delete) add(one);
     if (is_written) {
-      spare("the VM's policy frees the space within a week");
+      add_note("the VM's policy frees the space within a week");
       return {};
     }
     if (const auto pruned = in.prune(); !pruned)
-      spare("the space was not freed: " + pruned.error().message);
+      add_note("the space was not freed: " + pruned.error().message);
     return are_all ? announce(target, which, false, options_) : store::done{};
   }
 
-  [[nodiscard]] error why_none_went() const {
+  [[nodiscard]] error nothing_deleted_error() const {
     if (!report_.notes().empty())
       return make_error(errc::invalid_state, "nothing was deleted: " + report_.notes(0));
-    const auto& wanted = errand_.remove();
+    const auto& wanted = request_.remove();
     return make_error(
         errc::not_found,
         wanted.all() ? "there is no backup of that VM" : "no backup was taken at that time",
         "see `backup list`");
   }
 
-  const pb::StoreErrand& errand_;
-  const errand_info& info_;
+  const pb::StoreErrand& request_;
+  const target_request_info& info_;
   const restic_options options_;
   pb::StoreReport report_;
 };
 
 }  // namespace
 
-tl::expected<pb::StoreReport, error> do_errand(const pb::StoreErrand& errand,
-                                               const errand_info& info,
-                                               const std::function<bool()>& goes_on) {
-  const bool is_whole = errand.has_list() || (errand.has_contact() && errand.has_target()) ||
-                        is_dns_label(errand.remove().vm());
-  if (!is_whole)
+tl::expected<pb::StoreReport, error> execute_target_request(
+    const pb::StoreErrand& request, const target_request_info& info,
+    const std::function<bool()>& should_continue) {
+  const bool is_valid = request.has_list() || (request.has_contact() && request.has_target()) ||
+                        is_dns_label(request.remove().vm());
+  if (!is_valid)
     return tl::unexpected(
         make_error(errc::invalid_argument, "the request does not specify a valid operation"));
-  return errand_run{errand, info, goes_on}.go();
+  return request_runner{request, info, should_continue}.execute();
 }
 
-tl::expected<pb::StoreReport, error> errands::ask(const pb::StoreErrand& errand,
-                                                  const std::string& caller, errand_info info) {
-  if (const auto known = all_.find({caller, errand.id()}); known != all_.end()) {
+tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand& request,
+                                                          const std::string& caller,
+                                                          target_request_info info) {
+  if (const auto known = all_.find({caller, request.id()}); known != all_.end()) {
     known->second->asked = clock::now();
     return known->second->has_ended ? known->second->end : pb::StoreReport{};
   }
-  if (errand.again() || stopping_)
+  if (request.again() || stopping_)
     return tl::unexpected(
         make_error(errc::invalid_state, "the node was stopped meanwhile", "run the command again"));
-  if (!make_room()) {
+  if (!reserve_slot()) {
     auto e =
         make_error(errc::overloaded, "this node is handling too many requests for backup targets");
     e.retry_after_ms = 1000;
     return tl::unexpected(e);
   }
-  auto& fresh = *(all_[{caller, errand.id()}] = std::make_unique<one>());
-  fresh.thread = std::thread{[this, &fresh, errand, known = std::move(info)] {
-    give_up_capabilities();
-    fresh.end = do_errand(errand, known, [&] {
-      return !stopping_ && (errand.has_remove() || clock::now() - fresh.asked.load() < timeout);
+  auto& fresh = *(all_[{caller, request.id()}] = std::make_unique<one>());
+  fresh.thread = std::thread{[this, &fresh, request, known = std::move(info)] {
+    drop_capabilities();
+    fresh.end = execute_target_request(request, known, [&] {
+      return !stopping_ && (request.has_remove() || clock::now() - fresh.asked.load() < timeout);
     });
     fresh.has_ended = true;
   }};
   return pb::StoreReport{};
 }
 
-bool errands::make_room() {
+bool target_requests::reserve_slot() {
   const auto busy = std::ranges::count_if(all_, [](const auto& e) { return !e.second->has_ended; });
-  if (static_cast<std::size_t>(busy) >= at_once) return false;
+  if (static_cast<std::size_t>(busy) >= running_max) return false;
   if (all_.size() < known_max) return true;
   const auto oldest = std::ranges::min_element(all_, {}, [](const auto& e) {
     return std::pair{!e.second->has_ended, e.second->asked.load()};
@@ -224,7 +225,7 @@ bool errands::make_room() {
   return true;
 }
 
-void errands::stop() {
+void target_requests::stop() {
   stopping_ = true;
   for (auto& [key, e] : all_) e->thread.join();
   all_.clear();

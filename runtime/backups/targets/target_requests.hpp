@@ -23,7 +23,7 @@
 namespace blixard::backups {
 
 /// The cluster information that a request needs.
-struct errand_info {
+struct target_request_info {
   std::uint64_t cluster = 0;
   std::vector<pb::BackupTarget> targets;
   std::uint64_t vm_id = 0;  // id of the existing VM with the requested name; 0 if there is none
@@ -35,32 +35,32 @@ struct errand_info {
 };
 
 /// Executes a request. Blocks.
-[[nodiscard]] tl::expected<pb::StoreReport, error> do_errand(const pb::StoreErrand& errand,
-                                                             const errand_info& info,
-                                                             const std::function<bool()>& goes_on);
+[[nodiscard]] tl::expected<pb::StoreReport, error> execute_target_request(
+    const pb::StoreErrand& request, const target_request_info& info,
+    const std::function<bool()>& should_continue);
 
 /// Tracks the running and finished requests. Not thread-safe.
-class errands {
+class target_requests {
  public:
   using clock = std::chrono::steady_clock;
   /// Further requests fail with `overloaded`, because each runs a restic process of up to 100 MB.
-  static constexpr std::size_t at_once = 4;
+  static constexpr std::size_t running_max = 4;
   /// Includes finished requests. At the limit, the oldest finished one is dropped.
   static constexpr std::size_t known_max = 32;
   /// A client that has not polled for this long is considered disconnected. A deletion continues
   /// without its client.
   static constexpr std::chrono::seconds timeout{20};
 
-  errands() = default;
-  ~errands() { stop(); }
-  errands(const errands&) = delete;
-  errands& operator=(const errands&) = delete;
+  target_requests() = default;
+  ~target_requests() { stop(); }
+  target_requests(const target_requests&) = delete;
+  target_requests& operator=(const target_requests&) = delete;
 
   /// Starts the request, or returns its status. Only the `caller` that started a request can see
   /// it.
-  [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& errand,
+  [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
                                                          const std::string& caller,
-                                                         errand_info info);
+                                                         target_request_info info);
   void stop();
 
  private:
@@ -71,7 +71,7 @@ class errands {
     std::thread thread;
   };
   /// Frees a slot for a new request. Returns false if too many are running.
-  [[nodiscard]] bool make_room();
+  [[nodiscard]] bool reserve_slot();
 
   std::atomic<bool> stopping_{false};
   std::map<std::pair<std::string, std::uint64_t>, std::unique_ptr<one>> all_;  // by caller and id

@@ -30,7 +30,8 @@ struct given {
 // by setting name; a later source replaces an earlier one
 using given_map = std::map<std::string_view, given>;
 
-tl::unexpected<config_error> stop(exit_code code, std::string message, std::string hint = {}) {
+tl::unexpected<config_error> config_failure(exit_code code, std::string message,
+                                            std::string hint = {}) {
   return tl::unexpected(config_error{code, std::move(message), std::move(hint)});
 }
 
@@ -42,16 +43,16 @@ struct parsed_flags {
   bool help = false;
 };
 
-tl::unexpected<config_error> unknown_flag(const std::string& word) {
-  if (!word.starts_with("-"))
-    return stop(exit_code::usage, "unexpected argument \"" + word + "\"",
-                "see blixard node --help");
+tl::unexpected<config_error> unknown_flag(const std::string& argument) {
+  if (!argument.starts_with("-"))
+    return config_failure(exit_code::usage, "unexpected argument \"" + argument + "\"",
+                          "see blixard node --help");
   std::vector<std::string> names{"--config", "--check", "--help"};
   for (const auto& s : setting_table()) names.push_back("--" + std::string(s.name));
-  const auto flag = word.substr(0, word.find('='));
+  const auto flag = argument.substr(0, argument.find('='));
   auto hint = did_you_mean(flag, names);
   if (hint.empty()) hint = "see blixard node --help";
-  return stop(exit_code::usage, "unknown flag " + flag, std::move(hint));
+  return config_failure(exit_code::usage, "unknown flag " + flag, std::move(hint));
 }
 
 void declare_flag(flag_parser& parser, const setting& s, given_map& out) {
@@ -77,7 +78,7 @@ tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string
   parser.option("--config", out.config_file);
   for (const auto& s : setting_table()) declare_flag(parser, s, out.values);
   const auto rest = parser.parse(args);
-  if (!rest) return stop(exit_code::usage, rest.error(), "see blixard node --help");
+  if (!rest) return config_failure(exit_code::usage, rest.error(), "see blixard node --help");
   if (!out.help && !rest->empty()) return unknown_flag(rest->front());
   return out;
 }
@@ -88,8 +89,8 @@ tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string
 std::string bare_pair(std::string_view text) {
   const auto equals = text.find('=');
   if (equals == std::string_view::npos) return std::string(text);
-  return std::string(bare(text.substr(0, equals))) + "=" +
-         std::string(bare(text.substr(equals + 1)));
+  return std::string(trim_and_unquote(text.substr(0, equals))) + "=" +
+         std::string(trim_and_unquote(text.substr(equals + 1)));
 }
 
 /// Returns the warning for a variable that overrides a different value in the file, which would
@@ -101,7 +102,7 @@ std::string overridden(const given& by, const given& in_file) {
 }
 
 void read_variables(const config_sources& sources, given_map& out,
-                    std::map<std::string_view, std::string>& won) {
+                    std::map<std::string_view, std::string>& overrides) {
   for (const auto& s : setting_table()) {
     auto at = sources.variables.find(variable_of(s.name));
     if (at == sources.variables.end() && !s.alias.empty())
@@ -110,16 +111,16 @@ void read_variables(const config_sources& sources, given_map& out,
     const auto& [name, value] = *at;
     given g{{}, name, exit_code::configuration};
     if (s.kind == setting_kind::list || s.kind == setting_kind::table) {
-      std::istringstream in{std::string(bare(value))};
+      std::istringstream in{std::string(trim_and_unquote(value))};
       for (std::string one; std::getline(in, one, ',');)
-        if (const auto item = bare(one); !item.empty())
+        if (const auto item = trim_and_unquote(one); !item.empty())
           g.values.push_back(s.kind == setting_kind::table ? bare_pair(item) : std::string(item));
     } else {
-      g.values.emplace_back(bare(value));
+      g.values.emplace_back(trim_and_unquote(value));
     }
     if (const auto in_file = out.find(s.name);
         in_file != out.end() && in_file->second.values != g.values)
-      won[s.name] = overridden(g, in_file->second);
+      overrides[s.name] = overridden(g, in_file->second);
     out[s.name] = std::move(g);
   }
 }
@@ -188,8 +189,8 @@ std::optional<std::vector<std::string>> file_values(const setting& s, const toml
 tl::unexpected<config_error> unknown_key(const std::string& where, std::string_view key) {
   std::vector<std::string> names;
   for (const auto& s : setting_table()) names.push_back(key_of(s));
-  return stop(exit_code::configuration, where + "unknown key " + std::string(key),
-              did_you_mean(key, names));
+  return config_failure(exit_code::configuration, where + "unknown key " + std::string(key),
+                        did_you_mean(key, names));
 }
 
 tl::expected<void, config_error> take_key(const std::string& file, const toml::key& key,
@@ -199,11 +200,13 @@ tl::expected<void, config_error> take_key(const std::string& file, const toml::k
   if (s == nullptr) return unknown_key(where, key.str());
   auto values = file_values(*s, node);
   if (!values)
-    return stop(exit_code::configuration, where + std::string(key.str()) + ": wrong type of value",
-                "expected " + (s->value.empty() ? "true or false" : std::string(s->value)));
+    return config_failure(
+        exit_code::configuration, where + std::string(key.str()) + ": wrong type of value",
+        "expected " + (s->value.empty() ? "true or false" : std::string(s->value)));
   given g{std::move(*values), where + std::string(key.str()), exit_code::configuration};
   if (!out.emplace(s->name, std::move(g)).second)
-    return stop(exit_code::configuration, where + std::string(key.str()) + " is given twice");
+    return config_failure(exit_code::configuration,
+                          where + std::string(key.str()) + " is given twice");
   return {};
 }
 
@@ -218,18 +221,19 @@ tl::expected<given_map, config_error> settings_in(const std::string& path,
                                                   const config_sources& sources) {
   const auto text = sources.read_file(path);
   if (!text)
-    return stop(exit_code::configuration, path + ": " + text.error().message,
-                "--config expects the path of a TOML file");
+    return config_failure(exit_code::configuration, path + ": " + text.error().message,
+                          "--config expects the path of a TOML file");
   if (is_utf16(*text))
-    return stop(exit_code::configuration, path + " is UTF-16 text", "save it as UTF-8");
+    return config_failure(exit_code::configuration, path + " is UTF-16 text", "save it as UTF-8");
   given_map out;
   try {
     const toml::table root = toml::parse(*text, path);
     for (const auto& [key, node] : root)
       if (auto ok = take_key(path, key, node, out); !ok) return tl::unexpected(ok.error());
   } catch (const toml::parse_error& e) {
-    return stop(exit_code::configuration, position(path, e.source()) + std::string(e.description()),
-                is_utf8(*text) ? "" : "save it as UTF-8");
+    return config_failure(exit_code::configuration,
+                          position(path, e.source()) + std::string(e.description()),
+                          is_utf8(*text) ? "" : "save it as UTF-8");
   }
   return out;
 }
@@ -244,14 +248,15 @@ tl::expected<void, config_error> apply_given(const given_map& all, const std::st
     const bool is_path = s.value == "DIR" || s.value == "FILE";
     for (const auto& value : at->second.values)
       if (auto ok = s.apply(config, is_path ? expand_home(value, home) : value); !ok)
-        return stop(at->second.code, at->second.where + ": " + ok.error().message, ok.error().hint);
+        return config_failure(at->second.code, at->second.where + ": " + ok.error().message,
+                              ok.error().hint);
   }
   return {};
 }
 
 /// Uses the cluster's TLS files, unless the user supplied a certificate. A user-supplied CA is then
 /// trusted for clients only.
-void take_own_tls(const config_sources& sources, node_config& config) {
+void apply_cluster_tls(const config_sources& sources, node_config& config) {
   auto& tls = config.tls;
   if (!tls.cert.empty() || !tls.key.empty() || !has_own_tls(config.data_dir, sources)) return;
   const auto directory = config.data_dir + "/tls/";
@@ -265,11 +270,11 @@ void take_own_tls(const config_sources& sources, node_config& config) {
 }  // namespace
 
 bool has_own_tls(const std::string& data_dir, const config_sources& sources) {
-  const auto is_there = [&](const char* name) {
+  const auto has_pem = [&](const char* name) {
     return sources.read_file(data_dir + "/tls/" + name).value_or("").starts_with("-----BEGIN ");
   };
   return sources.read_file && !data_dir.empty() &&
-         (is_there("authority.pem") || is_there("newest-ca.pem"));
+         (has_pem("authority.pem") || has_pem("newest-ca.pem"));
 }
 
 config_sources system_sources() {
@@ -297,27 +302,28 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
 
   if (flags->config_file.empty())
     if (const auto at = sources.variables.find("BLIXARD_CONFIG"); at != sources.variables.end())
-      flags->config_file = bare(at->second);
+      flags->config_file = trim_and_unquote(at->second);
   given_map all;
   if (!flags->config_file.empty()) {
     auto file = settings_in(expand_home(flags->config_file, sources.home), sources);
     if (!file) return tl::unexpected(file.error());
     all = std::move(*file);
   }
-  std::map<std::string_view, std::string> won;  // warnings for variables that override the file
-  read_variables(sources, all, won);
+  std::map<std::string_view, std::string>
+      overrides;  // warnings for variables that override the file
+  read_variables(sources, all, overrides);
   out.warnings = unknown_variables(sources);
   for (auto& [name, g] : flags->values) {
-    won.erase(name);
+    overrides.erase(name);
     all[name] = std::move(g);
   }
-  for (auto& [name, what] : won) out.warnings.push_back(std::move(what));
+  for (auto& [name, what] : overrides) out.warnings.push_back(std::move(what));
 
   if (auto ok = apply_given(all, sources.home, out.config); !ok) return tl::unexpected(ok.error());
   if (const auto at = sources.variables.find(service_directory);
       out.config.data_dir.empty() && at != sources.variables.end())
     out.config.data_dir = at->second;
-  take_own_tls(sources, out.config);
+  apply_cluster_tls(sources, out.config);
   // Metrics port 0 suggests several nodes on this host, so let the API pick a free port too.
   if (auto& http = out.config.http; !http.is_chosen && http.address && out.config.metrics.port == 0)
     http.address->port = 0;
@@ -328,10 +334,10 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
                            " is not a loopback address: anyone who can reach it can read this "
                            "node's metrics and health, without TLS or a password");
   const auto number = to_string(out.config.id);
-  auto& called = out.config.name;
-  if (called.empty()) called = "node-" + number;
-  if (reads_as_node_number(called) && called != number && called != "node-" + number)
-    out.warnings.push_back("name: \"" + called +
+  auto& node_name = out.config.name;
+  if (node_name.empty()) node_name = "node-" + number;
+  if (reads_as_node_number(node_name) && node_name != number && node_name != "node-" + number)
+    out.warnings.push_back("name: \"" + node_name +
                            "\" looks like the ID of another node, so commands and their output "
                            "refer to this node as node " +
                            number);

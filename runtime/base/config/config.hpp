@@ -80,7 +80,7 @@ struct node_config {
   std::uint64_t disk_bytes = 0;    // 0 derives it from the data directory's file system
   std::string overcommit;          // conservative | moderate | aggressive; for empty, see host.hpp
   /// How long a node may be down before its disk replicas are recreated on other nodes.
-  std::uint64_t copies_after_ms = 600'000;
+  std::uint64_t replicas_after_ms = 600'000;
   std::map<std::string, std::string> labels;
   std::map<std::string, std::string> devices;  // host devices, by name (device_address.hpp)
   std::vector<std::string> backends;           // "qemu", "process"; empty for all available

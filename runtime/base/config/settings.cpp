@@ -27,18 +27,18 @@ applied store(To& to, tl::expected<From, error>&& from) {
   return {};
 }
 
-std::string in_small_letters(std::string text) {
+std::string lower_cased(std::string text) {
   for (auto& c : text)
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
   return text;
 }
 
 applied store_bool(bool& to, const std::string& v) {
-  const auto word = in_small_letters(v);
+  const auto lowered = lower_cased(v);
   constexpr std::array yes{"true", "yes", "on", "1"};
   constexpr std::array no{"false", "no", "off", "0"};
-  const bool is_yes = std::ranges::find(yes, word) != yes.end();
-  if (!is_yes && std::ranges::find(no, word) == no.end())
+  const bool is_yes = std::ranges::find(yes, lowered) != yes.end();
+  if (!is_yes && std::ranges::find(no, lowered) == no.end())
     return invalid_setting("\"" + v + "\" must be true or false");
   to = is_yes;
   return {};
@@ -56,9 +56,9 @@ applied store_milliseconds(std::uint32_t& to, const std::string& v) {
 
 /// Stores one of `choices`, ignoring case. The error suggests the closest choice.
 applied store_choice(std::string& to, const std::string& v, std::vector<std::string> choices) {
-  auto word = in_small_letters(v);
-  if (std::ranges::find(choices, word) != choices.end()) {
-    to = std::move(word);
+  auto lowered = lower_cased(v);
+  if (std::ranges::find(choices, lowered) != choices.end()) {
+    to = std::move(lowered);
     return {};
   }
   std::string all;
@@ -68,10 +68,10 @@ applied store_choice(std::string& to, const std::string& v, std::vector<std::str
 
 /// Also accepts the level names that appear in the log output.
 applied set_log_level(node_config& c, const std::string& v) {
-  auto word = in_small_letters(v);
-  if (word == "warning") word = "warn";
-  if (word == "err") word = "error";
-  return store_choice(c.log_level, word,
+  auto lowered = lower_cased(v);
+  if (lowered == "warning") lowered = "warn";
+  if (lowered == "err") lowered = "error";
+  return store_choice(c.log_level, lowered,
                       {"trace", "debug", "info", "warn", "error", "critical", "off"});
 }
 
@@ -96,12 +96,12 @@ applied set_advertise(node_config& c, const std::string& v) {
 applied set_http(node_config& c, const std::string& v) {
   c.http.is_chosen = true;
   c.http.address.reset();
-  if (in_small_letters(v) == "off") return {};
+  if (lower_cased(v) == "off") return {};
   return store(c.http.address, parse_endpoint(v));
 }
 
 applied add_http_name(node_config& c, const std::string& v) {
-  const auto name = in_small_letters(v);
+  const auto name = lower_cased(v);
   if (!is_host_name(name))
     return invalid_setting("\"" + v + "\" is not a host name or IP address",
                            "for example cloud.example.org or 192.168.1.10");
@@ -211,16 +211,16 @@ constexpr std::array settings{
     setting{"vcpus", "N", single, "vCPUs to offer to VMs [four per host CPU]",
             [](cfg& c, str v) { return store(c.vcpus, parse_unsigned(v, 1'000'000)); }},
     setting{"memory", "SIZE", single, "memory to offer to VMs [90% of the host's memory]",
-            [](cfg& c, str v) { return store(c.memory_bytes, parse_amount(v)); }},
+            [](cfg& c, str v) { return store(c.memory_bytes, parse_memory_or_disk_size(v)); }},
     setting{"disk", "SIZE", single, "disk space to offer to VMs [derived from the file system]",
-            [](cfg& c, str v) { return store(c.disk_bytes, parse_amount(v)); }},
+            [](cfg& c, str v) { return store(c.disk_bytes, parse_memory_or_disk_size(v)); }},
     setting{"overcommit", "HOW", single, "overcommit preset: conservative, moderate or aggressive",
             [](cfg& c, str v) {
               return store_choice(c.overcommit, v, {"conservative", "moderate", "aggressive"});
             }},
     setting{"replicas-after", "DURATION", single,
             "replace a node's disk replicas after it has been down this long [10m]",
-            [](cfg& c, str v) { return store(c.copies_after_ms, parse_duration_ms(v)); },
+            [](cfg& c, str v) { return store(c.replicas_after_ms, parse_duration_ms(v)); },
             "copies-after"},
     setting{"label", "K=V", table, "label for this node, which VMs can require", add_label},
     setting{"device", "NAME=ADDRESS", table,
@@ -357,16 +357,16 @@ tl::expected<void, config_error> check_http(const node_config& c) {
   if (c.http.cert.empty() != c.http.key.empty())
     return setting_error(exit_code::configuration, "http-cert and http-key must be set together");
   if (c.tls.configured()) return {};
-  constexpr const char* get_tls =
+  constexpr const char* tls_hint =
       "without TLS, a cluster cannot authenticate users; `blixard init` creates a cluster with TLS";
   if (c.http.address && !is_loopback(*c.http.address))
     return setting_error(exit_code::configuration,
                          "http: " + to_string(*c.http.address) +
                              " is not a loopback address, and TLS is not configured",
-                         get_tls);
+                         tls_hint);
   if (!c.http.cert.empty())
     return setting_error(exit_code::configuration, "http-cert requires a cluster with TLS",
-                         get_tls);
+                         tls_hint);
   return {};
 }
 

@@ -28,7 +28,7 @@ std::size_t last_line_of(const toml::node& node) {
 
 /// Removes the lines of the setting's first definition. Returns an offset at which a plain key can
 /// replace it, or nullopt if the setting was absent.
-std::optional<std::size_t> take_out(std::string& text, std::string_view name) {
+std::optional<std::size_t> remove_setting(std::string& text, std::string_view name) {
   const toml::table root = toml::parse(text);
   for (const auto& [key, node] : root) {
     if (find_setting(key.str()) != find_setting(name)) continue;
@@ -41,7 +41,7 @@ std::optional<std::size_t> take_out(std::string& text, std::string_view name) {
 
 /// Returns the offset after the last plain key. Any further down, a new key would belong to a
 /// table.
-std::size_t place_for_new(const std::string& text) {
+std::size_t insert_position(const std::string& text) {
   const toml::table root = toml::parse(text);
   std::size_t last = 0;
   for (const auto& member : root)
@@ -57,7 +57,7 @@ std::string as_toml(const setting& s, const std::string& value) {
   for (const char c : value) {
     const bool is_control = static_cast<unsigned char>(c) < ' ' || c == '\x7f';
     if (c == '"' || c == '\\') out += '\\';
-    out += is_control ? "\\u00" + hex_of({&c, 1}) : std::string(1, c);
+    out += is_control ? "\\u00" + hex_encode({&c, 1}) : std::string(1, c);
   }
   return out + "\"";
 }
@@ -96,10 +96,10 @@ void settings_file::set(std::string_view name, const std::vector<std::string>& v
     for (const auto& one : values) value += (value.empty() ? "[" : ", ") + as_toml(s, one);
     value += "]";
   }
-  const auto was_at = take_out(text_, name);
-  text_.insert(was_at ? *was_at : place_for_new(text_), key_of(s) + " = " + value + "\n");
+  const auto was_at = remove_setting(text_, name);
+  text_.insert(was_at ? *was_at : insert_position(text_), key_of(s) + " = " + value + "\n");
 }
 
-void settings_file::erase(std::string_view name) { (void)take_out(text_, name); }
+void settings_file::erase(std::string_view name) { (void)remove_setting(text_, name); }
 
 }  // namespace blixard

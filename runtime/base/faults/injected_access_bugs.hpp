@@ -19,7 +19,7 @@ enum class access_bug : std::uint8_t {
   permissions_of_last_caller,
   /// Permissions are checked before duplicates, so the retry of an applied command is rejected if
   /// the user has since lost all permissions.
-  judged_before_repeat,
+  checked_before_repeat,
   /// The caller is part of a command's fingerprint, so a retry through another node looks like a
   /// different command.
   who_in_fingerprint,
@@ -34,9 +34,9 @@ enum class access_bug : std::uint8_t {
   /// A page of events ends at its limit even in the middle of one log entry's events.
   page_ends_in_entry,
   /// A second node can join with a join token that has already been used.
-  word_used_twice,
+  token_used_twice,
   /// A join token is accepted after it has expired.
-  word_never_ends,
+  token_never_expires,
   /// Retrying the claim of a join token assigns a different node id.
   claim_gives_new_id,
   /// A node id is reused after its invitation has been deleted.

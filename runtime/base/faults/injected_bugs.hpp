@@ -101,13 +101,13 @@ enum class bug : std::uint8_t {
   /// A node registers with an empty disk while its previous incarnation still holds a lease.
   other_disk_takes_over,
   /// A node requests a lease while it still runs VMs that may have been assigned to another node.
-  lease_beside_strangers,
+  lease_despite_unknown_vms,
   /// When a VM returns to a node, the node mistakes it for the VM's earlier run there.
   stay_keeps_its_number,
   /// Pending VMs are placed in the order of their ids, ignoring their priority.
   placed_by_id,
   /// A VM that is placed in a placement forecast does not use up capacity on its node.
-  room_given_twice,
+  capacity_given_twice,
   /// A drain completes when its node is empty, even if the migrated VMs are not running yet.
   drain_ends_early,
   /// A drain migrates all VMs in parallel, ignoring the limit.
@@ -159,7 +159,7 @@ enum class bug : std::uint8_t {
   /// The leader promotes all learners to voters, ignoring the desired number of voters.
   everybody_votes,
   /// A node exits as soon as a single peer reports that it was removed.
-  removal_told_by_one,
+  removal_reported_by_one,
 
   // --- VM disks
   /// A VM is placed on any node, regardless of where its disk is.

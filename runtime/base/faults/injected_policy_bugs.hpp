@@ -23,9 +23,9 @@ enum class policy_bug : std::uint8_t {
   /// A VM is still backed up after the label that the policy selects has been removed.
   cover_outlives_label,
   /// A backup runs on a node whose replica of the disk is out of date.
-  backup_of_old_copy,
+  backup_of_old_replica,
 };
-inline constexpr int policy_bug_count = static_cast<int>(policy_bug::backup_of_old_copy) + 1;
+inline constexpr int policy_bug_count = static_cast<int>(policy_bug::backup_of_old_replica) + 1;
 
 #ifdef BLIXARD_INJECTED_BUGS
 inline policy_bug active_policy_bug = policy_bug::none;

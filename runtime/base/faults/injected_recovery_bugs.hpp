@@ -11,7 +11,7 @@ namespace blixard {
 enum class recovery_bug : std::uint8_t {
   none,
   /// A node accepts connections from members of another cluster.
-  strangers_let_in,
+  unknown_peers_accepted,
   /// A cluster that is recovered from a surviving node or a backup keeps the old cluster's id.
   new_cluster_keeps_id,
   /// A recovered cluster takes over the former members' VMs without waiting for their leases to

@@ -15,9 +15,9 @@ enum class replication_bug : std::uint8_t {
   /// Writes continue before the cluster has marked the lost replica as out of date.
   lost_is_out,
   /// Writes continue as soon as "out of date" is proposed, before it is committed.
-  wished_is_decided,
+  proposed_is_decided,
   /// Writes continue without a replica although a pending proposal may still mark it as in sync.
-  in_sync_wish_is_void,
+  in_sync_proposal_is_void,
   /// Writes that the replica acknowledged but did not sync are assumed to be stored.
   unsynced_forgotten,
   /// Writes that the replica did not acknowledge are assumed to be stored.
@@ -36,7 +36,7 @@ enum class replication_bug : std::uint8_t {
   // --- Resynchronisation
   /// A replica whose stamp differs from the expected one is resynchronised without a full
   /// comparison.
-  word_believed,
+  claim_believed,
   /// A new guard assumes that an out-of-date replica is identical, and skips the comparison.
   compare_skipped,
   /// Data that a replica has cached but not synced counts as identical.
@@ -82,7 +82,7 @@ enum class replication_bug : std::uint8_t {
   /// A change is accepted regardless of the generation that it refers to.
   any_generation,
   /// A start after an unclean shutdown leaves the other replicas marked as in sync.
-  open_keeps_copies,
+  open_keeps_replicas,
   /// A stamp for a change that was never committed makes a file look as new as a committed one.
   stamps_compete,
   /// Replacing a replica does not advance the generation, so proposals about the old replica apply
@@ -97,20 +97,20 @@ enum class replication_bug : std::uint8_t {
   /// The disks are closed while QEMU may still resume the guest by itself.
   closed_while_it_may_run,
   /// The VM is handed over to a node whose replica is out of date.
-  handed_to_old_copy,
+  handed_to_old_replica,
   /// A handover is accepted even if it belongs to an earlier attempt.
   handed_over_late,
   /// The source resumes the guest while its handover proposal can still be applied.
-  source_goes_on_early,
+  source_resumes_early,
   /// The source resumes the guest although the VM has run on another node in the meantime.
   source_of_another_stay,
   /// The source keeps its file locks, so the target cannot write to the source's replica.
   source_keeps_locks,
   /// The target resumes the guest before its disks are open.
-  goes_on_unopened,
+  resumes_unopened,
   /// The target resumes from the migrated memory although the VM arrived by a cold migration or a
   /// failover.
-  any_memory_goes_on,
+  any_memory_resumes,
 
   // --- Detached disks (tests/sim/detached)
   /// A new replica is marked as in sync even if the disk has changed since it was copied.

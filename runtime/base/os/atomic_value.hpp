@@ -32,15 +32,15 @@
 namespace blixard {
 
 template <class T>
-class replaced {
+class atomic_value {
  public:
   using value = std::shared_ptr<const T>;
 
-  replaced() = default;
-  replaced(const replaced&) = delete;
-  replaced& operator=(const replaced&) = delete;
+  atomic_value() = default;
+  atomic_value(const atomic_value&) = delete;
+  atomic_value& operator=(const atomic_value&) = delete;
   /// No thread may be inside load(). Values that were already loaded stay valid.
-  ~replaced() { delete holder_in(word_.load(std::memory_order_relaxed)); }
+  ~atomic_value() { delete holder_in(word_.load(std::memory_order_relaxed)); }
 
   /// Replaces the value. Only one thread may call this.
   void store(value next) {
@@ -50,7 +50,7 @@ class replaced {
     // store after the readers' accesses to the old holder.
     const auto old = word_.exchange(fresh, std::memory_order_acq_rel);
     if (holder* h = holder_in(old); h != nullptr)
-      settle(h, static_cast<std::int64_t>(old >> reader_shift));
+      add_pins(h, static_cast<std::int64_t>(old >> reader_shift));
   }
 
   /// Returns the most recently stored value, or null before the first store. Thread-safe.
@@ -65,7 +65,7 @@ class replaced {
                                       std::memory_order_relaxed))
         return out;
     }
-    if (h != nullptr) settle(h, -1);
+    if (h != nullptr) add_pins(h, -1);
     return out;
   }
 
@@ -81,7 +81,7 @@ class replaced {
   static holder* holder_in(std::uint64_t word) noexcept {
     return reinterpret_cast<holder*>(word & address_mask);
   }
-  static void settle(holder* h, std::int64_t readers) noexcept {
+  static void add_pins(holder* h, std::int64_t readers) noexcept {
     // acq_rel: the thread that deletes the holder sees all other threads' accesses to it.
     if (h->pins.fetch_add(readers, std::memory_order_acq_rel) + readers == 0) delete h;
   }

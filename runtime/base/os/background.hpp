@@ -20,7 +20,7 @@ namespace blixard {
 class background {
  public:
   static constexpr std::chrono::microseconds turn{500};
-  static constexpr std::chrono::microseconds breath{50};
+  static constexpr std::chrono::microseconds rest_time{50};
 
   /// Lowers the priority of the calling thread only (nice 10).
   background() noexcept { (void)setpriority(PRIO_PROCESS, 0, 10); }
@@ -31,13 +31,13 @@ class background {
     if (std::chrono::steady_clock::now() - since_ >= turn) rest();
   }
   void rest() {
-    std::this_thread::sleep_for(breath);
+    std::this_thread::sleep_for(rest_time);
     since_ = std::chrono::steady_clock::now();
   }
   /// Call this between leaves when freeing a cow_tree. Every eighth call sleeps, which limits the
   /// rate to 264 objects in one burst and 5,000 in 10 ms.
   void rest_from_freeing() {
-    if (++freed_ % 8 == 0) std::this_thread::sleep_for(10 * breath);
+    if (++freed_ % 8 == 0) std::this_thread::sleep_for(10 * rest_time);
   }
 
  private:

@@ -22,7 +22,7 @@ bool may_manage_network() {
          (has[CAP_TO_INDEX(CAP_NET_ADMIN)].effective & CAP_TO_MASK(CAP_NET_ADMIN)) != 0;
 }
 
-bool pass_on_network_permissions() {
+bool pass_on_network_capabilities() {
   auto self = own_thread();
   capabilities has{};
   if (::syscall(SYS_capget, &self, has.data()) != 0) return false;
@@ -35,7 +35,7 @@ bool pass_on_network_permissions() {
   return all;
 }
 
-void give_up_capabilities() {
+void drop_capabilities() {
   if (::geteuid() == 0) return;
   ::prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0);
   auto self = own_thread();

@@ -10,10 +10,10 @@ namespace blixard {
 
 /// Makes programs that this thread starts inherit the capabilities needed to manage a network in
 /// the thread's own namespace. Returns false if the thread lacks one of them.
-[[nodiscard]] bool pass_on_network_permissions();
+[[nodiscard]] bool pass_on_network_capabilities();
 
 /// Permanently drops all capabilities of this thread and of everything it starts afterwards. Does
 /// nothing for root.
-void give_up_capabilities();
+void drop_capabilities();
 
 }  // namespace blixard

@@ -9,7 +9,7 @@
 namespace blixard {
 namespace {
 
-constexpr std::size_t names_max = 512;
+constexpr std::size_t dns_descriptors_max = 512;
 
 }  // namespace
 
@@ -27,18 +27,18 @@ std::uint64_t raise_descriptor_limit() noexcept {
   return limit.rlim_cur;
 }
 
-std::size_t names_for(std::uint64_t descriptors) noexcept {
-  return std::clamp<std::size_t>(descriptors / 16, 32, names_max);
+std::size_t dns_descriptors_for(std::uint64_t descriptors) noexcept {
+  return std::clamp<std::size_t>(descriptors / 16, 32, dns_descriptors_max);
 }
 
-std::size_t clients_for(std::uint64_t descriptors) noexcept {
-  const auto others = descriptors_of_the_node + names_for(descriptors);
+std::size_t max_clients_for(std::uint64_t descriptors) noexcept {
+  const auto others = reserved_descriptors + dns_descriptors_for(descriptors);
   const auto left = descriptors - std::min<std::uint64_t>(descriptors, others);
   return std::clamp<std::size_t>(left / 2, 16, limits::connections_max);
 }
 
 std::uint64_t descriptors_for_all_clients() noexcept {
-  return descriptors_of_the_node + names_max + 2 * limits::connections_max;
+  return reserved_descriptors + dns_descriptors_max + 2 * limits::connections_max;
 }
 
 }  // namespace blixard

@@ -16,7 +16,7 @@ namespace blixard {
 /// A node has no use for a higher limit.
 inline constexpr std::uint64_t descriptors_max = 65'536;
 /// Reserved for the log, the event loops, the HTTP endpoint and its connections, and a few peers.
-inline constexpr std::uint64_t descriptors_of_the_node = 128;
+inline constexpr std::uint64_t reserved_descriptors = 128;
 
 /// Returns the current soft limit, or 0 if it cannot be read.
 [[nodiscard]] std::uint64_t descriptor_limit() noexcept;
@@ -26,10 +26,10 @@ std::uint64_t raise_descriptor_limit() noexcept;
 
 /// Returns how many descriptors the guests' DNS queries may use under the given limit, for
 /// forwarded queries and for TCP connections that carry long answers. The result is 32 to 512.
-[[nodiscard]] std::size_t names_for(std::uint64_t descriptors) noexcept;
+[[nodiscard]] std::size_t dns_descriptors_for(std::uint64_t descriptors) noexcept;
 /// Returns how many client connections are allowed under the given limit. The result is 16 to
 /// limits::connections_max.
-[[nodiscard]] std::size_t clients_for(std::uint64_t descriptors) noexcept;
+[[nodiscard]] std::size_t max_clients_for(std::uint64_t descriptors) noexcept;
 /// Returns the descriptor limit that is needed to allow limits::connections_max clients.
 [[nodiscard]] std::uint64_t descriptors_for_all_clients() noexcept;
 

@@ -13,13 +13,13 @@ namespace blixard {
 template <class Item>
 class fair_queue {
  public:
-  fair_queue(std::size_t of_one_max, std::size_t of_all_max)
-      : of_one_max_(of_one_max), of_all_max_(of_all_max) {}
+  fair_queue(std::size_t per_owner_max, std::size_t total_max)
+      : per_owner_max_(per_owner_max), total_max_(total_max) {}
 
   [[nodiscard]] bool empty() const noexcept { return size_ == 0; }
-  [[nodiscard]] bool has_room(const std::string& owner) const {
+  [[nodiscard]] bool has_capacity(const std::string& owner) const {
     const auto own = by_owner_.find(owner);
-    return size_ < of_all_max_ && (own == by_owner_.end() || own->second.size() < of_one_max_);
+    return size_ < total_max_ && (own == by_owner_.end() || own->second.size() < per_owner_max_);
   }
   /// Appends an item. Precondition: the queue has capacity for another item from `owner`.
   void push(const std::string& owner, Item item) {
@@ -39,8 +39,8 @@ class fair_queue {
   }
 
  private:
-  std::size_t of_one_max_;
-  std::size_t of_all_max_;
+  std::size_t per_owner_max_;
+  std::size_t total_max_;
   std::map<std::string, std::deque<Item>> by_owner_;
   std::string served_last_;
   std::size_t size_ = 0;

@@ -13,7 +13,7 @@ namespace blixard {
 
 /// Makes the calling thread's arena sort the chunks freed since the last call. Takes about 0.1 us
 /// if there are few.
-inline void keep_heap_in_order() noexcept {
+inline void sort_freed_chunks() noexcept {
   void* memory = std::malloc(2048);             // too large for the per-thread cache (1,032 bytes)
   asm volatile("" : : "r"(memory) : "memory");  // keeps the compiler from removing malloc and free
   std::free(memory);

@@ -29,7 +29,8 @@ std::string expand_home(std::string path, const std::string& home) {
 
 std::string path_variable(const char* name) {
   const char* value = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): no setenv calls
-  return value == nullptr ? "" : expand_home(std::string(bare(value)), home_directory());
+  return value == nullptr ? ""
+                          : expand_home(std::string(trim_and_unquote(value)), home_directory());
 }
 
 }  // namespace blixard

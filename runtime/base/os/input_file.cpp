@@ -19,13 +19,13 @@ tl::expected<std::string, error> read_named_file(const std::string& path, std::s
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!fd) return failed();
   std::string text;
-  std::array<char, 16 * 1024> some{};
+  std::array<char, 16 * 1024> buffer{};
   while (text.size() <= max_bytes) {
-    const auto n = ::read(fd.get(), some.data(), some.size());
+    const auto n = ::read(fd.get(), buffer.data(), buffer.size());
     if (n < 0 && errno == EINTR) continue;
     if (n < 0) return failed();
     if (n == 0) return text;
-    text.append(some.data(), static_cast<std::size_t>(n));
+    text.append(buffer.data(), static_cast<std::size_t>(n));
   }
   return tl::unexpected(
       make_error(errc::too_large,

@@ -19,7 +19,7 @@ namespace blixard {
 
 /// Takes ownership of `value` and never frees it. Use it only when the process is about to exit.
 template <class T>
-void leave_to_the_kernel(T value) {
+void leak_at_exit(T value) {
   [[maybe_unused]] auto* kept = std::make_unique<T>(std::move(value)).release();
 #ifdef BLIXARD_HAS_LSAN
   __lsan_ignore_object(kept);

@@ -25,20 +25,20 @@ constinit std::atomic_flag replacing = ATOMIC_FLAG_INIT;
 /// Replaces `page` with a private copy at the same address. Runs in a signal handler, so it may
 /// only make system calls.
 void replace_by_copy(void* page) noexcept {
-  void* copy = ::mmap(nullptr, steady_page_bytes, PROT_READ | PROT_WRITE,
+  void* copy = ::mmap(nullptr, pinned_page_bytes, PROT_READ | PROT_WRITE,
                       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (copy == MAP_FAILED) return;
   // If the page cannot even be read, process_vm_readv returns an error instead of raising another
   // signal.
-  const iovec to{copy, steady_page_bytes};
-  const iovec from{page, steady_page_bytes};
+  const iovec to{copy, pinned_page_bytes};
+  const iovec from{page, pinned_page_bytes};
   (void)::process_vm_readv(::getpid(), &to, 1, &from, 1, 0);
-  (void)::mremap(copy, steady_page_bytes, steady_page_bytes, MREMAP_MAYMOVE | MREMAP_FIXED, page);
+  (void)::mremap(copy, pinned_page_bytes, pinned_page_bytes, MREMAP_MAYMOVE | MREMAP_FIXED, page);
 }
 
 void on_lost_page(int signal, siginfo_t* info, void* /*context*/) noexcept {
-  const int kept = errno;
-  const auto at = reinterpret_cast<std::uintptr_t>(info->si_addr) & ~(steady_page_bytes - 1);
+  const int saved_errno = errno;
+  const auto at = reinterpret_cast<std::uintptr_t>(info->si_addr) & ~(pinned_page_bytes - 1);
   for (auto& w : pages) {
     auto* page = w.page.load(std::memory_order_acquire);
     if (page == nullptr || reinterpret_cast<std::uintptr_t>(page) != at) continue;
@@ -47,7 +47,7 @@ void on_lost_page(int signal, siginfo_t* info, void* /*context*/) noexcept {
     // Another thread may already have replaced the page and stored into the copy.
     if (!w.is_private.exchange(true, std::memory_order_relaxed)) replace_by_copy(page);
     replacing.clear(std::memory_order_release);
-    errno = kept;
+    errno = saved_errno;
     return;  // the CPU retries the store
   }
   ::signal(signal, SIG_DFL);  // not a pinned page: the fault recurs and kills the process
@@ -69,7 +69,7 @@ void write_in_place(int fd) noexcept {
   (void)::ioctl(fd, FS_IOC_SETFLAGS, &flags);
 }
 
-void survive_lost_page(void* page) noexcept {
+void pin_page(void* page) noexcept {
   install_handler();
   for (auto& w : pages) {
     void* none = nullptr;
@@ -86,7 +86,7 @@ bool is_lost(const void* page) noexcept {
   return false;
 }
 
-void forget_page(void* page) noexcept {
+void unpin_page(void* page) noexcept {
   for (auto& w : pages)
     if (w.page.load(std::memory_order_relaxed) == page)
       w.page.store(nullptr, std::memory_order_release);

@@ -15,7 +15,7 @@
 
 namespace blixard {
 
-inline constexpr std::size_t steady_page_bytes = 4096;
+inline constexpr std::size_t pinned_page_bytes = 4096;
 
 /// Disables copy-on-write for a file. Has no effect unless the file is still empty and the file
 /// system supports it.
@@ -23,11 +23,11 @@ void write_in_place(int fd) noexcept;
 
 /// Protects a mapped page, so that a failed store does not kill the process. At most 16 pages can
 /// be protected at a time; further pages stay unprotected. Thread-safe.
-void survive_lost_page(void* page) noexcept;
+void pin_page(void* page) noexcept;
 /// Returns true if the page has been replaced by a private copy, so that other processes do not see
 /// its changes. Thread-safe.
 [[nodiscard]] bool is_lost(const void* page) noexcept;
 /// Removes the protection. Call it before unmapping the page.
-void forget_page(void* page) noexcept;
+void unpin_page(void* page) noexcept;
 
 }  // namespace blixard

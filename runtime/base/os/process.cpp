@@ -30,7 +30,7 @@ namespace {
 using namespace std::chrono_literals;
 using steady = std::chrono::steady_clock;
 
-constexpr int ask_every_ms = 200;
+constexpr int poll_interval_ms = 200;
 
 /// Returns the program's standard input as an in-memory file. Unlike with a pipe, the caller does
 /// not have to wait for the program to read it.
@@ -79,52 +79,52 @@ pid_t start(std::vector<std::string> argv, int input, int output, bool errors_on
 }
 
 /// Collects a program's output until the program exits or is killed.
-class listener {
+class output_collector {
  public:
-  listener(pid_t pid, unique_fd output, const program_options& how, program_result& result)
+  output_collector(pid_t pid, unique_fd output, const program_options& how, program_result& result)
       : how_(how),
         result_(result),
         pid_(pid),
         process_(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))),
         output_(std::move(output)) {}
 
-  void listen() {
-    bool lives = true;
-    while (lives && may_go_on()) {
+  void collect() {
+    bool is_running = true;
+    while (is_running && enforce_limits()) {
       std::array<pollfd, 2> on{{{output_.get(), POLLIN, 0}, {process_.get(), POLLIN, 0}}};
-      ::poll(on.data(), on.size(), pause_ms());
-      if (on[0].revents != 0 && take() == 0) output_.reset();
+      ::poll(on.data(), on.size(), poll_timeout_ms());
+      if (on[0].revents != 0 && read_block() == 0) output_.reset();
       // On a kernel without pidfds, the end of the output counts as the exit.
-      lives = process_ ? on[1].revents == 0 : static_cast<bool>(output_);
+      is_running = process_ ? on[1].revents == 0 : static_cast<bool>(output_);
     }
-    if (!lives) take_rest();
+    if (!is_running) read_remaining();
     if (result_.output.size() > how_.output_max_bytes) cut();
   }
 
  private:
   /// Enforces the conditions in program_options. Returns false if it killed the program.
-  bool may_go_on() {
-    if (how_.goes_on && !is_told_ && !how_.goes_on()) {
-      is_told_ = true;
+  bool enforce_limits() {
+    if (how_.should_continue && !sent_sigterm_ && !how_.should_continue()) {
+      sent_sigterm_ = true;
       ::kill(pid_, SIGTERM);
     }
-    const bool is_late = how_.limit > 0ms && steady::now() >= until_;
-    const bool is_enough =
+    const bool timed_out = how_.limit > 0ms && steady::now() >= deadline_;
+    const bool saw_stop_text =
         !how_.enough.empty() && result_.output.find(how_.enough) != std::string::npos;
-    if (is_late) result_.late_after = how_.limit;
-    if (is_late || is_enough) ::kill(pid_, SIGKILL);
-    return !is_late && !is_enough;
+    if (timed_out) result_.timed_out_after = how_.limit;
+    if (timed_out || saw_stop_text) ::kill(pid_, SIGKILL);
+    return !timed_out && !saw_stop_text;
   }
 
-  [[nodiscard]] int pause_ms() const {
-    if (how_.limit == 0ms) return ask_every_ms;
-    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until_ - steady::now());
+  [[nodiscard]] int poll_timeout_ms() const {
+    if (how_.limit == 0ms) return poll_interval_ms;
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - steady::now());
     const auto ms = static_cast<int>(std::max(left, 0ms).count());
-    return how_.goes_on ? std::min(ms, ask_every_ms) : ms;
+    return how_.should_continue ? std::min(ms, poll_interval_ms) : ms;
   }
 
   /// Reads one block of output. Returns its size, or 0 at the end of the output.
-  std::size_t take() {
+  std::size_t read_block() {
     std::array<char, 16384> block{};
     const auto n = ::read(output_.get(), block.data(), block.size());
     if (n <= 0) return 0;
@@ -135,11 +135,11 @@ class listener {
   }
 
   /// Reads only the output that is already buffered, because a background process may keep writing.
-  void take_rest() {
-    int there = 0;
-    if (output_) ::ioctl(output_.get(), FIONREAD, &there);
-    auto left = static_cast<std::size_t>(there);
-    for (std::size_t n = 1; left > 0 && n > 0; left -= std::min(left, n)) n = take();
+  void read_remaining() {
+    int available = 0;
+    if (output_) ::ioctl(output_.get(), FIONREAD, &available);
+    auto left = static_cast<std::size_t>(available);
+    for (std::size_t n = 1; left > 0 && n > 0; left -= std::min(left, n)) n = read_block();
   }
 
   void cut() {
@@ -152,8 +152,8 @@ class listener {
   const pid_t pid_;
   const unique_fd process_;
   unique_fd output_;
-  const steady::time_point until_ = steady::now() + how_.limit;
-  bool is_told_ = false;
+  const steady::time_point deadline_ = steady::now() + how_.limit;
+  bool sent_sigterm_ = false;
 };
 
 struct close_dir {
@@ -223,15 +223,17 @@ std::optional<process_stat> read_stat(pid_t pid) {
 /// Returns the /proc directories of a process's threads.
 std::vector<std::string> threads_of(pid_t pid) {
   std::vector<std::string> result;
-  std::error_code gone;
+  std::error_code scan_error;
   const auto all = "/proc/" + std::to_string(pid) + "/task";
-  for (std::filesystem::directory_iterator thread{all, gone}, end; !gone && thread != end;
-       thread.increment(gone))
+  for (std::filesystem::directory_iterator thread{all, scan_error}, end;
+       !scan_error && thread != end; thread.increment(scan_error))
     result.push_back(thread->path().string());
   return result;
 }
 
-bool is_still(char state) { return std::string_view{"TtZX"}.find(state) != std::string_view::npos; }
+bool is_stopped_or_frozen(char state) {
+  return std::string_view{"TtZX"}.find(state) != std::string_view::npos;
+}
 
 /// Reads the kernel's `children` files, which is much faster than scanning thousands of processes.
 /// Returns nullopt if the kernel does not provide them. The result is exact unless a child exits
@@ -266,8 +268,8 @@ std::string program_result::last_line() const {
 std::string program_result::reason() const {
   if (is_missing) return "it is not installed";
   std::string ended;
-  if (late_after > 0ms)
-    ended = "it timed out and was killed after " + std::to_string(late_after / 1s) + " s";
+  if (timed_out_after > 0ms)
+    ended = "it timed out and was killed after " + std::to_string(timed_out_after / 1s) + " s";
   else if (signal == SIGKILL)
     ended = "it was killed, by another process or because the host ran out of memory";
   else if (signal != 0)
@@ -302,12 +304,12 @@ program_result run_program(const std::vector<std::string>& argv, const program_o
   std::array<int, 2> fds{};
   const auto input = as_file(how.input);
   if (result.is_missing || !input || ::pipe2(fds.data(), O_CLOEXEC) != 0) return result;
-  unique_fd heard{fds[0]};
-  unique_fd said{fds[1]};
-  const pid_t pid = start(words, input.get(), said.get(), how.errors_only);
-  said.reset();
+  unique_fd read_end{fds[0]};
+  unique_fd write_end{fds[1]};
+  const pid_t pid = start(words, input.get(), write_end.get(), how.errors_only);
+  write_end.reset();
   if (pid == 0) return result;
-  listener{pid, std::move(heard), how, result}.listen();
+  output_collector{pid, std::move(read_end), how, result}.collect();
   int status = 0;
   while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
   }
@@ -357,8 +359,8 @@ std::vector<descendant> descendants_of(pid_t ancestor) {
       if (const auto stat = read_stat(pid)) {
         // `state` describes only the main thread. The other threads stop one by one, so check them
         // too.
-        result.push_back(
-            {pid, stat->start_time, is_still(stat->state) && awake_threads_of(pid).empty()});
+        result.push_back({pid, stat->start_time,
+                          is_stopped_or_frozen(stat->state) && awake_threads_of(pid).empty()});
         parents.push_back(pid);
       }
   return result;
@@ -367,7 +369,7 @@ std::vector<descendant> descendants_of(pid_t ancestor) {
 std::vector<awake_thread> awake_threads_of(pid_t pid) {
   std::vector<awake_thread> result;
   for (const auto& thread : threads_of(pid))
-    if (const auto stat = read_stat(thread); stat && !is_still(stat->state))
+    if (const auto stat = read_stat(thread); stat && !is_stopped_or_frozen(stat->state))
       result.push_back({std::stoi(thread.substr(thread.rfind('/') + 1)), stat->state == 'D'});
   return result;
 }

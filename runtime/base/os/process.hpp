@@ -32,7 +32,7 @@ struct program_options {
   /// If not empty, the program is killed once its output contains this text.
   std::string_view enough = {};
   /// Polled every 200 ms. If it returns false, the program is sent SIGTERM.
-  std::function<bool()> goes_on = {};
+  std::function<bool()> should_continue = {};
 };
 
 struct program_result {
@@ -42,7 +42,7 @@ struct program_result {
   bool is_missing = false;  // True if the program is not installed.
   int signal = 0;           // The signal that killed the program, or 0.
   /// The time limit if the program was killed for exceeding it, otherwise 0.
-  std::chrono::milliseconds late_after{0};
+  std::chrono::milliseconds timed_out_after{0};
 
   [[nodiscard]] bool ok() const noexcept { return exit_code == 0 && !is_cut; }
   /// Returns the last non-blank line of the output.
@@ -70,7 +70,7 @@ struct program_result {
 struct descendant {
   pid_t pid = 0;
   std::uint64_t start_time = 0;
-  bool is_still = false;  // stopped or a zombie: none of its threads is running
+  bool is_stopped_or_frozen = false;  // stopped or a zombie: none of its threads is running
 };
 /// Returns the children of a process, their children, and so on.
 [[nodiscard]] std::vector<descendant> descendants_of(pid_t ancestor);

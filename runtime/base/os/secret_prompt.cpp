@@ -7,7 +7,7 @@
 
 namespace blixard {
 
-std::optional<std::string> ask_hidden_line(std::string_view question) {
+std::optional<std::string> prompt_for_secret(std::string_view question) {
   constexpr std::size_t line_max_bytes = 4096;
   termios before{};
   if (::tcgetattr(STDIN_FILENO, &before) != 0) return std::nullopt;

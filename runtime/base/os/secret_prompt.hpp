@@ -11,6 +11,6 @@ namespace blixard {
 /// terminal. Discards anything pasted after that line, so that it reaches neither the shell nor its
 /// history. Returns nullopt on Ctrl-C or Ctrl-D, if the line exceeds 4 KiB, or if the terminal is
 /// closed.
-[[nodiscard]] std::optional<std::string> ask_hidden_line(std::string_view question);
+[[nodiscard]] std::optional<std::string> prompt_for_secret(std::string_view question);
 
 }  // namespace blixard

@@ -11,7 +11,7 @@
 
 namespace blixard {
 
-void tell_service_manager(const std::string& lines) {
+void notify_service_manager(const std::string& lines) {
   const char* where = ::getenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe): no setenv
   sockaddr_un to{};
   if (where == nullptr || std::strlen(where) >= sizeof to.sun_path) return;
@@ -25,8 +25,8 @@ void tell_service_manager(const std::string& lines) {
            static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + length));
 }
 
-void ask_for_time(std::chrono::microseconds duration) {
-  tell_service_manager("EXTEND_TIMEOUT_USEC=" + std::to_string(duration.count()));
+void extend_service_timeout(std::chrono::microseconds duration) {
+  notify_service_manager("EXTEND_TIMEOUT_USEC=" + std::to_string(duration.count()));
 }
 
 }  // namespace blixard

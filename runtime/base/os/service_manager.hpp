@@ -10,9 +10,9 @@ namespace blixard {
 
 /// Sends lines such as "READY=1", "STOPPING=1" or "STATUS=..."; see sd_notify(3). Thread-safe, and
 /// never blocks.
-void tell_service_manager(const std::string& lines);
+void notify_service_manager(const std::string& lines);
 
 /// Extends the stop timeout to `duration` from now, overriding the unit's setting.
-void ask_for_time(std::chrono::microseconds duration);
+void extend_service_timeout(std::chrono::microseconds duration);
 
 }  // namespace blixard

@@ -22,18 +22,18 @@ namespace {
 constexpr std::uint64_t page_magic = 0x3154415453584C42;  // "BLXSTAT1"
 constexpr std::uint32_t page_version = 1;
 constexpr std::size_t file_bytes = 4096;
-static_assert(sizeof(detail::published_page) <= file_bytes);
+static_assert(sizeof(detail::status_page_layout) <= file_bytes);
 
 // A write takes tens of nanoseconds. A reader that overlaps one spins this many times before it
 // yields the CPU to the writer.
 constexpr std::uint64_t spins = 128;
 // A reader in another process must give up eventually, because the writer may have been killed or
 // stopped during a write.
-constexpr std::uint64_t foreign_attempts = 20'000;
+constexpr std::uint64_t external_reader_attempts = 20'000;
 
 /// Tries to read `group` up to `attempts` times. Returns true on success.
 template <class T>
-bool try_often(const detail::seqlocked<T>& group, T& out, std::uint64_t attempts) noexcept {
+bool read_with_retries(const detail::seqlocked<T>& group, T& out, std::uint64_t attempts) noexcept {
   for (std::uint64_t i = 0; i < attempts; ++i) {
     if (group.try_read(out)) return true;
     if (i % spins == spins - 1) std::this_thread::yield();
@@ -46,7 +46,7 @@ template <class T>
 [[gnu::noinline]] void read_again(const detail::seqlocked<T>& group, T& out,
                                   std::atomic<std::uint64_t>& rereads) noexcept {
   rereads.fetch_add(1, std::memory_order_relaxed);
-  while (!try_often(group, out, spins)) {
+  while (!read_with_retries(group, out, spins)) {
   }
 }
 /// Returns by value, so that the result is constructed in place. Reading both groups into one
@@ -62,30 +62,32 @@ template <class T>
 
 }  // namespace
 
-std::optional<published_status> detail::read_status(const published_page& page,
-                                                    std::uint64_t attempts) noexcept {
-  published_status out;
+std::optional<status_snapshot> detail::read_status(const status_page_layout& page,
+                                                   std::uint64_t attempts) noexcept {
+  status_snapshot out;
   // This order guarantees applied <= commit; see the header.
-  if (!try_often(page.state, out.state, attempts)) return std::nullopt;
-  if (!try_often(page.raft, out.raft, attempts)) return std::nullopt;
+  if (!read_with_retries(page.state, out.state, attempts)) return std::nullopt;
+  if (!read_with_retries(page.raft, out.raft, attempts)) return std::nullopt;
   return out;
 }
 
 // ---------------------------------------------------------------- this process
 
-published::published() : own_(std::make_unique<detail::published_page>()), page_(own_.get()) {}
+status_page::status_page()
+    : own_(std::make_unique<detail::status_page_layout>()), page_(own_.get()) {}
 
-published::published(detail::published_page* mapped) noexcept : mapped_(mapped), page_(mapped) {}
+status_page::status_page(detail::status_page_layout* mapped) noexcept
+    : mapped_(mapped), page_(mapped) {}
 
-published::~published() {
+status_page::~status_page() {
   if (mapped_ == nullptr) return;
-  forget_page(mapped_);
+  unpin_page(mapped_);
   ::munmap(mapped_, file_bytes);
 }
 
-tl::expected<std::unique_ptr<published>, error> published::create(const std::string& path,
-                                                                  node_id node,
-                                                                  cluster_id cluster) {
+tl::expected<std::unique_ptr<status_page>, error> status_page::create(const std::string& path,
+                                                                      node_id node,
+                                                                      cluster_id cluster) {
   const unique_fd fd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0644));
   if (fd.get() < 0) return tl::unexpected(system_error(path + ": open", errno));
   // Allocate the space up front, so that a full disk causes an error here and not during a write.
@@ -94,15 +96,15 @@ tl::expected<std::unique_ptr<published>, error> published::create(const std::str
     return tl::unexpected(system_error(path + ": allocate", failed));
   void* memory = ::mmap(nullptr, file_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd.get(), 0);
   if (memory == MAP_FAILED) return tl::unexpected(system_error(path + ": map", errno));
-  survive_lost_page(memory);
+  pin_page(memory);
 
   // Keep the previous process's contents until they are overwritten. Readers may still have the
   // page mapped, so the sequence numbers must never decrease.
-  auto* page = static_cast<detail::published_page*>(memory);
+  auto* page = static_cast<detail::status_page_layout*>(memory);
   auto& header = page->header;
   const bool is_fresh = header.magic.load(std::memory_order_relaxed) != page_magic ||
                         header.version.load(std::memory_order_relaxed) != page_version;
-  if (is_fresh) new (page) detail::published_page;
+  if (is_fresh) new (page) detail::status_page_layout;
   const auto pid = static_cast<std::uint32_t>(::getpid());
   header.version.store(page_version, std::memory_order_relaxed);
   header.pid.store(pid, std::memory_order_relaxed);
@@ -110,7 +112,7 @@ tl::expected<std::unique_ptr<published>, error> published::create(const std::str
                            std::memory_order_relaxed);
   header.node.store(node.value(), std::memory_order_relaxed);
   header.cluster.store(cluster.value(), std::memory_order_relaxed);
-  std::unique_ptr<published> out(new published(page));
+  std::unique_ptr<status_page> out(new status_page(page));
   out->writes_before_ = page->raft.writes() + page->state.writes();
   out->set_state({});
   out->set_raft({});
@@ -119,40 +121,40 @@ tl::expected<std::unique_ptr<published>, error> published::create(const std::str
   return out;
 }
 
-void published::set_cluster(cluster_id cluster) noexcept {
+void status_page::set_cluster(cluster_id cluster) noexcept {
   page_->header.cluster.store(cluster.value(), std::memory_order_relaxed);
 }
 
-void published::set_raft(const published_raft& value) noexcept {
+void status_page::set_raft(const raft_status& value) noexcept {
   page_->raft.write(value);
   // Skip unchanged flags, so that readers keep the line in their caches. This is safe because there
   // is only one writer.
   auto set = [](std::atomic<std::uint64_t>& flag, std::uint64_t now) {
     if (flag.load(std::memory_order_relaxed) != now) flag.store(now, std::memory_order_relaxed);
   };
-  set(page_->flags.is_leader, value.role == published_role::leader ? 1 : 0);
+  set(page_->flags.is_leader, value.role == status_role::leader ? 1 : 0);
   set(page_->flags.leader, value.leader.value());
   set(page_->flags.term, value.term.value());
   set(page_->flags.cluster_size, value.cluster_size);
 }
 
-void published::set_state(const published_state& value) noexcept {
+void status_page::set_state(const state_status& value) noexcept {
   page_->state.write(value);
   auto& flag = page_->flags.initialized;
   if (flag.load(std::memory_order_relaxed) != value.initialized)
     flag.store(value.initialized, std::memory_order_relaxed);
 }
 
-published_raft published::raft() const noexcept { return read_group(page_->raft, rereads_); }
-published_state published::state() const noexcept { return read_group(page_->state, rereads_); }
-published_status published::read() const noexcept {
+raft_status status_page::raft() const noexcept { return read_group(page_->raft, rereads_); }
+state_status status_page::state() const noexcept { return read_group(page_->state, rereads_); }
+status_snapshot status_page::read() const noexcept {
   // Members are initialised in declaration order, so the state group is read first; see the header.
   return {.state = read_group(page_->state, rereads_), .raft = read_group(page_->raft, rereads_)};
 }
 
 // ---------------------------------------------------------------- another process
 
-tl::expected<published_reader, error> published_reader::open(const std::string& path) {
+tl::expected<status_page_reader, error> status_page_reader::open(const std::string& path) {
   const unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (fd.get() < 0) return tl::unexpected(system_error(path + ": open", errno));
   struct stat status {};
@@ -162,7 +164,7 @@ tl::expected<published_reader, error> published_reader::open(const std::string& 
     return tl::unexpected(make_error(errc::invalid_argument, path + ": not a status page"));
   void* memory = ::mmap(nullptr, file_bytes, PROT_READ, MAP_SHARED, fd.get(), 0);
   if (memory == MAP_FAILED) return tl::unexpected(system_error(path + ": map", errno));
-  published_reader out(static_cast<const detail::published_page*>(memory));
+  status_page_reader out(static_cast<const detail::status_page_layout*>(memory));
   const auto& header = out.page_->header;
   if (header.magic.load(std::memory_order_acquire) != page_magic)
     return tl::unexpected(make_error(errc::invalid_argument, path + ": not a status page"));
@@ -173,35 +175,35 @@ tl::expected<published_reader, error> published_reader::open(const std::string& 
   return out;
 }
 
-published_reader::published_reader(published_reader&& o) noexcept
+status_page_reader::status_page_reader(status_page_reader&& o) noexcept
     : page_(std::exchange(o.page_, nullptr)) {}
-published_reader& published_reader::operator=(published_reader&& o) noexcept {
+status_page_reader& status_page_reader::operator=(status_page_reader&& o) noexcept {
   std::swap(page_, o.page_);
   return *this;
 }
-published_reader::~published_reader() {
-  if (page_ != nullptr) ::munmap(const_cast<detail::published_page*>(page_), file_bytes);
+status_page_reader::~status_page_reader() {
+  if (page_ != nullptr) ::munmap(const_cast<detail::status_page_layout*>(page_), file_bytes);
 }
 
-std::optional<published_status> published_reader::read() const noexcept {
-  return detail::read_status(*page_, foreign_attempts);
+std::optional<status_snapshot> status_page_reader::read() const noexcept {
+  return detail::read_status(*page_, external_reader_attempts);
 }
-bool published_reader::is_leader() const noexcept {
+bool status_page_reader::is_leader() const noexcept {
   return page_->flags.is_leader.load(std::memory_order_relaxed) != 0;
 }
-bool published_reader::initialized() const noexcept {
+bool status_page_reader::initialized() const noexcept {
   return page_->flags.initialized.load(std::memory_order_relaxed) != 0;
 }
-std::uint32_t published_reader::pid() const noexcept {
+std::uint32_t status_page_reader::pid() const noexcept {
   return page_->header.pid.load(std::memory_order_relaxed);
 }
-node_id published_reader::node() const noexcept {
+node_id status_page_reader::node() const noexcept {
   return node_id{page_->header.node.load(std::memory_order_relaxed)};
 }
-cluster_id published_reader::cluster() const noexcept {
+cluster_id status_page_reader::cluster() const noexcept {
   return cluster_id{page_->header.cluster.load(std::memory_order_relaxed)};
 }
-bool published_reader::is_writer_alive() const {
+bool status_page_reader::is_writer_alive() const {
   const auto started = page_->header.start_ticks.load(std::memory_order_relaxed);
   return started != 0 && process_start_time(static_cast<pid_t>(pid())).value_or(0) == started;
 }

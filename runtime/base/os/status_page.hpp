@@ -40,41 +40,41 @@
 
 namespace blixard {
 
-enum class published_role : std::uint64_t { follower = 0, candidate = 1, leader = 2, learner = 3 };
+enum class status_role : std::uint64_t { follower = 0, candidate = 1, leader = 2, learner = 3 };
 
-inline constexpr std::size_t published_phases = 9;  // the number of pb::Phase values
+inline constexpr std::size_t status_phases = 9;  // the number of pb::Phase values
 
 /// The values that the raft actor publishes, in one atomic update.
-struct published_raft {
+struct raft_status {
   blixard::term term;
   node_id leader;  // 0 if no leader is known
   log_index commit;
   log_index last;  // last index in the log
-  published_role role = published_role::follower;
+  status_role role = status_role::follower;
   std::uint64_t cluster_size = 0;  // voters in the current configuration
   /// CLOCK_MONOTONIC time of the last message from the leader (on the leader: from a quorum), or 0
   /// if there has been none.
   std::uint64_t leader_contact_ns = 0;
 
-  friend bool operator==(const published_raft&, const published_raft&) = default;
+  friend bool operator==(const raft_status&, const raft_status&) = default;
 };
 
 /// The values that the node-state actor publishes, in one atomic update.
-struct published_state {
+struct state_status {
   log_index applied;
-  std::uint64_t keys = 0;                             // keys in the key-value store
-  std::array<std::uint32_t, published_phases> vms{};  // VMs in the cluster, by pb::Phase
+  std::uint64_t keys = 0;                          // keys in the key-value store
+  std::array<std::uint32_t, status_phases> vms{};  // VMs in the cluster, by pb::Phase
   /// 1 once this process has applied the log up to a commit index received from its leader.
   std::uint32_t initialized = 0;
 
-  friend bool operator==(const published_state&, const published_state&) = default;
+  friend bool operator==(const state_status&, const state_status&) = default;
 };
 
 /// A consistent copy of each group, with state.applied <= raft.commit. The members are declared in
 /// the order in which they must be read.
-struct published_status {
-  published_state state;
-  published_raft raft;
+struct status_snapshot {
+  state_status state;
+  raft_status raft;
 };
 
 namespace detail {
@@ -130,7 +130,7 @@ class alignas(64) seqlocked {
   std::array<std::atomic<std::uint64_t>, word_count> words_{};
 };
 
-struct alignas(64) published_header {
+struct alignas(64) status_page_header {
   std::atomic<std::uint64_t> magic{0};  // stored last (release) when the page is created
   std::atomic<std::uint32_t> version{0};
   std::atomic<std::uint32_t> pid{0};
@@ -139,56 +139,58 @@ struct alignas(64) published_header {
   std::atomic<std::uint64_t> node{0};
   std::atomic<std::uint64_t> cluster{0};
 };
-struct alignas(64) published_flags {
+struct alignas(64) status_flags {
   std::atomic<std::uint64_t> is_leader{0};
   std::atomic<std::uint64_t> initialized{0};
   std::atomic<std::uint64_t> leader{0};
   std::atomic<std::uint64_t> term{0};
   std::atomic<std::uint64_t> cluster_size{0};
 };
-struct published_page {
-  published_header header;
-  published_flags flags;
-  seqlocked<published_raft> raft;
-  seqlocked<published_state> state;
+struct status_page_layout {
+  status_page_header header;
+  status_flags flags;
+  seqlocked<raft_status> raft;
+  seqlocked<state_status> state;
 };
 // Other programs may rely on this layout, which runtime/base/README.md documents.
-static_assert(sizeof(published_page) == 256 && offsetof(published_page, flags) == 64 &&
-              offsetof(published_page, raft) == 128 && offsetof(published_page, state) == 192);
-static_assert(offsetof(published_header, pid) == 12 && offsetof(published_header, cluster) == 32 &&
-              offsetof(published_flags, initialized) == 8 && offsetof(published_flags, term) == 24);
+static_assert(sizeof(status_page_layout) == 256 && offsetof(status_page_layout, flags) == 64 &&
+              offsetof(status_page_layout, raft) == 128 &&
+              offsetof(status_page_layout, state) == 192);
+static_assert(offsetof(status_page_header, pid) == 12 &&
+              offsetof(status_page_header, cluster) == 32 &&
+              offsetof(status_flags, initialized) == 8 && offsetof(status_flags, term) == 24);
 static_assert(std::atomic<std::uint64_t>::is_always_lock_free, "shared between processes");
 
 /// Reads both groups. Returns nullopt after `attempts` failed attempts, which happens if the writer
 /// was killed during a write.
-[[nodiscard]] std::optional<published_status> read_status(const published_page& page,
-                                                          std::uint64_t attempts) noexcept;
+[[nodiscard]] std::optional<status_snapshot> read_status(const status_page_layout& page,
+                                                         std::uint64_t attempts) noexcept;
 
 }  // namespace detail
 
 /// This process's status page. It cannot be moved, because readers hold references to it for as
 /// long as the node runs.
-class published {
+class status_page {
  public:
   /// Creates a page in memory only, for tests, the simulator and nodes without a data directory.
-  published();
+  status_page();
   /// Creates or reuses the file `path` (4 KiB, mode 0644) and maps it shared. The file is never
   /// replaced, so a monitor's mapping stays valid when the node restarts. Errors: disk_full;
   /// internal, with the path and the reason.
-  [[nodiscard]] static tl::expected<std::unique_ptr<published>, error> create(
+  [[nodiscard]] static tl::expected<std::unique_ptr<status_page>, error> create(
       const std::string& path, node_id node, cluster_id cluster);
-  ~published();
-  published(const published&) = delete;
-  published& operator=(const published&) = delete;
+  ~status_page();
+  status_page(const status_page&) = delete;
+  status_page& operator=(const status_page&) = delete;
 
   // --- Writers
 
   /// Called by the page's creator once a new node has been admitted to a cluster.
   void set_cluster(cluster_id cluster) noexcept;
   /// Only the raft actor may call this.
-  void set_raft(const published_raft& value) noexcept;
+  void set_raft(const raft_status& value) noexcept;
   /// Only the node-state actor may call this.
-  void set_state(const published_state& value) noexcept;
+  void set_state(const state_status& value) noexcept;
 
   // --- Single values. Each is one relaxed load, from any thread. The value was true at some recent
   // moment and implies nothing about other values; use read() to get values that belong together.
@@ -211,9 +213,9 @@ class published {
 
   // --- Groups, from any thread. These spin, and then yield, only while a write is in progress.
 
-  [[nodiscard]] published_raft raft() const noexcept;
-  [[nodiscard]] published_state state() const noexcept;
-  [[nodiscard]] published_status read() const noexcept;
+  [[nodiscard]] raft_status raft() const noexcept;
+  [[nodiscard]] state_status state() const noexcept;
+  [[nodiscard]] status_snapshot read() const noexcept;
 
   // --- Counters for the metrics, from any thread
 
@@ -227,10 +229,10 @@ class published {
   }
 
  private:
-  explicit published(detail::published_page* mapped) noexcept;
-  std::unique_ptr<detail::published_page> own_;  // set if the page is in memory only
-  detail::published_page* mapped_ = nullptr;     // set if the page is mapped from a file
-  detail::published_page* page_;
+  explicit status_page(detail::status_page_layout* mapped) noexcept;
+  std::unique_ptr<detail::status_page_layout> own_;  // set if the page is in memory only
+  detail::status_page_layout* mapped_ = nullptr;     // set if the page is mapped from a file
+  detail::status_page_layout* page_;
   std::uint64_t writes_before_ = 0;  // writes by earlier processes
   // Updated only on the slow path. It has its own cache line, away from `page_`, which every reader
   // loads.
@@ -238,17 +240,17 @@ class published {
 };
 
 /// A read-only view of another process's status page.
-class published_reader {
+class status_page_reader {
  public:
   /// Errors: not_found (no such file), unsupported (a different layout version), invalid_argument
   /// (not a status page).
-  [[nodiscard]] static tl::expected<published_reader, error> open(const std::string& path);
-  published_reader(published_reader&& o) noexcept;
-  published_reader& operator=(published_reader&& o) noexcept;
-  ~published_reader();
+  [[nodiscard]] static tl::expected<status_page_reader, error> open(const std::string& path);
+  status_page_reader(status_page_reader&& o) noexcept;
+  status_page_reader& operator=(status_page_reader&& o) noexcept;
+  ~status_page_reader();
 
   /// Returns nullopt if the writer was stopped or killed during a write.
-  [[nodiscard]] std::optional<published_status> read() const noexcept;
+  [[nodiscard]] std::optional<status_snapshot> read() const noexcept;
   [[nodiscard]] bool is_leader() const noexcept;
   [[nodiscard]] bool initialized() const noexcept;
   [[nodiscard]] std::uint32_t pid() const noexcept;
@@ -259,8 +261,8 @@ class published_reader {
   [[nodiscard]] bool is_writer_alive() const;
 
  private:
-  explicit published_reader(const detail::published_page* page) noexcept : page_(page) {}
-  const detail::published_page* page_;
+  explicit status_page_reader(const detail::status_page_layout* page) noexcept : page_(page) {}
+  const detail::status_page_layout* page_;
 };
 
 }  // namespace blixard

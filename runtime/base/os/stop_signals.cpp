@@ -13,12 +13,12 @@
 namespace blixard {
 namespace {
 
-sigset_t stopping(bool hangs_up) {
+sigset_t stop_signal_set(bool with_sighup) {
   sigset_t set;
   sigemptyset(&set);
   sigaddset(&set, SIGTERM);
   sigaddset(&set, SIGINT);
-  if (hangs_up) sigaddset(&set, SIGHUP);
+  if (with_sighup) sigaddset(&set, SIGHUP);
   return set;
 }
 
@@ -31,13 +31,13 @@ bool is_ignored(int signal) {
 }  // namespace
 
 stop_signals::stop_signals(std::chrono::milliseconds stop_max,
-                           std::function<void(const char* why)> leaving, bool on_terminal)
+                           std::function<void(const char* why)> before_exit, bool on_terminal)
     : stop_max_(stop_max),
-      leaving_(std::move(leaving)),
+      before_exit_(std::move(before_exit)),
       event_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)),
-      hangs_up_(on_terminal && !is_ignored(SIGHUP)) {
+      stops_on_sighup_(on_terminal && !is_ignored(SIGHUP)) {
   CHECK_GE(event_, 0);
-  const auto set = stopping(true);  // if no thread waits for SIGHUP, it stays pending
+  const auto set = stop_signal_set(true);  // if no thread waits for SIGHUP, it stays pending
   pthread_sigmask(SIG_BLOCK, &set, nullptr);
   thread_ = std::thread([this] { run(); });
 }
@@ -51,28 +51,28 @@ stop_signals::~stop_signals() {
 
 void stop_signals::serving() { serving_.store(true, std::memory_order_release); }
 
-void stop_signals::tell() {
+void stop_signals::request_stop() {
   pthread_sigqueue(thread_.native_handle(), SIGINT, {.sival_ptr = this});
 }
 
 void stop_signals::wait() const {
-  while (!told()) {
+  while (!stop_requested()) {
     pollfd fd{event_, POLLIN, 0};
     ::poll(&fd, 1, -1);
   }
 }
 
 void stop_signals::allow(std::chrono::milliseconds stop_max) {
-  until_.store((clock::now() + stop_max).time_since_epoch().count(), std::memory_order_relaxed);
+  deadline_.store((clock::now() + stop_max).time_since_epoch().count(), std::memory_order_relaxed);
 }
 
 /// Returns true if a second signal arrived, and false if the shutdown timed out.
-bool stop_signals::told_again_in_time() {
+bool stop_signals::wait_for_second_signal() {
   // Closing a terminal sends SIGHUP several times and also ends the shell, which requests a stop
   // itself. None of these counts as a second request.
-  const auto set = stopping(false);
+  const auto set = stop_signal_set(false);
   while (true) {
-    const clock::time_point until{clock::duration{until_.load(std::memory_order_relaxed)}};
+    const clock::time_point until{clock::duration{deadline_.load(std::memory_order_relaxed)}};
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - clock::now()).count();
     if (left <= 0) return false;
     const timespec max{.tv_sec = left / 1000, .tv_nsec = left % 1000 * 1'000'000};
@@ -83,24 +83,24 @@ bool stop_signals::told_again_in_time() {
 }
 
 void stop_signals::run() {
-  const auto set = stopping(hangs_up_);
+  const auto set = stop_signal_set(stops_on_sighup_);
   int signal = 0;
   sigwait(&set, &signal);
   if (ended_.load(std::memory_order_acquire)) return;
   if (!serving_.load(std::memory_order_acquire)) {
-    leaving_("stopped before it was ready");
+    before_exit_("stopped before it was ready");
     ::_exit(0);
   }
   signal_.store(signal, std::memory_order_release);
   allow(stop_max_);
-  told_.store(true, std::memory_order_release);
+  stop_requested_.store(true, std::memory_order_release);
   const std::uint64_t one = 1;
   [[maybe_unused]] const auto n = ::write(event_, &one, sizeof one);
 
-  const bool again = told_again_in_time();
+  const bool again = wait_for_second_signal();
   if (ended_.load(std::memory_order_acquire)) return;
-  leaving_(again ? "second stop signal received: exiting immediately"
-                 : "shutdown timed out: exiting immediately");
+  before_exit_(again ? "second stop signal received: exiting immediately"
+                     : "shutdown timed out: exiting immediately");
   ::_exit(0);
 }
 

@@ -27,7 +27,7 @@ class stop_signals {
   ///   log.
   /// - `on_terminal` makes SIGHUP a stop signal, unless the process was started with SIGHUP
   ///   ignored.
-  stop_signals(std::chrono::milliseconds stop_max, std::function<void(const char* why)> leaving,
+  stop_signals(std::chrono::milliseconds stop_max, std::function<void(const char* why)> before_exit,
                bool on_terminal = false);
   /// Stops the signal thread. The signals stay blocked.
   ~stop_signals();
@@ -40,31 +40,33 @@ class stop_signals {
   /// Returns a descriptor that becomes readable once a stop is requested. Poll it, but never read
   /// it.
   [[nodiscard]] int fd() const noexcept { return event_; }
-  [[nodiscard]] bool told() const noexcept { return told_.load(std::memory_order_acquire); }
+  [[nodiscard]] bool stop_requested() const noexcept {
+    return stop_requested_.load(std::memory_order_acquire);
+  }
   /// Returns the signal that requested the stop, or 0 if there has been no request.
   [[nodiscard]] int signal() const noexcept { return signal_.load(std::memory_order_acquire); }
   /// Sets the shutdown deadline to `stop_max` from now. Thread-safe.
   void allow(std::chrono::milliseconds stop_max);
   /// Requests a stop, like the first signal does. Thread-safe.
-  void tell();
+  void request_stop();
   /// Blocks until a stop is requested.
   void wait() const;
 
  private:
   void run();
-  [[nodiscard]] bool told_again_in_time();
+  [[nodiscard]] bool wait_for_second_signal();
 
   using clock = std::chrono::steady_clock;
   const std::chrono::milliseconds stop_max_;
-  const std::function<void(const char*)> leaving_;
+  const std::function<void(const char*)> before_exit_;
   const int event_;
-  const bool hangs_up_;  // true if SIGHUP is a stop signal
+  const bool stops_on_sighup_;  // true if SIGHUP is a stop signal
   // Writers: the constructing thread (serving_, ended_), the signal thread (stop_requested_,
   // signal_), and any thread (deadline_).
   std::atomic<bool> serving_{false};
-  std::atomic<bool> told_{false};
+  std::atomic<bool> stop_requested_{false};
   std::atomic<int> signal_{0};
-  std::atomic<clock::rep> until_{0};  // when the shutdown times out
+  std::atomic<clock::rep> deadline_{0};  // when the shutdown times out
   std::atomic<bool> ended_{false};
   std::thread thread_;
 };

@@ -14,12 +14,12 @@ using checked = tl::expected<void, error>;
 constexpr const char* url_forms =
     "a target is s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIR that all nodes share";
 
-tl::unexpected<error> wrong(std::string message, std::string hint) {
+tl::unexpected<error> invalid_target(std::string message, std::string hint) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
 /// Returns true if `text` contains only letters, digits and characters from `others`.
-bool is_made_of(std::string_view text, std::string_view others) {
+bool contains_only(std::string_view text, std::string_view others) {
   return std::ranges::all_of(text, [others](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
            others.find(c) != std::string_view::npos;
@@ -27,39 +27,39 @@ bool is_made_of(std::string_view text, std::string_view others) {
 }
 
 /// User and host names are passed to `ssh` as arguments, so they must not look like options.
-bool is_word(std::string_view text, std::string_view others) {
-  return !text.empty() && text.front() != '-' && is_made_of(text, others);
+bool is_safe_argument(std::string_view text, std::string_view others) {
+  return !text.empty() && text.front() != '-' && contains_only(text, others);
 }
 
-bool take_prefix(std::string_view& text, std::string_view prefix) {
+bool consume_prefix(std::string_view& text, std::string_view prefix) {
   const bool has = text.starts_with(prefix);
   if (has) text.remove_prefix(prefix.size());
   return has;
 }
 
 /// Parses [USER@]HOST[:PORT]. Rejects a password, because it would be shown wherever the URL is.
-checked take_server(std::string_view server, backup_target& to) {
+checked parse_server(std::string_view server, backup_target& to) {
   if (const auto at = server.rfind('@'); at != std::string_view::npos) {
     to.user = server.substr(0, at);
     server.remove_prefix(at + 1);
-    if (to.is == backup_target::kind::s3 || !is_word(to.user, "._-"))
-      return wrong("the target URL has a password or an invalid user name before the '@'",
-                   "put credentials in the --secrets file");
+    if (to.is == backup_target::kind::s3 || !is_safe_argument(to.user, "._-"))
+      return invalid_target("the target URL has a password or an invalid user name before the '@'",
+                            "put credentials in the --secrets file");
   }
   if (const auto colon = server.rfind(':');
       colon != std::string_view::npos && !server.ends_with(']')) {
     to.port = server.substr(colon + 1);
     server = server.substr(0, colon);
     if (parse_unsigned(to.port, UINT16_MAX).value_or(0) == 0)
-      return wrong("the target's port is not a number from 1 to 65535", url_forms);
+      return invalid_target("the target's port is not a number from 1 to 65535", url_forms);
   }
   to.host = server;
   const bool is_ipv6 = server.size() > 2 && server.starts_with('[') && server.ends_with(']') &&
-                       is_word(server.substr(1, server.size() - 2), ":.");
-  if (!is_ipv6 && !is_word(server, "._-"))
-    return wrong("the target URL has no valid host", url_forms);
+                       is_safe_argument(server.substr(1, server.size() - 2), ":.");
+  if (!is_ipv6 && !is_safe_argument(server, "._-"))
+    return invalid_target("the target URL has no valid host", url_forms);
   if (to.is == backup_target::kind::sftp && to.user.empty())
-    return wrong("the target URL has no user name", url_forms);
+    return invalid_target("the target URL has no user name", url_forms);
   return {};
 }
 
@@ -90,15 +90,15 @@ bool may_have_comment(std::string_view line) {
 }
 
 /// Parses a NAME=VALUE line. Returns false if the line does not set a known variable.
-bool take_setting(std::string_view line, backup_target& to) {
+bool parse_variable(std::string_view line, backup_target& to) {
   static constexpr std::array<std::pair<std::string_view, std::string backup_target::*>, 4> names{
       {{"RESTIC_PASSWORD=", &backup_target::passphrase},
        {"AWS_ACCESS_KEY_ID=", &backup_target::access_key},
        {"AWS_SECRET_ACCESS_KEY=", &backup_target::secret_key},
        {"AWS_DEFAULT_REGION=", &backup_target::region}}};
-  take_prefix(line, "export ");
+  consume_prefix(line, "export ");
   for (const auto& [name, member] : names)
-    if (take_prefix(line, name)) {
+    if (consume_prefix(line, name)) {
       to.*member = trimmed(unquoted(trimmed(line)));  // restic also trims passphrases
       return true;
     }
@@ -107,7 +107,7 @@ bool take_setting(std::string_view line, backup_target& to) {
 
 /// Parses a HOST TYPE KEY line. The key is accepted for the target's host, regardless of the name
 /// under which it was scanned.
-bool take_host_key(std::string_view line, backup_target& to) {
+bool parse_host_key(std::string_view line, backup_target& to) {
   for (const std::string_view type : {" ssh-", " ecdsa-"})
     if (const auto at = line.find(type); at != std::string_view::npos && at == line.find(' ')) {
       to.known_hosts += "*" + std::string{line.substr(at)} + "\n";
@@ -116,7 +116,7 @@ bool take_host_key(std::string_view line, backup_target& to) {
   return false;
 }
 
-checked take_secrets(std::string_view text, backup_target& to) {
+checked parse_secrets(std::string_view text, backup_target& to) {
   std::string* block = nullptr;  // the PEM block being read, if any
   for (int number = 1; !text.empty(); ++number) {
     const auto line = trimmed(next_line(text));
@@ -127,40 +127,43 @@ checked take_secrets(std::string_view text, backup_target& to) {
       if (line.starts_with("-----END ")) block = nullptr;
     } else if (line.empty() || line.starts_with('#')) {
       continue;
-    } else if (const bool is_setting = take_setting(line, to);
+    } else if (const bool is_setting = parse_variable(line, to);
                is_setting && may_have_comment(line)) {
-      return wrong("line " + std::to_string(number) + " of the secrets has a # after its value",
-                   "put the comment on a separate line, or quote the whole value");
-    } else if (!is_setting && !take_host_key(line, to)) {
-      return wrong("line " + std::to_string(number) + " of the secrets is not understood",
-                   "lines are RESTIC_PASSWORD=..., AWS_ACCESS_KEY_ID=..., "
-                   "AWS_SECRET_ACCESS_KEY=..., AWS_DEFAULT_REGION=..., a private key, a "
-                   "certificate, or the output of `ssh-keyscan`");
+      return invalid_target(
+          "line " + std::to_string(number) + " of the secrets has a # after its value",
+          "put the comment on a separate line, or quote the whole value");
+    } else if (!is_setting && !parse_host_key(line, to)) {
+      return invalid_target("line " + std::to_string(number) + " of the secrets is not understood",
+                            "lines are RESTIC_PASSWORD=..., AWS_ACCESS_KEY_ID=..., "
+                            "AWS_SECRET_ACCESS_KEY=..., AWS_DEFAULT_REGION=..., a private key, a "
+                            "certificate, or the output of `ssh-keyscan`");
     }
   }
-  if (block != nullptr) return wrong("a key or certificate in the secrets has no END line", {});
+  if (block != nullptr)
+    return invalid_target("a key or certificate in the secrets has no END line", {});
   return {};
 }
 
 /// Without usable keys, restic would request credentials from a cloud's metadata service.
 checked check_s3_keys(const backup_target& t) {
   if (t.access_key.empty() || t.secret_key.empty())
-    return wrong("the secrets have no keys for S3",
-                 "add the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=...");
-  if (!is_made_of(t.access_key + t.secret_key, "+/=_-.,:@!*^~$&?") || !is_made_of(t.region, "-_"))
-    return wrong("an S3 key or the region contains an unsupported character",
-                 "keys may contain letters, digits and +/=_-.,:@!*^~$&?");
+    return invalid_target("the secrets have no keys for S3",
+                          "add the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=...");
+  if (!contains_only(t.access_key + t.secret_key, "+/=_-.,:@!*^~$&?") ||
+      !contains_only(t.region, "-_"))
+    return invalid_target("an S3 key or the region contains an unsupported character",
+                          "keys may contain letters, digits and +/=_-.,:@!*^~$&?");
   return {};
 }
 
 checked check_ssh_keys(const backup_target& t) {
   if (t.ssh_key.empty())
-    return wrong("the secrets have no private key for SFTP",
-                 "append a key that has no passphrase: cat KEY >> FILE");
+    return invalid_target("the secrets have no private key for SFTP",
+                          "append a key that has no passphrase: cat KEY >> FILE");
   if (t.known_hosts.empty())
-    return wrong("the secrets have no host key for " + t.host,
-                 "append it: ssh-keyscan " + (t.port.empty() ? "" : "-p " + t.port + " ") + t.host +
-                     " >> FILE");
+    return invalid_target("the secrets have no host key for " + t.host,
+                          "append it: ssh-keyscan " + (t.port.empty() ? "" : "-p " + t.port + " ") +
+                              t.host + " >> FILE");
   return {};
 }
 
@@ -168,30 +171,32 @@ checked check_ssh_keys(const backup_target& t) {
 
 tl::expected<backup_target, error> check_target_url(std::string_view url) {
   while (url.ends_with('/')) url.remove_suffix(1);
-  if (url.size() > target_url_max_bytes) return wrong("the target URL is too long", url_forms);
+  if (url.size() > target_url_max_bytes)
+    return invalid_target("the target URL is too long", url_forms);
   backup_target out;
   out.url = url;
-  out.tls = !take_prefix(url, "s3+http://");
-  if (!out.tls || take_prefix(url, "s3://"))
+  out.tls = !consume_prefix(url, "s3+http://");
+  if (!out.tls || consume_prefix(url, "s3://"))
     out.is = backup_target::kind::s3;
-  else if (take_prefix(url, "sftp://"))
+  else if (consume_prefix(url, "sftp://"))
     out.is = backup_target::kind::sftp;
   else if (!url.starts_with('/'))
-    return wrong("the target is neither a known URL nor an absolute path", url_forms);
+    return invalid_target("the target is neither a known URL nor an absolute path", url_forms);
   const auto slash = std::min(url.find('/'), url.size());
   if (out.is != backup_target::kind::directory)
-    if (auto ok = take_server(url.substr(0, slash), out); !ok) return tl::unexpected(ok.error());
+    if (auto ok = parse_server(url.substr(0, slash), out); !ok) return tl::unexpected(ok.error());
   out.path = url.substr(slash);
   if (out.path.empty())
-    return wrong(out.is == backup_target::kind::s3 ? "the target URL has no bucket"
-                                                   : "the target URL has no directory",
-                 url_forms);
+    return invalid_target(out.is == backup_target::kind::s3 ? "the target URL has no bucket"
+                                                            : "the target URL has no directory",
+                          url_forms);
   const auto has = [&](const char* part) {
     return (out.path + "/").find(part) != std::string::npos;
   };
-  if (!is_made_of(out.path, "/._-+=,@") || has("//") || has("/./") || has("/../"))
-    return wrong("the target's directory is not a valid path",
-                 "use only letters, digits and /._-+=,@; no component may be empty, '.' or '..'");
+  if (!contains_only(out.path, "/._-+=,@") || has("//") || has("/./") || has("/../"))
+    return invalid_target(
+        "the target's directory is not a valid path",
+        "use only letters, digits and /._-+=,@; no component may be empty, '.' or '..'");
   return out;
 }
 
@@ -199,10 +204,11 @@ tl::expected<backup_target, error> parse_target(std::string_view url, std::strin
   auto out = check_target_url(url);
   if (!out) return out;
   if (secrets.size() > target_secrets_max_bytes)
-    return wrong("the secrets are larger than " + format_size(target_secrets_max_bytes), {});
-  auto ok = take_secrets(secrets, *out);
+    return invalid_target("the secrets are larger than " + format_size(target_secrets_max_bytes),
+                          {});
+  auto ok = parse_secrets(secrets, *out);
   if (ok && out->passphrase.empty())
-    ok = wrong("the secrets have no passphrase", "add the line RESTIC_PASSWORD=...");
+    ok = invalid_target("the secrets have no passphrase", "add the line RESTIC_PASSWORD=...");
   if (ok && out->is == backup_target::kind::s3) ok = check_s3_keys(*out);
   if (ok && out->is == backup_target::kind::sftp) ok = check_ssh_keys(*out);
   if (!ok) return tl::unexpected(ok.error());

@@ -12,7 +12,7 @@ namespace blixard {
 inline constexpr std::string_view base64_digits =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-[[nodiscard]] inline std::string base64_of(std::string_view bytes) {
+[[nodiscard]] inline std::string base64_encode(std::string_view bytes) {
   std::string out;
   for (std::size_t i = 0; i < bytes.size(); i += 3) {
     const std::size_t n = std::min<std::size_t>(3, bytes.size() - i);
@@ -26,7 +26,7 @@ inline constexpr std::string_view base64_digits =
 }
 
 /// Decodes `text`. Returns nullopt if it is not valid base64.
-[[nodiscard]] inline std::optional<std::string> bytes_of_base64(std::string_view text) {
+[[nodiscard]] inline std::optional<std::string> base64_decode(std::string_view text) {
   if (text.size() % 4 != 0) return std::nullopt;
   while (text.ends_with('=')) text.remove_suffix(1);
   std::string out;

@@ -63,7 +63,7 @@ occurrence next_after(const schedule& when, std::int64_t unix_ms) {
   return search(when, unix_ms, 1);
 }
 
-occurrence last_until(const schedule& when, std::int64_t unix_ms) {
+occurrence last_at_or_before(const schedule& when, std::int64_t unix_ms) {
   return search(when, unix_ms, -1);
 }
 
@@ -79,7 +79,7 @@ std::string local_text(std::string_view zone, std::int64_t unix_ms) {
 
 bool is_known_zone(std::string_view zone) { return zone == "UTC" || find_zone(zone) != nullptr; }
 
-std::string own_zone() {
+std::string local_zone_name() {
   std::string name;
   if (const char* given = std::getenv("TZ")) name = given[0] == ':' ? given + 1 : given;
   try {

@@ -28,13 +28,13 @@ struct occurrence {
 /// Returns the first occurrence after `unix_ms`.
 [[nodiscard]] occurrence next_after(const schedule& when, std::int64_t unix_ms);
 /// Returns the last occurrence at or before `unix_ms`.
-[[nodiscard]] occurrence last_until(const schedule& when, std::int64_t unix_ms);
+[[nodiscard]] occurrence last_at_or_before(const schedule& when, std::int64_t unix_ms);
 [[nodiscard]] std::uint32_t date_at(std::string_view zone, std::int64_t unix_ms);
 /// Formats an instant as local time in `zone`: "Mon 2026-12-28 02:00".
 [[nodiscard]] std::string local_text(std::string_view zone, std::int64_t unix_ms);
 
 [[nodiscard]] bool is_known_zone(std::string_view zone);
 /// Returns the time zone of this process: $TZ if valid, otherwise the host's zone, otherwise "UTC".
-[[nodiscard]] std::string own_zone();
+[[nodiscard]] std::string local_zone_name();
 
 }  // namespace blixard::calendar

@@ -11,17 +11,17 @@ constexpr std::size_t card_functions_max = 8;
 constexpr std::size_t usb_tiers_max = 7;
 
 /// In `pattern`, 'x' matches a hexadecimal digit and 'o' matches an octal digit.
-bool looks_like(std::string_view text, std::string_view pattern) {
+bool matches_pattern(std::string_view text, std::string_view pattern) {
   return std::ranges::equal(text, pattern, [](char c, char wanted) {
     if (wanted == 'x') return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
     return wanted == 'o' ? c >= '0' && c <= '7' : c == wanted;
   });
 }
 
-std::vector<std::string> cut_at(std::string_view text, char sign) {
+std::vector<std::string> split_at(std::string_view text, char separator) {
   std::vector<std::string> out(1);
   for (const char c : text) {
-    if (c == sign)
+    if (c == separator)
       out.emplace_back();
     else
       out.back() += c;
@@ -37,15 +37,15 @@ bool is_small_number(const std::string& text) {
 
 std::optional<device_address> usb_address(std::string_view text) {
   device_address out;
-  if (looks_like(text, "xxxx:xxxx")) {
+  if (matches_pattern(text, "xxxx:xxxx")) {
     out.vendor = text.substr(0, 4);
     out.product = text.substr(5);
     // QEMU treats vendor id 0 as "any vendor".
     return out.vendor == "0000" ? std::nullopt : std::optional{out};
   }
-  const auto parts = cut_at(text, '-');
+  const auto parts = split_at(text, '-');
   if (parts.size() != 2 || !is_small_number(parts[0])) return std::nullopt;
-  const auto tiers = cut_at(parts[1], '.');
+  const auto tiers = split_at(parts[1], '.');
   if (tiers.size() > usb_tiers_max || !std::ranges::all_of(tiers, is_small_number))
     return std::nullopt;
   out.is = device_address::kind::usb_port;
@@ -57,9 +57,9 @@ std::optional<device_address> usb_address(std::string_view text) {
 std::optional<device_address> card_address(std::string_view text) {
   device_address out;
   out.is = device_address::kind::pci;
-  for (auto& one : cut_at(text, '+')) {
-    if (looks_like(one, "xx:xx.o")) one.insert(0, "0000:");
-    if (!looks_like(one, "xxxx:xx:xx.o") || std::ranges::count(out.functions, one) != 0)
+  for (auto& one : split_at(text, '+')) {
+    if (matches_pattern(one, "xx:xx.o")) one.insert(0, "0000:");
+    if (!matches_pattern(one, "xxxx:xx:xx.o") || std::ranges::count(out.functions, one) != 0)
       return std::nullopt;
     out.functions.push_back(std::move(one));
   }
@@ -69,12 +69,12 @@ std::optional<device_address> card_address(std::string_view text) {
 }  // namespace
 
 tl::expected<device_address, error> parse_device_address(std::string_view text) {
-  std::string small{text};
-  for (auto& c : small)
+  std::string lowercase{text};
+  for (auto& c : lowercase)
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  const auto found = small.starts_with("usb:")   ? usb_address(small.substr(4))
-                     : small.starts_with("pci:") ? card_address(small.substr(4))
-                                                 : std::nullopt;
+  const auto found = lowercase.starts_with("usb:")   ? usb_address(lowercase.substr(4))
+                     : lowercase.starts_with("pci:") ? card_address(lowercase.substr(4))
+                                                     : std::nullopt;
   if (found) return *found;
   return tl::unexpected(make_error(
       errc::invalid_argument, "\"" + std::string{text} + "\" is not the address of a device",

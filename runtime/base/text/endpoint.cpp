@@ -78,7 +78,7 @@ tl::expected<std::vector<endpoint>, error> parse_endpoints(std::string_view text
   std::vector<endpoint> out;
   while (true) {
     const auto comma = text.find(',');
-    auto one = parse_endpoint(bare(text.substr(0, comma)));
+    auto one = parse_endpoint(trim_and_unquote(text.substr(0, comma)));
     if (!one) return tl::unexpected(one.error());
     out.push_back(std::move(*one));
     if (comma == std::string_view::npos) return out;

@@ -8,7 +8,7 @@ namespace blixard {
 
 /// Removes surrounding whitespace and one pair of enclosing quotes. A list of quoted items, such as
 /// '"a","b"', keeps its quotes.
-[[nodiscard]] constexpr std::string_view bare(std::string_view text) noexcept {
+[[nodiscard]] constexpr std::string_view trim_and_unquote(std::string_view text) noexcept {
   constexpr std::string_view blanks = " \t\r\n";
   const auto first = text.find_first_not_of(blanks);
   if (first == std::string_view::npos) return {};

@@ -7,7 +7,8 @@
 namespace blixard {
 
 /// Encodes `bytes` in lower case, with `separator` between the bytes (as in a MAC address).
-[[nodiscard]] inline std::string hex_of(std::string_view bytes, std::string_view separator = {}) {
+[[nodiscard]] inline std::string hex_encode(std::string_view bytes,
+                                            std::string_view separator = {}) {
   constexpr std::string_view digits = "0123456789abcdef";
   std::string out;
   for (const char c : bytes) {
@@ -19,7 +20,7 @@ namespace blixard {
 }
 
 /// Decodes pairs of hex digits in either case. Returns an empty string if `hex` is invalid.
-[[nodiscard]] inline std::string bytes_of_hex(std::string_view hex) {
+[[nodiscard]] inline std::string hex_decode(std::string_view hex) {
   const auto digit = [](char c) {
     const char lower = static_cast<char>(c | 0x20);
     return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;

@@ -7,11 +7,11 @@ namespace blixard {
 namespace {
 
 /// Parses all of `text` as a decimal number of at most `maximum`. Rejects leading zeros.
-std::optional<std::uint32_t> parse_decimal(std::string_view text, std::uint32_t most) noexcept {
+std::optional<std::uint32_t> parse_decimal(std::string_view text, std::uint32_t maximum) noexcept {
   std::uint32_t out = 0;
   const auto* end = text.data() + text.size();
   const auto read = std::from_chars(text.data(), end, out);
-  if (read.ec != std::errc{} || read.ptr != end || out > most) return std::nullopt;
+  if (read.ec != std::errc{} || read.ptr != end || out > maximum) return std::nullopt;
   if (text.size() > 1 && text.front() == '0') return std::nullopt;
   return out;
 }

@@ -16,13 +16,13 @@ std::string to_text(const ipv6& address) {
   return text.data();
 }
 
-std::string unique_range(std::uint64_t bits) {
+std::string unique_local_range(std::uint64_t bits) {
   ipv6 out{0xfd};
   for (unsigned i = 1; i <= 5; ++i) out.at(i) = static_cast<std::uint8_t>(bits >> (40 - 8 * i));
   return to_text(out) + "/48";
 }
 
-std::string beside(std::string_view range, ipv4 address) {
+std::string ipv6_for(std::string_view range, ipv4 address) {
   auto out = parse_ipv6(range.substr(0, range.find('/')));
   if (!out) return {};
   for (unsigned i = 0; i < 4; ++i)
@@ -30,8 +30,8 @@ std::string beside(std::string_view range, ipv4 address) {
   return to_text(*out);
 }
 
-std::string beside(std::string_view range, const ipv4_range& subnet) {
-  const auto first = beside(range, subnet.first);
+std::string ipv6_for(std::string_view range, const ipv4_range& subnet) {
+  const auto first = ipv6_for(range, subnet.first);
   return first.empty() ? first : first + "/" + std::to_string(96 + prefix_of(subnet));
 }
 

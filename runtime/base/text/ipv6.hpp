@@ -22,11 +22,11 @@ using ipv6 = std::array<std::uint8_t, 16>;
 
 /// Returns the unique local range (RFC 4193) whose global id is the low 40 of `bits`, with the
 /// suffix "/48".
-[[nodiscard]] std::string unique_range(std::uint64_t bits);
+[[nodiscard]] std::string unique_local_range(std::uint64_t bits);
 /// Returns the IPv6 address in `range` that corresponds to `address`. Returns an empty string if
 /// `range` is empty or invalid.
-[[nodiscard]] std::string beside(std::string_view range, ipv4 address);
+[[nodiscard]] std::string ipv6_for(std::string_view range, ipv4 address);
 /// Returns the IPv6 subnet in `range` that corresponds to `subnet`, with its prefix length.
-[[nodiscard]] std::string beside(std::string_view range, const ipv4_range& subnet);
+[[nodiscard]] std::string ipv6_for(std::string_view range, const ipv4_range& subnet);
 
 }  // namespace blixard

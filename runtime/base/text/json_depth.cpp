@@ -6,14 +6,14 @@ namespace blixard {
 
 bool nests_too_deeply(std::string_view json) noexcept {
   int depth = 0;
-  bool in_text = false;
+  bool in_string = false;
   for (std::size_t i = 0; i < json.size() && depth <= json_depth_max; ++i) {
     const char c = json[i];
     if (c == '"')
-      in_text = !in_text;
-    else if (c == '\\' && in_text)
+      in_string = !in_string;
+    else if (c == '\\' && in_string)
       ++i;
-    else if (!in_text)
+    else if (!in_string)
       depth += (c == '[' || c == '{') ? 1 : (c == ']' || c == '}') ? -1 : 0;
   }
   return depth > json_depth_max;

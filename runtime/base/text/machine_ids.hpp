@@ -11,22 +11,22 @@ namespace blixard {
 
 /// Decodes exactly `size` bytes of hex digits in either case, ignoring any of the characters in
 /// `separators`. Returns an empty string if `text` is invalid.
-[[nodiscard]] inline std::string bytes_between(std::string text, std::string_view between,
-                                               std::size_t size) {
-  std::erase_if(text, [&](char c) { return between.find(c) != std::string_view::npos; });
-  return text.size() == 2 * size ? bytes_of_hex(text) : std::string{};
+[[nodiscard]] inline std::string decode_separated_hex(std::string text, std::string_view separators,
+                                                      std::size_t size) {
+  std::erase_if(text, [&](char c) { return separators.find(c) != std::string_view::npos; });
+  return text.size() == 2 * size ? hex_decode(text) : std::string{};
 }
 
 /// Returns the 6 bytes of "52:54:00:12:34:56", "52-54-00-12-34-56", "5254.0012.3456" or
 /// "525400123456". Returns an empty string if `text` is invalid.
-[[nodiscard]] inline std::string mac_in(std::string_view text) {
-  return bytes_between(std::string{text}, ":-. ", 6);
+[[nodiscard]] inline std::string parse_mac_bytes(std::string_view text) {
+  return decode_separated_hex(std::string{text}, ":-. ", 6);
 }
 
 /// Returns the 16 bytes of a UUID. Also accepts braces around it and spaces between the bytes.
 /// Returns an empty string if `text` is invalid.
-[[nodiscard]] inline std::string uuid_in(std::string_view text) {
-  return bytes_between(std::string{text}, "-{} ", 16);
+[[nodiscard]] inline std::string parse_uuid_bytes(std::string_view text) {
+  return decode_separated_hex(std::string{text}, "-{} ", 16);
 }
 
 }  // namespace blixard

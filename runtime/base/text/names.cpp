@@ -29,25 +29,25 @@ bool is_dns_label(std::string_view text) noexcept {
 }
 
 std::string label_hint(std::string_view text) {
-  std::string near;
+  std::string suggestion;
   for (const char c : text.substr(0, limits::name_max_bytes + 1)) {
-    const bool parts = c == '.' || c == '_' || c == ' ' || c == '-';
+    const bool is_separator = c == '.' || c == '_' || c == ' ' || c == '-';
     const bool is_capital = c >= 'A' && c <= 'Z';
-    if (!parts || (!near.empty() && near.back() != '-'))
-      near += parts ? '-' : is_capital ? static_cast<char>(c - 'A' + 'a') : c;
+    if (!is_separator || (!suggestion.empty() && suggestion.back() != '-'))
+      suggestion += is_separator ? '-' : is_capital ? static_cast<char>(c - 'A' + 'a') : c;
   }
-  while (near.ends_with('-')) near.pop_back();
+  while (suggestion.ends_with('-')) suggestion.pop_back();
   std::string hint{dns_label_hint};
-  return is_dns_label(near) ? "did you mean " + near + "? " + hint : hint;
+  return is_dns_label(suggestion) ? "did you mean " + suggestion + "? " + hint : hint;
 }
 
 std::optional<snapshot_name> snapshot_name::parse(std::string_view text) {
   const auto at = text.find('@');
   if (at == std::string_view::npos) return std::nullopt;
   const auto slash = text.substr(0, at).find('/');
-  const bool is_plain = slash == std::string_view::npos;
-  const auto begin = is_plain ? 0 : slash + 1;
-  snapshot_name out{std::string{is_plain ? default_tenant : text.substr(0, slash)},
+  const bool has_no_tenant = slash == std::string_view::npos;
+  const auto begin = has_no_tenant ? 0 : slash + 1;
+  snapshot_name out{std::string{has_no_tenant ? default_tenant : text.substr(0, slash)},
                     std::string{text.substr(begin, at - begin)}, std::string{text.substr(at + 1)}};
   const bool is_name = is_dns_label(out.tenant) && is_dns_label(out.vm) && is_dns_label(out.name);
   return is_name && out.text() == text ? std::optional(std::move(out)) : std::nullopt;

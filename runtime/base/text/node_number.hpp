@@ -9,8 +9,8 @@ namespace blixard {
 
 /// Returns true for names such as "2" and "node-2".
 [[nodiscard]] constexpr bool reads_as_node_number(std::string_view name) noexcept {
-  constexpr std::string_view usual = "node-";
-  if (name.starts_with(usual)) name.remove_prefix(usual.size());
+  constexpr std::string_view default_prefix = "node-";
+  if (name.starts_with(default_prefix)) name.remove_prefix(default_prefix.size());
   return !name.empty() && name.find_first_not_of("0123456789") == std::string_view::npos;
 }
 

@@ -27,7 +27,7 @@ void put_hex(std::string& out, std::string_view bytes) {
 }
 
 /// Escapes everything in `text` except printable characters and the characters in `kept`.
-std::string made_visible(std::string_view text, std::string_view kept) {
+std::string escape_unprintable(std::string_view text, std::string_view kept) {
   std::string out;
   while (!text.empty()) {
     const auto length = utf8_length(text);
@@ -54,9 +54,9 @@ std::size_t display_width(std::string_view text) noexcept {
       std::ranges::count_if(text, [](char c) { return (c & 0xC0) != 0x80; }));
 }
 
-std::string printable(std::string_view text) { return made_visible(text, ""); }
+std::string printable(std::string_view text) { return escape_unprintable(text, ""); }
 
-std::string for_terminal(std::string_view text) { return made_visible(text, "\n\t"); }
+std::string for_terminal(std::string_view text) { return escape_unprintable(text, "\n\t"); }
 
 std::string abridged(const std::string& text, std::size_t width) {
   constexpr std::string_view gap = " ... ";

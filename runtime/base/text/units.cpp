@@ -105,15 +105,16 @@ tl::expected<std::uint64_t, error> parse_size(std::string_view text) {
   return static_cast<std::uint64_t>(bytes);
 }
 
-tl::expected<std::uint64_t, error> parse_amount(std::string_view text) {
-  constexpr std::uint64_t least = 1 << 20;  // a smaller number is unlikely to mean bytes
-  constexpr std::uint64_t gigabytes_until = 100;
+tl::expected<std::uint64_t, error> parse_memory_or_disk_size(std::string_view text) {
+  constexpr std::uint64_t min_plausible_bytes =
+      1 << 20;  // a smaller number is unlikely to mean bytes
+  constexpr std::uint64_t suggest_gigabytes_below = 100;
   auto bytes = parse_size(text);
   const bool has_unit = text.find_first_not_of("0123456789.") != std::string_view::npos;
-  if (!bytes || has_unit || *bytes == 0 || *bytes >= least) return bytes;
-  return tl::unexpected(
-      make_error(errc::invalid_argument, "\"" + std::string(text) + "\" without a unit is bytes",
-                 "did you mean " + std::string(text) + (*bytes < gigabytes_until ? "G?" : "M?")));
+  if (!bytes || has_unit || *bytes == 0 || *bytes >= min_plausible_bytes) return bytes;
+  return tl::unexpected(make_error(
+      errc::invalid_argument, "\"" + std::string(text) + "\" without a unit is bytes",
+      "did you mean " + std::string(text) + (*bytes < suggest_gigabytes_below ? "G?" : "M?")));
 }
 
 std::string format_size(std::uint64_t bytes) {

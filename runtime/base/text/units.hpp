@@ -19,7 +19,7 @@ namespace blixard {
 [[nodiscard]] tl::expected<std::uint64_t, error> parse_size(std::string_view text);
 /// Like parse_size(), for a memory or disk size. Rejects a number below 1 MiB that has no unit,
 /// such as 8192 from a user who means megabytes, and suggests the likely unit. Accepts 0.
-[[nodiscard]] tl::expected<std::uint64_t, error> parse_amount(std::string_view text);
+[[nodiscard]] tl::expected<std::uint64_t, error> parse_memory_or_disk_size(std::string_view text);
 /// Formats a size exactly if that is short ("256M"), otherwise with one decimal ("1.4G"). Returns
 /// "0" for 0.
 [[nodiscard]] std::string format_size(std::uint64_t bytes);

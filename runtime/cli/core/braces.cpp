@@ -14,7 +14,7 @@ namespace {
 
 using name_parts = std::vector<std::string>;
 
-std::optional<std::uint32_t> end_of_range(std::string_view digits) {
+std::optional<std::uint32_t> parse_range_bound(std::string_view digits) {
   std::uint32_t out = 0;
   const auto* end = digits.data() + digits.size();
   const auto read = std::from_chars(digits.data(), end, out);
@@ -22,14 +22,14 @@ std::optional<std::uint32_t> end_of_range(std::string_view digits) {
 }
 
 /// Expands a range to at most braces_names_max + 1 items. Returns nothing if the range is invalid.
-name_parts parts_of_range(std::string_view first, std::string_view last) {
+name_parts expand_range(std::string_view first, std::string_view last) {
   name_parts out;
   const auto is_letter = [](std::string_view s) {
     return s.size() == 1 && s[0] >= 'a' && s[0] <= 'z';
   };
   const bool letters = is_letter(first) && is_letter(last);
-  const auto from = letters ? std::optional<std::uint32_t>(first[0]) : end_of_range(first);
-  const auto to = letters ? std::optional<std::uint32_t>(last[0]) : end_of_range(last);
+  const auto from = letters ? std::optional<std::uint32_t>(first[0]) : parse_range_bound(first);
+  const auto to = letters ? std::optional<std::uint32_t>(last[0]) : parse_range_bound(last);
   if (!from || !to) return out;
   const auto is_padded = [](std::string_view s) { return s.size() > 1 && s[0] == '0'; };
   const auto width = is_padded(first) || is_padded(last) ? std::max(first.size(), last.size()) : 0;
@@ -42,12 +42,12 @@ name_parts parts_of_range(std::string_view first, std::string_view last) {
 }
 
 /// Expands the text between two braces. Returns nothing if it is neither a list nor a range.
-name_parts parts_in(std::string_view inside) {
+name_parts expand_brace_group(std::string_view inside) {
   if (inside.find('{') != std::string_view::npos) return {};
   if (inside.find(',') == std::string_view::npos) {
     const auto dots = inside.find("..");
     if (dots == std::string_view::npos) return {};
-    return parts_of_range(inside.substr(0, dots), inside.substr(dots + 2));
+    return expand_range(inside.substr(0, dots), inside.substr(dots + 2));
   }
   name_parts out(1);
   for (const char c : inside) {
@@ -66,7 +66,7 @@ tl::expected<std::vector<std::string>, error> expand_braces(const std::string& w
   constexpr std::size_t word_bytes_max = 1000;
   constexpr std::size_t shown_max = 60;
   if (word.size() > word_bytes_max) return name_parts{word};
-  const auto no = [&](errc code, const std::string& what, std::string hint) {
+  const auto reject = [&](errc code, const std::string& what, std::string hint) {
     return tl::unexpected(
         make_error(code, "\"" + abridged(word, shown_max) + "\" " + what, std::move(hint)));
   };
@@ -78,14 +78,14 @@ tl::expected<std::vector<std::string>, error> expand_braces(const std::string& w
     const auto close = rest.find('}', open);
     const auto parts = close == std::string_view::npos
                            ? name_parts{}
-                           : parts_in(rest.substr(open + 1, close - open - 1));
+                           : expand_brace_group(rest.substr(open + 1, close - open - 1));
     if (parts.empty())
-      return no(errc::invalid_argument, "has braces that contain neither a range nor a list",
-                "such as job-{1..50}, or web-{a,b}");
+      return reject(errc::invalid_argument, "has braces that contain neither a range nor a list",
+                    "such as job-{1..50}, or web-{a,b}");
     if (out.size() * parts.size() > braces_names_max)
-      return no(errc::too_large,
-                "expands to more than " + std::to_string(braces_names_max) + " names",
-                "split the names over several commands");
+      return reject(errc::too_large,
+                    "expands to more than " + std::to_string(braces_names_max) + " names",
+                    "split the names over several commands");
     name_parts longer;
     for (const auto& name : out)
       for (const auto& part : parts) longer.push_back(name + part);

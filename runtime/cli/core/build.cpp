@@ -10,7 +10,7 @@
 namespace blixard::cli::build {
 namespace {
 
-request_context waiting(std::uint32_t timeout_ms) {
+request_context context_with_timeout(std::uint32_t timeout_ms) {
   request_context c;
   c.timeout_ms = timeout_ms;
   return c;
@@ -34,7 +34,7 @@ request live_names(const completion& wanted, std::uint32_t timeout_ms) {
                     : kind == completes::node ? pb::Complete::NODES
                                               : pb::Complete::KEYS);
   complete.set_prefix(wanted.word);
-  return make_request(frame_kind::local, query, waiting(timeout_ms));
+  return make_request(frame_kind::local, query, context_with_timeout(timeout_ms));
 }
 
 invocation list_of(const completion& wanted) {
@@ -62,14 +62,14 @@ request local_whoami(std::uint32_t timeout_ms) {
   pb::Query query;
   query.set_stale(true);
   query.mutable_whoami();
-  return make_request(frame_kind::local, query, waiting(timeout_ms));
+  return make_request(frame_kind::local, query, context_with_timeout(timeout_ms));
 }
 
 request local_status(std::uint32_t timeout_ms) {
   pb::Query query;
   query.set_stale(true);
   query.mutable_cluster_status();
-  return make_request(frame_kind::local, query, waiting(timeout_ms));
+  return make_request(frame_kind::local, query, context_with_timeout(timeout_ms));
 }
 
 }  // namespace blixard::cli::build

@@ -27,7 +27,7 @@ result list_detached_disks(const invocation& list, std::string_view after,
 
 /// Applies the filter flags of `list` (a `vm list` command) to its answer. A leader that runs the
 /// first release ignores these filters.
-void drop_unlisted(const invocation& list, pb::VmItems& items);
+void filter_vm_list(const invocation& list, pb::VmItems& items);
 
 /// Requests completion candidates from a node: VM names, node names or keys.
 request live_names(const completion& wanted, std::uint32_t timeout_ms);

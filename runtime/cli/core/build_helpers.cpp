@@ -103,7 +103,7 @@ tl::expected<std::uint64_t, error> number_flag(const invocation& i, std::string_
 tl::expected<std::uint64_t, error> size_flag(const invocation& i, std::string_view flag) {
   const auto text = i.value(flag);
   if (!text) return 0;
-  const auto n = parse_amount(*text);
+  const auto n = parse_memory_or_disk_size(*text);
   if (!n) return at_flag(flag, n.error());
   if (*n == 0) return refuse(std::string(flag) + " must be more than 0");
   return *n;

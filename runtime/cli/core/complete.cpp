@@ -46,10 +46,9 @@ const flag_spec* flag_of(const command_spec& c, std::string_view name) {
 completion complete_value(completes kind, std::string_view choices, std::string word) {
   completion out{std::move(word), {}, completes::nothing};
   if (kind == completes::choice) out.candidates = split_choices(choices);
-  const bool elsewhere = kind == completes::vm || kind == completes::node ||
-                         kind == completes::key || kind == completes::file ||
-                         kind == completes::listed;
-  if (elsewhere) out.live = kind;
+  const bool is_live = kind == completes::vm || kind == completes::node || kind == completes::key ||
+                       kind == completes::file || kind == completes::listed;
+  if (is_live) out.live = kind;
   if (kind == completes::listed) out.group = choices;
   keep_matching(out);
   return out;
@@ -71,23 +70,23 @@ completion complete_flag(const command_spec& c, std::string word) {
 
 completion complete_words(std::span<const std::string> before, std::string word);
 
-completion complete_argument(const command_spec& c, std::span<const std::string> behind,
+completion complete_argument(const command_spec& c, std::span<const std::string> after_name,
                              std::string word) {
   std::size_t position = 0;  // index of the argument being completed
-  for (std::size_t i = 0; i < behind.size(); ++i) {
-    if (!behind[i].starts_with("-") || behind[i] == "-") {
+  for (std::size_t i = 0; i < after_name.size(); ++i) {
+    if (!after_name[i].starts_with("-") || after_name[i] == "-") {
       const bool rest = !c.args.empty() && c.args.back().rest;
       if (rest && position + 1 >= c.args.size()) {
-        const bool is_ours = c.args.back().kind == completes::command;
-        return is_ours ? complete_words(behind.subspan(i), std::move(word))
-                       : complete_value(completes::nothing, {}, std::move(word));
+        const bool is_nested_command = c.args.back().kind == completes::command;
+        return is_nested_command ? complete_words(after_name.subspan(i), std::move(word))
+                                 : complete_value(completes::nothing, {}, std::move(word));
       }
       ++position;
       continue;
     }
-    const auto* f = flag_of(c, behind[i]);
+    const auto* f = flag_of(c, after_name[i]);
     if (f == nullptr || f->value.empty()) continue;
-    if (i + 1 == behind.size()) return complete_value(f->kind, f->choices, std::move(word));
+    if (i + 1 == after_name.size()) return complete_value(f->kind, f->choices, std::move(word));
     ++i;  // skip the flag's value
   }
   if (word.starts_with("-")) return complete_flag(c, std::move(word));

@@ -26,7 +26,7 @@ class file_stream {
   /// Starts the response. After this call, the caller sees a failure only as a truncated file.
   virtual void open(std::string_view name, std::optional<std::uint64_t> bytes) = 0;
   /// Returns false while the caller has not consumed the earlier writes; see wait_for_stream().
-  [[nodiscard]] virtual bool has_room() = 0;
+  [[nodiscard]] virtual bool has_capacity() = 0;
   virtual void write(std::string_view bytes) = 0;
 
  protected:

@@ -33,7 +33,7 @@ errc code_of(std::uint32_t number) {
 
 /// Returns true if the command's --tenant selects an object's owner. For `network` and `access`, it
 /// grants access instead.
-bool is_about_a_tenant(const command_spec& c) {
+bool is_tenant_scoped(const command_spec& c) {
   return c.group != "network" && c.group != "access" &&
          std::ranges::find(c.flags, "--tenant", &flag_spec::name) != c.flags.end();
 }
@@ -44,7 +44,7 @@ bool lacks_tenant(std::string_view text) {
   if (!words || words->empty()) return false;
   const auto command = parse_command(*words);
   if (!command || command->has("--tenant")) return false;
-  return is_about_a_tenant(*command->spec);
+  return is_tenant_scoped(*command->spec);
 }
 
 }  // namespace
@@ -58,7 +58,7 @@ bool is_healthy_state(std::string_view state) {
   return state == "ready" || state == "cordoned" || state == "draining" || state == "stopping";
 }
 
-std::string state_for_programs(const std::string& state) {
+std::string json_node_state(const std::string& state) {
   if (state == "draining" || state == "stopping") return "cordoned";
   return state == "leaving" ? "draining" : state;
 }
@@ -88,7 +88,7 @@ std::string command_about(std::string_view command, std::string_view tenant,
 
 std::string hint_of(const error& e, const invocation* inv) {
   const auto tenant = inv == nullptr ? std::nullopt : inv->value("--tenant");
-  if (!tenant || *tenant == default_tenant || !is_about_a_tenant(*inv->spec)) return e.hint;
+  if (!tenant || *tenant == default_tenant || !is_tenant_scoped(*inv->spec)) return e.hint;
   std::string out;
   std::string_view rest = e.hint;
   for (bool quoted = false; !rest.empty(); quoted = !quoted) {
@@ -101,11 +101,11 @@ std::string hint_of(const error& e, const invocation* inv) {
   return out;
 }
 
-bool lists_some_kept(const pb::Node& n) {
+bool has_more_leftovers(const pb::Node& n) {
   return static_cast<std::size_t>(n.kept_size()) >= limits::kept_files_max;
 }
 
-disk_row::copy shown_copy(const pb::Disk::Copy& c) {
+disk_row::replica shown_replica(const pb::Disk::Copy& c) {
   const char* state = c.state() == pb::Disk::COPY_IN_SYNC ? "sync"
                       : c.state() == pb::Disk::COPY_OUT   ? "out"
                                                           : "resync";
@@ -122,7 +122,7 @@ disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view
                .image = d.image()};
   if (row.name.empty() && row.image.empty()) row.name = row.vm;
   row.leaving = d.leaving();
-  for (const auto& c : d.copies()) row.copies.push_back(shown_copy(c));
+  for (const auto& c : d.copies()) row.replicas.push_back(shown_replica(c));
   return row;
 }
 
@@ -132,7 +132,7 @@ disk_row shown_disk(const pb::NamedDisk& d) {
   return row;
 }
 
-std::string copy_text(const disk_row::copy& c, const node_names& names) {
+std::string replica_text(const disk_row::replica& c, const node_names& names) {
   const auto node = names.of(c.node);
   if (c.state == "sync") return node;
   if (c.state == "out" && c.percent == 0)
@@ -241,13 +241,13 @@ std::vector<std::string> lines_of(const command_result& r) {
   return {lines.begin(), lines.end()};
 }
 
-bool lacks_older_lines(const command_result& r, const invocation& inv) {
+bool is_log_truncated(const command_result& r, const invocation& inv) {
   if (!r.ok() || inv.has("--after") || !r.answer->has_lines()) return false;
   // The node counts 32 bytes of overhead per line, and a line has at most 4 KiB.
-  constexpr std::size_t beside = 32;
-  constexpr std::size_t longest = 4 * limits::KiB + beside;
+  constexpr std::size_t overhead_bytes = 32;
+  constexpr std::size_t longest = 4 * limits::KiB + overhead_bytes;
   std::size_t bytes = 0;
-  for (const auto& line : r.answer->lines().lines()) bytes += line.size() + beside;
+  for (const auto& line : r.answer->lines().lines()) bytes += line.size() + overhead_bytes;
   return bytes + longest > limits::list_max_bytes;
 }
 

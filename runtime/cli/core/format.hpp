@@ -83,7 +83,7 @@ inline constexpr std::size_t any_width = SIZE_MAX;
 [[nodiscard]] std::vector<std::string> names_of(const command_result& r, const invocation& list);
 
 /// Returns true if the lines that `vm logs -n` requested did not all fit in one answer.
-[[nodiscard]] bool lacks_older_lines(const command_result& r, const invocation& inv);
+[[nodiscard]] bool is_log_truncated(const command_result& r, const invocation& inv);
 
 /// Returns a copy of `r` with its lines replaced.
 [[nodiscard]] command_result result_of_lines(const command_result& r,

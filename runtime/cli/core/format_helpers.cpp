@@ -35,7 +35,7 @@ std::string rejected_text(const google::protobuf::RepeatedPtrField<pb::NodeReaso
   return out;
 }
 
-std::string more_text(bool truncated, const std::string& next) {
+std::string truncation_note(bool truncated, const std::string& next) {
   if (!truncated) return {};
   if (next.empty()) return "the list is truncated\n";
   if (!is_utf8(next))
@@ -45,7 +45,7 @@ std::string more_text(bool truncated, const std::string& next) {
 
 void put_bytes(json& to, const std::string& name, const std::string& bytes) {
   to[name] = bytes;
-  if (!is_utf8(bytes)) to[name + "_base64"] = base64_of(bytes);
+  if (!is_utf8(bytes)) to[name + "_base64"] = base64_encode(bytes);
 }
 
 json resources_json(const pb::Resources& r) {
@@ -71,7 +71,7 @@ json rejected_json(const google::protobuf::RepeatedPtrField<pb::NodeReason>& rej
   return out;
 }
 
-json copy_json(const disk_row::copy& c) {
+json replica_json(const disk_row::replica& c) {
   json out{{"node", c.node}, {"state", c.state}};
   if (c.state != "out" && c.state != "resync") return out;
   out["percent"] = c.percent;

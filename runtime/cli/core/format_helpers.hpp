@@ -19,7 +19,7 @@ namespace blixard::cli {
 [[nodiscard]] std::string rejected_text(
     const google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected, const node_names& names);
 /// Returns the note that explains how to continue a truncated list, or an empty string.
-[[nodiscard]] std::string more_text(bool truncated, const std::string& next);
+[[nodiscard]] std::string truncation_note(bool truncated, const std::string& next);
 
 /// Sets a field to a key or value, which may be any bytes. If the bytes are not valid UTF-8, also
 /// sets NAME_base64 to their exact value.
@@ -45,6 +45,6 @@ json page_json(const char* name, const Items& items, One one, bool truncated, js
   return out;
 }
 
-[[nodiscard]] json copy_json(const disk_row::copy& c);
+[[nodiscard]] json replica_json(const disk_row::replica& c);
 
 }  // namespace blixard::cli

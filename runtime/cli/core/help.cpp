@@ -82,51 +82,52 @@ std::string command_help(const command_spec& c) {
 }
 
 /// Explains a term that appears in the tables of one resource.
-struct meaning {
+struct table_term {
   std::string_view group;
   std::string_view word;
   std::string_view text;
 };
-constexpr std::array meanings{
-    meaning{"node", "ready", "accepts new VMs"},
-    meaning{"node", "cordoned", "accepts no new VMs; existing VMs stay"},
-    meaning{"node", "draining", "accepts no new VMs; existing VMs migrate to other nodes"},
-    meaning{"node", "stopping", "is restarting, for example for an update; its VMs keep running"},
-    meaning{"node", "joining", "was admitted to the cluster but has not registered yet"},
-    meaning{"node", "leaving", "was removed from the cluster; some VMs may still run on it"},
-    meaning{"node", "recovering", "other nodes are repairing its Raft log"},
-    meaning{"node", "disk_full",
-            "is out of disk space and accepts no new VMs; existing VMs keep running"},
-    meaning{"node", "read_only", "cannot write to its data directory and accepts no new VMs"},
-    meaning{"node", "unreachable", "does not respond; its VMs may still be running"},
-    meaning{"node", "cut_off", "cannot reach a majority of the nodes; its VMs are frozen"},
-    meaning{"node", "down",
-            "does not respond and has lost its lease; its VMs can fail over to other nodes"},
-    meaning{"disk", "in use", "attached to a VM and stored on the listed nodes"},
-    meaning{"disk", "not used yet", "attached to a VM but not stored on any node yet"},
-    meaning{"disk", "detached", "not attached to any VM; you can attach or delete it"},
-    meaning{"disk", "attaching to VM", "attached, but the VM does not have the disk open yet"},
-    meaning{"disk", "detaching from VM", "detached, but the VM still has the disk open"},
-    meaning{"disk", "work directory", "a VM's console log and other non-disk files on a node"},
-    meaning{"disk", "leftover", "unused files of a VM that now runs on another node"},
-    meaning{"disk", "resyncing", "a replica that is being brought up to date"},
-    meaning{"disk", "out of date since", "a replica that has missed the writes since that time"},
-    meaning{"policy", "good", "the VM's last backup or snapshot succeeded"},
-    meaning{"policy", "never", "the VM has no backup or snapshot yet; also \"not yet\""},
-    meaning{"policy", "failing", "the last attempt failed"},
-    meaning{"policy", "late", "a whole scheduled period has passed without a success"},
-    meaning{"access", "viewer", "can view a tenant's VMs, disks and other resources"},
-    meaning{"access", "operator", "can also create, change and delete those resources"},
-    meaning{"access", "admin", "can also grant roles in the tenant"},
-    meaning{"cluster", "MATCH", "index of the last Raft log entry on the node (--wide)"},
-    meaning{"cluster", "WINDOW", "Raft messages in flight to the node, and the limit (--wide)"}};
+constexpr std::array table_terms{
+    table_term{"node", "ready", "accepts new VMs"},
+    table_term{"node", "cordoned", "accepts no new VMs; existing VMs stay"},
+    table_term{"node", "draining", "accepts no new VMs; existing VMs migrate to other nodes"},
+    table_term{"node", "stopping",
+               "is restarting, for example for an update; its VMs keep running"},
+    table_term{"node", "joining", "was admitted to the cluster but has not registered yet"},
+    table_term{"node", "leaving", "was removed from the cluster; some VMs may still run on it"},
+    table_term{"node", "recovering", "other nodes are repairing its Raft log"},
+    table_term{"node", "disk_full",
+               "is out of disk space and accepts no new VMs; existing VMs keep running"},
+    table_term{"node", "read_only", "cannot write to its data directory and accepts no new VMs"},
+    table_term{"node", "unreachable", "does not respond; its VMs may still be running"},
+    table_term{"node", "cut_off", "cannot reach a majority of the nodes; its VMs are frozen"},
+    table_term{"node", "down",
+               "does not respond and has lost its lease; its VMs can fail over to other nodes"},
+    table_term{"disk", "in use", "attached to a VM and stored on the listed nodes"},
+    table_term{"disk", "not used yet", "attached to a VM but not stored on any node yet"},
+    table_term{"disk", "detached", "not attached to any VM; you can attach or delete it"},
+    table_term{"disk", "attaching to VM", "attached, but the VM does not have the disk open yet"},
+    table_term{"disk", "detaching from VM", "detached, but the VM still has the disk open"},
+    table_term{"disk", "work directory", "a VM's console log and other non-disk files on a node"},
+    table_term{"disk", "leftover", "unused files of a VM that now runs on another node"},
+    table_term{"disk", "resyncing", "a replica that is being brought up to date"},
+    table_term{"disk", "out of date since", "a replica that has missed the writes since that time"},
+    table_term{"policy", "good", "the VM's last backup or snapshot succeeded"},
+    table_term{"policy", "never", "the VM has no backup or snapshot yet; also \"not yet\""},
+    table_term{"policy", "failing", "the last attempt failed"},
+    table_term{"policy", "late", "a whole scheduled period has passed without a success"},
+    table_term{"access", "viewer", "can view a tenant's VMs, disks and other resources"},
+    table_term{"access", "operator", "can also create, change and delete those resources"},
+    table_term{"access", "admin", "can also grant roles in the tenant"},
+    table_term{"cluster", "MATCH", "index of the last Raft log entry on the node (--wide)"},
+    table_term{"cluster", "WINDOW", "Raft messages in flight to the node, and the limit (--wide)"}};
 
 std::string group_help(std::string_view group) {
   std::string out;
   for (const auto& c : command_table())
     if (c.group == group) out += help_row(c.name(), c.summary, 18);
   std::string words;
-  for (const auto& m : meanings)
+  for (const auto& m : table_terms)
     if (m.group == group) words += help_row(std::string(m.word), m.text, 18);
   return words.empty() ? out : out + "\nTerms used in tables\n" + words;
 }

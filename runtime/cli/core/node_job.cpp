@@ -9,15 +9,15 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t ask_again_ms = 200;
-constexpr int lost_max = 30;
-constexpr std::uint32_t last_word_ms = 1000;
+constexpr std::uint32_t job_poll_ms = 200;
+constexpr int job_failures_max = 30;
+constexpr std::uint32_t job_end_timeout_ms = 1000;
 
 /// Enforces a time limit on a procedure. After the limit, it waits for all outstanding replies,
 /// sends the cleanup requests, and finishes when those are answered too.
-class limited final : public procedure {
+class time_limited_procedure final : public procedure {
  public:
-  limited(const procedure_plan& plan, std::unique_ptr<procedure> work)
+  time_limited_procedure(const procedure_plan& plan, std::unique_ptr<procedure> work)
       : what_(plan.inv.spec->name()), timeout_ms_(plan.timeout_ms), work_(std::move(work)) {}
 
   task::step start(task_clock now) override {
@@ -25,28 +25,29 @@ class limited final : public procedure {
     return pass(work_->start(now), now);
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    --under_way_;
-    return is_over_ ? give_up() : pass(work_->on_reply(r, now, which), now);
+    --in_flight_;
+    return is_expired_ ? give_up() : pass(work_->on_reply(r, now, which), now);
   }
   task::step on_timer(task_clock now) override {
-    return is_over_ ? give_up() : pass(work_->on_timer(now), now);
+    return is_expired_ ? give_up() : pass(work_->on_timer(now), now);
   }
-  std::vector<request> last_words() override { return work_->last_words(); }
-  [[nodiscard]] std::string what_goes_on() const override { return work_->what_goes_on(); }
+  std::vector<request> cleanup_requests() override { return work_->cleanup_requests(); }
+  [[nodiscard]] std::string background_hint() const override { return work_->background_hint(); }
 
  private:
   task::step pass(task::step s, task_clock now) {
-    is_over_ = s.what != task::step::kind::finish && end_.passed(now);
-    if (is_over_) return give_up();
-    under_way_ += s.send.size();
+    is_expired_ = s.what != task::step::kind::finish && end_.passed(now);
+    if (is_expired_) return give_up();
+    in_flight_ += s.send.size();
     return s;
   }
 
   task::step give_up() {
     task::step out{.what = task::step::kind::send};
-    if (under_way_ == 0 && !std::exchange(has_told_, true)) out.send = work_->last_words();
-    under_way_ += out.send.size();
-    if (under_way_ != 0) return out;
+    if (in_flight_ == 0 && !std::exchange(has_sent_cleanup_, true))
+      out.send = work_->cleanup_requests();
+    in_flight_ += out.send.size();
+    if (in_flight_ != 0) return out;
     return finish_with(make_error(errc::timeout,
                                   what_ + " did not finish within " +
                                       format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000),
@@ -57,9 +58,9 @@ class limited final : public procedure {
   const std::uint32_t timeout_ms_;
   const std::unique_ptr<procedure> work_;
   deadline end_;
-  std::size_t under_way_ = 0;
-  bool is_over_ = false;
-  bool has_told_ = false;
+  std::size_t in_flight_ = 0;
+  bool is_expired_ = false;
+  bool has_sent_cleanup_ = false;
 };
 
 }  // namespace
@@ -67,16 +68,16 @@ class limited final : public procedure {
 std::unique_ptr<procedure> within_time_limit(const procedure_plan& plan,
                                              std::unique_ptr<procedure> work) {
   if (!plan.inv.has(has_time_limit)) return work;
-  return std::make_unique<limited>(plan, std::move(work));
+  return std::make_unique<time_limited_procedure>(plan, std::move(work));
 }
 
-bool is_passing(const command_result& r) {
+bool is_transient_failure(const command_result& r) {
   const auto code = r.failure.code;
   return code == errc::unavailable || code == errc::connection_lost || code == errc::timeout ||
          code == errc::overloaded;
 }
 
-request ask_node(const pb::Query& q, node_id on, std::uint32_t timeout_ms) {
+request node_query(const pb::Query& q, node_id on, std::uint32_t timeout_ms) {
   request_context c;
   c.timeout_ms = timeout_ms;
   auto r = build::make_request(frame_kind::local, q, c);
@@ -84,10 +85,10 @@ request ask_node(const pb::Query& q, node_id on, std::uint32_t timeout_ms) {
   return r;
 }
 
-request end_on_node(std::uint64_t id, node_id on) {
+request job_end_request(std::uint64_t id, node_id on) {
   pb::Query q;
   q.set_job_end(id);
-  return ask_node(q, on, last_word_ms);
+  return node_query(q, on, job_end_timeout_ms);
 }
 
 std::string progress_text(const std::string& doing, const std::string& subject, std::uint64_t done,
@@ -115,7 +116,7 @@ pb::Upload::Purpose node_job::purpose_of(const pb::ImageImport& image) const {
 }
 
 task::step node_job::ask(const pb::Query& q) const {
-  return send_one(ask_node(q, on_, timeout_ms_));
+  return send_one(node_query(q, on_, timeout_ms_));
 }
 
 task::step node_job::start(pb::JobStart what, node_id on) {
@@ -133,27 +134,27 @@ task::step node_job::on_timer() {
   return ask(q);
 }
 
-std::vector<request> node_job::last_words() const {
+std::vector<request> node_job::cleanup_requests() const {
   if (!is_started_) return {};
-  return {end_on_node(id_, on_)};
+  return {job_end_request(id_, on_)};
 }
 
-request node_job::end_before_start(node_id on) const { return end_on_node(id_, on); }
+request node_job::cancel_upload_request(node_id on) const { return job_end_request(id_, on); }
 
-std::string node_job::what_goes_on() const {
-  return task_ == 0 ? std::string{} : goes_on_as_task(subject_, task_);
+std::string node_job::background_hint() const {
+  return task_ == 0 ? std::string{} : background_task_hint(subject_, task_);
 }
 
 std::optional<task::step> node_job::on_reply(const reply& r) {
   auto got = result_of(r);
-  const bool again = is_passing(got) && ++lost_ <= lost_max && on_;
+  const bool again = is_transient_failure(got) && ++failures_ <= job_failures_max && on_;
   if (!got.ok() && !again) {
     end_ = std::move(got);
     return std::nullopt;
   }
-  task::step wait{.what = task::step::kind::wait, .wait_ms = ask_again_ms};
+  task::step wait{.what = task::step::kind::wait, .wait_ms = job_poll_ms};
   if (again) return wait;
-  lost_ = 0;
+  failures_ = 0;
   on_ = got.node;
   const auto& job = got.answer->job();
   if (job.id() != 0) id_ = job.id();  // the node may already be running the same job
@@ -177,7 +178,7 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
   return std::nullopt;
 }
 
-std::string goes_on_as_task(const std::string& subject, std::uint64_t id) {
+std::string background_task_hint(const std::string& subject, std::uint64_t id) {
   const auto number = std::to_string(id);
   return subject + " continues: `task show " + number + "` shows its progress, `task cancel " +
          number + "` cancels it";

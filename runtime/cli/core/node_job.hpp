@@ -41,11 +41,11 @@ class node_job {
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
   [[nodiscard]] task::step on_timer();
   /// Returns the requests that tell the node that the client has stopped waiting.
-  [[nodiscard]] std::vector<request> last_words() const;
+  [[nodiscard]] std::vector<request> cleanup_requests() const;
   /// Returns the same request for a job whose files are still being uploaded to node `on`.
-  [[nodiscard]] request end_before_start(node_id on) const;
+  [[nodiscard]] request cancel_upload_request(node_id on) const;
   /// Like task::background_hint(), for a job that was started with pb::JobStart.lasts.
-  [[nodiscard]] std::string what_goes_on() const;
+  [[nodiscard]] std::string background_hint() const;
   /// Returns the outcome: the new image in the form of `image show`, the job itself for a restore,
   /// or the error.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
@@ -61,7 +61,7 @@ class node_job {
   bool is_started_ = false;
   std::uint64_t task_ = 0;  // 0 if the job has no task ID (yet)
   node_id on_;
-  int lost_ = 0;  // consecutive failed requests
+  int failures_ = 0;  // consecutive failed requests
   command_result end_;
   std::vector<std::string> notes_;
 };
@@ -70,14 +70,14 @@ class node_job {
 [[nodiscard]] std::string progress_text(const std::string& doing, const std::string& subject,
                                         std::uint64_t done, std::uint64_t total);
 /// Builds a query for one specific node.
-[[nodiscard]] request ask_node(const pb::Query& q, node_id on, std::uint32_t timeout_ms);
+[[nodiscard]] request node_query(const pb::Query& q, node_id on, std::uint32_t timeout_ms);
 /// Builds the request that ends a job or an upload on a node (pb::Query.job_end).
-[[nodiscard]] request end_on_node(std::uint64_t id, node_id on);
+[[nodiscard]] request job_end_request(std::uint64_t id, node_id on);
 /// Returns true if the request failed for a temporary reason and is worth retrying.
-[[nodiscard]] bool is_passing(const command_result& r);
+[[nodiscard]] bool is_transient_failure(const command_result& r);
 
 /// Returns the hint for a user who stops waiting for a task. `subject` is, for example, "the drain"
 /// or "image web".
-[[nodiscard]] std::string goes_on_as_task(const std::string& subject, std::uint64_t id);
+[[nodiscard]] std::string background_task_hint(const std::string& subject, std::uint64_t id);
 
 }  // namespace blixard::cli

@@ -11,7 +11,7 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::string_view before_id = "node ";
+constexpr std::string_view node_id_prefix = "node ";
 
 bool is_number(std::string_view text) { return parse_unsigned(text).has_value(); }
 
@@ -47,7 +47,7 @@ node_names::node_names(const command_result& answer) {
 }
 
 void node_names::add(std::uint64_t id, const std::string& name) {
-  if (is_own_node_name(id, name) && !reads_as_node_number(name)) names_[id] = name;
+  if (is_custom_node_name(id, name) && !reads_as_node_number(name)) names_[id] = name;
 }
 
 std::string node_names::of(std::uint64_t id) const {
@@ -63,10 +63,10 @@ std::string node_names::of(const google::protobuf::RepeatedField<std::uint64_t>&
 
 std::string node_names::in(std::string_view sentence) const {
   std::string out;
-  for (auto at = sentence.find(before_id); at != std::string_view::npos;
-       at = sentence.find(before_id)) {
-    out += sentence.substr(0, at + before_id.size());
-    sentence.remove_prefix(at + before_id.size());
+  for (auto at = sentence.find(node_id_prefix); at != std::string_view::npos;
+       at = sentence.find(node_id_prefix)) {
+    out += sentence.substr(0, at + node_id_prefix.size());
+    sentence.remove_prefix(at + node_id_prefix.size());
     const auto digits = sentence.substr(0, sentence.find_first_not_of("0123456789"));
     const auto id = parse_unsigned(digits);
     out += id ? of(*id) : std::string{digits};
@@ -84,9 +84,9 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
     return build::refuse("nodes " + std::to_string(ids[0]) + " and " + std::to_string(ids[1]) +
                              " are both named " + excerpt(name),
                          "use the node's ID instead", errc::conflict);
-  constexpr std::string_view usual = "node-";
-  if (name.starts_with(usual))
-    if (const auto id = parse_unsigned(name.substr(usual.size()))) return *id;
+  constexpr std::string_view default_prefix = "node-";
+  if (name.starts_with(default_prefix))
+    if (const auto id = parse_unsigned(name.substr(default_prefix.size()))) return *id;
   return build::refuse("there is no node " + excerpt(name), "see `node list`", errc::not_found);
 }
 
@@ -104,20 +104,20 @@ bool is_from_a_witness(const command_result& answer) {
   return answer.failure.code == errc::invalid_state;
 }
 
-bool names_a_node(const invocation& inv) {
+bool has_node_names(const invocation& inv) {
   if (inv.spec->act == action::watch) {
     const auto watched = parse_command(inv.args);
-    return watched && watched->spec->act != action::watch && names_a_node(*watched);
+    return watched && watched->spec->act != action::watch && has_node_names(*watched);
   }
   return !for_each_node(inv, [&](const std::string& word) { return name_in(inv, word).empty(); });
 }
 
-bool tells_of_nodes_meanwhile(const invocation& inv) {
+bool prints_nodes_while_running(const invocation& inv) {
   return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain" ||
          inv.has("--back");
 }
 
-tl::expected<void, error> put_numbers(const node_names& names, invocation& inv) {
+tl::expected<void, error> resolve_node_names(const node_names& names, invocation& inv) {
   tl::expected<void, error> out;
   for_each_node(inv, [&](std::string& word) {
     const auto name = name_in(inv, word);
@@ -132,9 +132,9 @@ tl::expected<void, error> put_numbers(const node_names& names, invocation& inv) 
   return out;
 }
 
-bool tells_of_nodes(const command_result& r) {
+bool mentions_nodes(const command_result& r) {
   if (r.disks || r.each) return true;
-  if (r.failure.message.find(before_id) != std::string::npos) return true;
+  if (r.failure.message.find(node_id_prefix) != std::string::npos) return true;
   if (!r.answer) return false;
   const auto& a = *r.answer;
   return a.has_vm() || a.has_vms() || a.has_decision() || a.has_images() || a.has_disks() ||

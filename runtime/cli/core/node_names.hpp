@@ -49,13 +49,14 @@ enum class names_from : std::uint8_t {
 [[nodiscard]] bool is_from_a_witness(const command_result& answer);
 
 /// Returns true if the command refers to a node by name.
-[[nodiscard]] bool names_a_node(const invocation& inv);
+[[nodiscard]] bool has_node_names(const invocation& inv);
 /// Replaces the command's node names with IDs. Errors: see id_of().
-[[nodiscard]] tl::expected<void, error> put_numbers(const node_names& names, invocation& inv);
+[[nodiscard]] tl::expected<void, error> resolve_node_names(const node_names& names,
+                                                           invocation& inv);
 
 /// Returns true if the command may print node IDs while it is still running.
-[[nodiscard]] bool tells_of_nodes_meanwhile(const invocation& inv);
+[[nodiscard]] bool prints_nodes_while_running(const invocation& inv);
 /// Returns true if the text output of the result may contain node IDs.
-[[nodiscard]] bool tells_of_nodes(const command_result& r);
+[[nodiscard]] bool mentions_nodes(const command_result& r);
 
 }  // namespace blixard::cli

@@ -207,12 +207,12 @@ class reader {
   /// Adds a word to a list of names. New names must be adjacent, so `vm create web --stopped yes`
   /// is an error instead of creating a VM named "yes".
   tl::expected<void, error> take_several(const std::string& word) {
-    const bool is_apart = !out_.args.empty() && at_ != behind_names_;
-    const bool is_odd = !out_.args.empty() && word.find('{') == std::string::npos &&
-                        !is_dns_label(lower_case(word));
-    if ((is_apart || is_odd) && spec().args.back().kind == completes::name)
+    const bool is_separated = !out_.args.empty() && at_ != after_names_;
+    const bool is_invalid = !out_.args.empty() && word.find('{') == std::string::npos &&
+                            !is_dns_label(lower_case(word));
+    if ((is_separated || is_invalid) && spec().args.back().kind == completes::name)
       return unexpected_word(word);
-    behind_names_ = at_ + 1;
+    after_names_ = at_ + 1;
     auto names = expand_braces(word);
     if (!names) return tl::unexpected(names.error());
     if (names->size() > 1 && out_.args.size() + names->size() > braces_names_max)
@@ -295,7 +295,7 @@ class reader {
 
   std::span<const std::string> words_;
   std::size_t at_ = 0;
-  std::size_t behind_names_ = 0;
+  std::size_t after_names_ = 0;
   invocation out_;
 };
 

@@ -15,27 +15,27 @@ using kind = task::step::kind;
 
 // ---------------------------------------------------------------- watch
 
-class repeated final : public procedure {
+class watch_procedure final : public procedure {
  public:
-  repeated(const procedure_plan& plan, std::uint32_t pause_ms)
+  watch_procedure(const procedure_plan& plan, std::uint32_t pause_ms)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who), pause_ms_(pause_ms) {}
 
   task::step start(task_clock now) override {
-    before_ = sent_;
+    sent_before_run_ = sent_;
     work_.emplace(inv_, operation_id{}, timeout_ms_, who_);
     return pass(work_->start(now));
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    return pass(work_->on_reply(r, now, which - before_));
+    return pass(work_->on_reply(r, now, which - sent_before_run_));
   }
   task::step on_timer(task_clock now) override {
     return work_ ? pass(work_->on_timer(now)) : start(now);
   }
-  task::step on_choice(bool yes, task_clock now) override {
-    return pass(work_->on_choice(yes, now));
+  task::step on_confirmation(bool yes, task_clock now) override {
+    return pass(work_->on_confirmation(yes, now));
   }
-  std::vector<request> last_words() override {
-    return work_ ? work_->last_words() : std::vector<request>{};
+  std::vector<request> cleanup_requests() override {
+    return work_ ? work_->cleanup_requests() : std::vector<request>{};
   }
 
  private:
@@ -56,14 +56,14 @@ class repeated final : public procedure {
   const std::uint32_t pause_ms_;
   std::optional<task> work_;  // empty between two runs
   std::size_t sent_ = 0;
-  std::size_t before_ = 0;  // requests sent by earlier runs
+  std::size_t sent_before_run_ = 0;  // requests sent by earlier runs
 };
 
 // ---------------------------------------------------------------- feature level check
 
-class from_level final : public procedure {
+class level_gated_procedure final : public procedure {
  public:
-  from_level(const procedure_plan& plan, std::uint32_t level)
+  level_gated_procedure(const procedure_plan& plan, std::uint32_t level)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op), level_(level) {}
 
   task::step start(task_clock now) override {
@@ -74,7 +74,7 @@ class from_level final : public procedure {
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     auto got = result_of(r);
     if (which != 0 || !got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < level_) return finish_with(members_are_older());
+    if (got.answer->status().level() < level_) return finish_with(feature_level_error());
     return send_one(command(now));
   }
 
@@ -108,38 +108,40 @@ task::step send_one(tl::expected<request, error> r) {
 }
 
 task::step procedure::on_timer(task_clock /*now*/) { return {.what = kind::send}; }
-task::step procedure::on_choice(bool /*yes*/, task_clock /*now*/) { return {.what = kind::send}; }
+task::step procedure::on_confirmation(bool /*yes*/, task_clock /*now*/) {
+  return {.what = kind::send};
+}
 
-std::vector<request> procedure::last_words() { return {}; }
+std::vector<request> procedure::cleanup_requests() { return {}; }
 
 std::unique_ptr<procedure> make_procedure(const procedure_plan& plan) {
   const auto& spec = *plan.inv.spec;
   if (spec.steps != nullptr) return spec.steps(plan);
-  const bool several =
-      spec.act == action::several && (names_several(plan.inv).value_or(false) ||
-                                      (asks_first(plan.inv, plan.who) && !plan.inv.args.empty()));
+  const bool several = spec.act == action::several &&
+                       (targets_several_vms(plan.inv).value_or(false) ||
+                        (needs_confirmation(plan.inv, plan.who) && !plan.inv.args.empty()));
   return several ? make_several(plan) : nullptr;
 }
 
 std::unique_ptr<procedure> make_watch(const procedure_plan& plan, std::uint32_t pause_ms) {
-  return std::make_unique<repeated>(plan, pause_ms);
+  return std::make_unique<watch_procedure>(plan, pause_ms);
 }
 
-std::unique_ptr<procedure> make_from_level(const procedure_plan& plan, std::uint32_t level) {
-  return std::make_unique<from_level>(plan, level);
+std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan, std::uint32_t level) {
+  return std::make_unique<level_gated_procedure>(plan, level);
 }
 
-error members_are_older() {
+error feature_level_error() {
   return make_error(errc::unsupported,
                     "some nodes run an earlier release that does not support this command",
                     "update those nodes; `cluster status` shows the versions");
 }
 
-command_result listed_only(command_result r, const invocation& list) {
+command_result apply_list_filters(command_result r, const invocation& list) {
   const bool filters = list.has("--label") || list.has("--node") || list.has("--phase");
   if (!filters || !r.ok() || !r.answer->has_vms()) return r;
   auto checked = std::make_shared<pb::Answer>(*r.answer);
-  build::drop_unlisted(list, *checked->mutable_vms());
+  build::filter_vm_list(list, *checked->mutable_vms());
   r.answer = std::move(checked);
   return r;
 }
@@ -153,7 +155,7 @@ task::step pages::ask(task_clock now, std::uint32_t timeout_ms) const {
 }
 
 bool pages::take(const reply& r) {
-  page_ = listed_only(result_of(r), *list_);
+  page_ = apply_list_filters(result_of(r), *list_);
   if (!page_.ok()) return true;
   const auto& got = *page_.answer;
   const auto next = got.nodes().next() != 0 ? std::to_string(got.nodes().next()) : got.vms().next();
@@ -181,11 +183,12 @@ bool detached_disks::take(const reply& r) {
   return after_.empty();
 }
 
-void detached_disks::add_bound(std::uint64_t node, name_list& alone, name_list& copied) const {
+void detached_disks::collect_sole_replicas(std::uint64_t node, name_list& alone,
+                                           name_list& copied) const {
   if (!page_.ok()) return;
   for (const auto& d : page_.answer->disks().items()) {
     const auto& copies = d.disk().copies();
-    if (std::ranges::count_if(copies, is_good) == 1 && is_good_on(copies, node_id{node}))
+    if (std::ranges::count_if(copies, is_in_sync) == 1 && is_in_sync_on(copies, node_id{node}))
       (copies.size() == 1 ? alone : copied).add("disk " + d.disk().name());
   }
 }

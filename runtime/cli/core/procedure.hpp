@@ -33,9 +33,9 @@ class procedure {
   [[nodiscard]] virtual task::step start(task_clock now) = 0;
   [[nodiscard]] virtual task::step on_reply(const reply& r, task_clock now, std::size_t which) = 0;
   [[nodiscard]] virtual task::step on_timer(task_clock now);
-  [[nodiscard]] virtual task::step on_choice(bool yes, task_clock now);
-  [[nodiscard]] virtual std::vector<request> last_words();
-  [[nodiscard]] virtual std::string what_goes_on() const { return {}; }
+  [[nodiscard]] virtual task::step on_confirmation(bool yes, task_clock now);
+  [[nodiscard]] virtual std::vector<request> cleanup_requests();
+  [[nodiscard]] virtual std::string background_hint() const { return {}; }
 };
 
 // Steps that most procedures need.
@@ -56,10 +56,10 @@ struct procedure_plan {
 [[nodiscard]] std::unique_ptr<procedure> make_procedure(const procedure_plan& plan);
 
 /// Returns true if the user must confirm the command before it runs.
-[[nodiscard]] bool asks_first(const invocation& inv, caller who);
+[[nodiscard]] bool needs_confirmation(const invocation& inv, caller who);
 /// For `vm start` and similar commands: returns true if the command has several names or --label.
 /// Fails if it has neither names nor --label, or both.
-[[nodiscard]] tl::expected<bool, error> names_several(const invocation& inv);
+[[nodiscard]] tl::expected<bool, error> targets_several_vms(const invocation& inv);
 /// Returns true for `vm create` with more than one name.
 [[nodiscard]] bool creates_several(const invocation& inv);
 [[nodiscard]] std::unique_ptr<procedure> make_several(const procedure_plan& plan);
@@ -114,7 +114,7 @@ class detached_disks {
   [[nodiscard]] const command_result& page() const noexcept { return page_; }
   /// Collects the disks on the current page whose only in-sync replica is on `node`. A disk goes
   /// into `copied` if another replica exists but is not in sync yet, and into `alone` otherwise.
-  void add_bound(std::uint64_t node, name_list& alone, name_list& copied) const;
+  void collect_sole_replicas(std::uint64_t node, name_list& alone, name_list& copied) const;
 
  private:
   command_result page_;
@@ -122,7 +122,7 @@ class detached_disks {
 };
 
 /// Applies the filter flags of `list` (a `vm list` command) to its answer.
-[[nodiscard]] command_result listed_only(command_result r, const invocation& list);
+[[nodiscard]] command_result apply_list_filters(command_result r, const invocation& list);
 
 // Factories for command_spec::steps (commands.hpp).
 /// Lists that are assembled from all pages (lists.cpp). `vm list` needs this only with --sort.
@@ -143,10 +143,10 @@ class detached_disks {
 /// Sends the command only if the cluster has reached feature level `level`. Otherwise, a node with
 /// an older release would apply the command and ignore the fields that it does not know. The level
 /// never decreases, so checking it first is safe.
-[[nodiscard]] std::unique_ptr<procedure> make_from_level(const procedure_plan& plan,
-                                                         std::uint32_t level);
+[[nodiscard]] std::unique_ptr<procedure> make_level_gated(const procedure_plan& plan,
+                                                          std::uint32_t level);
 /// Returns the error for a command that needs a higher feature level.
-[[nodiscard]] error members_are_older();
+[[nodiscard]] error feature_level_error();
 
 /// Runs `plan.inv` repeatedly, with a pause of `pause_ms` between runs. Each run gets the full
 /// timeout.

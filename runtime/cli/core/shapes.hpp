@@ -19,7 +19,7 @@ namespace blixard::cli {
 /// Returns true if a node in this state is a fully working member of the cluster.
 [[nodiscard]] bool is_healthy_state(std::string_view state);
 /// Maps a node state to its JSON value, which keeps the state names of the first releases.
-[[nodiscard]] std::string state_for_programs(const std::string& state);
+[[nodiscard]] std::string json_node_state(const std::string& state);
 [[nodiscard]] std::string strategy_name(pb::Strategy s);
 [[nodiscard]] std::string restart_name(pb::RestartWhen w);  // "on-failure"
 
@@ -36,7 +36,7 @@ namespace blixard::cli {
 
 /// One row of `disk list`: a disk or a leftover work directory, and the nodes that store it.
 struct disk_row {
-  struct copy {
+  struct replica {
     std::uint64_t node = 0;
     std::string state;          // sync | out | resync | set aside
     std::uint32_t percent = 0;  // resynchronisation progress
@@ -52,7 +52,7 @@ struct disk_row {
   std::string image;
   bool disk = true;
   bool kept = false;  // true for a leftover
-  std::vector<copy> copies;
+  std::vector<replica> replicas;
   std::string waits_for;  // the running VM to which the disk is being attached
   bool leaving = false;   // the disk is being detached from its running VM
 };
@@ -63,15 +63,15 @@ struct disk_items {
 };
 
 /// Returns true if the node may have more leftovers than it reports.
-[[nodiscard]] bool lists_some_kept(const pb::Node& n);
+[[nodiscard]] bool has_more_leftovers(const pb::Node& n);
 
-[[nodiscard]] disk_row::copy shown_copy(const pb::Disk::Copy& c);
+[[nodiscard]] disk_row::replica shown_replica(const pb::Disk::Copy& c);
 /// `vm` is the VM to which the disk is attached.
 [[nodiscard]] disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view vm);
 /// Converts a disk from the answer to a `disk` command.
 [[nodiscard]] disk_row shown_disk(const pb::NamedDisk& d);
 /// Returns "2", "2 (out of date since 2026-12-21 10:05:11Z)" or "2 (resyncing, 43 %)".
-[[nodiscard]] std::string copy_text(const disk_row::copy& c, const node_names& names);
+[[nodiscard]] std::string replica_text(const disk_row::replica& c, const node_names& names);
 
 /// Formats a constraint as --require accepts it: "zone=a", "gpu", "!gpu" or "disk!=hdd".
 [[nodiscard]] std::string constraint_text(const pb::Constraint& c);

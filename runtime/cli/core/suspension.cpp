@@ -30,7 +30,7 @@ std::string shown_phase(const pb::Vm& vm) {
 }
 
 std::string shown_desired(const pb::Vm& vm) {
-  return is_to_be_suspended(vm) ? suspended_phase : desired_name(vm.desired());
+  return should_be_suspended(vm) ? suspended_phase : desired_name(vm.desired());
 }
 
 std::string host_stop_name(pb::OnHostStop what) {

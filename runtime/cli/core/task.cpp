@@ -19,10 +19,10 @@ constexpr std::uint32_t wait_poll_ms = 100;    // for `wait vm`
 constexpr std::uint32_t settle_poll_ms = 30;   // for `vm pause`, `vm suspend` and `vm resume`
 constexpr std::uint32_t follow_poll_ms = 300;  // for `vm logs --follow`
 constexpr std::uint32_t default_wait_ms = 60'000;
-constexpr std::uint32_t one_look_ms = 5'000;  // timeout of a single poll
+constexpr std::uint32_t task_poll_timeout_ms = 5'000;  // timeout of a single poll
 
 /// Returns true if a poll that failed with `code` can simply be repeated.
-bool may_look_again(errc code) {
+bool may_poll_again(errc code) {
   return code == errc::no_leader || code == errc::not_leader || code == errc::unavailable ||
          code == errc::overloaded || code == errc::leadership_lost ||
          code == errc::connection_lost || code == errc::timeout;
@@ -58,7 +58,7 @@ bool has_ended(const command_result& r) {
   return vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED && is_finished;
 }
 
-std::string says_more(const invocation& inv) {
+std::string vm_show_hint(const invocation& inv) {
   return "`" + command_about("vm show", inv.value("--tenant").value_or(""), inv.arg(0)) +
          "` shows details";
 }
@@ -87,7 +87,7 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who
     if (value)
       to = *value;
     else
-      broken_ = value.error();
+      flag_error_ = value.error();
   };
   const bool waits = act_ == action::wait_vm;
   keep(duration_flag(outer_, "--timeout",
@@ -103,18 +103,19 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who
   keep(duration_flag(outer_, "-n", 2000), pause_ms);
   auto inner = parse_command(outer_.args);
   if (!inner)
-    broken_ = inner.error();
+    flag_error_ = inner.error();
   else if (inner->spec->build == nullptr || inner->spec->act == action::wait_vm ||
            inner->has("--follow") || follows_events(*inner))
-    broken_ =
+    flag_error_ =
         make_error(errc::invalid_argument, inner->spec->name() + " cannot be watched",
                    inner->has("--follow") ? "--follow already runs continuously; omit watch" : "");
-  if (broken_) return;
+  if (flag_error_) return;
   inner_ = std::move(*inner);
   if (!inner_.has("-o") && outer_.has("-o")) inner_.flags["-o"] = outer_.flags["-o"];
   inner_.nodes = outer_.nodes;
-  if (const auto ok = put_numbers(inner_.names(), inner_); !ok) broken_ = ok.error();
-  const auto each_ms = outer_.has("--timeout") ? timeout_ms_ : std::min(timeout_ms_, one_look_ms);
+  if (const auto ok = resolve_node_names(inner_.names(), inner_); !ok) flag_error_ = ok.error();
+  const auto each_ms =
+      outer_.has("--timeout") ? timeout_ms_ : std::min(timeout_ms_, task_poll_timeout_ms);
   procedure_ = make_watch({.inv = inner_, .timeout_ms = each_ms, .who = who_}, pause_ms);
 }
 
@@ -124,21 +125,21 @@ task& task::operator=(task&&) noexcept = default;
 
 void task::make_procedure_of(const invocation& inv) {
   if (act_ == action::several)
-    if (const auto ok = names_several(inv); !ok) broken_ = ok.error();
-  if (!broken_)
+    if (const auto ok = targets_several_vms(inv); !ok) flag_error_ = ok.error();
+  if (!flag_error_)
     procedure_ = make_procedure({.inv = inv, .timeout_ms = timeout_ms_, .who = who_, .op = op_});
   if (op_.client.empty() || !procedure_) return;
   const auto whole = inv.spec->build(inv, {});
   if (whole && whole->kind == frame_kind::admin) procedure_.reset();  // ask() rejects the command
   if (act_ == action::several || creates_several(inv))
-    broken_ = make_error(errc::unsupported,
-                         inv.spec->name() + " for several VMs does not accept client and seq",
-                         "send a separate command with its own seq for each VM");
+    flag_error_ = make_error(errc::unsupported,
+                             inv.spec->name() + " for several VMs does not accept client and seq",
+                             "send a separate command with its own seq for each VM");
 }
 
 task::step task::start(task_clock now) {
   deadline_ms_ = now.mono_ms + timeout_ms_;
-  if (broken_) return finish(result_of(*broken_));
+  if (flag_error_) return finish(result_of(*flag_error_));
   if (act_ == action::help) {
     auto text = help_text(outer_.args);
     return finish(text ? result_of_text(std::move(*text)) : result_of(text.error()));
@@ -151,8 +152,8 @@ task::step task::ask(task_clock now) {
   c.now_ms = now.wall_ms;
   c.client = op_.client;
   c.seq = op_.seq;
-  c.timeout_ms = act_ == action::wait_vm ? std::min(left_ms(now), one_look_ms)
-                 : endless_              ? std::min(timeout_ms_, one_look_ms)
+  c.timeout_ms = act_ == action::wait_vm ? std::min(left_ms(now), task_poll_timeout_ms)
+                 : endless_              ? std::min(timeout_ms_, task_poll_timeout_ms)
                                          : left_ms(now);
   auto r = applied_ ? build::vm_show(inner_, c) : inner_.spec->build(inner_, c);
   if (!r) return finish(result_of(r.error()));
@@ -181,7 +182,7 @@ task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
     case action::several:
       return on_settling_reply(std::move(result), now);
     case action::request:
-      return finish(listed_only(std::move(result), inner_));
+      return finish(apply_list_filters(std::move(result), inner_));
     case action::console:
     case action::help:
     case action::watch:
@@ -198,24 +199,25 @@ task::step task::on_timer(task_clock now) {
   return ask(now);
 }
 
-task::step task::on_choice(bool yes, task_clock now) {
-  return procedure_ ? procedure_->on_choice(yes, now) : ask(now);
+task::step task::on_confirmation(bool yes, task_clock now) {
+  return procedure_ ? procedure_->on_confirmation(yes, now) : ask(now);
 }
 
-std::string task::what_goes_on() const {
-  return procedure_ ? procedure_->what_goes_on() : std::string{};
+std::string task::background_hint() const {
+  return procedure_ ? procedure_->background_hint() : std::string{};
 }
 
-std::vector<request> task::last_words() {
-  return procedure_ ? procedure_->last_words() : std::vector<request>{};
+std::vector<request> task::cleanup_requests() {
+  return procedure_ ? procedure_->cleanup_requests() : std::vector<request>{};
 }
 
 task::step task::on_wait_reply(command_result r, task_clock now) {
   const auto wanted = outer_.value("--for").value_or("running");
   const auto phase = phase_of(r);
   // A VM with a health check counts as running only when it is healthy.
-  const bool is_not_well = phase == "running" && wanted == phase && !runs_well(r.answer->vm());
-  if (!phase.empty() && phase == wanted && !is_not_well) {
+  const bool is_unhealthy =
+      phase == "running" && wanted == phase && !is_running_healthy(r.answer->vm());
+  if (!phase.empty() && phase == wanted && !is_unhealthy) {
     r.failure = {errc::ok, {}, {}, 0};
     return finish(std::move(r));
   }
@@ -223,25 +225,25 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
     procedure_ = make_job_search({.inv = inner_}, std::move(r));
     return procedure_->start(now);
   }
-  if (!r.ok() && !may_look_again(r.failure.code)) return finish(std::move(r));
+  if (!r.ok() && !may_poll_again(r.failure.code)) return finish(std::move(r));
   if (has_ended(r) && wanted != "deleted")
     return finish(result_of(make_error(errc::invalid_state,
                                        outer_.args[0] + " is " + phase + ": " + reason_of(r),
-                                       says_more(inner_))));
+                                       vm_show_hint(inner_))));
   // The final poll may time out. The error then reports what the previous poll saw.
   if (!phase.empty()) {
     seen_phase_ = phase;
-    seen_reason_ = is_not_well ? r.answer->vm().health_reason() : reason_of(r);
+    seen_reason_ = is_unhealthy ? r.answer->vm().health_reason() : reason_of(r);
     seen_fix_ = r.answer && r.answer->has_vm() ? r.answer->vm().fix() : "";
   }
   const auto left = left_ms(now);
-  if (left > 1) return again_after(std::min(wait_poll_ms, left - 1));
+  if (left > 1) return poll_after(std::min(wait_poll_ms, left - 1));
   auto text = outer_.args[0] + " is not " + (seen_phase_ == wanted ? "healthy" : wanted) +
               " after " + format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000);
   if (!seen_phase_.empty()) text += ", it is " + seen_phase_;
   if (!seen_reason_.empty()) text += ": " + seen_reason_;
   if (seen_phase_.empty()) text += ": " + r.failure.message;
-  auto hint = seen_fix_.empty() ? says_more(inner_) : seen_fix_;
+  auto hint = seen_fix_.empty() ? vm_show_hint(inner_) : seen_fix_;
   return finish(result_of(make_error(errc::timeout, std::move(text), std::move(hint))));
 }
 
@@ -263,32 +265,32 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
     return end;
   }
   // Saving or loading memory can take long, so extend the deadline whenever there is progress.
-  if (auto how_far = suspension_text(vm); how_far != seen_reason_ && !outer_.has("--timeout")) {
-    seen_reason_ = std::move(how_far);
+  if (auto progress = suspension_text(vm); progress != seen_reason_ && !outer_.has("--timeout")) {
+    seen_reason_ = std::move(progress);
     timeout_ms_ = std::max(timeout_ms_, default_wait_ms);
     deadline_ms_ = now.mono_ms + timeout_ms_;
   }
   const auto& name = inner_.args[0];
   const bool ended = phase == "stopped" || phase == "failed" || phase == "deleted";
-  const bool was_taken_back = wanted == suspended_phase && !phase.empty() && !vm.has_suspension();
-  if (applied_ && (ended || was_taken_back))
-    return finish(
-        result_of(make_error(errc::invalid_state, name + " is now " + phase, says_more(inner_))));
+  const bool was_reverted = wanted == suspended_phase && !phase.empty() && !vm.has_suspension();
+  if (applied_ && (ended || was_reverted))
+    return finish(result_of(
+        make_error(errc::invalid_state, name + " is now " + phase, vm_show_hint(inner_))));
   applied_ = true;
-  if (!r.ok() && !may_look_again(r.failure.code)) return finish(std::move(r));
+  if (!r.ok() && !may_poll_again(r.failure.code)) return finish(std::move(r));
   if (const auto left = left_ms(now); left > 1)
-    return again_after(std::min(settle_poll_ms, left - 1));
+    return poll_after(std::min(settle_poll_ms, left - 1));
   return finish(
       result_of(make_error(errc::timeout,
                            name + " is not " + std::string(wanted) + " after " +
                                format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000) +
                                (phase.empty() ? "" : ", it is " + phase),
-                           says_more(inner_))));
+                           vm_show_hint(inner_))));
 }
 
 task::step task::finish_logs(command_result r) {
   auto end = finish(std::move(r));
-  if (lacks_older_lines(*end.result, inner_))
+  if (is_log_truncated(*end.result, inner_))
     end.note = "only the last " + std::to_string(end.result->answer->lines().lines_size()) +
                " lines fit in one answer";
   return end;
@@ -298,27 +300,27 @@ task::step task::finish_logs(command_result r) {
 /// in notes.
 task::step task::on_follow_reply(command_result r) {
   // After its node fails, a VM is briefly not assigned to any node.
-  const bool moves = r.failure.code == errc::invalid_state && told_by_;
-  if (!r.ok() && !moves && !may_look_again(r.failure.code)) return finish(std::move(r));
+  const bool is_failing_over = r.failure.code == errc::invalid_state && console_node_;
+  if (!r.ok() && !is_failing_over && !may_poll_again(r.failure.code)) return finish(std::move(r));
   const bool was_lost = std::exchange(lost_, !r.ok());
   if (!r.ok()) {
-    auto next = again_after(follow_poll_ms);
+    auto next = poll_after(follow_poll_ms);
     if (!was_lost)
       next.note = "lost contact with " + inner_.args[0] + " (" + r.failure.message +
                   "); output resumes when a node answers";
     return next;
   }
-  auto next = r.answer->lines().next().empty() ? compare_last_lines(r) : go_on_following(r);
+  auto next = r.answer->lines().next().empty() ? follow_by_comparison(r) : follow_by_cursor(r);
   if (was_lost && next.note.empty())
     next.note = inner_.args[0] + " is reachable again through node " + to_string(r.node);
   return next;
 }
 
 /// Handles an answer that contains only the lines since the previous one.
-task::step task::go_on_following(command_result r) {
-  auto next = again_after(follow_poll_ms);
+task::step task::follow_by_cursor(command_result r) {
+  auto next = poll_after(follow_poll_ms);
   const auto& got = r.answer->lines();
-  const auto before = std::exchange(told_by_, r.node);
+  const auto before = std::exchange(console_node_, r.node);
   inner_.flags["--after"] = {got.next()};
   if (got.skipped() && before != r.node)
     next.note = inner_.args[0] + " moved from node " + to_string(before) + " to node " +
@@ -336,8 +338,8 @@ task::step task::go_on_following(command_result r) {
 
 /// Handles an answer from a node of the first release, which has no cursor and repeats the last
 /// lines every time.
-task::step task::compare_last_lines(const command_result& r) {
-  auto next = again_after(follow_poll_ms);
+task::step task::follow_by_comparison(const command_result& r) {
+  auto next = poll_after(follow_poll_ms);
   auto lines = lines_of(r);
   auto fresh = first_answer_ ? lines : new_lines(seen_, lines);
   first_answer_ = false;
@@ -346,7 +348,7 @@ task::step task::compare_last_lines(const command_result& r) {
   return next;
 }
 
-task::step task::again_after(std::uint32_t ms) { return {.what = step::kind::wait, .wait_ms = ms}; }
+task::step task::poll_after(std::uint32_t ms) { return {.what = step::kind::wait, .wait_ms = ms}; }
 
 task::step task::finish(command_result r) {
   return {.what = step::kind::finish, .result = std::move(r)};

@@ -71,13 +71,13 @@ class task {
   /// `which` is the index of the answered request among all requests of this task, starting at 0.
   [[nodiscard]] step on_reply(const reply& r, task_clock now, std::size_t which = 0);
   [[nodiscard]] step on_timer(task_clock now);
-  [[nodiscard]] step on_choice(bool yes, task_clock now);
+  [[nodiscard]] step on_confirmation(bool yes, task_clock now);
   /// After an interruption, returns the requests that release the command's resources on the nodes.
   /// The caller does not have to wait for the replies.
-  [[nodiscard]] std::vector<request> last_words();
+  [[nodiscard]] std::vector<request> cleanup_requests();
   /// After an interruption, returns a hint about work that continues in the cluster, or an empty
   /// string. If there is a hint, the driver shows it instead of sending cleanup_requests().
-  [[nodiscard]] std::string what_goes_on() const;
+  [[nodiscard]] std::string background_hint() const;
 
   /// Returns the command whose output is shown. For `watch`, that is the watched command.
   [[nodiscard]] const invocation& shown() const noexcept { return inner_; }
@@ -87,13 +87,13 @@ class task {
  private:
   void make_procedure_of(const invocation& inv);
   [[nodiscard]] step ask(task_clock now);
-  [[nodiscard]] step again_after(std::uint32_t ms);
+  [[nodiscard]] step poll_after(std::uint32_t ms);
   [[nodiscard]] static step finish(command_result r);
   [[nodiscard]] step on_wait_reply(command_result r, task_clock now);
   [[nodiscard]] step finish_logs(command_result r);
   [[nodiscard]] step on_follow_reply(command_result r);
-  [[nodiscard]] step go_on_following(command_result r);
-  [[nodiscard]] step compare_last_lines(const command_result& r);
+  [[nodiscard]] step follow_by_cursor(command_result r);
+  [[nodiscard]] step follow_by_comparison(const command_result& r);
   [[nodiscard]] step on_settling_reply(command_result r, task_clock now);
   [[nodiscard]] std::uint32_t left_ms(task_clock now) const;
 
@@ -106,15 +106,15 @@ class task {
   std::unique_ptr<procedure> procedure_;  // if set, handles all steps
   std::uint64_t deadline_ms_ = 0;
   bool endless_ = false;
-  std::optional<error> broken_;    // invalid flags; reported by start()
-  std::vector<std::string> seen_;  // the console lines of the previous --follow answer
-  std::string seen_phase_;         // from the last successful poll of `wait vm`
+  std::optional<error> flag_error_;  // invalid flags; reported by start()
+  std::vector<std::string> seen_;    // the console lines of the previous --follow answer
+  std::string seen_phase_;           // from the last successful poll of `wait vm`
   std::string seen_reason_;
   std::string seen_fix_;
   bool first_answer_ = true;
   bool lost_ = false;       // the last console request failed
   bool open_line_ = false;  // the output shown so far ends in the middle of a line
-  node_id told_by_;         // the node that sent the last console output
+  node_id console_node_;    // the node that sent the last console output
   bool applied_ = false;    // the command was applied; the task is polling for its effect
   log_index index_;         // the command's log index
 };

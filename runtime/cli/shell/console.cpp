@@ -32,11 +32,11 @@ constexpr std::uint64_t silence_ms = 1000;  // ends a scripted session
 
 class session final : console_link::listener {
  public:
-  session(port& p, const invocation& inv, const console_ends& ends)
+  session(port& p, const invocation& inv, const console_io& io)
       : port_(p),
         inv_(inv),
-        ends_(ends),
-        on_terminal_(::isatty(ends.in) == 1),
+        io_(io),
+        on_terminal_(::isatty(io.in) == 1),
         reads_only_(inv.has("--read-only")),
         link_(p, inv, *this) {}
 
@@ -49,18 +49,17 @@ class session final : console_link::listener {
             make_error(errc::invalid_argument, "--timeout must be a duration greater than 0"));
       c.timeout_ms = static_cast<std::uint32_t>(std::min<std::uint64_t>(*ms, UINT32_MAX));
     }
-    const auto question = build::vm_show(inv_, c);
-    if (!question) return result_of(question.error());
-    auto vm = ask_once(port_, *question);
+    const auto show_request = build::vm_show(inv_, c);
+    if (!show_request) return result_of(show_request.error());
+    auto vm = ask_once(port_, *show_request);
     if (!vm.ok()) return vm;
     has_terminal_ = vm.answer->vm().backend() != pb::BACKEND_PROCESS;
     std::optional<raw_terminal> terminal;
     if (on_terminal_) {
-      say("connected to the console of " + inv_.args[0] + "; press Ctrl-] to detach" +
-          (reads_only_ ? " (read-only: your input is not sent)" : ""));
-      terminal.emplace(ends_.in,
-                       has_terminal_ ? raw_terminal::mode::keys : raw_terminal::mode::lines,
-                       ends_.in_own_process);
+      print_note("connected to the console of " + inv_.args[0] + "; press Ctrl-] to detach" +
+                 (reads_only_ ? " (read-only: your input is not sent)" : ""));
+      terminal.emplace(io_.in, has_terminal_ ? raw_terminal::mode::keys : raw_terminal::mode::lines,
+                       io_.in_own_process);
       is_raw_ = has_terminal_;
     }
     while (!end_) {
@@ -73,21 +72,21 @@ class session final : console_link::listener {
   }
 
  private:
-  void say(const std::string& what) {
-    std::fputs((for_terminal("note: " + what) + (is_raw_ ? "\r\n" : "\n")).c_str(), ends_.err);
-    std::fflush(ends_.err);
+  void print_note(const std::string& what) {
+    std::fputs((for_terminal("note: " + what) + (is_raw_ ? "\r\n" : "\n")).c_str(), io_.err);
+    std::fflush(io_.err);
   }
 
   void finish() { end_ = result_of_text({}); }
 
   void show(std::string_view text) {
     while (!text.empty() && !is_closed_) {
-      const auto n = ::write(ends_.out, text.data(), text.size());
+      const auto n = ::write(io_.out, text.data(), text.size());
       if (n >= 0) {
         text.remove_prefix(static_cast<std::size_t>(n));
       } else if (errno == EAGAIN) {
-        pollfd room{ends_.out, POLLOUT, 0};
-        ::poll(&room, 1, -1);
+        pollfd writable{io_.out, POLLOUT, 0};
+        ::poll(&writable, 1, -1);
       } else if (errno != EINTR) {
         is_closed_ = true;  // the reader has closed the output
         finish();
@@ -96,33 +95,35 @@ class session final : console_link::listener {
   }
 
   void on_output(std::string_view bytes, bool is_earlier) override {
-    show(is_earlier && on_terminal_ ? without_questions(bytes) : std::string{bytes});
+    show(is_earlier && on_terminal_ ? strip_terminal_queries(bytes) : std::string{bytes});
   }
-  void on_note(const std::string& text, std::uint64_t /*skipped_bytes*/) override { say(text); }
+  void on_note(const std::string& text, std::uint64_t /*skipped_bytes*/) override {
+    print_note(text);
+  }
   void on_keys_lost(const command_result& why) override {
     if (!on_terminal_)
       end_ = why;
     else
-      say("your last input may have been lost: " + why.failure.message);
+      print_note("your last input may have been lost: " + why.failure.message);
   }
   void on_end(const command_result& why) override { end_ = why; }
 
   void read_input() {
     std::array<char, 4096> bytes;
-    const auto n = ::read(ends_.in, bytes.data(), bytes.size());
+    const auto n = ::read(io_.in, bytes.data(), bytes.size());
     if (n < 0 && (errno == EINTR || errno == EAGAIN)) return;
     if (n <= 0) {
       input_ended_ = true;
-      left_ms_ = on_terminal_ ? system_clock().mono_ms : 0;
+      detached_ms_ = on_terminal_ ? system_clock().mono_ms : 0;
       return;
     }
     std::string_view got{bytes.data(), static_cast<std::size_t>(n)};
     if (on_terminal_) {
-      const bool any_ends = reads_only_ || !has_terminal_;
-      const std::string_view keys{any_ends ? "\x1D\x03" : "\x1D"};
+      const bool ctrl_c_detaches = reads_only_ || !has_terminal_;
+      const std::string_view keys{ctrl_c_detaches ? "\x1D\x03" : "\x1D"};
       if (const auto at = got.find_first_of(keys); at != std::string_view::npos) {
         got = got.substr(0, at);
-        left_ms_ = system_clock().mono_ms;
+        detached_ms_ = system_clock().mono_ms;
       }
     }
     if (!reads_only_) link_.add_keys(got);
@@ -131,12 +132,13 @@ class session final : console_link::listener {
   // ---------------------------------------------------------------- event loop
 
   /// Ends the session if the user has detached or a script is done. Pending input is sent first.
-  void look_for_end(std::uint64_t now) {
-    if (std::exchange(bytes_seen_, link_.bytes_moved()) != link_.bytes_moved()) heard_ms_ = now;
-    const bool all_typed = link_.is_all_typed();
-    if (left_ms_ != 0 && (all_typed || now - left_ms_ > silence_ms)) finish();
+  void check_for_end(std::uint64_t now) {
+    if (std::exchange(bytes_seen_, link_.bytes_transferred()) != link_.bytes_transferred())
+      last_activity_ms_ = now;
+    const bool all_typed = link_.is_input_sent();
+    if (detached_ms_ != 0 && (all_typed || now - detached_ms_ > silence_ms)) finish();
     if (!on_terminal_ && input_ended_ && all_typed && link_.has_answered() &&
-        now - heard_ms_ > silence_ms)
+        now - last_activity_ms_ > silence_ms)
       finish();
   }
 
@@ -146,21 +148,21 @@ class session final : console_link::listener {
     int timeout = static_cast<int>(silence_ms / 4);
     if (const int own = port_.wait_ms(); own >= 0) timeout = std::min(timeout, own);
     timeout = static_cast<int>(std::min<std::uint64_t>(timeout, link_.due_ms(now) - now));
-    const bool listens =
-        !input_ended_ && left_ms_ == 0 && link_.takes_keys() && (on_terminal_ || !reads_only_);
+    const bool reads_input = !input_ended_ && detached_ms_ == 0 && link_.accepts_keys() &&
+                             (on_terminal_ || !reads_only_);
     std::array<pollfd, 4> fds{pollfd{port_.wait_fd(), POLLIN, 0},
-                              pollfd{listens ? ends_.in : -1, POLLIN, 0},
-                              pollfd{ends_.stop_fd, POLLIN, 0}, pollfd{ends_.out, 0, 0}};
+                              pollfd{reads_input ? io_.in : -1, POLLIN, 0},
+                              pollfd{io_.stop_fd, POLLIN, 0}, pollfd{io_.out, 0, 0}};
     ::poll(fds.data(), fds.size(), timeout);
     if (fds[2].revents != 0 || (fds[3].revents & (POLLERR | POLLHUP)) != 0) return finish();
     if (fds[1].revents != 0) read_input();
     port_.process();
-    if (!end_) look_for_end(system_clock().mono_ms);
+    if (!end_) check_for_end(system_clock().mono_ms);
   }
 
   port& port_;
   const invocation& inv_;
-  const console_ends& ends_;
+  const console_io& io_;
   const bool on_terminal_;
   const bool reads_only_;
   bool has_terminal_ = true;  // the VM echoes and edits input itself
@@ -171,31 +173,31 @@ class session final : console_link::listener {
   bool is_closed_ = false;
   bool input_ended_ = false;
   std::uint64_t bytes_seen_ = 0;  // the link's byte count at last_activity_ms_
-  std::uint64_t heard_ms_ = system_clock().mono_ms;
-  std::uint64_t left_ms_ = 0;  // when the user detached; 0 if still attached
+  std::uint64_t last_activity_ms_ = system_clock().mono_ms;
+  std::uint64_t detached_ms_ = 0;  // when the user detached; 0 if still attached
 };
 
 }  // namespace
 
-command_result run_console(port& p, const invocation& inv, const console_ends& ends) {
-  return session(p, inv, ends).run();
+command_result run_console(port& p, const invocation& inv, const console_io& io) {
+  return session(p, inv, io).run();
 }
 
-std::string without_questions(std::string_view printed) {
+std::string strip_terminal_queries(std::string_view printed) {
   std::string out;
   out.reserve(printed.size());
   while (!printed.empty()) {
     std::size_t length = 1;
-    bool asks = printed[0] == '\x05';  // ENQ
+    bool is_query = printed[0] == '\x05';  // ENQ
     if (printed.starts_with("\x1B[")) {
       const auto end = printed.find_first_not_of("0123456789;?>=", 2);
-      asks = end != std::string_view::npos && (printed[end] == 'n' || printed[end] == 'c');
-      if (asks) length = end + 1;
+      is_query = end != std::string_view::npos && (printed[end] == 'n' || printed[end] == 'c');
+      if (is_query) length = end + 1;
     } else if (printed.starts_with("\x1BZ")) {
-      asks = true;
+      is_query = true;
       length = 2;
     }
-    if (!asks) out.append(printed.substr(0, length));
+    if (!is_query) out.append(printed.substr(0, length));
     printed.remove_prefix(length);
   }
   return out;

@@ -11,7 +11,7 @@
 
 namespace blixard::shell {
 
-struct console_ends {
+struct console_io {
   int in = 0;
   int out = 1;
   std::FILE* err = stderr;     // for notes
@@ -23,10 +23,10 @@ struct console_ends {
 /// returns once the input has ended and the VM has printed nothing for a second. The result is
 /// empty unless there was an error.
 [[nodiscard]] cli::command_result run_console(client::port& p, const cli::invocation& inv,
-                                              const console_ends& ends);
+                                              const console_io& io);
 
 /// Removes terminal queries from replayed output. The terminal would answer them now, and the
 /// answers would be typed into a guest that is no longer waiting for them. Pure.
-[[nodiscard]] std::string without_questions(std::string_view printed);
+[[nodiscard]] std::string strip_terminal_queries(std::string_view printed);
 
 }  // namespace blixard::shell

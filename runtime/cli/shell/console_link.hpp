@@ -56,12 +56,12 @@ class console_link {
   [[nodiscard]] std::uint64_t due_ms(std::uint64_t now_ms) const noexcept;
 
   /// Returns false while the input buffer is full.
-  [[nodiscard]] bool takes_keys() const noexcept;
-  void add_keys(std::string_view keys) { typed_ += keys; }
-  [[nodiscard]] bool is_all_typed() const noexcept { return typed_.empty() && !writing_; }
-  [[nodiscard]] bool has_answered() const noexcept { return static_cast<bool>(told_by_); }
+  [[nodiscard]] bool accepts_keys() const noexcept;
+  void add_keys(std::string_view keys) { input_ += keys; }
+  [[nodiscard]] bool is_input_sent() const noexcept { return input_.empty() && !writing_; }
+  [[nodiscard]] bool has_answered() const noexcept { return static_cast<bool>(console_node_); }
   /// Returns the total number of bytes received and sent.
-  [[nodiscard]] std::uint64_t bytes_moved() const noexcept { return bytes_moved_; }
+  [[nodiscard]] std::uint64_t bytes_transferred() const noexcept { return bytes_transferred_; }
 
  private:
   /// A retry delay. Reply handlers have no clock, so the delay starts when the owner next passes in
@@ -72,27 +72,28 @@ class console_link {
     [[nodiscard]] bool is_over(std::uint64_t now_ms) noexcept;
   };
 
-  [[nodiscard]] static client::request make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms);
-  void take(const cli::command_result& r);
-  void take_failure(const cli::command_result& r);
-  void typed(const cli::command_result& r, std::size_t bytes, bool has_time);
+  [[nodiscard]] static client::request build_request(pb::Query& q, bool by_leader,
+                                                     std::uint32_t timeout_ms);
+  void on_read_reply(const cli::command_result& r);
+  void on_read_failure(const cli::command_result& r);
+  void on_write_reply(const cli::command_result& r, std::size_t bytes, bool may_retry);
 
   client::port& port_;
   const std::string tenant_;
   const std::string name_;
-  listener& to_;
+  listener& listener_;
   std::optional<client::call_id> reading_;
   std::optional<client::call_id> writing_;
   std::optional<std::uint64_t> next_;  // next offset; if unset, start with recent output
-  node_id told_by_;                    // the node that last answered; 0 if none has
+  node_id console_node_;               // the node that last answered; 0 if none has
   bool read_by_leader_ = false;
   bool write_by_leader_ = false;
   bool is_lost_ = false;
-  std::string typed_;  // input that the node has not accepted yet
+  std::string input_;  // input that the node has not accepted yet
   pause before_read_;
   pause before_write_;
   std::optional<std::uint64_t> write_since_ms_;  // first attempt to send the current chunk
-  std::uint64_t bytes_moved_ = 0;
+  std::uint64_t bytes_transferred_ = 0;
 };
 
 }  // namespace blixard::shell

@@ -33,7 +33,7 @@ using client::port;
 using client::reply;
 using client::request;
 
-constexpr std::uint64_t last_words_ms = 1000;
+constexpr std::uint64_t cleanup_timeout_ms = 1000;
 
 /// The event loop for one task: performs its steps and passes replies and timers back to it.
 class driver {
@@ -42,32 +42,32 @@ class driver {
       : port_(p), task_(std::move(t)), hooks_(hooks) {}
 
   command_result run() {
-    take(task_.start(system_clock()));
+    perform(task_.start(system_clock()));
     while (!end_) {
-      if (!wait()) return give_up();
+      if (!wait()) return interrupt();
       port_.process();
-      while (!end_ && !put_off_.empty() && put_off_.begin()->first <= system_clock().mono_ms)
-        send(put_off_.extract(put_off_.begin()).mapped());
+      while (!end_ && !retries_.empty() && retries_.begin()->first <= system_clock().mono_ms)
+        send(retries_.extract(retries_.begin()).mapped());
       if (!end_ && timer_ms_ && system_clock().mono_ms >= *timer_ms_) {
         timer_ms_.reset();
-        take(task_.on_timer(system_clock()));
+        perform(task_.on_timer(system_clock()));
       }
     }
     return std::move(*end_);
   }
 
  private:
-  struct errand {
+  struct pending_request {
     request what;
     std::size_t which = 0;
     std::uint64_t until_ms = 0;
   };
 
-  void send(const errand& e) {
+  void send(const pending_request& e) {
     const auto id = std::make_shared<call_id>(0);
     *id = port_.submit(e.what, [this, e, id](const reply& answer) {
       calls_.erase(*id);
-      if (!put_off(e, answer)) take(task_.on_reply(answer, system_clock(), e.which));
+      if (!schedule_retry(e, answer)) perform(task_.on_reply(answer, system_clock(), e.which));
     });
     calls_.insert(*id);
   }
@@ -75,7 +75,7 @@ class driver {
   /// Schedules a retry if the node answered `overloaded` with a delay, as it does after commands
   /// were refused for lack of permissions. Such a command was not applied. Returns false if the
   /// reply is final or there is no time left to retry.
-  bool put_off(errand e, const reply& answer) {
+  bool schedule_retry(pending_request e, const reply& answer) {
     constexpr std::uint64_t answer_ms = 500;  // with less, the retry could time out
     if (e.what.kind != frame_kind::command && e.what.kind != frame_kind::planned) return false;
     const auto why = result_of(answer).failure;
@@ -83,15 +83,15 @@ class driver {
     if (why.code != errc::overloaded || why.retry_after_ms == 0 || due_ms + answer_ms > e.until_ms)
       return false;
     e.what.timeout_ms = static_cast<std::uint32_t>(e.until_ms - due_ms);
-    put_off_.emplace(due_ms, std::move(e));
+    retries_.emplace(due_ms, std::move(e));
     return true;
   }
 
-  void take(task::step s) {
-    const bool others = !s.note.empty() || s.result || s.what == task::step::kind::ask;
-    if (hooks_.progress && (others ? shows_progress_ : !s.progress.empty())) {
-      hooks_.progress(others ? std::string{} : s.progress);
-      shows_progress_ = !others;
+  void perform(task::step s) {
+    const bool has_other_output = !s.note.empty() || s.result || s.what == task::step::kind::ask;
+    if (hooks_.progress && (has_other_output ? shows_progress_ : !s.progress.empty())) {
+      hooks_.progress(has_other_output ? std::string{} : s.progress);
+      shows_progress_ = !has_other_output;
     }
     if (!s.note.empty() && hooks_.note) hooks_.note(s.note);
     switch (s.what) {
@@ -101,7 +101,8 @@ class driver {
         return;
       case task::step::kind::ask: {
         const bool yes = !hooks_.confirm || hooks_.confirm(s.question);
-        return take(task_.on_choice(yes, system_clock()));  // read the clock after the prompt
+        return perform(
+            task_.on_confirmation(yes, system_clock()));  // read the clock after the prompt
       }
       case task::step::kind::wait:
         if (s.result && hooks_.partial) hooks_.partial(*s.result);
@@ -115,8 +116,8 @@ class driver {
 
   /// Handles an interruption. Cluster tasks keep running; for other work, the cleanup requests are
   /// sent with a short timeout.
-  command_result give_up() {
-    const auto hint = task_.what_goes_on();
+  command_result interrupt() {
+    const auto hint = task_.background_hint();
     const bool is_in_doubt = !calls_.empty() && hint.empty();
     auto end =
         result_of(make_error(errc::cancelled, "interrupted",
@@ -128,12 +129,12 @@ class driver {
       if (hooks_.note) hooks_.note(hint);  // now, because a signal may kill the process
       return end;
     }
-    for (const auto& last : task_.last_words()) {
+    for (const auto& last : task_.cleanup_requests()) {
       const auto id = std::make_shared<call_id>(0);
       *id = port_.submit(last, [this, id](const reply&) { calls_.erase(*id); });
       calls_.insert(*id);
     }
-    for (const auto until = system_clock().mono_ms + last_words_ms; !calls_.empty();) {
+    for (const auto until = system_clock().mono_ms + cleanup_timeout_ms; !calls_.empty();) {
       const auto now = system_clock().mono_ms;
       if (now >= until) break;
       pollfd answers{port_.wait_fd(), POLLIN, 0};
@@ -155,7 +156,7 @@ class driver {
       timeout = timeout < 0 ? own : std::min(timeout, own);
     };
     if (timer_ms_) until(*timer_ms_);
-    if (!put_off_.empty()) until(put_off_.begin()->first);
+    if (!retries_.empty()) until(retries_.begin()->first);
     std::array<pollfd, 3> fds{pollfd{port_.wait_fd(), POLLIN, 0},
                               pollfd{hooks_.interrupt_fd, POLLIN, 0},
                               pollfd{hooks_.stop_fd, POLLIN, 0}};
@@ -168,9 +169,9 @@ class driver {
   task task_;
   const driver_hooks& hooks_;
   bool shows_progress_ = false;
-  std::size_t sent_ = 0;                          // requests sent so far
-  std::set<call_id> calls_;                       // outstanding requests
-  std::multimap<std::uint64_t, errand> put_off_;  // by retry time
+  std::size_t sent_ = 0;                                   // requests sent so far
+  std::set<call_id> calls_;                                // outstanding requests
+  std::multimap<std::uint64_t, pending_request> retries_;  // by retry time
   std::optional<std::uint64_t> timer_ms_;
   std::optional<command_result> end_;
 };
@@ -227,31 +228,32 @@ void learn_node_names(port& p, cli::invocation& inv) {
 
 }  // namespace
 
-tl::expected<void, error> number_nodes(port& p, cli::invocation& inv) {
+tl::expected<void, error> resolve_nodes(port& p, cli::invocation& inv) {
   constexpr std::uint32_t timeout_ms = 5000;
-  if (!cli::names_a_node(inv)) {
-    if (cli::tells_of_nodes_meanwhile(inv)) learn_node_names(p, inv);
+  if (!cli::has_node_names(inv)) {
+    if (cli::prints_nodes_while_running(inv)) learn_node_names(p, inv);
     return {};
   }
   const auto known = ask_for_node_names(p, timeout_ms);
   if (!known.ok()) return tl::unexpected(known.failure);
   auto names = std::make_shared<const cli::node_names>(known);
   inv.nodes = names;
-  return cli::put_numbers(*names, inv);
+  return cli::resolve_node_names(*names, inv);
 }
 
-void name_nodes(port& p, const command_result& r, cli::invocation& inv) {
-  if (!inv.nodes && cli::tells_of_nodes(r)) learn_node_names(p, inv);
+void fetch_node_names_for(port& p, const command_result& r, cli::invocation& inv) {
+  if (!inv.nodes && cli::mentions_nodes(r)) learn_node_names(p, inv);
 }
 
-std::vector<std::string> ask_names(port& p, const completion& wanted, std::uint32_t timeout_ms) {
+std::vector<std::string> fetch_completions(port& p, const completion& wanted,
+                                           std::uint32_t timeout_ms) {
   if (wanted.live != completes::listed)
     return lines_of(ask_once(p, cli::build::live_names(wanted, timeout_ms)));
   const auto list = cli::build::list_of(wanted);
   request_context context;
   context.timeout_ms = timeout_ms;
-  const auto question = list.spec->build(list, context);
-  return question ? names_of(ask_once(p, *question), list) : std::vector<std::string>{};
+  const auto list_request = list.spec->build(list, context);
+  return list_request ? names_of(ask_once(p, *list_request), list) : std::vector<std::string>{};
 }
 
 }  // namespace blixard::shell

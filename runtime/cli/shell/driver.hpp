@@ -25,7 +25,7 @@ struct driver_hooks {
   /// Shows a progress line on a terminal. An empty text clears it before other output. Optional.
   std::function<void(const std::string&)> progress;
   /// Asks the user to confirm. If this is not set, the answer is always yes.
-  std::function<bool(const std::string& question)> confirm;
+  std::function<bool(const std::string& list_request)> confirm;
   /// A descriptor to poll in addition to the port's; -1 for none.
   int interrupt_fd = -1;
   /// Called when `interrupt_fd` is readable. Returning true cancels the command.
@@ -51,13 +51,14 @@ void show_progress(const std::string& text);
 
 /// Replaces the node names in a command with IDs. Errors: those of cli::node_names::id_of, or the
 /// failure to fetch the names.
-[[nodiscard]] tl::expected<void, error> number_nodes(client::port& p, cli::invocation& inv);
+[[nodiscard]] tl::expected<void, error> resolve_nodes(client::port& p, cli::invocation& inv);
 /// Fetches the node names into `inv` if the result mentions nodes, so that the output can show
 /// names.
-void name_nodes(client::port& p, const cli::command_result& r, cli::invocation& inv);
+void fetch_node_names_for(client::port& p, const cli::command_result& r, cli::invocation& inv);
 
 /// Fetches completion candidates from a node: names of VMs, nodes, keys or other listed items.
-[[nodiscard]] std::vector<std::string> ask_names(client::port& p, const cli::completion& wanted,
-                                                 std::uint32_t timeout_ms);
+[[nodiscard]] std::vector<std::string> fetch_completions(client::port& p,
+                                                         const cli::completion& wanted,
+                                                         std::uint32_t timeout_ms);
 
 }  // namespace blixard::shell

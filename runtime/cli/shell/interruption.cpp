@@ -17,11 +17,11 @@ constexpr std::array signals{SIGINT, SIGTERM, SIGHUP};
 // The signal handler's only state. The constructor and the destructor write `event`; the handler
 // writes `caught_signal`.
 std::atomic<int> event{-1};
-std::atomic<int> came{0};
+std::atomic<int> caught_signal{0};
 
-extern "C" void tell(int signal) {
+extern "C" void on_interrupt_signal(int signal) {
   const int before = errno;
-  came.store(signal);
+  caught_signal.store(signal);
   constexpr std::uint64_t one = 1;
   [[maybe_unused]] const auto n = ::write(event.load(), &one, sizeof one);
   errno = before;
@@ -39,9 +39,9 @@ void set(int signal, void (*handler)(int), int flags) {
 }  // namespace
 
 interruption::interruption() : event_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  came = 0;
+  caught_signal = 0;
   event = event_.get();
-  for (const int signal : signals) set(signal, tell, static_cast<int>(SA_RESETHAND));
+  for (const int signal : signals) set(signal, on_interrupt_signal, static_cast<int>(SA_RESETHAND));
 }
 
 interruption::~interruption() {
@@ -49,8 +49,8 @@ interruption::~interruption() {
   event = -1;
 }
 
-void interruption::pass_on() const {
-  const int signal = came.load();
+void interruption::reraise() const {
+  const int signal = caught_signal.load();
   if (signal == 0) return;
   ::signal(signal, SIG_DFL);
   ::raise(signal);

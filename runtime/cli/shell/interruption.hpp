@@ -19,7 +19,7 @@ class interruption {
   /// Becomes readable when a signal has arrived; do not read from it. For driver_hooks::stop_fd.
   [[nodiscard]] int fd() const noexcept { return event_.get(); }
   /// Terminates the process with the caught signal. Returns if no signal has arrived.
-  void pass_on() const;
+  void reraise() const;
 
  private:
   unique_fd event_;

@@ -183,7 +183,7 @@ void jsonl_session::end_of_input(task_clock now) {
 }
 
 void jsonl_session::take_line(std::string_view raw, task_clock now) {
-  const auto typed = typed_line(raw);
+  const auto typed = decode_script_line(raw);
   if (!typed) return add_plain(tl::unexpected(typed.error()), now);
   const auto line = *typed;
   if (!starts_json(line)) return add_plain(split_words(line), now);
@@ -220,7 +220,7 @@ void jsonl_session::take_line(std::string_view raw, task_clock now) {
 bool jsonl_session::is_next_due() const {
   if (plain_.empty()) return false;
   if (plain_running_ == 0) return true;
-  return plain_.front().writes_key && all_write_keys_ && !careful_ &&
+  return plain_.front().writes_key && all_write_keys_ && !is_pipelining_paused_ &&
          plain_running_ < options_.ahead_max;
 }
 
@@ -234,7 +234,7 @@ void jsonl_session::start_next_plain(task_clock now) {
     }
     if (plain_running_ == 0) {
       all_write_keys_ = next.writes_key;
-      careful_ = false;
+      is_pipelining_paused_ = false;
     }
     line_spec spec;
     spec.words = std::move(*next.words);
@@ -263,24 +263,24 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   if (spec.id.empty()) ++plain_running_;
   running_.push_back({spec.id, *inv, task(*inv, spec.op, options_.timeout_ms, caller::program)});
   const auto at = std::prev(running_.end());
-  if (cli::names_a_node(*inv))
-    return number_nodes(at, std::move(spec.op), cli::names_from::this_node);
+  if (cli::has_node_names(*inv))
+    return resolve_nodes(at, std::move(spec.op), cli::names_from::this_node);
   step(at, at->work.start(now));
 }
 
 /// Replaces the command's node names with IDs, then starts the command.
-void jsonl_session::number_nodes(std::list<running>::iterator at, operation_id op,
-                                 cli::names_from whom) {
+void jsonl_session::resolve_nodes(std::list<running>::iterator at, operation_id op,
+                                  cli::names_from whom) {
   const auto own_ms = parse_duration_ms(at->inv.value("--timeout").value_or(""));
   const auto timeout_ms =
       std::clamp<std::uint64_t>(own_ms.value_or(options_.timeout_ms), 1, options_.timeout_ms);
-  const auto question = cli::ask_for_names(static_cast<std::uint32_t>(timeout_ms), whom);
-  port_.submit(question, [this, at, op = std::move(op), whom](const reply& answer) {
+  const auto names_request = cli::ask_for_names(static_cast<std::uint32_t>(timeout_ms), whom);
+  port_.submit(names_request, [this, at, op = std::move(op), whom](const reply& answer) {
     const auto known = result_of(answer);
     if (whom == cli::names_from::this_node && cli::is_from_a_witness(known))
-      return number_nodes(at, op, cli::names_from::leader);
+      return resolve_nodes(at, op, cli::names_from::leader);
     if (!known.ok()) return finish(at, result_of(known.failure));
-    if (const auto ok = cli::put_numbers(cli::node_names(known), at->inv); !ok)
+    if (const auto ok = cli::resolve_node_names(cli::node_names(known), at->inv); !ok)
       return finish(at, result_of(ok.error()));
     at->work = task(at->inv, op, options_.timeout_ms, caller::program);
     step(at, at->work.start(now_));
@@ -299,7 +299,7 @@ void jsonl_session::step(std::list<running>::iterator at, task::step s) {
       }
       return;
     case task::step::kind::ask:  // programs are never asked to confirm
-      return step(at, at->work.on_choice(true, now_));
+      return step(at, at->work.on_confirmation(true, now_));
     case task::step::kind::wait:
       at->timer_ms = now_.mono_ms + s.wait_ms;
       return;
@@ -312,7 +312,7 @@ void jsonl_session::finish(std::list<running>::iterator at, const command_result
   if (first_failure_ == 0) first_failure_ = cli::exit_code_of(r);
   auto text = render_json(r, &at->inv, at->id);
   if (at->id.empty()) {
-    careful_ = careful_ || outcome_of(r.failure.code) == outcome::info;
+    is_pipelining_paused_ = is_pipelining_paused_ || outcome_of(r.failure.code) == outcome::info;
     at->answer = std::move(text);
     return answer_plain_in_order();
   }

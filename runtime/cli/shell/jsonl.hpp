@@ -73,7 +73,7 @@ class jsonl_session {
   void take_lines(cli::task_clock now);
   void take_line(std::string_view line, cli::task_clock now);
   void start(line_spec spec, cli::task_clock now);
-  void number_nodes(std::list<running>::iterator at, cli::operation_id op, cli::names_from whom);
+  void resolve_nodes(std::list<running>::iterator at, cli::operation_id op, cli::names_from whom);
   void step(std::list<running>::iterator at, cli::task::step s);
   void finish(std::list<running>::iterator at, const cli::command_result& r);
   void answer_plain_in_order();
@@ -92,7 +92,7 @@ class jsonl_session {
   std::size_t plain_running_ = 0;
   bool all_write_keys_ = true;  // all running plain lines are key writes
   /// An outcome is unknown, so pipelining is paused until all running plain lines are answered.
-  bool careful_ = false;
+  bool is_pipelining_paused_ = false;
   int first_failure_ = 0;
   std::deque<waiting> plain_;  // queued plain lines
   std::list<running> running_;

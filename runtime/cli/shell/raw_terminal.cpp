@@ -8,15 +8,15 @@
 namespace blixard::shell {
 namespace {
 
-constexpr std::array ending{SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
-                            SIGABRT, SIGSEGV, SIGBUS,  SIGFPE};
+constexpr std::array fatal_signals{SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
+                                   SIGABRT, SIGSEGV, SIGBUS,  SIGFPE};
 
 // State for the signal handler, which is installed after these are set and removed before they
 // change.
 int caught_fd = -1;
 termios caught_before{};
 
-void put_back_and_end(int signal) {
+void restore_and_reraise(int signal) {
   ::tcsetattr(caught_fd, TCSANOW, &caught_before);
   ::signal(signal, SIG_DFL);
   ::raise(signal);
@@ -30,7 +30,7 @@ raw_terminal::raw_terminal(int fd, mode how, bool catches_signals)
   if (catches_signals_) {
     caught_fd = fd_;
     caught_before = before_;
-    for (const int signal : ending) ::signal(signal, put_back_and_end);
+    for (const int signal : fatal_signals) ::signal(signal, restore_and_reraise);
   }
   termios now = before_;
   if (how == mode::keys) {
@@ -49,7 +49,7 @@ raw_terminal::raw_terminal(int fd, mode how, bool catches_signals)
 raw_terminal::~raw_terminal() {
   ::tcsetattr(fd_, TCSADRAIN, &before_);
   if (!catches_signals_) return;
-  for (const int signal : ending) ::signal(signal, SIG_DFL);
+  for (const int signal : fatal_signals) ::signal(signal, SIG_DFL);
 }
 
 }  // namespace blixard::shell

@@ -15,12 +15,12 @@ namespace {
 
 constexpr std::uint32_t screen_updates_ms = 3000;  // how long a read waits for new output
 constexpr std::uint32_t screen_answer_ms = 8000;   // total timeout of a request
-constexpr std::uint64_t screen_again_ms = 200;     // delay after a transient error
+constexpr std::uint64_t screen_retry_ms = 200;     // delay after a transient error
 /// Input per request, enough for hundreds of keys. With this limit, the input of all viewers on a
 /// node stays below one full chunk.
 constexpr std::size_t screen_input_bytes = 2 * limits::KiB;
 
-bool may_pass(errc code) {
+bool is_transient_screen_error(errc code) {
   return code == errc::timeout || code == errc::connection_lost || code == errc::unavailable ||
          code == errc::overloaded || code == errc::no_leader || code == errc::not_leader ||
          code == errc::leadership_lost;
@@ -33,7 +33,7 @@ screen_link::screen_link(client::port& p, pb::ScreenCall vm) : port_(p), vm_(std
 }
 
 screen_link::~screen_link() {
-  for (const auto id : {reading_.asked, writing_.asked})
+  for (const auto id : {reading_.pending, writing_.pending})
     if (id) port_.cancel(*id);
 }
 
@@ -48,39 +48,39 @@ std::uint64_t screen_link::due_ms(std::uint64_t now_ms) const noexcept {
   return out;
 }
 
-void screen_link::go_on(std::uint64_t now_ms, bool has_room) {
-  if (is_due(reading_, now_ms) && has_room && output_.empty()) {
+void screen_link::proceed(std::uint64_t now_ms, bool has_capacity) {
+  if (is_due(reading_, now_ms) && has_capacity && output_.empty()) {
     auto call = vm_;
     call.set_step(was_opened_ ? pb::ScreenCall::READ : pb::ScreenCall::OPEN);
     call.set_offset(reading_.offset);
     call.set_wait_ms(screen_updates_ms);
-    ask(reading_, call);
+    send(reading_, call);
   }
   if (is_due(writing_, now_ms) && was_opened_ && has_input()) {
     auto call = vm_;
     call.set_step(pb::ScreenCall::WRITE);
     call.set_offset(writing_.offset);
     call.set_data(input_.substr(0, screen_input_bytes));
-    ask(writing_, call);
+    send(writing_, call);
   }
 }
 
 bool screen_link::is_due(lane& l, std::uint64_t now_ms) {
-  if (auto why = std::exchange(l.setback, std::nullopt)) {
+  if (auto why = std::exchange(l.retry_error, std::nullopt)) {
     l.failing_since_ms = l.failing_since_ms.value_or(now_ms);
-    l.not_before_ms = now_ms + screen_again_ms;
+    l.not_before_ms = now_ms + screen_retry_ms;
     if (now_ms - *l.failing_since_ms >= timeout_ms && !end_) end_ = std::move(why);
   }
-  return !end_ && !l.asked && now_ms >= l.not_before_ms;
+  return !end_ && !l.pending && now_ms >= l.not_before_ms;
 }
 
-client::request screen_link::last_words() const {
+client::request screen_link::close_request() const {
   auto call = vm_;
   call.set_step(pb::ScreenCall::CLOSE);
-  return make(call, reading_.by_leader);
+  return build_request(call, reading_.by_leader);
 }
 
-client::request screen_link::make(const pb::ScreenCall& call, bool by_leader) const {
+client::request screen_link::build_request(const pb::ScreenCall& call, bool by_leader) const {
   pb::Query q;
   *q.mutable_screen() = call;
   q.set_stale(!by_leader);
@@ -89,31 +89,31 @@ client::request screen_link::make(const pb::ScreenCall& call, bool by_leader) co
   return cli::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q, c);
 }
 
-void screen_link::ask(lane& l, const pb::ScreenCall& call) {
-  l.asked = port_.submit(make(call, l.by_leader), [this, &l](const client::reply& r) {
-    l.asked.reset();
-    if (!end_) take(l, cli::result_of(r));
+void screen_link::send(lane& l, const pb::ScreenCall& call) {
+  l.pending = port_.submit(build_request(call, l.by_leader), [this, &l](const client::reply& r) {
+    l.pending.reset();
+    if (!end_) on_reply(l, cli::result_of(r));
   });
 }
 
-void screen_link::take(lane& l, const cli::command_result& r) {
+void screen_link::on_reply(lane& l, const cli::command_result& r) {
   if (auto why = cli::screen_failure_of(r); why.code != errc::ok) {
-    const bool is_nowhere = why.code == errc::not_found || why.code == errc::invalid_state;
-    if (is_nowhere && !std::exchange(l.by_leader, true)) return;  // retry via the leader
+    const bool is_not_located = why.code == errc::not_found || why.code == errc::invalid_state;
+    if (is_not_located && !std::exchange(l.by_leader, true)) return;  // retry via the leader
     // While the link is still opening, report any error immediately.
-    (was_opened_ && may_pass(why.code) ? l.setback : end_) = std::move(why);
+    (was_opened_ && is_transient_screen_error(why.code) ? l.retry_error : end_) = std::move(why);
     return;
   }
-  const auto& piece = r.answer->screen();
+  const auto& chunk = r.answer->screen();
   if (&l == &reading_) {
     was_opened_ = true;
-    output_ += piece.data();
-    l.offset += piece.data().size();
-  } else if (piece.bytes() > l.offset) {
-    input_.erase(0, piece.bytes() - l.offset);
-    l.offset = piece.bytes();
+    output_ += chunk.data();
+    l.offset += chunk.data().size();
+  } else if (chunk.bytes() > l.offset) {
+    input_.erase(0, chunk.bytes() - l.offset);
+    l.offset = chunk.bytes();
   } else {
-    l.setback = make_error(errc::timeout, "the VM's QEMU is not accepting input");
+    l.retry_error = make_error(errc::timeout, "the VM's QEMU is not accepting input");
     return;
   }
   l.failing_since_ms.reset();

@@ -31,7 +31,7 @@ class screen_link {
 
   /// Sends the requests that are due. Call it after each reply and at due_ms(). The second argument
   /// is true if the owner can accept more output.
-  void go_on(std::uint64_t now_ms, bool has_room);
+  void proceed(std::uint64_t now_ms, bool has_capacity);
   /// Returns the next time after `now_ms` at which a retry is due, or UINT64_MAX if there is none.
   [[nodiscard]] std::uint64_t due_ms(std::uint64_t now_ms) const noexcept;
 
@@ -47,23 +47,23 @@ class screen_link {
   [[nodiscard]] bool has_input() const noexcept { return !input_.empty(); }
   /// Returns the request that frees this viewer's slot on the node. Without it, the slot is freed
   /// after a timeout.
-  [[nodiscard]] client::request last_words() const;
+  [[nodiscard]] client::request close_request() const;
 
  private:
   /// The request state of one direction.
   struct lane {
-    std::optional<client::call_id> asked;
+    std::optional<client::call_id> pending;
     std::uint64_t offset = 0;
-    bool by_leader = false;        // the connected node cannot locate the VM
-    std::optional<error> setback;  // the last request's error, until is_due() handles it
+    bool by_leader = false;            // the connected node cannot locate the VM
+    std::optional<error> retry_error;  // the last request's error, until is_due() handles it
     std::optional<std::uint64_t> failing_since_ms;
     std::uint64_t not_before_ms = 0;
   };
 
   [[nodiscard]] bool is_due(lane& l, std::uint64_t now_ms);
-  [[nodiscard]] client::request make(const pb::ScreenCall& call, bool by_leader) const;
-  void ask(lane& l, const pb::ScreenCall& call);
-  void take(lane& l, const cli::command_result& r);
+  [[nodiscard]] client::request build_request(const pb::ScreenCall& call, bool by_leader) const;
+  void send(lane& l, const pb::ScreenCall& call);
+  void on_reply(lane& l, const cli::command_result& r);
 
   client::port& port_;
   pb::ScreenCall vm_;  // includes this viewer's ID

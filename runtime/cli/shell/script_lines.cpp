@@ -2,7 +2,7 @@
 
 namespace blixard::shell {
 
-tl::expected<std::string_view, error> typed_line(std::string_view line) {
+tl::expected<std::string_view, error> decode_script_line(std::string_view line) {
   constexpr std::string_view mark = "\xEF\xBB\xBF";
   const bool marked = line.starts_with("\xFF\xFE") || line.starts_with("\xFE\xFF");
   // No valid command or JSON line has a NUL in its first two bytes.

@@ -15,7 +15,7 @@ namespace blixard::shell {
 
 /// Removes byte-order marks from a line that has no newline. Errors: errc::invalid_argument for
 /// UTF-16.
-[[nodiscard]] tl::expected<std::string_view, error> typed_line(std::string_view line);
+[[nodiscard]] tl::expected<std::string_view, error> decode_script_line(std::string_view line);
 
 /// Returns true if the bytes after the last newline are not a line: they are empty, or the second
 /// byte of a UTF-16 newline.

@@ -65,7 +65,7 @@ constexpr std::uint32_t complete_ms = 500;  // timeout of a completion query
 constexpr int source_depth_max = 8;
 
 /// The outcome of one input line.
-struct line_end {
+struct line_result {
   int code = 0;        // the exit code if a script stops here
   bool leave = false;  // set by `quit`
 };
@@ -82,12 +82,14 @@ bool next_line(std::istream& in, std::string& line) {
 }
 
 /// Returns true if the line contains a token (runtime/net/tls/token.hpp) or a large part of one.
-bool has_a_word(std::string_view line) {
+bool contains_token(std::string_view line) {
   constexpr std::size_t long_run = 20;  // too long for a name that starts with "blx1"
-  const auto is_digit = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
+  const auto is_alphanumeric = [](char c) {
+    return std::isalnum(static_cast<unsigned char>(c)) != 0;
+  };
   for (; line.size() >= long_run; line.remove_prefix(1))
     if (::strncasecmp(line.data(), "blx1", 4) == 0 &&
-        std::ranges::all_of(line.substr(0, long_run), is_digit))
+        std::ranges::all_of(line.substr(0, long_run), is_alphanumeric))
       return true;
   return false;
 }
@@ -135,7 +137,7 @@ class script_reader {
 };
 
 /// Returns the sorted paths that start with `typed`. Directories end with a slash.
-std::vector<std::string> files_like(const std::string& typed) {
+std::vector<std::string> matching_files(const std::string& typed) {
   namespace fs = std::filesystem;
   const auto home = typed.starts_with("~/") ? home_directory() : std::string{};
   const auto prefix = home.empty() ? typed : home + typed.substr(1);
@@ -188,7 +190,7 @@ class shell {
         std::fputs("\n", options_.out);
         break;
       }
-      if (!has_a_word(*line)) term.remember(*line);
+      if (!contains_token(*line)) term.remember(*line);
       if (run_line(*line).leave) break;
     }
     terminal_ = nullptr;
@@ -211,8 +213,8 @@ class shell {
   /// Returns the matching names from the node or the file system.
   std::vector<std::string> live_names(const completion& wanted) {
     if (wanted.live == completes::nothing) return {};
-    if (wanted.live == completes::file) return files_like(wanted.word);
-    auto names = ask_names(port_, wanted, complete_ms);
+    if (wanted.live == completes::file) return matching_files(wanted.word);
+    auto names = fetch_completions(port_, wanted, complete_ms);
     std::erase_if(names, [&](const auto& name) { return !name.starts_with(wanted.word); });
     std::ranges::sort(names, natural_less);
     return names;
@@ -233,9 +235,9 @@ class shell {
     return out;
   }
 
-  line_end report_error(const error& e) { return report_error(result_of(e), nullptr); }
+  line_result report_error(const error& e) { return report_error(result_of(e), nullptr); }
 
-  line_end report_error(const command_result& r, const invocation* inv) {
+  line_result report_error(const command_result& r, const invocation* inv) {
     if (json_only_) return show(r, inv == nullptr ? invocation{} : *inv, true);
     std::fflush(options_.out);
     auto text = render_failure(r, inv);
@@ -245,12 +247,12 @@ class shell {
     return {ctl_exit_code(r.failure.code), false};
   }
 
-  line_end run_line(const std::string& line) {
+  line_result run_line(const std::string& line) {
     // Keys and values may be any bytes, but non-UTF-8 input is more likely an encoding mistake.
-    if (terminal_ == nullptr && !is_utf8(line) && !std::exchange(told_of_bytes_, true))
-      tell("input that is not UTF-8 is read as raw bytes; save text as UTF-8");
-    const auto words =
-        typed_line(line).and_then([](std::string_view typed) { return split_words(typed); });
+    if (terminal_ == nullptr && !is_utf8(line) && !std::exchange(has_warned_of_encoding_, true))
+      print_note("input that is not UTF-8 is read as raw bytes; save text as UTF-8");
+    const auto words = decode_script_line(line).and_then(
+        [](std::string_view typed) { return split_words(typed); });
     if (!words) return report_error(words.error());
     if (words->empty()) return {};
     auto inv = parse_command(*words);
@@ -276,7 +278,7 @@ class shell {
     return {};
   }
 
-  line_end run_file(const std::string& path) {
+  line_result run_file(const std::string& path) {
     if (depth_ == source_depth_max)
       return report_error(make_error(errc::invalid_argument, path + " is sourced too deeply",
                                      "does a file source itself?"));
@@ -284,7 +286,7 @@ class shell {
     in.peek();  // a directory can be opened, but not read
     if (!in) return report_error(make_error(errc::not_found, path + ": " + system_text()));
     ++depth_;
-    line_end end;
+    line_result end;
     std::string line;
     for (int number = 1; end.code == 0 && !end.leave && next_line(in, line); ++number) {
       end = line.size() > line_max_bytes
@@ -297,19 +299,19 @@ class shell {
     return end;
   }
 
-  void tell(const std::string& note) {
+  void print_note(const std::string& note) {
     if (json_only_) return;
     std::fflush(options_.out);
     std::fputs(for_terminal("note: " + note + "\n").c_str(), options_.err);
     std::fflush(options_.err);
   }
 
-  bool is_wanted(const std::string& question) {
+  bool confirm(const std::string& question) {
     const auto answer = terminal_->read_line(question + " [y/N] ");
     return answer && is_yes(*answer);
   }
 
-  line_end run_console_here(const invocation& inv) {
+  line_result run_console_here(const invocation& inv) {
     if (terminal_ == nullptr)  // a script's lines are commands, not console input
       return report_error(make_error(errc::unsupported, "in the shell, vm console needs a terminal",
                                      "to send input from a script, use `blixard vm console`"));
@@ -319,13 +321,13 @@ class shell {
                                   .err = options_.err,
                                   .stop_fd = options_.stop_fd,
                                   .in_own_process = options_.stop_fd < 0});
-    return end.ok() ? line_end{} : report_error(end, &inv);
+    return end.ok() ? line_result{} : report_error(end, &inv);
   }
 
-  line_end run_command(invocation inv) {
+  line_result run_command(invocation inv) {
     const auto begin = std::chrono::steady_clock::now();
-    inv = cli::as_run_for({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
-    if (const auto ok = number_nodes(port_, inv); !ok) return report_error(ok.error());
+    inv = cli::adapt_to_output({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
+    if (const auto ok = resolve_nodes(port_, inv); !ok) return report_error(ok.error());
     const bool watch = inv.spec->act == action::watch;
     task t(std::move(inv), {}, options_.timeout_ms);
     const bool endless = t.endless();
@@ -339,16 +341,16 @@ class shell {
       show(r, shown, json);
       fit_screen_ = false;
     };
-    hooks.note = [&](const std::string& text) { tell(shown.names().in(text)); };
+    hooks.note = [&](const std::string& text) { print_note(shown.names().in(text)); };
     if (terminal_ != nullptr) {
       if (::isatty(STDERR_FILENO) == 1) hooks.progress = show_progress;
-      hooks.confirm = [this](const std::string& question) { return is_wanted(question); };
+      hooks.confirm = [this](const std::string& question) { return confirm(question); };
       hooks.interrupt_fd = terminal_->input_fd();
       hooks.interrupted = [this] { return terminal_->interrupted(); };
     }
     const auto end = run_task(port_, std::move(t), hooks);
-    if (!json) name_nodes(port_, end, shown);
-    line_end out;
+    if (!json) fetch_node_names_for(port_, end, shown);
+    line_result out;
     if (!endless || end.failure.code != errc::cancelled) out = show(end, shown, json);
     if (timing_) {
       const std::chrono::nanoseconds took = std::chrono::steady_clock::now() - begin;
@@ -374,7 +376,7 @@ class shell {
     std::fwrite(shown.data(), 1, shown.size(), options_.out);
   }
 
-  line_end show(const command_result& r, const invocation& inv, bool json) {
+  line_result show(const command_result& r, const invocation& inv, bool json) {
     if (json) {
       auto text = render_json(r, &inv);
       if (json_only_ && !r.ok()) text.insert(text.size() - 1, ",\"line\":" + std::to_string(line_));
@@ -396,7 +398,7 @@ class shell {
   bool json_only_ = false;
   bool fit_screen_ = false;
   bool timing_ = false;
-  bool told_of_bytes_ = false;
+  bool has_warned_of_encoding_ = false;
   int line_ = 0;  // the current line of the script
   int depth_ = 0;
   std::optional<std::string> name_;  // the prompt's prefix; unset until whoami answers
@@ -416,8 +418,9 @@ std::string default_history_file() {
 
 int run_shell(port& p, const shell_options& options) {
   shell s(p, options);
-  const bool person = ::isatty(fileno(options.in)) == 1 && ::isatty(fileno(options.out)) == 1;
-  return person ? s.run_interactive() : s.run_script();
+  const bool is_interactive =
+      ::isatty(fileno(options.in)) == 1 && ::isatty(fileno(options.out)) == 1;
+  return is_interactive ? s.run_interactive() : s.run_script();
 }
 
 }  // namespace blixard::shell

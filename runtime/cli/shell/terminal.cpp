@@ -62,7 +62,7 @@ class terminal::impl {
     el_set(edit_, EL_BIND, "^C", "blixard-cancel", nullptr);
     el_set(edit_, EL_BIND, "^R", "em-inc-search-prev", nullptr);
     open_history();
-    be_quiet();
+    disable_echo();
   }
 
   ~impl() {
@@ -86,7 +86,7 @@ class terminal::impl {
     int count = 0;
     el_resize(edit_);  // the window may have been resized
     const char* text = el_gets(edit_, &count);
-    be_quiet();  // libedit turns echo back on, which would show type-ahead twice
+    disable_echo();  // libedit turns echo back on, which would show type-ahead twice
     if (dropped_) {
       std::fputs("\n", options_.out);
       return std::string{};
@@ -104,7 +104,7 @@ class terminal::impl {
   }
 
   /// Sets the mode used between lines: unbuffered input, no echo, no signals, normal output.
-  void be_quiet() {
+  void disable_echo() {
     termios quiet = original_;
     quiet.c_lflag &= ~static_cast<tcflag_t>(ICANON | ECHO | ISIG);
     quiet.c_cc[VMIN] = 1;
@@ -210,10 +210,10 @@ class terminal::impl {
     struct stat info {};
     // Skip special files. /dev/null means "no history", and libedit would chmod it for all users
     // too.
-    const bool is_ours = ::fstat(fd, &info) == 0 && S_ISREG(info.st_mode);
-    if (is_ours) ::fchmod(fd, 0600);
+    const bool is_regular_file = ::fstat(fd, &info) == 0 && S_ISREG(info.st_mode);
+    if (is_regular_file) ::fchmod(fd, 0600);
     ::close(fd);
-    if (!is_ours) return file.clear();
+    if (!is_regular_file) return file.clear();
     history(history_, &event, H_LOAD, file.c_str());
   }
 

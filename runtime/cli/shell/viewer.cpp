@@ -30,7 +30,7 @@ namespace blixard::shell {
 namespace {
 
 constexpr std::size_t connections_max = 8;
-constexpr std::uint64_t look_at_viewer_ms = 200;
+constexpr std::uint64_t viewer_poll_ms = 200;
 
 /// A listening socket that only this user can reach. The destructor removes it.
 class private_socket {
@@ -79,7 +79,7 @@ class viewer_connection {
     unsent_ += link_.take_output();
     pass_output();
     pass_input();
-    link_.go_on(now_ms, unsent_.empty());
+    link_.proceed(now_ms, unsent_.empty());
     return !link_.end() && (socket_ || link_.has_input());
   }
   [[nodiscard]] pollfd awaited() const {
@@ -118,31 +118,33 @@ class viewer_connection {
 std::string viewer_program() {
   if (auto chosen = path_variable("BLIXARD_VIEWER"); !chosen.empty()) return chosen;
   if (path_variable("DISPLAY").empty()) return {};
-  const auto debians = find_program("xtigervncviewer");
-  return debians.empty() ? find_program("vncviewer") : debians;
+  const auto tigervnc = find_program("xtigervncviewer");
+  return tigervnc.empty() ? find_program("vncviewer") : tigervnc;
 }
 
-class viewing {
+class viewer_session {
  public:
-  viewing(client::port& p, pb::ScreenCall vm, int stop_fd, std::FILE* err)
+  viewer_session(client::port& p, pb::ScreenCall vm, int stop_fd, std::FILE* err)
       : port_(p), vm_(std::move(vm)), stop_fd_(stop_fd), err_(err) {}
 
   [[nodiscard]] tl::expected<void, error> run() {
     if (auto ok = try_screen().and_then([this] { return socket_.listen(); }); !ok) return ok;
     const auto program = viewer_program();
     if (program.empty()) {
-      say("cannot start a VNC viewer (it needs a desktop and a viewer such as tigervnc-viewer)");
-      say("the screen of " + vm_.name() + " is available at " + socket_.path() + " until Ctrl-C");
+      print_note(
+          "cannot start a VNC viewer (it needs a desktop and a viewer such as tigervnc-viewer)");
+      print_note("the screen of " + vm_.name() + " is available at " + socket_.path() +
+                 " until Ctrl-C");
     } else {
       viewer_ = std::async(std::launch::async, [this, program] {
         program_options how;
         how.limit = {};
-        how.goes_on = [this] { return !is_stopped_; };
+        how.should_continue = [this] { return !is_stopped_; };
         return run_program({program, socket_.path()}, how);
       });
     }
     while (!is_stopped_ && !(has_viewer_ended() && connections_.empty())) turn();
-    for (const auto& one : connections_) (void)ask_once(port_, one.link().last_words());
+    for (const auto& one : connections_) (void)ask_once(port_, one.link().close_request());
     if (!viewer_.valid()) return {};
     const auto end = viewer_.get();
     if (is_stopped_ || end.exit_code == 0) return {};
@@ -151,7 +153,7 @@ class viewing {
   }
 
  private:
-  void say(const std::string& what) const {
+  void print_note(const std::string& what) const {
     std::fputs((for_terminal("note: " + what) + "\n").c_str(), err_);
     std::fflush(err_);
   }
@@ -161,11 +163,11 @@ class viewing {
   [[nodiscard]] tl::expected<void, error> try_screen() {
     screen_link link{port_, vm_};
     while (!link.was_opened() && !is_stopped_) {
-      link.go_on(system_clock().mono_ms, true);
+      link.proceed(system_clock().mono_ms, true);
       if (link.end()) return tl::unexpected(*link.end());
-      wait({}, look_at_viewer_ms);
+      wait({}, viewer_poll_ms);
     }
-    (void)ask_once(port_, link.last_words());
+    (void)ask_once(port_, link.close_request());
     return {};
   }
 
@@ -180,7 +182,7 @@ class viewing {
       connections_.emplace_back(port_, vm_, std::move(next));
     const auto now_ms = system_clock().mono_ms;
     std::vector<pollfd> awaited{{socket_.fd(), POLLIN, 0}};
-    auto wait_ms = look_at_viewer_ms;
+    auto wait_ms = viewer_poll_ms;
     for (auto one = connections_.begin(); one != connections_.end();) {
       if (one->turn(now_ms)) {
         awaited.push_back(one->awaited());
@@ -188,8 +190,8 @@ class viewing {
         ++one;
         continue;
       }
-      if (const auto& why = one->link().end()) say(why->message);
-      const auto last = one->link().last_words();
+      if (const auto& why = one->link().end()) print_note(why->message);
+      const auto last = one->link().close_request();
       one = connections_.erase(one);
       (void)ask_once(port_, last);
       wait_ms = 0;  // replies for other connections may have arrived
@@ -227,7 +229,7 @@ bool wants_viewer(const cli::invocation& inv) {
 cli::command_result run_viewer(client::port& p, const cli::invocation& inv, int stop_fd,
                                std::FILE* err) {
   const auto end = cli::screen_call_of(inv).and_then([&](const pb::ScreenCall& vm) {
-    return viewing{p, vm, stop_fd, err}.run();
+    return viewer_session{p, vm, stop_fd, err}.run();
   });
   return end ? cli::result_of_text({}) : cli::result_of(end.error());
 }

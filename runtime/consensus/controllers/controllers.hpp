@@ -25,14 +25,19 @@
 
 namespace blixard::consensus {
 
-enum class duty : std::uint8_t { registers = 1, tells_disk, raises_level, places_copies };
+enum class proposal_purpose : std::uint8_t {
+  registers = 1,
+  reports_disk,
+  raises_level,
+  reconciles
+};
 
 class controllers {
  public:
   class listener {
    public:
     /// Proposes a command to the leader.
-    virtual void propose(duty why, slice command) = 0;
+    virtual void propose(proposal_purpose why, slice command) = 0;
     /// Asks the planner to find nodes for these VMs, in this order.
     virtual void place(std::vector<place_vm>&& vms) = 0;
 
@@ -51,30 +56,30 @@ class controllers {
 
   /// `replica_timeout_ms` is how long a disk replica may be unavailable before it is replaced on
   /// another node.
-  controllers(listener& to, replica& of, std::int64_t copy_timeout_ms)
-      : to_(to), replica_(of), copies_(copy_timeout_ms), disks_(copy_timeout_ms) {}
+  controllers(listener& to, state_replica& of, std::int64_t replica_timeout_ms)
+      : listener_(to), replica_(of), replicas_(replica_timeout_ms), disks_(replica_timeout_ms) {}
 
   void tick(const role& r, const registration::moment& at);
   /// Notifies the controllers of changed VMs. This invalidates earlier placement requests for them.
   void changed(const vm_update& vms);
   /// Call when a snapshot has replaced the state.
   void state_replaced() {
-    places_.clear();
+    placement_.clear();
     expiries_.state_replaced();
   }
 
  private:
-  void say(duty why, slice command, const registration::moment& at);
+  void submit(proposal_purpose why, slice command, const registration::moment& at);
 
-  listener& to_;
-  replica& replica_;
-  placement_controller places_;
-  replica_controller copies_;
+  listener& listener_;
+  state_replica& replica_;
+  placement_controller placement_;
+  replica_controller replicas_;
   disk_controller disks_;
-  maintenance_controller upkeep_;
+  maintenance_controller maintenance_;
   expiry_controller expiries_;
   policy_controller policies_;
-  proposal_throttle pace_;
+  proposal_throttle throttle_;
   std::uint64_t ticks_ = 0;
 };
 

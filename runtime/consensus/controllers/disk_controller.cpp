@@ -16,23 +16,23 @@ constexpr std::uint64_t disk_retry_ns = 2'000'000'000;
 
 }  // namespace
 
-void disk_controller::look_at_nodes(const state::machine& m, std::uint64_t now_ns) {
+void disk_controller::track_unhealthy_nodes(const state::machine& m, std::uint64_t now_ns) {
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (state::is_healthy(*n.info))
-      away_.erase(n.id);
+      unhealthy_since_.erase(n.id);
     else
-      away_.try_emplace(n.id, now_ns);
+      unhealthy_since_.try_emplace(n.id, now_ns);
   });
 }
 
-slice disk_controller::due_of(const state::machine& m, const pb::NamedDisk& disk,
-                              std::int64_t unix_ms, std::uint64_t now_ns) const {
+slice disk_controller::command_for(const state::machine& m, const pb::NamedDisk& disk,
+                                   std::int64_t unix_ms, std::uint64_t now_ns) const {
   const auto inventory = m.inventory();
-  const auto stays_away = [&](node_id node) {
+  const auto is_unavailable = [&](node_id node) {
     const auto* n = inventory->find(node);
     if (n == nullptr || n->info->state() == pb::NODE_LEFT) return true;
-    const auto since = away_.find(node);
-    return since != away_.end() && now_ns - since->second >= timeout_ns_;
+    const auto since = unhealthy_since_.find(node);
+    return since != unhealthy_since_.end() && now_ns - since->second >= timeout_ns_;
   };
   const std::string tenant = tenant_of_disk(disk);
   const auto vm = disk.waits_for().empty() ? nullptr : m.vm(tenant, disk.waits_for());
@@ -49,7 +49,8 @@ slice disk_controller::due_of(const state::machine& m, const pb::NamedDisk& disk
     c.mutable_disk_attach()->set_vm(disk.waits_for());
     return to_slice(c);
   }
-  const auto wanted = state::detached_copies_wanted(*inventory, disk, vm.get(), stays_away);
+  const auto wanted =
+      state::next_detached_replica_change(*inventory, disk, vm.get(), is_unavailable);
   if (!wanted) return {};
   *c.mutable_copy_place() = *wanted;
   return to_slice(c);
@@ -59,16 +60,16 @@ std::vector<slice> disk_controller::due(const state::machine& m, std::int64_t un
                                         std::uint64_t now_ns) {
   std::vector<slice> out;
   if (m.inventory()->level == 0) return out;
-  look_at_nodes(m, now_ns);
-  std::erase_if(asked_,
+  track_unhealthy_nodes(m, now_ns);
+  std::erase_if(proposed_,
                 [now_ns](const auto& asked) { return now_ns - asked.second >= disk_retry_ns; });
   const auto disks = m.disks_after(last_, per_tick);
   last_ = disks.size() < per_tick ? std::string{} : disks.back()->key();
   for (const auto& disk : disks) {
-    if (asked_.contains(disk->key())) continue;
-    auto command = due_of(m, *disk, unix_ms, now_ns);
+    if (proposed_.contains(disk->key())) continue;
+    auto command = command_for(m, *disk, unix_ms, now_ns);
     if (command.empty()) continue;
-    asked_[disk->key()] = now_ns;
+    proposed_[disk->key()] = now_ns;
     out.push_back(std::move(command));
   }
   return out;

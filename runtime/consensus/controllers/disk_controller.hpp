@@ -36,14 +36,15 @@ class disk_controller {
                                        std::uint64_t now_ns);
 
  private:
-  void look_at_nodes(const state::machine& m, std::uint64_t now_ns);
-  [[nodiscard]] slice due_of(const state::machine& m, const pb::NamedDisk& disk,
-                             std::int64_t unix_ms, std::uint64_t now_ns) const;
+  void track_unhealthy_nodes(const state::machine& m, std::uint64_t now_ns);
+  [[nodiscard]] slice command_for(const state::machine& m, const pb::NamedDisk& disk,
+                                  std::int64_t unix_ms, std::uint64_t now_ns) const;
 
   const std::uint64_t timeout_ns_;
-  std::string last_;                                      // the next tick continues after this key
-  std::unordered_map<node_id, std::uint64_t> away_;       // when each node was first seen unhealthy
-  std::unordered_map<std::string, std::uint64_t> asked_;  // time of the last proposal per disk
+  std::string last_;  // the next tick continues after this key
+  std::unordered_map<node_id, std::uint64_t>
+      unhealthy_since_;  // when each node was first seen unhealthy
+  std::unordered_map<std::string, std::uint64_t> proposed_;  // time of the last proposal per disk
 };
 
 }  // namespace blixard::consensus

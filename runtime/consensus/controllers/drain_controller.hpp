@@ -49,13 +49,13 @@ class drain_controller {
     std::uint64_t now_ns;
   };
 
-  void forget_arrivals(const tick& t);
-  void recall(const tick& t, const pb::Node& node);
-  void move_some(const tick& t, const pb::Node& node, std::vector<slice>& out);
-  [[nodiscard]] std::size_t on_their_way(const state::machine& m, node_id of) const;
-  [[nodiscard]] bool is_of_a_group_on_its_way(const pb::Vm& vm) const;
+  void drop_finished(const tick& t);
+  void adopt_running_migrations(const tick& t, const pb::Node& node);
+  void propose_migrations(const tick& t, const pb::Node& node, std::vector<slice>& out);
+  [[nodiscard]] std::size_t count_in_transit(const state::machine& m, node_id of) const;
+  [[nodiscard]] bool group_is_migrating(const pb::Vm& vm) const;
 
-  std::unordered_map<vm_id, std::uint64_t> asked_;  // monotonic time of the last proposal
+  std::unordered_map<vm_id, std::uint64_t> proposed_;  // monotonic time of the last proposal
   std::unordered_map<vm_id, departure> departures_;
 };
 

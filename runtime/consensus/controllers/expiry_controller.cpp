@@ -10,80 +10,81 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::int64_t calendar_every_ms = 60'000;  // the wall clock may be changed
+constexpr std::int64_t wall_clock_check_ms = 60'000;  // the wall clock may be changed
 
 /// Returns the index at which the VM's TTL started. Returns 0 if the VM does not exist, has no TTL
 /// or is being deleted.
-std::uint64_t counts_since(const pb::Vm* vm) {
+std::uint64_t ttl_start_index(const pb::Vm* vm) {
   return vm == nullptr || vm->desired() == pb::DESIRED_DELETED ? 0 : vm->lifetime().since_index();
 }
 
 }  // namespace
 
 void expiry_controller::state_replaced() {
-  looked_until_ = vm_id{};
+  scan_position_ = vm_id{};
   current_ns_.reset();
   old_until_ = UINT64_MAX;
-  for (const auto& known : counts_) changed_.insert(known.first);
+  for (const auto& known : timers_) changed_.insert(known.first);
 }
 
 void expiry_controller::forget(vm_id id) {
-  const auto known = counts_.find(id);
-  if (known == counts_.end()) return;
+  const auto known = timers_.find(id);
+  if (known == timers_.end()) return;
   by_due_.erase({known->second.due_ns, id});
-  counts_.erase(known);
+  timers_.erase(known);
 }
 
-void expiry_controller::look_at(vm_id id, const pb::Vm* vm, moment at) {
-  const auto since = counts_since(vm);
-  const auto known = counts_.find(id);
-  if (known != counts_.end() && known->second.since_index == since) return;
+void expiry_controller::update_timer(vm_id id, const pb::Vm* vm, moment at) {
+  const auto since = ttl_start_index(vm);
+  const auto known = timers_.find(id);
+  if (known != timers_.end() && known->second.since_index == since) return;
   forget(id);
   if (since == 0) return;
-  const auto whole_ns = std::uint64_t{vm->spec().ttl_seconds()} * 1'000'000'000;
-  auto wait_ns = since > old_until_ ? whole_ns : std::min(whole_ns, sets_clock_ns);
+  const auto ttl_ns = std::uint64_t{vm->spec().ttl_seconds()} * 1'000'000'000;
+  auto wait_ns = since > old_until_ ? ttl_ns : std::min(ttl_ns, clock_sync_ns);
   if (injected(bug::expires_by_calendar)) wait_ns = 0;
-  remember(id, {since, at.now_ns + wait_ns, at.now_ns + whole_ns});
+  remember(id, {since, at.now_ns + wait_ns, at.now_ns + ttl_ns});
 }
 
 void expiry_controller::remember(vm_id id, count c) {
-  counts_[id] = c;
+  timers_[id] = c;
   by_due_.emplace(c.due_ns, id);
 }
 
 void expiry_controller::follow(const state::machine& m, bool has_leader, moment at) {
-  for (const auto id : std::exchange(changed_, {})) look_at(id, m.vm(id).get(), at);
-  if (looked_until_) {
-    const auto some = m.vms_after(*looked_until_, per_look);
-    for (const auto& vm : some) look_at(vm_id{vm->id()}, vm.get(), at);
-    if (some.size() < per_look)
-      looked_until_.reset();
+  for (const auto id : std::exchange(changed_, {})) update_timer(id, m.vm(id).get(), at);
+  if (scan_position_) {
+    const auto some = m.vms_after(*scan_position_, scan_batch_size);
+    for (const auto& vm : some) update_timer(vm_id{vm->id()}, vm.get(), at);
+    if (some.size() < scan_batch_size)
+      scan_position_.reset();
     else
-      looked_until_ = vm_id{some.back()->id()};
+      scan_position_ = vm_id{some.back()->id()};
   }
-  if (has_leader && !current_ns_) current_ns_ = at.now_ns + catches_up_ns;
+  if (has_leader && !current_ns_) current_ns_ = at.now_ns + catch_up_ns;
   if (current_ns_ && at.now_ns >= *current_ns_ && old_until_ == UINT64_MAX)
     old_until_ = m.applied_index().value();
 }
 
 std::vector<slice> expiry_controller::due(const state::machine& m, moment at) {
   std::vector<pb::Command> out;
-  while (!by_due_.empty() && by_due_.begin()->first <= at.now_ns && out.size() < at_once) {
+  while (!by_due_.empty() && by_due_.begin()->first <= at.now_ns &&
+         out.size() < proposals_per_tick) {
     const auto id = by_due_.begin()->second;
-    const auto known = counts_.at(id);
+    const auto known = timers_.at(id);
     const auto vm = m.vm(id);
     forget(id);
-    if (counts_since(vm.get()) != known.since_index) continue;
-    const auto left_ms = std::min(vm->lifetime().ends_ms() - at.unix_ms, calendar_every_ms);
-    if (at.now_ns < known.sure_ns && left_ms > 0) {
+    if (ttl_start_index(vm.get()) != known.since_index) continue;
+    const auto left_ms = std::min(vm->lifetime().ends_ms() - at.unix_ms, wall_clock_check_ms);
+    if (at.now_ns < known.latest_ns && left_ms > 0) {
       const auto next_ns = at.now_ns + static_cast<std::uint64_t>(left_ms) * 1'000'000;
-      remember(id, {known.since_index, std::min(next_ns, known.sure_ns), known.sure_ns});
+      remember(id, {known.since_index, std::min(next_ns, known.latest_ns), known.latest_ns});
       continue;
     }
     auto& expire = *out.emplace_back().mutable_vm_expire();
     expire.set_vm(id.value());
     expire.set_since_index(known.since_index);
-    remember(id, {known.since_index, at.now_ns + again_ns, known.sure_ns});  // retry if lost
+    remember(id, {known.since_index, at.now_ns + retry_ns, known.latest_ns});  // retry if lost
   }
   return stamped(std::move(out), at.unix_ms);
 }

@@ -32,13 +32,13 @@ namespace blixard::consensus {
 
 class expiry_controller {
  public:
-  static constexpr std::size_t per_look = 4096;  // VMs scanned per tick
-  static constexpr std::size_t at_once = 256;    // maximum deletions proposed per tick
-  static constexpr std::uint64_t again_ns = 1'000'000'000;
+  static constexpr std::size_t scan_batch_size = 4096;    // VMs scanned per tick
+  static constexpr std::size_t proposals_per_tick = 256;  // maximum deletions proposed per tick
+  static constexpr std::uint64_t retry_ns = 1'000'000'000;
   /// Entries that a member applies within this time of first seeing a leader may be old.
-  static constexpr std::uint64_t catches_up_ns = 2'000'000'000;
+  static constexpr std::uint64_t catch_up_ns = 2'000'000'000;
   /// For this long after finding a VM, a member does not trust its wall clock.
-  static constexpr std::uint64_t sets_clock_ns = 120'000'000'000;
+  static constexpr std::uint64_t clock_sync_ns = 120'000'000'000;
 
   struct moment {
     std::int64_t unix_ms = 0;
@@ -57,18 +57,18 @@ class expiry_controller {
   struct count {
     std::uint64_t since_index = 0;  // from pb::Lifetime
     std::uint64_t due_ns = 0;       // time of the next check
-    std::uint64_t sure_ns = 0;      // by then, the full TTL has passed since the VM was first seen
+    std::uint64_t latest_ns = 0;    // by then, the full TTL has passed since the VM was first seen
   };
-  void look_at(vm_id id, const pb::Vm* vm, moment at);
+  void update_timer(vm_id id, const pb::Vm* vm, moment at);
   void forget(vm_id id);
   void remember(vm_id id, count c);
 
-  std::map<vm_id, count> counts_;
+  std::map<vm_id, count> timers_;
   std::set<std::pair<std::uint64_t, vm_id>> by_due_;
-  std::set<vm_id> changed_;                     // VMs changed since the last tick
-  std::optional<vm_id> looked_until_{vm_id{}};  // scan position; empty when the scan is done
-  std::optional<std::uint64_t> current_ns_;     // when this member counts as caught up
-  std::uint64_t old_until_ = UINT64_MAX;        // entries after this index are recent
+  std::set<vm_id> changed_;                      // VMs changed since the last tick
+  std::optional<vm_id> scan_position_{vm_id{}};  // scan position; empty when the scan is done
+  std::optional<std::uint64_t> current_ns_;      // when this member counts as caught up
+  std::uint64_t old_until_ = UINT64_MAX;         // entries after this index are recent
 };
 
 }  // namespace blixard::consensus

@@ -29,8 +29,8 @@ namespace blixard::consensus {
 
 class maintenance_controller {
  public:
-  static constexpr std::size_t per_look = 256;  // VMs, and trash entries, per scan step
-  static constexpr std::uint64_t look_every_ns = 500'000'000;
+  static constexpr std::size_t scan_batch_size = 256;  // VMs, and trash entries, per scan step
+  static constexpr std::uint64_t scan_interval_ns = 500'000'000;
 
   /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
@@ -38,12 +38,13 @@ class maintenance_controller {
 
  private:
   void empty_trash(const state::machine& m, std::int64_t unix_ms, std::vector<pb::Command>& out);
-  void compare_copies(const state::machine& m, std::int64_t unix_ms, std::vector<pb::Command>& out);
+  void verify_replicas(const state::machine& m, std::int64_t unix_ms,
+                       std::vector<pb::Command>& out);
 
   std::uint64_t next_ns_ = 0;
   std::string last_deleted_;  // the next scan step continues after this key
   vm_id last_vm_;
-  std::uint64_t turn_ = 0;                           // number of completed passes over all VMs
+  std::uint64_t pass_ = 0;                           // number of completed passes over all VMs
   std::unordered_map<node_id, std::uint64_t> busy_;  // last pass in which each node was verifying
 };
 

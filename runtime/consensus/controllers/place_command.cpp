@@ -15,8 +15,9 @@ constexpr int kept_candidates = 8;
 
 }  // namespace
 
-state::plan_options as_kept(std::span<const std::uint64_t> avoid,
-                            std::span<const std::uint64_t> locations, node_id resident) {
+state::plan_options logged_plan_options(std::span<const std::uint64_t> avoid,
+                                        std::span<const std::uint64_t> locations,
+                                        node_id resident) {
   return {.avoid = avoid,
           .locations = locations,
           .resident = resident,
@@ -56,15 +57,15 @@ std::optional<pb::Command> place_command(const state::inventory& in, const place
 std::vector<pb::Command> place_commands(const state::inventory& in,
                                         std::span<const place_vm> wanted) {
   std::vector<pb::Command> out;
-  state::rehearsal play{in};
+  state::simulated_nodes simulated{in};
   for (const auto& one : wanted) {
     // With a single candidate, the state machine uses that node as long as the VM still fits.
     const auto found =
-        state::plan_of_start(play.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
-    auto command = place_command(play.nodes(), one, found);
+        state::plan_of_start(simulated.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
+    auto command = place_command(simulated.nodes(), one, found);
     if (!command) continue;
     out.push_back(std::move(*command));
-    if (pb::Vm vm = *one.vm; found.node() != 0) play.start(vm, node_id{found.node()});
+    if (pb::Vm vm = *one.vm; found.node() != 0) simulated.start(vm, node_id{found.node()});
   }
   return out;
 }

@@ -19,9 +19,9 @@ namespace blixard::consensus {
 /// Returns the planning options for a decision that goes into the log. Such a decision needs no
 /// reasons for rejected nodes. Without them, it can be updated when the inventory changes
 /// (state::ranking).
-[[nodiscard]] state::plan_options as_kept(std::span<const std::uint64_t> avoid = {},
-                                          std::span<const std::uint64_t> locations = {},
-                                          node_id resident = {});
+[[nodiscard]] state::plan_options logged_plan_options(std::span<const std::uint64_t> avoid = {},
+                                                      std::span<const std::uint64_t> locations = {},
+                                                      node_id resident = {});
 /// Returns the part of a decision that goes into the log, with the best few candidates in order.
 /// The state machine checks it with the same code, and picks another candidate if the cluster has
 /// changed since.

@@ -18,7 +18,7 @@ std::vector<place_vm> placement_controller::due(const state::machine& m, std::in
   if (injected(bug::placed_by_id))
     std::ranges::sort(waiting, {}, [](const auto& vm) { return vm->id(); });
   for (auto& vm : waiting) {
-    auto& before = asked_[vm_id{vm->id()}];
+    auto& before = requests_[vm_id{vm->id()}];
     if (before.seen_ns == 0) before.seen_ns = now_ns;
     const auto waited_ms = static_cast<std::int64_t>((now_ns - before.seen_ns) / 1'000'000);
     const auto now_ms = state::time_of_back_off(*vm, wall_ms, waited_ms);

@@ -25,14 +25,14 @@ class placement_controller {
 
   [[nodiscard]] std::vector<place_vm> due(const state::machine& m, std::int64_t wall_ms,
                                           std::uint64_t now_ns);
-  void changed(vm_id id) { asked_.erase(id); }
+  void changed(vm_id id) { requests_.erase(id); }
   /// Retries all pending VMs even if nothing has changed, in case a plan was rejected or lost.
   void ask_again() {
-    for (auto& [id, r] : asked_) r.version = {};
+    for (auto& [id, r] : requests_) r.version = {};
   }
   /// Restarts the scan with the first VM. Call when a node has been added or removed.
-  void from_the_top() noexcept { last_ = nullptr; }
-  void clear() { asked_.clear(); }
+  void restart_scan() noexcept { last_ = nullptr; }
+  void clear() { requests_.clear(); }
 
  private:
   struct request {
@@ -40,7 +40,7 @@ class placement_controller {
     std::int64_t at_ms = 0;
     std::uint64_t seen_ns = 0;  // monotonic time when the VM was first seen
   };
-  std::unordered_map<vm_id, request> asked_;
+  std::unordered_map<vm_id, request> requests_;
   std::shared_ptr<const pb::Vm> last_;  // the next tick continues after this VM
 };
 

@@ -17,10 +17,10 @@ constexpr std::uint32_t skipped_max = 1000;  // limit for counting skipped dates
 
 /// Returns the update that the current time requires for a policy, or nothing if the state is up to
 /// date.
-std::optional<pb::PolicyDue> updates_of_clock(const pb::Policy& policy, std::int64_t unix_ms) {
+std::optional<pb::PolicyDue> schedule_update(const pb::Policy& policy, std::int64_t unix_ms) {
   const bool rewinds = policy.turn_ms() - unix_ms > policy_controller::wrong_clock_ms;
-  const bool has_come = policy.next_ms() != 0 && policy.next_ms() <= unix_ms;
-  if (policy.paused() || (policy.next_ms() != 0 && !has_come && !rewinds)) return std::nullopt;
+  const bool is_due = policy.next_ms() != 0 && policy.next_ms() <= unix_ms;
+  if (policy.paused() || (policy.next_ms() != 0 && !is_due && !rewinds)) return std::nullopt;
   const calendar::schedule when{policy.minute(), policy.weekdays(), policy.zone()};
   pb::PolicyDue due;
   due.set_name(policy.name());
@@ -29,9 +29,8 @@ std::optional<pb::PolicyDue> updates_of_clock(const pb::Policy& policy, std::int
   due.set_zone_unknown(!calendar::is_known_zone(policy.zone()));
   due.set_rewinds(rewinds);
   // Another leader or newer tzdata may have mapped the same date to a different instant.
-  const auto last = calendar::last_until(when, unix_ms);
-  if (!has_come || rewinds || last.date <= policy.date() || last.at_ms < policy.turn_ms())
-    return due;
+  const auto last = calendar::last_at_or_before(when, unix_ms);
+  if (!is_due || rewinds || last.date <= policy.date() || last.at_ms < policy.turn_ms()) return due;
   due.set_date(last.date);
   due.set_due_ms(last.at_ms);
   for (auto one = calendar::next_after(when, policy.next_ms() - 1);
@@ -55,7 +54,7 @@ void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
       sweep.set_after(policy.sweep().after());
       is_switching = is_switching || state::is_switch(policy);
     }
-    auto due = updates_of_clock(policy, unix_ms);
+    auto due = schedule_update(policy, unix_ms);
     if (!due) return;
     if (!state::is_switch(policy) || due->date() == 0)
       *out.emplace_back().mutable_policy_due() = std::move(*due);
@@ -67,8 +66,8 @@ void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
 
 }  // namespace
 
-void policy_controller::give_runs(const state::machine& m, std::int64_t unix_ms,
-                                  std::vector<pb::Command>& out) {
+void policy_controller::assign_runs(const state::machine& m, std::int64_t unix_ms,
+                                    std::vector<pb::Command>& out) {
   const auto& t = m.policies().tables();
   const auto& line = std::get<state::coverage_table>(t.all).line();
   if (line.empty()) return;
@@ -78,7 +77,7 @@ void policy_controller::give_runs(const state::machine& m, std::int64_t unix_ms,
   if (std::exchange(runs_, runs) != runs) last_ = {};
   state::run_load load{t};
   auto it = line.upper_bound(last_);
-  for (std::size_t looked = 0; it != line.end() && looked < per_look; ++it, ++looked) {
+  for (std::size_t scanned = 0; it != line.end() && scanned < scan_batch_size; ++it, ++scanned) {
     last_ = *it;
     const auto& row = *std::get<state::coverage_table>(t.all).find(it->second);
     const auto next = state::next_run_of(t, row, load, unix_ms);
@@ -96,10 +95,10 @@ void policy_controller::give_runs(const state::machine& m, std::int64_t unix_ms,
 std::vector<slice> policy_controller::due(const state::machine& m, std::int64_t unix_ms,
                                           std::uint64_t now_ns) {
   if (now_ns < next_ns_) return {};
-  next_ns_ = now_ns + look_every_ns;
+  next_ns_ = now_ns + scan_interval_ns;
   std::vector<pb::Command> commands;
   follow_clock(m.policies().tables(), unix_ms, commands);
-  give_runs(m, unix_ms, commands);
+  assign_runs(m, unix_ms, commands);
   return stamped(std::move(commands), unix_ms);
 }
 

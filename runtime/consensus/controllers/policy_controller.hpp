@@ -26,8 +26,8 @@ namespace blixard::consensus {
 
 class policy_controller {
  public:
-  static constexpr std::size_t per_look = 256;  // queued VMs checked per scan step
-  static constexpr std::uint64_t look_every_ns = 200'000'000;
+  static constexpr std::size_t scan_batch_size = 256;  // queued VMs checked per scan step
+  static constexpr std::uint64_t scan_interval_ns = 200'000'000;
   /// If the clock is set back by more than this, it is assumed to have been wrong, and the schedule
   /// rewinds. After a smaller step, dates that have already passed are not repeated.
   static constexpr std::int64_t wrong_clock_ms = 24 * std::int64_t{3'600'000};
@@ -37,7 +37,7 @@ class policy_controller {
                                        std::uint64_t now_ns);
 
  private:
-  void give_runs(const state::machine& m, std::int64_t unix_ms, std::vector<pb::Command>& out);
+  void assign_runs(const state::machine& m, std::int64_t unix_ms, std::vector<pb::Command>& out);
 
   std::uint64_t next_ns_ = 0;
   std::pair<std::int64_t, std::string> last_;  // queue position where the scan continues

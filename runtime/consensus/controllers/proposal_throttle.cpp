@@ -71,18 +71,18 @@ proposal_throttle::record& proposal_throttle::find(const std::string& name, std:
   if (known != subjects_.end()) return known->second;
   if (subjects_.size() >= subjects_max && now_ns - swept_ns_ >= first_ns) {
     swept_ns_ = now_ns;
-    std::erase_if(subjects_, [now_ns](const auto& s) { return s.second.is_over(now_ns); });
+    std::erase_if(subjects_, [now_ns](const auto& s) { return s.second.is_idle(now_ns); });
   }
   return subjects_[subjects_.size() < subjects_max ? hash_text(name) : 0];
 }
 
 bool proposal_throttle::admits(const entry_subject& subject, std::uint64_t now_ns) {
   auto& r = find(subject.name, now_ns);
-  if (r.written != 0 && r.is_over(now_ns)) r = {};
+  if (r.written != 0 && r.is_idle(now_ns)) r = {};
   r.longest_ns = std::max(r.longest_ns, subject.longest_ns);
   r.wanted_ns = now_ns;
-  if (r.written >= at_once && now_ns - r.written_ns < r.pause_ns) return false;
-  if (r.written < at_once)
+  if (r.written >= burst_max && now_ns - r.written_ns < r.pause_ns) return false;
+  if (r.written < burst_max)
     r.pause_ns = first_ns;
   else
     r.pause_ns = std::min(2 * r.pause_ns, r.longest_ns);

@@ -37,7 +37,7 @@ struct entry_subject {
 
 class proposal_throttle {
  public:
-  static constexpr std::uint32_t at_once = 32;
+  static constexpr std::uint32_t burst_max = 32;
   static constexpr std::uint64_t first_ns = 1'000'000'000;
   static constexpr std::uint64_t usual_ns = 10'000'000'000;    // default maximum back-off
   static constexpr std::uint64_t verdict_ns = 60'000'000'000;  // the same for failed placements
@@ -61,7 +61,7 @@ class proposal_throttle {
     std::uint64_t written_ns = 0;
     std::uint64_t wanted_ns = 0;
     /// Returns true if the subject has been idle long enough to be reset.
-    [[nodiscard]] bool is_over(std::uint64_t now_ns) const noexcept {
+    [[nodiscard]] bool is_idle(std::uint64_t now_ns) const noexcept {
       return now_ns - wanted_ns > 2 * longest_ns;
     }
   };

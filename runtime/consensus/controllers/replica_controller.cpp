@@ -12,7 +12,7 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::uint64_t copy_retry_ns = 2'000'000'000;
+constexpr std::uint64_t replica_retry_ns = 2'000'000'000;
 
 }  // namespace
 
@@ -23,23 +23,23 @@ std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t
   if (inventory->level == 0) return out;
   const auto vms = m.vms_after(last_, per_tick);
   last_ = vms.size() < per_tick ? vm_id{} : vm_id{vms.back()->id()};
-  std::erase_if(asked_,
-                [now_ns](const auto& asked) { return now_ns - asked.second >= copy_retry_ns; });
+  std::erase_if(proposed_,
+                [now_ns](const auto& asked) { return now_ns - asked.second >= replica_retry_ns; });
   for (const auto& vm : vms) {
     const vm_id id{vm->id()};
-    if (asked_.contains(id)) continue;
+    if (proposed_.contains(id)) continue;
     const auto* target = inventory->find(node_id{vm->move_to()});
     if (target != nullptr && !state::is_healthy(*target->info)) {
-      asked_[id] = now_ns;
+      proposed_[id] = now_ns;
       pb::Command stay;
       stay.mutable_vm_move()->set_tenant(vm->spec().tenant());
       stay.mutable_vm_move()->set_name(vm->spec().name());
       out.push_back(stamped(std::move(stay), unix_ms));
       continue;
     }
-    const auto wanted = state::copies_wanted(*inventory, *vm, unix_ms, timeout_ms_);
+    const auto wanted = state::replicas_wanted(*inventory, *vm, unix_ms, timeout_ms_);
     if (!wanted) continue;
-    asked_[id] = now_ns;
+    proposed_[id] = now_ns;
     pb::Command c;
     *c.mutable_copy_place() = *wanted;
     out.push_back(stamped(std::move(c), unix_ms));

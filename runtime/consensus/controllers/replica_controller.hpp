@@ -29,8 +29,8 @@ class replica_controller {
 
  private:
   const std::int64_t timeout_ms_;
-  vm_id last_;                                      // the next tick continues after this VM
-  std::unordered_map<vm_id, std::uint64_t> asked_;  // monotonic time of the last proposal
+  vm_id last_;                                         // the next tick continues after this VM
+  std::unordered_map<vm_id, std::uint64_t> proposed_;  // monotonic time of the last proposal
   drain_controller drains_;
 };
 

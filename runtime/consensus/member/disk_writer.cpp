@@ -11,35 +11,35 @@ namespace {
 const std::string disk_is_full = "the disk is full: commands are refused until there is space";
 const std::string disk_has_space = "the disk has free space again and accepts writes";
 
-bool is_short(const storage::result<void>& r) {
-  return !r && storage::may_be_repeated(r.error().code);
+bool is_out_of_resources(const storage::result<void>& r) {
+  return !r && storage::is_retryable(r.error().code);
 }
 
 }  // namespace
 
-void snapshot_filing::fill() {
+void snapshot_write_job::fill() {
   done = writer->append(snap.data.bytes());
   if (done) done = writer->finish();
 }
 
 bool disk_writer::check(const storage::result<void>& r) {
-  if (!r) to_.failed(r.error());
+  if (!r) listener_.failed(r.error());
   return r.has_value();
 }
 
 bool disk_writer::begin(std::uint64_t now_ns) {
   refused_ = false;
   if (queue_.empty()) {
-    keep_house(now_ns);
+    run_housekeeping(now_ns);
     return false;
   }
   const auto written = disk_->write(queue_.batches());
-  if (is_short(written)) {
+  if (is_out_of_resources(written)) {
     wait_for_space(written.error(), now_ns);
     return false;
   }
   if (!check(written)) return false;
-  if (injected(bug::ack_before_sync)) tell_written(false);
+  if (injected(bug::ack_before_sync)) report_written(false);
   return true;
 }
 
@@ -47,43 +47,43 @@ bool disk_writer::begin(std::uint64_t now_ns) {
 void disk_writer::finish(std::uint64_t now_ns) {
   const bool must_sync = std::ranges::any_of(queue_.waiting(), &persist_request::must_sync);
   if (must_sync && !check(disk_->sync())) return;
-  tell_written(must_sync);
+  report_written(must_sync);
   if (auto held = queue_.written()) store_held(std::move(*held));
   if (now_ns - hint_flushed_ns_ > pace_.hint_ns) {
     if (!check(disk_->flush_hint())) return;
     hint_flushed_ns_ = now_ns;
   }
-  keep_house(now_ns);
+  run_housekeeping(now_ns);
 }
 
-void disk_writer::tell_written(bool synced) {
+void disk_writer::report_written(bool synced) {
   const auto& what = queue_.waiting();
   auto last = what.back().seq;
   if (injected(recovery_bug::ack_newest_sequence)) last = persist_seq{last.value() + 1};
-  to_.written(what, last, synced);
+  listener_.written(what, last, synced);
 }
 
 // Prepares part of the next segment and writes the durable mark. A lack of space or file
 // descriptors is ignored here, because the next write reports it.
-void disk_writer::keep_house(std::uint64_t now_ns) {
-  is_house_late_ = !full_ && now_ns - housekept_ns_ < pace_.housekeeping_ns;
-  if (is_house_late_) return;
-  housekept_ns_ = now_ns;
-  if (const auto more = disk_->prepare(); !more && !storage::may_be_repeated(more.error().code))
-    return to_.failed(more.error());
-  tell_space(disk_->space_state().full, now_ns, disk_is_full);
+void disk_writer::run_housekeeping(std::uint64_t now_ns) {
+  housekeeping_pending_ = !full_ && now_ns - last_housekeeping_ns_ < pace_.housekeeping_ns;
+  if (housekeeping_pending_) return;
+  last_housekeeping_ns_ = now_ns;
+  if (const auto more = disk_->prepare(); !more && !storage::is_retryable(more.error().code))
+    return listener_.failed(more.error());
+  report_space(disk_->space_state().full, now_ns, disk_is_full);
 }
 
 std::uint64_t disk_writer::pause_ns() const noexcept {
   if (refused_ || full_) return pace_.retry_ns;
-  return is_house_late_ ? pace_.housekeeping_late_ns : 0;
+  return housekeeping_pending_ ? pace_.housekeeping_late_ns : 0;
 }
 
 // A failed write stores nothing, so all of it is retried, and nothing is acknowledged in the
 // meantime. The member transfers leadership and rejects commands, but still serves reads.
 void disk_writer::wait_for_space(const storage::storage_error& why, std::uint64_t now_ns) {
   const bool no_space = why.code == storage::storage_errc::no_space;
-  tell_space(
+  report_space(
       true, now_ns,
       no_space ? disk_is_full : "commands are refused until a file can be opened: " + why.message);
   queue_.refused();
@@ -91,13 +91,13 @@ void disk_writer::wait_for_space(const storage::storage_error& why, std::uint64_
 }
 
 // Reports every change to the member, and repeats the report while a snapshot could free space.
-void disk_writer::tell_space(bool full, std::uint64_t now_ns, const std::string& why) {
+void disk_writer::report_space(bool full, std::uint64_t now_ns, const std::string& why) {
   const bool wanted = disk_->space_state().wants_snapshot;
-  const bool due = wanted && now_ns - space_told_ns_ > pace_.snapshot_wanted_ns;
+  const bool due = wanted && now_ns - space_reported_ns_ > pace_.snapshot_wanted_ns;
   const bool is_update = std::exchange(full_, full) != full;
   if (!is_update && !due) return;
-  space_told_ns_ = now_ns;
-  to_.space_is({full, wanted}, !is_update ? std::string{} : full ? why : disk_has_space);
+  space_reported_ns_ = now_ns;
+  listener_.space_changed({full, wanted}, !is_update ? std::string{} : full ? why : disk_has_space);
 }
 
 void disk_writer::store(snapshot&& own) {
@@ -106,7 +106,7 @@ void disk_writer::store(snapshot&& own) {
 
 void disk_writer::store_held(storage::held_snapshot&& held) {
   if (held.is_stored)
-    to_.stored(std::move(held.own));
+    listener_.stored(std::move(held.own));
   else
     begin_file(std::move(held.own));
 }
@@ -116,26 +116,26 @@ void disk_writer::store_held(storage::held_snapshot&& held) {
 void disk_writer::begin_file(snapshot&& own) {
   if (full_) return save(std::move(own));
   auto writer = disk_->begin_snapshot(own);
-  if (!writer) return to_.not_stored(own.index, writer.error());
-  to_.file({std::move(own), std::move(*writer), {}});
+  if (!writer) return listener_.not_stored(own.index, writer.error());
+  listener_.file({std::move(own), std::move(*writer), {}});
 }
 
-void disk_writer::place(snapshot_filing& filing) {
+void disk_writer::place(snapshot_write_job& filing) {
   if (filing.done) filing.done = disk_->commit_snapshot(std::move(filing.writer));
   filing.writer.reset();
-  if (filing.done) return to_.stored(std::move(filing.snap));
+  if (filing.done) return listener_.stored(std::move(filing.snap));
   const auto& why = filing.done.error();
   if (why.code == storage::storage_errc::no_space && !queue_.has_snapshot() &&
       disk_->free_reserve_for(filing.snap))
     return save(std::move(filing.snap));
-  to_.not_stored(filing.snap.index, why);
+  listener_.not_stored(filing.snap.index, why);
 }
 
 void disk_writer::save(snapshot&& own) {
   if (const auto saved = disk_->save_snapshot(own); !saved)
-    to_.not_stored(own.index, saved.error());
+    listener_.not_stored(own.index, saved.error());
   else
-    to_.stored(std::move(own));
+    listener_.stored(std::move(own));
 }
 
 storage::result<void> disk_writer::keep(const keep_chunk& c) {
@@ -147,7 +147,7 @@ void disk_writer::compact(log_index through) { (void)check(disk_->compact(throug
 
 bool disk_writer::forget_damage() {
   const auto done = disk_->repaired();
-  return !is_short(done) && check(done);
+  return !is_out_of_resources(done) && check(done);
 }
 
 void disk_writer::close() {

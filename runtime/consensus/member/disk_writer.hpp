@@ -23,7 +23,7 @@
 namespace blixard::consensus {
 
 /// A snapshot of the node's own state that is being written to a file, in parallel with the log.
-struct snapshot_filing {
+struct snapshot_write_job {
   snapshot snap;
   std::unique_ptr<storage::snapshot_writer> writer;
   storage::result<void> done;  // success means durable under a temporary name
@@ -42,9 +42,9 @@ class disk_writer {
                          bool synced) = 0;
     /// Reports the state of the disk space. `updates` describes a change for the log. It is empty
     /// if the report is only repeated because a snapshot could free space.
-    virtual void space_is(const disk_space& now, const std::string& updates) = 0;
+    virtual void space_changed(const disk_space& now, const std::string& updates) = 0;
     /// The listener must call filing.fill() and then disk_writer::place().
-    virtual void file(snapshot_filing&& filing) = 0;
+    virtual void file(snapshot_write_job&& filing) = 0;
     /// Reports that a snapshot of the node's own state is stored, or (not_stored) that storing it
     /// failed.
     virtual void stored(snapshot&& s) = 0;
@@ -71,7 +71,7 @@ class disk_writer {
   };
 
   disk_writer(listener& to, std::unique_ptr<storage::store> disk, const pace& p)
-      : to_(to), disk_(std::move(disk)), pace_(p) {}
+      : listener_(to), disk_(std::move(disk)), pace_(p) {}
 
   void add(persist_request&& request) { queue_.add(std::move(request)); }
   /// Writes all queued requests. Returns true if the caller must call finish(), and false if
@@ -88,7 +88,7 @@ class disk_writer {
   /// may still be queued, because the state machine does not wait for this disk. The snapshot waits
   /// for them, since the log must reach its index before its file exists.
   void store(snapshot&& own);
-  void place(snapshot_filing& filing);
+  void place(snapshot_write_job& filing);
   /// Stores a chunk of an incoming snapshot. An error is not fatal: after a restart, the whole
   /// snapshot is transferred again.
   [[nodiscard]] storage::result<void> keep(const keep_chunk& c);
@@ -107,24 +107,24 @@ class disk_writer {
 
  private:
   [[nodiscard]] bool check(const storage::result<void>& r);
-  void tell_written(bool synced);
+  void report_written(bool synced);
   void wait_for_space(const storage::storage_error& why, std::uint64_t now_ns);
-  void tell_space(bool full, std::uint64_t now_ns, const std::string& why);
-  void keep_house(std::uint64_t now_ns);
+  void report_space(bool full, std::uint64_t now_ns, const std::string& why);
+  void run_housekeeping(std::uint64_t now_ns);
   void store_held(storage::held_snapshot&& held);
   void begin_file(snapshot&& own);
   void save(snapshot&& own);
 
-  listener& to_;
+  listener& listener_;
   std::unique_ptr<storage::store> disk_;
   pace pace_;
   storage::write_queue<persist_request> queue_;
   bool refused_ = false;
-  bool full_ = false;           // as last reported to the listener
-  bool is_house_late_ = false;  // housekeeping was skipped after the last sync
-  std::uint64_t space_told_ns_ = 0;
+  bool full_ = false;                  // as last reported to the listener
+  bool housekeeping_pending_ = false;  // housekeeping was skipped after the last sync
+  std::uint64_t space_reported_ns_ = 0;
   std::uint64_t hint_flushed_ns_ = 0;
-  std::uint64_t housekept_ns_ = 0;
+  std::uint64_t last_housekeeping_ns_ = 0;
 };
 
 }  // namespace blixard::consensus

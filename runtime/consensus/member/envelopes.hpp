@@ -112,7 +112,7 @@ class entry_batch : public pooled_vector<entry> {
   entry_batch(entry_batch&&) noexcept = default;
   entry_batch& operator=(const entry_batch&) = default;
   entry_batch& operator=(entry_batch&&) noexcept = default;
-  ~entry_batch() { let_go(*this); }
+  ~entry_batch() { dispose(*this); }
 };
 /// The part of one Raft output that must be persisted. The fields are in the order in which they
 /// are written.

@@ -8,34 +8,36 @@ namespace blixard::consensus {
 
 void local_lease::begin(std::uint64_t incarnation, bool still_runs) noexcept {
   incarnation_ = incarnation;
-  has_strangers_ = !still_runs;
+  has_stale_vms_ = !still_runs;
   renewed_ns_ = 0;
 }
 
 bool local_lease::asks(node_id leader, std::uint64_t now_ns) {
-  const bool waits = has_strangers_ && !injected(bug::lease_beside_strangers);
+  const bool waits = has_stale_vms_ && !injected(bug::lease_despite_unknown_vms);
   if (incarnation_ == 0 || waits || !leader || now_ns - renewed_ns_ < pace_.renew_ns) return false;
   renewed_ns_ = now_ns;
-  while (!asked_.empty() && now_ns - asked_.front().sent_ns >= pace_.usual_ns) asked_.pop_front();
-  asked_.push_back({leader, now_ns});
+  while (!requests_.empty() && now_ns - requests_.front().sent_ns >= pace_.usual_ns)
+    requests_.pop_front();
+  requests_.push_back({leader, now_ns});
   return true;
 }
 
 std::optional<std::uint64_t> local_lease::granted(const grant& g, std::uint64_t now_ns) const {
-  const bool waits = has_strangers_ && !injected(bug::lease_beside_strangers);
+  const bool waits = has_stale_vms_ && !injected(bug::lease_despite_unknown_vms);
   if (g.incarnation != incarnation_ || waits) return std::nullopt;
-  const bool was_asked = std::ranges::any_of(
-      asked_, [&](const question& q) { return q.leader == g.from && q.sent_ns == g.sent_ns; });
+  const bool was_asked = std::ranges::any_of(requests_, [&](const sent_request& q) {
+    return q.leader == g.from && q.sent_ns == g.sent_ns;
+  });
   if (!was_asked) return std::nullopt;
   // The lease counts from the request, not from the arrival of the response (lease_table.hpp).
   const auto since = injected(bug::lease_from_arrival) ? now_ns : g.sent_ns;
   // A running node accepts at most the normal duration, so that a longer lease from before its
   // restart expires.
-  return since + (stops_ ? g.lease_ns : std::min(g.lease_ns, pace_.usual_ns));
+  return since + (stopping_ ? g.lease_ns : std::min(g.lease_ns, pace_.usual_ns));
 }
 
 void local_lease::hold_longer() noexcept {
-  stops_ = true;
+  stopping_ = true;
   renewed_ns_ = 0;
 }
 

@@ -31,11 +31,13 @@ class local_lease {
     std::uint64_t lease_ns = 0;
   };
 
-  explicit local_lease(pace p) noexcept : pace_(p), least_ns_(p.usual_ns) {}
+  explicit local_lease(pace p) noexcept : pace_(p), min_duration_ns_(p.usual_ns) {}
 
   /// Sets the lease duration that the administrator configured. It never drops below the initial
   /// duration, so 0 selects that one.
-  void usual_is(std::uint64_t ns) noexcept { pace_.usual_ns = std::max(ns, least_ns_); }
+  void set_usual_duration(std::uint64_t ns) noexcept {
+    pace_.usual_ns = std::max(ns, min_duration_ns_);
+  }
 
   /// Call when the cluster has registered this incarnation of the node. If the previous lease is
   /// still valid (`still_runs`), none of the node's VMs can have been placed elsewhere. Otherwise
@@ -44,8 +46,8 @@ class local_lease {
   /// Returns 0 before begin() is called.
   [[nodiscard]] std::uint64_t incarnation() const noexcept { return incarnation_; }
   /// Returns true if VMs may still be running here that are now assigned to another node.
-  [[nodiscard]] bool has_strangers() const noexcept { return has_strangers_; }
-  void strangers_are_gone() noexcept { has_strangers_ = false; }
+  [[nodiscard]] bool has_stale_vms() const noexcept { return has_stale_vms_; }
+  void stale_vms_stopped() noexcept { has_stale_vms_ = false; }
 
   /// Returns true if a lease request should be sent to `leader` now, and records that request.
   [[nodiscard]] bool asks(node_id leader, std::uint64_t now_ns);
@@ -55,24 +57,24 @@ class local_lease {
   /// Call before a short stop of the node. From then on, it accepts the full duration of each
   /// grant.
   void hold_longer() noexcept;
-  [[nodiscard]] bool holds_longer() const noexcept { return stops_; }
+  [[nodiscard]] bool holds_longer() const noexcept { return stopping_; }
 
  private:
   /// A lease request that was sent. A grant is valid only from the leader that was asked, and
   /// counts from the time of the request. Requests are kept for one lease duration, because a grant
   /// for an older one would already have expired.
-  struct question {
+  struct sent_request {
     node_id leader;
     std::uint64_t sent_ns = 0;
   };
 
   pace pace_;
-  std::uint64_t least_ns_;
+  std::uint64_t min_duration_ns_;
   std::uint64_t incarnation_ = 0;
-  bool has_strangers_ = true;
-  bool stops_ = false;
+  bool has_stale_vms_ = true;
+  bool stopping_ = false;
   std::uint64_t renewed_ns_ = 0;
-  std::deque<question> asked_;
+  std::deque<sent_request> requests_;
 };
 
 }  // namespace blixard::consensus

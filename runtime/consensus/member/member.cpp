@@ -56,34 +56,34 @@ member::member(member_environment& env, options opts, const raft::config& core,
 // entry could keep a megabyte of heartbeats alive, so the payload is copied to a separate buffer.
 slice member::keep(slice data, std::size_t arrived_bytes) {
   if (arrived_bytes >= sparse_bytes || data.empty()) return data;
-  ctx_.note(fact::payload_copied);
+  ctx_.note(member_event::payload_copied);
   return slice::copy_of(data.bytes());
 }
 
 void member::receive(const raft_frames& in) {
   const auto arrived = wire_bytes(in.frames);
-  show_time();
+  update_core_clock();
   catch_up();
   // The leader is always a member, even if this node's configuration does not list it yet.
   if (!ctx_.core.configuration().contains(in.from) && in.from != ctx_.core.lead())
-    membership_.tell_removed(in.from);
+    membership_.send_removal_notice(in.from);
   for (const auto& f : in.frames) {
     auto& m = incoming_.msg;
     if (!raft::decode_into(f->body(), incoming_) || m.from != in.from) {
-      ctx_.note(fact::invalid_frame);
+      ctx_.note(member_event::invalid_frame);
       continue;
     }
     for (auto& e : m.entries) e.data = keep(std::move(e.data), arrived);
     if (m.from == ctx_.core.lead() && !ctx_.core.is_leader()) {
       if (leader_contact_ns_ != 0)
-        ctx_.note(fact::leader_heard, m.from, ctx_.env.now_ns() - leader_contact_ns_);
-      hear_leader(m.commit);
-      membership_.leader_heard();
+        ctx_.note(member_event::leader_contacted, m.from, ctx_.env.now_ns() - leader_contact_ns_);
+      note_leader_contact(m.commit);
+      membership_.leader_contacted();
     }
     if (m.type != raft::message_type::snapshot) {
       (void)ctx_.core.step(std::move(m));  // errors are stale or invalid messages; ignore
     } else if (const auto what = m.snapshot; snapshots_.take(incoming_)) {
-      hear_leader(what->index);
+      note_leader_contact(what->index);
     }
   }
   incoming_.msg.entries.clear();  // release the read buffer
@@ -92,9 +92,9 @@ void member::receive(const raft_frames& in) {
   ctx_.env.flush_soon();
 }
 
-void member::hear_leader(log_index commit) {
+void member::note_leader_contact(log_index commit) {
   leader_contact_ns_ = ctx_.env.now_ns();
-  heard_committed_ = std::max(heard_committed_, commit);
+  leader_commit_ = std::max(leader_commit_, commit);
 }
 
 void member::propose(proposals& list) {
@@ -158,8 +158,8 @@ void member::administer(const admin_request& request) {
   // A leader cannot change the configuration before its first commit (thesis section 4.1), so defer
   // the request.
   if (ctx_.core.log().term_at(ctx_.core.commit()) != ctx_.core.current_term() &&
-      early_.size() < limits::client_outstanding_max) {
-    early_.push_back(request);
+      deferred_admin_.size() < limits::client_outstanding_max) {
+    deferred_admin_.push_back(request);
     return;
   }
   pb::AdminRequest r;
@@ -230,7 +230,7 @@ void member::stop() {
 
 // Passes the time to the core, which measures acknowledgement delay from the flush that sends an
 // append to the receipt of its response.
-void member::show_time() {
+void member::update_core_clock() {
   if (ctx_.opts.adaptive_window) ctx_.core.note_time(ctx_.env.now_ns() / 1000);
 }
 
@@ -259,7 +259,7 @@ void member::tick() {
   ++ctx_.ticks;
   if (ctx_.core.is_leader()) leader_contact_ns_ = ctx_.env.now_ns();
   membership_.on_tick();
-  for (const auto& request : std::exchange(early_, {}))
+  for (const auto& request : std::exchange(deferred_admin_, {}))
     if (!request.from.is_late(ctx_.env.now_ns())) administer(request);
   snapshots_.pump();
   snapshots_.shorten_log();
@@ -267,7 +267,7 @@ void member::tick() {
     // Retry the transfer: there may have been no eligible voter, or the chosen one may have failed
     // to take over.
     if (disk_full_ || stopping_) membership_.hand_over();
-    membership_.look_at_voters();
+    membership_.adjust_voters();
     declare_down();
     ctx_.env.view_changed();
     reads_.expire();
@@ -280,14 +280,14 @@ void member::tick() {
 // ---------------------------------------------------------------- output
 
 void member::flush() {
-  show_time();
+  update_core_clock();
   catch_up();
   reads_.begin();
   while (ctx_.core.has_output()) {
     ctx_.core.take_output(out_);
     hand_out(out_);
   }
-  if (ctx_.applied >= ctx_.handed) ctx_.out.let_notices_go();
+  if (ctx_.applied >= ctx_.handed) ctx_.out.release_notices();
   send_ready();
 }
 
@@ -301,7 +301,8 @@ void member::hand_out(raft::output& out) {
   if (out.snapshot) install(*out.snapshot);
   if (!out.committed.empty()) hand_committed(out);
   if (out.repaired) {
-    ctx_.note(fact::repaired, {}, ctx_.core.log().last().value(), ctx_.core.was_copy() ? 1 : 0);
+    ctx_.note(member_event::repaired, {}, ctx_.core.log().last().value(),
+              ctx_.core.was_restored() ? 1 : 0);
     ctx_.env.forget_damage();
     ctx_.env.view_changed();
   }
@@ -309,7 +310,7 @@ void member::hand_out(raft::output& out) {
   reads_.confirmed(out.reads);
   reads_.release();
   if (out.conf) {
-    membership_.conf_is(*out.conf);
+    membership_.on_conf_changed(*out.conf);
     ctx_.env.view_changed();
   }
 }
@@ -341,21 +342,21 @@ void member::persist_late() {
 }
 
 void member::install(const snapshot& s) {
-  ctx_.note(fact::snapshot_installed, {}, s.index.value(), s.data.size());
+  ctx_.note(member_event::snapshot_installed, {}, s.index.value(), s.data.size());
   ctx_.handed = std::max(ctx_.handed, s.index);
   snapshots_.received(s);
   ctx_.commands.forget(s.index, [this](const waiting_commands::one& c) {
     ctx_.env.refuse(c.from, make_error(errc::leadership_lost,
                                        "leadership was lost before the outcome was known",
                                        "the command may or may not have been applied"));
-    ctx_.note(fact::outcome_lost);
+    ctx_.note(member_event::outcome_lost);
   });
-  ctx_.commands.settle_overtaken(s.term, [this](const auto& c) { lose(c); });
+  ctx_.commands.settle_overtaken(s.term, [this](const auto& c) { fail_command(c); });
   ctx_.env.install(s);
 }
 
-void member::lose(const waiting_commands::one& c) {
-  ctx_.note(fact::refused);
+void member::fail_command(const waiting_commands::one& c) {
+  ctx_.note(member_event::refused);
   ctx_.env.refuse(c.from,
                   make_error(errc::not_leader, "this node lost leadership; nothing was applied",
                              "send the command again"));
@@ -370,13 +371,13 @@ void member::hand_committed(raft::output& out) {
     ctx_.commands.settle(
         e,
         [&](const waiting_commands::one& c) {
-          ctx_.note(fact::committed, {}, now - c.accepted_ns);
+          ctx_.note(member_event::committed, {}, now - c.accepted_ns);
           batch.origins.emplace_back(e.index, c.from);
         },
-        [this](const auto& c) { lose(c); });
+        [this](const auto& c) { fail_command(c); });
   }
   const auto& last = out.committed.back();
-  ctx_.commands.settle_overtaken(last.term, [this](const auto& c) { lose(c); });
+  ctx_.commands.settle_overtaken(last.term, [this](const auto& c) { fail_command(c); });
   ctx_.handed = last.index;
   take(batch.entries, out.committed);
   ctx_.env.apply(std::move(batch));
@@ -387,10 +388,10 @@ void member::send_messages(raft::output& out) {
     if (m.type == raft::message_type::snapshot)
       snapshots_.send(m);
     else if (!ctx_.out.add(m))
-      ctx_.note(fact::waits_for_disk);
+      ctx_.note(member_event::waits_for_disk);
   }
-  if (const auto encoded = ctx_.out.end_moment(); encoded != 0)
-    ctx_.note(fact::entries_encoded, {}, encoded);
+  if (const auto encoded = ctx_.out.end_encoding_batch(); encoded != 0)
+    ctx_.note(member_event::entries_encoded, {}, encoded);
 }
 
 // ---------------------------------------------------------------- leadership
@@ -398,21 +399,22 @@ void member::send_messages(raft::output& out) {
 void member::role_changed() {
   const auto role = ctx_.core.role();
   const auto term = ctx_.core.current_term();
-  if (role == raft::role::candidate && role_ != role) ctx_.note(fact::campaigns, {}, term.value());
+  if (role == raft::role::candidate && role_ != role)
+    ctx_.note(member_event::campaigns, {}, term.value());
   if (role == raft::role::leader && role_ != role) {
-    ctx_.note(fact::leads, {}, term.value(),
+    ctx_.note(member_event::leads, {}, term.value(),
               ctx_.core.recovering() ? ctx_.core.log().last().prev().value() : 0);
     ctx_.leases.lead(ctx_.env.now_ns(), ctx_.core.log().last());
     ctx_.leading_since_ns = ctx_.env.now_ns();
   }
   if (role != raft::role::leader && role_ == raft::role::leader) {
-    ctx_.note(fact::leads_no_more, {}, term.value());
+    ctx_.note(member_event::steps_down, {}, term.value());
     ctx_.leases.stop_leading();
     reads_.stop_leading();
     snapshots_.stop_leading();
     ctx_.contacts.clear();
     if (injected(bug::fail_when_unknown))
-      ctx_.commands.forget(log_index{UINT64_MAX}, [this](const auto& c) { lose(c); });
+      ctx_.commands.forget(log_index{UINT64_MAX}, [this](const auto& c) { fail_command(c); });
   }
   role_ = role;
   if (ctx_.core.lead() == leader_ && term == term_) return;
@@ -420,7 +422,7 @@ void member::role_changed() {
   term_ = term;
   if (leader_) leader_contact_ns_ = ctx_.env.now_ns();
   ctx_.env.leader_changed(leader_, term_);
-  membership_.leader_is(leader_);
+  membership_.on_leader_changed(leader_);
   ctx_.env.view_changed();
 }
 
@@ -441,7 +443,7 @@ void member::declare_down() {
       ctx_.leases.retry(n.id);
       continue;
     }
-    ctx_.note(fact::node_down, n.id, n.incarnation,
+    ctx_.note(member_event::node_down, n.id, n.incarnation,
               ctx_.core.configuration().contains(n.id) ? 1 : 0);
   }
 }
@@ -449,7 +451,7 @@ void member::declare_down() {
 // Stops the node with a message for the operator if its log cannot be repaired. The repair protocol
 // itself is in runtime/consensus/raft/core_repair.cpp.
 void member::watch_repair() {
-  if (ctx_.core.is_left_over())
+  if (ctx_.core.has_diverged())
     return ctx_.env.end(
         static_cast<int>(exit_code::foreign_data),
         "the cluster was restored from older copies, and this node has writes that are newer than "
@@ -462,11 +464,11 @@ void member::watch_repair() {
   }
   if (beyond_repair_ns_ == 0) {
     beyond_repair_ns_ = ctx_.env.now_ns();
-    ctx_.note(fact::beyond_repair, {}, 0, ctx_.core.was_copy() ? 1 : 0);
+    ctx_.note(member_event::beyond_repair, {}, 0, ctx_.core.was_restored() ? 1 : 0);
   }
   if (ctx_.env.now_ns() - beyond_repair_ns_ < beyond_repair_timeout_ns) return;
   const std::string what =
-      ctx_.core.was_copy()
+      ctx_.core.was_restored()
           ? "this node runs on a copy of its data directory, which may be outdated, "
             "and too many other members also run on copies or have damaged logs"
           : "the log of this node is damaged, and too many other members also have "

@@ -38,7 +38,7 @@ class member {
   void administer(const admin_request& request);
   /// Proposes a configuration change other than a plain join or removal.
   void change(const raft::conf_change& c);
-  void told_removed(node_id by) { membership_.told_removed(by); }
+  void on_removal_notice(node_id by) { membership_.on_removal_notice(by); }
   /// Sets the nodes that can hold a lease, according to the replicated state.
   void leaseholders(const std::vector<state::leaseholder>& list) {
     ctx_.leases.set_nodes(list, ctx_.env.now_ns());
@@ -46,7 +46,7 @@ class member {
 
   /// Sets the wanted number of voters and the members' locations, according to the replicated
   /// state.
-  void voter_set_is(voter_set e) { membership_.set_voter_set(std::move(e)); }
+  void update_voter_set(voter_set e) { membership_.set_voter_set(std::move(e)); }
 
   void persisted(persist_seq seq);
   void applied(log_index index);
@@ -68,19 +68,19 @@ class member {
   /// never.
   [[nodiscard]] std::uint64_t leader_contact_ns() const noexcept { return leader_contact_ns_; }
   /// Returns the highest commit index received from a leader, even if it is beyond this node's log.
-  [[nodiscard]] log_index heard_committed() const noexcept { return heard_committed_; }
+  [[nodiscard]] log_index leader_commit() const noexcept { return leader_commit_; }
   /// On a leader, returns the members' status. `recent_active` is set for those that responded
   /// within `silent_ns`.
   [[nodiscard]] std::vector<raft::peer_status> peers(std::uint64_t silent_ns);
 
  private:
   [[nodiscard]] slice keep(slice data, std::size_t arrived_bytes);
-  void hear_leader(log_index commit);
+  void note_leader_contact(log_index commit);
   void propose(proposal& p, std::size_t arrived_bytes);
   void refuse_proposal(proposal& p, raft::refusal why);
   void catch_up();
   void run_tick();
-  void show_time();
+  void update_core_clock();
 
   void hand_out(raft::output& out);
   void persist(raft::output& out);
@@ -89,7 +89,7 @@ class member {
   void hand_committed(raft::output& out);
   void send_messages(raft::output& out);
   void send_ready();
-  void lose(const waiting_commands::one& c);
+  void fail_command(const waiting_commands::one& c);
   void role_changed();
   void declare_down();
   void watch_repair();
@@ -111,7 +111,7 @@ class member {
   node_id leader_;
   blixard::term term_;
   std::uint64_t leader_contact_ns_ = 0;
-  log_index heard_committed_;
+  log_index leader_commit_;
 
   log_index last_;  // last index of the log
   /// A new commit index that is not worth a write of its own. It is written with the next entries,
@@ -121,7 +121,8 @@ class member {
   bool disk_full_ = false;
   bool stopping_ = false;
   std::uint64_t beyond_repair_ns_ = 0;  // since when the log is beyond repair; 0 if it is not
-  std::vector<admin_request> early_;    // deferred until the leader's first commit in its term
+  std::vector<admin_request>
+      deferred_admin_;  // deferred until the leader's first commit in its term
 };
 
 }  // namespace blixard::consensus

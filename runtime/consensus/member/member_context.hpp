@@ -65,22 +65,22 @@ struct options {
 /// every quorum check.
 class peer_times {
  public:
-  void clear() noexcept { heard_ns_.clear(); }
+  void clear() noexcept { last_response_ns_.clear(); }
   /// Sets `recent_active` for the peers that responded within `silent_ns`. A peer that has never
   /// responded is treated as if it had at `presumed_ns`, or as inactive if that is 0.
   void complete(raft::status& s, std::uint64_t now_ns, std::uint64_t silent_ns,
                 std::uint64_t presumed_ns = 0) {
     for (auto& p : s.peers) {
-      if (p.recent_active) heard_ns_[p.id] = now_ns;
-      const auto last = heard_ns_.find(p.id);
-      const bool ever = last != heard_ns_.end();
-      p.recent_active =
-          (ever || presumed_ns != 0) && now_ns - (ever ? last->second : presumed_ns) < silent_ns;
+      if (p.recent_active) last_response_ns_[p.id] = now_ns;
+      const auto last = last_response_ns_.find(p.id);
+      const bool has_responded = last != last_response_ns_.end();
+      p.recent_active = (has_responded || presumed_ns != 0) &&
+                        now_ns - (has_responded ? last->second : presumed_ns) < silent_ns;
     }
   }
 
  private:
-  std::unordered_map<node_id, std::uint64_t> heard_ns_;
+  std::unordered_map<node_id, std::uint64_t> last_response_ns_;
 };
 
 struct member_context {
@@ -108,7 +108,7 @@ struct member_context {
   log_index applied;      // last index that the state machine has applied
   log_index conf_handed;  // last configuration entry passed to the state machine
 
-  void note(fact what, node_id who = {}, std::uint64_t a = 0, std::uint64_t b = 0) {
+  void note(member_event what, node_id who = {}, std::uint64_t a = 0, std::uint64_t b = 0) {
     env.note(what, who, a, b);
   }
   /// Returns the core's status, with `recent_active` set for the peers that responded within

@@ -16,7 +16,7 @@ namespace blixard::consensus {
 /// Events for metrics, the log and traces; no behavior depends on them. `who`, `a` and `b` are the
 /// arguments of note(). Frequent events (per command or message) are listed before those that are
 /// worth logging.
-enum class fact : std::uint8_t {
+enum class member_event : std::uint8_t {
   // Commands and reads
   payload_copied,
   committed,       // a: ns since the command was accepted here
@@ -29,12 +29,12 @@ enum class fact : std::uint8_t {
   // Messages
   invalid_frame,
   waits_for_disk,
-  entries_encoded,  // a: number of entries
-  leader_heard,     // a: ns since the leader's previous message
+  entries_encoded,   // a: number of entries
+  leader_contacted,  // a: ns since the leader's previous message
   // This node
   campaigns,
   leads,          // a: the term, b: the last restored index if all voters were restored, else 0
-  leads_no_more,  // a: the term
+  steps_down,     // a: the term
   repaired,       // a: last repaired index, b: 1 if the disk was restored from a backup
   beyond_repair,  // too many logs are damaged or restored; b: 1 if this one is restored
   // Snapshots
@@ -45,9 +45,9 @@ enum class fact : std::uint8_t {
   chunk_sent,        // to `who`; a: size in bytes
   snapshot_ends,     // to `who`; a: 1 on success
   // Other members
-  votes,          // `who` has caught up and becomes a voter
-  votes_no_more,  // `who` is demoted to a learner
-  node_down,      // the lease of `who` expired; a: its incarnation, b: 1 if it is a member
+  votes,      // `who` has caught up and becomes a voter
+  demoted,    // `who` is demoted to a learner
+  node_down,  // the lease of `who` expired; a: its incarnation, b: 1 if it is a member
 };
 
 class member_environment {
@@ -87,7 +87,7 @@ class member_environment {
   /// state does not allow it to run VMs.
   virtual void grant(const lease_request& asked, std::uint64_t lease_ns) = 0;
   /// Returns true if the peer is connected, or if no connection information is available yet.
-  [[nodiscard]] virtual bool is_there(node_id id) const = 0;
+  [[nodiscard]] virtual bool is_present(node_id id) const = 0;
   /// Returns the node that currently has this address, or 0 if there is none. Returns an error if
   /// the address is not usable.
   [[nodiscard]] virtual tl::expected<node_id, error> who_is_at(
@@ -106,7 +106,7 @@ class member_environment {
   /// Called when the configuration, the set of responsive peers or this node's condition has
   /// changed.
   virtual void view_changed() = 0;
-  virtual void note(fact what, node_id who, std::uint64_t a, std::uint64_t b) = 0;
+  virtual void note(member_event what, node_id who, std::uint64_t a, std::uint64_t b) = 0;
   /// Terminates the process with exit code `code` (runtime/base/config/config.hpp).
   virtual void end(int code, const std::string& why) = 0;
 

@@ -16,10 +16,10 @@ namespace {
 // that was committed at the previous check (ten ticks ago). Under load, the second condition allows
 // a much larger lag. Such a voter does not slow down commits.
 constexpr std::uint64_t promote_lag_entries = 100;
-constexpr std::size_t told_max = 1000;  // notified non-members to remember
+constexpr std::size_t notified_max = 1000;  // notified non-members to remember
 
 /// Returns the user and time of a request, for the events that the change records.
-pb::NodeAddress asked_by(const pb::AdminRequest& request) {
+pb::NodeAddress audit_context(const pb::AdminRequest& request) {
   pb::NodeAddress context;
   if (request.has_who()) *context.mutable_who() = request.who();
   context.set_time_ms(request.time_ms());
@@ -33,62 +33,62 @@ membership::membership(member_context& ctx)
 
 // ---------------------------------------------------------------- joining
 
-std::optional<error> membership::why_not_join(const pb::AdminRequest& request) const {
-  const auto& wish = request.join();
-  const node_id id{wish.node()};
-  if (!id || wish.address().empty())
+std::optional<error> membership::check_join(const pb::AdminRequest& request) const {
+  const auto& joiner = request.join();
+  const node_id id{joiner.node()};
+  if (!id || joiner.address().empty())
     return make_error(errc::invalid_argument, "a node needs an id and an address to join");
-  if (const auto level = ctx_.env.level(); wish.itself() && wish.level() < level)
+  if (const auto level = ctx_.env.level(); joiner.itself() && joiner.level() < level)
     return make_error(errc::invalid_argument,
                       "the version on node " + to_string(id) +
                           " is older than that of the members: it supports feature level " +
-                          std::to_string(wish.level()) + ", but the cluster is at level " +
+                          std::to_string(joiner.level()) + ", but the cluster is at level " +
                           std::to_string(level),
                       "update Blixard on that node");
   const auto& conf = ctx_.core.configuration();
   const bool member = conf.contains(id);
   // A node keeps its kind even with a new disk: an ID that belonged to a witness never stores data.
-  if ((wish.itself() || !member) && conf.is_witness(id) != wish.witness() &&
+  if ((joiner.itself() || !member) && conf.is_witness(id) != joiner.witness() &&
       (member || conf.is_witness(id)))
     return make_error(errc::invalid_argument,
                       "node " + to_string(id) +
-                          (wish.witness() ? " is a member with data, not a witness"
-                                          : " is or was a witness, which has no data"),
+                          (joiner.witness() ? " is a member with data, not a witness"
+                                            : " is or was a witness, which has no data"),
                       "use another node ID, or start the node with its previous --witness setting");
   // With one voter and a witness, every quorum needs both. But the witness starts only after it
   // learns that it was admitted. If the voter stopped before sending that response, no node could
   // send it.
-  if (wish.witness() && !member && conf.voters.size() == 1 &&
+  if (joiner.witness() && !member && conf.voters.size() == 1 &&
       !injected(recovery_bug::witness_beside_one))
     return make_error(errc::invalid_state,
                       "a witness cannot join a cluster that has only one voter",
                       "let another node with data join first");
-  const auto other = ctx_.env.who_is_at(wish.address());
+  const auto other = ctx_.env.who_is_at(joiner.address());
   if (!other) return other.error();
   // Two processes with the same ID would acknowledge entries that only one of them has.
-  if (member && is_there(id) && (wish.itself() || *other != id))
+  if (member && is_present(id) && (joiner.itself() || *other != id))
     return make_error(errc::conflict,
                       "node " + to_string(id) + " is a member and runs at another address",
                       "stop that node first, or use another node ID");
   if (*other && *other != id)
     return make_error(errc::conflict,
-                      wish.address() + " is the address of node " + to_string(*other),
+                      joiner.address() + " is the address of node " + to_string(*other),
                       "each node needs its own address");
   return std::nullopt;
 }
 
 void membership::join(const origin& from, const pb::AdminRequest& request) {
-  if (const auto why = why_not_join(request)) return ctx_.env.refuse(from, *why);
-  const auto& wish = request.join();
-  auto context = asked_by(request);
-  context.set_node(wish.node());
-  context.set_address(wish.address());
-  if (wish.witness() && wish.itself()) context.set_disk(wish.disk());
+  if (const auto why = check_join(request)) return ctx_.env.refuse(from, *why);
+  const auto& joiner = request.join();
+  auto context = audit_context(request);
+  context.set_node(joiner.node());
+  context.set_address(joiner.address());
+  if (joiner.witness() && joiner.itself()) context.set_disk(joiner.disk());
   const auto& conf = ctx_.core.configuration();
-  if (wish.witness() || conf.is_witness(node_id{wish.node()})) context.set_name(wish.name());
-  const bool member = conf.contains(node_id{wish.node()});
-  const auto fresh = wish.witness() ? raft::conf_op::witness : raft::conf_op::learner;
-  change(from, {.changes = {{member ? raft::conf_op::update : fresh, node_id{wish.node()}}},
+  if (joiner.witness() || conf.is_witness(node_id{joiner.node()})) context.set_name(joiner.name());
+  const bool member = conf.contains(node_id{joiner.node()});
+  const auto fresh = joiner.witness() ? raft::conf_op::witness : raft::conf_op::learner;
+  change(from, {.changes = {{member ? raft::conf_op::update : fresh, node_id{joiner.node()}}},
                 .context = to_slice(context)});
 }
 
@@ -107,7 +107,7 @@ void membership::change(const origin& from, const raft::conf_change& change) {
 // Makes one change at a time, but a change can affect several nodes through a joint configuration.
 // When two nodes join a single node, the cluster thus skips the two-voter stage, in which neither
 // voter may fail.
-void membership::look_at_voters() {
+void membership::adjust_voters() {
   const auto commit = ctx_.core.commit().value();
   const auto before = std::exchange(committed_before_, commit);
   const auto& conf = ctx_.core.configuration();
@@ -131,12 +131,12 @@ void membership::look_at_voters() {
   if (!index) return;
   last_proposed_ = *index;
   for (const auto& c : change.changes)
-    ctx_.note(c.op == raft::conf_op::voter ? fact::votes : fact::votes_no_more, c.node);
+    ctx_.note(c.op == raft::conf_op::voter ? member_event::votes : member_event::demoted, c.node);
 }
 
 // ---------------------------------------------------------------- leaving
 
-std::optional<error> membership::why_not_remove(node_id id) const {
+std::optional<error> membership::check_remove(node_id id) const {
   const auto& conf = ctx_.core.configuration();
   if (!conf.contains(id))
     return make_error(errc::not_found, "node " + to_string(id) + " is not a member",
@@ -146,22 +146,23 @@ std::optional<error> membership::why_not_remove(node_id id) const {
     return make_error(errc::invalid_state, "the last voter cannot be removed");
   // A recovering node cannot vote yet, so it does not count.
   const auto peers = ctx_.core.status().peers;
-  const auto is_whole = [&](node_id v) {
+  const auto is_intact = [&](node_id v) {
     const auto p = std::ranges::find(peers, v, &raft::peer_status::id);
     return p == peers.end() || !p->recovering;
   };
-  const auto there = std::ranges::count_if(
-      conf.voters, [&](node_id v) { return v != id && is_there(v) && is_whole(v); });
+  const auto available = std::ranges::count_if(
+      conf.voters, [&](node_id v) { return v != id && is_present(v) && is_intact(v); });
   const auto left = static_cast<std::ptrdiff_t>(conf.voters.size()) - 1;
-  if (there > left / 2) return std::nullopt;
+  if (available > left / 2) return std::nullopt;
   return make_error(errc::invalid_state,
-                    "without node " + to_string(id) + " only " + std::to_string(there) + " of " +
-                        std::to_string(left) + " voters would be up, which is not a majority",
+                    "without node " + to_string(id) + " only " + std::to_string(available) +
+                        " of " + std::to_string(left) +
+                        " voters would be up, which is not a majority",
                     "bring the other voters back, or first remove those that are permanently down");
 }
 
 void membership::remove(const admin_request& request, node_id id) {
-  if (const auto why = why_not_remove(id)) return ctx_.env.refuse(request.from, *why);
+  if (const auto why = check_remove(id)) return ctx_.env.refuse(request.from, *why);
   // A leader lets a remaining node remove it. If it removed itself, it would never learn of the
   // next leader, and its connected clients would wait until it exited.
   if (id == ctx_.core.id() && !leaving_.frame && hand_over())
@@ -176,7 +177,7 @@ void membership::leave() {
   const auto [from, frame, until] = std::exchange(leaving_, {});
   if (!ctx_.core.is_leader()) return ctx_.env.route(from, frame);
   // Check again, because other nodes may have been removed or failed in the meantime.
-  if (const auto why = why_not_remove(ctx_.core.id())) return ctx_.env.refuse(from, *why);
+  if (const auto why = check_remove(ctx_.core.id())) return ctx_.env.refuse(from, *why);
   remove_member(from, *frame, ctx_.core.id());
 }
 
@@ -185,7 +186,8 @@ void membership::leave() {
 void membership::remove_member(const origin& from, const frame& request, node_id id) {
   pb::AdminRequest asked;
   CHECK(parse(asked, request.body()));  // already parsed once on arrival
-  change(from, {.changes = {{raft::conf_op::remove, id}}, .context = to_slice(asked_by(asked))});
+  change(from,
+         {.changes = {{raft::conf_op::remove, id}}, .context = to_slice(audit_context(asked))});
 }
 
 // ---------------------------------------------------------------- leadership transfer
@@ -222,7 +224,7 @@ bool membership::hand_over() {
   return best && ctx_.core.transfer(best);
 }
 
-void membership::leader_is(node_id leader) {
+void membership::on_leader_changed(node_id leader) {
   if (transfer_.target && leader == transfer_.target)
     ctx_.env.done(std::exchange(transfer_, {}).from, {});
   if (leaving_.frame && leader && leader != ctx_.core.id()) leave();
@@ -244,7 +246,7 @@ void membership::on_tick() {
 
 // ---------------------------------------------------------------- detecting this node's removal
 
-void membership::conf_is(const conf_state& conf) {
+void membership::on_conf_changed(const conf_state& conf) {
   const bool member = conf.contains(ctx_.core.id());
   if (member && conf.is_witness(ctx_.core.id()) != ctx_.opts.witness)
     ctx_.env.end(static_cast<int>(exit_code::configuration),
@@ -254,7 +256,7 @@ void membership::conf_is(const conf_state& conf) {
   was_member_ = was_member_ || member;
 }
 
-void membership::tell_removed(node_id node) {
+void membership::send_removal_notice(node_id node) {
   const auto& core = ctx_.core;
   // A node that has applied a commit of the current term has seen all earlier configuration
   // changes.
@@ -265,9 +267,9 @@ void membership::tell_removed(node_id node) {
     return;
   const auto now = ctx_.env.now_ns();
   const auto every = ctx_.opts.notice_every_ns;
-  if (told_at_ns_.size() >= told_max)
-    std::erase_if(told_at_ns_, [&](const auto& t) { return now - t.second >= every; });
-  auto& last = told_at_ns_[node];
+  if (notified_at_ns_.size() >= notified_max)
+    std::erase_if(notified_at_ns_, [&](const auto& t) { return now - t.second >= every; });
+  auto& last = notified_at_ns_[node];
   if (last != 0 && now - last < every) return;
   last = now;
   ctx_.out.add(
@@ -280,18 +282,20 @@ void membership::tell_removed(node_id node) {
 // for notice_span_ns, with no message from a leader in between. Lagging members therefore cannot
 // evict a node. A leader ignores notices: if others follow it, it is a member, and otherwise it
 // soon steps down.
-void membership::told_removed(node_id by) {
+void membership::on_removal_notice(node_id by) {
   const auto& conf = ctx_.core.configuration();
   if (ctx_.core.is_leader() || !was_member_ || !conf.is_voter(by)) return;
   const auto now = ctx_.env.now_ns();
   auto& span = notices_[by];
   if (span.first_ns == 0) span.first_ns = now;
   span.last_ns = now;
-  const auto while_ns = ctx_.opts.notice_span_ns;
-  const auto sure = static_cast<std::size_t>(std::ranges::count_if(notices_, [&](const auto& n) {
-    return n.second.last_ns - n.second.first_ns >= while_ns && now - n.second.last_ns < while_ns;
-  }));
-  if ((sure * 2 >= conf.voters.size() && sure > 0) || injected(bug::removal_told_by_one))
+  const auto span_ns = ctx_.opts.notice_span_ns;
+  const auto confirming =
+      static_cast<std::size_t>(std::ranges::count_if(notices_, [&](const auto& n) {
+        return n.second.last_ns - n.second.first_ns >= span_ns && now - n.second.last_ns < span_ns;
+      }));
+  if ((confirming * 2 >= conf.voters.size() && confirming > 0) ||
+      injected(bug::removal_reported_by_one))
     ctx_.env.end(static_cast<int>(exit_code::removed),
                  "this node was removed from the cluster while it was offline");
 }

@@ -33,25 +33,25 @@ class membership {
   bool hand_over();
   void on_tick();
   /// Promotes learners and demotes voters as needed. Called periodically.
-  void look_at_voters();
+  void adjust_voters();
   void set_voter_set(voter_set e) { voter_set_ = std::move(e); }
-  void leader_is(node_id leader);
-  void conf_is(const conf_state& conf);
+  void on_leader_changed(node_id leader);
+  void on_conf_changed(const conf_state& conf);
 
   // --- removal notices
   /// Notifies `node`, which is not in this node's configuration, that it was removed. Otherwise it
   /// would request votes forever.
-  void tell_removed(node_id node);
+  void send_removal_notice(node_id node);
   /// Handles a notice from member `by` that this node has been removed.
-  void told_removed(node_id by);
-  void leader_heard() { notices_.clear(); }
+  void on_removal_notice(node_id by);
+  void leader_contacted() { notices_.clear(); }
 
  private:
-  [[nodiscard]] bool is_there(node_id id) const {
-    return id == ctx_.core.id() || ctx_.env.is_there(id);
+  [[nodiscard]] bool is_present(node_id id) const {
+    return id == ctx_.core.id() || ctx_.env.is_present(id);
   }
-  [[nodiscard]] std::optional<error> why_not_join(const pb::AdminRequest& request) const;
-  [[nodiscard]] std::optional<error> why_not_remove(node_id id) const;
+  [[nodiscard]] std::optional<error> check_join(const pb::AdminRequest& request) const;
+  [[nodiscard]] std::optional<error> check_remove(node_id id) const;
   void leave();
   void remove_member(const origin& from, const frame& request, node_id id);
 
@@ -73,8 +73,9 @@ class membership {
 
   bool was_member_;
   bool removed_ = false;
-  std::uint32_t removed_ticks_ = 0;                        // ticks as a follower since the removal
-  std::unordered_map<node_id, std::uint64_t> told_at_ns_;  // time of the last notice per recipient
+  std::uint32_t removed_ticks_ = 0;  // ticks as a follower since the removal
+  std::unordered_map<node_id, std::uint64_t>
+      notified_at_ns_;  // time of the last notice per recipient
   struct notice_span {
     std::uint64_t first_ns = 0;
     std::uint64_t last_ns = 0;

@@ -42,15 +42,15 @@ request_id supersede_key(raft::message_type t) noexcept {
 }  // namespace
 
 bool outbox::add(raft::message& m) {
-  chunks_.clear();
-  encoder_.encode(m, chunks_);
+  slices_.clear();
+  encoder_.encode(m, slices_);
   peer_frame f{.to = m.to,
                .bulk = false,
                .frame = frame::make({.kind = frame_kind::raft,
                                      .cls = class_of(m.type),
                                      .request = supersede_key(m.type),
                                      .target = m.to},
-                                    std::span<slice>{chunks_})};
+                                    std::span<slice>{slices_})};
   if (m.after.value() == 0 || m.after <= durable_ || injected(bug::gate_ignored)) {
     (m.notice ? notices_ : ready_.frames).push_back(std::move(f));
     return true;
@@ -60,13 +60,13 @@ bool outbox::add(raft::message& m) {
 }
 
 void outbox::add(const raft::message& m, const raft::snapshot_chunk& chunk, bool bulk) {
-  std::vector<slice> pieces;
-  raft::encode_chunk(m, chunk, pieces);
+  std::vector<slice> slices;
+  raft::encode_chunk(m, chunk, slices);
   add({.to = m.to,
        .bulk = bulk,
        .frame = frame::make(
            {.kind = frame_kind::raft, .cls = bulk ? priority::low : priority::high, .target = m.to},
-           std::move(pieces))});
+           std::move(slices))});
 }
 
 void outbox::durable(persist_seq seq) {
@@ -77,11 +77,11 @@ void outbox::durable(persist_seq seq) {
   }
 }
 
-void outbox::let_notices_go() {
+void outbox::release_notices() {
   for (auto& f : std::exchange(notices_, {})) add(std::move(f));
 }
 
-std::uint64_t outbox::end_moment() noexcept {
+std::uint64_t outbox::end_encoding_batch() noexcept {
   encoder_.forget();
   return encoder_.assembled() - std::exchange(assembled_, encoder_.assembled());
 }

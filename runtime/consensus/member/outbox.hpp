@@ -26,14 +26,14 @@ class outbox {
   void durable(persist_seq seq);
   /// Releases the messages that carry only a commit index (raft::message::notice). Call it once the
   /// responses to the clients whose commands were committed have been sent.
-  void let_notices_go();
+  void release_notices();
 
   [[nodiscard]] bool empty() const noexcept { return ready_.frames.empty(); }
   /// Takes the messages that can be sent now.
   [[nodiscard]] to_peers take() { return std::exchange(ready_, {}); }
   /// Ends the encoder's current batch (see raft::encoder). Returns the number of entries encoded in
   /// it.
-  std::uint64_t end_moment() noexcept;
+  std::uint64_t end_encoding_batch() noexcept;
 
  private:
   struct gated {
@@ -41,7 +41,7 @@ class outbox {
     peer_frame frame;
   };
   raft::encoder encoder_;
-  std::vector<slice> chunks_;  // reused buffer
+  std::vector<slice> slices_;  // reused buffer
   std::uint64_t assembled_ = 0;
   persist_seq durable_;
   std::deque<gated> gated_;  // sorted by `after`

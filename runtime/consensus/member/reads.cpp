@@ -30,7 +30,7 @@ void read_rounds::begin() {
     next_ = {};
     return;
   }
-  ctx_.note(fact::round_begins, {}, context);
+  ctx_.note(member_event::round_begins, {}, context);
   rounds_.emplace(context, std::exchange(next_, {}));
 }
 
@@ -46,8 +46,9 @@ void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
     if (it == rounds_.end()) continue;
     auto done = std::move(it->second);
     rounds_.erase(it);
-    ctx_.note(fact::round_ends, {}, s.context, s.index.value());
-    ctx_.note(s.by_lease ? fact::reads_by_lease : fact::reads_by_round, {}, done.queries.size());
+    ctx_.note(member_event::round_ends, {}, s.context, s.index.value());
+    ctx_.note(s.by_lease ? member_event::reads_by_lease : member_event::reads_by_round, {},
+              done.queries.size());
     if (!done.queries.empty()) reads_.emplace_back(s.index, std::move(done.queries));
     if (!done.leases.empty()) leases_.emplace_back(s.index, std::move(done.leases));
   }
@@ -78,11 +79,11 @@ void read_rounds::grant(const std::vector<lease_request>& list) {
 }
 
 void read_rounds::expire() {
-  const auto given_up = [now = ctx_.env.now_ns()](const read_request& q) {
+  const auto timed_out = [now = ctx_.env.now_ns()](const read_request& q) {
     return q.from.is_late(now);
   };
   for (auto& [context, r] : rounds_) {
-    if (!std::ranges::all_of(r.queries, given_up)) continue;
+    if (!std::ranges::all_of(r.queries, timed_out)) continue;
     waiting_ -= r.queries.size();
     r.queries.clear();
   }

@@ -16,22 +16,22 @@ tl::unexpected<storage::storage_error> unreadable(const std::string& why) {
   return storage::fail(storage::storage_errc::corrupt, why);
 }
 
-cluster_id named(const state::recovery& how, std::uint64_t random) {
+cluster_id new_cluster_id(const state::recovery& how, std::uint64_t random) {
   return injected(recovery_bug::new_cluster_keeps_id) ? how.former
                                                       : next_generation(how.former, random);
 }
 
 /// Durably replaces the contents of `disk` with `machine`, as the first snapshot of a cluster whose
 /// only member is `how.member`. `known` is the highest term that the disk has seen.
-storage::result<void> found_cluster(storage::store& disk, state::machine machine,
-                                    const state::recovery& how, cluster_id id, term known) {
+storage::result<void> write_first_snapshot(storage::store& disk, state::machine machine,
+                                           const state::recovery& how, cluster_id id, term known) {
   machine.begin_cluster(how);
   snapshot first{.index = machine.applied_index(),
                  .term = machine.applied_term(),
                  .conf = {.voters = {how.member}}};
   storage::packer packed;
-  const auto take = [&](std::span<const std::byte> piece) {
-    packed.add(piece);
+  const auto take = [&](std::span<const std::byte> chunk) {
+    packed.add(chunk);
     return true;
   };
   (void)machine.view().write({id, first.conf}, take);
@@ -47,8 +47,8 @@ storage::result<void> found_cluster(storage::store& disk, state::machine machine
 
 /// Writes node.json. Also deletes peers.json, because the former peers now belong to a different
 /// cluster.
-storage::result<storage::identity> name_owner(storage::file_system& fs, const std::string& dir,
-                                              const storage::identity& now) {
+storage::result<storage::identity> write_new_owner(storage::file_system& fs, const std::string& dir,
+                                                   const storage::identity& now) {
   const auto peers = dir + "/peers.json";
   if (const auto there = fs.exists(peers); there && *there)
     if (auto done = fs.unlink(peers); !done) return tl::unexpected(done.error());
@@ -73,19 +73,20 @@ storage::result<storage::identity> recover(storage::file_system& fs, const std::
                             .keeps_directory = true,
                             .unix_ms = info.unix_ms,
                             .others_are_off = info.others_are_off};
-  const auto id = named(how, info.random);
-  if (auto done = found_cluster(*opened->disk, std::move(left->machine), how, id, known); !done)
+  const auto id = new_cluster_id(how, info.random);
+  if (auto done = write_first_snapshot(*opened->disk, std::move(left->machine), how, id, known);
+      !done)
     return tl::unexpected(done.error());
-  return name_owner(fs, dir, {owner.node, id});
+  return write_new_owner(fs, dir, {owner.node, id});
 }
 
-bool is_half_recovered(const remains& r) noexcept {
-  return are_generations(r.owner.cluster, r.snapshot_of);
+bool is_half_recovered(const surviving_state& r) noexcept {
+  return are_related_clusters(r.owner.cluster, r.snapshot_of);
 }
 
 storage::result<storage::identity> finish_recovery(storage::file_system& fs, const std::string& dir,
-                                                   const remains& r) {
-  return name_owner(fs, dir, {r.owner.node, r.snapshot_of});
+                                                   const surviving_state& r) {
+  return write_new_owner(fs, dir, {r.owner.node, r.snapshot_of});
 }
 
 storage::result<backup> read_backup(storage::file_system& fs, const std::string& file) {
@@ -102,8 +103,8 @@ storage::result<cluster_id> restore(storage::store& disk, node_id self, backup f
                             .member = self,
                             .unix_ms = info.unix_ms,
                             .others_are_off = info.others_are_off};
-  const auto id = named(how, info.random);
-  if (auto done = found_cluster(disk, std::move(from.machine), how, id, term{}); !done)
+  const auto id = new_cluster_id(how, info.random);
+  if (auto done = write_first_snapshot(disk, std::move(from.machine), how, id, term{}); !done)
     return tl::unexpected(done.error());
   if (auto done = disk.set_cluster(id); !done) return tl::unexpected(done.error());
   return id;

@@ -32,10 +32,10 @@ struct recovery_info {
                                                          const recovery_info& info);
 
 /// Returns true if a recovery was interrupted. finish_recovery() completes it.
-[[nodiscard]] bool is_half_recovered(const remains& r) noexcept;
+[[nodiscard]] bool is_half_recovered(const surviving_state& r) noexcept;
 [[nodiscard]] storage::result<storage::identity> finish_recovery(storage::file_system& fs,
                                                                  const std::string& dir,
-                                                                 const remains& r);
+                                                                 const surviving_state& r);
 
 struct backup {
   state::machine machine;

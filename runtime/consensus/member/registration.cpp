@@ -44,13 +44,14 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   const auto usual = m.usual_lease_seconds();
   const auto lease = former_lease_seconds(at, usual);
   pb::Node network;
-  state::set_troubles(network, at.network_reason, at.network_problems, m.inventory()->level);
+  state::set_network_problems(network, at.network_reason, at.network_problems,
+                              m.inventory()->level);
   const bool is_update = known && ((known->lease_seconds() > usual && lease == 0) ||
                                    known->guest_missing() != at.guest_missing ||
                                    known->certificate_ends() != at.certificate_ends ||
                                    known->network_reason() != network.network_reason() ||
                                    !std::ranges::equal(known->troubles(), network.troubles()));
-  if (stops_ || (registered_ && !is_update)) return {};
+  if (stopping_ || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
   registered_ = false;
@@ -97,7 +98,7 @@ slice registration::disk_report(const state::machine& m, const moment& at) {
 
 slice registration::longer_lease(std::uint32_t seconds, const moment& at, bool evacuate) {
   if (!registered_) return {};
-  stops_ = true;
+  stopping_ = true;
   pb::Command c;
   c.set_time_ms(at.unix_ms);
   c.mutable_node_lease()->set_node(self_->id());
@@ -108,7 +109,7 @@ slice registration::longer_lease(std::uint32_t seconds, const moment& at, bool e
 }
 
 slice registration::departure(const moment& at) {
-  stops_ = true;
+  stopping_ = true;
   if (!registered_) return {};
   pb::Command c;
   c.set_time_ms(at.unix_ms);

@@ -85,7 +85,7 @@ class registration {
   pace pace_;
   std::uint64_t incarnation_ = 0;
   bool registered_ = false;
-  bool stops_ = false;
+  bool stopping_ = false;
   std::uint64_t register_sent_ns_ = 0;
   std::uint64_t disk_sent_ns_ = 0;
   std::uint64_t level_sent_ns_ = 0;

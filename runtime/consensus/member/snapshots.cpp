@@ -17,11 +17,11 @@ snapshots::snapshots(member_context& ctx, const raft::disk_state& disk)
       marks_(ctx.opts.log_marks),
       growth_(ctx.opts.snapshot_log_bytes,
               disk.snapshot ? storage::raw_size(disk.snapshot->data) : 0),
-      leaving_(ctx.opts.snapshot_rate, ctx.opts.chunks) {
+      outgoing_(ctx.opts.snapshot_rate, ctx.opts.chunks) {
   for (const auto& e : disk.entries) marks_.appended(e.index, payloads_.added_by(e.data));
   if (auto in = std::exchange(ctx.opts.incoming, std::nullopt))
-    coming_.resume({in->name.index, in->name.term, in->name.total, in->name.content},
-                   std::move(in->data), in->received);
+    incoming_.resume({in->name.index, in->name.term, in->name.total, in->name.content},
+                     std::move(in->data), in->received);
 }
 
 // ---------------------------------------------------------------- snapshots of this node's state
@@ -29,7 +29,7 @@ snapshots::snapshots(member_context& ctx, const raft::disk_state& disk)
 void snapshots::maybe_take() {
   if (taking_ || !ctx_.applied) return;
   const bool due = ctx_.applied > sendable_ &&
-                   (needed_ || growth_.is_too_much() ||
+                   (needed_ || growth_.is_snapshot_due() ||
                     (ctx_.opts.snapshot_entries != 0 &&
                      ctx_.applied.value() >= newest_.value() + ctx_.opts.snapshot_entries));
   if (!due && callers_.empty()) return;
@@ -66,7 +66,7 @@ void snapshots::stored(snapshot s) {
                                     "free up space in the data directory"));
     return;
   }
-  ctx_.note(fact::snapshot_taken);
+  ctx_.note(member_event::snapshot_taken);
   const auto index = s.index;
   const auto written = callers.empty() ? std::string{} : ctx_.env.describe(s);
   bytes_ = s.data.size();
@@ -126,39 +126,41 @@ log_index snapshots::first_to_keep(log_index taken) {
 void snapshots::send(raft::message& m) {
   const auto to = m.to;
   const auto what = m.snapshot;
-  if (!leaving_.start(std::move(m), ctx_.env.now_ns())) return;
-  ctx_.note(fact::snapshot_begins, to, what->index.value(), what->data.size());
+  if (!outgoing_.start(std::move(m), ctx_.env.now_ns())) return;
+  ctx_.note(member_event::snapshot_begins, to, what->index.value(), what->data.size());
   pump();
 }
 
 void snapshots::pump() {
-  if (leaving_.empty()) return;
-  leaving_.pump(ctx_.env.now_ns(),
-                [this](const raft::message& m, const raft::snapshot_chunk& chunk) {
-                  ctx_.out.add(m, chunk, true);
-                  ctx_.note(fact::chunk_sent, m.to, chunk.data.size());
-                });
-  const bool ended = leaving_.finish(ctx_.env.now_ns(), [this](node_id to, raft::report_kind what) {
-    ctx_.note(fact::snapshot_ends, to, what == raft::report_kind::snapshot_ok ? 1 : 0);
-    (void)ctx_.core.report(to, what);
-  });
+  if (outgoing_.empty()) return;
+  outgoing_.pump(ctx_.env.now_ns(),
+                 [this](const raft::message& m, const raft::snapshot_chunk& chunk) {
+                   ctx_.out.add(m, chunk, true);
+                   ctx_.note(member_event::chunk_sent, m.to, chunk.data.size());
+                 });
+  const bool ended =
+      outgoing_.finish(ctx_.env.now_ns(), [this](node_id to, raft::report_kind what) {
+        ctx_.note(member_event::snapshot_ends, to, what == raft::report_kind::snapshot_ok ? 1 : 0);
+        (void)ctx_.core.report(to, what);
+      });
   if (ended || !ctx_.out.empty()) ctx_.env.flush_soon();
 }
 
 bool snapshots::take(raft::decoded_message& d) {
   if (d.msg.reject) {
-    if (const auto* jumped = leaving_.answered(d, ctx_.env.now_ns()))
-      ctx_.note(fact::snapshot_resumes, d.msg.from, jumped->received(), jumped->name().total);
+    if (const auto* jumped = outgoing_.answered(d, ctx_.env.now_ns()))
+      ctx_.note(member_event::snapshot_resumes, d.msg.from, jumped->received(),
+                jumped->name().total);
     pump();
     return false;
   }
   const auto& meta = *d.msg.snapshot;
-  if (!raft::snapshots_in::is_believable(ctx_.core, d.msg, ctx_.leases.knows(d.msg.from)) ||
+  if (!raft::snapshots_in::is_acceptable_sender(ctx_.core, d.msg, ctx_.leases.knows(d.msg.from)) ||
       d.chunk.total > limits::snapshot_max_bytes) {
-    ctx_.note(fact::invalid_frame);
+    ctx_.note(member_event::invalid_frame);
     return false;
   }
-  auto taken = coming_.take(ctx_.core, d);
+  auto taken = incoming_.take(ctx_.core, d);
   ctx_.out.add(taken.answer, taken.state, false);
   const auto& name = taken.name;
   if (!taken.fresh.empty())
@@ -170,7 +172,7 @@ bool snapshots::take(raft::decoded_message& d) {
     // A witness receives no data. Store an empty state machine at the snapshot's index and term, so
     // that the next start can load it.
     state::machine nothing;
-    nothing.stand_at(meta.index, meta.term);
+    nothing.skip_to_index(meta.index, meta.term);
     data = nothing.view().encode({ctx_.opts.cluster, meta.conf});
   }
   d.msg.snapshot =

@@ -40,7 +40,7 @@ class snapshots {
   /// Handles a chunk or the response to one. Returns true if it was an accepted chunk from a
   /// leader.
   bool take(raft::decoded_message& d);
-  void stop_leading() { leaving_.clear(); }
+  void stop_leading() { outgoing_.clear(); }
 
  private:
   [[nodiscard]] log_index first_to_keep(log_index taken);
@@ -56,8 +56,8 @@ class snapshots {
   raft::log_meter marks_;
   raft::log_growth growth_;
   raft::payload_meter payloads_;
-  raft::snapshots_out leaving_;
-  raft::snapshots_in coming_;
+  raft::snapshots_out outgoing_;
+  raft::snapshots_in incoming_;
 };
 
 }  // namespace blixard::consensus

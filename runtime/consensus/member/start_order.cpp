@@ -14,10 +14,11 @@ namespace {
 constexpr std::uint64_t election_seconds = 4;
 
 /// Returns true if the VM should run, is not up yet, and has no known obstacle.
-bool is_on_its_way_up(const pb::Vm& vm) {
+bool is_starting_up(const pb::Vm& vm) {
   if (vm.desired() != pb::DESIRED_RUNNING) return false;
   if (vm.phase() == pb::PHASE_PENDING) return vm.fixes().empty() && vm.gave_up().empty();
-  if (vm.phase() == pb::PHASE_RUNNING) return !runs_well(vm) && vm.health() != pb::HEALTH_UNWELL;
+  if (vm.phase() == pb::PHASE_RUNNING)
+    return !is_running_healthy(vm) && vm.health() != pb::HEALTH_UNWELL;
   return vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING ||
          vm.phase() == pb::PHASE_STOPPING;
 }
@@ -26,17 +27,17 @@ bool is_on_its_way_up(const pb::Vm& vm) {
 
 std::vector<start_order::vm_ptr> start_order::begin(const state::machine& m) {
   auto all = m.vms_on(self_);
-  std::ranges::sort(all, {}, [](const vm_ptr& vm) { return state::place_in_line::of(*vm); });
+  std::ranges::sort(all, {}, [](const vm_ptr& vm) { return state::pending_position::of(*vm); });
   waiters_.clear();
-  heard_of_.clear();
+  updated_.clear();
   begun_at_ = m.applied_index();
-  doubt_ticks_ = (m.failover_after_seconds() + election_seconds) * ticks_per_second;
+  distrust_ticks_ = (m.failover_after_seconds() + election_seconds) * ticks_per_second;
   for (const auto& vm : all)
     if (!vm->spec().after().empty())
-      waiters_[vm_id{vm->id()}].doubts = vm->phase() != pb::PHASE_SCHEDULED;
-  std::vector<vm_id> all_are_told;
-  look_again(m, all_are_told);
-  for (auto& vm : all) vm = told(std::move(vm));
+      waiters_[vm_id{vm->id()}].distrusts_running = vm->phase() != pb::PHASE_SCHEDULED;
+  std::vector<vm_id> ignored;
+  refresh(m, ignored);
+  for (auto& vm : all) vm = with_waits_for(std::move(vm));
   return all;
 }
 
@@ -45,33 +46,33 @@ void start_order::follow(const state::machine& m, std::vector<vm_id>& changed) {
     const auto vm = m.vm(id);
     if (vm && vm->node() == self_.value() && !vm->spec().after().empty()) {
       waiters_.try_emplace(id);
-      is_behind_ = true;
+      needs_refresh_ = true;
     } else {
       waiters_.erase(id);
     }
     if (waiters_.empty() || (vm && !awaited_.contains({vm->spec().tenant(), vm->spec().name()})))
       continue;
-    is_behind_ = true;
-    if (vm && doubt_ticks_ != 0 && m.applied_index() > begun_at_) heard_of_.insert(id);
+    needs_refresh_ = true;
+    if (vm && distrust_ticks_ != 0 && m.applied_index() > begun_at_) updated_.insert(id);
   }
-  if (is_behind_) look_again(m, changed);
+  if (needs_refresh_) refresh(m, changed);
 }
 
 bool start_order::tick() noexcept {
-  if (doubt_ticks_ == 0 || --doubt_ticks_ != 0) return false;
-  heard_of_.clear();
-  is_behind_ = !waiters_.empty();
-  return is_behind_;
+  if (distrust_ticks_ == 0 || --distrust_ticks_ != 0) return false;
+  updated_.clear();
+  needs_refresh_ = !waiters_.empty();
+  return needs_refresh_;
 }
 
-void start_order::look_again(const state::machine& m, std::vector<vm_id>& changed) {
-  is_behind_ = false;
+void start_order::refresh(const state::machine& m, std::vector<vm_id>& changed) {
+  needs_refresh_ = false;
   awaited_.clear();
   std::erase_if(waiters_, [&](const auto& each) { return !m.vm(each.first); });
   for (auto& [id, known] : waiters_) {
     const auto vm = m.vm(id);
     for (const auto& name : vm->spec().after()) awaited_.emplace(vm->spec().tenant(), name);
-    auto name = awaited_by(m, *vm, known.doubts && doubt_ticks_ != 0);
+    auto name = awaited_by(m, *vm, known.distrusts_running && distrust_ticks_ != 0);
     if (name == known.waits_for) continue;
     known.waits_for = std::move(name);
     changed.push_back(id);
@@ -79,18 +80,19 @@ void start_order::look_again(const state::machine& m, std::vector<vm_id>& change
 }
 
 /// Returns the name of the first VM that `vm` must wait for, or an empty string.
-std::string start_order::awaited_by(const state::machine& m, const pb::Vm& vm, bool doubts) const {
+std::string start_order::awaited_by(const state::machine& m, const pb::Vm& vm,
+                                    bool distrusts_running) const {
   for (const auto& name : vm.spec().after()) {
     const auto other = m.vm(vm.spec().tenant(), name);
     if (!other) continue;
-    const bool may_be_gone =
-        doubts && other->phase() == pb::PHASE_RUNNING && !heard_of_.contains(vm_id{other->id()});
-    if (may_be_gone || is_on_its_way_up(*other)) return name;
+    const bool may_be_gone = distrusts_running && other->phase() == pb::PHASE_RUNNING &&
+                             !updated_.contains(vm_id{other->id()});
+    if (may_be_gone || is_starting_up(*other)) return name;
   }
   return {};
 }
 
-start_order::vm_ptr start_order::told(vm_ptr vm) const {
+start_order::vm_ptr start_order::with_waits_for(vm_ptr vm) const {
   const auto known = vm ? waiters_.find(vm_id{vm->id()}) : waiters_.end();
   if (known == waiters_.end() || known->second.waits_for.empty()) return vm;
   auto out = std::make_shared<pb::Vm>(*vm);

@@ -39,25 +39,26 @@ class start_order {
   /// Returns true if follow() must be called even though no VM has changed.
   [[nodiscard]] bool tick() noexcept;
   /// Returns the VM with `waits_for` filled in, for the supervisor.
-  [[nodiscard]] vm_ptr told(vm_ptr vm) const;
+  [[nodiscard]] vm_ptr with_waits_for(vm_ptr vm) const;
 
  private:
   struct waiter {
     std::string waits_for;
-    bool doubts = false;  // at begin(), the VM was on this node and past the scheduled phase
+    bool distrusts_running =
+        false;  // at begin(), the VM was on this node and past the scheduled phase
   };
 
   [[nodiscard]] std::string awaited_by(const state::machine& m, const pb::Vm& vm,
-                                       bool doubts) const;
-  void look_again(const state::machine& m, std::vector<vm_id>& changed);
+                                       bool distrusts_running) const;
+  void refresh(const state::machine& m, std::vector<vm_id>& changed);
 
   const node_id self_;
   std::map<vm_id, waiter> waiters_;                        // local VMs that have `after`
   std::set<std::pair<std::string, std::string>> awaited_;  // tenant and name of each awaited VM
   log_index begun_at_;
-  std::uint64_t doubt_ticks_ = 0;  // remaining ticks in which "running" is distrusted
-  std::set<vm_id> heard_of_;       // awaited VMs that were updated during that time
-  bool is_behind_ = false;         // some `waits_for` values may be out of date
+  std::uint64_t distrust_ticks_ = 0;  // remaining ticks in which "running" is distrusted
+  std::set<vm_id> updated_;           // awaited VMs that were updated during that time
+  bool needs_refresh_ = false;        // some `waits_for` values may be out of date
 };
 
 }  // namespace blixard::consensus

@@ -23,7 +23,7 @@ namespace blixard::consensus {
 
 class start_order;
 
-class replica {
+class state_replica {
  public:
   /// The interface to the rest of the node. For each batch, the functions are called in the order
   /// listed.
@@ -40,7 +40,7 @@ class replica {
     /// Called when nodes changed, and also when the feature level or cluster-wide settings changed.
     virtual void new_nodes(std::vector<state::leaseholder>&& holders, voter_set&& voters) = 0;
     virtual void all_vms(vm_sync&& all) = 0;
-    virtual void some_vms(vm_update&& changed) = 0;
+    virtual void vms_changed(vm_update&& changed) = 0;
     /// Called after new_nodes(), so that Raft already has the leaseholders for this index.
     virtual void state_applied(log_index index) = 0;
 
@@ -57,9 +57,9 @@ class replica {
   };
 
   /// For `self`, see the constructor of registration.
-  replica(listener& to, state::machine m, std::shared_ptr<const pb::Node> self,
-          registration::pace p);
-  ~replica();
+  state_replica(listener& to, state::machine m, std::shared_ptr<const pb::Node> self,
+                registration::pace p);
+  ~state_replica();
 
   [[nodiscard]] const state::machine& state() const noexcept { return machine_; }
   /// Returns the result of the last applied entry.
@@ -82,13 +82,13 @@ class replica {
  private:
   void apply_one(const entry& e);
   void answer(const origin& to, const entry& e);
-  void tell_changes();
-  void tell_nodes();
-  void tell_vms(bool nodes_changed);
-  void read_early();
+  void report_changes();
+  void report_nodes();
+  void report_vms(bool nodes_changed);
+  void serve_pending_reads();
   void end_batch();
 
-  listener& to_;
+  listener& listener_;
   state::machine machine_;
   const node_id self_;
   const std::uint64_t longest_lease_ns_;
@@ -96,27 +96,27 @@ class replica {
   const std::unique_ptr<start_order> start_order_;
   state::applied_result result_;
   /// Batches and snapshots that arrived while a snapshot was being loaded, in order.
-  std::vector<std::variant<committed, snapshot>> behind_;
+  std::vector<std::variant<committed, snapshot>> queued_;
   bool loading_ = false;
   std::vector<vm_id> changed_vms_;
   std::vector<std::string> changed_disks_;
   bool nodes_changed_ = true;
   /// The cluster-wide settings, as last reported to the listener.
-  struct agreed {
+  struct shared_settings {
     std::uint32_t level = 0;
     std::uint32_t voters = 0;
     bool former_nodes_may_run = false;
     std::uint32_t lease_s = 0;
-    friend bool operator==(const agreed&, const agreed&) = default;
+    friend bool operator==(const shared_settings&, const shared_settings&) = default;
   };
-  agreed agreed_;
+  shared_settings shared_settings_;
   bool inventory_changed_ = true;
-  std::shared_ptr<const pb::Node> told_node_;  // this node, as last reported with the VMs
-  struct early {
+  std::shared_ptr<const pb::Node> reported_node_;  // this node, as last reported with the VMs
+  struct pending_reads {
     ready_reads reads;
     std::uint64_t last_tick = 0;
   };
-  std::vector<early> early_;
+  std::vector<pending_reads> pending_reads_;
   std::uint64_t ticks_ = 0;
 };
 

@@ -36,11 +36,12 @@ conf_state follow(conf_state conf, const entry& e) {
 
 class recovery_dry_run {
  public:
-  explicit recovery_dry_run(remains r) : self_(r.owner.node), machine_(std::move(r.machine)) {}
+  explicit recovery_dry_run(surviving_state r)
+      : self_(r.owner.node), machine_(std::move(r.machine)) {}
 
   std::vector<vm_outcome> run() {
-    others_end();
-    self_comes_back();
+    declare_others_down();
+    register_self();
     place_all();
     pb::Query all;
     all.mutable_vm_list();
@@ -64,12 +65,12 @@ class recovery_dry_run {
                 .answer;
   }
 
-  void others_end() {
-    std::vector<std::shared_ptr<const pb::Node>> there;
+  void declare_others_down() {
+    std::vector<std::shared_ptr<const pb::Node>> others;
     machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
-      if (n.id != self_) there.push_back(n.info);
+      if (n.id != self_) others.push_back(n.info);
     });
-    for (const auto& node : there) {
+    for (const auto& node : others) {
       pb::Command c;
       c.mutable_node_down()->set_node(node->id());
       c.mutable_node_down()->set_incarnation(node->incarnation());
@@ -77,7 +78,7 @@ class recovery_dry_run {
     }
   }
 
-  void self_comes_back() {
+  void register_self() {
     const auto old = machine_.node(self_);
     if (!old) return;
     pb::Command c;
@@ -89,16 +90,16 @@ class recovery_dry_run {
   }
 
   void place_all() {
-    constexpr std::size_t at_once = 256;
+    constexpr std::size_t batch_size = 256;
     for (std::shared_ptr<const pb::Vm> last;;) {
-      const auto waiting = machine_.pending_vms(last.get(), at_once);
+      const auto waiting = machine_.pending_vms(last.get(), batch_size);
       for (const auto& vm : waiting) {
         pb::Command c;
         c.mutable_vm_place()->set_vm(vm->id());
         c.mutable_vm_place()->set_generation(vm->generation());
         (void)apply(c);
       }
-      if (waiting.size() < at_once) return;
+      if (waiting.size() < batch_size) return;
       last = waiting.back();
     }
   }
@@ -109,16 +110,16 @@ class recovery_dry_run {
 
 }  // namespace
 
-tl::expected<remains, std::string> replay(storage::recovery found) {
-  remains out{.owner = found.owner,
-              .snapshot_of = {},
-              .machine = {},
-              .conf = found.snap.conf,
-              .last = found.last_index,
-              .last_term = found.last_term,
-              .commit = found.hard.commit,
-              .last_ms = newest_time(found.entries),
-              .damage = damage_in(found)};
+tl::expected<surviving_state, std::string> replay(storage::recovery found) {
+  surviving_state out{.owner = found.owner,
+                      .snapshot_of = {},
+                      .machine = {},
+                      .conf = found.snap.conf,
+                      .last = found.last_index,
+                      .last_term = found.last_term,
+                      .commit = found.hard.commit,
+                      .last_ms = newest_time(found.entries),
+                      .damage = damage_in(found)};
   if (!found.snap.empty()) {
     auto loaded = load_state(std::exchange(found.snap.data, {}));
     if (!loaded) return tl::unexpected("snapshot: " + loaded.error().message);
@@ -136,7 +137,7 @@ tl::expected<remains, std::string> replay(storage::recovery found) {
   return out;
 }
 
-std::vector<pb::Node> others_in(const remains& r) {
+std::vector<pb::Node> others_in(const surviving_state& r) {
   std::vector<pb::Node> out;
   r.machine.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.id != r.owner.node && n.info->state() != pb::NODE_LEFT) out.push_back(*n.info);
@@ -144,7 +145,7 @@ std::vector<pb::Node> others_in(const remains& r) {
   return out;
 }
 
-std::vector<vm_outcome> outcomes_of_vms(remains r) {
+std::vector<vm_outcome> outcomes_of_vms(surviving_state r) {
   r.machine.begin_cluster(
       {.former = r.owner.cluster, .member = r.owner.node, .keeps_directory = true});
   return recovery_dry_run{std::move(r)}.run();

@@ -12,7 +12,7 @@
 
 namespace blixard::consensus {
 
-struct remains {
+struct surviving_state {
   storage::identity owner;  // from node.json
   cluster_id snapshot_of;   // the cluster named in the snapshot; 0 if unknown
   state::machine machine;   // with the whole log applied, committed or not
@@ -26,11 +26,11 @@ struct remains {
 
 /// Applies the snapshot and log that were found on disk. On failure, returns the reason why this
 /// version cannot load them.
-[[nodiscard]] tl::expected<remains, std::string> replay(storage::recovery found);
+[[nodiscard]] tl::expected<surviving_state, std::string> replay(storage::recovery found);
 
 /// Returns the other nodes, with their addresses, that are members or may still hold a lease as
 /// former members.
-[[nodiscard]] std::vector<pb::Node> others_in(const remains& r);
+[[nodiscard]] std::vector<pb::Node> others_in(const surviving_state& r);
 
 /// The predicted outcome for a VM that should be running.
 struct vm_outcome {
@@ -42,6 +42,6 @@ struct vm_outcome {
 
 /// Predicts the outcomes with the state machine's own rules, assuming that all other nodes are gone
 /// and `r.owner.node` is back. The result is sorted by name. Consumes the state machine.
-[[nodiscard]] std::vector<vm_outcome> outcomes_of_vms(remains r);
+[[nodiscard]] std::vector<vm_outcome> outcomes_of_vms(surviving_state r);
 
 }  // namespace blixard::consensus

@@ -25,7 +25,7 @@ class spread {
 
   /// Scores how many other voters share a member's location. A shared zone weighs more than a
   /// shared host.
-  [[nodiscard]] std::size_t crowd_of(node_id id) const {
+  [[nodiscard]] std::size_t colocation_score(node_id id) const {
     const auto own = slot_of(id);
     std::size_t zone = 0;
     std::size_t host = 0;
@@ -54,7 +54,7 @@ class spread {
 /// null if `from` is empty.
 const peer_status* best(const spread& now, const std::vector<const peer_status*>& from) {
   const auto it = std::ranges::min_element(from, {}, [&](const peer_status* p) {
-    return std::pair{now.crowd_of(p->id), p->id};
+    return std::pair{now.colocation_score(p->id), p->id};
   });
   return it == from.end() ? nullptr : *it;
 }
@@ -63,7 +63,7 @@ const peer_status* best(const spread& now, const std::vector<const peer_status*>
 /// the highest ID.
 const peer_status* worst(const spread& now, const std::vector<const peer_status*>& from) {
   const auto it = std::ranges::max_element(from, {}, [&](const peer_status* p) {
-    return std::tuple{!p->recent_active, now.crowd_of(p->id), p->id};
+    return std::tuple{!p->recent_active, now.colocation_score(p->id), p->id};
   });
   return it == from.end() ? nullptr : *it;
 }
@@ -73,8 +73,8 @@ const peer_status* worst(const spread& now, const std::vector<const peer_status*
 voter_set voter_set_of(const state::machine& m) {
   // At feature level 0, every member votes, because a leader running the first release promotes all
   // learners anyway.
-  const bool all_know = m.inventory()->level != 0;
-  voter_set out{.wanted = all_know ? m.voters_wanted() : voter_set::everybody, .slots = {}};
+  const bool limit_supported = m.inventory()->level != 0;
+  voter_set out{.wanted = limit_supported ? m.voters_wanted() : voter_set::everybody, .slots = {}};
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.info->state() == pb::NODE_LEFT) return;
     voter_set::slot slot{.id = n.id};
@@ -93,8 +93,8 @@ raft::conf_change next_change(const voter_set& who, const conf_state& conf,
   std::vector<const peer_status*> ready;
   std::vector<const peer_status*> voting;  // voters that may be demoted
   for (const auto& p : peers) {
-    const bool is_there = p.recent_active && p.state == raft::progress_state::replicate;
-    if (p.learner && is_there && !p.recovering && p.match >= enough) ready.push_back(&p);
+    const bool is_responsive = p.recent_active && p.state == raft::progress_state::replicate;
+    if (p.learner && is_responsive && !p.recovering && p.match >= enough) ready.push_back(&p);
     if (!p.learner && !p.witness && p.id != leader) voting.push_back(&p);
   }
   raft::conf_change out;
@@ -104,7 +104,7 @@ raft::conf_change next_change(const voter_set& who, const conf_state& conf,
     now.add(p->id);
     std::erase(ready, p);
   };
-  const auto spare = [&](const peer_status* p) {
+  const auto demote = [&](const peer_status* p) {
     out.changes.push_back({conf_op::learner, p->id});
     now.remove(p->id);
     std::erase(voting, p);
@@ -112,15 +112,17 @@ raft::conf_change next_change(const voter_set& who, const conf_state& conf,
   while (!ready.empty() && (now.size() < who.wanted || injected(bug::everybody_votes)))
     promote(best(now, ready));
   while (!voting.empty() && now.size() > who.wanted && !injected(bug::everybody_votes))
-    spare(worst(now, voting));
+    demote(worst(now, voting));
   if (!out.changes.empty() || ready.empty() || voting.empty()) return out;
-  const auto* out_of = worst(now, voting);
+  const auto* replaced = worst(now, voting);
   spread without = now;
-  without.remove(out_of->id);
+  without.remove(replaced->id);
   const auto* in = best(without, ready);
-  if (out_of->recent_active && without.crowd_of(in->id) >= now.crowd_of(out_of->id)) return out;
+  if (replaced->recent_active &&
+      without.colocation_score(in->id) >= now.colocation_score(replaced->id))
+    return out;
   promote(in);
-  spare(out_of);
+  demote(replaced);
   return out;
 }
 

@@ -56,21 +56,25 @@ void byte_rate::spend(std::uint64_t bytes, std::uint64_t now_ns) noexcept {
 
 snapshot_sender::snapshot_sender(std::shared_ptr<const snapshot> what, std::uint64_t now_ns,
                                  const chunk_limits& limits)
-    : what_(std::move(what)), limits_(limits), name_(name_of(*what_)), heard_ns_(now_ns) {}
+    : snapshot_(std::move(what)),
+      limits_(limits),
+      name_(name_of(*snapshot_)),
+      last_progress_ns_(now_ns) {}
 
 std::optional<snapshot_chunk> snapshot_sender::next(std::uint64_t now_ns) {
   if (complete_) return std::nullopt;
-  if (asked_ && now_ns - std::min(now_ns, std::max(asked_ns_, heard_ns_)) > limits_.repeat_ns) {
+  if (awaiting_response_ &&
+      now_ns - std::min(now_ns, std::max(last_sent_ns_, last_progress_ns_)) > limits_.repeat_ns) {
     sent_ = acked_;
-    asked_ = open_ = false;
+    awaiting_response_ = window_open_ = false;
   }
-  const bool room = open_ ? sent_ - acked_ < limits_.window_bytes : !asked_;
-  if (!room || (asked_ && sent_ == name_.total)) return std::nullopt;
+  const bool may_send = window_open_ ? sent_ - acked_ < limits_.window_bytes : !awaiting_response_;
+  if (!may_send || (awaiting_response_ && sent_ == name_.total)) return std::nullopt;
   const auto size = std::min(limits_.chunk_bytes, name_.total - sent_);
-  snapshot_chunk chunk{sent_, name_.total, what_->data.sub(sent_, size)};
+  snapshot_chunk chunk{sent_, name_.total, snapshot_->data.sub(sent_, size)};
   sent_ += size;
-  asked_ = true;
-  asked_ns_ = now_ns;
+  awaiting_response_ = true;
+  last_sent_ns_ = now_ns;
   return chunk;
 }
 
@@ -79,16 +83,16 @@ void snapshot_sender::answered(std::uint64_t received, bool gap, std::uint64_t n
   if (gap) {
     // The other chunks that were in flight report the same gap. A chunk that closes it has already
     // been sent.
-    if (!open_ && received == acked_) return;
+    if (!window_open_ && received == acked_) return;
     acked_ = sent_ = received;
-    asked_ = open_ = false;
+    awaiting_response_ = window_open_ = false;
     return;
   }
-  if (received > acked_) heard_ns_ = now_ns;
-  open_ = true;
+  if (received > acked_) last_progress_ns_ = now_ns;
+  window_open_ = true;
   acked_ = received;
   sent_ = std::max(sent_, received);
-  asked_ = sent_ != acked_;
+  awaiting_response_ = sent_ != acked_;
   complete_ = received == name_.total;
 }
 

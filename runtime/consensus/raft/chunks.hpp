@@ -95,21 +95,21 @@ class snapshot_sender {
   /// Returns true once the receiver has the whole snapshot.
   [[nodiscard]] bool complete() const noexcept { return complete_; }
   [[nodiscard]] bool stalled(std::uint64_t now_ns) const noexcept {
-    return now_ns - std::min(now_ns, heard_ns_) > limits_.stalled_ns;
+    return now_ns - std::min(now_ns, last_progress_ns_) > limits_.stalled_ns;
   }
   /// Returns the number of bytes that the receiver has acknowledged.
   [[nodiscard]] std::uint64_t received() const noexcept { return acked_; }
 
  private:
-  std::shared_ptr<const snapshot> what_;
+  std::shared_ptr<const snapshot> snapshot_;
   chunk_limits limits_;
   snapshot_name name_;
   std::uint64_t acked_ = 0;
   std::uint64_t sent_ = 0;
-  std::uint64_t heard_ns_;      // time of the last progress
-  std::uint64_t asked_ns_ = 0;  // time when the last chunk was sent
-  bool asked_ = false;          // a chunk is waiting for a response
-  bool open_ = false;  // the receiver's offset is known, so several chunks may be in flight
+  std::uint64_t last_progress_ns_;  // time of the last progress
+  std::uint64_t last_sent_ns_ = 0;  // time when the last chunk was sent
+  bool awaiting_response_ = false;  // a chunk is waiting for a response
+  bool window_open_ = false;  // the receiver's offset is known, so several chunks may be in flight
   bool complete_ = false;
 };
 

@@ -54,7 +54,7 @@ enum class m : std::uint32_t {
 };
 constexpr std::uint32_t no(m field) noexcept { return static_cast<std::uint32_t>(field); }
 
-tl::unexpected<error> garbage(const char* what) {
+tl::unexpected<error> malformed(const char* what) {
   return tl::unexpected(make_error(errc::invalid_argument, what));
 }
 
@@ -265,7 +265,7 @@ std::size_t heads_size(const message& msg, const snapshot_chunk& chunk) {
   return scalars_size(msg) + chunk_size(msg, chunk) + size_of(msg.entries).heads;
 }
 
-snapshot_chunk whole(const message& msg) {
+snapshot_chunk as_single_chunk(const message& msg) {
   if (msg.snapshot == nullptr) return {};
   return {0, msg.snapshot->data.size(), msg.snapshot->data};
 }
@@ -273,12 +273,12 @@ snapshot_chunk whole(const message& msg) {
 // Builds the output list: ranges of the head buffer, with data slices between them.
 class assembler {
  public:
-  assembler(ref<buffer> head, std::vector<slice>& pieces)
-      : head_(std::move(head)), w(head_->data()), from_(head_->data()), chunks_(pieces) {}
+  assembler(ref<buffer> head, std::vector<slice>& slices)
+      : head_(std::move(head)), w(head_->data()), from_(head_->data()), slices_(slices) {}
 
   void put(const slice& data) {
     cut();
-    chunks_.push_back(data);
+    slices_.push_back(data);
     total_ += data.size();
   }
   std::size_t finish() {
@@ -289,7 +289,7 @@ class assembler {
  private:
   void cut() {
     const auto size = static_cast<std::size_t>(w.position() - from_);
-    if (size != 0) chunks_.push_back({head_, from_, size});
+    if (size != 0) slices_.push_back({head_, from_, size});
     total_ += size;
     from_ = w.position();
   }
@@ -300,7 +300,7 @@ class assembler {
 
  private:
   const std::byte* from_;
-  std::vector<slice>& chunks_;
+  std::vector<slice>& slices_;
   std::size_t total_ = 0;
 };
 
@@ -319,12 +319,12 @@ void put_entries(assembler& out, const std::vector<entry>& entries) {
   }
 }
 
-std::size_t assemble(const message& msg, const snapshot_chunk& chunk, std::vector<slice>& pieces,
+std::size_t assemble(const message& msg, const snapshot_chunk& chunk, std::vector<slice>& slices,
                      ref<buffer> head) {
   const std::size_t needed = heads_size(msg, chunk);
   if (!head) head = buffer::make(needed);
   CHECK_LE(needed, head->capacity());
-  assembler out(std::move(head), pieces);
+  assembler out(std::move(head), slices);
   write_scalars(out.w, msg);
   put_entries(out, msg.entries);
   write_chunk(out.w, msg, chunk);
@@ -440,15 +440,15 @@ tl::expected<void, error> check_decoded(const decoded_message& d) {
   const message& msg = d.msg;
   const bool has_entries = msg.type == message_type::append || msg.type == message_type::propose;
   if (!has_entries && !msg.entries.empty())
-    return garbage("this message type cannot carry entries");
+    return malformed("this message type cannot carry entries");
   if ((msg.type == message_type::snapshot) != (msg.snapshot != nullptr))
-    return garbage("a snapshot is required in snapshot messages and not allowed in others");
+    return malformed("a snapshot is required in snapshot messages and not allowed in others");
   if (d.chunk.data.size() > d.chunk.total || d.chunk.offset > d.chunk.total - d.chunk.data.size())
-    return garbage("a chunk extends beyond the end of its snapshot");
+    return malformed("a chunk extends beyond the end of its snapshot");
   if (msg.type != message_type::append) return {};
   log_index expected = msg.log_index.next();
   for (const entry& e : msg.entries) {
-    if (e.index != expected) return garbage("the entries are not contiguous");
+    if (e.index != expected) return malformed("the entries are not contiguous");
     expected = expected.next();
   }
   return {};
@@ -468,23 +468,23 @@ slice written(std::size_t size, const Write& write) {
 
 }  // namespace
 
-std::size_t head_size(const message& msg) { return heads_size(msg, whole(msg)); }
+std::size_t head_size(const message& msg) { return heads_size(msg, as_single_chunk(msg)); }
 
-std::size_t encode(const message& msg, std::vector<slice>& pieces, ref<buffer> head) {
-  return assemble(msg, whole(msg), pieces, std::move(head));
+std::size_t encode(const message& msg, std::vector<slice>& slices, ref<buffer> head) {
+  return assemble(msg, as_single_chunk(msg), slices, std::move(head));
 }
 
 std::size_t encode_chunk(const message& msg, const snapshot_chunk& chunk,
-                         std::vector<slice>& pieces) {
-  return assemble(msg, chunk, pieces, nullptr);
+                         std::vector<slice>& slices) {
+  return assemble(msg, chunk, slices, nullptr);
 }
 
-std::size_t encoder::encode(const message& msg, std::vector<slice>& pieces) {
+std::size_t encoder::encode(const message& msg, std::vector<slice>& slices) {
   const entries_size size = size_of(msg.entries);
   const bool may_share = msg.type == message_type::append && !msg.entries.empty();
   if (!may_share) {
     assembled_ += msg.entries.size();
-    return assemble(msg, whole(msg), pieces, source_(head_size(msg)));
+    return assemble(msg, as_single_chunk(msg), slices, source_(head_size(msg)));
   }
   const run here{msg.entries.front().index, msg.entries.back().index, msg.entries.back().term,
                  size.all};
@@ -496,11 +496,11 @@ std::size_t encoder::encode(const message& msg, std::vector<slice>& pieces) {
     known_ = here;
     assembled_ += msg.entries.size();
   }
-  assembler small(source_(scalars_size(msg)), pieces);
+  assembler small(source_(scalars_size(msg)), slices);
   write_scalars(small.w, msg);
-  pieces.reserve(pieces.size() + 1 + block_.size());
+  slices.reserve(slices.size() + 1 + block_.size());
   const std::size_t written = small.finish();
-  pieces.insert(pieces.end(), block_.begin(), block_.end());
+  slices.insert(slices.end(), block_.begin(), block_.end());
   return written + size.all;
 }
 
@@ -515,7 +515,7 @@ tl::expected<void, error> decode_into(const slice& body, decoded_message& out) {
   reader r(body);
   while (r.next())
     if (!read_scalar(r, out.msg)) read_composite(r, in);
-  if (r.failed()) return garbage("not a raft message");
+  if (r.failed()) return malformed("not a raft message");
   out.msg.snapshot = std::move(in.meta);
   return check_decoded(out);
 }
@@ -537,7 +537,7 @@ std::size_t encode_entry_head(const entry& e, std::byte* out) noexcept {
 
 tl::expected<entry, error> decode_entry(const slice& body) {
   entry e;
-  if (!read_entry(reader(body), e)) return garbage("not a log entry");
+  if (!read_entry(reader(body), e)) return malformed("not a log entry");
   return e;
 }
 
@@ -547,7 +547,7 @@ slice encode_conf_state(const conf_state& conf) {
 
 tl::expected<conf_state, error> decode_conf_state(const slice& body) {
   conf_state conf;
-  if (!read_conf(reader(body), conf)) return garbage("not a configuration");
+  if (!read_conf(reader(body), conf)) return malformed("not a configuration");
   return conf;
 }
 
@@ -618,7 +618,7 @@ tl::expected<conf_change, error> decode_conf_change(const slice& data) {
         r.skip();
     }
   }
-  if (r.failed()) return garbage("not a configuration change");
+  if (r.failed()) return malformed("not a configuration change");
   return change;
 }
 

@@ -52,10 +52,10 @@ struct decoded_message {
 /// buffer of at least head_size(m) bytes, for example from a pool; if it is null, a buffer is
 /// allocated. A snapshot is encoded as a single chunk. The caller can clear and reuse `slices` to
 /// keep its capacity.
-std::size_t encode(const message& m, std::vector<slice>& pieces, ref<buffer> head = nullptr);
+std::size_t encode(const message& m, std::vector<slice>& slices, ref<buffer> head = nullptr);
 
 /// Like encode(), but for one chunk of a snapshot message.
-std::size_t encode_chunk(const message& m, const snapshot_chunk& chunk, std::vector<slice>& pieces);
+std::size_t encode_chunk(const message& m, const snapshot_chunk& chunk, std::vector<slice>& slices);
 
 /// Encodes a batch of messages to several peers. If consecutive appends carry the same entries, the
 /// entries are encoded once: the later appends share those bytes, and only their scalar fields are
@@ -70,7 +70,7 @@ class encoder {
   explicit encoder(buffer_source source = &buffer::make) : source_(std::move(source)) {}
 
   /// Behaves like the free function encode().
-  std::size_t encode(const message& m, std::vector<slice>& pieces);
+  std::size_t encode(const message& m, std::vector<slice>& slices);
   /// Ends the batch and releases the cached entry bytes.
   void forget() noexcept;
   /// Returns the number of entries encoded since construction. Shared entries count once.

@@ -123,7 +123,7 @@ core::core(const config& conf, const disk_state& disk, log_index applied,
   election_timeout_ = draw_timeout();
   if (promise_ticks() != 0 && config_.restarted)
     promised_until_ = now_ + std::max(promise_ticks(), config_.restart_hold_ticks);
-  wait_for_whole_members();
+  wait_for_intact_members();
 }
 
 void core::load(const disk_state& disk, log_index applied) {
@@ -189,18 +189,18 @@ void core::tick() {
   if (may_campaign())
     (void)campaign();
   else if (recovering())
-    ask_for_damage();
+    poll_for_damage();
 }
 
 void core::skip(std::uint64_t ticks) noexcept {
   now_ += ticks;
   promised_until_ += ticks;
-  copies_vote_at_ += ticks;
+  restored_vote_at_ += ticks;
   heartbeat_elapsed_ = static_cast<std::uint32_t>(
       std::min<std::uint64_t>(heartbeat_elapsed_ + ticks, config_.heartbeat_ticks));
 }
 
-bool core::is_heard_by_quorum() const {
+bool core::has_active_quorum() const {
   const auto active = [&](const progress& p) {
     return std::uint64_t{p.id == config_.id || p.recent_active};
   };
@@ -214,11 +214,11 @@ void core::tick_leader() {
     election_elapsed_ = 0;
     // A transfer that takes longer than an election timeout has failed. Accept proposals again.
     transferee_ = {};
-    if (config_.check_quorum && !is_heard_by_quorum()) {
+    if (config_.check_quorum && !has_active_quorum()) {
       become_follower(term_, {});
       return;
     }
-    yield_to_quicker_disk();
+    yield_to_faster_disk();
     if (config_.check_quorum || config_.election_rank != 0) tracker_.start_interval();
     yield_to_better_rank();
   }
@@ -234,16 +234,16 @@ tl::expected<void, refusal> core::step(message&& m) {
   if (m.to != config_.id || m.from == config_.id || !m.from || !is_well_formed(m))
     return tl::unexpected(refusal::invalid);
   note_damage(m);
-  if ((is_response(m.type) || is_unasked(m)) && tracker_.find(m.from) == nullptr)
+  if ((is_response(m.type) || is_unsolicited(m)) && tracker_.find(m.from) == nullptr)
     return tl::unexpected(refusal::unknown_peer);
   learn_commit(m);
-  if (carries_term(m.type) && !settle_term(m)) return {};
+  if (carries_term(m.type) && !reconcile_term(m)) return {};
   return dispatch(m);
 }
 
 // Compares the message's term with this node's (section 5.1). Returns false if the message needs no
 // further handling.
-bool core::settle_term(const message& m) {
+bool core::reconcile_term(const message& m) {
   if (m.term < term_) {
     answer_stale(m);
     return false;

@@ -141,11 +141,11 @@ class core {
   [[nodiscard]] bool recovering() const noexcept { return repair_ != 0; }
   /// Returns true if this node started from a disk that was restored from an older backup or
   /// snapshot. Stays true after recovery.
-  [[nodiscard]] bool was_copy() const noexcept { return static_cast<bool>(floor_); }
+  [[nodiscard]] bool was_restored() const noexcept { return static_cast<bool>(floor_); }
   /// Returns true if a leader lacks entries that this node has committed. That happens when the
   /// voters were restored from backups and this node was not. This node can then never follow a
   /// leader again.
-  [[nodiscard]] bool is_left_over() const noexcept { return left_over_; }
+  [[nodiscard]] bool has_diverged() const noexcept { return diverged_; }
   /// Returns true if this node is recovering, has no leader, and no leader can be elected: too many
   /// voters have reported that they are recovering too, and not all of them are restored nodes. The
   /// result can become false again, so act on it only after it has been true for a while.
@@ -181,7 +181,7 @@ class core {
     bool granted = false;
   };
   // The disk condition that a peer reported.
-  struct disk_word {
+  struct disk_report {
     node_id from;
     bool damaged = false;
     bool copy = false;
@@ -199,9 +199,9 @@ class core {
 
   // core.cpp: startup, time, dispatch
   void load(const disk_state& disk, log_index applied);
-  [[nodiscard]] bool is_heard_by_quorum() const;
+  [[nodiscard]] bool has_active_quorum() const;
   void tick_leader();
-  [[nodiscard]] bool settle_term(const message& m);
+  [[nodiscard]] bool reconcile_term(const message& m);
   void answer_stale(const message& m);
   tl::expected<void, refusal> dispatch(message& m);
   tl::expected<void, refusal> dispatch_response(const message& m);
@@ -224,7 +224,7 @@ class core {
   [[nodiscard]] vote_result vote_of(node_id id) const;
   void record_vote(node_id from, bool granted);
   void on_vote_request(const message& m);
-  void tell_of_change(const message& m);
+  void report_committed_change(const message& m);
   void on_vote_response(const message& m);
   void learn_commit(const message& m);
   void on_timeout_now();
@@ -236,30 +236,30 @@ class core {
   tl::expected<void, refusal> start_transfer(node_id target);
   void finish_transfer_if_caught_up(const progress& p);
   void yield_to_better_rank();
-  void yield_to_quicker_disk();
+  void yield_to_faster_disk();
 
   // core_repair.cpp
   void learn_repair_target(const message& m);
-  [[nodiscard]] log_index known_to_agree() const noexcept;
+  [[nodiscard]] log_index last_trusted_index() const noexcept;
   void finish_repair();
   [[nodiscard]] conf_state newest_known_conf() const;
-  void ask_for_damage();
+  void poll_for_damage();
   void note_damage(const message& m);
   void track_repair(progress& p, std::uint64_t repair);
-  void repeat_repair(const progress& p, message& m) const;
+  void echo_repair(const progress& p, message& m) const;
 
   // core_restored_disk.cpp
   [[nodiscard]] bool is_restored() const noexcept { return repair_ != 0 && floor_; }
-  [[nodiscard]] bool copies_may_vote() const noexcept {
-    return is_restored() && now_ >= copies_vote_at_;
+  [[nodiscard]] bool restored_may_vote() const noexcept {
+    return is_restored() && now_ >= restored_vote_at_;
   }
-  void wait_for_whole_members() noexcept;
-  [[nodiscard]] blixard::term next_term_of_copy() const;
+  void wait_for_intact_members() noexcept;
+  [[nodiscard]] blixard::term next_term_after_restore() const;
   [[nodiscard]] std::vector<node_id> all_known_voters() const;
-  [[nodiscard]] vote_result tally_of_copies() const;
-  [[nodiscard]] bool may_vote_as_copy(const message& m) noexcept;
-  void note_vote_among_copies() noexcept;
-  [[nodiscard]] bool is_of_another_history(const message& m) const;
+  [[nodiscard]] vote_result tally_restored_votes() const;
+  [[nodiscard]] bool may_vote_as_restored(const message& m) noexcept;
+  void note_restored_vote() noexcept;
+  [[nodiscard]] bool conflicts_with_committed(const message& m) const;
 
   // core_replication.cpp
   tl::expected<log_index, refusal> may_append(std::size_t bytes) const;
@@ -284,7 +284,7 @@ class core {
   void replicate_to(progress& p);
   [[nodiscard]] inflights::moment moment() const noexcept { return {now_, clock_us_}; }
   [[nodiscard]] log_index sendable_to(const progress& p) const;
-  [[nodiscard]] static std::uint64_t leave_out_data(std::vector<entry>& entries);
+  [[nodiscard]] static std::uint64_t strip_entry_data(std::vector<entry>& entries);
   std::uint64_t send_append(progress& p, carries what);
   void send_snapshot(progress& p);
 
@@ -299,13 +299,14 @@ class core {
   void send_heartbeats();
   void on_round_acknowledged(progress& p, const message& m);
   void on_read_request(const message& m);
-  [[nodiscard]] std::vector<forwarded_read>::const_iterator question_of(const message& m) const;
-  [[nodiscard]] bool is_unasked(const message& m) const;
+  [[nodiscard]] std::vector<forwarded_read>::const_iterator find_forwarded_read(
+      const message& m) const;
+  [[nodiscard]] bool is_unsolicited(const message& m) const;
   void on_read_response(const message& m);
 
   // core_conf.cpp
   [[nodiscard]] bool conf_change_allowed(const conf_change& change) const;
-  [[nodiscard]] bool data_stays(const conf_state& next) const;
+  [[nodiscard]] bool keeps_data_voter(const conf_state& next) const;
   [[nodiscard]] log_index data_limit() const;
   log_index append_conf(const conf_change& change, slice encoded);
   bool apply_conf_entry(log_index index);
@@ -352,11 +353,11 @@ class core {
   std::uint64_t repair_ = 0;                // ID of the current repair; 0 if the log is intact
   log_index agreed_;                        // the log matches the current leader's up to this index
   std::optional<log_index> repair_target_;  // the repair ends when agreed_ reaches this index
-  std::vector<disk_word> disk_words_;       // collected while this node is recovering
+  std::vector<disk_report> disk_reports_;   // collected while this node is recovering
   /// Restored nodes may hold an election from this tick on. Contact with a leader or an intact
   /// candidate postpones it.
-  std::uint64_t copies_vote_at_ = 0;
-  bool left_over_ = false;
+  std::uint64_t restored_vote_at_ = 0;
+  bool diverged_ = false;
 
   std::vector<vote_record> votes_;
   /// This node's own vote counts once this write is durable; 0 if there is no vote to count.

@@ -18,7 +18,7 @@ bool core::conf_change_allowed(const conf_change& change) const {
   if (log_.last_conf() > applied_ && !injected(bug::change_while_pending)) return false;
   if (!committed_in_term()) return false;
   const auto next = apply_change(tracker_.conf(), change);
-  return next && data_stays(*next);
+  return next && keeps_data_voter(*next);
 }
 
 // Returns the highest index that may be committed or sent to a witness.
@@ -49,7 +49,7 @@ log_index core::data_limit() const {
 // Returns true if a voter with data in `next` has all committed entries and responded recently.
 // Without such a voter the change is rejected, because it would block itself and all later entries
 // (see data_limit()).
-bool core::data_stays(const conf_state& next) const {
+bool core::keeps_data_voter(const conf_state& next) const {
   if (next.witnesses.empty()) return true;
   const auto ready = [&](node_id id) -> std::uint64_t {
     const progress* p = tracker_.find(id);

@@ -8,7 +8,7 @@
 namespace blixard::raft {
 namespace {
 // A voter counts as stable after responding in this many consecutive intervals.
-constexpr std::uint32_t settled_intervals = 10;
+constexpr std::uint32_t stable_intervals = 10;
 }  // namespace
 
 std::uint32_t core::draw_timeout() {
@@ -26,7 +26,7 @@ std::uint32_t core::draw_timeout() {
 // A node may campaign if it is a voter with an intact log, is not a witness, and has applied all
 // configuration changes that it has committed.
 bool core::may_campaign() const {
-  return (!recovering() || copies_may_vote()) && tracker_.is_voter(config_.id) &&
+  return (!recovering() || restored_may_vote()) && tracker_.is_voter(config_.id) &&
          (!is_witness() || injected(bug::witness_leads)) &&
          (log_.confs(applied_, commit_).empty() || injected(bug::campaign_guard));
 }
@@ -71,7 +71,7 @@ tl::expected<void, refusal> core::campaign() {
 // A node that bootstraps from a snapshot has no term yet. Its first term must not be below the
 // snapshot's.
 term core::next_term() const {
-  return std::max(is_restored() ? next_term_of_copy() : term_.next(), log_.last_term());
+  return std::max(is_restored() ? next_term_after_restore() : term_.next(), log_.last_term());
 }
 
 void core::start_prevote() {
@@ -90,7 +90,7 @@ void core::start_election(bool force) {
   enter_term(next_term());
   role_ = raft::role::candidate;
   vote_ = config_.id;
-  note_vote_among_copies();
+  note_restored_vote();
   // Voters rely on the candidate's term, vote and advertised log, so all three must be durable
   // before the requests are sent. The candidate's own vote counts only from then on, too.
   self_vote_after_ = std::max(gate_.for_vote(), gate_.for_log(log_.last()));
@@ -127,7 +127,7 @@ void core::record_vote(node_id from, bool granted) {
   if (std::ranges::find(votes_, from, &vote_record::from) != votes_.end()) return;
   votes_.push_back({from, granted});
   const auto result = is_restored()
-                          ? tally_of_copies()
+                          ? tally_restored_votes()
                           : tally(tracker_.conf(), [this](node_id id) { return vote_of(id); });
   switch (result) {
     case vote_result::pending:
@@ -149,15 +149,15 @@ void core::on_vote_request(const message& m) {
   const bool free = vote_ == m.from || (!vote_ && !lead_) || (pre && m.term > term_) ||
                     injected(bug::two_votes_per_term);
   const bool promised = !m.force && now_ < promised_until_;
-  const bool whole = (!recovering() || injected(bug::damaged_node_votes)) && m.repair == 0;
-  const bool has_all = log_.is_up_to_date(m.log_term, m.log_index);
-  const bool grant = free && !promised && (whole || may_vote_as_copy(m)) &&
-                     (has_all || injected(bug::election_restriction));
+  const bool intact = (!recovering() || injected(bug::damaged_node_votes)) && m.repair == 0;
+  const bool up_to_date = log_.is_up_to_date(m.log_term, m.log_index);
+  const bool grant = free && !promised && (intact || may_vote_as_restored(m)) &&
+                     (up_to_date || injected(bug::election_restriction));
   if (grant && !pre) {
     election_elapsed_ = 0;
     if (vote_ != m.from) gate_.vote_changed();
     vote_ = m.from;
-    if (m.copy) note_vote_among_copies();
+    if (m.copy) note_restored_vote();
   }
   message& r = send(pre ? message_type::prevote_resp : message_type::vote_resp, m.from);
   r.commit = commit_;
@@ -188,7 +188,7 @@ void core::learn_commit(const message& m) {
 // configuration change. That peer may be the only node whose log can win, but it may be unaware
 // that it is a voter, because its leader failed before announcing the commit. The peer does not
 // reply in turn, since its commit index is not higher than this node's.
-void core::tell_of_change(const message& m) {
+void core::report_committed_change(const message& m) {
   if (!m.reject || !m.commit || m.commit >= commit_ || log_.confs(m.commit, commit_).empty())
     return;
   message& r = send(m.type, m.from);
@@ -203,7 +203,7 @@ void core::on_vote_response(const message& m) {
   // A grant from an older pre-vote carries a term other than the one that this node would campaign
   // for.
   const bool of_this_round = !pre || m.reject || m.term == next_term();
-  if (expected) tell_of_change(m);
+  if (expected) report_committed_change(m);
   if (expected && of_this_round) record_vote(m.from, !m.reject);
 }
 
@@ -259,8 +259,8 @@ void core::become_follower(blixard::term t, node_id lead) {
 void core::follow(node_id lead) {
   if (role_ != raft::role::follower) become_follower(term_, lead);
   lead_ = lead;
-  disk_words_.clear();
-  if (is_restored()) wait_for_whole_members();
+  disk_reports_.clear();
+  if (is_restored()) wait_for_intact_members();
   election_elapsed_ = 0;
   promised_until_ = std::max(promised_until_, now_ + promise_ticks());
 }
@@ -320,10 +320,10 @@ void core::yield_to_better_rank() {
   if (config_.election_rank == 0 || transferee_) return;
   const progress* best = nullptr;
   for (const progress& p : tracker_.all()) {
-    const bool able = p.state == progress_state::replicate && !p.learner && !p.witness &&
-                      p.repair == 0 && p.active_intervals >= settled_intervals;
+    const bool eligible = p.state == progress_state::replicate && !p.learner && !p.witness &&
+                          p.repair == 0 && p.active_intervals >= stable_intervals;
     const std::uint32_t bar = best == nullptr ? config_.election_rank : best->rank;
-    if (able && p.id != config_.id && p.rank < bar) best = &p;
+    if (eligible && p.id != config_.id && p.rank < bar) best = &p;
   }
   if (best != nullptr) (void)start_transfer(best->id);
 }
@@ -331,14 +331,14 @@ void core::yield_to_better_rank() {
 // Transfers leadership if this node's disk falls behind. The followers commit without the leader's
 // disk, so unwritten entries pile up in the leader's memory. A follower has no such problem,
 // because its acknowledgements throttle what it receives.
-void core::yield_to_quicker_disk() {
+void core::yield_to_faster_disk() {
   const std::uint64_t limit = config_.max_unsynced_bytes;
   if (limit == 0 || gate_.unsynced_bytes(commit_) < limit / 2) return;
   const progress* best = nullptr;
   for (const progress& p : tracker_.all()) {
-    const bool able = p.id != config_.id && p.state == progress_state::replicate && !p.learner &&
-                      !p.witness && p.repair == 0 && p.recent_active;
-    if (able && p.match > (best == nullptr ? gate_.durable() : best->match)) best = &p;
+    const bool eligible = p.id != config_.id && p.state == progress_state::replicate &&
+                          !p.learner && !p.witness && p.repair == 0 && p.recent_active;
+    if (eligible && p.match > (best == nullptr ? gate_.durable() : best->match)) best = &p;
   }
   if (best != nullptr) (void)start_transfer(best->id);
 }

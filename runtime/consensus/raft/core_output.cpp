@@ -17,8 +17,8 @@ void output::clear() {
   soft.reset();
   hard.reset();
   snapshot.reset();
-  let_go(entries);
-  let_go(committed);
+  dispose(entries);
+  dispose(committed);
   messages.clear();
   reads.clear();
   conf.reset();
@@ -98,7 +98,7 @@ std::vector<entry> core::spare_entries() {
 void core::recycle(output& out) {
   for (message& m : out.messages) {
     if (m.entries.capacity() == 0 || spares_.size() >= spares_max) continue;
-    let_go(m.entries);
+    dispose(m.entries);
     spares_.push_back(std::move(m.entries));
   }
   out.clear();

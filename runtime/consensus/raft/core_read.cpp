@@ -35,14 +35,14 @@ tl::expected<void, refusal> core::read_index(std::uint64_t context) {
 // cannot distinguish the responses.
 void core::forget_read(std::uint64_t context) {
   const auto same = [context](const auto& r) { return r.context == context; };
-  const auto ours = [&](const waiting_read& r) { return r.from == config_.id && same(r); };
+  const auto is_local = [&](const waiting_read& r) { return r.from == config_.id && same(r); };
   std::erase_if(answered_reads_, same);
   std::erase_if(forwarded_reads_, same);
-  std::erase_if(early_reads_, ours);
+  std::erase_if(early_reads_, is_local);
   for (auto left = reads_.size(); left > 0; --left) {
     const waiting_read oldest = reads_.front();
     reads_.pop_front();
-    if (!ours(oldest)) reads_.push_back(oldest);
+    if (!is_local(oldest)) reads_.push_back(oldest);
   }
 }
 
@@ -50,7 +50,8 @@ void core::on_read_request(const message& m) {
   if (is_leader()) admit_read({0, m.from, m.context, m.nonce, {}});
 }
 
-std::vector<core::forwarded_read>::const_iterator core::question_of(const message& m) const {
+std::vector<core::forwarded_read>::const_iterator core::find_forwarded_read(
+    const message& m) const {
   return std::ranges::find_if(forwarded_reads_, [&](const forwarded_read& r) {
     return r.context == m.context && (m.nonce == 0 || r.nonce == m.nonce);
   });
@@ -59,12 +60,13 @@ std::vector<core::forwarded_read>::const_iterator core::question_of(const messag
 // Returns true for a read response that matches no request. A matching response is accepted even
 // from an unknown peer, because the leader may have joined through a change that this node has not
 // applied yet.
-bool core::is_unasked(const message& m) const {
-  return m.type == message_type::read_index_resp && question_of(m) == forwarded_reads_.end();
+bool core::is_unsolicited(const message& m) const {
+  return m.type == message_type::read_index_resp &&
+         find_forwarded_read(m) == forwarded_reads_.end();
 }
 
 void core::on_read_response(const message& m) {
-  const auto asked = question_of(m);
+  const auto asked = find_forwarded_read(m);
   if (asked == forwarded_reads_.end()) return;
   forwarded_reads_.erase(asked);
   answered_reads_.push_back({m.context, m.log_index});
@@ -125,11 +127,11 @@ void core::extend_lease(progress& p, std::uint64_t since, std::uint64_t promise_
 }
 
 void core::send_heartbeats() {
-  const bool dated = uses_leases();
-  const bool fresh = round_wanted_ || dated || removal_;
+  const bool timestamped = uses_leases();
+  const bool fresh = round_wanted_ || timestamped || removal_;
   if (fresh) ++round_;
   round_wanted_ = false;
-  if (dated) {
+  if (timestamped) {
     sent_rounds_.push_back({round_, now_});
     while (sent_rounds_.front().at + config_.election_max_ticks < now_) sent_rounds_.pop_front();
   }
@@ -139,7 +141,7 @@ void core::send_heartbeats() {
     message& m = send(message_type::heartbeat, p.id);
     m.commit = injected(bug::heartbeat_commit) ? commit_ : std::min(p.match, commit_);
     m.context = context;
-    repeat_repair(p, m);
+    echo_repair(p, m);
     if (removal_ && m.commit >= removal_ && p.removal_round == 0) p.removal_round = round_;
   }
 }

@@ -37,7 +37,7 @@ void core::learn_repair_target(const message& m) {
   repair_target_ = std::min(repair_target_.value_or(m.match), m.match);
 }
 
-log_index core::known_to_agree() const noexcept {
+log_index core::last_trusted_index() const noexcept {
   return repair_ == 0 ? log_.last() : std::min(agreed_, log_.last());
 }
 
@@ -67,7 +67,7 @@ conf_state core::newest_known_conf() const {
 
 // Called when a recovering node has no leader. Sends pre-vote requests that no peer will grant; the
 // responses show which other nodes are damaged.
-void core::ask_for_damage() {
+void core::poll_for_damage() {
   lead_ = {};
   election_elapsed_ = 0;
   election_timeout_ = draw_timeout();
@@ -81,26 +81,26 @@ void core::ask_for_damage() {
 }
 
 void core::note_damage(const message& m) {
-  if (repair_ == 0 || !is_about_votes(m.type)) return;
-  std::erase_if(disk_words_, [&](const disk_word& w) { return w.from == m.from; });
-  disk_words_.push_back({m.from, m.repair != 0, m.copy});
+  if (repair_ == 0 || !is_vote_message(m.type)) return;
+  std::erase_if(disk_reports_, [&](const disk_report& w) { return w.from == m.from; });
+  disk_reports_.push_back({m.from, m.repair != 0, m.copy});
 }
 
 bool core::beyond_repair() const {
   if (repair_ == 0 || lead_) return false;
   const conf_state conf = newest_known_conf();
   if (conf.voters.size() < 2) return false;
-  const auto said = [&](node_id id, bool disk_word::*what) {
-    return std::ranges::any_of(disk_words_,
-                               [&](const disk_word& w) { return w.from == id && w.*what; });
+  const auto reported = [&](node_id id, bool disk_report::*what) {
+    return std::ranges::any_of(disk_reports_,
+                               [&](const disk_report& w) { return w.from == id && w.*what; });
   };
-  const auto whole = [&](node_id id) {
-    const bool damaged = id == config_.id || said(id, &disk_word::damaged);
+  const auto intact = [&](node_id id) {
+    const bool damaged = id == config_.id || reported(id, &disk_report::damaged);
     return damaged ? vote_result::lost : vote_result::won;
   };
-  if (tally(conf, whole) != vote_result::lost) return false;
+  if (tally(conf, intact) != vote_result::lost) return false;
   // Restored nodes wait for each other, unless a voter reports that it is not a restored node.
-  return !is_restored() || std::ranges::any_of(disk_words_, [&](const disk_word& w) {
+  return !is_restored() || std::ranges::any_of(disk_reports_, [&](const disk_report& w) {
     return !w.copy && conf.is_voter(w.from);
   });
 }
@@ -122,7 +122,7 @@ void core::track_repair(progress& p, std::uint64_t repair) {
   finish_transfer_if_caught_up(p);
 }
 
-void core::repeat_repair(const progress& p, message& m) const {
+void core::echo_repair(const progress& p, message& m) const {
   m.repair = p.repair;
   if (p.repair != 0) m.match = log_.last();
 }

@@ -71,8 +71,8 @@ void core::on_forwarded_proposals(message& m) {
 // ---------------------------------------------------------------- followers
 
 tl::expected<void, refusal> core::on_append(message& m) {
-  if (m.log_index <= commit_ && is_of_another_history(m)) {
-    left_over_ = true;
+  if (m.log_index <= commit_ && conflicts_with_committed(m)) {
+    diverged_ = true;
     return tl::unexpected(refusal::invalid);
   }
   follow(m.from);
@@ -157,7 +157,7 @@ void core::on_heartbeat(const message& m) {
   finish_repair();
   // The leader's commit index never exceeds what this node acknowledged. If it is beyond the local
   // log, the disk lost entries, and the remaining log may not be the committed one.
-  if (m.commit <= known_to_agree()) commit_to(m.commit);
+  if (m.commit <= last_trusted_index()) commit_to(m.commit);
   message& r = send(message_type::heartbeat_resp, m.from);
   r.context = m.context;
   r.rank = config_.election_rank;
@@ -318,7 +318,7 @@ log_index core::sendable_to(const progress& p) const {
 
 // Prepares entries for a witness, which receives only indexes, terms and configuration entries.
 // Returns the number of data bytes that remain.
-std::uint64_t core::leave_out_data(std::vector<entry>& entries) {
+std::uint64_t core::strip_entry_data(std::vector<entry>& entries) {
   std::uint64_t bytes = 0;
   for (entry& e : entries) {
     if (e.kind == entry_kind::normal) e.data = {};
@@ -339,13 +339,13 @@ std::uint64_t core::send_append(progress& p, carries what) {
   m.commit = commit_;
   m.notice = what == carries::notice;
   p.commit_sent = commit_;
-  repeat_repair(p, m);
+  echo_repair(p, m);
   std::uint64_t bytes = 0;
   const log_index end = sendable_to(p);
   if (what == carries::entries && p.next <= end) {
     m.entries = spare_entries();
     bytes = log_.copy(p.next, end, config_.max_msg_bytes, m.entries);
-    if (p.witness) bytes = leave_out_data(m.entries);
+    if (p.witness) bytes = strip_entry_data(m.entries);
     p.newest_sent = std::max(p.newest_sent, m.entries.back().index);
   }
   if (p.state == progress_state::probe) {

@@ -31,14 +31,14 @@ namespace {
 constexpr std::uint64_t lost_terms = 1'000'000;
 // Restored nodes wait this many maximum election timeouts for a message from a leader, or from an
 // intact candidate with a newer log.
-constexpr std::uint64_t timeout_timeouts = 10;
+constexpr std::uint64_t restore_wait_timeouts = 10;
 }  // namespace
 
-void core::wait_for_whole_members() noexcept {
-  copies_vote_at_ = now_ + timeout_timeouts * config_.election_max_ticks;
+void core::wait_for_intact_members() noexcept {
+  restored_vote_at_ = now_ + restore_wait_timeouts * config_.election_max_ticks;
 }
 
-term core::next_term_of_copy() const {
+term core::next_term_after_restore() const {
   return floor_ == no_floor ? term_.plus(lost_terms) : term_.next();
 }
 
@@ -54,7 +54,7 @@ std::vector<node_id> core::all_known_voters() const {
   return all;
 }
 
-vote_result core::tally_of_copies() const {
+vote_result core::tally_restored_votes() const {
   if (injected(bug::majority_of_copies))
     return tally(tracker_.conf(), [this](node_id id) { return vote_of(id); });
   auto result = vote_result::won;
@@ -66,18 +66,18 @@ vote_result core::tally_of_copies() const {
   return result;
 }
 
-bool core::may_vote_as_copy(const message& m) noexcept {
+bool core::may_vote_as_restored(const message& m) noexcept {
   if (!is_restored()) return false;
-  if (m.copy) return copies_may_vote();
+  if (m.copy) return restored_may_vote();
   if (m.repair != 0) return false;
   if (m.log_term >= floor_) return true;
-  if (log_.is_up_to_date(m.log_term, m.log_index)) wait_for_whole_members();
+  if (log_.is_up_to_date(m.log_term, m.log_index)) wait_for_intact_members();
   return false;
 }
 
 // Returns true if an append conflicts with a locally committed entry. Every leader has all
 // committed entries (section 5.4.3), unless it was elected after a restore.
-bool core::is_of_another_history(const message& m) const {
+bool core::conflicts_with_committed(const message& m) const {
   if (m.term.value() < lost_terms) return false;  // no restored node has become leader yet
   const auto differs = [&](log_index at, term t) {
     return at <= commit_ && log_.knows_term(at) && log_.term_at(at) != t;
@@ -86,7 +86,7 @@ bool core::is_of_another_history(const message& m) const {
          std::ranges::any_of(m.entries, [&](const entry& e) { return differs(e.index, e.term); });
 }
 
-void core::note_vote_among_copies() noexcept {
+void core::note_restored_vote() noexcept {
   if (is_restored()) floor_ = std::min(floor_, term_);
 }
 

@@ -41,7 +41,7 @@ void entry_log::compact(log_index first) {
   CHECK_GT(first, base_);
   CHECK_LE(first, last().next());
   base_term_ = term_at(first.prev());
-  counted_in_rows<&buffer::release> dropped;
+  refcount_batch<&buffer::release> dropped;
   while (base_.next() < first) {
     dropped.add(entries_.front().data.detach());
     entries_.pop_front();
@@ -71,7 +71,7 @@ std::uint64_t entry_log::copy(log_index from, log_index to, std::uint64_t max_by
   CHECK_LE(to, last());
   const std::size_t begin = from.value() - base_.value() - 1;
   const std::size_t end = to.value() - base_.value();
-  counted_in_rows<&buffer::add_ref> copied;
+  refcount_batch<&buffer::add_ref> copied;
   std::uint64_t bytes = 0;
   for (std::size_t i = begin; i < end; ++i) {
     const entry& e = entries_[i];

@@ -24,11 +24,11 @@ void log_meter::compacted(log_index first) {
 std::uint64_t payload_meter::added_by(const slice& payload) noexcept {
   const buffer* const owner = payload.owner().get();
   if (owner != nullptr && owner->capacity() == payload.size()) return payload.size();
-  const bool more_of_it = owner == last_ && payload.data() >= end_;
+  const bool same_buffer = owner == last_ && payload.data() >= end_;
   last_ = owner;
   end_ = payload.data() + payload.size();
   if (owner == nullptr) return payload.size();
-  return more_of_it ? 0 : owner->capacity();
+  return same_buffer ? 0 : owner->capacity();
 }
 
 log_index first_to_keep(log_index taken, std::span<const peer_status> peers,
@@ -47,12 +47,12 @@ log_index first_to_keep(log_index taken, std::span<const peer_status> peers,
 
 shortened_log shorten(const status& s, const log_meter& bytes, const log_info& own,
                       const log_limits& limits) {
-  const bool somebody_waits = std::ranges::any_of(s.peers, [&](const peer_status& p) {
+  const bool peer_needs_snapshot = std::ranges::any_of(s.peers, [&](const peer_status& p) {
     return p.id != own.self && p.recent_active && !p.pending_snapshot && p.match.next() < s.first;
   });
   shortened_log out{.first = bytes.reach(limits.most_bytes),
-                    .snapshot_needed = somebody_waits && own.sendable.next() < s.first};
-  if (!somebody_waits) {  // otherwise keep the entries that follow the snapshot being sent
+                    .snapshot_needed = peer_needs_snapshot && own.sendable.next() < s.first};
+  if (!peer_needs_snapshot) {  // otherwise keep the entries that follow the snapshot being sent
     const auto enough = std::clamp(own.snapshot_bytes, limits.least_bytes, limits.most_bytes);
     const auto needed =
         first_to_keep(own.applied, s.peers, {.always = 0, .most = limits.keep.most});

@@ -68,7 +68,7 @@ class log_growth {
 
   /// Counts the log size of entries that are passed to the state machine.
   void add(std::uint64_t bytes) noexcept { total_ += bytes; }
-  [[nodiscard]] bool is_too_much() const noexcept {
+  [[nodiscard]] bool is_snapshot_due() const noexcept {
     return total_ - covered_ >= std::max(min_bytes_, state_bytes_);
   }
   /// Records that a snapshot of everything counted so far has started.

@@ -49,7 +49,7 @@ inline constexpr int message_type_count = 14;
 }
 
 /// Returns true for vote and pre-vote requests and their responses.
-[[nodiscard]] constexpr bool is_about_votes(message_type type) noexcept {
+[[nodiscard]] constexpr bool is_vote_message(message_type type) noexcept {
   return asks_for_vote(type) || type == message_type::vote_resp ||
          type == message_type::prevote_resp;
 }

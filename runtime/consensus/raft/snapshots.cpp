@@ -7,18 +7,18 @@ namespace blixard::raft {
 bool snapshots_out::start(message m, std::uint64_t now_ns) {
   const auto to = m.to;
   snapshot_sender sender{m.snapshot, now_ns, limits_};
-  if (const auto it = all_.find(to); it != all_.end()) {
+  if (const auto it = transfers_.find(to); it != transfers_.end()) {
     if (it->second.sender.name() == sender.name()) return false;
-    all_.erase(it);
+    transfers_.erase(it);
   }
   m.nonce = sender.name().content;
-  all_.emplace(to, one{std::move(m), std::move(sender)});
+  transfers_.emplace(to, transfer{std::move(m), std::move(sender)});
   return true;
 }
 
 const snapshot_sender* snapshots_out::answered(const decoded_message& d, std::uint64_t now_ns) {
-  const auto it = all_.find(d.msg.from);
-  if (it == all_.end()) return nullptr;
+  const auto it = transfers_.find(d.msg.from);
+  if (it == transfers_.end()) return nullptr;
   auto& sender = it->second.sender;
   const auto& meta = *d.msg.snapshot;
   if (sender.name() != snapshot_name{meta.index, meta.term, d.chunk.total, d.msg.nonce})
@@ -28,12 +28,12 @@ const snapshot_sender* snapshots_out::answered(const decoded_message& d, std::ui
   return jumps ? &sender : nullptr;
 }
 
-bool snapshots_in::is_believable(const core& self, const message& m, bool known) {
+bool snapshots_in::is_acceptable_sender(const core& self, const message& m, bool known) {
   if (m.term < self.current_term()) return false;
   const auto& conf = self.configuration();
-  const bool led_by_it =
+  const bool from_leader =
       m.term == self.current_term() && m.from == self.lead() && !injected(bug::leader_unknown);
-  return known || led_by_it || self.recovering() || conf.contains(m.from) ||
+  return known || from_leader || self.recovering() || conf.contains(m.from) ||
          !conf.contains(self.id());
 }
 

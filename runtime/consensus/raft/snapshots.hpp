@@ -25,7 +25,7 @@ class snapshots_out {
   explicit snapshots_out(std::uint64_t bytes_per_second, const chunk_limits& limits = {})
       : limits_(limits), rate_(bytes_per_second) {}
 
-  [[nodiscard]] bool empty() const noexcept { return all_.empty(); }
+  [[nodiscard]] bool empty() const noexcept { return transfers_.empty(); }
   /// Starts a transfer for a snapshot message from the core, replacing any other transfer to that
   /// follower. Returns false if the same snapshot is already being sent. Precondition: m.snapshot
   /// is not null.
@@ -35,11 +35,11 @@ class snapshots_out {
   /// snapshot at a time.
   template <class Send>
   void pump(std::uint64_t now_ns, const Send& send) {
-    for (bool any = !all_.empty(); any;) {
+    for (bool any = !transfers_.empty(); any;) {
       any = false;
-      auto turn = all_.upper_bound(completed_last_);
-      for (auto left = all_.size(); left != 0; --left, ++turn) {
-        if (turn == all_.end()) turn = all_.begin();
+      auto turn = transfers_.upper_bound(completed_last_);
+      for (auto left = transfers_.size(); left != 0; --left, ++turn) {
+        if (turn == transfers_.end()) turn = transfers_.begin();
         auto& out = turn->second;
         if (!rate_.allows(now_ns)) continue;
         const auto chunk = out.sender.next(now_ns);
@@ -55,28 +55,28 @@ class snapshots_out {
   const snapshot_sender* answered(const decoded_message& d, std::uint64_t now_ns);
   /// Removes completed and stalled transfers and calls report(node_id, report_kind) for each.
   /// Returns true if it removed any.
-  template <class Tell>
-  bool finish(std::uint64_t now_ns, const Tell& tell) {
-    return std::erase_if(all_, [&](const auto& item) {
+  template <class Report>
+  bool finish(std::uint64_t now_ns, const Report& report) {
+    return std::erase_if(transfers_, [&](const auto& item) {
              const auto& sender = item.second.sender;
              if (!sender.complete() && !sender.stalled(now_ns)) return false;
-             tell(item.first,
-                  sender.complete() ? report_kind::snapshot_ok : report_kind::snapshot_failed);
+             report(item.first,
+                    sender.complete() ? report_kind::snapshot_ok : report_kind::snapshot_failed);
              if (sender.complete()) completed_last_ = item.first;
              return true;
            }) != 0;
   }
   /// Cancels all transfers. Called when this node stops leading.
-  void clear() noexcept { all_.clear(); }
+  void clear() noexcept { transfers_.clear(); }
 
  private:
-  struct one {
+  struct transfer {
     message head;  // the message that is sent with each chunk
     snapshot_sender sender;
   };
   chunk_limits limits_;
   byte_rate rate_;
-  std::map<node_id, one> all_;
+  std::map<node_id, transfer> transfers_;
   /// The follower whose transfer completed last. The next follower has priority until it has its
   /// snapshot. Sharing a low rate limit chunk by chunk would let all transfers time out, and a
   /// fixed order could starve the last follower.
@@ -103,7 +103,7 @@ class snapshots_in {
   /// in the configuration: a member that missed membership changes accepts its current leader, and
   /// a recovering node accepts any sender, because its damaged log may have lost the member list.
   /// `known` is true if a source other than the configuration lists the sender.
-  [[nodiscard]] static bool is_believable(const core& self, const message& m, bool known);
+  [[nodiscard]] static bool is_acceptable_sender(const core& self, const message& m, bool known);
   /// Handles a chunk. Preconditions: d.msg is a snapshot message without `reject`,
   /// is_acceptable_sender() holds, and the total size is small enough to allocate.
   [[nodiscard]] taken take(const core& self, const decoded_message& d);

@@ -17,8 +17,8 @@ std::uint64_t rate_of(std::uint64_t delivered, std::uint64_t elapsed_us) noexcep
   return std::min(rate_max, std::min(delivered, most) * scale / elapsed_us);
 }
 
-std::uint64_t fitted(std::uint64_t rate, std::uint64_t delay_us, std::uint64_t more,
-                     std::uint64_t limit) noexcept {
+std::uint64_t window_size(std::uint64_t rate, std::uint64_t delay_us, std::uint64_t more,
+                          std::uint64_t limit) noexcept {
   return std::min(limit, gain * (rate * delay_us / scale) + more);
 }
 
@@ -37,10 +37,10 @@ void flight_window::recent_max::add(std::uint64_t value, std::uint64_t round) no
 
 // Start at the floor. If the first burst filled the limits, its acknowledgements would measure
 // queueing delay.
-flight_window::mark flight_window::sent(amount on_its_way, std::uint64_t now_us) noexcept {
+flight_window::mark flight_window::sent(amount in_flight, std::uint64_t now_us) noexcept {
   if (now_us == 0) return {};
   if (++sent_ == 1) allowed_ = lowest();
-  if (is_full(on_its_way)) full_at_ = sent_;
+  if (is_full(in_flight)) full_at_ = sent_;
   return {now_us, delivered_, sent_};
 }
 
@@ -50,10 +50,10 @@ void flight_window::acknowledged(amount arrived, const mark& newest,
   delivered_.bytes += arrived.bytes;
   if (newest.sent_us == 0 || now_us < newest.sent_us || arrived.messages == 0) return;
   const auto delay_us = std::clamp<std::uint64_t>(now_us - newest.sent_us, 1, delay_max_us);
-  const bool turns = learn_delay(delay_us, now_us);
+  const bool toggled = learn_delay(delay_us, now_us);
   const bool filled = full_at_ >= newest.number;  // by this message or a later one
   if (filled) learn_rate(newest, newest.sent_us + delay_us);
-  if (filled || turns) settle();
+  if (filled || toggled) update_allowed();
 }
 
 bool flight_window::learn_delay(std::uint64_t delay_us, std::uint64_t now_us) noexcept {
@@ -92,13 +92,13 @@ void flight_window::learn_rate(const mark& newest, std::uint64_t now_us) noexcep
   bytes_rate_.add(bytes, round_);
 }
 
-void flight_window::settle() noexcept {
+void flight_window::update_allowed() noexcept {
   if (closed_since_us_ != 0) {
     allowed_ = lowest();
     return;
   }
-  allowed_ = {fitted(messages_rate_.get(), shortest_us_, floor.messages, limits_.messages),
-              fitted(bytes_rate_.get(), shortest_us_, floor.bytes, limits_.bytes)};
+  allowed_ = {window_size(messages_rate_.get(), shortest_us_, floor.messages, limits_.messages),
+              window_size(bytes_rate_.get(), shortest_us_, floor.bytes, limits_.bytes)};
 }
 
 }  // namespace blixard::raft

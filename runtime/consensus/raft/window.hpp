@@ -54,13 +54,13 @@ class flight_window {
   [[nodiscard]] amount allowed() const noexcept { return allowed_; }
   /// Returns true if nothing more may be sent with `in_flight` outstanding. One message may
   /// overshoot the byte limit.
-  [[nodiscard]] bool is_full(amount on_its_way) const noexcept {
-    return (allowed_.messages != 0 && on_its_way.messages >= allowed_.messages) ||
-           (allowed_.bytes != 0 && on_its_way.bytes >= allowed_.bytes);
+  [[nodiscard]] bool is_full(amount in_flight) const noexcept {
+    return (allowed_.messages != 0 && in_flight.messages >= allowed_.messages) ||
+           (allowed_.bytes != 0 && in_flight.bytes >= allowed_.bytes);
   }
   /// Records that a message is sent. `in_flight` includes that message. `now_us` is 0 if there is
   /// no clock.
-  [[nodiscard]] mark sent(amount on_its_way, std::uint64_t now_us) noexcept;
+  [[nodiscard]] mark sent(amount in_flight, std::uint64_t now_us) noexcept;
   /// Records a response that acknowledges `arrived`. `newest` is the mark of the last acknowledged
   /// message.
   void acknowledged(amount arrived, const mark& newest, std::uint64_t now_us) noexcept;
@@ -87,7 +87,7 @@ class flight_window {
   /// result.
   bool learn_delay(std::uint64_t delay_us, std::uint64_t now_us) noexcept;
   void learn_rate(const mark& newest, std::uint64_t now_us) noexcept;
-  void settle() noexcept;
+  void update_allowed() noexcept;
 
   amount limits_;
   amount allowed_;

@@ -13,7 +13,7 @@ namespace {
 constexpr std::uint64_t packed_magic = 0x314B434150584C42;  // "BLXPACK1"
 constexpr std::size_t packed_head_bytes = 16;
 // Start small: the output space is zeroed before use, and most calls produce little or no output.
-constexpr std::size_t first_room_bytes = 4096;
+constexpr std::size_t initial_output_bytes = 4096;
 
 bool is_packed(const slice& data) noexcept {
   return data.size() >= packed_head_bytes && get<std::uint64_t>(data.data()) == packed_magic;
@@ -35,9 +35,10 @@ packer::~packer() = default;
 void packer::run(std::span<const std::byte> bytes, bool last) {
   ZSTD_inBuffer in{bytes.data(), bytes.size(), 0};
   const auto mode = last ? ZSTD_e_end : ZSTD_e_continue;
-  for (std::size_t room = first_room_bytes;; room = std::min(2 * room, ZSTD_CStreamOutSize())) {
+  for (std::size_t space = initial_output_bytes;;
+       space = std::min(2 * space, ZSTD_CStreamOutSize())) {
     const auto filled = out_.size();
-    out_.resize(filled + room);
+    out_.resize(filled + space);
     ZSTD_outBuffer out{out_.data() + filled, out_.size() - filled, 0};
     const auto left = ZSTD_compressStream2(stream_->context.get(), &out, &in, mode);
     CHECK(!ZSTD_isError(left));

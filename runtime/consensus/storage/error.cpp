@@ -54,7 +54,7 @@ int exit_code(storage_errc code) noexcept {
   return 12;
 }
 
-bool may_be_repeated(storage_errc code) noexcept {
+bool is_retryable(storage_errc code) noexcept {
   return code == storage_errc::no_space || code == storage_errc::no_files;
 }
 

@@ -43,7 +43,7 @@ using result = tl::expected<T, storage_error>;
 /// ENOTDIR and EISDIR.
 [[nodiscard]] storage_error system_error(int sys, std::string_view what, std::string_view path);
 /// Returns true for no_space and no_files: the operation had no effect and may succeed later.
-[[nodiscard]] bool may_be_repeated(storage_errc code) noexcept;
+[[nodiscard]] bool is_retryable(storage_errc code) noexcept;
 /// Returns true for EIO, which indicates a bad sector. A retry or a read elsewhere may still
 /// succeed.
 [[nodiscard]] bool is_unreadable(const storage_error& e) noexcept;

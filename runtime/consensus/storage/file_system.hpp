@@ -35,7 +35,7 @@ class file {
                                                   std::uint64_t offset) = 0;
   /// Writes all buffers consecutively from `offset`, extending the file if necessary. After an
   /// error, any part may have been written.
-  [[nodiscard]] virtual result<void> pwritev(std::span<const iovec> pieces,
+  [[nodiscard]] virtual result<void> pwritev(std::span<const iovec> buffers,
                                              std::uint64_t offset) = 0;
   /// Makes data and size durable (fdatasync).
   [[nodiscard]] virtual result<void> sync() = 0;

@@ -13,14 +13,14 @@ constexpr fsfilcnt_t enough_from_inodes = 64;
 
 }  // namespace
 
-free_space look_at_room(const std::string& data_dir, free_space before) {
+free_space check_free_space(const std::string& data_dir, free_space before) {
   struct statvfs fs {};
   if (::access(data_dir.c_str(), W_OK) != 0 || ::statvfs(data_dir.c_str(), &fs) != 0)
     return free_space::read_only;
   const fsfilcnt_t wanted = before == free_space::full ? enough_from_inodes : full_below_inodes;
   if (fs.f_files != 0 && fs.f_favail < wanted) return free_space::full;  // 0: no inode limit
   if (fs.f_blocks == 0) return free_space::enough;                       // no size reported
-  return room_with(std::uint64_t{fs.f_bavail} * fs.f_frsize, before);
+  return classify_free_space(std::uint64_t{fs.f_bavail} * fs.f_frsize, before);
 }
 
 }  // namespace blixard::storage

@@ -21,12 +21,13 @@ enum class free_space : std::uint8_t {
 inline constexpr std::uint64_t full_below_bytes = 4 * limits::MiB;
 inline constexpr std::uint64_t enough_from_bytes = 16 * limits::MiB;
 
-[[nodiscard]] constexpr free_space room_with(std::uint64_t free_bytes, free_space before) noexcept {
+[[nodiscard]] constexpr free_space classify_free_space(std::uint64_t free_bytes,
+                                                       free_space before) noexcept {
   const auto wanted = before == free_space::full ? enough_from_bytes : full_below_bytes;
   return free_bytes < wanted ? free_space::full : free_space::enough;
 }
 
 /// Returns the current state of the file system. `before` is the previous result.
-[[nodiscard]] free_space look_at_room(const std::string& data_dir, free_space before);
+[[nodiscard]] free_space check_free_space(const std::string& data_dir, free_space before);
 
 }  // namespace blixard::storage

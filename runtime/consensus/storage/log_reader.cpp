@@ -52,11 +52,11 @@ class segment_bytes {
     const auto got = file_->pread({chunk_->data(), want}, offset);
     if (!got && !is_unreadable(got.error())) return tl::unexpected(got.error());
     start_ = offset;
-    filled_ = got ? *got : read_around({chunk_->data(), want}, offset);
+    filled_ = got ? *got : read_by_sector({chunk_->data(), want}, offset);
     return {};
   }
 
-  std::size_t read_around(std::span<std::byte> into, std::uint64_t offset) {
+  std::size_t read_by_sector(std::span<std::byte> into, std::uint64_t offset) {
     unreadable_ = true;
     for (std::size_t at = 0; at < into.size(); at += limits::sector_bytes) {
       const auto sector = into.subspan(at, std::min(limits::sector_bytes, into.size() - at));
@@ -84,7 +84,7 @@ struct found_file {
 enum class reading : std::uint8_t {
   good,     // the checksum and incarnation are correct
   nothing,  // no record of this incarnation starts here
-  pieces,   // starts like a record, but is incomplete or damaged
+  partial,  // starts like a record, but is incomplete or damaged
 };
 
 struct read_record {
@@ -104,7 +104,7 @@ result<read_record> read_at(found_file& f, std::uint64_t offset) {
   const auto decoded = decode_record(*head, f.incarnation);
   if (!decoded) return found;
   found.head = *decoded;
-  found.state = reading::pieces;
+  found.state = reading::partial;
   found.bytes = std::min(record_bytes(decoded->length), in.size() - offset);
   if (decoded->length > record_max_payload) return found;
   const auto all = in.at(offset, record_bytes(decoded->length));
@@ -116,7 +116,7 @@ result<read_record> read_at(found_file& f, std::uint64_t offset) {
 }
 
 /// The records found after the position where the scan stopped.
-struct remains {
+struct leftovers {
   std::uint64_t end = 0;     // end offset of the last complete or partial record; 0 if none
   bool later_write = false;  // a valid record was written after that position became durable
   log_index highest;
@@ -125,7 +125,7 @@ struct remains {
 /// Searches [from, to) of one file for records of its incarnation. The callback `found` is
 /// optional.
 result<void> search(found_file& f, wal_position stopped, std::uint64_t from, std::uint64_t to,
-                    remains& out, const std::function<void(const seen_record&)>& found = {}) {
+                    leftovers& out, const std::function<void(const seen_record&)>& found = {}) {
   segment_bytes& in = *f.bytes;
   from = padded(from);
   to = std::min(to, in.size());
@@ -166,21 +166,21 @@ class walker {
   result<log_walk> run() {
     if (auto done = open_files(); !done) return tl::unexpected(done.error());
     std::size_t i = 0;
-    bool goes_on = !files_.empty() && files_[0].header.state == segment_state::valid;
+    bool continues = !files_.empty() && files_[0].header.state == segment_state::valid;
     if (!files_.empty()) out_.end = {files_[0].sequence, 0};
-    while (goes_on) {
+    while (continues) {
       auto more = read_segment(i);
       if (!more) return tl::unexpected(more.error());
-      goes_on = *more;
-      if (goes_on) ++i;
+      continues = *more;
+      if (continues) ++i;
     }
     if (!out_.corrupt) {
-      if (auto done = judge_end(i); !done) return tl::unexpected(done.error());
+      if (auto done = classify_end(i); !done) return tl::unexpected(done.error());
     }
     if (!out_.corrupt && out_.end < log_.durable)
       report_error("the log ends before entries that are known to have been synced to disk");
     if (out_.corrupt && listener_.behind) {
-      if (auto done = tell_what_is_behind(); !done) return tl::unexpected(done.error());
+      if (auto done = visit_records_after_damage(); !done) return tl::unexpected(done.error());
     }
     return std::move(out_);
   }
@@ -264,13 +264,13 @@ class walker {
 
   /// Decides whether the end in file i is clean, torn or damaged, and classifies the later files as
   /// spares or junk.
-  result<void> judge_end(std::size_t i) {
+  result<void> classify_end(std::size_t i) {
     bool later_write = false;
     bool unreadable = false;
     for (; i < files_.size(); ++i) {
       found_file& f = files_[i];
       const bool last = f.sequence == out_.end.segment;
-      remains rest;
+      leftovers rest;
       const std::uint64_t from = last ? out_.end.offset : 0;
       const std::uint64_t to = last ? f.bytes->size() : spare_search_bytes;
       if (auto done = search(f, out_.end, from, to, rest); !done) return done;
@@ -298,11 +298,11 @@ class walker {
     return {};
   }
 
-  result<void> tell_what_is_behind() {
+  result<void> visit_records_after_damage() {
     for (auto& f : files_) {
       if (f.sequence < out_.end.segment) continue;
       const std::uint64_t from = f.sequence == out_.end.segment ? out_.end.offset : 0;
-      remains rest;
+      leftovers rest;
       if (auto done = search(f, out_.end, std::max<std::uint64_t>(from, segment_header_bytes),
                              f.bytes->size(), rest, listener_.behind);
           !done)

@@ -57,24 +57,24 @@ class posix_file final : public file {
     return done;
   }
 
-  result<void> pwritev(std::span<const iovec> pieces, std::uint64_t offset) override {
+  result<void> pwritev(std::span<const iovec> buffers, std::uint64_t offset) override {
     std::size_t skip = 0;  // bytes of the first buffer that are already written
-    while (!pieces.empty()) {
-      if (skip == pieces.front().iov_len) {
-        pieces = pieces.subspan(1);
+    while (!buffers.empty()) {
+      if (skip == buffers.front().iov_len) {
+        buffers = buffers.subspan(1);
         skip = 0;
         continue;
       }
-      const ssize_t n = skip > 0 ? write_rest(pieces.front(), skip, offset)
-                                 : ::pwritev(fd_.get(), pieces.data(), batch(pieces.size()),
+      const ssize_t n = skip > 0 ? write_rest(buffers.front(), skip, offset)
+                                 : ::pwritev(fd_.get(), buffers.data(), batch(buffers.size()),
                                              static_cast<off_t>(offset));
       if (n < 0 && errno == EINTR) continue;
       if (n < 0) return fail_sys("write", path_);
       offset += static_cast<std::uint64_t>(n);
       skip += static_cast<std::size_t>(n);
-      while (!pieces.empty() && skip >= pieces.front().iov_len) {
-        skip -= pieces.front().iov_len;
-        pieces = pieces.subspan(1);
+      while (!buffers.empty() && skip >= buffers.front().iov_len) {
+        skip -= buffers.front().iov_len;
+        buffers = buffers.subspan(1);
       }
     }
     return {};
@@ -118,8 +118,8 @@ class posix_file final : public file {
   file_identity identity() override { return identity_of(fd_.get()); }
 
  private:
-  static int batch(std::size_t pieces) {
-    return static_cast<int>(std::min<std::size_t>(pieces, IOV_MAX));
+  static int batch(std::size_t buffers) {
+    return static_cast<int>(std::min<std::size_t>(buffers, IOV_MAX));
   }
   /// Fills the range with incompressible bytes.
   result<void> fill(std::uint64_t from, std::uint64_t to) {
@@ -136,9 +136,9 @@ class posix_file final : public file {
     }
     return {};
   }
-  ssize_t write_rest(const iovec& piece, std::size_t skip, std::uint64_t offset) {
-    return ::pwrite(fd_.get(), static_cast<const std::byte*>(piece.iov_base) + skip,
-                    piece.iov_len - skip, static_cast<off_t>(offset));
+  ssize_t write_rest(const iovec& buffer_range, std::size_t skip, std::uint64_t offset) {
+    return ::pwrite(fd_.get(), static_cast<const std::byte*>(buffer_range.iov_base) + skip,
+                    buffer_range.iov_len - skip, static_cast<off_t>(offset));
   }
 
   unique_fd fd_;
@@ -170,7 +170,7 @@ int flags_of(open_mode mode) {
 // Freeing a smaller file takes less time than waking a thread.
 constexpr off_t slow_to_free_bytes = 1 << 20;
 // Bytes freed per step. On ext4, syncs of other files wait for the step, 0.3 ms per MiB.
-constexpr off_t freed_at_once_bytes = 2 << 20;
+constexpr off_t free_step_bytes = 2 << 20;
 constexpr std::chrono::milliseconds between_frees{2};
 
 }  // namespace
@@ -185,7 +185,7 @@ class posix_file_system::remover {
   ~remover() {
     {
       const std::lock_guard guard(lock_);
-      ended_ = true;
+      stopping_ = true;
     }
     changed_.notify_one();
     if (thread_.joinable()) thread_.join();
@@ -211,7 +211,7 @@ class posix_file_system::remover {
     const background pace;
     std::unique_lock guard(lock_);
     for (;;) {
-      changed_.wait(guard, [this] { return ended_ || !files_.empty(); });
+      changed_.wait(guard, [this] { return stopping_ || !files_.empty(); });
       if (files_.empty()) return;
       auto batch = std::exchange(files_, {});
       guard.unlock();
@@ -225,17 +225,17 @@ class posix_file_system::remover {
   void shrink(const unique_fd& file) {
     struct stat st {};
     if (::fstat(file.get(), &st) != 0 || st.st_nlink != 0) return;  // has another hard link
-    for (off_t left = st.st_size - freed_at_once_bytes; left > 0; left -= freed_at_once_bytes) {
+    for (off_t left = st.st_size - free_step_bytes; left > 0; left -= free_step_bytes) {
       if (::ftruncate(file.get(), left) != 0) return;
       std::unique_lock guard(lock_);
-      if (changed_.wait_for(guard, between_frees, [this] { return ended_; })) return;
+      if (changed_.wait_for(guard, between_frees, [this] { return stopping_; })) return;
     }
   }
 
   std::mutex lock_;
   std::condition_variable changed_;
   std::vector<unique_fd> files_;  // under lock_
-  bool ended_ = false;            // under lock_
+  bool stopping_ = false;         // under lock_
   std::thread thread_;            // started under lock_
 };
 

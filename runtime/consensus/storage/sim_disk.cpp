@@ -55,7 +55,7 @@ std::string dir_of(const std::string& path) {
 
 /// Applies the sectors of `op` for which `keep(i)` is true to `image`.
 template <class Keep>
-void settle(bytes& image, const data_op& op, Keep keep) {
+void apply_op(bytes& image, const data_op& op, Keep keep) {
   if (op.resize) {
     if (keep(0)) image.resize(op.offset);
     return;
@@ -74,14 +74,14 @@ void settle(bytes& image, const data_op& op, Keep keep) {
 }
 
 /// Applies all of `op` to `image`.
-void settle(bytes& image, const data_op& op) {
+void apply_op(bytes& image, const data_op& op) {
   if (op.resize) return image.resize(op.offset);
   if (op.data.empty()) return;
   if (image.size() < op.offset + op.data.size()) image.resize(op.offset + op.data.size());
   std::memcpy(image.data() + op.offset, op.data.data(), op.data.size());
 }
 
-void settle_name(std::map<std::string, inode_ptr>& names, const name_op& op) {
+void apply_name_op(std::map<std::string, inode_ptr>& names, const name_op& op) {
   if (!op.remove.empty()) names.erase(op.remove);
   if (op.target)
     names[op.path] = op.target;
@@ -139,7 +139,7 @@ struct sim_disk::state {
   void queue_name(name_op op) {
     op.order = ++order;
     op.dir = dir_of(op.path);
-    settle_name(names, op);
+    apply_name_op(names, op);
     name_queue.push_back(std::move(op));
   }
   /// Returns each file in either image once, in an order that does not depend on memory addresses.
@@ -165,22 +165,22 @@ struct sim_disk::state {
     if (fail_sync_in != 0 && --fail_sync_in == 0) return fail_sync_sys;
     return chance(faults.sync_error_ppm) ? EIO : 0;
   }
-  [[nodiscard]] bool is_honest() const {
+  [[nodiscard]] bool writes_reliably() const {
     return faults.lost_write_ppm == 0 && faults.misdirected_write_ppm == 0 && lose_write_in == 0 &&
            misdirect_in == 0;
   }
   void write(inode& node, data_op op);
   void forget(inode& node);
-  void spoil(inode& node, data_op op);
+  void corrupt_file(inode& node, data_op op);
   void restart_from_durable();
 };
 
 /// Changes the content that reads see, and queues the write for the durable image. Injected faults
 /// may drop or misdirect sectors.
 void sim_disk::state::write(inode& node, data_op op) {
-  settle(node.live, op);
+  apply_op(node.live, op);
   op.order = ++order;
-  if (is_honest()) {
+  if (writes_reliably()) {
     node.queue.push_back(std::move(op));
     return;
   }
@@ -193,12 +193,12 @@ void sim_disk::state::write(inode& node, data_op op) {
                     op.data.begin() + static_cast<std::ptrdiff_t>(done + size));
     done += size;
     const bool lost = lose_write_in != 0 && --lose_write_in == 0;
-    const bool astray = misdirect_in != 0 && --misdirect_in == 0;
+    const bool misdirected = misdirect_in != 0 && --misdirect_in == 0;
     if (lost || chance(faults.lost_write_ppm)) {
       ++lies;
       continue;
     }
-    if ((astray || chance(faults.misdirected_write_ppm)) && node.live.size() >= sector) {
+    if ((misdirected || chance(faults.misdirected_write_ppm)) && node.live.size() >= sector) {
       ++lies;
       one.offset = next() % (node.live.size() / sector) * sector + at % sector;
     }
@@ -209,7 +209,7 @@ void sim_disk::state::write(inode& node, data_op op) {
 /// Simulates a failed sync: some sectors are written, and the others are never retried.
 void sim_disk::state::forget(inode& node) {
   for (const auto& op : node.queue)
-    settle(node.durable, op, [this](std::size_t) {
+    apply_op(node.durable, op, [this](std::size_t) {
       const bool kept = next() % 2 == 0;
       if (!kept) ++lies;
       return kept;
@@ -248,17 +248,17 @@ class sim_file final : public file {
     return n;
   }
 
-  result<void> pwritev(std::span<const iovec> pieces, std::uint64_t offset) override {
+  result<void> pwritev(std::span<const iovec> buffers, std::uint64_t offset) override {
     if (incarnation_ != disk_->incarnation) return tl::unexpected(dead_handle());
     if (!writable_) return tl::unexpected(system_error(EBADF, "write", path_));
     data_op op;
     op.offset = offset;
     std::size_t size = 0;
-    for (const iovec& piece : pieces) size += piece.iov_len;
+    for (const iovec& range : buffers) size += range.iov_len;
     op.data.reserve(size);
-    for (const iovec& piece : pieces) {
-      const auto* from = static_cast<const std::byte*>(piece.iov_base);
-      op.data.insert(op.data.end(), from, from + piece.iov_len);
+    for (const iovec& range : buffers) {
+      const auto* from = static_cast<const std::byte*>(range.iov_base);
+      op.data.insert(op.data.end(), from, from + range.iov_len);
     }
     if (op.data.empty()) return {};
     if (disk_->powerless) return tl::unexpected(system_error(EIO, "write", path_));
@@ -280,7 +280,7 @@ class sim_file final : public file {
       if (disk_->faults.failed_sync_forgets && !disk_->powerless) disk_->forget(*node_);
       return tl::unexpected(system_error(sys, "sync", path_));
     }
-    for (const auto& op : node_->queue) settle(node_->durable, op);
+    for (const auto& op : node_->queue) apply_op(node_->durable, op);
     node_->queue.clear();
     ++disk_->syncs;
     return {};
@@ -292,7 +292,7 @@ class sim_file final : public file {
     if (size > node_->live.size() && !fits(size - node_->live.size()))
       return tl::unexpected(system_error(ENOSPC, "resize", path_));
     data_op op{++disk_->order, true, size, {}};
-    settle(node_->live, op);
+    apply_op(node_->live, op);
     node_->queue.push_back(std::move(op));
     return {};
   }
@@ -443,7 +443,7 @@ result<void> sim_disk::sync_dir(const std::string& dir) {
   if (const int sys = state_->sync_fault(); sys != 0)
     return tl::unexpected(system_error(sys, "sync", dir));
   for (const auto& op : state_->name_queue)
-    if (op.dir == dir) settle_name(state_->durable_names, op);
+    if (op.dir == dir) apply_name_op(state_->durable_names, op);
   std::erase_if(state_->name_queue, [&dir](const name_op& op) { return op.dir == dir; });
   return {};
 }
@@ -487,13 +487,13 @@ void sim_disk::crash_keeping_first(std::size_t n) {
   for (const auto& [order, node, at] : steps) {
     if (n == 0) break;
     if (!node) {
-      settle_name(state_->durable_names, state_->name_queue[at]);
+      apply_name_op(state_->durable_names, state_->name_queue[at]);
       --n;
       continue;
     }
     const data_op& op = node->queue[at];
     const std::size_t kept = std::min(n, op.units());
-    settle(node->durable, op, [kept](std::size_t unit) { return unit < kept; });
+    apply_op(node->durable, op, [kept](std::size_t unit) { return unit < kept; });
     n -= kept;
   }
   state_->restart_from_durable();
@@ -502,9 +502,10 @@ void sim_disk::crash_keeping_first(std::size_t n) {
 void sim_disk::crash() {
   for (const auto& node : state_->files())
     for (const auto& op : node->queue)
-      settle(node->durable, op, [this](std::size_t) { return state_->next() % 2 == 0; });
+      apply_op(node->durable, op, [this](std::size_t) { return state_->next() % 2 == 0; });
   const std::size_t names = state_->next() % (state_->name_queue.size() + 1);
-  for (std::size_t i = 0; i < names; ++i) settle_name(state_->durable_names, state_->name_queue[i]);
+  for (std::size_t i = 0; i < names; ++i)
+    apply_name_op(state_->durable_names, state_->name_queue[i]);
   state_->restart_from_durable();
 }
 
@@ -537,10 +538,10 @@ void sim_disk::kill_process() {
 
 /// Corrupts both images. Queued writes would overwrite the damage at the next sync, so the damage
 /// is also queued after them.
-void sim_disk::state::spoil(inode& node, data_op op) {
-  settle(node.live, op);
+void sim_disk::state::corrupt_file(inode& node, data_op op) {
+  apply_op(node.live, op);
   const std::uint64_t end = op.resize ? op.offset : op.offset + op.data.size();
-  if (end <= node.durable.size()) settle(node.durable, op);
+  if (end <= node.durable.size()) apply_op(node.durable, op);
   op.order = ++order;
   if (!node.queue.empty()) node.queue.push_back(std::move(op));
 }
@@ -550,7 +551,7 @@ void sim_disk::flip_bit(const std::string& path, std::uint64_t offset, unsigned 
   CHECK(node != nullptr);
   CHECK_LT(offset, node->live.size());
   const auto flipped = node->live[offset] ^ (std::byte{1} << static_cast<int>(bit));
-  state_->spoil(*node, {0, false, offset, {flipped}});
+  state_->corrupt_file(*node, {0, false, offset, {flipped}});
 }
 
 void sim_disk::overwrite(const std::string& path, std::uint64_t offset,
@@ -558,7 +559,7 @@ void sim_disk::overwrite(const std::string& path, std::uint64_t offset,
   const auto node = state_->find(path);
   CHECK(node != nullptr);
   CHECK_LE(offset + with.size(), node->live.size());
-  state_->spoil(*node, {0, false, offset, {with.begin(), with.end()}});
+  state_->corrupt_file(*node, {0, false, offset, {with.begin(), with.end()}});
 }
 
 void sim_disk::zero(const std::string& path, std::uint64_t offset, std::uint64_t size) {
@@ -569,7 +570,7 @@ void sim_disk::cut(const std::string& path, std::uint64_t size) {
   const auto node = state_->find(path);
   CHECK(node != nullptr);
   CHECK_LE(size, node->live.size());
-  state_->spoil(*node, {0, true, size, {}});
+  state_->corrupt_file(*node, {0, true, size, {}});
 }
 
 bool sim_disk::rot(const std::string& dir) {

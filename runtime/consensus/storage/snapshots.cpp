@@ -100,7 +100,8 @@ class file_writer final : public snapshot_writer {
       : fs_(fs),
         dir_(std::move(dir)),
         name_(std::move(name)),
-        encoder_(level, [this](std::span<const std::byte> piece) { return write(piece); }) {}
+        encoder_(level,
+                 [this](std::span<const std::byte> data_range) { return write(data_range); }) {}
   file_writer(const file_writer&) = delete;
   file_writer& operator=(const file_writer&) = delete;
   ~file_writer() override {
@@ -182,20 +183,21 @@ struct block_view {
 
 /// A value, or a human-readable description of how the file is damaged.
 template <class T>
-using whole = tl::expected<T, const char*>;
-constexpr tl::unexpected<const char*> ends_early{"it is truncated"};
-constexpr tl::unexpected<const char*> was_changed{"its content is not what was written"};
+using parse_result = tl::expected<T, const char*>;
+constexpr tl::unexpected<const char*> truncated_error{"it is truncated"};
+constexpr tl::unexpected<const char*> corrupted_error{"its content is not what was written"};
 
 /// Checks the first block of `rest`, removes it from `rest` and returns it.
-whole<block_view> take_block(std::span<const std::byte>& rest, std::uint32_t& crc) {
-  if (rest.size() < block_header_bytes) return ends_early;
+parse_result<block_view> take_block(std::span<const std::byte>& rest, std::uint32_t& crc) {
+  if (rest.size() < block_header_bytes) return truncated_error;
   const std::byte* at = rest.data();
   block_view b{get<std::uint32_t>(at + 4), get<std::uint32_t>(at + 8), {}};
   const auto stored = get<std::uint32_t>(at + 12);
-  if (b.kind > kind_end || b.raw > block_max_bytes || stored > block_max_bytes) return was_changed;
-  if (stored > rest.size() - block_header_bytes) return ends_early;
+  if (b.kind > kind_end || b.raw > block_max_bytes || stored > block_max_bytes)
+    return corrupted_error;
+  if (stored > rest.size() - block_header_bytes) return truncated_error;
   crc = crc32c(crc, at + 4, block_header_bytes - 4 + stored);
-  if (crc != get<std::uint32_t>(at)) return was_changed;
+  if (crc != get<std::uint32_t>(at)) return corrupted_error;
   b.stored = rest.subspan(block_header_bytes, stored);
   rest = rest.subspan(block_header_bytes + stored);
   return b;
@@ -203,20 +205,20 @@ whole<block_view> take_block(std::span<const std::byte>& rest, std::uint32_t& cr
 
 /// Checks the blocks after the header and passes each to the optional `take`. Returns the
 /// uncompressed size.
-whole<std::uint64_t> walk_blocks(std::span<const std::byte> rest, std::uint32_t crc,
-                                 const std::function<bool(const block_view&)>& take) {
+parse_result<std::uint64_t> walk_blocks(std::span<const std::byte> rest, std::uint32_t crc,
+                                        const std::function<bool(const block_view&)>& take) {
   std::uint64_t raw = 0;
   while (true) {
     const auto b = take_block(rest, crc);
     if (!b) return tl::unexpected(b.error());
     if (b->kind == kind_end) {
       if (!rest.empty() || b->stored.size() != 8 || get<std::uint64_t>(b->stored.data()) != raw)
-        return was_changed;
+        return corrupted_error;
       return raw;
     }
-    if (b->kind == kind_plain && b->raw != b->stored.size()) return was_changed;
+    if (b->kind == kind_plain && b->raw != b->stored.size()) return corrupted_error;
     raw += b->raw;
-    if (take && !take(*b)) return was_changed;
+    if (take && !take(*b)) return corrupted_error;
   }
 }
 
@@ -286,7 +288,7 @@ namespace {
 /// Checks the magic number and file size before the file is read into memory, because a user may
 /// name a whole disk by mistake. Returns the reason why it is not a snapshot, or null if it may be
 /// one.
-result<const char*> why_no_snapshot(file_system& fs, const std::string& path) {
+result<const char*> check_snapshot_start(file_system& fs, const std::string& path) {
   constexpr std::uint64_t file_max_bytes = std::uint64_t{UINT32_MAX} + 64 * limits::MiB;
   auto opened = fs.open(path, open_mode::read);
   if (!opened) return tl::unexpected(opened.error());
@@ -306,9 +308,9 @@ result<blixard::snapshot> read_snapshot(file_system& fs, const std::string& path
   const auto damaged = [&path](const char* why) {
     return fail(storage_errc::corrupt, path + " is damaged: " + why);
   };
-  const auto why_not = why_no_snapshot(fs, path);
-  if (!why_not) return tl::unexpected(why_not.error());
-  if (*why_not != nullptr) return damaged(*why_not);
+  const auto problem = check_snapshot_start(fs, path);
+  if (!problem) return tl::unexpected(problem.error());
+  if (*problem != nullptr) return damaged(*problem);
   const auto content = read_file(fs, path);
   if (!content) return tl::unexpected(content.error());
   std::size_t head = 0;

@@ -40,7 +40,7 @@ void report_error(findings& f, std::string file, std::string what, bool repairab
 
 /// Checks that there is no gap between the newest valid snapshot and the log, and applies the
 /// snapshot to the log.
-void join_snapshot(findings& f) {
+void reconcile_snapshot(findings& f) {
   auto& snap = f.snaps.newest;
   for (const auto& name : f.snaps.bad)
     f.found.warnings.push_back("snap/" + name +
@@ -57,7 +57,7 @@ void join_snapshot(findings& f) {
 }
 
 /// Checks the term, vote and commit index against the log.
-void join_meta(findings& f) {
+void reconcile_meta(findings& f) {
   auto& found = f.found;
   if (f.meta.damaged)
     report_error(f, "meta",
@@ -81,7 +81,7 @@ void join_meta(findings& f) {
 
 /// Marks a copied directory as needing repair. The original may have kept running after the copy
 /// was made, so entries and votes may be missing. The log has no gaps, unless it had some before.
-void join_copy(findings& f) {
+void detect_restored_copy(findings& f) {
   auto& found = f.found;
   if (!found.repair_to || found.corrupt) found.hard.floor = {};
   if (!f.meta.copied || found.corrupt || !found.owner.cluster) return;
@@ -92,13 +92,13 @@ void join_copy(findings& f) {
 }
 
 /// The directory to scan, and its owner.
-struct place {
+struct scan_target {
   const std::string& dir;
   identity owner;
   bool fresh = false;  // node.json does not exist
 };
 
-result<findings> look(file_system& fs, const place& at, snapshots& snaps) {
+result<findings> scan_directory(file_system& fs, const scan_target& at, snapshots& snaps) {
   findings f;
   auto meta = meta_file::load(fs, at.dir, at.owner.node);
   if (!meta) return tl::unexpected(meta.error());
@@ -123,16 +123,16 @@ result<findings> look(file_system& fs, const place& at, snapshots& snaps) {
     report_error(f, "meta", "the file that stores the term and vote is missing", false);
   f.file_tail_index = f.log.last_index();
   f.file_tail_term = f.log.last_term();
-  join_snapshot(f);
+  reconcile_snapshot(f);
   f.found.snap = std::move(f.snaps.newest);
   f.found.last_index = f.log.last_index();
   f.found.last_term = f.log.last_term();
   f.found.entries = std::move(f.log.entries());
-  join_meta(f);
+  reconcile_meta(f);
   f.found.owner = at.owner;
   f.found.fresh = at.fresh;
   f.found.repair_to = f.meta.state.repair_to;
-  join_copy(f);
+  detect_restored_copy(f);
   return f;
 }
 
@@ -179,7 +179,7 @@ class disk_store final : public store {
   result<bool> prepare() override;
   result<void> flush_hint() override;
   result<void> close() override;
-  disk_room space_state() const noexcept override { return room_; }
+  disk_space_state space_state() const noexcept override { return space_state_; }
   result<void> compact(log_index first) override;
   log_index first_index() const noexcept override;
   log_index last_index() const noexcept override { return tail_; }
@@ -218,7 +218,7 @@ class disk_store final : public store {
     return !confs_.empty() && confs_.front() <= std::min(hard_.commit, kept_tail_);
   }
   void note_conf(const entry& e);
-  void look_at_space();
+  void update_space_state();
   [[nodiscard]] meta_state wanted_meta() const;
   [[nodiscard]] result<void> write_meta_durably(const meta_state& wanted);
   [[nodiscard]] tl::unexpected<storage_error> refuse() const {
@@ -230,7 +230,7 @@ class disk_store final : public store {
   store_options options_;
   snapshots snaps_;
   std::optional<reserve> reserve_;
-  disk_room room_;
+  disk_space_state space_state_;
   incoming_file incoming_;
   std::unique_ptr<findings> damaged_;  // if set, nothing is written before accept_damage()
   std::optional<meta_file> meta_;
@@ -248,26 +248,26 @@ class disk_store final : public store {
   std::vector<log_index> confs_;  // configuration entries above the durable commit, ascending
   std::optional<std::pair<log_index, blixard::term>> mark_;  // snapshot mark to write next
   bool mark_staged_ = false;
-  std::size_t kept_of_refused_ = 0;  // leading batches of a failed write that did succeed
+  std::size_t already_written_ = 0;  // leading batches of a failed write that did succeed
   std::uint64_t snapshots_saved_ = 0;
   mutable store_stats stats_;
 };
 
 result<recovery> disk_store::recover() {
-  auto looked = look(fs_, {dir_.path(), dir_.owner(), dir_.fresh()}, snaps_);
-  if (!looked) return tl::unexpected(looked.error());
-  recovery& found = looked->found;
+  auto scanned = scan_directory(fs_, {dir_.path(), dir_.owner(), dir_.fresh()}, snaps_);
+  if (!scanned) return tl::unexpected(scanned.error());
+  recovery& found = scanned->found;
   hard_ = found.hard;
   tail_ = staged_tail_ = durable_tail_ = kept_tail_ = found.last_index;
   snapshot_index_ = found.snap.index;
   repair_to_ = found.repair_to;
-  salt_ = looked->meta.missing ? options_.salt : looked->meta.state.salt;
-  terms_.reset(looked->log.base_index(), looked->log.base_term());
+  salt_ = scanned->meta.missing ? options_.salt : scanned->meta.state.salt;
+  terms_.reset(scanned->log.base_index(), scanned->log.base_term());
   for (const entry& e : found.entries) {
     terms_.add(e.index, e.term);
     if (e.index > found.hard.commit) note_conf(e);
   }
-  if (looked->restart_log) mark_.emplace(found.snap.index, found.snap.term);
+  if (scanned->restart_log) mark_.emplace(found.snap.index, found.snap.term);
   recovery answer = std::move(found);
   answer.incoming = incoming_.load();
   if (answer.incoming && answer.incoming->name.index <= snapshot_index_) {
@@ -275,11 +275,11 @@ result<recovery> disk_store::recover() {
     incoming_.drop();
   }
   if (answer.corrupt) {
-    damaged_ = std::make_unique<findings>(std::move(*looked));
+    damaged_ = std::make_unique<findings>(std::move(*scanned));
     damaged_->found.corrupt = answer.corrupt;
     return answer;
   }
-  if (auto done = make_ready(*looked); !done) return tl::unexpected(done.error());
+  if (auto done = make_ready(*scanned); !done) return tl::unexpected(done.error());
   return answer;
 }
 
@@ -358,13 +358,13 @@ result<void> disk_store::flush(std::span<const persist_batch> staged) {
 
 result<void> disk_store::write(std::span<const persist_batch> batches) {
   if (!ready()) return refuse();
-  CHECK_LE(kept_of_refused_, batches.size());
-  std::size_t from = std::exchange(kept_of_refused_, 0);
+  CHECK_LE(already_written_, batches.size());
+  std::size_t from = std::exchange(already_written_, 0);
   auto done = write_from(batches, from);
-  if (!done && may_be_repeated(done.error().code)) {
-    kept_of_refused_ = from;
+  if (!done && is_retryable(done.error().code)) {
+    already_written_ = from;
     if (reserve_ && done.error().code == storage_errc::no_space)
-      room_ = {.full = true, .wants_snapshot = log_->old_bytes() != 0};
+      space_state_ = {.full = true, .wants_snapshot = log_->old_bytes() != 0};
   }
   return done;
 }
@@ -377,7 +377,7 @@ result<void> disk_store::write_from(std::span<const persist_batch> batches, std:
       from = i;
       if (auto done = log_->sync(); !done) return done;
       if (auto done = install(*batches[i].snap); !done) return done;
-      if (room_.full)
+      if (space_state_.full)
         if (auto done = compact(snapshot_index_.next()); !done) return done;
     }
     if (mark_ || !batches[i].entries.empty()) stage(batches[i].entries);
@@ -445,7 +445,7 @@ result<void> disk_store::close() {
 
 result<bool> disk_store::prepare() {
   if (!ready()) return tl::unexpected(refuse().value());
-  look_at_space();
+  update_space_state();
   // The hint needs no sync. It survives a process crash, and after a power failure an older hint is
   // still valid.
   const meta_state wanted = wanted_meta();
@@ -456,7 +456,7 @@ result<bool> disk_store::prepare() {
 
 result<void> disk_store::compact(log_index first) {
   if (!ready()) return refuse();
-  const bool is_short = room_.full || room_.wants_snapshot;
+  const bool is_short = space_state_.full || space_state_.wants_snapshot;
   if (is_short)
     if (auto done = snaps_.keep_newest_only(); !done) return done;
   const log_index covered = snaps_.oldest_kept();
@@ -467,20 +467,21 @@ result<void> disk_store::compact(log_index first) {
 
 /// Sizes the reserve to hold a snapshot. Requests an early snapshot well before the disk is full,
 /// if that would free more space than it uses.
-void disk_store::look_at_space() {
+void disk_store::update_space_state() {
   if (!reserve_) return;
   const auto disk = fs_.space(dir_.path());
   if (!disk) return;
   const std::uint64_t snapshot = snaps_.newest_bytes();
   const std::uint64_t reserved = std::min(disk->total / 16, options_.reserve_bytes + 2 * snapshot);
   reserve_->keep(reserved, disk->free);
-  room_.full = reserve_->size() == 0 && disk->free < 2 * reserved;
+  space_state_.full = reserve_->size() == 0 && disk->free < 2 * reserved;
   // A margin of a few seconds of heavy logging, or a fraction of a small disk.
   const std::uint64_t early =
       std::max(2 * options_.segment_bytes, std::min(disk->total / 8, 2 * limits::segment_bytes));
   const bool low = disk->free < 2 * reserved + early;
-  const std::uint64_t worth = room_.full ? 1 : std::max(2 * options_.segment_bytes, snapshot);
-  room_.wants_snapshot = low && log_->old_bytes() >= worth;
+  const std::uint64_t worth =
+      space_state_.full ? 1 : std::max(2 * options_.segment_bytes, snapshot);
+  space_state_.wants_snapshot = low && log_->old_bytes() >= worth;
 }
 
 log_index disk_store::first_index() const noexcept {
@@ -489,7 +490,7 @@ log_index disk_store::first_index() const noexcept {
 
 result<void> disk_store::save_snapshot(const blixard::snapshot& snap) {
   if (!ready()) return refuse();
-  if (room_.full) reserve_->give_up();
+  if (space_state_.full) reserve_->give_up();
   if (auto done = snaps_.save(snap); !done) return done;
   ++snapshots_saved_;
   return {};
@@ -613,9 +614,9 @@ result<recovery> store::examine(file_system& fs, const std::string& dir) {
   const auto owner = stored_owner(fs, dir);
   if (!owner) return tl::unexpected(owner.error());
   snapshots snaps{fs, dir + "/snap", 1};
-  auto looked = look(fs, {dir, *owner, false}, snaps);
-  if (!looked) return tl::unexpected(looked.error());
-  return std::move(looked->found);
+  auto scanned = scan_directory(fs, {dir, *owner, false}, snaps);
+  if (!scanned) return tl::unexpected(scanned.error());
+  return std::move(scanned->found);
 }
 
 }  // namespace blixard::storage

@@ -95,7 +95,7 @@ struct store_stats {
 };
 
 /// The state of the disk space available to the log.
-struct disk_room {
+struct disk_space_state {
   /// Too little space is free for the reserve (reserve.hpp). The node should accept no new work
   /// until there is more.
   bool full = false;
@@ -156,7 +156,7 @@ class store {
 
   /// Returns the space state as of the last write() or prepare(). While the disk is full, a
   /// snapshot that is saved or written uses the reserve and deletes the data that it supersedes.
-  [[nodiscard]] virtual disk_room space_state() const noexcept = 0;
+  [[nodiscard]] virtual disk_space_state space_state() const noexcept = 0;
 
   /// Declares that entries below `first` are no longer needed. Deletes only whole segments, and
   /// keeps the entries that follow the older of the kept snapshots. If space is low, keeps only the

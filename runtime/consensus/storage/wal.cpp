@@ -18,11 +18,11 @@ constexpr std::uint64_t slice_bytes = 256 * limits::KiB;
 /// Maximum number of recycled files to keep; others are removed.
 constexpr std::uint64_t spares_max = 2;
 /// Space for a record's header plus the previous record's padding.
-constexpr std::size_t head_room = record_header_bytes + record_align;
+constexpr std::size_t head_bytes_max = record_header_bytes + record_align;
 
 constexpr std::array<std::byte, 64 * limits::KiB> zeros{};
 
-iovec piece(const void* data, std::size_t size) { return {const_cast<void*>(data), size}; }
+iovec make_iovec(const void* data, std::size_t size) { return {const_cast<void*>(data), size}; }
 
 tl::unexpected<storage_error> refuse() {
   return fail(storage_errc::io, "the log cannot be written after an earlier error");
@@ -44,7 +44,8 @@ result<wal> wal::open(file_system& fs, const std::string& dir, const wal_options
     if (!handle) return tl::unexpected(handle.error());
     w.current_ = std::move(*handle);
     w.filled_ = w.live_.back().file_bytes;
-    if (auto done = w.settle(walk.settled); !done) return tl::unexpected(done.error());
+    if (auto done = w.rewrite_unsynced_tail(walk.settled); !done)
+      return tl::unexpected(done.error());
   }
   std::uint64_t next =
       w.live_.empty() ? std::max<std::uint64_t>(walk.end.segment, 1) : w.live_.back().sequence + 1;
@@ -85,7 +86,7 @@ result<wal> wal::open(file_system& fs, const std::string& dir, const wal_options
 /// the page cache of a previous process. After a failed sync, the kernel treats such pages as
 /// clean, and no later sync writes them (Rebello et al. 2020, "Can applications recover from fsync
 /// failures?").
-result<void> wal::settle(wal_position settled) {
+result<void> wal::rewrite_unsynced_tail(wal_position settled) {
   const std::uint64_t end = end_.offset;
   std::vector<std::byte> again;
   std::uint64_t at =
@@ -132,32 +133,33 @@ result<void> wal::flush() {
     if (new_segment && spares_.empty())
       if (auto made = make_spare(); !made) return made;
     if (new_segment)
-      if (auto named = settle_names(); !named) return named;
+      if (auto named = sync_names(); !named) return named;
     return encode_and_write(new_segment, total);
   }();
   if (done) commit_pending(new_segment);
   pending_.clear();
-  if (!done && !may_be_repeated(done.error().code)) failed_ = true;
+  if (!done && !is_retryable(done.error().code)) failed_ = true;
   return done;
 }
 
 /// Appends the buffers of one record: the previous record's padding plus this header, and then the
 /// payload.
 void wal::gather(std::span<const std::byte> head, const pending& record) {
-  chunks_.push_back(piece(head.data(), head.size()));
+  iovecs_.push_back(make_iovec(head.data(), head.size()));
   if (!record.payload.empty())
-    chunks_.push_back(piece(record.payload.data(), record.payload.size()));
+    iovecs_.push_back(make_iovec(record.payload.data(), record.payload.size()));
 }
 
 result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
   const std::uint64_t sequence = new_segment ? spares_.front().sequence : end_.segment;
-  chunks_.clear();
+  iovecs_.clear();
   if (new_segment) {
     segment_block_ =
         encode_segment({sequence, options_.node, end_, previous_, tail_index_, tail_term_});
-    chunks_.push_back(piece(segment_block_.data(), segment_block_.size()));
+    iovecs_.push_back(make_iovec(segment_block_.data(), segment_block_.size()));
   }
-  if (heads_.size() < pending_.size() * head_room) heads_.resize(pending_.size() * head_room);
+  if (heads_.size() < pending_.size() * head_bytes_max)
+    heads_.resize(pending_.size() * head_bytes_max);
   next_previous_ = previous_;
   const std::uint64_t incarnation = incarnation_of(options_.salt, sequence);
   std::byte* at = heads_.data();
@@ -177,7 +179,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
     gather({from, at}, p);
     padding = padded(p.payload.size()) - p.payload.size();
   }
-  if (padding != 0) chunks_.push_back(piece(zeros.data(), padding));
+  if (padding != 0) iovecs_.push_back(make_iovec(zeros.data(), padding));
 
   if (const auto fault = BLIXARD_FAULT("wal.before_write"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "write", path(sequence)));
@@ -187,7 +189,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
   // Even a partial write can store the new segment's header, so the log must continue in that
   // segment.
   if (new_segment && !injected(bug::refused_segment_forgotten)) rotate_ = true;
-  if (auto done = f.pwritev(chunks_, new_segment ? 0 : end_.offset); !done) return done;
+  if (auto done = f.pwritev(iovecs_, new_segment ? 0 : end_.offset); !done) return done;
   if (const auto fault = BLIXARD_FAULT("wal.after_write"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "write", path(sequence)));
   return {};
@@ -197,7 +199,7 @@ result<void> wal::encode_and_write(bool new_segment, std::uint64_t total) {
 result<void> wal::write_short(std::size_t bytes, bool new_segment) {
   file& f = new_segment ? *spares_.front().handle : *current_;
   std::uint64_t at = new_segment ? 0 : end_.offset;
-  for (const iovec& one : chunks_) {
+  for (const iovec& one : iovecs_) {
     const std::size_t n = std::min(bytes, one.iov_len);
     if (auto done = f.pwrite({static_cast<const std::byte*>(one.iov_base), n}, at); !done)
       return done;
@@ -264,14 +266,14 @@ result<void> wal::make_spare() {
   auto handle = fs_->open(path(sequence), open_mode::create_new);
   if (!handle) return tl::unexpected(handle.error());
   names_unsynced_ = true;
-  if (auto done = settle_names(); !done) return done;
+  if (auto done = sync_names(); !done) return done;
   spares_.push_back({sequence, 0, std::move(*handle), false});
   return {};
 }
 
 /// Makes the file names durable. This fails if no file descriptor is available for the directory,
 /// and no segment is started until it succeeds.
-result<void> wal::settle_names() {
+result<void> wal::sync_names() {
   if (!names_unsynced_) return {};
   if (auto done = fs_->sync_dir(dir_); !done) return done;
   names_unsynced_ = false;
@@ -280,11 +282,11 @@ result<void> wal::settle_names() {
 
 result<void> wal::fill(file& f, std::uint64_t& filled, std::uint64_t to) {
   const std::uint64_t from = filled;
-  chunks_.clear();
+  iovecs_.clear();
   for (std::uint64_t at = from; at < to; at += zeros.size())
-    chunks_.push_back(piece(
+    iovecs_.push_back(make_iovec(
         zeros.data(), static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), to - at))));
-  if (auto done = f.pwritev(chunks_, from); !done) return done;
+  if (auto done = f.pwritev(iovecs_, from); !done) return done;
   f.start_writeback(from, to - from);
   filled = to;
   return {};
@@ -346,7 +348,7 @@ result<void> wal::compact(log_index bound, bool keep_spares) {
     live_.pop_front();
     names_unsynced_ = true;
   }
-  if (auto done = settle_names(); !done && done.error().code != storage_errc::no_files) return done;
+  if (auto done = sync_names(); !done && done.error().code != storage_errc::no_files) return done;
   return {};
 }
 

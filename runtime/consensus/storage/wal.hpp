@@ -82,10 +82,10 @@ class wal {
   [[nodiscard]] std::string path(std::uint64_t sequence) const {
     return dir_ + "/" + segment_name(sequence);
   }
-  [[nodiscard]] result<void> settle(wal_position settled);
+  [[nodiscard]] result<void> rewrite_unsynced_tail(wal_position settled);
   [[nodiscard]] std::uint64_t pending_bytes() const noexcept;
   [[nodiscard]] result<void> make_spare();
-  [[nodiscard]] result<void> settle_names();
+  [[nodiscard]] result<void> sync_names();
   [[nodiscard]] result<void> fill(file& f, std::uint64_t& filled, std::uint64_t to);
   [[nodiscard]] result<void> encode_and_write(bool new_segment, std::uint64_t total);
   [[nodiscard]] result<void> write_short(std::size_t bytes, bool new_segment);
@@ -113,7 +113,7 @@ class wal {
   // Buffers that are reused across writes.
   std::vector<pending> pending_;
   std::vector<std::byte> heads_;
-  std::vector<iovec> chunks_;
+  std::vector<iovec> iovecs_;
   segment_header_block segment_block_{};
   store_stats counters_;
 };

@@ -41,7 +41,7 @@ record_info info_of(const seen_record& r) {
 /// records appear half written. So damage counts only if a second scan finds it at the same
 /// position, and a missing file triggers a new scan. After this many scans, the last result is
 /// used.
-constexpr int looks_max = 10;
+constexpr int scans_max = 10;
 
 class inspector {
  public:
@@ -51,24 +51,24 @@ class inspector {
   result<verify_result> run() {
     const auto owner = stored_owner(fs_, dir_);
     if (!owner) return tl::unexpected(owner.error());
-    auto meta = settled_meta(owner->node);
+    auto meta = load_stable_meta(owner->node);
     if (!meta) return tl::unexpected(meta.error());
-    say_meta(*meta);
+    report_meta(*meta);
     if (auto done = log(owner->node, meta->state); !done) return tl::unexpected(done.error());
     if (auto done = snapshot_files(); !done) return tl::unexpected(done.error());
     return out_;
   }
 
  private:
-  void say(const record_info& info) {
+  void report(const record_info& info) {
     ++out_.records;
     if (!info.ok) ++out_.damaged;
     if (visit_) visit_(info);
   }
 
-  result<loaded_meta> settled_meta(node_id node) {
+  result<loaded_meta> load_stable_meta(node_id node) {
     auto meta = meta_file::load(fs_, dir_, node);
-    for (int looks = 1; looks < looks_max && meta && meta->bad_copies != 0; ++looks) {
+    for (int scans = 1; scans < scans_max && meta && meta->bad_copies != 0; ++scans) {
       auto again = meta_file::load(fs_, dir_, node);
       const bool same =
           again && again->bad_copies == meta->bad_copies && again->state.hard == meta->state.hard;
@@ -78,18 +78,18 @@ class inspector {
     return meta;
   }
 
-  void say_meta(const loaded_meta& meta) {
+  void report_meta(const loaded_meta& meta) {
     record_info info{"meta", 0, 0, meta.state.hard.commit, meta.state.hard.term, "meta", true, {}};
     if (meta.missing) info.note = "missing";
     if (meta.bad_copies != 0)
       info.note = std::to_string(meta.bad_copies) + " of 4 copies are unreadable";
     if (meta.damaged) info.note += "; the newest may be lost";
     info.ok = info.note.empty();
-    say(info);
+    report(info);
   }
 
   /// The result of one scan of the log. Its valid records have already been reported.
-  struct look {
+  struct log_scan {
     log_walk walk;
     log_index last;
     std::vector<record_info> broken_segment;  // at most one: where the scan ended
@@ -97,14 +97,14 @@ class inspector {
   };
 
   /// Reports a record unless an earlier scan has already reported it.
-  void say_once(wal_position at, const record_info& info) {
-    if (said_up_to_ && at <= *said_up_to_) return;
-    said_up_to_ = at;
-    say(info);
+  void report_once(wal_position at, const record_info& info) {
+    if (reported_up_to_ && at <= *reported_up_to_) return;
+    reported_up_to_ = at;
+    report(info);
   }
 
-  result<look> look_at_log(node_id node, const meta_state& meta) {
-    look seen;
+  result<log_scan> scan_log(node_id node, const meta_state& meta) {
+    log_scan seen;
     log_image image;
     const log_listener listener{
         [&](const segment_header& head) {
@@ -118,7 +118,7 @@ class inspector {
                                  why.empty(),
                                  why};
           if (why.empty())
-            say_once({head.sequence, 0}, info);
+            report_once({head.sequence, 0}, info);
           else
             seen.broken_segment.push_back(info);
           return why;
@@ -126,7 +126,7 @@ class inspector {
         [&](const seen_record& r) {
           const auto why = image.add(r);
           // A rejected record is reported later, as the damage that ends the scan.
-          if (why.empty()) say_once(r.at, info_of(r));
+          if (why.empty()) report_once(r.at, info_of(r));
           return why;
         },
         [&](const seen_record& r) {
@@ -147,40 +147,40 @@ class inspector {
 
   result<void> log(node_id node, const meta_state& meta) {
     std::optional<damage> before;
-    for (int looks = 1;; ++looks) {
-      auto seen = look_at_log(node, meta);
+    for (int scans = 1;; ++scans) {
+      auto seen = scan_log(node, meta);
       const bool gone = !seen && seen.error().code == storage_errc::not_found;
-      if (gone && looks < looks_max) continue;
+      if (gone && scans < scans_max) continue;
       if (!seen) return tl::unexpected(seen.error());
       const auto& damaged = seen->walk.corrupt;
-      const bool sure = !damaged || (before && before->file == damaged->file &&
-                                     before->offset == damaged->offset);
-      if (sure || looks == looks_max) {
-        say_end(*seen);
+      const bool confirmed = !damaged || (before && before->file == damaged->file &&
+                                          before->offset == damaged->offset);
+      if (confirmed || scans == scans_max) {
+        report_end(*seen);
         return {};
       }
       before = damaged;
     }
   }
 
-  void say_end(const look& seen) {
+  void report_end(const log_scan& seen) {
     const auto& walk = seen.walk;
     const std::string end = "wal/" + segment_name(walk.end.segment);
     if (walk.corrupt) {
       const auto& d = *walk.corrupt;
-      for (const auto& r : seen.broken_segment) say(r);
-      say({d.file, d.offset, 0, seen.last.next(), {}, "damaged", false, d.what});
-      for (const auto& r : seen.behind) say(r);
+      for (const auto& r : seen.broken_segment) report(r);
+      report({d.file, d.offset, 0, seen.last.next(), {}, "damaged", false, d.what});
+      for (const auto& r : seen.behind) report(r);
     } else if (walk.torn_bytes != 0) {
       out_.tail_bytes = walk.torn_bytes;
-      say({end,
-           walk.end.offset,
-           walk.torn_bytes,
-           seen.last.next(),
-           {},
-           "tail",
-           true,
-           "never acknowledged; the next start truncates it"});
+      report({end,
+              walk.end.offset,
+              walk.torn_bytes,
+              seen.last.next(),
+              {},
+              "tail",
+              true,
+              "never acknowledged; the next start truncates it"});
     }
   }
 
@@ -208,7 +208,7 @@ class inspector {
       } else {
         info.note = "a checksum does not match";
       }
-      say(info);
+      report(info);
     }
     return {};
   }
@@ -216,7 +216,7 @@ class inspector {
   file_system& fs_;
   const std::string& dir_;
   const visitor& visit_;
-  std::optional<wal_position> said_up_to_;  // last log position reported
+  std::optional<wal_position> reported_up_to_;  // last log position reported
   verify_result out_;
 };
 

@@ -27,7 +27,7 @@ namespace blixard::storage {
 /// own snapshot at index `covered` makes unnecessary. An entry replaces all entries from its index
 /// on. So all writes before the last one that starts within the snapshot lose all their entries.
 template <class Writes>
-void leave_out(Writes& waiting, log_index covered) {
+void drop_covered_entries(Writes& waiting, log_index covered) {
   bool replaced = false;
   for (auto write = waiting.rbegin(); write != waiting.rend(); ++write) {
     auto& entries = write->entries;
@@ -45,7 +45,7 @@ void leave_out(Writes& waiting, log_index covered) {
 /// when it installed that snapshot. Their hard state moves to the snapshot's write. Otherwise its
 /// commit index would mark as committed the old entries on disk that they were meant to overwrite.
 template <class Writes>
-void leave_out_before_snapshot(Writes& waiting) {
+void drop_entries_before_snapshot(Writes& waiting) {
   auto write = waiting.rbegin();
   while (write != waiting.rend() && !write->snap) ++write;
   if (write == waiting.rend()) return;
@@ -89,7 +89,7 @@ class write_queue {
   /// Call when the disk had no space for the writes. If a snapshot is available, shrinks the writes
   /// so that the next attempt needs less space.
   void refused() {
-    leave_out_before_snapshot(waiting_);
+    drop_entries_before_snapshot(waiting_);
     put_own_first();
   }
 
@@ -116,7 +116,7 @@ class write_queue {
   // written.
   void put_own_first() {
     if (!own_ || has_snapshot()) return;
-    leave_out(waiting_, own_->index);
+    drop_covered_entries(waiting_, own_->index);
     Write first{};
     first.seq = waiting_.front().seq;
     first.snap = *own_;

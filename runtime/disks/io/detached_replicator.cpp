@@ -42,11 +42,12 @@ class copier {
                                 std::uint64_t bytes, replication::stamp mark) {
     if (auto ok = to_.dial(t.to, t.address, t.generation); !ok) return ok;
     if (auto ok = until([this] { return to_.now() == link::state::ready; }); !ok) return ok;
-    if (auto ok = stamp({t.generation + 1, replication::stamp::word::mixture}); !ok) return ok;
+    if (auto ok = stamp({t.generation + 1, replication::stamp::condition::inconsistent}); !ok)
+      return ok;
     for (std::uint64_t at = 0; at < bytes; at += batch_bytes)
       if (auto ok = copy_batch(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
-    if (mark.is != replication::stamp::word::whole) {  // the disk has never been stamped
-      mark = {.generation = t.generation, .is = replication::stamp::word::whole};
+    if (mark.is != replication::stamp::condition::complete) {  // the disk has never been stamped
+      mark = {.generation = t.generation, .is = replication::stamp::condition::complete};
       if (auto ok = write_stamp(directory_, mark); !ok) return ok;
     }
     return stamp(mark);

@@ -30,7 +30,7 @@ class layout {
   [[nodiscard]] std::uint64_t size_of(std::size_t disk) const noexcept { return sizes_[disk]; }
 
   /// Returns the ranges that an extent touches; always at least one.
-  [[nodiscard]] replication::stretch ranges_of(const place& p) const noexcept {
+  [[nodiscard]] replication::range_run ranges_of(const place& p) const noexcept {
     const auto first = p.offset / range_bytes;
     const auto last = (p.offset + std::max<std::uint64_t>(p.length, 1) - 1) / range_bytes;
     return {begins_[p.disk] + first, static_cast<std::uint32_t>(last - first + 1)};
@@ -39,7 +39,7 @@ class layout {
   /// Splits `s` into one extent per disk, and calls f(extent, index of its first range within `s`)
   /// for each.
   template <class F>
-  void for_each_place(replication::stretch s, F&& f) const {
+  void for_each_place(replication::range_run s, F&& f) const {
     std::uint32_t done = 0;
     for (std::size_t disk = 0; disk < begins_.size() && done < s.count; ++disk) {
       const auto first = s.first + done;

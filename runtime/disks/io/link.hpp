@@ -53,7 +53,7 @@ class link {
   [[nodiscard]] int fd() const noexcept;  // -1 if closed
   [[nodiscard]] short events() const noexcept;
   /// Returns the combined stamp of the remote disks. Valid once the link is ready.
-  [[nodiscard]] replication::stamp told() const noexcept {
+  [[nodiscard]] replication::stamp remote_stamp() const noexcept {
     return remote_stamp_.value_or(replication::stamp{});
   }
   /// Returns true if data has arrived since the last call.

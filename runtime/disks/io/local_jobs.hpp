@@ -22,7 +22,7 @@ struct local_job {
   enum class kind : std::uint8_t { compare, read_ranges, stamp };
   kind what = kind::stamp;
   std::uint32_t number = 0;
-  replication::stretch ranges;
+  replication::range_run ranges;
   replication::stamp mark;
 };
 

@@ -19,7 +19,7 @@ receiver::~receiver() {
 }
 
 void receiver::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
-  std::list<std::unique_ptr<keeper>> finished;  // joined after the unlock
+  std::list<std::unique_ptr<replica_server>> finished;  // joined after the unlock
   const std::scoped_lock lock{mutex_};
   finished.swap(finished_);
   if (stopping_) return;
@@ -31,15 +31,15 @@ void receiver::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
     return;
   }
   replica_server_owner& owner = *this;
-  servers_.push_back(
-      std::make_unique<keeper>(owner, settings_.data_dir, settings_.each, from, std::move(stream)));
+  servers_.push_back(std::make_unique<replica_server>(owner, settings_.data_dir, settings_.each,
+                                                      from, std::move(stream)));
   if (servers_.back()->start()) return;
   settings_.note("node " + to_string(from) +
                  " cannot write to replicas on this node: a thread could not be started");
   servers_.pop_back();
 }
 
-void receiver::end_those_of(node_id writer) {
+void receiver::close_connections_of(node_id writer) {
   const std::scoped_lock lock{mutex_};
   for (const auto& k : servers_)
     if (k->writer() == writer) k->end();
@@ -54,7 +54,7 @@ std::size_t receiver::connections() const {
 /// Stops the current writer of a disk, and waits until it has exited or `for_whom` is itself being
 /// stopped. Returns false on timeout.
 bool receiver::stop_writer(std::unique_lock<std::mutex>& lock, const std::string& uuid,
-                           const keeper* for_whom) {
+                           const replica_server* for_whom) {
   const auto found = writers_.find(uuid);
   if (found == writers_.end()) return true;
   found->second.by->end();
@@ -67,7 +67,7 @@ bool receiver::stop_writer(std::unique_lock<std::mutex>& lock, const std::string
   });
 }
 
-tl::expected<void, error> receiver::claim(keeper& by, const std::string& uuid,
+tl::expected<void, error> receiver::claim(replica_server& by, const std::string& uuid,
                                           std::uint64_t generation) {
   std::unique_lock lock{mutex_};
   for (auto found = writers_.find(uuid); found != writers_.end(); found = writers_.find(uuid)) {
@@ -96,12 +96,12 @@ tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
   return lock_replica(directory);
 }
 
-void receiver::ended(keeper& k, const error& why) {
+void receiver::ended(replica_server& k, const error& why) {
   settings_.note("node " + to_string(k.writer()) +
                  " has stopped writing to replicas on this node: " + why.message);
   const std::scoped_lock lock{mutex_};
   std::erase_if(writers_, [&k](const auto& w) { return w.second.by == &k; });
-  const auto at = std::ranges::find(servers_, &k, &std::unique_ptr<keeper>::get);
+  const auto at = std::ranges::find(servers_, &k, &std::unique_ptr<replica_server>::get);
   finished_.splice(finished_.end(), servers_, at);
   changed_.notify_all();
 }

@@ -33,7 +33,7 @@ class receiver final : replica_server_owner {
     std::size_t connections_max = 256;  // further ones get an error and are closed
     /// Writes a log line; called from any thread.
     std::function<void(const std::string&)> note = [](const std::string&) {};
-    keeper::timeout each;
+    replica_server::timeout each;
   };
   static constexpr std::chrono::seconds timeout{10};  // how long to wait for a writer to stop
 
@@ -47,7 +47,7 @@ class receiver final : replica_server_owner {
   void serve(node_id from, std::unique_ptr<net::byte_stream> stream);
 
   /// Closes all connections from `writer`. Thread-safe; does not block.
-  void end_those_of(node_id writer);
+  void close_connections_of(node_id writer);
 
   /// Stops the remote writer of a disk, waits for its last write, and returns the replica's lock.
   /// No other node can write to the replica while the lock is held; a child process may inherit it.
@@ -59,22 +59,22 @@ class receiver final : replica_server_owner {
 
  private:
   struct holder {
-    keeper* by = nullptr;
+    replica_server* by = nullptr;
     std::uint64_t generation = 0;
   };
 
-  tl::expected<void, error> claim(keeper& by, const std::string& uuid,
+  tl::expected<void, error> claim(replica_server& by, const std::string& uuid,
                                   std::uint64_t generation) override;
-  void ended(keeper& k, const error& why) override;
+  void ended(replica_server& k, const error& why) override;
   [[nodiscard]] bool stop_writer(std::unique_lock<std::mutex>& lock, const std::string& uuid,
-                                 const keeper* for_whom);
+                                 const replica_server* for_whom);
 
   const settings settings_;
   mutable std::mutex mutex_;  // protects the members below
   std::condition_variable changed_;
   std::map<std::string, holder> writers_;  // by disk UUID
-  std::list<std::unique_ptr<keeper>> servers_;
-  std::list<std::unique_ptr<keeper>> finished_;  // closed, but not yet joined
+  std::list<std::unique_ptr<replica_server>> servers_;
+  std::list<std::unique_ptr<replica_server>> finished_;  // closed, but not yet joined
   bool stopping_ = false;
 };
 

@@ -20,7 +20,7 @@
 namespace blixard::disks {
 namespace {
 
-using mode = replication::standing::mode;
+using mode = replication::replica_status::mode;
 
 /// Buffers for write data. They are allocated on demand, and the pool keeps enough for the requests
 /// that QEMU can have in flight.
@@ -29,9 +29,9 @@ constexpr routing::buffer_classes data_classes{
 
 constexpr std::size_t notes_max = 100;  // log lines not yet taken; more are dropped
 
-bool same(const std::vector<replication::standing>& a,
-          const std::vector<replication::standing>& b) {
-  const auto all = [](const replication::standing& s) {
+bool same(const std::vector<replication::replica_status>& a,
+          const std::vector<replication::replica_status>& b) {
+  const auto all = [](const replication::replica_status& s) {
     return std::tie(s.node, s.is, s.connected, s.percent, s.why);
   };
   return std::ranges::equal(a, b, {}, all, all);
@@ -65,7 +65,7 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
   if (auto ok = made->open_files(disks); !ok) return tl::unexpected(ok.error());
   made->make_relay();
   made->closing_ = closed;
-  if (closed) made->relay_->rest(made->now());
+  if (closed) made->relay_->quiesce(made->now());
   return made;
 }
 
@@ -145,7 +145,7 @@ void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
   make_relay();
   if (!opened) {  // stay closed, so that the guard can retry
     note(opened.error().message);
-    return relay_->rest(now_ms_);
+    return relay_->quiesce(now_ms_);
   }
   closing_ = false;
   updates_.should = relay_thread::guest::waits;
@@ -230,13 +230,13 @@ void relay_shell::apply_orders(orders& o) {
   if (confirmed_pause && *confirmed_pause == updates_.pause_request &&
       updates_.should == relay_thread::guest::is_paused)
     relay_->paused(now_ms_);
-  if (const auto suppressed = std::exchange(o.spare_guest, std::nullopt)) {
+  if (const auto suppressed = std::exchange(o.suppress_pauses, std::nullopt)) {
     may_have_updates_ = true;
-    relay_->spare_guest(*suppressed, now_ms_);
+    relay_->suppress_pauses(*suppressed, now_ms_);
   }
   if (std::exchange(o.close, false) && !closing_) {
     closing_ = may_have_updates_ = true;
-    relay_->rest(now_ms_);
+    relay_->quiesce(now_ms_);
   }
   qemu_ended_ = o.qemu_ended;
 }
@@ -328,9 +328,9 @@ void relay_shell::act_on(const action& a) {
       return relay_->flush(a.op, now_ms_);
     }
     case action::kind::dial:
-      return dial(a.copy);
+      return dial(a.replica);
     case action::kind::hang_up:
-      if (auto* w = find_connection(a.copy)) close(*w);
+      if (auto* w = find_connection(a.replica)) close(*w);
       return;
     case action::kind::compare:
     case action::kind::verify:
@@ -345,7 +345,7 @@ void relay_shell::act_on(const action& a) {
     case action::kind::begin:
       for (auto& disk : who_.disks) disk.unstamped = false;  // the start has stamped them
       [[fallthrough]];
-    case action::kind::go_on:
+    case action::kind::resume_guest:
       updates_.should = relay_thread::guest::runs;
       break;
   }
@@ -359,15 +359,15 @@ void relay_shell::note(std::string text) {
 }
 
 void relay_shell::refresh_updates() {
-  const auto& wish = relay_->wanted();
-  auto copies = relay_->standings();
+  const auto& proposal = relay_->wanted();
+  auto replicas = relay_->replica_statuses();
   const bool finished = exit_reported_ && relay_->is_finished();
   const bool closed = closing_ && relay_->is_finished();
-  if (wish == updates_.wish && finished == updates_.finished && closed == updates_.closed &&
-      same(copies, updates_.copies))
+  if (proposal == updates_.proposal && finished == updates_.finished && closed == updates_.closed &&
+      same(replicas, updates_.replicas))
     return;
-  updates_.wish = wish;
-  updates_.copies = std::move(copies);
+  updates_.proposal = proposal;
+  updates_.replicas = std::move(replicas);
   updates_.finished = finished;
   updates_.closed = closed;
   changed_ = true;

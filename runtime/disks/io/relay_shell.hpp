@@ -34,7 +34,7 @@ class relay_shell {
   struct orders {
     std::optional<replication::decision> decided;
     std::optional<std::uint32_t> paused;
-    std::optional<bool> spare_guest;
+    std::optional<bool> suppress_pauses;
     bool close = false;
     std::optional<std::vector<relay_thread::disk>> reopen;
     bool qemu_ended = false;
@@ -87,11 +87,11 @@ class relay_shell {
   struct job {
     std::uint32_t number = 0;
     action::kind what = action::kind::sync;
-    node_id copy;
+    node_id replica;
     std::uint32_t left = 0;  // replies still expected from the replica
     bool done_here = true;   // the helper thread has finished its share
     std::vector<checksum> here, there;
-    replication::sight seen = {};  // verify jobs only
+    replication::verify_result seen = {};  // verify jobs only
   };
 
   relay_shell(relay_thread::settings s, int wake);

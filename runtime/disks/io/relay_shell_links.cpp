@@ -45,8 +45,8 @@ void relay_shell::dial(node_id node) {
     w = connections_.back().get();
   }
   const auto& decided = relay_->decided();
-  const auto copy = std::ranges::find(decided.copies, node, &replication::copy::node);
-  const auto where = copy == decided.copies.end() ? std::string{} : copy->address;
+  const auto replica = std::ranges::find(decided.replicas, node, &replication::replica::node);
+  const auto where = replica == decided.replicas.end() ? std::string{} : replica->address;
   w->dialled_ms = w->last_activity_ms = now_ms_;
   if (const auto ok = w->to.dial(node, where, decided.generation); !ok) lose(*w, ok.error());
 }
@@ -75,7 +75,7 @@ void relay_shell::read_connection(connection& w) {
   w.last_activity_ms = now_ms_;
   if (w.to.now() != link::state::ready) return;
   if (!was_ready) {
-    relay_->connected(w.node, w.to.told(), now_ms_);
+    relay_->connected(w.node, w.to.remote_stamp(), now_ms_);
     may_have_updates_ = true;
   }
   while (w.to.now() == link::state::ready) {
@@ -119,7 +119,7 @@ void relay_shell::on_message(connection& w, const message_stream::received& m) {
 void relay_shell::close(connection& w) {
   w.to.close();
   w.late.clear();
-  std::erase_if(jobs_, [&w](const job& j) { return j.copy == w.node; });
+  std::erase_if(jobs_, [&w](const job& j) { return j.replica == w.node; });
   for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
     if (ops_[i].read_from == w.node) {
       stop_reading(ops_[i]);
@@ -162,7 +162,7 @@ void relay_shell::flush_connections() {
 // ---------------------------------------------------------------- guest requests
 
 void relay_shell::forward(const action& a) {
-  auto* w = find_connection(a.copy);
+  auto* w = find_connection(a.replica);
   // the connection is lost, which is reported separately
   if (w == nullptr || w->to.now() != link::state::ready) return;
   auto& o = ops_[a.op];
@@ -198,7 +198,7 @@ void relay_shell::send_late(connection& w) {
 void relay_shell::read_remote(std::uint32_t number) {
   auto& o = ops_[number];
   const auto from = std::ranges::find_if(connections_, [this](const auto& w) {
-    return w->to.now() == link::state::ready && relay_->is_in_step(w->node);
+    return w->to.now() == link::state::ready && relay_->is_mirroring(w->node);
   });
   if (from == connections_.end()) {
     note_read(o, "no other replica is available");
@@ -237,10 +237,10 @@ relay_shell::job* relay_shell::find_job(std::uint64_t number) noexcept {
 }
 
 void relay_shell::start_job(const action& a) {
-  const bool is_own = a.copy == who_.self;
-  auto* w = is_own ? nullptr : find_connection(a.copy);
+  const bool is_own = a.replica == who_.self;
+  auto* w = is_own ? nullptr : find_connection(a.replica);
   if (!is_own && (w == nullptr || w->to.now() != link::state::ready)) return;
-  job j{.number = a.job, .what = a.what, .copy = a.copy, .here = {}, .there = {}};
+  job j{.number = a.job, .what = a.what, .replica = a.replica, .here = {}, .there = {}};
   const std::uint64_t number = for_job << use_shift | a.job;
   local_job here{.number = a.job, .ranges = a.ranges, .mark = a.mark};
   const bool compares = a.what == action::kind::compare || a.what == action::kind::verify;
@@ -268,14 +268,14 @@ void relay_shell::start_job(const action& a) {
   j.done_here = !is_own && j.left == 1 && !compares;
   if (!j.done_here && !helper_->post(here)) {
     if (a.what != action::kind::verify)
-      return fail(a.copy, "no thread is available to read the local disk");
+      return fail(a.replica, "no thread is available to read the local disk");
     j.done_here = j.seen.unreadable_here = true;
   }
   jobs_.push_back(std::move(j));
 }
 
 void relay_shell::on_job(connection& w, const message_stream::received& m) {
-  relay_->heard(w.node, now_ms_);
+  relay_->keepalive(w.node, now_ms_);
   auto* const j = find_job(m.head.op & number_mask);
   if (m.head.what == verb::alive || j == nullptr || j->left == 0) return;
   if (m.head.what == verb::checksums && m.head.result == errc::ok) {
@@ -302,9 +302,9 @@ void relay_shell::take_helper_results() {
       note("the local disk: " + r.failure->message);
       j->seen.unreadable_here = true;
     } else if (r.failure) {
-      const auto copy = j->copy;
+      const auto replica = j->replica;
       std::erase_if(jobs_, [&r](const job& one) { return one.number == r.number; });
-      fail(copy, (copy == who_.self ? "" : "the local disk: ") + r.failure->message);
+      fail(replica, (replica == who_.self ? "" : "the local disk: ") + r.failure->message);
       continue;
     }
     j->done_here = true;
@@ -315,7 +315,7 @@ void relay_shell::take_helper_results() {
 }
 
 void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) {
-  auto* const w = find_connection(j.copy);
+  auto* const w = find_connection(j.replica);
   CHECK(w != nullptr);
   for (auto& [where, data] : chunks) {
     ++j.left;
@@ -338,7 +338,7 @@ void relay_shell::finish_if_done(job& j) {
   const bool verifies = j.what == action::kind::verify;
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });
   if (verifies)
-    relay_->looked(number, seen, now_ms_);
+    relay_->verify_finished(number, seen, now_ms_);
   else
     relay_->finished(number, seen.differ, now_ms_);
   may_have_updates_ = true;

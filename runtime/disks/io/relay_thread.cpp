@@ -129,8 +129,8 @@ void relay_thread::close() {
 void relay_thread::reopen(std::vector<disk> disks) {
   impl_->post([&] { impl_->orders_.reopen = std::move(disks); });
 }
-void relay_thread::spare_guest(bool suppressed) {
-  impl_->post([&] { impl_->orders_.spare_guest = suppressed; });
+void relay_thread::suppress_pauses(bool suppressed) {
+  impl_->post([&] { impl_->orders_.suppress_pauses = suppressed; });
 }
 void relay_thread::freeze(bool frozen) {
   impl_->post([&] { impl_->frozen_ = frozen; });

@@ -57,9 +57,9 @@ class relay_thread {
   };
   struct updates {
     guest should = guest::waits;
-    std::uint32_t pause_request = 0;        // identifies the pause; pass it to paused()
-    std::optional<replication::wish> wish;  // for the cluster; resend it while it is set
-    std::vector<replication::standing> copies;
+    std::uint32_t pause_request = 0;                // identifies the pause; pass it to paused()
+    std::optional<replication::proposal> proposal;  // for the cluster; resend it while it is set
+    std::vector<replication::replica_status> replicas;
     std::string unreadable;          // the last failed local read, and its outcome
     std::vector<std::string> notes;  // log lines, each returned once
     bool finished = false;           // after qemu_ended(): the relay may be destroyed
@@ -87,7 +87,7 @@ class relay_thread {
   /// cannot be opened, the error is added to `notes` and `closed` stays true.
   void reopen(std::vector<disk> disks);
   /// See replication::relay::suppress_pauses. reopen() also resets it.
-  void spare_guest(bool suppressed);
+  void suppress_pauses(bool suppressed);
   /// Freezes the relay while the node has no lease, because another node may be writing to the
   /// replicas. While frozen, the relay sends nothing (queued data is discarded), writes no stamps,
   /// makes no proposals, and its clock stops.

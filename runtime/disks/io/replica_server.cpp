@@ -35,8 +35,8 @@ tl::expected<void, error> check_place(const message& m, std::uint64_t length,
 
 }  // namespace
 
-keeper::keeper(replica_server_owner& owner, std::string data_dir, const timeout& p, node_id writer,
-               std::unique_ptr<net::byte_stream> stream)
+replica_server::replica_server(replica_server_owner& owner, std::string data_dir, const timeout& p,
+                               node_id writer, std::unique_ptr<net::byte_stream> stream)
     : owner_(owner),
       data_dir_(std::move(data_dir)),
       timeout_(p),
@@ -47,12 +47,12 @@ keeper::keeper(replica_server_owner& owner, std::string data_dir, const timeout&
   worker_.emplace([this](worker_job& job) { do_job(job); });
 }
 
-keeper::~keeper() {
+replica_server::~replica_server() {
   end();
   if (thread_.joinable()) thread_.join();
 }
 
-bool keeper::start() {
+bool replica_server::start() {
   if (!wake_) return false;
   try {
     thread_ = std::thread{[this] { run(); }};
@@ -62,13 +62,13 @@ bool keeper::start() {
   return true;
 }
 
-void keeper::end() noexcept {
+void replica_server::end() noexcept {
   ending_ = true;
   const std::uint64_t one = 1;
   [[maybe_unused]] const auto n = ::write(wake_.get(), &one, sizeof one);
 }
 
-void keeper::run() {
+void replica_server::run() {
   scratch_.make();
   fresh_->move_to(scratch_);
   stream_ = std::make_unique<message_stream>(std::move(fresh_));
@@ -89,17 +89,17 @@ void keeper::run() {
 
 // ---------------------------------------------------------------- connection
 
-int keeper::wait_ms(clock::time_point now) const {
+int replica_server::wait_ms(clock::time_point now) const {
   auto until = clock::time_point::max();
   if (syncing_ || worker_jobs_ > 0) until = std::min(until, silent_since() + alive_every);
   if (!any_open_ && worker_jobs_ == 0) until = std::min(until, began_ + timeout_.open_within);
-  if (stream_->has_partial()) until = std::min(until, received_at_ + timeout_.whole_within);
+  if (stream_->has_partial()) until = std::min(until, received_at_ + timeout_.message_within);
   if (until == clock::time_point::max()) return -1;
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - now).count();
   return static_cast<int>(std::max<std::int64_t>(left, 0));
 }
 
-tl::expected<void, error> keeper::turn() {
+tl::expected<void, error> replica_server::turn() {
   const bool is_full = stream_->queued_bytes() > queue_max_bytes;
   const auto events = stream_->events();
   std::array<pollfd, 2> fds{
@@ -115,7 +115,7 @@ tl::expected<void, error> keeper::turn() {
   const auto now = clock::now();
   if (!any_open_ && now >= began_ + timeout_.open_within && worker_jobs_ == 0)
     return tl::unexpected(make_error(errc::timeout, "no disk was opened in time"));
-  if (stream_->has_partial() && now >= received_at_ + timeout_.whole_within)
+  if (stream_->has_partial() && now >= received_at_ + timeout_.message_within)
     return tl::unexpected(
         make_error(errc::timeout, "the rest of a message did not arrive in time"));
   if ((syncing_ || worker_jobs_ > 0) && now >= silent_since() + alive_every &&
@@ -125,7 +125,7 @@ tl::expected<void, error> keeper::turn() {
   return stream_->flush();
 }
 
-tl::expected<void, error> keeper::read_and_serve() {
+tl::expected<void, error> replica_server::read_and_serve() {
   for (int i = 0; i < reads_per_turn; ++i) {
     const auto has_data = stream_->read();
     if (!has_data) return tl::unexpected(has_data.error());
@@ -143,7 +143,7 @@ tl::expected<void, error> keeper::read_and_serve() {
   return {};
 }
 
-tl::expected<void, error> keeper::serve(const message_stream::received& m) {
+tl::expected<void, error> replica_server::serve(const message_stream::received& m) {
   switch (m.head.what) {
     case verb::write:
     case verb::zeroes:
@@ -166,7 +166,7 @@ tl::expected<void, error> keeper::serve(const message_stream::received& m) {
   return refuse("the message is not a request");
 }
 
-void keeper::reply(message m, const tl::expected<void, error>& outcome) {
+void replica_server::reply(message m, const tl::expected<void, error>& outcome) {
   if (outcome) return stream_->send(m);
   m.result = outcome.error().code;
   stream_->send(m, slice::copy_of(outcome.error().message));
@@ -174,7 +174,7 @@ void keeper::reply(message m, const tl::expected<void, error>& outcome) {
 
 // ---------------------------------------------------------------- writes and syncs
 
-void keeper::write(const message_stream::received& m) {
+void replica_server::write(const message_stream::received& m) {
   const bool zeroes = m.head.what == verb::zeroes;
   const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
   auto ok = check_place(m.head, zeroes ? m.head.length : m.body.size(), file);
@@ -188,14 +188,14 @@ void keeper::write(const message_stream::received& m) {
   if (predictor_.wrote() || dirty_bytes_ >= unsynced_max_bytes) begin_sync();
 }
 
-void keeper::wait_for_sync(const message& m) {
+void replica_server::wait_for_sync(const message& m) {
   waiting_.push_back({m, written_});
   if (syncing_) return;
   if (sync_error_ || durable_ == written_) return synced({durable_, 0}, {}, {});
   begin_sync();
 }
 
-void keeper::begin_sync() {
+void replica_server::begin_sync() {
   if (syncing_ || durable_ == written_) return;
   syncing_ = true;
   dirty_bytes_ = 0;
@@ -203,7 +203,7 @@ void keeper::begin_sync() {
 }
 
 // Answers the requests that were waiting for this sync.
-void keeper::synced(const sync_job& job, const message& outcome, const slice& why) {
+void replica_server::synced(const sync_job& job, const message& outcome, const slice& why) {
   if (outcome.result != errc::ok) sync_error_ = make_error(outcome.result, std::string{why.text()});
   if (!sync_error_) durable_ = job.mark;
   std::erase_if(waiting_, [this](const waiting& w) {
@@ -221,7 +221,7 @@ void keeper::synced(const sync_job& job, const message& outcome, const slice& wh
   if (!waiting_.empty()) begin_sync();
 }
 
-void keeper::do_sync(sync_job& job) {
+void replica_server::do_sync(sync_job& job) {
   result r;
   r.synced = job;
   for (std::size_t i = 0; i < disks_max; ++i) {
@@ -235,11 +235,11 @@ void keeper::do_sync(sync_job& job) {
 }
 
 /// Closes the connection. The writer reconnects later.
-void keeper::end_without_thread() noexcept { ending_ = true; }
+void replica_server::end_without_thread() noexcept { ending_ = true; }
 
 // ---------------------------------------------------------------- worker jobs
 
-tl::expected<void, error> keeper::post_job(const message_stream::received& m) {
+tl::expected<void, error> replica_server::post_job(const message_stream::received& m) {
   if (worker_jobs_ >= jobs_max) return refuse("too many requests at a time");
   worker_job job{m.head, {}, {}};
   if (m.head.what == verb::open) {
@@ -254,7 +254,7 @@ tl::expected<void, error> keeper::post_job(const message_stream::received& m) {
   return {};
 }
 
-void keeper::do_job(worker_job& job) {
+void replica_server::do_job(worker_job& job) {
   result r;
   r.reply = job.what;
   tl::expected<void, error> done;
@@ -271,7 +271,7 @@ void keeper::do_job(worker_job& job) {
   post_result(std::move(r));
 }
 
-tl::expected<void, error> keeper::open(const worker_job& job, result& to) {
+tl::expected<void, error> replica_server::open(const worker_job& job, result& to) {
   if (auto ok = owner_.claim(*this, job.uuid, job.what.offset); !ok) return ok;
   opened_by_ = job.what.offset;
   auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text);
@@ -283,7 +283,7 @@ tl::expected<void, error> keeper::open(const worker_job& job, result& to) {
   return {};
 }
 
-tl::expected<void, error> keeper::read_or_hash(const worker_job& job, result& to) {
+tl::expected<void, error> replica_server::read_or_hash(const worker_job& job, result& to) {
   const auto& m = job.what;
   const auto* file = m.disk < disks_max ? disks_[m.disk].get() : nullptr;
   if (auto ok = check_place(m, m.length, file); !ok) return ok;
@@ -307,9 +307,10 @@ tl::expected<void, error> keeper::read_or_hash(const worker_job& job, result& to
   return {};
 }
 
-tl::expected<void, error> keeper::put_stamps(const worker_job& job) {
+tl::expected<void, error> replica_server::put_stamps(const worker_job& job) {
   const auto mark = stamp_of(job.what.offset, job.what.length);
-  if (mark.is != replication::stamp::word::whole && mark.is != replication::stamp::word::mixture)
+  if (mark.is != replication::stamp::condition::complete &&
+      mark.is != replication::stamp::condition::inconsistent)
     return refuse("the stamp is invalid");
   for (const auto& disk : disks_)
     if (disk)
@@ -317,7 +318,7 @@ tl::expected<void, error> keeper::put_stamps(const worker_job& job) {
   return {};
 }
 
-void keeper::post_result(result r) {
+void replica_server::post_result(result r) {
   {
     const std::scoped_lock lock{mutex_};
     results_.push_back(std::move(r));
@@ -326,7 +327,7 @@ void keeper::post_result(result r) {
   [[maybe_unused]] const auto n = ::write(wake_.get(), &one, sizeof one);
 }
 
-void keeper::take_results() {
+void replica_server::take_results() {
   {
     const std::scoped_lock lock{mutex_};
     taken_.swap(results_);

@@ -34,39 +34,39 @@
 
 namespace blixard::disks {
 
-class keeper;
+class replica_server;
 
 /// The interface through which a server calls its owner. Called from the server's threads.
 class replica_server_owner {
  public:
   /// Makes `by` the only writer of a replica: stops the previous writer and waits for it. Errors:
   /// conflict (the current writer has a newer generation), unavailable.
-  [[nodiscard]] virtual tl::expected<void, error> claim(keeper& by, const std::string& uuid,
+  [[nodiscard]] virtual tl::expected<void, error> claim(replica_server& by, const std::string& uuid,
                                                         std::uint64_t generation) = 0;
   /// Reports that the server has closed its files. This is its last call. The owner may then delete
   /// the server, but not from within this call.
-  virtual void ended(keeper& k, const error& why) = 0;
+  virtual void ended(replica_server& k, const error& why) = 0;
 
  protected:
   ~replica_server_owner() = default;
 };
 
-class keeper {
+class replica_server {
  public:
   static constexpr std::chrono::milliseconds alive_every{500};
   static constexpr std::size_t jobs_max = 64;  // queued for the worker thread
   /// A sync starts after this many bytes even without a flush, so that no flush takes too long.
   static constexpr std::size_t unsynced_max_bytes = 64 * limits::MiB;
   struct timeout {
-    std::chrono::milliseconds open_within{5'000};    // from connecting to opening the first disk
-    std::chrono::milliseconds whole_within{10'000};  // for the rest of a partly received message
+    std::chrono::milliseconds open_within{5'000};      // from connecting to opening the first disk
+    std::chrono::milliseconds message_within{10'000};  // for the rest of a partly received message
   };
 
-  keeper(replica_server_owner& owner, std::string data_dir, const timeout& p, node_id writer,
-         std::unique_ptr<net::byte_stream> stream);
-  ~keeper();
-  keeper(const keeper&) = delete;
-  keeper& operator=(const keeper&) = delete;
+  replica_server(replica_server_owner& owner, std::string data_dir, const timeout& p,
+                 node_id writer, std::unique_ptr<net::byte_stream> stream);
+  ~replica_server();
+  replica_server(const replica_server&) = delete;
+  replica_server& operator=(const replica_server&) = delete;
 
   /// Starts the thread. Returns false if no thread or file descriptor is available.
   [[nodiscard]] bool start();

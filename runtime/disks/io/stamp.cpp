@@ -14,7 +14,7 @@ namespace blixard::disks {
 namespace {
 
 using nlohmann::json;
-using word = replication::stamp::word;
+using condition = replication::stamp::condition;
 
 constexpr std::size_t text_max_bytes = 512;
 constexpr const char* name = "stamp";
@@ -44,9 +44,9 @@ replication::stamp read_stamp(const std::string& directory) {
       return {};
     const bool is_original = !storage::differ(written_for, identity_in(directory));
     return {j.at("generation").get<std::uint64_t>(),
-            !j.at("whole").get<bool>() ? word::mixture
-            : is_original              ? word::whole
-                                       : word::returned,
+            !j.at("whole").get<bool>() ? condition::inconsistent
+            : is_original              ? condition::complete
+                                       : condition::restored,
             j.value("basis", std::uint64_t{0})};
   } catch (const json::exception&) {
     return {};
@@ -64,24 +64,24 @@ std::uint64_t last_written(const std::string& directory) {
 }
 
 std::uint64_t encode_stamp_state(const replication::stamp& s) noexcept {
-  return s.member_context << condition_bits | static_cast<std::uint64_t>(s.is);
+  return s.basis << condition_bits | static_cast<std::uint64_t>(s.is);
 }
 
 replication::stamp stamp_of(std::uint64_t generation, std::uint64_t state_bits) noexcept {
   const auto what = state_bits & ((1U << condition_bits) - 1);
-  for (const auto is : {word::whole, word::mixture, word::returned})
+  for (const auto is : {condition::complete, condition::inconsistent, condition::restored})
     if (what == static_cast<std::uint64_t>(is))
       return {generation, is, state_bits >> condition_bits};
   return {};
 }
 
 replication::stamp common(const replication::stamp& a, const replication::stamp& b) noexcept {
-  if (a.is == word::none || b.is == word::none) return {};
-  const auto worst = a.is == word::mixture || b.is == word::mixture ? word::mixture
-                     : a.is == word::whole                          ? b.is
-                                                                    : a.is;
-  return {std::min(a.generation, b.generation), worst,
-          std::min(a.member_context, b.member_context)};
+  if (a.is == condition::none || b.is == condition::none) return {};
+  const auto worst = a.is == condition::inconsistent || b.is == condition::inconsistent
+                         ? condition::inconsistent
+                     : a.is == condition::complete ? b.is
+                                                   : a.is;
+  return {std::min(a.generation, b.generation), worst, std::min(a.basis, b.basis)};
 }
 
 replication::stamp read_stamps(std::span<const std::string> directories) {
@@ -94,10 +94,14 @@ replication::stamp read_stamps(std::span<const std::string> directories) {
 tl::expected<void, error> write_stamp(const std::string& directory, const replication::stamp& s,
                                       std::uint64_t writer) {
   const auto file = identity_in(directory);
-  const json j{{"disk", disk_of(directory)},   {"generation", s.generation},
-               {"whole", s.is == word::whole}, {"born", file.born_ns},
-               {"number", file.number},        {"volume", file.volume},
-               {"basis", s.member_context},    {"writer", writer}};
+  const json j{{"disk", disk_of(directory)},
+               {"generation", s.generation},
+               {"whole", s.is == condition::complete},
+               {"born", file.born_ns},
+               {"number", file.number},
+               {"volume", file.volume},
+               {"basis", s.basis},
+               {"writer", writer}};
   const auto text = j.dump() + "\n";
   const auto path = directory + "/" + name;
   auto replaced = write_file(path, text, true);

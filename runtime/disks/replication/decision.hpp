@@ -12,15 +12,15 @@
 namespace blixard::replication {
 
 /// Matches pb::Disk.CopyState.
-enum class copy_state : std::uint8_t { in_sync, out, rewritten };
+enum class replica_state : std::uint8_t { in_sync, out, rewritten };
 
-struct copy {
+struct replica {
   node_id node;
-  copy_state state = copy_state::in_sync;
+  replica_state state = replica_state::in_sync;
   std::uint64_t stamp = 0;   // the minimum generation that the replica's stamp must have
   std::uint64_t placed = 0;  // pb::Disk.Copy.placed; a different value means a new replica
   std::string address;       // the node's host:port; empty: unknown
-  friend bool operator==(const copy&, const copy&) = default;
+  friend bool operator==(const replica&, const replica&) = default;
 };
 
 /// The VM's node and live migration target: the input of the state machines in migration.hpp.
@@ -30,18 +30,18 @@ struct vm_location {
   std::uint64_t placed = 0;  // pb::Vm.placed_index; changes with each placement on a node
   node_id to;                // the migration target; unset: no live migration is requested
   bool verify = false;
-  std::uint64_t came_with = 0;  // the attempt whose memory may run on `node`; 0: none
+  std::uint64_t arrived_attempt = 0;  // the attempt whose memory may run on `node`; 0: none
   friend bool operator==(const vm_location&, const vm_location&) = default;
 };
 
 /// The cluster's record of a VM's replicas, as applied on this node.
 struct decision {
-  std::uint64_t generation = 0;  // increases with each change
-  bool open = false;             // the disks are open, so a guest may have written to them
-  std::uint64_t opener = 0;      // the relay that opened them: pb::Vm.disks_opener
-  std::vector<copy> copies;      // includes the writer's local replica
-  std::uint64_t verify = 0;      // pb::Verifying.id of the requested verification; 0: none
-  node_id repair_from;           // pb::Verifying.repair_from
+  std::uint64_t generation = 0;   // increases with each change
+  bool open = false;              // the disks are open, so a guest may have written to them
+  std::uint64_t opener = 0;       // the relay that opened them: pb::Vm.disks_opener
+  std::vector<replica> replicas;  // includes the writer's local replica
+  std::uint64_t verify = 0;       // pb::Verifying.id of the requested verification; 0: none
+  node_id repair_from;            // pb::Verifying.repair_from
   vm_location vm = {};
   friend bool operator==(const decision&, const decision&) = default;
 };
@@ -72,10 +72,10 @@ struct finding {
 
 /// A change for the cluster to apply. It stays pending until a decision fulfils it or makes it
 /// obsolete, so it may be lost or sent more than once.
-struct wish {
+struct proposal {
   change what = change::open;
   std::uint64_t generation = 0;  // the generation of the decision that it is based on
-  node_id copy;               // for out, rewrite, in_sync and progress; for hand_over, the target
+  node_id replica;            // for out, rewrite, in_sync and progress; for hand_over, the target
   std::uint32_t percent = 0;  // for progress
   std::uint64_t opener = 0;   // for open
   std::vector<node_id> stamped;  // replicas that are stamped with generation + 1
@@ -88,7 +88,7 @@ struct wish {
   // For hand_over, which does not use `generation`:
   std::uint64_t vm_generation = 0;
   std::uint64_t still_ms = 0;  // the downtime until the target had all of the memory
-  friend bool operator==(const wish&, const wish&) = default;
+  friend bool operator==(const proposal&, const proposal&) = default;
 };
 
 }  // namespace blixard::replication

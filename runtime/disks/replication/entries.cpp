@@ -10,8 +10,8 @@
 
 namespace blixard::replication {
 
-static_assert(static_cast<int>(copy_state::out) == pb::Disk::COPY_OUT);
-static_assert(static_cast<int>(copy_state::rewritten) == pb::Disk::COPY_REWRITTEN);
+static_assert(static_cast<int>(replica_state::out) == pb::Disk::COPY_OUT);
+static_assert(static_cast<int>(replica_state::rewritten) == pb::Disk::COPY_REWRITTEN);
 static_assert(static_cast<int>(change::open) == pb::CopiesChange::OPEN);
 static_assert(any_may_be_newest == former_cluster);
 static_assert(static_cast<int>(change::in_sync) == pb::CopiesChange::IN_SYNC);
@@ -26,7 +26,8 @@ std::uint64_t stamp_on(const pb::Vm& vm, std::uint64_t node) {
   constexpr auto none = std::numeric_limits<std::uint64_t>::max();
   auto least = none;
   for (const auto& disk : vm.disks())
-    if (const auto* c = copy_on(disk.copies(), node_id{node}); c != nullptr && !is_unstamped(disk))
+    if (const auto* c = replica_on(disk.copies(), node_id{node});
+        c != nullptr && !is_unstamped(disk))
       least = std::min(least, c->stamp());
   return least == none ? 0 : least;
 }
@@ -43,28 +44,28 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
   d.vm = {.generation = vm.generation(),
           .node = node_id{vm.node()},
           .placed = vm.placed_index(),
-          .to = node_id{moves_live(vm) ? vm.move_to() : 0},
+          .to = node_id{is_migrating_live(vm) ? vm.move_to() : 0},
           .verify = vm.moving().verify(),
-          .came_with = vm.arrival().generation()};
+          .arrived_attempt = vm.arrival().generation()};
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
     const auto address = where.find(node_id{c.node()});
-    d.copies.push_back({.node = node_id{c.node()},
-                        .state = static_cast<copy_state>(c.state()),
-                        .stamp = stamp_on(vm, c.node()),
-                        .placed = c.placed(),
-                        .address = address == where.end() ? std::string{} : address->second});
+    d.replicas.push_back({.node = node_id{c.node()},
+                          .state = static_cast<replica_state>(c.state()),
+                          .stamp = stamp_on(vm, c.node()),
+                          .placed = c.placed(),
+                          .address = address == where.end() ? std::string{} : address->second});
   }
   return d;
 }
 
-pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self) {
+pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {
   pb::CopiesChange out;
   out.set_vm(vm.value());
   out.set_node(self.value());
   out.set_generation(w.generation);
   out.set_what(static_cast<pb::CopiesChange::What>(w.what));
-  out.set_copy(w.copy.value());
+  out.set_copy(w.replica.value());
   out.set_percent(w.percent);
   out.set_opener(w.opener);
   out.set_disks(w.disks);
@@ -88,21 +89,21 @@ pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self) {
   return out;
 }
 
-pb::Why why_of(const move_failure& f) {
+pb::Why why_of(const migration_failure& f) {
   pb::Why out;
-  out.set_said(f.said);
+  out.set_said(f.message);
   switch (f.why) {
-    case move_failure::cause::said:
+    case migration_failure::cause::message:
       out.set_code(pb::Why::SAID);
       break;
-    case move_failure::cause::stalled:
+    case migration_failure::cause::stalled:
       out.set_code(pb::Why::MOVE_STALLED);
-      out.add_n(move_timeout_ms);
+      out.add_n(migration_timeout_ms);
       break;
-    case move_failure::cause::differs:
+    case migration_failure::cause::differs:
       out.set_code(pb::Why::MEMORY_DIFFERS);
       break;
-    case move_failure::cause::copy_out:
+    case migration_failure::cause::replica_out:
       out.set_code(pb::Why::TARGET_COPY_OUT);
       out.add_n(f.to.value());
       break;

@@ -21,12 +21,12 @@ using node_addresses = std::map<node_id, std::string>;
 
 [[nodiscard]] decision decision_of(const pb::Vm& vm, const node_addresses& where = {});
 /// Returns the command to propose for `w`.
-[[nodiscard]] pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self);
+[[nodiscard]] pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self);
 /// Returns the value for pb::MoveProgress.failed.
-[[nodiscard]] pb::Why why_of(const move_failure& f);
+[[nodiscard]] pb::Why why_of(const migration_failure& f);
 
 /// Returns true for a progress report. Send those only once, because no decision confirms them.
-[[nodiscard]] inline bool is_progress(const wish& w) noexcept {
+[[nodiscard]] inline bool is_progress(const proposal& w) noexcept {
   return w.what == change::progress || (w.what == change::verify && w.found.empty());
 }
 

@@ -25,13 +25,13 @@
 namespace blixard::replication {
 
 /// An attempt fails if it makes no progress for this long.
-inline constexpr std::uint64_t move_timeout_ms = 60'000;
+inline constexpr std::uint64_t migration_timeout_ms = 60'000;
 /// A guest that dirties memory faster than it can be sent is paused once this multiple of its
 /// memory size has been sent.
 inline constexpr std::uint64_t sent_times_max = 3;
 
 /// The state of the VM's relay; `none` if the VM has no replicated disks.
-enum class disks_are : std::uint8_t {
+enum class disk_status : std::uint8_t {
   none,
   open,    // the relay allows the guest to run
   busy,    // the relay keeps the guest waiting or paused
@@ -39,9 +39,9 @@ enum class disks_are : std::uint8_t {
 };
 
 /// A step for the owner to perform. Steps must be performed in order, and each may be repeated.
-enum class move_step : std::uint8_t {
-  spare_guest,  // call relay::suppress_pauses(true)
-  hold_guest,   // send QMP stop; the guest stays paused until release_guest
+enum class migration_step : std::uint8_t {
+  suppress_pauses,  // call relay::suppress_pauses(true)
+  hold_guest,       // send QMP stop; the guest stays paused until release_guest
   // Send QMP migrate. From now until release_guest, never send `cont`, for any reason. Always
   // report QEMU's final status with completed() or failed().
   send,
@@ -53,30 +53,31 @@ enum class move_step : std::uint8_t {
   // The attempt is over on this host. Call relay::suppress_pauses(false), close the stream, and
   // send QMP cont unless something else holds the guest, as the relay does until the disks are
   // open.
-  let_go,
+  release_guest,
   end,  // kill QEMU, because its memory is out of date
 };
 
 /// Why an attempt has failed. It is reported until the cluster increments the generation.
-struct move_failure {
-  enum class cause : std::uint8_t { said, stalled, differs, copy_out };
+struct migration_failure {
+  enum class cause : std::uint8_t { message, stalled, differs, replica_out };
   std::uint64_t generation = 0;
-  cause why = cause::said;
+  cause why = cause::message;
   node_id to;
-  std::string said;
-  friend bool operator==(const move_failure&, const move_failure&) = default;
+  std::string message;
+  friend bool operator==(const migration_failure&, const migration_failure&) = default;
 };
 
 /// The source of a live migration. A guard has one for its whole lifetime.
-class move_source {
+class migration_source {
  public:
   /// Set `stops_first` for an emulated guest, which loses pages if it runs while its memory is
   /// sent.
-  move_source(node_id self, bool stops_first) noexcept : self_(self), stops_first_(stops_first) {}
+  migration_source(node_id self, bool stops_first) noexcept
+      : self_(self), stops_first_(stops_first) {}
 
   /// Passes the VM's location as applied on this node. Older generations are ignored.
   void decide(const vm_location& vm, std::uint64_t now_ms);
-  void disks(disks_are now, std::uint64_t now_ms);
+  void disks(disk_status now, std::uint64_t now_ms);
 
   /// Starts an attempt, once there is a stream to a target QEMU that waits for it. Returns false
   /// and does nothing if `generation` is not the requested attempt or was already started.
@@ -100,12 +101,14 @@ class move_source {
   /// Returns when tick() must be called next, or nothing if no timer is running.
   [[nodiscard]] std::optional<std::uint64_t> wake_ms() const noexcept;
 
-  [[nodiscard]] std::vector<move_step> take() noexcept { return std::exchange(steps_, {}); }
+  [[nodiscard]] std::vector<migration_step> take() noexcept { return std::exchange(steps_, {}); }
   /// Returns the handover proposal, which the caller must resend while it is set. The relay has no
   /// proposal during that time.
-  [[nodiscard]] std::optional<wish> wanted() const;
+  [[nodiscard]] std::optional<proposal> wanted() const;
   /// The failure to report to the cluster, if any.
-  [[nodiscard]] const std::optional<move_failure>& failure() const noexcept { return failure_; }
+  [[nodiscard]] const std::optional<migration_failure>& failure() const noexcept {
+    return failure_;
+  }
   /// While this is true, the guest's disks, processors and memory must not change, and no snapshot
   /// may be taken.
   [[nodiscard]] bool is_under_way() const noexcept { return at_ != stage::idle; }
@@ -114,7 +117,7 @@ class move_source {
   enum class stage : std::uint8_t { idle, waits, sends, compares, closes, hands_over, ended };
 
   void settle(std::uint64_t now_ms);
-  void fail(move_failure::cause why, std::string said = {});
+  void fail(migration_failure::cause why, std::string message = {});
   void enter(stage next, std::uint64_t now_ms) noexcept;
   void close(std::uint64_t now_ms);
   void hold();
@@ -127,7 +130,7 @@ class move_source {
   bool stops_first_;
   vm_location vm_;
   vm_location attempt_;  // vm_ when the last attempt began
-  disks_are disks_ = disks_are::none;
+  disk_status disks_ = disk_status::none;
   stage at_ = stage::idle;
   bool holds_ = false;
   bool cancelled_ = false;
@@ -135,26 +138,26 @@ class move_source {
   std::uint64_t progress_ms_ = 0;  // the time of the last progress
   std::uint64_t stopped_ms_ = 0;
   std::uint64_t still_ms_ = 0;
-  std::optional<move_failure> failure_;
-  std::vector<move_step> steps_;
+  std::optional<migration_failure> failure_;
+  std::vector<migration_step> steps_;
 };
 
 /// The target of a live migration, in a guard whose QEMU waits for the memory of one attempt.
 /// Initially the relay is closed and the guest is paused. Produces the steps open_disks,
 /// release_guest and end.
-class move_target {
+class migration_target {
  public:
-  move_target(node_id self, std::uint64_t generation, bool has_disks) noexcept
+  migration_target(node_id self, std::uint64_t generation, bool has_disks) noexcept
       : self_(self), generation_(generation), has_disks_(has_disks) {}
 
   void decide(const vm_location& vm, std::uint64_t now_ms);
-  void disks(disks_are now, std::uint64_t now_ms);
+  void disks(disk_status now, std::uint64_t now_ms);
   /// Reports that QEMU has loaded all of the memory.
   void loaded(std::uint64_t now_ms);
   /// Reports that QEMU has failed to load the memory.
   void failed();
 
-  [[nodiscard]] std::vector<move_step> take() noexcept { return std::exchange(steps_, {}); }
+  [[nodiscard]] std::vector<migration_step> take() noexcept { return std::exchange(steps_, {}); }
   /// The target's share of the downtime, from loaded() to release_guest; nothing until the guest
   /// has resumed. The node does not report the VM's status until then, unless QEMU exits.
   [[nodiscard]] std::optional<std::uint64_t> still_ms() const noexcept { return still_ms_; }
@@ -166,12 +169,12 @@ class move_target {
   std::uint64_t generation_;
   bool has_disks_;
   vm_location vm_;
-  disks_are disks_ = disks_are::closed;
+  disk_status disks_ = disk_status::closed;
   bool opens_ = false;
   bool is_over_ = false;
   std::optional<std::uint64_t> loaded_ms_;
   std::optional<std::uint64_t> still_ms_;
-  std::vector<move_step> steps_;
+  std::vector<migration_step> steps_;
 };
 
 }  // namespace blixard::replication

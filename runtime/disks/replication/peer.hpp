@@ -21,9 +21,9 @@ namespace blixard::replication {
 
 /// Returns true if a replica's stamp is at least as new as the cluster's record of it. A recorded
 /// stamp of 0 accepts any file.
-[[nodiscard]] inline bool proves(const stamp& reported, const copy& known) noexcept {
+[[nodiscard]] inline bool proves(const stamp& reported, const replica& known) noexcept {
   return known.stamp == 0 ||
-         (reported.is == stamp::word::whole && reported.generation >= known.stamp);
+         (reported.is == stamp::condition::complete && reported.generation >= known.stamp);
 }
 
 /// Returns the stamp::basis of a remote replica whose writer has applied decision `generation`.
@@ -56,18 +56,18 @@ struct backlog {
 
 /// A request for an asynchronous replica, which may arrive after the guest's acknowledgement.
 struct late_op {
-  stretch ranges;         // empty for a flush
+  range_run ranges;       // empty for a flush
   clock_ms acked_ms = 0;  // when it was acknowledged; 0: the guest is still waiting
   bool arrived = false;
 };
 
 struct peer {
-  peer(const copy& c, std::uint64_t disk_ranges)
+  peer(const replica& c, std::uint64_t disk_ranges)
       : node(c.node), placed(c.placed), ranges(disk_ranges) {}
 
   node_id node;
   std::uint64_t placed;
-  standing::mode is = standing::mode::behind;
+  replica_status::mode is = replica_status::mode::out_of_date;
   std::string why;
 
   // The connection
@@ -116,7 +116,7 @@ struct peer {
 /// Returns the progress of the replica's resynchronisation, in percent.
 [[nodiscard]] inline std::uint32_t percent_of(const peer& p) noexcept {
   const auto left = p.ranges.left();
-  if (p.is != standing::mode::behind || left >= p.most_left) return 0;
+  if (p.is != replica_status::mode::out_of_date || left >= p.most_left) return 0;
   return static_cast<std::uint32_t>(100 - 100 * left / p.most_left);
 }
 

@@ -12,7 +12,7 @@ range_set::range_set(std::uint64_t size) : size_(size) {
   }
 }
 
-std::uint32_t range_set::lacks(stretch s) const noexcept {
+std::uint32_t range_set::lacks(range_run s) const noexcept {
   std::uint32_t n = 0;
   for (auto r = s.first; r < s.end(); ++r) n += contains(r) ? 0 : 1;
   return n;
@@ -76,12 +76,12 @@ void range_set::clear() noexcept {
   count_ = 0;
 }
 
-stretch range_set::take_first(std::uint32_t max) noexcept {
+range_run range_set::take_first(std::uint32_t max) noexcept {
   if (empty() || max == 0) return {};
   std::uint64_t first = 0;
   for (auto level = levels_.size(); level-- > 0;)
     first = first * 64 + static_cast<unsigned>(std::countr_zero(levels_[level][first]));
-  stretch taken{first, 0};
+  range_run taken{first, 0};
   while (taken.count < max && taken.end() < size_ && contains(taken.end())) {
     erase(taken.end());
     ++taken.count;

@@ -11,11 +11,11 @@
 namespace blixard::replication {
 
 /// A run of consecutive ranges.
-struct stretch {
+struct range_run {
   std::uint64_t first = 0;
   std::uint32_t count = 0;
   [[nodiscard]] std::uint64_t end() const noexcept { return first + count; }
-  friend bool operator==(const stretch&, const stretch&) = default;
+  friend bool operator==(const range_run&, const range_run&) = default;
 };
 
 class range_set {
@@ -29,10 +29,10 @@ class range_set {
     return (levels_.front()[range / 64] >> (range % 64) & 1) != 0;
   }
   /// Returns how many ranges of `s` are not in the set.
-  [[nodiscard]] std::uint32_t lacks(stretch s) const noexcept;
+  [[nodiscard]] std::uint32_t lacks(range_run s) const noexcept;
 
   void insert(std::uint64_t range) noexcept;
-  void insert(stretch s) noexcept {
+  void insert(range_run s) noexcept {
     for (auto r = s.first; r < s.end(); ++r) insert(r);
   }
   /// Precondition: both sets have the same size.
@@ -41,7 +41,7 @@ class range_set {
   void clear() noexcept;
   /// Removes and returns the first run of consecutive members, at most `max` of them. The count is
   /// 0 if the set is empty.
-  [[nodiscard]] stretch take_first(std::uint32_t max) noexcept;
+  [[nodiscard]] range_run take_first(std::uint32_t max) noexcept;
 
  private:
   void erase(std::uint64_t range) noexcept;

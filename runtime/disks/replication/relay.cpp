@@ -42,10 +42,10 @@ relay::~relay() = default;
 
 void relay::forward(peer& to, std::uint32_t op, clock_ms now_ms) {
   if (to.outstanding++ == 0) to.last_activity_ms = now_ms;
-  actions_.push_back({.what = action::kind::forward, .op = op, .copy = to.node});
+  actions_.push_back({.what = action::kind::forward, .op = op, .replica = to.node});
 }
 
-void relay::write(std::uint32_t op, stretch ranges, std::uint64_t now_ms) {
+void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
   auto& o = ops_[op];
   CHECK_EQ(int{o.waits}, 0);
   o.ranges = ranges;
@@ -54,7 +54,7 @@ void relay::write(std::uint32_t op, stretch ranges, std::uint64_t now_ms) {
     auto* const p = peers_[slot].get();
     if (p == nullptr) continue;
     switch (p->is) {
-      case standing::mode::in_step:
+      case replica_status::mode::mirroring:
         if (!injected(replication_bug::unanswered_forgotten)) p->ranges.unsynced.insert(ranges);
         if (settings_.lag_ms != 0) {
           forward_late(slot, op, now_ms);
@@ -63,10 +63,10 @@ void relay::write(std::uint32_t op, stretch ranges, std::uint64_t now_ms) {
         forward(*p, op, now_ms);
         o.waits |= bit(slot);
         break;
-      case standing::mode::held:
+      case replica_status::mode::held:
         o.waits |= bit(slot);  // marked dirty when it is released
         break;
-      case standing::mode::behind:
+      case replica_status::mode::out_of_date:
         if (may_mark_dirty(slot, ranges)) {
           p->ranges.missed.insert(ranges);
         } else {
@@ -89,13 +89,13 @@ void relay::flush(std::uint32_t op, std::uint64_t now_ms) {
   if (guest_ == guest::waits || guest_ == guest::gone) return answer_if_done(op);
   for (std::size_t slot = 0; slot < peers_max; ++slot) {
     auto* const p = peers_[slot].get();
-    if (p == nullptr || p->is == standing::mode::behind) continue;
-    if (p->is == standing::mode::in_step && settings_.lag_ms != 0) {
+    if (p == nullptr || p->is == replica_status::mode::out_of_date) continue;
+    if (p->is == replica_status::mode::mirroring && settings_.lag_ms != 0) {
       forward_late(slot, op, now_ms);
       continue;
     }
     o.waits |= bit(slot);
-    if (p->is == standing::mode::held) continue;
+    if (p->is == replica_status::mode::held) continue;
     forward(*p, op, now_ms);
     if (!p->flush) sync_began(slot, op);
   }
@@ -118,7 +118,7 @@ void relay::forward_late(std::size_t slot, std::uint32_t op, clock_ms now_ms) {
     std::swap(p.ranges.syncing, p.ranges.unsynced);
   }
   actions_.push_back(
-      {.what = action::kind::forward, .op = op, .job = number, .copy = p.node, .late = true});
+      {.what = action::kind::forward, .op = op, .job = number, .replica = p.node, .late = true});
   if (may) return;
   ops_[op].waits |= bit(slot);
   p.delayed.emplace_back(op, number);
@@ -133,8 +133,8 @@ bool relay::may_lag(const peer& p, clock_ms now_ms) const noexcept {
   return acked_ms == 0 || now_ms < acked_ms + settings_.lag_ms * 3 / 4;
 }
 
-void relay::arrived(node_id copy, std::uint32_t number, std::uint64_t now_ms) {
-  auto* const p = find(copy);
+void relay::arrived(node_id replica, std::uint32_t number, std::uint64_t now_ms) {
+  auto* const p = find(replica);
   if (p == nullptr || !p->connected || number - p->first_late >= p->late.size()) return;
   --p->outstanding;
   p->last_activity_ms = p->late_progress_ms = now_ms;
@@ -158,9 +158,9 @@ void relay::release_late(std::size_t slot, clock_ms now_ms) {
   while (!p.delayed.empty()) {
     const auto [op, number] = p.delayed.front();
     const auto at = number - p.first_late;
-    const bool is_there = at >= p.late.size() || p.late[at].arrived;
-    if (!is_there && !may_lag(p, now_ms)) return;
-    if (!is_there) p.late[at].acked_ms = now_ms;
+    const bool is_present = at >= p.late.size() || p.late[at].arrived;
+    if (!is_present && !may_lag(p, now_ms)) return;
+    if (!is_present) p.late[at].acked_ms = now_ms;
     p.delayed.pop_front();
     ops_[op].waits &= static_cast<std::uint8_t>(~bit(slot));
     answer_if_done(op);
@@ -174,11 +174,11 @@ bool relay::has_drained(clock_ms now_ms) {
     return true;
   bool drained = true;
   for (const auto& p : peers_) {
-    if (!p || p->is != standing::mode::in_step) continue;
+    if (!p || p->is != replica_status::mode::mirroring) continue;
     if (p->late.empty() && p->ranges.unsynced.empty() && p->ranges.syncing.empty()) continue;
     drained = false;
     if (p->late.empty() && jobs_of(p->node) == 0)
-      start({.what = action::kind::sync, .copy = p->node}, now_ms);
+      start({.what = action::kind::sync, .replica = p->node}, now_ms);
   }
   return drained;
 }
@@ -194,8 +194,8 @@ void relay::sync_began(std::size_t slot, std::uint32_t op) {
     if ((o.waits & bit(slot)) != 0) p.ranges.unsynced.insert(o.ranges);
 }
 
-void relay::answered(node_id copy, std::uint32_t op, std::uint64_t now_ms) {
-  auto* const p = find(copy);
+void relay::answered(node_id replica, std::uint32_t op, std::uint64_t now_ms) {
+  auto* const p = find(replica);
   if (p == nullptr || !p->connected || p->outstanding == 0) return;
   --p->outstanding;
   p->last_activity_ms = now_ms;
@@ -230,7 +230,7 @@ void relay::release(std::size_t slot) {
 
 /// Returns false if the write must be throttled. Resynchronisation would never finish if the guest
 /// could dirty ranges faster than they are copied.
-bool relay::may_mark_dirty(std::size_t slot, stretch s) const {
+bool relay::may_mark_dirty(std::size_t slot, range_run s) const {
   const auto& p = *peers_[slot];
   if (p.node != resyncing_ || round_.size == 0 || guest_ != guest::runs || pauses_suppressed_)
     return true;
@@ -263,7 +263,7 @@ void relay::paused(std::uint64_t now_ms) {
   settle(now_ms);
 }
 
-void relay::rest(std::uint64_t now_ms) {
+void relay::quiesce(std::uint64_t now_ms) {
   if (quiescing_ || guest_ == guest::gone) return;
   quiescing_ = true;
   const bool is_paused = guest_ == guest::paused || guest_ == guest::waits;
@@ -271,7 +271,7 @@ void relay::rest(std::uint64_t now_ms) {
   settle(now_ms);
 }
 
-void relay::spare_guest(bool suppressed, std::uint64_t now_ms) {
+void relay::suppress_pauses(bool suppressed, std::uint64_t now_ms) {
   if (suppressed == std::exchange(pauses_suppressed_, suppressed)) return;
   // A round cannot end while pauses are suppressed. So stop throttling, and do not compare the next
   // round's size with this one.
@@ -291,7 +291,7 @@ void relay::pause_to_quiesce() {
 
 void relay::ended(bool clean, std::uint64_t now_ms) {
   const auto is_durable = [](const std::unique_ptr<peer>& p) {
-    return !p || p->is != standing::mode::in_step ||
+    return !p || p->is != replica_status::mode::mirroring ||
            (p->ranges.unsynced.empty() && p->ranges.syncing.empty());
   };
   // In these cases, has_drained() can still request the missing syncs.
@@ -313,18 +313,19 @@ bool relay::is_finished() const noexcept {
   if (guest_ != guest::gone) return false;
   const auto* const own = decided_of(settings_.self);
   return !clean_end_ || !begun_ || !decision_.open || own == nullptr ||
-         own->state != copy_state::in_sync;
+         own->state != replica_state::in_sync;
 }
 
 // --- status
 
-std::vector<standing> relay::standings() const {
+std::vector<replica_status> relay::replica_statuses() const {
   const auto* const own = decided_of(settings_.self);
-  const bool good = own != nullptr && own->state == copy_state::in_sync;
-  std::vector<standing> all{{.node = settings_.self,
-                             .is = good ? standing::mode::in_step : standing::mode::behind,
-                             .connected = true,
-                             .why = own_why_}};
+  const bool good = own != nullptr && own->state == replica_state::in_sync;
+  std::vector<replica_status> all{
+      {.node = settings_.self,
+       .is = good ? replica_status::mode::mirroring : replica_status::mode::out_of_date,
+       .connected = true,
+       .why = own_why_}};
   for (const auto& p : peers_) {
     if (!p) continue;
     all.push_back({.node = p->node,
@@ -336,9 +337,9 @@ std::vector<standing> relay::standings() const {
   return all;
 }
 
-bool relay::is_in_step(node_id copy) const noexcept {
-  const auto* const p = find(copy);
-  return p != nullptr && p->is == standing::mode::in_step && p->late.empty();
+bool relay::is_mirroring(node_id replica) const noexcept {
+  const auto* const p = find(replica);
+  return p != nullptr && p->is == replica_status::mode::mirroring && p->late.empty();
 }
 
 }  // namespace blixard::replication

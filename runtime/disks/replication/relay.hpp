@@ -41,7 +41,7 @@ inline constexpr std::uint64_t stuck_ms = 20'000;
 
 /// Limits of a verification: the ranges compared in one pause (1 MiB), and the number of
 /// differences after which it stops for that replica.
-inline constexpr std::uint32_t still_ranges_max = 16;
+inline constexpr std::uint32_t pause_ranges_max = 16;
 inline constexpr std::uint64_t differences_max = 256;
 
 /// How much acknowledged data an asynchronous replica may lack: 64 MiB.
@@ -52,20 +52,20 @@ inline constexpr std::uint64_t any_may_be_newest = ~std::uint64_t{0};
 
 /// A replica's own record of its state, stored durably next to its data file.
 struct stamp {
-  enum class word : std::uint8_t {
-    none,     // no stamp: the file is new
-    whole,    // the file holds a consistent state of the guest's disk
-    mixture,  // the file is being resynchronised
+  enum class condition : std::uint8_t {
+    none,          // no stamp: the file is new
+    complete,      // the file holds a consistent state of the guest's disk
+    inconsistent,  // the file is being resynchronised
     // The file was complete, but is not the one that the stamp was written for
     // (storage::file_identity). It was restored from a backup, so it may be out of date.
-    returned,
+    restored,
   };
   std::uint64_t generation = 0;
-  word is = word::none;
+  condition is = condition::none;
   // Twice the generation of the last decision that the writer had applied, plus one in the writer's
   // local replica. Unlike `generation`, it is not raised by proposals that were never applied, so
   // the complete replica with the highest basis has all the data.
-  std::uint64_t member_context = 0;
+  std::uint64_t basis = 0;
   friend bool operator==(const stamp&, const stamp&) = default;
 };
 
@@ -76,34 +76,34 @@ struct action {
     // op's number may be reused before it is sent: keep the request, send it through
     // send_order.hpp, and call arrived() with `job`.
     forward,
-    answer,       // acknowledge `op` to QEMU; its number may be reused
-    dial,         // connect to `replica`, then call connected() or lost()
-    hang_up,      // disconnect from `replica` and cancel its jobs, without reporting back
-    compare,      // compare `ranges` locally and on `replica` by checksum; holes equal zeroes
-    verify,       // like compare, but call verify_finished(); a read error does not disconnect
-    copy_ranges,  // copy `ranges` from the local file to `replica`
-    sync,         // make the data on `replica` durable
-    write_stamp,  // sync the data of `replica` (may be local), then write `mark` durably
-    pause_guest,  // send QMP stop, which waits for pending writes; then paused() or ended()
-    go_on,        // send QMP cont, unless the guest is paused for another reason
-    begin,        // let the guest run for the first time
+    answer,        // acknowledge `op` to QEMU; its number may be reused
+    dial,          // connect to `replica`, then call connected() or lost()
+    hang_up,       // disconnect from `replica` and cancel its jobs, without reporting back
+    compare,       // compare `ranges` locally and on `replica` by checksum; holes equal zeroes
+    verify,        // like compare, but call verify_finished(); a read error does not disconnect
+    copy_ranges,   // copy `ranges` from the local file to `replica`
+    sync,          // make the data on `replica` durable
+    write_stamp,   // sync the data of `replica` (may be local), then write `mark` durably
+    pause_guest,   // send QMP stop, which waits for pending writes; then paused() or ended()
+    resume_guest,  // send QMP cont, unless the guest is paused for another reason
+    begin,         // let the guest run for the first time
   };
   kind what = kind::answer;
   std::uint32_t op = 0;  // for forward and answer
   /// For compare, copy_ranges, sync and write_stamp: pass it to finished(), or call failed().
   std::uint32_t job = 0;
-  node_id copy;
-  stretch ranges;
+  node_id replica;
+  range_run ranges;
   stamp mark;
   bool late = false;  // for forward: the replica is asynchronous
 };
 
 /// The status of one replica, as shown to the user.
-struct standing {
+struct replica_status {
   enum class mode : std::uint8_t {
-    in_step,  // every guest write is forwarded to it
-    held,     // lost, but not yet recorded as out of date: writes wait
-    behind,   // recorded as out of date; may be resynchronising
+    mirroring,    // every guest write is forwarded to it
+    held,         // lost, but not yet recorded as out of date: writes wait
+    out_of_date,  // recorded as out of date; may be resynchronising
   };
   node_id node;
   mode is = mode::held;
@@ -113,7 +113,7 @@ struct standing {
 };
 
 /// The result of action::kind::verify.
-struct sight {
+struct verify_result {
   std::uint64_t differ = 0;  // bit i is set if the i-th range differs
   bool unreadable_here = false;
   bool unreadable_there = false;
@@ -150,11 +150,11 @@ class relay {
   /// Returns the pending proposal, which the caller must resend to the cluster while it is set.
   /// Send progress reports only once, because nothing confirms them. Any input except write(),
   /// flush() and answered() may change it.
-  [[nodiscard]] const std::optional<wish>& wanted() const noexcept { return wanted_; }
+  [[nodiscard]] const std::optional<proposal>& wanted() const noexcept { return wanted_; }
 
   // --- QEMU. `op` is an unused number below ops_max. Keep its data until it is answered.
 
-  void write(std::uint32_t op, stretch ranges, std::uint64_t now_ms);
+  void write(std::uint32_t op, range_run ranges, std::uint64_t now_ms);
   /// Also call this after a write that must be durable before it is acknowledged (FUA).
   void flush(std::uint32_t op, std::uint64_t now_ms);
   /// Confirms pause_guest: QEMU has no I/O in flight, to the relay or to the local file.
@@ -166,10 +166,10 @@ class relay {
   /// Pauses the guest as soon as possible and closes the disks as after a clean shutdown, so that a
   /// new relay can take over. Once is_finished() is true, this relay writes no stamps and makes no
   /// proposals. The guest resumes when the next relay allows it.
-  void rest(std::uint64_t now_ms);
+  void quiesce(std::uint64_t now_ms);
   /// Prevents new pauses during a live migration. No resynchronisation or verification can finish
   /// meanwhile. quiesce() still pauses the guest.
-  void spare_guest(bool suppressed, std::uint64_t now_ms);
+  void suppress_pauses(bool suppressed, std::uint64_t now_ms);
   /// After ended() or quiesce(): returns true when the relay has nothing left to wait for.
   [[nodiscard]] bool is_finished() const noexcept;
 
@@ -177,27 +177,27 @@ class relay {
   // Never resend a link's pending requests on the next link.
 
   /// `reported` is the stamp that the replica sent when it was opened.
-  void connected(node_id copy, stamp reported, std::uint64_t now_ms);
+  void connected(node_id replica, stamp reported, std::uint64_t now_ms);
   /// Reports a lost connection or a failure to connect.
-  void lost(node_id copy, std::string why, std::uint64_t now_ms);
+  void lost(node_id replica, std::string why, std::uint64_t now_ms);
   /// Reports that the replica has completed a forwarded write or flush.
-  void answered(node_id copy, std::uint32_t op, std::uint64_t now_ms);
+  void answered(node_id replica, std::uint32_t op, std::uint64_t now_ms);
   /// Like answered(), for a request that was forwarded with `late` set.
-  void arrived(node_id copy, std::uint32_t number, std::uint64_t now_ms);
+  void arrived(node_id replica, std::uint32_t number, std::uint64_t now_ms);
   /// Reports that the replica is alive, for example because it sent a keepalive during a slow sync.
-  void heard(node_id copy, std::uint64_t now_ms);
+  void keepalive(node_id replica, std::uint64_t now_ms);
   /// Reports that a request failed: the replica's disk is full or unreadable, or a sync failed (the
   /// replica must then drop its cache before any comparison). Also call this if the local file
   /// cannot be read for that replica, or, with the local node as `replica`, if the local stamp
   /// cannot be written. `why` is shown to the user.
-  void failed(node_id copy, std::string why, std::uint64_t now_ms);
+  void failed(node_id replica, std::string why, std::uint64_t now_ms);
 
   // --- jobs
 
   /// Reports a completed job. For a comparison, bit i of `differ` is set if the i-th range differs.
   /// Cancelled jobs are ignored.
   void finished(std::uint32_t job, std::uint64_t differ, std::uint64_t now_ms);
-  void looked(std::uint32_t job, const sight& seen, std::uint64_t now_ms);
+  void verify_finished(std::uint32_t job, const verify_result& seen, std::uint64_t now_ms);
 
   // --- time
 
@@ -217,24 +217,24 @@ class relay {
   }
   /// Returns the current decision, which includes the addresses to dial.
   [[nodiscard]] const decision& decided() const noexcept { return decision_; }
-  [[nodiscard]] std::vector<standing> standings() const;
+  [[nodiscard]] std::vector<replica_status> replica_statuses() const;
   /// Returns true if the replica is mirroring and has no asynchronous writes pending.
-  [[nodiscard]] bool is_in_step(node_id copy) const noexcept;
+  [[nodiscard]] bool is_mirroring(node_id replica) const noexcept;
 
  private:
   using clock_ms = std::uint64_t;
   /// A request from QEMU. Bit i of `waits` is set while the request waits for peers_[i]: for its
   /// reply, for it to be recorded as out of date, or for its resynchronisation to advance.
   struct op_state {
-    stretch ranges;  // empty for a flush
+    range_run ranges;  // empty for a flush
     clock_ms since_ms = 0;
     std::uint8_t waits = 0;
   };
   struct job {
     std::uint32_t number = 0;
     action::kind what = action::kind::sync;
-    node_id copy;
-    stretch ranges;
+    node_id replica;
+    range_run ranges;
     stamp mark;
     clock_ms since_ms = 0;
   };
@@ -247,8 +247,8 @@ class relay {
   /// A pending action::kind::verify.
   struct verify_read {
     std::uint32_t number = 0;
-    node_id copy;
-    stretch ranges;
+    node_id replica;
+    range_run ranges;
     clock_ms since_ms = 0;
     bool is_sure = false;  // the guest has been paused throughout, and the replica had every write
     bool counts = true;    // false if its verification was cancelled
@@ -279,13 +279,13 @@ class relay {
   void sync_began(std::size_t slot, std::uint32_t op);
   void answer_if_done(std::uint32_t op);
   void release(std::size_t slot);
-  [[nodiscard]] bool may_mark_dirty(std::size_t slot, stretch s) const;
+  [[nodiscard]] bool may_mark_dirty(std::size_t slot, range_run s) const;
   void release_slowed(bool all);
 
   // relay_links.cpp: decisions, connections and timeouts
-  [[nodiscard]] peer* find(node_id copy) const noexcept;
+  [[nodiscard]] peer* find(node_id replica) const noexcept;
   [[nodiscard]] std::size_t slot_of(const peer& p) const noexcept;
-  [[nodiscard]] const copy* decided_of(node_id copy) const noexcept;
+  [[nodiscard]] const replica* decided_of(node_id replica) const noexcept;
   [[nodiscard]] bool may_count(const peer& p) const noexcept;
   [[nodiscard]] bool needs_stamp_first(const decision& d) const noexcept;
   void stamp_pending_decision(clock_ms now_ms);
@@ -300,7 +300,7 @@ class relay {
 
   // relay_resync.cpp: resynchronising out-of-date replicas
   [[nodiscard]] peer* next_to_resync() noexcept;
-  [[nodiscard]] std::uint32_t jobs_of(node_id copy) const noexcept;
+  [[nodiscard]] std::uint32_t jobs_of(node_id replica) const noexcept;
   void start(job j, clock_ms now_ms);
   [[nodiscard]] bool is_any_held() const noexcept;
   void resync(clock_ms now_ms);
@@ -317,19 +317,19 @@ class relay {
   [[nodiscard]] peer* next_to_verify() const noexcept;
   void verify(clock_ms now_ms);
   void verify_while_paused(peer& p, clock_ms now_ms);
-  void start_verify_read(const peer& p, stretch ranges, clock_ms now_ms);
+  void start_verify_read(const peer& p, range_run ranges, clock_ms now_ms);
   void end_pass(peer& p, clock_ms now_ms);
   void drop_verify_reads(peer& p);
-  [[nodiscard]] std::optional<wish> verify_proposal(clock_ms now_ms);
+  [[nodiscard]] std::optional<proposal> verify_proposal(clock_ms now_ms);
 
   // relay_proposals.cpp: proposals and stamps
-  [[nodiscard]] std::optional<wish> next_proposal(clock_ms now_ms);
+  [[nodiscard]] std::optional<proposal> next_proposal(clock_ms now_ms);
   [[nodiscard]] std::optional<bool> has_newer_peer() const;
-  [[nodiscard]] std::optional<wish> proposal_before_start(const copy& own, clock_ms now_ms);
-  [[nodiscard]] std::optional<wish> progress_of(peer& p, clock_ms now_ms) const;
+  [[nodiscard]] std::optional<proposal> proposal_before_start(const replica& own, clock_ms now_ms);
+  [[nodiscard]] std::optional<proposal> progress_of(peer& p, clock_ms now_ms) const;
   [[nodiscard]] bool is_marked_inconsistent(const peer& p) const noexcept;
-  [[nodiscard]] bool stamp_for(wish& w, clock_ms now_ms);
-  [[nodiscard]] bool is_stamped(node_id copy, const stamp& current, const stamp& mark,
+  [[nodiscard]] bool stamp_for(proposal& w, clock_ms now_ms);
+  [[nodiscard]] bool is_stamped(node_id replica, const stamp& current, const stamp& mark,
                                 clock_ms now_ms);
   /// Starts whatever work the current state calls for, and recomputes the proposal.
   void settle(clock_ms now_ms);
@@ -361,7 +361,7 @@ class relay {
   clock_ms own_retry_ms_ = 0;
 
   std::vector<action> actions_;
-  std::optional<wish> wanted_;
+  std::optional<proposal> wanted_;
 };
 
 }  // namespace blixard::replication

@@ -24,9 +24,9 @@ std::uint64_t retry_delay(std::uint32_t failures, std::uint64_t max_ms) {
 
 }  // namespace
 
-peer* relay::find(node_id copy) const noexcept {
+peer* relay::find(node_id replica) const noexcept {
   for (const auto& p : peers_)
-    if (p && p->node == copy) return p.get();
+    if (p && p->node == replica) return p.get();
   return nullptr;
 }
 
@@ -36,18 +36,18 @@ std::size_t relay::slot_of(const peer& p) const noexcept {
   return slot;
 }
 
-const copy* relay::decided_of(node_id node) const noexcept {
-  const auto it = std::ranges::find(decision_.copies, node, &copy::node);
-  return it == decision_.copies.end() ? nullptr : &*it;
+const replica* relay::decided_of(node_id node) const noexcept {
+  const auto it = std::ranges::find(decision_.replicas, node, &replica::node);
+  return it == decision_.replicas.end() ? nullptr : &*it;
 }
 
 /// Returns true if the cluster records the replica as in sync, or a pending proposal could make it
 /// so.
 bool relay::may_count(const peer& p) const noexcept {
   const auto* const known = decided_of(p.node);
-  if (known != nullptr && known->state == copy_state::in_sync) return true;
+  if (known != nullptr && known->state == replica_state::in_sync) return true;
   return p.in_sync_proposed == decision_.generation &&
-         !injected(replication_bug::in_sync_wish_is_void);
+         !injected(replication_bug::in_sync_proposal_is_void);
 }
 
 // --- decisions
@@ -55,9 +55,9 @@ bool relay::may_count(const peer& p) const noexcept {
 /// While this relay is the writer, each decision must be recorded in the local stamp before it
 /// takes effect. That identifies the last writer's replica among all others (has_newer_peer()).
 bool relay::needs_stamp_first(const decision& d) const noexcept {
-  const auto own = std::ranges::find(d.copies, settings_.self, &copy::node);
-  return d.open && d.opener == settings_.opener && own != d.copies.end() &&
-         own->state == copy_state::in_sync && own_.member_context < basis_of(d.generation) + 1 &&
+  const auto own = std::ranges::find(d.replicas, settings_.self, &replica::node);
+  return d.open && d.opener == settings_.opener && own != d.replicas.end() &&
+         own->state == replica_state::in_sync && own_.basis < basis_of(d.generation) + 1 &&
          !injected(replication_bug::stamps_compete);
 }
 
@@ -71,13 +71,13 @@ void relay::decide(const decision& d, std::uint64_t now_ms) {
 }
 
 void relay::stamp_pending_decision(clock_ms now_ms) {
-  const bool is_busy = std::ranges::count(jobs_, settings_.self, &job::copy) != 0;
+  const bool is_busy = std::ranges::count(jobs_, settings_.self, &job::replica) != 0;
   if (is_busy || now_ms < own_retry_ms_) return;
-  start(
-      {.what = action::kind::write_stamp,
-       .copy = settings_.self,
-       .mark = {own_.generation, stamp::word::whole, basis_of(pending_decision_->generation) + 1}},
-      now_ms);
+  start({.what = action::kind::write_stamp,
+         .replica = settings_.self,
+         .mark = {own_.generation, stamp::condition::complete,
+                  basis_of(pending_decision_->generation) + 1}},
+        now_ms);
 }
 
 void relay::apply(const decision& d, clock_ms now_ms) {
@@ -108,10 +108,10 @@ void relay::update_peers() {
     if (known != nullptr && known->placed == peers_[slot]->placed) continue;
     drop_jobs(*peers_[slot]);
     release(slot);
-    actions_.push_back({.what = action::kind::hang_up, .copy = peers_[slot]->node});
+    actions_.push_back({.what = action::kind::hang_up, .replica = peers_[slot]->node});
     peers_[slot].reset();
   }
-  for (const auto& c : decision_.copies) {
+  for (const auto& c : decision_.replicas) {
     const auto free = std::ranges::find_if(peers_, [](const auto& p) { return !p; });
     if (c.node == settings_.self || find(c.node) != nullptr || free == peers_.end()) continue;
     *free = std::make_unique<peer>(c, settings_.ranges);
@@ -127,15 +127,17 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
   const bool may_differ = !begun_ && decision_.open;
   if (may_differ) p.ranges.unknown.insert_all();
   if (!may_count(p)) {
-    if (p.is == standing::mode::held) {
-      p.is = standing::mode::behind;
+    if (p.is == replica_status::mode::held) {
+      p.is = replica_status::mode::out_of_date;
       release(slot);
     }
-    if (p.is == standing::mode::in_step && may_differ) p.is = standing::mode::behind;
+    if (p.is == replica_status::mode::mirroring && may_differ)
+      p.is = replica_status::mode::out_of_date;
     return;
   }
-  if (p.is == standing::mode::behind || (p.is == standing::mode::in_step && may_differ)) {
-    p.is = standing::mode::held;
+  if (p.is == replica_status::mode::out_of_date ||
+      (p.is == replica_status::mode::mirroring && may_differ)) {
+    p.is = replica_status::mode::held;
     p.out_ms = reach_until_ms_;
   }
   if (begun_) p.out_ms = std::min(p.out_ms, now_ms);
@@ -148,12 +150,12 @@ void relay::dial(clock_ms now_ms) {
   for (const auto& p : peers_) {
     if (!p || p->connected || p->dialling || p->retry_ms > now_ms) continue;
     p->dialling = true;
-    actions_.push_back({.what = action::kind::dial, .copy = p->node});
+    actions_.push_back({.what = action::kind::dial, .replica = p->node});
   }
 }
 
-void relay::connected(node_id copy, stamp reported, std::uint64_t now_ms) {
-  auto* const p = find(copy);
+void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
+  auto* const p = find(replica);
   if (p == nullptr || !p->dialling) return;
   p->dialling = false;
   p->connected = true;
@@ -163,10 +165,10 @@ void relay::connected(node_id copy, stamp reported, std::uint64_t now_ms) {
   // An empty or restored stamp does not identify the file, so it cannot show that this is the same
   // one.
   const bool proves_something =
-      reported.is != stamp::word::none && reported.is != stamp::word::returned;
+      reported.is != stamp::condition::none && reported.is != stamp::condition::restored;
   const bool ours = proves_something && p->known_stamp &&
                     (reported == *p->known_stamp || reported == p->requested_stamp);
-  if (!ours && !injected(replication_bug::word_believed)) {
+  if (!ours && !injected(replication_bug::claim_believed)) {
     p->ranges.unknown.insert_all();
     // The replica may have been mirroring, and has come back with a different file.
     const bool was_known = begun_ && p->known_stamp && !injected(replication_bug::compared_at_once);
@@ -177,7 +179,7 @@ void relay::connected(node_id copy, stamp reported, std::uint64_t now_ms) {
   p->requested_stamp = reported;
   p->most_left = p->ranges.left();
   p->reported_percent = 0;
-  if (!begun_ && p->is == standing::mode::held) check_before_start(*p, now_ms);
+  if (!begun_ && p->is == replica_status::mode::held) check_before_start(*p, now_ms);
   settle(now_ms);
 }
 
@@ -189,36 +191,36 @@ void relay::check_before_start(peer& p, clock_ms now_ms) {
   } else if (decision_.open) {
     return;  // the "open" proposal marks it out of date
   } else if (p.known_stamp->is != own_.is || p.known_stamp->generation != own_.generation ||
-             own_.is == stamp::word::returned) {
+             own_.is == stamp::condition::restored) {
     p.why = "it conflicts with the local replica";
     p.out_ms = now_ms;
   } else {
     p.ranges.is_equal();
-    p.is = standing::mode::in_step;
+    p.is = replica_status::mode::mirroring;
     p.mirroring_since_ms = now_ms;
     p.why.clear();
   }
 }
 
-void relay::lost(node_id copy, std::string why, std::uint64_t now_ms) {
-  auto* const p = find(copy);
+void relay::lost(node_id replica, std::string why, std::uint64_t now_ms) {
+  auto* const p = find(replica);
   if (p == nullptr || (!p->connected && !p->dialling)) return;
   p->retry_ms = now_ms + retry_delay(p->failures, retry_lost_max_ms);
   lose(slot_of(*p), std::move(why), now_ms);
   settle(now_ms);
 }
 
-void relay::failed(node_id copy, std::string why, std::uint64_t now_ms) {
-  if (copy == settings_.self) {
-    std::erase_if(jobs_, [&](const job& j) { return j.copy == copy; });
+void relay::failed(node_id replica, std::string why, std::uint64_t now_ms) {
+  if (replica == settings_.self) {
+    std::erase_if(jobs_, [&](const job& j) { return j.replica == replica; });
     own_why_ = std::move(why);
     own_retry_ms_ = now_ms + retry_first_ms * 5;
     return settle(now_ms);
   }
-  auto* const p = find(copy);
+  auto* const p = find(replica);
   if (p == nullptr || !p->connected) return;
   p->retry_ms = now_ms + retry_delay(p->failures + 3, retry_failed_max_ms);
-  actions_.push_back({.what = action::kind::hang_up, .copy = copy});
+  actions_.push_back({.what = action::kind::hang_up, .replica = replica});
   lose(slot_of(*p), std::move(why), now_ms);
   settle(now_ms);
 }
@@ -226,8 +228,8 @@ void relay::failed(node_id copy, std::string why, std::uint64_t now_ms) {
 /// Handles a closed connection. Precondition: p.retry_ms has been set.
 void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
   auto& p = *peers_[slot];
-  const bool was_stable =
-      p.is == standing::mode::in_step && now_ms - p.mirroring_since_ms >= failures_reset_after_ms;
+  const bool was_stable = p.is == replica_status::mode::mirroring &&
+                          now_ms - p.mirroring_since_ms >= failures_reset_after_ms;
   p.failures = was_stable ? 0 : p.failures + 1;
   p.connected = false;
   p.dialling = false;
@@ -241,18 +243,18 @@ void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
   p.why = std::move(why);
   drop_jobs(p);
   p.ranges.lost();
-  if (p.is == standing::mode::in_step) {
-    p.is = standing::mode::held;
+  if (p.is == replica_status::mode::mirroring) {
+    p.is = replica_status::mode::held;
     p.out_ms = begun_ ? now_ms : reach_until_ms_;
   }
-  if (p.is == standing::mode::held && may_count(p) && !injected(replication_bug::lost_is_out))
+  if (p.is == replica_status::mode::held && may_count(p) && !injected(replication_bug::lost_is_out))
     return;
-  p.is = standing::mode::behind;
+  p.is = replica_status::mode::out_of_date;
   release(slot);
 }
 
-void relay::heard(node_id copy, std::uint64_t now_ms) {
-  if (auto* const p = find(copy)) p->last_activity_ms = now_ms;
+void relay::keepalive(node_id replica, std::uint64_t now_ms) {
+  if (auto* const p = find(replica)) p->last_activity_ms = now_ms;
 }
 
 // --- time
@@ -271,12 +273,12 @@ std::string relay::timeout_reason(const peer& p, clock_ms now_ms) const {
   if (now_ms >= p.last_activity_ms + silence_ms) return "it does not answer";
   const auto its = bit(slot_of(p));
   const auto is_stuck = [&](clock_ms since) { return now_ms >= since + stuck_ms; };
-  if (std::ranges::any_of(jobs_,
-                          [&](const job& j) { return j.copy == p.node && is_stuck(j.since_ms); }))
+  if (std::ranges::any_of(
+          jobs_, [&](const job& j) { return j.replica == p.node && is_stuck(j.since_ms); }))
     return "its resynchronisation has stalled";
   if (late_until(p) <= now_ms) return "it lags further behind than allowed";
   if (!p.late.empty() && is_stuck(p.late_progress_ms)) return "a write did not complete in time";
-  if (p.is == standing::mode::in_step && settings_.lag_ms == 0 &&
+  if (p.is == replica_status::mode::mirroring && settings_.lag_ms == 0 &&
       std::ranges::any_of(
           ops_, [&](const op_state& o) { return (o.waits & its) != 0 && is_stuck(o.since_ms); }))
     return "a write did not complete in time";
@@ -290,7 +292,7 @@ void relay::tick(std::uint64_t now_ms) {
     auto why = timeout_reason(p, now_ms);
     if (why.empty()) continue;
     p.retry_ms = now_ms + retry_delay(p.failures, retry_lost_max_ms);
-    actions_.push_back({.what = action::kind::hang_up, .copy = p.node});
+    actions_.push_back({.what = action::kind::hang_up, .replica = p.node});
     lose(slot, std::move(why), now_ms);
   }
   settle(now_ms);
@@ -309,7 +311,7 @@ std::uint64_t relay::wake_ms() const noexcept {
     if (p->connected && p->outstanding != 0)
       wake = std::min({wake, p->last_activity_ms + silence_ms, late_until(*p)});
     if (!p->connected && !p->dialling) at(p->retry_ms);
-    if (p->is == standing::mode::held) at(p->out_ms);
+    if (p->is == replica_status::mode::held) at(p->out_ms);
   }
   return wake;
 }

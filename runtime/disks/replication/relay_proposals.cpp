@@ -29,34 +29,36 @@ void relay::settle(clock_ms now_ms) {
   if (next && !stamp_for(*next, now_ms)) next.reset();
   if (next) next->disks = settings_.disks;
   if (next && next->what == change::in_sync) {
-    auto& p = *find(next->copy);
+    auto& p = *find(next->replica);
     p.in_sync_proposed = decision_.generation;
     next->differed = p.differs;
   }
-  if (next && next->what == change::out && injected(replication_bug::wished_is_decided) && begun_) {
-    find(next->copy)->is = standing::mode::behind;
-    release(slot_of(*find(next->copy)));
+  if (next && next->what == change::out && injected(replication_bug::proposed_is_decided) &&
+      begun_) {
+    find(next->replica)->is = replica_status::mode::out_of_date;
+    release(slot_of(*find(next->replica)));
   }
   wanted_ = std::move(next);
 }
 
-std::optional<wish> relay::next_proposal(clock_ms now_ms) {
+std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
   const auto* const own = decided_of(settings_.self);
-  if (own == nullptr || own->state != copy_state::in_sync) return {};
+  if (own == nullptr || own->state != replica_state::in_sync) return {};
   // Another relay may have opened the closed disks, and a stamp from this one would conflict with
   // its stamps.
   if (quiescing_ && is_finished()) return {};
   if (!begun_) return proposal_before_start(*own, now_ms);
-  wish w{.generation = decision_.generation};
+  proposal w{.generation = decision_.generation};
   const auto about = [&](const peer& p, change what) {
     w.what = what;
-    w.copy = p.node;
+    w.replica = p.node;
     return w;
   };
   for (const auto& p : peers_)
-    if (p && p->is == standing::mode::held) return about(*p, change::out);
+    if (p && p->is == replica_status::mode::held) return about(*p, change::out);
   for (const auto& p : peers_)
-    if (p && p->is == standing::mode::in_step && decided_of(p->node)->state != copy_state::in_sync)
+    if (p && p->is == replica_status::mode::mirroring &&
+        decided_of(p->node)->state != replica_state::in_sync)
       return about(*p, change::in_sync);
   if (guest_ == guest::gone) {
     w.what = change::close;
@@ -75,14 +77,14 @@ std::optional<wish> relay::next_proposal(clock_ms now_ms) {
 std::optional<bool> relay::has_newer_peer() const {
   // Between equal stamps, prefer the file that was not restored from a backup.
   const auto age = [](const stamp& s) {
-    const bool is_complete = s.is == stamp::word::whole;
-    return is_complete || s.is == stamp::word::returned
-               ? std::tuple{s.member_context, s.generation + 1, is_complete}
+    const bool is_complete = s.is == stamp::condition::complete;
+    return is_complete || s.is == stamp::condition::restored
+               ? std::tuple{s.basis, s.generation + 1, is_complete}
                : std::tuple{0UL, 0UL, false};
   };
   bool is_newer = false;
   for (const auto& p : peers_) {
-    if (!p || decided_of(p->node)->state != copy_state::in_sync) continue;
+    if (!p || decided_of(p->node)->state != replica_state::in_sync) continue;
     if (!p->connected) return std::nullopt;
     is_newer = is_newer || age(*p->known_stamp) > age(own_);
   }
@@ -90,10 +92,10 @@ std::optional<bool> relay::has_newer_peer() const {
 }
 
 /// The guest stays paused until the cluster has recorded that it is about to write.
-std::optional<wish> relay::proposal_before_start(const copy& own, clock_ms now_ms) {
+std::optional<proposal> relay::proposal_before_start(const replica& own, clock_ms now_ms) {
   if (guest_ == guest::gone) return {};
-  const wish marks_self_out{
-      .what = change::out, .generation = decision_.generation, .copy = settings_.self};
+  const proposal marks_self_out{
+      .what = change::out, .generation = decision_.generation, .replica = settings_.self};
   const bool unsure = decision_.open && decision_.opener == any_may_be_newest;
   if (unsure && !injected(replication_bug::first_is_newest)) {
     const auto is_newer = has_newer_peer();
@@ -101,9 +103,9 @@ std::optional<wish> relay::proposal_before_start(const copy& own, clock_ms now_m
     if (!is_newer) return {};
     if (*is_newer) return marks_self_out;
   }
-  if (own_.is == stamp::word::mixture) {
-    const bool is_alone = std::ranges::none_of(decision_.copies, [&](const copy& c) {
-      return c.node != settings_.self && c.state == copy_state::in_sync;
+  if (own_.is == stamp::condition::inconsistent) {
+    const bool is_alone = std::ranges::none_of(decision_.replicas, [&](const replica& c) {
+      return c.node != settings_.self && c.state == replica_state::in_sync;
     });
     if (!is_alone) return marks_self_out;
     own_why_ =
@@ -112,84 +114,86 @@ std::optional<wish> relay::proposal_before_start(const copy& own, clock_ms now_m
     return {};
   }
   // A sole replica is used regardless, because there is no better one.
-  if (!proves(own_, own) && decision_.copies.size() > 1 &&
+  if (!proves(own_, own) && decision_.replicas.size() > 1 &&
       !injected(replication_bug::old_file_starts)) {
     own_why_ = "its disk is older than expected: was it restored from a backup?";
     if (!unsure) return marks_self_out;
     // No replica is newer. If this one has no stamp at all, the user must confirm that it may be
     // used.
     own_why_ += " `vm start NAME --accept-loss` starts from it";
-    if (own_.is != stamp::word::returned) return {};
+    if (own_.is != stamp::condition::restored) return {};
     own_why_.clear();
   }
-  const wish open{
+  const proposal open{
       .what = change::open, .generation = decision_.generation, .opener = settings_.opener};
   if (decision_.open) return open;  // this marks the other replicas out of date
   bool all_ready = true;
   for (const auto& p : peers_) {
-    if (!p || p->is != standing::mode::held) continue;
+    if (!p || p->is != replica_status::mode::held) continue;
     if (p->out_ms <= now_ms)
-      return wish{.what = change::out, .generation = decision_.generation, .copy = p->node};
+      return proposal{.what = change::out, .generation = decision_.generation, .replica = p->node};
     all_ready = false;
   }
   return all_ready ? std::optional{open} : std::nullopt;
 }
 
-std::optional<wish> relay::progress_of(peer& p, clock_ms now_ms) const {
+std::optional<proposal> relay::progress_of(peer& p, clock_ms now_ms) const {
   const auto percent = percent_of(p);
   if (percent >= p.reported_percent + progress_percent && now_ms >= p.reported_ms + progress_ms) {
     p.reported_percent = percent;
     p.reported_ms = now_ms;
   }
   if (p.reported_percent == 0) return {};
-  return wish{.what = change::progress,
-              .generation = decision_.generation,
-              .copy = p.node,
-              .percent = p.reported_percent};
+  return proposal{.what = change::progress,
+                  .generation = decision_.generation,
+                  .replica = p.node,
+                  .percent = p.reported_percent};
 }
 
 /// Returns true if both the replica's stamp and the cluster mark it as inconsistent. Only then may
 /// resynchronisation overwrite its ranges.
 bool relay::is_marked_inconsistent(const peer& p) const noexcept {
   if (injected(replication_bug::rewrite_undecided)) return true;
-  return decided_of(p.node)->state == copy_state::rewritten &&
-         p.known_stamp->is == stamp::word::mixture;
+  return decided_of(p.node)->state == replica_state::rewritten &&
+         p.known_stamp->is == stamp::condition::inconsistent;
 }
 
 // --- stamps
 
 /// Returns true if the stamps that must precede `w` are written: on every replica that is in sync
 /// after the change, and on the one that becomes inconsistent. Otherwise starts the missing writes.
-bool relay::stamp_for(wish& w, clock_ms now_ms) {
-  const bool marks_self_out = w.what == change::out && w.copy == settings_.self;
+bool relay::stamp_for(proposal& w, clock_ms now_ms) {
+  const bool marks_self_out = w.what == change::out && w.replica == settings_.self;
   const bool is_update = w.what == change::progress || w.what == change::verify;
   if (is_update || marks_self_out || injected(replication_bug::not_stamped)) return true;
-  stamp whole{.generation = w.generation + 1,
-              .is = stamp::word::whole,
-              .member_context = own_.member_context};
-  bool all = is_stamped(settings_.self, own_, whole, now_ms);
-  whole.member_context = basis_of(w.generation);
+  stamp complete{
+      .generation = w.generation + 1, .is = stamp::condition::complete, .basis = own_.basis};
+  bool all = is_stamped(settings_.self, own_, complete, now_ms);
+  complete.basis = basis_of(w.generation);
   w.stamped.push_back(settings_.self);
   for (const auto& p : peers_) {
     if (!p) continue;
-    if (w.what == change::rewrite && w.copy == p->node) {
-      const stamp mixture{.generation = w.generation + 1, .is = stamp::word::mixture};
-      all = is_stamped(p->node, *p->known_stamp, mixture, now_ms) && all;
-    } else if (p->is == standing::mode::in_step && (may_count(*p) || w.copy == p->node)) {
-      all = is_stamped(p->node, *p->known_stamp, whole, now_ms) && all;
+    if (w.what == change::rewrite && w.replica == p->node) {
+      const stamp inconsistent{.generation = w.generation + 1,
+                               .is = stamp::condition::inconsistent};
+      all = is_stamped(p->node, *p->known_stamp, inconsistent, now_ms) && all;
+    } else if (p->is == replica_status::mode::mirroring &&
+               (may_count(*p) || w.replica == p->node)) {
+      all = is_stamped(p->node, *p->known_stamp, complete, now_ms) && all;
       w.stamped.push_back(p->node);
     }
   }
   return all;
 }
 
-bool relay::is_stamped(node_id copy, const stamp& current, const stamp& mark, clock_ms now_ms) {
+bool relay::is_stamped(node_id replica, const stamp& current, const stamp& mark, clock_ms now_ms) {
   if (current.is == mark.is && current.generation >= mark.generation) return true;
-  const bool is_asked = std::ranges::any_of(
-      jobs_, [&](const job& j) { return j.copy == copy && j.what == action::kind::write_stamp; });
-  if (is_asked || (copy == settings_.self && now_ms < own_retry_ms_)) return false;
-  if (auto* const p = find(copy)) p->requested_stamp = mark;
-  start({.what = action::kind::write_stamp, .copy = copy, .mark = mark}, now_ms);
+  const bool is_asked = std::ranges::any_of(jobs_, [&](const job& j) {
+    return j.replica == replica && j.what == action::kind::write_stamp;
+  });
+  if (is_asked || (replica == settings_.self && now_ms < own_retry_ms_)) return false;
+  if (auto* const p = find(replica)) p->requested_stamp = mark;
+  start({.what = action::kind::write_stamp, .replica = replica, .mark = mark}, now_ms);
   return false;
 }
 

@@ -26,17 +26,17 @@ constexpr std::uint64_t unsynced_max = 512;
 
 // --- jobs
 
-std::uint32_t relay::jobs_of(node_id copy) const noexcept {
-  return static_cast<std::uint32_t>(std::ranges::count(jobs_, copy, &job::copy));
+std::uint32_t relay::jobs_of(node_id replica) const noexcept {
+  return static_cast<std::uint32_t>(std::ranges::count(jobs_, replica, &job::replica));
 }
 
 void relay::start(job j, clock_ms now_ms) {
   j.number = ++last_job_;
   j.since_ms = now_ms;
-  if (auto* const p = find(j.copy); p != nullptr && p->outstanding++ == 0)
+  if (auto* const p = find(j.replica); p != nullptr && p->outstanding++ == 0)
     p->last_activity_ms = now_ms;
   actions_.push_back(
-      {.what = j.what, .job = j.number, .copy = j.copy, .ranges = j.ranges, .mark = j.mark});
+      {.what = j.what, .job = j.number, .replica = j.replica, .ranges = j.ranges, .mark = j.mark});
   jobs_.push_back(j);
 }
 
@@ -45,7 +45,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
   if (it == jobs_.end()) return;
   const auto j = *it;
   jobs_.erase(it);
-  if (j.copy == settings_.self) {
+  if (j.replica == settings_.self) {
     own_ = j.mark;
     own_why_.clear();
     own_retry_ms_ = 0;
@@ -53,7 +53,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     const auto decided = *std::exchange(pending_decision_, std::nullopt);
     return apply(decided, now_ms);
   }
-  auto& p = *find(j.copy);
+  auto& p = *find(j.replica);
   --p.outstanding;
   p.last_activity_ms = now_ms;
   switch (j.what) {
@@ -62,7 +62,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
         if ((differ >> i & 1) != 0) p.ranges.missed.insert(j.ranges.first + i);
       // Count differences only in a complete replica; they are expected in a new or inconsistent
       // one.
-      if (p.known_stamp->is == stamp::word::whole)
+      if (p.known_stamp->is == stamp::condition::complete)
         p.differs += static_cast<std::uint64_t>(std::popcount(differ));
       if (p.differs != 0)
         p.why = "it differs from the local disk in " + std::to_string(p.differs) +
@@ -86,7 +86,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     case action::kind::dial:
     case action::kind::hang_up:
     case action::kind::pause_guest:
-    case action::kind::go_on:
+    case action::kind::resume_guest:
     case action::kind::begin:
       break;
   }
@@ -96,25 +96,25 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
 /// Cancels a replica's jobs and returns their ranges to the sets that they came from.
 void relay::drop_jobs(peer& p) {
   for (const auto& j : jobs_) {
-    if (j.copy != p.node) continue;
+    if (j.replica != p.node) continue;
     if (j.what == action::kind::compare) p.ranges.unknown.insert(j.ranges);
     if (j.what == action::kind::copy_ranges) p.ranges.missed.insert(j.ranges);
   }
-  std::erase_if(jobs_, [&](const job& j) { return j.copy == p.node; });
+  std::erase_if(jobs_, [&](const job& j) { return j.replica == p.node; });
   drop_verify_reads(p);
 }
 
 // --- rounds
 
 bool relay::is_any_held() const noexcept {
-  return std::ranges::any_of(peers_,
-                             [](const auto& p) { return p && p->is == standing::mode::held; });
+  return std::ranges::any_of(
+      peers_, [](const auto& p) { return p && p->is == replica_status::mode::held; });
 }
 
 peer* relay::next_to_resync() noexcept {
   if (guest_ == guest::waits || guest_ == guest::gone) return nullptr;
   const auto is_ready = [](const peer* p) {
-    return p != nullptr && p->connected && p->is == standing::mode::behind;
+    return p != nullptr && p->connected && p->is == replica_status::mode::out_of_date;
   };
   if (auto* const same = find(resyncing_); is_ready(same)) return same;
   const auto next = std::ranges::find_if(peers_, [&](const auto& p) { return is_ready(p.get()); });
@@ -134,7 +134,7 @@ void relay::resync(clock_ms now_ms) {
   if (!r.todo.empty() && r.unsynced.count() < unsynced_max) return start_copy_jobs(*p, now_ms);
   if (jobs_of(p->node) != 0) return;
   if (r.todo.empty() && round_.last) return start_mirroring(*p, now_ms);
-  if (!r.unsynced.empty()) return start({.what = action::kind::sync, .copy = p->node}, now_ms);
+  if (!r.unsynced.empty()) return start({.what = action::kind::sync, .replica = p->node}, now_ms);
   if (guest_ == guest::paused) return next_round(*p, now_ms);
   if (!r.missed.empty() && !is_marked_inconsistent(*p)) return;  // wait for the "rewrite" proposal
   request_pause(*p, now_ms);
@@ -153,12 +153,12 @@ void relay::request_pause(peer& p, clock_ms now_ms) {
 void relay::compare(peer& p, clock_ms now_ms) {
   end_pause();
   if (!p.is_synced) {
-    if (jobs_of(p.node) == 0) start({.what = action::kind::sync, .copy = p.node}, now_ms);
+    if (jobs_of(p.node) == 0) start({.what = action::kind::sync, .replica = p.node}, now_ms);
     return;
   }
   while (!p.ranges.unknown.empty() && jobs_of(p.node) < jobs_max)
     start({.what = action::kind::compare,
-           .copy = p.node,
+           .replica = p.node,
            .ranges = p.ranges.unknown.take_first(compare_ranges_max)},
           now_ms);
 }
@@ -166,7 +166,7 @@ void relay::compare(peer& p, clock_ms now_ms) {
 void relay::start_copy_jobs(peer& p, clock_ms now_ms) {
   while (!p.ranges.todo.empty() && jobs_of(p.node) < jobs_max)
     start({.what = action::kind::copy_ranges,
-           .copy = p.node,
+           .replica = p.node,
            .ranges = p.ranges.todo.take_first(copy_ranges_max)},
           now_ms);
 }
@@ -188,7 +188,7 @@ void relay::next_round(peer& p, clock_ms now_ms) {
 
 /// The replica has all data; from now on it is sent every write.
 void relay::start_mirroring(peer& p, clock_ms now_ms) {
-  p.is = standing::mode::in_step;
+  p.is = replica_status::mode::mirroring;
   p.mirroring_since_ms = now_ms;
   p.why.clear();
   resyncing_ = {};
@@ -201,7 +201,7 @@ void relay::end_pause() {
   guest_ = guest::runs;
   verifying_.pause_until_ms = 0;
   for (auto& one : verify_reads_) one.is_sure = false;
-  actions_.push_back({.what = action::kind::go_on});
+  actions_.push_back({.what = action::kind::resume_guest});
 }
 
 }  // namespace blixard::replication

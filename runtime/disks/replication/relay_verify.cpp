@@ -46,7 +46,7 @@ bool is_close_behind(const peer& p, clock_ms now_ms) noexcept {
 }
 
 bool is_unverified(const peer& p) noexcept {
-  return p.is == standing::mode::in_step && !(p.verified && p.verified->done);
+  return p.is == replica_status::mode::mirroring && !(p.verified && p.verified->done);
 }
 
 }  // namespace
@@ -101,30 +101,30 @@ void relay::verify_while_paused(peer& p, clock_ms now_ms) {
       (p.late_ranges != 0 && !injected(replication_bug::verified_while_late)))
     return;
   v.has_read_in_pause = true;
-  for (auto left = still_ranges_max; left != 0 && !s.todo.empty();) {
+  for (auto left = pause_ranges_max; left != 0 && !s.todo.empty();) {
     const auto ranges = s.todo.take_first(left);
     left -= ranges.count;
     start_verify_read(p, ranges, now_ms);
   }
 }
 
-void relay::start_verify_read(const peer& p, stretch ranges, clock_ms now_ms) {
+void relay::start_verify_read(const peer& p, range_run ranges, clock_ms now_ms) {
   verify_reads_.push_back({.number = ++last_job_,
-                           .copy = p.node,
+                           .replica = p.node,
                            .ranges = ranges,
                            .since_ms = now_ms,
                            .is_sure = guest_ == guest::paused});
   actions_.push_back(
-      {.what = action::kind::verify, .job = last_job_, .copy = p.node, .ranges = ranges});
+      {.what = action::kind::verify, .job = last_job_, .replica = p.node, .ranges = ranges});
 }
 
-void relay::looked(std::uint32_t number, const sight& seen, std::uint64_t now_ms) {
+void relay::verify_finished(std::uint32_t number, const verify_result& seen, std::uint64_t now_ms) {
   const auto it = std::ranges::find(verify_reads_, number, &verify_read::number);
   if (it == verify_reads_.end()) return;
   const auto one = *it;
   verify_reads_.erase(it);
   if (!one.counts) return settle(now_ms);
-  auto& p = *find(one.copy);
+  auto& p = *find(one.replica);
   auto& s = *p.verified;
   const bool is_sure =
       (one.is_sure && guest_ == guest::paused) || injected(replication_bug::verified_while_it_runs);
@@ -170,22 +170,22 @@ void relay::end_pass(peer& p, clock_ms now_ms) {
   s.found.repaired = true;
   p.ranges.missed.insert(s.bad);
   p.retry_ms = now_ms;
-  actions_.push_back({.what = action::kind::hang_up, .copy = p.node});
+  actions_.push_back({.what = action::kind::hang_up, .replica = p.node});
   lose(slot_of(p), "it differs from the local disk, and is being repaired", now_ms);
 }
 
 /// Called when a replica disconnects. Resynchronisation may change it, so partial results are
 /// discarded.
 void relay::drop_verify_reads(peer& p) {
-  std::erase_if(verify_reads_, [&](const verify_read& one) { return one.copy == p.node; });
+  std::erase_if(verify_reads_, [&](const verify_read& one) { return one.replica == p.node; });
   if (p.verified && !p.verified->done) p.verified.reset();
 }
 
 /// Returns a progress report, or the results once all mirroring replicas have been verified.
-std::optional<wish> relay::verify_proposal(clock_ms now_ms) {
+std::optional<proposal> relay::verify_proposal(clock_ms now_ms) {
   auto& v = verifying_;
   if (v.id == 0) return {};
-  wish w{.what = change::verify, .generation = decision_.generation, .verify = v.id};
+  proposal w{.what = change::verify, .generation = decision_.generation, .verify = v.id};
   std::uint64_t all = 0;
   std::uint64_t left = 0;
   for (const auto& p : peers_) {
@@ -205,10 +205,10 @@ std::optional<wish> relay::verify_proposal(clock_ms now_ms) {
     v.reported_percent = percent;
     v.reported_ms = now_ms;
   }
-  return wish{.what = change::verify,
-              .generation = w.generation,
-              .percent = v.reported_percent,
-              .verify = v.id};
+  return proposal{.what = change::verify,
+                  .generation = w.generation,
+                  .percent = v.reported_percent,
+                  .verify = v.id};
 }
 
 }  // namespace blixard::replication

@@ -14,8 +14,8 @@
 namespace blixard::replication {
 
 struct scan {
-  scan(node_id copy, std::uint64_t ranges)
-      : todo(ranges), suspects(ranges), bad(ranges), found{.node = copy} {
+  scan(node_id replica, std::uint64_t ranges)
+      : todo(ranges), suspects(ranges), bad(ranges), found{.node = replica} {
     todo.insert_all();
   }
 

@@ -9,9 +9,9 @@
 namespace blixard::vm {
 
 disk_hotplug::disk_hotplug(const launch_plan& plan, guard_monitor& qemu,
-                           std::unique_ptr<guard_disks>& copies, guard_state& state)
-    : qemu_(qemu), replicas_(copies), state_(state), plugs_(qemu, plan.disks, plan.ports) {
-  state_.plugs = true;
+                           std::unique_ptr<guard_disks>& replicas, guard_state& state)
+    : qemu_(qemu), replicas_(replicas), state_(state), plugs_(qemu, plan.disks, plan.ports) {
+  state_.can_hotplug = true;
   state_.disks = plan.disks;
   state_.ports = plan.ports;
 }
@@ -22,7 +22,7 @@ bool disk_hotplug::has(const std::string& disk) const {
 
 /// Returns the disk's entry for the relay. A disk that the guest does not have yet is also queued
 /// for plug_pending().
-tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const fitted_disks::disk& disk,
+tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const disk_set::disk& disk,
                                                              bool copied, unique_fd lock) {
   guard_disks::disk out{disk.directory, {}, std::move(lock), disk.unstamped};
   if (has(disk.id)) return out;
@@ -31,7 +31,7 @@ tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const fitted_disks:
     auto pair = disks::make_nbd_pair();
     if (!pair) return tl::unexpected(pair.error());
     out.socket = std::move(pair->first);
-    fresh.copies = std::move(pair->second);
+    fresh.replicas = std::move(pair->second);
     const int held = out.lock    ? out.lock.get()
                      : replicas_ ? replicas_->lock_of(disk.directory)
                                  : -1;
@@ -60,13 +60,13 @@ tl::expected<void, error> disk_hotplug::set_disks(std::string_view text,
   return {};
 }
 
-tl::expected<void, error> disk_hotplug::replicate(const copied_disks& how,
+tl::expected<void, error> disk_hotplug::replicate(const replicated_disks& how,
                                                   std::vector<guard_disks::disk> all) {
   if (all.empty()) {  // the last disk was removed
     replicas_.reset();
     state_.halted = state_.closed = false;
-    state_.wish.clear();
-    qemu_.let_go(guard_monitor::cause::copies);
+    state_.proposal.clear();
+    qemu_.release_guest(guard_monitor::cause::replicas);
     changed_ = true;
     return {};
   }

@@ -27,7 +27,7 @@ class disk_hotplug {
  public:
   /// The arguments must outlive this object. `replicas` is created with the first replicated disk
   /// and reset when the last one is removed.
-  disk_hotplug(const launch_plan& plan, guard_monitor& qemu, std::unique_ptr<guard_disks>& copies,
+  disk_hotplug(const launch_plan& plan, guard_monitor& qemu, std::unique_ptr<guard_disks>& replicas,
                guard_state& state);
 
   /// Applies a new set of disks. `text` is an encoded disk_set, and `locks` are the locks that it
@@ -35,7 +35,7 @@ class disk_hotplug {
   [[nodiscard]] tl::expected<void, error> set_disks(std::string_view text,
                                                     std::vector<unique_fd> locks);
   void unplug(std::string_view id, std::uint64_t now_ms) { plugs_.unplug(std::string{id}, now_ms); }
-  void hear(const std::vector<qmp_message>& events) { plugs_.hear(events); }
+  void handle(const std::vector<qmp_message>& events) { plugs_.handle(events); }
   /// Plugs in the new disks. Call this once the guest may write to them.
   void plug_pending();
   /// Returns true if the guard's state has changed and must be published.
@@ -44,9 +44,9 @@ class disk_hotplug {
 
  private:
   [[nodiscard]] bool has(const std::string& disk) const;
-  [[nodiscard]] tl::expected<guard_disks::disk, error> prepare(const fitted_disks::disk& disk,
+  [[nodiscard]] tl::expected<guard_disks::disk, error> prepare(const disk_set::disk& disk,
                                                                bool copied, unique_fd lock);
-  [[nodiscard]] tl::expected<void, error> replicate(const copied_disks& how,
+  [[nodiscard]] tl::expected<void, error> replicate(const replicated_disks& how,
                                                     std::vector<guard_disks::disk> all);
 
   guard_monitor& qemu_;

@@ -59,7 +59,7 @@ bool freezer::freeze_cgroup() const {
 bool freezer::stop_all() {
   bool all = true;
   for (const auto& p : descendants_of(::getpid())) {
-    if (p.is_still) continue;
+    if (p.is_stopped_or_frozen) continue;
     // Signal each thread separately. A signal to the process may go to a thread that is blocked on
     // I/O.
     for (const auto& thread : awake_threads_of(p.pid)) {

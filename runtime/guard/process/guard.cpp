@@ -173,7 +173,7 @@ tl::expected<std::vector<unique_fd>, error> guard::open_taps() {
     if (!tap) return tl::unexpected(tap.error());
     taps.emplace_back(::fcntl(tap->get(), F_DUPFD_CLOEXEC, first_tap_fd + taps_max));
   }
-  give_up_capabilities();
+  drop_capabilities();
   return taps;
 }
 
@@ -296,7 +296,7 @@ void guard::turn() {
 /// written while it has the guest paused.
 void guard::tick_tpm() {
   const bool may_write = !state_.frozen && (!disks_ || disks_->lets_run()) &&
-                         !monitor_->holds(guard_monitor::cause::copies) &&
+                         !monitor_->holds(guard_monitor::cause::replicas) &&
                          (!memory_->holds_guest() || memory_->is_sending());
   if (!tpm_->tick(guest_ms(), may_write)) return;
   if (!state_.tpm_problem.empty()) console_->note(state_.tpm_problem);
@@ -305,10 +305,10 @@ void guard::tick_tpm() {
 
 void guard::on_monitor() {
   const auto events = monitor_->read();
-  hotplug_->hear(events);
-  memory_->hear(events);
-  migration_->hear(events, guest_ms());
-  if (tpm_) tpm_->hear(events, guest_ms());
+  hotplug_->handle(events);
+  memory_->handle(events);
+  migration_->handle(events, guest_ms());
+  if (tpm_) tpm_->handle(events, guest_ms());
   if (disks_) disks_->check_paused(*monitor_);
 }
 
@@ -326,7 +326,7 @@ void guard::copy_memory(std::vector<unique_fd> files) {
 void guard::on_memory() {
   if (copies_memory_ && memory_->now() != memory_state::step::flowing) {
     ::shutdown(memory_receiver_.get(), SHUT_WR);
-    if (memory_->now() != memory_state::step::whole) memory_receiver_.reset();
+    if (memory_->now() != memory_state::step::complete) memory_receiver_.reset();
     copies_memory_ = static_cast<bool>(memory_receiver_);
     if (!copies_memory_) memory_->resume_guest();
   }
@@ -388,7 +388,7 @@ void guard::freeze() {
   if (!freezer_.freeze())
     return kill_vm(ended_by::lease, "the node's lease expired, and the VM could not be frozen");
   if (disks_) disks_->freeze(true);
-  state_.wish.clear();
+  state_.proposal.clear();
   publish(false);
   console_->note("frozen: this host is cut off from the cluster");
 }
@@ -406,7 +406,7 @@ void guard::thaw() {
     if (disks_) disks_->freeze(false);
     console_->note("resumed: this host has its lease again");
   }
-  if (monitor_) monitor_->let_go(guard_monitor::cause::lease);
+  if (monitor_) monitor_->release_guest(guard_monitor::cause::lease);
   if (disks_) on_disks();
   publish(false);
   if (std::exchange(term_pending_, false)) ask_to_stop();
@@ -488,8 +488,9 @@ void guard::ask_to_stop() {
   if (monitor_) {
     monitor_->press_power_button();
     // A booting guest ignores the button, so press it repeatedly.
-    ask_again_ms_ = now_ms() + static_cast<std::uint64_t>(
-                                   std::chrono::milliseconds(limits::vm_press_every).count());
+    ask_again_ms_ =
+        now_ms() + static_cast<std::uint64_t>(
+                       std::chrono::milliseconds(limits::vm_power_button_interval).count());
     return;
   }
   term_pending_ = frozen_;
@@ -572,14 +573,14 @@ void guard::describe_end() {
   }
   std::string console;
   for (const auto& line : read_own_lines(name_of::console, last_lines)) console += line + "\n";
-  const ending e{.exit_code = state_.exit_code,
-                 .signal = state_.signal,
-                 .qemu = is_qemu(),
-                 .shutdown = state_.shutdown,
-                 .console = console,
-                 .memory_bytes = plan_.memory_bytes,
-                 .out_of_memory = cgroup_.out_of_memory()};
-  state_.finished = state_.by == ended_by::itself && in_good_order(e);
+  const exit_info e{.exit_code = state_.exit_code,
+                    .signal = state_.signal,
+                    .qemu = is_qemu(),
+                    .shutdown = state_.shutdown,
+                    .console = console,
+                    .memory_bytes = plan_.memory_bytes,
+                    .out_of_memory = cgroup_.out_of_memory()};
+  state_.finished = state_.by == ended_by::itself && is_clean_exit(e);
   if (state_.stopping && !killed_by_) state_.reason = "stopped, because " + stop_cause_;
   // If swtpm has died, QEMU exits at the guest's next reset.
   if (state_.reason.empty() && state_.exit_code > 0 && tpm_) state_.reason = tpm_->death();
@@ -623,7 +624,7 @@ void guard::drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes) {
 }
 
 void guard::scan_console(std::string_view console) {
-  if (const auto problem = plan_.uefi ? uefi_.hear(console) : boot_problem::none;
+  if (const auto problem = plan_.uefi ? uefi_.handle(console) : boot_problem::none;
       std::exchange(state_.problem, problem) != problem)
     publish(false);
   if (state_.ready || plan_.ready_text.empty()) return;

@@ -106,7 +106,7 @@ void guard::close_disks() {
   }
   disks_.reset();
   state_.halted = false;
-  state_.wish.clear();
+  state_.proposal.clear();
 }
 
 /// Pauses or resumes a process VM. If it is frozen, the change takes effect at the thaw.
@@ -120,8 +120,8 @@ void guard::pause_process(bool pause) {
 void guard::pause(bool is_paused) {
   if (!monitor_) return pause_process(is_paused);
   // All pauses go through one monitor, so that the guest runs only when nothing else holds it.
-  is_paused ? monitor_->hold(guard_monitor::cause::person)
-            : monitor_->let_go(guard_monitor::cause::person);
+  is_paused ? monitor_->hold(guard_monitor::cause::user)
+            : monitor_->release_guest(guard_monitor::cause::user);
 }
 
 void guard::set_disks(std::string_view json, std::vector<unique_fd> locks) {

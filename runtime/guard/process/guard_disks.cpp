@@ -16,7 +16,7 @@ namespace {
 /// Describes local read errors and problems with replicas, for the user.
 std::string describe_updates(const disks::relay_thread::updates& updates) {
   std::string out = updates.unreadable;
-  for (const auto& c : updates.copies) {
+  for (const auto& c : updates.replicas) {
     if (c.why.empty()) continue;
     out += (out.empty() ? "" : "; ") + std::string{"the replica on node "} + to_string(c.node) +
            ": " + c.why;
@@ -26,7 +26,7 @@ std::string describe_updates(const disks::relay_thread::updates& updates) {
 
 }  // namespace
 
-tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copied_disks& plan,
+tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const replicated_disks& plan,
                                                                      std::vector<unique_fd> locks) {
   std::vector<disk> all;
   std::vector<unique_fd> remote;
@@ -44,7 +44,7 @@ tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copie
   return out;
 }
 
-tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copied_disks& how,
+tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const replicated_disks& how,
                                                                      std::vector<disk> disks) {
   auto out = std::make_unique<guard_disks>();
   disks::relay_thread::settings s;
@@ -115,17 +115,17 @@ void guard_disks::read_updates(guard_state& state) {
   closed_ = updates.closed;
   state.halted = should_ != guest::runs;
   state.closed = closed_;
-  state.wish = updates.wish ? encode(*updates.wish) : std::string{};
-  state.copies = describe_updates(updates);
+  state.proposal = updates.proposal ? encode(*updates.proposal) : std::string{};
+  state.replicas = describe_updates(updates);
   for (const auto& note : updates.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
 }
 
 void guard_disks::update_qemu(guard_monitor& qemu) {
   if (should_ == guest::is_paused && pause_ != applied_pause_) {
     applied_pause_ = pause_;
-    qemu.hold(guard_monitor::cause::copies);
+    qemu.hold(guard_monitor::cause::replicas);
   } else if (should_ == guest::runs && applied_ != guest::runs) {
-    qemu.let_go(guard_monitor::cause::copies);
+    qemu.release_guest(guard_monitor::cause::replicas);
   }
   applied_ = should_;
   check_paused(qemu);

@@ -32,10 +32,10 @@ class guard_disks {
   /// Starts the relay for a new QEMU. `locks` are the locks of the disks' directories; without them
   /// the relay starts closed. Fails if a file, certificate or socket is unusable.
   [[nodiscard]] static tl::expected<std::unique_ptr<guard_disks>, error> start(
-      const copied_disks& plan, std::vector<unique_fd> locks);
+      const replicated_disks& plan, std::vector<unique_fd> locks);
   /// Starts the relay for a running guest that had no replicated disks.
   [[nodiscard]] static tl::expected<std::unique_ptr<guard_disks>, error> start(
-      const copied_disks& how, std::vector<disk> disks);
+      const replicated_disks& how, std::vector<disk> disks);
 
   /// QEMU's NBD sockets, for child_files::disks. Close them once QEMU has inherited them.
   std::vector<unique_fd> remote;
@@ -57,7 +57,7 @@ class guard_disks {
   /// Calls reopen() with the same disks. `locks` is empty if they are still locked.
   void open_again(std::vector<unique_fd> locks);
   /// See relay_thread.
-  void spare_guest(bool suppressed) { relay_->spare_guest(suppressed); }
+  void suppress_pauses(bool suppressed) { relay_->suppress_pauses(suppressed); }
   /// Returns true if the relay allows the guest to run.
   [[nodiscard]] bool lets_run() const noexcept { return should_ == guest::runs; }
 

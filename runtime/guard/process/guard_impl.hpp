@@ -118,7 +118,7 @@ class guard {
   std::unique_ptr<guard_disks> disks_;            // null if no disk is replicated
   std::optional<disk_hotplug> hotplug_;           // set if there is a monitor
   std::optional<memory_stream> memory_;           // set if there is a monitor
-  std::optional<guard_move> migration_;           // set if there is a monitor
+  std::optional<guard_migration> migration_;      // set if there is a monitor
   std::optional<memory_saver> saver_;             // set if there is a monitor
   std::optional<guard_tpm> tpm_;                  // set if the guest has a TPM
   std::optional<ram_protection> ram_protection_;  // set for a warm start

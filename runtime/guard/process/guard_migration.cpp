@@ -10,13 +10,14 @@
 namespace blixard::vm {
 namespace {
 
-using replication::disks_are;
-using replication::move_step;
+using replication::disk_status;
+using replication::migration_step;
 
 }  // namespace
 
-guard_move::guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stream& memory,
-                       const std::unique_ptr<guard_disks>& disks, guard_state& state)
+guard_migration::guard_migration(const launch_plan& plan, guard_monitor& qemu,
+                                 memory_stream& memory, const std::unique_ptr<guard_disks>& disks,
+                                 guard_state& state)
     : qemu_(qemu),
       memory_(memory),
       disks_(disks),
@@ -25,30 +26,30 @@ guard_move::guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stre
       source_(node_id{plan.node}, stops_first_) {
   if (plan.arrives_as != 0)
     target_.emplace(node_id{plan.node}, plan.arrives_as, !plan.copied.directories.empty());
-  state_.moves = true;
+  state_.can_migrate = true;
   update_state();
 }
 
 // ------------------------------------------------------------------ inputs
 
-void guard_move::set_target_digest(std::uint64_t generation, std::string digest) {
-  if (generation == state_.move_try) target_digest_ = std::move(digest);
+void guard_migration::set_target_digest(std::uint64_t generation, std::string digest) {
+  if (generation == state_.migration_attempt) target_digest_ = std::move(digest);
 }
 
-void guard_move::fail(std::uint64_t generation, std::string reason, std::uint64_t now_ms) {
-  if (generation == state_.move_try) source_.lost(std::move(reason), now_ms);
+void guard_migration::fail(std::uint64_t generation, std::string reason, std::uint64_t now_ms) {
+  if (generation == state_.migration_attempt) source_.lost(std::move(reason), now_ms);
 }
 
-void guard_move::arrive(unique_fd stream) {
+void guard_migration::arrive(unique_fd stream) {
   if (target_) memory_.receive(std::move(stream), true);
 }
 
-void guard_move::make_digest() { compares_ = compares_ || target_.has_value(); }
+void guard_migration::make_digest() { compares_ = compares_ || target_.has_value(); }
 
-void guard_move::leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms) {
-  if (generation <= state_.move_try || source_.is_under_way()) return;
+void guard_migration::leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms) {
+  if (generation <= state_.migration_attempt || source_.is_under_way()) return;
   poll_inputs(now_ms);
-  state_.move_try = generation;
+  state_.migration_attempt = generation;
   refused_ = !stream || memory_.holds_guest() || !source_.begin(generation, now_ms);
   if (!refused_) stream_ = std::move(stream);
   target_digest_.clear();
@@ -56,7 +57,7 @@ void guard_move::leave(std::uint64_t generation, unique_fd stream, std::uint64_t
 
 /// Passes the locks to QEMU as well, so that it holds them like the locks that it inherits at a
 /// normal start.
-void guard_move::take_locks(std::vector<unique_fd> locks) {
+void guard_migration::take_locks(std::vector<unique_fd> locks) {
   if (!state_.wants_locks || !disks_ || locks.size() != disks_->locks().size()) return;
   state_.wants_locks = false;
   for (std::size_t i = 0; i < locks.size(); ++i)
@@ -65,42 +66,42 @@ void guard_move::take_locks(std::vector<unique_fd> locks) {
   disks_->open_again(std::move(locks));
 }
 
-void guard_move::decide(const replication::vm_location& vm, std::uint64_t now_ms) {
-  refused_ = refused_ && vm.generation <= state_.move_try;
+void guard_migration::decide(const replication::vm_location& vm, std::uint64_t now_ms) {
+  refused_ = refused_ && vm.generation <= state_.migration_attempt;
   source_.decide(vm, now_ms);
   if (target_) target_->decide(vm, now_ms);
 }
 
-void guard_move::hear(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
+void guard_migration::handle(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
   for (const auto& event : events)
     if (event.name == "STOP") source_.stopped(now_ms);
 }
 
 /// Passes the current state of the relay and of QEMU to the state machines.
-void guard_move::poll_inputs(std::uint64_t now_ms) {
-  const auto disks = !disks_              ? disks_are::none
-                     : disks_->closed()   ? disks_are::closed
-                     : disks_->lets_run() ? disks_are::open
-                                          : disks_are::busy;
-  reopens_ = reopens_ && disks == disks_are::closed;
+void guard_migration::poll_inputs(std::uint64_t now_ms) {
+  const auto disks = !disks_              ? disk_status::none
+                     : disks_->closed()   ? disk_status::closed
+                     : disks_->lets_run() ? disk_status::open
+                                          : disk_status::busy;
+  reopens_ = reopens_ && disks == disk_status::closed;
   source_.disks(disks, now_ms);
   const auto& memory = state_.memory;
   if (target_) {
     target_->disks(disks, now_ms);
-    if (memory.is == memory_state::step::whole) target_->loaded(now_ms);
+    if (memory.is == memory_state::step::complete) target_->loaded(now_ms);
     if (memory.is == memory_state::step::failed) target_->failed();
   }
   if (sends_) {
     source_.sent(memory.sent_bytes, memory.total_bytes, now_ms);
     sends_ = memory.is == memory_state::step::flowing;
-    if (memory.is == memory_state::step::whole) source_.completed(now_ms);
+    if (memory.is == memory_state::step::complete) source_.completed(now_ms);
     if (memory.is == memory_state::step::failed) source_.failed(memory.reason, now_ms);
   }
   if (compares_) compare(now_ms);
   source_.tick(now_ms);
 }
 
-void guard_move::compare(std::uint64_t now_ms) {
+void guard_migration::compare(std::uint64_t now_ms) {
   const auto& memory = state_.memory;
   if (memory.reason.empty()) memory_.make_digest();
   if (target_) return;  // the supervisor sends the digest to the source
@@ -116,12 +117,12 @@ void guard_move::compare(std::uint64_t now_ms) {
 
 // ------------------------------------------------------------------ steps
 
-bool guard_move::is_idle() const noexcept {
-  return !target_ && !source_.is_under_way() && !state_.is_leaving && !state_.move_failure &&
+bool guard_migration::is_idle() const noexcept {
+  return !target_ && !source_.is_under_way() && !state_.is_leaving && !state_.migration_failure &&
          !refused_;
 }
 
-bool guard_move::work(std::uint64_t now_ms) {
+bool guard_migration::work(std::uint64_t now_ms) {
   for (bool more = true; more;) {
     poll_inputs(now_ms);
     auto steps = source_.take();
@@ -133,58 +134,58 @@ bool guard_move::work(std::uint64_t now_ms) {
   return !ends_;
 }
 
-void guard_move::carry_out(move_step step, std::uint64_t now_ms) {
+void guard_migration::carry_out(migration_step step, std::uint64_t now_ms) {
   switch (step) {
-    case move_step::spare_guest:
-      if (disks_) disks_->spare_guest(true);
+    case migration_step::suppress_pauses:
+      if (disks_) disks_->suppress_pauses(true);
       return;
-    case move_step::hold_guest:  // at other times, memory_stream holds the guest itself
+    case migration_step::hold_guest:  // at other times, memory_stream holds the guest itself
       if (sends_) qemu_.hold(guard_monitor::cause::memory);
       return;
-    case move_step::send:
+    case migration_step::send:
       if (memory_.holds_guest()) return source_.failed("its memory is being saved", now_ms);
       sends_ = true;
       return memory_.send(std::move(stream_), {.answers = true, .stops_first = stops_first_},
                           now_ms);
-    case move_step::cancel:
+    case migration_step::cancel:
       return memory_.cancel("the migration was aborted");
-    case move_step::compare:
+    case migration_step::compare:
       compares_ = true;
       return;
-    case move_step::close_disks:
+    case migration_step::close_disks:
       return disks_->close();
-    case move_step::release_locks:
+    case migration_step::release_locks:
       return disks_->release_locks();
-    case move_step::open_disks:
+    case migration_step::open_disks:
       reopens_ = !target_;
       state_.wants_locks = !disks_->has_locks();
       if (!state_.wants_locks) disks_->open_again({});
       return;
-    case move_step::let_go:
+    case migration_step::release_guest:
       if (target_) state_.still_ms = std::exchange(target_, std::nullopt)->still_ms();
-      if (disks_) disks_->spare_guest(false);
+      if (disks_) disks_->suppress_pauses(false);
       stream_.reset();
       compares_ = false;
       return memory_.resume_guest();
-    case move_step::end:
+    case migration_step::end:
       ends_ = true;
       return;
   }
 }
 
-void guard_move::update_state() {
+void guard_migration::update_state() {
   const auto wanted = source_.wanted();
-  if (!proposal_.empty() && state_.wish == proposal_) state_.wish.clear();
+  if (!proposal_.empty() && state_.proposal == proposal_) state_.proposal.clear();
   proposal_ = wanted ? encode(*wanted) : std::string{};
-  if (wanted) state_.wish = proposal_;
+  if (wanted) state_.proposal = proposal_;
   state_.is_leaving = source_.is_under_way() || reopens_;
   state_.is_arriving = target_.has_value();
   state_.wants_digest = compares_ && !target_ && target_digest_.empty();
   auto failure = source_.failure();
-  if (refused_) failure = {.to = {}, .said = "its guard is not ready to migrate it"};
-  state_.move_failure.reset();
-  if (failure) state_.move_failure = static_cast<std::uint32_t>(failure->why);
-  state_.move_said = failure ? failure->said : std::string{};
+  if (refused_) failure = {.to = {}, .message = "its guard is not ready to migrate it"};
+  state_.migration_failure.reset();
+  if (failure) state_.migration_failure = static_cast<std::uint32_t>(failure->why);
+  state_.migration_error = failure ? failure->message : std::string{};
 }
 
 }  // namespace blixard::vm

@@ -20,11 +20,11 @@
 
 namespace blixard::vm {
 
-class guard_move {
+class guard_migration {
  public:
   /// The arguments must outlive this object.
-  guard_move(const launch_plan& plan, guard_monitor& qemu, memory_stream& memory,
-             const std::unique_ptr<guard_disks>& disks, guard_state& state);
+  guard_migration(const launch_plan& plan, guard_monitor& qemu, memory_stream& memory,
+                  const std::unique_ptr<guard_disks>& disks, guard_state& state);
 
   // The supervisor's commands (runtime/guard/shared/commands.hpp). A `stream` descriptor may be
   // invalid.
@@ -35,7 +35,7 @@ class guard_move {
   void make_digest();
   void take_locks(std::vector<unique_fd> locks);
   void decide(const replication::vm_location& vm, std::uint64_t now_ms);
-  void hear(const std::vector<qmp_message>& events, std::uint64_t now_ms);
+  void handle(const std::vector<qmp_message>& events, std::uint64_t now_ms);
   /// Aborts an outgoing migration, if that is still possible.
   void give_up(std::string why, std::uint64_t now_ms) { source_.lost(std::move(why), now_ms); }
 
@@ -51,18 +51,19 @@ class guard_move {
  private:
   void poll_inputs(std::uint64_t now_ms);
   void compare(std::uint64_t now_ms);
-  void carry_out(replication::move_step step, std::uint64_t now_ms);
+  void carry_out(replication::migration_step step, std::uint64_t now_ms);
 
   guard_monitor& qemu_;
   memory_stream& memory_;
   const std::unique_ptr<guard_disks>& disks_;
   guard_state& state_;
   const bool stops_first_;
-  replication::move_source source_;
-  std::optional<replication::move_target> target_;  // set until the guest has resumed on this host
-  unique_fd stream_;                                // held until sending starts
-  bool sends_ = false;                              // true until QEMU reports its final status
-  bool refused_ = false;                            // the last attempt could not be started
+  replication::migration_source source_;
+  std::optional<replication::migration_target>
+      target_;            // set until the guest has resumed on this host
+  unique_fd stream_;      // held until sending starts
+  bool sends_ = false;    // true until QEMU reports its final status
+  bool refused_ = false;  // the last attempt could not be started
   bool compares_ = false;
   bool reopens_ = false;  // the disks are being reopened after a failed attempt
   bool ends_ = false;

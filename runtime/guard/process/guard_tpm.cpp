@@ -47,7 +47,7 @@ std::string first_line_of_answer(const std::string& answer) {
 tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept, const launch_plan& plan) {
   if (plan.tpm.is_new) return std::string{};
   const bool is_damaged = kept.is == kept_tpm::kind::damaged;
-  if (kept.is == kept_tpm::kind::whole || (!is_damaged && !plan.tpm.was_kept))
+  if (kept.is == kept_tpm::kind::complete || (!is_damaged && !plan.tpm.was_kept))
     return std::move(kept.state);
   return tl::unexpected(make_error(
       errc::invalid_state, std::string{"the state of its TPM is "} +
@@ -124,8 +124,8 @@ void guard_tpm::on_child_exit(const siginfo_t& child) {
   const bool has_exited = child.si_code == CLD_EXITED;
   if (has_exited && child.si_status == 0) return;
   death_ = "its TPM has failed: swtpm " + std::string{has_exited ? "" : "was "} +
-           describe(ending{.exit_code = has_exited ? child.si_status : -1,
-                           .signal = has_exited ? 0 : child.si_status});
+           describe(exit_info{.exit_code = has_exited ? child.si_status : -1,
+                              .signal = has_exited ? 0 : child.si_status});
   std::array<char, 4096> block{};
   const auto n = ::read(output_.get(), block.data(), block.size());
   if (n <= 0) return;
@@ -141,7 +141,7 @@ void guard_tpm::read() {
   if (::read(changes_.get(), events.data(), events.size()) > 0) is_due_ = true;
 }
 
-void guard_tpm::hear(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
+void guard_tpm::handle(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
   for (const auto& event : events) {
     // A QEMU that is set to pause at shutdown also pauses at a panic.
     const bool has_panicked =

@@ -54,7 +54,7 @@ class guard_tpm {
   /// Poll this for reading, then call read().
   [[nodiscard]] int fd() const noexcept { return changes_.get(); }
   void read();
-  void hear(const std::vector<qmp_message>& events, std::uint64_t now_ms);
+  void handle(const std::vector<qmp_message>& events, std::uint64_t now_ms);
   /// Call this for every child of the guard that has exited.
   void on_child_exit(const siginfo_t& child);
   /// `may_write` is true if a guest write would be allowed now. Returns true if the guard's state

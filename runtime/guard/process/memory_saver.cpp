@@ -182,7 +182,7 @@ void memory_saver::follow_stream(bool disks_ready) {
   if (is == memory_state::step::failed) ::shutdown(socket_.get(), SHUT_RDWR);
   if (job_.valid() || is == memory_state::step::flowing) return;
   if (!streamed_) return fail(streamed_.error().message);
-  if (is != memory_state::step::whole || cancelled_) return fail(state_.memory.reason);
+  if (is != memory_state::step::complete || cancelled_) return fail(state_.memory.reason);
   if (saves() || disks_ready) commit();
 }
 
@@ -235,7 +235,7 @@ bool memory_saver::tick(std::uint64_t now_ms, bool disks_ready) {
 }
 
 std::optional<std::uint64_t> memory_saver::deadline() const {
-  return stage_ == stage::idle ? std::nullopt : std::optional{now_ms_ + look_every_ms};
+  return stage_ == stage::idle ? std::nullopt : std::optional{now_ms_ + poll_interval_ms};
 }
 
 void memory_saver::qemu_ended() {

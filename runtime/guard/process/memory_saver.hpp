@@ -30,7 +30,7 @@ namespace blixard::vm {
 
 class memory_saver {
  public:
-  static constexpr std::uint64_t look_every_ms = 5;
+  static constexpr std::uint64_t poll_interval_ms = 5;
   static constexpr std::uint64_t report_interval_ms = 5000;
   static constexpr std::uint64_t disks_wait_ms = 30'000;  // timeout before saving can start
 

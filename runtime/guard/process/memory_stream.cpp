@@ -52,7 +52,7 @@ void memory_stream::send(unique_fd to, send_options how, std::uint64_t now_ms) {
   cancelled_.clear();
   stream_ = std::move(to);
   now_ms_ = progress_ms_ = now_ms;
-  poll_ms_ = now_ms + look_every_ms;
+  poll_ms_ = now_ms + poll_interval_ms;
   pause_ms_ = pause_ms_after(0);
   how.stops_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.hold_for_memory();
   const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // the default is 1 Gbit/s
@@ -100,7 +100,7 @@ void memory_stream::cancel(const std::string& reason) {
     qemu_.ask("migrate_cancel", {}, -1, [](const auto&) {});
 }
 
-void memory_stream::hear(const std::vector<qmp_message>& events) {
+void memory_stream::handle(const std::vector<qmp_message>& events) {
   for (const auto& event : events) {
     if (event.name != "MIGRATION" || state_.is != step::flowing) continue;
     const auto status = json_text(event.text, "status");
@@ -116,13 +116,13 @@ void memory_stream::hear(const std::vector<qmp_message>& events) {
 }
 
 void memory_stream::mark_complete() {
-  state_.is = step::whole;
+  state_.is = step::complete;
   state_.left_bytes = 0;
   stream_.reset();
   qemu_.mark_paused_for_memory();
   if (sends_)
     qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
-      if (answer && state_.is == step::whole) take_stats(*answer);
+      if (answer && state_.is == step::complete) take_stats(*answer);
     });
 }
 
@@ -134,15 +134,15 @@ void memory_stream::fail(const std::string& reason) {
   if (!sends_) return;
   qemu_.ask("closefd", stream_name, -1, [](const auto&) {});  // in case `migrate` never took it
   holds_ = false;
-  qemu_.let_go(guard_monitor::cause::memory);
+  qemu_.release_guest(guard_monitor::cause::memory);
 }
 
 void memory_stream::resume_guest() {
-  if (state_.is != step::whole) return;
+  if (state_.is != step::complete) return;
   state_ = {};
   holds_ = false;
   dump_.reset();
-  qemu_.let_go(guard_monitor::cause::memory);
+  qemu_.release_guest(guard_monitor::cause::memory);
 }
 
 void memory_stream::take_stats(std::string_view text) {
@@ -165,7 +165,7 @@ void memory_stream::take_stats(std::string_view text) {
 bool memory_stream::tick(std::uint64_t now_ms) {
   now_ms_ = now_ms;
   if (const auto due = deadline(); due && *due <= now_ms) {
-    poll_ms_ = now_ms + look_every_ms;
+    poll_ms_ = now_ms + poll_interval_ms;
     if (now_ms >= progress_ms_ + silence_ms)
       cancel("nothing could be sent for " + std::to_string(silence_ms / 1000) + " s");
     if (!std::exchange(is_asking_, true))
@@ -187,7 +187,7 @@ std::optional<std::uint64_t> memory_stream::deadline() const {
 // ------------------------------------------------------------------ digest
 
 void memory_stream::make_digest() {
-  if (state_.is != step::whole || dump_ || !state_.digest.empty()) return;
+  if (state_.is != step::complete || dump_ || !state_.digest.empty()) return;
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) {
     state_.reason = system_error("cannot read the memory").message;
@@ -199,7 +199,7 @@ void memory_stream::make_digest() {
   qemu_.ask("getfd", R"({"fdname": "dump"})", theirs.get(), [](const auto&) {});
   qemu_.ask("dump-guest-memory", R"({"paging": false, "detach": true, "protocol": "fd:dump"})", -1,
             [this](const auto& answer) {
-              if (answer || state_.is != step::whole) return;
+              if (answer || state_.is != step::complete) return;
               dump_.reset();
               state_.reason = "cannot read the memory: " + answer.error().message;
             });

@@ -28,7 +28,7 @@ namespace blixard::vm {
 class memory_stream {
  public:
   using step = memory_state::step;
-  static constexpr std::uint64_t look_every_ms = 100;
+  static constexpr std::uint64_t poll_interval_ms = 100;
   /// Sending fails if it makes no progress for this long.
   static constexpr std::uint64_t silence_ms = 10'000;
 
@@ -58,7 +58,7 @@ class memory_stream {
   /// Returns true if the stream keeps the guest paused, or may pause it at any moment.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 
-  void hear(const std::vector<qmp_message>& events);
+  void handle(const std::vector<qmp_message>& events);
   /// Poll this for reading, then call read(). It is -1 unless a digest is being computed.
   [[nodiscard]] int fd() const noexcept { return dump_.get(); }
   void read();

@@ -36,7 +36,7 @@ void guard_monitor::ask(std::string_view command, std::string_view arguments, in
 }
 
 void guard_monitor::press_power_button() {
-  let_go(cause::person);
+  release_guest(cause::user);
   send_command("system_wakeup");
   send_command("system_powerdown");
 }
@@ -44,10 +44,10 @@ void guard_monitor::press_power_button() {
 void guard_monitor::hold(cause why) {
   held_.set(static_cast<std::size_t>(why));
   if (paused_for_memory_) {
-    paused_ = paused_ || why == cause::copies;
+    paused_ = paused_ || why == cause::replicas;
     return;
   }
-  if (why != cause::copies) return send_command("stop");
+  if (why != cause::replicas) return send_command("stop");
   stopping_ = true;
   paused_ = false;
   send_command("stop", ++last_stop_);
@@ -55,7 +55,7 @@ void guard_monitor::hold(cause why) {
 
 /// Sends `cont` even if the guest was not held, because QEMU itself pauses a guest whose disk is
 /// full.
-void guard_monitor::let_go(cause why) {
+void guard_monitor::release_guest(cause why) {
   held_.reset(static_cast<std::size_t>(why));
   if (held_.none()) {
     paused_for_memory_ = false;
@@ -68,7 +68,7 @@ void guard_monitor::let_go(cause why) {
 }
 
 bool guard_monitor::is_only_paused() const noexcept {
-  return held_.count() == 1 && held_.test(static_cast<std::size_t>(cause::person));
+  return held_.count() == 1 && held_.test(static_cast<std::size_t>(cause::user));
 }
 
 /// After sending a guest's memory, QEMU releases the disks and refuses to send the memory again.

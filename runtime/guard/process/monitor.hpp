@@ -32,14 +32,14 @@ class guard_monitor {
   unique_fd remote;
 
   /// The reasons for keeping the guest paused. The guest runs when none of them is set.
-  enum class cause : std::uint8_t { person, copies, lease, memory };
+  enum class cause : std::uint8_t { user, replicas, lease, memory };
   static constexpr std::size_t causes = 4;
   /// Pauses the guest; QEMU first completes its pending I/O. For cause::replicas, take_pause()
   /// reports when the pause is in effect.
   void hold(cause why);
-  void let_go(cause why);
+  void release_guest(cause why);
   /// Records that QEMU was started paused, to wait for the replicas.
-  void begins_held() noexcept { held_.set(static_cast<std::size_t>(cause::copies)); }
+  void begins_held() noexcept { held_.set(static_cast<std::size_t>(cause::replicas)); }
   /// Records that memory is being sent, so that releasing other causes does not resume the guest.
   void hold_for_memory() noexcept { held_.set(static_cast<std::size_t>(cause::memory)); }
   /// Records that the guest is already paused for a memory stream. hold() then sends no `stop`,

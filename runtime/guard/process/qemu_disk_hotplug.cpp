@@ -27,14 +27,14 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
     out.push_back({command, arguments.dump(), file});
   };
   if (disk.lock) add("getfd", {{"fdname", lock_of(node)}}, disk.lock.get());
-  if (disk.copies) add("getfd", {{"fdname", socket_of(node)}}, disk.copies.get());
-  const char* const zeroes = disk.copies ? "unmap" : "off";
+  if (disk.replicas) add("getfd", {{"fdname", socket_of(node)}}, disk.replicas.get());
+  const char* const zeroes = disk.replicas ? "unmap" : "off";
   add("blockdev-add", {{"driver", "file"},
                        {"node-name", file_node(node)},
                        {"filename", disk.path},
                        {"discard", "unmap"},
                        {"detect-zeroes", zeroes}});
-  if (disk.copies) {
+  if (disk.replicas) {
     add("blockdev-add", {{"driver", "nbd"},
                          {"node-name", replicas_node(node)},
                          {"discard", "unmap"},
@@ -52,7 +52,7 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::plug_steps(const plugged_disk& disk,
   add("device_add", {{"driver", "virtio-blk-pci"},
                      {"id", device_of_disk(disk.id)},
                      {"drive", node},
-                     {"discard", !disk.copies},
+                     {"discard", !disk.replicas},
                      {"bus", port},
                      {"serial", serial_of_disk(disk.name)}});
   return out;
@@ -127,7 +127,7 @@ void qemu_disk_hotplug::finish_unplug(const std::string& id) {
   });
 }
 
-void qemu_disk_hotplug::hear(const std::vector<qmp_message>& events) {
+void qemu_disk_hotplug::handle(const std::vector<qmp_message>& events) {
   for (const auto& event : events) {
     if (event.name != "DEVICE_DELETED") continue;
     const auto device = json_text(event.text, "device");

@@ -25,8 +25,8 @@ struct plugged_disk {
   std::string id;  // the UUID as text
   std::string name;
   std::string path;
-  unique_fd copies;  // QEMU's NBD socket to the relay; invalid if not replicated
-  unique_fd lock;    // the lock of the disk's directory, which QEMU keeps open
+  unique_fd replicas;  // QEMU's NBD socket to the relay; invalid if not replicated
+  unique_fd lock;      // the lock of the disk's directory, which QEMU keeps open
 };
 
 class qemu_disk_hotplug {
@@ -43,7 +43,7 @@ class qemu_disk_hotplug {
   void plug(plugged_disk disk);
   /// Asks the guest to release a disk. May be called again to repeat the request.
   void unplug(const std::string& id, std::uint64_t now_ms);
-  void hear(const std::vector<qmp_message>& events);
+  void handle(const std::vector<qmp_message>& events);
   void tick(std::uint64_t now_ms);
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 

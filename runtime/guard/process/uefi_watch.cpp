@@ -6,7 +6,7 @@
 
 namespace blixard::vm {
 
-boot_problem uefi_watch::hear(std::string_view printed) {
+boot_problem uefi_watch::handle(std::string_view printed) {
   constexpr std::size_t line_max_bytes = 1024;
   for (auto end = printed.find('\n');; end = printed.find('\n')) {
     line_ += printed.substr(0, end).substr(0, line_max_bytes - line_.size());

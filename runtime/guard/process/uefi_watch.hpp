@@ -16,7 +16,7 @@ namespace blixard::vm {
 class uefi_watch {
  public:
   /// Processes console output, in chunks of any size. Returns the current boot problem.
-  boot_problem hear(std::string_view printed);
+  boot_problem handle(std::string_view printed);
 
  private:
   void take_line(std::string_view line);

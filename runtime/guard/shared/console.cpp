@@ -208,9 +208,9 @@ std::vector<std::string> read_own_lines(const std::string& path, std::size_t lin
   return own;
 }
 
-console_part read_last(const std::string& path, std::size_t lines, console_limits limits) {
+console_batch read_last(const std::string& path, std::size_t lines, console_limits limits) {
   const auto files = open_log(path, limits);
-  console_part result;
+  console_batch result;
   result.next = encode_mark({});
   if (files.empty()) return result;
   result.next = encode_mark({files.back().id, files.back().size, 0});
@@ -231,10 +231,10 @@ console_part read_last(const std::string& path, std::size_t lines, console_limit
   return result;
 }
 
-console_part read_since(const std::string& path, const std::string& after, console_limits limits) {
+console_batch read_since(const std::string& path, const std::string& after, console_limits limits) {
   const auto files = open_log(path, limits);
   const auto cursor = decode_mark(after);
-  console_part result;
+  console_batch result;
   result.next = after;
   if (files.empty()) return result;
   auto at = find(files, cursor);

@@ -65,7 +65,7 @@ class console_writer {
 [[nodiscard]] std::vector<std::string> read_own_lines(const std::string& path, std::size_t lines);
 
 /// A batch of console lines, with a cursor for the next read.
-struct console_part {
+struct console_batch {
   std::vector<std::string> lines;  // cleaned by clean_line()
   /// An opaque cursor for read_since(). It encodes the file, the offset and any withheld bytes.
   std::string next;
@@ -76,14 +76,14 @@ struct console_part {
 };
 
 /// Returns the same lines as read_tail(), with a cursor.
-[[nodiscard]] console_part read_last(const std::string& path, std::size_t lines,
-                                     console_limits limits = {});
+[[nodiscard]] console_batch read_last(const std::string& path, std::size_t lines,
+                                      console_limits limits = {});
 /// Returns the complete lines after the cursor `after`, up to the size of one response. An
 /// incomplete line, such as a prompt, is returned once it has not grown between two calls. If the
 /// cursor does not point into these files (they were rotated, or the VM ran on another node),
 /// `skipped` is set and reading restarts at the VM's last start, or at the oldest line kept.
-[[nodiscard]] console_part read_since(const std::string& path, const std::string& after,
-                                      console_limits limits = {});
+[[nodiscard]] console_batch read_since(const std::string& path, const std::string& after,
+                                       console_limits limits = {});
 
 /// Raw console bytes, with their offset in the VM's whole output on this node.
 struct console_bytes {

@@ -9,7 +9,7 @@ namespace {
 
 using nlohmann::json;
 using replication::change;
-using replication::copy_state;
+using replication::replica_state;
 
 constexpr std::array change_names{"progress", "open",  "close",  "out",      "rewrite",
                                   "in_sync",  "refit", "verify", "hand_over"};
@@ -23,7 +23,7 @@ Enum enum_from_json(const std::array<const char*, N>& names, const json& name) {
 }
 
 template <class F>
-auto decode(F&& read) -> tl::expected<decltype(read()), error> try {
+auto catching_errors(F&& read) -> tl::expected<decltype(read()), error> try {
   return read();
 } catch (const json::exception& e) {
   return tl::unexpected(make_error(errc::internal, e.what()));
@@ -34,17 +34,17 @@ auto decode(F&& read) -> tl::expected<decltype(read()), error> try {
 }  // namespace
 
 std::string encode(const replication::decision& d) {
-  json copies = json::array();
-  for (const auto& c : d.copies)
-    copies.push_back({{"node", c.node.value()},
-                      {"state", state_names.at(static_cast<std::size_t>(c.state))},
-                      {"stamp", c.stamp},
-                      {"placed", c.placed},
-                      {"address", c.address}});
+  json replicas = json::array();
+  for (const auto& c : d.replicas)
+    replicas.push_back({{"node", c.node.value()},
+                        {"state", state_names.at(static_cast<std::size_t>(c.state))},
+                        {"stamp", c.stamp},
+                        {"placed", c.placed},
+                        {"address", c.address}});
   return json{{"generation", d.generation},
               {"open", d.open},
               {"opener", d.opener},
-              {"copies", std::move(copies)},
+              {"copies", std::move(replicas)},
               {"verify", d.verify},
               {"repair_from", d.repair_from.value()},
               {"vm", json{{"generation", d.vm.generation},
@@ -52,11 +52,11 @@ std::string encode(const replication::decision& d) {
                           {"placed", d.vm.placed},
                           {"to", d.vm.to.value()},
                           {"verify", d.vm.verify},
-                          {"came_with", d.vm.came_with}}}}
+                          {"came_with", d.vm.arrived_attempt}}}}
       .dump();
 }
 
-std::string encode(const replication::wish& w) {
+std::string encode(const replication::proposal& w) {
   json stamped = json::array();
   for (const auto node : w.stamped) stamped.push_back(node.value());
   json found = json::array();
@@ -69,7 +69,7 @@ std::string encode(const replication::wish& w) {
                      {"repaired", f.repaired}});
   return json{{"what", change_names.at(static_cast<std::size_t>(w.what))},
               {"generation", w.generation},
-              {"copy", w.copy.value()},
+              {"copy", w.replica.value()},
               {"percent", w.percent},
               {"opener", w.opener},
               {"stamped", std::move(stamped)},
@@ -84,7 +84,7 @@ std::string encode(const replication::wish& w) {
 }
 
 tl::expected<replication::decision, error> decode_decision(std::string_view text) {
-  return decode([&] {
+  return catching_errors([&] {
     const json j = json::parse(text);
     replication::decision d;
     d.generation = j.at("generation").get<std::uint64_t>();
@@ -98,24 +98,24 @@ tl::expected<replication::decision, error> decode_decision(std::string_view text
               .placed = vm->at("placed").get<std::uint64_t>(),
               .to = node_id{vm->at("to").get<std::uint64_t>()},
               .verify = vm->at("verify").get<bool>(),
-              .came_with = vm->at("came_with").get<std::uint64_t>()};
+              .arrived_attempt = vm->at("came_with").get<std::uint64_t>()};
     for (const auto& c : j.at("copies"))
-      d.copies.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
-                          .state = enum_from_json<copy_state>(state_names, c.at("state")),
-                          .stamp = c.at("stamp").get<std::uint64_t>(),
-                          .placed = c.at("placed").get<std::uint64_t>(),
-                          .address = c.at("address").get<std::string>()});
+      d.replicas.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
+                            .state = enum_from_json<replica_state>(state_names, c.at("state")),
+                            .stamp = c.at("stamp").get<std::uint64_t>(),
+                            .placed = c.at("placed").get<std::uint64_t>(),
+                            .address = c.at("address").get<std::string>()});
     return d;
   });
 }
 
-tl::expected<replication::wish, error> decode_wish(std::string_view text) {
-  return decode([&] {
+tl::expected<replication::proposal, error> decode_proposal(std::string_view text) {
+  return catching_errors([&] {
     const json j = json::parse(text);
-    replication::wish w;
+    replication::proposal w;
     w.what = enum_from_json<change>(change_names, j.at("what"));
     w.generation = j.at("generation").get<std::uint64_t>();
-    w.copy = node_id{j.at("copy").get<std::uint64_t>()};
+    w.replica = node_id{j.at("copy").get<std::uint64_t>()};
     w.percent = j.at("percent").get<std::uint32_t>();
     w.opener = j.at("opener").get<std::uint64_t>();
     w.disks = j.value("disks", 0U);

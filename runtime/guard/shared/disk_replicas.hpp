@@ -15,8 +15,8 @@ namespace blixard::vm {
 
 // Each is a JSON object on one line. Decoding fails with errc::internal and a description.
 [[nodiscard]] std::string encode(const replication::decision& d);
-[[nodiscard]] std::string encode(const replication::wish& w);
+[[nodiscard]] std::string encode(const replication::proposal& w);
 [[nodiscard]] tl::expected<replication::decision, error> decode_decision(std::string_view text);
-[[nodiscard]] tl::expected<replication::wish, error> decode_wish(std::string_view text);
+[[nodiscard]] tl::expected<replication::proposal, error> decode_proposal(std::string_view text);
 
 }  // namespace blixard::vm

@@ -10,7 +10,7 @@
 
 namespace blixard::vm {
 
-struct ending {
+struct exit_info {
   int exit_code = -1;  // -1 if it was killed by a signal
   int signal = 0;
   bool qemu = false;
@@ -21,8 +21,8 @@ struct ending {
 };
 
 /// Returns true if a process exited with code 0, or a guest powered off.
-[[nodiscard]] bool in_good_order(const ending& e);
+[[nodiscard]] bool is_clean_exit(const exit_info& e);
 /// Returns a description for the user: "exited with code 3", "the guest's kernel panicked: ...".
-[[nodiscard]] std::string describe(const ending& e);
+[[nodiscard]] std::string describe(const exit_info& e);
 
 }  // namespace blixard::vm

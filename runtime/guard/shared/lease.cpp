@@ -111,7 +111,7 @@ tl::expected<lease_page, error> lease_page::open(const std::string& path) {
     return tl::unexpected(system_error("cannot allocate " + path, failed));
   auto memory = map_page(fd.get(), path, true);
   if (!memory) return tl::unexpected(memory.error());
-  survive_lost_page(*memory);
+  pin_page(*memory);
   lease_page result{*memory, boot_id_hash(), true};
   auto* p = static_cast<page*>(*memory);
   const location here = location_of(fd.get());
@@ -195,7 +195,7 @@ lease_page& lease_page::operator=(lease_page&& o) noexcept {
 
 lease_page::~lease_page() {
   if (memory_ == nullptr) return;
-  if (writable_) forget_page(memory_);
+  if (writable_) unpin_page(memory_);
   ::munmap(memory_, page_bytes);
 }
 

@@ -57,9 +57,9 @@ struct memory_header {
 class memory_writer {
  public:
   /// The space to leave free for the node's log and the disks of other VMs.
-  static constexpr std::uint64_t usual_reserve_bytes = 256 * limits::MiB;
+  static constexpr std::uint64_t default_reserve_bytes = 256 * limits::MiB;
 
-  explicit memory_writer(std::string path, std::uint64_t reserve_bytes = usual_reserve_bytes)
+  explicit memory_writer(std::string path, std::uint64_t reserve_bytes = default_reserve_bytes)
       : path_(std::move(path)), reserve_bytes_(reserve_bytes) {}
   ~memory_writer();
   memory_writer(const memory_writer&) = delete;

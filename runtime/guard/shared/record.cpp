@@ -45,7 +45,7 @@ T integer_in(const json& j, const char* key, T otherwise) {
   throw std::out_of_range(std::string(key) + " is not a number in the allowed range");
 }
 
-json json_of(const copied_disks& c) {
+json json_of(const replicated_disks& c) {
   return {{"folders", c.directories},
           {"unstamped", c.unstamped},
           {"node", c.node},
@@ -55,7 +55,7 @@ json json_of(const copied_disks& c) {
           {"tls", {c.tls.ca, c.tls.cert, c.tls.key}}};
 }
 
-copied_disks copied_in(const json& j) {
+replicated_disks copied_in(const json& j) {
   const auto& tls = j.at("tls");
   return {
       j.at("folders").get<std::vector<std::string>>(),
@@ -175,7 +175,7 @@ std::string encode(const launch_plan& p) {
                    {"copied", json_of(p.copied)}});
 }
 
-std::string encode(const fitted_disks& f) {
+std::string encode(const disk_set& f) {
   json disks = json::array();
   for (const auto& d : f.disks)
     disks.push_back({{"id", d.id},
@@ -209,20 +209,20 @@ std::string encode(const guard_state& s) {
                    {"pauses", s.pauses},
                    {"kept", json_of(s.kept)},
                    {"copies_memory", s.copies_memory},
-                   {"wish", s.wish},
-                   {"copies", s.copies},
+                   {"wish", s.proposal},
+                   {"copies", s.replicas},
                    {"tpm_kept", s.tpm_kept},
                    {"tpm_trouble", s.tpm_problem},
-                   {"plugs", s.plugs},
+                   {"plugs", s.can_hotplug},
                    {"closed", s.closed},
                    {"disks", s.disks},
                    {"ports", s.ports},
                    {"disks_reason", s.disks_reason},
-                   {"moves", s.moves},
+                   {"moves", s.can_migrate},
                    {"memory", json_of(s.memory)},
-                   {"move_try", s.move_try},
-                   {"move_failure", s.move_failure ? json(*s.move_failure) : json{}},
-                   {"move_said", s.move_said},
+                   {"move_try", s.migration_attempt},
+                   {"move_failure", s.migration_failure ? json(*s.migration_failure) : json{}},
+                   {"move_said", s.migration_error},
                    {"wants_digest", s.wants_digest},
                    {"still_ms", s.still_ms ? json(*s.still_ms) : json{}},
                    {"is_leaving", s.is_leaving},
@@ -311,21 +311,21 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.pauses = j.value("pauses", false);
   if (const auto kept = j.find("kept"); kept != j.end()) s.kept = kept_in(*kept);
   s.copies_memory = j.value("copies_memory", false);
-  s.wish = j.value("wish", "");
-  s.copies = j.value("copies", "");
+  s.proposal = j.value("wish", "");
+  s.replicas = j.value("copies", "");
   s.tpm_kept = j.value("tpm_kept", false);
   s.tpm_problem = j.value("tpm_trouble", "");
-  s.plugs = j.value("plugs", false);
+  s.can_hotplug = j.value("plugs", false);
   s.closed = j.value("closed", false);
   s.disks = j.value("disks", std::vector<std::string>{});
   s.ports = j.value("ports", std::vector<std::string>{});
   s.disks_reason = j.value("disks_reason", "");
-  s.moves = j.value("moves", false);
+  s.can_migrate = j.value("moves", false);
   if (const auto memory = j.find("memory"); memory != j.end()) s.memory = memory_in(*memory);
-  s.move_try = integer_in(j, "move_try", std::uint64_t{0});
+  s.migration_attempt = integer_in(j, "move_try", std::uint64_t{0});
   if (!j.value("move_failure", json{}).is_null())
-    s.move_failure = integer_in(j, "move_failure", 0U);
-  s.move_said = j.value("move_said", "");
+    s.migration_failure = integer_in(j, "move_failure", 0U);
+  s.migration_error = j.value("move_said", "");
   s.wants_digest = j.value("wants_digest", false);
   if (!j.value("still_ms", json{}).is_null())
     s.still_ms = integer_in(j, "still_ms", std::uint64_t{0});
@@ -339,9 +339,9 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   return tl::unexpected(malformed(e.what()));
 }
 
-tl::expected<fitted_disks, error> decode_disks(std::string_view text) try {
+tl::expected<disk_set, error> decode_disks(std::string_view text) try {
   const json j = json::parse(text);
-  fitted_disks f;
+  disk_set f;
   for (const auto& d : j.at("disks"))
     f.disks.push_back({d.at("id").get<std::string>(), d.at("name").get<std::string>(),
                        d.at("folder").get<std::string>(), d.at("lock").get<bool>(),

@@ -45,7 +45,7 @@ inline constexpr const char* memory = "memory";        // a suspended guest (mem
 /// Disks whose writes are replicated to other nodes (runtime/disks). QEMU starts paused and
 /// inherits one NBD socket per disk, numbered after its monitor. The guard inherits the locks of
 /// the disks' directories, numbered after the VM's lock.
-struct copied_disks {
+struct replicated_disks {
   std::vector<std::string> directories;  // DATA/disks/UUID; empty: nothing is replicated
   std::vector<std::string> unstamped;    // the directories without a stamp yet (vm_replicas.hpp)
   std::uint64_t node = 0;                // the local node's id
@@ -107,7 +107,7 @@ struct launch_plan {
   tpm_plan tpm;
   warm_plan warm;
   bool presses_keys = false;  // qemu: an installer CD waits for a key press (windows_hook.hpp)
-  copied_disks copied;
+  replicated_disks copied;
   /// qemu: `disks` lists the ids of the disks that the node manages, in order. `ports` has one
   /// entry for each hot-plug port: the id of its disk, or an empty string if the port is free.
   std::vector<std::string> disks;
@@ -167,7 +167,7 @@ struct memory_state {
   enum class step : std::uint8_t {
     none,
     flowing,
-    whole,  // all memory has been sent or received; the guest is paused
+    complete,  // all memory has been sent or received; the guest is paused
     failed,
   };
   step is = step::none;
@@ -222,24 +222,24 @@ struct guard_state {
   bool pauses = false;
   kept_memory kept;
   bool copies_memory = false;  // qemu: the guard supports `copy-memory`
-  std::string wish;            // encoded as in disk_replicas.hpp, for the cluster; may be empty
-  std::string copies;          // describes problems with the replicas, for the user
+  std::string proposal;        // encoded as in disk_replicas.hpp, for the cluster; may be empty
+  std::string replicas;        // describes problems with the replicas, for the user
   bool tpm_kept = false;       // the TPM state of this run has been written to the disk
   std::string tpm_problem;     // describes a problem with the TPM, for the user
   // qemu: disk hot-plug (qemu_disk_hotplug.hpp)
-  bool plugs = false;              // the guard supports it
+  bool can_hotplug = false;        // the guard supports it
   bool closed = false;             // the guest is paused and its disks are closed for a change
   std::vector<std::string> disks;  // ids of the disks that are attached now
   std::vector<std::string> ports;  // as in launch_plan
   std::string disks_reason;        // why a disk could not be added or removed
   // qemu: live migration (guard_migration.hpp)
-  bool moves = false;  // the guard supports it
+  bool can_migrate = false;  // the guard supports it
   memory_state memory;
-  std::uint64_t move_try = 0;  // the VM's generation at the last outgoing attempt
-  bool is_leaving = false;     // that attempt is still in progress
+  std::uint64_t migration_attempt = 0;  // the VM's generation at the last outgoing attempt
+  bool is_leaving = false;              // that attempt is still in progress
   /// Why the attempt failed: a replication::migration_failure::cause, and its message.
-  std::optional<std::uint32_t> move_failure;
-  std::string move_said;
+  std::optional<std::uint32_t> migration_failure;
+  std::string migration_error;
   bool wants_digest = false;              // the guard needs the digest of the target's memory
   std::optional<std::uint64_t> still_ms;  // on the target, once resumed: its share of the downtime
   bool is_arriving = false;               // on the target: the guest has not resumed yet
@@ -247,7 +247,7 @@ struct guard_state {
 };
 
 /// The complete, ordered set of disks for a running guest: the argument of the `disks` command.
-struct fitted_disks {
+struct disk_set {
   struct disk {
     std::string id;
     std::string name;
@@ -257,15 +257,15 @@ struct fitted_disks {
     friend bool operator==(const disk&, const disk&) = default;
   };
   std::vector<disk> disks;
-  copied_disks copied;  // takes its directories from `disks`; node 0: no replication
+  replicated_disks copied;  // takes its directories from `disks`; node 0: no replication
 };
 
-[[nodiscard]] std::string encode(const fitted_disks& disks);
+[[nodiscard]] std::string encode(const disk_set& disks);
 [[nodiscard]] std::string encode(const launch_plan& plan);
 [[nodiscard]] std::string encode(const guard_state& state);
 /// Decoding fails with errc::internal and a description of the problem.
 [[nodiscard]] tl::expected<launch_plan, error> decode_plan(std::string_view text);
 [[nodiscard]] tl::expected<guard_state, error> decode_state(std::string_view text);
-[[nodiscard]] tl::expected<fitted_disks, error> decode_disks(std::string_view text);
+[[nodiscard]] tl::expected<disk_set, error> decode_disks(std::string_view text);
 
 }  // namespace blixard::vm

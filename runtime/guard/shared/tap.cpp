@@ -39,7 +39,7 @@ tl::expected<unique_fd, error> open(const std::string& name, int most) {
 
 }  // namespace
 
-std::string tap_name(std::string_view mac) { return "bxt" + hex_of(mac.substr(2)); }
+std::string tap_name(std::string_view mac) { return "bxt" + hex_encode(mac.substr(2)); }
 
 tl::expected<unique_fd, error> open_tap(const std::string& name) { return open(name, tries); }
 

@@ -28,7 +28,7 @@ inline constexpr std::size_t tpm_state_max_bytes = tpm_slot_bytes - 24;
 struct kept_tpm {
   enum class kind : std::uint8_t {
     nothing,  // no state has ever been written completely
-    whole,
+    complete,
     damaged,  // a state was written, but neither slot is valid
   };
   kind is = kind::nothing;

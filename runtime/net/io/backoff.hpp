@@ -33,8 +33,8 @@ struct backoff_range {
 [[nodiscard]] inline std::uint64_t backoff_ms(backoff_range range, std::uint32_t failures,
                                               jitter& random) noexcept {
   const std::uint32_t doublings = std::min<std::uint32_t>(failures == 0 ? 0 : failures - 1, 32);
-  const std::uint64_t whole = std::min(range.max_ms, range.min_ms << doublings);
-  return whole / 2 + random.up_to(whole - whole / 2);
+  const std::uint64_t ceiling = std::min(range.max_ms, range.min_ms << doublings);
+  return ceiling / 2 + random.up_to(ceiling - ceiling / 2);
 }
 
 }  // namespace blixard::net

@@ -12,8 +12,8 @@ namespace {
 
 // The fastest zstd level, apart from the negative ones.
 constexpr int level = 1;
-constexpr std::uint32_t failures_max = 6;  // 2^6 = 64 bodies are skipped at most
-constexpr std::size_t gain_part = 8;       // a body must shrink by at least 1/8
+constexpr std::uint32_t failures_max = 6;    // 2^6 = 64 bodies are skipped at most
+constexpr std::size_t min_gain_divisor = 8;  // a body must shrink by at least 1/8
 
 void put(std::byte* at, std::uint32_t value) noexcept { std::memcpy(at, &value, sizeof value); }
 
@@ -25,22 +25,22 @@ std::uint32_t get(const std::byte* at) noexcept {
 
 }  // namespace
 
-void packing::free_context::operator()(ZSTD_CCtx_s* c) const noexcept { ZSTD_freeCCtx(c); }
-void packing::free_context::operator()(ZSTD_DCtx_s* c) const noexcept { ZSTD_freeDCtx(c); }
+void frame_compressor::free_context::operator()(ZSTD_CCtx_s* c) const noexcept { ZSTD_freeCCtx(c); }
+void frame_compressor::free_context::operator()(ZSTD_DCtx_s* c) const noexcept { ZSTD_freeDCtx(c); }
 
-frame_ptr packing::pack(frame_ptr f, std::size_t min_bytes) {
+frame_ptr frame_compressor::pack(frame_ptr f, std::size_t min_bytes) {
   const auto& h = f->header();
   const bool urgent = h.cls == priority::critical || h.cls == priority::high;
   if (urgent || min_bytes == 0 || h.length < min_bytes) return f;
-  auto& p = timeout_[static_cast<std::size_t>(h.cls)];
+  auto& p = skip_by_class_[static_cast<std::size_t>(h.cls)];
   if (p.skip > 0) {
     --p.skip;
     return f;
   }
-  const std::size_t room = h.length - h.length / gain_part;
-  if (room <= header_bytes) return f;
-  auto b = pool_.acquire(room);
-  const auto packed = compress(*f, b->data() + header_bytes, room - header_bytes);
+  const std::size_t capacity = h.length - h.length / min_gain_divisor;
+  if (capacity <= header_bytes) return f;
+  auto b = pool_.acquire(capacity);
+  const auto packed = compress(*f, b->data() + header_bytes, capacity - header_bytes);
   if (packed == 0) {
     p.failures = std::min(p.failures + 1, failures_max);
     p.skip = 1U << p.failures;
@@ -51,9 +51,9 @@ frame_ptr packing::pack(frame_ptr f, std::size_t min_bytes) {
   put(b->data(), h.length);
   put(b->data() + 4, static_cast<std::uint32_t>(packed));
   auto size = header_bytes + packed;
-  if (const auto least = h.length / growth_max + 1; size < least) {
-    std::memset(b->data() + size, 0, least - size);
-    size = least;
+  if (const auto min_size = h.length / growth_max + 1; size < min_size) {
+    std::memset(b->data() + size, 0, min_size - size);
+    size = min_size;
   }
   counters_.packed_frames.add();
   counters_.packed_saved_bytes.add(h.length - size);
@@ -64,14 +64,14 @@ frame_ptr packing::pack(frame_ptr f, std::size_t min_bytes) {
 }
 
 // Returns the compressed size, or 0 if the output does not fit.
-std::size_t packing::compress(const frame& f, std::byte* to, std::size_t room) {
+std::size_t frame_compressor::compress(const frame& f, std::byte* to, std::size_t capacity) {
   if (!compressor_) compressor_.reset(ZSTD_createCCtx());
   auto* c = compressor_.get();
   if (c == nullptr) return 0;
   ZSTD_CCtx_reset(c, ZSTD_reset_session_only);
   ZSTD_CCtx_setParameter(c, ZSTD_c_compressionLevel, level);
   ZSTD_CCtx_setPledgedSrcSize(c, f.header().length);
-  ZSTD_outBuffer out{to, room, 0};
+  ZSTD_outBuffer out{to, capacity, 0};
   const auto pieces = f.pieces();
   for (std::size_t i = 0; i < pieces.size(); ++i) {
     const auto mode = i + 1 == pieces.size() ? ZSTD_e_end : ZSTD_e_continue;
@@ -86,7 +86,7 @@ std::size_t packing::compress(const frame& f, std::byte* to, std::size_t room) {
   return out.pos;
 }
 
-frame_ptr packing::unpack(const frame& f, std::size_t max_bytes) {
+frame_ptr frame_compressor::unpack(const frame& f, std::size_t max_bytes) {
   CHECK((f.header().flags & frame_packed) != 0);
   const auto body = f.body().bytes();
   if (body.size() < header_bytes) return {};

@@ -30,13 +30,13 @@ struct ZSTD_DCtx_s;
 
 namespace blixard::net {
 
-class packing {
+class frame_compressor {
  public:
   static constexpr std::size_t header_bytes = 8;
   static constexpr std::size_t growth_max = 64;
 
   /// Both arguments must outlive this object. Loop thread only, like the pool.
-  packing(routing::buffer_pool& pool, transport_counters& counters) noexcept
+  frame_compressor(routing::buffer_pool& pool, transport_counters& counters) noexcept
       : pool_(pool), counters_(counters) {}
 
   /// Returns `f` with a compressed body. Returns `f` unchanged if its body is smaller than
@@ -48,7 +48,7 @@ class packing {
   [[nodiscard]] frame_ptr unpack(const frame& f, std::size_t max_bytes);
 
  private:
-  struct timeout {
+  struct skip_state {
     std::uint32_t skip = 0;      // bodies still to be skipped
     std::uint32_t failures = 0;  // consecutive bodies that did not shrink
   };
@@ -57,11 +57,11 @@ class packing {
     void operator()(ZSTD_DCtx_s* c) const noexcept;
   };
 
-  [[nodiscard]] std::size_t compress(const frame& f, std::byte* to, std::size_t room);
+  [[nodiscard]] std::size_t compress(const frame& f, std::byte* to, std::size_t capacity);
 
   routing::buffer_pool& pool_;
   transport_counters& counters_;
-  std::array<timeout, priority_count> timeout_{};
+  std::array<skip_state, priority_count> skip_by_class_{};
   std::unique_ptr<ZSTD_CCtx_s, free_context> compressor_;
   std::unique_ptr<ZSTD_DCtx_s, free_context> decompressor_;
 };

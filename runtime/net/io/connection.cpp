@@ -37,7 +37,7 @@ close_reason reason_of(io_status s) {
   return close_reason::io_error;
 }
 
-// The lanes limit the number of frames; room() limits the bytes.
+// The lanes limit the number of frames; free_space() limits the bytes.
 routing::lanes_config lanes_of(const connection_bounds& b) {
   routing::lanes_config c;
   for (auto& lane : c.lane) lane = {.max_items = b.queue_max_items, .max_bytes = b.queue_max_bytes};
@@ -93,7 +93,7 @@ std::size_t connection::queued_bytes(priority cls) const noexcept {
   return lanes_.counters(cls).queued_bytes.get() + (begun ? head_->wire_size() - head_sent_ : 0);
 }
 
-std::size_t connection::room(priority cls) const noexcept {
+std::size_t connection::free_space(priority cls) const noexcept {
   if (state_ == state::finishing || state_ == state::closed) return 0;
   const auto share = bounds_.queue_max_bytes / 16 * share_of_16[static_cast<std::size_t>(cls)];
   return share > queued_bytes() ? share - queued_bytes() : 0;
@@ -104,7 +104,7 @@ bool connection::send(frame_ptr f, std::uint64_t supersede_key) {
   const auto size = f->wire_size();
   auto& c = shared_.counters.of(cls);
   // An empty queue accepts any frame. Otherwise a frame larger than the share could never be sent.
-  const bool fits = room(cls) >= size || (queued_bytes() == 0 && room(cls) > 0);
+  const bool fits = free_space(cls) >= size || (queued_bytes() == 0 && free_space(cls) > 0);
   const auto before = lanes_.bytes();
   const auto result = fits ? lanes_.push(cls, std::move(f), size, supersede_key).result
                            : routing::push_result::refused;
@@ -321,7 +321,7 @@ void connection::read() {
   if (*broken == close_reason::peer_closed)
     on_end_of_stream();
   else if (reader_.saw_tls())
-    owner_.on_tls_spoken(*this);
+    owner_.on_unexpected_tls(*this);
   else
     close(*broken);
 }
@@ -330,13 +330,13 @@ void connection::read() {
 std::optional<close_reason> connection::read_some(bool& more) {
   frame_reader::regions regions;
   const auto n = reader_.prepare(regions);
-  std::size_t asked = 0;
-  for (std::size_t i = 0; i < n; ++i) asked += regions[i].iov_len;
+  std::size_t requested = 0;
+  for (std::size_t i = 0; i < n; ++i) requested += regions[i].iov_len;
   const auto result = stream_->read(std::span{regions}.first(n));
   shared_.counters.reads.add();
   if (result.held != held_) note_held(result.held);
   if (!trusted_) shared_.turn_read_bytes += result.bytes;
-  more = result.status == io_status::ok && result.bytes == asked;
+  more = result.status == io_status::ok && result.bytes == requested;
   switch (result.status) {
     case io_status::ok:
       return reader_.consume(result.bytes, shared_.received);
@@ -364,8 +364,8 @@ void connection::on_end_of_stream() {
 // Reads and discards input. Closing with unread input would make the kernel send a reset, which
 // could destroy our last frames in the remote side's receive buffer.
 void connection::discard_input() {
-  const auto room = shared_.arena.room();
-  const iovec region{room.data(), room.size()};
+  const auto free_space = shared_.arena.free_space();
+  const iovec region{free_space.data(), free_space.size()};
   const auto result = stream_->read({&region, 1});
   shared_.counters.reads.add();
   if (result.held != held_) note_held(result.held);

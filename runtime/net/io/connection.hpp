@@ -46,7 +46,7 @@ class connection_owner {
   virtual void on_half_closed(connection&) = 0;
   /// Called if a plain connection receives a TLS handshake. The owner sends an error and calls
   /// finish().
-  virtual void on_tls_spoken(connection&) = 0;
+  virtual void on_unexpected_tls(connection&) = 0;
   /// Asks the owner to call flush() at the end of this turn. Not called again before that flush.
   virtual void on_dirty(connection&) = 0;
   /// Called once when the connection closes.
@@ -58,13 +58,14 @@ class connection_owner {
 
 /// Scratch space and counters shared by all connections of one loop.
 struct connection_shared {
-  connection_shared(loop& l, routing::buffer_pool& pool, routing::inbound_budget* of_clients = {})
-      : io(l), arena(pool), packer(pool, counters), budget(of_clients) {}
+  connection_shared(loop& l, routing::buffer_pool& pool,
+                    routing::inbound_budget* client_budget = {})
+      : io(l), arena(pool), packer(pool, counters), budget(client_budget) {}
   loop& io;
   read_arena arena;
   write_batch batch;
   transport_counters counters;
-  packing packer;
+  frame_compressor packer;
   std::vector<frame_ptr> received;
   routing::inbound_budget* budget;  // shared by all clients; null means unlimited
   // Bytes read from clients in this turn. No other limit covers them until the turn ends, so input
@@ -118,7 +119,7 @@ class connection final : public io_handler {
   /// Marks the remote side as a peer, which exempts it from the limits for clients.
   void trust() noexcept;
   /// Returns the sequence number of the partly received frame, or 0 if there is none.
-  [[nodiscard]] std::uint64_t half_frame() const noexcept { return reader_.half_frame(); }
+  [[nodiscard]] std::uint64_t partial_frame() const noexcept { return reader_.partial_frame(); }
   /// Returns the sequence number of the next frame to be sent, or 0 if the queue is empty.
   [[nodiscard]] std::uint64_t waiting_frame() const noexcept {
     return queued_bytes() == 0 ? 0 : frames_sent_ + 1;
@@ -133,7 +134,7 @@ class connection final : public io_handler {
   /// Returns the queued bytes of one class, excluding output that TLS has already encrypted.
   [[nodiscard]] std::size_t queued_bytes(priority cls) const noexcept;
   /// Returns how many more bytes of this class can be queued.
-  [[nodiscard]] std::size_t room(priority cls) const noexcept;
+  [[nodiscard]] std::size_t free_space(priority cls) const noexcept;
 
   void on_io(std::uint32_t events) noexcept override;
 

@@ -16,12 +16,12 @@ bool begins_tls(const std::byte* at) { return at[0] == std::byte{22} && at[1] ==
 
 read_arena::read_arena(routing::buffer_pool& pool, std::size_t chunk_bytes)
     : pool_(pool), chunk_bytes_(chunk_bytes) {
-  CHECK_GE(chunk_bytes, min_room_bytes);
+  CHECK_GE(chunk_bytes, min_free_bytes);
 }
 
-std::span<std::byte> read_arena::room() {
+std::span<std::byte> read_arena::free_space() {
   if (chunk_ && used_ > 0 && chunk_->unique()) used_ = 0;
-  if (!chunk_ || chunk_->capacity() - used_ < min_room_bytes) {
+  if (!chunk_ || chunk_->capacity() - used_ < min_free_bytes) {
     chunk_ = pool_.acquire(chunk_bytes_);
     used_ = 0;
   }
@@ -58,18 +58,18 @@ void frame_reader::release_charge() noexcept {
 std::size_t frame_reader::prepare(regions& out) {
   std::size_t n = 0;
   if (body_.owner) out[n++] = {body_.begin + body_.have, body_.header.length - body_.have};
-  const auto room = arena_.room();
-  room_begin_ = room.data();
-  out[n++] = {room.data(), room.size()};
+  const auto free_space = arena_.free_space();
+  free_begin_ = free_space.data();
+  out[n++] = {free_space.data(), free_space.size()};
   return n;
 }
 
 std::optional<close_reason> frame_reader::consume(std::size_t bytes, std::vector<frame_ptr>& out) {
-  std::byte* at = room_begin_;
+  std::byte* at = free_begin_;
   if (shed_left_ > 0) {
-    const auto thrown = throw_away(bytes, out);
-    at += thrown;
-    bytes -= thrown;
+    const auto discarded = discard_body(bytes, out);
+    at += discarded;
+    bytes -= discarded;
   }
   if (body_.owner) {
     const auto taken = std::min<std::size_t>(bytes, body_.header.length - body_.have);
@@ -86,11 +86,11 @@ std::optional<close_reason> frame_reader::consume(std::size_t bytes, std::vector
 }
 
 // Discards the newly read bytes that belong to a shed body, and returns their number.
-std::size_t frame_reader::throw_away(std::size_t bytes, std::vector<frame_ptr>& out) {
-  const auto thrown = std::min(bytes, shed_left_);
-  shed_left_ -= thrown;
+std::size_t frame_reader::discard_body(std::size_t bytes, std::vector<frame_ptr>& out) {
+  const auto discarded = std::min(bytes, shed_left_);
+  shed_left_ -= discarded;
   if (shed_left_ == 0) emit(shed_, slice{}, out);
-  return thrown;
+  return discarded;
 }
 
 std::optional<close_reason> frame_reader::parse(std::byte* at, std::byte* end,

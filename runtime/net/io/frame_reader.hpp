@@ -36,14 +36,14 @@ namespace blixard::net {
 /// Owns the chunk that sockets are read into. Single-threaded.
 class read_arena {
  public:
-  /// `chunk_bytes` must be between `min_room_bytes` and the pool's largest size class.
+  /// `chunk_bytes` must be between `min_free_bytes` and the pool's largest size class.
   explicit read_arena(routing::buffer_pool& pool, std::size_t chunk_bytes = limits::MiB);
 
-  static constexpr std::size_t min_room_bytes = 64 * limits::KiB;
+  static constexpr std::size_t min_free_bytes = 64 * limits::KiB;
 
-  /// Returns the free space for the next read, at least min_room_bytes. Reuses the current chunk
+  /// Returns the free space for the next read, at least min_free_bytes. Reuses the current chunk
   /// from its start if no slice refers to it, and acquires a new chunk if it is nearly full.
-  [[nodiscard]] std::span<std::byte> room();
+  [[nodiscard]] std::span<std::byte> free_space();
   /// Marks the chunk as used up to `end`, which points into it.
   void take_until(const std::byte* end) noexcept;
   [[nodiscard]] const ref<buffer>& chunk() const noexcept { return chunk_; }
@@ -93,7 +93,9 @@ class frame_reader {
   }
   /// Returns the sequence number of the partly received frame (starting at 1), or 0 if there is
   /// none.
-  [[nodiscard]] std::uint64_t half_frame() const noexcept { return mid_frame() ? frames_ + 1 : 0; }
+  [[nodiscard]] std::uint64_t partial_frame() const noexcept {
+    return mid_frame() ? frames_ + 1 : 0;
+  }
 
   /// Returns true if the stream began with a TLS handshake instead of a frame.
   [[nodiscard]] bool saw_tls() const noexcept { return saw_tls_; }
@@ -113,7 +115,7 @@ class frame_reader {
   void emit(const frame_header& h, slice body, std::vector<frame_ptr>& out);
   [[nodiscard]] bool charge(std::size_t bytes) noexcept;
   void release_charge() noexcept;
-  [[nodiscard]] std::size_t throw_away(std::size_t bytes, std::vector<frame_ptr>& out);
+  [[nodiscard]] std::size_t discard_body(std::size_t bytes, std::vector<frame_ptr>& out);
 
   read_arena& arena_;
   transport_counters& counters_;
@@ -128,7 +130,7 @@ class frame_reader {
   frame_header shed_;          // header of the frame whose body is being discarded
   std::size_t shed_left_ = 0;  // bytes still to be discarded
   std::uint64_t frames_ = 0;   // complete frames so far
-  std::byte* room_begin_ = nullptr;
+  std::byte* free_begin_ = nullptr;
 };
 
 }  // namespace blixard::net

@@ -38,8 +38,8 @@ struct loop::impl {
     CHECK_GE(wake_fd, 0);
     timer_fd = ::timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
     CHECK_GE(timer_fd, 0);
-    watch_own(wake_fd, wake_token);
-    watch_own(timer_fd, timer_token);
+    watch_internal(wake_fd, wake_token);
+    watch_internal(timer_fd, timer_token);
   }
   ~impl() {
     take_posted();
@@ -51,7 +51,7 @@ struct loop::impl {
 
   // Watches the eventfd or the timerfd. Edge-triggered, so that every write and every expiry
   // produces an event and neither descriptor has to be read.
-  void watch_own(int fd, std::uint64_t token) const {
+  void watch_internal(int fd, std::uint64_t token) const {
     epoll_event e{};
     e.events = EPOLLIN | EPOLLET;
     e.data.u64 = token;
@@ -114,7 +114,7 @@ struct loop::impl {
   std::uint64_t now = 0;
   std::uint64_t armed_ns = never;        // when timer_fd expires
   std::uint64_t idle_gap_ns = ns_per_s;  // smoothed wait for work; starts high, meaning idle
-  routing::tally turns, tasks, sleeps;
+  routing::counter turns, tasks, sleeps;
 };
 
 void loop::impl::push_posted(loop_task& t) noexcept {

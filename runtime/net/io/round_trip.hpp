@@ -17,13 +17,13 @@ class round_trip {
 
   void note(std::uint64_t sample_ns) noexcept {
     const auto sample = std::max<std::uint64_t>(sample_ns, 1);
-    if (noted_ == 0)
+    if (samples_ == 0)
       estimate_ns_ = sample;
-    else if (noted_ < first_samples)
+    else if (samples_ < first_samples)
       estimate_ns_ = std::min(estimate_ns_, sample);
     else
       estimate_ns_ = (estimate_ns_ * 7 + sample) / 8;
-    noted_ = std::min(noted_ + 1, first_samples);
+    samples_ = std::min(samples_ + 1, first_samples);
   }
 
   /// Returns the estimate, or 0 if there is no sample yet.
@@ -31,7 +31,7 @@ class round_trip {
 
  private:
   std::uint64_t estimate_ns_ = 0;
-  std::uint32_t noted_ = 0;  // number of samples, capped at first_samples
+  std::uint32_t samples_ = 0;  // number of samples, capped at first_samples
 };
 
 }  // namespace blixard::net

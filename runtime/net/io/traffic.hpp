@@ -54,35 +54,35 @@ inline constexpr std::size_t tls_failure_count = 8;
 [[nodiscard]] std::string_view to_string(tls_failure f) noexcept;
 
 struct class_traffic {
-  routing::tally sent_frames;  // completely passed to the kernel (with TLS: encrypted)
-  routing::tally sent_bytes;
-  routing::tally received_frames;
-  routing::tally received_bytes;
-  routing::tally dropped_frames;     // queue full, no connection, or lost when a connection closed
-  routing::tally superseded_frames;  // replaced by a newer frame before being sent
-  routing::tally queued_bytes;       // not yet passed to the kernel or encrypted; exact
+  routing::counter sent_frames;  // completely passed to the kernel (with TLS: encrypted)
+  routing::counter sent_bytes;
+  routing::counter received_frames;
+  routing::counter received_bytes;
+  routing::counter dropped_frames;  // queue full, no connection, or lost when a connection closed
+  routing::counter superseded_frames;  // replaced by a newer frame before being sent
+  routing::counter queued_bytes;       // not yet passed to the kernel or encrypted; exact
 };
 
 /// Counters of one transport. Writer: the loop. Readers: any thread, relaxed.
 struct transport_counters {
   std::array<class_traffic, priority_count> by_class;
-  std::array<routing::tally, close_reason_count> closed;
-  std::array<routing::tally, tls_failure_count> tls_failures;
-  routing::tally accepted;         // incoming connections
-  routing::tally dialled;          // outgoing connection attempts
-  routing::tally established;      // successful handshakes, in both directions
-  routing::tally connections;      // open connections that completed the handshake
-  routing::tally clients;          // open client connections
-  routing::tally clients_max;      // the configured limit
-  routing::tally accept_pauses;    // times accepting paused for lack of descriptors or memory
-  routing::tally reads;            // read system calls
-  routing::tally writes;           // gathered write system calls
-  routing::tally copied_in_bytes;  // body bytes copied after the read
-  routing::tally staged_bytes;     // bytes of headers and small slices copied for gathered writes
-  routing::tally packed_frames;    // bodies sent compressed
-  routing::tally packed_saved_bytes;     // bytes saved by compression
-  routing::tally unpacked_frames;        // compressed bodies received
-  routing::tally incompressible_frames;  // bodies that compression did not shrink enough
+  std::array<routing::counter, close_reason_count> closed;
+  std::array<routing::counter, tls_failure_count> tls_failures;
+  routing::counter accepted;         // incoming connections
+  routing::counter dialled;          // outgoing connection attempts
+  routing::counter established;      // successful handshakes, in both directions
+  routing::counter connections;      // open connections that completed the handshake
+  routing::counter clients;          // open client connections
+  routing::counter clients_max;      // the configured limit
+  routing::counter accept_pauses;    // times accepting paused for lack of descriptors or memory
+  routing::counter reads;            // read system calls
+  routing::counter writes;           // gathered write system calls
+  routing::counter copied_in_bytes;  // body bytes copied after the read
+  routing::counter staged_bytes;     // bytes of headers and small slices copied for gathered writes
+  routing::counter packed_frames;    // bodies sent compressed
+  routing::counter packed_saved_bytes;     // bytes saved by compression
+  routing::counter unpacked_frames;        // compressed bodies received
+  routing::counter incompressible_frames;  // bodies that compression did not shrink enough
 
   [[nodiscard]] class_traffic& of(priority p) noexcept {
     return by_class[static_cast<std::size_t>(p)];

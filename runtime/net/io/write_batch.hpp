@@ -29,7 +29,7 @@ class write_batch {
   write_batch();
 
   /// Empties the batch. It then accepts at most `limit_bytes`, even if that splits a frame.
-  void clear(std::size_t cut_bytes = SIZE_MAX) noexcept;
+  void clear(std::size_t limit_bytes = SIZE_MAX) noexcept;
   /// Adds the wire form of `f`, starting at byte `skip`. Returns the number of bytes added, which
   /// is less than wire_size() - skip if the batch is full.
   std::size_t add(const frame& f, std::size_t skip);
@@ -39,14 +39,14 @@ class write_batch {
   [[nodiscard]] std::span<const iovec> regions() const noexcept { return regions_; }
 
  private:
-  [[nodiscard]] bool add_piece(std::span<const std::byte> piece);
-  [[nodiscard]] bool stage(std::span<const std::byte> piece);
+  [[nodiscard]] bool add_bytes(std::span<const std::byte> data);
+  [[nodiscard]] bool stage(std::span<const std::byte> data);
 
   std::vector<iovec> regions_;
   std::vector<std::byte> stage_;
   std::size_t staged_ = 0;
   std::size_t bytes_ = 0;
-  std::size_t cut_bytes_ = SIZE_MAX;
+  std::size_t limit_bytes_ = SIZE_MAX;
   bool full_ = false;
 };
 

@@ -35,14 +35,14 @@ void admission::release(connection_id from, priority cls, std::uint64_t now_ns) 
   if (held == 0) return;
   --held;
   --a.total;
-  give_back(state(cls), 1, now_ns);
+  release_credits(state(cls), 1, now_ns);
 }
 
 void admission::drop(connection_id from, std::uint64_t now_ns) noexcept {
   const auto found = accounts_.find(from);
   if (found == accounts_.end()) return;
   for (std::size_t i = 0; i < priority_count; ++i)
-    if (const auto n = found->second.by_class[i]; n > 0) give_back(classes_[i], n, now_ns);
+    if (const auto n = found->second.by_class[i]; n > 0) release_credits(classes_[i], n, now_ns);
   accounts_.erase(found);
 }
 
@@ -63,7 +63,7 @@ std::uint32_t admission::retry_after(const class_state& c, std::size_t backlog) 
       std::clamp<std::uint64_t>(drain_ms, config_.retry_after_min_ms, config_.retry_after_max_ms));
 }
 
-void admission::give_back(class_state& c, std::size_t n, std::uint64_t now_ns) noexcept {
+void admission::release_credits(class_state& c, std::size_t n, std::uint64_t now_ns) noexcept {
   CHECK_GE(c.outstanding, n);
   c.outstanding -= n;
   const std::uint64_t gap = now_ns > c.last_release_ns ? (now_ns - c.last_release_ns) / n : 0;

@@ -70,7 +70,7 @@ class admission {
     return classes_[static_cast<std::size_t>(cls)];
   }
   [[nodiscard]] std::uint32_t retry_after(const class_state& c, std::size_t backlog) const noexcept;
-  void give_back(class_state& c, std::size_t n, std::uint64_t now_ns) noexcept;
+  void release_credits(class_state& c, std::size_t n, std::uint64_t now_ns) noexcept;
 
   admission_config config_;
   std::array<class_state, priority_count> classes_;

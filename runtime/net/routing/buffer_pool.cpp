@@ -118,8 +118,8 @@ class buffer_pool::shelf final : public buffer::recycler {
   // more than it saves.
   const bool newest_first_ = class_.capacity_bytes >= newest_first_from_bytes;
   buffer* local_ = nullptr;              // owner only
-  tally hits_;                           // writer: owner
-  tally misses_;                         // writer: owner
+  counter hits_;                         // writer: owner
+  counter misses_;                       // writer: owner
   std::atomic<std::uint64_t> owned_{0};  // writer: owner
   // Written by every thread that returns a buffer, so kept off the owner's cache line.
   alignas(64) std::atomic<buffer*> returned_{nullptr};

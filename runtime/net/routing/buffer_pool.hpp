@@ -74,7 +74,7 @@ class buffer_pool {
  private:
   class shelf;
   std::array<shelf*, buffer_class_count> shelves_{};
-  tally oversized_;
+  counter oversized_;
 };
 
 }  // namespace blixard::routing

@@ -16,24 +16,24 @@
 
 namespace blixard::routing {
 
-template <class Asker, class T>
+template <class Caller, class T>
 class caller_queue {
  public:
-  void add(const Asker& who, T request) {
-    waiting_[who].push_back(std::move(request));
+  void add(const Caller& caller, T request) {
+    waiting_[caller].push_back(std::move(request));
     ++size_;
   }
 
   /// Passes the requests of each ready caller to `take(T&&)`, until `take` returns false because
   /// time is up. Visits each caller at most once, and calls `is_ready(caller)` once per visit.
-  template <class Room, class Take>
-  void serve(Room has_room, Take take) {
+  template <class IsReady, class Take>
+  void serve(IsReady is_ready, Take take) {
     bool more = true;
     for (auto left = waiting_.size(); left > 0 && more; --left) {
       auto it = waiting_.upper_bound(last_);
       if (it == waiting_.end()) it = waiting_.begin();
       last_ = it->first;
-      if (!has_room(it->first)) continue;
+      if (!is_ready(it->first)) continue;
       auto& list = it->second;
       while (more && !list.empty()) {
         T next = std::move(list.front());
@@ -47,22 +47,22 @@ class caller_queue {
 
   /// Removes the requests for which `should_drop(const T&)` is true. O(n).
   template <class P>
-  void drop_if(P gone) {
+  void drop_if(P should_drop) {
     size_ = 0;
     for (auto it = waiting_.begin(); it != waiting_.end();) {
-      std::erase_if(it->second, gone);
+      std::erase_if(it->second, should_drop);
       size_ += it->second.size();
       it = it->second.empty() ? waiting_.erase(it) : std::next(it);
     }
   }
 
-  [[nodiscard]] bool has(const Asker& who) const { return waiting_.contains(who); }
+  [[nodiscard]] bool has(const Caller& caller) const { return waiting_.contains(caller); }
   [[nodiscard]] bool empty() const noexcept { return size_ == 0; }
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
  private:
-  std::map<Asker, std::deque<T>> waiting_;  // no list is empty
-  Asker last_{};                            // the caller visited last
+  std::map<Caller, std::deque<T>> waiting_;  // no list is empty
+  Caller last_{};                            // the caller visited last
   std::size_t size_ = 0;
 };
 

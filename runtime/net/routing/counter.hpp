@@ -10,7 +10,7 @@
 
 namespace blixard::routing {
 
-class tally {
+class counter {
  public:
   void add(std::uint64_t n = 1) noexcept {
     value_.store(value_.load(std::memory_order_relaxed) + n, std::memory_order_relaxed);

@@ -54,17 +54,17 @@ class inbound_budget {
 
   [[nodiscard]] std::size_t max_bytes() const noexcept { return max_bytes_; }
   /// Any thread.
-  [[nodiscard]] const tally& bytes(inbound_use use) const noexcept {
+  [[nodiscard]] const counter& bytes(inbound_use use) const noexcept {
     return uses_[static_cast<std::size_t>(use)].bytes;
   }
-  [[nodiscard]] const tally& refused(inbound_use use) const noexcept {
+  [[nodiscard]] const counter& refused(inbound_use use) const noexcept {
     return uses_[static_cast<std::size_t>(use)].refused;
   }
 
  private:
   struct account {
-    tally bytes;
-    tally refused;
+    counter bytes;
+    counter refused;
   };
   [[nodiscard]] account& of(inbound_use use) noexcept {
     return uses_[static_cast<std::size_t>(use)];

@@ -55,11 +55,11 @@ struct push_outcome {
 
 /// Counters of one lane. One writer (the owner of the lanes), readers on any thread.
 struct lane_counters {
-  tally queued_items;
-  tally queued_bytes;
-  tally sent;        // items popped
-  tally dropped;     // items refused, or cleared unsent
-  tally superseded;  // items replaced by a newer one of the same key
+  counter queued_items;
+  counter queued_bytes;
+  counter sent;        // items popped
+  counter dropped;     // items refused, or cleared unsent
+  counter superseded;  // items replaced by a newer one of the same key
 };
 
 template <class T>

@@ -34,16 +34,16 @@ class open_requests {
  public:
   [[nodiscard]] request_ticket add(T value, std::uint64_t deadline_ns) {
     if (free_.empty()) {
-      CHECK_LT(places_.size(), std::size_t{1} << place_bits);
-      free_.push_back(places_.size());
-      places_.emplace_back();
+      CHECK_LT(slots_.size(), std::size_t{1} << slot_bits);
+      free_.push_back(slots_.size());
+      slots_.emplace_back();
     }
     const auto index = free_.back();
     free_.pop_back();
-    auto& p = places_[index];
+    auto& p = slots_[index];
     p.value.emplace(std::move(value));
     p.deadline_ns = deadline_ns;
-    p.ticket = request_ticket{++p.uses << place_bits | index};
+    p.ticket = request_ticket{++p.uses << slot_bits | index};
     earliest_ns_ = std::min(earliest_ns_, deadline_ns);
     return p.ticket;
   }
@@ -51,8 +51,8 @@ class open_requests {
   /// Removes the request and returns its value, or nullopt if it was already closed, expired or
   /// dropped.
   std::optional<T> close(request_ticket ticket) {
-    const auto index = ticket.value() & ((std::uint64_t{1} << place_bits) - 1);
-    if (!ticket || index >= places_.size() || places_[index].ticket != ticket) return {};
+    const auto index = ticket.value() & ((std::uint64_t{1} << slot_bits) - 1);
+    if (!ticket || index >= slots_.size() || slots_[index].ticket != ticket) return {};
     return take(index);
   }
 
@@ -62,32 +62,32 @@ class open_requests {
   /// Removes all requests whose deadline is `now_ns` or earlier, and passes each to
   /// `on_expired(T)`, which must not use this object.
   template <class F>
-  void expire(std::uint64_t now_ns, F tell) {
+  void expire(std::uint64_t now_ns, F on_expired) {
     if (!due(now_ns)) return;
     earliest_ns_ = UINT64_MAX;
-    for (std::size_t i = 0; i < places_.size(); ++i) {
-      if (!places_[i].ticket) continue;
-      if (places_[i].deadline_ns <= now_ns)
-        tell(*take(i));
+    for (std::size_t i = 0; i < slots_.size(); ++i) {
+      if (!slots_[i].ticket) continue;
+      if (slots_[i].deadline_ns <= now_ns)
+        on_expired(*take(i));
       else
-        earliest_ns_ = std::min(earliest_ns_, places_[i].deadline_ns);
+        earliest_ns_ = std::min(earliest_ns_, slots_[i].deadline_ns);
     }
   }
 
   /// Removes the requests for which `should_drop(const T&)` is true. O(n).
   template <class P>
-  void drop_if(P gone) {
-    for (std::size_t i = 0; i < places_.size(); ++i)
-      if (places_[i].ticket && gone(*places_[i].value)) (void)take(i);
+  void drop_if(P should_drop) {
+    for (std::size_t i = 0; i < slots_.size(); ++i)
+      if (slots_[i].ticket && should_drop(*slots_[i].value)) (void)take(i);
   }
 
-  [[nodiscard]] std::size_t size() const noexcept { return places_.size() - free_.size(); }
+  [[nodiscard]] std::size_t size() const noexcept { return slots_.size() - free_.size(); }
 
  private:
   /// The low bits of a ticket are the slot index; the high bits count the uses of that slot.
-  static constexpr unsigned place_bits = 24;
+  static constexpr unsigned slot_bits = 24;
 
-  struct place {
+  struct slot {
     std::optional<T> value;
     std::uint64_t deadline_ns = 0;
     std::uint64_t uses = 0;
@@ -95,13 +95,13 @@ class open_requests {
   };
 
   std::optional<T> take(std::size_t index) {
-    auto& p = places_[index];
+    auto& p = slots_[index];
     p.ticket = {};
     free_.push_back(index);
     return std::exchange(p.value, std::nullopt);
   }
 
-  std::vector<place> places_;
+  std::vector<slot> slots_;
   std::vector<std::size_t> free_;
   std::uint64_t earliest_ns_ = UINT64_MAX;  // lower bound of all open deadlines
 };

@@ -35,25 +35,25 @@
 
 namespace blixard::routing {
 
-enum class peer_standing : std::uint8_t {
-  stranger,  // unknown ID or wrong key; may not connect
-  removed,   // may connect, to learn that it was removed
+enum class peer_trust : std::uint8_t {
+  unknown_peer,  // unknown ID or wrong key; may not connect
+  removed,       // may connect, to learn that it was removed
   member
 };
 
 class peer_keys {
  public:
-  static constexpr std::size_t doubts_max = 64;
-  static constexpr std::size_t asked_at_once = 2;  // members queried per round
+  static constexpr std::size_t lookups_max = 64;
+  static constexpr std::size_t members_per_round = 2;  // members queried per round
   static constexpr std::uint64_t round_ns = 500'000'000;
-  static constexpr std::uint64_t usual_timeout_ns = 10'000'000'000;
+  static constexpr std::uint64_t default_timeout_ns = 10'000'000'000;
 
-  struct note {
+  struct key_record {
     std::string key;  // pb::Node.key; empty if none is recorded
     bool removed = false;
     log_index as_of{};
   };
-  using notes = std::map<node_id, note>;
+  using key_records = std::map<node_id, key_record>;
 
   /// The changes that an update caused.
   struct updates {
@@ -66,30 +66,30 @@ class peer_keys {
   };
 
   /// For `timeout_ns`, see follows().
-  explicit peer_keys(std::uint64_t timeout_ns = usual_timeout_ns) : timeout_ns_(timeout_ns) {}
+  explicit peer_keys(std::uint64_t timeout_ns = default_timeout_ns) : timeout_ns_(timeout_ns) {}
 
   /// Applies the complete node list at log index `index`. The records' own `as_of` is ignored.
-  updates hear_all(log_index index, notes all);
+  updates apply_node_list(log_index index, key_records all);
   /// Applies a member's answer about one node.
-  updates hear(node_id about, note n);
+  updates apply_record(node_id about, key_record n);
   /// Reports the current leader, or 0 if there is none. Call on every tick.
-  void leader_is(node_id leader, std::uint64_t now_ns) noexcept;
+  void on_leader_changed(node_id leader, std::uint64_t now_ns) noexcept;
 
-  [[nodiscard]] peer_standing standing_of(node_id id, std::string_view key) const;
+  [[nodiscard]] peer_trust trust_of(node_id id, std::string_view key) const;
   /// Returns true if Raft should accept messages from a removed peer. That is the case while the
   /// peer is still the leader, so that it can hand over. With user-supplied certificates, it is
   /// also the case after `timeout_ns` without a leader, because the ID may have rejoined and no
   /// other node may be left to report that.
   [[nodiscard]] bool follows(node_id removed, node_id leader) const noexcept;
   /// Returns null if there is no record for this ID.
-  [[nodiscard]] const note* find(node_id id) const;
-  [[nodiscard]] const notes& all() const noexcept { return notes_; }
+  [[nodiscard]] const key_record* find(node_id id) const;
+  [[nodiscard]] const key_records& all() const noexcept { return records_; }
 
   /// Schedules a query to the members about this ID. Beyond lookups_max, the highest IDs are
   /// dropped: IDs are assigned in order, and a refused peer retries anyway.
-  void doubt(node_id id);
-  [[nodiscard]] bool is_time_to_ask(std::uint64_t now_ns) const noexcept {
-    return !doubts_.empty() && now_ns >= next_round_ns_;
+  void schedule_lookup(node_id id);
+  [[nodiscard]] bool is_lookup_due(std::uint64_t now_ns) const noexcept {
+    return !pending_lookups_.empty() && now_ns >= next_round_ns_;
   }
   /// Returns a query for each pending ID to a few of the `connected` members, and clears the
   /// pending IDs. The next call picks other members.
@@ -101,18 +101,18 @@ class peer_keys {
   [[nodiscard]] static std::optional<peer_keys> decode(const std::string& text, cluster_id of);
 
  private:
-  void put(node_id id, note n, updates& out);
+  void put(node_id id, key_record n, updates& out);
 
-  notes notes_;
+  key_records records_;
   /// index of the last complete list; nodes without a record were not members then
-  log_index whole_;
+  log_index list_index_;
   bool has_keys_ = false;  // the cluster records keys
-  std::set<node_id> doubts_;
+  std::set<node_id> pending_lookups_;
   std::uint64_t next_round_ns_ = 0;
-  std::size_t asked_ = 0;
+  std::size_t rounds_ = 0;
   std::uint64_t timeout_ns_;
   std::optional<std::uint64_t> leaderless_since_ns_;
-  bool is_out_of_timeout_ = false;
+  bool leader_timed_out_ = false;
 };
 
 /// The file's path relative to the data directory.

@@ -26,27 +26,27 @@ class ring {
   }
 
   position push_back(T value) {
-    if (size() == places_.size()) grow();
-    place(end_) = std::move(value);
+    if (size() == slots_.size()) grow();
+    slot_at(end_) = std::move(value);
     return end_++;
   }
   position push_front(T value) {
-    if (size() == places_.size()) grow();
-    place(--first_) = std::move(value);
+    if (size() == slots_.size()) grow();
+    slot_at(--first_) = std::move(value);
     return first_;
   }
   /// Precondition: not empty.
   [[nodiscard]] T pop_front() {
     CHECK(!empty());
-    return std::exchange(place(first_++), T{});
+    return std::exchange(slot_at(first_++), T{});
   }
   /// Precondition: `p` is the position of a queued element.
   [[nodiscard]] T& at(position p) {
     CHECK_LT(p - first_, size());
-    return place(p);
+    return slot_at(p);
   }
   void clear() noexcept {
-    while (first_ != end_) place(first_++) = T{};
+    while (first_ != end_) slot_at(first_++) = T{};
   }
 
  private:
@@ -54,15 +54,15 @@ class ring {
   static constexpr position origin = position{1} << 62;
   static constexpr std::size_t initial = 16;
 
-  [[nodiscard]] T& place(position p) noexcept { return places_[p & (places_.size() - 1)]; }
+  [[nodiscard]] T& slot_at(position p) noexcept { return slots_[p & (slots_.size() - 1)]; }
 
   void grow() {
-    std::vector<T> next(places_.empty() ? initial : places_.size() * 2);
-    for (position p = first_; p != end_; ++p) next[p & (next.size() - 1)] = std::move(place(p));
-    places_ = std::move(next);
+    std::vector<T> next(slots_.empty() ? initial : slots_.size() * 2);
+    for (position p = first_; p != end_; ++p) next[p & (next.size() - 1)] = std::move(slot_at(p));
+    slots_ = std::move(next);
   }
 
-  std::vector<T> places_;  // size is 0 or a power of two
+  std::vector<T> slots_;  // size is 0 or a power of two
   position first_ = origin;
   position end_ = origin;
 };

@@ -58,7 +58,7 @@ std::string der_of(const EVP_PKEY* key) {
 }
 
 /// Returns null if the text contains no readable private key.
-owned_key key_in(std::string_view text) {
+owned_key parse_private_key(std::string_view text) {
   const auto no_pass_phrase = [](char*, int, int, void*) { return -1; };
   owned_key out{PEM_read_bio_PrivateKey(reader_of(text).get(), nullptr, no_pass_phrase, nullptr),
                 EVP_PKEY_free};
@@ -66,7 +66,7 @@ owned_key key_in(std::string_view text) {
   return out;
 }
 
-std::vector<owned_certificate> all_in(std::string_view text) {
+std::vector<owned_certificate> parse_certificates(std::string_view text) {
   const auto bio = reader_of(text);
   std::vector<owned_certificate> out;
   while (auto* one = PEM_read_bio_X509(bio.get(), nullptr, nullptr, nullptr))
@@ -88,7 +88,7 @@ struct holder {
 };
 
 holder as_authority(EVP_PKEY* key) {
-  return {"blixard cluster " + hex_of(hash_of_key(der_of(key)).substr(0, 8)),
+  return {"blixard cluster " + hex_encode(hash_of_key(der_of(key)).substr(0, 8)),
           key,
           {{NID_basic_constraints, "critical,CA:TRUE"}, {NID_key_usage, "critical,keyCertSign"}}};
 }
@@ -103,11 +103,12 @@ holder as_node(node_id node, EVP_PKEY* key) {
 }
 
 /// Signs a certificate. `issuer` is null for a self-signed one.
-tl::expected<std::string, error> signed_for(holder who, X509* issuer, EVP_PKEY* with) {
-  const owned_certificate made{X509_new(), X509_free};
-  auto* c = made.get();
+tl::expected<std::string, error> sign_certificate(holder subject, X509* issuer,
+                                                  EVP_PKEY* signing_key) {
+  const owned_certificate certificate{X509_new(), X509_free};
+  auto* c = certificate.get();
   if (issuer == nullptr) issuer = c;
-  const auto* name = reinterpret_cast<const unsigned char*>(who.name.c_str());
+  const auto* name = reinterpret_cast<const unsigned char*>(subject.name.c_str());
   bool ok = X509_set_version(c, X509_VERSION_3) == 1 &&
             ASN1_INTEGER_set_uint64(X509_get_serialNumber(c), random_bits() | 1U) == 1 &&
             ASN1_TIME_set_string_X509(X509_getm_notBefore(c), "19700101000000Z") == 1 &&
@@ -115,29 +116,28 @@ tl::expected<std::string, error> signed_for(holder who, X509* issuer, EVP_PKEY* 
             X509_NAME_add_entry_by_txt(X509_get_subject_name(c), "CN", MBSTRING_ASC, name, -1, -1,
                                        0) == 1 &&
             X509_set_issuer_name(c, X509_get_subject_name(issuer)) == 1 &&
-            X509_set_pubkey(c, who.key) == 1;
-  who.extensions.emplace_back(NID_subject_key_identifier, "hash");
-  if (issuer != c) who.extensions.emplace_back(NID_authority_key_identifier, "keyid");
+            X509_set_pubkey(c, subject.key) == 1;
+  subject.extensions.emplace_back(NID_subject_key_identifier, "hash");
+  if (issuer != c) subject.extensions.emplace_back(NID_authority_key_identifier, "keyid");
   X509V3_CTX context{};
   X509V3_set_ctx(&context, issuer, c, nullptr, nullptr, 0);
-  for (const auto& [kind, value] : who.extensions) {
+  for (const auto& [kind, value] : subject.extensions) {
     auto* extension = X509V3_EXT_conf_nid(nullptr, &context, kind, value.c_str());
     ok = ok && extension != nullptr && X509_add_ext(c, extension, -1) == 1;
     X509_EXTENSION_free(extension);
   }
-  if (!ok || X509_sign(c, with, EVP_sha256()) <= 0)
-    return unusable("OpenSSL cannot sign a certificate for " + who.name);
+  if (!ok || X509_sign(c, signing_key, EVP_sha256()) <= 0)
+    return unusable("OpenSSL cannot sign a certificate for " + subject.name);
   return pem_of(c);
 }
 
 /// Signs a certificate and appends the chain of `by`.
-tl::expected<std::string, error> signed_by(const authority& by, holder who) {
-  const auto key = key_in(by.key);
-  const auto chain = all_in(by.chain);
+tl::expected<std::string, error> signed_by(const authority& by, holder subject) {
+  const auto key = parse_private_key(by.key);
+  const auto chain = parse_certificates(by.chain);
   if (!key || chain.empty()) return unusable("the CA key or certificate is damaged");
-  return signed_for(std::move(who), chain.front().get(), key.get()).map([&](const auto& own) {
-    return own + by.chain;
-  });
+  return sign_certificate(std::move(subject), chain.front().get(), key.get())
+      .map([&](const auto& own) { return own + by.chain; });
 }
 
 }  // namespace
@@ -148,10 +148,10 @@ std::string new_key() {
   return pem_of(key.get());
 }
 
-tl::expected<std::string, error> public_half(std::string_view key) {
-  const auto whole = key_in(key);
-  if (!whole) return unusable("no private key found");
-  return der_of(whole.get());
+tl::expected<std::string, error> public_key_der(std::string_view key) {
+  const auto parsed_key = parse_private_key(key);
+  if (!parsed_key) return unusable("no private key found");
+  return der_of(parsed_key.get());
 }
 
 std::string hash_of_key(std::string_view public_key) {
@@ -161,7 +161,7 @@ std::string hash_of_key(std::string_view public_key) {
 }
 
 std::vector<std::string> certificates_in(std::string_view text) {
-  const auto all = all_in(text);
+  const auto all = parse_certificates(text);
   std::vector<std::string> out;
   out.reserve(all.size());
   for (const auto& one : all) out.push_back(pem_of(one.get()));
@@ -169,7 +169,7 @@ std::vector<std::string> certificates_in(std::string_view text) {
 }
 
 std::vector<std::string> authorities_in(std::string_view text) {
-  const auto all = all_in(text);
+  const auto all = parse_certificates(text);
   std::vector<std::string> out;
   out.reserve(all.size());
   for (const auto& one : all) out.push_back(key_of(one.get()).substr(0, token::part_bytes));
@@ -177,24 +177,24 @@ std::vector<std::string> authorities_in(std::string_view text) {
 }
 
 tl::expected<authority, error> authority::first(const std::string& key) {
-  const auto own = key_in(key);
+  const auto own = parse_private_key(key);
   if (!own) return unusable("a CA requires a private key");
-  return signed_for(as_authority(own.get()), nullptr, own.get()).map([&](const auto& alone) {
+  return sign_certificate(as_authority(own.get()), nullptr, own.get()).map([&](const auto& alone) {
     return authority{key, alone};
   });
 }
 
-tl::expected<authority, error> authority::next(const std::string& its_key) const {
-  const auto own = key_in(its_key);
+tl::expected<authority, error> authority::next(const std::string& next_key) const {
+  const auto own = parse_private_key(next_key);
   if (!own) return unusable("a CA requires a private key");
   return signed_by(*this, as_authority(own.get())).map([&](const auto& longer) {
-    return authority{its_key, longer};
+    return authority{next_key, longer};
   });
 }
 
 tl::expected<authority, error> authority::parse(std::string_view text) {
-  const auto key = key_in(text);
-  const auto all = all_in(text);
+  const auto key = parse_private_key(text);
+  const auto all = parse_certificates(text);
   if (!key || all.empty() || X509_check_private_key(all.front().get(), key.get()) != 1)
     return unusable("no matching CA key and certificate found");
   authority out{pem_of(key.get()), {}};
@@ -204,17 +204,17 @@ tl::expected<authority, error> authority::parse(std::string_view text) {
 
 tl::expected<std::string, error> authority::certify(node_id node,
                                                     std::string_view public_key) const {
-  const owned_key its{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
+  const owned_key parsed_key{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
   // Require the canonical encoding; any other would not match the hash recorded in the state.
-  if (!its || !is_p256(its.get()) || der_of(its.get()) != public_key)
+  if (!parsed_key || !is_p256(parsed_key.get()) || der_of(parsed_key.get()) != public_key)
     return unusable("a node's public key must be ECDSA P-256");
-  return signed_by(*this, as_node(node, its.get()));
+  return signed_by(*this, as_node(node, parsed_key.get()));
 }
 
 tl::expected<std::string, error> authority::certify_host(const std::vector<std::string>& names,
                                                          std::string_view public_key) const {
-  const owned_key its{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
-  if (!its) return unusable("a host certificate requires a public key");
+  const owned_key parsed_key{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
+  if (!parsed_key) return unusable("a host certificate requires a public key");
   std::string all;
   for (const auto& name : names) {
     const bool is_address = name.find(':') != std::string::npos ||
@@ -222,7 +222,7 @@ tl::expected<std::string, error> authority::certify_host(const std::vector<std::
     all += (all.empty() ? "" : ",") + std::string(is_address ? "IP:" : "DNS:") + name;
   }
   return signed_by(*this, {"blixard host",
-                           its.get(),
+                           parsed_key.get(),
                            {{NID_basic_constraints, "critical,CA:FALSE"},
                             {NID_key_usage, "critical,digitalSignature"},
                             {NID_ext_key_usage, "serverAuth"},
@@ -231,7 +231,7 @@ tl::expected<std::string, error> authority::certify_host(const std::vector<std::
 
 bool authority::has_certified(std::string_view text, node_id node,
                               std::string_view public_key) const {
-  const auto all = all_in(text);
+  const auto all = parse_certificates(text);
   if (all.size() < 2) return false;
   auto* own = all.front().get();
   const bool ok = text == pem_of(own) + chain &&

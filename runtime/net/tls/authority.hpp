@@ -23,7 +23,7 @@ namespace blixard::net {
 [[nodiscard]] std::string new_key();
 /// Returns the public key (DER) of a PEM private key. Fails with invalid_argument if the text
 /// contains no private key.
-[[nodiscard]] tl::expected<std::string, error> public_half(std::string_view key);
+[[nodiscard]] tl::expected<std::string, error> public_key_der(std::string_view key);
 /// Returns the SHA-256 of a DER public key: the value that key_of (tls_credentials.hpp) returns for
 /// a certificate with that key.
 [[nodiscard]] std::string hash_of_key(std::string_view public_key);
@@ -41,7 +41,7 @@ struct authority {
   /// Creates a self-signed CA with `key`.
   [[nodiscard]] static tl::expected<authority, error> first(const std::string& key);
   /// Creates a successor CA with `next_key`, signed by this CA.
-  [[nodiscard]] tl::expected<authority, error> next(const std::string& its_key) const;
+  [[nodiscard]] tl::expected<authority, error> next(const std::string& next_key) const;
   /// Parses a PEM text that contains both `key` and `chain`.
   [[nodiscard]] static tl::expected<authority, error> parse(std::string_view text);
 

@@ -22,10 +22,10 @@
 namespace blixard::net {
 namespace {
 
-constexpr std::uint64_t look_every_ns = 1'000'000'000;
+constexpr std::uint64_t check_interval_ns = 1'000'000'000;
 // Rejected files are retried even if unchanged: a certificate may have become valid, or a file
 // readable.
-constexpr std::uint64_t retry_every_ns = 30 * look_every_ns;
+constexpr std::uint64_t retry_every_ns = 30 * check_interval_ns;
 constexpr long long file_max_bytes = 1 << 20;
 
 template <auto Free>
@@ -47,7 +47,7 @@ struct stack_free {
 };
 using stack_ptr = std::unique_ptr<STACK_OF(X509), stack_free>;
 
-constexpr const char* make_new =
+constexpr const char* renew_hint =
     "issue a new certificate (`blixard certs` creates certificates for testing)";
 
 tl::unexpected<error> refuse(std::string message, std::string hint = {},
@@ -113,7 +113,7 @@ std::int64_t seconds_of(const ASN1_TIME* t) {
 
 tl::expected<void, error> check_dates(const X509* c, const std::string& named) {
   if (X509_cmp_current_time(X509_get0_notAfter(c)) < 0)
-    return refuse(named + " expired on " + date_of(X509_get0_notAfter(c)), make_new,
+    return refuse(named + " expired on " + date_of(X509_get0_notAfter(c)), renew_hint,
                   errc::unauthenticated);
   if (X509_cmp_current_time(X509_get0_notBefore(c)) > 0)
     return refuse(named + " is not valid before " + date_of(X509_get0_notBefore(c)),
@@ -141,7 +141,7 @@ tl::expected<std::vector<x509_ptr>, error> check_chain(const tls_files& files, X
   }
   const auto why = X509_STORE_CTX_get_error(check.get());
   if (why == X509_V_ERR_CERT_HAS_EXPIRED)
-    return refuse("tls-ca: the CA certificate in " + files.ca + " has expired", make_new,
+    return refuse("tls-ca: the CA certificate in " + files.ca + " has expired", renew_hint,
                   errc::unauthenticated);
   return refuse("tls-cert: " + files.cert + " cannot be verified against the CA in " + files.ca +
                     ": " + X509_verify_cert_error_string(why),
@@ -151,25 +151,25 @@ tl::expected<std::vector<x509_ptr>, error> check_chain(const tls_files& files, X
 
 tl::expected<certified, error> check_identity(const tls_files& files, X509* own,
                                               std::optional<node_id> self) {
-  const auto who = identity_of(own);
-  if (!who)
+  const auto subject = identity_of(own);
+  if (!subject)
     return refuse("tls-cert: " + files.cert + " does not name a node or a client",
                   "the certificate needs exactly one subject alternative name of the form "
                   "URI:blixard://node/ID or "
                   "URI:blixard://client/NAME",
                   errc::unauthenticated);
-  if (self && (who->as != certified::role::node || who->node != *self))
-    return refuse("tls-cert: " + files.cert + " is the certificate of " + to_string(*who) +
+  if (self && (subject->as != certified::role::node || subject->node != *self))
+    return refuse("tls-cert: " + files.cert + " is the certificate of " + to_string(*subject) +
                       ", but this is node " + to_string(*self),
                   "use the certificate of node " + to_string(*self) + ", or correct --id",
                   errc::unauthenticated);
-  return *who;
+  return *subject;
 }
 
 /// Returns true for a cluster's own CA. It signs only node certificates, so a client's certificate
 /// cannot be checked against it. A CA from scripts/certs signs both kinds; its name starts with a
 /// capital letter.
-bool is_of_a_cluster(const x509_ptr& authority) {
+bool is_cluster_ca(const x509_ptr& authority) {
   std::array<char, 80> name{};
   X509_NAME_get_text_by_NID(X509_get_subject_name(authority.get()), NID_commonName, name.data(),
                             name.size());
@@ -184,12 +184,12 @@ using verifier = std::function<bool(X509_STORE_CTX*)>;
 /// Installs a verifier. The context owns it, because connections keep an old context alive after a
 /// reload.
 void verify_with(SSL_CTX* context, verifier how) {
-  static const int place = SSL_CTX_get_ex_new_index(
+  static const int ex_index = SSL_CTX_get_ex_new_index(
       0, nullptr, nullptr, nullptr, [](void*, void* kept, CRYPTO_EX_DATA*, int, long, void*) {
         delete static_cast<verifier*>(kept);
       });
   auto* kept = new verifier(std::move(how));
-  SSL_CTX_set_ex_data(context, place, kept);
+  SSL_CTX_set_ex_data(context, ex_index, kept);
   SSL_CTX_set_cert_verify_callback(
       context,
       [](X509_STORE_CTX* check, void* f) { return (*static_cast<verifier*>(f))(check) ? 1 : 0; },
@@ -197,7 +197,7 @@ void verify_with(SSL_CTX* context, verifier how) {
 }
 
 /// Verifies the chain against `authorities` instead of the context's store.
-bool ends_in(X509_STORE_CTX* check, const std::vector<X509*>& authorities) {
+bool verify_against(X509_STORE_CTX* check, const std::vector<X509*>& authorities) {
   const stack_ptr trusted{sk_X509_new_null()};
   for (auto* a : authorities) sk_X509_push(trusted.get(), a);
   X509_STORE_CTX_set0_trusted_stack(check, trusted.get());
@@ -209,14 +209,14 @@ bool ends_in(X509_STORE_CTX* check, const std::vector<X509*>& authorities) {
 
 /// Verifies node certificates against the context's store, and client certificates against
 /// `theirs`.
-verifier apart_for_clients(std::vector<x509_ptr> theirs) {
+verifier verifier_with_client_cas(std::vector<x509_ptr> theirs) {
   const auto kept = std::make_shared<const std::vector<x509_ptr>>(std::move(theirs));
   return [kept](X509_STORE_CTX* check) {
-    const auto who = identity_of(X509_STORE_CTX_get0_cert(check));
-    if (!who || who->as == certified::role::node) return X509_verify_cert(check) == 1;
+    const auto subject = identity_of(X509_STORE_CTX_get0_cert(check));
+    if (!subject || subject->as == certified::role::node) return X509_verify_cert(check) == 1;
     std::vector<X509*> authorities(kept->size());
     std::ranges::transform(*kept, authorities.begin(), [](const auto& a) { return a.get(); });
-    return ends_in(check, authorities);
+    return verify_against(check, authorities);
   };
 }
 
@@ -232,7 +232,7 @@ bool leads_up_to(X509_STORE_CTX* check, const std::string& authority) {
         key_of(one).substr(0, token::part_bytes) == authority)
       named.push_back(one);
   }
-  if (ends_in(check, named)) return true;
+  if (verify_against(check, named)) return true;
   const auto why = X509_STORE_CTX_get_error(check);
   if (why != X509_V_ERR_CERT_HAS_EXPIRED && why != X509_V_ERR_CERT_NOT_YET_VALID)
     X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REJECTED);
@@ -241,8 +241,8 @@ bool leads_up_to(X509_STORE_CTX* check, const std::string& authority) {
 
 /// Configures the context to present the whole chain, including the root, because a client with a
 /// token has no CA file.
-bool show(SSL_CTX* context, EVP_PKEY* key, const std::vector<x509_ptr>& own,
-          const std::vector<x509_ptr>& chain) {
+bool use_certificate_chain(SSL_CTX* context, EVP_PKEY* key, const std::vector<x509_ptr>& own,
+                           const std::vector<x509_ptr>& chain) {
   bool ok = SSL_CTX_use_certificate(context, own.front().get()) == 1 &&
             SSL_CTX_use_PrivateKey(context, key) == 1;
   for (std::size_t i = 1; i < own.size(); ++i)
@@ -300,7 +300,7 @@ std::string key_of(x509_st* certificate) {
   return hash.end();
 }
 
-std::int64_t end_of(x509_st* certificate) { return seconds_of(X509_get0_notAfter(certificate)); }
+std::int64_t expiry_of(x509_st* certificate) { return seconds_of(X509_get0_notAfter(certificate)); }
 
 tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_files& files,
                                                                    std::optional<node_id> self) {
@@ -316,17 +316,17 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
                   "use the key that was generated with this certificate");
   if (auto ok = check_dates(first, "tls-cert: the certificate in " + files.cert); !ok)
     return tl::unexpected(ok.error());
-  const auto who = check_identity(files, first, self);
-  if (!who) return tl::unexpected(who.error());
+  const auto subject = check_identity(files, first, self);
+  if (!subject) return tl::unexpected(subject.error());
 
   auto context = new_context();
   store_ptr store{X509_STORE_new()};
   for (const auto& a : *authorities) X509_STORE_add_cert(store.get(), a.get());
   // Trust the configured CA even if it is an intermediate.
   X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
-  const bool is_node = who->as == certified::role::node;
+  const bool is_node = subject->as == certified::role::node;
   tl::expected<std::vector<x509_ptr>, error> chain;
-  if (is_node || std::ranges::none_of(*authorities, is_of_a_cluster))
+  if (is_node || std::ranges::none_of(*authorities, is_cluster_ca))
     chain = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_CLIENT);
   if (!chain) return tl::unexpected(chain.error());
   if (is_node)
@@ -334,17 +334,18 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
       return tl::unexpected(ok.error());
   SSL_CTX_set_cert_store(context.get(), store.release());
   if (files.of_cluster) {
-    tl::expected<std::vector<x509_ptr>, error> of_clients;
-    if (!files.clients_ca.empty()) of_clients = certificates(files.clients_ca, "tls-ca");
-    if (!of_clients) return tl::unexpected(of_clients.error());
-    verify_with(context.get(), apart_for_clients(std::move(*of_clients)));
+    tl::expected<std::vector<x509_ptr>, error> client_cas;
+    if (!files.clients_ca.empty()) client_cas = certificates(files.clients_ca, "tls-ca");
+    if (!client_cas) return tl::unexpected(client_cas.error());
+    verify_with(context.get(), verifier_with_client_cas(std::move(*client_cas)));
   }
-  if (!show(context.get(), key->get(), *own, *chain)) {
-    const char* said = ERR_reason_error_string(ERR_peek_error());
-    return refuse("tls-cert: " + files.cert + " cannot be used: " + (said != nullptr ? said : "?"),
-                  "use an ECDSA P-256 key, as `blixard certs` does");
+  if (!use_certificate_chain(context.get(), key->get(), *own, *chain)) {
+    const char* reason = ERR_reason_error_string(ERR_peek_error());
+    return refuse(
+        "tls-cert: " + files.cert + " cannot be used: " + (reason != nullptr ? reason : "?"),
+        "use an ECDSA P-256 key, as `blixard certs` does");
   }
-  return loaded{std::move(context), *who, end_of(first), key_of(first),
+  return loaded{std::move(context), *subject, expiry_of(first), key_of(first),
                 key_of(chain->size() > 1 ? (*chain)[1].get() : first).substr(0, token::part_bytes)};
 }
 
@@ -360,7 +361,7 @@ std::shared_ptr<tls_credentials> tls_credentials::trusting(std::string authority
 
 tl::expected<std::shared_ptr<tls_credentials>, error> tls_credentials::load(
     tls_files files, std::optional<node_id> self, event_fn on_event) {
-  const auto seen = look(files);
+  const auto seen = stat_files(files);
   auto first = read(files, self);
   if (!first) return tl::unexpected(std::move(first.error()));
   return std::shared_ptr<tls_credentials>(
@@ -377,8 +378,8 @@ tls_credentials::tls_credentials(tls_files files, event_fn on_event, loaded firs
 
 std::shared_ptr<ssl_ctx_st> tls_credentials::context(std::uint64_t now_ns) {
   const std::lock_guard guard(lock_);
-  if (looked_ns_ == 0 || now_ns - looked_ns_ >= look_every_ns) {
-    looked_ns_ = now_ns;
+  if (checked_ns_ == 0 || now_ns - checked_ns_ >= check_interval_ns) {
+    checked_ns_ = now_ns;
     renew(now_ns);
   }
   return current_.context;
@@ -400,7 +401,7 @@ std::string tls_credentials::authority() const {
 }
 
 void tls_credentials::renew(std::uint64_t now_ns) {
-  const auto seen = look(files_);
+  const auto seen = stat_files(files_);
   const bool retries = refused_ns_ != 0 && now_ns - refused_ns_ >= retry_every_ns;
   if (seen == seen_ && !retries) return;
   seen_ = seen;
@@ -411,9 +412,9 @@ void tls_credentials::renew(std::uint64_t now_ns) {
                    " instead of " + to_string(identity_));
   refused_ns_ = fresh ? 0 : now_ns;
   if (fresh) current_ = std::move(*fresh);
-  const bool told = !fresh && retries && fresh.error().message == refusal_;
+  const bool already_reported = !fresh && retries && fresh.error().message == refusal_;
   refusal_ = fresh ? "" : fresh.error().message;
-  if (!on_event_ || told) return;
+  if (!on_event_ || already_reported) return;
   if (fresh)
     on_event_(true, "new TLS certificates were read from " + files_.cert);
   else
@@ -423,7 +424,7 @@ void tls_credentials::renew(std::uint64_t now_ns) {
                   (fresh.error().hint.empty() ? "" : " (" + fresh.error().hint + ")"));
 }
 
-tls_credentials::stamps tls_credentials::look(const tls_files& files) noexcept {
+tls_credentials::stamps tls_credentials::stat_files(const tls_files& files) noexcept {
   stamps out{};
   std::size_t i = 0;
   for (const auto* path : {&files.ca, &files.cert, &files.key, &files.clients_ca}) {

@@ -42,7 +42,7 @@ namespace blixard::net {
 [[nodiscard]] std::optional<certified> identity_of(x509_st* certificate);
 /// Return the SHA-256 of a certificate's public key (DER), and its expiry as Unix time in seconds.
 [[nodiscard]] std::string key_of(x509_st* certificate);
-[[nodiscard]] std::int64_t end_of(x509_st* certificate);
+[[nodiscard]] std::int64_t expiry_of(x509_st* certificate);
 
 class tls_credentials {
  public:
@@ -89,7 +89,7 @@ class tls_credentials {
   };
 
   tls_credentials(tls_files files, event_fn on_event, loaded first, const stamps& seen);
-  [[nodiscard]] static stamps look(const tls_files& files) noexcept;
+  [[nodiscard]] static stamps stat_files(const tls_files& files) noexcept;
   [[nodiscard]] static tl::expected<loaded, error> read(const tls_files& files,
                                                         std::optional<node_id> self);
   void renew(std::uint64_t now_ns);
@@ -100,7 +100,7 @@ class tls_credentials {
   mutable std::mutex lock_;
   loaded current_;                // guarded by lock_
   stamps seen_;                   // guarded by lock_; the files last loaded or rejected
-  std::uint64_t looked_ns_ = 0;   // guarded by lock_
+  std::uint64_t checked_ns_ = 0;  // guarded by lock_
   std::uint64_t refused_ns_ = 0;  // guarded by lock_; when seen_ was rejected, or 0
   std::string refusal_;           // guarded by lock_; the last error reported
 };

@@ -53,17 +53,17 @@ tl::expected<authority, error> tls_directory::signer() const {
 tl::expected<std::string, error> tls_directory::public_key() const {
   const auto file = files().key;
   return read_file(file, pem_file_max_bytes).and_then([&](const std::string& text) {
-    return public_half(text).map_error(in_file(file));
+    return public_key_der(text).map_error(in_file(file));
   });
 }
 
 std::string tls_directory::trusted() const { return text_of("ca.pem"); }
 
 tls_directory::done tls_directory::found(node_id self) const {
-  if (auto made = make(); !made) return made;
+  if (auto created = make(); !created) return created;
   auto own = signer();
   if (!own || !public_key())
-    if (auto kept = put("node.key", new_key()); !kept) return kept;
+    if (auto stored = put("node.key", new_key()); !stored) return stored;
   if (!own) own = authority::first(new_key());
   if (!own) return tl::unexpected(own.error());
   return adopt(*own, self).and_then([&] { return trust_newest(); });
@@ -84,7 +84,7 @@ tls_directory::done tls_directory::renew(node_id self) const {
 tls_directory::done tls_directory::adopt(const authority& newest, node_id self) const {
   const auto key = public_key();
   if (!key) return tl::unexpected(key.error());
-  if (auto kept = put("authority.pem", newest.key + newest.chain); !kept) return kept;
+  if (auto stored = put("authority.pem", newest.key + newest.chain); !stored) return stored;
   if (newest.has_certified(text_of("node.pem"), self, *key)) return put("ca.pem", newest.chain);
   return newest.certify(self, *key).and_then([&](const std::string& own) { return take(own); });
 }
@@ -121,17 +121,17 @@ tl::expected<std::string, error> tls_directory::host_certificate(
   const auto by = signer();
   const auto key = public_key();
   if (!by || !key) return tl::unexpected(by ? key.error() : by.error());
-  auto heading = "key " + hex_of(hash_of_key(*key)) + " for";
+  auto heading = "key " + hex_encode(hash_of_key(*key)) + " for";
   for (const auto& name : names) heading += " " + name;
   heading += "\n";
-  if (auto kept = text_of("host.pem");
-      kept.starts_with(heading) && kept.ends_with(by->chain) &&
-      certificates_in(kept).size() == certificates_in(by->chain).size() + 1)
-    return kept;
-  return by->certify_host(names, *key).map([&](const std::string& made) {
+  if (auto stored = text_of("host.pem");
+      stored.starts_with(heading) && stored.ends_with(by->chain) &&
+      certificates_in(stored).size() == certificates_in(by->chain).size() + 1)
+    return stored;
+  return by->certify_host(names, *key).map([&](const std::string& created) {
     // If the disk is full, the certificate still works and is signed again next time.
-    (void)put("host.pem", heading + made);
-    return heading + made;
+    (void)put("host.pem", heading + created);
+    return heading + created;
   });
 }
 

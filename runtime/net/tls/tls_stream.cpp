@@ -27,10 +27,10 @@ constexpr std::size_t worth_reading_bytes = 16 * 1024;
 // without reading them.
 constexpr std::size_t held_max_bytes = 2 * tls_stream::sealed_max_bytes;
 // Each key update costs a key derivation. A well-behaved peer never sends two in a row.
-constexpr std::uint32_t talk_max = 32;
+constexpr std::uint32_t key_updates_max = 32;
 static_assert(byte_stream::read_min_bytes >= half_record_bytes + worth_reading_bytes);
 
-constexpr const char* one_authority =
+constexpr const char* same_ca_hint =
     "all nodes and clients of a cluster need certificates from the same CA (--tls-ca)";
 
 bool is_tls_record(std::byte first) {
@@ -126,11 +126,11 @@ tls_stream::tls_stream(unique_fd fd, const tls_stream_options& options, ssl_ctx_
   auto* bio = memory_bio::make(*this);
   SSL_set_bio(ssl_, bio, bio);
   SSL_set_msg_callback_arg(ssl_, this);
-  SSL_set_msg_callback(
-      ssl_, [](int write, int, int type, const void* bytes, std::size_t size, SSL*, void* self) {
-        if (write == 0 && size > 0)
-          static_cast<tls_stream*>(self)->count_talk(type, *static_cast<const std::byte*>(bytes));
-      });
+  SSL_set_msg_callback(ssl_, [](int write, int, int type, const void* bytes, std::size_t size, SSL*,
+                                void* self) {
+    if (write == 0 && size > 0)
+      static_cast<tls_stream*>(self)->count_key_update(type, *static_cast<const std::byte*>(bytes));
+  });
   if (options_.prepare) options_.prepare(ssl_);
   if (options_.dials)
     SSL_set_connect_state(ssl_);
@@ -140,9 +140,9 @@ tls_stream::tls_stream(unique_fd fd, const tls_stream_options& options, ssl_ctx_
 
 // Limits consecutive key updates. Otherwise a peer that sends nothing else could keep the loop busy
 // deriving keys indefinitely.
-void tls_stream::count_talk(int content_type, std::byte first) noexcept {
+void tls_stream::count_key_update(int content_type, std::byte first) noexcept {
   if (!ready_ || content_type != SSL3_RT_HANDSHAKE) return;
-  if (first != std::byte{SSL3_MT_KEY_UPDATE} || ++talk_ <= talk_max) return;
+  if (first != std::byte{SSL3_MT_KEY_UPDATE} || ++key_updates_ <= key_updates_max) return;
   refuse(tls_failure::protocol, "it keeps updating its TLS keys without sending data");
   incoming_ = {};
 }
@@ -161,7 +161,7 @@ io_result tls_stream::result(io_status status, std::size_t bytes) const noexcept
 io_result tls_stream::read(std::span<const iovec> into) noexcept {
   if (outcome_->problem) return result(io_status::refused);
   cursor to{into};
-  const auto room = to.left();
+  const auto capacity = to.left();
   auto status = io_status::would_block;
   // Decrypted data never exceeds the bytes received plus one partial record. Reading only this much
   // ensures that everything fits into `into`, so no data is left in OpenSSL without a readiness
@@ -178,13 +178,13 @@ io_result tls_stream::read(std::span<const iovec> into) noexcept {
     }
     incoming_ = std::span{scratch_->wire}.first(static_cast<std::size_t>(n));
     const auto before = to.left();
-    open_records(to);
+    decrypt_records(to);
     // Stop if the input produced no application data, so that it cannot monopolise the loop.
     if (outcome_->problem || static_cast<std::size_t>(n) < wanted || to.left() == before) break;
   }
   const bool pushed = push();  // handshake, alerts, key updates
   if (outcome_->problem) return result(io_status::refused);
-  if (room > to.left()) return result(io_status::ok, room - to.left());
+  if (capacity > to.left()) return result(io_status::ok, capacity - to.left());
   if ((SSL_get_shutdown(ssl_) & SSL_RECEIVED_SHUTDOWN) != 0) return result(io_status::end);
   if (status != io_status::would_block) return end_of_stream();
   return result(pushed ? status : io_status::failed);
@@ -199,12 +199,12 @@ io_result tls_stream::end_of_stream() {
 }
 
 // Feeds `incoming_` to OpenSSL and writes the decrypted data to `to`.
-void tls_stream::open_records(cursor& to) {
-  if (!heard_) {
-    heard_ = true;
+void tls_stream::decrypt_records(cursor& to) {
+  if (!received_any_) {
+    received_any_ = true;
     if (!is_tls_record(incoming_.front())) return refuse_plaintext();
   }
-  if (!ready_ && !shake()) return;
+  if (!ready_ && !step_handshake()) return;
   for (;;) {
     const auto region = to.current();
     CHECK(!region.empty());  // see read()
@@ -213,13 +213,13 @@ void tls_stream::open_records(cursor& to) {
     const int done = SSL_read_ex(ssl_, region.data(), region.size(), &n);
     if (done != 1) return note_error(done);
     to.advance(n);
-    talk_ = 0;
+    key_updates_ = 0;
   }
 }
 
 // Advances the handshake with the available input. Returns true once it is complete and the remote
 // identity is valid.
-bool tls_stream::shake() {
+bool tls_stream::step_handshake() {
   ERR_clear_error();
   const int done = SSL_do_handshake(ssl_);
   if (done != 1) {
@@ -237,33 +237,34 @@ void tls_stream::check_identity() {
     if (options_.dials) refuse(tls_failure::no_certificate, "it has no certificate");
     return;
   }
-  auto who = identity_of(certificate);
+  auto identity = identity_of(certificate);
   outcome_->key = key_of(certificate);
-  outcome_->certificate_ends = end_of(certificate);
+  outcome_->certificate_ends = expiry_of(certificate);
   if (const auto* chain = SSL_get0_verified_chain(ssl_); sk_X509_num(chain) > 1)
     outcome_->authority = key_of(sk_X509_value(chain, 1)).substr(0, token::part_bytes);
-  if (!who)
+  if (!identity)
     return refuse(tls_failure::wrong_identity, "its certificate does not name a node or a client",
                   "the certificate needs the subject alternative name URI:blixard://node/ID or "
                   "URI:blixard://client/NAME");
-  if (options_.dials && who->as != certified::role::node)
-    return refuse(tls_failure::wrong_identity,
-                  "it presented the certificate of " + to_string(*who) + ", not a node certificate",
-                  "check which address belongs to which node");
-  if (options_.meant && who->node != *options_.meant)
+  if (options_.dials && identity->as != certified::role::node)
     return refuse(
         tls_failure::wrong_identity,
-        "it presented the certificate of " + to_string(*who) + ", but node " +
-            to_string(*options_.meant) + " was expected",
+        "it presented the certificate of " + to_string(*identity) + ", not a node certificate",
+        "check which address belongs to which node");
+  if (options_.expected_node && identity->node != *options_.expected_node)
+    return refuse(
+        tls_failure::wrong_identity,
+        "it presented the certificate of " + to_string(*identity) + ", but node " +
+            to_string(*options_.expected_node) + " was expected",
         "check which address belongs to which node, and which certificate each node uses");
-  outcome_->other = std::move(who);
+  outcome_->other = std::move(identity);
 }
 
 io_result tls_stream::write(std::span<const iovec> from) noexcept {
   if (outcome_->problem) return result(io_status::refused);
   if (!ready_ && !from.empty()) {
     // Starts the dialler's handshake; reads drive the remaining steps.
-    if (!shake()) {
+    if (!step_handshake()) {
       if (!push()) return result(io_status::failed);
       if (outcome_->problem) return result(io_status::refused);
       return result(held() > 0 ? io_status::would_block : io_status::needs_read);
@@ -277,7 +278,7 @@ io_result tls_stream::write(std::span<const iovec> from) noexcept {
     sealed = seal(left);
     taken = push();
   }
-  if (!taken) take_last_words();
+  if (!taken) read_final_alert();
   if (outcome_->problem) return result(io_status::refused);
   if (!taken) return result(io_status::failed);
   if (all > 0 && left.left() == all)
@@ -369,14 +370,14 @@ std::size_t tls_stream::finish_writing() noexcept {
 }
 
 // After a failed send, reads any alert that the remote side sent before closing.
-void tls_stream::take_last_words() {
+void tls_stream::read_final_alert() {
   const auto n = ::recv(fd_.get(), scratch_->wire.data(), scratch_->wire.size(), 0);
   if (n <= 0) return;
   std::vector<std::byte> unread(static_cast<std::size_t>(n));
   const iovec region{unread.data(), unread.size()};
   cursor to{{&region, 1}};
   incoming_ = std::span{scratch_->wire}.first(static_cast<std::size_t>(n));
-  if (!ready_ && !shake()) return;
+  if (!ready_ && !step_handshake()) return;
   while (to.left() > 0) {
     std::size_t got = 0;
     ERR_clear_error();
@@ -424,9 +425,9 @@ void tls_stream::note_error(int result) {
     return refuse(tls_failure::no_certificate, "it has no certificate",
                   "clients need --tls-ca, --tls-cert and --tls-key");
   if (reason > SSL_AD_REASON_OFFSET) return note_alert(reason - SSL_AD_REASON_OFFSET);
-  const char* said = ERR_reason_error_string(code);
-  refuse(tls_failure::protocol,
-         std::string("TLS 1.3 protocol error: ") + (said != nullptr ? said : "unknown"));
+  const char* description = ERR_reason_error_string(code);
+  refuse(tls_failure::protocol, std::string("TLS 1.3 protocol error: ") +
+                                    (description != nullptr ? description : "unknown"));
 }
 
 void tls_stream::note_verification(long code) {
@@ -448,13 +449,12 @@ void tls_stream::note_verification(long code) {
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-      return refuse(tls_failure::untrusted, "its certificate is from a different CA",
-                    one_authority);
+      return refuse(tls_failure::untrusted, "its certificate is from a different CA", same_ca_hint);
     default:
       return refuse(
           tls_failure::untrusted,
           std::string("its certificate is not accepted: ") + X509_verify_cert_error_string(code),
-          one_authority);
+          same_ca_hint);
   }
 }
 
@@ -468,14 +468,14 @@ void tls_stream::note_alert(int alert) {
     case SSL_AD_DECRYPT_ERROR:
       return refuse(tls_failure::refused,
                     "it rejected the local certificate because it is from a different CA",
-                    one_authority);
+                    same_ca_hint);
     case TLS13_AD_CERTIFICATE_REQUIRED:
       return refuse(tls_failure::refused, "it requires a client certificate",
                     "pass --tls-ca, --tls-cert and --tls-key");
     default: {
-      const char* said = SSL_alert_desc_string_long(alert);
-      return refuse(tls_failure::refused,
-                    std::string("it closed the TLS connection: ") + (said != nullptr ? said : "?"));
+      const char* description = SSL_alert_desc_string_long(alert);
+      return refuse(tls_failure::refused, std::string("it closed the TLS connection: ") +
+                                              (description != nullptr ? description : "?"));
     }
   }
 }

@@ -74,7 +74,7 @@ struct tls_stream_options {
   bool dials = false;  // true on the dialling side, false on the accepting side
   // On the dialling side, the node that must answer; nullopt accepts any node. The accepting side
   // allows any certificate from the CA and validates the hello instead.
-  std::optional<node_id> meant;
+  std::optional<node_id> expected_node;
   // The reply that the accepting side sends, before closing, to a client that sends frames without
   // TLS. Must outlive the stream.
   std::string_view plain_answer;
@@ -107,17 +107,17 @@ class tls_stream final : public byte_stream {
   struct memory_bio;  // the BIO callbacks for OpenSSL
   class cursor;
 
-  [[nodiscard]] bool shake();
+  [[nodiscard]] bool step_handshake();
   void check_identity();
-  void open_records(cursor& to);
+  void decrypt_records(cursor& to);
   [[nodiscard]] bool seal(cursor& from);
-  void count_talk(int content_type, std::byte first) noexcept;
+  void count_key_update(int content_type, std::byte first) noexcept;
   void note_error(int result);
   void note_verification(long code);
   void note_alert(int alert);
   void refuse(tls_failure what, std::string message, std::string hint = {});
   void refuse_plaintext();
-  void take_last_words();
+  void read_final_alert();
   [[nodiscard]] bool push();
   [[nodiscard]] std::size_t held() const noexcept { return held_.size() - held_sent_; }
   [[nodiscard]] io_result result(io_status status, std::size_t bytes = 0) const noexcept;
@@ -131,10 +131,10 @@ class tls_stream final : public byte_stream {
   std::span<const std::byte> incoming_;  // received bytes that OpenSSL has not read yet
   std::vector<std::byte> held_;          // encrypted output that the socket has not accepted
   std::size_t held_sent_ = 0;
-  std::uint32_t records_ = 0;  // records encrypted with the current key
-  std::uint32_t talk_ = 0;     // key updates received since the last application data
-  int error_ = 0;              // errno of a failed send
-  bool heard_ = false;
+  std::uint32_t records_ = 0;      // records encrypted with the current key
+  std::uint32_t key_updates_ = 0;  // key updates received since the last application data
+  int error_ = 0;                  // errno of a failed send
+  bool received_any_ = false;
   bool ready_ = false;   // the handshake and the identity check succeeded
   bool ending_ = false;  // finish_writing was called
 };

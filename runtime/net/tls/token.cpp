@@ -16,10 +16,10 @@
 namespace blixard::net {
 namespace {
 
-constexpr std::string_view word_prefix = "blx1";
+constexpr std::string_view token_prefix = "blx1";
 constexpr std::string_view base32_digits = "abcdefghijklmnopqrstuvwxyz234567";  // RFC 4648
 constexpr std::size_t head_bytes = 2;  // kind; address count << 4 | one bit per IPv6 address
-constexpr std::size_t sum_bytes = 4;
+constexpr std::size_t checksum_bytes = 4;
 constexpr std::size_t port_bytes = 2;
 
 std::string to_base32(std::string_view bytes) {
@@ -49,10 +49,12 @@ std::string from_base32(std::string_view digits) {
   return out;
 }
 
-std::string check_sum(std::string_view bytes) { return hash_of_secret(bytes).substr(0, sum_bytes); }
+std::string checksum(std::string_view bytes) {
+  return hash_of_secret(bytes).substr(0, checksum_bytes);
+}
 
 /// Removes the whitespace and quotes that terminals, mail and chat add, and converts to lower case.
-std::string as_meant(std::string_view pasted) {
+std::string normalize(std::string_view pasted) {
   // No-break space, and the typographic quotes.
   constexpr std::array<std::string_view, 5> wide{"\u00a0", "\u2018", "\u2019", "\u201c", "\u201d"};
   constexpr std::string_view narrow = " \t\r\n\"'`";
@@ -86,7 +88,7 @@ std::vector<std::size_t> host_sizes(char shape) {
 
 /// Returns the number of base32 digits in a token that starts with these bytes.
 std::size_t digits_of(std::string_view bytes) {
-  auto size = head_bytes + 2 * token::part_bytes + sum_bytes;
+  auto size = head_bytes + 2 * token::part_bytes + checksum_bytes;
   if (bytes.size() >= head_bytes)
     for (const auto host : host_sizes(bytes[1])) size += host + port_bytes;
   return (size * 8 + 4) / 5;
@@ -100,7 +102,8 @@ endpoint endpoint_from(std::string_view bytes) {
   return {text.data(), static_cast<std::uint16_t>(at(host) << 8U | at(host + 1))};
 }
 
-tl::unexpected<error> no_word(std::string why, std::string hint = "copy the whole token again") {
+tl::unexpected<error> invalid_token(std::string why,
+                                    std::string hint = "copy the whole token again") {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
 }
 
@@ -123,33 +126,34 @@ std::string token::text() const {
   }
   std::string bytes{static_cast<char>(is), static_cast<char>(count << 4U | wide)};
   bytes += authority + secret + where;
-  return std::string(word_prefix) + to_base32(bytes + check_sum(bytes));
+  return std::string(token_prefix) + to_base32(bytes + checksum(bytes));
 }
 
 tl::expected<token, error> token::parse(std::string_view text) {
-  const auto meant = as_meant(text);
-  if (meant.empty() || !word_prefix.starts_with(meant.substr(0, word_prefix.size())))
-    return no_word(
-        "this is not a token: a token starts with " + std::string(word_prefix),
+  const auto normalized = normalize(text);
+  if (normalized.empty() || !token_prefix.starts_with(normalized.substr(0, token_prefix.size())))
+    return invalid_token(
+        "this is not a token: a token starts with " + std::string(token_prefix),
         "create an access token with `token create NAME`, or a join token with `node invite`");
-  const auto digits = std::string_view{meant}.substr(std::min(meant.size(), word_prefix.size()));
+  const auto digits =
+      std::string_view{normalized}.substr(std::min(normalized.size(), token_prefix.size()));
   if (const auto at = digits.find_first_not_of(base32_digits); at != std::string_view::npos)
-    return no_word("character " + std::to_string(word_prefix.size() + at + 1) +
-                   " of the token is invalid");
+    return invalid_token("character " + std::to_string(token_prefix.size() + at + 1) +
+                         " of the token is invalid");
   const auto bytes = from_base32(digits);
   if (digits.size() < digits_of(bytes))
-    return no_word("the token is truncated: it ends after " + std::to_string(meant.size()) +
-                   " characters");
+    return invalid_token("the token is truncated: it ends after " +
+                         std::to_string(normalized.size()) + " characters");
   if (digits.size() > digits_of(bytes))
-    return no_word("the token is too long", "copy only the token");
-  const auto body = bytes.substr(0, bytes.size() - sum_bytes);
-  if (to_base32(body + check_sum(body)) != digits)
-    return no_word("the token contains a wrong character");
+    return invalid_token("the token is too long", "copy only the token");
+  const auto body = bytes.substr(0, bytes.size() - checksum_bytes);
+  if (to_base32(body + checksum(body)) != digits)
+    return invalid_token("the token contains a wrong character");
   token out;
   out.is = static_cast<kind>(body[0]);
   if (out.is != kind::invitation && out.is != kind::token)
-    return no_word("this token was created by a newer version of Blixard",
-                   "update Blixard on this host");
+    return invalid_token("this token was created by a newer version of Blixard",
+                         "update Blixard on this host");
   std::string_view rest = body;
   const auto take = [&rest](std::size_t n) {
     return std::exchange(rest, rest.substr(n)).substr(0, n);
@@ -162,7 +166,7 @@ tl::expected<token, error> token::parse(std::string_view text) {
   return out;
 }
 
-std::string draw_secret() {
+std::string generate_secret() {
   std::string out(token::part_bytes, '\0');
   // A request this small is never partly filled.
   while (::getrandom(out.data(), out.size(), 0) < 0) CHECK_EQ(errno, EINTR);

@@ -38,7 +38,7 @@ struct token {
 };
 
 /// Returns a random secret from the kernel, for token::secret.
-[[nodiscard]] std::string draw_secret();
+[[nodiscard]] std::string generate_secret();
 /// Returns the hash of a secret, as stored in pb::Token.hash.
 [[nodiscard]] std::string hash_of_secret(std::string_view secret);
 

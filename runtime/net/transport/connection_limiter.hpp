@@ -26,25 +26,25 @@ class connection_limiter {
                      transport_handler& handler, const dialler& peers);
 
   /// Counts a new connection that has not sent its hello yet.
-  void came(session& s);
+  void on_accepted(session& s);
   /// Called after a valid hello. Returns false if the limit for the connection's role is reached. A
   /// member is always admitted; its oldest connection is closed if necessary.
-  [[nodiscard]] bool let_in(session& s);
+  [[nodiscard]] bool admit(session& s);
   /// Returns true if a refused connection may stay open until it has read the reason.
-  [[nodiscard]] bool may_wait_until_told(session& s);
+  [[nodiscard]] bool may_linger(session& s);
   /// Reports a refused connection to the handler. Rate-limited.
   void refused(const session& s, const error& why);
   /// Stops counting a closed connection.
-  void left(session& s);
+  void on_closed(session& s);
 
   /// Returns true if the send queues are too large in total and this client exceeds its share.
-  [[nodiscard]] bool has_too_much(const session& s) const;
-  /// See transport::takes_answers.
-  [[nodiscard]] bool takes_answers(const session& s) const;
+  [[nodiscard]] bool exceeds_queue_share(const session& s) const;
+  /// See transport::accepts_answers.
+  [[nodiscard]] bool accepts_answers(const session& s) const;
 
  private:
-  void count_as(session& s, standing next);
-  [[nodiscard]] bool has_room_for_peer(const session& s);
+  void count_as(session& s, session_kind next);
+  [[nodiscard]] bool reserve_peer_slot(const session& s);
 
   connection_shared& shared_;
   const transport_config& config_;
@@ -56,8 +56,8 @@ class connection_limiter {
 
   // Anyone can provoke a refusal, so only a few are reported per period.
   std::uint64_t period_begin_ns_ = 0;
-  unsigned told_ = 0;         // refusals reported in this period
-  std::uint64_t untold_ = 0;  // refusals suppressed since the last report
+  unsigned reported_ = 0;         // refusals reported in this period
+  std::uint64_t suppressed_ = 0;  // refusals suppressed since the last report
 };
 
 }  // namespace blixard::net

@@ -42,7 +42,7 @@ void dialler::set_peer(node_id id, const address& where) {
   if (moved || added) redial(p);
 }
 
-void dialler::hear_of(node_id id, const address& where) {
+void dialler::add_address_hint(node_id id, const address& where) {
   auto* p = member(peers_, id);
   if (p == nullptr || !can_be_dialled(where)) return;
   if (p->at.set_reported(where, is_up(*p)) && !p->override_) redial(*p);
@@ -65,7 +65,7 @@ void dialler::remove_peer(node_id id) {
   const auto found = peers_.find(id);
   if (found == peers_.end()) return;
   found->second.member = false;
-  hang_up(found->second);
+  close_links(found->second);
   if (!found->second.override_) peers_.erase(found);
 }
 
@@ -117,13 +117,13 @@ std::vector<peer_status> dialler::peers() const {
 // ---------------------------------------------------------------- dialling
 
 void dialler::redial(peer& p) {
-  hang_up(p);
+  close_links(p);
   dial(p, channel::main);
 }
 
 // Closes both links without scheduling a retry. lost() ignores the sessions, because they are
 // detached first.
-void dialler::hang_up(peer& p) {
+void dialler::close_links(peer& p) {
   for (auto& l : p.links) {
     shared_.io.cancel(l.retry);
     l.waiting = false;
@@ -140,7 +140,7 @@ void dialler::dial(peer& p, channel c) {
   auto fd = start_connect(p.where());
   if (!fd) {
     shared_.counters.closed[static_cast<std::size_t>(close_reason::connect_failed)].add();
-    not_there(p, c);
+    note_unreachable(p, c);
     return retry_later(p, c);
   }
   l.via = &open_(
@@ -149,7 +149,9 @@ void dialler::dial(peer& p, channel c) {
   if (!l.via->start(config_.connect_timeout_ms)) l.via->close(close_reason::io_error);
 }
 
-void dialler::came_up(const session& s) { peers_.at(s.info().node).of(s.info().chan).failures = 0; }
+void dialler::on_established(const session& s) {
+  peers_.at(s.info().node).of(s.info().chan).failures = 0;
+}
 
 void dialler::lost(const session& s) {
   const auto c = s.info().chan;
@@ -157,11 +159,11 @@ void dialler::lost(const session& s) {
   link& l = p.of(c);
   if (l.via != &s) return;  // closed by close_links
   l.via = nullptr;
-  const auto why = s.why_closed();
+  const auto why = s.closed_reason();
   if (why == close_reason::idle) return;
   if (why == close_reason::refused || why == close_reason::tls_failed)
     l.failures = std::max(l.failures, failures_when_refused);
-  if (!s.announced()) not_there(p, c);
+  if (!s.announced()) note_unreachable(p, c);
   retry_later(p, c);
 }
 
@@ -174,7 +176,7 @@ void dialler::refused(const session& s, const error& why) {
   handler_.on_refused(s.info().node, why);
 }
 
-void dialler::not_there(peer& p, channel c) {
+void dialler::note_unreachable(peer& p, channel c) {
   if (c != channel::main) return;
   if (p.of(c).failures == 0 && !stopped_) handler_.on_unreachable(p.id, p.where());
   p.at.failed();
@@ -195,7 +197,7 @@ void dialler::stop_waiting(peer& p, channel c) {
   if (c == channel::main) dial(p, c);
 }
 
-void dialler::is_back(node_id id) {
+void dialler::on_peer_dialled_in(node_id id) {
   auto* p = member(peers_, id);
   if (p == nullptr) return;
   for (const auto c : {channel::main, channel::bulk}) {

@@ -36,7 +36,7 @@ class dialler {
 
   /// See transport.hpp.
   void set_peer(node_id id, const address& where);
-  void hear_of(node_id id, const address& where);
+  void add_address_hint(node_id id, const address& where);
   void remove_peer(node_id id);
   void set_override(node_id id, const address& where);
   [[nodiscard]] std::optional<peer_status> status(node_id id) const;
@@ -52,11 +52,11 @@ class dialler {
 
   /// Events of an outgoing session: the handshake completed, the session closed, or one side
   /// refused the other. The same refusal is reported to the handler at most once a minute.
-  void came_up(const session& s);
+  void on_established(const session& s);
   void lost(const session& s);
   void refused(const session& s, const error& why);
   /// Ends the backoff, because the peer has dialled this node.
-  void is_back(node_id id);
+  void on_peer_dialled_in(node_id id);
 
   /// Stops dialling. Established links stay open.
   void stop();
@@ -89,10 +89,10 @@ class dialler {
   [[nodiscard]] peer_status status_of(const peer& p) const;
   void dial(peer& p, channel c);
   void redial(peer& p);
-  void hang_up(peer& p);
+  void close_links(peer& p);
   void retry_later(peer& p, channel c);
   void stop_waiting(peer& p, channel c);
-  void not_there(peer& p, channel c);
+  void note_unreachable(peer& p, channel c);
 
   connection_shared& shared_;
   const transport_config& config_;

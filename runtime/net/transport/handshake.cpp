@@ -15,20 +15,21 @@ static_assert(static_cast<int>(channel::disk) == pb::Hello::DISK);
 static_assert(static_cast<int>(channel::memory) == pb::Hello::MEMORY);
 static_assert(static_cast<int>(channel::bulk) == pb::Hello::BULK);
 
-std::optional<error> judge_cluster(const hello& theirs, const local_identity& us) {
-  if (may_be_one(theirs.cluster, us.cluster) || injected(recovery_bug::strangers_let_in))
+std::optional<error> check_cluster(const hello& theirs, const local_identity& us) {
+  if (may_be_same_cluster(theirs.cluster, us.cluster) ||
+      injected(recovery_bug::unknown_peers_accepted))
     return std::nullopt;
   auto why = "cluster " + hex_digits(us.cluster.value()) + " does not accept members of cluster " +
              hex_digits(theirs.cluster.value());
   // The advice is part of the message, because hints are not sent to the remote side.
-  if (are_generations(theirs.cluster, us.cluster))
-    return make_error(errc::permission_denied, why + ": " + how_to_come_over);
+  if (are_related_clusters(theirs.cluster, us.cluster))
+    return make_error(errc::permission_denied, why + ": " + related_clusters_advice);
   return make_error(
       errc::permission_denied, std::move(why),
       "check the addresses and the data directories: these nodes belong to different clusters");
 }
 
-std::optional<error> judge_level(const hello& theirs, const local_identity& us) {
+std::optional<error> check_level(const hello& theirs, const local_identity& us) {
   // Disk connections are exempt: a guard runs the version that its VM was started with, and it only
   // writes disks.
   if (theirs.role == peer_role::client || theirs.chan == channel::disk) return std::nullopt;
@@ -92,8 +93,8 @@ std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
   return h;
 }
 
-std::optional<error> judge_dialler(const hello& theirs, const local_identity& us) {
-  if (auto wrong = judge_cluster(theirs, us)) {
+std::optional<error> check_dialler(const hello& theirs, const local_identity& us) {
+  if (auto wrong = check_cluster(theirs, us)) {
     const bool has_ended = std::ranges::find(us.ended, theirs.cluster) != us.ended.end();
     if (has_ended && theirs.role == peer_role::peer) wrong->code = errc::conflict;
     return wrong;
@@ -108,39 +109,41 @@ std::optional<error> judge_dialler(const hello& theirs, const local_identity& us
   if (theirs.node == us.self)
     return make_error(errc::invalid_argument, "two nodes have the same ID: " + to_string(us.self),
                       "give every node its own --id");
-  return judge_level(theirs, us);
+  return check_level(theirs, us);
 }
 
-bool misses_us(const hello& theirs, const local_identity& us) {
+bool expects_us_as_member(const hello& theirs, const local_identity& us) {
   // Only MAIN connections count. Guards dial for disk replication, and may briefly outlive their
   // cluster.
   const bool is_member = theirs.role == peer_role::peer && theirs.chan == channel::main;
-  return is_member && theirs.expected_node == us.self && !may_be_one(theirs.cluster, us.cluster) &&
-         !are_generations(theirs.cluster, us.cluster);
+  return is_member && theirs.expected_node == us.self &&
+         !may_be_same_cluster(theirs.cluster, us.cluster) &&
+         !are_related_clusters(theirs.cluster, us.cluster);
 }
 
-std::optional<error> judge_listener(const hello& theirs, const local_identity& us, node_id meant) {
+std::optional<error> check_listener(const hello& theirs, const local_identity& us,
+                                    node_id expected) {
   if (theirs.refusal != errc::ok) {
-    const bool may_end_us =
-        meant && theirs.node == meant && are_generations(theirs.cluster, us.cluster);
+    const bool may_stop_us =
+        expected && theirs.node == expected && are_related_clusters(theirs.cluster, us.cluster);
     return make_error(
-        theirs.refusal == errc::conflict && !may_end_us ? errc::permission_denied : theirs.refusal,
+        theirs.refusal == errc::conflict && !may_stop_us ? errc::permission_denied : theirs.refusal,
         theirs.refusal_message);
   }
-  if (auto wrong = judge_cluster(theirs, us)) return wrong;
-  if (meant && theirs.node != meant)
+  if (auto wrong = check_cluster(theirs, us)) return wrong;
+  if (expected && theirs.node != expected)
     return make_error(errc::not_found,
-                      "node " + to_string(theirs.node) + " answered, but node " + to_string(meant) +
-                          " was expected",
+                      "node " + to_string(theirs.node) + " answered, but node " +
+                          to_string(expected) + " was expected",
                       "check which address belongs to which node");
-  return judge_level(theirs, us);
+  return check_level(theirs, us);
 }
 
 bool has_token(const hello& theirs) noexcept {
   return theirs.role == peer_role::client && theirs.token.size() == token::part_bytes;
 }
 
-std::optional<error> judge_certificate(const hello& theirs, const certified& by) {
+std::optional<error> check_certificate(const hello& theirs, const certified& by) {
   if (theirs.role == peer_role::client) return std::nullopt;
   if (by.as == certified::role::node && by.node == theirs.node) return std::nullopt;
   return make_error(
@@ -157,13 +160,13 @@ error unknown_key_error(node_id self, node_id peer) {
 }
 
 std::optional<listener_rejection> verify_listener(const hello& theirs, const local_identity& us,
-                                                  node_id meant, const certified* certificate,
-                                                  peer_standing status) {
-  auto wrong = judge_listener(theirs, us, meant);
-  auto forged = certificate != nullptr ? judge_certificate(theirs, *certificate) : std::nullopt;
-  if (!forged && status == peer_standing::stranger) forged = unknown_key_error(us.self, meant);
+                                                  node_id expected, const certified* certificate,
+                                                  peer_trust status) {
+  auto wrong = check_listener(theirs, us, expected);
+  auto forged = certificate != nullptr ? check_certificate(theirs, *certificate) : std::nullopt;
+  if (!forged && status == peer_trust::unknown_peer) forged = unknown_key_error(us.self, expected);
   // A conflict shuts this node down, so it is accepted only from a member with a valid certificate.
-  if (wrong && wrong->code == errc::conflict && status == peer_standing::removed)
+  if (wrong && wrong->code == errc::conflict && status == peer_trust::removed)
     wrong->code = errc::permission_denied;
   if (wrong && !(forged && wrong->code == errc::conflict)) return listener_rejection{*wrong};
   if (forged) return listener_rejection{*forged, true};

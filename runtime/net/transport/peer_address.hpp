@@ -18,16 +18,18 @@ namespace blixard::net {
 
 class peer_address {
  public:
-  [[nodiscard]] const address& now() const noexcept { return by_word_ ? *told_ : known_; }
+  [[nodiscard]] const address& now() const noexcept {
+    return use_reported_ ? *reported_ : recorded_;
+  }
 
   /// Sets the address from the state. Returns true if the peer should be redialled immediately. An
   /// established connection (`connected`) to the reported address is kept, because the log may be
   /// replaying an older address.
   [[nodiscard]] bool set_recorded(const address& where, bool connected) {
-    if (known_ == where) return false;
-    known_ = where;
-    if (connected && by_word_) return false;
-    by_word_ = false;
+    if (recorded_ == where) return false;
+    recorded_ = where;
+    if (connected && use_reported_) return false;
+    use_reported_ = false;
     return true;
   }
   /// Sets the address that the peer reported. Returns true if the peer should be redialled
@@ -35,18 +37,18 @@ class peer_address {
   [[nodiscard]] bool set_reported(const address& where, bool connected) {
     if (injected(recovery_bug::moved_peer_unheard)) return false;
     const address before = now();
-    told_ = where;
+    reported_ = where;
     if (connected) return false;
-    by_word_ = where != known_;
+    use_reported_ = where != recorded_;
     return now() != before;
   }
   /// Switches to the other address, if there is one, after a failed attempt.
-  void failed() noexcept { by_word_ = told_ && *told_ != known_ && !by_word_; }
+  void failed() noexcept { use_reported_ = reported_ && *reported_ != recorded_ && !use_reported_; }
 
  private:
-  address known_;
-  std::optional<address> told_;
-  bool by_word_ = false;
+  address recorded_;
+  std::optional<address> reported_;
+  bool use_reported_ = false;
 };
 
 }  // namespace blixard::net

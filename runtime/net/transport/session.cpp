@@ -74,12 +74,12 @@ local_identity configured_identity(const transport_config& c) {
   return {c.self, c.cluster, c.level, c.ended};
 }
 
-std::shared_ptr<const proof> shown_by(const tls_outcome& tls, const hello& theirs) {
+std::shared_ptr<const proof> proof_of(const tls_outcome& tls, const hello& theirs) {
   // Any token takes precedence over the certificate, even a token of the wrong length, which then
   // authenticates nobody.
-  const bool by_word = theirs.role == peer_role::client && !theirs.token.empty();
-  return std::make_shared<const proof>(
-      proof{tls.other, tls.key, tls.certificate_ends, by_word ? hash_of_secret(theirs.token) : ""});
+  const bool uses_token = theirs.role == peer_role::client && !theirs.token.empty();
+  return std::make_shared<const proof>(proof{tls.other, tls.key, tls.certificate_ends,
+                                             uses_token ? hash_of_secret(theirs.token) : ""});
 }
 
 // A ping is an empty hello on an open connection. Its request ID is the sender's timestamp, which
@@ -106,7 +106,7 @@ session::session(session_owner& owner, connection_shared& shared, const transpor
       tls_(std::move(tls)) {}
 
 bool session::start(std::uint32_t deadline_ms) {
-  heard_ns_ = used_ns_ = shared_.io.now_ns();
+  received_ns_ = used_ns_ = shared_.io.now_ns();
   if (info_.outgoing) {
     conn_.trust();
     auto ours = own_hello(config_);
@@ -142,12 +142,12 @@ void session::on_open(connection&) {
 }
 
 void session::on_frames(connection&, std::vector<frame_ptr>& frames) {
-  heard_ns_ = shared_.io.now_ns();
+  received_ns_ = shared_.io.now_ns();
   if (conn_.now() == connection::state::opening) {
     const frame_ptr first = std::move(frames.front());
     if (lost_in_receiving(*first)) return;
     frames.erase(frames.begin());
-    greet(*first);
+    handle_hello(*first);
   }
   if (!open()) return;
   take_pings(frames);
@@ -170,7 +170,7 @@ void session::on_half_closed(connection&) {
   conn_.close(close_reason::peer_closed);
 }
 
-void session::on_tls_spoken(connection&) {
+void session::on_unexpected_tls(connection&) {
   if (info_.outgoing) return conn_.close(close_reason::bad_handshake);
   const auto why = make_error(
       errc::unauthenticated, "it uses TLS, but this node does not",
@@ -183,7 +183,7 @@ void session::on_dirty(connection&) { owner_.on_dirty(*this); }
 
 void session::on_closed(connection&, close_reason reason) {
   shared_.io.cancel(deadline_);
-  why_closed_ = reason;
+  closed_reason_ = reason;
   if (tls_ && tls_->problem && !announced_)
     note_tls_failure(tls_->problem->what, make_error(errc::unauthenticated, tls_->problem->message,
                                                      tls_->problem->hint));
@@ -202,18 +202,18 @@ bool session::unpack(std::vector<frame_ptr>& frames) {
   return true;
 }
 
-void session::greet(const frame& first) {
+void session::handle_hello(const frame& first) {
   if (first.header().kind != frame_kind::hello || first.header().flags != 0)
     return conn_.close(close_reason::bad_handshake);
   const auto theirs = decode_hello(first.body().bytes());
   if (!theirs) return conn_.close(close_reason::bad_handshake);
   if (info_.outgoing)
-    greet_listener(*theirs);
+    handle_listener_hello(*theirs);
   else
-    greet_dialler(*theirs);
+    handle_dialler_hello(*theirs);
 }
 
-void session::greet_dialler(const hello& theirs) {
+void session::handle_dialler_hello(const hello& theirs) {
   const bool is_certified = tls_ && tls_->other;
   if (tls_ && !is_certified && !has_token(theirs)) {
     note_tls_failure(tls_failure::no_certificate,
@@ -221,28 +221,28 @@ void session::greet_dialler(const hello& theirs) {
                                 "clients need a token, or --tls-ca, --tls-cert and --tls-key"));
     return refuse(make_error(errc::unauthenticated, "it requires a client certificate"));
   }
-  if (const auto wrong = is_certified ? judge_certificate(theirs, *tls_->other) : std::nullopt) {
+  if (const auto wrong = is_certified ? check_certificate(theirs, *tls_->other) : std::nullopt) {
     note_tls_failure(tls_failure::wrong_identity, *wrong);
     return refuse(*wrong);
   }
-  const auto is = standing_of(theirs.role == peer_role::peer ? theirs.node : node_id{});
-  if (is == peer_standing::member && misses_us(theirs, configured_identity(config_)))
-    owner_.on_missed(*this, theirs.cluster);
-  if (const auto wrong = judge_dialler(theirs, configured_identity(config_))) return refuse(*wrong);
-  if (is == peer_standing::stranger) {
+  const auto trust = trust_of(theirs.role == peer_role::peer ? theirs.node : node_id{});
+  if (trust == peer_trust::member && expects_us_as_member(theirs, configured_identity(config_)))
+    owner_.on_expected_by(*this, theirs.cluster);
+  if (const auto wrong = check_dialler(theirs, configured_identity(config_))) return refuse(*wrong);
+  if (trust == peer_trust::unknown_peer) {
     const auto why = unknown_key_error(config_.self, theirs.node);
     note_tls_failure(tls_failure::wrong_identity, why);
     return refuse(why);
   }
-  if (const auto why = owner_.why_no_clients(); why && theirs.role == peer_role::client)
+  if (const auto why = owner_.client_refusal(); why && theirs.role == peer_role::client)
     return refuse(*why);
   info_.role = theirs.role;
-  if (tls_) info_.shown = shown_by(*tls_, theirs);
+  if (tls_) info_.shown = proof_of(*tls_, theirs);
   info_.chan = theirs.chan;
   info_.node = theirs.role == peer_role::peer ? theirs.node : node_id{};
   info_.level = theirs.level;
   if (const auto where = address::parse(theirs.advertise)) info_.listens = *where;
-  if (!owner_.let_in(*this))
+  if (!owner_.admit(*this))
     return refuse(make_error(errc::overloaded, "this node has too many connections"));
   packs_ = theirs.role == peer_role::peer && theirs.packs;
   if (theirs.role == peer_role::peer) conn_.trust();
@@ -254,8 +254,8 @@ void session::greet_dialler(const hello& theirs) {
 }
 
 /// Keys are checked only for peers, and only with TLS.
-peer_standing session::standing_of(node_id peer) {
-  return tls_ && peer ? owner_.standing_of(peer, tls_->key) : peer_standing::member;
+peer_trust session::trust_of(node_id peer) {
+  return tls_ && peer ? owner_.trust_of(peer, tls_->key) : peer_trust::member;
 }
 
 void session::hand_over() {
@@ -265,17 +265,16 @@ void session::hand_over() {
   owner_.on_stream(*this, std::move(stream));
 }
 
-void session::greet_listener(const hello& theirs) {
-  if (const auto rejected =
-          verify_listener(theirs, configured_identity(config_), info_.node,
-                          tls_ ? &*tls_->other : nullptr, standing_of(info_.node))) {
+void session::handle_listener_hello(const hello& theirs) {
+  if (const auto rejected = verify_listener(theirs, configured_identity(config_), info_.node,
+                                            tls_ ? &*tls_->other : nullptr, trust_of(info_.node))) {
     if (rejected->is_wrong_identity)
       note_tls_failure(tls_failure::wrong_identity, rejected->why);
     else
       owner_.on_refused(*this, rejected->why);
     return conn_.close(close_reason::refused);
   }
-  if (tls_) info_.shown = shown_by(*tls_, theirs);
+  if (tls_) info_.shown = proof_of(*tls_, theirs);
   packs_ = theirs.packs;
   info_.level = theirs.level;
   round_trip_.note(shared_.io.now_ns() - hello_ns_);
@@ -288,7 +287,7 @@ void session::note_tls_failure(tls_failure what, const error& why) {
 }
 
 void session::refuse(const error& why) {
-  if (!owner_.may_wait_until_told(*this)) return conn_.close(close_reason::refused);
+  if (!owner_.may_linger(*this)) return conn_.close(close_reason::refused);
   auto ours = own_hello(config_);
   ours.refusal = why.code;
   ours.refusal_message = why.message;
@@ -316,7 +315,7 @@ void session::take_pings(std::vector<frame_ptr>& frames) {
       // This fails only if the queue is full, and then a lost ping reply is harmless.
       (void)conn_.send(ping_frame(h.request, false), ping_key);
     } else if (h.request.value() == ping_ns_ && ping_ns_ != 0) {
-      round_trip_.note(heard_ns_ - ping_ns_);
+      round_trip_.note(received_ns_ - ping_ns_);
       ping_ns_ = 0;
     }
     return true;
@@ -332,18 +331,18 @@ void session::ping(std::uint64_t now_ns) {
 // memory. The time counts from the first tick that saw the frame.
 bool session::is_too_slow(std::uint64_t now_ns) {
   const auto max_ns = config_.frame_timeout_ms * ns_per_ms;
-  const auto lasts = [&](slow_frame& seen, std::uint64_t frame) {
+  const auto is_overdue = [&](slow_frame& seen, std::uint64_t frame) {
     if (frame != seen.frame) seen = {frame, now_ns};
     return frame != 0 && now_ns - seen.since_ns > max_ns;
   };
-  const bool in = lasts(coming_, conn_.half_frame());
-  const bool out = lasts(leaving_, conn_.waiting_frame());
+  const bool in = is_overdue(incoming_, conn_.partial_frame());
+  const bool out = is_overdue(outgoing_, conn_.waiting_frame());
   return in || out;
 }
 
 void session::tick(std::uint64_t now_ns) {
   if (!open()) return;
-  if (info_.role == peer_role::client && owner_.why_no_clients())
+  if (info_.role == peer_role::client && owner_.client_refusal())
     return conn_.close(close_reason::refused);
   if (info_.role == peer_role::client && is_too_slow(now_ns))
     return conn_.close(close_reason::frame_timeout);
@@ -357,7 +356,7 @@ void session::tick(std::uint64_t now_ns) {
     if (idle) conn_.close(close_reason::idle);
   } else if (info_.role == peer_role::peer && info_.chan == channel::main) {
     // The peer pings us. Allow twice the timeout, because its interval may differ from ours.
-    if (now_ns - heard_ns_ > 2 * silence_max_ns) conn_.close(close_reason::unresponsive);
+    if (now_ns - received_ns_ > 2 * silence_max_ns) conn_.close(close_reason::unresponsive);
   } else if (half_closed_ns_ != 0 && now_ns - half_closed_ns_ > half_closed_max_ns) {
     conn_.close(close_reason::peer_closed);
   }

@@ -19,7 +19,7 @@
 namespace blixard::net {
 
 /// The limit that a connection counts towards (connection_limiter.hpp).
-enum class standing : std::uint8_t {
+enum class session_kind : std::uint8_t {
   uncounted,  // outgoing, or closed
   greeting,   // accepted; no hello yet
   client,
@@ -33,15 +33,15 @@ class session;
 class session_owner {
  public:
   /// Returns the trust in a peer whose certificate has this ID and key.
-  [[nodiscard]] virtual routing::peer_standing standing_of(node_id, const std::string& key) = 0;
+  [[nodiscard]] virtual routing::peer_trust trust_of(node_id, const std::string& key) = 0;
   /// Called for an incoming session with a valid hello. Returns false if its limit is reached.
-  [[nodiscard]] virtual bool let_in(session&) = 0;
+  [[nodiscard]] virtual bool admit(session&) = 0;
   /// Returns true if a refused session may stay open until the remote side has read the reason.
-  [[nodiscard]] virtual bool may_wait_until_told(session&) = 0;
+  [[nodiscard]] virtual bool may_linger(session&) = 0;
   /// Called when a member of the foreign cluster `by` expects this node to be a member too.
-  virtual void on_missed(session&, cluster_id by) = 0;
+  virtual void on_expected_by(session&, cluster_id by) = 0;
   /// Returns why clients are currently refused, or nullopt if they are served.
-  [[nodiscard]] virtual std::optional<error> why_no_clients() const = 0;
+  [[nodiscard]] virtual std::optional<error> client_refusal() const = 0;
   /// Reports a refused connection, whose cause the remote side may not know.
   virtual void on_refused(session&, const error& why) = 0;
   /// Called when the handshake is complete.
@@ -52,7 +52,7 @@ class session_owner {
   virtual void on_frames(session&, std::span<const frame_ptr> frames) = 0;
   /// Asks the owner to call flush() at the end of this turn. Not called again before that flush.
   virtual void on_dirty(session&) = 0;
-  /// Called once when the session closes; see why_closed().
+  /// Called once when the session closes; see closed_reason().
   virtual void on_closed(session&) = 0;
 
  protected:
@@ -89,22 +89,22 @@ class session final : public connection_owner {
   [[nodiscard]] std::uint64_t silent_for_ns(std::uint64_t now_ns) const noexcept {
     return ping_ns_ == 0 ? 0 : now_ns - ping_ns_;
   }
-  [[nodiscard]] standing counts_as() const noexcept { return standing_; }
-  void set_counted_as(standing s) noexcept { standing_ = s; }  // for the limiter
-  [[nodiscard]] close_reason why_closed() const noexcept { return why_closed_; }
+  [[nodiscard]] session_kind counted_as() const noexcept { return kind_; }
+  void set_counted_as(session_kind s) noexcept { kind_ = s; }  // for the limiter
+  [[nodiscard]] close_reason closed_reason() const noexcept { return closed_reason_; }
 
   void on_open(connection&) override;
   void on_frames(connection&, std::vector<frame_ptr>& frames) override;
   void on_half_closed(connection&) override;
-  void on_tls_spoken(connection&) override;
+  void on_unexpected_tls(connection&) override;
   void on_dirty(connection&) override;
   void on_closed(connection&, close_reason reason) override;
 
  private:
-  void greet(const frame& first);
-  void greet_dialler(const hello& theirs);
-  void greet_listener(const hello& theirs);
-  [[nodiscard]] routing::peer_standing standing_of(node_id peer);
+  void handle_hello(const frame& first);
+  void handle_dialler_hello(const hello& theirs);
+  void handle_listener_hello(const hello& theirs);
+  [[nodiscard]] routing::peer_trust trust_of(node_id peer);
   void hand_over();
   void refuse(const error& why);
   void note_tls_failure(tls_failure what, const error& why);
@@ -122,21 +122,21 @@ class session final : public connection_owner {
   connection conn_;
   const std::shared_ptr<const tls_outcome> tls_;
   timer_id deadline_;
-  std::uint64_t hello_ns_ = 0;  // when our hello was sent (dialler only)
-  std::uint64_t heard_ns_ = 0;  // when a frame was last received
-  std::uint64_t used_ns_ = 0;   // when a frame was last queued (dialler only)
-  std::uint64_t ping_ns_ = 0;   // when the unanswered ping was sent; 0 if none
+  std::uint64_t hello_ns_ = 0;     // when our hello was sent (dialler only)
+  std::uint64_t received_ns_ = 0;  // when a frame was last received
+  std::uint64_t used_ns_ = 0;      // when a frame was last queued (dialler only)
+  std::uint64_t ping_ns_ = 0;      // when the unanswered ping was sent; 0 if none
   round_trip round_trip_;
   std::uint64_t half_closed_ns_ = 0;  // when the remote side ended its stream; 0 if it has not
   struct slow_frame {                 // the unfinished frame at the last tick
     std::uint64_t frame = 0;
     std::uint64_t since_ns = 0;
   };
-  slow_frame coming_;
-  slow_frame leaving_;
+  slow_frame incoming_;
+  slow_frame outgoing_;
   std::uint32_t outstanding_ = 0;  // client requests not yet answered
-  close_reason why_closed_ = close_reason::local;
-  standing standing_ = standing::uncounted;
+  close_reason closed_reason_ = close_reason::local;
+  session_kind kind_ = session_kind::uncounted;
   bool announced_ = false;
   bool packs_ = false;  // the peer supports compression
 };

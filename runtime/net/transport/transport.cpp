@@ -22,7 +22,7 @@ constexpr int accepts_per_turn = 64;
 constexpr int tls_accepts_per_turn = 8;
 constexpr std::uint64_t accept_pause_ns = 100 * ns_per_ms;
 // How long a foreign cluster's attempt is remembered. Its members redial within backoff_max_ms.
-constexpr std::uint64_t missed_for_ns = 10'000 * ns_per_ms;
+constexpr std::uint64_t expected_for_ns = 10'000 * ns_per_ms;
 
 // Returns the reply to a client that connects without TLS. It reveals nothing about the cluster.
 std::string plain_answer_of(node_id self) {
@@ -102,7 +102,7 @@ void transport::on_io(std::uint32_t) noexcept {
     }
     shared_.counters.accepted.add();
     auto& s = open({.remote = next->remote}, std::move(next->fd));
-    limiter_.came(s);
+    limiter_.on_accepted(s);
     if (!s.start(config_.handshake_timeout_ms)) s.close(close_reason::io_error);
   }
 }
@@ -124,21 +124,21 @@ void transport::pause_accepting() {
 session& transport::open(connection_info about, unique_fd fd) {
   tune_stream_socket(fd.get(), config_.ping_timeout_ms);
   std::size_t at = table_.size();
-  if (free_places_.empty()) {
-    CHECK_LE(at, place_mask);
+  if (free_slots_.empty()) {
+    CHECK_LE(at, slot_mask);
     table_.emplace_back();
   } else {
-    at = free_places_.back();
-    free_places_.pop_back();
+    at = free_slots_.back();
+    free_slots_.pop_back();
   }
-  about.id = connection_id{++serial_ << place_bits | at};
+  about.id = connection_id{++serial_ << slot_bits | at};
   std::unique_ptr<byte_stream> stream;
   std::shared_ptr<tls_outcome> outcome;
   if (config_.tls) {
     outcome = std::make_shared<tls_outcome>();
     tls_stream_options options{
-        .dials = about.outgoing, .meant = {}, .plain_answer = tls_plain_answer_};
-    if (about.outgoing) options.meant = about.node;
+        .dials = about.outgoing, .expected_node = {}, .plain_answer = tls_plain_answer_};
+    if (about.outgoing) options.expected_node = about.node;
     stream = std::make_unique<tls_stream>(
         std::move(fd), options, config_.tls->context(loop_.now_ns()).get(), tls_scratch_, outcome);
   } else {
@@ -151,7 +151,7 @@ session& transport::open(connection_info about, unique_fd fd) {
 }
 
 session* transport::find(connection_id id) const noexcept {
-  const auto at = id.value() & place_mask;
+  const auto at = id.value() & slot_mask;
   if (at >= table_.size() || !table_[at] || table_[at]->info().id != id) return nullptr;
   return table_[at].get();
 }
@@ -163,13 +163,13 @@ void transport::for_each_session(F&& f) {
     if (table_[i]) f(*table_[i]);
 }
 
-cluster_id transport::missed_by() const {
-  const bool is_fresh = missed_by_ && loop_.now_ns() - missed_ns_ < missed_for_ns;
-  return is_fresh && dialler_.peers().empty() ? missed_by_ : cluster_id{};
+cluster_id transport::expected_by_cluster() const {
+  const bool is_fresh = expected_by_ && loop_.now_ns() - expected_ns_ < expected_for_ns;
+  return is_fresh && dialler_.peers().empty() ? expected_by_ : cluster_id{};
 }
 
-std::optional<error> transport::why_no_clients() const {
-  const auto by = missed_by();
+std::optional<error> transport::client_refusal() const {
+  const auto by = expected_by_cluster();
   if (!by) return std::nullopt;
   return make_error(errc::unavailable,
                     "members of cluster " + hex_digits(by.value()) + " expect node " +
@@ -180,16 +180,16 @@ std::optional<error> transport::why_no_clients() const {
                         to_string(config_.self) + "` on the other nodes");
 }
 
-void transport::on_missed(session& s, cluster_id by) {
-  const bool is_known = static_cast<bool>(missed_by());
-  missed_by_ = by;
-  missed_ns_ = loop_.now_ns();
-  const auto why = why_no_clients();
+void transport::on_expected_by(session& s, cluster_id by) {
+  const bool is_known = static_cast<bool>(expected_by_cluster());
+  expected_by_ = by;
+  expected_ns_ = loop_.now_ns();
+  const auto why = client_refusal();
   if (!why || is_known) return;
   limiter_.refused(s, *why);
   // Disconnect existing clients now instead of at the next tick.
   for_each_session([&](session& other) {
-    if (&other != &s && other.info().role == peer_role::client) other.tick(missed_ns_);
+    if (&other != &s && other.info().role == peer_role::client) other.tick(expected_ns_);
   });
 }
 
@@ -202,11 +202,11 @@ void transport::on_refused(session& s, const error& why) {
 
 void transport::on_ready(session& s) {
   const auto& who = s.info();
-  if (who.outgoing) dialler_.came_up(s);
+  if (who.outgoing) dialler_.on_established(s);
   handler_.on_connected(who);
   if (who.outgoing || who.role != peer_role::peer || who.chan != channel::main) return;
-  dialler_.hear_of(who.node, who.listens);
-  dialler_.is_back(who.node);
+  dialler_.add_address_hint(who.node, who.listens);
+  dialler_.on_peer_dialled_in(who.node);
 }
 
 void transport::on_frames(session& s, std::span<const frame_ptr> frames) {
@@ -219,21 +219,21 @@ void transport::on_closed(session& s) {
   if (s.info().outgoing)
     dialler_.lost(s);
   else
-    limiter_.left(s);
+    limiter_.on_closed(s);
 }
 
 // ---------------------------------------------------------------- clients without a socket
 
 connection_id transport::open_inner(const address& remote, std::shared_ptr<const proof> shown,
                                     std::shared_ptr<inner_client> client) {
-  const connection_id id{++serial_ << place_bits};  // no session has that serial number
+  const connection_id id{++serial_ << slot_bits};  // no session has that serial number
   inner_.emplace(id,
                  inner{{.id = id, .remote = remote, .shown = std::move(shown)}, std::move(client)});
   return id;
 }
 
 tl::expected<void, error> transport::receive_inner(connection_id from, const frame_ptr& f) {
-  if (auto why = why_no_clients()) return tl::unexpected(std::move(*why));
+  if (auto why = client_refusal()) return tl::unexpected(std::move(*why));
   const auto it = inner_.find(from);
   if (it == inner_.end())
     return tl::unexpected(
@@ -254,7 +254,7 @@ bool transport::send(connection_id to, frame_ptr f, std::uint64_t supersede_key)
     shared_.counters.of(f->header().cls).dropped_frames.add();
     return false;
   }
-  if (s->send(std::move(f), supersede_key) && !limiter_.has_too_much(*s)) return true;
+  if (s->send(std::move(f), supersede_key) && !limiter_.exceeds_queue_share(*s)) return true;
   if (s->info().role == peer_role::client) s->close(close_reason::send_queue_full);
   return false;
 }
@@ -265,20 +265,20 @@ bool transport::send_to(node_id to, channel c, frame_ptr f, std::uint64_t supers
   return false;
 }
 
-std::size_t transport::room(node_id to, channel c, priority cls) const {
+std::size_t transport::free_space(node_id to, channel c, priority cls) const {
   const session* s = dialler_.find(to, c);
-  return s == nullptr ? 0 : s->conn().room(cls);
+  return s == nullptr ? 0 : s->conn().free_space(cls);
 }
 
-bool transport::takes_answers(connection_id to) const {
-  if (const session* s = find(to)) return limiter_.takes_answers(*s);
+bool transport::accepts_answers(connection_id to) const {
+  if (const session* s = find(to)) return limiter_.accepts_answers(*s);
   const auto it = inner_.find(to);
-  return it != inner_.end() && it->second.client->takes_answers();
+  return it != inner_.end() && it->second.client->accepts_answers();
 }
 
-bool transport::takes_answers(node_id to) const {
+bool transport::accepts_answers(node_id to) const {
   const session* s = dialler_.find(to, channel::main);
-  return s != nullptr && limiter_.takes_answers(*s);
+  return s != nullptr && limiter_.accepts_answers(*s);
 }
 
 bool transport::connected(node_id id) const {
@@ -305,7 +305,7 @@ void transport::key_replaced(node_id id) {
   for_each_session([id](session& s) {
     if (s.announced() && s.info().node == id) s.close(close_reason::replaced);
   });
-  handler_.on_streams_void(id);
+  handler_.on_streams_revoked(id);
 }
 
 void transport::set_level(std::uint32_t level) {
@@ -343,10 +343,10 @@ void transport::end_of_turn() noexcept {
 void transport::release_closed() {
   const auto gone = std::exchange(closed_, {});
   for (session* s : gone) {
-    if (s->announced()) handler_.on_disconnected(s->info(), s->why_closed());
-    const auto at = s->info().id.value() & place_mask;
+    if (s->announced()) handler_.on_disconnected(s->info(), s->closed_reason());
+    const auto at = s->info().id.value() & slot_mask;
     table_[at].reset();
-    free_places_.push_back(at);
+    free_slots_.push_back(at);
   }
 }
 

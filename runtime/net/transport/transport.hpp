@@ -74,8 +74,8 @@ class transport final : io_handler, turn_hook, session_owner {
   /// With TLS, this callback is consulted in every handshake with a peer, incoming or outgoing. An
   /// unknown peer is refused, and only a member's `conflict` can stop this node. Without a
   /// callback, every peer counts as a member.
-  using peer_judge = std::function<routing::peer_standing(node_id, const std::string& key)>;
-  void judge_peers_by(peer_judge judge) { judge_ = std::move(judge); }
+  using peer_check = std::function<routing::peer_trust(node_id, const std::string& key)>;
+  void set_peer_check(peer_check check) { check_peer_ = std::move(check); }
   /// Closes the peer's connections and streams, because they were authenticated with its old key.
   void key_replaced(node_id id);
 
@@ -84,7 +84,7 @@ class transport final : io_handler, turn_hook, session_owner {
   void set_peer(node_id id, const address& where) { dialler_.set_peer(id, where); }
   /// Adds an alternative address that a member reported or answered at (peer_address.hpp). Ignored
   /// for non-members.
-  void hear_of(node_id id, const address& where) { dialler_.hear_of(id, where); }
+  void add_address_hint(node_id id, const address& where) { dialler_.add_address_hint(id, where); }
   /// Closes the outgoing connections to the peer. Its dial override is kept.
   void remove_peer(node_id id) { dialler_.remove_peer(id); }
   /// Returns true between set_peer and remove_peer.
@@ -105,14 +105,14 @@ class transport final : io_handler, turn_hook, session_owner {
 
   /// Returns how many more bytes can be queued for a peer, or 0 if it is not connected. Senders of
   /// bulk data use this for flow control.
-  [[nodiscard]] std::size_t room(node_id to, channel c, priority cls) const;
+  [[nodiscard]] std::size_t free_space(node_id to, channel c, priority cls) const;
 
   /// Returns true if more answers should be produced for this connection, or for requests that this
   /// peer forwarded. That is the case if its queue is empty, or small compared with what is left of
   /// answers_max_bytes. Slow readers thus cannot fill the queues, however many there are. The
   /// result changes when data is sent, at the end of a turn.
-  [[nodiscard]] bool takes_answers(connection_id to) const;
-  [[nodiscard]] bool takes_answers(node_id to) const;
+  [[nodiscard]] bool accepts_answers(connection_id to) const;
+  [[nodiscard]] bool accepts_answers(node_id to) const;
 
   /// Opens a connection without a socket, for a client at `remote` that presented the credentials
   /// `shown`. It stays open until `close`. The caller must limit the number of such connections.
@@ -136,7 +136,7 @@ class transport final : io_handler, turn_hook, session_owner {
 
   /// Returns the foreign cluster whose members expect this node to be one of them, or 0. Set only
   /// while this node is the sole member of its own cluster; it then refuses all clients.
-  [[nodiscard]] cluster_id missed_by() const;
+  [[nodiscard]] cluster_id expected_by_cluster() const;
 
   /// Returns the maximum body size that peers accept.
   [[nodiscard]] std::size_t frame_max_bytes() const noexcept { return config_.frame_max_bytes; }
@@ -147,17 +147,17 @@ class transport final : io_handler, turn_hook, session_owner {
  private:
   // A connection ID combines a serial number and a table index, so lookup is O(1) and IDs are never
   // reused.
-  static constexpr unsigned place_bits = 20;
-  static constexpr std::uint64_t place_mask = (std::uint64_t{1} << place_bits) - 1;
+  static constexpr unsigned slot_bits = 20;
+  static constexpr std::uint64_t slot_mask = (std::uint64_t{1} << slot_bits) - 1;
 
   // session_owner
-  routing::peer_standing standing_of(node_id id, const std::string& key) override {
-    return judge_ ? judge_(id, key) : routing::peer_standing::member;
+  routing::peer_trust trust_of(node_id id, const std::string& key) override {
+    return check_peer_ ? check_peer_(id, key) : routing::peer_trust::member;
   }
-  bool let_in(session& s) override { return limiter_.let_in(s); }
-  bool may_wait_until_told(session& s) override { return limiter_.may_wait_until_told(s); }
-  void on_missed(session& s, cluster_id by) override;
-  [[nodiscard]] std::optional<error> why_no_clients() const override;
+  bool admit(session& s) override { return limiter_.admit(s); }
+  bool may_linger(session& s) override { return limiter_.may_linger(s); }
+  void on_expected_by(session& s, cluster_id by) override;
+  [[nodiscard]] std::optional<error> client_refusal() const override;
   void on_refused(session& s, const error& why) override;
   void on_ready(session& s) override;
   void on_stream(session& s, std::unique_ptr<byte_stream> stream) override {
@@ -186,18 +186,18 @@ class transport final : io_handler, turn_hook, session_owner {
   connection_shared shared_;
   dialler dialler_;
   connection_limiter limiter_;
-  peer_judge judge_;
+  peer_check check_peer_;
   tls_scratch tls_scratch_;       // empty without TLS
   std::string tls_plain_answer_;  // the reply to a client without TLS
-  cluster_id missed_by_;          // the most recent one; see expected_by_cluster()
-  std::uint64_t missed_ns_ = 0;
+  cluster_id expected_by_;        // the most recent one; see expected_by_cluster()
+  std::uint64_t expected_ns_ = 0;
   unique_fd listener_;
   bool listening_ = false;  // the loop is watching listener_
   timer_id tick_;
   timer_id resume_accepting_;
   timer_id linger_;
   std::vector<std::unique_ptr<session>> table_;
-  std::vector<std::size_t> free_places_;
+  std::vector<std::size_t> free_slots_;
   std::uint64_t serial_ = 0;
   struct inner {
     connection_info about;

@@ -61,13 +61,14 @@ class transport_handler {
   virtual void on_refused(node_id /*peer*/, const error&) {}
   /// Reports, for the log, that an incoming connection was refused because of TLS. Rate-limited:
   /// `suppressed` is the number of refusals skipped since the last call.
-  virtual void on_stranger(const address& /*from*/, const error&, std::uint64_t /*suppressed*/) {}
+  virtual void on_incoming_refused(const address& /*from*/, const error&,
+                                   std::uint64_t /*suppressed*/) {}
   /// Hands over an incoming stream connection after its handshake. The loop no longer watches it;
   /// the handler continues on another thread (byte_stream::move_to). Destroying the stream closes
   /// it.
   virtual void on_stream(const connection_info&, std::unique_ptr<byte_stream>) {}
   /// Reports that the peer's existing streams must be closed (transport::key_replaced).
-  virtual void on_streams_void(node_id /*peer*/) {}
+  virtual void on_streams_revoked(node_id /*peer*/) {}
   /// Reports that the first attempt to reach a peer failed; the transport keeps trying. Not called
   /// when an established connection is lost.
   virtual void on_unreachable(node_id /*peer*/, const address&) {}
@@ -82,8 +83,8 @@ class inner_client {
  public:
   virtual ~inner_client() = default;
   virtual void take(frame_ptr answer) = 0;
-  /// See transport::takes_answers.
-  [[nodiscard]] virtual bool takes_answers() const = 0;
+  /// See transport::accepts_answers.
+  [[nodiscard]] virtual bool accepts_answers() const = 0;
   /// The last call that the client receives.
   virtual void on_closed() = 0;
 };
@@ -105,7 +106,7 @@ struct transport_config {
   std::size_t send_queue_max_bytes = limits::send_queue_max_bytes;  // per connection
   /// Limit for all send queues together, enforced by closing clients.
   std::size_t send_total_max_bytes = 512 * limits::MiB;
-  /// Limit for class normal in all send queues; see transport::takes_answers.
+  /// Limit for class normal in all send queues; see transport::accepts_answers.
   std::size_t answers_max_bytes = 64 * limits::MiB;
   std::size_t clients_max = limits::connections_max;  // client connections
 

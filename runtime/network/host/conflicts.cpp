@@ -42,7 +42,7 @@ void find_listeners(const char* table, bool udp, const std::set<host_port>& want
 
 }  // namespace
 
-std::set<host_port> wanted_ports(const picture& all, node_id self) {
+std::set<host_port> wanted_ports(const desired_state& all, node_id self) {
   std::set<host_port> out;
   all.each_vm([&](const pb::Vm& vm) {
     for (const auto& p : vm.spec().publish())
@@ -54,7 +54,7 @@ std::set<host_port> wanted_ports(const picture& all, node_id self) {
   return out;
 }
 
-std::set<std::uint16_t> hidden_ports(const picture& all, node_id self) {
+std::set<std::uint16_t> hidden_ports(const desired_state& all, node_id self) {
   std::map<std::uint32_t, std::uint64_t> published;  // port -> id of the publishing VM
   all.each_vm([&](const pb::Vm& vm) {
     for (const auto& p : vm.spec().publish())
@@ -78,7 +78,7 @@ std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted) 
   for (const char* table : {"udp", "udp6"}) find_listeners(table, true, wanted, sockets);
   if (sockets.empty()) return out;
   // The node itself serves DNS and DHCP on these ports, but only on the VM interfaces.
-  const auto is_of_links = [](const host_port& p) {
+  const auto is_responder_port = [](const host_port& p) {
     return p.number == 53 || (p.udp && p.number == 67);
   };
   std::map<host_port, std::string> owners;
@@ -92,7 +92,7 @@ std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted) 
          fd.increment(gone)) {
       const auto known = sockets.find(fs::read_symlink(fd->path(), failed).string());
       if (known == sockets.end()) continue;
-      if (pid == std::to_string(::getpid()) && is_of_links(known->second)) {
+      if (pid == std::to_string(::getpid()) && is_responder_port(known->second)) {
         ours.insert(known->first);
         continue;
       }
@@ -112,7 +112,7 @@ namespace {
 
 struct foreign_route {
   ipv4_range to;
-  std::optional<ipv4> by_way_of;
+  std::optional<ipv4> gateway;
   std::string line;
 };
 
@@ -121,18 +121,18 @@ std::optional<foreign_route> read_route(const std::string& line) {
   std::istringstream words{line};
   std::string to, word, shown;
   words >> to;
-  for (const char* nowhere : {"unreachable", "blackhole", "prohibit", "throw"})
-    if (to == nowhere) return std::nullopt;
+  for (const char* discarding : {"unreachable", "blackhole", "prohibit", "throw"})
+    if (to == discarding) return std::nullopt;
   for (const char* kind : {"local", "broadcast", "multicast", "anycast", "unicast", "nat"})
     if (to == kind) words >> to;
   if (to == "default") to = "0.0.0.0/0";
   const auto one = parse_ipv4(to);
   const auto range = one ? std::optional{ipv4_range{*one, *one}} : parse_subnet(to);
   if (!range) return std::nullopt;
-  foreign_route out{.to = *range, .by_way_of = {}, .line = to};
+  foreign_route out{.to = *range, .gateway = {}, .line = to};
   for (std::string before; words >> word; before = word) {
     if (before == "proto" && word == std::to_string(route_protocol)) return std::nullopt;
-    if (before == "via") out.by_way_of = parse_ipv4(word);
+    if (before == "via") out.gateway = parse_ipv4(word);
     if (before == "via") out.line += " via " + word;
     if (before != "dev") continue;
     if (is_our_link(word)) return std::nullopt;
@@ -143,9 +143,8 @@ std::optional<foreign_route> read_route(const std::string& line) {
 
 /// The most specific route wins, so a route that is wider than the subnet conflicts only if its
 /// gateway is inside the subnet.
-bool is_in_the_way(const foreign_route& r, const ipv4_range& subnet) {
-  return (subnet.has(r.to.first) && subnet.has(r.to.last)) ||
-         (r.by_way_of && subnet.has(*r.by_way_of));
+bool conflicts_with(const foreign_route& r, const ipv4_range& subnet) {
+  return (subnet.has(r.to.first) && subnet.has(r.to.last)) || (r.gateway && subnet.has(*r.gateway));
 }
 
 }  // namespace
@@ -154,7 +153,7 @@ std::string routes_of_host() {
   return run_tool({find_tool("ip"), "-4", "-o", "route", "show", "table", "all"}).output;
 }
 
-std::set<std::string> links_to_outside(std::string_view routes) {
+std::set<std::string> default_route_links(std::string_view routes) {
   std::set<std::string> out;
   std::istringstream lines{std::string{routes}};
   for (std::string line; std::getline(lines, line);) {
@@ -166,26 +165,26 @@ std::set<std::string> links_to_outside(std::string_view routes) {
   return out;
 }
 
-std::vector<std::string> settings_in_the_way(std::string_view routes) {
+std::vector<std::string> conflicting_settings(std::string_view routes) {
   std::vector<std::string> out;
-  for (const auto& link : links_to_outside(routes)) {
+  for (const auto& link : default_route_links(routes)) {
     // Read the interface's setting first. When ip_forward is turned off, the interface's setting
     // follows it, and the node repairs that case itself.
-    if (kernel_has("ipv4/conf/" + link + "/forwarding") != "0" ||
-        kernel_has("ipv4/ip_forward") != "1")
+    if (read_sysctl("ipv4/conf/" + link + "/forwarding") != "0" ||
+        read_sysctl("ipv4/ip_forward") != "1")
       continue;
     out.push_back("this host does not forward packets from " + link +
                   ", so VMs receive no replies from external networks: `sysctl net/ipv4/conf/" +
                   link + "/forwarding=1` fixes that");
   }
-  if (kernel_has("ipv4/conf/all/arp_ignore") == "8")
+  if (read_sysctl("ipv4/conf/all/arp_ignore") == "8")
     out.emplace_back(
         "this host does not reply to ARP requests, so VMs cannot find their gateway: "
         "`sysctl net.ipv4.conf.all.arp_ignore=2` fixes that");
   return out;
 }
 
-std::map<std::string, std::string> networks_of_others(
+std::map<std::string, std::string> conflicting_networks(
     const std::vector<std::shared_ptr<const pb::Network>>& networks, std::string_view routes) {
   std::map<std::string, std::string> out;
   std::istringstream lines{std::string{routes}};
@@ -193,7 +192,7 @@ std::map<std::string, std::string> networks_of_others(
     const auto route = read_route(line);
     if (!route) continue;
     for (const auto& n : networks)
-      if (const auto subnet = parse_subnet(n->subnet()); subnet && is_in_the_way(*route, *subnet))
+      if (const auto subnet = parse_subnet(n->subnet()); subnet && conflicts_with(*route, *subnet))
         out.try_emplace(n->name(),
                         "the network '" + n->name() + "' (" + n->subnet() +
                             ") is not available on this host, which has a conflicting route: " +
@@ -208,14 +207,14 @@ std::map<std::string, std::string> networks_of_others(
   return out;
 }
 
-std::set<std::string> wanted_bridges(const picture& all, node_id self) {
+std::set<std::string> wanted_bridges(const desired_state& all, node_id self) {
   std::map<std::string, std::string, std::less<>> known;
   for (const auto& n : all.networks) known[n->name()] = n->bridge();
   std::set<std::string> out;
   all.each_vm([&](const pb::Vm& vm) {
     if (node_id{vm.node()} != self && !comes_to(vm, self)) return;
     for (const auto& nic : vm.nics()) {
-      const auto direct = state::bridge_itself(nic.network());
+      const auto direct = state::parse_bridge_network(nic.network());
       out.insert(direct ? direct->bridge() : known[nic.network()]);
     }
   });

@@ -12,7 +12,7 @@ namespace blixard::network {
 namespace {
 
 /// What a chain does with a packet that matches no conditional rule.
-enum class chain_verdict { goes_on, is_accepted, is_dropped };
+enum class chain_verdict { continues, is_accepted, is_dropped };
 
 struct chain {
   bool is_input = false;
@@ -28,15 +28,15 @@ std::vector<std::string> words_of(std::string_view line) {
   for (;;) {
     line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
     if (line.empty()) return out;
-    const auto behind_quotes = line.front() == '"' ? line.find('"', 1) : 0;
-    const auto end = std::min(line.find(' ', behind_quotes), line.size());
+    const auto after_quotes = line.front() == '"' ? line.find('"', 1) : 0;
+    const auto end = std::min(line.find(' ', after_quotes), line.size());
     out.emplace_back(line.substr(0, end));
     line.remove_prefix(end);
   }
 }
 
 /// Returns the words of a rule without its leading `counter` and `log` statements.
-std::vector<std::string> essence_of(std::string_view rule) {
+std::vector<std::string> without_logging(std::string_view rule) {
   static const std::set<std::string> details{"packets", "bytes", "prefix", "level",
                                              "group",   "flags", "snaplen"};
   auto words = words_of(rule);
@@ -52,54 +52,54 @@ std::vector<std::string> essence_of(std::string_view rule) {
 /// Evaluates chain `name`, following jumps. `seen` holds the chains that were already visited.
 chain_verdict follow(const chains& all, const std::string& name, std::set<std::string>& seen) {
   const auto it = all.find(name);
-  if (it == all.end() || !seen.insert(name).second) return chain_verdict::goes_on;
+  if (it == all.end() || !seen.insert(name).second) return chain_verdict::continues;
   bool may_have_returned = false;
   for (const auto& rule : it->second.rules) {
-    const auto words = essence_of(rule);
+    const auto words = without_logging(rule);
     const auto what = words.empty() ? std::string{} : words[0];
     if (what == "drop" || what == "reject")
-      return may_have_returned ? chain_verdict::goes_on : chain_verdict::is_dropped;
+      return may_have_returned ? chain_verdict::continues : chain_verdict::is_dropped;
     if (what == "accept") return chain_verdict::is_accepted;
-    if (what == "return") return chain_verdict::goes_on;
+    if (what == "return") return chain_verdict::continues;
     if (words.size() > 1 && (what == "jump" || what == "goto")) {
       const auto there = follow(all, words[1], seen);
-      if (there != chain_verdict::goes_on) return there;
+      if (there != chain_verdict::continues) return there;
       if (what == "goto") break;
     }
     // Any other rule is conditional and matches only some packets.
     may_have_returned = may_have_returned || (!words.empty() && words.back() == "return");
   }
-  return it->second.drops ? chain_verdict::is_dropped : chain_verdict::goes_on;
+  return it->second.drops ? chain_verdict::is_dropped : chain_verdict::continues;
 }
 
 /// Parses the chains of one table. In nft's output, rules are indented by two tabs.
 chains chains_of(const std::string& table) {
   chains out;
-  chain* now = nullptr;
+  chain* current = nullptr;
   std::istringstream lines{table};
   for (std::string line; std::getline(lines, line);) {
     const auto words = words_of(line);
     if (!line.starts_with("\t\t"))
-      now = words.size() > 1 && words[0] == "chain" ? &out[words[1]] : nullptr;
-    else if (now != nullptr && line.find(" hook ") == std::string::npos)
-      now->rules.push_back(line);
-    else if (now != nullptr)
-      *now = {.is_input = line.find("hook input") != std::string::npos,
-              .is_forward = line.find("hook forward") != std::string::npos,
-              .drops = line.find("policy drop") != std::string::npos,
-              .rules = {}};
+      current = words.size() > 1 && words[0] == "chain" ? &out[words[1]] : nullptr;
+    else if (current != nullptr && line.find(" hook ") == std::string::npos)
+      current->rules.push_back(line);
+    else if (current != nullptr)
+      *current = {.is_input = line.find("hook input") != std::string::npos,
+                  .is_forward = line.find("hook forward") != std::string::npos,
+                  .drops = line.find("policy drop") != std::string::npos,
+                  .rules = {}};
   }
   return out;
 }
 
 /// The commands with which an administrator allows VM traffic in a particular firewall.
-struct opener {
+struct fix_commands {
   std::string name;     // firewall name; empty for plain nftables rules
   std::string in;       // allows input from VMs and other hosts
   std::string through;  // allows forwarded traffic
 };
 
-opener opener_of(const wall& w, const host& here) {
+fix_commands fix_commands_for(const blocking_table& w, const host& here) {
   const auto port = std::to_string(main_port(here));
   if (w.table == "inet firewalld") {
     const std::string all = "`firewall-cmd --permanent --zone=trusted --add-interface=bx+`, ";
@@ -127,7 +127,7 @@ opener opener_of(const wall& w, const host& here) {
 
 /// Returns the command that allows traffic within a bridge, which netfilter sees as forwarded from
 /// the bridge to itself. firewalld already allows this traffic.
-std::string opener_of(const wall& w, const std::string& bridge) {
+std::string fix_commands_for(const blocking_table& w, const std::string& bridge) {
   if (w.text.find("chain ufw") != std::string::npos)
     return "`ufw route allow in on " + bridge + " out on " + bridge + "`";
   return "`nft insert rule " + w.table + " " + w.forward + " iifname \"" + bridge +
@@ -135,7 +135,7 @@ std::string opener_of(const wall& w, const std::string& bridge) {
 }
 
 /// Returns the bridges whose bridged traffic passes through the tables of `family` (br_netfilter).
-std::set<std::string> bridges_seen_by(const std::string& family, const host& here) {
+std::set<std::string> filtered_bridges(const std::string& family, const host& here) {
   const auto is_on = [](const std::string& setting) {
     std::string value;
     std::ifstream{"/proc/sys/net/bridge/" + setting} >> value;
@@ -150,12 +150,12 @@ std::set<std::string> bridges_seen_by(const std::string& family, const host& her
 
 }  // namespace
 
-std::optional<wall> wall_in(const std::string& table) {
+std::optional<blocking_table> parse_blocking_table(const std::string& table) {
   // nft may first print a warning that another program manages the table.
   const auto begin = table.starts_with("table ") ? 0 : table.find("\ntable ") + 1;
   const auto head = words_of(table.substr(begin, table.find('\n', begin) - begin));
   if (head.size() < 3 || head[0] != "table") return std::nullopt;
-  wall out{.table = head[1] + " " + head[2], .input = {}, .forward = {}, .text = table};
+  blocking_table out{.table = head[1] + " " + head[2], .input = {}, .forward = {}, .text = table};
   const auto all = chains_of(table);
   for (const auto& [name, c] : all) {
     std::set<std::string> seen;
@@ -166,14 +166,15 @@ std::optional<wall> wall_in(const std::string& table) {
   return out.input.empty() && out.forward.empty() ? std::nullopt : std::optional(out);
 }
 
-std::vector<std::string> error_reports_about(const wall& w, const host& here,
-                                             const std::set<std::string>& bridges) {
+std::vector<std::string> describe_blocking(const blocking_table& w, const host& here,
+                                           const std::set<std::string>& bridges) {
   std::vector<std::string> out;
-  const auto opener = opener_of(w, here);
+  const auto fix_commands = fix_commands_for(w, here);
   const auto has = [&](const std::string& what) { return w.text.find(what) != std::string::npos; };
-  const auto whose = [&](const std::string& chain) {
-    return (opener.name.empty() ? "the chain '" + w.table + " " + chain + "' of another program"
-                                : "the firewall of this host (" + opener.name + ")") +
+  const auto subject = [&](const std::string& chain) {
+    return (fix_commands.name.empty()
+                ? "the chain '" + w.table + " " + chain + "' of another program"
+                : "the firewall of this host (" + fix_commands.name + ")") +
            " drops ";
   };
   // Look for exceptions that were already added, in this chain or in a chain that it calls.
@@ -181,23 +182,23 @@ std::vector<std::string> error_reports_about(const wall& w, const host& here,
   const bool lets_hosts_in =
       w.table.starts_with("ip6 ") || has(" " + std::to_string(main_port(here)));
   if (!w.input.empty() && !(lets_guests_in && lets_hosts_in))
-    out.push_back(whose(w.input) +
+    out.push_back(subject(w.input) +
                   "incoming packets, so VMs get no address, no DNS answers and no traffic from "
                   "other hosts: " +
-                  opener.in + " allow this traffic");
+                  fix_commands.in + " allow this traffic");
   if (!w.forward.empty() && !has("oifname \"bx") && !(w.table == "inet firewalld" && has("\"bx")))
-    out.push_back(whose(w.forward) + "forwarded packets, so VMs have no connectivity: " +
-                  opener.through + " allow this traffic");
+    out.push_back(subject(w.forward) + "forwarded packets, so VMs have no connectivity: " +
+                  fix_commands.through + " allow this traffic");
   if (w.forward.empty() || w.table == "inet firewalld") return out;
   for (const auto& bridge : bridges)
     if (!has("iifname \"" + bridge + "\" oifname \"" + bridge + "\""))
-      out.push_back(whose(w.forward) + "packets within the bridge '" + bridge +
-                    "' as well, so its VMs have no connectivity: " + opener_of(w, bridge) +
+      out.push_back(subject(w.forward) + "packets within the bridge '" + bridge +
+                    "' as well, so its VMs have no connectivity: " + fix_commands_for(w, bridge) +
                     " allows this traffic");
   return out;
 }
 
-std::vector<std::string> firewalls_in_the_way(const host& here) {
+std::vector<std::string> firewall_conflicts(const host& here) {
   std::vector<std::string> out;
   const auto nft = find_tool("nft");
   std::istringstream tables{run_tool({nft, "list", "tables"}).output};
@@ -205,9 +206,10 @@ std::vector<std::string> firewalls_in_the_way(const host& here) {
     const auto words = words_of(line);
     if (words.size() < 3 || words[2] == "blixard") continue;
     if (words[1] != "ip" && words[1] != "inet" && !(words[1] == "ip6" && here.has_ipv6)) continue;
-    const auto w = wall_in(run_tool({nft, "-t", "list", "table", words[1], words[2]}).output);
+    const auto w =
+        parse_blocking_table(run_tool({nft, "-t", "list", "table", words[1], words[2]}).output);
     if (!w) continue;
-    const auto found = error_reports_about(*w, here, bridges_seen_by(words[1], here));
+    const auto found = describe_blocking(*w, here, filtered_bridges(words[1], here));
     out.insert(out.end(), found.begin(), found.end());
   }
   return out;

@@ -15,24 +15,24 @@
 namespace blixard::network {
 
 /// An nftables table whose input or forward chain drops packets by default.
-struct wall {
+struct blocking_table {
   std::string table;    // family and name, such as "ip filter"
   std::string input;    // name of the blocking input chain; empty if there is none
   std::string forward;  // name of the blocking forward chain; empty if there is none
   std::string text;     // output of `nft list table`
-  friend bool operator==(const wall&, const wall&) = default;
+  friend bool operator==(const blocking_table&, const blocking_table&) = default;
 };
 
 /// Parses the output of `nft list table`. Returns nullopt if the table accepts packets by default.
-[[nodiscard]] std::optional<wall> wall_in(const std::string& table);
+[[nodiscard]] std::optional<blocking_table> parse_blocking_table(const std::string& table);
 
 /// Returns messages that explain how the table blocks VMs and how to fix it. The result is empty if
 /// the table already has exceptions for VMs. `bridges` lists the bridges with VMs whose bridged
 /// traffic also passes through the table (br_netfilter).
-[[nodiscard]] std::vector<std::string> error_reports_about(
-    const wall& w, const host& here, const std::set<std::string>& bridges = {});
+[[nodiscard]] std::vector<std::string> describe_blocking(const blocking_table& w, const host& here,
+                                                         const std::set<std::string>& bridges = {});
 
 /// Checks all tables on this host and returns their messages. Runs `nft` and blocks.
-[[nodiscard]] std::vector<std::string> firewalls_in_the_way(const host& here);
+[[nodiscard]] std::vector<std::string> firewall_conflicts(const host& here);
 
 }  // namespace blixard::network

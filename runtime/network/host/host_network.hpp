@@ -25,10 +25,11 @@ class host_network {
   using log = std::function<void(const char* level, const std::string& line)>;
 
   /// `space` is the private namespace that contains the network; null means the calling thread's
-  /// namespace. `look_every` is the polling interval for changes that the kernel does not announce.
+  /// namespace. `poll_interval` is the polling interval for changes that the kernel does not
+  /// announce.
   host_network(reconciler by, host here, log note,
                std::shared_ptr<private_namespace> space = nullptr,
-               std::chrono::milliseconds look_every = std::chrono::seconds{10});
+               std::chrono::milliseconds poll_interval = std::chrono::seconds{10});
   /// Leaves the network configuration in place, because VMs outlive the node process.
   ~host_network();
   host_network(const host_network&) = delete;
@@ -37,7 +38,7 @@ class host_network {
   /// Passes in the latest replicated state. `is_current` is false while a node that has just
   /// started is still replaying its log. Calls are ignored until `is_current` has been true once.
   /// Does not block. Thread-safe.
-  void hear(state::host_view now, bool is_current);
+  void update(state::host_view now, bool is_current);
   /// Returns the current network problems on this host, one message each. Thread-safe.
   [[nodiscard]] std::vector<std::string> problems();
   /// Tests whether a VM on this host listens on the port, and returns the result as a message.
@@ -50,56 +51,57 @@ class host_network {
  private:
   using steady = std::chrono::steady_clock;
   /// The reasons for which the thread woke up.
-  struct occasion {
+  struct wakeup {
     state::host_view view;
     bool uplink_is_new = false;
-    bool is_time = false;
+    bool is_poll_due = false;
     network_changes changes;
   };
 
   void run();
-  [[nodiscard]] bool wait(occasion& out);
+  [[nodiscard]] bool wait(wakeup& out);
   [[nodiscard]] bool is_urgent();
-  void attend_to(occasion&& o);
-  void tell_of_missing(const std::set<part>& missing, const network_changes& changes);
+  void handle_wakeup(wakeup&& o);
+  void report_missing(const std::set<component>& missing, const network_changes& changes);
   void on_uplink(const std::string& problem);
   /// Stores the new state. Returns true if it differs in a way that affects networking.
-  bool take_in(state::host_view&& now);
-  void work();
-  void carry_out();
-  [[nodiscard]] bool look_around(bool at_ports, bool at_routes);
-  void look_at_host();
-  void look_at_firewalls(const occasion& o, bool is_turn);
-  [[nodiscard]] std::vector<std::string> crowded();
-  void tell_of(std::vector<std::string>& known, std::vector<std::string> found);
+  bool store_state(state::host_view&& now);
+  void replan();
+  void apply();
+  [[nodiscard]] bool inspect_host(bool check_ports, bool check_routes);
+  void inspect_kernel();
+  void inspect_firewalls(const wakeup& o, bool is_full_check);
+  [[nodiscard]] std::vector<std::string> connection_limit_problems();
+  void report_problems(std::vector<std::string>& known, std::vector<std::string> found);
   void stop();
   /// Returns the host ports that must be forwarded into the private namespace.
-  [[nodiscard]] std::set<way_in> ways_in(bool has_overlay) const;
+  [[nodiscard]] std::set<port_forward> wanted_forwards(bool has_overlay) const;
 
   reconciler reconciler_;  // used only by the thread while it runs
   host here_;
-  const log note_;
+  const log log_;
   const std::shared_ptr<private_namespace> space_;
-  const std::chrono::milliseconds look_every_;
-  std::unique_ptr<kernel_events> updates_;
-  steady::time_point next_look_, next_tables_, next_rest_;
-  unsigned looks_ = 0;
-  picture picture_;
+  const std::chrono::milliseconds poll_interval_;
+  std::unique_ptr<kernel_events> events_;
+  steady::time_point next_poll_, next_tables_, next_routing_;
+  unsigned polls_ = 0;
+  desired_state desired_;
   plan plan_;  // the plan that was applied last
   responder responder_;
-  undone undone_;
-  std::string last_error_report_;
-  bool knows_firewalls_ = false, firewalls_changed_ = false;
+  interference_tracker interference_;
+  std::string last_error_;
+  bool firewalls_checked_ = false, firewalls_changed_ = false;
   std::string routes_;  // output of routes_of_host() at the last check
-  bool knows_kernel_ = false;
+  bool kernel_probed_ = false;
   std::uint64_t refused_ = 0;  // connections rejected by the per-VM limit, at the last check
   // The problems last reported: conflicts, blocking firewalls, interference by other programs, and
   // VMs at their connection limit.
-  std::vector<std::string> in_the_way_, firewalls_, taken_away_, crowded_;
+  std::vector<std::string> conflicts_, firewalls_, interference_problems_,
+      connection_limit_problems_;
 
   const unique_fd wake_;
-  std::mutex mutex_;        // protects the members below
-  state::host_view heard_;  // the latest replicated state
+  std::mutex mutex_;         // protects the members below
+  state::host_view latest_;  // the latest replicated state
   std::vector<std::string> problems_, failed_;
   std::string uplink_problem_;
   bool uplink_is_new_ = false;

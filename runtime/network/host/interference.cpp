@@ -6,9 +6,9 @@ namespace blixard::network {
 namespace {
 
 /// Returns advice on how to stop the interference, or an empty string if there is none.
-std::string cure(part what, const std::string& by) {
+std::string advice_for(component what, const std::string& by) {
   const auto is_by = [&](std::string_view name) { return by.find(name) != std::string::npos; };
-  if (what == part::table)
+  if (what == component::table)
     return "start its rules with `delete table` for its own tables instead of `flush ruleset`";
   if (is_by("systemd-networkd"))
     return "set `ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` under [Network] "
@@ -21,38 +21,39 @@ std::string cure(part what, const std::string& by) {
 
 }  // namespace
 
-std::string_view name_of(part what) noexcept {
+std::string_view name_of(component what) noexcept {
   switch (what) {
-    case part::table:
+    case component::table:
       return "the node's nftables table";
-    case part::links:
+    case component::links:
       return "VM interfaces";
-    case part::routes:
+    case component::routes:
       return "VM addresses and routes";
-    case part::forwarding:
+    case component::forwarding:
       return "packet forwarding";
   }
   return {};
 }
 
-bool undone::note(part what, const std::string& by, const std::string& why, time_point now) {
+bool interference_tracker::note(component what, const std::string& by, const std::string& why,
+                                time_point now) {
   auto& it = all_[what];
-  std::erase_if(it.times, [&](time_point t) { return now - t > within; });
-  it.is_said = it.is_said && !it.times.empty();
-  if (it.times.size() == often) it.times.erase(it.times.begin());
+  std::erase_if(it.times, [&](time_point t) { return now - t > window; });
+  it.is_reported = it.is_reported && !it.times.empty();
+  if (it.times.size() == repeat_threshold) it.times.erase(it.times.begin());
   it.times.push_back(now);
   if (!by.empty()) it.by = by;
   it.why = why;
-  const bool is_first = !it.is_said;
-  it.is_said = it.is_said || it.times.size() == often;
+  const bool is_first = !it.is_reported;
+  it.is_reported = it.is_reported || it.times.size() == repeat_threshold;
   return is_first;
 }
 
-std::vector<std::string> undone::sentences(time_point now) const {
+std::vector<std::string> interference_tracker::messages(time_point now) const {
   std::vector<std::string> out;
   for (const auto& [what, it] : all_) {
-    if (!it.is_said || now - it.times.back() > within) continue;
-    auto end = it.why.empty() ? cure(what, it.by) : it.why;
+    if (!it.is_reported || now - it.times.back() > window) continue;
+    auto end = it.why.empty() ? advice_for(what, it.by) : it.why;
     out.push_back((it.by.empty() ? "another program" : it.by) + " keeps removing " +
                   std::string{name_of(what)} + (end.empty() ? "" : ": " + end));
   }

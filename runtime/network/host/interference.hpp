@@ -11,31 +11,31 @@
 
 namespace blixard::network {
 
-class undone {
+class interference_tracker {
  public:
   using time_point = std::chrono::steady_clock::time_point;
   /// This many removals within this period count as repeated interference. The problem is reported
   /// until a full period passes without a removal.
-  static constexpr int often = 3;
-  static constexpr std::chrono::minutes within{10};
+  static constexpr int repeat_threshold = 3;
+  static constexpr std::chrono::minutes window{10};
 
   /// Records a removal. `by` is the likely program, or empty if unknown. `why` is an optional
   /// explanation that is appended to the message. Returns true if the removal should be logged,
   /// which is the case until the interference is reported as a problem.
-  bool note(part what, const std::string& by, const std::string& why, time_point now);
+  bool note(component what, const std::string& by, const std::string& why, time_point now);
   /// Returns one message per problem. The text stays the same while the problem lasts.
-  [[nodiscard]] std::vector<std::string> sentences(time_point now) const;
+  [[nodiscard]] std::vector<std::string> messages(time_point now) const;
 
  private:
   struct record {
     std::vector<time_point> times;  // the most recent removals
-    bool is_said = false;
+    bool is_reported = false;
     std::string by, why;
   };
-  std::map<part, record> all_;
+  std::map<component, record> all_;
 };
 
 /// Returns the name that log lines and problem messages use for `what`.
-[[nodiscard]] std::string_view name_of(part what) noexcept;
+[[nodiscard]] std::string_view name_of(component what) noexcept;
 
 }  // namespace blixard::network

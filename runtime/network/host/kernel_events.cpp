@@ -23,7 +23,7 @@ namespace {
 
 constexpr std::string_view our_table = "blixard";
 
-attributes behind(std::size_t head, const kernel_message& m) {
+attributes attributes_after(std::size_t head, const kernel_message& m) {
   return attributes{m.body.substr(std::min(m.body.size(), head))};
 }
 
@@ -34,7 +34,7 @@ bool ends_change(const kernel_message& m) { return (m.type & 0xFFU) == NFT_MSG_N
 bool is_about_our_table(const kernel_message& m) {
   const auto family = read_as<nfgenmsg>(m.body).nfgen_family;
   return (family == NFPROTO_IPV4 || family == NFPROTO_IPV6 || family == NFPROTO_BRIDGE) &&
-         behind(sizeof(nfgenmsg), m).text(NFTA_TABLE_NAME) == our_table;
+         attributes_after(sizeof(nfgenmsg), m).text(NFTA_TABLE_NAME) == our_table;
 }
 
 std::string link_name(unsigned index) {
@@ -44,25 +44,26 @@ std::string link_name(unsigned index) {
 
 /// Returns true if the message reports that one of our objects was removed or disabled, and sets
 /// `what` to its kind.
-bool takes_away(const kernel_message& m, part& what) {
+bool removes_our_object(const kernel_message& m, component& what) {
   switch (m.type) {
     case RTM_DELROUTE:
-      what = part::routes;
+      what = component::routes;
       return read_as<rtmsg>(m.body).rtm_protocol == route_protocol;
     case RTM_DELRULE:
-      what = part::routes;
-      return behind(sizeof(fib_rule_hdr), m).number<std::uint8_t>(FRA_PROTOCOL) == route_protocol;
+      what = component::routes;
+      return attributes_after(sizeof(fib_rule_hdr), m).number<std::uint8_t>(FRA_PROTOCOL) ==
+             route_protocol;
     case RTM_DELADDR:
-      what = part::routes;
+      what = component::routes;
       return is_our_link(link_name(read_as<ifaddrmsg>(m.body).ifa_index));
     case RTM_DELLINK:
     case RTM_NEWLINK:
-      what = part::links;
-      return is_our_link(behind(sizeof(ifinfomsg), m).text(IFLA_IFNAME)) &&
+      what = component::links;
+      return is_our_link(attributes_after(sizeof(ifinfomsg), m).text(IFLA_IFNAME)) &&
              (m.type == RTM_DELLINK || (read_as<ifinfomsg>(m.body).ifi_flags & IFF_UP) == 0);
     case RTM_NEWNETCONF: {
-      what = part::forwarding;
-      const auto on = behind(sizeof(netconfmsg), m).find(NETCONFA_FORWARDING);
+      what = component::forwarding;
+      const auto on = attributes_after(sizeof(netconfmsg), m).find(NETCONFA_FORWARDING);
       return !on.empty() && read_as<int>(on) == 0;
     }
     default:
@@ -89,44 +90,44 @@ std::string name_of_sender(std::uint32_t port, const char* networkd) {
   return port == 1 && ::access(networkd, F_OK) == 0 ? "systemd-networkd" : name_of_process(port);
 }
 
-kernel_events::kernel_events() : tables_(NETLINK_NETFILTER), rest_(NETLINK_ROUTE) {
-  hears_all_ = tables_.join(NFNLGRP_NFTABLES);
+kernel_events::kernel_events() : tables_(NETLINK_NETFILTER), routing_(NETLINK_ROUTE) {
+  is_fully_subscribed_ = tables_.join(NFNLGRP_NFTABLES);
   for (const unsigned group :
        {RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV4_ROUTE,
         RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF})
-    hears_all_ = rest_.join(group) && hears_all_;
-  for (const unsigned group : {RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE}) (void)rest_.join(group);
+    is_fully_subscribed_ = routing_.join(group) && is_fully_subscribed_;
+  for (const unsigned group : {RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE}) (void)routing_.join(group);
 }
 
 void kernel_events::take_tables(network_changes& out) {
-  bool is_hurt = false;
+  bool touches_our_table = false;
   const auto on_message = [&](const kernel_message& m) {
-    const auto all = behind(sizeof(nfgenmsg), m);
+    const auto all = attributes_after(sizeof(nfgenmsg), m);
     if (ends_change(m)) {
-      if (std::exchange(is_hurt, false))
-        out.by[part::table] = name_of_process(ntohl(all.number<std::uint32_t>(NFTA_GEN_PROC_PID)),
-                                              all.text(NFTA_GEN_PROC_NAME));
+      if (std::exchange(touches_our_table, false))
+        out.by[component::table] = name_of_process(
+            ntohl(all.number<std::uint32_t>(NFTA_GEN_PROC_PID)), all.text(NFTA_GEN_PROC_NAME));
       return;
     }
     const bool is_our_own = is_about_our_table(m);
-    is_hurt = is_hurt || is_our_own;
-    out.of_table = out.of_table || is_our_own;
-    out.of_others = out.of_others || !is_our_own;
+    touches_our_table = touches_our_table || is_our_own;
+    out.own_table_changed = out.own_table_changed || is_our_own;
+    out.other_table_changed = out.other_table_changed || !is_our_own;
   };
   if (tables_.take_updates(on_message)) return;
-  out.is_guess = !out.of_table;
-  out.of_table = out.of_others = true;
+  out.is_guess = !out.own_table_changed;
+  out.own_table_changed = out.other_table_changed = true;
 }
 
-void kernel_events::take_rest(network_changes& out) {
+void kernel_events::take_routing(network_changes& out) {
   const auto on_message = [&](const kernel_message& m) {
-    out.of_rest = true;
-    part what{};
-    if (!takes_away(m, what)) return;
+    out.routing_changed = true;
+    component what{};
+    if (!removes_our_object(m, what)) return;
     auto& by = out.by[what];
     if (by.empty()) by = name_of_sender(m.sender);
   };
-  if (!rest_.take_updates(on_message)) out.of_rest = true;
+  if (!routing_.take_updates(on_message)) out.routing_changed = true;
 }
 
 // ---------------------------------------------------------------- table_watch
@@ -145,18 +146,18 @@ std::optional<unsigned> table_watch::count() {
   return has_all ? std::optional{changes} : std::nullopt;
 }
 
-void table_watch::listen() { has_harm_ = count() != 0U || has_harm_; }
+void table_watch::listen() { has_foreign_change_ = count() != 0U || has_foreign_change_; }
 
-void table_watch::end_own(bool has_worked) {
+void table_watch::end_own(bool succeeded) {
   const auto changes = count();
   // Rewriting the table here would only overflow the buffer again.
-  has_doubt_ = has_doubt_ || !changes;
-  has_harm_ = has_harm_ || changes.value_or(0) > (has_worked ? 1U : 0U);
+  has_overflow_ = has_overflow_ || !changes;
+  has_foreign_change_ = has_foreign_change_ || changes.value_or(0) > (succeeded ? 1U : 0U);
 }
 
-bool table_watch::take_harm() {
+bool table_watch::take_foreign_change() {
   listen();
-  return std::exchange(has_harm_, false);
+  return std::exchange(has_foreign_change_, false);
 }
 
 }  // namespace blixard::network

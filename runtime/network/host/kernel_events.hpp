@@ -14,15 +14,15 @@
 namespace blixard::network {
 
 /// The kinds of objects that a node configures on its host.
-enum class part { table, links, routes, forwarding };
+enum class component { table, links, routes, forwarding };
 
 struct network_changes {
-  bool of_table = false;   // our nftables table has changed, or may have
-  bool is_guess = false;   // of_table is set only because notifications were lost
-  bool of_others = false;  // another program's table, such as a firewall, has changed
-  bool of_rest = false;    // an interface, address, route or sysctl has changed
+  bool own_table_changed = false;  // our nftables table has changed, or may have
+  bool is_guess = false;           // own_table_changed is set only because notifications were lost
+  bool other_table_changed = false;  // another program's table, such as a firewall, has changed
+  bool routing_changed = false;      // an interface, address, route or sysctl has changed
   /// The program that removed each kind of object, where it is known.
-  std::map<part, std::string> by;
+  std::map<component, std::string> by;
 };
 
 class kernel_events {
@@ -32,16 +32,16 @@ class kernel_events {
 
   /// These add the pending nftables and routing notifications, respectively, to `out`.
   void take_tables(network_changes& out);
-  void take_rest(network_changes& out);
+  void take_routing(network_changes& out);
   /// File descriptors for poll(); -1 if the socket could not be opened.
   [[nodiscard]] int tables() const noexcept { return tables_.fd(); }
-  [[nodiscard]] int rest() const noexcept { return rest_.fd(); }
+  [[nodiscard]] int routing() const noexcept { return routing_.fd(); }
   /// Returns false if a subscription failed, so that some changes are found only by polling.
-  [[nodiscard]] bool hears_all() const noexcept { return hears_all_; }
+  [[nodiscard]] bool is_fully_subscribed() const noexcept { return is_fully_subscribed_; }
 
  private:
-  netlink tables_, rest_;
-  bool hears_all_ = true;
+  netlink tables_, routing_;
+  bool is_fully_subscribed_ = true;
 };
 
 /// Distinguishes other programs' changes to our nftables tables from our own. Each run of `nft` is
@@ -57,13 +57,13 @@ class table_watch {
   void listen();
   /// Call these before and after each run of `nft` that changes our tables.
   void begin_own() { listen(); }
-  void end_own(bool has_worked);
+  void end_own(bool succeeded);
 
   /// Returns true if another program has, or may have, changed our tables since the last call.
-  [[nodiscard]] bool take_harm();
+  [[nodiscard]] bool take_foreign_change();
   /// Returns true if one of our own changes overflowed the socket buffer since the last call, which
   /// may have hidden a change by another program.
-  [[nodiscard]] bool take_doubt() { return std::exchange(has_doubt_, false); }
+  [[nodiscard]] bool take_overflow() { return std::exchange(has_overflow_, false); }
 
  private:
   /// Returns the number of transactions that changed our tables, or nullopt if notifications were
@@ -71,7 +71,7 @@ class table_watch {
   [[nodiscard]] std::optional<unsigned> count();
 
   netlink tables_;
-  bool has_harm_ = false, has_doubt_ = false;
+  bool has_foreign_change_ = false, has_overflow_ = false;
 };
 
 /// Returns name_of_process() for the sender of a netlink message. The netlink port is the pid of

@@ -9,9 +9,9 @@
 namespace blixard::network {
 
 /// Writes a sysctl. `where` is relative to /proc/sys/net. Returns true on success.
-bool set_kernel(std::string_view where, std::string_view value);
+bool write_sysctl(std::string_view where, std::string_view value);
 /// Reads a sysctl. Returns an empty string if it does not exist.
-[[nodiscard]] std::string kernel_has(std::string_view where);
+[[nodiscard]] std::string read_sysctl(std::string_view where);
 
 struct forwarding {
   std::string_view setting;
@@ -29,6 +29,6 @@ inline constexpr std::array all_forwarding{
 void allow_ipv6(const std::string& link, bool has_it);
 /// Changes accept_ra from 1 to 2 on all interfaces. Otherwise the host would ignore router
 /// advertisements once it forwards packets.
-void keep_hearing_routers();
+void keep_accepting_ra();
 
 }  // namespace blixard::network

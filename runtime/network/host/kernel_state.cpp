@@ -48,7 +48,7 @@ class reader {
     const auto routes = [this](const auto& m) { add_route(m); };
     const auto neighbours = [this](const auto& m) { add_neighbour(m); };
     // Read the interfaces first, because all other objects refer to their names.
-    bool is_whole =
+    bool is_complete =
         list(RTM_GETLINK, ifinfomsg{}, links) && list(RTM_GETADDR, ifaddrmsg{}, addresses);
     for (const std::uint8_t family : {AF_INET, AF_INET6}) {
       rtmsg ours{};
@@ -56,14 +56,15 @@ class reader {
       ours.rtm_protocol = route_protocol;
       ndmsg theirs{};
       theirs.ndm_family = family;
-      is_whole =
-          is_whole && list(RTM_GETROUTE, ours, routes) && list(RTM_GETNEIGH, theirs, neighbours);
+      is_complete =
+          is_complete && list(RTM_GETROUTE, ours, routes) && list(RTM_GETNEIGH, theirs, neighbours);
       fib_rule_hdr rules{};
       rules.family = family;
       (family == AF_INET ? out_.has_rules4 : out_.has_rules6) =
           list(RTM_GETRULE, rules, [this](const auto& m) { add_rule(m); });
     }
-    return is_whole && list_forwarding(neighbours) ? std::optional(std::move(out_)) : std::nullopt;
+    return is_complete && list_forwarding(neighbours) ? std::optional(std::move(out_))
+                                                      : std::nullopt;
   }
 
  private:
@@ -97,15 +98,15 @@ class reader {
          .master = all.number<std::uint32_t>(IFLA_MASTER),
          .is_up = (head.ifi_flags & IFF_UP) != 0,
          .mtu = all.number<std::uint32_t>(IFLA_MTU),
-         .mac = hex_of(all.find(IFLA_ADDRESS), ":"),
+         .mac = hex_encode(all.find(IFLA_ADDRESS), ":"),
          .alias = all.text(IFLA_IFALIAS),
-         .answers_for_others = setting(four, IPV4_DEVCONF_PROXY_ARP - 1) != 0,
+         .proxy_arp = setting(four, IPV4_DEVCONF_PROXY_ARP - 1) != 0,
          .arp_ignore = setting(four, IPV4_DEVCONF_ARP_IGNORE - 1),
          .forwards4 = setting(four, IPV4_DEVCONF_FORWARDING - 1) != 0,
          .forwards6 = setting(six, DEVCONF_FORWARDING) != 0,
-         .takes_localhost = setting(four, IPV4_DEVCONF_ROUTE_LOCALNET - 1) != 0,
+         .route_localnet = setting(four, IPV4_DEVCONF_ROUTE_LOCALNET - 1) != 0,
          .has_ipv6 = !six.empty() && setting(six, DEVCONF_DISABLE_IPV6) == 0,
-         .hears_routers = setting(six, DEVCONF_ACCEPT_RA) != 0};
+         .accept_ra = setting(six, DEVCONF_ACCEPT_RA) != 0};
     const attributes details{info.find(IFLA_INFO_DATA)};
     l.filters_vlans =
         l.kind == "bridge" && details.number<std::uint8_t>(IFLA_BR_VLAN_FILTERING) != 0;
@@ -128,12 +129,12 @@ class reader {
     const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
     const bool is_6 = head.rtm_family == AF_INET6;
     const auto to = all.find(RTA_DST);
-    const bool is_end = head.rtm_type == RTN_UNREACHABLE;
-    std::string line = "route replace " + std::string{is_end ? "unreachable " : ""} +
+    const bool is_unreachable = head.rtm_type == RTN_UNREACHABLE;
+    std::string line = "route replace " + std::string{is_unreachable ? "unreachable " : ""} +
                        (to.empty() ? (is_6 ? "::" : "0.0.0.0") : address_text(to));
     if (head.rtm_dst_len != (is_6 ? 128 : 32)) line += "/" + std::to_string(head.rtm_dst_len);
     if (const auto via = all.find(RTA_GATEWAY); !via.empty()) line += " via " + address_text(via);
-    if (!is_end) line += " dev " + names_[all.number<unsigned>(RTA_OIF)];
+    if (!is_unreachable) line += " dev " + names_[all.number<unsigned>(RTA_OIF)];
     if (!all.find(RTA_GATEWAY).empty()) line += " onlink";
     const auto metric = all.number<std::uint32_t>(RTA_PRIORITY);
     if (metric != 0 && !(is_6 && metric == usual_metric6))
@@ -156,7 +157,7 @@ class reader {
     const auto head = read_as<ndmsg>(m.body);
     if (m.type != RTM_NEWNEIGH || (head.ndm_state & NUD_PERMANENT) == 0) return;
     const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
-    const auto mac = hex_of(all.find(NDA_LLADDR), ":");
+    const auto mac = hex_encode(all.find(NDA_LLADDR), ":");
     const auto at = address_text(all.find(NDA_DST));
     const auto dev = " dev " + names_[static_cast<unsigned>(head.ndm_ifindex)];
     out_.lines.insert(head.ndm_family == AF_BRIDGE
@@ -170,7 +171,7 @@ class reader {
 };
 
 /// Returns true if the interface matches the command "link set dev NAME KEY VALUE ... up".
-bool is_so(const kernel_state& all, const std::string& line) {
+bool link_matches(const kernel_state& all, const std::string& line) {
   std::istringstream words{line};
   std::string word, value;
   for (int i = 0; i < 4; ++i) words >> word;
@@ -199,7 +200,7 @@ bool is_so(const kernel_state& all, const std::string& line) {
 
 bool kernel_state::has(const step& s) const {
   constexpr std::string_view flush = "address flush";
-  if (s.make.starts_with("link set ")) return is_so(*this, s.make);
+  if (s.make.starts_with("link set ")) return link_matches(*this, s.make);
   if (s.make.starts_with("rule ") && !(s.by_ipv6 ? has_rules6 : has_rules4)) return true;
   if (!s.make.starts_with(flush)) return lines.contains(s.make);
   const auto link = s.make.substr(flush.size());  // " dev NAME"
@@ -210,15 +211,15 @@ bool kernel_state::has(const step& s) const {
 }
 
 std::set<std::string> networks_of_host(const kernel_state& all,
-                                       const std::set<std::string>& to_outside) {
-  constexpr std::array<std::string_view, 4> ends_here{"veth", "dummy", "ifb", "vrf"};
-  const auto leads_out = [&](const link_state& l) {
-    return l.kind != "bridge" && std::ranges::find(ends_here, l.kind) == ends_here.end();
+                                       const std::set<std::string>& default_links) {
+  constexpr std::array<std::string_view, 4> local_kinds{"veth", "dummy", "ifb", "vrf"};
+  const auto is_external = [&](const link_state& l) {
+    return l.kind != "bridge" && std::ranges::find(local_kinds, l.kind) == local_kinds.end();
   };
   // A bridge that only connects VMs and containers has just taps and veth pairs as ports.
-  const auto has_way_out = [&](const link_state& bridge) {
+  const auto has_external_port = [&](const link_state& bridge) {
     return std::ranges::any_of(all.links, [&](const auto& l) {
-      return l.second.master == bridge.index && l.second.kind != "tun" && leads_out(l.second);
+      return l.second.master == bridge.index && l.second.kind != "tun" && is_external(l.second);
     });
   };
   std::set<unsigned> bridges;
@@ -227,7 +228,8 @@ std::set<std::string> networks_of_host(const kernel_state& all,
   std::set<std::string> out;
   for (const auto& [name, l] : all.links) {
     if (name == "lo" || is_our_link(name) || bridges.contains(l.master)) continue;
-    if (l.kind != "bridge" || to_outside.contains(name) || has_way_out(l)) out.insert(name);
+    if (l.kind != "bridge" || default_links.contains(name) || has_external_port(l))
+      out.insert(name);
   }
   return out;
 }

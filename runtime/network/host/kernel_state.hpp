@@ -21,12 +21,12 @@ struct link_state {
   std::uint32_t mtu = 0;
   std::string mac;  // hexadecimal, with colons
   std::string alias;
-  bool answers_for_others = false;
+  bool proxy_arp = false;
   int arp_ignore = 0;
   bool forwards4 = false, forwards6 = false;
-  bool takes_localhost = false;  // allows packets to and from 127.0.0.0/8
+  bool route_localnet = false;  // allows packets to and from 127.0.0.0/8
   bool has_ipv6 = false;
-  bool hears_routers = false;  // accepts IPv6 router advertisements
+  bool accept_ra = false;      // accepts IPv6 router advertisements
   bool filters_vlans = false;  // bridges only
   bool has_owner = true;       // taps only: only the owner and root can open the tap
 };
@@ -44,9 +44,9 @@ struct kernel_state {
 
 /// Returns the interfaces that connect this host to its own networks. The result excludes our
 /// interfaces, bridge ports, and bridges that contain only containers and VMs, for which Docker or
-/// libvirt needs forwarding. A bridge in `to_outside` is always included.
+/// libvirt needs forwarding. A bridge in `default_links` is always included.
 [[nodiscard]] std::set<std::string> networks_of_host(const kernel_state& all,
-                                                     const std::set<std::string>& to_outside);
+                                                     const std::set<std::string>& default_links);
 
 /// Reads the state of the calling thread's network namespace. Returns nullopt if the kernel did not
 /// return a consistent dump.

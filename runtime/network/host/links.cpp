@@ -16,7 +16,7 @@ namespace {
 
 unique_fd any_socket() { return unique_fd{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)}; }
 
-ifreq about(const std::string& link) {
+ifreq request_for(const std::string& link) {
   ifreq request{};
   std::strncpy(request.ifr_name, link.c_str(), IFNAMSIZ - 1);
   return request;
@@ -29,18 +29,18 @@ std::optional<std::uint32_t> mtu_of_bridge(const std::string& name) {
   // Do not use /sys, which may show the interfaces of another network namespace.
   ethtool_drvinfo driver{};
   driver.cmd = ETHTOOL_GDRVINFO;
-  auto request = about(name);
+  auto request = request_for(name);
   request.ifr_data = reinterpret_cast<char*>(&driver);
   if (::ioctl(fd.get(), SIOCETHTOOL, &request) != 0 || std::string_view{driver.driver} != "bridge")
     return std::nullopt;
-  request = about(name);
+  request = request_for(name);
   if (::ioctl(fd.get(), SIOCGIFMTU, &request) != 0) return std::nullopt;
   return static_cast<std::uint32_t>(request.ifr_mtu);
 }
 
-void leave_checksums_open(const std::string& link, bool may) {
-  ethtool_value value{.cmd = ETHTOOL_STXCSUM, .data = may ? 1U : 0U};
-  auto request = about(link);
+void set_checksum_offload(const std::string& link, bool enabled) {
+  ethtool_value value{.cmd = ETHTOOL_STXCSUM, .data = enabled ? 1U : 0U};
+  auto request = request_for(link);
   request.ifr_data = reinterpret_cast<char*>(&value);
   (void)::ioctl(any_socket().get(), SIOCETHTOOL, &request);
 }

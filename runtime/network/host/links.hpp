@@ -11,6 +11,6 @@ namespace blixard::network {
 [[nodiscard]] std::optional<std::uint32_t> mtu_of_bridge(const std::string& name);
 
 /// Turns transmit checksum offload on or off for the interface.
-void leave_checksums_open(const std::string& link, bool may);
+void set_checksum_offload(const std::string& link, bool enabled);
 
 }  // namespace blixard::network

@@ -25,22 +25,22 @@ persistent_process persistent_process::begin(const std::vector<std::string>& arg
                                              const std::function<bool(int ready)>& first) {
   std::array<int, 2> fds{};
   if (::pipe2(fds.data(), O_CLOEXEC) != 0) return {};
-  const unique_fd heard{fds[0]};
+  const unique_fd read_end{fds[0]};
   unique_fd ready{fds[1]};
   const auto arguments = pointers_to(argv);
   const pid_t pid = ::fork();
   if (pid == 0) {
     ::setsid();
-    const int nothing = ::open("/dev/null", O_RDWR);
-    for (int fd = 0; fd < 3; ++fd) ::dup2(nothing, fd);
+    const int null_fd = ::open("/dev/null", O_RDWR);
+    for (int fd = 0; fd < 3; ++fd) ::dup2(null_fd, fd);
     if (::chdir(directory.c_str()) == 0 && first(ready.get()))
       ::execv(arguments[0], arguments.data());
     ::_exit(1);
   }
   ready.reset();
-  pollfd p{heard.get(), POLLIN, 0};
-  char word = 0;
-  if (pid > 0 && ::poll(&p, 1, process_timeout_ms) == 1 && ::read(heard.get(), &word, 1) == 1)
+  pollfd p{read_end.get(), POLLIN, 0};
+  char byte = 0;
+  if (pid > 0 && ::poll(&p, 1, process_timeout_ms) == 1 && ::read(read_end.get(), &byte, 1) == 1)
     return {pid, process_start_time(pid).value_or(0)};
   if (pid > 0) ::kill(pid, SIGKILL);
   if (pid > 0) ::waitpid(pid, nullptr, 0);

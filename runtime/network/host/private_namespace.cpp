@@ -34,26 +34,26 @@ bool make_namespaces() {
 
 private_namespace::private_namespace(const std::string& directory)
     : directory_(directory),
-      keeper_(persistent_process::find(directory + "/" + space_record_name)),
+      holder_(persistent_process::find(directory + "/" + space_record_name)),
       uplink_(directory) {}
 
-tl::expected<void, error> private_namespace::start_keeper() {
+tl::expected<void, error> private_namespace::start_holder() {
   const auto program = find_tool("sleep");
-  keeper_ = persistent_process::begin({program, "infinity"}, directory_, [](int ready) {
+  holder_ = persistent_process::begin({program, "infinity"}, directory_, [](int ready) {
     return make_namespaces() && ::write(ready, "1", 1) == 1;
   });
-  if (keeper_.pid == 0) return unsupported("this host does not allow unprivileged user namespaces");
+  if (holder_.pid == 0) return unsupported("this host does not allow unprivileged user namespaces");
   return {};
 }
 
 /// Joins the user namespace, which grants root's network capabilities inside it. The iproute2 and
 /// nftables tools and the VM guards inherit these capabilities.
 tl::expected<void, error> private_namespace::become_owner() const {
-  const auto there = "/proc/" + std::to_string(keeper_.pid) + "/ns/user";
+  const auto there = "/proc/" + std::to_string(holder_.pid) + "/ns/user";
   const unique_fd space{::open(there.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!space || ::setns(space.get(), CLONE_NEWUSER) != 0)
     return tl::unexpected(system_error("a user namespace"));
-  if (!pass_on_network_permissions())
+  if (!pass_on_network_capabilities())
     return unsupported("this host does not let unprivileged users manage a network namespace");
   return {};
 }
@@ -64,16 +64,16 @@ tl::expected<private_namespace, error> private_namespace::enter(const std::strin
   std::error_code failed;
   std::filesystem::create_directories(data_dir, failed);
   private_namespace out{std::filesystem::absolute(data_dir, failed).string()};
-  const bool is_new = !out.keeper_.lives();
+  const bool is_new = !out.holder_.lives();
   if (is_new) {
     out.uplink_.end();
-    if (auto done = out.start_keeper(); !done) return tl::unexpected(done.error());
+    if (auto done = out.start_holder(); !done) return tl::unexpected(done.error());
   }
-  if (auto done = out.uplink_.open(out.keeper_); !done) {
+  if (auto done = out.uplink_.open(out.holder_); !done) {
     if (is_new) out.end();
     return tl::unexpected(done.error());
   }
-  out.keeper_.keep(out.directory_ + "/" + space_record_name);
+  out.holder_.keep(out.directory_ + "/" + space_record_name);
   if (auto done = out.become_owner(); !done) {
     if (is_new) out.end();
     return tl::unexpected(done.error());
@@ -81,22 +81,22 @@ tl::expected<private_namespace, error> private_namespace::enter(const std::strin
   return out;
 }
 
-void private_namespace::clear_away(const std::string& data_dir) {
+void private_namespace::remove_leftovers(const std::string& data_dir) {
   private_namespace{data_dir}.end();
 }
 
 std::string private_namespace::path() const {
-  return "/proc/" + std::to_string(keeper_.pid) + "/ns/net";
+  return "/proc/" + std::to_string(holder_.pid) + "/ns/net";
 }
 
-void private_namespace::go_there() const {
+void private_namespace::attach_thread() const {
   const unique_fd space{::open(path().c_str(), O_RDONLY | O_CLOEXEC)};
   ::setns(space.get(), CLONE_NEWNET);
 }
 
 void private_namespace::end() {
   uplink_.end();
-  keeper_.end();
+  holder_.end();
   ::unlink((directory_ + "/" + space_record_name).c_str());
 }
 

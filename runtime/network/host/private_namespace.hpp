@@ -26,23 +26,23 @@ class private_namespace {
 
   /// Destroys the namespace of an earlier incarnation and everything in it. The caller must own the
   /// data directory; otherwise another node process may be using the namespace.
-  static void clear_away(const std::string& data_dir);
+  static void remove_leftovers(const std::string& data_dir);
 
   /// Returns the namespace's path in /proc, through which a VM's guard joins it (vm::launch_plan).
   [[nodiscard]] std::string path() const;
   /// Moves the calling thread into the network namespace.
-  void go_there() const;
-  [[nodiscard]] uplink& way_out() noexcept { return uplink_; }
+  void attach_thread() const;
+  [[nodiscard]] uplink& host_uplink() noexcept { return uplink_; }
   /// Destroys the namespace and everything in it.
   void end();
 
  private:
   explicit private_namespace(const std::string& directory);
-  tl::expected<void, error> start_keeper();
+  tl::expected<void, error> start_holder();
   [[nodiscard]] tl::expected<void, error> become_owner() const;
 
   std::string directory_;
-  persistent_process keeper_;
+  persistent_process holder_;
   uplink uplink_;
 };
 

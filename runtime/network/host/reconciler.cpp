@@ -46,7 +46,7 @@ std::string owner_mark(node_id self) {
 }
 
 /// Takes the lock of the current network namespace. The lock is held until the process exits.
-unique_fd take_namespace() {
+unique_fd lock_namespace() {
   unique_fd fd{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
   sockaddr_un name{};
   name.sun_family = AF_UNIX;
@@ -85,9 +85,9 @@ std::set<std::string> own_addresses() {
 }
 
 /// Returns true if a tap has the sysctls that make_tap() sets.
-bool is_set(const link_state& l, bool has_ipv6) {
-  return l.answers_for_others && l.arp_ignore == tap_arp_ignore && l.has_ipv6 == has_ipv6 &&
-         !(has_ipv6 && l.hears_routers);
+bool is_tap_configured(const link_state& l, bool has_ipv6) {
+  return l.proxy_arp && l.arp_ignore == tap_arp_ignore && l.has_ipv6 == has_ipv6 &&
+         !(has_ipv6 && l.accept_ra);
 }
 
 /// Returns true if VM traffic arrives on this interface and must be forwarded.
@@ -114,12 +114,12 @@ bool has_empty_chain(const std::string& table) {
 }
 
 /// The returned checkers hold references into `wanted`.
-std::vector<flow_judge> judges_of(const plan& wanted) {
+std::vector<flow_checker> checkers_for(const plan& wanted) {
   const auto own = own_addresses();
-  std::vector<flow_judge> judges;
-  judges.reserve(wanted.sides.size());
-  for (const auto& w : wanted.sides) judges.emplace_back(w, own);
-  return judges;
+  std::vector<flow_checker> checkers;
+  checkers.reserve(wanted.policies.size());
+  for (const auto& w : wanted.policies) checkers.emplace_back(w, own);
+  return checkers;
 }
 
 }  // namespace
@@ -137,8 +137,8 @@ tl::expected<reconciler, error> reconciler::take() {
     if (path->empty())
       return unsupported(std::string{name} + " is not installed (apt-get install " + package + ")");
   }
-  out.taken_ = take_namespace();
-  if (!out.taken_) return unsupported("another node already manages the network of this host");
+  out.lock_ = lock_namespace();
+  if (!out.lock_) return unsupported("another node already manages the network of this host");
   if (const auto asked = run_tool({out.nft_, "list", "tables"}); !asked.ok())
     return unsupported("nft does not work: " + asked.reason());
   if (::faccessat(AT_FDCWD, "/proc/sys/net/ipv4/ip_forward", W_OK, AT_EACCESS) != 0)
@@ -149,7 +149,7 @@ tl::expected<reconciler, error> reconciler::take() {
 namespace {
 
 /// Returns true if the host has any bridge, such as Docker's or libvirt's.
-bool has_bridges_of_others() {
+bool has_other_bridges() {
   std::error_code none;
   for (const auto& link : std::filesystem::directory_iterator{"/sys/class/net", none})
     if (std::filesystem::exists(link.path() / "bridge", none)) return true;
@@ -158,9 +158,9 @@ bool has_bridges_of_others() {
 
 }  // namespace
 
-bool reconciler::clear_away(node_id self) {
-  const auto is_there = [](const char* link) { return ::if_nametoindex(link) != 0; };
-  if (std::ranges::none_of(links_between_hosts, is_there)) return false;
+bool reconciler::remove_leftovers(node_id self) {
+  const auto exists = [](const char* link) { return ::if_nametoindex(link) != 0; };
+  if (std::ranges::none_of(links_between_hosts, exists)) return false;
   auto old = take();
   if (!old) return false;
   const auto shown = run_tool({old->ip_, "-o", "link", "show"}).output;
@@ -181,7 +181,7 @@ tl::expected<std::string, error> reconciler::encrypt() {
 /// Adopts the objects of an earlier incarnation. Those that are not in the plan are removed later,
 /// when the steps are compared.
 void reconciler::find_old() {
-  looked_ = true;
+  found_old_ = true;
   const auto there = read_kernel_state().value_or(kernel_state{});
   for (const auto& line : there.lines) {
     if (line.starts_with("rule ")) {
@@ -192,10 +192,10 @@ void reconciler::find_old() {
     constexpr std::string_view begin = "route replace ";
     if (!line.starts_with(begin)) continue;
     const auto route = line.substr(begin.size());
-    const bool is_end = route.starts_with("unreachable ");
-    const auto to = is_end ? route.substr(0, route.find(' ', route.find(' ') + 1))
-                           : route.substr(0, route.find(' '));
-    made_[(is_end ? "5 " + to.substr(to.find(' ') + 1) : "4 " + to)] = {
+    const bool is_unreachable = route.starts_with("unreachable ");
+    const auto to = is_unreachable ? route.substr(0, route.find(' ', route.find(' ') + 1))
+                                   : route.substr(0, route.find(' '));
+    made_[(is_unreachable ? "5 " + to.substr(to.find(' ') + 1) : "4 " + to)] = {
         .make = line, .remove = "route del " + to + " proto " + std::to_string(route_protocol)};
   }
   bool is_marked = false, has_had_vms = false;
@@ -225,7 +225,7 @@ bool reconciler::make_overlay(const host& here) {
   const auto port = std::to_string(overlay_port);
   // Use a single source port: slirp4netns needs a socket per source port and has only a few.
   const auto source =
-      here.is_own_space ? " srcport " + port + " " + std::to_string(overlay_port + 1) : "";
+      here.in_private_namespace ? " srcport " + port + " " + std::to_string(overlay_port + 1) : "";
   const auto has = [&](const std::string& what) {
     return shown.output.find(what) != std::string::npos;
   };
@@ -235,7 +235,7 @@ bool reconciler::make_overlay(const host& here) {
     const auto made =
         run_tool({ip_, "-batch", "-"}, "link add " + std::string{overlay} + " type " + id + local +
                                            source + " dstport " + port + " nolearning\n");
-    if (!made.ok()) note("interface " + std::string{overlay} + ": " + made.reason());
+    if (!made.ok()) add_error("interface " + std::string{overlay} + ": " + made.reason());
     if (!made.ok()) return false;
   }
   overlay_ = {::if_nametoindex(overlay), here.address};
@@ -246,18 +246,18 @@ bool reconciler::make_overlay(const host& here) {
 bool reconciler::make_links(const plan& wanted, const host& here) {
   if (wanted.has_overlay && !make_overlay(here)) return false;
   if (tunnel_)
-    if (const auto error_report = tunnel_->restore(); !error_report.empty()) {
-      note(error_report);
+    if (const auto error_text = tunnel_->restore(); !error_text.empty()) {
+      add_error(error_text);
       return false;
     }
   bool made = true;
   for (const std::string link : links_between_hosts) {
     if (link == overlay ? !wanted.has_overlay : !tunnel_) continue;
     links_.insert(link);
-    if (link == overlay) leave_checksums_open(link, !wanted.whole_checksums);
+    if (link == overlay) set_checksum_offload(link, !wanted.software_checksums);
     allow_ipv6(link, wanted.has_ipv6);
     const bool takes = wanted.from_localhost.contains(link);
-    made = set_kernel("ipv4/conf/" + link + "/route_localnet", takes ? "1" : "0") && made;
+    made = write_sysctl("ipv4/conf/" + link + "/route_localnet", takes ? "1" : "0") && made;
   }
   mark(here);
   return made;
@@ -277,7 +277,7 @@ void reconciler::forward_packets(const plan& wanted, const host& here) {
   std::string now;
   std::vector<forwarding> off;
   for (const auto& f : all_forwarding)
-    if ((!f.is_ipv6 || wanted.has_ipv6) && kernel_has(f.setting) == "0") off.push_back(f);
+    if ((!f.is_ipv6 || wanted.has_ipv6) && read_sysctl(f.setting) == "0") off.push_back(f);
   // Only the first call sees the host's original setting. After that, a 0 means that another
   // program has turned forwarding off.
   const bool is_first = !std::exchange(has_forwarded_, true);
@@ -285,27 +285,27 @@ void reconciler::forward_packets(const plan& wanted, const host& here) {
     for (const auto& f : off) was_off_.insert(f.setting);
   mark(here);  // record the original setting first, for later incarnations
   for (const auto& f : off) {
-    if (f.is_ipv6) keep_hearing_routers();
-    if (!set_kernel(f.setting, "1"))
-      return note("the node cannot turn on packet forwarding in the kernel");
+    if (f.is_ipv6) keep_accepting_ra();
+    if (!write_sysctl(f.setting, "1"))
+      return add_error("the node cannot turn on packet forwarding in the kernel");
     now += (now.empty() ? "" : ", ") + std::string{f.setting};
   }
   if (is_first && !now.empty())
-    tell("enabled packet forwarding on this host, for its VMs only (/proc/sys/net: " + now +
-         "); forwarding was off before, and is turned off again when the node is removed");
+    add_notice("enabled packet forwarding on this host, for its VMs only (/proc/sys/net: " + now +
+               "); forwarding was off before, and is turned off again when the node is removed");
 }
 
 /// Each interface has its own forwarding setting, which is initialised from `conf/default`.
-void reconciler::forward_at_links(const kernel_state& there) {
+void reconciler::enable_link_forwarding(const kernel_state& there) {
   for (const auto& name : links_) {
     const auto link = there.links.find(name);
     const bool is_right = link != there.links.end() && forwards_all(link->second, has_ipv6_);
     if (is_right || !is_routed(name)) continue;
-    set_kernel("ipv4/conf/" + name + "/forwarding", "1");
+    write_sysctl("ipv4/conf/" + name + "/forwarding", "1");
     const auto six = "ipv6/conf/" + name + "/forwarding";
-    if (!has_ipv6_ || kernel_has(six) != "0") continue;
-    keep_hearing_routers();  // forwarding on any interface drops the learned routers
-    set_kernel(six, "1");
+    if (!has_ipv6_ || read_sysctl(six) != "0") continue;
+    keep_accepting_ra();  // forwarding on any interface drops the learned routers
+    write_sysctl(six, "1");
   }
 }
 
@@ -313,14 +313,14 @@ void reconciler::forward_at_links(const kernel_state& there) {
 bool reconciler::make_tap(const std::string& tap, bool has_ipv6) {
   if (::if_nametoindex(tap.c_str()) == 0)
     if (const auto made = vm::open_tap(tap); !made) {
-      note(made.error().message);
+      add_error(made.error().message);
       return false;
     }
   links_.insert(tap);
   allow_ipv6(tap, has_ipv6);
-  set_kernel("ipv4/conf/" + tap + "/proxy_arp", "1");
-  set_kernel("ipv4/conf/" + tap + "/arp_ignore", std::to_string(tap_arp_ignore));
-  set_kernel("ipv4/neigh/" + tap + "/proxy_delay", "0");
+  write_sysctl("ipv4/conf/" + tap + "/proxy_arp", "1");
+  write_sysctl("ipv4/conf/" + tap + "/arp_ignore", std::to_string(tap_arp_ignore));
+  write_sysctl("ipv4/neigh/" + tap + "/proxy_delay", "0");
   return true;
 }
 
@@ -344,7 +344,7 @@ void reconciler::make_vlans(const plan& wanted, const kernel_state& there) {
     links_.insert({v.bridge(), v.link()});
   }
   // This fails if another interface on the host already uses the VLAN id.
-  if (const auto error_reports = run(next); !error_reports.empty()) note(error_reports);
+  if (const auto errors = run(next); !errors.empty()) add_error(errors);
   for (const auto& link : fresh) allow_ipv6(link, false);
 }
 
@@ -352,17 +352,17 @@ void reconciler::make_taps(const plan& wanted, const kernel_state& there) {
   const link_state nothing;
   ownerless_.clear();
   unused_.merge(ahead_);
-  ahead_ = wanted.taps_ahead;
+  ahead_ = wanted.incoming_taps;
   for (const auto& tap : wanted.taps) {
     unused_.erase(tap);
     const auto found = there.links.find(tap);
     const auto& now = found == there.links.end() ? nothing : found->second;
-    if (!is_set(now, wanted.has_ipv6) && !make_tap(tap, wanted.has_ipv6)) continue;
+    if (!is_tap_configured(now, wanted.has_ipv6) && !make_tap(tap, wanted.has_ipv6)) continue;
     links_.insert(tap);
     if (!now.has_owner) ownerless_.insert(tap);
     const bool takes = wanted.from_localhost.contains(tap);
-    if (takes != now.takes_localhost)
-      set_kernel("ipv4/conf/" + tap + "/route_localnet", takes ? "1" : "0");
+    if (takes != now.route_localnet)
+      write_sysctl("ipv4/conf/" + tap + "/route_localnet", takes ? "1" : "0");
   }
   from_localhost_ = wanted.from_localhost;
   has_ipv6_ = wanted.has_ipv6;
@@ -389,13 +389,13 @@ void reconciler::remove_unused_taps() {
 /// Removes our interfaces that are not in the plan. An open tap is only set down, because its guard
 /// may have seen a newer state in which the VM runs on this host again.
 void reconciler::remove_links(const plan& wanted) {
-  auto stays_too = unused_;
-  for (const auto& v : wanted.vlans) stays_too.insert({v.bridge(), v.link()});
+  auto also_kept = unused_;
+  for (const auto& v : wanted.vlans) also_kept.insert({v.bridge(), v.link()});
   batch gone;
   for (auto it = links_.begin(); it != links_.end();) {
     const bool stays = *it == overlay       ? wanted.has_overlay
                        : *it == tunnel_link ? tunnel_.has_value()
-                                            : wanted.taps.contains(*it) || stays_too.contains(*it);
+                                            : wanted.taps.contains(*it) || also_kept.contains(*it);
     if (!stays && !is_tap(*it)) gone.ip += "link del dev " + *it + "\n";
     if (!stays && is_tap(*it) && !vm::remove_idle_tap(*it)) {
       gone.ip += "link set dev " + *it + " down nomaster\n";
@@ -416,7 +416,7 @@ void reconciler::run_steps(const plan& wanted, const kernel_state& there) {
   batch next;
   for (const auto& [name, s] : wanted.steps)
     if (!there.has(s)) next.add(s, s.make);
-  if (const auto error_reports = run(next); !error_reports.empty()) note(error_reports);
+  if (const auto errors = run(next); !errors.empty()) add_error(errors);
   made_ = wanted.steps;
 }
 
@@ -427,7 +427,7 @@ std::string reconciler::run(const batch& b) const {
     if (lines.empty()) return;
     argv.insert(argv.end(), {"-force", "-batch", "-"});
     const auto done = run_tool(argv, lines);
-    if (!done.ok()) out += (out.empty() ? "" : "; ") + error_report_of(argv[0], done);
+    if (!done.ok()) out += (out.empty() ? "" : "; ") + describe_tool_failure(argv[0], done);
   };
   feed({ip_}, b.ip);
   feed({ip_, "-6"}, b.ip6);
@@ -453,7 +453,7 @@ void reconciler::set_filter(const std::string& text) {
   auto done = change_tables(filter_change(filter_, text));
   // The incremental change failed, so another program has modified the table. Rewrite it.
   if (!done.ok() && !filter_.empty()) done = change_tables(text);
-  if (!done.ok()) note(error_report_of("nft", done));
+  if (!done.ok()) add_error(describe_tool_failure("nft", done));
   if (done.ok() && may_have_6 && !has_6(text)) (void)change_tables("delete table ip6 blixard\n");
   filter_ = done.ok() ? text : std::string{};
   has_firewall_ = has_firewall_ || done.ok();
@@ -464,8 +464,8 @@ void reconciler::set_bridge_filter(const std::string& text) {
   if (text.empty()) {
     (void)change_tables("delete table bridge blixard\n");
   } else if (const auto done = change_tables(text); !done.ok()) {
-    return note("VMs on bridges are not prevented from spoofing MAC addresses: " +
-                error_report_of("nft", done));
+    return add_error("VMs on bridges are not prevented from spoofing MAC addresses: " +
+                     describe_tool_failure("nft", done));
   }
   bridge_filter_ = text;
 }
@@ -473,35 +473,38 @@ void reconciler::set_bridge_filter(const std::string& text) {
 /// Deletes conntrack entries that contradict the plan. The first packet of a connection determines
 /// its NAT mapping, so a busy connection would otherwise keep reaching a VM's old location, or keep
 /// the state that it got while the table was missing.
-void reconciler::forget_wrong_flows(const plan& wanted) {
-  const auto judges = judges_of(wanted);
-  const auto forgotten = forget_flows([&](const flow& f) {
-    return std::ranges::any_of(judges, [&](const flow_judge& j) { return !j.is_valid(f); });
+void reconciler::delete_invalid_flows(const plan& wanted) {
+  const auto checkers = checkers_for(wanted);
+  const auto deleted = delete_flows([&](const flow& f) {
+    return std::ranges::any_of(checkers, [&](const flow_checker& j) { return !j.is_valid(f); });
   });
-  if (forgotten != 0)
-    tell(std::to_string(forgotten) + (forgotten == 1 ? " connection does" : " connections do") +
-         " not match the current network rules: removed from this host's connection tracking");
+  if (deleted != 0)
+    add_notice(
+        std::to_string(deleted) + (deleted == 1 ? " connection does" : " connections do") +
+        " not match the current network rules: removed from this host's connection tracking");
 }
 
-void reconciler::forget_flows_that_left(const plan& wanted) {
-  auto left = std::exchange(seated_, {});
-  for (const auto& side : wanted.sides)
-    for (const auto& [address, link] : side.slots) left.erase(*seated_.insert(address).first);
+void reconciler::delete_departed_flows(const plan& wanted) {
+  auto left = std::exchange(local_addresses_, {});
+  for (const auto& side : wanted.policies)
+    for (const auto& [address, link] : side.slots)
+      left.erase(*local_addresses_.insert(address).first);
   if (left.empty()) return;
-  const auto judges = judges_of(wanted);
-  (void)forget_flows([&](const flow& f) {
-    return std::ranges::any_of(judges, [&](const flow_judge& j) { return j.has_left(f, left); });
+  const auto checkers = checkers_for(wanted);
+  (void)delete_flows([&](const flow& f) {
+    return std::ranges::any_of(checkers,
+                               [&](const flow_checker& j) { return j.has_left(f, left); });
   });
 }
 
-std::string reconciler::carry_out(const plan& wanted, const host& here) {
-  error_reports_.clear();
+std::string reconciler::apply(const plan& wanted, const host& here) {
+  errors_.clear();
   if (wanted.filter.empty()) return {};
-  if (!looked_) find_old();
+  if (!found_old_) find_old();
   make_all(wanted, here);
-  refused_.clear();
-  if (!error_reports_.empty()) refused_ = find_lacks(true);
-  return error_reports_;
+  failed_.clear();
+  if (!errors_.empty()) failed_ = find_missing_objects(true);
+  return errors_;
 }
 
 void reconciler::make_all(const plan& wanted, const host& here) {
@@ -510,10 +513,10 @@ void reconciler::make_all(const plan& wanted, const host& here) {
   set_filter(wanted.filter);
   set_bridge_filter(wanted.bridge_filter);
   if (!has_firewall_)
-    return note(
+    return add_error(
         "the node's nftables table is missing, so the node does not create interfaces or routes "
         "for VMs");
-  if (!had_firewall) forget_wrong_flows(wanted);
+  if (!had_firewall) delete_invalid_flows(wanted);
   if (!make_links(wanted, here)) return;
   forwards_ = wanted.forwards;
   if (forwards_) forward_packets(wanted, here);
@@ -522,15 +525,15 @@ void reconciler::make_all(const plan& wanted, const host& here) {
   make_vlans(wanted, there);
   make_taps(wanted, there);
   remove_links(wanted);
-  if (forwards_) forward_at_links(there);
+  if (forwards_) enable_link_forwarding(there);
   if (tunnel_)
-    if (const auto error_report = tunnel_->connect(wanted.far_ends); !error_report.empty())
-      note(error_report);
+    if (const auto error_text = tunnel_->connect(wanted.tunnel_peers); !error_text.empty())
+      add_error(error_text);
   run_steps(wanted, there);
   const bool has_moved = published_ != wanted.published;
   published_ = wanted.published;
-  if (had_firewall && has_moved) forget_wrong_flows(wanted);
-  forget_flows_that_left(wanted);
+  if (had_firewall && has_moved) delete_invalid_flows(wanted);
+  delete_departed_flows(wanted);
 }
 
 // ---------------------------------------------------------------- drift detection
@@ -546,56 +549,56 @@ bool reconciler::has_all_tables() const {
 }
 
 bool reconciler::is_router(bool ipv6) {
-  if (!looked_) find_old();
+  if (!found_old_) find_old();
   return std::ranges::any_of(all_forwarding, [&](const forwarding& f) {
-    return f.is_ipv6 == ipv6 && ((kernel_has(f.setting) == "1" && !was_off_.contains(f.setting)) ||
+    return f.is_ipv6 == ipv6 && ((read_sysctl(f.setting) == "1" && !was_off_.contains(f.setting)) ||
                                  !file_that_sets(std::string{f.name}, "1").empty());
   });
 }
 
-std::set<part> reconciler::find_missing(bool ask_tools) {
-  std::set<part> out;
-  const bool has_harm = watch_.take_harm();
-  const bool has_doubt = watch_.take_doubt() || ask_tools;
-  if (!filter_.empty() && (has_harm || (has_doubt && !has_all_tables()))) {
+std::set<component> reconciler::find_missing(bool ask_tools) {
+  std::set<component> out;
+  const bool has_foreign_change = watch_.take_foreign_change();
+  const bool must_verify = watch_.take_overflow() || ask_tools;
+  if (!filter_.empty() && (has_foreign_change || (must_verify && !has_all_tables()))) {
     filter_.clear();
     bridge_filter_ = unknown_table;  // a restored ruleset may have recreated the table
     has_firewall_ = false;
-    out.insert(part::table);
+    out.insert(component::table);
   }
-  for (const auto& [name, what] : find_lacks(ask_tools))
-    if (!refused_.contains(name)) out.insert(what);
+  for (const auto& [name, what] : find_missing_objects(ask_tools))
+    if (!failed_.contains(name)) out.insert(what);
   return out;
 }
 
 /// Returns the missing objects other than tables, keyed by a unique name.
-std::map<std::string, part> reconciler::find_lacks(bool ask_tools) {
-  std::map<std::string, part> out;
+std::map<std::string, component> reconciler::find_missing_objects(bool ask_tools) {
+  std::map<std::string, component> out;
   const auto there = read_kernel_state();
   if (!there) return out;
   for (const auto& name : links_) {
     const auto link = there->links.find(name);
     const bool is_right = link != there->links.end() &&
-                          link->second.takes_localhost == from_localhost_.contains(name) &&
-                          (!is_tap(name) || is_set(link->second, has_ipv6_));
+                          link->second.route_localnet == from_localhost_.contains(name) &&
+                          (!is_tap(name) || is_tap_configured(link->second, has_ipv6_));
     const bool is_marked =
         !is_right || link->second.index != marked_.first || link->second.alias == marked_.second;
     if (!is_marked) marked_ = {};
-    if (!is_right || !is_marked) out["link " + name] = part::links;
+    if (!is_right || !is_marked) out["link " + name] = component::links;
     if (is_right && forwards_ && is_routed(name) && !forwards_all(link->second, has_ipv6_))
-      out["forwarding at " + name] = part::forwarding;
+      out["forwarding at " + name] = component::forwarding;
   }
-  if (ask_tools && tunnel_ && !tunnel_->is_whole()) out["tunnel"] = part::routes;
+  if (ask_tools && tunnel_ && !tunnel_->is_intact()) out["tunnel"] = component::routes;
   for (const auto& [name, s] : made_)
-    if (!there->has(s)) out[name] = name.starts_with("1 ") ? part::links : part::routes;
+    if (!there->has(s)) out[name] = name.starts_with("1 ") ? component::links : component::routes;
   for (const auto& f : all_forwarding)
-    if (forwards_ && (!f.is_ipv6 || has_ipv6_) && kernel_has(f.setting) == "0")
-      out[std::string{f.setting}] = part::forwarding;
+    if (forwards_ && (!f.is_ipv6 || has_ipv6_) && read_sysctl(f.setting) == "0")
+      out[std::string{f.setting}] = component::forwarding;
   return out;
 }
 
 void reconciler::remove_all() {
-  if (!looked_) find_old();
+  if (!found_old_) find_old();
   run_steps({}, {});
   links_.merge(std::exchange(unused_, {}));
   for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
@@ -603,8 +606,8 @@ void reconciler::remove_all() {
   ownerless_.clear();
   // Leave forwarding on if there are other bridges: programs that started later may rely on it.
   const auto was_off = std::exchange(was_off_, {});
-  if (!has_bridges_of_others())
-    for (const auto setting : was_off) set_kernel(setting, "0");
+  if (!has_other_bridges())
+    for (const auto setting : was_off) write_sysctl(setting, "0");
   for (const std::string family : {"ip", "ip6", "bridge"})
     (void)change_tables("delete table " + family + " blixard\n");
   filter_.clear();

@@ -33,30 +33,30 @@ class reconciler {
   [[nodiscard]] static tl::expected<reconciler, error> take();
   /// Removes the objects of an earlier incarnation when this node no longer manages a network.
   /// Returns true if there were any.
-  static bool clear_away(node_id self);
+  static bool remove_leftovers(node_id self);
 
   /// Enables WireGuard for traffic to other nodes that support it, and returns the public key. Call
-  /// it before the first carry_out(). Errors: as take().
+  /// it before the first apply(). Errors: as take().
   [[nodiscard]] tl::expected<std::string, error> encrypt();
 
   /// Makes the host match the plan. Steps that fail are retried by the next call. Returns the error
   /// output of the tools, or an empty string on success.
-  [[nodiscard]] std::string carry_out(const plan& wanted, const host& here);
+  [[nodiscard]] std::string apply(const plan& wanted, const host& here);
   /// Returns the kinds of objects that were removed or modified since they were created. The next
-  /// carry_out() restores them. Objects that could not be created in the first place are not
+  /// apply() restores them. Objects that could not be created in the first place are not
   /// included. With `ask_tools`, also runs `nft` and `wg` to check the tables and the WireGuard
   /// peers.
-  [[nodiscard]] std::set<part> find_missing(bool ask_tools);
+  [[nodiscard]] std::set<component> find_missing(bool ask_tools);
   /// Call this whenever another program's tables change. Their notifications would otherwise fill
   /// the socket buffer and displace those about our tables.
-  void hear_tables() { watch_.listen(); }
+  void drain_table_events() { watch_.listen(); }
   /// Sets the owner of taps that have none, as soon as their VMs no longer have them open.
   void own_taps();
   /// Returns true if the host forwards packets independently of the node: forwarding was already
   /// on, or a sysctl file enables it.
   [[nodiscard]] bool is_router(bool ipv6);
   /// Returns and clears the log message about side effects on the host. Empty if there were none.
-  [[nodiscard]] std::string take_notices() { return std::exchange(updates_, {}); }
+  [[nodiscard]] std::string take_notices() { return std::exchange(notices_, {}); }
   /// Removes all objects that the node has created.
   void remove_all();
 
@@ -73,13 +73,13 @@ class reconciler {
 
   void find_old();
   [[nodiscard]] bool has_all_tables() const;
-  [[nodiscard]] std::map<std::string, part> find_lacks(bool ask_tools);
+  [[nodiscard]] std::map<std::string, component> find_missing_objects(bool ask_tools);
   void make_all(const plan& wanted, const host& here);
   bool make_links(const plan& wanted, const host& here);
   bool make_overlay(const host& here);
   void mark(const host& here);
   void forward_packets(const plan& wanted, const host& here);
-  void forward_at_links(const kernel_state& there);
+  void enable_link_forwarding(const kernel_state& there);
   void make_vlans(const plan& wanted, const kernel_state& there);
   void make_taps(const plan& wanted, const kernel_state& there);
   void remove_links(const plan& wanted);
@@ -89,26 +89,24 @@ class reconciler {
   outcome change_tables(const std::string& commands);
   void set_filter(const std::string& text);
   void set_bridge_filter(const std::string& text);
-  void forget_wrong_flows(const plan& wanted);
+  void delete_invalid_flows(const plan& wanted);
   void remove_unused_taps();
-  void forget_flows_that_left(const plan& wanted);
-  void note(const std::string& what) {
-    error_reports_ += (error_reports_.empty() ? "" : "; ") + what;
-  }
-  void tell(const std::string& what) { updates_ += (updates_.empty() ? "" : "; ") + what; }
+  void delete_departed_flows(const plan& wanted);
+  void add_error(const std::string& what) { errors_ += (errors_.empty() ? "" : "; ") + what; }
+  void add_notice(const std::string& what) { notices_ += (notices_.empty() ? "" : "; ") + what; }
 
-  unique_fd taken_;
+  unique_fd lock_;
   std::string ip_, bridge_, nft_;
   std::optional<tunnel> tunnel_;
   table_watch watch_;
-  bool looked_ = false;  // find_old() has run
+  bool found_old_ = false;  // find_old() has run
   /// The ifindex and local address of the VXLAN interface when it was last verified.
   std::pair<unsigned, std::string> overlay_;
   std::pair<unsigned, std::string> marked_;  // ifindex and alias that mark() last set
   std::map<std::string, step> made_;
   std::set<std::string> links_;               // our interfaces
   std::set<std::string> ownerless_;           // our taps that have no owner
-  std::map<std::string, part> refused_;       // objects that the last carry_out() failed to create
+  std::map<std::string, component> failed_;   // objects that the last apply() failed to create
   std::set<std::string> from_localhost_;      // copied from the plan
   std::set<std::string_view> was_off_;        // sysctls that the node has enabled
   bool forwards_ = false, has_ipv6_ = false;  // copied from the plan
@@ -116,11 +114,11 @@ class reconciler {
   bool has_firewall_ = false;   // The kernel has our table, possibly an outdated version.
   std::string filter_, bridge_filter_;
   std::map<std::string, std::string> published_;  // copied from the plan
-  std::set<std::string> seated_;                  // addresses of the VMs on this host
+  std::set<std::string> local_addresses_;         // addresses of the VMs on this host
   std::set<std::string> ahead_;                   // the plan's incoming taps
   std::set<std::string> unused_;  // obsolete taps; removed once no process has them open
-  std::string error_reports_;
-  std::string updates_;
+  std::string errors_;
+  std::string notices_;
 };
 
 }  // namespace blixard::network

@@ -35,14 +35,14 @@ constexpr std::uint16_t dhcp_port = 67;
 constexpr std::uint16_t dhcp_client_port = 68;
 constexpr std::uint16_t dhcp6_port = 547;
 constexpr std::uint16_t dns_port = 53;
-constexpr int waiting_streams = 64;        // listen() backlog
-constexpr auto router_word_every = 10min;  // an advertisement is valid 15 times as long
-constexpr auto try_again_after = 5s;       // retry interval for a port that is in use
-constexpr auto no_files_for = 200ms;       // pause after accept() fails
+constexpr int listen_backlog = 64;              // listen() backlog
+constexpr auto router_advert_interval = 10min;  // an advertisement is valid 15 times as long
+constexpr auto try_again_after = 5s;            // retry interval for a port that is in use
+constexpr auto accept_pause = 200ms;            // pause after accept() fails
 
 /// The DHCP renewal and DNS sockets on one network's gateway address. No socket is bound to the
 /// wildcard address, because it would receive packets meant for the host's own servers.
-struct counter {
+struct gateway_sockets {
   link_socket renewals;
   link_socket questions;
   unique_fd streams;
@@ -59,14 +59,14 @@ int listen_for_streams(ipv4 address, unique_fd& out) {
   where.sin_port = htons(dns_port);
   where.sin_addr.s_addr = htonl(address);
   if (::bind(fd.get(), reinterpret_cast<const sockaddr*>(&where), sizeof where) != 0 ||
-      ::listen(fd.get(), waiting_streams) != 0)
+      ::listen(fd.get(), listen_backlog) != 0)
     return errno;
   out = std::move(fd);
   return 0;
 }
 
 /// Returns the ifindex of every interface, by name.
-std::map<std::string, unsigned> link_numbers() {
+std::map<std::string, unsigned> link_indexes() {
   std::map<std::string, unsigned> out;
   auto* const all = ::if_nameindex();
   for (const auto* one = all; one != nullptr && one->if_index != 0; ++one)
@@ -75,7 +75,8 @@ std::map<std::string, unsigned> link_numbers() {
   return out;
 }
 
-std::string why_silent(int failed, const char* what, const char* protocol, std::uint16_t port) {
+std::string describe_socket_error(int failed, const char* what, const char* protocol,
+                                  std::uint16_t port) {
   const auto why =
       failed == EADDRINUSE ? std::string{"another program uses "} + protocol + " port " +
                                  std::to_string(port) + " on all interfaces of this host"
@@ -88,10 +89,10 @@ std::string why_silent(int failed, const char* what, const char* protocol, std::
 }  // namespace
 
 /// State that only the responder's thread accesses.
-class responder::desk {
+class responder::worker {
  public:
   /// `server` is the upstream DNS server; empty means the host's servers.
-  explicit desk(std::string server) : server_(std::move(server)) {}
+  explicit worker(std::string server) : server_(std::move(server)) {}
   void serve(std::shared_ptr<const directory> all);
   void turn(int wake);
   /// Tries again to open the sockets that could not be opened.
@@ -104,7 +105,7 @@ class responder::desk {
     const slot* at;
   };
 
-  std::vector<unsigned> know_links();
+  std::vector<unsigned> index_links();
   void open_sockets();
   [[nodiscard]] const guest* guest_at(unsigned link) const;
   template <class Answer>
@@ -113,40 +114,41 @@ class responder::desk {
   void on_dhcp6();
   void on_router();
   void on_dns(const link_socket& from);
-  void on_streams(const counter& c);
-  void on_name(const guest& g, std::string_view question, bool by_tcp, dns_forwarder::told answer);
-  void tell_of_router(unsigned link, const slot& s) const;
-  void tell_all_of_routers();
+  void on_streams(const gateway_sockets& c);
+  void on_query(const guest& g, std::string_view question, bool by_tcp,
+                dns_forwarder::answer_handler answer);
+  void advertise_router(unsigned link, const slot& s) const;
+  void advertise_router_to_all();
   [[nodiscard]] name_servers servers_for(const slot& s) const;
 
   std::shared_ptr<const directory> all_ = std::make_shared<directory>();
   std::map<unsigned, guest> guests_;     // by ifindex
   std::map<ipv4, unsigned> by_address_;  // guest address -> ifindex
   link_socket dhcp_, dhcp6_, router_;
-  std::map<ipv4, counter> counters_;  // by gateway address
+  std::map<ipv4, gateway_sockets> gateway_sockets_;  // by gateway address
   group_members members_;
   // Each of these gets half of the file descriptors that are reserved for DNS.
-  dns_forwarder inquiries_{names_for(descriptor_limit()) / 2};
-  guest_streams streams_{names_for(descriptor_limit()) / 2};
-  steady::time_point next_router_word_ = steady::now() + router_word_every;
+  dns_forwarder forwarder_{dns_descriptors_for(descriptor_limit()) / 2};
+  guest_streams streams_{dns_descriptors_for(descriptor_limit()) / 2};
+  steady::time_point next_router_advert_ = steady::now() + router_advert_interval;
   steady::time_point next_try_, next_stream_;
   std::string problem_;
   std::array<char, 65'535> buffer_{};
   const std::string server_;
 };
 
-void responder::desk::serve(std::shared_ptr<const directory> all) {
+void responder::worker::serve(std::shared_ptr<const directory> all) {
   all_ = std::move(all);
-  const auto fresh = know_links();
+  const auto fresh = index_links();
   open_sockets();
-  for (const auto link : fresh) tell_of_router(link, *guests_.at(link).at);
+  for (const auto link : fresh) advertise_router(link, *guests_.at(link).at);
 }
 
 /// Rebuilds the guest maps. Returns the new interfaces that have IPv6.
-std::vector<unsigned> responder::desk::know_links() {
+std::vector<unsigned> responder::worker::index_links() {
   const auto before = std::exchange(guests_, {});
   by_address_.clear();
-  const auto numbers = link_numbers();
+  const auto numbers = link_indexes();
   for (const auto& [name, s] : all_->slots()) {
     const auto number = numbers.find(name);
     if (number == numbers.end()) continue;
@@ -164,12 +166,13 @@ std::vector<unsigned> responder::desk::know_links() {
   return fresh;
 }
 
-void responder::desk::open_sockets() {
+void responder::worker::open_sockets() {
   problem_.clear();
-  const auto need = [this](bool is_there, auto open, const char* what, const char* protocol,
+  const auto need = [this](bool is_open, auto open, const char* what, const char* protocol,
                            std::uint16_t port) {
-    const int failed = is_there ? 0 : open();
-    if (failed != 0 && problem_.empty()) problem_ = why_silent(failed, what, protocol, port);
+    const int failed = is_open ? 0 : open();
+    if (failed != 0 && problem_.empty())
+      problem_ = describe_socket_error(failed, what, protocol, port);
   };
   std::set<ipv4> gateways;
   bool has_ipv6 = false;
@@ -177,7 +180,7 @@ void responder::desk::open_sockets() {
     gateways.insert(g.at->offered.gateway);
     has_ipv6 = has_ipv6 || g.at->address6;
   }
-  std::erase_if(counters_, [&](const auto& c) { return !gateways.contains(c.first); });
+  std::erase_if(gateway_sockets_, [&](const auto& c) { return !gateways.contains(c.first); });
   if (guests_.empty()) {
     for (auto* socket : {&dhcp_, &dhcp6_, &router_}) socket->close();
     return;
@@ -186,7 +189,7 @@ void responder::desk::open_sockets() {
       static_cast<bool>(dhcp_), [&] { return dhcp_.open(INADDR_BROADCAST, dhcp_port); },
       "addresses", "UDP", dhcp_port);
   for (const auto at : gateways) {
-    auto& c = counters_[at];
+    auto& c = gateway_sockets_[at];
     need(
         static_cast<bool>(c.renewals), [&] { return c.renewals.open(at, dhcp_port); }, "addresses",
         "UDP", dhcp_port);
@@ -204,53 +207,53 @@ void responder::desk::open_sockets() {
   if (!router_) (void)router_.open_for_routers();
 }
 
-void responder::desk::try_again() {
+void responder::worker::try_again() {
   if (steady::now() < next_try_ || problem_.empty()) return;
   next_try_ = steady::now() + try_again_after;
   open_sockets();
 }
 
 /// Returns null if the interface does not belong to a VM.
-const responder::desk::guest* responder::desk::guest_at(unsigned link) const {
+const responder::worker::guest* responder::worker::guest_at(unsigned link) const {
   const auto found = guests_.find(link);
   return found == guests_.end() ? nullptr : &found->second;
 }
 
-void responder::desk::turn(int wake) {
+void responder::worker::turn(int wake) {
   std::vector<pollfd> fds{{wake, POLLIN, 0},
                           {dhcp_.fd(), POLLIN, 0},
                           {dhcp6_.fd(), POLLIN, 0},
                           {router_.fd(), POLLIN, 0}};
   const bool takes_streams = steady::now() >= next_stream_;
-  for (const auto& [at, c] : counters_) {
+  for (const auto& [at, c] : gateway_sockets_) {
     fds.push_back({c.renewals.fd(), POLLIN, 0});
     fds.push_back({c.questions.fd(), POLLIN, 0});
     fds.push_back({takes_streams ? c.streams.get() : -1, POLLIN, 0});
   }
-  const auto asked = fds.size();
-  inquiries_.add_to(fds);
+  const auto first_query = fds.size();
+  forwarder_.add_to(fds);
   const auto streams = fds.size();
   streams_.add_to(fds);
-  tell_all_of_routers();
-  const bool is_busy = inquiries_.size() + streams_.size() != 0 || !takes_streams;
+  advertise_router_to_all();
+  const bool is_busy = forwarder_.size() + streams_.size() != 0 || !takes_streams;
   const int wait_ms = is_busy ? 200 : problem_.empty() ? 60'000 : 5'000;
   (void)::poll(fds.data(), fds.size(), wait_ms);
   const std::span all{fds};
   // Handle the descriptors that are matched by position first, because the handlers below add new
   // ones.
-  inquiries_.turn(all.subspan(asked, streams - asked));
-  streams_.turn(all.subspan(streams), [this](std::uint64_t stream, const std::string& whose,
+  forwarder_.turn(all.subspan(first_query, streams - first_query));
+  streams_.turn(all.subspan(streams), [this](std::uint64_t stream, const std::string& link_name,
                                              std::string_view question) {
-    const auto s = all_->slots().find(whose);
+    const auto s = all_->slots().find(link_name);
     if (s == all_->slots().end()) return;
-    on_name({&s->first, &s->second}, question, true,
-            [this, stream](std::string_view answer) { streams_.answer(stream, answer); });
+    on_query({&s->first, &s->second}, question, true,
+             [this, stream](std::string_view answer) { streams_.answer(stream, answer); });
   });
   if (fds[1].revents != 0) on_dhcp(dhcp_);
   if (fds[2].revents != 0) on_dhcp6();
   if (fds[3].revents != 0) on_router();
   std::size_t at = 4;
-  for (const auto& [gateway, c] : counters_) {
+  for (const auto& [gateway, c] : gateway_sockets_) {
     if (fds[at++].revents != 0) on_dhcp(c.renewals);
     if (fds[at++].revents != 0) on_dns(c.questions);
     if (fds[at++].revents != 0) on_streams(c);
@@ -259,7 +262,7 @@ void responder::desk::turn(int wake) {
 
 /// Calls answer(packet, guest) for each packet from a VM interface, and ignores all other packets.
 template <class Answer>
-void responder::desk::each_packet(const link_socket& from, Answer answer) {
+void responder::worker::each_packet(const link_socket& from, Answer answer) {
   for (int i = 0; i < packets_per_turn; ++i) {
     const auto packet = from.next(buffer_);
     if (!packet) return;
@@ -267,7 +270,7 @@ void responder::desk::each_packet(const link_socket& from, Answer answer) {
   }
 }
 
-void responder::desk::on_dhcp(const link_socket& from) {
+void responder::worker::on_dhcp(const link_socket& from) {
   each_packet(from, [&from](const link_socket::packet& p, const guest& g) {
     const auto& offered = g.at->offered;
     const auto answer = dhcp_answer(p.bytes, offered);
@@ -280,7 +283,7 @@ void responder::desk::on_dhcp(const link_socket& from) {
   });
 }
 
-void responder::desk::on_dhcp6() {
+void responder::worker::on_dhcp6() {
   each_packet(dhcp6_, [this](const link_socket::packet& p, const guest& g) {
     if (!g.at->address6) return;
     if (const auto answer = dhcp6_answer(p.bytes, *g.at->address6); !answer.empty())
@@ -288,29 +291,29 @@ void responder::desk::on_dhcp6() {
   });
 }
 
-void responder::desk::on_router() {
+void responder::worker::on_router() {
   each_packet(router_, [this](const link_socket::packet& p, const guest& g) {
-    tell_of_router(p.link, *g.at);
+    advertise_router(p.link, *g.at);
   });
 }
 
-void responder::desk::tell_of_router(unsigned link, const slot& s) const {
+void responder::worker::advertise_router(unsigned link, const slot& s) const {
   if (!router_ || !s.address6) return;
-  sockaddr_in6 everybody{};
-  everybody.sin6_family = AF_INET6;
-  ::inet_pton(AF_INET6, "ff02::1", &everybody.sin6_addr);
-  router_.send(link, everybody, router_word(gateway_mac, s.offered.mtu, s.only6));
+  sockaddr_in6 all_nodes{};
+  all_nodes.sin6_family = AF_INET6;
+  ::inet_pton(AF_INET6, "ff02::1", &all_nodes.sin6_addr);
+  router_.send(link, all_nodes, router_advertisement(gateway_mac, s.offered.mtu, s.only6));
 }
 
-void responder::desk::tell_all_of_routers() {
-  if (steady::now() < next_router_word_) return;
-  next_router_word_ = steady::now() + router_word_every;
-  for (const auto& [link, g] : guests_) tell_of_router(link, *g.at);
+void responder::worker::advertise_router_to_all() {
+  if (steady::now() < next_router_advert_) return;
+  next_router_advert_ = steady::now() + router_advert_interval;
+  for (const auto& [link, g] : guests_) advertise_router(link, *g.at);
 }
 
 // ---------------------------------------------------------------- DNS
 
-void responder::desk::on_dns(const link_socket& from) {
+void responder::worker::on_dns(const link_socket& from) {
   each_packet(from, [&](const link_socket::packet& p, const guest& g) {
     const auto to = reinterpret_cast<const sockaddr_in&>(p.from);
     const auto q = parse_question(p.bytes);
@@ -318,40 +321,40 @@ void responder::desk::on_dns(const link_socket& from) {
     // Look the socket up again later, because it may be replaced before the answer arrives.
     const auto answer = [this, q = *q, question = std::string{p.bytes}, to, link = p.link,
                          gateway = g.at->offered.gateway](std::string_view found) {
-      if (const auto c = counters_.find(gateway); c != counters_.end())
-        c->second.questions.send(link, to, fitted(found, question, q), gateway);
+      if (const auto c = gateway_sockets_.find(gateway); c != gateway_sockets_.end())
+        c->second.questions.send(link, to, truncate_for_udp(found, question, q), gateway);
     };
-    on_name(g, p.bytes, false, answer);
+    on_query(g, p.bytes, false, answer);
   });
 }
 
 /// Accepts TCP connections for DNS, and closes those that do not come from a VM on this host.
-void responder::desk::on_streams(const counter& c) {
+void responder::worker::on_streams(const gateway_sockets& c) {
   for (int i = 0; i < packets_per_turn; ++i) {
     sockaddr_in from{};
     socklen_t size = sizeof from;
     unique_fd fd{::accept4(c.streams.get(), reinterpret_cast<sockaddr*>(&from), &size,
                            SOCK_CLOEXEC | SOCK_NONBLOCK)};
     // If no descriptor is free, the connection stays in the backlog and poll() would spin.
-    if (!fd && errno != EAGAIN) next_stream_ = steady::now() + no_files_for;
+    if (!fd && errno != EAGAIN) next_stream_ = steady::now() + accept_pause;
     if (!fd) return;
     const auto link = by_address_.find(ntohl(from.sin_addr.s_addr));
     if (link != by_address_.end()) streams_.add(std::move(fd), *guests_.at(link->second).link);
   }
 }
 
-void responder::desk::on_name(const guest& g, std::string_view question, bool by_tcp,
-                              dns_forwarder::told answer) {
+void responder::worker::on_query(const guest& g, std::string_view question, bool by_tcp,
+                                 dns_forwarder::answer_handler answer) {
   const auto q = parse_question(question);
   if (!q) return;
   const auto found = q->is_internet ? all_->look_up(*g.at, q->name) : std::nullopt;
   if (!found)
-    return inquiries_.ask(*g.link, question, servers_for(*g.at), by_tcp, std::move(answer));
-  answer(dns_answer(question, *q, found->empty() ? dns_code::no_such_name : dns_code::fine, *found,
-                    all_->beside(*found)));
+    return forwarder_.ask(*g.link, question, servers_for(*g.at), by_tcp, std::move(answer));
+  answer(dns_answer(question, *q, found->empty() ? dns_code::no_such_name : dns_code::no_error,
+                    *found, all_->ipv6_for(*found)));
 }
 
-name_servers responder::desk::servers_for(const slot& s) const {
+name_servers responder::worker::servers_for(const slot& s) const {
   name_servers out;
   if (s.dns.empty() && server_.empty())
     return read_resolv_conf(read_file("/etc/resolv.conf").value_or(""));
@@ -390,18 +393,18 @@ std::string responder::problem() {
 
 void responder::run() {
   ::prctl(PR_SET_NAME, "blixard-names");
-  if (space_ != nullptr) space_->go_there();
-  desk d{space_ == nullptr ? std::string{} : uplink::name_server};
+  if (space_ != nullptr) space_->attach_thread();
+  worker d{space_ == nullptr ? std::string{} : uplink::name_server};
   for (;;) {
     d.turn(wake_.get());
     eventfd_t times = 0;
-    const bool is_told = ::eventfd_read(wake_.get(), &times) == 0;
-    if (!is_told) d.try_again();
+    const bool was_woken = ::eventfd_read(wake_.get(), &times) == 0;
+    if (!was_woken) d.try_again();
     {
       const std::scoped_lock hold{mutex_};
       problem_ = d.problem();
     }
-    if (!is_told) continue;
+    if (!was_woken) continue;
     std::shared_ptr<const directory> next;
     {
       const std::scoped_lock hold{mutex_};

@@ -36,7 +36,7 @@ class responder {
   [[nodiscard]] std::string problem();
 
  private:
-  class desk;
+  class worker;
   void run();
 
   const private_namespace* space_;

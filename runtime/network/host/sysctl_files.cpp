@@ -12,7 +12,7 @@ namespace {
 namespace fs = std::filesystem;
 
 /// Returns true and sets `value` if the line assigns `setting`.
-bool gives(std::string line, const std::string& setting, std::string& value) {
+bool parse_assignment(std::string line, const std::string& setting, std::string& value) {
   std::erase_if(line, [](char c) { return c == ' ' || c == '\t' || c == '\r'; });
   if (line.starts_with('-')) line.erase(0, 1);  // "-" means that errors are ignored
   const auto equals = line.find('=');
@@ -25,7 +25,7 @@ bool gives(std::string line, const std::string& setting, std::string& value) {
 }
 
 /// Returns the files in load order. A file hides files with the same name in later directories.
-std::vector<fs::path> settings_of(const fs::path& root) {
+std::vector<fs::path> sysctl_files_in(const fs::path& root) {
   std::map<std::string, fs::path> files;
   for (const char* directory :
        {"etc/sysctl.d", "run/sysctl.d", "usr/local/lib/sysctl.d", "usr/lib/sysctl.d"}) {
@@ -46,11 +46,12 @@ std::vector<fs::path> settings_of(const fs::path& root) {
 std::string file_that_sets(const std::string& setting, const std::string& value,
                            const std::string& root) {
   std::string which;
-  for (const auto& path : settings_of(root)) {
+  for (const auto& path : sysctl_files_in(root)) {
     std::ifstream file{path};
     std::string now;
     for (std::string line; std::getline(file, line);)
-      if (gives(line, setting, now)) which = now == value ? path.string() : std::string{};
+      if (parse_assignment(line, setting, now))
+        which = now == value ? path.string() : std::string{};
   }
   return which;
 }

@@ -81,7 +81,7 @@ void uplink::end() {
 // ---------------------------------------------------------------- port forwards
 
 /// Sends one request to the API socket of slirp4netns and returns the response.
-std::string uplink::ask(const std::string& request) const {
+std::string uplink::call_api(const std::string& request) const {
   const auto to = vm::connect_unix(directory_, socket_name);
   if (!to) return {};
   ::fcntl(to->get(), F_SETFL, 0);  // blocking mode, with the timeout below
@@ -96,9 +96,9 @@ std::string uplink::ask(const std::string& request) const {
   return out;
 }
 
-std::map<way_in, std::uint64_t> uplink::ways() const {
-  std::map<way_in, std::uint64_t> out;
-  const auto there = json::parse(ask(R"({"execute": "list_hostfwd"})"), nullptr, false);
+std::map<port_forward, std::uint64_t> uplink::forwards() const {
+  std::map<port_forward, std::uint64_t> out;
+  const auto there = json::parse(call_api(R"({"execute": "list_hostfwd"})"), nullptr, false);
   if (!there.is_object()) return out;
   for (const auto& entry : there.value("entries", json::array()))
     out[{{entry.value("host_port", std::uint16_t{0}), entry.value("proto", "") == "udp"},
@@ -106,33 +106,35 @@ std::map<way_in, std::uint64_t> uplink::ways() const {
   return out;
 }
 
-bool uplink::add(const way_in& way) const {
+bool uplink::add(const port_forward& forward) const {
   const json request{{"execute", "add_hostfwd"},
                      {"arguments",
-                      {{"proto", way.port.udp ? "udp" : "tcp"},
-                       {"host_addr", way.only_localhost ? localhost : "0.0.0.0"},
-                       {"host_port", way.port.number},
+                      {{"proto", forward.port.udp ? "udp" : "tcp"},
+                       {"host_addr", forward.only_localhost ? localhost : "0.0.0.0"},
+                       {"host_port", forward.port.number},
                        {"guest_addr", inner_address},
-                       {"guest_port", way.port.number}}}};
-  return ask(request.dump()).find("\"return\"") != std::string::npos;
+                       {"guest_port", forward.port.number}}}};
+  return call_api(request.dump()).find("\"return\"") != std::string::npos;
 }
 
-bool uplink::let_in(const way_in& one) const { return ways().contains(one) || add(one); }
-
-void uplink::keep_only(const std::set<way_in>& wanted) const {
-  for (const auto& [way, id] : ways())
-    if (!wanted.contains(way))
-      (void)ask(json{{"execute", "remove_hostfwd"}, {"arguments", {{"id", id}}}}.dump());
+bool uplink::add_forwards(const port_forward& one) const {
+  return forwards().contains(one) || add(one);
 }
 
-std::string uplink::let_in(const std::set<way_in>& wanted) const {
-  const auto there = ways();
-  std::string error_reports;
-  for (const auto& way : wanted)
-    if (!there.contains(way) && !add(way))
-      error_reports += (error_reports.empty() ? "port " : ", port ") +
-                       std::to_string(way.port.number) + " of this host cannot be opened";
-  return error_reports;
+void uplink::remove_forwards_except(const std::set<port_forward>& wanted) const {
+  for (const auto& [forward, id] : forwards())
+    if (!wanted.contains(forward))
+      (void)call_api(json{{"execute", "remove_hostfwd"}, {"arguments", {{"id", id}}}}.dump());
+}
+
+std::string uplink::add_forwards(const std::set<port_forward>& wanted) const {
+  const auto there = forwards();
+  std::string errors;
+  for (const auto& forward : wanted)
+    if (!there.contains(forward) && !add(forward))
+      errors += (errors.empty() ? "port " : ", port ") + std::to_string(forward.port.number) +
+                " of this host cannot be opened";
+  return errors;
 }
 
 // ---------------------------------------------------------------- restarts
@@ -142,8 +144,8 @@ std::chrono::seconds next_pause(std::chrono::seconds before, std::chrono::second
   return std::clamp<std::chrono::seconds>(before * 2, 1s, longest_pause);
 }
 
-uplink_watch::uplink_watch(uplink& of, told t)
-    : of_(of), told_(std::move(t)), stop_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+uplink_watch::uplink_watch(uplink& watched, problem_handler t)
+    : uplink_(watched), on_problem_(std::move(t)), stop_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   thread_ = std::thread{[this] { run(); }};
 }
 
@@ -164,20 +166,21 @@ void uplink_watch::run() {
   auto pause = 0s;
   for (;;) {
     const auto begin = steady::now();
-    if (const auto process = of_.process(); process && !wait_for(process, -1)) return;
+    if (const auto process = uplink_.process(); process && !wait_for(process, -1)) return;
     pause =
         next_pause(pause, std::chrono::duration_cast<std::chrono::seconds>(steady::now() - begin));
     std::string why = "slirp4netns has exited";
     for (;;) {
       // Keep the text constant, because every change to it is replicated to all nodes.
-      told_(why + ", so VMs of this node can reach only each other; the node is restarting it");
+      on_problem_(why +
+                  ", so VMs of this node can reach only each other; the node is restarting it");
       if (!wait_for({}, static_cast<int>(pause / 1ms))) return;
-      const auto done = of_.open_again();
+      const auto done = uplink_.open_again();
       if (done) break;
       why = done.error().message;
       pause = next_pause(pause, 0s);
     }
-    told_({});
+    on_problem_({});
   }
 }
 

@@ -20,10 +20,10 @@
 namespace blixard::network {
 
 /// A host port that is forwarded into the namespace.
-struct way_in {
+struct port_forward {
   host_port port;
   bool only_localhost = false;
-  friend auto operator<=>(const way_in&, const way_in&) = default;
+  friend auto operator<=>(const port_forward&, const port_forward&) = default;
 };
 
 class uplink {
@@ -47,18 +47,18 @@ class uplink {
   void end();
 
   /// Removes all port forwards that are not in `wanted`.
-  void keep_only(const std::set<way_in>& wanted) const;
+  void remove_forwards_except(const std::set<port_forward>& wanted) const;
   /// Adds the missing port forwards. Returns an error message, or an empty string on success.
-  [[nodiscard]] std::string let_in(const std::set<way_in>& wanted) const;
+  [[nodiscard]] std::string add_forwards(const std::set<port_forward>& wanted) const;
   /// Adds one port forward if it is missing. Returns false if the port cannot be opened.
-  [[nodiscard]] bool let_in(const way_in& one) const;
+  [[nodiscard]] bool add_forwards(const port_forward& one) const;
   /// Returns the current port forwards with their slirp4netns ids.
-  [[nodiscard]] std::map<way_in, std::uint64_t> ways() const;
+  [[nodiscard]] std::map<port_forward, std::uint64_t> forwards() const;
 
  private:
   [[nodiscard]] tl::expected<void, error> start(bool owns_space);
-  [[nodiscard]] std::string ask(const std::string& request) const;
-  [[nodiscard]] bool add(const way_in& way) const;
+  [[nodiscard]] std::string call_api(const std::string& request) const;
+  [[nodiscard]] bool add(const port_forward& forward) const;
 
   std::string directory_;
   persistent_process space_, process_;
@@ -74,10 +74,10 @@ class uplink_watch {
  public:
   /// Called on the watcher's thread with a problem message. An empty message means that slirp4netns
   /// is running again and has no port forwards yet.
-  using told = std::function<void(const std::string& problem)>;
+  using problem_handler = std::function<void(const std::string& problem)>;
 
   /// The calling thread must be on the host's network.
-  uplink_watch(uplink& of, told t);
+  uplink_watch(uplink& watched, problem_handler t);
   ~uplink_watch();
   uplink_watch(const uplink_watch&) = delete;
   uplink_watch& operator=(const uplink_watch&) = delete;
@@ -87,8 +87,8 @@ class uplink_watch {
   /// Returns false if the thread must stop.
   [[nodiscard]] bool wait_for(const unique_fd& process, int timeout_ms) const;
 
-  uplink& of_;
-  const told told_;
+  uplink& uplink_;
+  const problem_handler on_problem_;
   const unique_fd stop_;
   std::thread thread_;
 };

@@ -7,16 +7,16 @@
 
 namespace blixard::network {
 
-picture::picture(state::host_view now) : host_view(std::move(now)) {
+desired_state::desired_state(state::host_view now) : host_view(std::move(now)) {
   of<state::network_table>().for_each(
       [this](const state::network_table::item& i) { networks.push_back(i.message); });
   const auto name = [](const auto& n) -> std::string_view { return n->name(); };
   const auto at = std::ranges::lower_bound(networks, state::default_network, {}, name);
   if (nodes && (at == networks.end() || name(*at) != state::default_network))
-    networks.insert(at, std::make_shared<const pb::Network>(state::usual_network()));
+    networks.insert(at, std::make_shared<const pb::Network>(state::initial_default_network()));
 }
 
-bool picture::has_vms() const {
+bool desired_state::has_vms() const {
   bool found = false;
   vms.for_each_from(vm_id{}, [&](const state::vm_item& i) {
     found = !i.vm->nics().empty();

@@ -22,9 +22,9 @@
 namespace blixard::network {
 
 /// A view of the replicated state. Its objects are immutable and shared with the state machine.
-struct picture : state::host_view {
-  picture() = default;
-  explicit picture(state::host_view now);
+struct desired_state : state::host_view {
+  desired_state() = default;
+  explicit desired_state(state::host_view now);
 
   /// Sorted by name. Always includes the default network, even if it has never been modified.
   std::vector<std::shared_ptr<const pb::Network>> networks;
@@ -36,7 +36,7 @@ struct picture : state::host_view {
     vms.for_each([&](const state::vm_item& i) {
       if (i.vm->nics().empty()) return;
       if (i.vm->outgrown())
-        f(as_it_runs_here(*i.vm));
+        f(with_effective_spec(*i.vm));
       else
         f(*i.vm);
     });
@@ -59,23 +59,23 @@ struct host {
   bool has_tunnel = false;   // uses WireGuard to nodes that also have it (tunnel.hpp)
   bool has_ipv6 = false;
   /// The network is in a private namespace (private_namespace.hpp), not in the host's.
-  bool is_own_space = false;
+  bool in_private_namespace = false;
   /// TCP ports on which the node itself listens. Guests cannot reach them.
   std::vector<std::uint16_t> own_ports;
   /// Ports that host programs use, with the program's name. These ports are not forwarded to VMs.
   std::map<host_port, std::string> taken;
   /// Networks that are unavailable on this host because of conflicting addresses or routes.
-  std::set<std::string> absent;
+  std::set<std::string> unavailable_networks;
   std::map<std::string, std::uint32_t> bridges;  // MTU of each bridge that VMs use
   /// Host interfaces between which IPv4 or IPv6 forwarding stays blocked, because the host was not
   /// a router before the node enabled forwarding.
-  std::set<std::string> apart4, apart6;
+  std::set<std::string> isolated4, isolated6;
   /// MAC addresses of the bridges among those interfaces. A frame for any other MAC address is
   /// bridged, not routed.
   std::map<std::string, std::string> bridge_macs;
   /// Whether the kernel supports per-VM rate and connection limits, and the connection limit per
   /// VM.
-  bool counts_guests = true;
+  bool supports_guest_limits = true;
   std::uint32_t connections_max = 65'536;
   /// A router that serves cloud metadata (cloud_metadata.hpp); empty if there is none.
   std::string cloud_router;
@@ -84,7 +84,7 @@ struct host {
 };
 
 /// Returns true if the VM's current node supports IPv6.
-[[nodiscard]] inline bool has_ipv6(const picture& all, const pb::Vm& vm) {
+[[nodiscard]] inline bool has_ipv6(const desired_state& all, const pb::Vm& vm) {
   const auto* node = all.nodes->find(node_id{vm.node()});
   return node != nullptr && state::reach_of(*node->info).has_ipv6;
 }
@@ -122,7 +122,7 @@ struct vlan {
   [[nodiscard]] std::string name() const {
     const auto hash =
         static_cast<std::uint32_t>(hash_text(parent + "/" + std::to_string(number)) >> 32U);
-    return hex_of({reinterpret_cast<const char*>(&hash), sizeof hash});
+    return hex_encode({reinterpret_cast<const char*>(&hash), sizeof hash});
   }
 };
 /// Returns true if the name consists of `prefix` and eight hexadecimal digits.

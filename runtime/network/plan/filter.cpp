@@ -55,13 +55,13 @@ std::string joined(const std::array<std::string_view, N>& all) {
 }
 
 /// Returns the rules that block cloud metadata services. `only` is a match that starts each rule.
-std::string no_clouds4(const host& here, const std::string& only = {}) {
+std::string block_metadata4(const host& here, const std::string& only = {}) {
   const auto begin = "    " + only + "ip daddr ";
   const auto& router = here.cloud_router;
   return begin + "{ " + joined(cloud_services4) + " } drop\n" +
          (router.empty() ? "" : begin + router + " tcp dport { 80, 8080 } drop\n");
 }
-std::string no_clouds6(const std::string& only = {}) {
+std::string block_metadata6(const std::string& only = {}) {
   return "    " + only + "ip6 daddr { " + joined(cloud_services6) + " } drop\n";
 }
 
@@ -84,16 +84,18 @@ const family six{"ip6", "ipv6_addr", "icmpv6", "ipv6-icmp"};
 
 class table {
  public:
-  table(const firewall_policy& w, const host& here) : w_(w), here_(here), f_(w.is_6 ? six : four) {}
+  table(const firewall_policy& w, const host& here)
+      : policy_(w), here_(here), family_(w.is_6 ? six : four) {}
 
   std::string str() {
-    for (const auto& one : w_.ways) (one.is_shut ? shut_ : open_) += line_of(one);
-    return f_.in("table IP blixard {}\ndelete table IP blixard\ntable IP blixard {\n") + sets() +
-           chains() + "}\n";
+    for (const auto& one : policy_.rules)
+      (one.is_deny ? deny_rules_ : allow_rules_) += line_of(one);
+    return family_.in("table IP blixard {}\ndelete table IP blixard\ntable IP blixard {\n") +
+           sets() + chains() + "}\n";
   }
 
  private:
-  [[nodiscard]] std::string line_of(const way& w) const {
+  [[nodiscard]] std::string line_of(const policy_rule& w) const {
     std::string line = "    IP saddr " + (w.is_range ? "" : std::string{"@"}) + w.from +
                        " IP daddr @" + w.to + " ";
     std::string ports;
@@ -105,48 +107,54 @@ class table {
     if (!ports.empty())
       line += w.protocol + " dport { " + ports + " } ";
     else if (w.protocol != "any")
-      line += "meta l4proto " + (w.protocol == "icmp" ? f_.icmp_protocol : w.protocol) + " ";
-    return f_.in(line) + (w.is_shut ? refuse() : "accept") + "\n";
+      line += "meta l4proto " + (w.protocol == "icmp" ? family_.icmp_protocol : w.protocol) + " ";
+    return family_.in(line) + (w.is_deny ? refuse() : "accept") + "\n";
   }
 
   [[nodiscard]] std::string refuse() const {
-    return "reject with " + f_.icmp + " type admin-prohibited";
+    return "reject with " + family_.icmp + " type admin-prohibited";
   }
 
   [[nodiscard]] std::string sets() const {
     const auto port_text = [](std::uint16_t port) { return std::to_string(port); };
-    const auto door_text = [&](const door& p) { return p.first + " . " + port_text(p.second); };
-    const auto ranges = f_.address + "; flags interval";
-    auto out = apart() + set_of("inside", ranges, w_.inside) + set_of("natted", ranges, w_.natted) +
-               set_of("nodes", f_.address, w_.nodes) + set_of("hosts", f_.address, w_.hosts) +
-               list_of("set", "members", f_.address + " . inet_service", w_.members, door_text) +
-               list_of("set", "seats", "ifname . " + f_.address, w_.slots,
+    const auto endpoint_text = [&](const address_port& p) {
+      return p.first + " . " + port_text(p.second);
+    };
+    const auto ranges = family_.address + "; flags interval";
+    auto out = isolation_sets() + set_of("inside", ranges, policy_.inside) +
+               set_of("natted", ranges, policy_.natted) +
+               set_of("nodes", family_.address, policy_.nodes) +
+               set_of("hosts", family_.address, policy_.hosts) +
+               list_of("set", "members", family_.address + " . inet_service", policy_.members,
+                       endpoint_text) +
+               list_of("set", "seats", "ifname . " + family_.address, policy_.slots,
                        [](const auto& slot) { return "\"" + slot.second + "\" . " + slot.first; });
-    out +=
-        list_of("map", "published", "inet_proto . inet_service : " + f_.address + " . inet_service",
-                w_.published, [&](const auto& p) {
-                  return std::string{p.first.udp ? "udp" : "tcp"} + " . " +
-                         port_text(p.first.number) + " : " + door_text(p.second);
-                });
-    out += list_of(
-        "map", "forwarded", "inet_service : " + f_.address + " . inet_service", w_.forwarded,
-        [&](const auto& p) { return port_text(p.first.number) + " : " + door_text(p.second); });
-    for (const auto& [name, members] : w_.sets) out += set_of(name, f_.address, members);
+    out += list_of("map", "published",
+                   "inet_proto . inet_service : " + family_.address + " . inet_service",
+                   policy_.published, [&](const auto& p) {
+                     return std::string{p.first.udp ? "udp" : "tcp"} + " . " +
+                            port_text(p.first.number) + " : " + endpoint_text(p.second);
+                   });
+    out += list_of("map", "forwarded", "inet_service : " + family_.address + " . inet_service",
+                   policy_.forwarded, [&](const auto& p) {
+                     return port_text(p.first.number) + " : " + endpoint_text(p.second);
+                   });
+    for (const auto& [name, members] : policy_.sets) out += set_of(name, family_.address, members);
     std::set<std::string> groups;
-    for (const auto& [address, group] : w_.groups) groups.insert(group);
+    for (const auto& [address, group] : policy_.groups) groups.insert(group);
     for (const auto& group : groups)
-      out += "  chain from_" + group + " {\n" + f_.in("    IP saddr @" + group + " accept\n") +
+      out += "  chain from_" + group + " {\n" + family_.in("    IP saddr @" + group + " accept\n") +
              "  }\n";
     return out +
-           list_of("map", "arriving", f_.address + " : verdict", w_.groups,
+           list_of("map", "arriving", family_.address + " : verdict", policy_.groups,
                    [](const auto& slot) { return slot.first + " : jump from_" + slot.second; });
   }
 
   /// Returns the sets that block forwarding between the host's own interfaces. With br_netfilter, a
   /// bridged frame also passes the forward hook, with the bridge as both input and output. Frames
   /// that the host would route are recognised by the bridge's MAC address.
-  [[nodiscard]] std::string apart() const {
-    const auto& links = w_.is_6 ? here_.apart6 : here_.apart4;
+  [[nodiscard]] std::string isolation_sets() const {
+    const auto& links = policy_.is_6 ? here_.isolated6 : here_.isolated4;
     std::set<std::string> crossed, routed;
     for (const auto& [bridge, mac] : here_.bridge_macs) {
       if (!links.contains(bridge)) continue;
@@ -160,36 +168,38 @@ class table {
 
   /// Returns the sets for the per-VM limits on two shared resources: DHCP and DNS requests to the
   /// node, and conntrack entries. The limits keep one VM from starving the others.
-  [[nodiscard]] std::string shares() const {
-    if (!here_.counts_guests) return {};
+  [[nodiscard]] std::string limit_sets() const {
+    if (!here_.supports_guest_limits) return {};
     std::set<std::string> all;
     std::string sharing;
-    for (const auto& [many, links] : w_.sharing) {
+    for (const auto& [many, links] : policy_.sharing) {
       sharing += set_of_links("sharing" + std::to_string(many), links);
       all.insert(links.begin(), links.end());
     }
     return sharing + set_of_links("sharing", all) +
            "  set asking { type ifname; size 65535; flags dynamic,timeout; timeout 1m; }\n"
            "  set busy { type " +
-           f_.address + "; size 65535; flags dynamic; }\n  counter crowded { packets 0 bytes 0 }\n";
+           family_.address +
+           "; size 65535; flags dynamic; }\n  counter crowded { packets 0 bytes 0 }\n";
   }
-  [[nodiscard]] std::string few(const std::string& questions) const {
-    if (!here_.counts_guests) return {};
-    return "    " + questions +
+  [[nodiscard]] std::string rate_limit(const std::string& match) const {
+    if (!here_.supports_guest_limits) return {};
+    return "    " + match +
            " update @asking { iifname limit rate over 1000/second burst 200 packets } drop\n";
   }
   /// Returns the connection limit rules. The kernel counts per address, so a VM's share is divided
   /// among its NICs and address families.
-  [[nodiscard]] std::string bound(const std::string& link, const std::string& address) const {
-    if (!here_.counts_guests) return {};
+  [[nodiscard]] std::string connection_limit(const std::string& link,
+                                             const std::string& address) const {
+    if (!here_.supports_guest_limits) return {};
     const auto rule = [&](const std::string& which, int links) {
       const auto parts = static_cast<std::uint32_t>(here_.has_ipv6 ? 2 * links : links);
-      return "    " + link + which + " ct state new add @busy { " + f_.in("IP " + address) +
+      return "    " + link + which + " ct state new add @busy { " + family_.in("IP " + address) +
              " ct count over " + std::to_string(std::max(here_.connections_max / parts, 1U)) +
              " } counter name crowded " + refuse() + "\n";
     };
     auto out = rule(" \"bxt*\" " + link + " != @sharing", 1);
-    for (const auto& [many, links] : w_.sharing)
+    for (const auto& [many, links] : policy_.sharing)
       out += rule(" @sharing" + std::to_string(many), many);
     return out;
   }
@@ -197,15 +207,15 @@ class table {
   /// Returns the `guests` chain, which restricts the source and destination of a guest's packets.
   [[nodiscard]] std::string guests() const {
     return R"(  set between { type ifname; elements = { "bx0", "bx1" } }
-)" + shares() +
+)" + limit_sets() +
            R"(  chain guests { type filter hook prerouting priority raw; policy accept;
     iifname @between fib saddr . iif oif missing drop
 )" +
-           f_.in(
+           family_.in(
                "    iifname != \"bxt*\" iifname != @between iifname != \"lo\" IP saddr @inside IP "
                "daddr @inside drop\n") +
-           (f_.is_6() ? guests6() : guests4()) +
-           f_.in(R"(    udp dport 4789 IP daddr != @inside drop
+           (family_.is_6() ? guests6() : guests4()) +
+           family_.in(R"(    udp dport 4789 IP daddr != @inside drop
     udp dport 4789 IP daddr @nodes drop
     udp dport 4789 fib daddr type local drop
   }
@@ -215,84 +225,90 @@ class table {
     return R"(    iifname @between ip daddr 127.0.0.0/8 drop
     iifname != "bxt*" return
     ip daddr 127.0.0.0/8 drop
-)" + few("meta l4proto { tcp, udp } th dport { 53, 67 } fib daddr type { local, broadcast }") +
+)" +
+           rate_limit(
+               "meta l4proto { tcp, udp } th dport { 53, 67 } fib daddr type { local, broadcast "
+               "}") +
            R"(    ip saddr 0.0.0.0 udp dport 67 accept
     iifname . ip saddr != @seats drop
-)" + no_clouds4(here_);
+)" + block_metadata4(here_);
   }
   [[nodiscard]] std::string guests6() const {
-    return "    iifname != \"bxt*\" return\n" + few("icmpv6 type nd-router-solicit") +
-           few("udp dport 547") +
+    return "    iifname != \"bxt*\" return\n" + rate_limit("icmpv6 type nd-router-solicit") +
+           rate_limit("udp dport 547") +
            R"(    ip6 saddr { ::, fe80::/10 } icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert } accept
     ip6 saddr fe80::/10 udp dport 547 accept
     iifname . ip6 saddr != @seats drop
-)" + no_clouds6();
+)" + block_metadata6();
   }
 
   /// Returns the input and forward chains.
   [[nodiscard]] std::string filters(const std::string& ours) const {
     const std::string no = " " + ours + " reject with tcp reset\n";
     // A private namespace can reach every address of the host through its uplink.
-    const std::string by_uplink =
-        ours.empty() || !here_.is_own_space ? "" : "    iifname \"bxt*\" oifname \"tap0\"" + no;
-    const std::string shut =
-        ours.empty()
-            ? ""
-            : "    iifname \"bxt*\"" + no + f_.in("    iifname @between IP saddr != @nodes") + no;
-    return f_.in(R"(  chain here { type filter hook input priority filter; policy accept;
+    const std::string by_uplink = ours.empty() || !here_.in_private_namespace
+                                      ? ""
+                                      : "    iifname \"bxt*\" oifname \"tap0\"" + no;
+    const std::string block_node_ports =
+        ours.empty() ? ""
+                     : "    iifname \"bxt*\"" + no +
+                           family_.in("    iifname @between IP saddr != @nodes") + no;
+    return family_.in(R"(  chain here { type filter hook input priority filter; policy accept;
     udp dport 4789 @th,96,24 7700 IP saddr != @hosts drop
-)") + shut +
-           bound("iifname", "saddr") + f_.in(R"(  }
+)") + block_node_ports +
+           connection_limit("iifname", "saddr") + family_.in(R"(  }
   chain through { type filter hook forward priority filter; policy accept;
     iifname @apart oifname @apart iifname . oifname != @crossed drop
     iifname . oifname . ether daddr @routed drop
     iifname "bxt*" IP daddr . tcp dport @members reject with tcp reset
 )") + by_uplink +
-           bound("iifname", "saddr") + bound("oifname", "daddr") +
-           f_.in(R"(    oifname "bxt*" jump to_guest
+           connection_limit("iifname", "saddr") + connection_limit("oifname", "daddr") +
+           family_.in(R"(    oifname "bxt*" jump to_guest
   }
   chain to_guest {
     ct state established,related accept
-)") + shut_ +
-           f_.in(R"(    ct status dnat accept
+)") + deny_rules_ +
+           family_.in(R"(    ct status dnat accept
     IP saddr @nodes accept
-)") + open_ +
-           f_.in("    IP daddr vmap @arriving\n") + "    " + refuse() + "\n  }\n";
+)") + allow_rules_ +
+           family_.in("    IP daddr vmap @arriving\n") + "    " + refuse() + "\n  }\n";
   }
 
   [[nodiscard]] std::string nat(const std::string& ours) const {
-    const std::string spare = ours.empty() ? "" : "    " + ours + " return\n";
+    const std::string skip_node_ports = ours.empty() ? "" : "    " + ours + " return\n";
     const auto published =
-        f_.in("fib daddr type local dnat IP to meta l4proto . th dport map @published\n");
+        family_.in("fib daddr type local dnat IP to meta l4proto . th dport map @published\n");
     // In a private namespace, traffic from the LAN and from the host's localhost arrives on the
     // same interface. Published ports apply to both, so they are matched first.
-    const std::string from_host = here_.is_own_space && !f_.is_6()
+    const std::string from_host = here_.in_private_namespace && !family_.is_6()
                                       ? "    iifname \"tap0\" dnat ip to tcp dport map @forwarded\n"
                                       : "";
     // DHCP and DNS requests to the gateway stay with the node, even if a VM publishes that port.
     std::string gateways;
-    for (const auto& one : w_.gateways) gateways += (gateways.empty() ? "" : ", ") + one;
-    const std::string asked = gateways.empty()
-                                  ? ""
-                                  : "    iifname \"bxt*\" ip daddr { " + gateways +
-                                        " } meta l4proto { tcp, udp } th dport { 53, 67 } return\n";
+    for (const auto& one : policy_.gateways) gateways += (gateways.empty() ? "" : ", ") + one;
+    const std::string skip_gateway_ports =
+        gateways.empty() ? ""
+                         : "    iifname \"bxt*\" ip daddr { " + gateways +
+                               " } meta l4proto { tcp, udp } th dport { 53, 67 } return\n";
     // Prefer SNAT: the kernel deletes a masqueraded connection when its output interface changes,
     // which happens when the VM migrates to this host.
-    const std::string as_node = w_.self.empty() ? "masquerade\n" : "snat to " + w_.self + "\n";
-    return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" + spare +
-           asked + "    " + published + from_host +
-           "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" + spare +
-           (f_.is_6() ? "" : "    ip daddr 127.0.0.1 dnat ip to tcp dport map @forwarded\n") +
+    const std::string as_node =
+        policy_.self.empty() ? "masquerade\n" : "snat to " + policy_.self + "\n";
+    return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" +
+           skip_node_ports + skip_gateway_ports + "    " + published + from_host +
+           "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" +
+           skip_node_ports +
+           (family_.is_6() ? "" : "    ip daddr 127.0.0.1 dnat ip to tcp dport map @forwarded\n") +
            // Linux does not route packets for ::1 to another interface.
-           (f_.is_6() ? "    ip6 daddr != ::1 " : "    ") + published +
+           (family_.is_6() ? "    ip6 daddr != ::1 " : "    ") + published +
            "  }\n  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n" +
-           (f_.is_6() ? ""
-                      : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
-                        "    ip saddr 127.0.0.0/8 oifname @between " +
-                            as_node) +
-           f_.in(R"(    IP saddr @natted IP daddr != @inside masquerade
+           (family_.is_6() ? ""
+                           : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
+                             "    ip saddr 127.0.0.0/8 oifname @between " +
+                                 as_node) +
+           family_.in(R"(    IP saddr @natted IP daddr != @inside masquerade
     ct status dnat oifname @between )" +
-                 as_node + R"(    ct status dnat IP saddr @inside oifname "bxt*" masquerade
+                      as_node + R"(    ct status dnat IP saddr @inside oifname "bxt*" masquerade
   }
 )");
   }
@@ -304,10 +320,10 @@ class table {
     return guests() + filters(ours) + nat(ours);
   }
 
-  const firewall_policy& w_;
+  const firewall_policy& policy_;
   const host& here_;
-  const family& f_;
-  std::string shut_, open_;  // the deny rules and the allow rules
+  const family& family_;
+  std::string deny_rules_, allow_rules_;  // the deny rules and the allow rules
 };
 
 }  // namespace
@@ -324,8 +340,8 @@ std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_
     iifname != "bxt*" return
     iifname . ether saddr != @links drop
     iifname . arp saddr ether != @links drop
-)" + no_clouds4(here, "meta protocol ip ") +
-         no_clouds6("meta protocol ip6 ") + R"(  }
+)" + block_metadata4(here, "meta protocol ip ") +
+         block_metadata6("meta protocol ip6 ") + R"(  }
   chain here { type filter hook input priority -200; policy accept;
     iifname @on_vlans drop
   }

@@ -19,9 +19,9 @@ namespace {
 
 using labels = google::protobuf::RepeatedPtrField<pb::LabelMatch>;
 
-class wall_builder {
+class policy_builder {
  public:
-  wall_builder(const picture& all, const host& here, bool ipv6) : all_(all), here_(here) {
+  policy_builder(const desired_state& all, const host& here, bool ipv6) : all_(all), here_(here) {
     out_.is_6 = ipv6;
     out_.own_ports.insert(here.own_ports.begin(), here.own_ports.end());
     for (const auto& n : all.networks)
@@ -31,8 +31,8 @@ class wall_builder {
   firewall_policy run() {
     for (const auto& n : all_.networks) add_network(*n);
     all_.nodes->nodes.for_each([&](const state::node_usage& n) { add_host(*n.info); });
-    find_what_is_here();
-    for (const auto* rule : rules_) add_way(*rule);
+    collect_local_vms();
+    for (const auto* rule : rules_) add_rule(*rule);
     all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
     return std::move(out_);
   }
@@ -45,15 +45,15 @@ class wall_builder {
   };
 
   void add_network(const pb::Network& n) {
-    if (n.subnet().empty() || here_.absent.contains(n.name())) return;
-    const auto subnet = out_.is_6 ? beside(range6_, *parse_subnet(n.subnet())) : n.subnet();
+    if (n.subnet().empty() || here_.unavailable_networks.contains(n.name())) return;
+    const auto subnet = out_.is_6 ? ipv6_for(range6_, *parse_subnet(n.subnet())) : n.subnet();
     out_.inside.insert(subnet);
     if (!n.has_nat() || n.nat()) out_.natted.insert(subnet);
     const auto plan = state::address_plan::of(n);
     if (!out_.is_6) out_.gateways.insert(to_text(plan->gateway()));
     if (n.name() != state::default_network) return;
     for (const auto& [id, address] : node_addresses(*all_.nodes, *plan)) {
-      const auto text = out_.is_6 ? beside(range6_, address) : to_text(address);
+      const auto text = out_.is_6 ? ipv6_for(range6_, address) : to_text(address);
       out_.nodes.insert(text);
       if (id == here_.self) out_.self = text;
     }
@@ -70,31 +70,33 @@ class wall_builder {
   /// Returns an empty string if the NIC has no address in this family, or its network is
   /// unavailable on this host.
   [[nodiscard]] std::string address_of(const pb::Vm& vm, const pb::Nic& nic) const {
-    if (here_.absent.contains(nic.network()) || (out_.is_6 && !has_ipv6(all_, vm))) return {};
+    if (here_.unavailable_networks.contains(nic.network()) || (out_.is_6 && !has_ipv6(all_, vm)))
+      return {};
     return out_.is_6 ? nic.address6() : nic.address();
   }
 
   /// Collects the addresses of the local VMs, and the rules that target them.
-  void find_what_is_here() {
+  void collect_local_vms() {
     std::vector<const pb::Rule*> others;
     all_.of<state::rule_table>().for_each(
         [&](const auto& i) { others.push_back(i.message.get()); });
-    std::set<std::string> about_us;
+    std::set<std::string> local_rules;
     all_.each_vm([&](const pb::Vm& vm) {
       if (node_id{vm.node()} != here_.self) return;
       for (const auto& nic : vm.nics()) {
         const auto address = address_of(vm, nic);
         if (address.empty()) continue;
-        out_.slots[address] = vm::tap_name(made_mac_of(nic));
-        if (vm.nics_size() > 1) out_.sharing[vm.nics_size()].insert(vm::tap_name(made_mac_of(nic)));
+        out_.slots[address] = vm::tap_name(generated_mac_of(nic));
+        if (vm.nics_size() > 1)
+          out_.sharing[vm.nics_size()].insert(vm::tap_name(generated_mac_of(nic)));
         out_.groups[address] = set_of(vm.spec().tenant(), nic.network(), {});
         std::erase_if(others, [&](const pb::Rule* rule) {
-          return state::is_target(*rule, vm, nic) && about_us.insert(rule->name()).second;
+          return state::is_target(*rule, vm, nic) && local_rules.insert(rule->name()).second;
         });
       }
     });
     all_.of<state::rule_table>().for_each([&](const auto& i) {
-      if (about_us.contains(i.message->name())) rules_.push_back(i.message.get());
+      if (local_rules.contains(i.message->name())) rules_.push_back(i.message.get());
     });
   }
 
@@ -103,12 +105,12 @@ class wall_builder {
   std::string set_of(const std::string& tenant, const std::string& network, const labels& wanted) {
     std::set<std::string> in_order;
     for (const auto& l : wanted) in_order.insert(l.key() + "=" + l.value());
-    auto words = tenant + "/" + network;
-    for (const auto& one : in_order) words += "/" + one;
-    const auto [known, is_new] = names_.try_emplace(words);
+    auto selector_text = tenant + "/" + network;
+    for (const auto& one : in_order) selector_text += "/" + one;
+    const auto [known, is_new] = names_.try_emplace(selector_text);
     if (!is_new) return known->second;
-    const auto hash = hash_text(words);
-    auto name = "s" + hex_of({reinterpret_cast<const char*>(&hash), sizeof hash});
+    const auto hash = hash_text(selector_text);
+    auto name = "s" + hex_encode({reinterpret_cast<const char*>(&hash), sizeof hash});
     while (out_.sets.contains(name)) name += 'x';
     known->second = name;
     selector s{.target = {}, .members = &out_.sets[name]};
@@ -126,20 +128,21 @@ class wall_builder {
     if (!out_.is_6 || range.empty()) return range;
     const auto subnet = rule.deny() ? parse_subnet(range) : std::nullopt;
     if (!subnet) return {};
-    return prefix_of(*subnet) == 0 ? "::/0" : beside(range6_, *subnet);
+    return prefix_of(*subnet) == 0 ? "::/0" : ipv6_for(range6_, *subnet);
   }
 
-  void add_way(const pb::Rule& rule) {
+  void add_rule(const pb::Rule& rule) {
     const auto range = range_of(rule);
     if (range.empty() && !rule.from_addresses().empty()) return;
-    way w{.from = range.empty() ? set_of(rule.from_tenant(), rule.network(), rule.from()) : range,
-          .is_range = !range.empty(),
-          .to = set_of(rule.to_tenant(), rule.network(), rule.to()),
-          .protocol = rule.protocol(),
-          .ports = {},
-          .is_shut = rule.deny()};
+    policy_rule w{
+        .from = range.empty() ? set_of(rule.from_tenant(), rule.network(), rule.from()) : range,
+        .is_range = !range.empty(),
+        .to = set_of(rule.to_tenant(), rule.network(), rule.to()),
+        .protocol = rule.protocol(),
+        .ports = {},
+        .is_deny = rule.deny()};
     for (const auto& p : rule.ports()) w.ports.emplace_back(p.first(), p.last());
-    out_.ways.push_back(std::move(w));
+    out_.rules.push_back(std::move(w));
   }
 
   void add_vm(const pb::Vm& vm) {
@@ -149,9 +152,9 @@ class wall_builder {
     if (address.empty()) return;
     const auto add = [&](auto& to, std::uint32_t port, bool udp, std::uint32_t guest) {
       const host_port p{static_cast<std::uint16_t>(port), udp};
-      if (!here_.taken.contains(p)) to.emplace(p, door{address, guest});
+      if (!here_.taken.contains(p)) to.emplace(p, address_port{address, guest});
     };
-    if (takes_clients(vm))
+    if (receives_traffic(vm))
       for (const auto& p : vm.spec().publish()) add(out_.published, p.host(), p.udp(), p.guest());
     if (node_id{vm.node()} != here_.self || out_.is_6) return;
     for (const auto& p : vm.spec().ports()) add(out_.forwarded, p.host(), false, p.guest());
@@ -168,7 +171,7 @@ class wall_builder {
     for (const auto& l : vm.spec().labels()) look(l.key() + "=" + l.value());
   }
 
-  const picture& all_;
+  const desired_state& all_;
   const host& here_;
   std::string range6_;  // the cluster's IPv6 range
   std::vector<const pb::Rule*> rules_;
@@ -199,7 +202,7 @@ std::string packed(std::string_view text) {
   return out;
 }
 
-bool is_protocol(const way& w, const flow& f) {
+bool is_protocol(const policy_rule& w, const flow& f) {
   if (w.protocol == "tcp") return f.protocol == IPPROTO_TCP;
   if (w.protocol == "udp") return f.protocol == IPPROTO_UDP;
   if (w.protocol == "icmp") return f.protocol == IPPROTO_ICMP || f.protocol == IPPROTO_ICMPV6;
@@ -208,20 +211,20 @@ bool is_protocol(const way& w, const flow& f) {
 
 }  // namespace
 
-firewall_policy firewall_policy_of(const picture& all, const host& here, bool ipv6) {
-  return wall_builder{all, here, ipv6}.run();
+firewall_policy firewall_policy_of(const desired_state& all, const host& here, bool ipv6) {
+  return policy_builder{all, here, ipv6}.run();
 }
 
 // ---------------------------------------------------------------- flow_checker
 
-flow_judge::flow_judge(const firewall_policy& by, std::set<std::string> own)
+flow_checker::flow_checker(const firewall_policy& by, std::set<std::string> own)
     : by_(by), own_(std::move(own)) {
   for (const auto& one : by.inside) inside_.push_back(parse(one));
   for (const auto& one : by.natted) natted_.push_back(parse(one));
-  for (const auto& w : by.ways) sources_.push_back(w.is_range ? parse(w.from) : range{});
+  for (const auto& w : by.rules) sources_.push_back(w.is_range ? parse(w.from) : range{});
 }
 
-flow_judge::range flow_judge::parse(const std::string& text) {
+flow_checker::range flow_checker::parse(const std::string& text) {
   const auto slash = text.find('/');
   range out{.first = packed(text.substr(0, slash)), .bits = 0};
   out.bits = slash == std::string::npos ? static_cast<unsigned>(out.first.size()) * 8
@@ -229,7 +232,7 @@ flow_judge::range flow_judge::parse(const std::string& text) {
   return out;
 }
 
-bool flow_judge::range::has(const std::string& address) const noexcept {
+bool flow_checker::range::has(const std::string& address) const noexcept {
   if (address.size() != first.size()) return false;
   const auto whole = bits / 8;
   const auto rest = 8 - bits % 8;
@@ -238,21 +241,21 @@ bool flow_judge::range::has(const std::string& address) const noexcept {
                            static_cast<std::uint8_t>(first[whole]) >> rest);
 }
 
-bool flow_judge::is_in(const std::vector<range>& all, const std::string& address) noexcept {
+bool flow_checker::is_in(const std::vector<range>& all, const std::string& address) noexcept {
   return std::ranges::any_of(all, [&](const range& r) { return r.has(address); });
 }
 
-bool flow_judge::is_own(const std::string& address) const {
+bool flow_checker::is_own(const std::string& address) const {
   return own_.contains(address) || (address.size() == sizeof(ipv4) && address[0] == '\x7f');
 }
 
 /// Returns the VM endpoint to which the flow's destination port is mapped, or null if there is
 /// none.
-const door* flow_judge::way_of(const flow& f) const {
+const address_port* flow_checker::mapping_of(const flow& f) const {
   const bool udp = f.protocol == IPPROTO_UDP;
-  const bool is_asked = by_.gateways.contains(text_of(f.to)) && is_in(inside_, f.from) &&
-                        (f.to_port == 53 || f.to_port == 67);
-  if (!is_own(f.to) || !(udp || f.protocol == IPPROTO_TCP) || is_asked ||
+  const bool is_for_gateway = by_.gateways.contains(text_of(f.to)) && is_in(inside_, f.from) &&
+                              (f.to_port == 53 || f.to_port == 67);
+  if (!is_own(f.to) || !(udp || f.protocol == IPPROTO_TCP) || is_for_gateway ||
       (!udp && by_.own_ports.contains(f.to_port)))
     return nullptr;
   const host_port port{f.to_port, udp};
@@ -262,54 +265,56 @@ const door* flow_judge::way_of(const flow& f) const {
   return it == by_.published.end() ? nullptr : &it->second;
 }
 
-bool flow_judge::is_right(const flow& f) const {
+bool flow_checker::is_valid(const flow& f) const {
   const bool is_6 = f.from.size() != sizeof(ipv4);
   if (is_6 != by_.is_6) return true;
-  const bool ends_inside = is_in(inside_, f.answers_from);
-  const auto* const where = way_of(f);
+  const bool ends_inside = is_in(inside_, f.reply_from);
+  const auto* const where = mapping_of(f);
   // An established TCP connection stays with the VM on which it started.
-  const bool may_stay = f.is_led() && f.protocol == IPPROTO_TCP;
-  if (where != nullptr && !may_stay && door{text_of(f.answers_from), f.answers_from_port} != *where)
+  const bool may_stay = f.is_dnat() && f.protocol == IPPROTO_TCP;
+  if (where != nullptr && !may_stay &&
+      address_port{text_of(f.reply_from), f.reply_from_port} != *where)
     return false;
-  if (where == nullptr && f.is_led() && is_own(f.to) && ends_inside && !may_stay) return false;
-  if (is_own(f.from) || is_own(f.answers_from)) return true;
-  const auto to = text_of(f.answers_from);
+  if (where == nullptr && f.is_dnat() && is_own(f.to) && ends_inside && !may_stay) return false;
+  if (is_own(f.from) || is_own(f.reply_from)) return true;
+  const auto to = text_of(f.reply_from);
   const auto slot = by_.groups.find(to);
   // Without source NAT to the host's address, replies would take another path or be lost.
   const bool needs_address =
-      ends_inside ? f.is_led() && (slot == by_.groups.end() || is_in(inside_, f.from))
+      ends_inside ? f.is_dnat() && (slot == by_.groups.end() || is_in(inside_, f.from))
                   : is_in(natted_, f.from);
-  if (needs_address && f.answers_to == f.from) return false;
-  return slot == by_.groups.end() || is_let_in(f, to);
+  if (needs_address && f.reply_to == f.from) return false;
+  return slot == by_.groups.end() || is_allowed(f, to);
 }
 
-bool flow_judge::has_left(const flow& f, const std::set<std::string>& addresses) const {
-  if ((f.from.size() != sizeof(ipv4)) != by_.is_6 || f.is_led()) return false;
-  const auto leaves_nobody = [&](const std::string& one, const std::string& other) {
+bool flow_checker::has_left(const flow& f, const std::set<std::string>& addresses) const {
+  if ((f.from.size() != sizeof(ipv4)) != by_.is_6 || f.is_dnat()) return false;
+  const auto has_no_local_end = [&](const std::string& one, const std::string& other) {
     return addresses.contains(text_of(one)) && !is_own(other) &&
            !by_.slots.contains(text_of(other));
   };
-  return leaves_nobody(f.from, f.to) || leaves_nobody(f.to, f.from);
+  return has_no_local_end(f.from, f.to) || has_no_local_end(f.to, f.from);
 }
 
 /// Mirrors the `to_guest` chain.
-bool flow_judge::is_let_in(const flow& f, const std::string& to) const {
+bool flow_checker::is_allowed(const flow& f, const std::string& to) const {
   bool is_open = false;
   const auto from = text_of(f.from);
-  for (std::size_t i = 0; i < by_.ways.size(); ++i) {
-    const auto& w = by_.ways[i];
+  for (std::size_t i = 0; i < by_.rules.size(); ++i) {
+    const auto& w = by_.rules[i];
     const auto is_from = w.is_range ? sources_[i].has(f.from) : by_.sets.at(w.from).contains(from);
-    if (!is_from || !is_about(w, f, to)) continue;
-    if (w.is_shut) return false;
+    if (!is_from || !matches_target(w, f, to)) continue;
+    if (w.is_deny) return false;
     is_open = true;
   }
-  return is_open || f.is_led() || by_.nodes.contains(from) ||
+  return is_open || f.is_dnat() || by_.nodes.contains(from) ||
          by_.sets.at(by_.groups.at(to)).contains(from);
 }
 
-bool flow_judge::is_about(const way& w, const flow& f, const std::string& to) const {
+bool flow_checker::matches_target(const policy_rule& w, const flow& f,
+                                  const std::string& to) const {
   const auto has = [&](const auto& ports) {
-    return ports.first <= f.answers_from_port && f.answers_from_port <= ports.second;
+    return ports.first <= f.reply_from_port && f.reply_from_port <= ports.second;
   };
   return by_.sets.at(w.to).contains(to) && is_protocol(w, f) &&
          (w.ports.empty() || std::ranges::any_of(w.ports, has));

@@ -20,16 +20,16 @@
 namespace blixard::network {
 
 /// An IP address and a port.
-using door = std::pair<std::string, std::uint16_t>;
+using address_port = std::pair<std::string, std::uint16_t>;
 
 /// An allow or deny rule, resolved to nftables sets.
-struct way {
+struct policy_rule {
   std::string from;  // a set name, or an address range if `is_range`
   bool is_range = false;
   std::string to;        // a set name
   std::string protocol;  // as in pb::Rule
   std::vector<std::pair<std::uint32_t, std::uint32_t>> ports;
-  bool is_shut = false;
+  bool is_deny = false;
 };
 
 /// Addresses are stored as text in nft syntax.
@@ -41,28 +41,29 @@ struct firewall_policy {
   std::set<std::string> nodes;               // node addresses in the VM network
   std::string self;                          // this node's entry in `nodes`; empty if none
   std::set<std::string> hosts;               // node addresses on the hosts' LAN
-  std::set<door> members;                    // the endpoints on which the nodes listen
+  std::set<address_port> members;            // the endpoints on which the nodes listen
   std::map<std::string, std::string> slots;  // address -> tap, for the VMs on this host
   std::map<int, std::set<std::string>>
       sharing;  // The taps of local VMs that have several NICs, keyed by the number of NICs.
   /// For each local VM address, the set of VMs that can reach it without a rule.
   std::map<std::string, std::string> groups;
   std::map<std::string, std::set<std::string>> sets;  // VM addresses on all hosts, by set name
-  std::vector<way> ways;                              // the rules that target local VMs
+  std::vector<policy_rule> rules;                     // the rules that target local VMs
   /// Port mappings: `published` on all host addresses, `forwarded` on 127.0.0.1 only.
-  std::map<host_port, door> published, forwarded;
+  std::map<host_port, address_port> published, forwarded;
   std::set<std::uint16_t> own_ports;  // the node's TCP ports, which are never mapped to a VM
 };
 
-[[nodiscard]] firewall_policy firewall_policy_of(const picture& all, const host& here, bool ipv6);
+[[nodiscard]] firewall_policy firewall_policy_of(const desired_state& all, const host& here,
+                                                 bool ipv6);
 
 /// Checks whether the table would have allowed and translated an existing conntrack entry in the
 /// same way.
-class flow_judge {
+class flow_checker {
  public:
   /// `own` holds the host's addresses as raw bytes in network order.
-  flow_judge(const firewall_policy& by, std::set<std::string> own);
-  [[nodiscard]] bool is_right(const flow& f) const;
+  flow_checker(const firewall_policy& by, std::set<std::string> own);
+  [[nodiscard]] bool is_valid(const flow& f) const;
   /// Returns true if the flow belongs to one of the departed VM `addresses` and no longer passes
   /// through this host. If the VM returned, its packets would not match the stale entry.
   [[nodiscard]] bool has_left(const flow& f, const std::set<std::string>& addresses) const;
@@ -78,9 +79,10 @@ class flow_judge {
   static bool is_in(const std::vector<range>& all, const std::string& address) noexcept;
 
   [[nodiscard]] bool is_own(const std::string& address) const;
-  [[nodiscard]] const door* way_of(const flow& f) const;
-  [[nodiscard]] bool is_let_in(const flow& f, const std::string& to) const;
-  [[nodiscard]] bool is_about(const way& w, const flow& f, const std::string& to) const;
+  [[nodiscard]] const address_port* mapping_of(const flow& f) const;
+  [[nodiscard]] bool is_allowed(const flow& f, const std::string& to) const;
+  [[nodiscard]] bool matches_target(const policy_rule& w, const flow& f,
+                                    const std::string& to) const;
 
   const firewall_policy& by_;
   const std::set<std::string> own_;

@@ -37,7 +37,7 @@ struct direction {
 };
 
 /// Returns the attributes that identify the entry in a delete request.
-std::string name_of_flow(const nfgenmsg& head, const attributes& all) {
+std::string flow_key(const nfgenmsg& head, const attributes& all) {
   std::string out{raw_bytes(head)};
   for (const unsigned part : {CTA_TUPLE_ORIG | NLA_F_NESTED, +CTA_ID, +CTA_ZONE})
     if (const auto value = all.find(part & NLA_TYPE_MASK); !value.empty())
@@ -47,7 +47,7 @@ std::string name_of_flow(const nfgenmsg& head, const attributes& all) {
 
 }  // namespace
 
-std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong) {
+std::size_t delete_flows(const std::function<bool(const flow&)>& should_delete) {
   netlink kernel{NETLINK_NETFILTER};
   std::vector<std::string> wrong;
   const nfgenmsg every_family{};
@@ -57,31 +57,31 @@ std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong) {
     const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
     const direction there{all.find(CTA_TUPLE_ORIG)};
     const direction back{all.find(CTA_TUPLE_REPLY)};
-    if (is_wrong({.protocol = there.protocol,
-                  .from = there.from,
-                  .to = there.to,
-                  .to_port = there.to_port,
-                  .answers_from = back.from,
-                  .answers_to = back.to,
-                  .answers_from_port = back.from_port}))
-      wrong.push_back(name_of_flow(head, all));
+    if (should_delete({.protocol = there.protocol,
+                       .from = there.from,
+                       .to = there.to,
+                       .to_port = there.to_port,
+                       .reply_from = back.from,
+                       .reply_to = back.to,
+                       .reply_from_port = back.from_port}))
+      wrong.push_back(flow_key(head, all));
   });
-  std::size_t forgotten = 0;
+  std::size_t deleted = 0;
   for (const auto& one : wrong)
-    if (kernel.command(kind(IPCTNL_MSG_CT_DELETE), one) == 0) ++forgotten;
-  return forgotten;
+    if (kernel.command(kind(IPCTNL_MSG_CT_DELETE), one) == 0) ++deleted;
+  return deleted;
 }
 
 std::uint64_t refused_flows() {
   constexpr std::string_view begin = "packets ";
   std::uint64_t all = 0;
   for (const char* family : {"ip", "ip6"}) {
-    const auto said =
+    const auto output =
         run_tool({find_tool("nft"), "list", "counter", family, "blixard", "crowded"}).output;
-    const auto at = said.find(begin);
+    const auto at = output.find(begin);
     std::uint64_t refused = 0;
     if (at != std::string::npos)
-      std::from_chars(said.data() + at + begin.size(), said.data() + said.size(), refused);
+      std::from_chars(output.data() + at + begin.size(), output.data() + output.size(), refused);
     all += refused;
   }
   return all;

@@ -16,18 +16,18 @@ struct flow {
   std::string from, to;       // addresses of the first packet
   std::uint16_t to_port = 0;  // 0 if the protocol has no ports
   /// Addresses of the reply direction. They differ from `to` and `from` if NAT applies.
-  std::string answers_from, answers_to;
-  std::uint16_t answers_from_port = 0;
+  std::string reply_from, reply_to;
+  std::uint16_t reply_from_port = 0;
 
   /// Returns true if the destination is translated (DNAT).
-  [[nodiscard]] bool is_led() const noexcept {
-    return answers_from != to || answers_from_port != to_port;
+  [[nodiscard]] bool is_dnat() const noexcept {
+    return reply_from != to || reply_from_port != to_port;
   }
 };
 
-/// Deletes the entries for which `is_wrong` returns true, in the calling thread's network
+/// Deletes the entries for which `should_delete` returns true, in the calling thread's network
 /// namespace. Returns the number of deleted entries.
-std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong);
+std::size_t delete_flows(const std::function<bool(const flow&)>& should_delete);
 
 /// Returns how many IPv4 and IPv6 connections the per-VM limit has rejected since the tables were
 /// last rewritten in full.

@@ -103,16 +103,16 @@ std::string_view netlink::receive(int flags) {
 
 bool netlink::list(std::uint16_t type, std::string_view request, const listener& each) {
   if (!send(type, NLM_F_DUMP, request)) return false;
-  bool is_whole = true;
+  bool is_complete = true;
   for (;;) {
     auto part = receive(0);
     if (part.empty()) return false;
     while (!part.empty()) {
       const auto m = take_message(part);
       if (m.head.nlmsg_seq != number_) continue;  // belongs to an abandoned dump
-      if ((m.head.nlmsg_flags & NLM_F_DUMP_INTR) != 0) is_whole = false;
+      if ((m.head.nlmsg_flags & NLM_F_DUMP_INTR) != 0) is_complete = false;
       if (m.head.nlmsg_type == NLMSG_ERROR) return false;
-      if (m.head.nlmsg_type == NLMSG_DONE) return is_whole && read_as<int>(m.body) >= 0;
+      if (m.head.nlmsg_type == NLMSG_DONE) return is_complete && read_as<int>(m.body) >= 0;
       each(decode_message(m));
     }
   }

@@ -17,11 +17,11 @@ namespace {
 /// The lowest priority, so that every other route takes precedence.
 constexpr const char* last_metric = " metric 4294967295";
 
-std::string mac_text(ipv4 address) { return hex_of(state::mac_of(address), ":"); }
+std::string mac_text(ipv4 address) { return hex_encode(state::mac_of(address), ":"); }
 
 /// Serialises the fields of a VM that affect networking. Returns an empty string if the VM has no
 /// NICs or does not exist.
-std::string network_part(const state::vm_item* item) {
+std::string network_fields(const state::vm_item* item) {
   if (item == nullptr || item->vm->nics().empty()) return {};
   const pb::Vm& vm = *item->vm;
   pb::Vm out;
@@ -34,20 +34,20 @@ std::string network_part(const state::vm_item* item) {
   *spec.mutable_labels() = vm.spec().labels();
   *spec.mutable_ports() = vm.outgrown() ? vm.runs_as().ports() : vm.spec().ports();
   *spec.mutable_publish() = vm.spec().publish();
-  if (!takes_clients(vm)) out.set_health(pb::HEALTH_UNWELL);
+  if (!receives_traffic(vm)) out.set_health(pb::HEALTH_UNWELL);
   return out.SerializeAsString();
 }
 
 /// The next hop to another node, as the part of an `ip route` command that follows the destination.
 struct peer {
-  std::string way;
-  std::string way6;                  // empty if the node is not reachable by IPv6
+  std::string next_hop;
+  std::string next_hop6;             // empty if the node is not reachable by IPv6
   std::string* addresses = nullptr;  // its WireGuard AllowedIPs; null if it uses VXLAN
 };
 
 class planner {
  public:
-  planner(const picture& all, const host& here) : all_(all), here_(here) {
+  planner(const desired_state& all, const host& here) : all_(all), here_(here) {
     for (const auto& n : all.networks) {
       networks_[n->name()] = n.get();
       if (n->name() != state::default_network) continue;
@@ -59,15 +59,15 @@ class planner {
   plan run() {
     const auto self = nodes_.find(here_.self);
     if (self == nodes_.end()) return {};  // the node is not a member yet
-    out_.sides.push_back(firewall_policy_of(all_, here_, false));
+    out_.policies.push_back(firewall_policy_of(all_, here_, false));
     if (here_.has_ipv6 && !range6_.empty())
-      out_.sides.push_back(firewall_policy_of(all_, here_, true));
-    for (const auto& side : out_.sides) out_.filter += filter_for(side, here_);
+      out_.policies.push_back(firewall_policy_of(all_, here_, true));
+    for (const auto& side : out_.policies) out_.filter += filter_for(side, here_);
     own_ = to_text(self->second);
-    if (here_.has_ipv6) own6_ = beside(range6_, self->second);
+    if (here_.has_ipv6) own6_ = ipv6_for(range6_, self->second);
     out_.has_ipv6 = !own6_.empty();
     out_.has_overlay = !here_.has_tunnel;
-    if (is_here(state::default_network)) {
+    if (is_available(state::default_network)) {
       const std::string link = main_link(here_);
       add("2 " + own_, {.make = "address replace " + own_ + "/32 dev " + link,
                         .remove = "address del " + own_ + "/32 dev " + link,
@@ -77,7 +77,7 @@ class planner {
                            .remove = "address del " + own6_ + "/128 dev " + link,
                            .link = link});
       for (const auto& [id, address] : nodes_) add_peer(id, address);
-      if (!own6_.empty()) add_end(range6_);
+      if (!own6_.empty()) add_unreachable(range6_);
     }
     const auto mtu = " mtu " + std::to_string(here_.mtu) + " up";
     if (here_.has_tunnel)
@@ -88,7 +88,7 @@ class planner {
                                                 " address " + mac_text(self->second) + mtu,
                                         .link = overlay});
     for (const auto& n : all_.networks)
-      if (!n->subnet().empty() && is_here(n->name())) add_end(n->subnet());
+      if (!n->subnet().empty() && is_available(n->name())) add_unreachable(n->subnet());
     all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
     out_.forwards = out_.forwards || !out_.taps.empty();
     if (!on_bridges_.empty()) out_.bridge_filter = bridge_filter_for(on_bridges_, on_vlans_, here_);
@@ -97,13 +97,13 @@ class planner {
 
  private:
   void add(const std::string& name, step s) { out_.steps.emplace(name, std::move(s)); }
-  [[nodiscard]] bool is_here(std::string_view network) const {
-    return !here_.absent.contains(std::string{network});
+  [[nodiscard]] bool is_available(std::string_view network) const {
+    return !here_.unavailable_networks.contains(std::string{network});
   }
-  void route(const std::string& address, const std::string& way, const std::string& link) {
+  void route(const std::string& address, const std::string& next_hop, const std::string& link) {
     const auto protocol = " proto " + std::to_string(route_protocol);
     const auto& own = address.find(':') == std::string::npos ? own_ : own6_;
-    add("4 " + address, {.make = "route replace " + address + way + " src " + own + protocol,
+    add("4 " + address, {.make = "route replace " + address + next_hop + " src " + own + protocol,
                          .remove = "route del " + address + protocol,
                          .link = link});
   }
@@ -114,7 +114,7 @@ class planner {
   }
   /// Adds an unreachable route, so that packets for unused addresses in the subnet do not leave
   /// through the default route.
-  void add_end(const std::string& subnet) {
+  void add_unreachable(const std::string& subnet) {
     const auto what =
         "unreachable " + subnet + last_metric + " proto " + std::to_string(route_protocol);
     add("5 " + subnet, {.make = "route replace " + what, .remove = "route del " + what});
@@ -139,14 +139,14 @@ class planner {
     if (at.empty() || other_family) return;
     if (const auto& key = all_.nodes->find(id)->info->tunnel_key();
         here_.has_tunnel && key.size() == tunnel_key_bytes)
-      return add_far_end(id, key, address, at);
+      return add_tunnel_peer(id, key, address, at);
     out_.has_overlay = true;
-    out_.whole_checksums = out_.whole_checksums || all_.nodes->find(id)->info->relayed();
+    out_.software_checksums = out_.software_checksums || all_.nodes->find(id)->info->relayed();
     const auto mac = mac_text(address);
     const std::string dev = std::string{" dev "} + overlay;
-    const auto address6 = has6(id) ? beside(range6_, address) : std::string{};
-    peers_[id] = {.way = " via " + to_text(address) + dev + " onlink",
-                  .way6 = address6.empty() ? "" : " via " + address6 + dev + " onlink"};
+    const auto address6 = has6(id) ? ipv6_for(range6_, address) : std::string{};
+    peers_[id] = {.next_hop = " via " + to_text(address) + dev + " onlink",
+                  .next_hop6 = address6.empty() ? "" : " via " + address6 + dev + " onlink"};
     add("3 " + mac, {.make = "fdb replace " + mac + dev + " dst " + at,
                      .remove = "fdb del " + mac + dev,
                      .link = overlay,
@@ -160,22 +160,23 @@ class planner {
     }
   }
 
-  void add_far_end(node_id id, const std::string& key, ipv4 address, const std::string& at) {
-    const std::string way = std::string{" dev "} + tunnel_link;
-    auto& end = out_.far_ends[key];
+  void add_tunnel_peer(node_id id, const std::string& key, ipv4 address, const std::string& at) {
+    const std::string next_hop = std::string{" dev "} + tunnel_link;
+    auto& end = out_.tunnel_peers[key];
     end = {.at = to_string(endpoint{at, tunnel_port}), .addresses = to_text(address) + "/32"};
-    peers_[id] = {.way = way, .way6 = has6(id) ? way : "", .addresses = &end.addresses};
-    route(to_text(address), way, tunnel_link);
+    peers_[id] = {
+        .next_hop = next_hop, .next_hop6 = has6(id) ? next_hop : "", .addresses = &end.addresses};
+    route(to_text(address), next_hop, tunnel_link);
     if (!has6(id)) return;
-    end.addresses += "," + beside(range6_, address) + "/128";
-    route(beside(range6_, address), way, tunnel_link);
+    end.addresses += "," + ipv6_for(range6_, address) + "/128";
+    route(ipv6_for(range6_, address), next_hop, tunnel_link);
   }
 
   void add_vm(const pb::Vm& vm) {
     for (const auto& nic : vm.nics()) add_nic(vm, nic);
     out_.forwards = out_.forwards || !vm.spec().publish().empty();
-    if (!vm.spec().publish().empty() && !vm.nics(0).address().empty()) add_localhost_way(vm);
-    if (!takes_clients(vm)) return;
+    if (!vm.spec().publish().empty() && !vm.nics(0).address().empty()) add_localhost_link(vm);
+    if (!receives_traffic(vm)) return;
     for (const auto& p : vm.spec().publish())
       if (!here_.taken.contains({static_cast<std::uint16_t>(p.host()), p.udp()}))
         out_.published[(p.udp() ? "udp " : "tcp ") + std::to_string(p.host())] =
@@ -184,9 +185,9 @@ class planner {
 
   /// Records the interface through which 127.0.0.1 reaches the VM. A published port is open on all
   /// host addresses, including localhost.
-  void add_localhost_way(const pb::Vm& vm) {
+  void add_localhost_link(const pb::Vm& vm) {
     if (node_id{vm.node()} == here_.self)
-      out_.from_localhost.insert(vm::tap_name(made_mac_of(vm.nics(0))));
+      out_.from_localhost.insert(vm::tap_name(generated_mac_of(vm.nics(0))));
     else if (const auto peer = peers_.find(node_id{vm.node()}); peer != peers_.end())
       out_.from_localhost.insert(peer->second.addresses != nullptr ? tunnel_link : overlay);
   }
@@ -196,8 +197,8 @@ class planner {
     // For an incoming live migration, the tap is created in advance. The routes change only at the
     // handover.
     const bool has_link = runs_here || comes_to(vm, here_.self);
-    if (has_link && !runs_here) out_.taps_ahead.insert(vm::tap_name(made_mac_of(nic)));
-    const auto direct = state::bridge_itself(nic.network());
+    if (has_link && !runs_here) out_.incoming_taps.insert(vm::tap_name(generated_mac_of(nic)));
+    const auto direct = state::parse_bridge_network(nic.network());
     const auto network = networks_.find(nic.network());
     if (!direct && network == networks_.end()) return;
     const auto& bridge = direct ? direct->bridge() : network->second->bridge();
@@ -206,26 +207,26 @@ class planner {
       if (has_link) add_bridged(vm, nic, {bridge, number});
       return;
     }
-    if (!is_here(nic.network())) {
-      if (has_link) add_idle(nic);
+    if (!is_available(nic.network())) {
+      if (has_link) add_disconnected(nic);
       return;
     }
     if (has_link) add_tap(vm, nic, *network->second, runs_here);
     if (runs_here) return;
     const auto peer = peers_.find(node_id{vm.node()});
     if (nic.address().empty() || peer == peers_.end()) return;
-    const auto& [way, way6, addresses] = peer->second;
-    const bool both = !way6.empty() && !nic.address6().empty();
+    const auto& [next_hop, next_hop6, addresses] = peer->second;
+    const bool both = !next_hop6.empty() && !nic.address6().empty();
     if (addresses != nullptr) *addresses += "," + nic.address() + "/32";
     if (addresses != nullptr && both) *addresses += "," + nic.address6() + "/128";
     const char* link = addresses != nullptr ? tunnel_link : overlay;
-    route(nic.address(), way, link);
-    if (both) route(nic.address6(), way6, link);
+    route(nic.address(), next_hop, link);
+    if (both) route(nic.address6(), next_hop6, link);
   }
 
   /// Keeps the tap of an unavailable network, because the VM has it open, but disconnects it.
-  void add_idle(const pb::Nic& nic) {
-    const auto tap = vm::tap_name(made_mac_of(nic));
+  void add_disconnected(const pb::Nic& nic) {
+    const auto tap = vm::tap_name(generated_mac_of(nic));
     out_.taps.insert(tap);
     add("1 " + tap, {.make = "link set dev " + tap + " down", .link = tap});
     add("2 " + tap, {.make = "address flush dev " + tap, .link = tap});
@@ -240,10 +241,10 @@ class planner {
   /// Attaches the tap to a bridge. A bridge adopts the lowest MTU and MAC address of its ports, so
   /// the tap's values are chosen to change neither. A missing bridge may appear later.
   void add_bridged(const pb::Vm& vm, const pb::Nic& nic, const vlan& lan) {
-    const auto tap = vm::tap_name(made_mac_of(nic));
-    on_bridges_[tap] = hex_of(nic.mac(), ":");
-    const auto set =
-        set_tap(tap, vm) + " address " + hex_of("\xfe\xbb" + made_mac_of(nic).substr(2), ":");
+    const auto tap = vm::tap_name(generated_mac_of(nic));
+    on_bridges_[tap] = hex_encode(nic.mac(), ":");
+    const auto set = set_tap(tap, vm) + " address " +
+                     hex_encode("\xfe\xbb" + generated_mac_of(nic).substr(2), ":");
     const auto known = here_.bridges.find(lan.parent);
     if (known == here_.bridges.end())
       return add("1 " + tap, {.make = set + " up", .link = tap, .master = {}});
@@ -267,14 +268,14 @@ class planner {
   }
 
   void add_tap(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network, bool runs_here) {
-    const auto tap = vm::tap_name(made_mac_of(nic));
+    const auto tap = vm::tap_name(generated_mac_of(nic));
     const auto set = set_tap(tap, vm);
     const auto plan = state::address_plan::of(network);
     if (!plan) return;
     if (!vm.spec().ports().empty() && &nic == &vm.nics(0)) out_.from_localhost.insert(tap);
     const auto gateway = to_text(plan->gateway());
     add("1 " + tap, {.make = set + " mtu " + std::to_string(here_.mtu) + " address " +
-                             hex_of(gateway_mac, ":") + " up",
+                             hex_encode(gateway_mac, ":") + " up",
                      .link = tap});
     add("2 " + tap, {.make = "address replace " + gateway + "/32 dev " + tap, .link = tap});
     if (runs_here) route(nic.address(), " dev " + tap, tap);
@@ -283,7 +284,7 @@ class planner {
     if (runs_here) route(nic.address6(), " dev " + tap, tap);
   }
 
-  const picture& all_;
+  const desired_state& all_;
   const host& here_;
   std::map<std::string, const pb::Network*, std::less<>> networks_;
   std::map<node_id, ipv4> nodes_;
@@ -305,12 +306,12 @@ step rule_for(const std::string& subnet) {
           .by_ipv6 = subnet.find(':') != std::string::npos};
 }
 
-plan plan_for(const picture& all, const host& here) {
+plan plan_for(const desired_state& all, const host& here) {
   if (!all.nodes || all.networks.empty()) return {};
   return planner{all, here}.run();
 }
 
-bool has_hand_over(const state::host_view& before, const state::host_view& now) {
+bool has_handover(const state::host_view& before, const state::host_view& now) {
   if (!before.nodes || !now.nodes) return false;
   bool found = false;
   state::vm_tree::compare(before.vms, now.vms, [&](const auto* was, const auto* is) {
@@ -321,7 +322,7 @@ bool has_hand_over(const state::host_view& before, const state::host_view& now) 
   return found;
 }
 
-bool is_same_for_networks(const picture& a, const picture& b) {
+bool is_same_for_networks(const desired_state& a, const desired_state& b) {
   if (!a.nodes || !b.nodes || a.tables != b.tables) return a == b;
   bool same = true;
   state::node_tree::compare(a.nodes->nodes, b.nodes->nodes, [&](const auto* was, const auto* is) {
@@ -330,7 +331,7 @@ bool is_same_for_networks(const picture& a, const picture& b) {
   if (!same) return false;
   state::vm_tree::compare(a.vms, b.vms, [&](const auto* was, const auto* is) {
     return same = (was != nullptr && is != nullptr && was->vm == is->vm) ||
-                  network_part(was) == network_part(is);
+                  network_fields(was) == network_fields(is);
   });
   return same;
 }

@@ -42,30 +42,30 @@ inline constexpr std::uint32_t rule_priority = 77;
 
 struct plan {
   std::set<std::string> taps;
-  std::set<std::string> taps_ahead;      // the subset of `taps` for incoming live migrations
+  std::set<std::string> incoming_taps;   // the subset of `taps` for incoming live migrations
   std::set<vlan> vlans;                  // VLANs that local VMs use
   std::set<std::string> from_localhost;  // interfaces to which ports on 127.0.0.1 are forwarded
   bool forwards = false;                 // the host must forward packets
   bool has_ipv6 = false;
   bool has_overlay = false;  // some nodes are reached over VXLAN
   /// Some VXLAN peers need checksums computed in software (pb::Node.relayed).
-  bool whole_checksums = false;
-  std::map<std::string, far_end> far_ends;  // WireGuard peers by public key
+  bool software_checksums = false;
+  std::map<std::string, tunnel_peer> tunnel_peers;  // WireGuard peers by public key
   /// The keys sort the steps into this order: interfaces, addresses, neighbours, routes, rules.
   std::map<std::string, step> steps;
   std::map<std::string, std::string> published;  // published port -> VM address and node
-  std::vector<firewall_policy> sides;            // one for IPv4, and one for IPv6 if available
+  std::vector<firewall_policy> policies;         // one for IPv4, and one for IPv6 if available
   /// The tables for these policies, as input for `nft -f`. Empty if the cluster state is not known
   /// yet.
   std::string filter;
   std::string bridge_filter;  // The table for bridged VMs; empty if there are none.
 };
 
-[[nodiscard]] plan plan_for(const picture& all, const host& here);
+[[nodiscard]] plan plan_for(const desired_state& all, const host& here);
 
 /// Returns true if both states produce the same network configuration. Most fields of a VM do not
 /// affect it. The cost is proportional to the difference between the states.
-[[nodiscard]] bool is_same_for_networks(const picture& a, const picture& b);
+[[nodiscard]] bool is_same_for_networks(const desired_state& a, const desired_state& b);
 
 /// These generate the nftables tables (filter.cpp). On a bridge, the cluster assigns only MAC
 /// addresses, not IP addresses. `on_vlans` lists the ports of the node's VLAN bridges.
@@ -76,6 +76,6 @@ struct plan {
 
 /// Returns true if a live migration was handed over between the two states. The guest's connections
 /// stall until the routes are updated.
-[[nodiscard]] bool has_hand_over(const state::host_view& before, const state::host_view& now);
+[[nodiscard]] bool has_handover(const state::host_view& before, const state::host_view& now);
 
 }  // namespace blixard::network

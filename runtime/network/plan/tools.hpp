@@ -34,11 +34,12 @@ using outcome = program_result;
 
 /// Formats a tool's failure for the log. The output is truncated, because the tools echo input
 /// lines, which may be long.
-[[nodiscard]] inline std::string error_report_of(std::string_view name, const outcome& failed) {
+[[nodiscard]] inline std::string describe_tool_failure(std::string_view name,
+                                                       const outcome& failed) {
   constexpr std::size_t max_bytes = 1000;
-  const bool has_words = failed.signal == 0 && !failed.output.empty();
+  const bool has_output = failed.signal == 0 && !failed.output.empty();
   return std::string{name} + ": " +
-         (has_words ? failed.output.substr(0, max_bytes) : failed.reason());
+         (has_output ? failed.output.substr(0, max_bytes) : failed.reason());
 }
 
 }  // namespace blixard::network

@@ -16,10 +16,10 @@ namespace blixard::network {
 namespace {
 
 /// Returns the first line of a tool's output if it is a valid key.
-std::optional<std::string> key_in(const outcome& said) {
-  const auto line = said.output.substr(0, said.output.find('\n'));
-  const auto key = bytes_of_base64(line);
-  return said.ok() && key && key->size() == tunnel_key_bytes ? std::optional(line) : std::nullopt;
+std::optional<std::string> key_in(const outcome& result) {
+  const auto line = result.output.substr(0, result.output.find('\n'));
+  const auto key = base64_decode(line);
+  return result.ok() && key && key->size() == tunnel_key_bytes ? std::optional(line) : std::nullopt;
 }
 
 /// Splits a comma-separated list.
@@ -31,8 +31,8 @@ std::set<std::string> parts_of(const std::string& list) {
 }
 
 /// Formats a peer in the configuration syntax of `wg`.
-std::string section_of(const std::string& key, const far_end& end) {
-  return "[Peer]\nPublicKey = " + base64_of(key) + "\nEndpoint = " + end.at +
+std::string section_of(const std::string& key, const tunnel_peer& end) {
+  return "[Peer]\nPublicKey = " + base64_encode(key) + "\nEndpoint = " + end.at +
          "\nAllowedIPs = " + end.addresses + "\n";
 }
 
@@ -64,24 +64,23 @@ tl::expected<tunnel, error> tunnel::open() {
   if (!key) key = key_in(run_tool({out.wg_, "genkey"}));
   if (!key) return unsupported("wg could not generate a private key");
   out.private_key_ = *key;
-  const auto open_part = key_in(run_tool({out.wg_, "pubkey"}, *key + "\n"));
-  if (!open_part) return unsupported("wg could not derive the public key");
-  out.public_key_ = *bytes_of_base64(*open_part);
-  if (const auto error_report = out.restore(); !error_report.empty())
-    return unsupported(error_report);
+  const auto public_text = key_in(run_tool({out.wg_, "pubkey"}, *key + "\n"));
+  if (!public_text) return unsupported("wg could not derive the public key");
+  out.public_key_ = *base64_decode(*public_text);
+  if (const auto error_text = out.restore(); !error_text.empty()) return unsupported(error_text);
   return out;
 }
 
 std::string tunnel::restore() {
   if (::if_nametoindex(tunnel_link) == 0)
-    if (auto error_report = make_link(); !error_report.empty()) return error_report;
+    if (auto error_text = make_link(); !error_text.empty()) return error_text;
   const auto index = ::if_nametoindex(tunnel_link);
   is_known_ = is_known_ && index == index_;
   index_ = index;
   return {};
 }
 
-bool tunnel::is_whole() {
+bool tunnel::is_intact() {
   if (!is_known_) return true;  // the next connect() rewrites everything anyway
   std::istringstream lines{run_tool({wg_, "show", tunnel_link, "dump"}).output};
   std::string line;
@@ -92,18 +91,18 @@ bool tunnel::is_whole() {
     std::istringstream words{line};
     std::string key, shared, at, addresses;
     words >> key >> shared >> at >> addresses;
-    there[bytes_of_base64(key).value_or("")] = parts_of(addresses);
+    there[base64_decode(key).value_or("")] = parts_of(addresses);
   }
-  const auto is_there = [&](const auto& end) {
+  const auto is_present = [&](const auto& end) {
     const auto found = there.find(end.first);
     return found != there.end() && found->second == parts_of(end.second.addresses);
   };
-  is_known_ = is_ours && there.size() == made_.size() && std::ranges::all_of(made_, is_there);
+  is_known_ = is_ours && there.size() == made_.size() && std::ranges::all_of(made_, is_present);
   return is_known_;
 }
 
 /// A new or adopted interface receives the complete configuration.
-std::string tunnel::connect(const std::map<std::string, far_end>& wanted) {
+std::string tunnel::connect(const std::map<std::string, tunnel_peer>& wanted) {
   if (!is_known_) made_.clear();
   std::string changed;
   for (const auto& [key, end] : wanted)
@@ -111,17 +110,17 @@ std::string tunnel::connect(const std::map<std::string, far_end>& wanted) {
       changed += section_of(key, end);
   std::vector<std::string> gone{wg_, "set", tunnel_link};
   for (const auto& [key, end] : made_)
-    if (!wanted.contains(key)) gone.insert(gone.end(), {"peer", base64_of(key), "remove"});
+    if (!wanted.contains(key)) gone.insert(gone.end(), {"peer", base64_encode(key), "remove"});
   if (!is_known_)
     changed = "[Interface]\nPrivateKey = " + private_key_ +
               "\nListenPort = " + std::to_string(tunnel_port) + "\n" + changed;
   const char* how = is_known_ ? "addconf" : "syncconf";
   is_known_ = false;
   if (gone.size() > 3)
-    if (const auto done = run_tool(gone); !done.ok()) return error_report_of("wg", done);
+    if (const auto done = run_tool(gone); !done.ok()) return describe_tool_failure("wg", done);
   if (!changed.empty())
     if (const auto done = run_tool({wg_, how, tunnel_link, "/dev/stdin"}, changed); !done.ok())
-      return error_report_of("wg", done);
+      return describe_tool_failure("wg", done);
   made_ = wanted;
   is_known_ = true;
   return {};

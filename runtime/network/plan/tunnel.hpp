@@ -20,10 +20,10 @@ namespace blixard::network {
 inline constexpr std::size_t tunnel_key_bytes = 32;
 
 /// A WireGuard peer.
-struct far_end {
+struct tunnel_peer {
   std::string at;         // HOST:PORT
   std::string addresses;  // AllowedIPs, separated by commas
-  friend bool operator==(const far_end&, const far_end&) = default;
+  friend bool operator==(const tunnel_peer&, const tunnel_peer&) = default;
 };
 
 class tunnel {
@@ -38,10 +38,10 @@ class tunnel {
   [[nodiscard]] std::string restore();
   /// Returns false if another program has changed the key or the peers. The next connect() repairs
   /// them.
-  [[nodiscard]] bool is_whole();
+  [[nodiscard]] bool is_intact();
   /// Configures the peers, keyed by public key. Unchanged peers are not touched, so their packets
   /// in flight are not lost. Returns an error message, or an empty string on success.
-  [[nodiscard]] std::string connect(const std::map<std::string, far_end>& wanted);
+  [[nodiscard]] std::string connect(const std::map<std::string, tunnel_peer>& wanted);
 
  private:
   tunnel() = default;
@@ -52,7 +52,7 @@ class tunnel {
   std::string public_key_;
   unsigned index_ = 0;     // the interface's ifindex
   bool is_known_ = false;  // the interface's peers match `made_`
-  std::map<std::string, far_end> made_;
+  std::map<std::string, tunnel_peer> made_;
 };
 
 }  // namespace blixard::network

@@ -55,7 +55,7 @@ void add_option(std::string& to, option code, std::string_view value) {
 }
 
 /// Returns the message type of the reply, or 0 for no reply.
-std::uint8_t kind_of_answer(std::string_view question, std::string_view options, const lease& l) {
+std::uint8_t kind_of_answer(std::string_view packet, std::string_view options, const lease& l) {
   const auto type = find_option(options, message_type);
   if (!type || type->size() != 1) return 0;
   switch ((*type)[0]) {
@@ -71,31 +71,31 @@ std::uint8_t kind_of_answer(std::string_view question, std::string_view options,
   if (const auto server = find_option(options, server_id);
       server && *server != big_endian(l.gateway))
     return 0;  // the client has chosen another server's offer
-  const auto wanted = find_option(options, requested_address).value_or(question.substr(12, 4));
+  const auto wanted = find_option(options, requested_address).value_or(packet.substr(12, 4));
   return wanted == big_endian(l.address) ? ack : nak;
 }
 
 }  // namespace
 
-std::string dhcp_answer(std::string_view question, const lease& l) {
+std::string dhcp_answer(std::string_view packet, const lease& l) {
   constexpr std::string_view ethernet_request{"\x01\x01\x06", 3};
-  if (question.size() < options_at || !question.starts_with(ethernet_request) ||
-      question.substr(236, 4) != cookie || question.substr(28, 6) != l.mac)
+  if (packet.size() < options_at || !packet.starts_with(ethernet_request) ||
+      packet.substr(236, 4) != cookie || packet.substr(28, 6) != l.mac)
     return {};
-  const auto options = question.substr(options_at);
-  const auto kind = kind_of_answer(question, options, l);
+  const auto options = packet.substr(options_at);
+  const auto kind = kind_of_answer(packet, options, l);
   if (kind == 0) return {};
   const bool informs = find_option(options, message_type) == std::string_view{"\x08", 1};
   std::string out{"\x02\x01\x06\x00", 4};
-  out += question.substr(4, 4);   // xid: transaction id
-  out += std::string(2, '\0');    // secs
-  out += question.substr(10, 2);  // flags
+  out += packet.substr(4, 4);   // xid: transaction id
+  out += std::string(2, '\0');  // secs
+  out += packet.substr(10, 2);  // flags
   // ciaddr: the address that the client already has, if it keeps it.
-  out += kind == ack ? std::string{question.substr(12, 4)} : std::string(4, '\0');
+  out += kind == ack ? std::string{packet.substr(12, 4)} : std::string(4, '\0');
   out += kind == nak || informs ? std::string(4, '\0') : big_endian(l.address);
-  out += std::string(8, '\0');     // siaddr, giaddr
-  out += question.substr(28, 16);  // chaddr: the client's MAC address
-  out += std::string(192, '\0');   // sname, file
+  out += std::string(8, '\0');    // siaddr, giaddr
+  out += packet.substr(28, 16);   // chaddr: the client's MAC address
+  out += std::string(192, '\0');  // sname, file
   out += cookie;
   add_option(out, message_type, std::string(1, static_cast<char>(kind)));
   add_option(out, server_id, big_endian(l.gateway));
@@ -112,18 +112,18 @@ std::string dhcp_answer(std::string_view question, const lease& l) {
     if (!l.address6.empty()) add_option(out, address6, l.address6);
   }
   out.push_back(static_cast<char>(end));
-  constexpr std::size_t least_bytes = 300;  // some clients reject shorter packets (RFC 1542)
-  if (out.size() < least_bytes) out.resize(least_bytes, '\0');
+  constexpr std::size_t min_bytes = 300;  // some clients reject shorter packets (RFC 1542)
+  if (out.size() < min_bytes) out.resize(min_bytes, '\0');
   return out;
 }
 
-ipv4 dhcp_destination(std::string_view question, std::string_view answer) {
-  constexpr ipv4 everybody = 0xFFFFFFFF;
+ipv4 dhcp_destination(std::string_view packet, std::string_view answer) {
+  constexpr ipv4 broadcast = 0xFFFFFFFF;
   const auto kind = find_option(answer.substr(options_at), message_type);
   ipv4 own = 0;
-  for (const char c : question.substr(12, 4)) own = own << 8U | static_cast<std::uint8_t>(c);
+  for (const char c : packet.substr(12, 4)) own = own << 8U | static_cast<std::uint8_t>(c);
   const bool is_refused = kind && (*kind)[0] == nak;
-  return own == 0 || is_refused ? everybody : own;
+  return own == 0 || is_refused ? broadcast : own;
 }
 
 }  // namespace blixard::network

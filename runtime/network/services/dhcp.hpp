@@ -26,9 +26,9 @@ struct lease {
 
 /// Returns the reply to a request, or an empty string if no reply is due or the request is
 /// malformed.
-[[nodiscard]] std::string dhcp_answer(std::string_view question, const lease& l);
+[[nodiscard]] std::string dhcp_answer(std::string_view packet, const lease& l);
 /// Returns the destination address of the reply. A guest that renews its address accepts only
 /// unicast. A guest that has no address yet, or whose request is refused, needs a broadcast.
-[[nodiscard]] ipv4 dhcp_destination(std::string_view question, std::string_view answer);
+[[nodiscard]] ipv4 dhcp_destination(std::string_view packet, std::string_view answer);
 
 }  // namespace blixard::network

@@ -68,11 +68,11 @@ std::string address_for(std::string_view address, std::uint32_t seconds) {
 
 /// Builds the IA_NA option with the guest's address, to be renewed after half of its lifetime. Any
 /// other addresses that the guest still holds get a lifetime of 0.
-std::string set_with(std::string_view asked, const ipv6& address) {
-  std::string out{asked.substr(0, 4)};
+std::string build_ia_na(std::string_view requested, const ipv6& address) {
+  std::string out{requested.substr(0, 4)};
   out += big_endian(lease6_seconds / 2, 4) + big_endian(lease6_seconds / 5 * 4, 4);
   add_option6(out, one_address, address_for(bytes_of(address), lease6_seconds));
-  for (auto rest = asked.substr(set_head_bytes); rest.size() >= option_head_bytes;) {
+  for (auto rest = requested.substr(set_head_bytes); rest.size() >= option_head_bytes;) {
     const auto size = std::min(option_head_bytes + read_length(rest.substr(2)), rest.size());
     const auto old = rest.substr(option_head_bytes, std::tuple_size_v<ipv6>);
     if (read_length(rest) == one_address && old.size() == address.size() &&
@@ -85,16 +85,16 @@ std::string set_with(std::string_view asked, const ipv6& address) {
 
 /// Returns the status code: Success, or NotOnLink if the guest tries to confirm an address from
 /// another link.
-std::string status_of(std::string_view question, const ipv6& address) {
+std::string status_of(std::string_view packet, const ipv6& address) {
   constexpr std::uint32_t not_on_link = 4;
-  const bool is_right = question.find(bytes_of(address)) != std::string_view::npos;
-  return big_endian(question[0] == confirm && !is_right ? not_on_link : 0, 2);
+  const bool is_right = packet.find(bytes_of(address)) != std::string_view::npos;
+  return big_endian(packet[0] == confirm && !is_right ? not_on_link : 0, 2);
 }
 
 }  // namespace
 
-std::string router_word(std::string_view mac, std::uint32_t mtu,
-                        const std::optional<subnet6>& only) {
+std::string router_advertisement(std::string_view mac, std::uint32_t mtu,
+                                 const std::optional<subnet6>& only) {
   constexpr std::string_view head{"\x86\0\0\0\x40\x80", 6};  // hop limit 64, managed flag
   std::string out{head};
   out += big_endian(only ? 0 : router_seconds, 2) + std::string(8, '\0');
@@ -108,26 +108,27 @@ std::string router_word(std::string_view mac, std::uint32_t mtu,
   return out;
 }
 
-std::string dhcp6_answer(std::string_view question, const ipv6& address) {
-  if (question.size() < head_bytes) return {};
-  const auto kind = static_cast<std::uint8_t>(question[0]);
-  const auto options = question.substr(head_bytes);
+std::string dhcp6_answer(std::string_view packet, const ipv6& address) {
+  if (packet.size() < head_bytes) return {};
+  const auto kind = static_cast<std::uint8_t>(packet[0]);
+  const auto options = packet.substr(head_bytes);
   const auto client = find_option6(options, client_duid);
-  const bool is_asked = kind == solicit || (kind >= request6 && kind <= rebind) ||
-                        kind == release || kind == decline || kind == information_request;
-  if (!is_asked || (!client && kind != information_request)) return {};
-  if (const auto whom = find_option6(options, server_duid); whom && *whom != server) return {};
-  const bool at_once = kind == solicit && find_option6(options, rapid_commit);
-  std::string out(1, static_cast<char>(kind == solicit && !at_once ? advertise : reply));
-  out += question.substr(1, 3);
+  const bool is_supported = kind == solicit || (kind >= request6 && kind <= rebind) ||
+                            kind == release || kind == decline || kind == information_request;
+  if (!is_supported || (!client && kind != information_request)) return {};
+  if (const auto target = find_option6(options, server_duid); target && *target != server)
+    return {};
+  const bool is_rapid = kind == solicit && find_option6(options, rapid_commit);
+  std::string out(1, static_cast<char>(kind == solicit && !is_rapid ? advertise : reply));
+  out += packet.substr(1, 3);
   if (client) add_option6(out, client_duid, *client);
   add_option6(out, server_duid, server);
-  if (at_once) add_option6(out, rapid_commit, {});
+  if (is_rapid) add_option6(out, rapid_commit, {});
   if (kind == confirm || kind == release || kind == decline) {
-    add_option6(out, status, status_of(question, address));
+    add_option6(out, status, status_of(packet, address));
   } else if (const auto set = find_option6(options, address_set);
              set && set->size() >= set_head_bytes) {
-    add_option6(out, address_set, set_with(*set, address));
+    add_option6(out, address_set, build_ia_na(*set, address));
   }
   return out;
 }

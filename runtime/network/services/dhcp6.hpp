@@ -18,11 +18,11 @@ struct subnet6 {
 
 /// Builds an ICMPv6 router advertisement, without the checksum. `mac` is the router's six-byte
 /// address. If `only` is set, a route to that subnet is advertised instead of a default route.
-[[nodiscard]] std::string router_word(std::string_view mac, std::uint32_t mtu,
-                                      const std::optional<subnet6>& only = {});
+[[nodiscard]] std::string router_advertisement(std::string_view mac, std::uint32_t mtu,
+                                               const std::optional<subnet6>& only = {});
 
 /// Returns the reply to a request, or an empty string if no reply is due or the request is
 /// malformed.
-[[nodiscard]] std::string dhcp6_answer(std::string_view question, const ipv6& address);
+[[nodiscard]] std::string dhcp6_answer(std::string_view packet, const ipv6& address);
 
 }  // namespace blixard::network

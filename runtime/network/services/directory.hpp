@@ -34,7 +34,7 @@ struct slot {
 class directory {
  public:
   directory() = default;
-  directory(const picture& all, const host& here);
+  directory(const desired_state& all, const host& here);
 
   /// Keyed by interface name.
   [[nodiscard]] const std::map<std::string, slot>& slots() const noexcept { return slots_; }
@@ -44,15 +44,15 @@ class directory {
   [[nodiscard]] std::optional<std::vector<ipv4>> look_up(const slot& caller,
                                                          std::string_view name) const;
   /// Returns the IPv6 addresses that correspond to these IPv4 addresses, for VMs that have one.
-  [[nodiscard]] std::vector<ipv6> beside(const std::vector<ipv4>& addresses) const;
+  [[nodiscard]] std::vector<ipv6> ipv6_for(const std::vector<ipv4>& addresses) const;
 
  private:
   using key = std::pair<std::string, std::string>;  // tenant, name
   std::map<std::string, slot> slots_;
   /// For each VM, the network and address of each NIC.
   std::map<key, std::vector<std::pair<std::string, ipv4>>> names_;
-  std::set<key> not_well_;  // an unhealthy VM's name resolves only for that VM
-  std::map<ipv4, ipv6> beside_;
+  std::set<key> unhealthy_;  // an unhealthy VM's name resolves only for that VM
+  std::map<ipv4, ipv6> ipv6_by_ipv4_;
 };
 
 }  // namespace blixard::network

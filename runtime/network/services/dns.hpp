@@ -27,7 +27,7 @@ struct dns_question {
   bool wants_signatures = false;
 };
 
-enum class dns_code : std::uint8_t { fine = 0, failed = 2, no_such_name = 3, refused = 5 };
+enum class dns_code : std::uint8_t { no_error = 0, failed = 2, no_such_name = 3, refused = 5 };
 
 /// Returns nullopt unless the packet is a query with exactly one question.
 [[nodiscard]] std::optional<dns_question> parse_question(std::string_view packet);
@@ -39,8 +39,8 @@ enum class dns_code : std::uint8_t { fine = 0, failed = 2, no_such_name = 3, ref
 
 /// Returns `answer` if it fits the client's UDP limit, or else a truncated response that makes the
 /// client retry over TCP.
-[[nodiscard]] std::string fitted(std::string_view answer, std::string_view packet,
-                                 const dns_question& q);
+[[nodiscard]] std::string truncate_for_udp(std::string_view answer, std::string_view packet,
+                                           const dns_question& q);
 
 /// Returns true if the server refused or failed, so that the next server should be tried. NXDOMAIN
 /// counts as a valid answer.

@@ -30,27 +30,27 @@ bool is_same_question(std::string_view a, std::string_view b) {
 
 }  // namespace
 
-void dns_forwarder::ask(const std::string& whose, std::string_view question, name_servers at,
-                        bool by_tcp, told answer) {
-  one q{.whose = whose,
-        .question = std::string{question},
-        .at = std::move(at),
-        .by_tcp = by_tcp,
-        .answer = std::move(answer)};
+void dns_forwarder::ask(const std::string& link_name, std::string_view question, name_servers at,
+                        bool by_tcp, answer_handler answer) {
+  pending_query q{.link_name = link_name,
+                  .question = std::string{question},
+                  .at = std::move(at),
+                  .by_tcp = by_tcp,
+                  .answer = std::move(answer)};
   q.by_tcp = q.by_tcp || q.at.by_tcp;
-  if (q.at.takes_turns) q.first = turns_++;
-  if (go_on(q)) return;
-  make_room(whose);
+  if (q.at.rotates) q.first = rotation_++;
+  if (try_next_or_fail(q)) return;
+  evict_if_full(link_name);
   all_.push_back(std::move(q));
 }
 
-void dns_forwarder::make_room(const std::string& whose) {
-  if (all_.size() < most_) return;
+void dns_forwarder::evict_if_full(const std::string& link_name) {
+  if (all_.size() < capacity_) return;
   std::map<std::string, std::size_t> counts;
-  for (const auto& q : all_) ++counts[q.whose];
-  ++counts[whose];
-  const auto greedy = std::ranges::max_element(counts, {}, [](const auto& c) { return c.second; });
-  const auto oldest = std::ranges::find(all_, greedy->first, &one::whose);
+  for (const auto& q : all_) ++counts[q.link_name];
+  ++counts[link_name];
+  const auto busiest = std::ranges::max_element(counts, {}, [](const auto& c) { return c.second; });
+  const auto oldest = std::ranges::find(all_, busiest->first, &pending_query::link_name);
   all_.erase(oldest == all_.end() ? all_.begin() : oldest);
 }
 
@@ -62,8 +62,8 @@ void dns_forwarder::add_to(std::vector<pollfd>& fds) const {
 void dns_forwarder::turn(std::span<const pollfd> fds) {
   auto at = fds.begin();
   for (auto q = all_.begin(); q != all_.end() && at != fds.end(); ++at) {
-    const bool is_done =
-        at->revents != 0 ? listen(*q, at->revents) : steady::now() > q->until && go_on(*q);
+    const bool is_done = at->revents != 0 ? on_ready(*q, at->revents)
+                                          : steady::now() > q->until && try_next_or_fail(*q);
     q = is_done ? all_.erase(q) : std::next(q);
   }
 }
@@ -71,7 +71,7 @@ void dns_forwarder::turn(std::span<const pollfd> fds) {
 // ---------------------------------------------------------------- a single query
 
 /// Tries the next server. If none is left, sends the guest an error response and returns true.
-bool dns_forwarder::go_on(one& q) {
+bool dns_forwarder::try_next_or_fail(pending_query& q) {
   if (ask_next(q)) return false;
   if (!q.refusal.empty()) {
     q.answer(q.refusal);
@@ -81,11 +81,11 @@ bool dns_forwarder::go_on(one& q) {
   return true;
 }
 
-bool dns_forwarder::ask_next(one& q) {
+bool dns_forwarder::ask_next(pending_query& q) {
   const auto& servers = q.at.at;
   if (q.refused >= servers.size()) return false;
-  while (q.asked < servers.size() * static_cast<std::size_t>(q.at.rounds)) {
-    if (!dial(q, servers[(q.first + q.asked++) % servers.size()])) continue;
+  while (q.attempts < servers.size() * static_cast<std::size_t>(q.at.rounds)) {
+    if (!send_to(q, servers[(q.first + q.attempts++) % servers.size()])) continue;
     q.until = steady::now() + q.at.timeout;
     return true;
   }
@@ -93,7 +93,7 @@ bool dns_forwarder::ask_next(one& q) {
 }
 
 /// Returns false if `server` is not a valid address or is unreachable.
-bool dns_forwarder::dial(one& q, const std::string& server) {
+bool dns_forwarder::send_to(pending_query& q, const std::string& server) {
   addrinfo wanted{};
   wanted.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
   wanted.ai_socktype = q.by_tcp ? SOCK_STREAM : SOCK_DGRAM;
@@ -104,43 +104,43 @@ bool dns_forwarder::dial(one& q, const std::string& server) {
   q.out.clear();
   q.server =
       unique_fd{::socket(where->ai_family, wanted.ai_socktype | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
-  const bool is_there = ::connect(q.server.get(), where->ai_addr, where->ai_addrlen) == 0;
+  const bool is_connected = ::connect(q.server.get(), where->ai_addr, where->ai_addrlen) == 0;
   if (!q.by_tcp)
-    return is_there && ::send(q.server.get(), q.question.data(), q.question.size(), 0) >= 0;
-  if (!is_there && errno != EINPROGRESS) return false;
+    return is_connected && ::send(q.server.get(), q.question.data(), q.question.size(), 0) >= 0;
+  if (!is_connected && errno != EINPROGRESS) return false;
   const auto size = q.question.size();
   q.out = {static_cast<char>(size >> 8U), static_cast<char>(size)};
   q.out += q.question;
   return true;
 }
 
-bool dns_forwarder::listen(one& q, short events) {
-  if (q.by_tcp) return listen_by_tcp(q, events);
+bool dns_forwarder::on_ready(pending_query& q, short events) {
+  if (q.by_tcp) return on_tcp_ready(q, events);
   std::array<char, packet_bytes> answer{};
   const auto n = ::recv(q.server.get(), answer.data(), answer.size(), 0);
-  if (n < 0) return errno != EAGAIN && go_on(q);
-  return take(q, {answer.data(), static_cast<std::size_t>(n)});
+  if (n < 0) return errno != EAGAIN && try_next_or_fail(q);
+  return on_answer(q, {answer.data(), static_cast<std::size_t>(n)});
 }
 
-bool dns_forwarder::listen_by_tcp(one& q, short events) {
+bool dns_forwarder::on_tcp_ready(pending_query& q, short events) {
   if (!q.out.empty()) {
     const auto n = (events & POLLOUT) == 0
                        ? -1
                        : ::send(q.server.get(), q.out.data(), q.out.size(), MSG_NOSIGNAL);
-    if (n < 0) return go_on(q);
+    if (n < 0) return try_next_or_fail(q);
     q.out.erase(0, static_cast<std::size_t>(n));
     return false;
   }
   std::array<char, 16'384> part{};
   const auto n = ::recv(q.server.get(), part.data(), part.size(), 0);
-  if (n <= 0) return (n == 0 || errno != EAGAIN) && go_on(q);
+  if (n <= 0) return (n == 0 || errno != EAGAIN) && try_next_or_fail(q);
   q.in.append(part.data(), static_cast<std::size_t>(n));
   if (q.in.size() < length_bytes || q.in.size() < length_bytes + length_in(q.in)) return false;
   const auto answer = q.in.substr(length_bytes, length_in(q.in));
-  return take(q, answer);
+  return on_answer(q, answer);
 }
 
-bool dns_forwarder::take(one& q, std::string_view answer) {
+bool dns_forwarder::on_answer(pending_query& q, std::string_view answer) {
   if (!is_same_question(answer, q.question)) return false;
   if (!is_refusal(answer)) {
     q.answer(answer);
@@ -148,7 +148,7 @@ bool dns_forwarder::take(one& q, std::string_view answer) {
   }
   ++q.refused;
   if (q.refusal.empty()) q.refusal = answer;
-  return go_on(q);
+  return try_next_or_fail(q);
 }
 
 }  // namespace blixard::network

@@ -26,14 +26,14 @@ class dns_forwarder {
  public:
   /// Called once with the answer, or with an error response if no server answered. Never called if
   /// the query was evicted.
-  using told = std::function<void(std::string_view answer)>;
+  using answer_handler = std::function<void(std::string_view answer)>;
 
-  explicit dns_forwarder(std::size_t most) : most_(most) {}
+  explicit dns_forwarder(std::size_t capacity) : capacity_(capacity) {}
 
   /// Starts a query. `link_name` is the guest's interface, and `by_tcp` is true if the guest used
   /// TCP.
-  void ask(const std::string& whose, std::string_view question, name_servers at, bool by_tcp,
-           told answer);
+  void ask(const std::string& link_name, std::string_view question, name_servers at, bool by_tcp,
+           answer_handler answer);
   /// Appends one pollfd per pending query. After poll(), pass the same entries to turn().
   void add_to(std::vector<pollfd>& fds) const;
   void turn(std::span<const pollfd> fds);
@@ -41,33 +41,33 @@ class dns_forwarder {
 
  private:
   using steady = std::chrono::steady_clock;
-  struct one {
-    std::string whose;
+  struct pending_query {
+    std::string link_name;
     std::string question;
     name_servers at;
     bool by_tcp = false;
-    told answer;
-    std::size_t first = 0;    // index of the first server to try
-    std::size_t asked = 0;    // attempts so far, over all rounds
-    std::size_t refused = 0;  // number of refusals so far
-    std::string refusal;      // the first refusal received
+    answer_handler answer;
+    std::size_t first = 0;     // index of the first server to try
+    std::size_t attempts = 0;  // attempts so far, over all rounds
+    std::size_t refused = 0;   // number of refusals so far
+    std::string refusal;       // the first refusal received
     unique_fd server;
     std::string out, in;  // TCP only: bytes still to send, and bytes received
     steady::time_point until;
   };
 
-  void make_room(const std::string& whose);
-  static bool ask_next(one& q);
-  static bool dial(one& q, const std::string& server);
+  void evict_if_full(const std::string& link_name);
+  static bool ask_next(pending_query& q);
+  static bool send_to(pending_query& q, const std::string& server);
   /// These return true if the query is finished.
-  static bool listen(one& q, short events);
-  static bool listen_by_tcp(one& q, short events);
-  static bool take(one& q, std::string_view answer);
-  static bool go_on(one& q);
+  static bool on_ready(pending_query& q, short events);
+  static bool on_tcp_ready(pending_query& q, short events);
+  static bool on_answer(pending_query& q, std::string_view answer);
+  static bool try_next_or_fail(pending_query& q);
 
-  const std::size_t most_;
-  std::size_t turns_ = 0;
-  std::list<one> all_;  // oldest first
+  const std::size_t capacity_;
+  std::size_t rotation_ = 0;
+  std::list<pending_query> all_;  // oldest first
 };
 
 }  // namespace blixard::network

@@ -14,30 +14,31 @@ using namespace std::chrono_literals;
 
 constexpr std::size_t length_size = 2;
 constexpr std::size_t waiting_max = 16'384;  // bytes of buffered queries per connection
-constexpr auto silence = 10s;                // an idle connection is closed after this time
+constexpr auto idle_timeout = 10s;           // an idle connection is closed after this time
 constexpr auto timeout = 120s;               // while waiting for an upstream answer
 
 }  // namespace
 
-bool guest_streams::make_room(const std::string& whose) {
+bool guest_streams::evict_if_full(const std::string& link_name) {
   std::map<std::string_view, std::size_t> had;
-  for (const auto& [number, s] : all_) ++had[s.whose];
-  const auto own = had[whose];
-  if (all_.size() < most_ && own < of_a_guest) return true;
+  for (const auto& [number, s] : all_) ++had[s.link_name];
+  const auto own = had[link_name];
+  if (all_.size() < capacity_ && own < per_guest_max) return true;
   const auto most = std::ranges::max_element(had, {}, [](const auto& g) { return g.second; });
-  const std::string_view loser = most->second > own ? most->first : std::string_view{whose};
-  const auto is_busy = [](const one& s) { return s.waits || !s.out.empty(); };
+  const std::string_view victim = most->second > own ? most->first : std::string_view{link_name};
+  const auto is_busy = [](const connection& s) { return s.waits || !s.out.empty(); };
   const auto oldest = std::ranges::min_element(all_, {}, [&](const auto& s) {
-    return std::tuple{s.second.whose != loser, is_busy(s.second), s.second.until};
+    return std::tuple{s.second.link_name != victim, is_busy(s.second), s.second.until};
   });
-  if (oldest == all_.end() || (loser == whose && is_busy(oldest->second))) return false;
+  if (oldest == all_.end() || (victim == link_name && is_busy(oldest->second))) return false;
   all_.erase(oldest);
   return true;
 }
 
-void guest_streams::add(unique_fd fd, const std::string& whose) {
-  if (!fd || !make_room(whose)) return;
-  all_[++number_] = {.fd = std::move(fd), .whose = whose, .until = steady::now() + silence};
+void guest_streams::add(unique_fd fd, const std::string& link_name) {
+  if (!fd || !evict_if_full(link_name)) return;
+  all_[++number_] = {
+      .fd = std::move(fd), .link_name = link_name, .until = steady::now() + idle_timeout};
 }
 
 void guest_streams::answer(std::uint64_t stream, std::string_view answer) {
@@ -45,7 +46,7 @@ void guest_streams::answer(std::uint64_t stream, std::string_view answer) {
   if (found == all_.end()) return;
   auto& s = found->second;
   s.waits = false;
-  s.until = steady::now() + silence;
+  s.until = steady::now() + idle_timeout;
   s.out += {static_cast<char>(answer.size() >> 8U), static_cast<char>(answer.size())};
   s.out += answer;
 }
@@ -57,40 +58,40 @@ void guest_streams::add_to(std::vector<pollfd>& fds) const {
   }
 }
 
-void guest_streams::turn(std::span<const pollfd> fds, const asked& ask) {
+void guest_streams::turn(std::span<const pollfd> fds, const query_handler& ask) {
   std::vector<std::uint64_t> ended;
   auto at = fds.begin();
   for (auto& [number, s] : all_) {
     if (at == fds.end()) break;
     const auto events = (at++)->revents;
-    const bool lives = events == 0          ? steady::now() < s.until
-                       : (events & POLLOUT) ? write(s)
-                       : (events & POLLIN)  ? read(s)
-                                            : false;
-    if (!lives) ended.push_back(number);
-    if (lives && s.out.empty()) ask_next(number, s, ask);
+    const bool is_alive = events == 0          ? steady::now() < s.until
+                          : (events & POLLOUT) ? write(s)
+                          : (events & POLLIN)  ? read(s)
+                                               : false;
+    if (!is_alive) ended.push_back(number);
+    if (is_alive && s.out.empty()) ask_next(number, s, ask);
   }
   for (const auto number : ended) all_.erase(number);
 }
 
-bool guest_streams::write(one& s) {
+bool guest_streams::write(connection& s) {
   const auto n = ::send(s.fd.get(), s.out.data(), s.out.size(), MSG_NOSIGNAL);
   if (n < 0) return errno == EAGAIN;
   s.out.erase(0, static_cast<std::size_t>(n));
   return true;
 }
 
-bool guest_streams::read(one& s) {
+bool guest_streams::read(connection& s) {
   std::array<char, 4096> part{};
   const auto n = ::recv(s.fd.get(), part.data(), part.size(), 0);
   if (n <= 0) return n < 0 && errno == EAGAIN;
   s.in.append(part.data(), static_cast<std::size_t>(n));
-  s.until = steady::now() + silence;
+  s.until = steady::now() + idle_timeout;
   return true;
 }
 
 /// The handler may call answer() before it returns.
-void guest_streams::ask_next(std::uint64_t number, one& s, const asked& ask) {
+void guest_streams::ask_next(std::uint64_t number, connection& s, const query_handler& ask) {
   if (s.waits || s.in.size() < length_size) return;
   const auto size = static_cast<std::size_t>(static_cast<std::uint8_t>(s.in[0])) << 8U |
                     static_cast<std::uint8_t>(s.in[1]);
@@ -99,7 +100,7 @@ void guest_streams::ask_next(std::uint64_t number, one& s, const asked& ask) {
   s.in.erase(0, length_size + size);
   s.waits = true;
   s.until = steady::now() + timeout;
-  ask(number, s.whose, question);
+  ask(number, s.link_name, question);
 }
 
 }  // namespace blixard::network

@@ -22,41 +22,41 @@ namespace blixard::network {
 
 class guest_streams {
  public:
-  static constexpr std::size_t of_a_guest = 32;
+  static constexpr std::size_t per_guest_max = 32;
   /// Receives a query, with the connection id for answer() and the name of the guest's interface.
-  using asked = std::function<void(std::uint64_t stream, const std::string& whose,
-                                   std::string_view question)>;
+  using query_handler = std::function<void(std::uint64_t stream, const std::string& link_name,
+                                           std::string_view question)>;
 
-  explicit guest_streams(std::size_t most) : most_(most) {}
+  explicit guest_streams(std::size_t most) : capacity_(most) {}
 
-  void add(unique_fd fd, const std::string& whose);
+  void add(unique_fd fd, const std::string& link_name);
   /// Does nothing if the connection has been closed in the meantime.
   void answer(std::uint64_t stream, std::string_view answer);
   /// Appends one pollfd per connection. After poll(), pass the same entries to turn().
   void add_to(std::vector<pollfd>& fds) const;
-  void turn(std::span<const pollfd> fds, const asked& ask);
+  void turn(std::span<const pollfd> fds, const query_handler& ask);
   [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
 
  private:
   using steady = std::chrono::steady_clock;
-  struct one {
+  struct connection {
     unique_fd fd;
-    std::string whose;
+    std::string link_name;
     std::string in, out;
     bool waits = false;  // a query is waiting for its answer
     steady::time_point until;
   };
 
   /// Closes a connection if necessary. Returns false if this guest cannot have another one.
-  bool make_room(const std::string& whose);
+  bool evict_if_full(const std::string& link_name);
   /// These return false if the connection is closed.
-  static bool write(one& s);
-  static bool read(one& s);
-  void ask_next(std::uint64_t number, one& s, const asked& ask);
+  static bool write(connection& s);
+  static bool read(connection& s);
+  void ask_next(std::uint64_t number, connection& s, const query_handler& ask);
 
-  const std::size_t most_;
+  const std::size_t capacity_;
   std::uint64_t number_ = 0;  // id of the most recent connection
-  std::map<std::uint64_t, one> all_;
+  std::map<std::uint64_t, connection> all_;
 };
 
 }  // namespace blixard::network

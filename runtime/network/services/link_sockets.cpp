@@ -19,12 +19,12 @@ namespace blixard::network {
 namespace {
 
 /// The size of the receive buffer, which all interfaces share.
-constexpr int waiting_bytes = 4 << 20;
-constexpr std::size_t information_bytes = 128;
+constexpr int receive_buffer_bytes = 4 << 20;
+constexpr std::size_t control_bytes = 128;
 
 /// A buffer for the control messages of recvmsg() and sendmsg().
-struct information {
-  alignas(cmsghdr) std::array<char, information_bytes> bytes{};
+struct control_buffer {
+  alignas(cmsghdr) std::array<char, control_bytes> bytes{};
 };
 
 /// Returns the ifindex of the packet's input interface, or 0 if it was not reported.
@@ -61,7 +61,8 @@ int link_socket::begin(int family, int type, int protocol) {
   const int one = 1;
   for (const int option : {SO_REUSEADDR, SO_BROADCAST})
     ::setsockopt(fd_.get(), SOL_SOCKET, option, &one, sizeof one);
-  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &waiting_bytes, sizeof waiting_bytes);
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &receive_buffer_bytes,
+               sizeof receive_buffer_bytes);
   const bool is_4 = family == AF_INET;
   ::setsockopt(fd_.get(), is_4 ? IPPROTO_IP : IPPROTO_IPV6, is_4 ? IP_PKTINFO : IPV6_RECVPKTINFO,
                &one, sizeof one);
@@ -114,15 +115,15 @@ int link_socket::open_for_routers() {
 
 std::optional<link_socket::packet> link_socket::next(std::span<char> buffer) const {
   packet out;
-  information said;
+  control_buffer control;
   iovec part{buffer.data(), buffer.size()};
   msghdr message{};
   message.msg_name = &out.from;
   message.msg_namelen = sizeof out.from;
   message.msg_iov = &part;
   message.msg_iovlen = 1;
-  message.msg_control = said.bytes.data();
-  message.msg_controllen = said.bytes.size();
+  message.msg_control = control.bytes.data();
+  message.msg_controllen = control.bytes.size();
   const auto n = ::recvmsg(fd_.get(), &message, 0);
   if (n < 0) return std::nullopt;
   out.link = link_of(message);
@@ -140,7 +141,7 @@ std::optional<link_socket::packet> link_socket::next(std::span<char> buffer) con
 template <class Address, class Information>
 void link_socket::send_by(int level, int kind, const Information& by, const Address& to,
                           std::string_view bytes) const {
-  information told;
+  control_buffer control;
   auto where = to;
   iovec part{const_cast<char*>(bytes.data()), bytes.size()};  // NOLINT: it is only read
   msghdr message{};
@@ -148,7 +149,7 @@ void link_socket::send_by(int level, int kind, const Information& by, const Addr
   message.msg_namelen = sizeof where;
   message.msg_iov = &part;
   message.msg_iovlen = 1;
-  message.msg_control = told.bytes.data();
+  message.msg_control = control.bytes.data();
   message.msg_controllen = CMSG_SPACE(sizeof by);
   auto* const one = CMSG_FIRSTHDR(&message);
   one->cmsg_level = level;
@@ -183,8 +184,8 @@ void link_socket::send(unsigned link, const sockaddr_in6& to, std::string_view b
 // ---------------------------------------------------------------- groups
 
 void group_members::join(unsigned link) {
-  auto free = std::ranges::find_if(
-      all_, [](const member& m) { return m.links.size() < links_of_a_socket; });
+  auto free =
+      std::ranges::find_if(all_, [](const member& m) { return m.links.size() < links_per_socket; });
   if (free == all_.end()) {
     all_.push_back({unique_fd{::socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0)}, {}});
     free = std::prev(all_.end());

@@ -63,7 +63,7 @@ class link_socket {
 /// spread over several sockets, because the kernel limits the memory for them per socket.
 class group_members {
  public:
-  static constexpr std::size_t links_of_a_socket = 100;
+  static constexpr std::size_t links_per_socket = 100;
 
   void join(unsigned link);
   void leave(unsigned link);

@@ -38,7 +38,7 @@ name_servers read_resolv_conf(std::string_view text) {
     while (words >> value) {
       read_number(value, "timeout:", timeout_max_seconds, seconds);
       read_number(value, "attempts:", rounds_max, out.rounds);
-      out.takes_turns = out.takes_turns || value == "rotate";
+      out.rotates = out.rotates || value == "rotate";
       out.by_tcp = out.by_tcp || value == "use-vc";
     }
   }

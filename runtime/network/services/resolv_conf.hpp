@@ -14,8 +14,8 @@ struct name_servers {
   std::vector<std::string> at;
   std::chrono::seconds timeout{2};  // per server, before the next one is tried
   int rounds = 2;
-  bool takes_turns = false;  // "rotate": each query starts with a different server
-  bool by_tcp = false;       // "use-vc": always use TCP
+  bool rotates = false;  // "rotate": each query starts with a different server
+  bool by_tcp = false;   // "use-vc": always use TCP
 };
 
 /// If the file lists no server, the result has 127.0.0.1.

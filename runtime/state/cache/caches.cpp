@@ -14,7 +14,7 @@ constexpr std::uint64_t ns(Duration d) {
 
 /// Returns only the fields of the spec that affect placement (state::shape_of). A cached decision
 /// keeps its spec, and the other fields may take a megabyte.
-pb::VmSpec placed_part(const pb::VmSpec& spec) {
+pb::VmSpec placement_fields(const pb::VmSpec& spec) {
   pb::VmSpec out;
   out.set_name(spec.name());
   out.set_tenant(spec.tenant());
@@ -93,7 +93,7 @@ std::vector<waiter_id> placement_cache::finish(const plan_job& done, value found
 plan_job::plan_job(std::shared_ptr<const state::inventory> in, const pb::VmSpec& spec,
                    const state::plan_options& options)
     : in_(std::move(in)),
-      spec_(std::make_unique<pb::VmSpec>(placed_part(spec))),
+      spec_(std::make_unique<pb::VmSpec>(placement_fields(spec))),
       avoid_(options.avoid.begin(), options.avoid.end()),
       locations_(options.locations.begin(), options.locations.end()),
       options_(options) {

@@ -34,7 +34,9 @@ void each_nic(const pb::Vm& vm, F&& f) {
 }
 
 /// A MAC address derived from an IP address is unique already and needs no index entry.
-bool is_noted(const pb::Nic& nic) { return nic.address().empty() || !nic.made_mac().empty(); }
+bool needs_mac_entry(const pb::Nic& nic) {
+  return nic.address().empty() || !nic.made_mac().empty();
+}
 
 vm_id owner_in(const std::map<std::string, vm_id>& all, const std::string& key) {
   const auto it = all.find(key);
@@ -62,7 +64,7 @@ void address_book::add(const pb::Vm& vm) {
   each_nic(vm, [&](const pb::Nic& nic) {
     if (const auto address = parse_ipv4(nic.address()))
       addresses_[nic.network()].emplace(*address, id);
-    if (is_noted(nic)) macs_.emplace(nic.mac(), id);
+    if (needs_mac_entry(nic)) macs_.emplace(nic.mac(), id);
   });
   if (!vm.spec().uuid().empty()) uuids_.emplace(vm.spec().uuid(), id);
   if (vm.nics().empty()) return;

@@ -9,12 +9,14 @@ namespace blixard::state {
 namespace {
 
 /// Returns true if VMs can be running on a node in this condition.
-bool is_there(condition c) noexcept {
+bool can_run_vms(condition c) noexcept {
   return is_healthy(c) || c == condition::disk_full || c == condition::read_only ||
          c == condition::recovering;
 }
 
-node_sight look(const eyes& see, node_id node) { return see ? see(node) : node_sight{}; }
+node_observation observe(const node_observer& observer, node_id node) {
+  return observer ? observer(node) : node_observation{};
+}
 
 }  // namespace
 
@@ -25,13 +27,13 @@ std::string_view to_string(condition c) noexcept {
   return names[static_cast<std::size_t>(c)];
 }
 
-bool does_answer(const pb::Node& node, const node_sight& seen) {
+bool is_responsive(const pb::Node& node, const node_observation& seen) {
   return seen.answers || (seen.linked && node.disk_full());
 }
 
-condition condition_of(const pb::Node& node, const node_sight& seen) {
+condition condition_of(const pb::Node& node, const node_observation& seen) {
   const auto state = node.state();
-  const bool answers = does_answer(node, seen);
+  const bool answers = is_responsive(node, seen);
   if (state == pb::NODE_LEFT) return condition::left;
   if (node.removed()) return condition::leaving;
   const bool is_known = state != pb::NODE_DOWN && state != pb::NODE_JOINING;
@@ -53,12 +55,12 @@ bool is_healthy(condition c) noexcept {
          c == condition::stopping;
 }
 
-census count_nodes(const inventory& in, const eyes& see) {
+census count_nodes(const inventory& in, const node_observer& observer) {
   census out;
   in.nodes.for_each([&](const node_usage& n) {
-    const auto c = condition_of(*n.info, look(see, n.id));
+    const auto c = condition_of(*n.info, observe(observer, n.id));
     ++out.nodes[static_cast<std::size_t>(c)];
-    if (!is_there(c)) return;
+    if (!can_run_vms(c)) return;
     if (is_healthy(c)) ++out.healthy;
     auto has = n.capacity;
     if (c == condition::disk_full || c == condition::read_only)
@@ -69,10 +71,11 @@ census count_nodes(const inventory& in, const eyes& see) {
   return out;
 }
 
-void show_conditions(const eyes& see, pb::Answer& answer) {
+void show_conditions(const node_observer& observer, pb::Answer& answer) {
   if (!answer.has_nodes()) return;
   for (auto& node : *answer.mutable_nodes()->mutable_nodes())
-    node.set_condition(std::string{to_string(condition_of(node, look(see, node_id{node.id()})))});
+    node.set_condition(
+        std::string{to_string(condition_of(node, observe(observer, node_id{node.id()})))});
 }
 
 }  // namespace blixard::state

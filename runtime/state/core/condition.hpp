@@ -43,7 +43,7 @@ inline constexpr std::size_t condition_count = 13;
 [[nodiscard]] std::string_view to_string(condition c) noexcept;
 
 /// What the answering node has observed about a node, in addition to the replicated state.
-struct node_sight {
+struct node_observation {
   bool answers = true;
   bool linked = false;   // its process is connected, even if its log is not advancing
   bool witness = false;  // it votes but stores no data, and never registers
@@ -53,13 +53,13 @@ struct node_sight {
   bool votes = false;
 };
 /// Returns the observation for a node. May be null if no observations are available.
-using eyes = std::function<node_sight(node_id)>;
+using node_observer = std::function<node_observation(node_id)>;
 
 /// Returns true if the node is responsive. A connected node with a full disk counts as responsive:
 /// its log may lag, but it still runs its VMs.
-[[nodiscard]] bool does_answer(const pb::Node& node, const node_sight& seen);
+[[nodiscard]] bool is_responsive(const pb::Node& node, const node_observation& seen);
 
-[[nodiscard]] condition condition_of(const pb::Node& node, const node_sight& seen);
+[[nodiscard]] condition condition_of(const pb::Node& node, const node_observation& seen);
 
 /// Returns true if the node is fully functional.
 [[nodiscard]] bool is_healthy(condition c) noexcept;
@@ -72,9 +72,9 @@ struct census {
   resources capacity;         // excludes free space on disks that cannot be written
   resources allocated;
 };
-[[nodiscard]] census count_nodes(const inventory& in, const eyes& see);
+[[nodiscard]] census count_nodes(const inventory& in, const node_observer& observer);
 
 /// Sets the condition of every node in the answer.
-void show_conditions(const eyes& see, pb::Answer& answer);
+void show_conditions(const node_observer& observer, pb::Answer& answer);
 
 }  // namespace blixard::state

@@ -106,8 +106,8 @@ class cow_tree {
   /// Like clear(), but calls `between()` after each leaf that it frees. Freeing a large tree
   /// without pauses would take too long.
   template <class Between>
-  void let_go(Between&& between) {
-    let_go_below(root_, between);
+  void dispose(Between&& between) {
+    release_below(root_, between);
     size_ = 0;
   }
 
@@ -137,14 +137,14 @@ class cow_tree {
   /// The position of a put that is done in steps, so that the caller can do other work while memory
   /// is prefetched. descend() finds the leaf, look() prefetches the item that may have the key, and
   /// put_at() stores the new item. The tree must not be used in between.
-  class spot {
+  class put_position {
     friend class cow_tree;
     leaf_node* leaf_ = nullptr;
     std::uint8_t tag_ = 0;
   };
   template <class Probe>
-  [[nodiscard]] spot descend(const Probe& key) {
-    spot out;
+  [[nodiscard]] put_position descend(const Probe& key) {
+    put_position out;
     out.tag_ = tag_of(key);
     if (!root_) root_ = ref<node>::adopt(new leaf_node);
     node* n = &own(root_);
@@ -155,13 +155,13 @@ class cow_tree {
     out.leaf_ = &as_leaf(*n);
     return out;
   }
-  void look(const spot& where) const {
+  void look(const put_position& where) const {
     if constexpr (has_tags) {
       const std::size_t at = next_tagged(*where.leaf_, where.tag_, 0);
       if (at < where.leaf_->count) fetch_item(where.leaf_->items[at]);
     }
   }
-  bool put_at(const spot& where, Item item, Item* replaced = nullptr) {
+  bool put_at(const put_position& where, Item item, Item* replaced = nullptr) {
     const auto& key = Order::key_of(item);
     leaf_node* lf = where.leaf_;
     auto [at, found] = position(*lf, key, where.tag_);
@@ -222,12 +222,12 @@ class cow_tree {
   /// is proportional to the changes. Every item of an unshared leaf is reported, changed or not.
   template <class F>
   static void compare(const cow_tree& before, const cow_tree& now, F&& f) {
-    rest was{before.root_.get()};
-    rest is{now.root_.get()};
+    cursor was{before.root_.get()};
+    cursor is{now.root_.get()};
     while (!was.at_end() || !is.at_end()) {
       if (was == is) {
-        was.pass_node();
-        is.pass_node();
+        was.skip_node();
+        is.skip_node();
         continue;
       }
       const bool descended = was.descend();
@@ -239,21 +239,21 @@ class cow_tree {
                              ? std::strong_ordering::less
                              : Order::compare(Order::key_of(*old), Order::key_of(*item));
       if (!f(order <= 0 ? old : nullptr, order >= 0 ? item : nullptr)) return;
-      if (order <= 0) was.pass_item();
-      if (order >= 0) is.pass_item();
+      if (order <= 0) was.skip_item();
+      if (order >= 0) is.skip_item();
     }
   }
 
  private:
   /// A position in a tree, for compare().
-  class rest {
+  class cursor {
    public:
-    explicit rest(const node* root) {
+    explicit cursor(const node* root) {
       if (root != nullptr) nodes_.push_back(root);
     }
     [[nodiscard]] bool at_end() const noexcept { return nodes_.empty(); }
     /// Two cursors are equal if both are at the same position in the same node.
-    friend bool operator==(const rest& a, const rest& b) noexcept {
+    friend bool operator==(const cursor& a, const cursor& b) noexcept {
       return !a.at_end() && !b.at_end() && a.nodes_.back() == b.nodes_.back() && a.at_ == b.at_;
     }
     /// Replaces the next node by its children. Returns false at a leaf or at the end.
@@ -268,10 +268,10 @@ class cow_tree {
     [[nodiscard]] const Item* item() const noexcept {
       return at_end() ? nullptr : &as_leaf(*nodes_.back()).items[at_];
     }
-    void pass_item() {
-      if (++at_ == nodes_.back()->count) pass_node();
+    void skip_item() {
+      if (++at_ == nodes_.back()->count) skip_node();
     }
-    void pass_node() {
+    void skip_node() {
       nodes_.pop_back();
       at_ = 0;
     }
@@ -494,12 +494,12 @@ class cow_tree {
   }
 
   template <class Between>
-  static void let_go_below(ref<node>& r, Between& between) {
+  static void release_below(ref<node>& r, Between& between) {
     if (!r) return;
     const bool mine = r->unique();  // no other thread can obtain a reference
     const bool leaf = r->leaf;
     if (mine && !leaf)
-      for (std::size_t i = 0; i < r->count; ++i) let_go_below(as_inner(*r).children[i], between);
+      for (std::size_t i = 0; i < r->count; ++i) release_below(as_inner(*r).children[i], between);
     r = nullptr;
     if (mine && leaf) between();
   }

@@ -24,7 +24,7 @@ bool is_request_path(const std::string& path) {
          std::ranges::all_of(path, [](char c) { return c > ' ' && c < 0x7f; });
 }
 
-bool says_unhealthy(const pb::Why& why) noexcept {
+bool is_unhealthy_reason(const pb::Why& why) noexcept {
   return why.code() == pb::Why::UNWELL || why.code() == pb::Why::NEVER_WELL;
 }
 
@@ -80,33 +80,33 @@ void change_health(pb::VmSpec& to, const pb::VmSet& request) {
   check.MergeFrom(request.spec().health());
 }
 
-void forget_other_health(const pb::Vm& before, pb::Vm& vm, const moment& now) {
-  if (now.level < health_level || asks_the_same(before.spec().health(), vm.spec().health())) return;
+void reset_health_if_check_changed(const pb::Vm& before, pb::Vm& vm, const moment& now) {
+  if (now.level < health_level || is_same_probe(before.spec().health(), vm.spec().health())) return;
   clear_health(vm);
   // The new generation invalidates reports about the old check and makes the node report again.
   if (vm.phase() == pb::PHASE_RUNNING) vm.set_generation(vm.generation() + 1);
 }
 
-void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& report) {
+void apply_health_report(pb::Vm& vm, const moment& now, const pb::VmReport::One& report) {
   if (now.level < health_level || !has_health_check(vm.spec())) return;
   // The report that first marked the VM unhealthy may have been replaced by a newer one.
-  const bool ended_unhealthy = says_unhealthy(report.why());
+  const bool ended_unhealthy = is_unhealthy_reason(report.why());
   const auto health = ended_unhealthy ? pb::HEALTH_UNWELL : report.health();
   auto why = ended_unhealthy ? report.why() : report.health_why();
   why.clear_then();
-  const bool is_open = health == pb::HEALTH_UNKNOWN || health == pb::HEALTH_STARTING;
+  const bool is_undecided = health == pb::HEALTH_UNKNOWN || health == pb::HEALTH_STARTING;
   const bool counts = health == pb::HEALTH_UNWELL ? vm.phase() != pb::PHASE_STOPPED
                                                   : vm.phase() == pb::PHASE_RUNNING;
   if (!counts || !pb::Health_IsValid(health) || why.ByteSizeLong() > limits::reason_max_bytes ||
-      (is_open && vm.health() == pb::HEALTH_UNWELL))
+      (is_undecided && vm.health() == pb::HEALTH_UNWELL))
     return;
   if (health != vm.health()) {
     vm.set_health(health);
     vm.set_health_ms(now.time_ms);
     if (health == pb::HEALTH_WELL)
-      note_seen(vm, now, describe::make_reason(pb::Why::WELL));
-    else if (!is_open && why.code() != pb::Why::NOTHING)
-      note_seen(vm, now, why);
+      note_observation(vm, now, describe::make_reason(pb::Why::WELL));
+    else if (!is_undecided && why.code() != pb::Why::NOTHING)
+      note_observation(vm, now, why);
   }
   if (why.code() == pb::Why::NOTHING)
     vm.clear_health_why();
@@ -114,12 +114,12 @@ void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& report)
     *vm.mutable_health_why() = std::move(why);
 }
 
-void health_follows_phase(pb::Vm& vm) {
+void update_health_for_phase(pb::Vm& vm) {
   if (vm.phase() == pb::PHASE_STOPPED || vm.health() != pb::HEALTH_UNWELL) clear_health(vm);
 }
 
-std::optional<std::int64_t> well_since_ms(const pb::Vm& vm) noexcept {
-  if (!runs_well(vm)) return std::nullopt;
+std::optional<std::int64_t> healthy_since_ms(const pb::Vm& vm) noexcept {
+  if (!is_running_healthy(vm)) return std::nullopt;
   return vm.health() == pb::HEALTH_WELL ? vm.health_ms() : vm.phase_ms();
 }
 

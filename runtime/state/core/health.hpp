@@ -24,14 +24,14 @@ inline constexpr std::uint32_t health_level = 2;
 /// Applies the health check settings in `request`. Settings that it omits keep their values.
 void change_health(pb::VmSpec& to, const pb::VmSet& request);
 /// Discards the VM's health if `vm set` has changed what the check tests.
-void forget_other_health(const pb::Vm& before, pb::Vm& vm, const moment& now);
+void reset_health_if_check_changed(const pb::Vm& before, pb::Vm& vm, const moment& now);
 
 /// Applies the health from an accepted report. `vm` must already have the reported phase.
-void note_health(pb::Vm& vm, const moment& now, const pb::VmReport::One& report);
+void apply_health_report(pb::Vm& vm, const moment& now, const pb::VmReport::One& report);
 /// Must be called when `vm` has entered a new phase.
-void health_follows_phase(pb::Vm& vm);
+void update_health_for_phase(pb::Vm& vm);
 
 /// Returns the time since which the VM has been running and healthy, or nullopt if it is not.
-[[nodiscard]] std::optional<std::int64_t> well_since_ms(const pb::Vm& vm) noexcept;
+[[nodiscard]] std::optional<std::int64_t> healthy_since_ms(const pb::Vm& vm) noexcept;
 
 }  // namespace blixard::state

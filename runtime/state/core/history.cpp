@@ -55,7 +55,7 @@ void shorten(reason& why) {
 
 /// Returns true for a command or a placement: repeats are not merged across these. The same applies
 /// to a text-only event from an earlier feature level.
-bool is_turn(const pb::VmEvent& event) noexcept {
+bool is_merge_boundary(const pb::VmEvent& event) noexcept {
   const auto code = event.why().code();
   return code == reason::NOTHING || code == reason::PLACED || code == reason::TOLD_TO_MOVE_LIVE ||
          (code >= reason::CREATED && code <= reason::TOLD_TO_MOVE);
@@ -74,7 +74,8 @@ reason kind_of(reason why) {
 void note(pb::Vm& vm, const moment& now, reason why) {
   auto& event = add_event(vm, now);
   if (now.level < codes_level)
-    return event.set_text(bounded(describe::say(why, now.level), limits::vm_event_max_bytes));
+    return event.set_text(
+        bounded(describe::sentence_for(why, now.level), limits::vm_event_max_bytes));
   shorten(why);
   *event.mutable_why() = std::move(why);
   // Only an entry's first event names the caller. Later ones, such as placement, are the cluster's
@@ -90,21 +91,21 @@ void note(pb::Vm& vm, const moment& now, reason why) {
 
 void note(pb::Vm& vm, const moment& now, reason::Code code) { note(vm, now, make_reason(code)); }
 
-void note_seen(pb::Vm& vm, const moment& now, reason why) {
+void note_observation(pb::Vm& vm, const moment& now, reason why) {
   auto& events = *vm.mutable_events();
   if (now.level == 0) return note(vm, now, std::move(why));
   if (now.level < codes_level) {
-    const auto text = describe::say(why, now.level);
+    const auto text = describe::sentence_for(why, now.level);
     const int same = find_same_text(vm, text);
     if (same < 0) return note(vm, now, std::move(why));
-    auto again = once_more(events[same], text);
+    auto again = with_next_count(events[same], text);
     events.DeleteSubrange(same, 1);
     return add_event(vm, now).set_text(std::move(again));
   }
   shorten(why);
   const auto kind = kind_of(why);
   std::uint32_t times = 1;
-  for (int i = events.size() - 1; i >= 0 && !is_turn(events[i]); --i) {
+  for (int i = events.size() - 1; i >= 0 && !is_merge_boundary(events[i]); --i) {
     if (!is_same(kind_of(events[i].why()), kind)) continue;
     times += std::max(events[i].times(), 1U);
     events.DeleteSubrange(i, 1);
@@ -118,7 +119,7 @@ void enter(pb::Vm& vm, const moment& now, pb::Phase phase) {
   if (vm.phase() == phase && vm.phase_ms() != 0) return;
   vm.set_phase(phase);
   vm.set_phase_ms(now.time_ms);
-  health_follows_phase(vm);
+  update_health_for_phase(vm);
   const bool runs_again = phase == pb::PHASE_SCHEDULED || phase == pb::PHASE_STARTING;
   if (runs_again && vm.has_lifetime()) vm.mutable_lifetime()->clear_end();
 }
@@ -134,7 +135,7 @@ void count_give_up(pb::Vm& vm, const moment& now) {
   vm.set_retry_ms(now.time_ms + static_cast<std::int64_t>(back_off_ms(vm.spec().restart(), again)));
 }
 
-void forgive(pb::Vm& vm) {
+void reset_give_ups(pb::Vm& vm) {
   vm.clear_gave_up();
   vm.clear_give_ups();
   vm.clear_retry_ms();
@@ -155,15 +156,15 @@ reason placed(const pb::VmSpec& spec, const pb::Decision& decision, node_id chos
 reason observed(const pb::Vm& before, const pb::Vm& now) {
   const auto why = why_of(now);
   // After a live migration the process id changes, but the guest is the same.
-  const bool has_come_live = before.pid() == 0 && !before.events().empty() &&
-                             before.events().rbegin()->why().code() == reason::MOVED_LIVE;
+  const bool was_migrated_live = before.pid() == 0 && !before.events().empty() &&
+                                 before.events().rbegin()->why().code() == reason::MOVED_LIVE;
   const bool entered =
-      before.phase() != now.phase() || (before.pid() != now.pid() && !has_come_live);
-  const bool says_more = why.code() != reason::NOTHING && !is_same(why_of(before), why);
-  if (!entered && !says_more) return {};
+      before.phase() != now.phase() || (before.pid() != now.pid() && !was_migrated_live);
+  const bool has_new_reason = why.code() != reason::NOTHING && !is_same(why_of(before), why);
+  if (!entered && !has_new_reason) return {};
   switch (now.phase()) {
     case pb::PHASE_RUNNING:
-      if (says_more) return why;
+      if (has_new_reason) return why;
       return before.phase() == pb::PHASE_PAUSED ? make_reason(reason::RESUMED) : running(now);
     case pb::PHASE_PAUSED:
       return because(make_reason(reason::PAUSED), why);
@@ -173,7 +174,7 @@ reason observed(const pb::Vm& before, const pb::Vm& now) {
       return because(make_reason(reason::FAILED), why);
     case pb::PHASE_SCHEDULED:  // recorded only with a new reason; a normal start has none
     case pb::PHASE_STOPPING:
-      return says_more ? why : reason{};
+      return has_new_reason ? why : reason{};
     case pb::PHASE_STARTING:
     case pb::PHASE_DELETING:
     case pb::PHASE_PENDING:

@@ -29,7 +29,7 @@ void note(pb::Vm& vm, const moment& now, describe::reason::Code code);
 
 /// Appends an event that a node has observed. Repeats of the same observation since the last
 /// placement or command are merged into one event with a count.
-void note_seen(pb::Vm& vm, const moment& now, describe::reason why);
+void note_observation(pb::Vm& vm, const moment& now, describe::reason why);
 
 /// Sets the VM's phase, unless it is already in that phase.
 void enter(pb::Vm& vm, const moment& now, pb::Phase phase);
@@ -41,7 +41,7 @@ void count_give_up(pb::Vm& vm, const moment& now);
 
 /// Clears the list of nodes that gave up on the VM. Used after a long enough run, or when the user
 /// starts or restarts the VM.
-void forgive(pb::Vm& vm);
+void reset_give_ups(pb::Vm& vm);
 
 /// Builds the PLACED reason: the chosen node, the strategy and the score.
 [[nodiscard]] describe::reason placed(const pb::VmSpec& spec, const pb::Decision& decision,

@@ -21,10 +21,10 @@
 namespace blixard::state {
 
 /// `vm delete` keeps the disks that were attached to the VM.
-inline constexpr std::uint32_t attached_stay_level = 2;
+inline constexpr std::uint32_t keep_attached_disks_level = 2;
 
 /// An image can be deleted once all disks based on it are created, because each is a full copy.
-inline constexpr std::uint32_t own_copies_level = 2;
+inline constexpr std::uint32_t independent_disks_level = 2;
 
 /// A network can be one VLAN of a LAN. Older versions would put its VMs on the untagged LAN.
 inline constexpr std::uint32_t vlan_level = 2;
@@ -38,7 +38,7 @@ inline constexpr std::uint32_t restored_level = 2;
 
 /// A VM created from an image boots that image, or what its spec names, and never falls back to
 /// the default guest.
-inline constexpr std::uint32_t own_system_level = 2;
+inline constexpr std::uint32_t boot_own_image_level = 2;
 
 /// `vm set` can change every setting of `vm create`. Changes that need a restart wait for the next
 /// start (messages/domain/vm_pending.hpp).
@@ -66,7 +66,7 @@ inline constexpr std::uint32_t missing_addresses_level = 3;
 
 /// If all replicas of a VM's disk were restored from file backups, the nodes determine which is the
 /// newest.
-inline constexpr std::uint32_t doubt_level = 2;
+inline constexpr std::uint32_t restored_replicas_level = 2;
 
 /// A command records its caller, and users have roles.
 inline constexpr std::uint32_t permissions_level = 2;
@@ -87,7 +87,7 @@ inline constexpr std::uint32_t drains_level = 2;
 inline constexpr std::uint32_t devices_level = 2;
 
 /// A VM is migrated live when possible.
-inline constexpr std::uint32_t live_moves_level = 2;
+inline constexpr std::uint32_t live_migration_level = 2;
 
 /// A VM can have UEFI firmware.
 inline constexpr std::uint32_t firmware_level = 2;

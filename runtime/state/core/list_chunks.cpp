@@ -12,8 +12,8 @@ namespace {
 using google::protobuf::internal::WireFormatLite;
 using google::protobuf::io::CodedOutputStream;
 
-constexpr std::size_t least_bytes = 4 * limits::KiB;  // buffer size
-constexpr std::size_t most_bytes = 64 * limits::KiB;
+constexpr std::size_t min_buffer_bytes = 4 * limits::KiB;  // buffer size
+constexpr std::size_t max_buffer_bytes = 64 * limits::KiB;
 
 std::uint32_t tag_of_bytes(int field) noexcept {
   return WireFormatLite::MakeTag(field, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
@@ -51,13 +51,13 @@ std::size_t items_of(std::uint32_t limit) noexcept {
 }
 
 std::uint8_t* field_writer::add(int field, std::size_t size) {
-  auto* to = room_for(size_of_bytes(field, size));
+  auto* to = reserve(size_of_bytes(field, size));
   to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(field), to);
   return CodedOutputStream::WriteVarint64ToArray(size, to);
 }
 
 void field_writer::add_varint(int field, std::uint64_t value) {
-  write_varint(field, value, room_for(size_of_varint(field, value)));
+  write_varint(field, value, reserve(size_of_varint(field, value)));
 }
 
 std::vector<slice> field_writer::take(slice first) {
@@ -68,10 +68,10 @@ std::vector<slice> field_writer::take(slice first) {
   return out;
 }
 
-std::uint8_t* field_writer::room_for(std::size_t bytes) {
+std::uint8_t* field_writer::reserve(std::size_t bytes) {
   if (!open_ || used_ + bytes > open_->capacity()) {
     finish();
-    open_ = buffer::make(std::max(bytes, std::clamp(size_, least_bytes, most_bytes)));
+    open_ = buffer::make(std::max(bytes, std::clamp(size_, min_buffer_bytes, max_buffer_bytes)));
   }
   auto* to = reinterpret_cast<std::uint8_t*>(open_->data()) + used_;
   used_ += bytes;
@@ -85,7 +85,7 @@ void field_writer::finish() {
   done_.emplace_back(std::exchange(open_, nullptr), from, std::exchange(used_, 0));
 }
 
-std::vector<slice> pieces::take(const pb::Answer& head) {
+std::vector<slice> chunked_listing::take(const pb::Answer& head) {
   const auto fields = head.ByteSizeLong();
   const auto size = out_.size();
   auto b = buffer::make(fields + size_of_bytes(result_, 0) + 10);

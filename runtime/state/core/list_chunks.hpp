@@ -42,7 +42,7 @@ class field_writer {
   [[nodiscard]] std::vector<slice> take(slice first);
 
  private:
-  std::uint8_t* room_for(std::size_t bytes);
+  std::uint8_t* reserve(std::size_t bytes);
   void finish();
 
   std::vector<slice> done_;
@@ -53,17 +53,17 @@ class field_writer {
 
 /// Base class for listings. Enforces the limits on an answer and on a step, and assembles the
 /// answer.
-class pieces : public listing {
+class chunked_listing : public listing {
  public:
   [[nodiscard]] std::size_t bytes() const noexcept final { return out_.size(); }
   [[nodiscard]] std::vector<slice> take(const pb::Answer& head) final;
 
  protected:
   /// `result` is the field number in pb::Answer. `items` is the maximum number of items.
-  pieces(int result, std::size_t items) noexcept : result_(result), items_(items) {}
+  chunked_listing(int result, std::size_t items) noexcept : result_(result), items_(items) {}
 
   /// Returns true if an item of this size fits into the answer. The first item always fits.
-  [[nodiscard]] bool has_room(std::size_t bytes) const noexcept {
+  [[nodiscard]] bool has_capacity(std::size_t bytes) const noexcept {
     return taken_ == 0 || (taken_ < items_ && out_.size() + bytes <= limits::list_max_bytes);
   }
   [[nodiscard]] std::uint8_t* add_item(std::size_t bytes) {
@@ -73,7 +73,7 @@ class pieces : public listing {
   }
   /// Must be called once before each object is visited. Returns false if this step has done enough
   /// work.
-  [[nodiscard]] bool may_look() noexcept { return done_++ < units_per_step; }
+  [[nodiscard]] bool may_visit() noexcept { return done_++ < units_per_step; }
   void begin_step() noexcept { done_ = 0; }
   [[nodiscard]] field_writer& out() noexcept { return out_; }
   [[nodiscard]] std::size_t taken() const noexcept { return taken_; }
@@ -90,12 +90,12 @@ class pieces : public listing {
 [[nodiscard]] std::size_t items_of(std::uint32_t limit) noexcept;
 
 /// Lists names for shell completion. This base class returns an empty list.
-class name_listing : public pieces {
+class name_listing : public chunked_listing {
  public:
   explicit name_listing(std::string prefix)
-      : pieces(pb::Answer::kLinesFieldNumber, limits::complete_max_items),
+      : chunked_listing(pb::Answer::kLinesFieldNumber, limits::complete_max_items),
         prefix_(std::move(prefix)) {}
-  bool go_on() override { return false; }
+  bool proceed() override { return false; }
 
  protected:
   /// Adds a name. Returns false if the list is full.

@@ -37,7 +37,7 @@ class listing {
   listing& operator=(const listing&) = delete;
 
   /// Runs one step, which takes tens of microseconds. Returns false when the answer is complete.
-  [[nodiscard]] virtual bool go_on() = 0;
+  [[nodiscard]] virtual bool proceed() = 0;
   /// Returns the size of the answer so far.
   [[nodiscard]] virtual std::size_t bytes() const noexcept = 0;
   /// Returns the encoded answer as chunks, which the sender concatenates. `head` holds the fields
@@ -52,16 +52,16 @@ class listing {
 struct list_options {
   /// A node without a lease, whose VMs are shown as not running; 0 if there is none.
   node_id without_lease;
-  std::int64_t since_ms = 0;  // when that lease expired (Unix time); 0 if unknown
-  eyes see;                   // observations of the nodes
-  permissions of_caller;      // set by the state machine from pb::Query.who
-  std::int64_t now_ms = 0;    // the answering node's clock (Unix time); 0 if unknown
+  std::int64_t since_ms = 0;       // when that lease expired (Unix time); 0 if unknown
+  node_observer see;               // observations of the nodes
+  permissions caller_permissions;  // set by the state machine from pb::Query.who
+  std::int64_t now_ms = 0;         // the answering node's clock (Unix time); 0 if unknown
 };
 
 /// Shows the VM as frozen or not running, because its node has no lease. Without a majority, this
 /// cannot be recorded in the log.
 void show_without_lease(pb::Vm& vm, std::int64_t since_ms);
 /// Shows that the VM's node is unreachable, so the VM may or may not be running.
-void show_silent(pb::Vm& vm, const describe::namer& names);
+void show_unreachable(pb::Vm& vm, const describe::namer& names);
 
 }  // namespace blixard::state

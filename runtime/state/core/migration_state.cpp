@@ -8,12 +8,12 @@
 namespace blixard::state {
 namespace {
 
-bool has_guest_to_keep(const pb::Vm& vm) noexcept {
+bool has_live_guest(const pb::Vm& vm) noexcept {
   return (vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED) &&
          (vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED);
 }
 
-bool is_same_try(const pb::Vm& old, const pb::Vm& now) noexcept {
+bool is_same_attempt(const pb::Vm& old, const pb::Vm& now) noexcept {
   return may_be_handed_over(now) && now.move_to() == old.move_to() &&
          now.moving().verify() == old.moving().verify();
 }
@@ -24,14 +24,14 @@ tl::expected<void, error> may_hand_over(const pb::Vm& vm, const pb::CopiesChange
   const auto no = [](errc code, std::string why) {
     return tl::unexpected(make_error(code, std::move(why)));
   };
-  const bool is_that_try =
+  const bool is_current_attempt =
       vm.generation() == change.vm_generation() || injected(replication_bug::handed_over_late);
   if (vm.node() != change.node() || !may_be_handed_over(vm) || vm.move_to() != change.copy() ||
-      !is_that_try)
+      !is_current_attempt)
     return no(errc::conflict, "that migration attempt has ended");
   if (!vm.disks().empty() && vm.disks_open() && !injected(replication_bug::handed_over_open))
     return no(errc::invalid_state, "its disks are open");
-  if (!is_ready_to_move(vm) && !injected(replication_bug::handed_to_old_copy))
+  if (!is_ready_to_migrate(vm) && !injected(replication_bug::handed_to_old_replica))
     return no(errc::invalid_state,
               "the copy on node " + std::to_string(vm.move_to()) + " is not in sync");
   return {};
@@ -53,10 +53,10 @@ void hand_over(pb::Vm& vm, const pb::CopiesChange& change) {
   vm.clear_move_to();
 }
 
-bool end_try(pb::Vm& vm) {
+bool end_attempt(pb::Vm& vm) {
   vm.set_generation(vm.generation() + 1);
   vm.mutable_moving()->set_failures(vm.moving().failures() + 1);
-  return vm.moving().failures() >= move_tries_max;
+  return vm.moving().failures() >= migration_attempts_max;
 }
 
 void end_arrival(pb::Vm& vm, pb::Moved::Outcome outcome) {
@@ -65,7 +65,7 @@ void end_arrival(pb::Vm& vm, pb::Moved::Outcome outcome) {
   vm.clear_arrival();
 }
 
-void follow_move(const pb::Vm* old, pb::Vm& now) {
+void update_migration_state(const pb::Vm* old, pb::Vm& now) {
   // Otherwise a pending VM would conflict with its own reservation (resources, ports and group) on
   // the target.
   if (now.node() == 0 && now.has_move()) now.clear_move_to();
@@ -78,12 +78,13 @@ void follow_move(const pb::Vm* old, pb::Vm& now) {
   if (now.has_arrival() && (now.node() != now.arrival().moved().to() || begins_again))
     end_arrival(now, pb::Moved::STARTED_ANEW);
   if (old == nullptr) return;
-  if (may_be_handed_over(now) && !has_guest_to_keep(now)) {
+  if (may_be_handed_over(now) && !has_live_guest(now)) {
     now.mutable_moving()->set_live(false);
     now.mutable_moving()->mutable_why()->Clear();
     now.mutable_moving()->mutable_why()->set_code(pb::Why::COLD_NOT_RUNNING);
   }
-  if (may_be_handed_over(*old) && !is_same_try(*old, now) && now.generation() == old->generation())
+  if (may_be_handed_over(*old) && !is_same_attempt(*old, now) &&
+      now.generation() == old->generation())
     now.set_generation(now.generation() + 1);
   if (now.has_moving() && now.generation() != old->generation())
     now.mutable_moving()->clear_progress();

@@ -18,7 +18,7 @@
 
 namespace blixard::state {
 
-inline constexpr std::uint32_t move_tries_max = 3;
+inline constexpr std::uint32_t migration_attempts_max = 3;
 
 /// Checks a handover. Errors: conflict (this is not the current attempt), invalid_state (the disks
 /// are still open, or the target's replica is not in sync).
@@ -28,13 +28,13 @@ inline constexpr std::uint32_t move_tries_max = 3;
 void hand_over(pb::Vm& vm, const pb::CopiesChange& change);
 
 /// Records a failed attempt. Returns true if that was the last attempt.
-[[nodiscard]] bool end_try(pb::Vm& vm);
+[[nodiscard]] bool end_attempt(pb::Vm& vm);
 
 /// Records the target's first report: the guest either continued or lost its memory.
 void end_arrival(pb::Vm& vm, pb::Moved::Outcome outcome);
 
 /// Updates the migration state after any change to a VM. It is called centrally, so that no command
 /// can omit it. `old` is null for a new VM.
-void follow_move(const pb::Vm* old, pb::Vm& now);
+void update_migration_state(const pb::Vm* old, pb::Vm& now);
 
 }  // namespace blixard::state

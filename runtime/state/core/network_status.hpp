@@ -29,10 +29,10 @@ void set_reach(pb::Node& node, node_reach reach);
 [[nodiscard]] std::vector<std::string> problems_of(const pb::Node& node);
 /// Sets the network status for a node's registration, in the format of that feature level. `reason`
 /// explains the node's network mode.
-void set_troubles(pb::Node& node, const std::string& reason,
-                  const std::vector<std::string>& problems, std::uint32_t level);
+void set_network_problems(pb::Node& node, const std::string& reason,
+                          const std::vector<std::string>& problems, std::uint32_t level);
 /// Appends the problems to the node's network reason, for an answer.
-void name_problems(pb::Node& shown);
+void append_problems_to_reason(pb::Node& shown);
 
 /// Joins the sentences with "; ".
 [[nodiscard]] std::string joined(const std::vector<std::string>& sentences);

@@ -11,7 +11,7 @@ namespace blixard::state {
 namespace {
 
 /// Quotes the name if a shell would need that.
-std::string typed(std::string_view name) {
+std::string shell_quoted(std::string_view name) {
   return is_dns_label(name) ? std::string{name} : quote(name);
 }
 
@@ -19,15 +19,15 @@ std::string requires_text(pb::Role role) {
   return " requires the " + std::string{role_name(role)} + " role";
 }
 
-std::string is_text(pb::Role role) {
+std::string current_role_text(pb::Role role) {
   return role == pb::ROLE_NONE ? " has no role" : " is " + std::string{role_name(role)};
 }
 
-std::string how_to_get(const pb::Who& who, pb::Role role, const std::string& tenant) {
+std::string grant_hint(const pb::Who& who, pb::Role role, const std::string& tenant) {
   if (who.node() != 0) return "use a member node's certificate, a client certificate or a token";
   return "an admin of " + tenant + " can run: access grant " +
-         typed(who.name().empty() ? anybody : who.name()) + " " + std::string{role_name(role)} +
-         " --tenant " + tenant;
+         shell_quoted(who.name().empty() ? anybody : who.name()) + " " +
+         std::string{role_name(role)} + " --tenant " + tenant;
 }
 
 }  // namespace
@@ -73,29 +73,30 @@ pb::Access permissions::grants() const {
   return all;
 }
 
-void judge::takes(pb::Role role, std::string_view tenant, std::string_view what) {
+void permission_check::require(pb::Role role, std::string_view tenant, std::string_view what) {
   const auto has = has_.in(tenant);
   if (has >= role || refusal_) return;
   lacks_ = {has, role, std::string{tenant}};
   const bool is_all = tenant == everywhere;
   refuse(make_error(errc::permission_denied,
-                    name_of(who_) + is_text(has) + " in " + typed(tenant) +
+                    name_of(who_) + current_role_text(has) + " in " + shell_quoted(tenant) +
                         (is_all ? " (all tenants)" : "") + ", and " + std::string{what} +
                         requires_text(role) + (is_all ? " there" : ""),
-                    how_to_get(who_, role, typed(tenant))));
+                    grant_hint(who_, role, shell_quoted(tenant))));
 }
 
-void judge::takes_somewhere(pb::Role role, std::string_view what) {
+void permission_check::require_in_any_tenant(pb::Role role, std::string_view what) {
   const auto has = has_.somewhere();
   if (has >= role || refusal_) return;
   lacks_ = {has, role, {}};
   refuse(make_error(errc::permission_denied,
-                    name_of(who_) + is_text(has) + (has == pb::ROLE_NONE ? "" : " at most") +
-                        ", and " + std::string{what} + requires_text(role),
-                    how_to_get(who_, role, "TENANT")));
+                    name_of(who_) + current_role_text(has) +
+                        (has == pb::ROLE_NONE ? "" : " at most") + ", and " + std::string{what} +
+                        requires_text(role),
+                    grant_hint(who_, role, "TENANT")));
 }
 
-void judge::refuse(error why) {
+void permission_check::refuse(error why) {
   if (!refusal_) refusal_ = std::move(why);
 }
 

@@ -55,22 +55,23 @@ class permissions {
 };
 
 /// A required role that the caller does not have.
-struct lacking_role {
+struct missing_role {
   pb::Role has = pb::ROLE_NONE;
   pb::Role takes = pb::ROLE_NONE;  // the required role; ROLE_NONE if none is missing
   std::string tenant;              // empty if any tenant would do
 };
 
 /// Checks the requirements of one command or query, and keeps the first one that fails.
-class judge {
+class permission_check {
  public:
   /// `who` must outlive this object.
-  judge(const pb::Who& who, permissions has) noexcept : who_(who), has_(std::move(has)) {}
+  permission_check(const pb::Who& who, permissions has) noexcept
+      : who_(who), has_(std::move(has)) {}
 
   /// Requires `role` in `tenant`. `what` names the operation in the error, such as "`vm delete`".
-  void takes(pb::Role role, std::string_view tenant, std::string_view what);
+  void require(pb::Role role, std::string_view tenant, std::string_view what);
   /// Requires `role` in at least one tenant.
-  void takes_somewhere(pb::Role role, std::string_view what);
+  void require_in_any_tenant(pb::Role role, std::string_view what);
   /// Refuses with a specific error, for example not_found for an object that the caller may not
   /// see.
   void refuse(error why);
@@ -80,13 +81,13 @@ class judge {
   /// Returns the first error, or nullopt if the operation is permitted.
   [[nodiscard]] const std::optional<error>& refusal() const noexcept { return refusal_; }
   /// Returns the missing role, if that is the reason for the refusal.
-  [[nodiscard]] const lacking_role& lacks() const noexcept { return lacks_; }
+  [[nodiscard]] const missing_role& lacks() const noexcept { return lacks_; }
 
  private:
   const pb::Who& who_;
   const permissions has_;
   std::optional<error> refusal_;
-  lacking_role lacks_;
+  missing_role lacks_;
 };
 
 }  // namespace blixard::state

@@ -29,13 +29,13 @@ bool is_same(const reasons& a, const reasons& b) {
   return std::ranges::equal(a, b, [](const auto& x, const auto& y) { return is_same(x, y); });
 }
 
-reason why_of(const pb::Vm& vm) { return vm.has_why() ? vm.why() : said(vm.reason()); }
+reason why_of(const pb::Vm& vm) { return vm.has_why() ? vm.why() : verbatim_reason(vm.reason()); }
 
 void set_why(pb::Vm& vm, const moment& now, reason why) {
   clear_why(vm);
   if (why.code() == reason::NOTHING) return;
   if (now.level < codes_level)
-    vm.set_reason(describe::say(why, now.level));
+    vm.set_reason(describe::sentence_for(why, now.level));
   else
     *vm.mutable_why() = std::move(why);
 }
@@ -49,7 +49,7 @@ reason reported(const pb::VmReport::One& one, std::uint32_t level) {
   const bool has_code = level >= codes_level && one.why().code() != reason::NOTHING &&
                         one.why().ByteSizeLong() <= limits::reason_max_bytes + code_max_bytes &&
                         !is_nested_too_deep(one.why());
-  return has_code ? one.why() : said(bounded(one.reason(), limits::reason_max_bytes));
+  return has_code ? one.why() : verbatim_reason(bounded(one.reason(), limits::reason_max_bytes));
 }
 
 reason as_reported(const reason& why) {
@@ -60,17 +60,18 @@ reason as_reported(const reason& why) {
 
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level) {
   if (level < codes_level)
-    to.add_reasons(describe::say(why, level));
+    to.add_reasons(describe::sentence_for(why, level));
   else
     *to.add_why() = why;
 }
 
 pb::Decision in_level(pb::Decision decision, std::uint32_t level) {
   if (level >= codes_level) return decision;
-  if (!decision.fixes().empty()) decision.set_fix(describe::say_fixes(decision.fixes(), level));
+  if (!decision.fixes().empty())
+    decision.set_fix(describe::fixes_sentence(decision.fixes(), level));
   decision.clear_fixes();
   for (auto& node : *decision.mutable_rejected()) {
-    for (const auto& why : node.why()) node.add_reasons(describe::say(why, level));
+    for (const auto& why : node.why()) node.add_reasons(describe::sentence_for(why, level));
     node.clear_why();
   }
   return decision;
@@ -91,7 +92,7 @@ void clear_verdict(pb::Vm& vm) {
 bool has_verdict(const pb::Vm& vm, const pb::Decision& verdict, std::uint32_t level) {
   if (vm.rejected().empty()) return false;
   return vm.fix().empty() ? is_same(vm.fixes(), verdict.fixes())
-                          : vm.fix() == describe::say_fixes(verdict.fixes(), level);
+                          : vm.fix() == describe::fixes_sentence(verdict.fixes(), level);
 }
 
 }  // namespace blixard::state

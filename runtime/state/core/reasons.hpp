@@ -16,7 +16,7 @@ using describe::codes_level;
 using describe::make_reason;
 using describe::reason;
 using describe::reasons;
-using describe::said;
+using describe::verbatim_reason;
 
 [[nodiscard]] bool is_same(const reason& a, const reason& b);
 [[nodiscard]] bool is_same(const reasons& a, const reasons& b);

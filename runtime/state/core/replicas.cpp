@@ -18,7 +18,7 @@ tl::unexpected<error> refused(errc code, std::string why) {
   return tl::unexpected(make_error(code, std::move(why)));
 }
 
-std::string copy_label(std::uint64_t node) { return "the copy on node " + std::to_string(node); }
+std::string replica_label(std::uint64_t node) { return "the copy on node " + std::to_string(node); }
 
 /// All disks of a VM have their replicas on the same nodes and in the same state.
 template <class Change>
@@ -28,7 +28,7 @@ void change_on(pb::Vm& vm, std::uint64_t node, Change&& change) {
       if (c.node() == node) change(c);
 }
 
-void set_copy_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
+void set_replica_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
   if (c.state() == state) return;
   c.set_state(state);
   c.set_since_ms(now_ms);
@@ -36,9 +36,9 @@ void set_copy_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
 }
 
 /// Returns true if a node other than `node` has an in-sync replica.
-bool has_good_copy_beside(const pb::Vm& vm, std::uint64_t node) {
+bool has_other_in_sync_replica(const pb::Vm& vm, std::uint64_t node) {
   return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [node](const copy& c) {
-    return c.node() != node && is_good(c);
+    return c.node() != node && is_in_sync(c);
   });
 }
 
@@ -47,51 +47,51 @@ void raise_generation(pb::Vm& vm, const pb::CopiesChange& change) {
   vm.set_copies_generation(vm.copies_generation() + 1);
   for (const auto node : change.stamped())
     change_on(vm, node, [&](copy& c) {
-      if (is_good(c)) c.set_stamp(vm.copies_generation());
+      if (is_in_sync(c)) c.set_stamp(vm.copies_generation());
     });
 }
 
 /// If the disks were not closed cleanly, the last writes may have reached only some replicas. The
 /// replica that the VM starts from then becomes the only one in sync.
 tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::int64_t now_ms) {
-  if (vm.disks_open() && !injected(replication_bug::open_keeps_copies))
+  if (vm.disks_open() && !injected(replication_bug::open_keeps_replicas))
     for (const auto& c : vm.disks(0).copies())
-      if (c.node() != change.node() && is_good(c))
+      if (c.node() != change.node() && is_in_sync(c))
         change_on(vm, c.node(),
-                  [&](copy& one) { set_copy_state(one, pb::Disk::COPY_OUT, now_ms); });
+                  [&](copy& one) { set_replica_state(one, pb::Disk::COPY_OUT, now_ms); });
   vm.set_disks_open(true);
   vm.set_disks_opener(change.opener());
   return {};
 }
 
-tl::expected<void, error> mark_copy_out(pb::Vm& vm, std::uint64_t node, std::int64_t now_ms) {
-  if (!has_good_copy_beside(vm, node))
-    return refused(errc::invalid_state, copy_label(node) + " is the only good one");
-  change_on(vm, node, [&](copy& c) { set_copy_state(c, pb::Disk::COPY_OUT, now_ms); });
+tl::expected<void, error> mark_replica_out(pb::Vm& vm, std::uint64_t node, std::int64_t now_ms) {
+  if (!has_other_in_sync_replica(vm, node))
+    return refused(errc::invalid_state, replica_label(node) + " is the only good one");
+  change_on(vm, node, [&](copy& c) { set_replica_state(c, pb::Disk::COPY_OUT, now_ms); });
   return {};
 }
 
 /// Advances the state of a replica that is not in sync.
-tl::expected<void, error> bring_up(pb::Vm& vm, std::uint64_t node, pb::Disk::CopyState to,
-                                   std::int64_t now_ms) {
-  if (is_good(*copy_on(vm, node_id{node})))
-    return refused(errc::invalid_state, copy_label(node) + " is in sync");
-  change_on(vm, node, [&](copy& c) { set_copy_state(c, to, now_ms); });
+tl::expected<void, error> advance_replica(pb::Vm& vm, std::uint64_t node, pb::Disk::CopyState to,
+                                          std::int64_t now_ms) {
+  if (is_in_sync(*replica_on(vm, node_id{node})))
+    return refused(errc::invalid_state, replica_label(node) + " is in sync");
+  change_on(vm, node, [&](copy& c) { set_replica_state(c, to, now_ms); });
   return {};
 }
 
 /// The set of disks changes between two relays of the same guest. The old relay must have closed
 /// the disks, so that its reports cannot be mistaken for reports about the new set. A VM without
 /// replication has no relay.
-tl::expected<void, error> refit_copies(const pb::Vm& vm) {
-  const bool has_relay =
-      !vm.disks().empty() && vm.disks(0).image().empty() && (is_copied(vm) || !can_be_copied(vm));
+tl::expected<void, error> check_refit(const pb::Vm& vm) {
+  const bool has_relay = !vm.disks().empty() && vm.disks(0).image().empty() &&
+                         (is_replicated(vm) || !can_be_replicated(vm));
   if (vm.disks_open() && has_relay) return refused(errc::invalid_state, "its disks are open");
   return {};
 }
 
-tl::expected<void, error> apply_copies_change(pb::Vm& vm, const pb::CopiesChange& change,
-                                              std::int64_t now_ms) {
+tl::expected<void, error> apply_replica_change(pb::Vm& vm, const pb::CopiesChange& change,
+                                               std::int64_t now_ms) {
   switch (change.what()) {
     case pb::CopiesChange::OPEN:
       return open(vm, change, now_ms);
@@ -99,13 +99,13 @@ tl::expected<void, error> apply_copies_change(pb::Vm& vm, const pb::CopiesChange
       vm.set_disks_open(false);
       return {};
     case pb::CopiesChange::OUT:
-      return mark_copy_out(vm, change.copy(), now_ms);
+      return mark_replica_out(vm, change.copy(), now_ms);
     case pb::CopiesChange::REWRITE:
-      return bring_up(vm, change.copy(), pb::Disk::COPY_REWRITTEN, now_ms);
+      return advance_replica(vm, change.copy(), pb::Disk::COPY_REWRITTEN, now_ms);
     case pb::CopiesChange::IN_SYNC:
-      return bring_up(vm, change.copy(), pb::Disk::COPY_IN_SYNC, now_ms);
+      return advance_replica(vm, change.copy(), pb::Disk::COPY_IN_SYNC, now_ms);
     case pb::CopiesChange::REFIT:
-      return refit_copies(vm);
+      return check_refit(vm);
     case pb::CopiesChange::PROGRESS:
     case pb::CopiesChange::VERIFY:
     case pb::CopiesChange::HAND_OVER:
@@ -116,16 +116,16 @@ tl::expected<void, error> apply_copies_change(pb::Vm& vm, const pb::CopiesChange
   return refused(errc::unsupported, "this change of copies is not known to this version");
 }
 
-bool is_about_one_copy(pb::CopiesChange::What what) noexcept {
+bool is_about_one_replica(pb::CopiesChange::What what) noexcept {
   return what != pb::CopiesChange::OPEN && what != pb::CopiesChange::CLOSE &&
          what != pb::CopiesChange::REFIT;
 }
 
 /// Keeps the problems found in a replica while later verifications skip that replica.
 /// Resynchronisation does not fix them, because it sends only the missed writes.
-void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& now) {
+void keep_unresolved_findings(const pb::Vm& vm, const pb::Verified& before, pb::Verified& now) {
   const auto is_left_out = [&](std::uint64_t node) {
-    return node != now.node() && copy_on(vm, node_id{node}) != nullptr &&
+    return node != now.node() && replica_on(vm, node_id{node}) != nullptr &&
            std::ranges::count(now.copies(), node, &pb::Verified::Copy::node) == 0;
   };
   const auto keep = [&](pb::Verified::Copy found, std::uint64_t node, std::uint64_t other) {
@@ -153,12 +153,12 @@ void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& 
 
 /// Records the progress or result of a verification. This changes no replica, so the generation is
 /// not checked.
-tl::expected<void, error> take_updates(pb::Vm& vm, const pb::CopiesChange& change,
-                                       std::int64_t now_ms) {
+tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange& change,
+                                              std::int64_t now_ms) {
   const auto& updates = change.verified();
   if (vm.verifying().id() != updates.id())
     return refused(errc::conflict, "that verification of the VM's replicas has ended");
-  if (static_cast<std::uint32_t>(updates.copies_size()) > copies_max)
+  if (static_cast<std::uint32_t>(updates.copies_size()) > replicas_max)
     return refused(errc::invalid_argument, "the result lists too many replicas");
   if (updates.copies().empty()) {
     vm.mutable_verifying()->set_begun(true);
@@ -172,7 +172,7 @@ tl::expected<void, error> take_updates(pb::Vm& vm, const pb::CopiesChange& chang
   found.set_node(change.node());
   found.clear_disks();
   for (const auto& disk : vm.disks()) found.add_disks(disk.id());
-  keep_unsettled(vm, before, found);
+  keep_unresolved_findings(vm, before, found);
   return {};
 }
 
@@ -185,42 +185,43 @@ tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t gener
 
 }  // namespace
 
-tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& change,
-                                        std::int64_t now_ms) {
+tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& change,
+                                          std::int64_t now_ms) {
   if (vm.node() == 0 || vm.node() != change.node())
     return refused(errc::conflict, "node " + std::to_string(change.node()) + " does not run it");
   if (change.what() == pb::CopiesChange::VERIFY && vm.has_verifying())
-    return take_updates(vm, change, now_ms);
+    return record_verification(vm, change, now_ms);
   if (auto current = check_generation(vm, change.generation()); !current) return current;
   if (change.disks() != 0 && change.disks() != static_cast<std::uint32_t>(vm.disks_size()))
     return refused(errc::conflict, "it has " + std::to_string(vm.disks_size()) + " disks, not " +
                                        std::to_string(change.disks()));
-  const auto* own = copy_on(vm, node_id{change.node()});
+  const auto* own = replica_on(vm, node_id{change.node()});
   const bool is_first = change.what() == pb::CopiesChange::REFIT && vm.disks().empty();
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
-  if (!is_first && (own == nullptr || (!is_good(*own) && !gives_up)))
-    return refused(errc::invalid_state, copy_label(change.node()) + " is not in sync itself");
-  if (is_about_one_copy(change.what()) && copy_on(vm, node_id{change.copy()}) == nullptr)
+  if (!is_first && (own == nullptr || (!is_in_sync(*own) && !gives_up)))
+    return refused(errc::invalid_state, replica_label(change.node()) + " is not in sync itself");
+  if (is_about_one_replica(change.what()) && replica_on(vm, node_id{change.copy()}) == nullptr)
     return refused(errc::conflict, "node " + std::to_string(change.copy()) + " has no copy");
   if (change.what() == pb::CopiesChange::PROGRESS) {
     change_on(vm, change.copy(),
               [&](copy& c) { c.set_percent(std::min(change.percent(), std::uint32_t{100})); });
     return {};
   }
-  if (auto done = apply_copies_change(vm, change, now_ms); !done) return done;
+  if (auto done = apply_replica_change(vm, change, now_ms); !done) return done;
   raise_generation(vm, change);
   return {};
 }
 
-bool take_copy_out(pb::Vm& vm, node_id node, std::int64_t now_ms) {
-  if (is_unsure_of_copies(vm)) return false;  // the replica's file decides whether it is valid
-  if (!mark_copy_out(vm, node.value(), now_ms)) return false;
+bool mark_replica_lost(pb::Vm& vm, node_id node, std::int64_t now_ms) {
+  if (is_newest_replica_unknown(vm))
+    return false;  // the replica's file decides whether it is valid
+  if (!mark_replica_out(vm, node.value(), now_ms)) return false;
   // Invalidates entries in flight about that replica, which refer to the lost file.
   vm.set_copies_generation(vm.copies_generation() + 1);
   return true;
 }
 
-void doubt_copies(pb::Vm& vm, std::uint64_t generation) {
+void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation) {
   vm.set_copies_generation(generation);
   vm.set_disks_open(true);
   vm.set_disks_opener(former_cluster);
@@ -229,18 +230,18 @@ void doubt_copies(pb::Vm& vm, std::uint64_t generation) {
       // If the VM is configured with one replica, a second one belongs to a migration. It must not
       // be marked in sync: if it were the only one left, the VM would start from it without any
       // check of its file.
-      if (vm.spec().copies() > 1 || is_good(c)) set_copy_state(c, pb::Disk::COPY_IN_SYNC, 0);
+      if (vm.spec().copies() > 1 || is_in_sync(c)) set_replica_state(c, pb::Disk::COPY_IN_SYNC, 0);
 }
 
-tl::expected<void, error> place_copy(pb::Vm& vm, const pb::CopyPlace& request,
-                                     std::int64_t now_ms) {
+tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
+                                        std::int64_t now_ms) {
   if (auto current = check_generation(vm, request.generation()); !current) return current;
   if (vm.disks().empty()) return refused(errc::invalid_state, "it has no disk");
   const auto drop = request.drop();
-  if (drop != 0 && (drop == vm.node() || !has_good_copy_beside(vm, drop)))
-    return refused(errc::invalid_state, copy_label(drop) + " is needed");
-  const bool adds = request.add() != 0 && copy_on(vm, node_id{request.add()}) == nullptr;
-  if (adds && static_cast<std::uint32_t>(vm.disks(0).copies_size()) > copies_max)
+  if (drop != 0 && (drop == vm.node() || !has_other_in_sync_replica(vm, drop)))
+    return refused(errc::invalid_state, replica_label(drop) + " is needed");
+  const bool adds = request.add() != 0 && replica_on(vm, node_id{request.add()}) == nullptr;
+  if (adds && static_cast<std::uint32_t>(vm.disks(0).copies_size()) > replicas_max)
     return refused(errc::invalid_state, "it has enough copies");
   // Entries about a removed replica must not apply to one that replaces it. The stamps are
   // unchanged.

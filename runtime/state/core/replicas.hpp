@@ -25,26 +25,26 @@
 namespace blixard::state {
 
 /// The maximum number of replicas that a VM can be configured with.
-inline constexpr std::uint32_t copies_max = 3;
+inline constexpr std::uint32_t replicas_max = 3;
 
 /// Applies a decision of the node that runs the VM. An error leaves the VM unchanged: conflict (the
 /// generation differs, or another node runs the VM), invalid_state (no in-sync replica would
 /// remain, or the replica is in the wrong state).
-[[nodiscard]] tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& change,
-                                                      std::int64_t now_ms);
+[[nodiscard]] tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& change,
+                                                        std::int64_t now_ms);
 
 /// Marks the replica on that node as out of date because its file is gone, which no stamp records.
 /// Returns false and leaves the VM unchanged if no other replica is in sync.
-bool take_copy_out(pb::Vm& vm, node_id node, std::int64_t now_ms);
+bool mark_replica_lost(pb::Vm& vm, node_id node, std::int64_t now_ms);
 
 /// Used when a cluster is recovered from an old state of another cluster. Any replica may have
 /// become the newest since then, so the replica files must be compared. `generation` must be higher
 /// than any that the former cluster may have assigned.
-void doubt_copies(pb::Vm& vm, std::uint64_t generation);
+void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation);
 
 /// Adds a replica on one node, removes one from another, or both. A new replica is out of date
 /// until it is resynchronised. Errors: as for change_replicas().
-[[nodiscard]] tl::expected<void, error> place_copy(pb::Vm& vm, const pb::CopyPlace& request,
-                                                   std::int64_t now_ms);
+[[nodiscard]] tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
+                                                      std::int64_t now_ms);
 
 }  // namespace blixard::state

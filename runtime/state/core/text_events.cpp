@@ -11,7 +11,7 @@ namespace blixard::state {
 namespace {
 
 /// Returns true for a command or a placement: repeats are not merged across these.
-bool is_turn_text(std::string_view text) noexcept {
+bool is_merge_boundary_text(std::string_view text) noexcept {
   return text.starts_with("told to ") || text.starts_with("placed on ") || text == "created";
 }
 
@@ -40,12 +40,12 @@ std::uint64_t times_of(std::string_view text) noexcept {
 int find_same_text(const pb::Vm& vm, std::string_view text) {
   const auto& events = vm.events();
   const auto kind = kind_of_text(text);
-  for (int i = events.size() - 1; i >= 0 && !is_turn_text(events[i].text()); --i)
+  for (int i = events.size() - 1; i >= 0 && !is_merge_boundary_text(events[i].text()); --i)
     if (kind_of_text(events[i].text()) == kind) return i;
   return -1;
 }
 
-std::string once_more(const pb::VmEvent& event, std::string_view text) {
+std::string with_next_count(const pb::VmEvent& event, std::string_view text) {
   const auto times = " [" + std::to_string(times_of(event.text()) + 1) + " times]";
   return bounded(text, limits::vm_event_max_bytes - times.size()) + times;
 }

@@ -28,7 +28,7 @@ std::uint64_t big_endian(std::string_view eight_bytes) {
 // The inputs for deriving an id: its purpose, the VM's id and its created_index.
 constexpr std::size_t recipe_bytes = 1 + 8 + 8;
 
-std::string recipe(const pb::Vm& vm, made_for what) {
+std::string recipe(const pb::Vm& vm, uuid_kind what) {
   std::string out(1, static_cast<char>(what));
   add_big_endian(out, vm.id());
   add_big_endian(out, vm.created_index());
@@ -42,7 +42,7 @@ std::string as_id(const hash128& h) {
   return out;
 }
 
-std::string next_id(const pb::Vm& vm, std::string_view old, log_index at, made_for what) {
+std::string next_id(const pb::Vm& vm, std::string_view old, log_index at, uuid_kind what) {
   return as_id(hash_of(object_kind::vm, at.value(), old, recipe(vm, what)));
 }
 
@@ -55,7 +55,7 @@ pb::Disk::CopyState state_of(const pb::Disk::Copy& c) { return c.state(); }
 
 /// Returns the out-of-date replica that was in sync most recently, or null. A replica that was
 /// being rewritten is inconsistent and is not considered.
-const pb::Disk::Copy* newest_old_copy(const pb::Disk& disk) {
+const pb::Disk::Copy* newest_outdated_replica(const pb::Disk& disk) {
   const pb::Disk::Copy* best = nullptr;
   for (const auto& c : disk.copies())
     if (c.state() == pb::Disk::COPY_OUT && c.stamp() != 0 &&
@@ -64,7 +64,7 @@ const pb::Disk::Copy* newest_old_copy(const pb::Disk& disk) {
   return best;
 }
 
-void remove_copies(pb::Disk& disk, std::span<const std::uint64_t> nodes) {
+void remove_replicas(pb::Disk& disk, std::span<const std::uint64_t> nodes) {
   auto& copies = *disk.mutable_copies();
   copies.erase(std::remove_if(copies.begin(), copies.end(),
                               [&](const pb::Disk::Copy& c) { return contains(nodes, c.node()); }),
@@ -108,7 +108,7 @@ void make_disks(pb::Vm& vm, std::string_view id) {
     vm.mutable_disks(0)->set_id(id.data(), id.size());
 }
 
-std::string made_disk_id(log_index at, std::int64_t time_ms, std::string_view what) {
+std::string derive_disk_id(log_index at, std::int64_t time_ms, std::string_view what) {
   return as_id(hash_of(object_kind::named, at.value() ^ static_cast<std::uint64_t>(time_ms), what));
 }
 
@@ -128,12 +128,12 @@ std::vector<std::uint64_t> locations_of(const pb::Vm& vm, std::uint32_t level) {
 
 std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in) {
   auto out = locations_of(vm, in.level);
-  if (!is_unsure_of_copies(vm)) return out;
-  const auto is_there = [&](std::uint64_t home) {
+  if (!is_newest_replica_unknown(vm)) return out;
+  const auto is_up = [&](std::uint64_t home) {
     const auto* n = in.find(node_id{home});
     return n != nullptr && is_healthy(*n->info) && !n->info->removed();
   };
-  if (!std::ranges::all_of(out, is_there)) std::erase_if(out, is_there);
+  if (!std::ranges::all_of(out, is_up)) std::erase_if(out, is_up);
   return out;
 }
 
@@ -143,7 +143,7 @@ node_id slot_of(const pb::Vm& vm) noexcept {
   const auto& copies = vm.disks(0).copies();
   // Prefer the VM's former node. If several waiting VMs reserved one node that can hold only some
   // of them, they would block each other.
-  if (const node_id lost{vm.left_behind().node()}; lost && is_good_on(copies, lost)) return lost;
+  if (const node_id lost{vm.left_behind().node()}; lost && is_in_sync_on(copies, lost)) return lost;
   const auto good = std::ranges::find(copies, pb::Disk::COPY_IN_SYNC, state_of);
   return node_id{good == copies.end() ? 0 : good->node()};
 }
@@ -158,13 +158,13 @@ void adopt_disks(pb::Vm& vm) {
   note_formats(vm, {}, came_up);
 }
 
-void name_files(pb::Vm& vm, cluster_id cluster) {
-  const auto made = [&](made_for what) {
-    return made_uuid(cluster, vm_id{vm.id()}, vm.created_index(), what);
+void assign_file_ids(pb::Vm& vm, cluster_id cluster) {
+  const auto made = [&](uuid_kind what) {
+    return derived_uuid(cluster, vm_id{vm.id()}, vm.created_index(), what);
   };
-  if (vm.uuid().size() != uuid_bytes) vm.set_uuid(made(made_for::machine));
+  if (vm.uuid().size() != uuid_bytes) vm.set_uuid(made(uuid_kind::machine));
   for (auto& disk : *vm.mutable_disks())
-    if (disk.image().empty() && disk.id().size() != uuid_bytes) disk.set_id(made(made_for::disk));
+    if (disk.image().empty() && disk.id().size() != uuid_bytes) disk.set_id(made(uuid_kind::disk));
   for (auto& file : *vm.mutable_given_up_files()) file = id_of_removal(file, cluster);
 }
 
@@ -193,13 +193,13 @@ void leave_files(pb::Vm& vm, bool untouched) {
   remember_trace(vm, vm.node());
 }
 
-given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at) {
+given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at) {
   if (vm.disks().empty() || vm.disks(0).copies().empty()) return {};
   for (const auto node : nodes) remember_trace(vm, node);
-  for (auto& disk : *vm.mutable_disks()) remove_copies(disk, nodes);
+  for (auto& disk : *vm.mutable_disks()) remove_replicas(disk, nodes);
   const auto& left = vm.disks(0).copies();
   if (std::ranges::find(left, pb::Disk::COPY_IN_SYNC, state_of) != left.end()) return {};
-  if (const auto* old = newest_old_copy(vm.disks(0)); old != nullptr) {
+  if (const auto* old = newest_outdated_replica(vm.disks(0)); old != nullptr) {
     const node_id node{old->node()};
     for (auto& disk : *vm.mutable_disks())
       for (auto& c : *disk.mutable_copies())
@@ -214,13 +214,13 @@ given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_in
     disk.clear_copies();
     disk.clear_format();
     if (!disk.image().empty() || injected(bug::lost_disk_comes_back)) continue;
-    remember_file(vm, disk.id().empty() ? recipe(vm, made_for::disk) : disk.id());
-    disk.set_id(next_id(vm, disk.id(), at, made_for::disk));
+    remember_file(vm, disk.id().empty() ? recipe(vm, uuid_kind::disk) : disk.id());
+    disk.set_id(next_id(vm, disk.id(), at, uuid_kind::disk));
   }
   // A process writes into its directory, which is named after this id.
   if (vm.backend() == pb::BACKEND_PROCESS) {
-    remember_file(vm, vm.uuid().empty() ? recipe(vm, made_for::machine) : vm.uuid());
-    vm.set_uuid(next_id(vm, vm.uuid(), at, made_for::machine));
+    remember_file(vm, vm.uuid().empty() ? recipe(vm, uuid_kind::machine) : vm.uuid());
+    vm.set_uuid(next_id(vm, vm.uuid(), at, uuid_kind::machine));
   }
   return {given_up::result::empty, {}};
 }
@@ -244,19 +244,19 @@ bool outlives(const pb::Vm& vm, const pb::Disk& disk) noexcept {
 
 std::vector<std::string> file_ids(const pb::Vm& vm) {
   std::vector<std::string> out;
-  out.push_back(vm.uuid().empty() ? recipe(vm, made_for::machine) : vm.uuid());
+  out.push_back(vm.uuid().empty() ? recipe(vm, uuid_kind::machine) : vm.uuid());
   for (const auto& disk : vm.disks())
     if (disk.image().empty() && !outlives(vm, disk))  // an image file is the user's
-      out.push_back(disk.id().empty() ? recipe(vm, made_for::disk) : disk.id());
+      out.push_back(disk.id().empty() ? recipe(vm, uuid_kind::disk) : disk.id());
   out.insert(out.end(), vm.given_up_files().begin(), vm.given_up_files().end());
   return out;
 }
 
 std::string id_of_removal(std::string_view removal, cluster_id cluster) {
-  if (files_of_removal(removal).size() == uuid_bytes) return std::string{removal};
+  if (removal_file_id(removal).size() == uuid_bytes) return std::string{removal};
   if (removal.size() != recipe_bytes) return {};
-  return made_uuid(cluster, vm_id{big_endian(removal.substr(1, 8))}, big_endian(removal.substr(9)),
-                   static_cast<made_for>(removal.front()));
+  return derived_uuid(cluster, vm_id{big_endian(removal.substr(1, 8))},
+                      big_endian(removal.substr(9)), static_cast<uuid_kind>(removal.front()));
 }
 
 }  // namespace blixard::state

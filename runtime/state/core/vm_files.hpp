@@ -41,7 +41,7 @@ void make_disks(pb::Vm& vm, std::string_view id);
 
 /// Derives an id for a disk that the entry at index `at` creates. `what` distinguishes several
 /// disks of one entry.
-[[nodiscard]] std::string made_disk_id(log_index at, std::int64_t time_ms, std::string_view what);
+[[nodiscard]] std::string derive_disk_id(log_index at, std::int64_t time_ms, std::string_view what);
 
 /// Returns the nodes with an in-sync replica of the VM's disks, in ascending order. The VM must run
 /// on one of them. Empty means any node, which is always the case at feature level 0.
@@ -60,7 +60,7 @@ void make_disks(pb::Vm& vm, std::string_view id);
 void adopt_disks(pb::Vm& vm);
 
 /// Stores the file ids of a VM from the first release, derived in the same way as on the nodes.
-void name_files(pb::Vm& vm, cluster_id cluster);
+void assign_file_ids(pb::Vm& vm, cluster_id cluster);
 
 /// Records that the VM's disks are on the node to which it has just been assigned.
 void settle(pb::Vm& vm);
@@ -85,7 +85,7 @@ struct given_up {
   } disk = result::nothing;
   node_id node;
 };
-given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at);
+given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at);
 
 /// Returns the nodes that may have files of the VM, other than `except`.
 [[nodiscard]] std::vector<node_id> nodes_with_files(const pb::Vm& vm, node_id except = {});

@@ -69,8 +69,8 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
   if (r.names_no_node && c.add(of_kind(objection_kind::unnamed))) return true;
   if (r.pinned && n.id != r.pinned && c.add(of_kind(objection_kind::pinned))) return true;
   // A cordon does not keep out a VM whose disk is already on the node.
-  const bool comes_home = !r.locations.empty() && n.info->state() == pb::NODE_CORDONED;
-  if ((n.info->state() != pb::NODE_READY && !comes_home) || n.info->removed()) {
+  const bool may_ignore_cordon = !r.locations.empty() && n.info->state() == pb::NODE_CORDONED;
+  if ((n.info->state() != pb::NODE_READY && !may_ignore_cordon) || n.info->removed()) {
     objection o = of_kind(objection_kind::state);
     o.state = n.info->state();
     o.removed = n.info->removed();
@@ -300,7 +300,7 @@ void count_zones(request& r) {
 }
 
 /// The fix of last resort, `vm start --accept-loss`, for when no node with the VM's disk is up.
-reason do_without(const pb::VmSpec& spec) {
+reason accept_loss_fix(const pb::VmSpec& spec) {
   return make_reason(reason::DO_WITHOUT, {}, {spec.name(), spec.tenant()});
 }
 
@@ -375,7 +375,7 @@ resources used_without(const request& r, const node_usage& n) noexcept {
   resources used = n.allocated;
   if (n.id == r.resident)
     used -= r.needs;
-  else if (!r.locations.empty() && is_home(r, n.id))
+  else if (!r.locations.empty() && is_allowed_by_disk(r, n.id))
     // its replica is already counted
     used.disk_bytes -= std::min(used.disk_bytes, r.needs.disk_bytes);
   return used;
@@ -385,19 +385,19 @@ std::uint32_t group_members(const request& r, const node_usage& n) {
   return without(r, n, r.members ? *r.members : r.in.group_count(r.group, n.id));
 }
 
-bool is_home(const request& r, node_id node) noexcept {
+bool is_allowed_by_disk(const request& r, node_id node) noexcept {
   return r.locations.empty() || std::ranges::find(r.locations, node.value()) != r.locations.end();
 }
 
-bool is_out_of_sight(const request& r, const node_usage& n) noexcept {
+bool is_excluded_node(const request& r, const node_usage& n) noexcept {
   if (n.id == r.leaves) return true;
   if (n.info->state() != pb::NODE_LEFT || n.id == r.pinned) return false;
-  return r.locations.empty() || !is_home(r, n.id);
+  return r.locations.empty() || !is_allowed_by_disk(r, n.id);
 }
 
 bool find_objections(const request& r, const node_usage& n, std::vector<objection>* out) {
   collector c{out};
-  if (!is_home(r, n.id)) {  // other objections are irrelevant
+  if (!is_allowed_by_disk(r, n.id)) {  // other objections are irrelevant
     (void)c.add(of_kind(objection_kind::away));
     return false;
   }
@@ -426,7 +426,7 @@ void cheapest_fix::offer(node_id node, const std::vector<objection>& against) {
 reasons cheapest_fix::fixes(const request& r) const {
   reasons out;
   if (!node_) {
-    *out.Add() = r.locations.empty() ? make_reason(reason::ADD_NODE) : do_without(r.spec);
+    *out.Add() = r.locations.empty() ? make_reason(reason::ADD_NODE) : accept_loss_fix(r.spec);
     return out;
   }
   if (r.pinned && r.in.find(r.pinned) == nullptr) {
@@ -438,7 +438,8 @@ reasons cheapest_fix::fixes(const request& r) const {
     if (r.in.level == 0 || matters(node, o))
       *out.Add() = because(make_reason(reason::FIX, {node_.value(), r.locations.empty() ? 0U : 1U}),
                            reason_of(r, node, o));
-  if (!r.locations.empty() && !r.pinned && !is_healthy(*node.info)) *out.Add() = do_without(r.spec);
+  if (!r.locations.empty() && !r.pinned && !is_healthy(*node.info))
+    *out.Add() = accept_loss_fix(r.spec);
   return out;
 }
 

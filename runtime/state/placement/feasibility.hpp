@@ -74,11 +74,11 @@ struct request {
 /// Adds to each candidate in the decision its zone and the number of the group's VMs in that zone.
 void explain_zones(const inventory& in, const pb::Vm& vm, pb::Decision& decision);
 /// Returns true if the VM's disk is on the node, or is not on any node yet.
-[[nodiscard]] bool is_home(const request& r, node_id node) noexcept;
+[[nodiscard]] bool is_allowed_by_disk(const request& r, node_id node) noexcept;
 /// Returns true if the node is left out of the decision entirely. This applies to the node that the
 /// VM is leaving, and to a node that has left the cluster, unless the VM is pinned to it or has its
 /// disk there.
-[[nodiscard]] bool is_out_of_sight(const request& r, const node_usage& n) noexcept;
+[[nodiscard]] bool is_excluded_node(const request& r, const node_usage& n) noexcept;
 
 enum class objection_kind : std::uint8_t {
   pinned,

@@ -25,14 +25,14 @@ bool lists(const google::protobuf::RepeatedPtrField<std::string>& names, const s
 bool has_network(const pb::Node& node) { return reach_of(node).who != pb::Node::REACH_NONE; }
 
 /// Returns a reason that prevents live migration to any node.
-reason why_never_live(const pb::Vm& vm, const pb::Node& from) {
+reason vm_cold_reason(const pb::Vm& vm, const pb::Node& from) {
   if (vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS)
     return make_reason(reason::COLD_PROCESS);
   const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
   if (!runs || vm.desired() == pb::DESIRED_STOPPED) return make_reason(reason::COLD_NOT_RUNNING);
   if (!vm.spec().devices().empty())
     return make_reason(reason::COLD_DEVICE, {}, {vm.spec().devices(0)});
-  if (!vm.disks().empty() && !is_copied(vm)) return make_reason(reason::COLD_ONE_COPY);
+  if (!vm.disks().empty() && !is_replicated(vm)) return make_reason(reason::COLD_ONE_COPY);
   const auto& ports = (vm.has_runs_as() ? vm.runs_as() : vm.spec()).ports();
   if (!ports.empty() && !has_network(from))
     return make_reason(reason::COLD_RESTRICTED, {from.id()});
@@ -42,7 +42,7 @@ reason why_never_live(const pb::Vm& vm, const pb::Node& from) {
   return vm.has_not_live() ? vm.not_live() : make_reason(reason::COLD_NOT_RUNNING);
 }
 
-reason why_not_the_same(const pb::Machine& has, const pb::Node& from, const pb::Node& to) {
+reason incompatibility_reason(const pb::Machine& has, const pb::Node& from, const pb::Node& to) {
   const auto& here = from.qemu();
   const auto& there = to.qemu();
   if (from.accelerator() != to.accelerator())
@@ -97,24 +97,24 @@ std::string best_of_all(const std::vector<const pb::QemuOffer*>& peers, Names na
 
 }  // namespace
 
-reason why_not_live(const pb::Vm& vm, const pb::Node& from, const pb::Node& to,
-                    std::uint32_t level) {
+reason cold_migration_reason(const pb::Vm& vm, const pb::Node& from, const pb::Node& to,
+                             std::uint32_t level) {
   if (level < machines_level) return make_reason(reason::COLD_BY_LEVEL);
-  if (auto why = why_never_live(vm, from); why.code() != reason::NOTHING) return why;
+  if (auto why = vm_cold_reason(vm, from); why.code() != reason::NOTHING) return why;
   if (!to.has_qemu()) return make_reason(reason::COLD_NO_QEMU, {to.id()});
   if (!vm.nics().empty() && has_network(from) != has_network(to))
     return has_network(to) ? make_reason(reason::COLD_NO_NETWORK, {from.id(), to.id()})
                            : make_reason(reason::COLD_NO_NETWORK, {to.id(), from.id()});
-  return why_not_the_same(vm.started_as(), from, to);
+  return incompatibility_reason(vm.started_as(), from, to);
 }
 
-bool can_move_live(const inventory& in, const pb::Vm& vm, node_id to) {
+bool can_migrate_live(const inventory& in, const pb::Vm& vm, node_id to) {
   const auto& from = *in.find(node_id{vm.node()})->info;
-  return why_not_live(vm, from, *in.find(to)->info, in.level).code() == reason::NOTHING;
+  return cold_migration_reason(vm, from, *in.find(to)->info, in.level).code() == reason::NOTHING;
 }
 
-bool can_ever_move_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t level) {
-  return level >= machines_level && why_never_live(vm, from).code() == reason::NOTHING;
+bool can_ever_migrate_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t level) {
+  return level >= machines_level && vm_cold_reason(vm, from).code() == reason::NOTHING;
 }
 
 bool has_cpu(const pb::Node& node, const std::string& wanted) {
@@ -153,13 +153,13 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
     note(vm, now, make_reason(reason::GETS_MACHINE, {vm.node()}, {machine.cpu(), machine.type()}));
 }
 
-void note_started_as(pb::Vm& vm, const pb::VmReport::One& said) {
+void note_started_as(pb::Vm& vm, const pb::VmReport::One& report) {
   vm.clear_started_as();
-  if (!said.has_started_as()) return;
+  if (!report.has_started_as()) return;
   auto& has = *vm.mutable_started_as();
-  has.set_cpu(bounded(said.started_as().cpu(), limits::name_max_bytes));
-  has.set_address_bits(said.started_as().address_bits());
-  has.set_type(bounded(said.started_as().type(), limits::name_max_bytes));
+  has.set_cpu(bounded(report.started_as().cpu(), limits::name_max_bytes));
+  has.set_address_bits(report.started_as().address_bits());
+  has.set_type(bounded(report.started_as().type(), limits::name_max_bytes));
 }
 
 bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept {

@@ -20,13 +20,14 @@ namespace blixard::state {
 
 /// Returns the reason why the VM can only be migrated cold from `from` to `to`, or an empty reason
 /// if live migration is possible. Does not check the capacity of `to` or its replicas.
-[[nodiscard]] describe::reason why_not_live(const pb::Vm& vm, const pb::Node& from,
-                                            const pb::Node& to, std::uint32_t level);
+[[nodiscard]] describe::reason cold_migration_reason(const pb::Vm& vm, const pb::Node& from,
+                                                     const pb::Node& to, std::uint32_t level);
 /// Returns true if the VM can be migrated live from its current node to `to`. The VM must have a
 /// node.
-[[nodiscard]] bool can_move_live(const inventory& in, const pb::Vm& vm, node_id to);
+[[nodiscard]] bool can_migrate_live(const inventory& in, const pb::Vm& vm, node_id to);
 /// Returns false if the VM can only be migrated cold, regardless of the target.
-[[nodiscard]] bool can_ever_move_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t level);
+[[nodiscard]] bool can_ever_migrate_live(const pb::Vm& vm, const pb::Node& from,
+                                         std::uint32_t level);
 
 /// Returns true if the node supports pb::VmSpec.cpu. Only a named model can be unsupported.
 [[nodiscard]] bool has_cpu(const pb::Node& node, const std::string& wanted);
@@ -38,7 +39,7 @@ namespace blixard::state {
 /// O(nodes).
 void fit_machine(const inventory& in, pb::Vm& vm, const moment& now);
 /// Records the CPU model and machine type with which the node has started the VM.
-void note_started_as(pb::Vm& vm, const pb::VmReport::One& said);
+void note_started_as(pb::Vm& vm, const pb::VmReport::One& report);
 
 /// Returns true if the node has the firmware that the VM needs.
 [[nodiscard]] bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept;

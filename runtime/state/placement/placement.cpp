@@ -67,7 +67,7 @@ bool fits(const inventory& in, const pb::VmSpec& spec, node_id node, const plan_
   const node_usage* n = in.find(node);
   if (n == nullptr) return false;
   const request r = make_request(in, spec, options);
-  return !is_out_of_sight(r, *n) && find_objections(r, *n, nullptr);
+  return !is_excluded_node(r, *n) && find_objections(r, *n, nullptr);
 }
 
 std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {

@@ -24,7 +24,7 @@ ranking::ranking(const inventory& in, const pb::VmSpec& spec, const plan_options
       avoid_(options.avoid.begin(), options.avoid.end()),
       locations_(options.locations.begin(), options.locations.end()),
       options_(options),
-      by_turn_(spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN),
+      is_round_robin_(spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN),
       last_(in.round_robin),
       decision_(std::make_unique<pb::Decision>()) {
   options_.avoid = avoid_;
@@ -34,7 +34,7 @@ ranking::ranking(const inventory& in, const pb::VmSpec& spec, const plan_options
   fitting_ = all.size();
   decision_->set_fitting(static_cast<std::uint32_t>(fitting_));
   if (can_advance(*spec_, options_)) keep_best(all);
-  if (by_turn_) score_by_turn(all, last_);
+  if (is_round_robin_) score_by_turn(all, last_);
   put_best_first(all, options_.listed_max);
   choose(all, options_.listed_max, *decision_);
 }
@@ -49,7 +49,7 @@ std::size_t ranking::bytes() const {
 void ranking::keep_best(std::vector<scored>& all) {
   const auto kept = std::min(ranked_max, all.size());
   const auto end = static_cast<std::ptrdiff_t>(kept);
-  if (by_turn_) {
+  if (is_round_robin_) {
     const auto first = std::ranges::upper_bound(all, last_, {}, &scored::node) - all.begin();
     for (std::size_t i = 0; i < kept; ++i)
       ranked_.push_back(all[(static_cast<std::size_t>(first) + i) % all.size()]);
@@ -69,20 +69,20 @@ std::uint64_t ranking::turn_of(node_id id) const noexcept {
 }
 
 bool ranking::precedes(const scored& a, const scored& b) const noexcept {
-  return by_turn_ ? turn_of(a.node) < turn_of(b.node) : is_better(a, b);
+  return is_round_robin_ ? turn_of(a.node) < turn_of(b.node) : is_better(a, b);
 }
 
 bool ranking::advance(const inventory& to) {
   if (!can_advance(*spec_, options_) || to.version < version_) return false;
   auto r = make_request(to, *spec_, options_);
-  if (!find_changes(to, r.group) || (by_turn_ && !turn_to(to.round_robin))) return false;
+  if (!find_changes(to, r.group) || (is_round_robin_ && !turn_to(to.round_robin))) return false;
   for (const auto& c : changed_) {
     r.members = c.members;
     if (c.before->info)
-      if (const auto was = score(r, *c.before)) take_out(*was);
+      if (const auto was = score(r, *c.before)) remove_candidate(*was);
     r.members.reset();
     if (const auto* now = to.find(c.id))
-      if (const auto is = score(r, *now)) put_in(*is);
+      if (const auto is = score(r, *now)) add_candidate(*is);
   }
   version_ = to.version;
   return write();
@@ -126,14 +126,14 @@ std::deque<scored>::iterator ranking::place_of(const scored& one) noexcept {
                                   [&](const scored& a, const scored& b) { return precedes(a, b); });
 }
 
-void ranking::take_out(const scored& was) {
+void ranking::remove_candidate(const scored& was) {
   const auto at = place_of(was);
   if (at != ranked_.end() && at->node == was.node) ranked_.erase(at);
   CHECK_GT(fitting_, std::size_t{0});
   --fitting_;
 }
 
-void ranking::put_in(const scored& is) {
+void ranking::add_candidate(const scored& is) {
   const bool kept = has_all() || precedes(is, bound_);
   ++fitting_;
   if (!kept) return;
@@ -149,7 +149,7 @@ bool ranking::write() {
   decision_->set_inventory_version(version_.value());
   decision_->set_fitting(static_cast<std::uint32_t>(fitting_));
   decision_->clear_fixes();
-  if (by_turn_) return write_by_turn(listed);
+  if (is_round_robin_) return write_by_turn(listed);
   if (ranked_.size() < listed) return false;
   first_.assign(ranked_.begin(), ranked_.begin() + static_cast<std::ptrdiff_t>(listed));
   choose(first_, options_.listed_max, *decision_);
@@ -160,14 +160,14 @@ bool ranking::write() {
 /// nodes without a penalty are found, no node with a later turn can be better.
 bool ranking::write_by_turn(std::size_t listed) {
   first_.clear();
-  std::size_t not_pushed = 0;
-  for (std::size_t i = 0; i < ranked_.size() && not_pushed < listed; ++i) {
+  std::size_t without_penalty = 0;
+  for (std::size_t i = 0; i < ranked_.size() && without_penalty < listed; ++i) {
     auto one = ranked_[i];
-    if (one.score == 0) ++not_pushed;
+    if (one.score == 0) ++without_penalty;
     one.score += share(fitting_ - i, fitting_);
     first_.push_back(one);
   }
-  if (not_pushed < listed && !has_all()) return false;
+  if (without_penalty < listed && !has_all()) return false;
   put_best_first(first_, listed);
   choose(first_, options_.listed_max, *decision_);
   return true;

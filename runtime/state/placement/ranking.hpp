@@ -86,8 +86,8 @@ class ranking {
   [[nodiscard]] bool turn_to(node_id last);
   /// Returns the position that the candidate has, or would have, in `ranked_`.
   [[nodiscard]] std::deque<scored>::iterator place_of(const scored& one) noexcept;
-  void take_out(const scored& was);
-  void put_in(const scored& is);
+  void remove_candidate(const scored& was);
+  void add_candidate(const scored& is);
   [[nodiscard]] bool write();
   [[nodiscard]] bool write_by_turn(std::size_t listed);
 
@@ -96,7 +96,7 @@ class ranking {
   std::vector<std::uint64_t> avoid_;      // storage for options_.avoid
   std::vector<std::uint64_t> locations_;  // storage for options_.locations
   plan_options options_;
-  bool by_turn_;
+  bool is_round_robin_;
   node_id last_;  // the node that round robin chose last
   std::unique_ptr<pb::Decision> decision_;
   std::size_t fitting_ = 0;

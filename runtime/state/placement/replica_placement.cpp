@@ -52,7 +52,7 @@ bool keeps_file_of(const pb::Node& node, const pb::Vm& vm) {
 
 /// Returns the requirements for a node to store the disk and to run the VM later. CPUs, memory,
 /// ports and pinning are omitted: they are checked when the VM is placed there.
-pb::VmSpec needs_of_copy(const pb::VmSpec& spec) {
+pb::VmSpec replica_requirements(const pb::VmSpec& spec) {
   pb::VmSpec out;
   out.set_tenant(spec.tenant());
   out.set_backend(pb::BACKEND_QEMU);
@@ -71,14 +71,14 @@ bool has_left(const inventory& in, const pb::Disk::Copy& copy) {
 }
 
 /// Determines whether a VM has too few or too many replicas, and which one to remove.
-class copy_plan {
+class replica_plan {
  public:
-  copy_plan(const inventory& in, const pb::Vm& vm)
+  replica_plan(const inventory& in, const pb::Vm& vm)
       : in_(in), vm_(vm), wanted_(vm.spec().copies() + (vm.move_to() != 0 ? 1 : 0)) {
     for (const auto& c : vm.disks(0).copies()) {
       if (!stays(c)) continue;
       ++staying_;
-      if (is_good(c)) ++good_;
+      if (is_in_sync(c)) ++in_sync_;
     }
   }
 
@@ -89,7 +89,7 @@ class copy_plan {
   [[nodiscard]] const pb::Disk::Copy* spare() const {
     const pb::Disk::Copy* out = nullptr;
     for (const auto& c : vm_.disks(0).copies())
-      if (can_go(c) && (out == nullptr || rank(c) > rank(*out))) out = &c;
+      if (can_remove(c) && (out == nullptr || rank(c) > rank(*out))) out = &c;
     return out;
   }
 
@@ -102,22 +102,22 @@ class copy_plan {
     const auto* n = in_.find(node_id{c.node()});
     return is_in_use(c) || n == nullptr || !n->info->draining();
   }
-  [[nodiscard]] bool can_go(const pb::Disk::Copy& c) const {
+  [[nodiscard]] bool can_remove(const pb::Disk::Copy& c) const {
     if (is_in_use(c)) return false;
-    if (!stays(c)) return good_ >= vm_.spec().copies();
-    return staying_ > wanted_ && (!is_good(c) || good_ > wanted_);
+    if (!stays(c)) return in_sync_ >= vm_.spec().copies();
+    return staying_ > wanted_ && (!is_in_sync(c) || in_sync_ > wanted_);
   }
   [[nodiscard]] std::tuple<bool, bool, std::ptrdiff_t> rank(const pb::Disk::Copy& c) const {
     const auto& traces = vm_.traces();
     const auto left = std::find(traces.begin(), traces.end(), c.node());
-    return {!stays(c), !is_good(c), left == traces.end() ? -1 : left - traces.begin()};
+    return {!stays(c), !is_in_sync(c), left == traces.end() ? -1 : left - traces.begin()};
   }
 
   const inventory& in_;
   const pb::Vm& vm_;
   const std::uint32_t wanted_;
   std::uint32_t staying_ = 0;
-  std::uint32_t good_ = 0;  // the staying replicas that are in sync
+  std::uint32_t in_sync_ = 0;  // the staying replicas that are in sync
 };
 
 /// Moves the best candidate that allows live migration to the front. It is not moved ahead of a
@@ -127,7 +127,7 @@ void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb
   options.rejected_max = 0;
   const auto all = plan(in, vm.spec(), options);
   const auto live = std::ranges::find_if(all.candidates(), [&](const pb::NodeScore& c) {
-    return can_move_live(in, vm, node_id{c.node()});
+    return can_migrate_live(in, vm, node_id{c.node()});
   });
   if (live == all.candidates().end() ||
       std::floor(live->score()) < std::min(std::floor(all.candidates(0).score()), 0.0))
@@ -143,11 +143,11 @@ void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb
 
 }  // namespace
 
-node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
-  const auto spec = needs_of_copy(vm.spec());
+node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
+  const auto spec = replica_requirements(vm.spec());
   request wanted = make_request(in, spec, {});
   const bool is_only_a_disk = vm.spec().name().empty();
-  if (in.level >= own_system_level && (is_only_a_disk || !boots_default_guest(vm.spec())))
+  if (in.level >= boot_own_image_level && (is_only_a_disk || !boots_default_guest(vm.spec())))
     wanted.needs_guest = false;
   std::vector<std::string_view> zones;
   for (const auto& copy : vm.disks(0).copies())
@@ -158,7 +158,7 @@ node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
   std::tuple<bool, bool, std::int64_t> best_score;
   std::size_t candidates = 0;
   for_each_in_turn(in, vm.created_index(), [&](const node_usage& n) {
-    if (copy_on(vm, n.id) != nullptr || keeps_file_of(*n.info, vm) ||
+    if (replica_on(vm, n.id) != nullptr || keeps_file_of(*n.info, vm) ||
         !find_objections(wanted, n, nullptr))
       return true;
     const auto free =
@@ -177,47 +177,47 @@ node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
   return best;
 }
 
-void add_copies(const inventory& in, pb::Vm& vm, std::int64_t now_ms) {
-  if (!is_copied(vm)) return;
+void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms) {
+  if (!is_replicated(vm)) return;
   while (static_cast<std::uint32_t>(vm.disks(0).copies_size()) < vm.spec().copies()) {
     pb::CopyPlace request;
     request.set_generation(vm.copies_generation());
-    request.set_add(node_for_copy(in, vm).value());
+    request.set_add(node_for_replica(in, vm).value());
     if (request.add() == 0) break;
-    CHECK(place_copy(vm, request, now_ms));
+    CHECK(place_replica(vm, request, now_ms));
   }
 }
 
-bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
+bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
   return vm.phase() == pb::PHASE_RUNNING ||
          (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
 }
 
-std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm,
-                                           std::int64_t now_ms, std::int64_t timeout_ms) {
-  const bool has_copies = vm.move_to() != 0 ? can_be_copied(vm) : is_copied(vm);
-  if (!copies_can_change(vm, in.level) || !has_copies) return std::nullopt;
+std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& vm,
+                                             std::int64_t now_ms, std::int64_t timeout_ms) {
+  const bool has_copies = vm.move_to() != 0 ? can_be_replicated(vm) : is_replicated(vm);
+  if (!replicas_can_change(vm, in.level) || !has_copies) return std::nullopt;
   pb::CopyPlace request;
   request.set_vm(vm.id());
   request.set_generation(vm.copies_generation());
-  const copy_plan plan{in, vm};
+  const replica_plan plan{in, vm};
   if (const auto* spare = plan.spare(); spare != nullptr) {
     request.set_drop(spare->node());
     return request;
   }
   // The target had a replica when the migration began, but an entry already in flight removed it.
   if (const auto* target = in.find(node_id{vm.move_to()});
-      target != nullptr && is_healthy(*target->info) && copy_on(vm, target->id) == nullptr) {
+      target != nullptr && is_healthy(*target->info) && replica_on(vm, target->id) == nullptr) {
     request.set_add(vm.move_to());
     return request;
   }
-  const node_id next = node_for_copy(in, vm);
+  const node_id next = node_for_replica(in, vm);
   if (plan.lacks_one() && next) {
     request.set_add(next.value());
     return request;
   }
   for (const auto& c : vm.disks(0).copies()) {
-    if (c.node() == vm.node() || is_good(c)) continue;
+    if (c.node() == vm.node() || is_in_sync(c)) continue;
     const bool waited = c.state() == pb::Disk::COPY_OUT && now_ms - c.since_ms() >= timeout_ms;
     if (!has_left(in, c) && !(waited && next)) continue;
     request.set_drop(c.node());
@@ -226,12 +226,12 @@ std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm
   return std::nullopt;
 }
 
-bool is_about_leaving(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q) {
+bool explains_migration(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q) {
   const auto* node = in.find(node_id{vm.node()});
   return node != nullptr && (q.elsewhere() || node->info->draining());
 }
 
-pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options options) {
+pb::Decision choose_migration_target(const inventory& in, const pb::Vm& vm, plan_options options) {
   options.leaves = node_id{vm.node()};
   auto locations = locations_of(vm, in);
   std::erase_if(locations, [&](std::uint64_t home) {  // skip cordoned nodes
@@ -240,9 +240,9 @@ pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options op
            (in.level >= drains_level && n->info->state() == pb::NODE_CORDONED);
   });
   const auto* from = in.find(node_id{vm.node()});
-  const bool may_be_live = from != nullptr && can_ever_move_live(vm, *from->info, in.level);
+  const bool may_be_live = from != nullptr && can_ever_migrate_live(vm, *from->info, in.level);
   const auto is_cold = [&](const pb::Decision& d) {
-    return may_be_live && !can_move_live(in, vm, node_id{d.node()});
+    return may_be_live && !can_migrate_live(in, vm, node_id{d.node()});
   };
   const auto among = [&](std::span<const std::uint64_t> nodes) {
     options.locations = nodes;
@@ -250,15 +250,15 @@ pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options op
     if (best.node() != 0 && is_cold(best)) prefer_live(in, vm, options, best);
     return best;
   };
-  auto by_copy = locations.empty() ? pb::Decision{} : among(locations);
-  if (by_copy.node() != 0 && !is_cold(by_copy)) return by_copy;
+  auto with_replica = locations.empty() ? pb::Decision{} : among(locations);
+  if (with_replica.node() != 0 && !is_cold(with_replica)) return with_replica;
   auto out = among({});
   // Copying a whole disk is preferable to restarting the guest.
-  if (by_copy.node() != 0) return out.node() != 0 && !is_cold(out) ? out : by_copy;
+  if (with_replica.node() != 0) return out.node() != 0 && !is_cold(out) ? out : with_replica;
   if (out.node() != 0 || !vm.outgrown()) return out;
-  auto as_it_was = as_it_runs_here(vm);
-  as_it_was.clear_outgrown();
-  return plan_of_move(in, as_it_was, options);
+  auto with_running_spec = with_effective_spec(vm);
+  with_running_spec.clear_outgrown();
+  return choose_migration_target(in, with_running_spec, options);
 }
 
 }  // namespace blixard::state

@@ -90,7 +90,7 @@ std::int64_t share(std::uint64_t part, std::uint64_t whole) noexcept {
 }
 
 std::optional<scored> score(const request& r, const node_usage& n) {
-  if (is_out_of_sight(r, n) || !find_objections(r, n, nullptr)) return std::nullopt;
+  if (is_excluded_node(r, n) || !find_objections(r, n, nullptr)) return std::nullopt;
   return score_fitting(r, n);
 }
 
@@ -102,29 +102,29 @@ std::vector<scored> score_all(const request& r, std::size_t rejected_max, pb::De
   std::vector<scored> candidates;
   cheapest_fix fix;
   std::vector<objection> against;
-  const auto has_room = [&] {
+  const auto can_list_more = [&] {
     return static_cast<std::size_t>(out.rejected_size()) < rejected_max;
   };
-  const auto judge = [&](const node_usage& n) {
-    if (is_out_of_sight(r, n)) return;
+  const auto evaluate = [&](const node_usage& n) {
+    if (is_excluded_node(r, n)) return;
     against.clear();
     if (find_objections(r, n, &against)) {
       candidates.push_back(score_fitting(r, n));
       return;
     }
-    if (is_home(r, n.id)) fix.offer(n.id, against);
-    if (has_room()) describe(r, n, against, *out.add_rejected());
+    if (is_allowed_by_disk(r, n.id)) fix.offer(n.id, against);
+    if (can_list_more()) describe(r, n, against, *out.add_rejected());
   };
   if (r.locations.empty()) {
-    r.in.nodes.for_each(judge);
+    r.in.nodes.for_each(evaluate);
   } else {
     for (const auto id : r.locations)
-      if (const auto* n = r.in.find(node_id{id})) judge(*n);
+      if (const auto* n = r.in.find(node_id{id})) evaluate(*n);
     // The other nodes cannot be chosen, and are only listed as rejected.
-    if (has_room())
+    if (can_list_more())
       r.in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
-        if (!is_home(r, n.id)) judge(n);
-        return has_room();
+        if (!is_allowed_by_disk(r, n.id)) evaluate(n);
+        return can_list_more();
       });
   }
   if (candidates.empty()) *out.mutable_fixes() = fix.fixes(r);

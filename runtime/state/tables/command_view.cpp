@@ -138,15 +138,15 @@ std::optional<kv_put_view> view_kv_put(const slice& command) {
 }
 
 // If a command has several operations, Protobuf uses the last one, so each must be allowed.
-errc judge_client_command(frame_kind kind, const slice& command, std::uint32_t level) noexcept {
+errc check_client_command(frame_kind kind, const slice& command, std::uint32_t level) noexcept {
   reader r{command.text()};
-  bool says_what = false;
+  bool has_operation = false;
   bool known = true;
   for (int fields = 0; r.more(); ++fields) {
     const auto t = r.next_tag();
     const auto type = t & 7U;
     const auto field = t >> 3U;
-    says_what = says_what || field >= first_operation;
+    has_operation = has_operation || field >= first_operation;
     if (r.ok() && field >= first_operation) {
       const auto* rule = rule_of_command(field);
       if (!is_for_clients(kind, rule)) return errc::permission_denied;
@@ -159,7 +159,7 @@ errc judge_client_command(frame_kind kind, const slice& command, std::uint32_t l
     else
       (void)r.fail();
   }
-  if (!r.ok() || !says_what) return errc::invalid_argument;
+  if (!r.ok() || !has_operation) return errc::invalid_argument;
   return known ? errc::ok : errc::unsupported;
 }
 
@@ -199,9 +199,9 @@ subject subject_of(frame_kind kind, const slice& body) noexcept {
   }
   if (operation >= c::kKvPutFieldNumber && operation <= c::kKvDeleteFieldNumber)
     return subject::key_write;
-  const bool gives =
+  const bool grants =
       operation == c::kAccessSetFieldNumber || operation == c::kTokenCreateFieldNumber;
-  return gives ? subject::permissions : subject::other;
+  return grants ? subject::permissions : subject::other;
 }
 
 }  // namespace blixard::state

@@ -35,7 +35,7 @@ struct kv_put_view {
 ///   node down and placement decisions;
 /// - invalid_argument if the bytes are not a command;
 /// - unsupported if the command needs a higher feature level (level.hpp).
-[[nodiscard]] errc judge_client_command(frame_kind kind, const slice& command,
+[[nodiscard]] errc check_client_command(frame_kind kind, const slice& command,
                                         std::uint32_t level) noexcept;
 
 /// The categories of commands and queries that the authenticator distinguishes.

@@ -10,7 +10,7 @@ namespace {
 
 /// If rows were ordered only by their last successful run, a VM whose backup target hangs would be
 /// first on its node every night.
-coverage_table::place turn_of_cover(const pb::Cover& row) {
+coverage_table::place queue_position(const pb::Cover& row) {
   constexpr auto behind_all = std::numeric_limits<std::int64_t>::max() / 2;
   if (row.failure().code() != pb::Why::RUN_OVERDUE) return {row.good_ms(), row.key()};
   return {behind_all + std::min(row.failed_ms(), behind_all), row.key()};
@@ -22,14 +22,14 @@ std::string cover_key(std::string_view policy, std::uint64_t vm) {
   return std::string{policy} + '/' + task_key(vm);
 }
 
-pb::Cover::Standing standing_of(const pb::Cover& row) noexcept {
+pb::Cover::Standing status_of(const pb::Cover& row) noexcept {
   if (row.late_ms() != 0) return pb::Cover::LATE;
   if (row.has_failure()) return pb::Cover::FAILING;
   return row.good_id() == 0 ? pb::Cover::NEVER : pb::Cover::GOOD;
 }
 
-bool is_troubled(const pb::Cover& row) noexcept {
-  return standing_of(row) >= pb::Cover::FAILING || row.test().verdict() == pb::BackupTest::FAILED;
+bool has_problem(const pb::Cover& row) noexcept {
+  return status_of(row) >= pb::Cover::FAILING || row.test().verdict() == pb::BackupTest::FAILED;
 }
 
 void coverage_table::put(pb::Cover row) {
@@ -55,29 +55,29 @@ restored coverage_table::restore(const pb::SnapshotRecord& record) {
   return outcome;
 }
 
-void coverage_table::count(const pb::Cover& row, bool is_there) {
-  const auto enter = [is_there](auto& set, const auto& item) {
-    if (is_there)
+void coverage_table::count(const pb::Cover& row, bool is_added) {
+  const auto enter = [is_added](auto& set, const auto& item) {
+    if (is_added)
       set.insert(item);
     else
       set.erase(item);
   };
   const bool wants_run = row.owed() || row.asked() != 0;
-  if (wants_run || row.test_owed()) enter(line_, turn_of_cover(row));
+  if (wants_run || row.test_owed()) enter(queue_, queue_position(row));
   if (row.vm_id() == 0) return;
 
-  const auto changed = [is_there](std::uint64_t n, bool counts) {
-    return !counts ? n : is_there ? n + 1 : n - 1;
+  const auto changed = [is_added](std::uint64_t n, bool counts) {
+    return !counts ? n : is_added ? n + 1 : n - 1;
   };
   auto& [n, troubled] = tallies_[row.policy()];
-  const auto standing = standing_of(row);
+  const auto standing = status_of(row);
   n.set_never(changed(n.never(), standing == pb::Cover::NEVER));
   n.set_good(changed(n.good(), standing == pb::Cover::GOOD));
   n.set_failing(changed(n.failing(), standing == pb::Cover::FAILING));
   n.set_late(changed(n.late(), standing == pb::Cover::LATE));
   n.set_failed_tests(changed(n.failed_tests(), row.test().verdict() == pb::BackupTest::FAILED));
   n.set_owed(changed(n.owed(), wants_run));
-  if (is_troubled(row)) enter(troubled, row.key());
+  if (has_problem(row)) enter(troubled, row.key());
   if (n.never() + n.good() + n.failing() + n.late() == 0) tallies_.erase(row.policy());
 }
 

@@ -36,7 +36,7 @@ class coverage_table {
   void erase(const std::string& key);
 
   /// Returns the rows whose run is pending or in progress, in queue order.
-  [[nodiscard]] const std::set<place>& line() const noexcept { return line_; }
+  [[nodiscard]] const std::set<place>& line() const noexcept { return queue_; }
   [[nodiscard]] const tally& of(std::string_view policy) const;
 
   // The table interface (table.hpp).
@@ -49,16 +49,16 @@ class coverage_table {
   [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return rows::rule_sets(); }
 
  private:
-  void count(const pb::Cover& row, bool is_there);
+  void count(const pb::Cover& row, bool is_added);
 
   rows rows_;
-  std::set<place> line_;
+  std::set<place> queue_;
   std::map<std::string, tally, std::less<>> tallies_;
 };
 
 [[nodiscard]] std::string cover_key(std::string_view policy, std::uint64_t vm);
-[[nodiscard]] pb::Cover::Standing standing_of(const pb::Cover& row) noexcept;
+[[nodiscard]] pb::Cover::Standing status_of(const pb::Cover& row) noexcept;
 /// Returns true if the row is late or failing, or its last test failed.
-[[nodiscard]] bool is_troubled(const pb::Cover& row) noexcept;
+[[nodiscard]] bool has_problem(const pb::Cover& row) noexcept;
 
 }  // namespace blixard::state

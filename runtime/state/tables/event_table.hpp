@@ -60,7 +60,7 @@ class event_table {
     pb::EventPage open;  // may be empty
 
     void write(record_writer& out) const;
-    void let_go(const std::function<void()>& between) { full.let_go(between); }
+    void dispose(const std::function<void()>& between) { full.dispose(between); }
   };
   [[nodiscard]] copy frozen() const { return {full_, open_}; }
   [[nodiscard]] restored restore(const pb::SnapshotRecord& record);

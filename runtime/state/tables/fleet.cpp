@@ -36,7 +36,7 @@ bool is_in_sums(const node_usage& n) noexcept {
 
 /// Returns the nodes that have only a replica of the VM's disk. They are charged only for disk
 /// space.
-std::vector<node_id> copies_beside_slot(const pb::Vm& vm) {
+std::vector<node_id> replica_only_nodes(const pb::Vm& vm) {
   std::vector<node_id> out;
   if (vm.disks().empty()) return out;
   const node_id slot = slot_of(vm);
@@ -47,7 +47,7 @@ std::vector<node_id> copies_beside_slot(const pb::Vm& vm) {
 
 /// Returns the migration target, on which CPUs and memory are reserved (from feature level 2 on).
 /// The disk space there is charged as a replica.
-node_id awaited_on(const pb::Vm& vm) noexcept {
+node_id migration_target_of(const pb::Vm& vm) noexcept {
   return node_id{vm.has_move() && vm.move_to() != vm.node() ? vm.move_to() : 0};
 }
 
@@ -165,7 +165,7 @@ void fleet::note(node_id id) {
 /// Gives each assignment of a VM to a node a unique number (pb::Vm.placed_index), which
 /// distinguishes its runs from those of earlier assignments. A caller that returns a VM to its
 /// former node sets the old number itself.
-void fleet::number_stay(const pb::Vm* old, pb::Vm& now) const {
+void fleet::set_placement_index(const pb::Vm* old, pb::Vm& now) const {
   if (inventory_.level < give_back_level) return;
   const auto known = old == nullptr ? 0 : old->placed_index();
   const bool moved = (old == nullptr ? 0 : old->node()) != now.node();
@@ -180,8 +180,8 @@ void fleet::put_vm(pb::Vm vm) {
   const vm_id id{vm.id()};
   const vm_item* known = vms_.find(id);
   const vm_ptr old = known == nullptr ? nullptr : known->vm;
-  number_stay(old.get(), vm);
-  follow_move(old.get(), vm);
+  set_placement_index(old.get(), vm);
+  update_migration_state(old.get(), vm);
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
   if (known != nullptr) {
     sum_ -= known->hash;
@@ -207,8 +207,8 @@ void fleet::put_vm(pb::Vm vm) {
   }
 
   const bool same_place = old && slot_of(*old) == slot_of(*now) &&
-                          awaited_on(*old) == awaited_on(*now) &&
-                          copies_beside_slot(*old) == copies_beside_slot(*now);
+                          migration_target_of(*old) == migration_target_of(*now) &&
+                          replica_only_nodes(*old) == replica_only_nodes(*now);
   if (same_place && same_needs && old->node() == now->node() && old->phase() == now->phase())
     return;
   if (!same_place || !same_needs) {
@@ -262,22 +262,23 @@ void fleet::remove_vm(vm_id id) {
   names_.erase(vm_name_order::key_of(gone.vm));
   if (changes_ != nullptr) replaced_.vms.push_back({gone.vm, nullptr});
   note(id);
-  bump_versions(slot_of(*gone.vm) || !copies_beside_slot(*gone.vm).empty());
+  bump_versions(slot_of(*gone.vm) || !replica_only_nodes(*gone.vm).empty());
 }
 
 /// Records the state of the VM's nodes before the VM is added or removed.
 void fleet::remember(const pb::Vm& vm) {
   if (const auto slot = slot_of(vm)) inventory_.remember(slot, index_, group_of(vm));
-  if (const auto target = awaited_on(vm)) inventory_.remember(target, index_, group_of(vm));
-  for (const auto node : copies_beside_slot(vm)) inventory_.remember(node, index_);
+  if (const auto target = migration_target_of(vm))
+    inventory_.remember(target, index_, group_of(vm));
+  for (const auto node : replica_only_nodes(vm)) inventory_.remember(node, index_);
 }
 
 void fleet::charge(const pb::Vm& vm, sign s) {
   const int by = static_cast<int>(s);
   add_to_count(inventory_.sums.vms[phase_of(vm)], by);
-  for (const auto node : copies_beside_slot(vm))
+  for (const auto node : replica_only_nodes(vm))
     charge_node(node, {0, 0, disk_bytes_of(vm.spec())}, s, nullptr);
-  if (const auto target = awaited_on(vm)) {
+  if (const auto target = migration_target_of(vm)) {
     const auto needs = needs_here(vm);
     charge_node(target, {needs.vcpus, needs.memory_bytes, 0}, s, nullptr);
     charge_group(vm, target, s);
@@ -317,7 +318,7 @@ void fleet::charge_tenant(const std::string& name, std::uint64_t vms, const reso
     tenants_.put(std::move(now));
 }
 
-void fleet::charge_node(node_id where, const resources& needs, sign s, const pb::Vm* seated) {
+void fleet::charge_node(node_id where, const resources& needs, sign s, const pb::Vm* resident) {
   const auto* n = inventory_.find(where);
   CHECK(n != nullptr);
   node_usage now = *n;
@@ -328,7 +329,7 @@ void fleet::charge_node(node_id where, const resources& needs, sign s, const pb:
     now.allocated -= needs;
     if (is_in_sums(*n)) inventory_.sums.allocated -= needs;
   }
-  if (seated != nullptr) add_to_count(now.vms[phase_of(*seated)], static_cast<int>(s));
+  if (resident != nullptr) add_to_count(now.vms[phase_of(*resident)], static_cast<int>(s));
   replace_usage(*n, std::move(now));
 }
 
@@ -421,8 +422,8 @@ bool fleet::restore_vm(pb::Vm vm) {
   if (vm.id() == 0 || vms_.find(vm_id{vm.id()}) != nullptr || !pb::Phase_IsValid(vm.phase()))
     return false;
   if (const auto slot = slot_of(vm); slot && inventory_.find(slot) == nullptr) return false;
-  if (const auto to = awaited_on(vm); to && inventory_.find(to) == nullptr) return false;
-  for (const auto node : copies_beside_slot(vm))
+  if (const auto to = migration_target_of(vm); to && inventory_.find(to) == nullptr) return false;
+  for (const auto node : replica_only_nodes(vm))
     if (inventory_.find(node) == nullptr) return false;
   if (names_.find(vm_name{spec.tenant(), spec.name()}) != nullptr) return false;
   put_vm(std::move(vm));
@@ -446,7 +447,7 @@ void fleet::restore_versions(log_index version, log_index summary_version, node_
   published_ = nullptr;
 }
 
-bool fleet::is_there(node_id node) const {
+bool fleet::is_present(node_id node) const {
   const auto* known = inventory_.find(node);
   return known != nullptr && is_healthy(*known->info);
 }
@@ -466,11 +467,11 @@ void fleet_copy::write(record_writer& out) const {
   disks.write(out);
 }
 
-void fleet_copy::let_go(const std::function<void()>& between) {
-  disks.let_go(between);
-  vms.let_go(between);
-  inventory.nodes.let_go(between);
-  inventory.groups.let_go(between);
+void fleet_copy::dispose(const std::function<void()>& between) {
+  disks.dispose(between);
+  vms.dispose(between);
+  inventory.nodes.dispose(between);
+  inventory.groups.dispose(between);
 }
 
 restored fleet::restore(const pb::SnapshotRecord& record) {

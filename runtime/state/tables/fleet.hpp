@@ -107,7 +107,7 @@ struct fleet_copy {
   disk_table::copy disks;
 
   void write(record_writer& out) const;
-  void let_go(const std::function<void()>& between);
+  void dispose(const std::function<void()>& between);
 };
 
 /// One change to a VM or a node. `before` is null if it was created; `after` is null if it was
@@ -187,7 +187,7 @@ class fleet {
   [[nodiscard]] const std::set<node_id>& drains() const noexcept { return drains_; }
 
   /// Returns true if the node is known and its lease is valid.
-  [[nodiscard]] bool is_there(node_id node) const;
+  [[nodiscard]] bool is_present(node_id node) const;
 
   // The table interface (table.hpp). Nodes must be restored before VMs.
   using copy = fleet_copy;
@@ -211,14 +211,14 @@ class fleet {
   bool restore_vm(pb::Vm vm);
   bool restore_disk(const pb::NamedDisk& disk);
   enum class sign : std::int8_t { minus = -1, plus = 1 };
-  void number_stay(const pb::Vm* old, pb::Vm& now) const;
+  void set_placement_index(const pb::Vm* old, pb::Vm& now) const;
   void index(const pb::Vm* old, const pb::Vm* now);
   void remember(const pb::Vm& vm);
   void charge(const pb::Vm& vm, sign s);
   void charge(const pb::NamedDisk& disk, sign s);
   void charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes, sign s);
   /// `resident` is the VM to count on the node, or null if the node only reserves resources for it.
-  void charge_node(node_id where, const resources& needs, sign s, const pb::Vm* seated);
+  void charge_node(node_id where, const resources& needs, sign s, const pb::Vm* resident);
   void charge_group(const pb::Vm& vm, node_id where, sign s);
   void count_node(const node_usage& n, sign s);
   void replace_usage(const node_usage& old, node_usage now);

@@ -145,25 +145,26 @@ void written(std::string_view key, std::uint64_t version, pb::Answer& answer) {
   kv->set_version(version);
 }
 
-class key_commands : at_work {
+class key_commands : command_context {
  public:
-  explicit key_commands(const at_work& w) : at_work(w) {}
+  explicit key_commands(const command_context& w) : command_context(w) {}
 
   void put(const kv_put_view& put, pb::Answer& answer, changes& changed);
   void cas(const pb::KvCas& cas, pb::Answer& answer, changes& changed);
   void remove(const pb::KvDelete& del, pb::Answer& answer, changes& changed);
 
  private:
-  [[nodiscard]] bool has_room(std::string_view key, std::size_t value, pb::Answer& answer) const;
+  [[nodiscard]] bool has_capacity(std::string_view key, std::size_t value,
+                                  pb::Answer& answer) const;
 };
 
 /// A write that is no larger than the value it replaces is always allowed.
-bool key_commands::has_room(std::string_view key, std::size_t value, pb::Answer& answer) const {
+bool key_commands::has_capacity(std::string_view key, std::size_t value, pb::Answer& answer) const {
   const auto bytes = kv_item::stored_bytes(key.size(), value);
   if (tables.stored_bytes() + bytes <= limits::state_max_bytes) return true;  // avoids a lookup
   const kv_item* old = kv.find(key);
   const auto had = old == nullptr ? 0 : old->stored_bytes();
-  return bytes <= had || tables.has_room(bytes - had, answer);
+  return bytes <= had || tables.has_capacity(bytes - had, answer);
 }
 
 void key_commands::put(const kv_put_view& put, pb::Answer& answer, changes& changed) {
@@ -178,7 +179,7 @@ void key_commands::put(const kv_put_view& put, pb::Answer& answer, changes& chan
                     "read the key again and decide with its new version");
     }
   }
-  if (!has_room(put.key, put.value.size(), answer)) return;
+  if (!has_capacity(put.key, put.value.size(), answer)) return;
   kv.put(put.key, put.value, applied.value());
   changed.kv = true;
   written(put.key, applied.value(), answer);
@@ -193,7 +194,7 @@ void key_commands::cas(const pb::KvCas& cas, pb::Answer& answer, changes& change
                   "key " + quote(cas.key()) + " has another value, written at version " +
                       std::to_string(item->version()),
                   "read the key again and decide with its new value");
-  if (!has_room(cas.key(), cas.value().size(), answer)) return;
+  if (!has_capacity(cas.key(), cas.value().size(), answer)) return;
   kv.put(cas.key(), slice::copy_of(cas.value()), applied.value());
   changed.kv = true;
   written(cas.key(), applied.value(), answer);
@@ -221,22 +222,22 @@ void get(const machine::tables& tables, const pb::KvGet& q, pb::Answer& out) {
   write_item(*item, *out.mutable_kv());
 }
 
-class kv_listing final : public pieces {
+class kv_listing final : public chunked_listing {
  public:
   kv_listing(const kv_tree& items, const pb::KvList& q)
-      : pieces(pb::Answer::kKvItemsFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kKvItemsFieldNumber, items_of(q.limit())),
         items_(items),
         prefix_(q.prefix()),
         from_(q.prefix()) {
     if (!q.after().empty()) from_ = std::max(from_, q.after() + '\0');
   }
 
-  bool go_on() override {
+  bool proceed() override {
     begin_step();
     bool more = false;
     items_.for_each_from(std::string_view{from_}, [&](const ref<const kv_item>& i) {
       if (!i->key().starts_with(prefix_)) return false;
-      if (may_look()) return add(*i);
+      if (may_visit()) return add(*i);
       from_ = i->key();
       more = true;
       return false;
@@ -251,7 +252,7 @@ class kv_listing final : public pieces {
     const auto bytes = size_of_bytes(item::kKeyFieldNumber, i.key().size()) +
                        size_of_bytes(item::kValueFieldNumber, value.size()) +
                        size_of_varint(item::kVersionFieldNumber, i.version());
-    if (!has_room(bytes)) {
+    if (!has_capacity(bytes)) {
       out().add_varint(pb::KvItems::kTruncatedFieldNumber, 1);
       out().add(pb::KvItems::kNextFieldNumber, last_->key());
       return false;
@@ -277,12 +278,12 @@ class key_names final : public name_listing {
   key_names(const kv_tree& items, const std::string& prefix)
       : name_listing(prefix), items_(items), from_(prefix) {}
 
-  bool go_on() override {
+  bool proceed() override {
     begin_step();
     bool more = false;
     items_.for_each_from(std::string_view{from_}, [&](const ref<const kv_item>& i) {
       if (!i->key().starts_with(prefix_)) return false;
-      if (!may_look()) {
+      if (!may_visit()) {
         from_ = i->key();
         more = true;
         return false;
@@ -300,7 +301,7 @@ class key_names final : public name_listing {
 
 }  // namespace
 
-void put_key(const at_work& w, const kv_put_view& put, applied_result& out) {
+void put_key(const command_context& w, const kv_put_view& put, applied_result& out) {
   key_commands{w}.put(put, *out.answer, out.changed);
 }
 
@@ -308,27 +309,30 @@ std::vector<const rule_set*> key_table::rule_sets() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set keys{
-      .commands = {{c::kKvPutFieldNumber, 0, proposer::client, room::asked, needs::the_door,
-                    [](const at_work& w, const c& command, applied_result& out) {
+      .commands = {{c::kKvPutFieldNumber, 0, proposer::client, size_check::asked,
+                    needs::checked_by_authenticator,
+                    [](const command_context& w, const c& command, applied_result& out) {
                       const auto& p = command.kv_put();
                       put_key(w,
                               {command.client(), command.seq(), p.key(), slice::copy_of(p.value()),
                                p.if_version_set(), p.if_version()},
                               out);
                     }},
-                   {c::kKvCasFieldNumber, 0, proposer::client, room::asked, needs::the_door,
-                    [](const at_work& w, const c& command, applied_result& out) {
+                   {c::kKvCasFieldNumber, 0, proposer::client, size_check::asked,
+                    needs::checked_by_authenticator,
+                    [](const command_context& w, const c& command, applied_result& out) {
                       key_commands{w}.cas(command.kv_cas(), *out.answer, out.changed);
                     }},
-                   {c::kKvDeleteFieldNumber, 0, proposer::client, room::not_needed, needs::the_door,
-                    [](const at_work& w, const c& command, applied_result& out) {
+                   {c::kKvDeleteFieldNumber, 0, proposer::client, size_check::not_needed,
+                    needs::checked_by_authenticator,
+                    [](const command_context& w, const c& command, applied_result& out) {
                       key_commands{w}.remove(command.kv_delete(), *out.answer, out.changed);
                     }}},
       .queries = {{.field = q::kKvGetFieldNumber,
-                   .needs = needs::the_door,
+                   .needs = needs::checked_by_authenticator,
                    .answer = reply<&q::kv_get, get>},
                   {.field = q::kKvListFieldNumber,
-                   .needs = needs::the_door,
+                   .needs = needs::checked_by_authenticator,
                    .list = [](const machine::tables& t, const q& query,
                               const list_options&) -> std::unique_ptr<listing> {
                      return std::make_unique<kv_listing>(t.kv.items(), query.kv_list());

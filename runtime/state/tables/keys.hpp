@@ -110,7 +110,7 @@ struct key_copy {
   kv_tree items;
 
   void write(record_writer& out) const;
-  void let_go(const std::function<void()>& between) { items.let_go(between); }
+  void dispose(const std::function<void()>& between) { items.dispose(between); }
 };
 
 class key_table {

@@ -95,7 +95,7 @@ struct recovery {
 
 /// A consistent view of the machine at one index, taken in O(1). It shares every object with the
 /// machine, which clones an object before changing it (cow_tree.hpp). Any thread may write the
-/// view. That thread should also release the last copy with let_go(), which frees the objects that
+/// view. That thread should also release the last copy with dispose(), which frees the objects that
 /// only the view still holds, in O(changes since it was taken).
 class snapshot_view {
  public:
@@ -114,10 +114,10 @@ class snapshot_view {
   [[nodiscard]] pb::Answer dry_run(const pb::Command& command) const;
   /// Releases this view. If it is the last copy, calls `between` after every few dozen freed
   /// objects, so that the caller can pace the work (os/background.hpp).
-  void let_go(const std::function<void()>& between);
+  void dispose(const std::function<void()>& between);
 
  private:
-  std::shared_ptr<parts> parts_;  // changed only by let_go()
+  std::shared_ptr<parts> parts_;  // changed only by dispose()
 };
 
 class machine {
@@ -133,7 +133,7 @@ class machine {
 
   /// Advances a witness's machine past entries whose data it never received. Preconditions: it has
   /// applied no entry with data, and its applied index is below `index`.
-  void stand_at(log_index index, blixard::term term) noexcept;
+  void skip_to_index(log_index index, blixard::term term) noexcept;
 
   /// Turns the state into that of a new cluster (recovery.cpp): at a later index, in a later term,
   /// and without the nodes that are not members of it.
@@ -167,11 +167,11 @@ class machine {
   [[nodiscard]] std::optional<error> refusal_of(const pb::Query& query) const;
   [[nodiscard]] std::optional<error> refusal_of(const pb::Query& query,
                                                 void (&needs)(const tables&, const pb::Query&,
-                                                              judge&)) const;
+                                                              permission_check&)) const;
   [[nodiscard]] permissions permissions_of(const pb::Who& who) const;
   /// Returns a copy of the users, tokens and certificate authorities, which any thread may read.
   /// O(1).
-  [[nodiscard]] permissions_view for_doors() const;
+  [[nodiscard]] permissions_view for_authenticator() const;
   /// Returns a value that changes whenever users, tokens or certificate authorities change.
   [[nodiscard]] hash128 permissions_stamp() const noexcept;
 
@@ -247,6 +247,6 @@ class machine {
 };
 
 /// Declares the permissions that a query requires (required_permissions.hpp).
-using query_needs = void (&)(const machine::tables&, const pb::Query&, judge&);
+using query_needs = void (&)(const machine::tables&, const pb::Query&, permission_check&);
 
 }  // namespace blixard::state

@@ -25,7 +25,7 @@
 
 namespace blixard::state {
 
-template <class Message, const std::string& (Message::*Name)() const, const rule_set& (*Noun)()>
+template <class Message, const std::string& (Message::*Name)() const, const rule_set& (*Rules)()>
 class named_table {
  public:
   struct item {
@@ -76,7 +76,7 @@ class named_table {
         out.add(record);
       });
     }
-    void let_go(const std::function<void()>& between) { items.let_go(between); }
+    void dispose(const std::function<void()>& between) { items.dispose(between); }
     /// Two copies are equal if nothing changed between them (cow_tree.hpp).
     friend bool operator==(const copy&, const copy&) = default;
   };
@@ -96,17 +96,17 @@ class named_table {
     return out;
   }
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept { return bytes_; }
-  [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return {&Noun()}; }
+  [[nodiscard]] static std::vector<const rule_set*> rule_sets() { return {&Rules()}; }
 
  private:
   static const google::protobuf::FieldDescriptor* field() {
     static const auto* const found = [] {
       const auto& fields = *pb::SnapshotRecord::descriptor();
-      const google::protobuf::FieldDescriptor* its_own = nullptr;
+      const google::protobuf::FieldDescriptor* match = nullptr;
       for (int i = 0; i < fields.field_count(); ++i)
-        if (fields.field(i)->message_type() == Message::descriptor()) its_own = fields.field(i);
-      CHECK(its_own != nullptr);
-      return its_own;
+        if (fields.field(i)->message_type() == Message::descriptor()) match = fields.field(i);
+      CHECK(match != nullptr);
+      return match;
     }();
     return found;
   }
@@ -127,30 +127,30 @@ class named_table {
 /// A paginated listing of a table, in order of name. `Items` is the answer's list message, with the
 /// same fields as pb::VmItems: items = 1, truncated = 2, next = 3.
 template <class Table, class Items>
-class named_listing final : public pieces {
+class named_listing final : public chunked_listing {
  public:
   /// Encodes a row for the answer. An empty result omits the row.
   using show = std::function<std::string(const typename Table::item&)>;
 
   named_listing(int result, const Table& table, std::uint32_t limit, std::string after, show shown)
-      : pieces(result, items_of(limit)),
+      : chunked_listing(result, items_of(limit)),
         items_(table.items()),
         from_(after.empty() ? std::move(after) : std::move(after) + '\0'),
         shown_(std::move(shown)) {}
 
-  bool go_on() override {
+  bool proceed() override {
     begin_step();
     bool more = false;
     items_.for_each_from(std::string_view{from_}, [&](const typename Table::item& i) {
       const auto name = Table::order::key_of(i);
-      if (!may_look()) {
+      if (!may_visit()) {
         from_ = name;
         more = true;
         return false;
       }
       const auto encoded = shown_(i);
       if (encoded.empty()) return true;
-      if (!has_room(encoded.size())) {
+      if (!has_capacity(encoded.size())) {
         out().add_varint(Items::kTruncatedFieldNumber, 1);
         out().add(Items::kNextFieldNumber, last_);
         return false;

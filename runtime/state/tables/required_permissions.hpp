@@ -21,50 +21,50 @@ using tables = machine::tables;
 // ---------------------------------------------------------------- commands
 
 /// Only nodes propose this command; the authenticator rejects it from clients (proposer::node).
-void a_node(const tables& t, const pb::Command& c, judge& j);
+void nodes_only(const tables& t, const pb::Command& c, permission_check& j);
 /// For key commands, which the authenticator checks: keys belong to no tenant, and the commands
 /// carry no caller.
-void the_door(const tables& t, const pb::Command& c, judge& j);
+void checked_by_authenticator(const tables& t, const pb::Command& c, permission_check& j);
 
 /// Requires the operator role in the tenant that the command names.
-void its_operator(const tables& t, const pb::Command& c, judge& j);
+void tenant_operator(const tables& t, const pb::Command& c, permission_check& j);
 /// These require the operator or the admin role in all tenants.
-void operator_of_all(const tables& t, const pb::Command& c, judge& j);
-void admin_of_all(const tables& t, const pb::Command& c, judge& j);
+void operator_of_all(const tables& t, const pb::Command& c, permission_check& j);
+void admin_of_all(const tables& t, const pb::Command& c, permission_check& j);
 
 /// These require the operator role in the object's tenant, and more if the command affects anything
 /// outside it.
-void vm_create(const tables& t, const pb::Command& c, judge& j);
-void vm_set(const tables& t, const pb::Command& c, judge& j);
-void image_add(const tables& t, const pb::Command& c, judge& j);
-void image_delete(const tables& t, const pb::Command& c, judge& j);
-void rule_delete(const tables& t, const pb::Command& c, judge& j);
+void vm_create(const tables& t, const pb::Command& c, permission_check& j);
+void vm_set(const tables& t, const pb::Command& c, permission_check& j);
+void image_add(const tables& t, const pb::Command& c, permission_check& j);
+void image_delete(const tables& t, const pb::Command& c, permission_check& j);
+void rule_delete(const tables& t, const pb::Command& c, permission_check& j);
 /// Restoring a VM that another user deleted also requires the permissions to create that VM.
-void vm_undelete(const tables& t, const pb::Command& c, judge& j);
+void vm_undelete(const tables& t, const pb::Command& c, permission_check& j);
 
 // ---------------------------------------------------------------- queries
 
-void the_door(const tables& t, const pb::Query& q, judge& j);
-void nothing(const tables& t, const pb::Query& q, judge& j);
+void checked_by_authenticator(const tables& t, const pb::Query& q, permission_check& j);
+void nothing(const tables& t, const pb::Query& q, permission_check& j);
 /// Requires a role in any tenant. The answer omits what the caller may not see.
-void any_role(const tables& t, const pb::Query& q, judge& j);
+void any_role(const tables& t, const pb::Query& q, permission_check& j);
 /// Like any_role(), but a node that is not a member may also ask about itself.
-void any_role_or_itself(const tables& t, const pb::Query& q, judge& j);
+void any_role_or_itself(const tables& t, const pb::Query& q, permission_check& j);
 /// Requires a role in the tenant of each VM that the query names. Otherwise the VM is reported as
 /// not found.
-void sees_vm(const tables& t, const pb::Query& q, judge& j);
-void console_write(const tables& t, const pb::Query& q, judge& j);
-void admin_of_all(const tables& t, const pb::Query& q, judge& j);
+void sees_vm(const tables& t, const pb::Query& q, permission_check& j);
+void console_write(const tables& t, const pb::Query& q, permission_check& j);
+void admin_of_all(const tables& t, const pb::Query& q, permission_check& j);
 
 /// For uploads and jobs in progress, whose owner is checked by the node that runs them
 /// (runtime/images/jobs.hpp).
-void any_operator(const tables& t, const pb::Query& q, judge& j);
-void job_start(const tables& t, const pb::Query& q, judge& j);
-void file_read(const tables& t, const pb::Query& q, judge& j);
+void any_operator(const tables& t, const pb::Query& q, permission_check& j);
+void job_start(const tables& t, const pb::Query& q, permission_check& j);
+void file_read(const tables& t, const pb::Query& q, permission_check& j);
 /// Naming a backup target requires the admin role, because a node connects to that address.
-void target_request(const tables& t, const pb::Query& q, judge& j);
+void target_request(const tables& t, const pb::Query& q, permission_check& j);
 /// Requires a join token, unless a member asks for its own key.
-void host_certificate(const tables& t, const pb::Query& q, judge& j);
+void host_certificate(const tables& t, const pb::Query& q, permission_check& j);
 
 }  // namespace blixard::state::needs
 

@@ -38,7 +38,7 @@ void for_each_field(std::string_view message, F&& f) {
 }
 
 /// Returns the field's payload, without tag and length.
-std::string_view inside(std::string_view field) {
+std::string_view payload_of(std::string_view field) {
   google::protobuf::io::CodedInputStream in{reinterpret_cast<const std::uint8_t*>(field.data()),
                                             static_cast<int>(field.size())};
   std::uint32_t size = 0;
@@ -69,11 +69,11 @@ std::uint64_t fingerprint(std::string_view command) {
     // Skip the secrets: sessions are in backups, where the hash would allow guessing passphrases.
     if (field == pb::Command::kPolicyCreateFieldNumber ||
         field == pb::Command::kPolicySetFieldNumber)
-      return for_each_field(inside(bytes), [&](int part, std::string_view value) {
+      return for_each_field(payload_of(bytes), [&](int part, std::string_view value) {
         if (part != pb::PolicySet::kSecretsFieldNumber) add(field, value);
       });
     if (field != pb::Command::kVmCreateFieldNumber) return add(field, bytes);
-    for_each_field(inside(bytes), [&](int part, std::string_view value) {
+    for_each_field(payload_of(bytes), [&](int part, std::string_view value) {
       if (part == pb::VmCreate::kSpecFieldNumber) add(field, value);  // the leader adds the rest
     });
   });
@@ -115,14 +115,14 @@ session_table::looked_up session_table::look_up(std::string_view client, std::ui
     const auto agree = [](std::uint64_t a, std::uint64_t b) { return a == 0 || b == 0 || a == b; };
     const bool same = agree(command, r->command) &&
                       (agree(who, r->who) || injected(access_bug::repeat_by_any_name));
-    return {same ? verdict::repeated : verdict::another, r->answer, r->words, s->floor};
+    return {same ? verdict::repeated : verdict::another, r->answer, r->texts, s->floor};
   }
   if (seq <= s->floor) return {verdict::forgotten, nullptr, nullptr, s->floor};
   return {};
 }
 
 void session_table::remember(std::string_view client, std::uint64_t seq, std::uint64_t index,
-                             std::string answer, std::uint64_t command, std::string words,
+                             std::string answer, std::uint64_t command, std::string texts,
                              std::uint64_t who) {
   session now;
   if (const session* known = clients_.find(client)) {
@@ -145,7 +145,7 @@ void session_table::remember(std::string_view client, std::uint64_t seq, std::ui
 
   session_result r{now.client, seq,
                    index,      std::make_shared<const std::string>(std::move(answer)),
-                   command,    shared(std::move(words)),
+                   command,    shared(std::move(texts)),
                    who};
   sum_ += hash(r);
   answer_bytes_ += r.answer->size();
@@ -300,7 +300,7 @@ void session_copy::write(record_writer& out) const {
     r.set_last_index(s.index);
     r.set_command(s.command);
     if (!injected(access_bug::caller_not_in_snapshot)) r.set_who(s.who);
-    if (s.words) r.set_words(*s.words);
+    if (s.texts) r.set_words(*s.texts);
     return out.add(record);
   });
   former.for_each_from(std::uint64_t{0}, [&](const former_client& c) {
@@ -313,10 +313,10 @@ void session_copy::write(record_writer& out) const {
   });
 }
 
-void session_copy::let_go(const std::function<void()>& between) {
-  clients.let_go(between);
-  results.let_go(between);
-  former.let_go(between);
+void session_copy::dispose(const std::function<void()>& between) {
+  clients.dispose(between);
+  results.dispose(between);
+  former.dispose(between);
 }
 
 restored session_table::restore(const pb::SnapshotRecord& record) {

@@ -58,7 +58,7 @@ struct session_result {
   std::uint64_t index = 0;                    // log index of the command
   std::shared_ptr<const std::string> answer;  // encoded pb::Answer
   std::uint64_t command = 0;                  // the command's fingerprint; 0 if unknown
-  std::shared_ptr<const std::string> words;   // encoded pb::Answer with message and hint, or null
+  std::shared_ptr<const std::string> texts;   // encoded pb::Answer with message and hint, or null
   std::uint64_t who = 0;                      // hash of the caller's name; 0 if unknown
 };
 
@@ -118,7 +118,7 @@ struct session_copy {
   former_tree former;
 
   void write(record_writer& out) const;
-  void let_go(const std::function<void()>& between);
+  void dispose(const std::function<void()>& between);
 };
 
 class session_table {
@@ -130,7 +130,7 @@ class session_table {
   struct looked_up {
     verdict what = verdict::fresh;
     std::shared_ptr<const std::string> answer;  // set for `repeated`
-    std::shared_ptr<const std::string> words;   // set for `repeated`
+    std::shared_ptr<const std::string> texts;   // set for `repeated`
     std::uint64_t floor = 0;                    // set for `forgotten`
   };
   /// Classifies a command before it is executed. `command` is its fingerprint and `who` is the hash
@@ -143,7 +143,7 @@ class session_table {
   /// fingerprint (level 0), an evicted client leaves no record. `texts` is not part of the digest,
   /// so it may differ between members.
   void remember(std::string_view client, std::uint64_t seq, std::uint64_t index, std::string answer,
-                std::uint64_t command = 0, std::string words = {}, std::uint64_t who = 0);
+                std::uint64_t command = 0, std::string texts = {}, std::uint64_t who = 0);
   /// Marks the client as recently used, after a repeated or forgotten command.
   void touch(std::string_view client, std::uint64_t index);
 

@@ -19,7 +19,7 @@ struct snapshot_view::parts {
   blixard::term applied_term;
   std::uint64_t next_vm_id = 0;
   hash128 digest;
-  hash128 of_secrets;  // the share of certificate authorities and backup targets in `digest`
+  hash128 secrets_sum;  // the share of certificate authorities and backup targets in `digest`
   copies_of<all_tables>::type tables;
 };
 
@@ -58,7 +58,7 @@ pb::SnapshotRecord header_of(const snapshot_view::parts& p, const snapshot_conte
   h.set_applied(p.applied.value());
   h.set_applied_term(p.applied_term.value());
   auto digest = p.digest;
-  if (context.is_backup) digest -= p.of_secrets;
+  if (context.is_backup) digest -= p.secrets_sum;
   h.set_digest(to_hex(digest));
   h.set_next_vm_id(p.next_vm_id);
   h.set_round_robin(fleet_of(p).inventory.round_robin.value());
@@ -113,16 +113,16 @@ bool snapshot_view::write(const snapshot_context& context, const byte_sink& sink
   return out.flush();
 }
 
-void snapshot_view::let_go(const std::function<void()>& between) {
+void snapshot_view::dispose(const std::function<void()>& between) {
   const auto last = std::exchange(parts_, nullptr);
   if (!last || last.use_count() != 1) return;
-  std::apply([&](auto&... table) { (table.let_go(between), ...); }, last->tables);
+  std::apply([&](auto&... table) { (table.dispose(between), ...); }, last->tables);
 }
 
 slice snapshot_view::encode(const snapshot_context& context) const {
   std::string all;
-  write(context, [&](std::span<const std::byte> piece) {
-    all.append(reinterpret_cast<const char*>(piece.data()), piece.size());
+  write(context, [&](std::span<const std::byte> chunk) {
+    all.append(reinterpret_cast<const char*>(chunk.data()), chunk.size());
     return true;
   });
   return slice::copy_of(all);
@@ -135,8 +135,8 @@ snapshot_view machine::tables::view() const {
   p->applied_term = applied_term;
   p->next_vm_id = next_vm_id;
   p->digest = digest();
-  p->of_secrets = std::get<authority_table>(all).sum();
-  p->of_secrets += std::get<target_table>(all).sum();
+  p->secrets_sum = std::get<authority_table>(all).sum();
+  p->secrets_sum += std::get<target_table>(all).sum();
   p->tables = std::apply([](const auto&... table) { return std::tuple{table.frozen()...}; }, all);
   if (injected(bug::sessions_lost)) {
     p->digest -= sessions.sum();

@@ -51,7 +51,7 @@ concept replicated_table = requires(T table, const T& same, const typename T::co
   /// Writes each object as a record. Equal tables write them in the same order.
   { copy.write(out) } -> std::same_as<void>;
   /// Frees the objects that only this copy holds, and calls `between` after every few dozen.
-  { last.let_go(between) } -> std::same_as<void>;
+  { last.dispose(between) } -> std::same_as<void>;
   { table.restore(record) } -> std::same_as<restored>;
   /// The sum of the hashes of all objects: maintained incrementally, and recomputed.
   { same.sum() } -> std::same_as<hash128>;
@@ -63,7 +63,7 @@ concept replicated_table = requires(T table, const T& same, const typename T::co
   { T::rule_sets() } -> std::same_as<std::vector<const rule_set*>>;
 };
 
-struct at_work;  // tables.hpp
+struct command_context;  // tables.hpp
 
 /// Who may propose a command. Clients cannot propose node reports, node status or placements.
 enum class proposer : std::uint8_t {
@@ -74,24 +74,24 @@ enum class proposer : std::uint8_t {
 
 /// Whether a command checks the state's size limit (machine::tables::has_room) before it stores a
 /// client's data.
-enum class room : std::uint8_t {
+enum class size_check : std::uint8_t {
   asked,
   not_needed  // it stores no client data, or so little that a limit on the count is enough
 };
 
 /// Declares the permissions that a command requires (required_permissions.hpp). It is a reference,
 /// so a rule cannot be written without one.
-using command_needs = void (&)(const machine::tables&, const pb::Command&, judge&);
+using command_needs = void (&)(const machine::tables&, const pb::Command&, permission_check&);
 
 /// One command. The fields are ordered so that an initializer cannot omit any.
 struct command_rule {
   int field;            // field number in pb::Command
   std::uint32_t level;  // the first feature level that has the command (level.hpp)
   proposer from;
-  state::room room;
+  state::size_check size_check;
   command_needs needs;
   /// Changes the tables and fills in the answer. A refused command must change nothing.
-  void (*run)(const at_work&, const pb::Command&, applied_result&);
+  void (*run)(const command_context&, const pb::Command&, applied_result&);
 };
 
 /// One query. It sets `answer` if its answer is short, or `list` if the answer may be long.
@@ -107,7 +107,7 @@ struct query_rule {
 struct names_rule {
   int what;  // pb::Complete::What
   std::unique_ptr<listing> (*list)(const machine::tables&, const std::string& prefix,
-                                   const permissions& of_caller);
+                                   const permissions& caller_permissions);
 };
 
 /// The additional resources that a tenant is about to get, for a VM or a disk.
@@ -122,11 +122,11 @@ struct rule_set {
   std::vector<query_rule> queries;
   std::vector<names_rule> names;
   /// Returns true if the tenant may have these resources. Otherwise writes the error to the answer.
-  bool (*admits)(const at_work&, const demand&, pb::Answer&) = nullptr;
+  bool (*admits)(const command_context&, const demand&, pb::Answer&) = nullptr;
 };
 
 /// Returns true if the `admits` function of every rule set accepts the demand.
-[[nodiscard]] bool all_admit(const at_work& w, const demand& more, pb::Answer& answer);
+[[nodiscard]] bool all_admit(const command_context& w, const demand& more, pb::Answer& answer);
 
 /// These return null if this version has no such rule.
 [[nodiscard]] const command_rule* rule_of_command(std::uint32_t field) noexcept;

@@ -24,11 +24,12 @@ namespace blixard::state {
 struct machine::tables {
   log_index applied;
   blixard::term applied_term;
-  std::int64_t time_ms = 0;  // the time of the command being applied
-  pb::Who who;               // its caller
-  permissions of_caller;     // the caller's permissions
-  bool is_judged = false;    // `scratch` holds that command, and its event is not yet recorded
-  lacking_role lacked;       // the missing role, if the command was refused for that
+  std::int64_t time_ms = 0;        // the time of the command being applied
+  pb::Who who;                     // its caller
+  permissions caller_permissions;  // the caller's permissions
+  bool has_pending_event =
+      false;            // `scratch` holds that command, and its event is not yet recorded
+  missing_role lacked;  // the missing role, if the command was refused for that
   std::uint64_t next_vm_id = 1;
   all_tables all;
   key_table& kv = std::get<key_table>(all);
@@ -48,7 +49,7 @@ struct machine::tables {
   /// Returns the total size of the data that clients have stored, such as keys and VMs.
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept;
   /// Returns true if `bytes` more may be stored. Otherwise answers with quota_exceeded.
-  [[nodiscard]] bool has_room(std::uint64_t bytes, pb::Answer& answer) const;
+  [[nodiscard]] bool has_capacity(std::uint64_t bytes, pb::Answer& answer) const;
   /// Returns the feature level. Any behaviour that differs from level 0 must depend on it.
   [[nodiscard]] std::uint32_t level() const noexcept { return vms_and_nodes.inventory().level; }
 
@@ -69,8 +70,8 @@ struct machine::tables {
 };
 
 /// The context of the command being applied.
-struct at_work {
-  explicit at_work(machine::tables& t) noexcept
+struct command_context {
+  explicit command_context(machine::tables& t) noexcept
       : tables(t),
         kv(t.kv),
         vms_and_nodes(t.vms_and_nodes),
@@ -97,18 +98,18 @@ struct at_work {
 // the same for a query.
 //     run<&pb::Command::vm_create, &vm_commands::create>
 template <class Commands, class Part>
-void carry_out(void (Commands::*what)(const Part&, pb::Answer&), const at_work& w, const Part& part,
-               pb::Answer& answer) {
+void call_handler(void (Commands::*what)(const Part&, pb::Answer&), const command_context& w,
+                  const Part& part, pb::Answer& answer) {
   (Commands{w}.*what)(part, answer);
 }
 template <class Part>
-void carry_out(void (*what)(const at_work&, const Part&, pb::Answer&), const at_work& w,
-               const Part& part, pb::Answer& answer) {
+void call_handler(void (*what)(const command_context&, const Part&, pb::Answer&),
+                  const command_context& w, const Part& part, pb::Answer& answer) {
   what(w, part, answer);
 }
 template <auto Part, auto What>
-void run(const at_work& w, const pb::Command& command, applied_result& out) {
-  carry_out(What, w, (command.*Part)(), *out.answer);
+void run(const command_context& w, const pb::Command& command, applied_result& out) {
+  call_handler(What, w, (command.*Part)(), *out.answer);
 }
 template <auto Part, auto What>
 void reply(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
@@ -122,24 +123,24 @@ void reply_as_seen(const machine::tables& t, const pb::Query& query, pb::Answer&
 }
 
 /// The fast path for a put, which reads the entry's bytes directly.
-void put_key(const at_work& w, const kv_put_view& put, applied_result& out);
+void put_key(const command_context& w, const kv_put_view& put, applied_result& out);
 /// Records that no VM of the former cluster can still be running (machine::former_nodes_may_run).
 /// Returns false if that was already recorded.
-[[nodiscard]] bool former_nodes_ended(const at_work& w, applied_result& out);
+[[nodiscard]] bool former_nodes_ended(const command_context& w, applied_result& out);
 /// Updates the nodes from a Raft configuration change.
-void learn_members(const at_work& w, const pb::ConfChange& change);
+void learn_members(const command_context& w, const pb::ConfChange& change);
 
 /// Assigns the VM to the node, which starts it if it should be running.
-void assign(const at_work& w, pb::Vm& vm, node_id node);
+void assign(const command_context& w, pb::Vm& vm, node_id node);
 
 /// Starts a migration of the VM to another node.
-void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer);
+void migrate_vm(const command_context& w, const pb::VmMove& request, pb::Answer& answer);
 
 /// Returns the lease length if the cluster is configured with a longer one than the default, or 0.
 [[nodiscard]] std::uint32_t usual_lease_seconds(const machine::tables& t);
 
 /// Cordons or uncordons a node.
-void cordon_node(const at_work& w, const pb::NodeCordon& cordon, pb::Answer& answer);
+void cordon_node(const command_context& w, const pb::NodeCordon& cordon, pb::Answer& answer);
 
 /// A hint about a VM: the command to run (`verb`) and its effect (`does`). At feature levels 0 and
 /// 1 answers are part of the state, so the released wording (`former`) is used.
@@ -148,7 +149,8 @@ struct advice {
   std::string_view does;
   std::string_view former;
 };
-[[nodiscard]] std::string advise(const at_work& w, const pb::VmSpec& vm, const advice& what);
+[[nodiscard]] std::string advise(const command_context& w, const pb::VmSpec& vm,
+                                 const advice& what);
 
 /// Turns the answer into an error and drops its result.
 void refuse(pb::Answer& answer, errc code, std::string message, std::string hint = {});

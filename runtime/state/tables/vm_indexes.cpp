@@ -45,7 +45,7 @@ std::vector<std::string> attached_to(const pb::Vm* vm) {
 
 }  // namespace
 
-place_in_line place_in_line::of(const pb::Vm& vm) noexcept {
+pending_position pending_position::of(const pb::Vm& vm) noexcept {
   return {-std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};
 }
 
@@ -55,8 +55,8 @@ void slot_index::update(const pb::Vm* old, const pb::Vm* now) {
     if (before) by_node_[before].erase(vm_id{old->id()});
     if (after) by_node_[after].insert(vm_id{now->id()});
   }
-  if (old != nullptr && is_pending(*old)) pending_.erase(place_in_line::of(*old));
-  if (now != nullptr && is_pending(*now)) pending_.insert(place_in_line::of(*now));
+  if (old != nullptr && is_pending(*old)) pending_.erase(pending_position::of(*old));
+  if (now != nullptr && is_pending(*now)) pending_.insert(pending_position::of(*now));
 }
 
 const std::set<vm_id>& slot_index::on(node_id node) const { return all_of(by_node_, node); }

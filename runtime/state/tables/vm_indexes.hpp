@@ -21,12 +21,12 @@
 namespace blixard::state {
 
 /// A VM's position among the pending VMs: highest priority first, then oldest first.
-struct place_in_line {
+struct pending_position {
   std::int64_t rank = 0;
   vm_id id;
 
-  [[nodiscard]] static place_in_line of(const pb::Vm& vm) noexcept;
-  friend auto operator<=>(const place_in_line&, const place_in_line&) = default;
+  [[nodiscard]] static pending_position of(const pb::Vm& vm) noexcept;
+  friend auto operator<=>(const pending_position&, const pending_position&) = default;
 };
 
 /// Indexes VMs by their node, and lists the pending VMs.
@@ -37,11 +37,11 @@ class slot_index {
 
   /// Returns the ids of the VMs assigned to the node.
   [[nodiscard]] const std::set<vm_id>& on(node_id node) const;
-  [[nodiscard]] const std::set<place_in_line>& pending() const noexcept { return pending_; }
+  [[nodiscard]] const std::set<pending_position>& pending() const noexcept { return pending_; }
 
  private:
   std::unordered_map<node_id, std::set<vm_id>> by_node_;
-  std::set<place_in_line> pending_;
+  std::set<pending_position> pending_;
 };
 
 /// Indexes VMs by their disks. The lookups return id 0 if no VM matches.

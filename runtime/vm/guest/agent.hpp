@@ -111,7 +111,7 @@ class guest_agent {
   /// Returns the latest time at which work() must be called.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
   /// Returns true if the agent has responded on the current connection.
-  [[nodiscard]] bool is_there() const noexcept { return synced_; }
+  [[nodiscard]] bool is_present() const noexcept { return synced_; }
   /// Fails all pending requests. Call it when the guest has exited or the node is stopping.
   void reset();
 

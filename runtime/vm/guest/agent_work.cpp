@@ -43,7 +43,7 @@ std::optional<std::int64_t> pid_in(const agent_response& a) {
 }
 
 std::string bytes_in(const json& j) {
-  return j.is_string() ? bytes_of_base64(j.get_ref<const std::string&>()).value_or("") : "";
+  return j.is_string() ? base64_decode(j.get_ref<const std::string&>()).value_or("") : "";
 }
 
 tl::unexpected<error> invalid_response() {
@@ -94,7 +94,7 @@ guest_command::guest_command(agent_sender by, const pb::GuestExec& order, output
   json arguments{{"path", order.argv(0)},
                  {"arg", std::vector<std::string>(order.argv().begin() + 1, order.argv().end())},
                  {"capture-output", what == output::kept}};
-  if (!order.input().empty()) arguments["input-data"] = base64_of(order.input());
+  if (!order.input().empty()) arguments["input-data"] = base64_encode(order.input());
   agent_request request{.command = "guest-exec", .arguments = as_arguments(arguments)};
   if (what == output::dropped) request.within_ms = answer_within_ms_;
   call_.ask(std::move(request));
@@ -204,7 +204,7 @@ void file_chunk::on_response(const std::string& answer) {
         return ask(stage::transferring, "guest-file-read",
                    R"(,"count":)" + std::to_string(order_.read_bytes()));
       return ask(stage::transferring, "guest-file-write",
-                 R"(,"buf-b64":")" + base64_of(order_.data()) + '"');
+                 R"(,"buf-b64":")" + base64_encode(order_.data()) + '"');
     case stage::transferring: {
       if (reads) result_->set_data(bytes_in(member_of(parsed, "buf-b64")));
       const auto bytes = reads ? result_->data().size() : order_.data().size();

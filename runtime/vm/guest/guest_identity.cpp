@@ -119,7 +119,7 @@ class preparation final : public identity_step::step_impl {
       : by_(std::move(by)), call_(by_), until_ms_(now_ms + identity_step::within_ms) {
     const auto order = order_for(clone_tool::verb::hold, source);
     for (const char* word : {"/bin/sh", "-c", loader, clone_tool::directory}) exec_.add_argv(word);
-    exec_.add_argv(hex_of(bytes_of_order(order)));
+    exec_.add_argv(hex_encode(bytes_of_order(order)));
     exec_.add_argv(std::string{clone_tool::script()});
     exec_.set_input(std::string{clone_tool::program()});
     exec_.set_timeout_ms(timeout_ms);
@@ -226,7 +226,7 @@ class tool_request final : public identity_step::step_impl {
         auto order = order_;
         order.unix_ms += now_ms - began_ms_;
         return ask("guest-file-write",
-                   {{"handle", *orders_}, {"buf-b64", base64_of(bytes_of_order(order))}});
+                   {{"handle", *orders_}, {"buf-b64", base64_encode(bytes_of_order(order))}});
       }
       case stage::closing:
         return ask("guest-file-close", {{"handle", *orders_}});
@@ -254,7 +254,7 @@ class tool_request final : public identity_step::step_impl {
         return pause(now_ms);
       case stage::reading: {
         const auto data = field_of(parsed, "buf-b64");
-        const auto text = bytes_of_base64(data.is_string() ? data.get<std::string>() : "");
+        const auto text = base64_decode(data.is_string() ? data.get<std::string>() : "");
         if (!text || text->empty()) return pause(now_ms);
         return *text == clone_tool::done ? succeed() : give_up(*text);
       }
@@ -341,7 +341,7 @@ identity_step identity_step::renew(agent_sender by, const guest_identity& clone,
   auto order = order_for(clone_tool::verb::renew, clone);
   order.unix_ms = fresh.unix_ms;
   put(order.entropy, fresh.random);
-  put(order.machine_id, hex_of(std::string_view{fresh.random}.substr(order.entropy.size())));
+  put(order.machine_id, hex_encode(std::string_view{fresh.random}.substr(order.entropy.size())));
   return identity_step{std::make_unique<tool_request>(std::move(by), order, now_ms)};
 }
 

@@ -55,7 +55,7 @@ tl::expected<port_route, pb::Why> route_for_check(const pb::Vm& vm, const launch
     return tl::unexpected(describe::make_reason(pb::Why::NO_GUEST));
   for (const auto& nic : vm.nics()) {
     const auto address = parse_ipv4(nic.address());
-    const auto link = tap_name(made_mac_of(nic));
+    const auto link = tap_name(generated_mac_of(nic));
     if (address && std::ranges::find(plan.taps, link) != plan.taps.end())
       return port_route{*address, port, link};
   }

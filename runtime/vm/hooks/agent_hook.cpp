@@ -16,7 +16,7 @@ bool agent_hook::guest_runs() const {
 void agent_hook::ask(agent_request request, agent_handler done) {
   if (!guest_runs() || !qemu_.is_ready())
     return done(tl::unexpected(make_error(errc::unavailable, "the guest is not running")));
-  if (agent_.is_there()) return agent_.ask(std::move(request), std::move(done), vm_.now_ms);
+  if (agent_.is_present()) return agent_.ask(std::move(request), std::move(done), vm_.now_ms);
   qemu_.execute(
       "query-chardev", {},
       [this, queued = std::move(request), handler = std::move(done)](const qmp_client::answer& a) {

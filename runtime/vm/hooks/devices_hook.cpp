@@ -29,16 +29,17 @@ std::string devices_hook::fetch() {
   if (fetching_ != medium->hash() && vm_.now_ms >= next_fetch_ms_) {
     fetching_ = medium->hash();
     progress_text_ = "fetching image " + medium->image();
-    vm_.environment.make_disks(vm_.id, {{.disk = std::to_string(vm_.id) + "-" + hex_of(fetching_),
-                                         .hash = fetching_,
-                                         .format = medium_format}});
+    vm_.environment.make_disks(vm_.id,
+                               {{.disk = std::to_string(vm_.id) + "-" + hex_encode(fetching_),
+                                 .hash = fetching_,
+                                 .format = medium_format}});
   }
   return progress_text_;
 }
 
-void devices_hook::on_media_progress(const disks_made& updates) {
+void devices_hook::on_media_progress(const disk_progress& updates) {
   if (!updates.ended) {
-    if (!updates.how_far.empty()) progress_text_ = updates.how_far;
+    if (!updates.progress_text.empty()) progress_text_ = updates.progress_text;
     return;
   }
   fetching_.clear();

@@ -29,7 +29,7 @@ class devices_hook final : public vm_hook {
   /// is missing.
   [[nodiscard]] std::string fetch();
   /// Receives the progress of that fetch.
-  void on_media_progress(const disks_made& updates);
+  void on_media_progress(const disk_progress& updates);
 
   void on_guard_state(const guard_state& before) override;
   void on_qmp_connected() override { seen_.reset(); }

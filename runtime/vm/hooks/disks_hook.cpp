@@ -62,10 +62,10 @@ bool disks_hook::is_possible() {
   // Finish the change even while stopping: a guest that is paused for it ignores the power button.
   const bool is_halfway = vm_.lifecycle_state.now() == condition::stopping &&
                           (vm_.state.closed || step_ == step::close);
-  if (!vm_.wanted || !guard_.is_there() || !vm_.is_qemu() || !(vm_.is_up() || is_halfway))
+  if (!vm_.wanted || !guard_.is_present() || !vm_.is_qemu() || !(vm_.is_up() || is_halfway))
     return false;
   if (vm_.is_leaving || vm_.state.is_leaving) return false;  // a migration also closes the disks
-  if (!vm_.state.plugs) {
+  if (!vm_.state.can_hotplug) {
     if (is_to_change(*vm_.wanted))
       reason_ = std::string{"its disks will change "} + next_time +
                 ": it was started by an earlier version";
@@ -133,7 +133,7 @@ void disks_hook::claim() {
     retry_ms_ = vm_.now_ms + soon_ms;  // retry soon, because the guest is paused
     return;
   }
-  const bool is_first = vm_.state.disks.empty() && is_copied(*vm_.wanted) &&
+  const bool is_first = vm_.state.disks.empty() && is_replicated(*vm_.wanted) &&
                         vm_.environment.options().copied.node != 0;
   if (!vm_.is_replicated() && !is_first) return send_disks({});
   claimed_for_ = disks_to_claim();
@@ -172,8 +172,8 @@ void disks_hook::send_disks(const std::vector<unique_fd>& locks) {
 }
 
 /// Lists all disks for the guard. `with_locks` is true if the locks of the new disks are sent too.
-fitted_disks disks_hook::list_disks(bool with_locks) const {
-  fitted_disks all;
+disk_set disks_hook::list_disks(bool with_locks) const {
+  disk_set all;
   if (vm_.is_replicated() || with_locks) {
     all.copied = vm_.context().copied;
     all.copied.lag_seconds = vm_.wanted->spec().copy_lag_seconds();
@@ -222,7 +222,7 @@ std::optional<std::uint64_t> disks_hook::deadline() const {
 
 void disks_hook::add_to_report(pb::VmReport_One& report) const {
   report.set_disks_reason(clean_line(reason_));
-  if (vm_.state.plugs) report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
+  if (vm_.state.can_hotplug) report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
 }
 
 }  // namespace blixard::vm

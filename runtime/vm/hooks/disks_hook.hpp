@@ -45,7 +45,7 @@ class disks_hook final : public vm_hook {
   void claim();
   [[nodiscard]] std::vector<std::string> disks_to_claim() const;
   void send_disks(const std::vector<unique_fd>& locks);
-  [[nodiscard]] fitted_disks list_disks(bool with_locks) const;
+  [[nodiscard]] disk_set list_disks(bool with_locks) const;
   void grow();
   void grow(const std::string& disk, const std::string& node, std::uint64_t bytes);
 

@@ -42,7 +42,7 @@ bool has_ended(const unique_fd& process) {
 
 void guard_hook::adopt() {
   // The previous supervisor may not have forwarded the guard's proposal.
-  if (!vm_.state.wish.empty()) proposal_ms_ = vm_.now_ms;
+  if (!vm_.state.proposal.empty()) proposal_ms_ = vm_.now_ms;
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (control) return watch_control(std::move(*control));
   vm_.log("warn", "its guard is gone, killing its remaining processes");
@@ -152,7 +152,7 @@ void guard_hook::receive() {
 
 void guard_hook::apply_state(const guard_state& state) {
   const auto before = std::exchange(vm_.state, state);
-  if (state.wish != before.wish) forward_proposal();
+  if (state.proposal != before.proposal) forward_proposal();
   if (!process_ && pid_ == 0) {
     // For an adopted VM, this message is the first reliable source of the guard's pid.
     pid_ = static_cast<pid_t>(state.guard_pid);
@@ -171,11 +171,11 @@ void guard_hook::apply_state(const guard_state& state) {
 /// the guard withdraws or replaces it.
 void guard_hook::forward_proposal() {
   proposal_ms_.reset();
-  if (vm_.state.wish.empty()) return;
-  const auto wish = decode_wish(vm_.state.wish);
-  if (!wish) return vm_.log("warn", wish.error().message);
-  vm_.environment.propose(vm_.id, *wish);
-  if (!replication::is_progress(*wish)) proposal_ms_ = vm_.now_ms + proposal_retry_ms;
+  if (vm_.state.proposal.empty()) return;
+  const auto proposal = decode_proposal(vm_.state.proposal);
+  if (!proposal) return vm_.log("warn", proposal.error().message);
+  vm_.environment.propose(vm_.id, *proposal);
+  if (!replication::is_progress(*proposal)) proposal_ms_ = vm_.now_ms + proposal_retry_ms;
 }
 
 // ------------------------------------------------------------------ exit
@@ -216,8 +216,8 @@ void guard_hook::conclude() {
   // A guard normally removes its cgroup, but cannot do so if it is killed.
   if (!vm_.state.cgroup.empty()) ::rmdir(vm_.state.cgroup.c_str());
   vm_.state.pid = 0;
-  vm_.state.wish.clear();
-  vm_.state.copies.clear();
+  vm_.state.proposal.clear();
+  vm_.state.replicas.clear();
   vm_.state.is_leaving = vm_.state.wants_locks = false;
   if (has_run) vm_.lifecycle_state.exited(info, vm_.now_ms);
 }

@@ -25,7 +25,7 @@ class guard_hook final : public vm_hook {
   /// Starts a guard for vm_.plan. The guard inherits the locks. Errors: those of system_error.
   [[nodiscard]] tl::expected<void, error> start(unique_fd lock,
                                                 const std::vector<unique_fd>& disk_locks);
-  [[nodiscard]] bool is_there() const noexcept { return static_cast<bool>(control_); }
+  [[nodiscard]] bool is_present() const noexcept { return static_cast<bool>(control_); }
   /// Sends a command, which may be lost.
   void send(const guard_commands::any& command);
   /// Sends a command with descriptors, all or nothing. Returns false if the socket is full.

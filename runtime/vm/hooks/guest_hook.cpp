@@ -92,7 +92,7 @@ tl::expected<void, error> guest_hook::start(const pb::GuestExec& order) {
                          "the node has no result for the command: " + vm_label() +
                              " or the node was restarted, or the result has expired");
   if (auto ok = check_command(order).and_then([this] { return check_guest(); }); !ok) return ok;
-  if (order.last() && !goes_on_exit(vm_.wanted->spec()))
+  if (order.last() && !is_deleted_on_exit(vm_.wanted->spec()))
     return request_error(errc::invalid_state, "--last requires a VM that is deleted when it exits",
                          "`vm set " + vm_.files.name + " --on-exit delete` enables that");
   if (runs_.size() >= commands_max) {

@@ -29,7 +29,7 @@ pb::Health health_hook::initial_health() const {
 void health_hook::reconcile() {
   if (!vm_.wanted) return;
   const auto& wanted = vm_.wanted->spec().health();
-  if (!asks_the_same(wanted, check_)) {
+  if (!is_same_probe(wanted, check_)) {
     drop_check();
     tracker_.reset();
     check_ = wanted;

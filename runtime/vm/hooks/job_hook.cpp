@@ -48,7 +48,7 @@ void job_hook::on_remove() {
 void job_hook::reconcile() {
   if (is_over(vm_.lifecycle_state.now())) read_end();
   // Forget the result, or setting `--on-exit delete` again would delete the VM immediately.
-  if (vm_.wanted && !goes_on_exit(vm_.wanted->spec())) command_result_.reset();
+  if (vm_.wanted && !is_deleted_on_exit(vm_.wanted->spec())) command_result_.reset();
 }
 
 void job_hook::add_status(pb::VmReport_One& report) const {

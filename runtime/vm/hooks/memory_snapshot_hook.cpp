@@ -40,7 +40,7 @@ memory_snapshot_hook::outcome write_memory(int from, const saved_memory& to, mem
   const auto rest = create_file(to.state);
   if (!ram || !rest) return tl::unexpected(system_error("cannot create a file for it"));
   ::unlink(to.state.c_str());
-  auto split = split_memory(from, ram.get(), rest.get(), memory_writer::usual_reserve_bytes);
+  auto split = split_memory(from, ram.get(), rest.get(), memory_writer::default_reserve_bytes);
   if (!split) return split;
   memory_writer state{to.state};
   std::atomic<std::uint64_t> so_far{0};
@@ -220,7 +220,7 @@ void memory_snapshot_hook::release() {
 
 void memory_snapshot_hook::released(const identity_step::outcome& guest) {
   stage_ = stage::idle;
-  if (!guest) vm_.log("warn", describe::say(guest.error()));
+  if (!guest) vm_.log("warn", describe::sentence_for(guest.error()));
   releases_left_ = guest ? 0 : std::max(releases_left_ - 1, 0);
   if (releases_left_ == 0) ::unlink(vm_.path(release_marker).c_str());
   auto files = std::exchange(files_, {});

@@ -64,10 +64,10 @@ void nat_ports_hook::open(const std::string& forward) {
 
 void nat_ports_hook::add_to_report(pb::VmReport_One& report) const {
   if (failures_ < failures_to_report || report.has_why()) return;
-  *report.mutable_why() = describe::said(
+  *report.mutable_why() = describe::verbatim_reason(
       "port " + std::to_string(forward_in(refused_).host) +
       " of 127.0.0.1 cannot be opened: another program uses it, or it requires root");
-  report.set_reason(describe::say(report.why()));
+  report.set_reason(describe::sentence_for(report.why()));
 }
 
 }  // namespace blixard::vm

@@ -26,7 +26,7 @@ void ignore(const qmp_client::answer& /*unused*/) {}
 
 void qemu_hook::connect() {
   connect_ms_.reset();
-  if (qmp_ || !guard_.is_there()) return;
+  if (qmp_ || !guard_.is_present()) return;
   auto client = qmp_client::connect(vm_.directory, name_of::qmp,
                                     {vm_.environment.options().qmp_deadline_ms,
                                      [this](const qmp_message& m) { on_qmp_event(m); }},
@@ -63,7 +63,7 @@ void qemu_hook::close() {
 void qemu_hook::on_disconnect() {
   close();
   qmp_.reset();
-  if (guard_.is_there()) connect_ms_ = vm_.now_ms + reconnect_ms;
+  if (guard_.is_present()) connect_ms_ = vm_.now_ms + reconnect_ms;
 }
 
 void qemu_hook::on_start() {

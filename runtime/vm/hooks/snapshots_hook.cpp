@@ -15,7 +15,7 @@
 
 namespace blixard::vm {
 
-void snapshots_hook::take(snapshot_order order, const std::string& busy) {
+void snapshots_hook::take(snapshot_request order, const std::string& busy) {
   const auto reject = [&](errc code, const std::string& why, std::string hint = {}) {
     order.done(tl::unexpected(make_error(code, vm_.label() + " " + why, std::move(hint))));
   };
@@ -56,7 +56,7 @@ void snapshots_hook::take(snapshot_order order, const std::string& busy) {
   order.done(std::move(info));
 }
 
-void snapshots_hook::take_with_memory(snapshot_order order) {
+void snapshots_hook::take_with_memory(snapshot_request order) {
   const auto target = order.target;
   memory_.save(target,
                [this, order = std::move(order)](const memory_snapshot_hook::outcome& ready) {
@@ -161,7 +161,7 @@ void snapshots_hook::reconcile() {
   if (!deadline()) memory_.give_up();  // in case the snapshot failed before it resumed the guest
   if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || waits_for_replica() ||
       memory_.is_in_progress() || vm_.state.memory.is == memory_state::step::flowing ||
-      vm_.state.memory.is == memory_state::step::whole)  // QEMU may have deactivated the disks
+      vm_.state.memory.is == memory_state::step::complete)  // QEMU may have deactivated the disks
     return;
   clear_ = false;
   if (vm_.wanted->spec().disk_bytes() == 0 || deadline()) return;
@@ -170,9 +170,9 @@ void snapshots_hook::reconcile() {
 }
 
 bool snapshots_hook::waits_for_replica() const {
-  if (vm_.state.wish.empty()) return false;
-  const auto wish = decode_wish(vm_.state.wish);
-  return wish && wish->what == replication::change::out;
+  if (vm_.state.proposal.empty()) return false;
+  const auto proposal = decode_proposal(vm_.state.proposal);
+  return proposal && proposal->what == replication::change::out;
 }
 
 void snapshots_hook::on_time() {

@@ -37,7 +37,7 @@ void stats_hook::reconcile() {
 void stats_hook::track() {
   const auto& state = vm_.state;
   const auto pid = vm_.is_alive() && state.phase != guard_phase::exited ? state.pid : 0;
-  const auto& disks = state.plugs ? state.disks : vm_.plan.disks;
+  const auto& disks = state.can_hotplug ? state.disks : vm_.plan.disks;
   if (vm_.wanted == tracked_vm_ && pid == tracked_pid_ && disks == tracked_disks_) return;
   tracked_vm_ = vm_.wanted;
   tracked_pid_ = pid;
@@ -84,7 +84,7 @@ void stats_hook::poll_balloon() {
   qemu_.execute("qom-get", balloon_property("guest-stats"), [this](const qmp_client::answer& a) {
     const auto memory = a ? guest_memory_in(*a) : std::nullopt;
     if (memory && std::exchange(memory_reported_at_, memory->reported_at) != memory->reported_at)
-      recorder_->guest_uses(vm_id{vm_.id}, memory->used_bytes, stats::this_moment());
+      recorder_->set_guest_memory(vm_id{vm_.id}, memory->used_bytes, stats::this_moment());
   });
 }
 

@@ -40,7 +40,7 @@ std::string suspension_hook::why_unusable() const {
   const memory_header& saved = **file_;
   if (saved.machine.uuid != guest_uuid(vm_.wanted->spec(), vm_.files.uuid))
     return "its memory file belongs to another VM";
-  if (!goes_on_from(*vm_.wanted, {saved.placed, saved.machine.run.restarts}))
+  if (!can_resume_from(*vm_.wanted, {saved.placed, saved.machine.run.restarts}))
     return "its memory file is from an earlier run";
   return is_refused() ? refusal_ : std::string{};
 }
@@ -70,7 +70,7 @@ std::string suspension_hook::start_blocker() {
   if (vm_.wanted->suspension().asked()) return why;
   if (!discard(name_of::memory)) return "its memory file cannot be removed";
   file_.reset();
-  lost_ = describe::said(clean_line(why));
+  lost_ = describe::verbatim_reason(clean_line(why));
   return {};
 }
 
@@ -131,7 +131,7 @@ void suspension_hook::reconcile() {
     vm_.save_plan();
   if (!vm_.wanted->has_suspension() || vm_.lifecycle_state.desired().suspends)
     lost_.Clear();  // the reason is obsolete
-  if (commanded_at_ == generation || !guard_.is_there()) return;
+  if (commanded_at_ == generation || !guard_.is_present()) return;
   const bool saves = vm_.state.kept.is == kept_memory::step::saving;
   if (vm_.lifecycle_state.desired().suspends && !is_busy_() && (saves || has_guest())) {
     commanded_at_ = generation;
@@ -162,7 +162,7 @@ void suspension_hook::add_run_status(pb::MemoryReport& out) const {
   const bool by_host = vm_.state.stopping && vm_.plan.suspends_with_host;
   const auto not_saved = [&](const std::string& why) {
     out.set_step(pb::MemoryReport::NOT_SAVED);
-    *out.mutable_why() = describe::said(clean_line(why));
+    *out.mutable_why() = describe::verbatim_reason(clean_line(why));
   };
   if (vm_.plan.resumes && (vm_.state.phase == guard_phase::starting || kept.is == step::loading ||
                            kept.is == step::not_loaded)) {
@@ -194,7 +194,7 @@ void suspension_hook::add_status(pb::VmReport_One& report) const {
   } else if (file_ && is_refused() && vm_.wanted->suspension().asked() &&
              !vm_.lifecycle_state.desired().suspends) {
     out.set_step(pb::MemoryReport::NOT_LOADED);
-    *out.mutable_why() = describe::said(clean_line(refusal_));
+    *out.mutable_why() = describe::verbatim_reason(clean_line(refusal_));
   } else if (file_) {
     out.set_step(pb::MemoryReport::SAVED);
     out.set_bytes(resumes() ? (*file_)->stream_bytes : vm_.wanted->suspension().bytes());

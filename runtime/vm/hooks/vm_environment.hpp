@@ -32,7 +32,7 @@ class vm_environment {
   /// roles `agent`, `probe` and `screen` are edge-triggered and also report writability.
   virtual void watch(std::uint64_t vm, fd_role role, int fd) = 0;
   virtual void report(const pb::VmReport_One& report) = 0;
-  virtual void propose(std::uint64_t vm, const replication::wish& w) = 0;
+  virtual void propose(std::uint64_t vm, const replication::proposal& w) = 0;
   /// Locks the disks in the background. The result goes to vm_entry::on_disks_claimed().
   virtual void claim_disks(std::uint64_t vm, std::vector<std::string> disks) = 0;
   /// Creates disks from images in the background. Progress goes to vm_entry::on_disk_progress().

@@ -108,9 +108,10 @@ tl::expected<launch_plan, error> warm_hook::plan(const launch_context& context) 
   }
   auto cold = make_plan(*vm_.wanted, context);
   if (!cold || index == 0) return cold;
-  vm_.log("info", "booting instead of starting from saved memory: " + describe::say(why_cold_));
+  vm_.log("info",
+          "booting instead of starting from saved memory: " + describe::sentence_for(why_cold_));
   cold->warm.index = index;
-  cold->warm.why_cold = hex_of(why_cold_.SerializeAsString());
+  cold->warm.why_cold = hex_encode(why_cold_.SerializeAsString());
   return cold;
 }
 
@@ -120,8 +121,8 @@ tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context 
   if (!has_new_disks()) return tl::unexpected(make_reason(describe::reason::WARM_DISK_USED));
   const auto images = context.data_dir + "/images/";
   warm_plan files{.index = planned(),
-                  .ram = images + hex_of(vm.warm().ram()),
-                  .state = images + hex_of(vm.warm().devices()),
+                  .ram = images + hex_encode(vm.warm().ram()),
+                  .state = images + hex_encode(vm.warm().devices()),
                   .why_cold = {},
                   .is_held = true};
   auto state = memory_file::open(files.state);
@@ -167,7 +168,7 @@ void warm_hook::on_guard_state(const guard_state& /*before*/) {
 
 bool warm_hook::is_due() const {
   return vm_.plan.warm.is_held && !step_ && vm_.wanted &&
-         vm_.lifecycle_state.now() == condition::starting && guard_.is_there() &&
+         vm_.lifecycle_state.now() == condition::starting && guard_.is_present() &&
          vm_.state.kept.is == kept_memory::step::warm && !vm_.state.halted;
 }
 
@@ -202,7 +203,7 @@ void warm_hook::on_time() {
   const auto end =
       step_->end().value_or(tl::unexpected(cold_start_reason("its guest did not respond in time")));
   step_.reset();
-  if (!end) vm_.log("warn", describe::say(end.error()));
+  if (!end) vm_.log("warn", describe::sentence_for(end.error()));
   // After a rollback, a failed release is harmless: the processes thaw after a timeout.
   end || vm_.wanted->warm().itself() ? finish_warm_start() : boot_instead(end.error());
 }
@@ -246,7 +247,7 @@ void warm_hook::add_to_report(pb::VmReport_One& report) const {
   auto& out = *report.mutable_warm();
   out.set_planned_index(warm.index);
   out.set_warm(!warm.ram.empty());
-  if (warm.ram.empty() && !out.mutable_why()->ParseFromString(bytes_of_hex(warm.why_cold)))
+  if (warm.ram.empty() && !out.mutable_why()->ParseFromString(hex_decode(warm.why_cold)))
     out.clear_why();
 }
 

@@ -141,7 +141,7 @@ void change_limit(const std::string& qdev, const desired_block_state& desired, c
 }  // namespace
 
 std::string path_of_medium(const std::string& data_dir, std::string_view hash) {
-  return fs::absolute(data_dir + "/images/" + hex_of(hash)).lexically_normal().string();
+  return fs::absolute(data_dir + "/images/" + hex_encode(hash)).lexically_normal().string();
 }
 
 tl::expected<void, error> check_host_device(const std::string& name, const std::string& address,

@@ -147,7 +147,7 @@ tl::expected<void, error> write_record(const std::string& directory, const vm_fi
 }
 
 bool same(const kept_files& a, const kept_files& b) {
-  return a.removed == b.removed && a.trash == b.trash && a.needs_room == b.needs_room &&
+  return a.removed == b.removed && a.trash == b.trash && a.needs_space == b.needs_space &&
          std::ranges::equal(a.list, b.list, {}, &pb::KeptFiles::SerializeAsString,
                             &pb::KeptFiles::SerializeAsString);
 }
@@ -176,40 +176,6 @@ std::uint64_t charged_disk_bytes(const std::string& data_dir) {
     for (const auto& name : names_in(data_dir + prefix))
       if (!set_aside.contains(prefix + name)) bytes += disk_bytes_in(data_dir + prefix + name);
   return bytes;
-}
-
-vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
-  const auto text = [&](const std::string& id, made_for what) {
-    if (id.size() == uuid_bytes) return uuid_text(id);
-    return uuid_text(made_uuid(cluster, vm_id{vm.id()}, vm.created_index(), what));
-  };
-  vm_files files{
-      vm_id{vm.id()}, vm.spec().name(), vm.spec().tenant(), text(vm.uuid(), made_for::machine), {}};
-  const bool is_process = vm.backend() == pb::BACKEND_PROCESS;
-  files.own_disk = text({}, made_for::disk);
-  for (const auto& disk : vm.disks()) {
-    if (!disk.image().empty()) continue;
-    files.disks.push_back(text(disk.id(), made_for::disk));
-    const bool written = !disk.format().empty();
-    if (!disk.base().empty() && !written)
-      files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes()});
-    if (!disk.name().empty()) {
-      files.attached.push_back(
-          {files.disks.back(), disk.name(), disk.bytes(), written, disk.leaving()});
-      continue;
-    }
-    files.own_disk = files.disks.back();
-    if (written) files.written = is_process ? vm_files::place::directory : vm_files::place::disk;
-  }
-  // Until the feature level is raised, a VM has no list of disks. A VM without `disk_bytes` must
-  // not get this id: the disk may have been detached, or attached to another VM.
-  if (vm.disks().empty() && vm.spec().disk_bytes() != 0) files.disks.push_back(files.own_disk);
-  for (const auto& id : vm.given_up_files())
-    if (auto known = uuid_text(id); !known.empty()) files.given_up.push_back(std::move(known));
-  files.goes_to_trash = vm.has_trashing();
-  files.keeps_disks = vm.keep_disks() || files.goes_to_trash;
-  files.keeps_directory = vm.trashing().folder();
-  return files;
 }
 
 std::string path_of_made_disk(const std::string& data_dir, const std::string& disk) {
@@ -273,7 +239,7 @@ void vm_store::settled() {
   wake();
 }
 
-void vm_store::copies_are(local_replicas all) {
+void vm_store::set_replicas(local_replicas all) {
   {
     const std::scoped_lock lock{mutex_};
     replicas_ = std::move(all);
@@ -281,7 +247,7 @@ void vm_store::copies_are(local_replicas all) {
   wake();
 }
 
-void vm_store::copies_are(vm_id id, std::set<std::string> disks) {
+void vm_store::set_replicas(vm_id id, std::set<std::string> disks) {
   {
     const std::scoped_lock lock{mutex_};
     const auto known = replicas_.find(id);
@@ -507,7 +473,7 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
   const auto stays = [&](const std::string& disk) {
     const auto named = std::ranges::find(files.attached, disk, &attached_disk::id);
     if (named == files.attached.end()) return files.keeps_disks;
-    return named->name == firmware_disk_name ? files.goes_to_trash
+    return named->name == firmware_disk_name ? files.moves_to_trash
                                              : files.keeps_disks || named->leaves;
   };
   for (const auto& disk : files.disks)
@@ -520,7 +486,7 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
   }
   {
     const std::scoped_lock lock{mutex_};
-    if (files.goes_to_trash) {  // keep them from being set aside until the trash lists them
+    if (files.moves_to_trash) {  // keep them from being set aside until the trash lists them
       replicas_[files.vm] = {files.disks.begin(), files.disks.end()};
       replicas_[files.vm].insert(files.uuid);
     } else {
@@ -599,8 +565,8 @@ void vm_store::run_removals() {
   std::map<std::string, std::uint64_t> requested;  // file id -> newest stamp that may be removed
   std::set<std::string> deleted;
   for (const auto& id : to_remove()) {
-    auto& newest = requested[uuid_text(files_of_removal(id))];
-    newest = std::max(newest, newest_of_removal(id));
+    auto& newest = requested[uuid_text(removal_file_id(id))];
+    newest = std::max(newest, removal_max_stamp(id));
   }
   {
     const std::scoped_lock lock{mutex_};
@@ -676,7 +642,7 @@ void vm_store::list() {
   });
   if (now->list.size() > limits::kept_files_max) now->list.resize(limits::kept_files_max);
   for (const auto& id : requested)
-    if (!present.contains(uuid_text(files_of_removal(id)))) now->removed.push_back(id);
+    if (!present.contains(uuid_text(removal_file_id(id)))) now->removed.push_back(id);
   scan_trash(*now);
   publish(std::move(now), std::move(set_aside));
 }

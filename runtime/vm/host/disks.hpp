@@ -75,7 +75,7 @@ struct kept_files {
   std::vector<std::string> removed;
   std::vector<trash_seen> trash;
   /// The file system is nearly full, and no deletion is in progress that would free space.
-  bool needs_room = false;
+  bool needs_space = false;
 };
 
 /// A named disk that is currently attached to this VM. Named disks outlive VMs.
@@ -117,7 +117,7 @@ struct vm_files {
   std::vector<disk_base> bases;  // the disks that are created from images
   bool keeps_disks = false;      // the disks are kept when the VM is deleted
   bool keeps_directory = false;  // the work directory is kept too, without its secrets
-  bool goes_to_trash = false;    // the `given_up` files are kept too
+  bool moves_to_trash = false;   // the `given_up` files are kept too
 };
 [[nodiscard]] vm_files files_of(const pb::Vm& vm, cluster_id cluster);
 
@@ -142,11 +142,11 @@ class vm_store {
   /// aside.
   void settled();
   /// Sets the local replicas, for all VMs or for one. Replicas do not count as set aside.
-  void copies_are(local_replicas all);
-  void copies_are(vm_id id, std::set<std::string> disks);
+  void set_replicas(local_replicas all);
+  void set_replicas(vm_id id, std::set<std::string> disks);
   /// Sets the files that are kept for `vm undelete`. They do not count as set aside, and are
   /// checked periodically.
-  void trash_is(std::vector<trashed_files> all);
+  void set_trash(std::vector<trashed_files> all);
 
   [[nodiscard]] std::string directory_of(vm_id id) const;
   /// Creates vms/ID if necessary and returns its lock, which proves that the VM has no processes.

@@ -52,7 +52,7 @@ bool is_directory_of(const std::string& directory, const std::string& uuid) {
 
 }  // namespace
 
-void vm_store::trash_is(std::vector<trashed_files> all) {
+void vm_store::set_trash(std::vector<trashed_files> all) {
   {
     const std::scoped_lock lock{mutex_};
     if (all == trash_) return;
@@ -107,7 +107,7 @@ void vm_store::scan_trash(kept_files& into) {
     into.trash.push_back({files.key, whole, bytes});
   }
   trash_sizes_ = std::move(sizes);
-  into.needs_room =
+  into.needs_space =
       !all.empty() && names_in(data_dir_ + "/trash").empty() && is_nearly_full(data_dir_);
 }
 
@@ -117,7 +117,7 @@ void vm_store::rescan_trash() {
   if (!before) return;
   auto now = std::make_shared<kept_files>(*before);
   scan_trash(*now);
-  if (now->trash == before->trash && now->needs_room == before->needs_room) return;
+  if (now->trash == before->trash && now->needs_space == before->needs_space) return;
   const std::scoped_lock lock{mutex_};
   kept_ = std::move(now);
 }

@@ -176,7 +176,7 @@ qemu_info find_qemu() {
   info.version = version.output.substr(begin, version.output.find_first_of(" (\n", begin) - begin);
   info.binary = std::filesystem::absolute(binary).string();
   info.swtpm = find_program("swtpm");
-  const std::string forced{bare(variable("BLIXARD_ACCEL"))};
+  const std::string forced{trim_and_unquote(variable("BLIXARD_ACCEL"))};
   if (forced == "kvm" || forced == "tcg") {
     info.accelerator = forced;
     info.why = "BLIXARD_ACCEL=" + forced;

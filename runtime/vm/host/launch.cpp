@@ -160,7 +160,7 @@ tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const p
     if (!disks) return tl::unexpected(disks.error());
     r.disks.insert(r.disks.end(), disks->begin(), disks->end());
   }
-  r.copied = is_copied(vm) && context.copied.node != 0;
+  r.copied = is_replicated(vm) && context.copied.node != 0;
   if (!r.copied) return {};
   plan.copied = context.copied;
   plan.copied.lag_seconds = vm.spec().copy_lag_seconds();
@@ -236,8 +236,8 @@ tl::expected<void, error> plan_forwards(qemu_request& r, const pb::VmSpec& spec)
 /// bridge has its own MTU.
 void plan_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_t mtu) {
   for (const auto& nic : vm.nics()) {
-    plan.taps.push_back(tap_name(made_mac_of(nic)));
-    r.links.push_back({hex_of(nic.mac(), ":"), nic.address().empty() ? 0 : mtu});
+    plan.taps.push_back(tap_name(generated_mac_of(nic)));
+    r.links.push_back({hex_encode(nic.mac(), ":"), nic.address().empty() ? 0 : mtu});
   }
   if (!r.links.empty()) r.ports.clear();  // the node forwards them
 }
@@ -246,7 +246,7 @@ void plan_user_links(launch_plan& plan, qemu_request& r, const pb::Vm& vm, bool 
   const auto& given = vm.spec().first_boot().hostname();
   const auto& hostname = given.empty() ? vm.spec().name() : given;
   for (const auto& nic : vm.nics()) {
-    r.links.push_back({hex_of(nic.mac(), ":"), 0});
+    r.links.push_back({hex_encode(nic.mac(), ":"), 0});
     r.user_links.push_back(user_network_options(nic.address(), hostname, has_nat));
   }
   plan.has_user_links = !r.links.empty();
@@ -289,7 +289,7 @@ void record_resumed_run(launch_plan& plan, const machine_shape& shape) {
 
 /// For a backup test, gives the guest the MAC addresses and disk names of the original VM.
 void mimic_original(qemu_request& r, const pb::Vm& vm) {
-  for (const auto& mac : vm.test().macs()) r.detached_cards.push_back(hex_of(mac, ":"));
+  for (const auto& mac : vm.test().macs()) r.detached_cards.push_back(hex_encode(mac, ":"));
   const auto added = "-" + vm.spec().name();
   for (auto& disk : r.disks)
     if (disk.name.ends_with(added)) disk.name.resize(disk.name.size() - added.size());
@@ -446,7 +446,7 @@ desired_state desired_of(const pb::Vm& vm) {
   d.generation = vm.generation();
   d.restarts = vm.restarts();
   d.force = vm.force_stop();
-  d.suspends = is_to_be_suspended(vm);
+  d.suspends = should_be_suspended(vm);
   d.waits_for = vm.waits_for();
   const auto& policy = vm.spec().restart();
   if (policy.has_max_restarts()) d.policy.max_restarts = policy.max_restarts();
@@ -495,7 +495,7 @@ std::string format_in(const launch_plan& plan, const std::string& image) {
 
 tl::expected<launch_plan, error> make_plan(const pb::Vm& wanted, const launch_context& context) {
   const bool resumes_run = context.incoming != nullptr && !context.fit;
-  const pb::Vm vm = resumes_run ? as_it_runs_here(wanted) : as_it_starts(wanted);
+  const pb::Vm vm = resumes_run ? with_effective_spec(wanted) : with_start_spec(wanted);
   launch_plan plan;
   plan.vm = vm.id();
   plan.generation = vm.generation();

@@ -37,7 +37,7 @@ struct launch_context {
   std::function<tl::expected<std::vector<qemu_disk>, error>()> attached_disks;
   /// The guard's replication settings; make_plan() adds the directories. Node 0 disables
   /// replication.
-  copied_disks copied;
+  replicated_disks copied;
   std::uint32_t link_mtu = 0;  // MTU of the node's VM network; 0 if there is none
   std::string network_space;   // that network's namespace; empty means the host's
   /// If set, the guest does not boot but resumes from memory that was saved on this machine shape.

@@ -9,7 +9,7 @@ namespace blixard::vm {
 
 using describe::because;
 using describe::make_reason;
-using describe::said;
+using describe::verbatim_reason;
 
 namespace {
 
@@ -22,7 +22,7 @@ std::uint64_t backoff(const restart_policy& policy, std::uint32_t failures) {
 /// Appends the VM's last output to a reason.
 pb::Why with_tail(pb::Why why, const std::string& tail) {
   if (why.has_because()) return why;
-  if (why.code() != pb::Why::SAID) return because(std::move(why), said(tail));
+  if (why.code() != pb::Why::SAID) return because(std::move(why), verbatim_reason(tail));
   if (!tail.empty()) *why.mutable_said() += ": " + tail;
   return why;
 }
@@ -64,9 +64,9 @@ void lifecycle::adopt(const adopted_state& found, std::uint64_t now_ms) {
   settle(now_ms);
 }
 
-void lifecycle::preparing(const std::string& how_far, std::uint64_t now_ms) {
+void lifecycle::preparing(const std::string& progress_text, std::uint64_t now_ms) {
   if (condition_ != condition::starting || booting_) return;
-  why_ = said(how_far);
+  why_ = verbatim_reason(progress_text);
   deadline_ = now_ms + limits_.start_deadline_ms;
 }
 
@@ -114,13 +114,13 @@ void lifecycle::stalled(const std::string& what, std::uint64_t now_ms) {
   if (desired_ && desired_->state == want::paused) return paused(now_ms);
   if (condition_ != condition::stalled) deadline_ = now_ms + limits_.resume_every_ms;
   enter(condition::stalled);
-  why_ = said(what);
+  why_ = verbatim_reason(what);
   settle(now_ms);
 }
 
 void lifecycle::broken(const std::string& what, std::uint64_t now_ms) {
   if (!is_up() && condition_ != condition::starting) return;
-  failing_ = said(what);
+  failing_ = verbatim_reason(what);
   begin_stop(action::kill, now_ms);
 }
 
@@ -133,7 +133,7 @@ void lifecycle::unhealthy(describe::reason why, std::uint64_t healthy_for_ms,
 }
 
 void lifecycle::remark(const std::string& what, std::uint64_t now_ms) {
-  if (is_up()) why_ = said(what);
+  if (is_up()) why_ = verbatim_reason(what);
   settle(now_ms);
 }
 
@@ -143,7 +143,7 @@ void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
   pause_pending_ = false;
   adopting_ = false;
   enter(condition::absent);
-  why_ = said(info.reason);
+  why_ = verbatim_reason(info.reason);
   if (before == condition::stopping && failing_.code() == pb::Why::NOTHING) {
     failures_ = 0;
     why_ = overdue_ ? make_reason(pb::Why::NOT_STOPPED, {stop_timeout_ms()}) : pb::Why{};
@@ -161,14 +161,14 @@ void lifecycle::ended(const exit_info& info, std::uint64_t now_ms) {
   if (info.by == ended_by::lease) {
     outlived_lease_ = true;
   } else if (info.host_stops) {
-    schedule_restart(said(info.reason), limits_.host_stop_ms, now_ms);
+    schedule_restart(verbatim_reason(info.reason), limits_.host_stop_ms, now_ms);
   } else if (info.has_memory) {
     why_.Clear();
   } else if (!info.finished) {
-    fail(with_tail(said(info.reason), info.tail), info.is_permanent, now_ms);
+    fail(with_tail(verbatim_reason(info.reason), info.tail), info.is_permanent, now_ms);
   } else {
     failures_ = 0;
-    why_ = because(make_reason(pb::Why::FINISHED), said(info.reason));
+    why_ = because(make_reason(pb::Why::FINISHED), verbatim_reason(info.reason));
     if (policy.when == restart_when::always)
       schedule_restart(why_, policy.backoff_ms, now_ms);
     else

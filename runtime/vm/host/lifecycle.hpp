@@ -126,7 +126,7 @@ class lifecycle {
   /// Takes over a running VM. Precondition: the condition is `absent`.
   void adopt(const adopted_state& found, std::uint64_t now_ms);
   /// Reports progress in preparing the start, such as creating disks. Resets the start deadline.
-  void preparing(const std::string& how_far, std::uint64_t now_ms);
+  void preparing(const std::string& progress_text, std::uint64_t now_ms);
   /// Reports that QEMU responds but the guest is still booting. Starts the boot deadline.
   void booting(std::uint64_t now_ms);
   /// Kills the current run, which is not the desired one, and then starts the VM again.
@@ -163,7 +163,7 @@ class lifecycle {
   [[nodiscard]] const desired_state& desired() const { return *desired_; }
   [[nodiscard]] const describe::reason& why() const noexcept { return why_; }
   /// Returns why() as a sentence.
-  [[nodiscard]] std::string reason() const { return describe::say(why_); }
+  [[nodiscard]] std::string reason() const { return describe::sentence_for(why_); }
   [[nodiscard]] std::uint32_t failures() const noexcept { return failures_; }
   /// Returns the value of desired_state::restarts at the last start.
   [[nodiscard]] std::uint64_t honoured_restarts() const noexcept { return honoured_; }

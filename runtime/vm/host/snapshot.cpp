@@ -180,7 +180,7 @@ void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
   poll_ms_ = guest_.now_ms() + wait_ms;
 }
 
-void disk_snapshot::start(snapshot_order order, snapshot_info info) {
+void disk_snapshot::start(snapshot_request order, snapshot_info info) {
   order_ = std::move(order);
   info_ = std::move(info);
   enter(stage::steps, copy_poll_ms);

@@ -45,7 +45,7 @@ struct snapshot_info {
   std::optional<saved_memory> memory = {};  // if requested; from the same instant as the disks
 };
 
-struct snapshot_order {
+struct snapshot_request {
   std::string tenant;
   std::string vm;
   std::string target;  // prefix of the new files, which get "-0", "-1", ... appended
@@ -86,7 +86,7 @@ class disk_snapshot {
   disk_snapshot(const disk_snapshot&) = delete;
   disk_snapshot& operator=(const disk_snapshot&) = delete;
 
-  void start(snapshot_order order, snapshot_info info);
+  void start(snapshot_request order, snapshot_info info);
   /// Removes the block nodes that an interrupted snapshot has left.
   void clear();
   void tick(std::uint64_t now_ms);
@@ -126,7 +126,7 @@ class disk_snapshot {
 
   const std::vector<place> places_;
   const guest guest_;
-  snapshot_order order_;
+  snapshot_request order_;
   snapshot_info info_;
   error failure_{errc::ok, {}, {}, 0};
   stage stage_ = stage::ended;

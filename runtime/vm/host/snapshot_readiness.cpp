@@ -27,7 +27,7 @@ tl::expected<void, error> check_kind_of_disks(const pb::Vm& vm) {
 
 tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
                                        const std::string& data_dir, node_id here) {
-  if (!is_copied(vm)) return {};
+  if (!is_replicated(vm)) return {};
   std::vector<std::string> directories;
   for (std::size_t i = 0; i < files.disks.size(); ++i)
     if (!is_unstamped(vm.disks(static_cast<int>(i))))
@@ -38,11 +38,11 @@ tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
                                      "has a disk on node " + to_string(here) + " that " + why,
                                      "its next start looks for a better replica"));
   };
-  if (stamp.is == replication::stamp::word::mixture)
+  if (stamp.is == replication::stamp::condition::inconsistent)
     return reject("was only partly resynchronized and is inconsistent");
   // If this is the only replica, there is no better one.
-  const auto all = replication::decision_of(vm, {}).copies;
-  const auto own = std::ranges::find(all, here, &replication::copy::node);
+  const auto all = replication::decision_of(vm, {}).replicas;
+  const auto own = std::ranges::find(all, here, &replication::replica::node);
   if (all.size() > 1 && own != all.end() && !replication::proves(stamp, *own))
     return reject("is older than expected: was it restored from a backup?");
   return {};

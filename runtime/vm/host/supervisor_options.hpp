@@ -40,10 +40,10 @@ class memory_channel;  // memory_channel.hpp
 struct memory_request;
 
 /// The progress of creating disks from images.
-struct disks_made {
+struct disk_progress {
   bool ended = false;
   error failure{.code = errc::ok};  // once ended: ok, or the error
-  std::string how_far;              // until ended: a progress message
+  std::string progress_text;        // until ended: a progress message
   bool is_for_media = false;        // the update is about CDs, which are only fetched
   pb::Why memory_failure = {};  // set if the disks succeeded but the memory_format files did not
 };
@@ -71,8 +71,8 @@ struct supervisor_options {
       static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_stop_timeout).count());
   std::uint64_t qmp_deadline_ms =
       static_cast<std::uint64_t>(std::chrono::milliseconds(limits::qmp_deadline).count());
-  std::uint64_t press_every_ms =
-      static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_press_every).count());
+  std::uint64_t press_every_ms = static_cast<std::uint64_t>(
+      std::chrono::milliseconds(limits::vm_power_button_interval).count());
   std::uint64_t kill_retry_ms = 5000;  // a VM that survives a kill is killed again, with its guard
   /// Receives a VM's state after every change, and once for every new generation. Called on the
   /// supervisor's thread; must not block, but may call the supervisor. The report's `generation`
@@ -86,7 +86,7 @@ struct supervisor_options {
   /// This host's passthrough devices, by name (device_address.hpp).
   std::map<std::string, std::string> devices;
   /// The replication settings for guards. Node 0 disables replication.
-  copied_disks copied;
+  replicated_disks copied;
   /// Locks the local replica of a disk (id as text) against writes from other nodes, for as long as
   /// the result is held. May wait for a write in progress. Called on any thread.
   std::function<tl::expected<unique_fd, error>(const std::string& disk)> claim_disk;
@@ -94,10 +94,10 @@ struct supervisor_options {
   /// immediately. The callback may be called on any thread: with the progress about once a second,
   /// and finally with the result. A disk that is already being created is not started again. Unset
   /// if this node has no image store.
-  std::function<void(std::vector<disk_base>, std::function<void(disks_made)>)> make_disks;
+  std::function<void(std::vector<disk_base>, std::function<void(disk_progress)>)> make_disks;
   /// Receives a guard's proposal about the replicas of its disks. The proposal is repeated about
   /// once a second while it is pending. The rules for on_report apply.
-  std::function<void(vm_id, const replication::wish&)> on_wish;
+  std::function<void(vm_id, const replication::proposal&)> on_proposal;
   /// Transfers guest memory between nodes. Must outlive the supervisor. Null disables live
   /// migration.
   memory_channel* memory = nullptr;

@@ -41,7 +41,7 @@ std::vector<std::string> wanted_forwards(const pb::Vm& vm) {
     if (std::ranges::count(out, text) == 0) out.push_back(std::move(text));
   };
   for (const auto& port : vm.spec().ports()) add(port, false);
-  if (takes_clients(vm))
+  if (receives_traffic(vm))
     for (const auto& port : vm.spec().publish()) add(port, port.udp());
   return out;
 }

@@ -304,7 +304,7 @@ void memory_channel::answer(call& own, std::unique_ptr<net::byte_stream> stream)
   auto text = connection.receive_message();
   if (!text) return;
   struct reply {
-    unique_fd is_there{::eventfd(0, EFD_CLOEXEC)};
+    unique_fd is_present{::eventfd(0, EFD_CLOEXEC)};
     std::promise<std::pair<memory_response, stream_receiver>> what;
   };
   const auto slot = std::make_shared<reply>();
@@ -312,17 +312,17 @@ void memory_channel::answer(call& own, std::unique_ptr<net::byte_stream> stream)
   settings_.on_request(
       {own.peer, std::move(*text), [slot](memory_response a, stream_receiver receiver) {
          slot->what.set_value({std::move(a), std::move(receiver)});
-         (void)::eventfd_write(slot->is_there.get(), 1);
+         (void)::eventfd_write(slot->is_present.get(), 1);
        }});
   connection.set_timeout(idle_timeout_ms);
   while (answered.wait_for(std::chrono::seconds{0}) != std::future_status::ready)
-    if (!connection.wait(0, slot->is_there.get(), POLLIN)) return;
+    if (!connection.wait(0, slot->is_present.get(), POLLIN)) return;
   const auto [response, receiver] = answered.get();
   const auto sent = connection.send_message(response);
   if (response && receiver) sent ? connection.forward_stream(receiver) : receiver({});
 }
 
-void memory_channel::end_those_of(node_id peer) {
+void memory_channel::close_connections_of(node_id peer) {
   const std::scoped_lock hold{mutex_};
   for (const auto& one : calls_)
     if (one->peer == peer) one->end();

@@ -77,7 +77,7 @@ class memory_channel {
   /// immediately.
   void serve(node_id from, std::unique_ptr<net::byte_stream> stream);
   /// Closes all connections with `peer`. Thread-safe; returns immediately.
-  void end_those_of(node_id peer);
+  void close_connections_of(node_id peer);
   /// Closes all connections and waits for their threads. Later requests are rejected.
   void stop();
 

@@ -33,7 +33,7 @@ tl::expected<void, error> authorize_migration_request(node_id from, const migrat
   if (expected->node() != from.value())
     return reject(errc::permission_denied, "another node runs the VM");
   if (expected->generation() > q.generation) return reject(errc::conflict, "that attempt is over");
-  if (!moves_live(*expected))
+  if (!is_migrating_live(*expected))
     return reject(errc::unavailable, "its replica of the disk is not in sync");
   return {};
 }

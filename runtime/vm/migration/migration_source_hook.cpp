@@ -29,7 +29,7 @@ std::string as_one_line(const std::string& text) {
 describe::reason why_not_migratable(const launch_plan& plan, const guard_state& state) {
   using describe::make_reason;
   if (plan.backend != backend_kind::qemu) return make_reason(pb::Why::RUN_IS_PROCESS);
-  if (!state.moves || plan.shape.empty()) return make_reason(pb::Why::RUN_IS_OLD);
+  if (!state.can_migrate || plan.shape.empty()) return make_reason(pb::Why::RUN_IS_OLD);
   if (!state.disks.empty() && plan.copied.directories.empty())
     return make_reason(pb::Why::RUN_NOT_COPIED);
   if (!plan.forwards.empty()) return make_reason(pb::Why::RUN_HAS_FORWARDS);
@@ -46,8 +46,8 @@ void migration_source_hook::reconcile() {
     fail(pb::Why::MEMORY_NOT_SENT, "a snapshot or disk change is taking too long");
   else if (step_ == step::retrying_offer && is_due)
     offer();
-  if (step_ == step::sending && vm_.state.move_try == *attempt_ && vm_.state.wants_digest &&
-      !std::exchange(digest_requested_, true))
+  if (step_ == step::sending && vm_.state.migration_attempt == *attempt_ &&
+      vm_.state.wants_digest && !std::exchange(digest_requested_, true))
     ask_digest();
   const bool has_begun = step_ != step::none && step_ != step::waiting && step_ != step::over;
   vm_.is_leaving = has_begun || vm_.state.is_leaving;
@@ -55,7 +55,7 @@ void migration_source_hook::reconcile() {
 
 void migration_source_hook::follow_cluster() {
   const bool should_migrate = vm_.wanted && vm_.lifecycle_state.has_desired_state() &&
-                              vm_.is_alive() && moves_live(*vm_.wanted);
+                              vm_.is_alive() && is_migrating_live(*vm_.wanted);
   if (attempt_ && (!vm_.wanted || vm_.wanted->generation() != *attempt_)) on_exit();
   if (!should_migrate && step_ != step::sending) on_exit();
   if (!should_migrate) return;
@@ -66,7 +66,7 @@ void migration_source_hook::follow_cluster() {
     due_ms_ = vm_.now_ms + after_failure_ms * vm_.wanted->moving().failures();
   }
   // An earlier supervisor has already passed the stream to the guard.
-  if (step_ == step::waiting && vm_.state.move_try == *attempt_) step_ = step::sending;
+  if (step_ == step::waiting && vm_.state.migration_attempt == *attempt_) step_ = step::sending;
 }
 
 void migration_source_hook::on_exit() {
@@ -87,14 +87,14 @@ void migration_source_hook::fail(pb::Why::Code code, const std::string& detail) 
   step_ = step::over;
   failure_ = describe::make_reason(code, {to_.value()});
   failure_.set_said(as_one_line(detail));
-  vm_.log("warn", describe::say(failure_));
+  vm_.log("warn", describe::sentence_for(failure_));
 }
 
 // ------------------------------------------------------------------ offering the VM
 
 void migration_source_hook::describe_machine_now() {
   if (const auto why = why_not_migratable(vm_.plan, vm_.state); why.code() != pb::Why::NOTHING)
-    return fail(pb::Why::MEMORY_NOT_SENT, describe::say(why));
+    return fail(pb::Why::MEMORY_NOT_SENT, describe::sentence_for(why));
   step_ = step::describing;
   describe_machine(
       qemu_.executor(), vm_.plan, vm_.state,
@@ -182,20 +182,20 @@ void migration_source_hook::ask_digest() {
 
 describe::reason migration_source_hook::failure() const {
   const auto& state = vm_.state;
-  if (state.move_try != *attempt_ || !state.move_failure) return failure_;
+  if (state.migration_attempt != *attempt_ || !state.migration_failure) return failure_;
   return replication::why_of(
       {.generation = *attempt_,
-       .why = static_cast<replication::move_failure::cause>(*state.move_failure),
+       .why = static_cast<replication::migration_failure::cause>(*state.migration_failure),
        .to = to_,
-       .said = as_one_line(state.move_said)});
+       .message = as_one_line(state.migration_error)});
 }
 
 void migration_source_hook::on_guard_state(const guard_state& before) {
   const auto& state = vm_.state;
-  if (attempt_ && state.move_failure && !before.move_failure)
-    vm_.log("warn", "live migration failed: " + describe::say(failure()));
-  if (!attempt_ || state.move_try != *attempt_ || !state.is_leaving) return;
-  const bool is_whole = state.memory.is == memory_state::step::whole;
+  if (attempt_ && state.migration_failure && !before.migration_failure)
+    vm_.log("warn", "live migration failed: " + describe::sentence_for(failure()));
+  if (!attempt_ || state.migration_attempt != *attempt_ || !state.is_leaving) return;
+  const bool is_whole = state.memory.is == memory_state::step::complete;
   if (!is_whole && vm_.now_ms < reported_ms_ + progress_every_ms) return;
   reported_ = state.memory;
   reported_ms_ = vm_.now_ms;

@@ -206,12 +206,12 @@ void post_migration_hook::on_guard_state(const guard_state& before) {
   if (!vm_.state.wants_locks) claim_ms_ = 0;
   // A clone's clock is set when its identity is renewed.
   if (vm_.plan.warm.is_held && !(vm_.wanted && vm_.wanted->warm().itself())) return;
-  was_paused_ = was_paused_ || before.memory.is == memory_state::step::whole ||
+  was_paused_ = was_paused_ || before.memory.is == memory_state::step::complete ||
                 before.memory.is == memory_state::step::flowing;
 }
 
 void post_migration_hook::reconcile() {
-  if (vm_.state.wants_locks && guard_.is_there() && !is_claiming_ && vm_.now_ms >= claim_ms_) {
+  if (vm_.state.wants_locks && guard_.is_present() && !is_claiming_ && vm_.now_ms >= claim_ms_) {
     is_claiming_ = true;
     std::vector<std::string> disks;
     disks.reserve(vm_.plan.copied.directories.size());

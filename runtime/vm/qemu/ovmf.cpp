@@ -17,7 +17,7 @@ namespace blixard::vm {
 
 ovmf_files find_ovmf() {
   const char* named = ::getenv("BLIXARD_OVMF_DIR");  // NOLINT(concurrency-mt-unsafe): none is set
-  const auto given = bare(named == nullptr ? "" : named);
+  const auto given = trim_and_unquote(named == nullptr ? "" : named);
   const auto directory = std::filesystem::absolute(given.empty() ? "/usr/share/OVMF" : given);
   const auto found = [&](const char* name) {
     const auto path = (directory / name).string();

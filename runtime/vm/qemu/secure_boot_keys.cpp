@@ -110,7 +110,7 @@ constexpr const char* option_roms_2023 =
 }  // namespace
 
 std::vector<trusted_key> keys_of_2023() {
-  const auto der = [](const char* text) { return bytes_of_base64(text).value(); };
+  const auto der = [](const char* text) { return base64_decode(text).value(); };
   return {{key_list::kek, der(key_exchange_2023)},
           {key_list::db, der(windows_2023)},
           {key_list::db, der(loaders_2023)},

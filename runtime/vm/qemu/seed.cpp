@@ -101,7 +101,7 @@ std::string user_data(const pb::FirstBoot& wanted) {
 }
 
 json link_of(const pb::Nic& nic, bool is_first) {
-  json link{{"match", {{"macaddress", hex_of(nic.mac(), ":")}}}, {"dhcp4", true}};
+  json link{{"match", {{"macaddress", hex_encode(nic.mac(), ":")}}}, {"dhcp4", true}};
   // Many images ignore the search domain from DHCP.
   if (!nic.address().empty())
     link["nameservers"] = {{"search", json::array({std::string{vm_domain}})}};

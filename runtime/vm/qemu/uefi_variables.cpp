@@ -161,7 +161,7 @@ tl::expected<uefi_variables, error> uefi_variables::read(std::string_view flash)
   };
   if (flash.size() < uefi_store_bytes || flash.substr(volume_mark_at, 4) != "_FVH" ||
       flash.substr(store_head_at, store_kind_bytes) !=
-          bytes_of_hex(flash_head).substr(store_head_at, store_kind_bytes))
+          hex_decode(flash_head).substr(store_head_at, store_kind_bytes))
     return no("these are not the variables of a 4 MiB OVMF");
   const auto store = flash.substr(0, uefi_store_bytes);
   uefi_variables out;
@@ -187,7 +187,7 @@ tl::expected<uefi_variables, error> uefi_variables::read(std::string_view flash)
 
 tl::expected<std::string, error> uefi_variables::bytes() const {
   constexpr char erased = '\xff';
-  auto out = bytes_of_hex(flash_head);
+  auto out = hex_decode(flash_head);
   for (const auto& v : all_) {
     out += bytes_of_variable(v);
     out.resize(aligned_to_four(out.size()), erased);
@@ -195,7 +195,7 @@ tl::expected<std::string, error> uefi_variables::bytes() const {
   if (out.size() > uefi_store_bytes)
     return tl::unexpected(make_error(errc::too_large, "the variables take more than 256 KiB"));
   out.resize(working_head_at, erased);
-  out += bytes_of_hex(working_head);
+  out += hex_decode(working_head);
   out.resize(uefi_flash_bytes, erased);
   return out;
 }

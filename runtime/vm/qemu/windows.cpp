@@ -17,8 +17,8 @@ namespace {
 /// placement changes the id as well.
 std::string generation_id_of(const pb::Vm& vm) {
   const auto stay = vm.spec().copy_lag_seconds() != 0 ? vm.placed_index() : 0;
-  return uuid_text(made_uuid(cluster_id{hash_text(own_disk_id(vm))}, vm_id{vm.windows().losses()},
-                             stay, made_for::machine));
+  return uuid_text(derived_uuid(cluster_id{hash_text(own_disk_id(vm))},
+                                vm_id{vm.windows().losses()}, stay, uuid_kind::machine));
 }
 
 std::string text_of_clock(std::int64_t seconds) {
@@ -36,7 +36,7 @@ windows_machine windows_machine_of(const pb::Vm& vm) {
   const bool sata_disk = starts_with_emulated_disk(vm);
   return {.is = true,
           .sata_disk = sata_disk,
-          .e1000e = starts_with_emulated_links(vm),
+          .e1000e = starts_with_emulated_nics(vm),
           .probe_disk = sata_disk,
           .generation_id = generation_id_of(vm)};
 }

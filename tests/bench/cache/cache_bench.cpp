@@ -83,7 +83,7 @@ const cluster& cluster_of(std::uint64_t nodes, std::int64_t vms) {
 }
 
 /// The options that the cache actor uses for `vm create`.
-constexpr state::plan_options as_the_node_asks{.listed_max = 8, .rejected_max = 0};
+constexpr state::plan_options create_options{.listed_max = 8, .rejected_max = 0};
 
 pb::VmSpec request() {
   pb::VmSpec s;
@@ -122,7 +122,7 @@ void place_and_commit(benchmark::State& state, const pb::VmSpec& spec, Decide de
 
 void full_scans(benchmark::State& state, const pb::VmSpec& spec) {
   place_and_commit(state, spec, [&](const auto& in) {
-    return node_id{state::plan(*in, spec, as_the_node_asks).node()};
+    return node_id{state::plan(*in, spec, create_options).node()};
   });
 }
 
@@ -130,7 +130,7 @@ void full_scans(benchmark::State& state, const pb::VmSpec& spec) {
 void through_the_cache(benchmark::State& state, const pb::VmSpec& spec) {
   placement_cache cache;
   place_and_commit(state, spec, [&](const auto& in) {
-    const auto answer = cache.ask(in, spec, as_the_node_asks, 1, 0);
+    const auto answer = cache.ask(in, spec, create_options, 1, 0);
     if (const auto* known = std::get_if<placement_cache::value>(&answer))
       return node_id{(*known)->decision().node()};
     const auto& job = std::get<placement_cache::job>(answer);
@@ -170,11 +170,11 @@ void plan_again(benchmark::State& state) {
   const auto in = c.sm.inventory();
   const auto spec = request();
   placement_cache cache;
-  const auto first = cache.ask(in, spec, as_the_node_asks, 1, 0);
+  const auto first = cache.ask(in, spec, create_options, 1, 0);
   const auto& job = std::get<placement_cache::job>(first);
   (void)cache.finish(*job, job->run(), 0);
   const counted costs(state);
-  for (auto _ : state) benchmark::DoNotOptimize(cache.ask(in, spec, as_the_node_asks, 1, 0));
+  for (auto _ : state) benchmark::DoNotOptimize(cache.ask(in, spec, create_options, 1, 0));
 }
 BENCHMARK(plan_again)->Arg(1'000)->Arg(10'000)->Unit(benchmark::kMicrosecond);
 
@@ -185,7 +185,7 @@ void thousand_misses_ordinary(benchmark::State& state) {
   const auto spec = request();
   for (auto _ : state) {
     for (int i = 0; i < 1'000; ++i)
-      benchmark::DoNotOptimize(state::plan(*in, spec, as_the_node_asks));
+      benchmark::DoNotOptimize(state::plan(*in, spec, create_options));
   }
 }
 BENCHMARK(thousand_misses_ordinary)->Unit(benchmark::kMillisecond);
@@ -198,9 +198,9 @@ void thousand_misses_hot(benchmark::State& state) {
   std::uint64_t planned = 0;
   for (auto _ : state) {
     placement_cache cache;
-    const auto first = cache.ask(in, spec, as_the_node_asks, 1, 0);
+    const auto first = cache.ask(in, spec, create_options, 1, 0);
     for (waiter_id w = 2; w <= 1'000; ++w)
-      benchmark::DoNotOptimize(cache.ask(in, spec, as_the_node_asks, w, 0));
+      benchmark::DoNotOptimize(cache.ask(in, spec, create_options, w, 0));
     const auto& job = std::get<placement_cache::job>(first);
     if (cache.finish(*job, job->run(), 0).size() != 1'000)
       state.SkipWithError("a waiter did not get the result");

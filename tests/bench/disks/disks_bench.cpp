@@ -48,7 +48,8 @@ double measure(const request& r, const std::string& image, const unique_fd& sock
   return seconds.empty() ? -1 : std::atof(seconds.c_str());
 }
 
-double measure_copied(const request& r, const std::string& directory_here, const directory& there) {
+double measure_replicated(const request& r, const std::string& directory_here,
+                          const directory& there) {
   child node{{DISKS_TEST_NODE, there.path(), "0"}};
   small_cluster known{disk_bytes};
   known.add_copy(2, "127.0.0.1:" + node.await("\n"));
@@ -73,7 +74,7 @@ void run(benchmark::State& state, const request& r) {
   const auto requests = std::atof(r.count);
   std::vector<double> to_plain, to_two_files;
   for (auto _ : state) {
-    const directory here, there, copied;
+    const directory here, there, replicated;
     const auto fresh = [](const directory& in,
                           const char* name) {  // a sparse file: neither cached nor allocated
       const auto path = in.path() + name;
@@ -82,7 +83,7 @@ void run(benchmark::State& state, const request& r) {
       return path;
     };
     const auto plain = measure(r, "driver=file,filename=" + fresh(here, "/a"));
-    const auto seconds = measure_copied(r, copied.path(), there);
+    const auto seconds = measure_replicated(r, replicated.path(), there);
     const auto two_files =
         measure(r, quorum + file(0, fresh(here, "/b")) + file(1, fresh(there, "/b")));
     if (std::min({plain, seconds, two_files}) < 0)

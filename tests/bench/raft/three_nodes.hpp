@@ -18,7 +18,7 @@ struct as_objects {
   static void carry(message& m, core& to) { (void)to.step(std::move(m)); }
 };
 
-template <class Way>
+template <class Wire>
 class three_cores {
  public:
   three_cores() {
@@ -65,16 +65,16 @@ class three_cores {
     if (!n.has_output()) return false;
     output& out = outputs_[i];
     n.take_output(out);
-    ways_[i].persist(out);
+    wires_[i].persist(out);
     if (out.seq) n.persisted(out.seq);
     if (!out.committed.empty()) n.applied(out.committed.back().index);
-    for (message& m : out.messages) ways_[i].carry(m, *nodes_[m.to.value() - 1]);
+    for (message& m : out.messages) wires_[i].carry(m, *nodes_[m.to.value() - 1]);
     return true;
   }
 
   std::array<std::unique_ptr<core>, 3> nodes_;
   std::array<output, 3> outputs_;
-  std::array<Way, 3> ways_;
+  std::array<Wire, 3> wires_;
   std::uint64_t clock_us_ = 0;  // lets the flow-control windows adapt, as in a real node
 };
 

@@ -60,8 +60,8 @@ class wire_hot {
   }
 
   void carry(message& m, core& to) {
-    chunks_.clear();
-    const std::size_t size = encoder_.encode(m, chunks_);
+    slices_.clear();
+    const std::size_t size = encoder_.encode(m, slices_);
     if (!decode_into(received(size), incoming_)) CHECK(false);
     (void)to.step(std::move(incoming_.msg));
     incoming_.msg.entries.clear();
@@ -79,7 +79,7 @@ class wire_hot {
     }
     std::byte* const begin = chunk_->data() + used_;
     std::byte* at = begin;
-    for (const slice& p : chunks_) {
+    for (const slice& p : slices_) {
       std::memcpy(at, p.data(), p.size());
       at += p.size();
     }
@@ -89,7 +89,7 @@ class wire_hot {
 
   routing::buffer_pool pool_;
   encoder encoder_{[this](std::size_t bytes) { return pool_.acquire(bytes); }};
-  std::vector<slice> chunks_;
+  std::vector<slice> slices_;
   decoded_message incoming_;
   ref<buffer> chunk_;
   std::size_t used_ = 0;

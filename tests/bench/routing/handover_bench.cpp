@@ -87,12 +87,12 @@ class stack {
 class ring {
  public:
   ring() {
-    for (std::uint64_t i = 0; i < places_.size(); ++i) places_[i].turn = i;
+    for (std::uint64_t i = 0; i < slots_.size(); ++i) slots_[i].turn = i;
   }
   bool push(item& i) {
     auto at = end_.load(std::memory_order_relaxed);
     for (;;) {
-      auto& one = places_[at % places_.size()];
+      auto& one = slots_[at % slots_.size()];
       const auto turn = one.turn.load(std::memory_order_acquire);
       if (turn < at) return false;
       if (turn > at) {
@@ -107,34 +107,34 @@ class ring {
   template <class Take>
   void take_all(Take&& take) {
     for (;; ++first_) {
-      auto& one = places_[first_ % places_.size()];
+      auto& one = slots_[first_ % slots_.size()];
       if (one.turn.load(std::memory_order_acquire) != first_ + 1) return;
       take(*one.value);
-      one.turn.store(first_ + places_.size(), std::memory_order_release);
+      one.turn.store(first_ + slots_.size(), std::memory_order_release);
     }
   }
 
  private:
-  struct place {
+  struct slot {
     std::atomic<std::uint64_t> turn{0};
     item* value = nullptr;
   };
-  std::array<place, 1024> places_;
+  std::array<slot, 1024> slots_;
   alignas(64) std::atomic<std::uint64_t> end_{0};
   alignas(64) std::uint64_t first_ = 0;  // used only by the reader
 };
 
 template <class Queue>
 void handed_over(benchmark::State& state) {
-  constexpr std::uint64_t on_the_way_max = 512;
+  constexpr std::uint64_t in_flight_max = 512;
   Queue queue;
-  std::array<item, on_the_way_max> items;
+  std::array<item, in_flight_max> items;
   alignas(64) std::atomic<std::uint64_t> taken{0};
   std::atomic<bool> done{false};
   std::thread writer{[&] {
     for (std::uint64_t sent = 0; !done.load(std::memory_order_relaxed);) {
-      if (sent - taken.load(std::memory_order_acquire) == on_the_way_max) continue;
-      if (queue.push(items[sent % on_the_way_max])) ++sent;
+      if (sent - taken.load(std::memory_order_acquire) == in_flight_max) continue;
+      if (queue.push(items[sent % in_flight_max])) ++sent;
     }
   }};
   const bench::counted costs(state);

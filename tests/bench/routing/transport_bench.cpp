@@ -46,8 +46,8 @@ frame_ptr make_frame(std::size_t body_bytes, priority cls, request_id request = 
 
 using tls_ptr = std::shared_ptr<tls_credentials>;
 
-struct party final : transport_handler {
-  party(std::uint64_t id, std::uint64_t spin_ns, tls_ptr tls)
+struct bench_node final : transport_handler {
+  bench_node(std::uint64_t id, std::uint64_t spin_ns, tls_ptr tls)
       : io{{.spin_ns = spin_ns}}, self(id), net(io, pool, *this, config(std::move(tls))) {
     where = *net.listen();
   }
@@ -70,11 +70,11 @@ struct party final : transport_handler {
 };
 
 // Two connected nodes. The second node's loop runs on a separate thread.
-struct couple {
-  explicit couple(std::uint64_t spin_ns) : couple(spin_ns, nullptr, nullptr) {}
-  explicit couple(const test::test_authority& ca)
-      : couple(0, test::credentials_of(ca, ca.node(1)), test::credentials_of(ca, ca.node(2))) {}
-  couple(std::uint64_t spin_ns, tls_ptr one, tls_ptr two)
+struct node_pair {
+  explicit node_pair(std::uint64_t spin_ns) : node_pair(spin_ns, nullptr, nullptr) {}
+  explicit node_pair(const test::test_authority& ca)
+      : node_pair(0, test::credentials_of(ca, ca.node(1)), test::credentials_of(ca, ca.node(2))) {}
+  node_pair(std::uint64_t spin_ns, tls_ptr one, tls_ptr two)
       : near(1, spin_ns, std::move(one)), far(2, spin_ns, std::move(two)) {
     near.net.set_peer(node_id{2}, far.where);
     far.net.set_peer(node_id{1}, near.where);
@@ -88,12 +88,12 @@ struct couple {
     near.io.run();
     near.io.cancel(meeting);
   }
-  ~couple() {
+  ~node_pair() {
     far.io.stop();
     runner.join();
   }
   /// Replaces the second node's frame handler, on that node's thread.
-  void far_does(std::function<void(const connection_info&, std::span<const frame_ptr>)> fn) {
+  void set_far_handler(std::function<void(const connection_info&, std::span<const frame_ptr>)> fn) {
     std::atomic<bool> set{false};
     far.io.post([&] {
       far.on_read = std::move(fn);
@@ -102,14 +102,14 @@ struct couple {
     while (!set) std::this_thread::yield();
   }
   std::atomic<bool> seen_far{false};
-  party near, far;
+  bench_node near, far;
   std::thread runner;
 };
 
 constexpr int round_trips = 500;
 
-void round_trips_of(benchmark::State& state, couple& c) {
-  c.far_does([&c](const connection_info&, std::span<const frame_ptr> frames) {
+void round_trips_of(benchmark::State& state, node_pair& c) {
+  c.set_far_handler([&c](const connection_info&, std::span<const frame_ptr> frames) {
     for (const auto& f : frames) (void)c.far.net.send_to(node_id{1}, channel::main, f);
   });
   const auto question = make_frame(128, priority::high);
@@ -128,13 +128,13 @@ void round_trips_of(benchmark::State& state, couple& c) {
 }
 
 void round_trip_tls(benchmark::State& state) {
-  couple c{test::test_authority{}};
+  node_pair c{test::test_authority{}};
   round_trips_of(state, c);
 }
 BENCHMARK(round_trip_tls)->UseRealTime()->Unit(benchmark::kMillisecond);
 
 void round_trip_hot(benchmark::State& state) {
-  couple c{static_cast<std::uint64_t>(state.range(0))};
+  node_pair c{static_cast<std::uint64_t>(state.range(0))};
   round_trips_of(state, c);
 }
 BENCHMARK(round_trip_hot)
@@ -148,12 +148,12 @@ BENCHMARK(round_trip_hot)
 constexpr int window = 1024;
 constexpr int burst = 32 * 1024;
 
-void pipeline_of(benchmark::State& state, couple& c) {
+void pipeline_of(benchmark::State& state, node_pair& c) {
   const auto body = static_cast<std::size_t>(state.range(0));
   const int total = body > 4096 ? burst / 64 : burst;
   const int in_flight_max = body > 4096 ? window / 16 : window;
   std::atomic<std::uint64_t> far_allocations{0};
-  c.far_does([&](const connection_info&, std::span<const frame_ptr> frames) {
+  c.set_far_handler([&](const connection_info&, std::span<const frame_ptr> frames) {
     far_allocations = bench::allocations();
     frame_header h;
     h.kind = frame_kind::raft;
@@ -196,7 +196,7 @@ void pipeline_of(benchmark::State& state, couple& c) {
 }
 
 void pipelined_tls(benchmark::State& state) {
-  couple c{test::test_authority{}};
+  node_pair c{test::test_authority{}};
   pipeline_of(state, c);
 }
 BENCHMARK(pipelined_tls)
@@ -208,7 +208,7 @@ BENCHMARK(pipelined_tls)
     ->Unit(benchmark::kMillisecond);
 
 void pipelined_hot(benchmark::State& state) {
-  couple c{0};
+  node_pair c{0};
   pipeline_of(state, c);
 }
 BENCHMARK(pipelined_hot)

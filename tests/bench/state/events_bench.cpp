@@ -17,7 +17,7 @@ void run(machine& sm, const pb::Command& c) {
             slice::copy_of(c.SerializeAsString())});
 }
 
-machine of_one_node(std::uint32_t level) {
+machine single_node_cluster(std::uint32_t level) {
   machine sm;
   pb::Command c;
   auto& node = *c.mutable_node_register()->mutable_node();
@@ -51,7 +51,7 @@ void fill_stream(machine& sm, int events, std::size_t name_bytes) {
 void full_stream(benchmark::State& state) {
   for (auto _ : state) {
     const auto before = mallinfo2().uordblks;
-    auto sm = of_one_node(limits::level);
+    auto sm = single_node_cluster(limits::level);
     fill_stream(sm, static_cast<int>(state.range(0)), static_cast<std::size_t>(state.range(1)));
     state.counters["MB"] = static_cast<double>(mallinfo2().uordblks - before) / 1e6;
     state.counters["kept"] = static_cast<double>(sm.size().events);
@@ -62,7 +62,7 @@ BENCHMARK(full_stream)->Args({1000, 8})->Args({120'000, 8})->Args({120'000, 63})
 /// Lists events with a filter that matches none. A node runs all but the first steps off its I/O
 /// loop.
 void list_of_none(benchmark::State& state) {
-  auto sm = of_one_node(limits::level);
+  auto sm = single_node_cluster(limits::level);
   fill_stream(sm, static_cast<int>(state.range(0)), 8);
   pb::Query q;
   q.mutable_event_list()->set_name("other");
@@ -74,7 +74,7 @@ BENCHMARK(list_of_none)->Arg(1000)->Arg(120'000)->Unit(benchmark::kMillisecond);
 void host_dies(benchmark::State& state) {
   for (auto _ : state) {
     state.PauseTiming();
-    auto sm = of_one_node(static_cast<std::uint32_t>(state.range(0)));
+    auto sm = single_node_cluster(static_cast<std::uint32_t>(state.range(0)));
     pb::Command c;
     for (int i = 0; i < 3000; ++i) {
       c.mutable_vm_create()->mutable_spec()->set_name("vm-" + std::to_string(i));

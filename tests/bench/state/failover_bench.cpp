@@ -18,7 +18,7 @@
 namespace blixard::state {
 namespace {
 
-void carry_out(machine& sm, const pb::Command& c) {
+void apply_command(machine& sm, const pb::Command& c) {
   sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, to_slice(c)});
 }
 
@@ -34,10 +34,10 @@ machine cluster_of(const benchmark::State& state) {
     node.mutable_capacity()->set_vcpus(64);
     node.mutable_capacity()->set_memory_bytes(256 * limits::GiB);
     if (node.backends().empty()) node.add_backends(pb::BACKEND_PROCESS);
-    carry_out(sm, c);
+    apply_command(sm, c);
   }
   c.mutable_cluster_level()->set_level(limits::level);
-  carry_out(sm, c);
+  apply_command(sm, c);
   auto& create = *c.mutable_vm_create();
   create.mutable_spec()->mutable_process()->add_argv("/bin/true");
   for (std::uint64_t i = 0; i < static_cast<std::uint64_t>(state.range(1)); ++i) {
@@ -45,7 +45,7 @@ machine cluster_of(const benchmark::State& state) {
     create.mutable_spec()->set_vcpus(static_cast<std::uint32_t>(1 + i / nodes % 4));
     create.mutable_spec()->set_priority(static_cast<std::uint32_t>(i * 7 % 1000));
     create.mutable_decision()->set_node(1 + i % nodes);
-    carry_out(sm, c);
+    apply_command(sm, c);
   }
   return sm;
 }
@@ -91,7 +91,7 @@ void place_a_turn(benchmark::State& state) {
     pb::Command c;
     c.mutable_node_down()->set_node(id);
     c.mutable_node_down()->set_incarnation(1);
-    carry_out(sm, c);
+    apply_command(sm, c);
   }
   const auto due = consensus::placement_controller{}.due(sm, 0, 1);
   for (auto _ : state) benchmark::DoNotOptimize(consensus::place_commands(*sm.inventory(), due));

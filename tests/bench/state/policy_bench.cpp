@@ -17,7 +17,7 @@ namespace {
 
 using clock = std::chrono::steady_clock;
 
-void carry_out(machine& sm, const slice& command) {
+void apply_command(machine& sm, const slice& command) {
   sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, command});
 }
 
@@ -33,16 +33,16 @@ machine with_policy(std::uint64_t nodes, std::uint64_t vms) {
   node.add_backends(pb::BACKEND_QEMU);
   for (std::uint64_t id = 1; id <= nodes; ++id) {
     node.set_id(id);
-    carry_out(sm, to_slice(c));
+    apply_command(sm, to_slice(c));
   }
   c.mutable_cluster_level()->set_level(limits::level);
-  carry_out(sm, to_slice(c));
+  apply_command(sm, to_slice(c));
   auto& create = *c.mutable_vm_create();
   create.mutable_spec()->set_disk_bytes(limits::MiB);
   for (std::uint64_t i = 0; i < vms; ++i) {
     create.mutable_spec()->set_name("vm" + std::to_string(i));
     create.mutable_decision()->set_node(1 + i % nodes);
-    carry_out(sm, to_slice(c));
+    apply_command(sm, to_slice(c));
   }
   c.mutable_policy_create()->set_secrets("s");
   auto& policy = *c.mutable_policy_create()->mutable_policy();
@@ -50,7 +50,7 @@ machine with_policy(std::uint64_t nodes, std::uint64_t vms) {
   policy.set_zone("UTC");
   policy.set_url("/t");
   policy.mutable_keep()->set_days(7);
-  carry_out(sm, to_slice(c));
+  apply_command(sm, to_slice(c));
   return sm;
 }
 
@@ -62,7 +62,7 @@ std::uint64_t end_runs(machine& sm, std::uint64_t nodes) {
     if (const auto* run = sm.policies().run_on(node_id{id})) {
       c.mutable_run_end()->set_id(run->id());
       c.mutable_run_end()->set_node(id);
-      carry_out(sm, to_slice(c));
+      apply_command(sm, to_slice(c));
       ++ended;
     }
   return ended;
@@ -78,7 +78,7 @@ void a_night(benchmark::State& state) {
   clock::duration longest{};
   const auto look = [&] {
     const auto began = clock::now();
-    for (const auto& c : leader.due(sm, unix_ms, now_ns += 1'000'000'000)) carry_out(sm, c);
+    for (const auto& c : leader.due(sm, unix_ms, now_ns += 1'000'000'000)) apply_command(sm, c);
     longest = std::max(longest, clock::now() - began);
   };
   look();

@@ -237,7 +237,7 @@ void pause_beside(benchmark::State& state, const Other& other) {
     std::thread thread([&, view = sm.view()]() mutable {
       background pace;
       other(view, pace);
-      view.let_go([&] { pace.rest_from_freeing(); });
+      view.dispose([&] { pace.rest_from_freeing(); });
       done = true;
     });
     while (!done) {

@@ -37,27 +37,27 @@ constexpr std::string_view agent_line =
     R"("target": 0}], "used-bytes": 1234567890, "type": "ext4"}]})";
 
 /// Idle processes, each with a separate parent, like VMs under their guards.
-class crowd {
+class idle_processes {
  public:
-  explicit crowd(std::int64_t count) {
+  explicit idle_processes(std::int64_t count) {
     for (std::int64_t i = 0; i < count; ++i) add();
   }
-  ~crowd() {
+  ~idle_processes() {
     for (const auto& one : all_) {
       ::kill(static_cast<pid_t>(one.pid), SIGKILL);
       ::waitpid(static_cast<pid_t>(one.ancestor), nullptr, 0);
     }
   }
-  crowd(const crowd&) = delete;
-  crowd& operator=(const crowd&) = delete;
+  idle_processes(const idle_processes&) = delete;
+  idle_processes& operator=(const idle_processes&) = delete;
   [[nodiscard]] const std::vector<source>& all() const { return all_; }
 
  private:
   void add() {
     std::array<int, 2> ends{};
     CHECK_EQ(::pipe(ends.data()), 0);
-    const unique_fd hears{ends[0]};
-    const unique_fd tells{ends[1]};
+    const unique_fd read_end{ends[0]};
+    const unique_fd write_end{ends[1]};
     const pid_t parent = ::fork();
     CHECK(parent >= 0);
     pid_t child = 0;
@@ -65,9 +65,9 @@ class crowd {
       child = ::fork();
       ::prctl(PR_SET_PDEATHSIG, SIGKILL);
       if (child == 0) ::pause();
-      ::_exit(::write(tells.get(), &child, sizeof child) > 0 && ::wait(nullptr) > 0 ? 0 : 1);
+      ::_exit(::write(write_end.get(), &child, sizeof child) > 0 && ::wait(nullptr) > 0 ? 0 : 1);
     }
-    CHECK(::read(hears.get(), &child, sizeof child) > 0 && child > 0);
+    CHECK(::read(read_end.get(), &child, sizeof child) > 0 && child > 0);
     all_.push_back({.pid = static_cast<std::uint64_t>(child),
                     .pid_start = process_start_time(child).value_or(0),
                     .ancestor = static_cast<std::uint64_t>(parent)});
@@ -76,18 +76,18 @@ class crowd {
   std::vector<source> all_;
 };
 
-void hear_guests(recorder& node, std::uint64_t count, moment now) {
+void record_guest_stats(recorder& node, std::uint64_t count, moment now) {
   for (std::uint64_t id = 1; id <= count; ++id) {
     if (now.steady_ms % guest_memory_every_ms == 0)
-      node.set_guest_memory(vm_id{id}, vm::guest_memory_in(vm::parse_qmp(balloon_line).text)->used_bytes,
-                      now);
+      node.set_guest_memory(vm_id{id},
+                            vm::guest_memory_in(vm::parse_qmp(balloon_line).text)->used_bytes, now);
     if (now.steady_ms % guest_files_every_ms == 0)
       node.guest_has(vm_id{id}, vm::file_systems_in(vm::parse_qmp(agent_line).text), now);
   }
 }
 
 void two_minutes(benchmark::State& state) {
-  const crowd processes{state.range(0)};
+  const idle_processes processes{state.range(0)};
   const bool has_guests = state.range(1) != 0;
   recorder node{"/"};
   std::uint64_t count = 0;
@@ -104,7 +104,7 @@ void two_minutes(benchmark::State& state) {
   for ([[maybe_unused]] auto turn : state)
     for (std::uint64_t passed = 0; passed < guest_files_every_ms; passed += measure_every_ms) {
       now.steady_ms += measure_every_ms;
-      if (has_guests) hear_guests(node, count, now);
+      if (has_guests) record_guest_stats(node, count, now);
       node.measure(now);
       if (passed % scrape_every_ms == 0) benchmark::DoNotOptimize(exposition_of(node.all(now)));
     }

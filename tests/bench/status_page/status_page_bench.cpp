@@ -38,47 +38,47 @@ using bench::counted;
 
 struct ordinary {
   mutable std::shared_mutex mutex;
-  published_status status;
+  status_snapshot status;
 
-  [[nodiscard]] published_status read() const {
+  [[nodiscard]] status_snapshot read() const {
     const std::shared_lock lock(mutex);
     return status;
   }
   [[nodiscard]] bool is_leader() const {
     const std::shared_lock lock(mutex);
-    return status.raft.role == published_role::leader;
+    return status.raft.role == status_role::leader;
   }
-  void write(const published_raft& value) {
+  void write(const raft_status& value) {
     const std::unique_lock lock(mutex);
     status.raft = value;
   }
 };
 struct hot {
-  published page;
+  status_page page;
 
-  [[nodiscard]] published_status read() const { return page.read(); }
+  [[nodiscard]] status_snapshot read() const { return page.read(); }
   [[nodiscard]] bool is_leader() const { return page.is_leader(); }
-  void write(const published_raft& value) { page.set_raft(value); }
+  void write(const raft_status& value) { page.set_raft(value); }
 };
 
 /// Returns a value whose fields are all derived from `n`.
-published_raft raft_of(std::uint64_t n) {
+raft_status raft_of(std::uint64_t n) {
   return {.term = term{n},
           .leader = node_id{n},
           .commit = log_index{n},
           .last = log_index{n},
-          .role = static_cast<published_role>(n % 4),
+          .role = static_cast<status_role>(n % 4),
           .cluster_size = n,
           .leader_contact_ns = n};
 }
 
 /// Pins the calling thread for this object's lifetime: the writer to the last available core, and
 /// readers to the other cores. Does nothing on a single core.
-class placed {
+class cpu_pin {
  public:
   enum class who : std::uint8_t { reader, writer };
 
-  explicit placed(who w) {
+  explicit cpu_pin(who w) {
     ::sched_getaffinity(0, sizeof before_, &before_);
     if (CPU_COUNT(&before_) < 2) return;
     int last = CPU_SETSIZE - 1;
@@ -88,9 +88,9 @@ class placed {
     w == who::writer ? CPU_SET(last, &mine) : CPU_CLR(last, &mine);
     ::sched_setaffinity(0, sizeof mine, &mine);
   }
-  placed(const placed&) = delete;
-  placed& operator=(const placed&) = delete;
-  ~placed() { ::sched_setaffinity(0, sizeof before_, &before_); }
+  cpu_pin(const cpu_pin&) = delete;
+  cpu_pin& operator=(const cpu_pin&) = delete;
+  ~cpu_pin() { ::sched_setaffinity(0, sizeof before_, &before_); }
 
  private:
   cpu_set_t before_{};
@@ -113,7 +113,7 @@ class writer {
  private:
   using clock = std::chrono::steady_clock;
   void run(T& target) {
-    const placed place(placed::who::writer);
+    const cpu_pin place(cpu_pin::who::writer);
     std::uint64_t n = 0;
     auto next = clock::now();
     while (!stop_.load(std::memory_order_relaxed)) {
@@ -145,7 +145,7 @@ class written {
  private:
   benchmark::State& state_;
   std::unique_ptr<writer<T>> writer_;  // before place_, to start on all cores
-  placed place_{placed::who::reader};
+  cpu_pin place_{cpu_pin::who::reader};
 };
 
 template <class T>
@@ -219,7 +219,7 @@ class writes_when_due {
 
 template <class T>
 void status_beside_writer(benchmark::State& state) {
-  constexpr unsigned reads_per_look = 16;  // the clock costs as much as several reads
+  constexpr unsigned reads_per_clock_check = 16;  // the clock costs as much as several reads
   auto& target = shared<T>();
   const counted costs(state);
   if (state.thread_index() != 0) {
@@ -230,7 +230,7 @@ void status_beside_writer(benchmark::State& state) {
   unsigned reads = 0;
   for (auto _ : state) {
     benchmark::DoNotOptimize(target.read());
-    if (++reads % reads_per_look == 0) writes.write_if_due();
+    if (++reads % reads_per_clock_check == 0) writes.write_if_due();
   }
 }
 BENCHMARK(status_beside_writer<ordinary>)->Threads(2)->UseRealTime();
@@ -239,7 +239,7 @@ BENCHMARK(status_beside_writer<hot>)->Threads(2)->UseRealTime();
 template <class T>
 void write(benchmark::State& state) {
   T target;
-  published_raft value;
+  raft_status value;
   const counted costs(state);
   for (auto _ : state) {
     value.commit = value.commit.next();
@@ -254,15 +254,15 @@ BENCHMARK(write<hot>);
 
 /// The control: the same fields as separate atomic words, without a sequence number.
 struct unguarded {
-  static constexpr std::size_t word_count = sizeof(published_raft) / sizeof(std::uint64_t);
+  static constexpr std::size_t word_count = sizeof(raft_status) / sizeof(std::uint64_t);
   std::array<std::atomic<std::uint64_t>, word_count> words{};
 
-  [[nodiscard]] published_status read() const {
+  [[nodiscard]] status_snapshot read() const {
     std::array<std::uint64_t, word_count> copy{};
     for (std::size_t i = 0; i < word_count; ++i) copy[i] = words[i].load(std::memory_order_acquire);
-    return {.state = {}, .raft = std::bit_cast<published_raft>(copy)};
+    return {.state = {}, .raft = std::bit_cast<raft_status>(copy)};
   }
-  void write(const published_raft& value) {
+  void write(const raft_status& value) {
     const auto copy = std::bit_cast<std::array<std::uint64_t, word_count>>(value);
     for (std::size_t i = 0; i < word_count; ++i) words[i].store(copy[i], std::memory_order_release);
   }
@@ -303,17 +303,17 @@ struct ordinary_members {
     const std::lock_guard lock(mutex);
     return value;
   }
-  void write(const published_raft& /*unused*/) {
+  void write(const raft_status& /*unused*/) {
     auto next = std::make_shared<const members>();
     const std::lock_guard lock(mutex);
     value = std::move(next);
   }
 };
 struct hot_members {
-  replaced<members> value;
+  atomic_value<members> value;
 
   [[nodiscard]] std::shared_ptr<const members> load() const { return value.load(); }
-  void write(const published_raft& /*unused*/) { value.store(std::make_shared<const members>()); }
+  void write(const raft_status& /*unused*/) { value.store(std::make_shared<const members>()); }
 };
 
 template <class T>

@@ -11,7 +11,7 @@
 namespace blixard::sim::detached {
 namespace {
 
-using word = replication::stamp::word;
+using condition = replication::stamp::condition;
 using change_kind = pb::CopiesChange;
 
 }  // namespace
@@ -69,15 +69,16 @@ bool world::open(host& writer) {
   std::erase_if(transfers_, [&](const transfer& c) { return c.from == writer.id; });
   const auto vm = f_.vm("db");
   const auto known = replication::decision_of(vm, {});
-  const auto own = std::ranges::find(known.copies, node_id{writer.id}, &replication::copy::node);
-  const bool is_new = own == known.copies.end() || own->stamp == 0;
+  const auto own =
+      std::ranges::find(known.replicas, node_id{writer.id}, &replication::replica::node);
+  const bool is_new = own == known.replicas.end() || own->stamp == 0;
   if (!is_new && !proves(writer, own->stamp)) {
     (void)change(writer, change_kind::OUT, writer.id, {});
     return false;
   }
-  for (const auto& c : known.copies) {
+  for (const auto& c : known.replicas) {
     auto& h = at(c.node.value());
-    if (h.id == writer.id || c.state != replication::copy_state::in_sync) continue;
+    if (h.id == writer.id || c.state != replication::replica_state::in_sync) continue;
     const bool is_equal = h.up && proves(h, c.stamp) && h.now.file_stamp == writer.now.file_stamp;
     if (!is_equal && !known.open) (void)change(writer, change_kind::OUT, h.id, {});
   }
@@ -86,7 +87,7 @@ bool world::open(host& writer) {
     for (const auto id : in_sync_in_state())
       if (id != writer.id) stamped_hosts.push_back(id);
   const auto generation = f_.vm("db").copies_generation() + 1;
-  for (const auto id : stamped_hosts) stamp(at(id), generation, word::whole);
+  for (const auto id : stamped_hosts) stamp(at(id), generation, condition::complete);
   if (!change(writer, change_kind::OPEN, 0, stamped_hosts))
     throw failure("a VM opens its disks", "refused on host " + std::to_string(writer.id));
   note("the VM writes on host " + std::to_string(writer.id));
@@ -103,11 +104,11 @@ std::vector<std::uint64_t> world::in_sync_in_state() const {
   const auto vm = f_.vm("db");
   std::vector<std::uint64_t> out;
   for (const auto& c : vm.disks(0).copies())
-    if (is_good(c)) out.push_back(c.node());
+    if (is_in_sync(c)) out.push_back(c.node());
   return out;
 }
 
-void world::stamp(host& h, std::uint64_t generation, word is) {
+void world::stamp(host& h, std::uint64_t generation, condition is) {
   h.now.there = true;
   h.now.file_stamp = {generation, is, 0};
   h.now.writer = generation;
@@ -115,7 +116,7 @@ void world::stamp(host& h, std::uint64_t generation, word is) {
   h.writer = std::max(h.writer, generation);
 }
 
-bool world::change(const host& writer, change_kind::What what, std::uint64_t copy,
+bool world::change(const host& writer, change_kind::What what, std::uint64_t replica,
                    const std::vector<std::uint64_t>& stamped) {
   const auto vm = f_.vm("db");
   pb::Command c;
@@ -124,7 +125,7 @@ bool world::change(const host& writer, change_kind::What what, std::uint64_t cop
   request.set_node(writer.id);
   request.set_generation(vm.copies_generation());
   request.set_what(what);
-  request.set_copy(copy);
+  request.set_copy(replica);
   request.set_opener(1 + chance_.below(1'000'000));
   for (const auto id : stamped) request.add_stamped(id);
   return f_.run(c).error() == 0;
@@ -145,14 +146,14 @@ void world::resynchronise(host& writer) {
   const auto vm = f_.vm("db");
   for (const auto& c : vm.disks(0).copies()) {
     auto& h = at(c.node());
-    if (is_good(c) || !h.up) continue;
-    stamp(h, f_.vm("db").copies_generation() + 1, word::mixture);
+    if (is_in_sync(c) || !h.up) continue;
+    stamp(h, f_.vm("db").copies_generation() + 1, condition::inconsistent);
     if (!change(writer, change_kind::REWRITE, h.id, {writer.id})) continue;
     h.now.data = writer.now.data;
     const auto generation = f_.vm("db").copies_generation() + 1;
     auto stamped_hosts = in_sync_in_state();
     stamped_hosts.push_back(h.id);
-    for (const auto id : stamped_hosts) stamp(at(id), generation, word::whole);
+    for (const auto id : stamped_hosts) stamp(at(id), generation, condition::complete);
     (void)change(writer, change_kind::IN_SYNC, h.id, stamped_hosts);
   }
 }
@@ -172,7 +173,7 @@ void world::end(host& writer) {
   }
   const auto stamped_hosts = in_sync_in_state();
   const auto generation = f_.vm("db").copies_generation() + 1;
-  for (const auto id : stamped_hosts) stamp(at(id), generation, word::whole);
+  for (const auto id : stamped_hosts) stamp(at(id), generation, condition::complete);
   (void)change(writer, change_kind::CLOSE, 0, stamped_hosts);
   f_.act("db", pb::VM_STOP);
   f_.observe("db", pb::PHASE_STOPPED);

@@ -15,7 +15,7 @@ constexpr std::uint64_t host_count = 4;
 constexpr std::uint64_t timeout = 40;  // steps until a down host's replicas are replaced
 constexpr std::uint64_t lease = 8;     // steps until the cluster declares a host down
 constexpr std::size_t event_log_lines = 80;
-using word = replication::stamp::word;
+using condition = replication::stamp::condition;
 
 constexpr std::array<std::string_view, 4> mutants{"none", "any_removal", "old_writer_stays",
                                                   "nobody_looks"};
@@ -130,8 +130,8 @@ void world::lead() {
     if (!h.up && step_ == h.down_since + lease) f_.node_down(h.id, h.incarnation);
   const auto detached = disk();
   if (!detached) return;
-  const auto wanted =
-      state::detached_copies_wanted(*f_.sm.inventory(), *detached, nullptr, [this](node_id node) {
+  const auto wanted = state::next_detached_replica_change(
+      *f_.sm.inventory(), *detached, nullptr, [this](node_id node) {
         const auto& h = at(node.value());
         return !h.up && step_ > h.down_since + timeout;
       });
@@ -156,16 +156,16 @@ void world::start_transfers() {
       }))
     return;
   const auto& all = detached->disk().copies();
-  const auto* own = copy_on(all, node_id{from.id});
+  const auto* own = replica_on(all, node_id{from.id});
   const auto* why = replication::why_unfit(from.now.file_stamp, own == nullptr ? 0 : own->stamp());
   if ((why != nullptr || !from.now.there)) {
-    const bool is_elsewhere =
-        std::ranges::any_of(all, [&](const auto& c) { return is_good(c) && c.node() != from.id; });
+    const bool is_elsewhere = std::ranges::any_of(
+        all, [&](const auto& c) { return is_in_sync(c) && c.node() != from.id; });
     if (!is_elsewhere) return;
     return report_out_of_date(from);
   }
   for (const auto& c : all) {
-    if (is_good(c) || !at(c.node()).up) continue;
+    if (is_in_sync(c) || !at(c.node()).up) continue;
     const auto made = std::ranges::find_if(finished_, [&](const transfer& m) {
       return m.to == c.node() && m.from == from.id && m.generation == detached->generation() &&
              m.incarnation == from.incarnation;
@@ -184,9 +184,9 @@ void world::start_transfers() {
 void world::check_file(host& h) {
   const auto detached = disk();
   if (!detached || o_.environment_bug == mutant::nobody_looks) return;
-  const auto* own = copy_on(detached->disk().copies(), node_id{h.id});
+  const auto* own = replica_on(detached->disk().copies(), node_id{h.id});
   h.must_check_file =
-      own != nullptr && is_good(*own) && own->stamp() != 0 && !proves(h, own->stamp());
+      own != nullptr && is_in_sync(*own) && own->stamp() != 0 && !proves(h, own->stamp());
   if (h.must_check_file) report_out_of_date(h);
 }
 
@@ -218,7 +218,7 @@ void world::advance_transfers() {
     to.writer = std::max(to.writer, c.generation);
     to.now.there = true;
     if (is_first) {
-      to.now.file_stamp = {c.generation + 1, word::mixture, 0};
+      to.now.file_stamp = {c.generation + 1, condition::inconsistent, 0};
       to.synced = to.now;
     }
     for (auto some = chance_.between(1, 4); some > 0 && c.next < to.now.data.size(); --some) {
@@ -256,10 +256,10 @@ void world::remove_files() {
     // The node acts on the removal requests that it saw in an earlier step.
     const auto is_newer = [&](const std::string& removal) {
       return o_.environment_bug != mutant::any_removal &&
-             std::max(h.now.file_stamp.generation, h.now.writer) > newest_of_removal(removal);
+             std::max(h.now.file_stamp.generation, h.now.writer) > removal_max_stamp(removal);
     };
     for (const auto& removal : h.removals)
-      if (h.now.there && removal.size() == copy_removal_bytes && !is_newer(removal)) {
+      if (h.now.there && removal.size() == replica_removal_bytes && !is_newer(removal)) {
         note("host " + std::to_string(h.id) + " removes its file");
         h.now = h.synced = {};
       }
@@ -307,7 +307,8 @@ void world::revert_file(host& h) {
 // ---------------------------------------------------------------- checks
 
 bool world::proves(const host& h, std::uint64_t stamp) const {
-  return h.now.there && h.now.file_stamp.is == word::whole && h.now.file_stamp.generation >= stamp;
+  return h.now.there && h.now.file_stamp.is == condition::complete &&
+         h.now.file_stamp.generation >= stamp;
 }
 
 std::string world::describe_state() const {
@@ -335,7 +336,7 @@ std::vector<std::uint64_t> world::proven_replicas() const {
   const auto detached = disk();
   if (!detached) return out;
   for (const auto& c : detached->disk().copies())
-    if (is_good(c) && proves(hosts_[c.node() - 1], c.stamp())) out.push_back(c.node());
+    if (is_in_sync(c) && proves(hosts_[c.node() - 1], c.stamp())) out.push_back(c.node());
   return out;
 }
 

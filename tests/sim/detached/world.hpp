@@ -116,10 +116,10 @@ class world {
   void write();
   void resynchronise(host& writer);
   void end(host& writer);
-  [[nodiscard]] bool change(const host& writer, pb::CopiesChange::What what, std::uint64_t copy,
+  [[nodiscard]] bool change(const host& writer, pb::CopiesChange::What what, std::uint64_t replica,
                             const std::vector<std::uint64_t>& stamped);
   [[nodiscard]] std::vector<std::uint64_t> in_sync_in_state() const;
-  void stamp(host& h, std::uint64_t generation, replication::stamp::word is);
+  void stamp(host& h, std::uint64_t generation, replication::stamp::condition is);
 
   // Checks
   [[nodiscard]] bool proves(const host& h, std::uint64_t stamp) const;

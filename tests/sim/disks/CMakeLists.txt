@@ -14,13 +14,13 @@ if(BLIXARD_PROFILE STREQUAL release)
   target_link_libraries(blixard-disks-sim-mutants PRIVATE injected_disks_sim injected_cluster)
 
   # Each bug must be found within 4,000 seeds. README.md lists how many seeds each one needed.
-  set(migration_bugs handed_over_early handed_over_open closed_while_it_may_run handed_to_old_copy
-    handed_over_late source_goes_on_early source_of_another_stay source_keeps_locks goes_on_unopened
-    any_memory_goes_on started_while_moving)
+  set(migration_bugs handed_over_early handed_over_open closed_while_it_may_run handed_to_old_replica
+    handed_over_late source_resumes_early source_of_another_stay source_keeps_locks resumes_unopened
+    any_memory_resumes started_while_moving)
   foreach(name ${migration_bugs}
-      copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_copies
-      old_writer_starts lost_is_out wished_is_decided in_sync_wish_is_void unsynced_forgotten
-      unanswered_forgotten word_believed compare_skipped no_pause remembered_too_late
+      copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_replicas
+      old_writer_starts lost_is_out proposed_is_decided in_sync_proposal_is_void unsynced_forgotten
+      unanswered_forgotten claim_believed compare_skipped no_pause remembered_too_late
       killed_is_closed old_writer_stays rewrite_undecided silence_ignored lease_outlived
       started_anywhere not_stamped pause_while_held never_slower any_generation
       first_is_newest stamps_compete late_without_end late_is_closed compared_in_cache

@@ -48,7 +48,7 @@ void cluster::follow(view& next) const {
     vm.clear_placed_index();
   else if (vm.node() != old.node() && vm.placed_index() == old.placed_index())
     vm.set_placed_index(views_.size());
-  state::follow_move(&old, vm);
+  state::update_migration_state(&old, vm);
   vm.set_phase(pb::PHASE_RUNNING);
   if (is_leaving(vm) && !is_leaving(old)) vm.set_generation(vm.generation() + 1);
 }
@@ -87,10 +87,10 @@ void cluster::propose(host& from, std::function<bool(view&)> change, std::uint64
   });
 }
 
-void cluster::propose(host& from, const replication::wish& proposal) {
+void cluster::propose(host& from, const replication::proposal& proposal) {
   world_.check_found(proposal);
   if (proposal.what == replication::change::hand_over) world_.contradict_hand_over();
-  world_.maybe_strike(proposal.copy ? world_.at(proposal.copy) : from);
+  world_.maybe_strike(proposal.replica ? world_.at(proposal.replica) : from);
   propose(
       from, [this, entry = change_of(proposal, {}, from.id)](view& v) { return execute(v, entry); },
       // Delay these more often: by the time they arrive, the replica may be a different one.
@@ -113,7 +113,7 @@ bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
 bool cluster::execute(view& v, const pb::CopiesChange& change) {
   if (change.what() == pb::CopiesChange::HAND_OVER) return hand_over(v, change);
   const auto name = pb::CopiesChange::What_Name(change.what());
-  const auto done = state::change_copies(v.vm, change, 1);
+  const auto done = state::change_replicas(v.vm, change, 1);
   if (change.what() != pb::CopiesChange::PROGRESS)
     world_.note("  cluster: host %d: %s %d at %d: %s", int(change.node()), name.c_str(),
                 int(change.copy()), int(change.generation()),
@@ -131,11 +131,11 @@ bool cluster::restore_older_state() {
   const auto good = world_.proven_replicas();
   const auto from = world_.chance.below(views_.size());
   auto next = std::make_shared<view>(at(from));
-  const bool any =
-      std::ranges::any_of(good, [&](const host* h) { return copy_on(next->vm, h->id) != nullptr; });
-  if (!any || is_unsure_of_copies(latest().vm)) return false;
+  const bool any = std::ranges::any_of(
+      good, [&](const host* h) { return replica_on(next->vm, h->id) != nullptr; });
+  if (!any || is_newest_replica_unknown(latest().vm)) return false;
   world_.note("  cluster: restored from the state of %d entries ago", int(index() - from));
-  state::doubt_copies(next->vm, latest().vm.copies_generation() + 1'000);
+  state::mark_replicas_uncertain(next->vm, latest().vm.copies_generation() + 1'000);
   next->vm.set_generation(latest().vm.generation());
   leaves_host(*next);
   next->left_on = 0;
@@ -204,7 +204,7 @@ void cluster::start_somewhere() {
   };
   if (world_.has_disk) {
     for (const auto& c : latest().vm.disks(0).copies())
-      if (is_good(c) || world_.o.environment_bug == mutant::started_anywhere) offer(c.node());
+      if (is_in_sync(c) || world_.o.environment_bug == mutant::started_anywhere) offer(c.node());
   } else {
     for (const auto& h : world_.hosts) offer(h->id.value());
   }
@@ -222,7 +222,7 @@ void cluster::start_somewhere() {
 bool cluster::give_back(const host& h, std::uint64_t stay) {
   const auto& now = latest();
   const bool is_as_it_was = now.left_on == h.id.value() && now.left_as == stay &&
-                            (!world_.has_disk || is_good_on(now.vm, h.id));
+                            (!world_.has_disk || is_in_sync_on(now.vm, h.id));
   if (now.vm.node() != 0 || is_stopped_ || !h.is_stalled() ||
       (!is_as_it_was && world_.o.environment_bug != mutant::back_after_use))
     return false;
@@ -241,7 +241,7 @@ bool cluster::give_back(const host& h, std::uint64_t stay) {
 /// it has a replacement.
 void cluster::place_replicas() {
   const auto& vm = latest().vm;
-  if (is_unsure_of_copies(vm)) return;
+  if (is_newest_replica_unknown(vm)) return;
   const auto& all = vm.disks(0).copies();
   const auto is_gone = [&](const pb::Disk::Copy& c) {
     return world_.now() - away_since_[c.node() - 1] > replaced_after;
@@ -256,10 +256,10 @@ void cluster::place_replicas() {
       place.set_drop(c.node());
   if (place.drop() == 0 && all.size() - int(copies_) < gone)
     for (const auto& h : world_.hosts)
-      if (copy_on(vm, h->id) == nullptr && reaches_leader(*h)) place.set_add(h->id.value());
+      if (replica_on(vm, h->id) == nullptr && reaches_leader(*h)) place.set_add(h->id.value());
   if (place.drop() == 0 && place.add() == 0) return;
   (void)commit([&](view& v) {
-    const auto done = state::place_copy(v.vm, place, 1);
+    const auto done = state::place_replica(v.vm, place, 1);
     world_.note("  cluster: add a replica on host %d, drop the one on %d: %s", int(place.add()),
                 int(place.drop()), done ? "done" : done.error().message.c_str());
     return done.has_value();

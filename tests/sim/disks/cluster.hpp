@@ -49,7 +49,7 @@ class cluster {
   /// Proposes an entry through the leader. It may be committed late, twice or never.
   void propose(host& from, std::function<bool(view&)> change, std::uint64_t late_one_in = 40);
   /// Proposes a change on behalf of the relay on that host.
-  void propose(host& from, const replication::wish& proposal);
+  void propose(host& from, const replication::proposal& proposal);
 
   /// Returns null if no host reaches a majority.
   [[nodiscard]] host* leader();

@@ -102,7 +102,7 @@ void world::replace(const host& where) {
   if (!has_disk) return;
   const auto& vm = state.latest().vm;
   const auto& all = vm.disks(0).copies();
-  const auto node = copy_on(vm, where.id) != nullptr && vm.node() != where.id.value()
+  const auto node = replica_on(vm, where.id) != nullptr && vm.node() != where.id.value()
                         ? where.id.value()
                         : all[int(chance.below(std::uint64_t(all.size())))].node();
   const auto place = [this](std::uint64_t add, std::uint64_t drop) {
@@ -111,7 +111,7 @@ void world::replace(const host& where) {
       p.set_generation(v.vm.copies_generation());
       p.set_add(add);
       p.set_drop(drop);
-      return state::place_copy(v.vm, p, 1).has_value();
+      return state::place_replica(v.vm, p, 1).has_value();
     });
   };
   if (vm.node() == 0 || !has_other_proven_replica(at(node_id{node})) || !place(0, node)) return;
@@ -134,7 +134,7 @@ void world::cut(host& where) {
 /// Returns true if another host has a provably in-sync replica, so that this host's replica may be
 /// lost or reverted.
 bool world::has_other_proven_replica(const host& where) const {
-  if (is_unsure_of_copies(state.latest().vm)) return false;  // this one could be the newest
+  if (is_newest_replica_unknown(state.latest().vm)) return false;  // this one could be the newest
   return std::ranges::any_of(proven_replicas(), [&](const host* h) { return h != &where; });
 }
 

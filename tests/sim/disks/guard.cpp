@@ -13,7 +13,7 @@ using kind = replication::action::kind;
 
 constexpr us dial_timeout = 2 * second;
 
-std::vector<record> read_on(const host& h, replication::stretch ranges) {
+std::vector<record> read_on(const host& h, replication::range_run ranges) {
   return h.file.read(ranges.first * cells_per_range, ranges.count * cells_per_range);
 }
 
@@ -24,7 +24,7 @@ std::uint64_t differences(const std::vector<record>& here, const std::vector<rec
   return differ;
 }
 
-bool cannot_read(const host& h, replication::stretch ranges) {
+bool cannot_read(const host& h, replication::range_run ranges) {
   return h.unreadable && *h.unreadable >= ranges.first && *h.unreadable < ranges.end();
 }
 
@@ -43,10 +43,10 @@ guard::guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits)
   target_.emplace(on.id, awaits, w.has_disk);
   has_locks_ = false;
   closing_ = w.has_disk;
-  if (closing_) core_->rest(now_ms());
+  if (closing_) core_->quiesce(now_ms());
 }
 
-std::optional<replication::wish> guard::wanted() const {
+std::optional<replication::proposal> guard::wanted() const {
   if (hot_plug_) return hot_plug_;
   return core_->wanted() ? core_->wanted() : source_.wanted();
 }
@@ -79,7 +79,7 @@ void guard::begin_relay() {
 void guard::refit() {
   if (!world_.has_disk || !may_leave()) return;
   hot_plugging_ = true;
-  core_->rest(now_ms());
+  core_->quiesce(now_ms());
   act();
 }
 
@@ -142,7 +142,7 @@ void guard::decide(const replication::decision& d) {
 
 // --- calls from the guest
 
-void guard::write(std::uint32_t op, replication::stretch ranges) {
+void guard::write(std::uint32_t op, replication::range_run ranges) {
   core_->write(op, ranges, now_ms());
   act();
 }
@@ -200,16 +200,16 @@ void guard::execute(const replication::action& a) {
     case kind::answer:
       return later(world_.takes(20), [this, op = a.op] { guest_.answered(op); });
     case kind::dial:
-      return dial(a.copy);
+      return dial(a.replica);
     case kind::hang_up:
-      for (const auto& s : core_->standings())
-        if (s.node == a.copy)
+      for (const auto& s : core_->replica_statuses())
+        if (s.node == a.replica)
           world_.note("host %d: disconnects from %d: %s", int(host_.id.value()),
-                      int(a.copy.value()), s.why.c_str());
-      if (const auto it = links_.find(a.copy); it != links_.end()) {
+                      int(a.replica.value()), s.why.c_str());
+      if (const auto it = links_.find(a.replica); it != links_.end()) {
         it->second->is_open = false;
         links_.erase(it);
-        late_.erase(a.copy);
+        late_.erase(a.replica);
       }
       return;
     case kind::compare:
@@ -217,19 +217,19 @@ void guard::execute(const replication::action& a) {
     case kind::verify:
       return verify(a);
     case kind::copy_ranges:
-      return copy(a);
+      return replica(a);
     case kind::sync:
       return ask(
-          links_[a.copy], sync_takes(world_.at(a.copy)),
+          links_[a.replica], sync_takes(world_.at(a.replica)),
           [](host& h) {
             h.file.sync();
             return true;
           },
           [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
     case kind::write_stamp:
-      if (a.copy == host_.id) return write_own_stamp(a);
+      if (a.replica == host_.id) return write_own_stamp(a);
       return ask(
-          links_[a.copy], sync_takes(world_.at(a.copy)),
+          links_[a.replica], sync_takes(world_.at(a.replica)),
           [mark = a.mark](host& h) {
             h.file.sync();
             h.file.stamp = mark;
@@ -241,9 +241,9 @@ void guard::execute(const replication::action& a) {
       check_no_writes_held();
       lets_run_ = false;
       return queue_qemu_command([this] { guest_.pause_guest(); });
-    case kind::go_on:
+    case kind::resume_guest:
       lets_run_ = true;
-      return queue_qemu_command([this] { guest_.go_on(); });
+      return queue_qemu_command([this] { guest_.resume_guest(); });
     case kind::begin:
       lets_run_ = true;
       return queue_qemu_command(
@@ -253,8 +253,8 @@ void guard::execute(const replication::action& a) {
 
 /// Pausing QEMU now would block on a flush that is itself waiting for the cluster.
 void guard::check_no_writes_held() const {
-  for (const auto& s : core_->standings())
-    if (s.is == replication::standing::mode::held)
+  for (const auto& s : core_->replica_statuses())
+    if (s.is == replication::replica_status::mode::held)
       throw failure("no pause while writes wait", "for host " + std::to_string(s.node.value()));
 }
 
@@ -336,7 +336,7 @@ void guard::send_keep_alive(world& w, const link& c, us until) {
   c->to->later(c->receiver, 500 * ms, [this, &w, c, until] {
     if (w.now() >= until) return;
     send_back(w, c, [this, c] {
-      if (c->from->lives(c->sender) && c->is_open) core_->heard(c->to->id, now_ms());
+      if (c->from->lives(c->sender) && c->is_open) core_->keepalive(c->to->id, now_ms());
     });
     send_keep_alive(w, c, until);
   });
@@ -349,19 +349,20 @@ us guard::sync_takes(const host& h) {
 
 // --- jobs
 
-std::vector<record> guard::read(replication::stretch ranges) const {
+std::vector<record> guard::read(replication::range_run ranges) const {
   return read_on(host_, ranges);
 }
 
 void guard::forward(const replication::action& a) {
   const auto& r = guest_.at(a.op);
   const auto back = [this, a, is_flush = r.is_flush](bool) {
-    if (!a.late) return core_->answered(a.copy, a.op, now_ms());
-    if (is_flush) late_[a.copy].flushed();
-    core_->arrived(a.copy, a.job, now_ms());
-    send_late(a.copy);
+    if (!a.late) return core_->answered(a.replica, a.op, now_ms());
+    if (is_flush) late_[a.replica].flushed();
+    core_->arrived(a.replica, a.job, now_ms());
+    send_late(a.replica);
   };
-  task send = [this, a, back, c = links_[a.copy], first = r.first, count = r.count, what = r.what] {
+  task send = [this, a, back, c = links_[a.replica], first = r.first, count = r.count,
+               what = r.what] {
     ask(
         c, world_.takes(100),
         [first, count, what](host& h) {
@@ -371,9 +372,9 @@ void guard::forward(const replication::action& a) {
         back, a.late);
   };
   if (r.is_flush)
-    send = [this, a, back, c = links_[a.copy]] {
+    send = [this, a, back, c = links_[a.replica]] {
       ask(
-          c, sync_takes(world_.at(a.copy)),
+          c, sync_takes(world_.at(a.replica)),
           [](host& h) {
             h.file.sync();
             return true;
@@ -381,8 +382,8 @@ void guard::forward(const replication::action& a) {
           back);
     };
   if (!a.late) return send();
-  late_[a.copy].put(std::move(send), r.is_flush);
-  send_late(a.copy);
+  late_[a.replica].put(std::move(send), r.is_flush);
+  send_late(a.replica);
 }
 
 void guard::send_late(node_id to) {
@@ -393,11 +394,11 @@ void guard::send_late(node_id to) {
 void guard::compare(const replication::action& a) {
   const bool reads_first = world_.chance.one_in(2);
   ask(
-      links_[a.copy], world_.takes(2 * ms),
+      links_[a.replica], world_.takes(2 * ms),
       [ranges = a.ranges](host& h) { return read_on(h, ranges); },
       [this, a, reads_first, before = read(a.ranges)](const std::vector<record>& there) {
         core_->finished(a.job, differences(reads_first ? before : read(a.ranges), there), now_ms());
-        world_.maybe_strike(world_.at(a.copy));
+        world_.maybe_strike(world_.at(a.replica));
       });
 }
 
@@ -407,7 +408,7 @@ void guard::verify(const replication::action& a) {
   const bool reads_first = world_.chance.one_in(2);
   const bool is_slow = world_.reads_slowly && world_.chance.one_in(8);
   const us takes_here = is_slow ? world_.chance.between(1, 25) * second : world_.takes(1 * ms);
-  const auto c = links_[a.copy];
+  const auto c = links_[a.replica];
   ask(
       c, world_.takes(2 * ms),
       [ranges = a.ranges](host& h) {
@@ -416,21 +417,22 @@ void guard::verify(const replication::action& a) {
       [this, a, c, reads_first, takes_here, before = read(a.ranges)](const auto& there) {
         later(takes_here, [this, a, c, reads_first, before, there] {
           if (!c->is_open) return;
-          core_->looked(a.job,
-                        {.differ = differences(reads_first ? before : read(a.ranges), there.first),
-                         .unreadable_here = cannot_read(host_, a.ranges),
-                         .unreadable_there = there.second},
-                        now_ms());
+          core_->verify_finished(
+              a.job,
+              {.differ = differences(reads_first ? before : read(a.ranges), there.first),
+               .unreadable_here = cannot_read(host_, a.ranges),
+               .unreadable_there = there.second},
+              now_ms());
           act();
-          world_.maybe_strike(world_.at(a.copy));
+          world_.maybe_strike(world_.at(a.replica));
         });
       });
 }
 
 /// The guest may write during the read, so the first half of the data is older than the second.
-void guard::copy(const replication::action& a) {
+void guard::replica(const replication::action& a) {
   guest_.count_copied_ranges(a.ranges.count);
-  later(world_.takes(world_.guest_is_fast ? 10 * ms : 500), [this, a, c = links_[a.copy],
+  later(world_.takes(world_.guest_is_fast ? 10 * ms : 500), [this, a, c = links_[a.replica],
                                                              before = read(a.ranges)] {
     if (!c->is_open) return;
     auto data = read(a.ranges);
@@ -438,7 +440,7 @@ void guard::copy(const replication::action& a) {
     ask(
         c, world_.takes(1 * ms),
         [first = a.ranges.first * cells_per_range, data](host& h) {
-          if (h.file.stamp.is == replication::stamp::word::whole)
+          if (h.file.stamp.is == replication::stamp::condition::complete)
             throw failure("partial replicas are marked", "on host " + std::to_string(h.id.value()));
           h.file.write(first, data);
           return true;

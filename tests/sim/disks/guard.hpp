@@ -27,7 +27,7 @@ class guard {
   [[nodiscard]] process number() const noexcept { return number_; }
   /// The VM's placement (pb::Vm.placed_index), or 0 while an incoming VM has not been handed over.
   [[nodiscard]] std::uint64_t assignment() const noexcept { return assignment_; }
-  [[nodiscard]] std::optional<replication::wish> wanted() const;
+  [[nodiscard]] std::optional<replication::proposal> wanted() const;
   [[nodiscard]] bool is_finished() const;
   [[nodiscard]] const replication::relay& core() const { return *core_; }
   [[nodiscard]] const guest& machine() const { return guest_; }
@@ -52,7 +52,7 @@ class guard {
   [[nodiscard]] bool is_arriving() const noexcept { return target_ && !target_->still_ms(); }
   [[nodiscard]] bool has_arrived() const noexcept { return target_ && target_->still_ms(); }
   [[nodiscard]] bool may_leave() const noexcept;
-  [[nodiscard]] const replication::move_source& source() const noexcept { return source_; }
+  [[nodiscard]] const replication::migration_source& source() const noexcept { return source_; }
   [[nodiscard]] bool has_locks() const noexcept { return has_locks_; }
   [[nodiscard]] bool wants_locks() const noexcept { return wants_locks_; }
   /// Called when the VM is assigned to this host. Records the placement of an incoming guest.
@@ -63,7 +63,7 @@ class guard {
 
   // Called by the guest
   void later(us delay, task what);
-  void write(std::uint32_t op, replication::stretch ranges);
+  void write(std::uint32_t op, replication::range_run ranges);
   void flush(std::uint32_t op);
   void paused();
   void ended(bool clean);
@@ -97,7 +97,7 @@ class guard {
   void send_late(node_id to);
   void compare(const replication::action& a);
   void verify(const replication::action& a);
-  void copy(const replication::action& a);
+  void replica(const replication::action& a);
   void write_own_stamp(const replication::action& a);
   /// Runs `there` on the replica's host, which takes `takes`, and then runs `back` here with the
   /// result. If `at_once` is true, the request takes effect before any later request.
@@ -107,14 +107,14 @@ class guard {
   /// Sends keep-alives during a slow request. Like the rest of the remote half of ask(), it runs on
   /// the replica's host, possibly after this guard has been destroyed.
   void send_keep_alive(world& w, const link& c, us until);
-  [[nodiscard]] std::vector<record> read(replication::stretch ranges) const;
+  [[nodiscard]] std::vector<record> read(replication::range_run ranges) const;
 
   // guard_migration.cpp
   /// Passes the relay's state to the migration's source and target state machines, and executes
   /// their steps.
   void move();
-  void execute(replication::move_step step);
-  void let_go();
+  void execute(replication::migration_step step);
+  void release_guest();
   void watch_stream();
   [[nodiscard]] bool is_broken(const stream& s) const;
   void send_memory();
@@ -132,13 +132,13 @@ class guard {
   us qemu_busy_until_ = 0;
   bool hot_plugging_ = false;
   /// The hot-plug proposal, set once the disks are closed.
-  std::optional<replication::wish> hot_plug_;
+  std::optional<replication::proposal> hot_plug_;
   us hot_plug_until_ = 0;
   std::optional<us> frozen_at_;
   us frozen_for_ = 0;  // total time spent frozen
 
-  replication::move_source source_;
-  std::optional<replication::move_target> target_;
+  replication::migration_source source_;
+  std::optional<replication::migration_target> target_;
   std::uint64_t awaits_;
   std::shared_ptr<stream> out_;
   std::weak_ptr<stream> in_;

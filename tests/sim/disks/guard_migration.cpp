@@ -9,7 +9,7 @@
 namespace blixard::sim::disks {
 namespace {
 
-using replication::move_step;
+using replication::migration_step;
 
 constexpr std::uint64_t memory_chunks = 8;
 
@@ -50,9 +50,9 @@ void guard::got_locks() {
 void guard::move() {
   if (is_dead_) return;
   if (world_.has_disk) {
-    const auto are = closing_ && core_->is_finished() ? replication::disks_are::closed
-                     : lets_run_ && !closing_         ? replication::disks_are::open
-                                                      : replication::disks_are::busy;
+    const auto are = closing_ && core_->is_finished() ? replication::disk_status::closed
+                     : lets_run_ && !closing_         ? replication::disk_status::open
+                                                      : replication::disk_status::busy;
     source_.disks(are, now_ms());
     if (target_) target_->disks(are, now_ms());
   }
@@ -62,36 +62,36 @@ void guard::move() {
   if (!steps.empty()) act();
 }
 
-void guard::execute(move_step step) {
+void guard::execute(migration_step step) {
   switch (step) {
-    case move_step::spare_guest:
-      return core_->spare_guest(true, now_ms());
-    case move_step::hold_guest:
+    case migration_step::suppress_pauses:
+      return core_->suppress_pauses(true, now_ms());
+    case migration_step::hold_guest:
       return guest_.hold(true);
-    case move_step::send:
+    case migration_step::send:
       return send_memory();
-    case move_step::cancel:
+    case migration_step::cancel:
       out_->is_closed = true;
       return;
-    case move_step::compare:
+    case migration_step::compare:
       return later(world_.takes(200 * ms), [this, way = out_] {
         if (way != out_) return;
         source_.compared(!world_.is_healed && world_.chance.one_in(4) ? "in 2 pages" : "",
                          now_ms());
         act();
       });
-    case move_step::close_disks:
+    case migration_step::close_disks:
       closing_ = true;
-      return core_->rest(now_ms());
-    case move_step::release_locks:
+      return core_->quiesce(now_ms());
+    case migration_step::release_locks:
       has_locks_ = false;
       return;
-    case move_step::open_disks:
+    case migration_step::open_disks:
       wants_locks_ = true;
       return;
-    case move_step::let_go:
-      return let_go();
-    case move_step::end:
+    case migration_step::release_guest:
+      return release_guest();
+    case migration_step::end:
       world_.note("host %d: discards the obsolete memory", int(host_.id.value()));
       is_dead_ = true;
       guest_.die();
@@ -99,12 +99,12 @@ void guard::execute(move_step step) {
   }
 }
 
-void guard::let_go() {
+void guard::release_guest() {
   if (!out_) return guest_.arrive();
   world_.note("host %d: the guest stays on the source", int(host_.id.value()));
   world_.counts.stays += has_sent_ ? 1 : 0;
   out_.reset();
-  core_->spare_guest(false, now_ms());
+  core_->suppress_pauses(false, now_ms());
   guest_.hold(false);
 }
 

@@ -74,7 +74,7 @@ bool guest::is_written(std::size_t first, std::size_t count) const {
   });
 }
 
-replication::stretch guest::ranges_of(const request& r) const {
+replication::range_run guest::ranges_of(const request& r) const {
   const auto first = r.first / cells_per_range;
   const auto end = (r.first + r.count - 1) / cells_per_range + 1;
   return {first, static_cast<std::uint32_t>(end - first)};
@@ -189,7 +189,7 @@ void guest::pause_guest() {
   if (is_idle()) finish_quiescing();
 }
 
-void guest::go_on() {
+void guest::resume_guest() {
   pausing_ = false;
   is_paused_ = false;
 }
@@ -201,7 +201,7 @@ void guest::change_relay() {
 
 void guest::resume_with_new_relay() {
   world_.acknowledged.reopened();
-  go_on();
+  resume_guest();
   next();
   if (ends_ && is_idle()) finish_quiescing();
 }

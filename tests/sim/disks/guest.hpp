@@ -37,7 +37,7 @@ class guest {
 
   void begin();
   void pause_guest();
-  void go_on();
+  void resume_guest();
   /// Called while the guest is paused. The guest resumes when the new relay allows it.
   void change_relay();
   void resume_with_new_relay();
@@ -75,7 +75,7 @@ class guest {
   /// completes it.
   void finish_quiescing();
   [[nodiscard]] bool is_written(std::size_t first, std::size_t count) const;
-  [[nodiscard]] replication::stretch ranges_of(const request& r) const;
+  [[nodiscard]] replication::range_run ranges_of(const request& r) const;
 
   world& world_;
   host& host_;

@@ -201,7 +201,7 @@ void host::reconcile_without_guard(const view& v, bool is_sure) {
       next.leaving = false;
       return true;
     });
-  if (is_sure && copy_on(v.vm, id) == nullptr) remove_file(v.vm.copies_generation());
+  if (is_sure && replica_on(v.vm, id) == nullptr) remove_file(v.vm.copies_generation());
 }
 
 void host::supervise_guard(const view& v) {

@@ -101,7 +101,7 @@ class host {
   std::vector<waiting> waiting_;
   std::optional<backup> backup_;
   bool starting_ = false;
-  std::optional<replication::wish> forwarded_;
+  std::optional<replication::proposal> forwarded_;
   us forwarded_at_ = 0;
   us reported_at_ = 0;
   std::uint64_t dialled_for_ = 0;  // the migration attempt that it is connecting for

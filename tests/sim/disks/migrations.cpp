@@ -24,12 +24,12 @@ bool world::move_to(const host& target) {
   return state.commit([&](view& v) {
     auto& vm = v.vm;
     if (vm.node() == 0 || vm.node() == target.id.value() || v.leaving || is_leaving(vm) ||
-        is_unsure_of_copies(vm))
+        is_newest_replica_unknown(vm))
       return false;
     pb::CopyPlace place;
     place.set_generation(vm.copies_generation());
     place.set_add(target.id.value());
-    if (has_disk && copy_on(vm, target.id) == nullptr && !state::place_copy(vm, place, 1))
+    if (has_disk && replica_on(vm, target.id) == nullptr && !state::place_replica(vm, place, 1))
       return false;
     note("  cluster: the VM is to migrate to host %d", int(target.id.value()));
     vm.set_move_to(target.id.value());
@@ -70,7 +70,7 @@ void world::follow_hand_over(host& source, host& target) {
 bool host::receive(std::uint64_t generation) {
   const auto& known = world_.state.at(applied).vm;
   if (!is_up() || vm || starting_ || registered_ == 0 || applied < registered_ ||
-      world_.now() >= lease_until || known.generation() != generation || !moves_live(known))
+      world_.now() >= lease_until || known.generation() != generation || !is_migrating_live(known))
     return false;
   vm = std::make_shared<guard>(world_, *this, 0, generation);
   return true;
@@ -99,13 +99,13 @@ void host::supervise_migration(const pb::Vm& known) {
     });
   const auto has_failed = [](pb::Vm& now) {
     if (!may_be_handed_over(now)) return false;
-    if (!state::end_try(now)) return true;
+    if (!state::end_attempt(now)) return true;
     now.moving().else_cold() ? now.mutable_moving()->set_live(false) : now.clear_move_to();
     return true;
   };
   if (const auto& f = vm->source().failure(); f && f->generation == known.generation())
     return report(known, has_failed);
-  if (!moves_live(known) || !vm->may_leave()) return;
+  if (!is_migrating_live(known) || !vm->may_leave()) return;
   if (std::exchange(dialled_for_, known.generation()) != known.generation())
     dials_until_ = world_.now() + 5 * second;
   if (world_.now() >= dials_until_) return report(known, has_failed);

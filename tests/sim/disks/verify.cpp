@@ -42,7 +42,7 @@ void world::rot(host& where, bool unreadable) {
   if (unreadable) where.unreadable = chance.below(cells / cells_per_range);
 }
 
-void world::check_found(const replication::wish& w) const {
+void world::check_found(const replication::proposal& w) const {
   for (const auto& f : w.found)
     if (f.differing > rotted_.size() || (f.differing != 0 && !rotted_.contains(f.first)))
       throw failure("no difference without rot", std::to_string(f.differing) + " ranges of host " +

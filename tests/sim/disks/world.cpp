@@ -85,12 +85,13 @@ bool world::reach(const host& a, const host& b) const {
 
 std::vector<const host*> world::proven_replicas() const {
   std::vector<const host*> good;
-  for (const auto& c : replication::decision_of(state.latest().vm).copies) {
+  for (const auto& c : replication::decision_of(state.latest().vm).replicas) {
     const auto& h = at(c.node);
     const auto trusted_stamp = h.file.trusted_stamp(false);
-    const bool proves = c.stamp == 0 || (trusted_stamp.is == replication::stamp::word::whole &&
-                                         trusted_stamp.generation >= c.stamp);
-    if (c.state == replication::copy_state::in_sync && proves) good.push_back(&h);
+    const bool proves =
+        c.stamp == 0 || (trusted_stamp.is == replication::stamp::condition::complete &&
+                         trusted_stamp.generation >= c.stamp);
+    if (c.state == replication::replica_state::in_sync && proves) good.push_back(&h);
   }
   return good;
 }
@@ -120,7 +121,7 @@ std::string world::describe_state() const {
   text += core.wanted() ? "; proposes " + std::to_string(int(core.wanted()->what))
                         : "; proposes nothing";
   text += "; wakes at " + std::to_string(core.wake_ms()) + ", now " + std::to_string(now_ / ms);
-  for (const auto& s : core.standings())
+  for (const auto& s : core.replica_statuses())
     text += "; " + std::to_string(s.node.value()) + (s.connected ? " connected" : " disconnected") +
             " mode " + std::to_string(int(s.is)) + " " + std::to_string(s.percent) + " % " + s.why;
   return text;
@@ -148,12 +149,12 @@ outcome world::run() {
 // --- final checks
 
 bool world::is_healthy_and_in_sync() const {
-  const auto& copies = state.latest().vm.disks(0).copies();
+  const auto& replicas = state.latest().vm.disks(0).copies();
   const bool all_good = std::ranges::all_of(
-      copies, [](const auto& c) { return c.state() == pb::Disk::COPY_IN_SYNC; });
+      replicas, [](const auto& c) { return c.state() == pb::Disk::COPY_IN_SYNC; });
   const auto node = state.latest().vm.node();
   const auto* const runs = node == 0 ? nullptr : at(node_id{node}).vm.get();
-  return all_good && copies.size() > 1 && runs != nullptr && runs->machine().runs();
+  return all_good && replicas.size() > 1 && runs != nullptr && runs->machine().runs();
 }
 
 /// Returns true if no file is provably up to date. The VM may then wait for an operator's decision.

@@ -87,7 +87,7 @@ class world {
   /// stamp.
   [[nodiscard]] std::vector<const host*> proven_replicas() const;
   /// Checks that every difference that a verification reports is due to bit rot.
-  void check_found(const replication::wish& w) const;
+  void check_found(const replication::proposal& w) const;
 
   /// Describes the state of the replicas, for a failure message.
   [[nodiscard]] std::string describe_state() const;

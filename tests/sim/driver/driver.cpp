@@ -9,7 +9,7 @@
 namespace blixard::sim {
 namespace {
 
-using consensus::fact;
+using consensus::member_event;
 using consensus::origin;
 
 routing::lanes_config small_lanes() {
@@ -66,7 +66,7 @@ link_lanes& driver::lane(node_id to, bool bulk) {
 void driver::tick() {
   if (++ticks_ % 10 == 0) state_->tick();
   member_->tick();
-  keys_.leader_is(core().lead(), now_ns());
+  keys_.on_leader_changed(core().lead(), now_ns());
   create_vms();
   if (!common_.checks_forecast) manage_vms();
   run_controllers();
@@ -101,7 +101,7 @@ void driver::receive(const wire& w) {
       break;
     }
     case frame_kind::removed:
-      member_->told_removed(w.from);
+      member_->on_removal_notice(w.from);
       break;
     case frame_kind::admin:
       member_->administer({{}, w.frame});
@@ -273,28 +273,28 @@ void driver::route(const origin& from, frame_ptr frame) {
   answer(from, reply_kind::not_applied);
 }
 
-void driver::note(fact what, node_id who, std::uint64_t a, std::uint64_t b) {
+void driver::note(member_event what, node_id who, std::uint64_t a, std::uint64_t b) {
   switch (what) {
-    case fact::round_begins:
+    case member_event::round_begins:
       needed_[a] = checks_.newest_commit();
       return;
-    case fact::round_ends:
+    case member_event::round_ends:
       checks_.read_confirmed(where_.id, log_index{b}, needed_.at(a));
       needed_.erase(a);
       return;
-    case fact::leads:
+    case member_event::leads:
       world_.trace("leads", where_.id, a, 0);
       return world_.leads(where_.id);
-    case fact::leads_no_more:
+    case member_event::steps_down:
       needed_.clear();
       return world_.trace("leads_no_more", where_.id, a, 0);
-    case fact::snapshot_begins:
+    case member_event::snapshot_begins:
       return world_.trace("snapshot_to", who, a, b);
-    case fact::snapshot_resumes:
+    case member_event::snapshot_resumes:
       return world_.trace("goes_on", who, a, b);
-    case fact::snapshot_ends:
+    case member_event::snapshot_ends:
       return world_.trace("snapshot_end", who, a, 0);
-    case fact::node_down:
+    case member_event::node_down:
       return world_.trace("down", who, a, where_.id.value());
     default:
       return;

@@ -32,7 +32,7 @@ using link_lanes = routing::lanes<wire>;
 
 class driver final : private consensus::member_environment,
                      private consensus::disk_writer::listener,
-                     private consensus::replica::listener,
+                     private consensus::state_replica::listener,
                      private consensus::controllers::listener {
  public:
   /// Starts the node's process from the contents of the site's disk.
@@ -70,8 +70,9 @@ class driver final : private consensus::member_environment,
   struct repaired {};
   /// A message for the disk, as in the WAL actor's mailbox. A `snapshot` is one that this node has
   /// taken, and a `log_index` allows compaction up to that index.
-  using disk_mail = std::variant<consensus::persist_request, snapshot, consensus::snapshot_filing,
-                                 consensus::keep_chunk, log_index, repaired>;
+  using disk_mail =
+      std::variant<consensus::persist_request, snapshot, consensus::snapshot_write_job,
+                   consensus::keep_chunk, log_index, repaired>;
   /// A message for the state machine, as in the node-state actor's mailbox. A `snapshot` is to be
   /// installed, and a `conf_state` requests a new snapshot.
   using state_mail =
@@ -93,7 +94,7 @@ class driver final : private consensus::member_environment,
   [[nodiscard]] std::string describe(const snapshot& s) const override;
   void send(consensus::to_peers&& frames) override;
   void grant(const consensus::lease_request& asked, std::uint64_t lease_ns) override;
-  [[nodiscard]] bool is_there(node_id id) const override { return world_.is_up(id); }
+  [[nodiscard]] bool is_present(node_id id) const override { return world_.is_up(id); }
   [[nodiscard]] tl::expected<node_id, error> who_is_at(const std::string& where) const override {
     return world_.who_is_at(*net::address::parse(where));
   }
@@ -103,7 +104,7 @@ class driver final : private consensus::member_environment,
   void route(const consensus::origin& from, frame_ptr frame) override;
   void leader_changed(node_id, blixard::term) override {}
   void view_changed() override {}
-  void note(consensus::fact what, node_id who, std::uint64_t a, std::uint64_t b) override;
+  void note(consensus::member_event what, node_id who, std::uint64_t a, std::uint64_t b) override;
   void end(int code, const std::string& why) override;
 
   // driver.cpp
@@ -132,7 +133,7 @@ class driver final : private consensus::member_environment,
   void expect_power() const;
   void on_disk(consensus::persist_request& r) { disk_->add(std::move(r)); }
   void on_disk(snapshot& own) { disk_->store(std::move(own)); }
-  void on_disk(consensus::snapshot_filing& filing) { disk_->place(filing); }
+  void on_disk(consensus::snapshot_write_job& filing) { disk_->place(filing); }
   void on_disk(const consensus::keep_chunk& c);
   void on_disk(log_index through) { disk_->compact(through); }
   void on_disk(repaired);
@@ -140,8 +141,8 @@ class driver final : private consensus::member_environment,
   // consensus::disk_writer::listener, driver_disk.cpp
   void written(const std::vector<consensus::persist_request>& what, persist_seq last,
                bool synced) override;
-  void space_is(const consensus::disk_space& now, const std::string& updates) override;
-  void file(consensus::snapshot_filing&& filing) override;
+  void space_changed(const consensus::disk_space& now, const std::string& updates) override;
+  void file(consensus::snapshot_write_job&& filing) override;
   void stored(snapshot&& s) override;
   void not_stored(log_index index, const storage::storage_error& why) override;
   void failed(const storage::storage_error& why) override;
@@ -163,14 +164,14 @@ class driver final : private consensus::member_environment,
   void new_inventory() override {}
   void new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) override;
   void all_vms(consensus::vm_sync&& all) override;
-  void some_vms(consensus::vm_update&& changed) override;
+  void vms_changed(consensus::vm_update&& changed) override;
   void state_applied(log_index index) override;
   void load(const snapshot& s) override;
   void evaluate(const consensus::ready_reads& r) override;
   void ask_elsewhere(consensus::read_request& r) override;
 
   // consensus::controllers::listener, driver_state.cpp
-  void propose(consensus::duty why, slice command) override;
+  void propose(consensus::proposal_purpose why, slice command) override;
   void place(std::vector<consensus::place_vm>&& vms) override;
 
   // driver_state.cpp: running VMs, and the node's lease
@@ -231,7 +232,7 @@ class driver final : private consensus::member_environment,
   const settings& common_;
   checker& checks_;
   std::unique_ptr<consensus::disk_writer> disk_;
-  std::unique_ptr<consensus::replica> state_;
+  std::unique_ptr<consensus::state_replica> state_;
   std::unique_ptr<consensus::controllers> controllers_;
   std::unique_ptr<consensus::member> member_;
   /// by read round: the highest commit index at its start
@@ -248,7 +249,7 @@ class driver final : private consensus::member_environment,
   bool flush_wanted_ = false;
   std::vector<disk_mail> mail_;
   std::vector<disk_mail> reading_;  // scratch buffer
-  std::optional<consensus::snapshot_filing> filing_;
+  std::optional<consensus::snapshot_write_job> filing_;
   bool writing_ = false;
   std::uint64_t disk_due_ns_ = 0;  // when the disk writer must run even without new mail
   bool disk_full_ = false;

@@ -26,7 +26,7 @@ constexpr consensus::registration::pace registration_pace{.usual_lease_ns = leas
                                                           .register_ns = 200 * ms,
                                                           .report_ns = 100 * ms};
 
-constexpr std::int64_t copy_timeout_ms = 2000;
+constexpr std::int64_t replica_timeout_ms = 2000;
 
 }  // namespace
 
@@ -59,7 +59,7 @@ void driver::recover() {
   state::machine machine;
   if (!found.snap.empty()) {
     auto [held, whose] = state_of(found.snap);
-    if (!may_be_one(whose, where_.cluster)) throw half_recovered{};
+    if (!may_be_same_cluster(whose, where_.cluster)) throw half_recovered{};
     machine = std::move(held);
   }
   auto disk = consensus::take_log(found);
@@ -74,12 +74,12 @@ void driver::recover() {
   if (config.reads == raft::read_mode::lease && where_.id.value() % 3 == 0)
     config.reads = raft::read_mode::safe;
   const auto applied = machine.applied_index();
-  consensus::replica::listener& replica_listener = *this;
-  state_ = std::make_unique<consensus::replica>(replica_listener, std::move(machine), offered(),
-                                                registration_pace);
+  consensus::state_replica::listener& replica_listener = *this;
+  state_ = std::make_unique<consensus::state_replica>(replica_listener, std::move(machine),
+                                                      offered(), registration_pace);
   consensus::controllers::listener& controller_listener = *this;
   controllers_ =
-      std::make_unique<consensus::controllers>(controller_listener, *state_, copy_timeout_ms);
+      std::make_unique<consensus::controllers>(controller_listener, *state_, replica_timeout_ms);
   if (const auto ok = raft::check_start(config, disk, applied); !ok)
     throw failure("recovery", ok.error());
   consensus::member_environment& here = *this;
@@ -172,13 +172,13 @@ void driver::written(const std::vector<consensus::persist_request>& /*what*/, pe
   member_->persisted(last);
 }
 
-void driver::space_is(const consensus::disk_space& now, const std::string&) {
+void driver::space_changed(const consensus::disk_space& now, const std::string&) {
   if (now.full && !disk_full_) world_.trace("no_space", where_.id, newest_write_.value(), 0);
   disk_full_ = now.full;
   member_->disk_changed(now);
 }
 
-void driver::file(consensus::snapshot_filing&& filing) {
+void driver::file(consensus::snapshot_write_job&& filing) {
   filing_ = std::move(filing);
   world_.wake(where_.id, turn::filer);
 }

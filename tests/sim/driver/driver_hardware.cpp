@@ -131,7 +131,7 @@ pb::Command change_template(node_id host, const pb::Vm& source, dice& chance) {
 /// Returns the next report of the VM's guard about its replicas, or an empty command if none is
 /// due.
 pb::Command next_guard_report(const pb::Vm& vm, bool ends) {
-  if (!is_copied(vm)) return {};
+  if (!is_replicated(vm)) return {};
   pb::Command c;
   auto& change = *c.mutable_copies_change();
   change.set_vm(vm.id());
@@ -143,7 +143,7 @@ pb::Command next_guard_report(const pb::Vm& vm, bool ends) {
     return c;
   }
   const auto& copies = vm.disks(0).copies();
-  const auto behind = std::ranges::find_if_not(copies, is_good);
+  const auto behind = std::ranges::find_if_not(copies, is_in_sync);
   if (ends || behind == copies.end()) return {};
   change.set_what(pb::CopiesChange::IN_SYNC);
   change.set_copy(behind->node());
@@ -205,7 +205,7 @@ void driver::supervise_pc(const pb::Vm& vm) {
   one.set_backend(pb::BACKEND_QEMU);
   one.set_phase(phase);
   one.set_gone(is_deleted);
-  if (is_to_start_warm(vm) && !ends) {
+  if (should_start_warm(vm) && !ends) {
     one.mutable_warm()->set_planned_index(vm.warm().planned_index());
     one.mutable_warm()->set_warm(!world_.chance().one_in(4));
   }
@@ -243,7 +243,7 @@ void driver::work_on_hardware() {
     return;
   for (const auto& vm : machine().vms_after({}, SIZE_MAX)) {
     if (!is_pc(*vm)) continue;
-    if (copy_on(*vm, where_.id) != nullptr && vm->desired() == pb::DESIRED_RUNNING)
+    if (replica_on(*vm, where_.id) != nullptr && vm->desired() == pb::DESIRED_RUNNING)
       for (const auto& disk : vm->disks()) where_.files.emplace(disk.id(), 0);
     if (vm->node() == where_.id.value()) supervise_pc(*vm);
   }

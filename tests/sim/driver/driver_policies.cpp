@@ -79,8 +79,8 @@ pb::Command next_replica_report(const pb::Vm& vm, dice& chance) {
     return c;
   }
   for (const auto& copy : vm.disks(0).copies()) {
-    if (copy.node() == vm.node() || !chance.one_in(is_good(copy) ? 12 : 3)) continue;
-    change.set_what(is_good(copy) ? pb::CopiesChange::OUT : pb::CopiesChange::IN_SYNC);
+    if (copy.node() == vm.node() || !chance.one_in(is_in_sync(copy) ? 12 : 3)) continue;
+    change.set_what(is_in_sync(copy) ? pb::CopiesChange::OUT : pb::CopiesChange::IN_SYNC);
     change.set_copy(copy.node());
     change.add_stamped(copy.node());
     return c;

@@ -112,7 +112,7 @@ void driver::answer(const consensus::origin& to, const entry&, pb::Answer& resul
 void driver::new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) {
   member_->leaseholders(holders);
   voters.wanted = common_.voters;
-  member_->voter_set_is(std::move(voters));
+  member_->update_voter_set(std::move(voters));
   note_removals();
   world_.on_peers_changed(where_, machine());
   world_.on_feature_level(where_, machine().inventory()->level);
@@ -122,9 +122,9 @@ void driver::all_vms(consensus::vm_sync&& all) {
   where_.announced_level = where_.level;
   assigned_.clear();
   for (const auto& vm : all.list) assigned_.insert(vm->id());
-  const bool same_incarnation = lease_.incarnation() == all.incarnation && !lease_.has_strangers();
+  const bool same_incarnation = lease_.incarnation() == all.incarnation && !lease_.has_stale_vms();
   const bool still_runs = same_incarnation || now_ns() < where_.lease_end;
-  lease_.usual_is(all.usual_lease_s * std::uint64_t{1000} * ms);
+  lease_.set_usual_duration(all.usual_lease_s * std::uint64_t{1000} * ms);
   lease_.begin(all.incarnation, still_runs);
   stale_vms_.clear();
   if (!still_runs) find_stale_vms();
@@ -143,11 +143,11 @@ void driver::find_stale_vms() {
   stale_vms_stop_ns_ = now_ns() + (stale_vms_.empty() ? 0 : world_.chance().below(50 * ms));
 }
 
-void driver::some_vms(consensus::vm_update&& changed) {
+void driver::vms_changed(consensus::vm_update&& changed) {
   for (const auto& one : changed.list)
     if (one.vm) world_.on_vm_changed(where_, *one.vm);
   controllers_->changed(changed);
-  if (changed.nodes) lease_.usual_is(changed.usual_lease_s * std::uint64_t{1000} * ms);
+  if (changed.nodes) lease_.set_usual_duration(changed.usual_lease_s * std::uint64_t{1000} * ms);
   if (!state_->registration().registered()) return;
   for (const auto& vm : changed.list)
     if (vm.assigned)
@@ -196,9 +196,9 @@ void driver::run_vms() {
   };
   std::erase_if(where_.running, not_ours);
   std::erase_if(where_.frozen, not_ours);
-  if (lease_.has_strangers() && now_ns() >= stale_vms_stop_ns_) {
+  if (lease_.has_stale_vms() && now_ns() >= stale_vms_stop_ns_) {
     for (const auto vm : std::exchange(stale_vms_, {})) where_.end_vm(vm);
-    lease_.strangers_are_gone();
+    lease_.stale_vms_stopped();
   }
   if (now_ns() >= where_.lease_end) return;
   for (const auto vm : assigned_) {
@@ -235,10 +235,11 @@ void driver::run_controllers() {
   controllers_->tick({core().lead(), is_leader(), where_.witness, vouched}, moment());
 }
 
-void driver::propose(consensus::duty why, slice command) {
-  const bool knows = why != consensus::duty::raises_level || where_.level == limits::level;
+void driver::propose(consensus::proposal_purpose why, slice command) {
+  const bool knows =
+      why != consensus::proposal_purpose::raises_level || where_.level == limits::level;
   if (knows) send_own(command);
-  if (why == consensus::duty::registers) world_.registers(where_);
+  if (why == consensus::proposal_purpose::registers) world_.registers(where_);
 }
 
 /// Returns a random ready node, or 0 if there is none.

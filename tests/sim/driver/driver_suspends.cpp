@@ -33,7 +33,7 @@ void driver::validate_saved_memory(const pb::Vm& vm) {
   auto& memory = where_.suspend_state.memory;
   if (!memory) return;
   const bool is_here = vm.node() == where_.id.value();
-  if (is_here && goes_on_from(vm, {memory->of.placed, memory->restarts})) return;
+  if (is_here && can_resume_from(vm, {memory->of.placed, memory->restarts})) return;
   if (is_here && vm.has_suspension())
     throw failure(memory_check,
                   "a VM is still suspended, but its node may not use the saved memory");
@@ -65,7 +65,7 @@ pb::MemoryReport::Step driver::save_memory(const pb::Vm& vm) {
   auto& chance = world_.chance();
   auto& here = where_.suspend_state;
   const bool host_stops = !common_.checks_forecast && chance.one_in(12);
-  if (!is_to_be_suspended(vm) && !host_stops)
+  if (!should_be_suspended(vm) && !host_stops)
     return here.has_resumed ? pb::MemoryReport::RESUMED : pb::MemoryReport::NONE;
   if (!where_.running.contains(vm.id()) || chance.one_in(3)) return pb::MemoryReport::SAVING;
   if (chance.one_in(6)) return pb::MemoryReport::NOT_SAVED;

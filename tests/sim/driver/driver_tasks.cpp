@@ -67,7 +67,7 @@ struct driver::task_work {
   /// Runs one step of a job. Returns the command to propose, if any.
   std::optional<pb::Command> run_step(std::uint64_t number, node_id self) {
     auto& j = jobs.at(number);
-    const auto current = tasks.standing_of(number);
+    const auto current = tasks.status_of(number);
     if (j.add) return j.add;
     if (current.stop) {
       end_job(number, *current.stop);
@@ -126,7 +126,7 @@ struct driver::task_work {
   dice chance;
   std::map<std::uint64_t, job> jobs;  // by job number
   /// By job number: the last report that was sent, and its encoding.
-  std::map<std::uint64_t, std::pair<images::local_tasks::word, std::string>> last_sent;
+  std::map<std::uint64_t, std::pair<images::local_tasks::proposal, std::string>> last_sent;
 };
 
 void driver::work_on_tasks() {
@@ -137,19 +137,19 @@ void driver::work_on_tasks() {
   auto& work = *tasks_;
   if (work.jobs.size() < parallel_jobs && work.chance.chance(common_.tasks))
     work.begin_job(where_.id);
-  if (work.tasks.is_curious())
-    work.tasks.learn(machine().applied_index(), tasks_in(machine(), where_.id));
+  if (work.tasks.needs_refresh())
+    work.tasks.refresh(machine().applied_index(), tasks_in(machine(), where_.id));
   for (auto next = work.jobs.begin(); next != work.jobs.end();) {
     auto add = work.run_step((next++)->first, where_.id);
     if (add && has(mutant::image_without_task)) add->mutable_image_add()->clear_task();
     if (add) send_command(*add);
   }
-  for (auto& word : work.tasks.due(state_->registration().incarnation(), now_ns())) {
-    auto bytes = to_slice(word.command);
+  for (auto& proposal : work.tasks.due(state_->registration().incarnation(), now_ns())) {
+    auto bytes = to_slice(proposal.command);
     if (has(mutant::task_begun_twice)) bytes = without_session(bytes);
     send_own(bytes);
-    const auto number = word.number;
-    work.last_sent[number] = {std::move(word), std::string{bytes.text()}};
+    const auto number = proposal.number;
+    work.last_sent[number] = {std::move(proposal), std::string{bytes.text()}};
   }
   if (world_.is_healing() || !work.chance.chance(common_.tasks)) return;
   if (const auto c = work.next_operator_command(machine(), where_.id)) send_command(*c);

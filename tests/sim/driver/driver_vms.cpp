@@ -129,7 +129,7 @@ void driver::carry_out_removals() {
   files.set_node(where_.id.value());
   files.set_incarnation(state_->registration().incarnation());
   for (const auto& removal : self->removals()) {
-    remove_file(std::string{files_of_removal(removal)});
+    remove_file(std::string{removal_file_id(removal)});
     files.add_removed(removal);
   }
   for (const auto& known : self->trash()) {

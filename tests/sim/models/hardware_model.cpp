@@ -61,8 +61,8 @@ equipment equipment_of(node_id host) {
 
 void expect_equipment(node_id host, const pb::VmSpec& vm) {
   const auto has = equipment_of(host);
-  const auto expect = [&](bool is_there, const std::string& what) {
-    if (!is_there)
+  const auto expect = [&](bool is_present, const std::string& what) {
+    if (!is_present)
       throw failure("host capabilities",
                     vm.name() + " is placed on node " + to_string(host) + ", which has no " + what);
   };
@@ -98,12 +98,12 @@ void hardware_model::starts(node_id host, const pb::Vm& vm) {
     return failure("warm starts",
                    vm.spec().name() + " is set to warm-start on node " + to_string(host) + how);
   };
-  if (is_to_start_warm(vm) && vm.warm().memory().qemu() != equipment_of(host).qemu)
+  if (should_start_warm(vm) && vm.warm().memory().qemu() != equipment_of(host).qemu)
     throw wrong(", with memory saved by QEMU " + vm.warm().memory().qemu());
   for (const auto& disk : vm.disks()) {
     auto& hosts = written_on_[disk.id()];
     hosts.insert(host);
-    if (is_to_start_warm(vm) && hosts.size() > 1) throw wrong(", but its disk was used elsewhere");
+    if (should_start_warm(vm) && hosts.size() > 1) throw wrong(", but its disk was used elsewhere");
   }
 }
 

@@ -149,7 +149,7 @@ void permissions_model::check_command(const pb::Command& c, const pb::Answer& an
 
 void permissions_model::make_token(const pb::Command& c, const roles& has) {
   const auto& wanted = c.token_create();
-  const auto id = hex_of(wanted.hash().substr(0, 3));
+  const auto id = hex_encode(wanted.hash().substr(0, 3));
   token made{wanted.name(), c.time_ms() + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000};
   made.creator = c.who().name();
   if (c.who().node() == 0) made.first_creator = made.creator;
@@ -200,17 +200,17 @@ void permissions_model::carry_out(const pb::Command& c, const roles& has) {
 }
 
 void permissions_model::compare_tables(const state::machine& m) const {
-  const auto known = m.for_doors();
+  const auto known = m.for_authenticator();
   std::map<std::string, roles> rows;
   known.names.for_each([&](const auto& i) {
     auto& row = rows[i.message->name()];
     for (const auto& grant : i.message->grants()) row[grant.tenant()] = grant.role();
   });
   if (rows != rows_) fail("permissions", "the roles in the state do not match the log");
-  const auto is_there = [&](const auto& t) {
+  const auto is_present = [&](const auto& t) {
     return known.tokens.find(std::string_view{t.first}) != nullptr;
   };
-  if (known.tokens.size() != tokens_.size() || !std::ranges::all_of(tokens_, is_there))
+  if (known.tokens.size() != tokens_.size() || !std::ranges::all_of(tokens_, is_present))
     fail("permissions", "the tokens in the state do not match the log");
 }
 

@@ -33,7 +33,7 @@ void check_place(const pb::Run& run, const state::machine& m) {
   if (home && home->state() == pb::NODE_READY)
     throw failure("a run has the disk",
                   run_text(run) + " begins, but its VM is on node " + std::to_string(vm->node()));
-  if (!is_good_on(*vm, node_id{run.node()}))
+  if (!is_in_sync_on(*vm, node_id{run.node()}))
     throw failure("a run has the disk", run_text(run) + " begins without an in-sync replica there");
 }
 

@@ -20,8 +20,8 @@ using ::testing::HasSubstr;
 
 const route& route_at(std::string_view path) { return *find_route(path).value(); }
 
-std::string refusal_of_body(std::string_view path, std::string_view body) {
-  const auto got = order_in_body(route_at(path), body);
+std::string body_error(std::string_view path, std::string_view body) {
+  const auto got = parse_body_request(route_at(path), body);
   return got ? "" : got.error().message + " / " + got.error().hint;
 }
 
@@ -39,22 +39,22 @@ TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
   EXPECT_EQ(route_at("/v1/vm/move").spec, route_at("/v1/vm/migrate").spec);
   EXPECT_TRUE(route_at("/v1/vm/figures").reads);  // released name
   for (const auto* body : {R"({"name": "db", "copies": 3})", R"({"name": "db", "replicas": 3})"})
-    EXPECT_EQ(order_in_body(route_at("/v1/vm/set"), body)->command.value("--replicas"), "3");
+    EXPECT_EQ(parse_body_request(route_at("/v1/vm/set"), body)->command.value("--replicas"), "3");
 }
 
 TEST(routes, each_argument_and_flag_maps_to_one_member) {
-  const std::set<std::string_view> of_terminals{"--yes", "--wide", "--follow", "--once"};
+  const std::set<std::string_view> terminal_flags{"--yes", "--wide", "--follow", "--once"};
   for (const auto& r : routes()) {
     if (r.is != route::kind::call) continue;
     const auto file = std::ranges::find_if(r.spec->args, [](const cli::arg_spec& a) {
       return a.kind == cli::completes::file && !a.name.ends_with("URL");
     });
-    EXPECT_EQ(std::ranges::count(r.members, member::goes::argument, &member::to),
+    EXPECT_EQ(std::ranges::count(r.parameters, parameter::target::argument, &parameter::to),
               file - r.spec->args.begin())
         << r.path;
     for (const auto& f : r.spec->flags)
-      EXPECT_EQ(std::ranges::count(r.members, f.name, &member::flag),
-                of_terminals.contains(f.name) ? 0 : 1)
+      EXPECT_EQ(std::ranges::count(r.parameters, f.name, &parameter::flag),
+                terminal_flags.contains(f.name) ? 0 : 1)
           << r.path << " " << f.name;
   }
 }
@@ -72,16 +72,17 @@ TEST(routes, get_routes_never_change_state) {
 // A flag that reads a local file must be marked as such. Otherwise, an API caller could make the
 // node read one of its own files.
 TEST(routes, a_file_flag_carries_the_contents_or_is_a_path_on_the_vms_node) {
-  const std::set<std::string_view> of_nodes{"--kernel", "--initrd", "--disk-image",
-                                            "--backing-image", "--on-node"};
+  const std::set<std::string_view> node_path_flags{"--kernel", "--initrd", "--disk-image",
+                                                   "--backing-image", "--on-node"};
   for (const auto& r : routes())
     for (const auto& f : r.spec->flags) {
       const bool names_a_file = f.value.find("FILE") != std::string_view::npos || f.value == "DIR";
-      EXPECT_TRUE(!names_a_file || f.kind == cli::completes::file || of_nodes.contains(f.name))
+      EXPECT_TRUE(!names_a_file || f.kind == cli::completes::file ||
+                  node_path_flags.contains(f.name))
           << r.path << " " << f.name;
     }
-  const auto got = order_in_body(route_at("/v1/vm/create"),
-                                 R"({"name":"a","ssh_key":["/etc/a","b"],"user_data":"/etc/c"})");
+  const auto got = parse_body_request(
+      route_at("/v1/vm/create"), R"({"name":"a","ssh_key":["/etc/a","b"],"user_data":"/etc/c"})");
   ASSERT_TRUE(got);
   EXPECT_THAT(got->command.values("--ssh-key"), ElementsAre("the text", "text 2"));
   EXPECT_EQ(got->command.texts.at(got->command.value("--user-data").value()), "/etc/c");
@@ -89,22 +90,25 @@ TEST(routes, a_file_flag_carries_the_contents_or_is_a_path_on_the_vms_node) {
        {"/v1/backup/create", "/v1/backup/restore", "/v1/vm/copy", "/v1/vm/screen"})
     for (const auto& r : routes())
       EXPECT_TRUE(r.path != path || r.has_file() ||
-                  std::ranges::count(r.members, member::goes::argument, &member::to) == 0)
+                  std::ranges::count(r.parameters, parameter::target::argument, &parameter::to) ==
+                      0)
           << path;
   const auto& upload = *find_route("/v1/backup/restore", "PUT").value();
-  EXPECT_THAT(order_in_query(upload, "vm=b").value().command.args, ElementsAre("the body", "b"));
-  EXPECT_THAT(refusal_of_body("/v1/image/add", R"({"image":"a","url":"/etc/a"})"),
+  EXPECT_THAT(parse_query_request(upload, "vm=b").value().command.args,
+              ElementsAre("the body", "b"));
+  EXPECT_THAT(body_error("/v1/image/add", R"({"image":"a","url":"/etc/a"})"),
               HasSubstr("must begin with http"));
 }
 
 TEST(routes, only_single_entry_commands_support_an_operation_id_and_a_dry_run) {
   for (const auto* path : {"/v1/vm/create", "/v1/vm/stop", "/v1/node/drain", "/v1/access/grant"}) {
     EXPECT_TRUE(route_at(path).is_one_entry) << path;
-    EXPECT_EQ(std::ranges::count(route_at(path).members, "dry_run", &member::name), 1) << path;
+    EXPECT_EQ(std::ranges::count(route_at(path).parameters, "dry_run", &parameter::name), 1)
+        << path;
   }
   for (const auto* path : {"/v1/token/create", "/v1/cluster/remove", "/v1/snapshot/create"}) {
     EXPECT_FALSE(route_at(path).is_one_entry) << path;
-    EXPECT_THAT(refusal_of_body(path, R"({"dry_run":true})"), HasSubstr("has no member"));
+    EXPECT_THAT(body_error(path, R"({"dry_run":true})"), HasSubstr("has no member"));
   }
 }
 
@@ -113,8 +117,9 @@ TEST(request_parsing, a_query_and_a_body_parse_like_the_command_line) {
   const auto line = cli::parse_command(
       cli::split_words("vm stop --force --timeout 2.5 --label a=1 -- --tenant=x B").value());
   for (const auto& got :
-       {order_in_query(stop, "name=--tenant%3Dx&force&name=B&timeout=2.5&label=a=1&fields=a,b"),
-        order_in_body(stop, R"({"name":["--tenant=x","B"],"force":true,"timeout":2.5,
+       {parse_query_request(stop,
+                            "name=--tenant%3Dx&force&name=B&timeout=2.5&label=a=1&fields=a,b"),
+        parse_body_request(stop, R"({"name":["--tenant=x","B"],"force":true,"timeout":2.5,
                                 "label":"a=1","tenant":null,"dry_run":false,"fields":["a","b"]})")}) {
     ASSERT_TRUE(got) << got.error().message;
     EXPECT_EQ(got->command.args, line->args);
@@ -137,8 +142,8 @@ TEST(request_parsing, explains_why_a_body_is_invalid) {
       {R"({"name":"a","wait":"done"})", "wait: \"done\" is not known"},
       {R"({"name":"a","format":"table"})", "has no member \"format\" / it takes name, like,"},
       {R"({"name":"a","restart":"alway"})", "did you mean always?"}};
-  for (const auto& [body, says] : cases)
-    EXPECT_THAT(refusal_of_body("/v1/vm/create", body), HasSubstr(says));
+  for (const auto& [body, expected] : cases)
+    EXPECT_THAT(body_error("/v1/vm/create", body), HasSubstr(expected));
 }
 
 TEST(openapi, describes_every_route_and_has_no_dangling_references) {

@@ -19,15 +19,15 @@
 namespace blixard::api {
 namespace {
 
-class visitor {
+class test_client {
  public:
-  explicit visitor(const net::address& to, std::string_view says = {})
+  explicit test_client(const net::address& to, std::string_view first_bytes = {})
       : fd_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
     const timeval timeout{60, 0};
     ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     const sockaddr_in where{AF_INET, htons(to.port()), {htonl(INADDR_LOOPBACK)}};
     EXPECT_EQ(::connect(fd_.get(), reinterpret_cast<const sockaddr*>(&where), sizeof where), 0);
-    send(says);
+    send(first_bytes);
   }
   void send(std::string_view bytes) const {
     (void)::send(fd_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
@@ -57,12 +57,13 @@ class running_server : public ::testing::Test, public net::transport_handler {
     http->stop();
     loop.stop();
     io_thread.join();
-    EXPECT_EQ(gone.load(), guests.size()) << "the node should see every client disconnect";
+    EXPECT_EQ(disconnects.load(), client_ids.size())
+        << "the node should see every client disconnect";
   }
 
   void on_frames(const net::connection_info& from, std::span<const frame_ptr> frames) override {
-    guests.insert(from.id);
-    ++asked;
+    client_ids.insert(from.id);
+    ++requests;
     pb::Query q;
     if (!parse(q, frames[0]->body()) || !q.has_kv_get()) return;
     pb::Answer a;
@@ -71,7 +72,7 @@ class running_server : public ::testing::Test, public net::transport_handler {
     EXPECT_TRUE(io.send(from.id, frame::make(head, to_slice(a))));
   }
   void on_disconnected(const net::connection_info& /*who*/, net::close_reason /*why*/) override {
-    ++gone;
+    ++disconnects;
   }
 
   template <class Count>
@@ -80,8 +81,8 @@ class running_server : public ::testing::Test, public net::transport_handler {
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     return count >= wanted;
   }
-  [[nodiscard]] visitor visit(std::string_view says = {}) const {
-    return visitor(http->address(), says);
+  [[nodiscard]] test_client open_client(std::string_view first_bytes = {}) const {
+    return test_client(http->address(), first_bytes);
   }
 
   static constexpr std::string_view unanswered = "GET /v1/vm/list?timeout=600 HTTP/1.1\r\n\r\n";
@@ -94,16 +95,16 @@ class running_server : public ::testing::Test, public net::transport_handler {
   net::loop loop;
   net::transport io{loop, pool, *this, {.self = node_id{1}}};
   std::thread io_thread;
-  std::set<connection_id> guests;
-  std::atomic<std::size_t> asked{0};
-  std::atomic<std::size_t> gone{0};
+  std::set<connection_id> client_ids;
+  std::atomic<std::size_t> requests{0};
+  std::atomic<std::size_t> disconnects{0};
 };
 
 TEST_F(running_server, closes_idle_and_slow_connections) {
   start({.head_ms = 200, .body_ms = 200, .idle_ms = 200});
-  const auto silent = visit();
-  const auto half_head = visit("GET /v1/vm");
-  const auto half_body = visit(std::string(post) + "Content-Length: 9\r\n\r\n{");
+  const auto silent = open_client();
+  const auto half_head = open_client("GET /v1/vm");
+  const auto half_body = open_client(std::string(post) + "Content-Length: 9\r\n\r\n{");
   EXPECT_EQ(silent.status(), "end");
   EXPECT_EQ(half_head.status(), "408");
   EXPECT_EQ(half_body.status(), "408");
@@ -112,13 +113,14 @@ TEST_F(running_server, closes_idle_and_slow_connections) {
 TEST_F(running_server, limits_body_size_per_request_and_in_total) {
   start({.body_max_bytes = 200'000, .bodies_max_bytes = 250'000});
   const auto head = [](const std::string& more) { return std::string(post) + more + "\r\n\r\n"; };
-  EXPECT_EQ(visit(head("Expect: 100-continue\r\nContent-Length: 200001")).status(), "413");
-  EXPECT_EQ(visit(head("Expect: 100-continue\r\nContent-Length: 200000")).status(), "100");
+  EXPECT_EQ(open_client(head("Expect: 100-continue\r\nContent-Length: 200001")).status(), "413");
+  EXPECT_EQ(open_client(head("Expect: 100-continue\r\nContent-Length: 200000")).status(), "100");
   EXPECT_EQ(
-      visit(head("Transfer-Encoding: chunked") + "fffff\r\n" + std::string(200'001, ' ')).status(),
+      open_client(head("Transfer-Encoding: chunked") + "fffff\r\n" + std::string(200'001, ' '))
+          .status(),
       "413");
   const auto most = head("Content-Length: 200000") + std::string(199'999, ' ');
-  const std::array both{visit(most), visit(most)};
+  const std::array both{open_client(most), open_client(most)};
   ASSERT_TRUE(reaches(http->counters().dropped, 1));
   for (const auto& one : both) one.send(" ");
   EXPECT_THAT((std::array{both[0].status(), both[1].status()}),
@@ -130,33 +132,33 @@ TEST_F(running_server, evicts_idle_connections_and_reserves_some_for_non_stream_
   constexpr std::string_view stream =
       "GET /v1/vm/console?name=a HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
       "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n";
-  const std::array streams{visit(stream), visit(stream), visit(stream)};
-  ASSERT_TRUE(reaches(asked, 3));
-  EXPECT_EQ(visit(stream).status(), "429");
-  const auto idle = visit();
-  const auto busy = visit(unanswered);
+  const std::array streams{open_client(stream), open_client(stream), open_client(stream)};
+  ASSERT_TRUE(reaches(requests, 3));
+  EXPECT_EQ(open_client(stream).status(), "429");
+  const auto idle = open_client();
+  const auto busy = open_client(unanswered);
   EXPECT_EQ(idle.status(), "end");
-  ASSERT_TRUE(reaches(asked, 4));
-  EXPECT_EQ(visit(answered).status(), "end");
+  ASSERT_TRUE(reaches(requests, 4));
+  EXPECT_EQ(open_client(answered).status(), "end");
 }
 
 TEST_F(running_server, drops_clients_that_do_not_read_and_serves_the_others) {
   start({.answers_max_bytes = 2 * limits::MiB});
   std::string many;
   for (int i = 0; i < 100; ++i) many += answered;
-  std::vector<visitor> deaf;
-  deaf.reserve(8);
-  for (int i = 0; i < 8; ++i) deaf.push_back(visit(many));
+  std::vector<test_client> non_readers;
+  non_readers.reserve(8);
+  for (int i = 0; i < 8; ++i) non_readers.push_back(open_client(many));
   ASSERT_TRUE(reaches(http->counters().dropped, 7));
-  EXPECT_LT(asked, 100U) << "a pipelined request waits until the previous response is read";
-  EXPECT_EQ(visit(answered).status(), "200");
+  EXPECT_LT(requests, 100U) << "a pipelined request waits until the previous response is read";
+  EXPECT_EQ(open_client(answered).status(), "200");
 }
 
 TEST_F(running_server, times_out_if_the_node_does_not_answer_and_releases_closed_connections) {
   start({.answer_ms = 200});
-  EXPECT_EQ(visit("GET /v1/vm/list?timeout=0.01 HTTP/1.1\r\n\r\n").status(), "504");
-  (void)visit(unanswered);
-  EXPECT_TRUE(reaches(gone, 2));
+  EXPECT_EQ(open_client("GET /v1/vm/list?timeout=0.01 HTTP/1.1\r\n\r\n").status(), "504");
+  (void)open_client(unanswered);
+  EXPECT_TRUE(reaches(disconnects, 2));
 }
 
 }  // namespace

@@ -18,7 +18,7 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 using header_list = std::vector<std::pair<std::string_view, std::string_view>>;
 
-struct played_client final : client_end {
+struct fake_client final : client_end {
   void answer(const http_answer& whole) override { answered = whole; }
   void open_stream(const http_answer& head) override { answered = head; }
   void write(std::string_view bytes) override { out += bytes; }
@@ -35,7 +35,7 @@ struct played_client final : client_end {
   std::uint64_t now_ms = 1000;
 };
 
-class served : public ::testing::Test {
+class service_test : public ::testing::Test {
  protected:
   /// Starts a request. Returns the HTTP status if it is answered immediately, otherwise 0.
   int ask(std::string_view target, std::string_view body = {}, header_list headers = {}) {
@@ -62,7 +62,7 @@ class served : public ::testing::Test {
     return client.answered.status;
   }
 
-  [[nodiscard]] pb::Query question() const {
+  [[nodiscard]] pb::Query pending_query() const {
     pb::Query out;
     EXPECT_TRUE(parse(out, node.calls.at(0).what.body));
     return out;
@@ -83,16 +83,16 @@ class served : public ::testing::Test {
     work->turn();
   }
 
-  static std::string word_with(char secret) {
-    return net::word{.authority = std::string(16, 'a'),
-                     .secret = std::string(16, secret),
-                     .addresses = {{"127.0.0.1", 7001}}}
+  static std::string token_with(char secret) {
+    return net::token{.authority = std::string(16, 'a'),
+                      .secret = std::string(16, secret),
+                      .addresses = {{"127.0.0.1", 7001}}}
         .text();
   }
 
   service api{page_files({}, {}), "1", [] { return node_id{2}; }};
   shell::test::scripted_port node;
-  played_client client;
+  fake_client client;
   std::optional<net::proof> certificate;  // nullopt means no TLS
   std::optional<net::proof> shown;
   std::unique_ptr<exchange> work;
@@ -108,35 +108,35 @@ TEST(status, distinguishes_unknown_outcomes_and_sets_retry_after) {
   EXPECT_THAT(busy.headers, HasSubstr("Retry-After: 2\r\n"));
 }
 
-TEST_F(served, with_tls_only_requests_with_credentials_reach_the_node) {
+TEST_F(service_test, with_tls_only_requests_with_credentials_reach_the_node) {
   certificate = net::proof{};
   EXPECT_EQ(ask("/v1/vm/list"), 401);
   EXPECT_EQ(ask("/v1/no/such"), 401);
   EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", "__Host-blixard="}}), 401);
   EXPECT_TRUE(node.calls.empty());
-  const auto bearer = "bearer " + word_with('b');
-  const auto cookie = "a=b; __Host-blixard=" + word_with('c');
+  const auto bearer = "bearer " + token_with('b');
+  const auto cookie = "a=b; __Host-blixard=" + token_with('c');
   EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", cookie}}), 0);
   EXPECT_EQ(shown.value().token, net::hash_of_secret(std::string(16, 'c')));
   EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", cookie}, {"Authorization", bearer}}), 0);
   EXPECT_EQ(shown.value().token, net::hash_of_secret(std::string(16, 'b')));
 }
 
-TEST_F(served, login_sets_a_cookie_only_for_a_token_that_the_node_accepts) {
+TEST_F(service_test, login_sets_a_cookie_only_for_a_token_that_the_node_accepts) {
   certificate = net::proof{};
-  const auto body = R"({"token":")" + word_with('t') + "\"}";
+  const auto body = R"({"token":")" + token_with('t') + "\"}";
   ASSERT_EQ(ask("/v1/login", body), 0);
   node.fail(0, errc::unauthenticated);
   EXPECT_THAT(client.answered.headers, Not(HasSubstr("Cookie")));
   ASSERT_EQ(ask("/v1/login", body), 0);
   node.answer(0, {});
-  EXPECT_THAT(client.answered.headers, HasSubstr("Set-Cookie: __Host-blixard=" + word_with('t')));
+  EXPECT_THAT(client.answered.headers, HasSubstr("Set-Cookie: __Host-blixard=" + token_with('t')));
 }
 
 TEST(origin, must_match_the_host_which_must_be_loopback_without_tls) {
   const auto is_foreign = [](header_list headers, bool has_tls) {
     headers.emplace_back("Host", "a:7080");
-    return why_foreign({.headers = std::move(headers)}, has_tls).has_value();
+    return check_origin({.headers = std::move(headers)}, has_tls).has_value();
   };
   EXPECT_FALSE(is_foreign({}, true));
   EXPECT_FALSE(is_foreign({{"Origin", "https://a:7080"}, {"Sec-Fetch-Site", "same-origin"}}, true));
@@ -145,15 +145,15 @@ TEST(origin, must_match_the_host_which_must_be_loopback_without_tls) {
     EXPECT_TRUE(is_foreign({{"Origin", other}}, true)) << other;
   EXPECT_TRUE(is_foreign({{"Sec-Fetch-Site", "same-site"}}, true));
   for (const auto* host : {"localhost", "localhost:1", "127.0.0.2:7080", "[::1]", "[::1]:7080"})
-    EXPECT_FALSE(why_not_this_host({.headers = {{"Host", host}}})) << host;
+    EXPECT_FALSE(check_host_header({.headers = {{"Host", host}}})) << host;
   for (const auto* host : {"", "localhost.a", "127.0.0.1.a:7080", "10.0.0.1", "a:127.0.0.1"})
-    EXPECT_TRUE(why_not_this_host({.headers = {{"Host", host}}})) << host;
+    EXPECT_TRUE(check_host_header({.headers = {{"Host", host}}})) << host;
 }
 
-TEST_F(served, an_idempotency_key_maps_to_a_cluster_session_per_token) {
+TEST_F(service_test, an_idempotency_key_maps_to_a_cluster_session_per_token) {
   certificate = net::proof{};
   const auto session_with = [&](char secret, std::string_view key) {
-    const auto bearer = "Bearer " + word_with(secret);
+    const auto bearer = "Bearer " + token_with(secret);
     EXPECT_EQ(ask("/v1/vm/stop", R"({"name":"a"})",
                   {{"Authorization", bearer}, {"Idempotency-Key", key}}),
               0);
@@ -164,7 +164,8 @@ TEST_F(served, an_idempotency_key_maps_to_a_cluster_session_per_token) {
   EXPECT_NE(session_with('a', "k"), session_with('b', "k"));
 }
 
-TEST_F(served, a_local_idempotency_key_is_released_after_a_transient_error_but_not_a_disconnect) {
+TEST_F(service_test,
+       a_local_idempotency_key_is_released_after_a_transient_error_but_not_a_disconnect) {
   const auto snapshot = [&] {
     return ask("/v1/cluster/snapshot", "{}", {{"Idempotency-Key", "k"}});
   };
@@ -178,15 +179,15 @@ TEST_F(served, a_local_idempotency_key_is_released_after_a_transient_error_but_n
   EXPECT_TRUE(node.calls.empty());
 }
 
-TEST_F(served, only_authorised_callers_can_use_a_local_idempotency_key_or_read_its_result) {
+TEST_F(service_test, only_authorised_callers_can_use_a_local_idempotency_key_or_read_its_result) {
   certificate = net::proof{};
-  const auto bearer = "Bearer " + word_with('a');
-  const auto snapshot = [&](errc at_the_door) {
+  const auto bearer = "Bearer " + token_with('a');
+  const auto snapshot = [&](errc auth_result) {
     EXPECT_EQ(
         ask("/v1/cluster/snapshot", "{}", {{"Authorization", bearer}, {"Idempotency-Key", "k"}}),
         0);
-    EXPECT_TRUE(question().has_whoami());
-    at_the_door == errc::ok ? node.answer(0, {}) : node.fail(0, at_the_door);
+    EXPECT_TRUE(pending_query().has_whoami());
+    auth_result == errc::ok ? node.answer(0, {}) : node.fail(0, auth_result);
     return client.answered.status;
   };
   EXPECT_EQ(snapshot(errc::permission_denied), 403);
@@ -197,7 +198,7 @@ TEST_F(served, only_authorised_callers_can_use_a_local_idempotency_key_or_read_i
   EXPECT_TRUE(node.calls.empty());
 }
 
-TEST_F(served, a_backup_download_applies_backpressure_and_omits_the_last_chunk_on_failure) {
+TEST_F(service_test, a_backup_download_applies_backpressure_and_omits_the_last_chunk_on_failure) {
   ASSERT_EQ(ask("/v1/cluster/backup"), 0);
   pb::Answer first;
   first.mutable_backup()->set_id(7);
@@ -207,15 +208,16 @@ TEST_F(served, a_backup_download_applies_backpressure_and_omits_the_last_chunk_o
   EXPECT_TRUE(node.calls.empty());
   EXPECT_EQ(std::exchange(client.out, {}), "a\r\n0123456789\r\n");
   turn_later();
-  EXPECT_EQ(question().backup().id(), 7U);
+  EXPECT_EQ(pending_query().backup().id(), 7U);
   node.fail(0, errc::unauthenticated);
   EXPECT_TRUE(client.has_ended);
   EXPECT_EQ(client.out, "");
 }
 
-TEST_F(served, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out) {
+TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out) {
   const auto& by = *find_route("/v1/image/add", "PUT").value();
-  work = make_image_upload({&by, order_in_query(by, "image=a").value(), 5, true}, node, client);
+  work =
+      make_image_upload({&by, parse_query_request(by, "image=a").value(), 5, true}, node, client);
   const auto node_has = [&](std::uint64_t bytes) {
     pb::Answer a;
     a.mutable_job()->set_done_bytes(bytes);
@@ -223,7 +225,7 @@ TEST_F(served, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out
   };
   work->turn();
   node.fail(0, errc::not_found);
-  EXPECT_EQ(question().upload().total(), 5U);
+  EXPECT_EQ(pending_query().upload().total(), 5U);
   EXPECT_EQ(client.out, "");
   node_has(0);
   EXPECT_THAT(client.out, HasSubstr("100 Continue"));
@@ -231,7 +233,7 @@ TEST_F(served, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out
   turn_later();
   node.fail(0, errc::overloaded);
   turn_later();
-  EXPECT_EQ(question().upload().data(), "abc");
+  EXPECT_EQ(pending_query().upload().data(), "abc");
   node_has(3);
   turn_later();
   EXPECT_EQ(client.answered.status, 0);
@@ -243,12 +245,12 @@ TEST_F(served, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out
 }
 
 /// Fixture for `vm copy`. Scripts in the fake guest always succeed.
-class copied : public served {
+class vm_copy_test : public service_test {
  protected:
   void begin(const char* method, const char* query, announced_body body = {}) {
     const auto& by = *find_route("/v1/vm/copy", method).value();
-    work = make_call({.by = &by, .wanted = order_in_query(by, query).value(), .body = body}, node,
-                     client);
+    work = make_call({.by = &by, .wanted = parse_query_request(by, query).value(), .body = body},
+                     node, client);
     work->turn();
   }
   void script_prints(const std::string& text) {
@@ -264,7 +266,7 @@ class copied : public served {
   }
 };
 
-TEST_F(copied, an_upload_is_streamed_into_the_guest_and_a_failed_chunk_is_retried) {
+TEST_F(vm_copy_test, an_upload_is_streamed_into_the_guest_and_a_failed_chunk_is_retried) {
   begin("PUT", "to=db:/etc/a", {5, true});
   EXPECT_EQ(client.out, "") << "no 100 Continue yet: the guest may reject the path";
   script_prints("/etc/a");
@@ -276,14 +278,14 @@ TEST_F(copied, an_upload_is_streamed_into_the_guest_and_a_failed_chunk_is_retrie
   work->turn();
   node.fail(0, errc::overloaded);
   turn_later();
-  EXPECT_EQ(question().guest_file().data(), "abcde");
+  EXPECT_EQ(pending_query().guest_file().data(), "abcde");
   guest_has("");
-  EXPECT_EQ(*question().guest_exec().argv().rbegin(), "644");
+  EXPECT_EQ(*pending_query().guest_exec().argv().rbegin(), "644");
   script_prints("");
   EXPECT_THAT(client.answered.body, HasSubstr(R"("file":"db:/etc/a","bytes":5)"));
 }
 
-TEST_F(copied, an_incomplete_upload_leaves_nothing_in_the_guest) {
+TEST_F(vm_copy_test, an_incomplete_upload_leaves_nothing_in_the_guest) {
   begin("PUT", "to=db:/etc/a", {5});
   script_prints("/etc/a");
   client.now_ms += http_file::silence_max_ms - 2000;
@@ -295,7 +297,7 @@ TEST_F(copied, an_incomplete_upload_leaves_nothing_in_the_guest) {
   EXPECT_EQ(node.cancelled, 1);  // the script that removes the partial file
 }
 
-TEST_F(copied, a_download_applies_backpressure_and_omits_the_last_chunk_on_failure) {
+TEST_F(vm_copy_test, a_download_applies_backpressure_and_omits_the_last_chunk_on_failure) {
   begin("GET", "from=db:/tmp/a%22%0D%0Ab");
   script_prints("9 644");
   guest_has("abc");
@@ -304,13 +306,13 @@ TEST_F(copied, a_download_applies_backpressure_and_omits_the_last_chunk_on_failu
   EXPECT_TRUE(node.calls.empty());
   EXPECT_EQ(std::exchange(client.out, {}), "3\r\nabc\r\n");
   work->turn();
-  EXPECT_EQ(question().guest_file().offset(), 3U);
+  EXPECT_EQ(pending_query().guest_file().offset(), 3U);
   node.fail(0, errc::not_found);
   EXPECT_TRUE(client.has_ended);
   EXPECT_EQ(client.out, "");
 }
 
-TEST_F(copied, paths_on_the_node_are_rejected) {
+TEST_F(vm_copy_test, paths_on_the_node_are_rejected) {
   for (const auto& [method, query] :
        {std::pair{"GET", "from=/etc/hostname"}, {"PUT", "to=/tmp/a"}, {"PUT", "to=db:/tmp/"}}) {
     client.answered.status = 0;
@@ -334,11 +336,11 @@ TEST(idempotency_cache, evicts_the_oldest_entries_at_the_count_and_size_limits) 
   EXPECT_FALSE(kept.begin("1024", "r"));
 }
 
-TEST_F(served, a_dry_run_sends_only_queries) {
+TEST_F(service_test, a_dry_run_sends_only_queries) {
   ASSERT_EQ(ask("/v1/vm/delete", R"({"name":["a","b"],"dry_run":true,"wait":"deleted"})"), 0);
   for (const auto* name : {"a", "b"}) {
     pb::Command tried;
-    ASSERT_TRUE(tried.ParseFromString(question().trial()));
+    ASSERT_TRUE(tried.ParseFromString(pending_query().trial()));
     EXPECT_EQ(tried.vm_action().name(), name);
     EXPECT_EQ(node.calls[0].what.kind, frame_kind::query);
     node.answer(0, {});
@@ -347,9 +349,9 @@ TEST_F(served, a_dry_run_sends_only_queries) {
   EXPECT_TRUE(node.calls.empty());
 }
 
-TEST_F(served, only_the_last_event_of_an_entry_has_an_id_and_a_slow_reader_gets_one_page) {
+TEST_F(service_test, only_the_last_event_of_an_entry_has_an_id_and_a_slow_reader_gets_one_page) {
   ASSERT_EQ(ask("/v1/event/follow?after=3", {}, {{"Last-Event-ID", "5"}}), 0);
-  EXPECT_EQ(question().event_list().after(), 5U);
+  EXPECT_EQ(pending_query().event_list().after(), 5U);
   node_has_events({6, 6}, 9);
   EXPECT_THAT(client.out, ::testing::MatchesRegex(
                               "event: event\ndata: [^\n]*\n\nevent: event\nid: 6\ndata: [^\n]*\n\n"
@@ -359,21 +361,21 @@ TEST_F(served, only_the_last_event_of_an_entry_has_an_id_and_a_slow_reader_gets_
   EXPECT_TRUE(node.calls.empty());
   client.out.clear();
   turn_later();
-  EXPECT_EQ(question().event_list().after(), 9U);
+  EXPECT_EQ(pending_query().event_list().after(), 9U);
   EXPECT_EQ(node.calls[0].what.kind, frame_kind::local);
   node_has_events({}, 9, 500);
   EXPECT_THAT(client.out, HasSubstr("event: failure\n"));
   EXPECT_TRUE(client.has_ended);
 }
 
-TEST_F(served, resuming_after_events_were_discarded_returns_410) {
+TEST_F(service_test, resuming_after_events_were_discarded_returns_410) {
   ASSERT_EQ(ask("/v1/event/follow", {}, {{"Last-Event-ID", "5"}}), 0);
   node_has_events({500}, 500, 500);
   EXPECT_EQ(client.answered.status, 410);
   EXPECT_EQ(ask("/v1/event/follow", {}, {{"Last-Event-ID", "x"}}), 400);
 }
 
-TEST_F(served, an_unread_console_buffers_one_chunk_and_reports_skipped_bytes) {
+TEST_F(service_test, an_unread_console_buffers_one_chunk_and_reports_skipped_bytes) {
   ASSERT_EQ(ask("/v1/vm/console?name=web", {},
                 {{"Connection", "Upgrade"},
                  {"Upgrade", "websocket"},

@@ -67,11 +67,11 @@ std::multimap<std::string, std::string> documented() {
   std::ifstream in(BLIXARD_SOURCES "/apps/manual/reference/cli.md");
   std::multimap<std::string, std::string> out;
   const std::regex row{R"(\| `(\w+)[ `][^|]*\| (.*) \|)"};
-  bool is_there = false;
+  bool is_present = false;
   for (std::string line; std::getline(in, line);) {
-    if (line.starts_with("## ")) is_there = line == "## Answers";
+    if (line.starts_with("## ")) is_present = line == "## Answers";
     std::smatch cells;
-    if (is_there && std::regex_match(line, cells, row)) out.emplace(cells[1], cells[2]);
+    if (is_present && std::regex_match(line, cells, row)) out.emplace(cells[1], cells[2]);
   }
   return out;
 }
@@ -102,9 +102,9 @@ TEST(answers, every_command_is_documented) {
   const auto begin = page.find("\n## Answers");
   const auto section = page.substr(begin, page.find("\n## ", begin + 1) - begin);
   for (const auto& c : command_table()) {
-    const bool is_asked = c.act == action::request || c.act == action::several ||
-                          c.act == action::wait_vm || c.act == action::follow;
-    if (is_asked) {
+    const bool sends_request = c.act == action::request || c.act == action::several ||
+                               c.act == action::wait_vm || c.act == action::follow;
+    if (sends_request) {
       EXPECT_NE(section.find("`" + c.name() + "`"), std::string::npos) << c.name();
     }
   }

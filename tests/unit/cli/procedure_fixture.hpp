@@ -57,8 +57,8 @@ class procedure_test : public testing::Test {
       most_open = std::max(most_open, open.size());
       if (s.what == kind::ask) {
         questions.push_back(s.question);
-        now_ms += thinks_ms;
-        s = t.on_choice(yes, {++now_ms, 0});
+        now_ms += prompt_delay_ms;
+        s = t.on_confirmation(yes, {++now_ms, 0});
       } else if (s.what == kind::send && !open.empty()) {
         const auto [which, r] = std::move(open.front());
         open.pop_front();
@@ -76,7 +76,7 @@ class procedure_test : public testing::Test {
   std::vector<std::string> questions;
   std::vector<std::string> notes;
   std::size_t most_open = 0;
-  std::uint64_t thinks_ms = 0;
+  std::uint64_t prompt_delay_ms = 0;
   std::uint64_t now_ms = 1000;
 };
 

@@ -105,11 +105,11 @@ TEST_F(client_test, the_node_receives_the_body_and_the_deadline) {
   outcome_of_call call;
   submit(call, 1500, "the body");
   until([&] { return !node.requests.empty(); }, {&node});
-  const auto& asked = node.requests[0];
-  EXPECT_EQ(asked.body, "the body");
-  EXPECT_EQ(asked.header.kind, frame_kind::command);
-  EXPECT_LE(asked.header.deadline_ms, 1500u);
-  EXPECT_GT(asked.header.deadline_ms, 0u);
+  const auto& received = node.requests[0];
+  EXPECT_EQ(received.body, "the body");
+  EXPECT_EQ(received.header.kind, frame_kind::command);
+  EXPECT_LE(received.header.deadline_ms, 1500u);
+  EXPECT_GT(received.header.deadline_ms, 0u);
 }
 
 TEST_F(client_test, the_next_address_is_tried_when_a_node_is_gone) {
@@ -337,10 +337,10 @@ TEST_F(client_test, an_abandoned_connection_stays_open_for_its_outstanding_reque
   make({hung.where(), other.where()});
   connect_to(hung);
   outcome_of_call late;
-  outcome_of_call patient;
+  outcome_of_call long_running;
   outcome_of_call cancelled;
   submit(late, 60);
-  submit(patient);
+  submit(long_running);
   const auto id = submit(cancelled);
   until([&] { return late.calls == 1; }, {&hung, &other});
   outcome_of_call next;
@@ -348,8 +348,8 @@ TEST_F(client_test, an_abandoned_connection_stays_open_for_its_outstanding_reque
   until([&] { return other.requests.size() == 1; }, {&hung, &other});
   client_->cancel(id);
   for (const auto& r : hung.requests) hung.answer(r, {});  // the node recovers
-  until([&] { return patient.calls == 1 && hung.connections_ended == 1; }, {&hung, &other});
-  EXPECT_FALSE(patient.failed);
+  until([&] { return long_running.calls == 1 && hung.connections_ended == 1; }, {&hung, &other});
+  EXPECT_FALSE(long_running.failed);
   EXPECT_EQ(late.calls, 1);
   EXPECT_EQ(cancelled.calls, 0);
   outcome_of_call last;
@@ -367,17 +367,17 @@ TEST_F(client_test, an_abandoned_connection_may_break_and_be_reopened) {
     auto& hung = round % 2 == 0 ? first : second;
     auto& other = round % 2 == 0 ? second : first;
     outcome_of_call late;
-    outcome_of_call patient;
+    outcome_of_call long_running;
     const auto before = other.requests.size();
     submit(late, 60);
-    submit(patient);
+    submit(long_running);
     until([&] { return late.calls == 1; }, {&hung, &other});
     outcome_of_call next;
     submit(next, 10'000);
     until([&] { return other.requests.size() == before + 1; }, {&hung, &other});
     hung.drop_connections();
-    until([&] { return patient.calls == 1; }, {&hung, &other});
-    EXPECT_EQ(patient.failed->code, errc::connection_lost);
+    until([&] { return long_running.calls == 1; }, {&hung, &other});
+    EXPECT_EQ(long_running.failed->code, errc::connection_lost);
     EXPECT_EQ(next.calls, 0);
     other.answer(other.requests.back(), {});
     until([&] { return next.calls == 1; }, {&hung, &other});

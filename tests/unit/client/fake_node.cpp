@@ -20,12 +20,12 @@ struct fake_node::peer {
   ~peer() { ::close(fd); }
 };
 
-pb::Command fake_node::asked::command() const {
+pb::Command fake_node::received_request::command() const {
   pb::Command out;
   EXPECT_TRUE(out.ParseFromString(body));
   return out;
 }
-pb::Query fake_node::asked::query() const {
+pb::Query fake_node::received_request::query() const {
   pb::Query out;
   EXPECT_TRUE(out.ParseFromString(body));
   return out;
@@ -116,7 +116,7 @@ void fake_node::read_from(int key, peer& p) {
   }
 }
 
-void fake_node::answer(const asked& to, pb::Answer a) {
+void fake_node::answer(const received_request& to, pb::Answer a) {
   const auto at = peers_.find(to.connection);
   if (at == peers_.end()) return;
   if (a.node() == 0) a.set_node(id_);

@@ -18,7 +18,7 @@ namespace blixard::client::test {
 
 class fake_node {
  public:
-  struct asked {
+  struct received_request {
     int connection = -1;
     frame_header header;
     std::string body;
@@ -37,7 +37,7 @@ class fake_node {
   void turn();
 
   /// The requests received, oldest first. The test removes those it has handled.
-  std::deque<asked> requests;
+  std::deque<received_request> requests;
   /// If true, the node reads its connections but never answers the hello.
   bool mute = false;
   /// If true, the node does not answer pings.
@@ -51,7 +51,7 @@ class fake_node {
   /// The number of those connections that the client has closed.
   std::uint64_t connections_ended = 0;
 
-  void answer(const asked& to, pb::Answer a);
+  void answer(const received_request& to, pb::Answer a);
   /// Sends `bytes` unchanged on every connection.
   void send_raw(const std::string& bytes);
   /// Closes every connection. The listener stays open until stop_listening().

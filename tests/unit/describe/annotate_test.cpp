@@ -19,14 +19,14 @@ TEST(annotation, text_is_added_for_each_reason_of_a_vm) {
   *event.mutable_why() = make_reason(reason::STOPPED);
   event.set_times(3);
   EXPECT_TRUE(has_reasons(vm));
-  put_words(a);
+  annotate(a);
   EXPECT_EQ(vm.reason(), "node 2 is down");
   EXPECT_EQ(vm.fix(), "add a node: none is registered");
   ASSERT_EQ(vm.rejected(0).reasons_size(), 1);
   EXPECT_EQ(vm.rejected(0).reasons(0), "another VM has port 80 of the node");
   EXPECT_EQ(vm.events(0).text(), "stopped [3 times]");
   const auto once = a.SerializeAsString();
-  put_words(a);
+  annotate(a);
   EXPECT_EQ(a.SerializeAsString(), once) << "the text is not added twice";
 }
 
@@ -37,7 +37,7 @@ TEST(annotation, text_stored_by_an_earlier_feature_level_is_kept) {
   vm.add_rejected()->add_reasons("is down");
   vm.add_events()->set_text("created");
   const auto before = vm.SerializeAsString();
-  put_words(vm);
+  annotate(vm);
   EXPECT_EQ(vm.SerializeAsString(), before);
 }
 

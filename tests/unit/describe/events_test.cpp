@@ -15,14 +15,14 @@ pb::Event event_of(const char* resource, const reason& why, std::uint32_t error 
   event.set_name("x");
   event.set_error(error);
   *event.mutable_why() = why;
-  put_words(event);
+  annotate(event);
   return event;
 }
 
 TEST(event_text, every_event_code_has_a_text) {
   for (int code = reason::COMMAND; code < reason::WAITS_FOR_VM; ++code) {
     if (!reason::Code_IsValid(code)) continue;
-    const auto text = say(make_reason(static_cast<reason::Code>(code)));
+    const auto text = sentence_for(make_reason(static_cast<reason::Code>(code)));
     EXPECT_FALSE(text.empty() || text.starts_with("reason ")) << code;
   }
 }

@@ -44,16 +44,18 @@ reason make(code c, std::initializer_list<std::uint64_t> n = {},
 // This table and the next four hold the texts that released versions write. Members of a cluster at
 // feature level 0 or 1 must produce exactly these texts.
 
-std::vector<row> of_runs() {
+std::vector<row> run_texts() {
   return {
-      {said("exited with code 3"), "exited with code 3"},
-      {because(make(reason::FINISHED), said("exited with code 0")), "finished: exited with code 0"},
+      {verbatim_reason("exited with code 3"), "exited with code 3"},
+      {because(make(reason::FINISHED), verbatim_reason("exited with code 0")),
+       "finished: exited with code 0"},
       {make(reason::WAITS_FOR_LEASE), "waiting for this node's lease"},
       {make(reason::LEASE_ENDED),
        "stopped, since its node's lease ended and no leader renewed it; it starts again with the "
        "next one"},
       {make(reason::NOT_UP, {30'000}), "did not come up within 30 s"},
-      {because(make(reason::NOT_UP, {30'000}), said("oops")), "did not come up within 30 s: oops"},
+      {because(make(reason::NOT_UP, {30'000}), verbatim_reason("oops")),
+       "did not come up within 30 s: oops"},
       {make(reason::NOT_BOOTED, {1500}), "the guest did not come up within 1.5 s"},
       {make(reason::NOT_STOPPED, {20'000}), "did not shut down within 20 s and was killed"},
       {make(reason::ASKED_TO_STOP, {12'000}), "asked to shut down; it has 12 s, then it is killed"},
@@ -61,22 +63,23 @@ std::vector<row> of_runs() {
       {process("there is no QEMU"), "a process, no virtual machine: there is no QEMU"},
       {make(reason::WILL_BE_PROCESS, {2}),
        "will be a process, no virtual machine: node 2 does not offer QEMU"},
-      {with_then(said("boom"), make(reason::RESTARTS, {1, 3, 5000})),
+      {with_then(verbatim_reason("boom"), make(reason::RESTARTS, {1, 3, 5000})),
        "boom (restart 1 of 3 in 5 s)"},
-      {with_then(said("boom"), make(reason::GAVE_UP_AFTER, {5})),
+      {with_then(verbatim_reason("boom"), make(reason::GAVE_UP_AFTER, {5})),
        "boom (gave up after 5 restarts)"},
-      {with_then(said("boom"), make(reason::STAYS_FAILED)),
+      {with_then(verbatim_reason("boom"), make(reason::STAYS_FAILED)),
        "boom (not started again: its restart policy is 'never')"},
-      {with_then(said("boom"), make(reason::STARTS_AGAIN, {10'000})),
+      {with_then(verbatim_reason("boom"), make(reason::STARTS_AGAIN, {10'000})),
        "boom (starts again in 10 s)"},
   };
 }
 
-std::vector<row> of_places() {
+std::vector<row> location_texts() {
   const auto down = make(reason::NODE_DOWN, {3});
   return {
       {make(reason::NODE_SILENT, {2}), "node 2 does not answer: so it was when it last did"},
-      {because(make(reason::NODE_GAVE_UP, {2}), said("boom")), "node 2 gave it up: boom"},
+      {because(make(reason::NODE_GAVE_UP, {2}), verbatim_reason("boom")),
+       "node 2 gave it up: boom"},
       {down, "node 3 is down"},
       {make(reason::NODE_REMOVED, {3}), "node 3 was removed"},
       {because(make(reason::WAITS_FOR_OTHER), down), "node 3 is down: waits for another node"},
@@ -100,15 +103,15 @@ std::vector<row> of_places() {
   };
 }
 
-std::vector<row> of_histories() {
+std::vector<row> history_texts() {
   return {
       {make(reason::GOT_BACK, {3}), "goes on where it was: node 3 is back"},
       {make(reason::RUNS, {1, 47}), "runs on node 1 as process 47"},
       {make(reason::RUNS, {1, 47}, {"qemu", "kvm"}), "runs on node 1 as process 47, qemu (kvm)"},
       {make(reason::RESUMED), "resumed"},
       {make(reason::PAUSED), "paused"},
-      {because(make(reason::STOPPED), said("so")), "stopped: so"},
-      {because(make(reason::FAILED), said("so")), "failed: so"},
+      {because(make(reason::STOPPED), verbatim_reason("so")), "stopped: so"},
+      {because(make(reason::FAILED), verbatim_reason("so")), "failed: so"},
       {make(reason::CREATED), "created"},
       {make(reason::TOLD_TO_START), "told to start"},
       {make(reason::TOLD_TO_STOP), "told to stop"},
@@ -139,7 +142,7 @@ std::vector<row> of_histories() {
   };
 }
 
-std::vector<row> of_disks() {
+std::vector<row> disk_texts() {
   return {
       {make(reason::GOT_DISK, {}, {"data"}), "got disk 'data'"},
       {make(reason::IS_TO_GET_DISK, {}, {"data"}), "is to get disk 'data'"},
@@ -164,7 +167,7 @@ std::vector<row> of_disks() {
   };
 }
 
-std::vector<row> against_nodes() {
+std::vector<row> rejection_texts() {
   return {
       {make(reason::PINNED, {2}), "the VM is pinned to node 2"},
       {make(reason::NAMES_NO_NODE), "manual placement names no node"},
@@ -195,12 +198,13 @@ std::vector<row> against_nodes() {
 
 std::vector<row> released() {
   std::vector<row> all;
-  for (const auto& rows : {of_runs(), of_places(), of_histories(), of_disks(), against_nodes()})
+  for (const auto& rows :
+       {run_texts(), location_texts(), history_texts(), disk_texts(), rejection_texts()})
     all.insert(all.end(), rows.begin(), rows.end());
   return all;
 }
 
-std::vector<std::pair<reason, std::string>> of_kept_data() {
+std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
   return {
       {make(reason::TOLD_TO_VERIFY, {2}),
        "told to compare the copies of its disk, and to repair them with the data of node 2"},
@@ -229,14 +233,14 @@ std::vector<std::pair<reason, std::string>> of_kept_data() {
 }
 
 TEST(reason_text, describes_disk_verification_the_trash_and_jobs) {
-  for (const auto& [why, text] : of_kept_data()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : verify_trash_and_job_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
-std::vector<row> of_saved_memory() {
+std::vector<row> suspend_texts() {
   return {{make(reason::TOLD_TO_SUSPEND), "told to suspend"},
           {make(reason::SAVES_MEMORY, {3 << 20}), "its memory is being saved: 3 MiB so far"},
           {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its memory takes 3 MiB on node 2"},
-          {because(make(reason::NOT_SUSPENDED), said("no room")),
+          {because(make(reason::NOT_SUSPENDED), verbatim_reason("no room")),
            "its memory could not be saved: no room"},
           {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its memory is on node 2, which is down"},
           {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
@@ -249,26 +253,26 @@ std::vector<row> of_saved_memory() {
 }
 
 TEST(reason_text, describes_suspend_and_resume) {
-  for (const auto& [why, text] : of_saved_memory()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : suspend_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
 TEST(reason_text, is_unchanged_at_levels_0_and_1) {
-  for (const auto& [why, text] : released()) EXPECT_EQ(say(why, 1), text);
+  for (const auto& [why, text] : released()) EXPECT_EQ(sentence_for(why, 1), text);
 }
 
 TEST(reason_text, may_be_reworded_at_later_levels) {
   const auto needs = [](const reason& lack) {
-    return say(because(make(reason::WOULD_NEED, {1}), lack));
+    return sentence_for(because(make(reason::WOULD_NEED, {1}), lack));
   };
   EXPECT_EQ(needs(make(reason::MORE_VCPUS, {4, 2})),
             "needs 4 more vcpus on node 1, which has 2 free");
   EXPECT_EQ(needs(make(reason::MORE_VCPUS, {1, 0})),
             "needs 1 more vcpu on node 1, which has 0 free");
-  EXPECT_EQ(say(make(reason::NODE_SILENT, {2})),
+  EXPECT_EQ(sentence_for(make(reason::NODE_SILENT, {2})),
             "node 2 is unreachable; this is the VM's last known state");
 }
 
-std::vector<std::pair<reason, std::string>> about_health() {
+std::vector<std::pair<reason, std::string>> health_texts() {
   const auto silent = make(reason::PORT_SILENT, {22, 5000});
   auto refuses = make(reason::AGENT_REFUSES);
   refuses.set_said("disabled");
@@ -293,11 +297,11 @@ std::vector<std::pair<reason, std::string>> about_health() {
 }
 
 TEST(reason_text, describes_health_check_results) {
-  for (const auto& [why, text] : about_health()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : health_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
-std::vector<std::pair<reason, std::string>> about_tasks() {
-  const auto of_drain = [](code what) { return make(what, {7, pb::Task::DRAIN, 2}); };
+std::vector<std::pair<reason, std::string>> task_texts() {
+  const auto drain_reason = [](code what) { return make(what, {7, pb::Task::DRAIN, 2}); };
   return {
       {because(make(reason::WAITS_FOR_VM, {}, {"shop", "db"}), make(reason::HAS_ITS_TURN)),
        "shop/db waits for its turn"},
@@ -310,18 +314,19 @@ std::vector<std::pair<reason, std::string>> about_tasks() {
       {make(reason::IS_ENDING, {2}), "shuts down on node 2"},
       {make(reason::COPY_IS_HERE, {0}), "has a copy of its disk on the node"},
       {make(reason::DOES_NOT_RUN), "the VM does not run; this goes on when it does"},
-      {of_drain(reason::TASK_BEGUN), "drain node 2 has begun"},
-      {of_drain(reason::TASK_DONE), "drain node 2 is done"},
-      {because(of_drain(reason::TASK_FAILED), said("so")), "drain node 2 has failed: so"},
-      {of_drain(reason::TASK_CANCELLED), "drain node 2 was cancelled"},
-      {of_drain(reason::TASK_TO_STOP), "drain node 2 is told to stop"},
+      {drain_reason(reason::TASK_BEGUN), "drain node 2 has begun"},
+      {drain_reason(reason::TASK_DONE), "drain node 2 is done"},
+      {because(drain_reason(reason::TASK_FAILED), verbatim_reason("so")),
+       "drain node 2 has failed: so"},
+      {drain_reason(reason::TASK_CANCELLED), "drain node 2 was cancelled"},
+      {drain_reason(reason::TASK_TO_STOP), "drain node 2 is told to stop"},
       {make(reason::NODE_BEGAN_ANEW, {2}), "node 2 was started again"},
       {make(reason::MOVE_CANCELLED, {2}), "its move was cancelled: it stays on node 2"},
       {make(reason::CLUSTER_IS_NEW), "the cluster was recovered or restored"}};
 }
 
-std::vector<row> about_moves() {
-  const auto so = [](reason why) { return because(std::move(why), said("so")); };
+std::vector<row> migration_texts() {
+  const auto so = [](reason why) { return because(std::move(why), verbatim_reason("so")); };
   return {{make(reason::COLD_AS_ASKED), "--cold was given"},
           {so(make(reason::COLD_AFTER_FAILURES, {3})), "moving it live has failed in 3 tries: so"},
           {make(reason::MOVE_STALLED, {60'000}), "nothing happened for 60 s"},
@@ -342,30 +347,30 @@ std::vector<row> about_moves() {
 }
 
 TEST(reason_text, describes_migration_progress_and_outcomes) {
-  for (const auto& [why, text] : about_moves()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : migration_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
 TEST(reason_text, describes_what_tasks_wait_for_and_their_outcomes) {
-  for (const auto& [why, text] : about_tasks()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : task_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
-std::vector<std::pair<reason, std::string>> about_policies() {
+std::vector<std::pair<reason, std::string>> policy_texts() {
   const auto by = [](code what, std::initializer_list<std::uint64_t> n = {}) {
     return make_reason(what, n, {"nightly", "db@nightly-20270101"});
   };
-  constexpr auto no_room = static_cast<std::uint64_t>(errc::unplaceable);
+  constexpr auto unplaceable_code = static_cast<std::uint64_t>(errc::unplaceable);
   return {
       {by(reason::POLICY_DUE, {20270102, 1}), "is due for 2027-01-02, after it has missed 1 date"},
       {by(reason::POLICY_ACTED, {pb::Policy::START, 3, 1}), "has told 3 VMs to start; 1 could not"},
-      {by(reason::POLICY_SKIPPED, {pb::Policy::START, no_room}),
+      {by(reason::POLICY_SKIPPED, {pb::Policy::START, unplaceable_code}),
        "not started by policy nightly: no node can take it"},
       {by(reason::CLOCK_PUT_BACK),
        "goes by the present date again: the leader's clock was put back by more than a day"},
       {by(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}),
        "backed up by policy nightly in 3 min: 1 GiB, and its store has grown by 1 MiB"},
-      {because(by(reason::BACKUP_FAILED, {4, 0}), said("so")),
+      {because(by(reason::BACKUP_FAILED, {4, 0}), verbatim_reason("so")),
        "its backup by policy nightly has failed: so (attempt 4; the last one for this date)"},
-      {because(by(reason::SNAPSHOT_FAILED), said("so")),
+      {because(by(reason::SNAPSHOT_FAILED), verbatim_reason("so")),
        "its snapshot by policy nightly has failed: so"},
       {by(reason::SNAPSHOT_EXPIRED),
        "its snapshot db@nightly-20270101 was deleted by policy nightly"},
@@ -388,38 +393,39 @@ std::vector<std::pair<reason, std::string>> about_policies() {
 }
 
 TEST(reason_text, describes_policy_runs) {
-  for (const auto& [why, text] : about_policies()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : policy_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
-std::vector<std::pair<reason, std::string>> about_restores() {
+std::vector<std::pair<reason, std::string>> restore_texts() {
   constexpr std::uint64_t taken = 1'798'250'407'000;
-  return {{because(make(reason::BACKUP_TEST_PASSED, {taken}), make(reason::AGENT_ANSWERED)),
-           "the backup of 2026-12-26 02:00:07Z has passed its test: the guest's agent answered"},
-          {because(make(reason::BACKUP_TEST_FAILED, {0}), said("so")),
-           "its backup has failed its test: so"},
-          {because(make(reason::BACKUP_NOT_TESTED, {0}), said("so")),
-           "its backup could not be tested: so"},
-          {make(reason::AGENT_ANSWERED), "the guest's agent answered"},
-          {make(reason::TEXT_APPEARED, {}, {"up\x1b"}), "'up\\x1b' appeared on the console"},
-          {make(reason::NO_SIGN_OF_LIFE, {600}, {"login:"}),
-           "no agent answered and 'login:' did not appear on the console within 600 s"},
-          {because(make(reason::ENDED_IN_TEST), said("so")), "the VM did not come up: so"},
-          {make(reason::CAME_FROM_BACKUP, {taken}, {"web"}),
-           "restored from the backup of 2026-12-26 02:00:07Z of VM 'web'"}};
+  return {
+      {because(make(reason::BACKUP_TEST_PASSED, {taken}), make(reason::AGENT_ANSWERED)),
+       "the backup of 2026-12-26 02:00:07Z has passed its test: the guest's agent answered"},
+      {because(make(reason::BACKUP_TEST_FAILED, {0}), verbatim_reason("so")),
+       "its backup has failed its test: so"},
+      {because(make(reason::BACKUP_NOT_TESTED, {0}), verbatim_reason("so")),
+       "its backup could not be tested: so"},
+      {make(reason::AGENT_ANSWERED), "the guest's agent answered"},
+      {make(reason::TEXT_APPEARED, {}, {"up\x1b"}), "'up\\x1b' appeared on the console"},
+      {make(reason::NO_SIGN_OF_LIFE, {600}, {"login:"}),
+       "no agent answered and 'login:' did not appear on the console within 600 s"},
+      {because(make(reason::ENDED_IN_TEST), verbatim_reason("so")), "the VM did not come up: so"},
+      {make(reason::CAME_FROM_BACKUP, {taken}, {"web"}),
+       "restored from the backup of 2026-12-26 02:00:07Z of VM 'web'"}};
 }
 
 TEST(reason_text, describes_restores_and_backup_tests) {
-  for (const auto& [why, text] : about_restores()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : restore_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
-std::vector<std::pair<reason, std::string>> of_memory_that_stays() {
-  const auto of_node = [](reason::Code code) {
+std::vector<std::pair<reason, std::string>> memory_transfer_texts() {
+  const auto node_reason = [](reason::Code code) {
     auto out = make(code, {2});
     out.set_said("so");
     return out;
   };
-  return {{of_node(reason::TARGET_REFUSES), "node 2 cannot take its memory: so"},
-          {of_node(reason::MEMORY_NOT_SENT), "its memory has not reached node 2: so"},
+  return {{node_reason(reason::TARGET_REFUSES), "node 2 cannot take its memory: so"},
+          {node_reason(reason::MEMORY_NOT_SENT), "its memory has not reached node 2: so"},
           {make(reason::RUN_IS_PROCESS), "it is a process"},
           {make(reason::RUN_IS_OLD), "an earlier version of Blixard has started it"},
           {make(reason::RUN_NOT_COPIED), "it was started with a single copy of its disk"},
@@ -428,7 +434,7 @@ std::vector<std::pair<reason, std::string>> of_memory_that_stays() {
 }
 
 TEST(reason_text, describes_why_memory_could_not_be_migrated) {
-  for (const auto& [why, text] : of_memory_that_stays()) EXPECT_EQ(say(why), text);
+  for (const auto& [why, text] : memory_transfer_texts()) EXPECT_EQ(sentence_for(why), text);
 }
 
 TEST(reason_text, every_code_is_covered_by_a_test) {
@@ -437,40 +443,43 @@ TEST(reason_text, every_code_is_covered_by_a_test) {
                       reason::STAYS_FAILED, reason::STARTS_AGAIN, reason::MORE_VCPUS,
                       reason::MORE_MEMORY,  reason::ADD_NODE,     reason::PIN_TO_KNOWN,
                       reason::FIX,          reason::DO_WITHOUT};
-  for (const auto& [why, text] : about_policies()) known.insert(why.code());
-  for (const auto& [why, text] : of_kept_data()) known.insert(why.code());
+  for (const auto& [why, text] : policy_texts()) known.insert(why.code());
+  for (const auto& [why, text] : verify_trash_and_job_texts()) known.insert(why.code());
   for (const auto& [why, text] : released()) known.insert(why.code());
-  for (int of_events = reason::COMMAND; of_events < reason::WAITS_FOR_VM; ++of_events)
-    known.insert(of_events);  // tested in events_test.cpp
-  EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
+  for (int event_code = reason::COMMAND; event_code < reason::WAITS_FOR_VM; ++event_code)
+    known.insert(event_code);  // tested in events_test.cpp
+  EXPECT_EQ(sentence_for(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
   known.insert(reason::STARTS_AFTER);
   for (int code = reason::COPIES_NEED_AGENT; code <= reason::GUEST_NOT_RENEWED; ++code)
     known.insert(code);  // the guest identity tests check these texts
-  EXPECT_EQ(say(make(reason::OPENED_SCREEN)), "opened its screen");
+  EXPECT_EQ(sentence_for(make(reason::OPENED_SCREEN)), "opened its screen");
   known.insert(reason::OPENED_SCREEN);
-  for (const auto& [why, text] : about_moves()) known.insert(why.code());
+  for (const auto& [why, text] : migration_texts()) known.insert(why.code());
   for (const auto one : {reason::LACKS_SWTPM, reason::GOT_NEW_TPM, reason::HAS_VIRTIO_DRIVER}) {
-    EXPECT_FALSE(say(make(one)).starts_with("reason ")) << one;  // see tpm_state_test.cpp
+    EXPECT_FALSE(sentence_for(make(one)).starts_with("reason ")) << one;  // see tpm_state_test.cpp
     known.insert(one);
   }
   for (int code = reason::BEGAN_WARM; code <= reason::WARM_NOT_COPIED; ++code) {
-    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    EXPECT_FALSE(sentence_for(make(static_cast<reason::Code>(code))).starts_with("reason "))
+        << code;
     known.insert(code);  // warm_state_test.cpp checks these texts
   }
-  for (const auto& [why, text] : about_restores()) known.insert(why.code());
-  for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
-  for (const auto& [why, text] : of_memory_that_stays()) known.insert(why.code());
+  for (const auto& [why, text] : restore_texts()) known.insert(why.code());
+  for (const auto& [why, text] : suspend_texts()) known.insert(why.code());
+  for (const auto& [why, text] : memory_transfer_texts()) known.insert(why.code());
   for (int code = reason::LACKS_FIRMWARE; code <= reason::RESETS_VARIABLES; ++code) {
-    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    EXPECT_FALSE(sentence_for(make(static_cast<reason::Code>(code))).starts_with("reason "))
+        << code;
     known.insert(code);  // the firmware tests check these texts
   }
-  for (int of_devices = reason::LACKS_DEVICE; of_devices <= reason::DISK_LIMITED; ++of_devices)
-    known.insert(of_devices);  // tested in tests/unit/combined/devices
-  for (const auto& [why, text] : about_health()) known.insert(why.code());
-  for (const auto& [why, text] : about_tasks()) known.insert(why.code());
+  for (int device_code = reason::LACKS_DEVICE; device_code <= reason::DISK_LIMITED; ++device_code)
+    known.insert(device_code);  // tested in tests/unit/combined/devices
+  for (const auto& [why, text] : health_texts()) known.insert(why.code());
+  for (const auto& [why, text] : task_texts()) known.insert(why.code());
   for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {
     if (!reason::Code_IsValid(code)) continue;  // see mobility_test.cpp and drain_test.cpp
-    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    EXPECT_FALSE(sentence_for(make(static_cast<reason::Code>(code))).starts_with("reason "))
+        << code;
     known.insert(code);
   }
   const auto* codes = reason::Code_descriptor();
@@ -480,9 +489,9 @@ TEST(reason_text, every_code_is_covered_by_a_test) {
 }
 
 TEST(reason_text, an_unknown_code_is_printed_with_all_its_arguments) {
-  auto why = because(make_reason(static_cast<code>(999), {1, 2}, {"x"}), said("so"));
-  EXPECT_EQ(say(why), "reason 999 (1, 2) 'x': so");
-  EXPECT_EQ(say(reason{}), "");
+  auto why = because(make_reason(static_cast<code>(999), {1, 2}, {"x"}), verbatim_reason("so"));
+  EXPECT_EQ(sentence_for(why), "reason 999 (1, 2) 'x': so");
+  EXPECT_EQ(sentence_for(reason{}), "");
 }
 
 TEST(reason_text, a_reason_with_missing_arguments_still_has_a_text) {
@@ -490,30 +499,30 @@ TEST(reason_text, a_reason_with_missing_arguments_still_has_a_text) {
   for (int i = 0; i < codes->value_count(); ++i) {
     const auto bare = make_reason(static_cast<code>(codes->value(i)->number()));
     const bool is_silent = bare.code() == reason::NOTHING || bare.code() == reason::SAID;
-    EXPECT_EQ(say(bare).empty(), is_silent) << codes->value(i)->name();
+    EXPECT_EQ(sentence_for(bare).empty(), is_silent) << codes->value(i)->name();
     reasons fixes;
     *fixes.Add() = fix(bare);
     *fixes.Add() = bare;
-    EXPECT_NE(say_fixes(fixes), "");
+    EXPECT_NE(fixes_sentence(fixes), "");
   }
 }
 
 TEST(reason_text, a_fix_suggests_commands_to_run) {
-  const auto said_of = [](std::initializer_list<reason> all, std::uint32_t level = 1) {
+  const auto text_of = [](std::initializer_list<reason> all, std::uint32_t level = 1) {
     reasons fixes;
     for (const auto& one : all) *fixes.Add() = one;
-    return say_fixes(fixes, level);
+    return fixes_sentence(fixes, level);
   };
   const auto cordoned = make_reason(reason::NODE_STATE, {pb::NODE_CORDONED});
-  EXPECT_EQ(said_of({fix(cordoned)}, 0), "uncordon node 7");
-  EXPECT_EQ(said_of({fix(cordoned), fix(make_reason(reason::PORT_TAKEN, {80}))}),
+  EXPECT_EQ(text_of({fix(cordoned)}, 0), "uncordon node 7");
+  EXPECT_EQ(text_of({fix(cordoned), fix(make_reason(reason::PORT_TAKEN, {80}))}),
             "`node uncordon 7`, and forward another port of the host than 80 or add a node");
-  EXPECT_EQ(said_of({fix(make_reason(reason::NODE_STATE, {pb::NODE_DRAINING}))}, 2),
+  EXPECT_EQ(text_of({fix(make_reason(reason::NODE_STATE, {pb::NODE_DRAINING}))}, 2),
             "`node undrain 7`");
   const auto memory = make_reason(reason::LACKS_MEMORY, {3U << 30U, 1U << 30U, 2U << 30U});
-  EXPECT_EQ(said_of({fix(memory)}),
+  EXPECT_EQ(text_of({fix(memory)}),
             "add a node with at least 3 GiB memory or ask for at most 1 GiB memory");
-  EXPECT_EQ(said_of({fix(memory, 1), make_reason(reason::DO_WITHOUT, {}, {"db", "shop"})}),
+  EXPECT_EQ(text_of({fix(memory, 1), make_reason(reason::DO_WITHOUT, {}, {"db", "shop"})}),
             "give node 7 at least 3 GiB memory, or start it elsewhere without what is there: `vm "
             "start db --tenant shop --accept-loss`");
 }

@@ -46,22 +46,22 @@ class child {
   child(const child&) = delete;
   child& operator=(const child&) = delete;
 
-  void say(const std::string& text) const {
+  void write_input(const std::string& text) const {
     CHECK_EQ(::write(in_.get(), text.data(), text.size()), static_cast<ssize_t>(text.size()));
   }
   /// Reads the child's output until `text` appears, and returns the output before it. Returns an
   /// empty string if the output ends first.
   std::string await(const std::string& text) {
     for (;;) {
-      if (const auto at = heard_.find(text); at != std::string::npos) {
-        auto before = heard_.substr(0, at);
-        heard_.erase(0, at + text.size());
+      if (const auto at = output_.find(text); at != std::string::npos) {
+        auto before = output_.substr(0, at);
+        output_.erase(0, at + text.size());
         return before;
       }
       std::array<char, 4096> block{};
       const auto n = ::read(out_.get(), block.data(), block.size());
       if (n <= 0) return {};
-      heard_.append(block.data(), static_cast<std::size_t>(n));
+      output_.append(block.data(), static_cast<std::size_t>(n));
     }
   }
   void signal(int number) const { ::kill(pid_, number); }
@@ -79,7 +79,7 @@ class child {
  private:
   pid_t pid_ = 0;
   unique_fd in_, out_;
-  std::string heard_;
+  std::string output_;
 };
 
 }  // namespace blixard::disks::test

@@ -54,10 +54,10 @@ class small_cluster {
     }
     if (later) vm_.set_copies_generation(vm_.copies_generation() + 1);
   }
-  void carry_out(const replication::wish& w) {
+  void carry_out(const replication::proposal& w) {
     const std::scoped_lock lock{mutex_};
     if (!has_majority_) return;
-    (void)state::change_copies(vm_, replication::change_of(w, vm_id{vm_.id()}, node_id{1}), 1);
+    (void)state::change_replicas(vm_, replication::change_of(w, vm_id{vm_.id()}, node_id{1}), 1);
   }
   [[nodiscard]] replication::decision decided() const {
     const std::scoped_lock lock{mutex_};
@@ -65,12 +65,12 @@ class small_cluster {
   }
   [[nodiscard]] bool is_in_sync(std::uint64_t node) const {
     const auto d = decided();
-    const auto c = std::ranges::find(d.copies, node_id{node}, &replication::copy::node);
-    return c != d.copies.end() && c->state == replication::copy_state::in_sync;
+    const auto c = std::ranges::find(d.replicas, node_id{node}, &replication::replica::node);
+    return c != d.replicas.end() && c->state == replication::replica_state::in_sync;
   }
-  void set_majority(bool there) {
+  void set_majority(bool has_majority) {
     const std::scoped_lock lock{mutex_};
-    has_majority_ = there;
+    has_majority_ = has_majority;
   }
 
  private:
@@ -85,9 +85,9 @@ class small_cluster {
 class guarded_vm {
  public:
   /// `data_dir` is the data directory of node 1. Missing disks are created there.
-  guarded_vm(small_cluster& known, const std::string& data_dir, std::uint64_t bytes,
+  guarded_vm(small_cluster& cluster_state, const std::string& data_dir, std::uint64_t bytes,
              tls_files tls = {}, const std::vector<std::string>& uuids = {disk_uuid})
-      : state_(known) {
+      : state_(cluster_state) {
     relay_thread::settings s{
         .disks = {}, .self = node_id{1}, .cluster = cluster, .tls = std::move(tls), .owner = "{}"};
     for (const auto& uuid : uuids) {
@@ -112,9 +112,9 @@ class guarded_vm {
   /// Starts the guard's thread. The callbacks stand in for the QMP commands that pause and resume
   /// the guest.
   void start(
-      std::function<void()> stop = [] {}, std::function<void()> go_on = [] {}) {
+      std::function<void()> stop = [] {}, std::function<void()> resume_guest = [] {}) {
     stop_guest_ = std::move(stop);
-    let_go_on_ = std::move(go_on);
+    resume_guest_ = std::move(resume_guest);
     thread_ = std::thread{[this] { run(); }};
   }
   guarded_vm(const guarded_vm&) = delete;
@@ -135,12 +135,12 @@ class guarded_vm {
     return await([](const auto& n) { return n.should == relay_thread::guest::runs; });
   }
   bool await_in_sync(std::uint64_t node) {
-    return await([&](const auto& n) { return state_.is_in_sync(node) && !n.wish; });
+    return await([&](const auto& n) { return state_.is_in_sync(node) && !n.proposal; });
   }
   /// Returns the human-readable status of the replica on `node`.
   [[nodiscard]] std::string why(std::uint64_t node) {
     const std::scoped_lock lock{mutex_};
-    for (const auto& c : last_.copies)
+    for (const auto& c : last_.replicas)
       if (c.node == node_id{node}) return c.why;
     return "there is no replica on node " + std::to_string(node);
   }
@@ -154,22 +154,22 @@ class guarded_vm {
 
  private:
   void run() {
-    auto told = state_.decided();
-    relay_->decide(told);
+    auto last_decision = state_.decided();
+    relay_->decide(last_decision);
     auto was = relay_thread::guest::waits;
     for (;;) {
       pollfd p{relay_->updates_fd(), POLLIN, 0};
       (void)::poll(&p, 1, 20);
       auto now = relay_->take_updates();
-      if (now.wish) state_.carry_out(*now.wish);
+      if (now.proposal) state_.carry_out(*now.proposal);
       const auto decided = state_.decided();
-      if (decided != told) relay_->decide(told = decided);
+      if (decided != last_decision) relay_->decide(last_decision = decided);
       if (now.should == relay_thread::guest::is_paused && now.pause_request != paused_) {
         paused_ = now.pause_request;
         stop_guest_();
         relay_->paused(now.pause_request);
       } else if (now.should == relay_thread::guest::runs && was != now.should) {
-        let_go_on_();
+        resume_guest_();
       }
       was = now.should;
       const std::scoped_lock lock{mutex_};
@@ -181,7 +181,7 @@ class guarded_vm {
   }
 
   small_cluster& state_;
-  std::function<void()> stop_guest_, let_go_on_;
+  std::function<void()> stop_guest_, resume_guest_;
   std::vector<replica_file> disks_;  // holds the disks' locks
   std::vector<unique_fd> qemu_;
   std::unique_ptr<relay_thread> relay_;

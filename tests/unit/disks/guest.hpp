@@ -44,7 +44,7 @@ class nbd_client {
 
   /// Returns the errno from the server's reply.
   int write(std::uint64_t offset, std::string_view data, bool durable = false) {
-    return ask(1, durable ? 1 : 0, offset, static_cast<std::uint32_t>(data.size()), data);
+    return request(1, durable ? 1 : 0, offset, static_cast<std::uint32_t>(data.size()), data);
   }
   /// begin_write() and end_write() split a write in two, for tests that run the server on the same
   /// thread. They do not allocate.
@@ -59,8 +59,10 @@ class nbd_client {
     std::array<char, 16> reply{};
     CHECK_EQ(::recv(socket_.get(), reply.data(), reply.size(), MSG_WAITALL), 16);
   }
-  int zeroes(std::uint64_t offset, std::uint32_t length) { return ask(6, 0, offset, length, {}); }
-  int flush() { return ask(3, 0, 0, 0, {}); }
+  int zeroes(std::uint64_t offset, std::uint32_t length) {
+    return request(6, 0, offset, length, {});
+  }
+  int flush() { return request(3, 0, 0, 0, {}); }
   int read(std::uint64_t offset, std::uint32_t length, std::string& into) {
     const std::scoped_lock lock{mutex_};
     send(0, 0, offset, length, {});
@@ -77,8 +79,8 @@ class nbd_client {
   void vanish() { socket_.reset(); }
 
  private:
-  int ask(std::uint16_t type, std::uint16_t flags, std::uint64_t offset, std::uint32_t length,
-          std::string_view data) {
+  int request(std::uint16_t type, std::uint16_t flags, std::uint64_t offset, std::uint32_t length,
+              std::string_view data) {
     const std::scoped_lock lock{mutex_};
     send(type, flags, offset, length, data);
     return take_reply();
@@ -152,7 +154,7 @@ class guest {
   }
   /// Simulate QMP "stop" and "cont". stop() returns once no request is in flight.
   void stop() { gate_.close(); }
-  void go_on() { gate_.open(); }
+  void resume_guest() { gate_.open(); }
   [[nodiscard]] nbd_client& other() { return other_; }
 
  private:

@@ -11,8 +11,8 @@
 
 int main(int argc, char** argv) {
   if (argc != 3) return 2;
-  blixard::disks::test::far_node node{blixard::node_id{2}, std::string{argv[1]},
-                                      static_cast<std::uint16_t>(std::atoi(argv[2]))};
+  blixard::disks::test::remote_node node{blixard::node_id{2}, std::string{argv[1]},
+                                         static_cast<std::uint16_t>(std::atoi(argv[2]))};
   std::printf("%u\n", unsigned{node.port()});
   std::fflush(stdout);
   char byte = 0;

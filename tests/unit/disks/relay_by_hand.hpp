@@ -23,7 +23,7 @@ class relay_by_hand {
   static constexpr std::uint64_t disk_bytes = 512 * limits::MiB;
 
   relay_by_hand() {
-    known_.add_copy(2, "127.0.0.1:" + node_.await("\n"));
+    cluster_.add_copy(2, "127.0.0.1:" + node_.await("\n"));
     auto pair = make_nbd_pair();
     relay_thread::settings s{
         .disks = {}, .self = node_id{1}, .cluster = cluster, .tls = {}, .owner = "{}"};
@@ -31,18 +31,18 @@ class relay_by_hand {
     auto shell = relay_shell::open(std::move(s), wake_.get());
     CHECK(shell.has_value());
     shell_ = std::move(*shell);
-    orders_.decided = known_.decided();
-    std::atomic<bool> met{false};
+    orders_.decided = cluster_.decided();
+    std::atomic<bool> connected{false};
     std::thread hello{[&] {  // the NBD handshake needs both ends to run
       client_.emplace(std::move(pair->second));
-      met = true;
+      connected = true;
     }};
-    while (!met || shell_->updates().should != relay_thread::guest::runs) {
+    while (!connected || shell_->updates().should != relay_thread::guest::runs) {
       const std::uint64_t one = 1;
       CHECK_EQ(::write(wake_.get(), &one, sizeof one), static_cast<ssize_t>(sizeof one));
       turn();
-      if (shell_->updates().wish) known_.carry_out(*shell_->updates().wish);
-      orders_.decided = known_.decided();
+      if (shell_->updates().proposal) cluster_.carry_out(*shell_->updates().proposal);
+      orders_.decided = cluster_.decided();
     }
     hello.join();
   }
@@ -53,7 +53,7 @@ class relay_by_hand {
     while (!client_->has_reply()) turn();
     client_->end_write();
   }
-  [[nodiscard]] bool is_copied() const { return known_.is_in_sync(2); }
+  [[nodiscard]] bool is_replicated() const { return cluster_.is_in_sync(2); }
 
  private:
   void turn() {
@@ -61,11 +61,11 @@ class relay_by_hand {
     shell_->turn(orders_);
   }
 
-  directory here_, there_;
-  child node_{{DISKS_TEST_NODE, there_.path(), "0"}};
-  small_cluster known_{disk_bytes};
+  directory local_dir_, remote_dir_;
+  child node_{{DISKS_TEST_NODE, remote_dir_.path(), "0"}};
+  small_cluster cluster_{disk_bytes};
   tl::expected<replica_file, error> disk_ =
-      replica_file::open(here_.path(), disk_uuid, disk_bytes, "{}");
+      replica_file::open(local_dir_.path(), disk_uuid, disk_bytes, "{}");
   unique_fd wake_{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
   std::unique_ptr<relay_shell> shell_;
   relay_shell::orders orders_;

@@ -81,14 +81,14 @@ inline std::string data_in(const directory& data_dir) {
   return directory_of(data_dir.path(), disk_uuid) + "/data";
 }
 
-class far_node final : net::transport_handler {
+class remote_node final : net::transport_handler {
  public:
   using stream_taker = std::function<void(node_id, std::unique_ptr<net::byte_stream>)>;
 
   /// A `port` of 0 selects any free port. If `instead` is set, it gets incoming streams in place of
   /// the receiver.
-  far_node(node_id id, receiver::settings settings, std::uint16_t port = 0,
-           std::shared_ptr<net::tls_credentials> tls = {}, stream_taker instead = {})
+  remote_node(node_id id, receiver::settings settings, std::uint16_t port = 0,
+              std::shared_ptr<net::tls_credentials> tls = {}, stream_taker instead = {})
       : receiver_(std::move(settings)), instead_(std::move(instead)) {
     net::transport_config c;
     c.self = id;
@@ -102,18 +102,18 @@ class far_node final : net::transport_handler {
     address_ = *where;
     thread_ = std::thread{[this] { loop_.run(); }};
   }
-  far_node(node_id id, const std::string& data_dir, std::uint16_t port = 0,
-           std::shared_ptr<net::tls_credentials> tls = {})
-      : far_node(id, receiver::settings{.data_dir = data_dir}, port, std::move(tls)) {}
-  far_node(node_id id, stream_taker instead)
-      : far_node(id, receiver::settings{}, 0, {}, std::move(instead)) {}
-  ~far_node() {
+  remote_node(node_id id, const std::string& data_dir, std::uint16_t port = 0,
+              std::shared_ptr<net::tls_credentials> tls = {})
+      : remote_node(id, receiver::settings{.data_dir = data_dir}, port, std::move(tls)) {}
+  remote_node(node_id id, stream_taker instead)
+      : remote_node(id, receiver::settings{}, 0, {}, std::move(instead)) {}
+  ~remote_node() {
     loop_.stop();
     thread_.join();
     transport_.reset();
   }
-  far_node(const far_node&) = delete;
-  far_node& operator=(const far_node&) = delete;
+  remote_node(const remote_node&) = delete;
+  remote_node& operator=(const remote_node&) = delete;
 
   [[nodiscard]] std::string address() const { return address_.to_string(); }
   [[nodiscard]] std::uint16_t port() const { return address_.port(); }
@@ -136,7 +136,7 @@ class far_node final : net::transport_handler {
 };
 
 /// A TCP proxy to a loopback port. After cut(), it forwards nothing and notifies neither side.
-/// Connections from before the cut stay dead after mend().
+/// Connections from before the cut stay dead after restore().
 class cable {
  public:
   explicit cable(std::uint16_t to)
@@ -151,7 +151,7 @@ class cable {
     return net::local_endpoint(listener_.get()).to_string();
   }
   void cut() { cut_ = true; }
-  void mend() { cut_ = false; }
+  void restore() { cut_ = false; }
 
  private:
   struct pair {
@@ -159,7 +159,7 @@ class cable {
     bool dead = false;
   };
   void run() {
-    std::vector<char> room(1 << 20);
+    std::vector<char> buffer(1 << 20);
     while (!ending_) {
       std::vector<pollfd> fds{{listener_.get(), POLLIN, 0}};
       for (auto& p : pairs_) {
@@ -170,17 +170,17 @@ class cable {
       (void)::poll(fds.data(), fds.size(), 20);
       std::size_t i = 1;
       for (auto& p : pairs_) {
-        if (fds[i++].revents != 0) pass(p.a, p.b, room);
-        if (fds[i++].revents != 0) pass(p.b, p.a, room);
+        if (fds[i++].revents != 0) pass(p.a, p.b, buffer);
+        if (fds[i++].revents != 0) pass(p.b, p.a, buffer);
       }
       if (fds[0].revents == 0 || cut_) continue;
-      auto came = net::accept_one(listener_.get());
+      auto accepted = net::accept_one(listener_.get());
       auto on = net::start_connect(net::address::loopback(to_));
-      if (came && on) pairs_.push_back({std::move(came->fd), std::move(*on)});
+      if (accepted && on) pairs_.push_back({std::move(accepted->fd), std::move(*on)});
     }
   }
-  void pass(unique_fd& from, unique_fd& to, std::vector<char>& room) {
-    const auto n = from && to ? ::recv(from.get(), room.data(), room.size(), 0) : -1;
+  void pass(unique_fd& from, unique_fd& to, std::vector<char>& buffer) {
+    const auto n = from && to ? ::recv(from.get(), buffer.data(), buffer.size(), 0) : -1;
     if (n < 0 && errno == EAGAIN) return;
     if (n <= 0) {
       from.reset();
@@ -189,7 +189,7 @@ class cable {
     }
     for (ssize_t sent = 0; sent < n && !cut_ && !ending_;) {
       const auto more =
-          ::send(to.get(), room.data() + sent, static_cast<std::size_t>(n - sent), MSG_NOSIGNAL);
+          ::send(to.get(), buffer.data() + sent, static_cast<std::size_t>(n - sent), MSG_NOSIGNAL);
       if (more > 0) sent += more;
       if (more < 0 && errno != EAGAIN) return;
       pollfd p{to.get(), POLLOUT, 0};

@@ -11,7 +11,7 @@
 namespace blixard::vm::test {
 
 /// Stores the host's files under a temporary root directory.
-struct made_up_host {
+struct fake_host {
   void write(const std::string& path, const std::string& text) const {
     const auto where = std::filesystem::path(root.path() + path);
     std::filesystem::create_directories(where.parent_path());

@@ -52,7 +52,7 @@ class lone_guard {
   lone_guard& operator=(const lone_guard&) = delete;
 
   void signal(int number) const { ::kill(pid_, number); }
-  void say(const std::string& word) const {
+  void send_command(const std::string& word) const {
     const auto control = connect_unix(directory_, name_of::socket);
     ASSERT_TRUE(control);
     const std::string line = word + "\n";

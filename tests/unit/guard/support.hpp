@@ -28,9 +28,9 @@ using temp_dir = blixard::test::temporary_directory;
 
 /// Polls until the condition holds, and returns false on timeout. Polling is needed because the
 /// conditions depend on other processes' files.
-inline bool eventually(const std::function<bool()>& claim) {
+inline bool eventually(const std::function<bool()>& condition) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
-  while (!claim()) {
+  while (!condition()) {
     if (std::chrono::steady_clock::now() > deadline) return false;
     ::poll(nullptr, 0, 5);
   }

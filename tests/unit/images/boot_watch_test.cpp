@@ -23,27 +23,27 @@ pb::TestWishes expecting(const std::string& text, std::uint32_t seconds = 0) {
 }
 
 /// Returns the verdict as text, or an empty string if there is no verdict yet.
-std::string verdict_at(boot_watch& guest, std::uint64_t now_ms, const std::string& its_vm) {
+std::string verdict_at(boot_watch& guest, std::uint64_t now_ms, const std::string& vm_text) {
   pb::Vm vm;
-  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(its_vm, &vm));
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(vm_text, &vm));
   const auto test = guest.verdict(vm, now_ms);
-  return test ? describe::say(describe::reason_of(*test)) : std::string{};
+  return test ? describe::sentence_for(describe::reason_of(*test)) : std::string{};
 }
 
 TEST(boot_watch, finds_the_longest_allowed_text_when_it_arrives_byte_by_byte) {
   const auto text = "<" + std::string(test_limits::expect_bytes - 2, '-') + ">";
   boot_watch guest{expecting(text)};
-  guest.hear(std::string(100'000, 'x') + "login:");
+  guest.add_output(std::string(100'000, 'x') + "login:");
   for (const char c : text) {
     ASSERT_EQ(verdict_at(guest, 0, runs), "");
-    guest.hear(std::string(1, c));
+    guest.add_output(std::string(1, c));
   }
   EXPECT_NE(verdict_at(guest, 0, runs).find("has passed"), std::string::npos);
 }
 
 TEST(boot_watch, passes_on_a_login_prompt_or_an_agent_response) {
   boot_watch prompts{expecting("")};
-  prompts.hear("Debian\nweb login: ");
+  prompts.add_output("Debian\nweb login: ");
   EXPECT_EQ(verdict_at(prompts, 0, "phase: PHASE_FAILED"),
             "its backup has passed its test: 'login:' appeared on the console");
   boot_watch silent{expecting("")};
@@ -69,14 +69,14 @@ TEST(boot_watch, fails_the_backup_only_for_failures_of_the_guest) {
     return message.substr(0, message.find(':'));
   };
   const std::string failed = "its backup has failed its test";
-  const std::string untried = "its backup could not be tested";
+  const std::string untested = "its backup could not be tested";
   EXPECT_EQ(of("phase: PHASE_FAILED"), failed);
   EXPECT_EQ(of("desired: DESIRED_STOPPED phase: PHASE_STOPPED why { code: FINISHED }"), failed);
-  EXPECT_EQ(of("desired: DESIRED_STOPPED phase: PHASE_STOPPING pid: 7"), untried);
-  EXPECT_EQ(of("phase: PHASE_PENDING why { code: NODE_DOWN n: 2 }"), untried);
-  EXPECT_EQ(of("phase: PHASE_PAUSED pid: 7", 10'000), untried);
-  EXPECT_EQ(of(std::string{runs} + " why { code: NODE_SILENT n: 2 }", 10'000), untried);
-  EXPECT_EQ(of("phase: PHASE_FAILED why { code: LEASE_ENDED }"), untried);
+  EXPECT_EQ(of("desired: DESIRED_STOPPED phase: PHASE_STOPPING pid: 7"), untested);
+  EXPECT_EQ(of("phase: PHASE_PENDING why { code: NODE_DOWN n: 2 }"), untested);
+  EXPECT_EQ(of("phase: PHASE_PAUSED pid: 7", 10'000), untested);
+  EXPECT_EQ(of(std::string{runs} + " why { code: NODE_SILENT n: 2 }", 10'000), untested);
+  EXPECT_EQ(of("phase: PHASE_FAILED why { code: LEASE_ENDED }"), untested);
 }
 
 TEST(boot_watch, does_not_fail_the_backup_if_the_host_could_not_start_the_guest) {

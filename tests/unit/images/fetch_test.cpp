@@ -17,15 +17,16 @@ namespace {
 
 namespace fs = std::filesystem;
 
-struct fetched : ::testing::Test {
+struct fetch_test : ::testing::Test {
   fs::path path = fs::temp_directory_path() / ("blixard-fetch." + std::to_string(::getpid()));
   client::test::fake_node other;
   std::string content;   // the file on the other node
   std::string expected;  // its sha256
-  std::vector<std::uint64_t> asked;
+  std::vector<std::uint64_t> requested_offsets;
 
   void SetUp() override {
-    for (int i = 0; content.size() < 5 * fetched_bytes + 1000; ++i) content += std::to_string(i);
+    for (int i = 0; content.size() < 5 * fetch_chunk_bytes + 1000; ++i)
+      content += std::to_string(i);
     expected = hash_of(content);
   }
   void TearDown() override { fs::remove(path); }
@@ -37,7 +38,7 @@ struct fetched : ::testing::Test {
   void put(const std::string& text) const {
     std::ofstream(path, std::ios::binary | std::ios::trunc) << text;
   }
-  [[nodiscard]] std::string here() const {
+  [[nodiscard]] std::string local_content() const {
     std::ifstream in(path, std::ios::binary);
     return {std::istreambuf_iterator<char>(in), {}};
   }
@@ -46,7 +47,7 @@ struct fetched : ::testing::Test {
     for (; !other.requests.empty(); other.requests.pop_front()) {
       const auto& r = other.requests.front();
       const auto read = r.query().file_read();
-      asked.push_back(read.offset());
+      requested_offsets.push_back(read.offset());
       pb::Answer a;
       a.mutable_piece()->set_offset(read.offset());
       a.mutable_piece()->set_data(content.substr(read.offset(), read.bytes()));
@@ -54,9 +55,9 @@ struct fetched : ::testing::Test {
       other.answer(r, a);
     }
   }
-  checked fetch_it() {
+  checked run_fetch() {
     checked result;
-    std::atomic<bool> over{false};
+    std::atomic<bool> finished{false};
     std::thread fetches{[&] {
       result = fetch({.hash = expected,
                       .bytes = content.size(),
@@ -64,25 +65,25 @@ struct fetched : ::testing::Test {
                       .cluster = {},
                       .tls = nullptr},
                      path.string(), [](std::uint64_t) { return true; });
-      over = true;
+      finished = true;
     }};
-    while (!over) serve();
+    while (!finished) serve();
     fetches.join();
     return result;
   }
 };
 
-TEST_F(fetched, resumes_a_partial_download) {
-  put(content.substr(0, 2 * fetched_bytes + 17));
-  ASSERT_TRUE(fetch_it());
-  EXPECT_EQ(here(), content);
-  EXPECT_EQ(*std::ranges::min_element(asked), 2 * fetched_bytes);
+TEST_F(fetch_test, resumes_a_partial_download) {
+  put(content.substr(0, 2 * fetch_chunk_bytes + 17));
+  ASSERT_TRUE(run_fetch());
+  EXPECT_EQ(local_content(), content);
+  EXPECT_EQ(*std::ranges::min_element(requested_offsets), 2 * fetch_chunk_bytes);
 }
 
-TEST_F(fetched, deletes_the_file_if_the_hash_does_not_match) {
+TEST_F(fetch_test, deletes_the_file_if_the_hash_does_not_match) {
   put({});
-  content[fetched_bytes + 3] ^= 1;  // a bit flip on the other node's disk
-  const auto got = fetch_it();
+  content[fetch_chunk_bytes + 3] ^= 1;  // a bit flip on the other node's disk
+  const auto got = run_fetch();
   ASSERT_FALSE(got);
   EXPECT_EQ(got.error().code, errc::conflict);
   EXPECT_FALSE(fs::exists(path)) << "the next attempt must start from scratch";

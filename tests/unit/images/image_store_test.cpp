@@ -24,30 +24,30 @@ namespace fs = std::filesystem;
 
 struct one_node : ::testing::Test {
   fs::path directory = fs::temp_directory_path() / ("blixard-images." + std::to_string(::getpid()));
-  std::optional<image_store> it;
+  std::optional<image_store> node_store;
 
   void SetUp() override { fs::create_directories(directory / "images"); }
   void TearDown() override {
-    it.reset();
+    node_store.reset();
     fs::remove_all(directory);
   }
   void start(std::chrono::seconds forget_after, cluster_id cluster = cluster_id{7}) {
-    it.emplace(image_store::settings{
+    node_store.emplace(image_store::settings{
         .data_dir = directory.string(), .self = node_id{1}, .forget_after = forget_after});
-    ASSERT_TRUE(it->start(cluster));
+    ASSERT_TRUE(node_store->start(cluster));
   }
   /// Stores an image file with this content and returns its hash.
   std::string put(const std::string& content) const {
     const auto path = directory / "images" / "job-1";
     std::ofstream(path) << content;
     const auto hash = hash_file(path.string(), [](std::uint64_t) { return true; }).value();
-    fs::rename(path, directory / "images" / hex_of(hash));
+    fs::rename(path, directory / "images" / hex_encode(hash));
     return hash;
   }
   [[nodiscard]] bool has(const std::string& hash) const {
-    return fs::exists(directory / "images" / hex_of(hash));
+    return fs::exists(directory / "images" / hex_encode(hash));
   }
-  void learn(const std::string& hash, bool is_current = true) {
+  void refresh(const std::string& hash, bool is_current = true) {
     pb::Node self;
     self.set_id(1);
     self.set_state(pb::NODE_READY);
@@ -55,12 +55,13 @@ struct one_node : ::testing::Test {
     pb::Image image;
     image.set_name("web");
     image.add_files()->set_hash(hash);
-    it->learn({image}, {self}, is_current);
+    node_store->refresh({image}, {self}, is_current);
   }
 };
 
 TEST_F(one_node, the_hash_matches_sha256sum) {
-  EXPECT_EQ(hex_of(put("abc")), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+  EXPECT_EQ(hex_encode(put("abc")),
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
 }
 
 TEST_F(one_node, unreferenced_files_are_deleted_after_a_delay) {
@@ -68,10 +69,10 @@ TEST_F(one_node, unreferenced_files_are_deleted_after_a_delay) {
   const auto unknown = put("of a later state of the cluster");
   start(std::chrono::seconds{0});
   const auto other = put("other");
-  it->tick();
+  node_store->tick();
   EXPECT_TRUE(has(other)) << "the store has not received the image list yet";
-  learn(named);
-  it->tick();
+  refresh(named);
+  node_store->tick();
   EXPECT_TRUE(has(named));
   EXPECT_FALSE(has(other));
   EXPECT_TRUE(has(unknown)) << "the file existed before the store started";
@@ -81,39 +82,40 @@ TEST_F(one_node, after_a_restart_a_deleted_images_file_is_removed_only_in_the_sa
   const auto deleted = put("deleted");
   for (const std::uint64_t cluster : {8, 7}) {
     start(std::chrono::seconds{0});
-    learn(deleted);
-    it->tick();
+    refresh(deleted);
+    node_store->tick();
     start(std::chrono::seconds{0}, cluster_id{cluster});
-    learn("another", false);
-    it->tick();
+    refresh("another", false);
+    node_store->tick();
     EXPECT_TRUE(has(deleted)) << "the node's state may be out of date";
-    learn("another");
-    it->tick();
+    refresh("another");
+    node_store->tick();
     EXPECT_EQ(has(deleted), cluster != 7);
   }
 }
 
 TEST_F(one_node, temporary_files_that_cannot_be_resumed_are_deleted_at_startup) {
-  const auto upload = jobs::begin_of_uploads() + "0000000000000007";
+  const auto upload = jobs::upload_prefix() + "0000000000000007";
   const std::vector<std::string> useless{"making-D", "job-1", "saved-1", "upload-0011-7",
                                          "raw-1-ab"};
-  const std::vector<std::string> goes_on{upload, "fetch-ab", "disk-D", "backup-01"};
-  for (const auto* all : {&useless, &goes_on})
+  const std::vector<std::string> should_continue{upload, "fetch-ab", "disk-D", "backup-01"};
+  for (const auto* all : {&useless, &should_continue})
     for (const auto& name : *all) std::ofstream(directory / "images" / name) << "some of it";
   start(std::chrono::seconds{60});
   for (const auto& name : useless) EXPECT_FALSE(fs::exists(directory / "images" / name)) << name;
-  for (const auto& name : goes_on) EXPECT_TRUE(fs::exists(directory / "images" / name)) << name;
+  for (const auto& name : should_continue)
+    EXPECT_TRUE(fs::exists(directory / "images" / name)) << name;
 }
 
 /// A node whose proposals are never answered, so adding an image never completes.
 struct busy_node : one_node {
   void SetUp() override {
     one_node::SetUp();
-    it.emplace(image_store::settings{.data_dir = directory.string(),
-                                     .self = node_id{1},
-                                     .propose = [](pb::Command, const auto&) {},
-                                     .timeout = std::chrono::milliseconds{300}});
-    ASSERT_TRUE(it->start(cluster_id{7}));
+    node_store.emplace(image_store::settings{.data_dir = directory.string(),
+                                             .self = node_id{1},
+                                             .propose = [](pb::Command, const auto&) {},
+                                             .timeout = std::chrono::milliseconds{300}});
+    ASSERT_TRUE(node_store->start(cluster_id{7}));
     std::ofstream(directory / "disk.raw") << std::string(1 << 20, '\1');
   }
   pb::Answer add(const std::string& path) {
@@ -121,14 +123,14 @@ struct busy_node : one_node {
     q.mutable_job_start()->set_id(5);
     q.mutable_job_start()->mutable_image()->set_name("web");
     q.mutable_job_start()->mutable_image()->set_path(path);
-    return it->answer(q);
+    return node_store->answer(q);
   }
   pb::Job job() {
     pb::Query q;
     q.set_job_show(5);
-    return it->answer(q).job();
+    return node_store->answer(q).job();
   }
-  errc end_of_job(std::chrono::milliseconds between) {
+  errc wait_for_job(std::chrono::milliseconds between) {
     for (int i = 0; i < 100; ++i) {
       if (const auto now = job(); now.ended()) return static_cast<errc>(now.error());
       std::this_thread::sleep_for(between);
@@ -138,23 +140,23 @@ struct busy_node : one_node {
 };
 
 TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_started) {
-  pb::Query piece;
-  piece.mutable_upload()->set_id(9);
-  piece.mutable_upload()->set_data(std::string(4096, '\1'));
-  ASSERT_EQ(it->answer(piece).job().done_bytes(), 4096U);
+  pb::Query chunk;
+  chunk.mutable_upload()->set_id(9);
+  chunk.mutable_upload()->set_data(std::string(4096, '\1'));
+  ASSERT_EQ(node_store->answer(chunk).job().done_bytes(), 4096U);
   pb::Query q;
   q.mutable_job_start()->set_id(5);
   q.mutable_job_start()->mutable_image()->set_name("web");
   q.mutable_job_start()->mutable_image()->set_upload(9);
-  ASSERT_EQ(it->answer(q).error(), 0U);
-  piece.mutable_upload()->set_offset(4096);
-  EXPECT_EQ(it->answer(piece).job().done_bytes(), 0U);
+  ASSERT_EQ(node_store->answer(q).error(), 0U);
+  chunk.mutable_upload()->set_offset(4096);
+  EXPECT_EQ(node_store->answer(chunk).job().done_bytes(), 0U);
 }
 
 TEST_F(busy_node, cancels_a_job_that_the_client_stops_polling) {
   ASSERT_EQ(add((directory / "disk.raw").string()).error(), 0U);
   std::this_thread::sleep_for(std::chrono::milliseconds{1500});
-  EXPECT_EQ(end_of_job(std::chrono::milliseconds{10}), errc::cancelled);
+  EXPECT_EQ(wait_for_job(std::chrono::milliseconds{10}), errc::cancelled);
 }
 
 TEST_F(busy_node, cancels_a_job_on_request) {
@@ -162,8 +164,8 @@ TEST_F(busy_node, cancels_a_job_on_request) {
   ASSERT_FALSE(job().ended());
   pb::Query q;
   q.set_job_end(5);
-  ASSERT_EQ(it->answer(q).error(), 0U);
-  EXPECT_EQ(end_of_job(std::chrono::milliseconds{50}), errc::cancelled);
+  ASSERT_EQ(node_store->answer(q).error(), 0U);
+  EXPECT_EQ(wait_for_job(std::chrono::milliseconds{50}), errc::cancelled);
 }
 
 TEST_F(busy_node, rejects_a_file_that_exceeds_the_free_space_by_its_size_alone) {
@@ -171,11 +173,11 @@ TEST_F(busy_node, rejects_a_file_that_exceeds_the_free_space_by_its_size_alone) 
   std::ofstream(large) << std::string(1000, '\1');
   fs::resize_file(large, 1ULL << 43U);  // a sparse 8 TiB file; hashing it would take hours
   ASSERT_EQ(add(large.string()).error(), 0U);
-  EXPECT_EQ(end_of_job(std::chrono::milliseconds{50}), errc::disk_full);
+  EXPECT_EQ(wait_for_job(std::chrono::milliseconds{50}), errc::disk_full);
   pb::Query q;
   q.mutable_upload()->set_id(9);
   q.mutable_upload()->set_total(1ULL << 43U);
-  EXPECT_EQ(static_cast<errc>(it->answer(q).error()), errc::disk_full)
+  EXPECT_EQ(static_cast<errc>(node_store->answer(q).error()), errc::disk_full)
       << "rejected before any data is sent";
 }
 
@@ -183,7 +185,7 @@ TEST_F(busy_node, rejects_a_file_that_exceeds_the_free_space_by_its_size_alone) 
 /// data.
 struct unplaced_vm : one_node {
   pb::Vm vm;
-  std::function<void()> after_a_look = [] {};
+  std::function<void()> after_lookup = [] {};
 
   void SetUp() override {
     one_node::SetUp();
@@ -198,33 +200,33 @@ struct unplaced_vm : one_node {
     const auto look_up = [this](const pb::Query&, const auto& done) {
       pb::Answer a;
       *a.mutable_vm() = vm;
-      after_a_look();
+      after_lookup();
       done(a);
     };
-    it.emplace(image_store::settings{
+    node_store.emplace(image_store::settings{
         .data_dir = directory.string(), .self = node_id{1}, .look_up = look_up});
-    ASSERT_TRUE(it->start(cluster_id{7}));
+    ASSERT_TRUE(node_store->start(cluster_id{7}));
   }
   [[nodiscard]] fs::path file() const {
     return directory / "disks" / vm::files_of(vm, cluster_id{7}).own_disk / "data";
   }
-  pb::Job backed_up() {
+  pb::Job run_backup() {
     pb::Query q;
     q.mutable_job_start()->set_id(5);
     q.mutable_job_start()->mutable_snapshot()->set_vm("web");
-    while (!it->answer(q).job().ended()) std::this_thread::yield();
-    return it->answer(q).job();
+    while (!node_store->answer(q).job().ended()) std::this_thread::yield();
+    return node_store->answer(q).job();
   }
-  void expect_refusal(errc code, const std::string& words) {
-    const auto job = backed_up();
+  void expect_error(errc code, const std::string& expected) {
+    const auto job = run_backup();
     EXPECT_EQ(static_cast<errc>(job.error()), code);
-    EXPECT_NE(job.message().find(words), std::string::npos) << job.message();
+    EXPECT_NE(job.message().find(expected), std::string::npos) << job.message();
     EXPECT_TRUE(fs::is_empty(directory / "images"));
   }
 };
 
 TEST_F(unplaced_vm, is_backed_up_at_the_current_size_of_its_disk) {
-  const auto job = backed_up();
+  const auto job = run_backup();
   ASSERT_EQ(job.image().files_size(), 1) << job.message();
   const auto copy = store{directory.string()}.path_of(job.image().files(0).hash());
   EXPECT_EQ(fs::file_size(copy), 4096U);
@@ -234,74 +236,74 @@ TEST_F(unplaced_vm, is_backed_up_at_the_current_size_of_its_disk) {
 }
 
 TEST_F(unplaced_vm, the_backup_is_discarded_if_the_vm_starts_during_it) {
-  after_a_look = [this] { vm.set_generation(vm.generation() + 1); };
-  expect_refusal(errc::conflict, "was started or changed");
+  after_lookup = [this] { vm.set_generation(vm.generation() + 1); };
+  expect_error(errc::conflict, "was started or changed");
 }
 
 TEST_F(unplaced_vm, is_not_backed_up_from_an_out_of_date_replica) {
   vm.mutable_disks(0)->mutable_copies(0)->set_state(pb::Disk::COPY_OUT);
-  expect_refusal(errc::invalid_state, "no good copy");
+  expect_error(errc::invalid_state, "no good copy");
 }
 
 TEST_F(unplaced_vm, a_process_vm_is_rejected) {
   vm.mutable_spec()->set_backend(pb::BACKEND_PROCESS);
-  expect_refusal(errc::invalid_state, "is a process");
+  expect_error(errc::invalid_state, "is a process");
 }
 
 /// Node 2 has a replica too, and the cluster state records stamp 4 for both replicas.
-struct copied_vm : unplaced_vm {
-  using word = replication::stamp::word;
-  void stamp(std::uint64_t generation, word is) {
+struct replicated_vm : unplaced_vm {
+  using condition = replication::stamp::condition;
+  void stamp(std::uint64_t generation, condition is) {
     vm.mutable_disks(0)->add_copies()->set_node(2);
     for (auto& replica : *vm.mutable_disks(0)->mutable_copies()) replica.set_stamp(4);
     ASSERT_TRUE(disks::write_stamp(file().parent_path().string(), {generation, is, 0}));
   }
 };
 
-TEST_F(copied_vm, is_not_backed_up_from_a_replica_with_an_older_stamp) {
-  stamp(3, word::whole);
-  expect_refusal(errc::invalid_state, "is older than expected");
+TEST_F(replicated_vm, is_not_backed_up_from_a_replica_with_an_older_stamp) {
+  stamp(3, condition::complete);
+  expect_error(errc::invalid_state, "is older than expected");
 }
 
-TEST_F(copied_vm, is_not_backed_up_from_a_partly_resynchronised_replica) {
-  stamp(4, word::mixture);
-  expect_refusal(errc::invalid_state, "only partly resynchronized");
+TEST_F(replicated_vm, is_not_backed_up_from_a_partly_resynchronised_replica) {
+  stamp(4, condition::inconsistent);
+  expect_error(errc::invalid_state, "only partly resynchronized");
 }
 
-TEST_F(copied_vm, is_backed_up_from_the_local_replica_if_stopped_on_another_node) {
-  stamp(4, word::whole);
+TEST_F(replicated_vm, is_backed_up_from_the_local_replica_if_stopped_on_another_node) {
+  stamp(4, condition::complete);
   vm.set_node(2);
   vm.set_desired(pb::DESIRED_STOPPED);
   vm.set_phase(pb::PHASE_STOPPED);
-  const auto job = backed_up();
+  const auto job = run_backup();
   EXPECT_EQ(job.image().files_size(), 1) << job.message();
 }
 
 TEST_F(unplaced_vm, a_missing_disk_file_is_not_treated_as_an_empty_disk) {
   fs::remove(file());
-  expect_refusal(errc::invalid_state, "is missing on this node");
+  expect_error(errc::invalid_state, "is missing on this node");
 }
 
 TEST_F(one_node, reports_its_files_to_the_cluster) {
   const auto here = put("here");
   start(std::chrono::seconds{60});
-  EXPECT_FALSE(it->updates());
-  learn(here);
-  const auto told = it->updates();
-  ASSERT_TRUE(told);
-  EXPECT_EQ(told->image_files().incarnation(), 3U);
-  ASSERT_EQ(told->image_files().here_size(), 1);
-  EXPECT_EQ(told->image_files().here(0), here);
+  EXPECT_FALSE(node_store->updates());
+  refresh(here);
+  const auto update = node_store->updates();
+  ASSERT_TRUE(update);
+  EXPECT_EQ(update->image_files().incarnation(), 3U);
+  ASSERT_EQ(update->image_files().here_size(), 1);
+  EXPECT_EQ(update->image_files().here(0), here);
 }
 
 TEST_F(one_node, a_disk_is_created_from_an_image_at_the_requested_size) {
   const auto hash = put("a disk");
   start(std::chrono::seconds{60});
   std::promise<error> made;
-  it->make_disks({{.disk = "D", .hash = hash, .format = "raw", .bytes = 4096}},
-                 [&](const vm::disks_made& updates) {
-                   if (updates.ended) made.set_value(updates.failure);
-                 });
+  node_store->make_disks({{.disk = "D", .hash = hash, .format = "raw", .bytes = 4096}},
+                         [&](const vm::disk_progress& updates) {
+                           if (updates.ended) made.set_value(updates.failure);
+                         });
   const auto failure = made.get_future().get();
   EXPECT_EQ(failure.code, errc::ok) << failure.message;
   const auto disk = vm::path_of_made_disk(directory.string(), "D");
@@ -318,15 +320,15 @@ TEST_F(one_node, a_qcow2_image_is_unpacked_once_for_all_its_disks) {
   const auto command = "qemu-img convert -c -O qcow2 " + raw + " " + packed.string();
   if (std::system(command.c_str()) != 0) GTEST_SKIP() << "there is no qemu-img";  // NOLINT
   const auto hash = hash_file(packed.string(), [](std::uint64_t) { return true; }).value();
-  const auto image = directory / "images" / hex_of(hash);
+  const auto image = directory / "images" / hex_encode(hash);
   fs::rename(packed, image);
   start(std::chrono::seconds{60});
   for (const std::string id : {"first", "second"}) {
     std::promise<error> made;
-    it->make_disks({{.disk = id, .hash = hash, .format = "qcow2", .bytes = 1 << 20}},
-                   [&](const vm::disks_made& updates) {
-                     if (updates.ended) made.set_value(updates.failure);
-                   });
+    node_store->make_disks({{.disk = id, .hash = hash, .format = "qcow2", .bytes = 1 << 20}},
+                           [&](const vm::disk_progress& updates) {
+                             if (updates.ended) made.set_value(updates.failure);
+                           });
     const auto failure = made.get_future().get();
     ASSERT_EQ(failure.code, errc::ok) << failure.message;
     std::string begin(70'000, ' ');
@@ -340,27 +342,27 @@ TEST_F(one_node, a_chunk_includes_the_offset_of_its_data) {
   const auto path = directory / "images" / "job-1";
   std::ofstream(path).seekp(1 << 20) << "data behind a hole";
   const auto hash = hash_file(path.string(), [](std::uint64_t) { return true; }).value();
-  fs::rename(path, directory / "images" / hex_of(hash));
+  fs::rename(path, directory / "images" / hex_encode(hash));
   start(std::chrono::seconds{60});
   pb::FileRead wanted;
   wanted.set_hash(hash);
   wanted.set_offset((1 << 20) + 5);
   wanted.set_bytes(6);
-  const auto answer = it->read(wanted, buffer::make(chunk_head_max + 6));
-  pb::Answer whole;
-  ASSERT_TRUE(parse(whole, answer)) << "the chunk should parse as an ordinary answer";
-  EXPECT_EQ(whole.node(), 1U);
-  EXPECT_EQ(whole.piece().data(), "behind");
+  const auto answer = node_store->read(wanted, buffer::make(chunk_head_max + 6));
+  pb::Answer complete;
+  ASSERT_TRUE(parse(complete, answer)) << "the chunk should parse as an ordinary answer";
+  EXPECT_EQ(complete.node(), 1U);
+  EXPECT_EQ(complete.piece().data(), "behind");
   const auto seen = chunk_in(answer.bytes());
   ASSERT_TRUE(seen);
   EXPECT_EQ(seen->data, "behind");
   EXPECT_EQ(seen->offset, wanted.offset());
   EXPECT_EQ(seen->total, (1U << 20) + 18);
   wanted.set_offset(0);
-  EXPECT_GE(chunk_in(it->read(wanted, buffer::make(200)).bytes())->offset, 6U)
+  EXPECT_GE(chunk_in(node_store->read(wanted, buffer::make(200)).bytes())->offset, 6U)
       << "the hole should be skipped";
   wanted.set_hash(std::string(32, 'x'));
-  EXPECT_FALSE(chunk_in(it->read(wanted, buffer::make(200)).bytes()))
+  EXPECT_FALSE(chunk_in(node_store->read(wanted, buffer::make(200)).bytes()))
       << "an unknown hash is an error";
 }
 
@@ -375,12 +377,12 @@ TEST_F(one_node, reading_one_backup_file_keeps_the_others_from_expiring) {
   pb::FileRead wanted;
   wanted.set_hash("\x01");
   wanted.set_bytes(3);
-  ASSERT_TRUE(chunk_in(it->read(wanted, buffer::make(200)).bytes()));
+  ASSERT_TRUE(chunk_in(node_store->read(wanted, buffer::make(200)).bytes()));
   EXPECT_EQ(fs::last_write_time(next), long_ago) << "the read itself has no side effects";
-  it->was_read(wanted);
+  node_store->was_read(wanted);
   EXPECT_GT(fs::last_write_time(next), long_ago + std::chrono::minutes{8});
   wanted.set_offset(6);
-  it->was_read(wanted);
+  node_store->was_read(wanted);
   EXPECT_FALSE(fs::exists(directory / "images" / "backup-01")) << "a fully read file is deleted";
   EXPECT_TRUE(fs::exists(next));
 }

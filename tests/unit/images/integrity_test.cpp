@@ -25,19 +25,19 @@ struct qcow2_image : ::testing::TestWithParam<const char*> {
     if (std::system(made.c_str()) != 0) GTEST_SKIP() << "there is no qemu-img";  // NOLINT
   }
   void TearDown() override { fs::remove_all(directory); }
-  [[nodiscard]] bool is_whole() const {
-    const auto info = examine(image.string(), "it");
+  [[nodiscard]] bool is_complete() const {
+    const auto info = detect_format(image.string(), "it");
     EXPECT_TRUE(info);
-    return info && check_whole(image.string(), *info, "it", [] { return true; }).has_value();
+    return info && check_complete(image.string(), *info, "it", [] { return true; }).has_value();
   }
 };
 
 TEST_P(qcow2_image, is_incomplete_if_its_tables_point_past_the_end_of_the_file) {
-  ASSERT_TRUE(is_whole());
-  for (const auto part : {0.97, 0.6, 0.1}) {
-    fs::resize_file(image,
-                    static_cast<std::uintmax_t>(static_cast<double>(fs::file_size(image)) * part));
-    EXPECT_FALSE(is_whole()) << "cut to " << fs::file_size(image);
+  ASSERT_TRUE(is_complete());
+  for (const auto fraction : {0.97, 0.6, 0.1}) {
+    fs::resize_file(
+        image, static_cast<std::uintmax_t>(static_cast<double>(fs::file_size(image)) * fraction));
+    EXPECT_FALSE(is_complete()) << "cut to " << fs::file_size(image);
   }
 }
 

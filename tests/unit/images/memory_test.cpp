@@ -19,22 +19,22 @@ namespace fs = std::filesystem;
 
 struct saved_memory : ::testing::Test {
   fs::path directory = fs::temp_directory_path() / ("blixard-memory." + std::to_string(::getpid()));
-  std::optional<image_store> it;
+  std::optional<image_store> node_store;
   pb::Image image;
 
   void SetUp() override {
     fs::create_directories(directory / "images");
-    it.emplace(image_store::settings{.data_dir = directory.string(),
-                                     .self = node_id{1},
-                                     .forget_after = std::chrono::seconds{0}});
-    ASSERT_TRUE(it->start(cluster_id{7}));
+    node_store.emplace(image_store::settings{.data_dir = directory.string(),
+                                             .self = node_id{1},
+                                             .forget_after = std::chrono::seconds{0}});
+    ASSERT_TRUE(node_store->start(cluster_id{7}));
     image.set_name("base@warm");
     put(*image.add_files(), "disk");
     put(*image.add_memory_files(), "ram");
     put(*image.add_memory_files(), "devices");
   }
   void TearDown() override {
-    it.reset();
+    node_store.reset();
     fs::remove_all(directory);
   }
   void put(pb::ImageFile& as, const std::string& content) const {
@@ -45,27 +45,28 @@ struct saved_memory : ::testing::Test {
     fs::rename(path, path_of(as));
   }
   [[nodiscard]] fs::path path_of(const pb::ImageFile& file) const {
-    return directory / "images" / hex_of(file.hash());
+    return directory / "images" / hex_encode(file.hash());
   }
-  void learn(const std::vector<pb::Image>& all) {
+  void refresh(const std::vector<pb::Image>& all) {
     pb::Node self;
     self.set_id(1);
     self.set_state(pb::NODE_READY);
     self.set_incarnation(3);
-    it->learn(all, {self}, true);
+    node_store->refresh(all, {self}, true);
   }
   /// Prepares the files for a warm start and returns the reason why the memory is unusable, if any.
   /// The disk is created either way.
   pb::Why start(const std::string& disk) {
-    const auto came = std::make_shared<std::promise<vm::disks_made>>();
-    auto made = came->get_future();
-    it->make_disks({{disk, image.files(0).hash(), "raw", 4},
-                    {disk, image.memory_files(0).hash(), vm::memory_format},
-                    {disk, image.memory_files(1).hash(), vm::memory_format}},
-                   [came](const vm::disks_made& updates) {
-                     if (updates.ended) came->set_value(updates);
-                   });
-    while (made.wait_for(std::chrono::milliseconds{5}) != std::future_status::ready) learn({image});
+    const auto promise = std::make_shared<std::promise<vm::disk_progress>>();
+    auto made = promise->get_future();
+    node_store->make_disks({{disk, image.files(0).hash(), "raw", 4},
+                            {disk, image.memory_files(0).hash(), vm::memory_format},
+                            {disk, image.memory_files(1).hash(), vm::memory_format}},
+                           [promise](const vm::disk_progress& updates) {
+                             if (updates.ended) promise->set_value(updates);
+                           });
+    while (made.wait_for(std::chrono::milliseconds{5}) != std::future_status::ready)
+      refresh({image});
     const auto updates = made.get();
     EXPECT_EQ(updates.failure.code, errc::ok) << updates.failure.message;
     EXPECT_EQ(size_of(vm::path_of_made_disk(directory.string(), disk)), 4U);
@@ -78,7 +79,7 @@ TEST_F(saved_memory, a_modified_file_is_deleted_and_the_vm_starts_cold) {
   std::ofstream(path_of(image.memory_files(0)), std::ios::app) << "more";
   EXPECT_EQ(start("two").code(), pb::Why::WARM_FILE_DAMAGED);
   EXPECT_FALSE(fs::exists(path_of(image.memory_files(0))));
-  EXPECT_EQ(it->updates().value().image_files().gone(0), image.memory_files(0).hash());
+  EXPECT_EQ(node_store->updates().value().image_files().gone(0), image.memory_files(0).hash());
   EXPECT_EQ(start("three").code(), pb::Why::WARM_FILE_DAMAGED);
 }
 
@@ -91,11 +92,11 @@ TEST_F(saved_memory, is_not_waited_for_if_its_nodes_are_down) {
 }
 
 TEST_F(saved_memory, is_kept_exactly_as_long_as_its_snapshot) {
-  learn({image});
-  it->tick();
+  refresh({image});
+  node_store->tick();
   for (const auto& file : image.memory_files()) EXPECT_TRUE(fs::exists(path_of(file)));
-  learn({});
-  it->tick();
+  refresh({});
+  node_store->tick();
   for (const auto& file : image.memory_files()) EXPECT_FALSE(fs::exists(path_of(file)));
 }
 

@@ -34,11 +34,11 @@ std::string encoded(std::string text, const char* as) {
   auto* from = text.data();
   auto* to = out.data();
   auto left = text.size();
-  auto room = out.size();
+  auto out_left = out.size();
   auto* const converter = ::iconv_open(as, "UTF-8");
-  EXPECT_EQ(::iconv(converter, &from, &left, &to, &room), 0U);
+  EXPECT_EQ(::iconv(converter, &from, &left, &to, &out_left), 0U);
   ::iconv_close(converter);
-  return out.substr(0, out.size() - room);
+  return out.substr(0, out.size() - out_left);
 }
 
 std::vector<std::string> lost(const description& d) {
@@ -71,7 +71,7 @@ TEST(descriptors, a_vmware_ovf_is_read_in_its_default_configuration) {
   EXPECT_EQ(d.disks[0].file.names.front(), "Büro-disk1.vmdk");
   EXPECT_EQ(d.disks[0].bytes, 40 * 1024 * mebibyte);
   EXPECT_THAT(d.disks[1].file.names, IsEmpty());
-  EXPECT_EQ(hex_of(d.cards.at(0).mac), "005056aa0102");
+  EXPECT_EQ(hex_encode(d.cards.at(0).mac), "005056aa0102");
   EXPECT_THAT(lost(d), ElementsAre("Sound: "));
   EXPECT_TRUE(d.problems.empty());
 }
@@ -83,7 +83,7 @@ TEST(descriptors, a_virtualbox_ovf_has_its_identity_in_a_vendor_section) {
   EXPECT_EQ(d.starts_by, firmware::uefi);
   EXPECT_EQ(uuid_text(d.uuid), "11111111-2222-3333-4444-555555555555");
   ASSERT_EQ(d.cards.size(), 1U);
-  EXPECT_EQ(hex_of(d.cards[0].mac), "080027abcdef");
+  EXPECT_EQ(hex_encode(d.cards[0].mac), "080027abcdef");
   EXPECT_EQ(d.disks.size(), 1U);
 }
 
@@ -97,7 +97,7 @@ TEST(descriptors, a_vmx_yields_only_devices_marked_present) {
   ASSERT_EQ(d.disks.size(), 2U);
   EXPECT_THAT(d.disks[0].file.names, ElementsAre("system.vmdk"));
   EXPECT_THAT(d.disks[1].file.names, ElementsAre("C:\\VMs\\Büro.vmdk"));
-  EXPECT_EQ(hex_of(d.cards.at(0).mac), "000c290c0d0e");
+  EXPECT_EQ(hex_encode(d.cards.at(0).mac), "000c290c0d0e");
   EXPECT_THAT(lost(d), ElementsAre("CD drive: debian.iso", "other settings: 4"));
 }
 
@@ -115,7 +115,7 @@ TEST(descriptors, proxmox_is_read_up_to_its_snapshots) {
   EXPECT_EQ(d.disks[1].iops, 150U);
   ASSERT_EQ(d.cards.size(), 2U);
   EXPECT_EQ(d.cards[0].network, "vmbr0, VLAN 20");
-  EXPECT_EQ(hex_of(d.cards[0].mac + d.cards[1].mac), "bc2411010203bc2411010204");
+  EXPECT_EQ(hex_encode(d.cards[0].mac + d.cards[1].mac), "bc2411010203bc2411010204");
   EXPECT_THAT(lost(d), ElementsAre("snapshots: [before]", "CD drive: local:iso/debian.iso",
                                    "cipassword: ", "device of its host: hostpci0 0000:01:00"));
   EXPECT_THAT(all_of(d), Not(HasSubstr("secret")));

@@ -29,7 +29,7 @@ struct import_files : with_disks {
     if (!got) return got.error().message;
     return got->vm.problems.empty() ? "" : got->vm.problems.front().message;
   }
-  static std::string text_naming(const std::string& file) {
+  static std::string vmdk_descriptor_for(const std::string& file) {
     return "createType=\"vmfs\"\nparentCID=ffffffff\nRW 1 VMFS \"" + file + "\"\n";
   }
 };
@@ -40,7 +40,7 @@ TEST_F(import_files, files_outside_the_directory_are_never_used) {
   put("vm/.hidden", sector);
   shell("ln -s ../secret vm/link");
   for (const std::string name : {secret.c_str(), "../secret", "below/secret", ".hidden", "link"}) {
-    put("vm/a.vmdk", text_naming(name));
+    put("vm/a.vmdk", vmdk_descriptor_for(name));
     put("vm/a.conf", "scsi0: local:" + name);
     put("vm/a.xml",
         "<domain><devices><disk><source file='" + name + "'/></disk></devices></domain>");
@@ -101,7 +101,7 @@ TEST_F(import_files, incomplete_or_unusable_disks_are_rejected) {
   patch("a.vpc", 63, "\x04");
   patch("a.qcow2", 35, "\x02");
   put("page.vmdk", "<html>Not Found</html>");
-  put("short.vmdk", text_naming("page.vmdk"));
+  put("short.vmdk", vmdk_descriptor_for("page.vmdk"));
   const std::vector<std::pair<std::string, std::string>> cases{
       {"old.vmdk", "snapshot old-000002.vmdk"},
       {"old-s001.vmdk", "only a part"},
@@ -162,7 +162,7 @@ TEST_F(import_files, the_boot_loader_is_found_on_each_fat_variant) {
   table.replace(1024 + 128 + 32, 11, "\0\x08\0\0\0\0\0\0\xff\xff\x01"sv);
   for (const std::string size : {"-T 2048", "-T 32768", "-T 81920 -F"}) {
     const auto path = put("disk", table);
-    const auto found = [&] { return find_loader(open_stretch(whole_file(path).value())); };
+    const auto found = [&] { return find_loader(open_range(whole_file(path).value())); };
     const auto on = [&](const std::string& commands) { shell("i='-i disk@@1M'; " + commands); };
     on("touch f; truncate -s 41M disk; mformat $i -c 1 -h 64 -s 32 " + size + " ::");
     EXPECT_FALSE(found());

@@ -24,7 +24,7 @@ struct foreign_disk : imports::with_disks {
   }
   /// Converts `layers`, which are all in `format`, to a raw disk. Returns its contents or the error
   /// message.
-  std::string made_of(const std::vector<std::string>& layers, const std::string& format) {
+  std::string convert(const std::vector<std::string>& layers, const std::string& format) {
     pb::ForeignDisk disk;
     auto& extent = *disk.add_extents();
     extent.set_bytes(bytes);
@@ -40,7 +40,7 @@ struct foreign_disk : imports::with_disks {
   }
   /// Checks that plain `qemu-img` does leak the secret through this file. Otherwise, the test would
   /// prove nothing.
-  void leaks_by_itself(const std::string& name) {
+  void expect_leak_with_qemu_img(const std::string& name) {
     shell("qemu-img convert -O raw " + name + " leaked; cmp leaked secret");
   }
 };
@@ -51,41 +51,41 @@ TEST_F(foreign_disk, a_vmdk_that_names_extents_is_refused) {
       "createType=\"monolithicFlat\"\nRW 2048 FLAT \"" +
       at("secret") + "\" 0\n";
   put("text", text);
-  leaks_by_itself("text");
-  EXPECT_THAT(made_of({"text"}, "vmdk"), HasSubstr("is not the vmdk"));
+  expect_leak_with_qemu_img("text");
+  EXPECT_THAT(convert({"text"}, "vmdk"), HasSubstr("is not the vmdk"));
   shell("qemu-img create -f vmdk hollow 1M");
   patch("hollow", 12, zeroes.substr(0, 8));
   patch("hollow", 512, text + zeroes.substr(0, 512));
-  leaks_by_itself("hollow");
-  EXPECT_THAT(made_of({"hollow"}, "vmdk"), HasSubstr("names other files"));
+  expect_leak_with_qemu_img("hollow");
+  EXPECT_THAT(convert({"hollow"}, "vmdk"), HasSubstr("names other files"));
 }
 
 TEST_F(foreign_disk, the_parent_of_a_vmdk_is_never_opened) {
   shell("qemu-img convert -O vmdk secret parent; qemu-img create -f vmdk -F vmdk -b parent child");
-  leaks_by_itself("child");
-  EXPECT_THAT(made_of({"child"}, "vmdk"), HasSubstr("only the changes"));
+  expect_leak_with_qemu_img("child");
+  EXPECT_THAT(convert({"child"}, "vmdk"), HasSubstr("only the changes"));
   // Claim that there is no embedded descriptor; QEMU reads it anyway.
   patch("child", 28, zeroes.substr(0, 16));
-  leaks_by_itself("child");
-  EXPECT_TRUE(made_of({"child"}, "vmdk") == zeroes);
+  expect_leak_with_qemu_img("child");
+  EXPECT_TRUE(convert({"child"}, "vmdk") == zeroes);
 }
 
 TEST_F(foreign_disk, a_qcow2_uses_only_the_uploaded_backing_file) {
   shell("qemu-img create -f qcow2 -F raw -b $PWD/secret top; qemu-img create -f qcow2 base 1M");
-  leaks_by_itself("top");
-  EXPECT_THAT(made_of({"top"}, "qcow2"), HasSubstr("not based on what was uploaded"));
-  EXPECT_TRUE(made_of({"top", "base"}, "qcow2") == zeroes);
+  expect_leak_with_qemu_img("top");
+  EXPECT_THAT(convert({"top"}, "qcow2"), HasSubstr("not based on what was uploaded"));
+  EXPECT_TRUE(convert({"top", "base"}, "qcow2") == zeroes);
   shell("qemu-img create -f qcow2 -o data_file=$PWD/data,data_file_raw=on far 1M; cp secret data");
-  leaks_by_itself("far");
-  EXPECT_THAT(made_of({"far"}, "qcow2"), HasSubstr("in another file"));
-  EXPECT_THAT(made_of({"top"}, "json"), HasSubstr("has the format"));
+  expect_leak_with_qemu_img("far");
+  EXPECT_THAT(convert({"far"}, "qcow2"), HasSubstr("in another file"));
+  EXPECT_THAT(convert({"top"}, "json"), HasSubstr("has the format"));
 }
 
 TEST_F(foreign_disk, a_truncated_image_is_not_padded_with_zeroes) {
   for (const std::string format : {"qcow2", "vmdk", "vhdx"}) {
     const auto* blocks = format == "vhdx" ? " -o block_size=1M" : "";
     shell("qemu-img convert -O " + format + blocks + " secret cut; truncate -s -512K cut");
-    EXPECT_THAT(made_of({"cut"}, format).substr(0, 99), HasSubstr("cut is incomplete")) << format;
+    EXPECT_THAT(convert({"cut"}, format).substr(0, 99), HasSubstr("cut is incomplete")) << format;
   }
 }
 

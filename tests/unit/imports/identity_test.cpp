@@ -29,19 +29,19 @@ struct given_identity : ::testing::Test {
     c.mutable_cluster_level()->set_level(limits::level);
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  static pb::VmSpec spec(const std::string& name, const std::string& card, const std::string& id) {
+  static pb::VmSpec spec(const std::string& name, const std::string& nic, const std::string& id) {
     auto out = fixture::spec_of(name);
     out.set_desired(pb::DESIRED_STOPPED);
-    out.add_nics()->set_mac(card);
+    out.add_nics()->set_mac(nic);
     out.set_uuid(id);
     return out;
   }
   /// Applies `vm set web`, with --network if `nic` has a network.
-  pb::Answer set(const pb::NicSpec& card) {
+  pb::Answer set(const pb::NicSpec& nic) {
     pb::Command c;
     c.mutable_vm_set()->set_name("web");
-    *c.mutable_vm_set()->mutable_spec()->add_nics() = card;
-    if (!card.network().empty()) c.mutable_vm_set()->add_fields(pb::VmSpec::kNicsFieldNumber);
+    *c.mutable_vm_set()->mutable_spec()->add_nics() = nic;
+    if (!nic.network().empty()) c.mutable_vm_set()->add_fields(pb::VmSpec::kNicsFieldNumber);
     return f.run(c);
   }
 };
@@ -49,7 +49,7 @@ struct given_identity : ::testing::Test {
 TEST_F(given_identity, belongs_to_one_vm_until_that_vm_is_deleted) {
   const auto web = f.create(spec("web", mac, uuid)).vm();
   EXPECT_EQ(web.nics(0).mac(), mac);
-  EXPECT_EQ(made_mac_of(web.nics(0)), mac_of(*parse_ipv4(web.nics(0).address())));
+  EXPECT_EQ(generated_mac_of(web.nics(0)), mac_of(*parse_ipv4(web.nics(0).address())));
   EXPECT_EQ(f.create(spec("db", mac, "")).message(),
             "VM 'web' has the MAC address 52:54:01:02:03:04");
   EXPECT_EQ(code_of(f.create(spec("db", "", uuid))), errc::already_exists);
@@ -68,18 +68,18 @@ TEST_F(given_identity, belongs_to_one_vm_until_that_vm_is_deleted) {
 
 TEST_F(given_identity, the_mac_is_kept_when_the_address_or_network_changes) {
   f.create(spec("web", mac, uuid));
-  pb::NicSpec card;
-  card.set_address("10.77.3.3");
-  EXPECT_EQ(set(card).vm().nics(0).mac(), mac);
-  card.clear_address();
-  card.set_network("bridge:br0");
-  EXPECT_EQ(set(card).vm().nics(0).mac(), mac);
-  const auto link = made_mac_of(f.vm("web").nics(0));
-  card.clear_network();
-  card.set_mac("\x52\x54xxxx");
-  const auto changed = set(card).vm().nics(0);
-  EXPECT_EQ(changed.mac(), card.mac());
-  EXPECT_EQ(made_mac_of(changed), link);
+  pb::NicSpec nic;
+  nic.set_address("10.77.3.3");
+  EXPECT_EQ(set(nic).vm().nics(0).mac(), mac);
+  nic.clear_address();
+  nic.set_network("bridge:br0");
+  EXPECT_EQ(set(nic).vm().nics(0).mac(), mac);
+  const auto link = generated_mac_of(f.vm("web").nics(0));
+  nic.clear_network();
+  nic.set_mac("\x52\x54xxxx");
+  const auto changed = set(nic).vm().nics(0);
+  EXPECT_EQ(changed.mac(), nic.mac());
+  EXPECT_EQ(generated_mac_of(changed), link);
   EXPECT_EQ(code_of(f.create(spec("db", mac, ""))), errc::ok)
       << "the previous MAC address can be reused";
 }

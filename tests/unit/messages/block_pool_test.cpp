@@ -52,7 +52,7 @@ TEST_F(reuse, allocated_blocks_do_not_overlap) {
 // A frame is created on one thread and freed on another, and its memory must return to the first.
 TEST_F(reuse, blocks_freed_by_another_thread_are_reused) {
   constexpr std::size_t bytes = 256;
-  constexpr int rounds = 200, at_once = 100;
+  constexpr int rounds = 200, batch_size = 100;
   std::atomic<std::vector<void*>*> handed{nullptr};
   std::thread consumer{[&] {
     for (int i = 0; i < rounds; ++i) {
@@ -65,13 +65,13 @@ TEST_F(reuse, blocks_freed_by_another_thread_are_reused) {
   const auto before = block_pool::heap_allocations();
   for (int i = 0; i < rounds; ++i) {
     auto* list = new std::vector<void*>;
-    for (int k = 0; k < at_once; ++k) list->push_back(block_pool::allocate(bytes));
+    for (int k = 0; k < batch_size; ++k) list->push_back(block_pool::allocate(bytes));
     while (handed.load() != nullptr) std::this_thread::yield();
     handed = list;
   }
   consumer.join();
   // At most two lists are in flight at a time, plus the blocks that both threads cache.
-  EXPECT_LT(block_pool::heap_allocations() - before, 8u * at_once);
+  EXPECT_LT(block_pool::heap_allocations() - before, 8u * batch_size);
 }
 
 TEST_F(reuse, no_block_is_handed_out_twice_after_a_thread_exits) {
@@ -91,11 +91,11 @@ TEST_F(reuse, no_block_is_handed_out_twice_after_a_thread_exits) {
 TEST(block_pool, threads_that_exchange_blocks_never_corrupt_them) {
   constexpr int threads = 4, steps = 20'000;
   std::array<std::atomic<std::uint64_t*>, 16> table{};
-  std::vector<std::thread> team;
-  team.reserve(threads);
-  std::atomic<int> spoiled{0};
+  std::vector<std::thread> workers;
+  workers.reserve(threads);
+  std::atomic<int> corrupted{0};
   for (int t = 0; t < threads; ++t)
-    team.emplace_back([&, t] {
+    workers.emplace_back([&, t] {
       for (int i = 0; i < steps; ++i) {
         const std::size_t place = static_cast<std::size_t>(i * 7 + t) % table.size();
         auto* b = static_cast<std::uint64_t*>(block_pool::allocate(64));
@@ -104,18 +104,18 @@ TEST(block_pool, threads_that_exchange_blocks_never_corrupt_them) {
         auto* old = table[place].exchange(b, std::memory_order_acq_rel);
         if (old == nullptr) continue;
         for (int k = 1; k < 8; ++k)
-          if (old[k] != old[0]) ++spoiled;
+          if (old[k] != old[0]) ++corrupted;
         block_pool::release(old, 64);
       }
     });
-  for (auto& t : team) t.join();
+  for (auto& t : workers) t.join();
   for (auto& b : table) block_pool::release(b.load(), 64);
-  EXPECT_EQ(spoiled, 0);
+  EXPECT_EQ(corrupted, 0);
 }
 
 TEST(brief_buffer, holds_its_bytes_like_a_normal_buffer_at_every_size) {
   for (const std::size_t size : {0, 1, 48, 49, 4080, 4081, 100'000}) {
-    auto b = buffer::make_brief(size);
+    auto b = buffer::make_pooled(size);
     EXPECT_EQ(b->capacity(), size);
     std::memset(b->data(), 0x5a, size);
     const auto* data = b->data();

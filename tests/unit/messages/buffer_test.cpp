@@ -45,7 +45,7 @@ TEST(buffer, batched_reference_counting_counts_one_reference_per_slice) {
   const auto b = buffer::make(8);
   std::vector<entry> entries;
   {
-    counted_in_rows<&buffer::add_ref> copied;
+    refcount_batch<&buffer::add_ref> copied;
     for (const auto* of : {&a, &a, &b, &a, &b, &b}) {
       copied.add(of->get());
       entries.push_back({.data = {ref<buffer>::adopt(of->get()), (*of)->data(), 8}});
@@ -54,7 +54,7 @@ TEST(buffer, batched_reference_counting_counts_one_reference_per_slice) {
   entries.insert(entries.begin() + 2, entry{});
   auto kept = entries.back();
   EXPECT_FALSE(a->unique());
-  let_go(entries);
+  dispose(entries);
   EXPECT_TRUE(entries.empty());
   EXPECT_TRUE(a->unique());
   EXPECT_FALSE(b->unique());

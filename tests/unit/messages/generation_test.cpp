@@ -11,8 +11,8 @@ TEST(generation, the_next_cluster_id_differs_and_is_recognised_as_related) {
   for (const std::uint64_t random : {0x0ULL, 0x1D38DDULL, 0xFFFFFFFFFFFFFFFFULL, 0x123456789ULL}) {
     const auto next = next_generation(first, random);
     EXPECT_NE(next, first) << random;
-    EXPECT_TRUE(are_generations(first, next)) << random;
-    EXPECT_TRUE(are_generations(next, next_generation(next, random)));
+    EXPECT_TRUE(are_related_clusters(first, next)) << random;
+    EXPECT_TRUE(are_related_clusters(next, next_generation(next, random)));
   }
 }
 
@@ -23,10 +23,10 @@ TEST(generation, the_next_cluster_id_is_not_zero_for_a_small_id) {
 
 TEST(generation, identical_unrelated_or_empty_ids_are_not_generations) {
   constexpr cluster_id one{0xC253D65D451D38DD};
-  EXPECT_FALSE(are_generations(one, one));
-  EXPECT_FALSE(are_generations(one, cluster_id{0xC253D65D441D38DD}));
-  EXPECT_FALSE(are_generations(one, cluster_id{}));
-  EXPECT_FALSE(are_generations(cluster_id{}, cluster_id{1}));
+  EXPECT_FALSE(are_related_clusters(one, one));
+  EXPECT_FALSE(are_related_clusters(one, cluster_id{0xC253D65D441D38DD}));
+  EXPECT_FALSE(are_related_clusters(one, cluster_id{}));
+  EXPECT_FALSE(are_related_clusters(cluster_id{}, cluster_id{1}));
 }
 
 }  // namespace

@@ -139,7 +139,7 @@ TEST(http_request, random_input_yields_a_valid_request_an_error_status_or_nothin
       "GET /metrics?x=1 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
       "HEAD / HTTP/1.0\r\nContent-Length: 0\r\n\r\nGET / HTTP/1.1\r\n\r\n",
   };
-  const std::string_view pieces = "\r\n :/?AGET.10%\t\0\xff"sv;
+  const std::string_view alphabet = "\r\n :/?AGET.10%\t\0\xff"sv;
   std::mt19937 random(7);
   for (int i = 0; i < 100'000; ++i) {
     std::string bytes = seeds[i % 2];
@@ -147,10 +147,10 @@ TEST(http_request, random_input_yields_a_valid_request_an_error_status_or_nothin
       const auto at = random() % bytes.size();
       switch (random() % 3) {
         case 0:
-          bytes[at] = pieces[random() % pieces.size()];
+          bytes[at] = alphabet[random() % alphabet.size()];
           break;
         case 1:
-          bytes.insert(at, 1, pieces[random() % pieces.size()]);
+          bytes.insert(at, 1, alphabet[random() % alphabet.size()]);
           break;
         case 2:
           bytes.erase(at, random() % 4);

@@ -47,15 +47,15 @@ TEST(counter, loses_nothing_with_more_threads_than_slots) {
   registry r("test");
   constexpr std::size_t threads = slots + 8;
   constexpr std::uint64_t each = 20'000;
-  std::barrier all_are_there(threads);  // makes all threads hold a slot at the same time
+  std::barrier rendezvous(threads);  // makes all threads hold a slot at the same time
   std::vector<std::thread> running;
   for (std::size_t t = 0; t < threads; ++t) {
     running.emplace_back([&] {
       const auto c = r.counter<metric::router_forwarded>();
       c.add();
-      all_are_there.arrive_and_wait();
+      rendezvous.arrive_and_wait();
       for (std::uint64_t i = 1; i < each; ++i) c.add();
-      all_are_there.arrive_and_wait();
+      rendezvous.arrive_and_wait();
     });
   }
   for (auto& t : running) t.join();

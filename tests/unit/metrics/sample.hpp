@@ -18,10 +18,10 @@ inline prometheus::ClientMetric series_of(const registry& r, std::string_view na
   for (const auto& family : r.Collect()) {
     if (family.name != name) continue;
     for (const auto& series : family.metric) {
-      const bool is_it = label_value.empty()
-                             ? series.label.empty()
-                             : !series.label.empty() && series.label.front().value == label_value;
-      if (is_it) return series;
+      const bool matches = label_value.empty()
+                               ? series.label.empty()
+                               : !series.label.empty() && series.label.front().value == label_value;
+      if (matches) return series;
     }
   }
   ADD_FAILURE() << "no series " << name << "{" << label_value << "}";

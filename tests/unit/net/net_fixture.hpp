@@ -110,7 +110,7 @@ class raw_socket {
     for (;;) {
       const auto n = ::recv(fd_.get(), chunk, sizeof chunk, MSG_DONTWAIT);
       if (n > 0) {
-        heard_.append(chunk, static_cast<std::size_t>(n));
+        received_.append(chunk, static_cast<std::size_t>(n));
         continue;
       }
       if (n == 0 || (errno != EAGAIN && errno != EWOULDBLOCK && errno != ENOTCONN)) ended_ = true;
@@ -125,7 +125,7 @@ class raw_socket {
   [[nodiscard]] std::vector<frame_ptr> frames() {
     receive();
     std::vector<frame_ptr> out;
-    std::string_view rest = heard_;
+    std::string_view rest = received_;
     while (rest.size() >= frame_header_bytes) {
       const auto h = decode_header(std::as_bytes(std::span{rest.data(), rest.size()}));
       if (!h || rest.size() < frame_header_bytes + h->length) break;
@@ -137,7 +137,7 @@ class raw_socket {
 
  private:
   unique_fd fd_;
-  std::string heard_;
+  std::string received_;
   bool ended_ = false;
 };
 
@@ -159,7 +159,7 @@ struct recorder final : transport_handler {
     disconnected.emplace_back(c, r);
   }
   void on_refused(node_id, const error& e) override { refusals.push_back(e); }
-  void on_stranger(const address&, const error& e, std::uint64_t) override {
+  void on_incoming_refused(const address&, const error& e, std::uint64_t) override {
     incoming_refusals.push_back(e);
   }
   void on_stream(const connection_info& from, std::unique_ptr<byte_stream> s) override {

@@ -23,7 +23,7 @@ namespace blixard::net::test {
 inline constexpr long day_s = 24 * 60 * 60;
 
 /// The contents of a certificate. The defaults describe a valid one.
-struct certificate_wish {
+struct certificate_spec {
   std::vector<std::string> uris;
   long from_s = -day_s;  // seconds relative to the current time
   long to_s = day_s;
@@ -59,7 +59,7 @@ struct issued {
 
 class test_authority {
  public:
-  explicit test_authority(const certificate_wish& own = {}, const char* name = "authority") {
+  explicit test_authority(const certificate_spec& own = {}, const char* name = "authority") {
     self_.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
     self_.certificate = sign(own, *self_.key, name, "critical,CA:TRUE");
   }
@@ -68,10 +68,10 @@ class test_authority {
     self_.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
     self_.certificate = above->sign({}, *self_.key, "issuing authority", "critical,CA:TRUE");
   }
-  [[nodiscard]] issued issue(const certificate_wish& wish) const {
+  [[nodiscard]] issued issue(const certificate_spec& spec) const {
     issued out;
     out.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
-    out.certificate = sign(wish, *out.key, "somebody", "critical,CA:FALSE");
+    out.certificate = sign(spec, *out.key, "somebody", "critical,CA:FALSE");
     return out;
   }
   [[nodiscard]] issued node(int id) const {
@@ -83,31 +83,34 @@ class test_authority {
   [[nodiscard]] std::string pem() const { return self_.certificate_pem(); }
   [[nodiscard]] X509* certificate() const { return self_.certificate.get(); }
   /// Returns the CA's key fingerprint in the form that tokens contain.
-  [[nodiscard]] std::string in_a_word() const { return key_of(certificate()).substr(0, 16); }
+  [[nodiscard]] std::string token_fingerprint() const {
+    return key_of(certificate()).substr(0, 16);
+  }
 
  private:
-  std::shared_ptr<X509> sign(const certificate_wish& wish, EVP_PKEY& key, const char* name,
+  std::shared_ptr<X509> sign(const certificate_spec& spec, EVP_PKEY& key, const char* name,
                              const char* basic) const {
     static long serial = 0;
     std::shared_ptr<X509> c{X509_new(), X509_free};
     X509_set_version(c.get(), 2);
     ASN1_INTEGER_set(X509_get_serialNumber(c.get()), ++serial);
-    X509_gmtime_adj(X509_getm_notBefore(c.get()), wish.from_s);
-    X509_gmtime_adj(X509_getm_notAfter(c.get()), wish.to_s);
+    X509_gmtime_adj(X509_getm_notBefore(c.get()), spec.from_s);
+    X509_gmtime_adj(X509_getm_notAfter(c.get()), spec.to_s);
     X509_set_pubkey(c.get(), &key);
     X509_NAME_add_entry_by_txt(X509_get_subject_name(c.get()), "CN", MBSTRING_ASC,
                                reinterpret_cast<const unsigned char*>(name), -1, -1, 0);
-    const bool is_own = !self_.certificate;
-    X509* issuer = is_own ? c.get() : certificate();
+    const bool is_self_signed = !self_.certificate;
+    X509* issuer = is_self_signed ? c.get() : certificate();
     const auto add = [&c, issuer](int nid, const char* value) { extend(*c, *issuer, nid, value); };
     X509_set_issuer_name(c.get(), X509_get_subject_name(issuer));
     add(NID_subject_key_identifier, "hash");
-    if (!is_own) add(NID_authority_key_identifier, "keyid:always");  // all test CAs share one name
+    if (!is_self_signed)
+      add(NID_authority_key_identifier, "keyid:always");  // all test CAs share one name
     add(NID_basic_constraints, basic);
     std::string names;
-    for (const auto& uri : wish.uris) names += (names.empty() ? "URI:" : ",URI:") + uri;
+    for (const auto& uri : spec.uris) names += (names.empty() ? "URI:" : ",URI:") + uri;
     if (!names.empty()) add(NID_subject_alt_name, names.c_str());
-    if (wish.use != nullptr) add(NID_ext_key_usage, wish.use);
+    if (spec.use != nullptr) add(NID_ext_key_usage, spec.use);
     CHECK_GT(X509_sign(c.get(), self_.key.get(), EVP_sha256()), 0);
     return c;
   }

@@ -69,10 +69,10 @@ void eventually(const std::string& what, Holds holds) {
 
 /// A UDP socket in a namespace, bound to the given IPv4 or IPv6 address. With `shares`, other
 /// sockets may bind the same port.
-class mouth {
+class udp_endpoint {
  public:
-  explicit mouth(const net_namespace& where, const std::string& address = "0.0.0.0",
-                 std::uint16_t port = 0, bool shares = false) {
+  explicit udp_endpoint(const net_namespace& where, const std::string& address = "0.0.0.0",
+                        std::uint16_t port = 0, bool shares = false) {
     const auto own = to(address, port);
     where.in([&] {
       fd_ = unique_fd{::socket(own.ss_family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
@@ -81,13 +81,13 @@ class mouth {
     ::setsockopt(fd_.get(), SOL_SOCKET, SO_REUSEADDR, &is_on, sizeof is_on);
     EXPECT_EQ(::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&own), sizeof own), 0) << address;
   }
-  void say(const std::string& text, const std::string& address, std::uint16_t port) const {
+  void send_to(const std::string& text, const std::string& address, std::uint16_t port) const {
     const auto there = to(address, port);
     ::sendto(fd_.get(), text.data(), text.size(), 0, reinterpret_cast<const sockaddr*>(&there),
              sizeof there);
   }
   /// Returns all datagrams received since the last call, each followed by a space.
-  [[nodiscard]] std::string heard() const {
+  [[nodiscard]] std::string received() const {
     std::string out;
     std::array<char, 2048> one{};
     for (ssize_t n = 0; (n = ::recv(fd_.get(), one.data(), one.size(), 0)) > 0;)

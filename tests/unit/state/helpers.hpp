@@ -51,7 +51,7 @@ Message from_text(const std::string& text) {
 /// Sets a report's reason both as text and as a code, so that members of every feature level can
 /// read it.
 inline void set_report_reason(pb::VmReport::One& to, describe::reason why) {
-  to.set_reason(describe::say(why));
+  to.set_reason(describe::sentence_for(why));
   *to.mutable_why() = std::move(why);
 }
 
@@ -111,7 +111,7 @@ class fixture {
                           std::uint64_t memory = 8 * GiB) {
     pb::Node n;
     n.set_id(id);
-    n.set_name(usual_node_name(id));
+    n.set_name(default_node_name(id));
     n.set_address("127.0.0.1:" + std::to_string(7000 + id));
     n.mutable_capacity()->set_vcpus(vcpus);
     n.mutable_capacity()->set_memory_bytes(memory);
@@ -199,7 +199,7 @@ class fixture {
     return run(c);
   }
   /// Builds a report for the VM's current generation. The caller can modify it before sending it.
-  pb::VmReport::One one_of(const std::string& name, pb::Phase phase) const {
+  pb::VmReport::One vm_report_for(const std::string& name, pb::Phase phase) const {
     pb::VmReport::One one;
     const auto v = vm(name);
     one.set_vm(v.id());
@@ -217,13 +217,13 @@ class fixture {
   }
   /// Reports `phase` from the VM's node.
   pb::Answer observe(const std::string& name, pb::Phase phase) {
-    return report(vm(name).node(), one_of(name, phase));
+    return report(vm(name).node(), vm_report_for(name, phase));
   }
   /// Returns the VM as a query would show it, or an empty VM if it does not exist.
   pb::Vm vm(const std::string& name) const {
     const auto v = sm.vm("default", name);
     pb::Vm out = v ? *v : pb::Vm{};
-    describe::put_words(out);
+    describe::annotate(out);
     return out;
   }
 };

@@ -23,7 +23,7 @@ inline const std::string emulating_host =
 struct live_cluster : ::testing::Test {
   fixture f;
 
-  void come(std::uint64_t id, const std::string& host = new_host) {
+  void join_node(std::uint64_t id, const std::string& host = new_host) {
     auto n = fixture::node_of(id);
     n.MergeFrom(from_text<pb::Node>(host));
     n.set_incarnation(f.node(id).incarnation() + 1);
@@ -31,27 +31,27 @@ struct live_cluster : ::testing::Test {
     n.set_disk(id);
     ASSERT_EQ(f.register_node(n).message(), "");
     if (f.sm.inventory()->level == 0)
-      give("cluster_level { level: " + std::to_string(limits::level) + " }");
+      run_text("cluster_level { level: " + std::to_string(limits::level) + " }");
   }
-  pb::Answer give(const std::string& command) { return f.run(from_text<pb::Command>(command)); }
+  pb::Answer run_text(const std::string& command) { return f.run(from_text<pb::Command>(command)); }
 
   /// Builds the report that a node sends after it has started the VM.
   pb::VmReport::One running(const std::string& name) const {
-    auto one = f.one_of(name, pb::PHASE_RUNNING);
+    auto one = f.vm_report_for(name, pb::PHASE_RUNNING);
     *one.mutable_started_as() = f.vm(name).machine();
     one.set_live(true);
     return one;
   }
-  void comes_up(const std::string& name) { f.report(f.vm(name).node(), running(name)); }
+  void report_running(const std::string& name) { f.report(f.vm(name).node(), running(name)); }
   /// Creates a VM on `node` and reports it as running. `more` holds additional spec fields.
-  void runs(const std::string& name, std::uint64_t node, const std::string& more = {}) {
+  void create_running(const std::string& name, std::uint64_t node, const std::string& more = {}) {
     const auto spec = from_text<pb::VmSpec>("name: '" + name + "' " + more);
     ASSERT_EQ(f.create(spec, node).vm().node(), node) << name;
-    comes_up(name);
+    report_running(name);
   }
 
   /// Hands a migrating VM without disks over to its target node. The VM is not yet running there.
-  void leaves(const std::string& name) {
+  void hand_over(const std::string& name) {
     const auto vm = f.vm(name);
     ASSERT_NE(vm.move_to(), 0U) << name;
     pb::Command c;
@@ -64,7 +64,7 @@ struct live_cluster : ::testing::Test {
     const auto done = vm.moving().live() ? f.run(c) : f.observe(name, pb::PHASE_STOPPED);
     ASSERT_EQ(f.vm(name).node(), vm.move_to()) << done.message();
   }
-  void arrives(const std::string& name) {
+  void report_arrival(const std::string& name) {
     auto one = running(name);
     if (f.vm(name).has_arrival()) one.mutable_move()->set_still_ms(1);
     f.report(f.vm(name).node(), one);

@@ -121,7 +121,7 @@ struct named_disks : ::testing::Test {
     f.observe(name, pb::PHASE_STOPPED);
   }
   pb::Answer report_gone(const std::string& name) {
-    auto one = f.one_of(name, pb::PHASE_DELETING);
+    auto one = f.vm_report_for(name, pb::PHASE_DELETING);
     one.set_gone(true);
     return f.report(f.vm(name).node(), one);
   }

@@ -11,7 +11,7 @@
 
 namespace blixard::stats::test {
 
-struct made_up_process {
+struct fake_process {
   int cpu_seconds = 0;
   long mebibytes = 0;
   long read_bytes = 0;
@@ -20,7 +20,7 @@ struct made_up_process {
   int start = 77;
 };
 
-class made_up_proc {
+class fake_proc {
  public:
   [[nodiscard]] const std::string& path() const { return directory_.path(); }
 
@@ -32,7 +32,7 @@ class made_up_proc {
 
   /// Writes a process's stat and io files. The CPU time is split evenly over the four time fields.
   /// The process name deliberately looks like more fields, to test the parser.
-  void process(int pid, const made_up_process& p) const {
+  void process(int pid, const fake_process& p) const {
     const auto n = [](long value) { return std::to_string(value) + " "; };
     const auto ticks = n(p.cpu_seconds * ::sysconf(_SC_CLK_TCK) / 4);
     put(std::to_string(pid) + "/stat",

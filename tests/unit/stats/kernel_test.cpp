@@ -13,7 +13,7 @@ using ::testing::Each;
 using ::testing::IsNan;
 
 struct counters : ::testing::Test {
-  test::made_up_proc proc;
+  test::fake_proc proc;
   [[nodiscard]] values read(const source& vm) const { return kernel{proc.path()}.read(vm); }
 };
 

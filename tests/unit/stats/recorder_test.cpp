@@ -25,8 +25,8 @@ pb::GuestFileSystem file_system(const std::string& mount, std::uint64_t used, st
   return out;
 }
 
-struct recorded : ::testing::Test {
-  test::made_up_proc proc;
+struct recorder_test : ::testing::Test {
+  test::fake_proc proc;
   recorder node{proc.path(), proc.path()};
   moment now{1'000'000, 0};
 
@@ -62,7 +62,7 @@ struct recorded : ::testing::Test {
   }
 };
 
-TEST_F(recorded, top_lists_the_busiest_running_vms_that_the_caller_may_see) {
+TEST_F(recorder_test, top_lists_the_busiest_running_vms_that_the_caller_may_see) {
   run(1, "shop", "idle");
   run(2, "shop", "busy");
   run(3, "crm", "busiest");
@@ -85,7 +85,7 @@ TEST_F(recorded, top_lists_the_busiest_running_vms_that_the_caller_may_see) {
   EXPECT_THAT(now_of(host, pb::Figure::NETWORK_IN), IsNan());
 }
 
-TEST_F(recorded, history_survives_a_stop_and_is_deleted_with_the_vm) {
+TEST_F(recorder_test, history_survives_a_stop_and_is_deleted_with_the_vm) {
   const auto vm = run(1, "shop", "db");
   proc.process(1, {.mebibytes = 7});
   measure_after(0);
@@ -101,7 +101,7 @@ TEST_F(recorded, history_survives_a_stop_and_is_deleted_with_the_vm) {
   EXPECT_TRUE(node.all(now).empty());
 }
 
-TEST_F(recorded, a_rate_continues_when_a_disk_is_attached_and_resets_with_a_new_process) {
+TEST_F(recorder_test, a_rate_continues_when_a_disk_is_attached_and_resets_with_a_new_process) {
   const auto vm = run(1, "shop", "db");
   measure_after(0);
   node.track(vm, source{.pid = 1, .pid_start = 77, .disks = {proc.path()}});
@@ -113,25 +113,25 @@ TEST_F(recorded, a_rate_continues_when_a_disk_is_attached_and_resets_with_a_new_
   EXPECT_THAT(now_of(node.of(*vm, now), pb::Figure::CPU), IsNan());
 }
 
-TEST_F(recorded, values_that_are_not_refreshed_become_unknown) {
+TEST_F(recorder_test, values_that_are_not_refreshed_become_unknown) {
   const auto vm = run(1, "shop", "db");
   const auto shown = [&](kind k) { return now_of(node.of(*vm, now), k); };
-  node.guest_uses(vm_id{1}, 1000, now);
+  node.set_guest_memory(vm_id{1}, 1000, now);
   node.guest_has(vm_id{1}, {file_system("/", 1, 10), file_system("/var", 3, 4)}, now);
-  measure_after(fresh_for_turns * guest_memory_every_ms - 1);
+  measure_after(fresh_for_intervals * guest_memory_every_ms - 1);
   EXPECT_EQ(shown(pb::Figure::GUEST_MEMORY), 1000);
   measure_after(1);
   EXPECT_THAT(shown(pb::Figure::GUEST_MEMORY), IsNan());
   EXPECT_EQ(shown(pb::Figure::DISK_FULL), 75);
-  measure_after(fresh_for_turns * guest_files_every_ms);
+  measure_after(fresh_for_intervals * guest_files_every_ms);
   EXPECT_THAT(shown(pb::Figure::DISK_FULL), IsNan());
   EXPECT_THAT(node.of(*vm, now).file_systems(), IsEmpty());
   EXPECT_EQ(shown(pb::Figure::HOST_MEMORY), 0);
-  now.steady_ms += fresh_for_turns * measure_every_ms;
+  now.steady_ms += fresh_for_intervals * measure_every_ms;
   EXPECT_THAT(shown(pb::Figure::HOST_MEMORY), IsNan());
 }
 
-TEST_F(recorded, metrics_omit_series_with_unknown_values) {
+TEST_F(recorder_test, metrics_omit_series_with_unknown_values) {
   const auto vm = run(1, "shop", "db");
   measure_after(0);
   proc.process(1, {.cpu_seconds = 4});
@@ -147,7 +147,7 @@ TEST_F(recorded, metrics_omit_series_with_unknown_values) {
 }
 
 /// tests/integration/prometheus feeds the same file to a real Prometheus.
-TEST_F(recorded, metrics_for_a_vm_with_all_stats_and_problems_match_the_example) {
+TEST_F(recorder_test, metrics_for_a_vm_with_all_stats_and_problems_match_the_example) {
   auto vm = run(1, "shop", "db");
   vm->set_health(pb::HEALTH_UNWELL);
   vm->mutable_spec()->set_disk_bytes(10ULL << 30U);
@@ -161,7 +161,7 @@ TEST_F(recorded, metrics_for_a_vm_with_all_stats_and_problems_match_the_example)
   measure_after(0);
   proc.process(1, {.cpu_seconds = 4, .mebibytes = 300, .read_bytes = 11, .written_bytes = 22});
   proc.links("self", 33, 44);
-  node.guest_uses(vm_id{1}, 200 << 20, now);
+  node.set_guest_memory(vm_id{1}, 200 << 20, now);
   node.guest_has(vm_id{1}, {file_system("/var", 9'500'000'000, 10'000'000'000)}, now);
   measure_after(5000);
   EXPECT_EQ(exposition_of(node.all(now)), read_file(EXAMPLE_PAGE).value_or("no such file"));

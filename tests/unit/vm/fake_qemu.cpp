@@ -32,8 +32,9 @@ class fake_qemu {
                    {client_.fd.get(), POLLIN, 0},
                    {guard_.fd.get(), POLLIN, 0}};
       const int n = ::poll(fds, 3, is_restless() ? 2 : -1);
-      if (n == 0) toss();
-      if (fds[0].revents != 0) greet(unique_fd{::accept(listener->get(), nullptr, nullptr)});
+      if (n == 0) toggle_suspend();
+      if (fds[0].revents != 0)
+        accept_client(unique_fd{::accept(listener->get(), nullptr, nullptr)});
       if (fds[1].revents != 0 && !read(client_)) client_.fd.reset();
       if (fds[2].revents != 0 && !read(guard_)) guard_.fd.reset();
     }
@@ -44,17 +45,17 @@ class fake_qemu {
     unique_fd fd;
     std::string input;  // an incomplete line
   };
-  [[nodiscard]] bool is_restless() const { return name_ == "restless" && has_asked_; }
-  void greet(unique_fd client) {
+  [[nodiscard]] bool is_restless() const { return name_ == "restless" && status_queried_; }
+  void accept_client(unique_fd client) {
     client_ = {std::move(client), {}};
-    say(client_, {{"QMP", json::object()}});
+    send_json(client_, {{"QMP", json::object()}});
   }
-  static void say(const monitor& to, const json& j) {
+  static void send_json(const monitor& to, const json& j) {
     const std::string line = j.dump() + "\n";
     if (to.fd) ::send(to.fd.get(), line.data(), line.size(), MSG_NOSIGNAL);
   }
   void event(const char* what, const json& data = json::object()) {
-    for (const auto* to : {&client_, &guard_}) say(*to, {{"event", what}, {"data", data}});
+    for (const auto* to : {&client_, &guard_}) send_json(*to, {{"event", what}, {"data", data}});
   }
   bool read(monitor& from) {
     std::array<char, 4096> block{};
@@ -64,11 +65,11 @@ class fake_qemu {
     for (auto end = from.input.find('\n'); end != std::string::npos; end = from.input.find('\n')) {
       const auto command = json::parse(from.input.substr(0, end), nullptr, false);
       from.input.erase(0, end + 1);
-      obey(from, command.value("execute", ""), command.value("id", 0ULL));
+      execute(from, command.value("execute", ""), command.value("id", 0ULL));
     }
     return true;
   }
-  void obey(const monitor& from, const std::string& command, std::uint64_t id) {
+  void execute(const monitor& from, const std::string& command, std::uint64_t id) {
     json result = json::object();
     if (command == "query-uuid") result["UUID"] = uuid_;
     if (command == "query-status") result["status"] = status_;
@@ -77,11 +78,11 @@ class fake_qemu {
     const bool asleep = name_ == "asleep" && status_ == "suspended";
     if (command == "stop" && !asleep) status_ = "paused";
     if (command == "cont" && !asleep) status_ = "running";
-    say(from, {{"return", std::move(result)}, {"id", id}});
+    send_json(from, {{"return", std::move(result)}, {"id", id}});
     if (asleep && command == "system_wakeup") wake_up();
     if (asleep) return;
     if (command == "system_powerdown") power_down();
-    const bool first = command == "query-status" && !std::exchange(has_asked_, true);
+    const bool first = command == "query-status" && !std::exchange(status_queried_, true);
     if (command == "cont") event("RESUME");
     if (first || command == "cont") misbehave();
   }
@@ -94,19 +95,19 @@ class fake_qemu {
                                {"action", "stop"},
                                {"nospace", true},
                                {"reason", "No space left on device"}});
-    if (name_ == "asleep" && ::access("woken", F_OK) != 0) toss();
+    if (name_ == "asleep" && ::access("woken", F_OK) != 0) toggle_suspend();
     if (!full && name_ != "internal-error" && name_ != "guest-panicked") return;
     status_ = full ? "io-error" : name_;
     event("STOP");
   }
   /// Switches the guest between running and suspended.
-  void toss() {
+  void toggle_suspend() {
     status_ = status_ == "running" ? "suspended" : "running";
     event(status_ == "running" ? "WAKEUP" : "SUSPEND");
   }
   void wake_up() {
     const std::ofstream woken{"woken"};
-    toss();
+    toggle_suspend();
   }
   /// Handles the power button. A guest that is still booting ignores the first press.
   void power_down() {
@@ -120,7 +121,7 @@ class fake_qemu {
   std::string status_ = "running";
   monitor client_;
   monitor guard_{unique_fd{guard_monitor_fd}, {}};
-  bool has_asked_ = false;
+  bool status_queried_ = false;
   int presses_ = 0;
 };
 

@@ -63,7 +63,7 @@ TEST_F(vm_takeover, a_vm_outlives_its_killed_daemon_and_is_adopted_by_the_next) 
   EXPECT_EQ(supervisor_->stats().starts, 0U);
   // An adopted VM behaves like one that this supervisor started: it can be stopped, and its exit is
   // detected.
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   reports_.wait_phase(pb::PHASE_STOPPED);
   EXPECT_FALSE(is_alive(pid));
 }
@@ -91,18 +91,18 @@ TEST_F(vm_takeover, without_a_daemon_the_vm_is_frozen_when_the_lease_expires) {
 /// `placed`, grants a new lease, and returns the pid of the process that then runs.
 class vm_after_outage : public vm_takeover {
  protected:
-  std::uint64_t goes_on_as(std::uint64_t before, std::uint64_t placed) {
+  std::uint64_t pid_after_outage(std::uint64_t before, std::uint64_t placed) {
     EXPECT_TRUE(eventually([&] { return is_paused(before); }));
-    auto how = options(true);
+    auto opts = options(true);
     // This deadline would pass long before the lease arrives, but time without a lease does not
     // count.
-    if (placed == daemon_placed) how.start_deadline_ms = 1;
-    begin(how);
+    if (placed == daemon_placed) opts.start_deadline_ms = 1;
+    begin(opts);
     auto vm = shell_vm(1, forever, 2);
     vm->set_placed_index(placed);
     supervisor_->retain({{vm_id{1}, placed}}, true);
     supervisor_->set_desired(vm);
-    EXPECT_TRUE(eventually([&] { return supervisor_->strangers_are_gone(); }));
+    EXPECT_TRUE(eventually([&] { return supervisor_->stale_vms_stopped(); }));
     EXPECT_EQ(is_alive(before), placed == daemon_placed);
     auto page = lease_page::open(dir_ / "lease");
     page->extend(2, boottime_ns() + 3'600'000'000'000);
@@ -113,13 +113,13 @@ class vm_after_outage : public vm_takeover {
 TEST_F(vm_after_outage, a_vm_that_was_not_reassigned_resumes) {
   daemon_process daemon{dir_.path(), "700"};
   daemon.kill();
-  EXPECT_EQ(goes_on_as(daemon.vm_pid(), daemon_placed), daemon.vm_pid());
+  EXPECT_EQ(pid_after_outage(daemon.vm_pid(), daemon_placed), daemon.vm_pid());
 }
 
 TEST_F(vm_after_outage, a_vm_that_may_have_run_elsewhere_is_killed_before_the_next_lease) {
   daemon_process daemon{dir_.path(), "700"};
   daemon.kill();
-  EXPECT_NE(goes_on_as(daemon.vm_pid(), daemon_placed + 1), daemon.vm_pid());
+  EXPECT_NE(pid_after_outage(daemon.vm_pid(), daemon_placed + 1), daemon.vm_pid());
 }
 
 TEST_F(vm_takeover, a_leftover_vm_that_is_not_assigned_is_killed_and_its_files_are_kept) {
@@ -176,10 +176,10 @@ TEST_F(vm_takeover, a_job_that_finished_while_the_daemon_was_down_does_not_run_a
   begin();
   const auto vm = shell_vm(1, job);
   run(vm);
-  const auto paused = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
+  const auto paused = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   reports_.wait_phase(pb::PHASE_PAUSED);
-  const auto resumed = but(paused, [](pb::Vm& v) {
+  const auto resumed = with_change(paused, [](pb::Vm& v) {
     v.set_desired(pb::DESIRED_RUNNING);
     v.set_phase(pb::PHASE_RUNNING);
   });
@@ -198,7 +198,7 @@ TEST_F(vm_takeover, a_job_that_finished_while_the_daemon_was_down_does_not_run_a
     EXPECT_EQ(last.reason(), "finished: exited with code 0");
   }
   EXPECT_EQ(read_file(dir_ / "vms/1/work/runs").value_or(""), "run\n");
-  supervisor_->set_desired(but(resumed, [](pb::Vm& v) { v.set_restarts(1); }));
+  supervisor_->set_desired(with_change(resumed, [](pb::Vm& v) { v.set_restarts(1); }));
   EXPECT_TRUE(
       eventually([&] { return read_file(dir_ / "vms/1/work/runs").value_or("") == "run\nrun\n"; }));
 }
@@ -237,8 +237,8 @@ TEST_F(vm_takeover, a_vm_stopped_by_a_host_shutdown_starts_again_regardless_of_i
   const auto from = reports_.size();
   supervisor_->report_host_stop();
   supervisor_->stop();
-  const auto told = reports_.at(reports_.wait_phase(pb::PHASE_STOPPING, from));
-  EXPECT_EQ(told.reason(), "asked to stop, since its host shuts down");
+  const auto report = reports_.at(reports_.wait_phase(pb::PHASE_STOPPING, from));
+  EXPECT_EQ(report.reason(), "asked to stop, since its host shuts down");
   ::kill(static_cast<pid_t>(state_on_disk(1).guard_pid), SIGTERM);
   ASSERT_TRUE(eventually([&] { return state_on_disk(1).phase == guard_phase::exited; }));
   begin();
@@ -252,12 +252,12 @@ TEST_F(vm_takeover, sigterm_to_the_guard_stops_the_vm_and_the_supervisor_restart
                "trap 'sleep 0.3; exit 0' TERM; echo up; while :; do sleep 1000 & wait $!; done"));
   ASSERT_TRUE(eventually([&] { return console() == "up"; }));
   ::kill(static_cast<pid_t>(state_on_disk(1).guard_pid), SIGTERM);
-  const auto stops = reports_.wait_phase(pb::PHASE_STOPPING);
-  EXPECT_EQ(reports_.at(stops).reason(),
+  const auto stopping = reports_.wait_phase(pb::PHASE_STOPPING);
+  EXPECT_EQ(reports_.at(stopping).reason(),
             "asked to stop, since its guard got signal 15, as when the host shuts down");
-  const auto rests = reports_.wait_phase(pb::PHASE_SCHEDULED, stops);
-  EXPECT_TRUE(reports_.at(rests).reason().ends_with("(starts again in 10 s)"));
-  reports_.wait_phase(pb::PHASE_RUNNING, rests);
+  const auto scheduled = reports_.wait_phase(pb::PHASE_SCHEDULED, stopping);
+  EXPECT_TRUE(reports_.at(scheduled).reason().ends_with("(starts again in 10 s)"));
+  reports_.wait_phase(pb::PHASE_RUNNING, scheduled);
 }
 
 }  // namespace

@@ -35,13 +35,13 @@ int daemon_main(const char* data_dir, const char* lease_ms) {
   };
   vm::supervisor supervisor{std::move(options)};
   if (!supervisor.start()) return 1;
-  auto wish = std::make_shared<pb::Vm>();
-  wish->set_id(1);
-  wish->set_generation(1);
-  wish->set_placed_index(vm::test::daemon_placed);
-  wish->mutable_spec()->set_name("web");
-  wish->mutable_spec()->set_backend(pb::BACKEND_PROCESS);
-  supervisor.set_desired(wish);
+  auto desired = std::make_shared<pb::Vm>();
+  desired->set_id(1);
+  desired->set_generation(1);
+  desired->set_placed_index(vm::test::daemon_placed);
+  desired->mutable_spec()->set_name("web");
+  desired->mutable_spec()->set_backend(pb::BACKEND_PROCESS);
+  supervisor.set_desired(desired);
   ::pause();
   return 0;
 }

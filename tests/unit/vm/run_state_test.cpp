@@ -54,7 +54,7 @@ class run_states : public ::testing::Test {
     spec->mutable_restart()->set_backoff_seconds(1);
     return vm;
   }
-  pb::VmReport_One reach(pb::Phase phase, std::size_t from = 0) {
+  pb::VmReport_One wait_for_phase(pb::Phase phase, std::size_t from = 0) {
     return reports_.at(reports_.wait_phase(phase, from));
   }
 
@@ -65,13 +65,13 @@ class run_states : public ::testing::Test {
 
 TEST_F(run_states, a_guest_is_paused_while_the_host_disk_is_full_and_resumes_when_there_is_space) {
   supervisor_->set_desired(guest("full"));
-  const auto stands = reports_.wait_phase(pb::PHASE_PAUSED);
-  EXPECT_EQ(reports_.at(stands).reason(),
+  const auto paused = reports_.wait_phase(pb::PHASE_PAUSED);
+  EXPECT_EQ(reports_.at(paused).reason(),
             "host disk full: the guest is paused until there is space");
   // A supervisor that adopts the VM has missed QEMU's event, but must still report the pause.
   begin();
   supervisor_->set_desired(guest("full"));
-  const auto again = reports_.wait_phase(pb::PHASE_PAUSED, stands);
+  const auto again = reports_.wait_phase(pb::PHASE_PAUSED, paused);
   const auto before = reports_.size();
   ASSERT_TRUE(write_file(dir_ / "vms/1/space", "", false));
   const auto runs = reports_.wait_phase(pb::PHASE_RUNNING, again);
@@ -85,7 +85,7 @@ TEST_F(run_states, an_unrecoverable_run_state_is_a_failure) {
     SCOPED_TRACE(state);
     const auto from = reports_.size();
     supervisor_->set_desired(guest(state));
-    const auto failed = reach(pb::PHASE_FAILED, from);
+    const auto failed = wait_for_phase(pb::PHASE_FAILED, from);
     EXPECT_EQ(failed.reason().rfind(why, 0), 0U) << failed.reason();
     supervisor_->forget(vm_id{1});
     EXPECT_TRUE(eventually([&] { return supervisor_->held().empty(); }));
@@ -96,25 +96,25 @@ TEST_F(run_states, reports_are_rate_limited_and_the_final_state_is_delivered) {
   supervisor_->set_desired(guest("restless"));
   const auto runs = reports_.wait_phase(pb::PHASE_RUNNING);
   // Wait until the report budget is exhausted and one more report has been sent after its delay.
-  reports_.wait([](const auto&) { return true; }, report_budget::at_once);
+  reports_.wait([](const auto&) { return true; }, report_budget::burst);
   const auto since = reports_.size();
-  const auto stopped = but(guest("restless"), [](pb::Vm& v) {
+  const auto stopped = with_change(guest("restless"), [](pb::Vm& v) {
     v.set_desired(pb::DESIRED_STOPPED);
     v.set_force_stop(true);
   });
   supervisor_->set_desired(stopped);
-  reach(pb::PHASE_STOPPED, runs);
+  wait_for_phase(pb::PHASE_STOPPED, runs);
   EXPECT_LE(reports_.size() - since, 4U);
 }
 
 TEST_F(run_states, the_power_button_is_pressed_until_the_guest_reacts) {
   auto vm = guest("booting");
   supervisor_->set_desired(vm);
-  reach(pb::PHASE_RUNNING);
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
-  EXPECT_EQ(reach(pb::PHASE_STOPPING).reason(),
+  wait_for_phase(pb::PHASE_RUNNING);
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+  EXPECT_EQ(wait_for_phase(pb::PHASE_STOPPING).reason(),
             "asked to shut down; it has 90 s, then it is killed");
-  const auto stopped = reach(pb::PHASE_STOPPED);
+  const auto stopped = wait_for_phase(pb::PHASE_STOPPED);
   EXPECT_EQ(stopped.reason(), "");
   EXPECT_FALSE(stopped.finished()) << "a requested stop does not count as finished";
 }
@@ -129,14 +129,15 @@ TEST_F(run_states, a_guest_that_has_suspended_itself_is_woken_by_a_resume_and_by
         [](const auto& r) { return r.reason() == "the guest has suspended itself"; }, from);
     EXPECT_EQ(reports_.at(asleep).phase(), pb::PHASE_RUNNING);
     if (before == pb::DESIRED_PAUSED) {
-      vm = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
+      vm = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
       supervisor_->set_desired(vm);
       reports_.wait_phase(pb::PHASE_PAUSED, asleep);
-      vm = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); });
+      vm = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); });
       supervisor_->set_desired(vm);
       EXPECT_TRUE(eventually([&] { return std::filesystem::exists(dir_ / "vms/1/woken"); }));
     }
-    supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+    supervisor_->set_desired(
+        with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
     reports_.wait_phase(pb::PHASE_STOPPED, asleep);
     supervisor_->forget(vm_id{1});
     EXPECT_TRUE(eventually([&] { return supervisor_->held().empty(); }));
@@ -148,7 +149,7 @@ TEST_F(run_states, the_launch_plan_uses_the_vms_uuid) {
   auto vm = guest("web");
   vm->set_uuid("0123456789abcdef");
   supervisor_->set_desired(vm);
-  reach(pb::PHASE_RUNNING);
+  wait_for_phase(pb::PHASE_RUNNING);
   const auto plan = decode_plan(read_file(dir_ / "vms/1/spec.json").value_or(""));
   ASSERT_TRUE(plan);
   EXPECT_EQ(plan->uuid, "30313233-3435-3637-3839-616263646566");
@@ -157,7 +158,7 @@ TEST_F(run_states, the_launch_plan_uses_the_vms_uuid) {
 TEST(report_budget, allows_a_burst_and_then_one_report_per_interval) {
   report_budget budget;
   std::uint64_t now = 1'000'000;
-  for (std::uint32_t i = 0; i < report_budget::at_once; ++i) EXPECT_TRUE(budget.take(now));
+  for (std::uint32_t i = 0; i < report_budget::burst; ++i) EXPECT_TRUE(budget.take(now));
   EXPECT_FALSE(budget.take(now));
   EXPECT_EQ(budget.next_ms(), now + report_budget::every_ms);
   EXPECT_FALSE(budget.take(budget.next_ms() - 1));
@@ -165,22 +166,22 @@ TEST(report_budget, allows_a_burst_and_then_one_report_per_interval) {
   EXPECT_TRUE(budget.take(now));
   EXPECT_FALSE(budget.take(now));
   now += 1'000 * report_budget::every_ms;
-  for (std::uint32_t i = 0; i < report_budget::at_once; ++i) EXPECT_TRUE(budget.take(now));
+  for (std::uint32_t i = 0; i < report_budget::burst; ++i) EXPECT_TRUE(budget.take(now));
   EXPECT_FALSE(budget.take(now));
 }
 
 TEST_F(run_states, a_start_waits_until_the_vms_disk_has_been_copied) {
   const auto vm = guest("web");
   vm->mutable_spec()->set_disk_bytes(limits::MiB);
-  const auto wants = [&](pb::Desired what, std::uint64_t generation) {
+  const auto request_state = [&](pb::Desired what, std::uint64_t generation) {
     auto next = std::make_shared<pb::Vm>(*vm);
     next->set_desired(what);
     next->set_generation(generation);
     supervisor_->set_desired(next);
   };
   supervisor_->set_desired(vm);
-  reach(pb::PHASE_RUNNING);
-  wants(pb::DESIRED_STOPPED, 2);
+  wait_for_phase(pb::PHASE_RUNNING);
+  request_state(pb::DESIRED_STOPPED, 2);
   const auto stopped = reports_.wait_phase(pb::PHASE_STOPPED);
   std::promise<tl::expected<snapshot_info, error>> answer;
   supervisor_->take_snapshot({.tenant = "",
@@ -191,14 +192,14 @@ TEST_F(run_states, a_start_waits_until_the_vms_disk_has_been_copied) {
                               .done = [&](auto r) { answer.set_value(std::move(r)); }});
   auto info = answer.get_future().get();
   ASSERT_TRUE(info) << info.error().message;
-  ASSERT_TRUE(info->still);
+  ASSERT_TRUE(info->offline_locks);
   EXPECT_TRUE(std::filesystem::exists(info->disks.at(0).file));
-  wants(pb::DESIRED_RUNNING, 3);
+  request_state(pb::DESIRED_RUNNING, 3);
   const auto waits = reports_.wait(
       [](const pb::VmReport_One& r) { return r.reason().find("is copied") != std::string::npos; },
       stopped);
   EXPECT_EQ(reports_.at(waits).phase(), pb::PHASE_STARTING);
-  info->still.reset();
+  info->offline_locks.reset();
   const auto runs = reports_.wait_phase(pb::PHASE_RUNNING, waits);
   for (auto i = waits; i < runs; ++i) EXPECT_NE(reports_.at(i).phase(), pb::PHASE_FAILED);
 }

@@ -91,7 +91,7 @@ TEST_F(vm_supervisor, stop_lets_the_process_exit_gracefully) {
     return !supervisor_->console(vm_id{1}, 1, "").lines.empty() &&
            supervisor_->console(vm_id{1}, 1, "").lines[0] == "up";
   }));
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   const auto at = reports_.wait_phase(pb::PHASE_STOPPED);
   EXPECT_EQ(reports_.at(at).generation(), 2U);
   EXPECT_EQ(reports_.at(at).reason(), "");
@@ -110,7 +110,7 @@ TEST_F(vm_supervisor, a_process_that_ignores_sigterm_is_killed_at_the_deadline) 
   ASSERT_TRUE(eventually([&] {
     return supervisor_->console(vm_id{1}, 1, "").lines == std::vector<std::string>{"deaf"};
   }));
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   reports_.wait_phase(pb::PHASE_STOPPED);
   EXPECT_FALSE(is_alive(pid));
   EXPECT_EQ(state_on_disk(1).signal, SIGKILL);
@@ -120,7 +120,7 @@ TEST_F(vm_supervisor, force_stop_kills_immediately) {
   begin();
   auto vm = shell_vm(1, "trap 'echo bye; exit 0' TERM; while :; do sleep 0.05; done");
   run(vm);
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) {
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) {
     v.set_desired(pb::DESIRED_STOPPED);
     v.set_force_stop(true);
   }));
@@ -132,11 +132,12 @@ TEST_F(vm_supervisor, pause_stops_the_process_group_and_resume_continues_it) {
   begin();
   auto vm = shell_vm(1, forever);
   const auto pid = run(vm);
-  const auto paused = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
+  const auto paused = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   reports_.wait_phase(pb::PHASE_PAUSED);
   EXPECT_TRUE(eventually([&] { return is_paused(pid); }));
-  supervisor_->set_desired(but(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
+  supervisor_->set_desired(
+      with_change(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
   reports_.wait(
       [](const auto& r) { return r.phase() == pb::PHASE_RUNNING && r.generation() == 3; });
   EXPECT_TRUE(eventually([&] { return !is_paused(pid); }));
@@ -146,10 +147,11 @@ TEST_F(vm_supervisor, a_paused_vm_can_be_stopped) {
   begin();
   auto vm = shell_vm(1, "trap 'exit 0' TERM; while :; do sleep 1000 & wait $!; done");
   run(vm);
-  const auto paused = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
+  const auto paused = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   reports_.wait_phase(pb::PHASE_PAUSED);
-  supervisor_->set_desired(but(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
+  supervisor_->set_desired(
+      with_change(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   reports_.wait_phase(pb::PHASE_STOPPED);
 }
 
@@ -158,7 +160,7 @@ TEST_F(vm_supervisor, restart_starts_a_new_process) {
   auto vm = shell_vm(1, forever);
   const auto first = run(vm);
   const auto from = reports_.size();
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_restarts(1); }));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_restarts(1); }));
   const auto at = reports_.wait(
       [&](const auto& r) { return r.phase() == pb::PHASE_RUNNING && r.pid() != first; }, from);
   EXPECT_NE(reports_.at(at).pid(), 0U);
@@ -169,7 +171,7 @@ TEST_F(vm_supervisor, delete_removes_everything_and_reports_gone_with_its_genera
   begin();
   auto vm = shell_vm(7, forever);
   const auto pid = run(vm);
-  supervisor_->set_desired(but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_DELETED); }));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_DELETED); }));
   const auto at = reports_.wait([](const auto& r) { return r.gone(); });
   EXPECT_EQ(reports_.at(at).generation(), 2U);
   EXPECT_FALSE(is_alive(pid));
@@ -192,7 +194,7 @@ TEST_F(vm_supervisor, forget_kills_the_vm_and_keeps_its_files_for_a_later_start)
   supervisor_->forget(vm_id{1});
   reports_.wait([](const auto& r) { return r.gone(); });
   EXPECT_FALSE(is_alive(pid));
-  supervisor_->set_desired(but(vm, [](pb::Vm&) {}));
+  supervisor_->set_desired(with_change(vm, [](pb::Vm&) {}));
   EXPECT_TRUE(eventually([&] { return console() == "written written written"; })) << console();
 }
 

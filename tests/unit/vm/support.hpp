@@ -22,13 +22,13 @@ class recorder {
   }
   /// Waits for a report at index `from` or later that satisfies the predicate. Returns that
   /// report's index plus one. On timeout, fails the test and returns 0.
-  std::size_t wait(const std::function<bool(const pb::VmReport_One&)>& claim,
+  std::size_t wait(const std::function<bool(const pb::VmReport_One&)>& matches,
                    std::size_t from = 0) {
     std::unique_lock hold{mutex_};
     const auto deadline = std::chrono::steady_clock::now() + timeout;
     for (std::size_t at = from;;) {
       for (; at < reports_.size(); ++at)
-        if (claim(reports_[at])) return at + 1;
+        if (matches(reports_[at])) return at + 1;
       if (changed_.wait_until(hold, deadline) == std::cv_status::timeout) {
         ADD_FAILURE() << "no matching report; received:\n" << describe(from);
         return 0;
@@ -38,9 +38,9 @@ class recorder {
   std::size_t wait_phase(pb::Phase phase, std::size_t from = 0) {
     return wait([&](const auto& r) { return r.phase() == phase && !r.gone(); }, from);
   }
-  pb::VmReport_One at(std::size_t index_behind) {
+  pb::VmReport_One at(std::size_t index_plus_one) {
     const std::scoped_lock hold{mutex_};
-    return index_behind == 0 ? pb::VmReport_One{} : reports_.at(index_behind - 1);
+    return index_plus_one == 0 ? pb::VmReport_One{} : reports_.at(index_plus_one - 1);
   }
   std::size_t size() {
     const std::scoped_lock hold{mutex_};
@@ -78,8 +78,8 @@ inline std::shared_ptr<pb::Vm> shell_vm(std::uint64_t id, const std::string& scr
 }
 
 /// Returns a copy of `vm` with the next generation and with `change` applied.
-inline std::shared_ptr<pb::Vm> but(const std::shared_ptr<pb::Vm>& vm,
-                                   const std::function<void(pb::Vm&)>& change) {
+inline std::shared_ptr<pb::Vm> with_change(const std::shared_ptr<pb::Vm>& vm,
+                                           const std::function<void(pb::Vm&)>& change) {
   auto next = std::make_shared<pb::Vm>(*vm);
   next->set_generation(vm->generation() + 1);
   change(*next);

@@ -20,10 +20,10 @@ using grant_list = google::protobuf::RepeatedPtrField<pb::Access::Grant>;
 
 constexpr std::array<std::string_view, 4> role_names{"none", "viewer", "operator", "admin"};
 
-constexpr arg_spec holder{.name = "NAME", .kind = completes::listed, .choices = "access"};
-constexpr std::array holder_arg{holder};
+constexpr arg_spec user_arg_spec{.name = "NAME", .kind = completes::listed, .choices = "access"};
+constexpr std::array user_arg{user_arg_spec};
 constexpr std::array grant_args{
-    holder,
+    user_arg_spec,
     arg_spec{.name = "ROLE", .kind = completes::choice, .choices = "viewer|operator|admin"}};
 constexpr std::array grant_flags{flag_spec{
     .name = "--tenant",
@@ -89,7 +89,7 @@ class access_listing final : public permissions_procedure {
       if (inv_.value("--after").value_or("") >= star || (!rows.empty() && rows[0].name() == star))
         return finish_with(std::move(got));
       listed_ = std::move(got);
-      return ask_who(now);
+      return send_whoami(now);
     }
     const auto& own = got.answer->caller().grants();
     const auto all = std::ranges::find_if(
@@ -97,9 +97,9 @@ class access_listing final : public permissions_procedure {
     if (all == own.end()) return finish_with(std::move(listed_));
     auto whole = std::make_shared<pb::Answer>(*listed_.answer);
     auto& rows = *whole->mutable_access()->mutable_items();
-    auto& anybody = *rows.Add();
-    anybody.set_name(std::string{star});
-    *anybody.add_grants() = *all;
+    auto& default_user = *rows.Add();
+    default_user.set_name(std::string{star});
+    *default_user.add_grants() = *all;
     std::rotate(rows.pointer_begin(), rows.pointer_end() - 1, rows.pointer_end());
     listed_.answer = std::move(whole);
     return finish_with(std::move(listed_));
@@ -139,13 +139,13 @@ json access_json(const pb::Access& row) {
   return {{"name", row.name()}, {"roles", grants_json(row.grants())}};
 }
 
-bool is_of_one_name(const pb::AccessItems& rows, const invocation* inv) {
+bool is_single_user(const pb::AccessItems& rows, const invocation* inv) {
   return inv != nullptr && inv->spec->verb != "list" && rows.items_size() == 1;
 }
 
 std::string access_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& rows = r.answer->access();
-  if (is_of_one_name(rows, &inv))
+  if (is_single_user(rows, &inv))
     return rows.items(0).name() + ": " + grants_text(rows.items(0).grants()) + "\n";
   if (rows.items().empty()) return "no users\n";
   text_table table({"NAME", "ROLES"});
@@ -154,7 +154,7 @@ std::string access_text(const command_result& r, const invocation& inv, std::siz
   if (const auto& first = rows.items(0); first.name() == star)
     out += std::string{"* stands for all users who are not listed"} +
            (first.grants().empty() ? "\n" : "; `access revoke '*'` denies them access\n");
-  return out + more_text(rows.truncated(), rows.next());
+  return out + truncation_note(rows.truncated(), rows.next());
 }
 
 std::string caller_text(const pb::Caller& caller) {
@@ -166,9 +166,10 @@ std::string caller_text(const pb::Caller& caller) {
     out += " (token " + who.token() + ", expires " + format_utc(caller.ends_ms()) + ")";
   else if (!who.name().empty())
     out += " (certificate)";
-  const bool borrows = caller.as_anybody() && !who.name().empty() && !caller.grants().empty();
+  const bool has_default_roles =
+      caller.as_anybody() && !who.name().empty() && !caller.grants().empty();
   return out + ": " + grants_text(caller.grants()) +
-         (borrows ? " (default roles of unlisted users)\n" : "\n");
+         (has_default_roles ? " (default roles of unlisted users)\n" : "\n");
 }
 
 json caller_json(const pb::Caller& caller) {
@@ -187,14 +188,14 @@ checked check_name_or_star(std::string_view what, std::string_view text) {
 task::step permissions_procedure::start(task_clock now) {
   constexpr std::uint32_t timeout_ms = 1000;
   until_ = deadline{now, timeout_ms_};
-  timeout_ = deadline{now, std::min(timeout_ms, timeout_ms_ / 2)};
+  retry_until_ = deadline{now, std::min(timeout_ms, timeout_ms_ / 2)};
   return begin(now);
 }
 
 task::step permissions_procedure::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
   constexpr std::uint32_t pause_ms = 100;
   auto next = take(result_of(r), now);
-  if (!next.result || next.result->failure.code != errc::unsupported || timeout_.passed(now))
+  if (!next.result || next.result->failure.code != errc::unsupported || retry_until_.passed(now))
     return next;
   return {.what = task::step::kind::wait, .wait_ms = pause_ms};
 }
@@ -211,7 +212,7 @@ request_context permissions_procedure::context(task_clock now) const {
   return {now.wall_ms, op_.client, op_.seq, until_.left_ms(now)};
 }
 
-task::step permissions_procedure::ask_who(task_clock now) const {
+task::step permissions_procedure::send_whoami(task_clock now) const {
   return send_one(whoami(inv_, context(now)));
 }
 
@@ -220,13 +221,13 @@ const resource& access_resource() {
       .commands = {{"access", "grant", grant_args, grant_flags, "grant a user a role in a tenant",
                     "access grant alice operator --tenant shop", action::request, set_access,
                     make_access_change},
-                   {"access", "revoke", holder_arg, revoke_flags,
+                   {"access", "revoke", user_arg, revoke_flags,
                     "revoke a user's roles; '*' means all unlisted users",
                     "access revoke alice --tenant shop", action::request, set_access,
                     make_access_change},
                    {"access", "list", no_args, access_list_flags, "list users and their roles",
                     "access list", action::request, list_access, make_access_list},
-                   {"access", "delete", holder_arg, no_flags,
+                   {"access", "delete", user_arg, no_flags,
                     "delete a user's entry, so the roles of '*' apply again", "access delete alice",
                     action::request, set_access, make_access_change},
                    {"", "whoami", no_args, stale_flag, "show your identity and roles", "whoami",
@@ -234,7 +235,7 @@ const resource& access_resource() {
       .views = {{pb::Answer::kAccessFieldNumber, access_text,
                  [](const command_result& r, const invocation* inv) {
                    const auto& rows = r.answer->access();
-                   if (is_of_one_name(rows, inv)) return access_json(rows.items(0));
+                   if (is_single_user(rows, inv)) return access_json(rows.items(0));
                    return page_json("names", rows.items(), access_json, rows.truncated(),
                                     rows.next());
                  }},

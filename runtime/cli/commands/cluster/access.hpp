@@ -35,7 +35,7 @@ class permissions_procedure : public procedure {
   [[nodiscard]] virtual task::step begin(task_clock now);
   [[nodiscard]] virtual task::step take(command_result got, task_clock now);
   [[nodiscard]] request_context context(task_clock now) const;
-  [[nodiscard]] task::step ask_who(task_clock now) const;
+  [[nodiscard]] task::step send_whoami(task_clock now) const;
 
   const invocation inv_;
   const operation_id op_;
@@ -43,7 +43,7 @@ class permissions_procedure : public procedure {
  private:
   const std::uint32_t timeout_ms_;
   deadline until_;
-  deadline timeout_;
+  deadline retry_until_;
 };
 
 /// `node invite` and `cluster rekey` are implemented in token.cpp but listed under their own

@@ -77,7 +77,7 @@ tl::expected<std::uint32_t, error> failover_after(const invocation& i) {
 }
 
 /// Copies the duration flags that are given into `to`, rounded up to whole seconds.
-checked put_periods(const invocation& i, pb::ClusterSettings& to) {
+checked set_durations(const invocation& i, pb::ClusterSettings& to) {
   using settings = pb::ClusterSettings;
   for (const auto& [flag, put] :
        {std::pair{"--keep-deleted", &settings::set_keep_deleted_seconds},
@@ -101,22 +101,22 @@ result cluster_set(const invocation& i, const request_context& c) {
   auto& settings = *command.mutable_cluster_set();
   if (*voters != 0) settings.set_voters(static_cast<std::uint32_t>(*voters));
   if (*failover != 0) settings.set_failover_after_seconds(static_cast<std::uint32_t>(*failover));
-  const auto at_once = number_flag(i, "--max-migrations", {1, 32}, 0);
-  if (!at_once) return tl::unexpected(at_once.error());
-  if (*at_once != 0) settings.set_moves_at_once(static_cast<std::uint32_t>(*at_once));
-  if (auto ok = put_periods(i, settings); !ok) return tl::unexpected(ok.error());
+  const auto max_migrations = number_flag(i, "--max-migrations", {1, 32}, 0);
+  if (!max_migrations) return tl::unexpected(max_migrations.error());
+  if (*max_migrations != 0) settings.set_moves_at_once(static_cast<std::uint32_t>(*max_migrations));
+  if (auto ok = set_durations(i, settings); !ok) return tl::unexpected(ok.error());
   if (settings.ByteSizeLong() == 0)
     return refuse("no setting given", "such as `cluster set --voters 5`");
   return propose(frame_kind::command, command, c);
 }
 
 std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
-  constexpr std::uint32_t their_level = 2;
+  constexpr std::uint32_t required_level = 2;
   const auto& i = plan.inv;
   const bool is_new = i.has("--failover-after") || i.has("--keep-deleted") ||
                       i.has("--verify-every") || i.has("--max-migrations") ||
                       i.has("--shutdown-drain");
-  return is_new ? make_from_level(plan, their_level) : nullptr;
+  return is_new ? make_level_gated(plan, required_level) : nullptr;
 }
 
 result cluster_join(const invocation& i, const request_context& c) {
@@ -187,7 +187,7 @@ void add_summary(const pb::Summary& s, text_fields& f) {
 
 /// Returns the nodes that must be updated before the feature level can rise. The first release does
 /// not report this list; in that case, the node that answered is itself out of date.
-std::vector<std::uint64_t> behind_of(const command_result& r) {
+std::vector<std::uint64_t> outdated_nodes(const command_result& r) {
   const auto& s = r.answer->status();
   if (s.level() == 0 && s.voters() == 0 && s.behind().empty() && r.node) return {r.node.value()};
   return {s.behind().begin(), s.behind().end()};
@@ -220,7 +220,7 @@ std::string no_vote_text(const std::string& why) {
 /// troubleshooting.
 std::string members_text(const pb::ClusterStatus& s, bool all) {
   const bool named = std::ranges::any_of(
-      s.members(), [](const auto& m) { return is_own_node_name(m.id(), m.name()); });
+      s.members(), [](const auto& m) { return is_custom_node_name(m.id(), m.name()); });
   const bool all_vote = voters_in(s) == s.members_size();
   std::vector<std::string> titles{">ID"};
   if (named) titles.emplace_back("NAME");
@@ -256,7 +256,7 @@ node_names names_in(const pb::ClusterStatus& s) {
 std::string status_text(const command_result& r, const invocation& inv, std::size_t columns) {
   const auto& s = r.answer->status();
   const auto names = names_in(s);
-  const auto behind = behind_of(r);
+  const auto behind = outdated_nodes(r);
   text_fields head;
   head.add("cluster", hex_digits(s.cluster_id()));
   head.add("leader", s.leader() == 0 ? "none" : "node " + names.of(s.leader()));
@@ -277,7 +277,7 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
     head.add("level", std::to_string(s.level()) + ", until node " +
                           names.of({behind.begin(), behind.end()}) + " is updated");
   if (s.has_summary()) add_summary(s.summary(), head);
-  head.add("failover", reserve_text(s, names));
+  head.add("failover", failover_status_text(s, names));
   for (const auto& m : s.members())
     if (m.certificate_ends() != 0)
       head.add("certificate", "node " + names.of(m.id()) + ": expires " +
@@ -309,7 +309,7 @@ json status_json(const command_result& r) {
     nodes.push_back({{"id", m.id()},
                      {"address", m.address()},
                      {"role", m.role()},
-                     {"state", state_for_programs(m.state())},
+                     {"state", json_node_state(m.state())},
                      {"match_index", m.match_index()},
                      {"version", m.version()},
                      {"quality", m.quality()},
@@ -333,10 +333,10 @@ json status_json(const command_result& r) {
            {"level", s.level()},
            {"voters", s.voters()},
            {"failover_after_seconds", s.failover_after_seconds()},
-           {"behind", json(behind_of(r))},
+           {"behind", json(outdated_nodes(r))},
            {"nodes", std::move(nodes)}};
   if (s.has_summary()) out["summary"] = summary_json(s.summary());
-  out["one_host"] = reserve_json(s);
+  out["one_host"] = failover_status_json(s);
   return out;
 }
 

@@ -48,7 +48,8 @@ constexpr std::array what_if_flags{
 
 constexpr std::string_view add_example = "such as --add vcpus=16,memory=64G";
 
-checked put_part(std::string_view key, std::string_view value, pb::WhatIf::NewNode& node) {
+checked set_new_node_field(std::string_view key, std::string_view value,
+                           pb::WhatIf::NewNode& node) {
   const auto label = [&](std::string_view k, std::string_view v) -> checked {
     auto& added = *node.add_labels();
     added.set_key(std::string{k});
@@ -87,7 +88,7 @@ checked fill_new_node(std::string_view text, pb::WhatIf::NewNode& node) {
     const auto key = part.substr(0, equals);
     if (key != "label" && !given.insert(key).second)
       return refuse("--add: " + excerpt(key) + " is given twice", "give --add once for each node");
-    if (auto ok = put_part(key, part.substr(equals + 1), node); !ok) return ok;
+    if (auto ok = set_new_node_field(key, part.substr(equals + 1), node); !ok) return ok;
   }
   if (node.vcpus() == 0 || node.memory_bytes() == 0)
     return refuse("--add needs vcpus and memory", add_example);
@@ -128,18 +129,18 @@ result cluster_plan(const invocation& i, const request_context& c) {
 /// Nodes with an earlier release do not support this query.
 std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
   constexpr std::uint32_t plan_level = 2;
-  return make_from_level(plan, plan_level);
+  return make_level_gated(plan, plan_level);
 }
 
 // ---------------------------------------------------------------- answers
 
 /// The labels of one outcome. The table below is indexed by pb::Fate::What.
-struct outcome_words {
+struct outcome_wording {
   const char* key;  // the JSON value
-  const char* of_one;
-  const char* of_many;
+  const char* singular;
+  const char* plural;
 };
-constexpr std::array<outcome_words, pb::Fate::What_ARRAYSIZE> outcomes{
+constexpr std::array<outcome_wording, pb::Fate::What_ARRAYSIZE> outcomes{
     {{"starts", "starts on another node", "start on other nodes"},
      {"moves", "migrates", "migrate"},
      {"no_room", "does not fit on any node", "do not fit on any node"},
@@ -147,17 +148,17 @@ constexpr std::array<outcome_words, pb::Fate::What_ARRAYSIZE> outcomes{
      {"pinned", "is pinned", "are pinned"},
      {"stays", "cannot leave its node", "cannot leave their nodes"},
      {"copy_stays", "leaves a disk replica behind", "leave disk replicas behind"}}};
-constexpr int first_without_node = pb::Fate::NO_ROOM;
+constexpr int first_unplaced_outcome = pb::Fate::NO_ROOM;
 
 /// An unknown outcome from a newer release counts as a VM that gets no node.
-const outcome_words& outcome_labels(int what) {
-  static constexpr outcome_words unknown{"unknown", "gets no node", "get no node"};
+const outcome_wording& outcome_labels(int what) {
+  static constexpr outcome_wording unknown{"unknown", "gets no node", "get no node"};
   return pb::Fate::What_IsValid(what) ? outcomes[static_cast<std::size_t>(what)] : unknown;
 }
 
-std::uint64_t without_node(const pb::Forecast& f) {
+std::uint64_t unplaced_count(const pb::Forecast& f) {
   std::uint64_t out = 0;
-  for (int what = first_without_node; what < f.counts_size(); ++what) out += f.counts(what);
+  for (int what = first_unplaced_outcome; what < f.counts_size(); ++what) out += f.counts(what);
   return out;
 }
 
@@ -165,7 +166,7 @@ bool has_majority(const pb::Forecast& f) {
   return f.voters() == 0 || f.voters_left() > f.voters() / 2;
 }
 
-bool is_all_right(const pb::Forecast& f) { return has_majority(f) && without_node(f) == 0; }
+bool is_tolerated(const pb::Forecast& f) { return has_majority(f) && unplaced_count(f) == 0; }
 
 /// Summarises the outcomes from `first` onwards: "3 VMs do not fit on any node and 1 waits for its
 /// disk".
@@ -176,7 +177,7 @@ std::string forecast_counts_text(const pb::Forecast& f, int first) {
     if (n == 0) continue;
     const auto* vms = !parts.empty() ? " " : n == 1 ? " VM " : " VMs ";
     parts.push_back(std::to_string(n) + vms +
-                    (n == 1 ? outcome_labels(what).of_one : outcome_labels(what).of_many));
+                    (n == 1 ? outcome_labels(what).singular : outcome_labels(what).plural));
   }
   std::string out;
   for (std::size_t n = 0; n < parts.size(); ++n)
@@ -186,14 +187,14 @@ std::string forecast_counts_text(const pb::Forecast& f, int first) {
 
 /// Returns " (web, db, ...)": up to three of the VMs that would wait, limited to those that the
 /// caller may see.
-std::string some_named(const pb::Forecast& f) {
+std::string example_vm_names(const pb::Forecast& f) {
   constexpr int most = 3;
   std::string out;
   const int named = std::min(most, f.vms_size());
   for (int n = 0; n < named; ++n)
     out += (n == 0 ? " (" : ", ") + printable(shown_name(f.vms(n).tenant(), f.vms(n).name()));
   if (out.empty()) return out;
-  return out + (std::cmp_less(named, without_node(f)) ? ", ...)" : ")");
+  return out + (std::cmp_less(named, unplaced_count(f)) ? ", ...)" : ")");
 }
 
 std::string outcome_text(const pb::Fate& outcome, const pb::Forecast& f, const node_names& names) {
@@ -204,9 +205,9 @@ std::string outcome_text(const pb::Fate& outcome, const pb::Forecast& f, const n
   if (outcome.what() == pb::Fate::MOVES)
     return "migrates to " + to +
            (outcome.note().empty() ? "" : ", cold: " + printable(outcome.note()));
-  if (outcome.note().empty()) return outcome_labels(outcome.what()).of_one;
+  if (outcome.note().empty()) return outcome_labels(outcome.what()).singular;
   const std::string before_note = outcome.fixes().empty() ? ": " : "; fix: ";
-  return outcome_labels(outcome.what()).of_one + before_note + printable(outcome.note());
+  return outcome_labels(outcome.what()).singular + before_note + printable(outcome.note());
 }
 
 std::string majority_text(const pb::Forecast& f) {
@@ -252,7 +253,7 @@ json forecast_json(const pb::Forecast& f) {
   json counts = json::object();
   for (int what = 0; what < pb::Fate::What_ARRAYSIZE; ++what)
     counts[outcome_labels(what).key] = what < f.counts_size() ? f.counts(what) : 0;
-  json out{{"ok", is_all_right(f)},
+  json out{{"ok", is_tolerated(f)},
            {"majority", has_majority(f)},
            {"voters", f.voters()},
            {"voters_left", f.voters_left()},
@@ -298,31 +299,31 @@ view forecast_view() {
           }};
 }
 
-std::string reserve_text(const pb::ClusterStatus& status, const node_names& names) {
+std::string failover_status_text(const pb::ClusterStatus& status, const node_names& names) {
   const auto& reserve = status.reserve();
   const auto& nodes = reserve.nodes();
   if (nodes.empty() || status.members_size() < 2) return {};
   const auto age =
       reserve.current() ? "" : " (as of index " + std::to_string(reserve.index()) + ")";
-  const auto troubled = nodes.size() - std::count_if(nodes.begin(), nodes.end(), is_all_right);
-  if (troubled == 0) return "one node can fail" + age;
+  const auto critical = nodes.size() - std::count_if(nodes.begin(), nodes.end(), is_tolerated);
+  if (critical == 0) return "one node can fail" + age;
   const auto& worst = *std::ranges::max_element(nodes, {}, [](const pb::Forecast& f) {
-    return std::pair{!has_majority(f), without_node(f)};
+    return std::pair{!has_majority(f), unplaced_count(f)};
   });
-  auto out =
-      "at risk: if node " + names.of(worst.node()) + " fails, " +
-      (has_majority(worst) ? forecast_counts_text(worst, first_without_node) + some_named(worst)
-                           : "no majority is left");
-  if (troubled > 1)
-    out += "; " + std::to_string(troubled - 1) +
-           (troubled == 2 ? " other node is" : " other nodes are") + " also critical";
+  auto out = "at risk: if node " + names.of(worst.node()) + " fails, " +
+             (has_majority(worst)
+                  ? forecast_counts_text(worst, first_unplaced_outcome) + example_vm_names(worst)
+                  : "no majority is left");
+  if (critical > 1)
+    out += "; " + std::to_string(critical - 1) +
+           (critical == 2 ? " other node is" : " other nodes are") + " also critical";
   return out + age;
 }
 
-json reserve_json(const pb::ClusterStatus& status) {
+json failover_status_json(const pb::ClusterStatus& status) {
   if (!status.has_reserve()) return nullptr;
   const auto& reserve = status.reserve();
-  json out{{"ok", std::ranges::all_of(reserve.nodes(), is_all_right)},
+  json out{{"ok", std::ranges::all_of(reserve.nodes(), is_tolerated)},
            {"index", reserve.index()},
            {"current", reserve.current()},
            {"vms_without_reserve", reserve.vms_without_reserve()}};

@@ -14,8 +14,9 @@ namespace blixard::cli {
 
 /// Returns the "failover" line: "one node can fail", or what a failure would break. Returns an
 /// empty string for a single node, or if there is no forecast.
-[[nodiscard]] std::string reserve_text(const pb::ClusterStatus& status, const node_names& names);
+[[nodiscard]] std::string failover_status_text(const pb::ClusterStatus& status,
+                                               const node_names& names);
 /// Returns the JSON key "one_host", which is null if there is no forecast yet.
-[[nodiscard]] json reserve_json(const pb::ClusterStatus& status);
+[[nodiscard]] json failover_status_json(const pb::ClusterStatus& status);
 
 }  // namespace blixard::cli

@@ -31,7 +31,7 @@ struct node_contents {
   name_list disks;
   name_list deleted;  // VMs in the trash whose only in-sync replica is on the node
 
-  [[nodiscard]] bool has_none_to_move() const { return running.empty() && disks.empty(); }
+  [[nodiscard]] bool has_nothing_to_migrate() const { return running.empty() && disks.empty(); }
   /// Returns the rest of a sentence that starts with "node 2", or an empty string.
   [[nodiscard]] std::string text() const {
     std::string out;
@@ -56,11 +56,11 @@ class removal final : public procedure {
     const auto checked = inv_.spec->build(inv_, {});
     if (!checked) return finish_with(checked.error());
     node_ = parse_unsigned(inv_.args[0]).value_or(0);
-    return look(now);
+    return scan(now);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    switch (at_) {
+    switch (stage_) {
       case stage::vms:
         return on_vms(r, now);
       case stage::disks:
@@ -79,46 +79,46 @@ class removal final : public procedure {
 
   task::step on_timer(task_clock now) override { return after_drain(drain_->on_timer(now), now); }
 
-  task::step on_choice(bool yes, task_clock now) override {
+  task::step on_confirmation(bool yes, task_clock now) override {
     if (!yes)
       return finish_with(
           drain_ ? make_error(errc::cancelled, "the node was drained but not removed",
                               "`node undrain " + inv_.args[0] + " --back` brings its VMs back")
                  : make_error(errc::cancelled, "nothing was done"));
     until_ = deadline(now, timeout_ms_);  // time spent at the prompt does not count
-    return go_on(now);
+    return proceed(now);
   }
 
-  [[nodiscard]] std::string what_goes_on() const override {
-    const auto hint = at_ == stage::drain ? drain_->what_goes_on() : std::string{};
+  [[nodiscard]] std::string background_hint() const override {
+    const auto hint = stage_ == stage::drain ? drain_->background_hint() : std::string{};
     return hint.empty() ? hint : "the node was not removed; " + hint;
   }
 
  private:
   enum class stage : std::uint8_t { vms, disks, members, trash, drain, removal };
 
-  task::step look(task_clock now) {
+  task::step scan(task_clock now) {
     until_ = deadline(now, timeout_ms_);
-    looks_until_ = deadline(now, timeout_ms_ / 2);  // leave time for the removal
-    at_ = stage::vms;
-    return there_.emplace().vms.ask(now, looks_until_.left_ms(now));
+    scan_until_ = deadline(now, timeout_ms_ / 2);  // leave time for the removal
+    stage_ = stage::vms;
+    return contents_.emplace().vms.ask(now, scan_until_.left_ms(now));
   }
 
   task::step on_vms(const reply& r, task_clock now) {
-    const bool done = there_->vms.take(r);
-    if (there_->vms.page().ok())
-      for (const auto& vm : there_->vms.page().answer->vms().vms()) look_at(vm);
-    if (!done) return there_->vms.ask(now, looks_until_.left_ms(now));
-    at_ = stage::disks;
-    return there_->detached.ask(inv_, now, looks_until_.left_ms(now));
+    const bool done = contents_->vms.take(r);
+    if (contents_->vms.page().ok())
+      for (const auto& vm : contents_->vms.page().answer->vms().vms()) classify(vm);
+    if (!done) return contents_->vms.ask(now, scan_until_.left_ms(now));
+    stage_ = stage::disks;
+    return contents_->detached.ask(inv_, now, scan_until_.left_ms(now));
   }
 
   task::step on_disks(const reply& r, task_clock now) {
-    const bool done = there_->detached.take(r);
-    there_->detached.add_bound(node_, there_->disks, there_->disks);
-    if (!done) return there_->detached.ask(inv_, now, looks_until_.left_ms(now));
+    const bool done = contents_->detached.take(r);
+    contents_->detached.collect_sole_replicas(node_, contents_->disks, contents_->disks);
+    if (!done) return contents_->detached.ask(inv_, now, scan_until_.left_ms(now));
     if (drain_) return decide(now);
-    at_ = stage::members;
+    stage_ = stage::members;
     pb::Query q;
     q.mutable_cluster_status();
     return send(q, now);
@@ -134,7 +134,7 @@ class removal final : public procedure {
       if (m.id() != node_ && m.state() == "ready") has_others = true;
     }
     can_drain_ = is_up && has_others && !inv_.has("--no-drain");
-    at_ = stage::trash;
+    stage_ = stage::trash;
     pb::Query q;
     q.mutable_trash_list();
     return send(q, now);
@@ -144,7 +144,8 @@ class removal final : public procedure {
     if (!r.ok()) return decide(now);
     const auto& trash = r.answer->trash();
     for (const auto& deleted : trash.items())
-      if (is_only_there(deleted.vm())) there_->deleted.add(shown_name(deleted.vm().spec()));
+      if (has_sole_replica_on_node(deleted.vm()))
+        contents_->deleted.add(shown_name(deleted.vm().spec()));
     if (!trash.truncated()) return decide(now);
     pb::Query q;
     q.mutable_trash_list()->set_after(trash.next());
@@ -152,22 +153,22 @@ class removal final : public procedure {
   }
 
   [[nodiscard]] bool drains_first() const {
-    return can_drain_ && !drain_ && !there_->has_none_to_move();
+    return can_drain_ && !drain_ && !contents_->has_nothing_to_migrate();
   }
 
   task::step decide(task_clock now) {
-    const auto contents = there_->text();
+    const auto contents = contents_->text();
     if (contents.empty()) return remove(now);  // also if the scan failed
     const auto node = "node " + inv_.args[0];
     task::step out{.what = kind::ask};
     out.question = drains_first() ? "Drain " + node + " and remove it permanently?"
                                   : "Remove " + node + " permanently?";
-    if (inv_.has("--yes") || who_ == caller::program) out = go_on(now);
+    if (inv_.has("--yes") || who_ == caller::program) out = proceed(now);
     out.note = node + contents;
     return out;
   }
 
-  task::step go_on(task_clock now) {
+  task::step proceed(task_clock now) {
     if (!drains_first()) return remove(now);
     const auto words = parse_command(
         std::vector<std::string>{"node", "drain", inv_.args[0], "--leave", "--force"});
@@ -175,7 +176,7 @@ class removal final : public procedure {
     // Without its own --timeout, a program waits as long as an interactive user.
     const auto who = inv_.has("--timeout") ? who_ : caller::person;
     drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_, .who = who});
-    at_ = stage::drain;
+    stage_ = stage::drain;
     return drain_->start(now);
   }
 
@@ -187,31 +188,31 @@ class removal final : public procedure {
                                     why.hint + (why.hint.empty() ? "" : "; ") +
                                         "--no-drain removes the node without draining it"));
     }
-    auto out = look(now);
+    auto out = scan(now);
     out.note = std::move(step.note);
     return out;
   }
 
-  void look_at(const pb::Vm& vm) {
-    if (vm.node() == node_ && is_suspended(vm)) there_->suspended.add(shown_name(vm.spec()));
+  void classify(const pb::Vm& vm) {
+    if (vm.node() == node_ && is_suspended(vm)) contents_->suspended.add(shown_name(vm.spec()));
     if (vm.node() == node_ && vm.phase() != pb::PHASE_STOPPED)
-      there_->running.add(shown_name(vm.spec()));
-    if (copy_on(vm, node_id{node_}) != nullptr) there_->disks.add(shown_name(vm.spec()));
+      contents_->running.add(shown_name(vm.spec()));
+    if (replica_on(vm, node_id{node_}) != nullptr) contents_->disks.add(shown_name(vm.spec()));
   }
 
-  [[nodiscard]] bool is_only_there(const pb::Vm& vm) const {
-    return is_good_on(vm, node_id{node_}) &&
-           std::ranges::count_if(vm.disks(0).copies(), is_good) == 1;
+  [[nodiscard]] bool has_sole_replica_on_node(const pb::Vm& vm) const {
+    return is_in_sync_on(vm, node_id{node_}) &&
+           std::ranges::count_if(vm.disks(0).copies(), is_in_sync) == 1;
   }
 
   [[nodiscard]] task::step send(const pb::Query& q, task_clock now) const {
     request_context c;
-    c.timeout_ms = looks_until_.left_ms(now);
+    c.timeout_ms = scan_until_.left_ms(now);
     return send_one(build::make_request(frame_kind::query, q, c));
   }
 
   task::step remove(task_clock now) {
-    at_ = stage::removal;
+    stage_ = stage::removal;
     request_context c;
     c.now_ms = now.wall_ms;
     c.timeout_ms = until_.left_ms(now);
@@ -222,10 +223,10 @@ class removal final : public procedure {
   const std::uint32_t timeout_ms_;
   const caller who_;
   std::uint64_t node_ = 0;
-  stage at_ = stage::vms;
+  stage stage_ = stage::vms;
   deadline until_;
-  deadline looks_until_;
-  std::optional<node_contents> there_;
+  deadline scan_until_;
+  std::optional<node_contents> contents_;
   bool can_drain_ = false;
   std::unique_ptr<procedure> drain_;  // set once the drain has started
 };

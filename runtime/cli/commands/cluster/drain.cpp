@@ -36,8 +36,8 @@ using kind = task::step::kind;
 
 constexpr std::uint32_t timeout_ms = 3'600'000;  // VMs may take long to shut down
 constexpr std::uint32_t drain_poll_ms = 1'000;
-constexpr int looks_in_vain = 10;  // polls without progress before looking for the cause
-constexpr std::uint64_t usual_settle_ms = 10'000;
+constexpr int stalled_polls_max = 10;  // polls without progress before looking for the cause
+constexpr std::uint64_t default_settle_ms = 10'000;
 constexpr std::uint64_t failing_ms = 30'000;  // time for a restart to fix a failing VM
 
 bool boots_its_own_system(const pb::VmSpec& spec) {
@@ -56,17 +56,17 @@ bool is_failing(const pb::Vm& vm) {
 
 /// Returns true if the drain is blocked: a stopped VM fits only on nodes that lack its disk, and
 /// nothing else can make progress.
-bool is_stuck_by_copies(const pb::Task& task) {
-  const auto has_no_room = [](const pb::Why& w) {
+bool is_blocked_by_replicas(const pb::Task& task) {
+  const auto lacks_capacity = [](const pb::Why& w) {
     return w.because().code() == pb::Why::NO_ROOM_BY_COPY;
   };
   const auto stays = [&](const pb::Why& w) {
     const auto& why = w.because();
-    return has_no_room(w) || why.code() == pb::Why::IS_BOUND ||
+    return lacks_capacity(w) || why.code() == pb::Why::IS_BOUND ||
            why.code() == pb::Why::FITS_NOWHERE ||
            (why.code() == pb::Why::COPY_IS_HERE && why.n_size() != 0 && why.n(0) == 1);
   };
-  return task.more_waits() == 0 && std::ranges::any_of(task.waits(), has_no_room) &&
+  return task.more_waits() == 0 && std::ranges::any_of(task.waits(), lacks_capacity) &&
          std::ranges::all_of(task.waits(), stays);
 }
 
@@ -74,59 +74,60 @@ bool is_stuck_by_copies(const pb::Task& task) {
 class departure {
  public:
   /// `was_healthy` is true if the VM was not failing before the drain.
-  departure(const pb::Vm& vm, bool was_well)
-      : was_well_(was_well), crashes_(vm.crashes()), last_move_(vm.moved().index()) {}
+  departure(const pb::Vm& vm, bool was_healthy)
+      : was_healthy_(was_healthy), crashes_(vm.crashes()), last_migration_(vm.moved().index()) {}
 
-  void still_here(const pb::Vm& vm) {
+  void update_on_source(const pb::Vm& vm) {
     crashes_ = vm.crashes();
-    last_move_ = vm.moved().index();
+    last_migration_ = vm.moved().index();
   }
   /// Returns true if the VM migrated live, so its guest did not boot on the new node.
-  [[nodiscard]] bool has_moved_live(const pb::Vm& vm) const {
-    return vm.moved().index() != last_move_ && vm.moved().outcome() == pb::Moved::ARRIVED;
+  [[nodiscard]] bool has_migrated_live(const pb::Vm& vm) const {
+    return vm.moved().index() != last_migration_ && vm.moved().outcome() == pb::Moved::ARRIVED;
   }
 
   /// Handles one poll of the VM after it has left. Returns true if the drain can stop waiting for
   /// it.
   bool has_arrived(const pb::Vm& vm, std::uint64_t now_ms, std::uint64_t settle_ms) {
-    if (!was_well_) return !is_starting(vm);
+    if (!was_healthy_) return !is_starting(vm);
     if (vm.has_arrival()) return false;  // its memory is still being transferred
-    const bool runs = runs_well(vm);
+    const bool runs = is_running_healthy(vm);
     const bool has_crashed = vm.crashes() > crashes_;  // possibly between two polls
     crashes_ = vm.crashes();
     const bool stays_unhealthy =
         vm.health() == pb::HEALTH_UNWELL && vm.spec().restart().when() == pb::RESTART_NEVER;
-    if (has_crashed || stays_unhealthy || vm.phase() == pb::PHASE_FAILED) fails(vm, now_ms);
+    if (has_crashed || stays_unhealthy || vm.phase() == pb::PHASE_FAILED)
+      record_failure(vm, now_ms);
     if (!runs || has_crashed) runs_since_ms_.reset();
     if (!runs) return false;
     if (!runs_since_ms_) runs_since_ms_ = now_ms;
     if (now_ms - *runs_since_ms_ < settle_ms) return false;
     fails_since_ms_.reset();
-    is_lost_ = false;
+    has_failed_ = false;
     return true;
   }
 
   /// Returns true if the VM has failed permanently or keeps failing.
-  [[nodiscard]] bool is_lost() const noexcept { return is_lost_; }
+  [[nodiscard]] bool has_failed() const noexcept { return has_failed_; }
   /// Returns, for example, " on node 2: exited with 1".
   [[nodiscard]] std::string where_and_why() const {
     return (node_ == 0 ? "" : " on node " + std::to_string(node_)) + ": " + why_;
   }
 
  private:
-  void fails(const pb::Vm& vm, std::uint64_t now_ms) {
+  void record_failure(const pb::Vm& vm, std::uint64_t now_ms) {
     if (!fails_since_ms_) fails_since_ms_ = now_ms;
     if (vm.node() != 0) node_ = vm.node();
     if (!vm.health_reason().empty()) why_ = printable(vm.health_reason());
     if (!vm.reason().empty()) why_ = printable(vm.reason());
-    is_lost_ =
+    has_failed_ =
         vm.spec().restart().when() == pb::RESTART_NEVER || now_ms - *fails_since_ms_ >= failing_ms;
   }
 
-  bool was_well_;
+  bool was_healthy_;
   std::uint32_t crashes_;
-  std::uint64_t last_move_;  // pb::Moved.index before the VM left
-  bool is_lost_ = false;
+  std::uint64_t last_migration_;  // pb::Moved.index before the VM left
+  bool has_failed_ = false;
   std::optional<std::uint64_t> runs_since_ms_;
   std::optional<std::uint64_t> fails_since_ms_;
   std::uint64_t node_ = 0;  // the node on which the VM last failed
@@ -135,59 +136,59 @@ class departure {
 
 class drain final : public procedure {
  public:
-  drain(const procedure_plan& plan, bool waits_for_copies)
+  drain(const procedure_plan& plan, bool waits_for_replicas)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
-        is_impatient_(plan.who == caller::program),
-        waits_for_copies_(waits_for_copies) {}
+        has_strict_timeout_(plan.who == caller::program),
+        waits_for_replicas_(waits_for_replicas) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
     if (!checked) return finish_with(checked.error());
     node_ = parse_unsigned(inv_.args[0]).value_or(0);
     if (const auto text = inv_.value("--settle")) settle_ms_ = parse_duration_ms(*text).value_or(0);
-    const auto usual_ms =
-        std::min<std::uint64_t>(timeout_ms + settle_ms_.value_or(usual_settle_ms), UINT32_MAX);
-    until_ =
-        deadline(now, is_impatient_ ? timeout_ms_
-                                    : std::max(timeout_ms_, static_cast<std::uint32_t>(usual_ms)));
+    const auto default_ms =
+        std::min<std::uint64_t>(timeout_ms + settle_ms_.value_or(default_settle_ms), UINT32_MAX);
+    until_ = deadline(now, has_strict_timeout_
+                               ? timeout_ms_
+                               : std::max(timeout_ms_, static_cast<std::uint32_t>(default_ms)));
     return send(parse_command(std::vector<std::string>{"cluster", "status"}), now);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    switch (at_) {
+    switch (stage_) {
       case stage::votes:
-        return judge_votes(result_of(r), now);
+        return check_majority(result_of(r), now);
       case stage::before:
       case stage::leaving:
         return on_list(r, now);
       case stage::disks:
       case stage::detached:
         return on_disks(r, now);
-      case stage::room:
-      case stage::in_vain:
-        return on_room(r, now);
+      case stage::capacity:
+      case stage::stalled:
+        return on_capacity(r, now);
       case stage::forecast:
-        return tell(cold_moves_in(result_of(r)), now);
+        return send_drain(cold_migrations_text(result_of(r)), now);
       case stage::why:
         return on_task(result_of(r));
       case stage::done:
         return finish_as(result_of(r));
-      case stage::told:
-        told_ = result_of(r);
-        if (!told_.ok()) return finish_with(told_);
-        at_ = stage::leaving;
-        return look(now);
+      case stage::started:
+        drain_result_ = result_of(r);
+        if (!drain_result_.ok()) return finish_with(drain_result_);
+        stage_ = stage::leaving;
+        return poll_vms(now);
     }
     return finish_with(result_of(r));
   }
 
-  task::step on_timer(task_clock now) override { return look(now); }
+  task::step on_timer(task_clock now) override { return poll_vms(now); }
 
-  [[nodiscard]] std::string what_goes_on() const override {
-    if (!told_.answer) return {};
+  [[nodiscard]] std::string background_hint() const override {
+    if (!drain_result_.answer) return {};
     const auto id = task_id();
-    return id != 0 ? goes_on_as_task("the drain", id)
+    return id != 0 ? background_task_hint("the drain", id)
                    : "the drain continues: `node undrain " + inv_.args[0] + "` cancels it";
   }
 
@@ -196,20 +197,20 @@ class drain final : public procedure {
     votes,
     before,
     disks,
-    room,
+    capacity,
     forecast,
-    told,
+    started,
     leaving,
     detached,
-    in_vain,
+    stalled,
     why,
     done
   };
 
   /// Returns 0 if the drain has not started yet, or if the cluster does not support tasks.
   [[nodiscard]] std::uint64_t task_id() const {
-    if (!told_.answer || told_.answer->nodes().nodes().empty()) return 0;
-    return told_.answer->nodes().nodes(0).drain().index();
+    if (!drain_result_.answer || drain_result_.answer->nodes().nodes().empty()) return 0;
+    return drain_result_.answer->nodes().nodes(0).drain().index();
   }
 
   task::step send(const tl::expected<invocation, error>& what, task_clock now) const {
@@ -222,14 +223,14 @@ class drain final : public procedure {
 
   /// Checks that the other nodes form a majority, because a drained node is usually powered off
   /// next.
-  task::step judge_votes(const command_result& r, task_clock now) {
+  task::step check_majority(const command_result& r, task_clock now) {
     if (!r.ok()) return finish_with(r);
     has_forecasts_ = r.answer->status().level() >= drains_level;
     for (const auto& m : r.answer->status().members()) {
       if (m.id() != node_ && m.role() != "witness" && m.state() == "ready") others_.insert(m.id());
       if (m.id() == node_) was_draining_ = m.state() == "draining";
     }
-    if (inv_.has("--force")) return look(now);
+    if (inv_.has("--force")) return poll_vms(now);
     std::size_t voters = 0;
     std::size_t left = 0;
     for (const auto& m : r.answer->status().members()) {
@@ -243,83 +244,84 @@ class drain final : public procedure {
                                         std::to_string(left) + " of " + std::to_string(voters) +
                                         " voting nodes are available, which is not a majority",
                                     "bring the other nodes back first, or add --force"));
-    return look(now);
+    return poll_vms(now);
   }
 
-  task::step look(task_clock now) {
-    if (at_ == stage::votes) at_ = stage::before;
+  task::step poll_vms(task_clock now) {
+    if (stage_ == stage::votes) stage_ = stage::before;
     if (until_.passed(now))
       return finish_with(result_of(make_error(
-          errc::timeout, "timed out: " + said_,
-          task_id() != 0 ? what_goes_on()
+          errc::timeout, "timed out: " + last_status_,
+          task_id() != 0 ? background_hint()
                          : "the drain continues; see `node show " + inv_.args[0] + "`")));
     vms_.emplace(std::vector<std::string>{"vm", "list"});
-    here_ = stay_ = suspended_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ =
-        name_list{};
-    room_ = elsewhere{};
-    lost_.reset();
+    remaining_ = stuck_ = suspended_ = replicas_ = stuck_replicas_ = unreplicated_disks_ =
+        replicating_disks_ = starting_ = name_list{};
+    capacity_ = capacity_check{};
+    vm_failure_.reset();
     return vms_->ask(now, until_.left_ms(now));
   }
 
   task::step on_list(const reply& r, task_clock now) {
     const bool done = vms_->take(r);
     if (!vms_->page().ok()) {
-      if (at_ == stage::before) return finish_with(vms_->page());
+      if (stage_ == stage::before) return finish_with(vms_->page());
       return {.what = kind::wait, .wait_ms = drain_poll_ms};  // there may be an election
     }
     for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
     if (!done) return vms_->ask(now, until_.left_ms(now));
-    at_ = at_ == stage::before ? stage::disks : stage::detached;
+    stage_ = stage_ == stage::before ? stage::disks : stage::detached;
     return detached_.ask(inv_, now, until_.left_ms(now));
   }
 
   task::step on_disks(const reply& r, task_clock now) {
     const bool done = detached_.take(r);
-    const bool leaves = at_ == stage::detached;
+    const bool leaves = stage_ == stage::detached;
     if (!detached_.page().ok()) {
       if (!leaves) return finish_with(detached_.page());
       detached_ = detached_disks{};
-      at_ = stage::leaving;
+      stage_ = stage::leaving;
       return {.what = kind::wait, .wait_ms = drain_poll_ms};
     }
     if (others_.empty())
-      detached_.add_bound(node_, stay_, stay_);
+      detached_.collect_sole_replicas(node_, stuck_, stuck_);
     else
-      detached_.add_bound(node_, alone_, copied_);
+      detached_.collect_sole_replicas(node_, unreplicated_disks_, replicating_disks_);
     if (!done) return detached_.ask(inv_, now, until_.left_ms(now));
     if (leaves) {
-      at_ = stage::leaving;
-      return go_on(now);
+      stage_ = stage::leaving;
+      return proceed(now);
     }
-    if (room_.empty()) return begin(now);
-    at_ = stage::room;
-    return room_.ask(until_.left_ms(now));
+    if (capacity_.empty()) return begin(now);
+    stage_ = stage::capacity;
+    return capacity_.ask(until_.left_ms(now));
   }
 
-  task::step on_room(const reply& r, task_clock now) {
-    if (!room_.take(r)) return room_.ask(until_.left_ms(now));
-    if (at_ == stage::room) return begin(now);
-    at_ = stage::leaving;
-    return !room_.is_stuck() || !copied_.empty() ? ask_why() : give_up(room_.text());
+  task::step on_capacity(const reply& r, task_clock now) {
+    if (!capacity_.take(r)) return capacity_.ask(until_.left_ms(now));
+    if (stage_ == stage::capacity) return begin(now);
+    stage_ = stage::leaving;
+    return !capacity_.is_stuck() || !replicating_disks_.empty() ? fetch_wait_reasons()
+                                                                : give_up(capacity_.text());
   }
 
   /// Fetches the drain's task to find out why there has been no progress.
-  task::step ask_why() {
-    in_vain_ = 0;
+  task::step fetch_wait_reasons() {
+    stalled_polls_ = 0;
     if (task_id() == 0) return {.what = kind::wait, .wait_ms = drain_poll_ms};
-    at_ = stage::why;
-    return ask_for_task(task_id());
+    stage_ = stage::why;
+    return poll_task(task_id());
   }
 
   task::step on_task(const command_result& r) {
-    at_ = stage::leaving;
+    stage_ = stage::leaving;
     task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
     task_has_ended_ = r.failure.code == errc::not_found;
     if (!r.ok() || r.answer->tasks().items().empty()) return out;
     const auto& seen = r.answer->tasks().items(0);
     auto why = waits_text(seen);
-    if (is_stuck_by_copies(seen)) return give_up(why);
-    if (why != why_said_) out.note = why_said_ = std::move(why);
+    if (is_blocked_by_replicas(seen)) return give_up(why);
+    if (why != last_wait_reason_) out.note = last_wait_reason_ = std::move(why);
     return out;
   }
 
@@ -330,22 +332,22 @@ class drain final : public procedure {
           errc::unplaceable, why,
           "the drain continues: free up capacity, or cancel it with `node undrain " + inv_.args[0] +
               "`; --leave skips VMs and disks that fit on no other node")));
-    return end_well(why);
+    return succeed(why);
   }
 
   /// Fetches the node again for the final output, because the drain command's answer shows the node
   /// before it was emptied.
-  [[nodiscard]] task::step end_well(std::string note = {}) {
-    at_ = stage::done;
+  [[nodiscard]] task::step succeed(std::string note = {}) {
+    stage_ = stage::done;
     last_note_ = std::move(note);
     pb::Query q;
     q.mutable_node_show()->set_id(node_);
-    return ask_briefly(q);
+    return send_poll(q);
   }
 
   [[nodiscard]] task::step finish_as(const command_result& node) {
-    if (node.ok() && node.answer->has_nodes()) told_.answer = node.answer;
-    auto out = finish_with(told_);
+    if (node.ok() && node.answer->has_nodes()) drain_result_.answer = node.answer;
+    auto out = finish_with(drain_result_);
     out.note = last_note_;
     return out;
   }
@@ -353,179 +355,180 @@ class drain final : public procedure {
   void take(const pb::Vm& vm, task_clock now) {
     const auto name = shown_name(vm.spec());
     if (vm.node() != node_) {
-      if (at_ == stage::leaving && has_to_start(vm, name, now)) {
+      if (stage_ == stage::leaving && is_still_starting(vm, name, now)) {
         starting_.add(name);
-        if (vm.node() == 0) room_.add_vm(vm.spec());
+        if (vm.node() == 0) capacity_.add_vm(vm.spec());
       }
-      if (copy_on(vm, node_id{node_}) == nullptr) return;
-      const bool can_go = copy_can_go(vm);
-      (can_go ? copies_ : stay_copies_).add(name);
-      if (can_go && !has_copies_to_spare(vm)) room_.add_replica(vm.spec());
+      if (replica_on(vm, node_id{node_}) == nullptr) return;
+      const bool can_leave = can_replica_leave(vm);
+      (can_leave ? replicas_ : stuck_replicas_).add(name);
+      if (can_leave && !has_spare_replicas(vm)) capacity_.add_replica(vm.spec());
       return;
     }
     const bool ends_here = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
-    const bool leaves = ends_here || (!others_.empty() && what_binds(vm).empty());
-    (leaves ? here_ : vm.has_suspension() ? suspended_ : stay_).add(name);
-    if (leaves && left_.size() < items_max)
-      left_.try_emplace(name, vm, !is_failing(vm)).first->second.still_here(vm);
-    if (leaves && !ends_here) room_.add_vm(vm.spec());
+    const bool leaves = ends_here || (!others_.empty() && node_binding_text(vm).empty());
+    (leaves ? remaining_ : vm.has_suspension() ? suspended_ : stuck_).add(name);
+    if (leaves && departures_.size() < items_max)
+      departures_.try_emplace(name, vm, !is_failing(vm)).first->second.update_on_source(vm);
+    if (leaves && !ends_here) capacity_.add_vm(vm.spec());
   }
 
   /// Returns true if the VM has left the node and is still starting on another node.
-  bool has_to_start(const pb::Vm& vm, const std::string& name, task_clock now) {
+  bool is_still_starting(const pb::Vm& vm, const std::string& name, task_clock now) {
     if (vm.desired() != pb::DESIRED_RUNNING) return false;
-    auto known = left_.find(name);
-    if (known == left_.end()) {
+    auto known = departures_.find(name);
+    if (known == departures_.end()) {
       // The VM left before this command started. Track it only if an earlier drain was under way.
       if (vm.traces().empty() || *vm.traces().rbegin() != node_) return false;
-      if (!was_draining_ || left_.size() >= items_max) return is_starting(vm);
-      known = left_.try_emplace(name, vm, true).first;
+      if (!was_draining_ || departures_.size() >= items_max) return is_starting(vm);
+      known = departures_.try_emplace(name, vm, true).first;
     }
     auto& seen = known->second;
-    const bool has_booted = !seen.has_moved_live(vm);
+    const bool has_booted = !seen.has_migrated_live(vm);
     const bool may_fail_soon =
         has_booted && boots_its_own_system(vm.spec()) && vm.health() != pb::HEALTH_WELL;
-    const auto usual_ms = may_fail_soon ? usual_settle_ms : 0;
-    if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(usual_ms))) return false;
-    if (seen.is_lost() && !lost_)
-      lost_ = make_error(errc::invalid_state, name + " is not running" + seen.where_and_why(),
-                         "the drain continues; `" +
-                             command_about("vm show", vm.spec().tenant(), vm.spec().name()) +
-                             "` shows details");
+    const auto default_ms = may_fail_soon ? default_settle_ms : 0;
+    if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(default_ms))) return false;
+    if (seen.has_failed() && !vm_failure_)
+      vm_failure_ = make_error(errc::invalid_state, name + " is not running" + seen.where_and_why(),
+                               "the drain continues; `" +
+                                   command_about("vm show", vm.spec().tenant(), vm.spec().name()) +
+                                   "` shows details");
     return true;
   }
 
-  static bool has_copies_to_spare(const pb::Vm& vm) {
+  static bool has_spare_replicas(const pb::Vm& vm) {
     return static_cast<std::uint32_t>(vm.disks(0).copies_size()) > vm.spec().copies();
   }
 
   /// Replicas are added and dropped only while their VM is running or paused. If no other node can
   /// take a new replica, the remaining replicas must be enough.
-  [[nodiscard]] bool copy_can_go(const pb::Vm& vm) const {
+  [[nodiscard]] bool can_replica_leave(const pb::Vm& vm) const {
     const bool stays_down =
         vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
     if (vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension() || stays_down) return false;
-    const auto has_none = [&](std::uint64_t n) { return copy_on(vm, node_id{n}) == nullptr; };
-    return has_copies_to_spare(vm) || std::ranges::any_of(others_, has_none);
+    const auto has_none = [&](std::uint64_t n) { return replica_on(vm, node_id{n}) == nullptr; };
+    return has_spare_replicas(vm) || std::ranges::any_of(others_, has_none);
   }
 
   /// Describes what cannot leave the node, and why. Returns an empty string if everything can
   /// leave.
-  [[nodiscard]] std::string what_stays() const {
+  [[nodiscard]] std::string stuck_text() const {
     const std::string from = " cannot leave node " + inv_.args[0];
     std::string out;
-    if (!stay_.empty())
-      out = stay_.text() + from +
+    if (!stuck_.empty())
+      out = stuck_.text() + from +
             (others_.empty() ? ": no other node is available"
                              : ": pinned to that node, or the only replica of a disk is there and "
                                "cannot be replicated now");
     if (!suspended_.empty())
       out += (out.empty() ? "" : "; ") + suspended_.text() + from +
              " while suspended: run `vm resume NAME` first";
-    if (!stay_copies_.empty())
-      out += (out.empty() ? "disk replicas of " : "; disk replicas of ") + stay_copies_.text() +
+    if (!stuck_replicas_.empty())
+      out += (out.empty() ? "disk replicas of " : "; disk replicas of ") + stuck_replicas_.text() +
              from + ": the VM is stopped, or no other node can store a replica";
-    if (const auto full = room_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
+    if (const auto full = capacity_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
     return out;
   }
 
   task::step begin(task_clock now) {
-    const auto stays = what_stays();
+    const auto stays = stuck_text();
     if (!stays.empty() && !inv_.has("--leave"))
       return finish_with(
           make_error(errc::invalid_state, stays,
                      "`vm explain NAME` shows details; --leave drains everything else"));
-    if (!has_forecasts_ || here_.empty()) return tell({}, now);
-    at_ = stage::forecast;
+    if (!has_forecasts_ || remaining_.empty()) return send_drain({}, now);
+    stage_ = stage::forecast;
     pb::Query q;
     q.mutable_cluster_plan()->add_drain(node_);
-    return ask_briefly(q);
+    return send_poll(q);
   }
 
-  task::step tell(const std::string& cold, task_clock now) {
-    at_ = stage::told;
+  task::step send_drain(const std::string& cold, task_clock now) {
+    stage_ = stage::started;
     auto out = send(inv_, now);
-    out.note = what_stays();
+    out.note = stuck_text();
     out.note += (out.note.empty() || cold.empty() ? "" : "; ") + cold;
     return out;
   }
 
-  [[nodiscard]] std::string what_is_left() const {
+  [[nodiscard]] std::string remaining_text() const {
     std::string out;
     const auto add = [&out](const char* what, const name_list& names) {
       if (!names.empty()) out += (out.empty() ? "" : ", and ") + std::string{what} + names.text();
     };
-    add("", here_);
-    add("", alone_);
-    add("", copied_);
-    add("disk replicas of ", copies_);
+    add("", remaining_);
+    add("", unreplicated_disks_);
+    add("", replicating_disks_);
+    add("disk replicas of ", replicas_);
     if (!out.empty()) out = "still on node " + inv_.args[0] + ": " + out;
     if (starting_.empty()) return out;
     return out + (out.empty() ? "" : "; ") + "starting on other nodes: " + starting_.text();
   }
 
-  task::step go_on(task_clock now) {
-    if (lost_) return finish_with(*lost_);
-    const bool has_all_of_some = !here_.empty() || !alone_.empty() || !copied_.empty();
-    if (!has_all_of_some && starting_.empty() && (copies_.empty() || !waits_for_copies_))
-      return end_well();
+  task::step proceed(task_clock now) {
+    if (vm_failure_) return finish_with(*vm_failure_);
+    const bool has_remaining =
+        !remaining_.empty() || !unreplicated_disks_.empty() || !replicating_disks_.empty();
+    if (!has_remaining && starting_.empty() && (replicas_.empty() || !waits_for_replicas_))
+      return succeed();
     task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
-    const auto text = what_is_left();
-    if (task_has_ended_ && (has_all_of_some || !copies_.empty()))
+    const auto text = remaining_text();
+    if (task_has_ended_ && (has_remaining || !replicas_.empty()))
       return finish_with(make_error(
           errc::cancelled, "the drain was cancelled; " + text,
           "`event list --from " + std::to_string(task_id()) + "` shows who cancelled it"));
-    if (text != said_) {
-      out.note = said_ = text;
-      in_vain_ = 0;
+    if (text != last_status_) {
+      out.note = last_status_ = text;
+      stalled_polls_ = 0;
       return out;
     }
-    if (++in_vain_ < looks_in_vain) return out;
-    if (!room_.empty()) {
-      in_vain_ = 0;
-      at_ = stage::in_vain;
-      return room_.ask(until_.left_ms(now));
+    if (++stalled_polls_ < stalled_polls_max) return out;
+    if (!capacity_.empty()) {
+      stalled_polls_ = 0;
+      stage_ = stage::stalled;
+      return capacity_.ask(until_.left_ms(now));
     }
-    if (!alone_.empty() && here_.empty() && copied_.empty())
-      return give_up("no other node can store a replica of " + alone_.text());
-    return ask_why();
+    if (!unreplicated_disks_.empty() && remaining_.empty() && replicating_disks_.empty())
+      return give_up("no other node can store a replica of " + unreplicated_disks_.text());
+    return fetch_wait_reasons();
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const bool is_impatient_;  // waits only for `timeout_ms_`
-  const bool waits_for_copies_;
+  const bool has_strict_timeout_;  // waits only for `timeout_ms_`
+  const bool waits_for_replicas_;
   bool has_forecasts_ = false;  // the cluster supports forecasts and tasks
   std::uint64_t node_ = 0;
   deadline until_;
-  stage at_ = stage::votes;
+  stage stage_ = stage::votes;
   std::optional<pages> vms_;
   detached_disks detached_;
-  name_list here_;  // VMs on the node that can leave
-  name_list stay_;
+  name_list remaining_;  // VMs on the node that can leave
+  name_list stuck_;
   name_list suspended_;  // suspended VMs, which cannot leave
-  name_list copies_;     // VMs on other nodes that have a replica on this node
-  name_list stay_copies_;
+  name_list replicas_;   // VMs on other nodes that have a replica on this node
+  name_list stuck_replicas_;
   std::optional<std::uint64_t> settle_ms_;  // the value of --settle
   bool was_draining_ = false;
-  bool task_has_ended_ = false;            // before the latest poll
-  std::map<std::string, departure> left_;  // VMs that were on the node and could leave
-  std::optional<error> lost_;              // for the first VM that failed after leaving
-  name_list starting_;                     // VMs that have left but are not running yet
-  name_list alone_;                        // unattached disks with no other replica
-  name_list copied_;                       // unattached disks that are being replicated
-  elsewhere room_;                         // for the VMs and replicas that must leave
-  int in_vain_ = 0;                        // consecutive polls without progress
-  std::set<std::uint64_t> others_;         // the other nodes that are ready
-  std::string said_;
-  std::string why_said_;  // the last reported reason why the task is waiting
+  bool task_has_ended_ = false;                  // before the latest poll
+  std::map<std::string, departure> departures_;  // VMs that were on the node and could leave
+  std::optional<error> vm_failure_;              // for the first VM that failed after leaving
+  name_list starting_;                           // VMs that have left but are not running yet
+  name_list unreplicated_disks_;                 // unattached disks with no other replica
+  name_list replicating_disks_;                  // unattached disks that are being replicated
+  capacity_check capacity_;                      // for the VMs and replicas that must leave
+  int stalled_polls_ = 0;                        // consecutive polls without progress
+  std::set<std::uint64_t> others_;               // the other nodes that are ready
+  std::string last_status_;
+  std::string last_wait_reason_;  // the last reported reason why the task is waiting
   std::string last_note_;
-  command_result told_;
+  command_result drain_result_;
 };
 
 }  // namespace
 
-std::string cold_moves_in(const command_result& forecast) {
+std::string cold_migrations_text(const command_result& forecast) {
   if (!forecast.ok()) return {};
   std::map<std::string, name_list> by_reason;
   for (const auto& outcome : forecast.answer->forecast().vms())

@@ -25,12 +25,12 @@ std::string reasons_of(const pb::Decision& d) {
 
 }  // namespace
 
-void elsewhere::add(const pb::VmSpec& vm, bool copy) {
-  if (asked_.size() < asked_max) asked_.push_back({vm.tenant(), vm.name(), copy});
+void capacity_check::add(const pb::VmSpec& vm, bool is_replica) {
+  if (queries_.size() < queries_max) queries_.push_back({vm.tenant(), vm.name(), is_replica});
 }
 
-task::step elsewhere::ask(std::uint32_t timeout_ms) const {
-  const auto& next = asked_.at(answered_);
+task::step capacity_check::ask(std::uint32_t timeout_ms) const {
+  const auto& next = queries_.at(answered_);
   pb::Query q;
   q.mutable_vm_explain()->set_tenant(next.tenant);
   q.mutable_vm_explain()->set_name(next.name);
@@ -40,28 +40,28 @@ task::step elsewhere::ask(std::uint32_t timeout_ms) const {
   return send_one(build::make_request(frame_kind::query, q, c));
 }
 
-bool elsewhere::take(const reply& r) {
-  const auto& asked = asked_.at(answered_++);
+bool capacity_check::take(const reply& r) {
+  const auto& asked = queries_.at(answered_++);
   const auto answer = result_of(r);  // a deleted VM gives an error and does not count as stuck
   if (answer.ok() && answer.answer->has_decision()) {
     const auto& d = answer.answer->decision();
-    const bool can_go = asked.copy ? d.copy() != 0 : d.candidates_size() != 0;
-    if (!can_go) {
+    const bool can_leave = asked.is_replica ? d.copy() != 0 : d.candidates_size() != 0;
+    if (!can_leave) {
       ++stuck_;
-      (asked.copy ? copies_ : vms_).add(shown_name(asked.tenant, asked.name));
-      if (why_.empty() && !asked.copy) why_ = reasons_of(d);
+      (asked.is_replica ? replicas_ : vms_).add(shown_name(asked.tenant, asked.name));
+      if (why_.empty() && !asked.is_replica) why_ = reasons_of(d);
     }
   }
-  return answered_ == asked_.size();
+  return answered_ == queries_.size();
 }
 
-std::string elsewhere::text() const {
+std::string capacity_check::text() const {
   std::string out;
   if (!vms_.empty())
     out = "no other node can take " + vms_.text() + (why_.empty() ? "" : " (" + why_ + ")");
-  if (!copies_.empty())
+  if (!replicas_.empty())
     out += std::string{out.empty() ? "" : "; "} + "no other node can store the disk replicas of " +
-           copies_.text();
+           replicas_.text();
   return out;
 }
 

@@ -11,15 +11,15 @@
 
 namespace blixard::cli {
 
-class elsewhere {
+class capacity_check {
  public:
   /// Only the first this many VMs and replicas are checked.
-  static constexpr std::size_t asked_max = 100;
+  static constexpr std::size_t queries_max = 100;
 
   void add_vm(const pb::VmSpec& vm) { add(vm, false); }
   /// Adds the replica of a VM that runs on another node.
   void add_replica(const pb::VmSpec& vm) { add(vm, true); }
-  [[nodiscard]] bool empty() const noexcept { return asked_.empty(); }
+  [[nodiscard]] bool empty() const noexcept { return queries_.empty(); }
 
   /// Sends the next query. @pre !empty(), and take() has not returned true yet.
   [[nodiscard]] task::step ask(std::uint32_t timeout_ms) const;
@@ -31,22 +31,22 @@ class elsewhere {
   [[nodiscard]] std::string text() const;
   /// Returns true if none of the added VMs and replicas can leave.
   [[nodiscard]] bool is_stuck() const noexcept {
-    return !asked_.empty() && stuck_ == asked_.size();
+    return !queries_.empty() && stuck_ == queries_.size();
   }
 
  private:
-  struct question {
+  struct check_item {
     std::string tenant;
     std::string name;
-    bool copy;
+    bool is_replica;
   };
-  void add(const pb::VmSpec& vm, bool copy);
+  void add(const pb::VmSpec& vm, bool is_replica);
 
-  std::vector<question> asked_;
+  std::vector<check_item> queries_;
   std::size_t answered_ = 0;
   std::size_t stuck_ = 0;
   name_list vms_;
-  name_list copies_;
+  name_list replicas_;
   std::string why_;
 };
 

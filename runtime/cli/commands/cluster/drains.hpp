@@ -14,13 +14,13 @@ namespace blixard::cli {
 inline constexpr std::uint32_t drains_level = 2;
 
 /// Sends a query with a short timeout, for procedures that poll.
-[[nodiscard]] task::step ask_briefly(const pb::Query& query);
-[[nodiscard]] task::step ask_for_task(std::uint64_t id);
+[[nodiscard]] task::step send_poll(const pb::Query& query);
+[[nodiscard]] task::step poll_task(std::uint64_t id);
 /// Returns what a task is waiting for, as one line.
 [[nodiscard]] std::string waits_text(const pb::Task& task);
 /// Lists the VMs of a forecast that need a cold migration, grouped by reason. Returns an empty
 /// string if there are none or the forecast failed.
-[[nodiscard]] std::string cold_moves_in(const command_result& forecast);
+[[nodiscard]] std::string cold_migrations_text(const command_result& forecast);
 
 /// Like `node drain N --leave --force`, but also waits for the replicas that can leave. For
 /// caller::program, it waits at most `plan.timeout_ms`.

@@ -23,11 +23,11 @@ namespace {
 
 using namespace build;
 
-constexpr std::uint32_t usual_listed = 50;
-constexpr std::uint32_t usual_followed = 10;
-constexpr std::uint32_t one_wait_ms = 5000;  // the longest time that a node holds a request
-constexpr std::uint32_t one_answer_ms = 3000;
-constexpr std::uint32_t again_ms = 300;  // delay after a failed request
+constexpr std::uint32_t default_events_listed = 50;
+constexpr std::uint32_t default_events_followed = 10;
+constexpr std::uint32_t long_poll_ms = 5000;  // the longest time that a node holds a request
+constexpr std::uint32_t long_poll_grace_ms = 3000;
+constexpr std::uint32_t event_retry_ms = 300;  // delay after a failed request
 
 constexpr std::array filter_flags{
     flag_spec{.name = "--vm", .value = "NAME", .help = "filter by VM", .kind = completes::vm},
@@ -87,10 +87,11 @@ checked add_start(const invocation& i, pb::EventList& to) {
   if (i.has("--after")) to.set_after(*from);
   if (i.has("--from")) to.set_after(*from - std::min<std::uint64_t>(*from, 1));
   const bool follows = follows_events(i);
-  const auto usual = to.has_after() || i.has("--since") ? limits::list_max_items
-                     : follows                          ? usual_followed
-                                                        : usual_listed;
-  const auto most = number_flag(i, "-n", {follows ? 0U : 1U, limits::list_max_items}, usual);
+  const auto default_limit = to.has_after() || i.has("--since") ? limits::list_max_items
+                             : follows                          ? default_events_followed
+                                                                : default_events_listed;
+  const auto most =
+      number_flag(i, "-n", {follows ? 0U : 1U, limits::list_max_items}, default_limit);
   if (!most) return tl::unexpected(most.error());
   to.set_limit(static_cast<std::uint32_t>(*most));
   return {};
@@ -116,7 +117,7 @@ tl::expected<pb::EventList, error> event_filter(const invocation& i, std::int64_
   if (const auto ok = add_start(i, out); !ok) return tl::unexpected(ok.error());
   const auto wait = time_flag(i, "--wait");
   if (!wait) return tl::unexpected(wait.error());
-  out.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(*wait, one_wait_ms)));
+  out.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(*wait, long_poll_ms)));
   return out;
 }
 
@@ -128,48 +129,48 @@ result list_events(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-bool may_ask_again(errc code) {
+bool may_retry_event_query(errc code) {
   return code == errc::no_leader || code == errc::not_leader || code == errc::unavailable ||
          code == errc::overloaded || code == errc::leadership_lost ||
          code == errc::connection_lost || code == errc::timeout;
 }
 
-std::string gone_text(std::uint64_t kept_from) {
+std::string discarded_events_text(std::uint64_t kept_from) {
   return "events before index " + std::to_string(kept_from) + " have been discarded";
 }
 
 /// Follows events on the connected node, which works without a leader. A witness stores no events,
 /// so requests through a witness go to the leader.
-class follower final : public procedure {
+class event_follower final : public procedure {
  public:
-  explicit follower(const procedure_plan& plan)
+  explicit event_follower(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), is_endless_(follows_events(plan.inv)) {}
 
   task::step start(task_clock now) override {
     auto wanted = event_filter(inv_, now.wall_ms);
     if (!wanted) return finish_with(wanted.error());
-    wanted_ = std::move(*wanted);
-    limit_ = is_endless_ ? 0 : wanted_.limit();
-    begins_now_ = !wanted_.has_after() && (!is_endless_ || wanted_.limit() == 0);
+    filter_ = std::move(*wanted);
+    limit_ = is_endless_ ? 0 : filter_.limit();
+    needs_cursor_ = !filter_.has_after() && (!is_endless_ || filter_.limit() == 0);
     // Get the starting index from the leader; a lagging node could report old events as new.
-    asks_leader_ = begins_now_ && !is_endless_ && !inv_.has("--stale");
+    asks_leader_ = needs_cursor_ && !is_endless_ && !inv_.has("--stale");
     until_ms_ = now.mono_ms + time_flag(inv_, "--wait").value_or(0);
     return on_timer(now);
   }
 
   task::step on_timer(task_clock now) override {
-    const auto left_ms = is_endless_ ? one_wait_ms : until_ms_ - std::min(until_ms_, now.mono_ms);
+    const auto left_ms = is_endless_ ? long_poll_ms : until_ms_ - std::min(until_ms_, now.mono_ms);
     pb::Query query;
     query.set_stale(!asks_leader_ && !is_at_witness_);
     auto& asked = *query.mutable_event_list();
-    if (begins_now_)
+    if (needs_cursor_)
       asked.set_limit(1);
     else
-      asked = wanted_;
+      asked = filter_;
     if (asked.has_after())
-      asked.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(left_ms, one_wait_ms)));
+      asked.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(left_ms, long_poll_ms)));
     request_context c;
-    c.timeout_ms = asked.wait_ms() + std::min(timeout_ms_, one_answer_ms);
+    c.timeout_ms = asked.wait_ms() + std::min(timeout_ms_, long_poll_grace_ms);
     return send_one(make_request(query.stale() ? frame_kind::local : frame_kind::query, query, c));
   }
 
@@ -182,12 +183,12 @@ class follower final : public procedure {
       next.note = "reconnected through node " + to_string(got.node);
     was_answered_ = true;
     asks_leader_ = false;
-    const bool had_place = wanted_.has_after();
+    const bool had_cursor = filter_.has_after();
     const auto& events = got.answer->events();
-    wanted_.set_after(events.next());
-    wanted_.set_limit(limit_);
-    if (std::exchange(begins_now_, false)) return next;
-    const bool has_updates = !events.items().empty() || (had_place && events.kept_from() != 0);
+    filter_.set_after(events.next());
+    filter_.set_limit(limit_);
+    if (std::exchange(needs_cursor_, false)) return next;
+    const bool has_updates = !events.items().empty() || (had_cursor && events.kept_from() != 0);
     if (!is_endless_) return has_updates || is_over ? finish_with(std::move(got)) : next;
     if (has_updates) next.result = std::move(got);
     return next;
@@ -197,10 +198,10 @@ class follower final : public procedure {
   task::step on_failure(command_result got, bool is_over) {
     if (got.failure.code == errc::invalid_state && !std::exchange(is_at_witness_, true))
       return {.what = task::step::kind::wait};
-    if (!may_ask_again(got.failure.code) || !was_answered_ || is_over)
+    if (!may_retry_event_query(got.failure.code) || !was_answered_ || is_over)
       return finish_with(std::move(got));
     task::step next{.what = task::step::kind::wait,
-                    .wait_ms = std::max(again_ms, got.failure.retry_after_ms)};
+                    .wait_ms = std::max(event_retry_ms, got.failure.retry_after_ms)};
     if (!std::exchange(is_lost_, true))
       next.note = "no answer (" + got.failure.message + "); output resumes when a node answers";
     return next;
@@ -209,10 +210,10 @@ class follower final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const bool is_endless_;
-  pb::EventList wanted_;
+  pb::EventList filter_;
   std::uint32_t limit_ = 0;  // for all requests but the first
   std::uint64_t until_ms_ = 0;
-  bool begins_now_ = false;  // the first answer only provides the starting index
+  bool needs_cursor_ = false;  // the first answer only provides the starting index
   bool asks_leader_ = false;
   bool is_at_witness_ = false;
   bool was_answered_ = false;
@@ -221,7 +222,7 @@ class follower final : public procedure {
 
 std::unique_ptr<procedure> make_follower(const procedure_plan& plan) {
   if (!follows_events(plan.inv) && !plan.inv.has("--wait")) return nullptr;
-  return std::make_unique<follower>(plan);
+  return std::make_unique<event_follower>(plan);
 }
 
 // ---------------------------------------------------------------- answers
@@ -259,7 +260,8 @@ std::string line_of(const pb::Event& e, bool is_wide) {
 std::string events_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& events = r.answer->events();
   const bool is_wide = inv.has("--wide");
-  std::string out = events.kept_from() == 0 ? "" : "(" + gone_text(events.kept_from()) + ")\n";
+  std::string out =
+      events.kept_from() == 0 ? "" : "(" + discarded_events_text(events.kept_from()) + ")\n";
   if (follows_events(inv)) {
     for (const auto& e : events.items()) out += line_of(e, is_wide);
     return out;
@@ -280,7 +282,7 @@ std::string events_text(const command_result& r, const invocation& inv, std::siz
       table.add(row);
     }
   }
-  return out + table.str() + more_text(events.truncated(), std::to_string(events.next()));
+  return out + table.str() + truncation_note(events.truncated(), std::to_string(events.next()));
 }
 
 json event_json(const pb::Event& e) {
@@ -322,7 +324,7 @@ std::string event_lines(const command_result& r) {
     pb::Event gap;
     gap.set_index(events.kept_from() - 1);
     gap.set_kind("events.gap");
-    gap.set_text(gone_text(events.kept_from()));
+    gap.set_text(discarded_events_text(events.kept_from()));
     add(gap);
   }
   for (const auto& e : events.items()) add(e);

@@ -141,13 +141,13 @@ std::span<const hotpath_row> hotpath_rows() { return measured_paths; }
 std::vector<hotpath_stat> hotpath_stats(const samples& values) {
   std::vector<hotpath_stat> out;
   for (const auto& row : measured_paths) {
-    const auto above = sum_of(values, row.above);
-    if (row.below.empty()) {
-      out.push_back({&row, above});
+    const auto numerator = sum_of(values, row.numerator);
+    if (row.denominator.empty()) {
+      out.push_back({&row, numerator});
       continue;
     }
-    const auto below = sum_of(values, row.below);
-    out.push_back({&row, below == 0 ? std::nullopt : std::optional{above / below}});
+    const auto denominator = sum_of(values, row.denominator);
+    out.push_back({&row, denominator == 0 ? std::nullopt : std::optional{numerator / denominator}});
   }
   return out;
 }

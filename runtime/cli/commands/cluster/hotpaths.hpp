@@ -22,8 +22,8 @@ using samples = std::map<std::string, double, std::less<>>;
 struct hotpath_row {
   std::string_view area;
   std::string_view what;  // identifies the row in JSON, and must not change
-  std::span<const std::string_view> above;
-  std::span<const std::string_view> below;
+  std::span<const std::string_view> numerator;
+  std::span<const std::string_view> denominator;
   std::string_view label = {};  // replaces `what` in the text output, unless it is empty
 };
 

@@ -97,7 +97,7 @@ result kv_list(const invocation& i, const request_context& c) {
 // ---------------------------------------------------------------- answers
 
 /// Truncates a value that is wider than `width`, and appends its full size.
-std::string begun(const std::string& value, std::size_t width) {
+std::string truncated_value(const std::string& value, std::size_t width) {
   if (value.size() <= width) return value;
   auto size = format_size(value.size());
   if (size.back() >= '0' && size.back() <= '9') size += " B";
@@ -116,9 +116,9 @@ std::string kv_items_text(const pb::KvItems& items, std::size_t columns) {
                              std::max<std::size_t>(7, std::to_string(item.version()).size()) + 2);
   const auto width = std::max(at_least, columns - std::min(columns, before));
   for (const auto& item : items.items())
-    table.add({item.key(), std::to_string(item.version()), begun(item.value(), width)});
+    table.add({item.key(), std::to_string(item.version()), truncated_value(item.value(), width)});
   auto out = table.str();
-  return out + more_text(items.truncated(), items.next());
+  return out + truncation_note(items.truncated(), items.next());
 }
 
 std::string kv_text(const command_result& r, const invocation& inv) {

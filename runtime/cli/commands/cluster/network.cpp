@@ -106,7 +106,7 @@ result set_network(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_network_change(const procedure_plan& plan) {
-  return plan.inv.has("--tenant") ? make_from_level(plan, permissions_level) : nullptr;
+  return plan.inv.has("--tenant") ? make_level_gated(plan, permissions_level) : nullptr;
 }
 
 result delete_network(const invocation& i, const request_context& c) {
@@ -169,7 +169,7 @@ std::string networks_text(const pb::NetworkItems& networks) {
       std::ranges::any_of(networks.items(), has_bridge)
           ? "bridged networks use LAN addresses; no rules, DNS names or published ports\n"
           : "";
-  return table.str() + note + more_text(networks.truncated(), networks.next());
+  return table.str() + note + truncation_note(networks.truncated(), networks.next());
 }
 
 json network_json(const pb::Network& n) {

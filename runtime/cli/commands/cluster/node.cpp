@@ -102,17 +102,18 @@ std::string short_size_used_of(std::uint64_t used, std::uint64_t total) {
   return first + "/" + second;
 }
 
-bool has_own_name(const pb::Node& n) { return is_own_node_name(n.id(), n.name()); }
+bool has_custom_name(const pb::Node& n) { return is_custom_node_name(n.id(), n.name()); }
 
 /// Renders the leftover files of VMs that now run on other nodes.
-std::string kept_text(const pb::Node& n) {
+std::string leftovers_text(const pb::Node& n) {
   if (n.kept().empty()) return {};
   text_table table({"ID", "LEFTOVER", ">SIZE", "VM"});
   for (const auto& k : n.kept())
     table.add({uuid_text(k.id()), k.disk() ? "disk" : "work directory", format_size(k.bytes()),
                shown_name(k.tenant(), k.vm())});
   return "\n" + table.str() +
-         (lists_some_kept(n) ? "only the largest leftovers are listed; there may be more\n" : "") +
+         (has_more_leftovers(n) ? "only the largest leftovers are listed; there may be more\n"
+                                : "") +
          "`disk delete ID --node " + std::to_string(n.id()) +
          "` deletes a leftover from this node only\n";
 }
@@ -140,8 +141,8 @@ std::string shown_state(const pb::Node& n) {
 std::uint64_t usable_disk_bytes(const pb::Node& n) {
   const auto state = shown_state(n);
   const auto all = n.capacity().disk_bytes();
-  const bool is_shut = state == "disk_full" || state == "read_only";
-  return is_shut ? std::min(all, n.allocated().disk_bytes()) : all;
+  const bool is_unwritable = state == "disk_full" || state == "read_only";
+  return is_unwritable ? std::min(all, n.allocated().disk_bytes()) : all;
 }
 
 std::string node_text(const pb::Node& n) {
@@ -166,12 +167,12 @@ std::string node_text(const pb::Node& n) {
   f.add("devices", devices_text(n));
   f.add("labels", labels_text(n.labels()));
   f.add("version", n.version());
-  return f.str() + kept_text(n);
+  return f.str() + leftovers_text(n);
 }
 
 /// Renders `node list`. Empty columns are omitted so that a row fits in 80 columns.
 std::string nodes_text(const pb::NodeItems& items) {
-  const bool named = std::ranges::any_of(items.nodes(), has_own_name);
+  const bool named = std::ranges::any_of(items.nodes(), has_custom_name);
   const bool labelled =
       std::ranges::any_of(items.nodes(), [](const pb::Node& n) { return n.labels_size() != 0; });
   std::vector<std::string> titles{">ID"};
@@ -195,11 +196,11 @@ std::string nodes_text(const pb::NodeItems& items) {
     table.add(std::move(row));
   }
   return table.str() +
-         more_text(items.truncated(), items.next() == 0 ? "" : std::to_string(items.next()));
+         truncation_note(items.truncated(), items.next() == 0 ? "" : std::to_string(items.next()));
 }
 
 /// Renders the leftover files of VMs that now run on other nodes.
-json kept_json(const google::protobuf::RepeatedPtrField<pb::KeptFiles>& kept) {
+json leftovers_json(const google::protobuf::RepeatedPtrField<pb::KeptFiles>& kept) {
   json out = json::array();
   for (const auto& k : kept)
     out.push_back({{"id", uuid_text(k.id())},
@@ -217,7 +218,7 @@ json node_json(const pb::Node& node) {
   return {{"id", node.id()},
           {"name", node.name()},
           {"address", node.address()},
-          {"state", state_for_programs(shown_state(node))},
+          {"state", json_node_state(shown_state(node))},
           {"cordoned", node.cordoned()},
           {"draining", node.draining()},
           {"drained_vms", node.drained_size()},
@@ -233,14 +234,14 @@ json node_json(const pb::Node& node) {
           {"level", node.level()},
           {"host", resources_json(node.has_host() ? node.host() : node.capacity())},
           {"overcommit", node.overcommit()},
-          {"kept", kept_json(node.kept())},
-          {"kept_truncated", lists_some_kept(node)},
+          {"kept", leftovers_json(node.kept())},
+          {"kept_truncated", has_more_leftovers(node)},
           {"network", node.network()},
           {"network_reason", node.network_reason()}};
 }
 
 /// Returns true for `node show`, whose output is a single node instead of a list.
-bool is_one(const command_result& r, const invocation* inv) {
+bool is_single_node(const command_result& r, const invocation* inv) {
   return inv != nullptr && inv->spec->verb == "show" && r.answer->nodes().nodes_size() == 1;
 }
 
@@ -270,11 +271,11 @@ const resource& node_resource() {
       .views = {{pb::Answer::kNodesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& items = r.answer->nodes();
-                   return is_one(r, &inv) ? node_text(items.nodes(0)) : nodes_text(items);
+                   return is_single_node(r, &inv) ? node_text(items.nodes(0)) : nodes_text(items);
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto& items = r.answer->nodes();
-                   if (is_one(r, inv)) return node_json(items.nodes(0));
+                   if (is_single_node(r, inv)) return node_json(items.nodes(0));
                    return page_json("nodes", items.nodes(), node_json, items.truncated(),
                                     items.next());
                  }},

@@ -53,7 +53,7 @@ result set_quota(const invocation& i, const request_context& c) {
       continue;
     }
     const bool is_size = flag == "--memory" || flag == "--disk";
-    const auto n = is_size ? parse_amount(*text) : parse_unsigned(*text);
+    const auto n = is_size ? parse_memory_or_disk_size(*text) : parse_unsigned(*text);
     if (!n) return at_flag(flag, n.error());
     (wanted.mutable_quota()->*put)(*n);
   }
@@ -104,7 +104,7 @@ std::string quotas_text(const pb::QuotaItems& quotas) {
                size_use_text(takes.memory_bytes(), q.has_memory_bytes(), q.memory_bytes()),
                size_use_text(takes.disk_bytes(), q.has_disk_bytes(), q.disk_bytes())});
   }
-  return table.str() + more_text(quotas.truncated(), quotas.next());
+  return table.str() + truncation_note(quotas.truncated(), quotas.next());
 }
 
 /// A limit that is not set is null.

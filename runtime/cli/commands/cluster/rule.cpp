@@ -145,7 +145,7 @@ std::string rules_text(const pb::RuleItems& rules) {
          r.from_addresses().empty() ? selector_text(r.from_tenant(), r.from()) : r.from_addresses(),
          selector_text(r.to_tenant(), r.to()), what, dash_if(r.network().empty(), r.network())});
   }
-  return table.str() + more_text(rules.truncated(), rules.next());
+  return table.str() + truncation_note(rules.truncated(), rules.next());
 }
 
 json labels_of(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {

@@ -74,7 +74,7 @@ json stat_json(stats::kind k, double value) {
 // ---------------------------------------------------------------- top
 
 /// Returns "212M/512M", or only "212M" if the total is unknown.
-std::string part_text(double used, std::uint64_t whole) {
+std::string usage_fraction_text(double used, std::uint64_t whole) {
   if (!is_known(used)) return "-";
   if (whole == 0) return rough_size(used);
   const auto exact = format_size(whole);
@@ -88,8 +88,8 @@ std::vector<std::string> top_row(std::vector<std::string> cells, const Subject& 
   const auto cpu = now_of(s, statistic::CPU);
   cells.push_back(stat_text(statistic::CPU, cpu) +
                   (is_known(cpu) && cpus != 0 ? "/" + std::to_string(cpus) : ""));
-  cells.push_back(part_text(stats::memory_of(s), s.memory_bytes()));
-  cells.push_back(part_text(now_of(s, statistic::DISK_STORED), s.disk_bytes()));
+  cells.push_back(usage_fraction_text(stats::memory_of(s), s.memory_bytes()));
+  cells.push_back(usage_fraction_text(now_of(s, statistic::DISK_STORED), s.disk_bytes()));
   for (const auto k : {statistic::DISK_FULL, statistic::DISK_READ, statistic::DISK_WRITE,
                        statistic::NETWORK_IN, statistic::NETWORK_OUT})
     cells.push_back(stat_text(k, now_of(s, k)));
@@ -115,14 +115,14 @@ std::string top_table(const std::string& first, const std::string& second,
     return table.str();
   };
   auto out = text();
-  const auto give_way = [&](std::size_t column) {
+  const auto drop_column = [&](std::size_t column) {
     if (out.find('\n') <= columns) return;  // the header is as wide as the widest row
     std::erase(kept, column);
     out = text();
   };
   for (std::size_t i = 4; i < titles.size(); ++i)
-    if (std::ranges::all_of(rows, [i](const auto& row) { return row[i] == "-"; })) give_way(i);
-  for (const std::size_t least : {4U, 1U, 5U}) give_way(least);
+    if (std::ranges::all_of(rows, [i](const auto& row) { return row[i] == "-"; })) drop_column(i);
+  for (const std::size_t least : {4U, 1U, 5U}) drop_column(least);
   return out;
 }
 
@@ -141,13 +141,13 @@ errc why_missing(const pb::TopItems::Missing& node) {
 /// Lists the nodes that sent no statistics. This goes above the table, which may not fit on the
 /// screen.
 std::string missing_nodes_text(const pb::TopItems& items, const node_names& names,
-                               std::string_view lacking) {
+                               std::string_view consequence) {
   std::string out;
   for (const auto& node : items.missing()) {
     const bool is_older = why_missing(node) == errc::unsupported;
     out += "node " + names.of(node.node()) +
-           (is_older ? " runs an older release: " : " does not respond: ") + std::string{lacking} +
-           "\n";
+           (is_older ? " runs an older release: " : " does not respond: ") +
+           std::string{consequence} + "\n";
   }
   return out;
 }
@@ -163,7 +163,8 @@ std::string vm_top_text(const command_result& r, const invocation& /*inv*/, std:
     const auto name = shown_name(vm.tenant(), vm.name());
     rows.push_back(top_row({name, names.of(vm.node())}, vm, vm.vcpus()));
   }
-  return missing + top_table("NAME", ">NODE", rows, columns) + more_text(items.truncated(), {});
+  return missing + top_table("NAME", ">NODE", rows, columns) +
+         truncation_note(items.truncated(), {});
 }
 
 std::string node_top_text(const command_result& r, const invocation& /*inv*/, std::size_t columns) {
@@ -229,7 +230,7 @@ double average_of(std::span<const float> steps) {
 }
 
 /// Draws a sparkline, scaled from zero to the highest bar.
-std::string curve_of(std::span<const float> steps) {
+std::string sparkline(std::span<const float> steps) {
   constexpr std::size_t bars_max = 24;
   constexpr std::array<const char*, 8> heights{"▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"};
   const auto width = (steps.size() + bars_max - 1) / bars_max;
@@ -268,7 +269,7 @@ std::string period_text(const pb::VmFigures& vm, period of, const std::string& t
     for (const auto value : steps) peak = std::fmax(peak, value);
     table.add({"  " + std::string{stat_names[f.kind()].title}, stat_text(f.kind(), now),
                stat_text(f.kind(), average_of(steps)), stat_text(f.kind(), peak),
-               change_text(f.kind(), now, steps), curve_of(steps)});
+               change_text(f.kind(), now, steps), sparkline(steps)});
   }
   return table.empty() ? "" : table.str();
 }
@@ -278,7 +279,7 @@ std::string file_systems_text(const pb::VmFigures& vm) {
   for (const auto& one : vm.file_systems()) {
     const auto used = static_cast<double>(one.used_bytes());
     table.add(
-        {"  " + printable(one.mount()), part_text(used, one.size_bytes()),
+        {"  " + printable(one.mount()), usage_fraction_text(used, one.size_bytes()),
          stat_text(statistic::DISK_FULL, 100 * used / static_cast<double>(one.size_bytes()))});
   }
   return table.empty() ? "" : table.str();

@@ -107,7 +107,7 @@ build::result cancel_task(const invocation& i, const request_context& c) {
 
 /// Returns "unknown" for an enum value from a newer release.
 template <class Names>
-std::string name_among(const Names& names, int number) {
+std::string enum_name_in(const Names& names, int number) {
   const auto place = static_cast<std::size_t>(number);
   return std::string{place < names.size() ? names[place] : "unknown"};
 }
@@ -122,7 +122,7 @@ std::string task_age(const pb::Task& t) {
 }
 
 /// Returns "12 of 17 VMs", "80 %" or "downloading, 43 % of 2.1G".
-std::string how_far(const pb::Task& t) {
+std::string task_progress_text(const pb::Task& t) {
   if (t.cancelled()) return "cancelled";
   if (t.kind() == pb::Task::DRAIN && t.vms() != 0)
     return std::to_string(t.vms_done()) + " of " + std::to_string(t.vms()) +
@@ -130,7 +130,7 @@ std::string how_far(const pb::Task& t) {
   auto percent = dash_if(!t.has_percent(), std::to_string(t.percent()) + " %");
   if (!t.has_progress()) return percent;
   const auto& p = t.progress();
-  auto step = name_among(task_steps, p.step());
+  auto step = enum_name_in(task_steps, p.step());
   if (p.total() != 0) return step + ", " + percent + " of " + format_size(p.total());
   return p.done() == 0 ? step : step + ", " + format_size(p.done());
 }
@@ -155,17 +155,19 @@ std::string tasks_text(const pb::TaskItems& tasks, const invocation& inv, std::s
   for (const auto& t : tasks.items()) {
     rows.push_back({dash_if(t.id() == 0, std::to_string(t.id())), printable(t.what()),
                     dash_if(t.by().empty(), printable(t.by())),
-                    dash_if(t.node() == 0, inv.names().of(t.node())), task_age(t), how_far(t)});
+                    dash_if(t.node() == 0, inv.names().of(t.node())), task_age(t),
+                    task_progress_text(t)});
     narrow.add(rows.back());
   }
   const auto waits = [](const pb::Task& t) { return !t.waiting().empty(); };
-  const auto more = more_text(tasks.truncated(), tasks.next());
+  const auto more = truncation_note(tasks.truncated(), tasks.next());
   if (std::ranges::none_of(tasks.items(), waits)) return narrow.str() + more;
-  const auto room = std::max(columns - std::min(columns, widest_line(narrow.str()) + 2), narrowest);
+  const auto free_columns =
+      std::max(columns - std::min(columns, widest_line(narrow.str()) + 2), narrowest);
   text_table table({">ID", "WHAT", "BY", "NODE", ">AGE", "PROGRESS", "WAITING"});
   for (std::size_t i = 0; i < rows.size(); ++i) {
     const auto& t = tasks.items(static_cast<int>(i));
-    if (waits(t)) rows[i].push_back(abridged(printable(t.waiting(0)), room));
+    if (waits(t)) rows[i].push_back(abridged(printable(t.waiting(0)), free_columns));
     table.add(std::move(rows[i]));
   }
   return table.str() + more;
@@ -181,8 +183,8 @@ std::string task_text(const pb::Task& t, const invocation& inv) {
   if (t.node() != 0) out.add("node", inv.names().of(t.node()));
   if (t.since_ms() != 0)
     out.add("started", format_utc(t.since_ms()) + (t.has_age_ms() ? " (" + task_age(t) + ")" : ""));
-  out.add("progress",
-          t.cancelled() ? "cancelled; waiting for its node to stop the task" : how_far(t));
+  out.add("progress", t.cancelled() ? "cancelled; waiting for its node to stop the task"
+                                    : task_progress_text(t));
   for (int i = 0; i < t.waiting_size(); ++i)
     out.add(i == 0 ? "waiting" : "", printable(t.waiting(i)));
   if (t.more_waits() != 0) out.add("", "and " + std::to_string(t.more_waits()) + " more");
@@ -215,7 +217,7 @@ json task_json(const pb::Task& t) {
     waits.push_back(task_wait_json(t.waits(i), t.waiting(i)));
   return {{"id", known(t.id() != 0, t.id())},
           {"key", t.key()},
-          {"kind", name_among(task_kinds, t.kind())},
+          {"kind", enum_name_in(task_kinds, t.kind())},
           {"what", t.what()},
           {"by", t.by()},
           {"tenant", t.tenant()},
@@ -229,12 +231,12 @@ json task_json(const pb::Task& t) {
           {"back", t.back()},
           {"cancelled", t.cancelled()},
           {"percent", known(t.has_percent(), t.percent())},
-          {"step", known(t.has_progress(), name_among(task_steps, p.step()))},
+          {"step", known(t.has_progress(), enum_name_in(task_steps, p.step()))},
           {"done_bytes", known(t.has_progress(), p.done())},
           {"total_bytes", known(p.total() != 0, p.total())},
           {"done_vms", known(is_drain, t.vms_done())},
           {"total_vms", known(is_drain, t.vms())},
-          {"progress", how_far(t)},
+          {"progress", task_progress_text(t)},
           {"waits", std::move(waits)},
           {"more_waits", t.more_waits()}};
 }

@@ -24,8 +24,8 @@ using namespace build;
 
 constexpr std::uint64_t hour_s = 3600;
 constexpr std::uint64_t day_s = 24 * hour_s;
-constexpr std::uint64_t lasts_max_s = 3650 * day_s;
-constexpr bounds invitations{1, 100};
+constexpr std::uint64_t token_lifetime_max_s = 3650 * day_s;
+constexpr bounds join_token_count{1, 100};
 
 constexpr std::array owner_arg{
     arg_spec{.name = "NAME", .kind = completes::listed, .choices = "access"}};
@@ -46,11 +46,11 @@ constexpr std::array invite_flags{
 bool invites(const invocation& i) { return i.spec->verb == "invite"; }
 
 /// Builds the TokenCreate command from the flags, except for the hash.
-tl::expected<pb::TokenCreate, error> token_wanted(const invocation& i) {
+tl::expected<pb::TokenCreate, error> token_command_of(const invocation& i) {
   const std::string flag = invites(i) ? "--hours" : "--days";
   const auto unit_s = static_cast<double>(invites(i) ? hour_s : day_s);
   const auto units = parse_fraction(i.value(flag).value_or(invites(i) ? "1" : "90"),
-                                    {0, static_cast<double>(lasts_max_s) / unit_s});
+                                    {0, static_cast<double>(token_lifetime_max_s) / unit_s});
   if (!units) return at_flag(flag, units.error());
   pb::TokenCreate out;
   out.set_lasts_seconds(static_cast<std::uint64_t>(*units * unit_s));
@@ -63,7 +63,7 @@ tl::expected<pb::TokenCreate, error> token_wanted(const invocation& i) {
   }
   const auto id = number_flag(i, "--id", {.min = 1}, 0);
   if (!id) return tl::unexpected(id.error());
-  const auto count = number_flag(i, "--count", invitations, 1);
+  const auto count = number_flag(i, "--count", join_token_count, 1);
   if (!count) return tl::unexpected(count.error());
   if (*id != 0 && *count > 1)
     return refuse("--id allows only one join token", "omit --count or --id");
@@ -79,7 +79,7 @@ result propose_token(const pb::TokenCreate& wanted, const request_context& c) {
 
 /// Only validates the command line. The procedure sends the actual request.
 result create_token(const invocation& i, const request_context& c) {
-  return token_wanted(i).and_then([&](const auto& wanted) { return propose_token(wanted, c); });
+  return token_command_of(i).and_then([&](const auto& wanted) { return propose_token(wanted, c); });
 }
 
 result revoke_token(const invocation& i, const request_context& c) {
@@ -100,12 +100,12 @@ result list_tokens(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-class word_making final : public permissions_procedure {
+class token_creation final : public permissions_procedure {
  public:
   using permissions_procedure::permissions_procedure;
 
   task::step start(task_clock now) override {
-    const auto wanted = token_wanted(inv_);
+    const auto wanted = token_command_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     if (!op_.client.empty())
       return finish_with(
@@ -114,27 +114,27 @@ class word_making final : public permissions_procedure {
                          " does not accept client and seq: a retry could not show the token again",
                      "omit both; `token list` shows which tokens were created"));
     wanted_ = *wanted;
-    count_ = static_cast<int>(number_flag(inv_, "--count", invitations, 1).value_or(1));
+    count_ = static_cast<int>(number_flag(inv_, "--count", join_token_count, 1).value_or(1));
     return permissions_procedure::start(now);
   }
 
  private:
-  task::step begin(task_clock now) override { return ask_who(now); }
+  task::step begin(task_clock now) override { return send_whoami(now); }
 
   task::step take(command_result got, task_clock now) override {
     if (!got.ok()) return finish_with(std::move(got));
-    if (got.answer->has_caller()) return take_cluster(got.answer->caller(), now);
-    if (word_.authority.size() != net::word::part_bytes || got.answer->tokens().items().empty())
+    if (got.answer->has_caller()) return on_cluster_info(got.answer->caller(), now);
+    if (token_.authority.size() != net::token::part_bytes || got.answer->tokens().items().empty())
       return finish_with(make_error(errc::conflict,
                                     "your roles changed while the command was running",
                                     "run the command again"));
-    *made_.add_items() = got.answer->tokens().items(0);
-    if (has_word_) words_ += word_.text() + "\n";
-    if (made_.items_size() < count_) return make_one(now);
+    *created_.add_items() = got.answer->tokens().items(0);
+    if (prints_token_) token_lines_ += token_.text() + "\n";
+    if (created_.items_size() < count_) return create_next(now);
     auto all = std::make_shared<pb::Answer>(*got.answer);
-    *all->mutable_tokens() = made_;
+    *all->mutable_tokens() = created_;
     got.answer = std::move(all);
-    got.text = words_;
+    got.text = token_lines_;
     auto end = finish_with(std::move(got));
     end.note = note();
     return end;
@@ -142,32 +142,32 @@ class word_making final : public permissions_procedure {
 
   /// An answer without a CA means that the cluster has no TLS or the caller has no role. The
   /// command is sent anyway, because the cluster's error explains which applies.
-  task::step take_cluster(const pb::Caller& caller, task_clock now) {
-    has_word_ = !invites(inv_) || caller.own_authority();
-    if (!has_word_ && wanted_.host() == 0 && !caller.authority().empty())
+  task::step on_cluster_info(const pb::Caller& caller, task_clock now) {
+    prints_token_ = !invites(inv_) || caller.own_authority();
+    if (!prints_token_ && wanted_.host() == 0 && !caller.authority().empty())
       return finish_with(make_error(
           errc::unsupported,
           "this cluster uses certificates from your own CA, so it does not issue join tokens",
           "give the host a certificate and start its node with --join; `node invite --id N` lets "
           "a removed node join again"));
-    word_.is = invites(inv_) ? net::word::kind::invitation : net::word::kind::token;
-    word_.authority = caller.authority();
-    word_.addresses.clear();
+    token_.is = invites(inv_) ? net::token::kind::invitation : net::token::kind::token;
+    token_.authority = caller.authority();
+    token_.addresses.clear();
     for (const auto& address : caller.addresses())
-      if (const auto where = parse_endpoint(address)) word_.addresses.push_back(*where);
-    return make_one(now);
+      if (const auto where = parse_endpoint(address)) token_.addresses.push_back(*where);
+    return create_next(now);
   }
 
-  task::step make_one(task_clock now) {
-    word_.secret = net::draw_secret();
-    wanted_.set_hash(net::hash_of_secret(word_.secret));
+  task::step create_next(task_clock now) {
+    token_.secret = net::generate_secret();
+    wanted_.set_hash(net::hash_of_secret(token_.secret));
     return send_one(propose_token(wanted_, context(now)));
   }
 
   [[nodiscard]] std::string note() const {
-    const auto& first = made_.items(0);
+    const auto& first = created_.items(0);
     const auto ends = format_utc(first.ends_ms());
-    if (!has_word_) return {};
+    if (!prints_token_) return {};
     if (invites(inv_))
       return std::string{count_ == 1 ? "run this on the new host"
                                      : "run one line on each new host"} +
@@ -180,10 +180,10 @@ class word_making final : public permissions_procedure {
   int count_ = 1;
   // If false, no token is printed: the record alone admits a node that has a certificate from the
   // user's CA.
-  bool has_word_ = true;
-  net::word word_;
-  pb::TokenItems made_;
-  std::string words_;
+  bool prints_token_ = true;
+  net::token token_;
+  pb::TokenItems created_;
+  std::string token_lines_;
 };
 
 class rekeying final : public permissions_procedure {
@@ -214,11 +214,11 @@ std::unique_ptr<procedure> make_steps(const procedure_plan& plan) {
 
 // ---------------------------------------------------------------- answers
 
-std::vector<std::string> words_in(const command_result& r) {
+std::vector<std::string> printed_tokens(const command_result& r) {
   return split_words(r.text).value_or(std::vector<std::string>{});
 }
 
-std::string bearer_text(const pb::Token& t) {
+std::string token_owner_text(const pb::Token& t) {
   if (!t.name().empty()) return t.name();
   return t.host() == 0 ? "(a new host)" : "(node " + std::to_string(t.host()) + ")";
 }
@@ -228,7 +228,7 @@ std::string tokens_text(const command_result& r, const invocation& inv, std::siz
   if (tokens.items().empty()) return "no tokens\n";
   if (inv.spec->verb != "list") {
     std::string out;
-    for (const auto& token : words_in(r))
+    for (const auto& token : printed_tokens(r))
       out += (invites(inv) ? "sudo blixard join " : "") + token + "\n";
     if (!out.empty()) return out;
     return "node " + std::to_string(tokens.items(0).host()) + " may join again before " +
@@ -237,10 +237,10 @@ std::string tokens_text(const command_result& r, const invocation& inv, std::siz
   }
   text_table table({"ID", "FOR", "EXPIRES", "CREATED BY", "USED FROM"});
   for (const auto& t : tokens.items())
-    table.add({t.id(), bearer_text(t), format_utc(t.ends_ms()),
+    table.add({t.id(), token_owner_text(t), format_utc(t.ends_ms()),
                t.by() + (t.parent().empty() ? "" : " with token " + t.parent()),
                dash_if(t.used_from().empty(), t.used_from())});
-  return table.str() + more_text(tokens.truncated(), tokens.next());
+  return table.str() + truncation_note(tokens.truncated(), tokens.next());
 }
 
 json token_json(const pb::Token& t) {
@@ -254,14 +254,14 @@ json tokens_json(const command_result& r, const invocation* inv) {
   if (inv == nullptr || inv->spec->verb == "list" || tokens.items().empty())
     return page_json("tokens", tokens.items(), token_json, tokens.truncated(), tokens.next());
   auto out = list_json("invitations", tokens.items(), token_json);
-  auto& made = out.front();
-  auto words = words_in(r);
-  words.resize(made.size());
-  for (std::size_t i = 0; i < words.size(); ++i) {
-    made[i]["token"] = words[i];
-    made[i]["word"] = words[i];  // released name
+  auto& created = out.front();
+  auto printed = printed_tokens(r);
+  printed.resize(created.size());
+  for (std::size_t i = 0; i < printed.size(); ++i) {
+    created[i]["token"] = printed[i];
+    created[i]["word"] = printed[i];  // released name
   }
-  return invites(*inv) ? out : made.front();
+  return invites(*inv) ? out : created.front();
 }
 
 }  // namespace
@@ -275,7 +275,7 @@ command_spec node_invite_command() {
           "node invite --count 2",
           action::request,
           create_token,
-          make_steps<word_making>};
+          make_steps<token_creation>};
 }
 
 command_spec cluster_rekey_command() {
@@ -292,13 +292,15 @@ command_spec cluster_rekey_command() {
 
 const resource& token_resource() {
   static const resource all{
-      .commands =
-          {{"token", "create", owner_arg, token_flags, "create an access token for a user",
-            "token create alice --days 30", action::request, create_token, make_steps<word_making>},
-           {"token", "list", no_args, token_list_flags, "list access tokens and join tokens",
-            "token list", action::request, list_tokens},
-           {"token", "revoke", token_arg, no_flags, "revoke an access token or a join token",
-            "token revoke 7f3a9c", action::request, revoke_token}},
+      .commands = {{"token", "create", owner_arg, token_flags, "create an access token for a user",
+                    "token create alice --days 30", action::request, create_token,
+                    make_steps<token_creation>},
+                   {"token", "list", no_args, token_list_flags,
+                    "list access tokens and join tokens", "token list", action::request,
+                    list_tokens},
+                   {"token", "revoke", token_arg, no_flags,
+                    "revoke an access token or a join token", "token revoke 7f3a9c",
+                    action::request, revoke_token}},
       .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
   return all;
 }

@@ -22,9 +22,9 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t node_answers_ms = 2000;  // unless the command has its own --timeout
-constexpr std::uint32_t history_comes_ms = 1000;
-constexpr std::size_t nodes_at_once = 128;  // a connection allows 256 outstanding requests
+constexpr std::uint32_t top_node_timeout_ms = 2000;  // unless the command has its own --timeout
+constexpr std::uint32_t stats_history_timeout_ms = 1000;
+constexpr std::size_t top_parallel_max = 128;  // a connection allows 256 outstanding requests
 
 constexpr flag_spec sort_by{.name = "--sort",
                             .value = "BY",
@@ -48,7 +48,7 @@ constexpr std::array node_top_flags{sort_by, once, stale};
 constexpr std::array stats_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
 constexpr std::array stats_flags{tenant, stale};
 
-tl::expected<pb::Top, error> top_wanted(const invocation& i) {
+tl::expected<pb::Top, error> top_options_of(const invocation& i) {
   pb::Top out;
   const auto orders = split_choices(sort_by.choices);
   const auto order = std::ranges::find(orders, i.value("--sort").value_or(orders.front()));
@@ -68,7 +68,7 @@ tl::expected<pb::Top, error> top_wanted(const invocation& i) {
 }
 
 /// Builds a query that `node` answers locally, even without a leader.
-request question_to(node_id node, pb::Query query, std::uint32_t timeout_ms) {
+request local_query_to(node_id node, pb::Query query, std::uint32_t timeout_ms) {
   query.set_stale(true);
   request_context c;
   c.timeout_ms = timeout_ms;
@@ -77,14 +77,14 @@ request question_to(node_id node, pb::Query query, std::uint32_t timeout_ms) {
   return out;
 }
 
-request top_question(node_id node, const pb::Top& wanted, std::uint32_t timeout_ms) {
+request top_query(node_id node, const pb::Top& wanted, std::uint32_t timeout_ms) {
   pb::Query query;
   *query.mutable_top() = wanted;
-  return question_to(node, std::move(query), timeout_ms);
+  return local_query_to(node, std::move(query), timeout_ms);
 }
 
 build::result top_request(const invocation& i, const request_context& c) {
-  return top_wanted(i).map([&](const pb::Top& w) { return top_question({}, w, c.timeout_ms); });
+  return top_options_of(i).map([&](const pb::Top& w) { return top_query({}, w, c.timeout_ms); });
 }
 
 build::result stats_request(const invocation& i, const request_context& c) {
@@ -108,13 +108,13 @@ std::vector<std::string> list_of_nodes(const invocation& i) {
   return words;
 }
 
-class top_of_all final : public procedure {
+class top_procedure final : public procedure {
  public:
-  explicit top_of_all(const procedure_plan& plan)
+  explicit top_procedure(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), list_(list_of_nodes(plan.inv)) {}
 
   task::step start(task_clock now) override {
-    auto wanted = top_wanted(inv_);
+    auto wanted = top_options_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     wanted_ = std::move(*wanted);
     until_ = deadline{now, timeout_ms_};
@@ -125,7 +125,7 @@ class top_of_all final : public procedure {
     if (asked_ == 0) return on_page(r, now);
     take(nodes_[which - pages_], result_of(r));
     ++answered_;
-    return go_on(now);
+    return proceed(now);
   }
 
  private:
@@ -138,25 +138,26 @@ class top_of_all final : public procedure {
     const bool is_last = list_.take(r);
     ++pages_;
     if (!list_.page().ok()) return finish_with(list_.page());
-    for (const auto& node : list_.page().answer->nodes().nodes()) meet(node);
+    for (const auto& node : list_.page().answer->nodes().nodes()) add_node(node);
     if (!is_last) return list_.ask(now, until_.left_ms(now));
-    if (only_ != 0 && nodes_.empty() && found_.missing().empty())
-      return finish_with(make_error(errc::not_found,
-                                    "there is no node " + std::to_string(only_) + " that runs VMs",
-                                    "see `node list`"));
-    return go_on(now);
+    if (node_filter_ != 0 && nodes_.empty() && found_.missing().empty())
+      return finish_with(make_error(
+          errc::not_found, "there is no node " + std::to_string(node_filter_) + " that runs VMs",
+          "see `node list`"));
+    return proceed(now);
   }
 
   /// Adds a node to the nodes to query. A witness never registers, so it has no incarnation and is
   /// skipped.
-  void meet(const pb::Node& node) {
+  void add_node(const pb::Node& node) {
     if (node.state() == pb::NODE_LEFT || node.incarnation() == 0) return;
-    if (only_ != 0 && node.id() != only_) return;
-    if (node.state() == pb::NODE_DOWN) return miss({node.id(), node.name()}, errc::unavailable);
+    if (node_filter_ != 0 && node.id() != node_filter_) return;
+    if (node.state() == pb::NODE_DOWN)
+      return add_missing_node({node.id(), node.name()}, errc::unavailable);
     nodes_.push_back({node.id(), node.name()});
   }
 
-  void miss(const member& node, errc why) {
+  void add_missing_node(const member& node, errc why) {
     auto& missing = *found_.add_missing();
     missing.set_node(node.id);
     missing.set_name(node.name);
@@ -164,9 +165,9 @@ class top_of_all final : public procedure {
   }
 
   void take(const member& node, const command_result& r) {
-    if (!r.ok()) return miss(node, r.failure.code);
+    if (!r.ok()) return add_missing_node(node, r.failure.code);
     const auto& got = r.answer->top();
-    if (got.nodes().empty()) return miss(node, errc::unsupported);
+    if (got.nodes().empty()) return add_missing_node(node, errc::unsupported);
     auto& host = *found_.add_nodes() = got.nodes(0);
     host.set_node(node.id);
     host.set_name(node.name);
@@ -177,17 +178,17 @@ class top_of_all final : public procedure {
       stats::keep_top(found_, wanted_.order(), wanted_.limit());
   }
 
-  task::step go_on(task_clock now) {
-    if (answered_ == nodes_.size()) return finish_with(whole());
+  task::step proceed(task_clock now) {
+    if (answered_ == nodes_.size()) return finish_with(merged_result());
     const auto left_ms = until_.left_ms(now);
-    const auto wait_ms = inv_.has("--timeout") ? left_ms : std::min(left_ms, node_answers_ms);
+    const auto wait_ms = inv_.has("--timeout") ? left_ms : std::min(left_ms, top_node_timeout_ms);
     task::step out{.what = task::step::kind::send};
-    while (asked_ < nodes_.size() && asked_ - answered_ < nodes_at_once)
-      out.send.push_back(top_question(node_id{nodes_[asked_++].id}, wanted_, wait_ms));
+    while (asked_ < nodes_.size() && asked_ - answered_ < top_parallel_max)
+      out.send.push_back(top_query(node_id{nodes_[asked_++].id}, wanted_, wait_ms));
     return out;
   }
 
-  command_result whole() {
+  command_result merged_result() {
     stats::keep_top(found_, wanted_.order(), wanted_.limit());
     const auto comes_first = [order = wanted_.order()](const auto* a, const auto* b) {
       const auto x = stats::weight_of(*a, order);
@@ -208,7 +209,7 @@ class top_of_all final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const std::uint64_t only_ = parse_unsigned(inv_.value("--node").value_or("")).value_or(0);
+  const std::uint64_t node_filter_ = parse_unsigned(inv_.value("--node").value_or("")).value_or(0);
   pb::Top wanted_;
   deadline until_;
   pages list_;
@@ -220,14 +221,14 @@ class top_of_all final : public procedure {
 };
 
 std::unique_ptr<procedure> make_top(const procedure_plan& plan) {
-  return std::make_unique<top_of_all>(plan);
+  return std::make_unique<top_procedure>(plan);
 }
 
 /// Runs `vm stats`. A node with an earlier release neither supports the query nor forwards it, so
 /// the fallback looks up the VM's node and queries it directly.
-class vm_measuring final : public procedure {
+class vm_stats_procedure final : public procedure {
  public:
-  explicit vm_measuring(const procedure_plan& plan)
+  explicit vm_stats_procedure(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override {
@@ -254,7 +255,7 @@ class vm_measuring final : public procedure {
       return finish_with(
           make_error(errc::invalid_state,
                      "VM '" + inv_.args[0] + "' is not on any node, so it has no statistics"));
-    return send_one(question_to(node_id{node_}, stats_of(vm), until_.left_ms(now)));
+    return send_one(local_query_to(node_id{node_}, stats_of(vm), until_.left_ms(now)));
   }
 
   const invocation inv_;
@@ -263,14 +264,15 @@ class vm_measuring final : public procedure {
   std::uint64_t node_ = 0;
 };
 
-std::unique_ptr<procedure> make_vm_measuring(const procedure_plan& plan) {
-  return std::make_unique<vm_measuring>(plan);
+std::unique_ptr<procedure> make_vm_stats(const procedure_plan& plan) {
+  return std::make_unique<vm_stats_procedure>(plan);
 }
 
 /// Shows the VM even if the query for its statistics fails.
-class vm_showing final : public procedure {
+class vm_show_with_stats final : public procedure {
  public:
-  explicit vm_showing(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+  explicit vm_show_with_stats(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override {
     until_ = deadline{now, timeout_ms_};
@@ -284,8 +286,8 @@ class vm_showing final : public procedure {
     shown_ = result_of(r);
     if (!shown_.ok() || shown_.answer->vm().node() == 0) return finish_with(shown_);
     const auto& vm = shown_.answer->vm();
-    return send_one(question_to(node_id{vm.node()}, stats_of(vm),
-                                std::min(until_.left_ms(now), history_comes_ms)));
+    return send_one(local_query_to(node_id{vm.node()}, stats_of(vm),
+                                   std::min(until_.left_ms(now), stats_history_timeout_ms)));
   }
 
  private:
@@ -326,7 +328,7 @@ command_spec vm_stats_command() {
           "vm stats web",
           action::request,
           stats_request,
-          make_vm_measuring};
+          make_vm_stats};
 }
 
 command_spec node_top_command() {
@@ -341,18 +343,18 @@ command_spec node_top_command() {
           make_top};
 }
 
-std::unique_ptr<procedure> make_vm_showing(const procedure_plan& plan) {
-  const bool is_read = plan.who == caller::person && plan.inv.value("-o") != "json";
-  return is_read ? std::make_unique<vm_showing>(plan) : nullptr;
+std::unique_ptr<procedure> make_vm_show_with_stats(const procedure_plan& plan) {
+  const bool is_text = plan.who == caller::person && plan.inv.value("-o") != "json";
+  return is_text ? std::make_unique<vm_show_with_stats>(plan) : nullptr;
 }
 
-invocation as_run_for(output to, invocation inv) {
+invocation adapt_to_output(output to, invocation inv) {
   if (to.json && !inv.has("-o")) inv.flags["-o"] = {"json"};
   const bool is_watched = to.terminal && inv.value("-o") != "json";
-  if (is_watched && inv.spec->steps == make_move && !inv.has("--no-wait"))
+  if (is_watched && inv.spec->steps == make_migration && !inv.has("--no-wait"))
     inv.flags["--until-done"] = {""};
   const bool refreshes = is_watched && inv.spec->steps == make_top && !inv.has("--once") &&
-                         top_wanted(inv).has_value();
+                         top_options_of(inv).has_value();
   if (!refreshes) return inv;
   std::vector<std::string> words{"watch", std::string{inv.spec->group}, "top"};
   for (const auto& [flag, values] : inv.flags) {

@@ -12,7 +12,7 @@ namespace blixard::cli {
 [[nodiscard]] command_spec node_top_command();
 
 /// `vm show` with text output: fetches the VM, then its statistics for the last day from its node.
-[[nodiscard]] std::unique_ptr<procedure> make_vm_showing(const procedure_plan& plan);
+[[nodiscard]] std::unique_ptr<procedure> make_vm_show_with_stats(const procedure_plan& plan);
 
 struct output {
   bool json = false;  // the default for commands without -o
@@ -20,6 +20,6 @@ struct output {
 };
 /// Adapts a command to its output. On a terminal, `vm top` becomes `watch vm top`, and `vm migrate`
 /// gets --until-done.
-[[nodiscard]] invocation as_run_for(output to, invocation inv);
+[[nodiscard]] invocation adapt_to_output(output to, invocation inv);
 
 }  // namespace blixard::cli

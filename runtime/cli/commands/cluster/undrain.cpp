@@ -19,26 +19,26 @@
 namespace blixard::cli {
 namespace {
 
-class vms_return final : public procedure {
+class undrain_procedure final : public procedure {
  public:
-  explicit vms_return(const procedure_plan& plan)
+  explicit undrain_procedure(const procedure_plan& plan)
       : node_(plan.inv.args[0]),
         timeout_ms_(plan.timeout_ms),
-        command_(make_from_level(plan, drains_level)) {}
+        command_(make_level_gated(plan, drains_level)) {}
 
   task::step start(task_clock now) override {
     until_ = deadline(now, std::max(timeout_ms_, timeout_ms));
     pb::Query q;
     q.mutable_cluster_plan()->set_back(parse_unsigned(node_).value_or(0));
-    return ask_briefly(q);
+    return send_poll(q);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    switch (at_) {
+    switch (stage_) {
       case stage::forecast:
-        return tell(cold_moves_in(result_of(r)), now);
-      case stage::told:
-        return on_told(command_->on_reply(r, now, which - 1));
+        return send_undrain(cold_migrations_text(result_of(r)), now);
+      case stage::started:
+        return on_started(command_->on_reply(r, now, which - 1));
       case stage::task:
         return on_task(result_of(r), now);
       case stage::node:
@@ -50,59 +50,60 @@ class vms_return final : public procedure {
   }
 
   task::step on_timer(task_clock now) override {
-    if (!until_.passed(now)) return ask_for_task(task_);
-    return finish_with(make_error(errc::timeout, "timed out: " + said_, what_goes_on()));
+    if (!until_.passed(now)) return poll_task(task_);
+    return finish_with(make_error(errc::timeout, "timed out: " + last_status_, background_hint()));
   }
 
-  [[nodiscard]] std::string what_goes_on() const override {
-    return task_ == 0 ? std::string{} : goes_on_as_task("the return of the VMs", task_);
+  [[nodiscard]] std::string background_hint() const override {
+    return task_ == 0 ? std::string{} : background_task_hint("the return of the VMs", task_);
   }
 
  private:
-  enum class stage : std::uint8_t { forecast, told, task, node, names };
+  enum class stage : std::uint8_t { forecast, started, task, node, names };
   static constexpr std::uint32_t timeout_ms = 3'600'000;
   static constexpr std::uint32_t failing_ms = 30'000;  // time for a restart to fix a failing VM
 
-  static task::step look_again() { return {.what = task::step::kind::wait, .wait_ms = 1'000}; }
+  static task::step poll_later() { return {.what = task::step::kind::wait, .wait_ms = 1'000}; }
 
-  task::step tell(std::string cold, task_clock now) {
-    at_ = stage::told;
+  task::step send_undrain(std::string cold, task_clock now) {
+    stage_ = stage::started;
     auto out = command_->start(now);
     out.note = std::move(cold);
     return out;
   }
 
-  task::step on_told(task::step step) {
+  task::step on_started(task::step step) {
     if (step.what != task::step::kind::finish || !step.result->ok()) return step;
-    told_ = *step.result;
-    if (told_.answer->nodes().nodes().empty()) return step;
-    task_ = told_.answer->nodes().nodes(0).drain().index();
-    at_ = stage::task;
-    if (task_ != 0) return ask_for_task(task_);
+    undrain_result_ = *step.result;
+    if (undrain_result_.answer->nodes().nodes().empty()) return step;
+    task_ = undrain_result_.answer->nodes().nodes(0).drain().index();
+    stage_ = stage::task;
+    if (task_ != 0) return poll_task(task_);
     step.note = "there are no VMs to bring back from the last drain of node " + node_;
     return step;
   }
 
   task::step on_task(const command_result& r, task_clock now) {
     if (r.failure.code == errc::not_found) {
-      at_ = stage::node;
+      stage_ = stage::node;
       pb::Query q;
-      q.mutable_node_show()->set_id(told_.answer->nodes().nodes(0).id());
-      return ask_briefly(q);
+      q.mutable_node_show()->set_id(undrain_result_.answer->nodes().nodes(0).id());
+      return send_poll(q);
     }
-    if (!r.ok() || r.answer->tasks().items().empty()) return look_again();  // usually no leader
+    if (!r.ok() || r.answer->tasks().items().empty()) return poll_later();  // usually no leader
     const auto& seen = r.answer->tasks().items(0);
-    if (const auto lost = has_lost_a_vm(seen, now); !lost.empty())
-      return finish_with(make_error(errc::invalid_state, lost, what_goes_on()));
-    auto out = look_again();
-    if (auto text = waits_text(seen); text != said_) out.note = said_ = std::move(text);
+    if (const auto lost = failing_vm_text(seen, now); !lost.empty())
+      return finish_with(make_error(errc::invalid_state, lost, background_hint()));
+    auto out = poll_later();
+    if (auto text = waits_text(seen); text != last_status_)
+      out.note = last_status_ = std::move(text);
     return out;
   }
 
   /// Returns the wait reason of a VM that has returned and keeps failing, or an empty string.
   /// Between two failures the VM is starting, so it counts as failing until the task stops waiting
   /// for it.
-  std::string has_lost_a_vm(const pb::Task& seen, task_clock now) {
+  std::string failing_vm_text(const pb::Task& seen, task_clock now) {
     const auto& waits = seen.waits();
     const auto name_in = [](const pb::Why& why) {
       return why.names_size() < 2 ? std::string{} : shown_name(why.names(0), why.names(1));
@@ -114,9 +115,9 @@ class vms_return final : public procedure {
       if (why.code() != pb::Why::HAS_LEFT || why.n_size() < 2 || why.n(1) == 0) continue;
       if (failing_.empty()) {
         failing_ = name_in(waits[i]);
-        fails_for_good_ = deadline(now, failing_ms);
+        failing_until_ = deadline(now, failing_ms);
       }
-      if (name_in(waits[i]) == failing_ && fails_for_good_.passed(now))
+      if (name_in(waits[i]) == failing_ && failing_until_.passed(now))
         return printable(seen.waiting(i));
     }
     return {};
@@ -124,16 +125,17 @@ class vms_return final : public procedure {
 
   task::step on_node(command_result r, task_clock now) {
     if (!r.ok() || r.answer->nodes().nodes().empty()) return finish_with(std::move(r));
-    told_ = std::move(r);
-    if (told_.answer->nodes().nodes(0).drained().empty()) return finish_with(told_);
-    at_ = stage::names;
+    undrain_result_ = std::move(r);
+    if (undrain_result_.answer->nodes().nodes(0).drained().empty())
+      return finish_with(undrain_result_);
+    stage_ = stage::names;
     return vms_.ask(now, timeout_ms_);
   }
 
   task::step on_names(const reply& r, task_clock now) {
     const bool done = vms_.take(r);
     if (!vms_.page().ok()) return finish_with(vms_.page());
-    const auto& ids = told_.answer->nodes().nodes(0).drained();
+    const auto& ids = undrain_result_.answer->nodes().nodes(0).drained();
     for (const auto& vm : vms_.page().answer->vms().vms())
       if (std::binary_search(ids.begin(), ids.end(), vm.id())) away_.add(shown_name(vm.spec()));
     if (!done) return vms_.ask(now, timeout_ms_);
@@ -145,29 +147,29 @@ class vms_return final : public procedure {
   const std::string node_;
   const std::uint32_t timeout_ms_;
   const std::unique_ptr<procedure> command_;
-  stage at_ = stage::forecast;
+  stage stage_ = stage::forecast;
   deadline until_;
   std::uint64_t task_ = 0;
-  command_result told_;
-  std::string said_;
+  command_result undrain_result_;
+  std::string last_status_;
   std::string failing_;  // the first VM that failed after returning
-  deadline fails_for_good_;
+  deadline failing_until_;
   pages vms_{std::vector<std::string>{"vm", "list"}};
   name_list away_;
 };
 
 }  // namespace
 
-task::step ask_briefly(const pb::Query& query) {
+task::step send_poll(const pb::Query& query) {
   request_context c;
   c.timeout_ms = 5'000;
   return send_one(build::make_request(frame_kind::query, query, c));
 }
 
-task::step ask_for_task(std::uint64_t id) {
+task::step poll_task(std::uint64_t id) {
   pb::Query q;
   q.set_task_show(id);
-  return ask_briefly(q);
+  return send_poll(q);
 }
 
 std::string waits_text(const pb::Task& task) {
@@ -179,8 +181,8 @@ std::string waits_text(const pb::Task& task) {
 
 std::unique_ptr<procedure> make_undrain(const procedure_plan& plan) {
   if (!plan.inv.has("--back")) return nullptr;
-  if (plan.who != caller::person) return make_from_level(plan, drains_level);
-  return std::make_unique<vms_return>(plan);
+  if (plan.who != caller::person) return make_level_gated(plan, drains_level);
+  return std::make_unique<undrain_procedure>(plan);
 }
 
 }  // namespace blixard::cli

@@ -28,12 +28,12 @@ class backup final : public procedure {
 
   task::step start(task_clock now) override {
     // Check that the file can be written before the node does any work.
-    std::error_code unknown;
-    const auto there = std::filesystem::status(path_, unknown);
-    if (exists(there) && !is_regular_file(there))
+    std::error_code ignored;
+    const auto existing = std::filesystem::status(path_, ignored);
+    if (exists(existing) && !is_regular_file(existing))
       return finish_with(make_error(
           errc::invalid_argument,
-          inv_.args[0] + (is_directory(there) ? " is a directory" : " is not a regular file"),
+          inv_.args[0] + (is_directory(existing) ? " is a directory" : " is not a regular file"),
           "specify the name of the file to write"));
     if (auto begun = file_.begin(); !begun) return finish_with(begun.error());
     request_context c;
@@ -52,17 +52,17 @@ class backup final : public procedure {
             "the leader is updated too (`cluster transfer N`)";
       return finish_with(std::move(got));
     }
-    const auto& piece = got.answer->backup();
-    if (piece.offset() != bytes_ || piece.data().empty())
+    const auto& chunk = got.answer->backup();
+    if (chunk.offset() != bytes_ || chunk.data().empty())
       return finish_with(make_error(errc::unsupported, "a chunk of the backup is missing"));
-    if (auto added = file_.write(bytes_, piece.data()); !added) return finish_with(added.error());
-    bytes_ += piece.data().size();
-    if (!piece.last()) return send_one(next(piece.id(), got.node));
+    if (auto added = file_.write(bytes_, chunk.data()); !added) return finish_with(added.error());
+    bytes_ += chunk.data().size();
+    if (!chunk.last()) return send_one(next(chunk.id(), got.node));
     if (auto placed = file_.end().and_then([&] { return file_.place(); }); !placed)
       return finish_with(placed.error());
-    auto told = std::make_shared<pb::Answer>();
-    told->mutable_backup()->set_offset(bytes_);
-    got.answer = std::move(told);
+    auto summary = std::make_shared<pb::Answer>();
+    summary->mutable_backup()->set_offset(bytes_);
+    got.answer = std::move(summary);
     return finish_with(std::move(got));
   }
 

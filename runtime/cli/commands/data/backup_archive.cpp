@@ -35,18 +35,18 @@ std::uint64_t in_blocks(std::uint64_t bytes) {
 
 /// Writes a header field in octal, or in GNU's base-256 format (first byte 0x80) if the value is
 /// too large.
-void put_tar_number(std::string& head, tar_field field, std::uint64_t value) {
+void put_tar_number(std::string& header, tar_field field, std::uint64_t value) {
   const bool is_octal = value >> (3 * (field.bytes - 1)) == 0;
-  if (!is_octal) head[field.at] = '\x80';
+  if (!is_octal) header[field.at] = '\x80';
   for (std::size_t i = field.bytes - 1; i > 0; --i, value >>= is_octal ? 3U : 8U)
     if (is_octal)
-      head[field.at + i - 1] = static_cast<char>('0' + (value & 7U));
+      header[field.at + i - 1] = static_cast<char>('0' + (value & 7U));
     else
-      head[field.at + i] = static_cast<char>(value);
+      header[field.at + i] = static_cast<char>(value);
 }
 
-std::uint64_t tar_number(std::string_view head, tar_field field) {
-  const auto text = head.substr(field.at, field.bytes);
+std::uint64_t tar_number(std::string_view header, tar_field field) {
+  const auto text = header.substr(field.at, field.bytes);
   std::uint64_t value = 0;
   if (text.front() == '\x80') {
     for (const char c : text.substr(1)) value = value << 8U | static_cast<unsigned char>(c);
@@ -56,37 +56,37 @@ std::uint64_t tar_number(std::string_view head, tar_field field) {
   return value;
 }
 
-std::uint64_t sum_of_head(std::string head) {
-  head.replace(tar_sum.at, tar_sum.bytes, tar_sum.bytes, ' ');
+std::uint64_t header_checksum(std::string header) {
+  header.replace(tar_sum.at, tar_sum.bytes, tar_sum.bytes, ' ');
   std::uint64_t sum = 0;
-  for (const char c : head) sum += static_cast<unsigned char>(c);
+  for (const char c : header) sum += static_cast<unsigned char>(c);
   return sum;
 }
 
-std::string head_of_type(char type, std::string_view name, std::uint64_t bytes,
-                         std::int64_t time_ms) {
-  std::string head(tar_block, '\0');
-  name.copy(head.data(), tar_name.bytes);
-  put_tar_number(head, tar_mode, 0600);  // the manifest may contain a password hash
-  put_tar_number(head, tar_owner, 0);
-  put_tar_number(head, tar_group, 0);
-  put_tar_number(head, tar_size, bytes);
-  put_tar_number(head, tar_time, static_cast<std::uint64_t>(time_ms / 1000));
-  head[tar_type_at] = type;
+std::string header_of_type(char type, std::string_view name, std::uint64_t bytes,
+                           std::int64_t time_ms) {
+  std::string header(tar_block, '\0');
+  name.copy(header.data(), tar_name.bytes);
+  put_tar_number(header, tar_mode, 0600);  // the manifest may contain a password hash
+  put_tar_number(header, tar_owner, 0);
+  put_tar_number(header, tar_group, 0);
+  put_tar_number(header, tar_size, bytes);
+  put_tar_number(header, tar_time, static_cast<std::uint64_t>(time_ms / 1000));
+  header[tar_type_at] = type;
   constexpr std::string_view magic = "ustar  ";
-  magic.copy(head.data() + tar_magic_at, magic.size());
-  put_tar_number(head, tar_sum, sum_of_head(head));
-  return head;
+  magic.copy(header.data() + tar_magic_at, magic.size());
+  put_tar_number(header, tar_sum, header_checksum(header));
+  return header;
 }
 
-std::string filled_up(std::string_view text) {
+std::string padded_to_block(std::string_view text) {
   std::string out{text};
   out.resize(in_blocks(out.size()));
   return out;
 }
 
 /// Returns the size in a pax extended header, which is how POSIX tar stores sizes of 8 GiB or more.
-std::optional<std::uint64_t> size_in_extra(std::string_view records) {
+std::optional<std::uint64_t> pax_size_in(std::string_view records) {
   constexpr std::string_view key = " size=";
   const auto at = records.find(key);
   if (at == std::string_view::npos) return std::nullopt;
@@ -103,21 +103,21 @@ tl::unexpected<error> bad_archive(const std::string& why, errc code = errc::inva
       code);
 }
 
-std::string disk_in_words(const archive::manifest::file& f) {
+std::string disk_description(const archive::manifest::file& f) {
   return f.disk.empty() ? "the VM's own disk" : "disk '" + f.disk + "'";
 }
 
 }  // namespace
 
-std::string tar_head(std::string_view name, std::uint64_t bytes, std::int64_t time_ms) {
-  auto own = head_of_type('0', name, bytes, time_ms);
+std::string tar_header(std::string_view name, std::uint64_t bytes, std::int64_t time_ms) {
+  auto own = header_of_type('0', name, bytes, time_ms);
   if (name.size() <= tar_name.bytes) return own;
   const auto whole = std::string{name} + '\0';
-  return head_of_type('L', "././@LongLink", whole.size(), 0) + filled_up(whole) + own;
+  return header_of_type('L', "././@LongLink", whole.size(), 0) + padded_to_block(whole) + own;
 }
 
 std::string tar_member(std::string_view name, std::string_view text, std::int64_t time_ms) {
-  return tar_head(name, text.size(), time_ms) + filled_up(text);
+  return tar_header(name, text.size(), time_ms) + padded_to_block(text);
 }
 
 std::string tar_end() { return std::string(2 * tar_block, '\0'); }
@@ -138,16 +138,16 @@ archive_reader::read<std::uint64_t> archive_reader::member() {
     if (!*got) return std::nullopt;
     const auto& bytes = **got;
     if (std::exchange(extra_, std::nullopt)) {
-      if (const auto size = size_in_extra(bytes)) larger_ = size;
+      if (const auto size = pax_size_in(bytes)) pax_size_ = size;
     } else if (bytes.find_first_not_of('\0') == std::string::npos) {
       left_ = no_more_members;
-    } else if (tar_number(bytes, tar_sum) != sum_of_head(bytes)) {
+    } else if (tar_number(bytes, tar_sum) != header_checksum(bytes)) {
       return bad_archive("the request body is not a tar archive, or is damaged");
     } else if (const auto size = tar_number(bytes, tar_size);
                bytes[tar_type_at] == '0' || bytes[tar_type_at] == '\0') {
-      left_ = std::min(std::exchange(larger_, std::nullopt).value_or(size), no_more_members - 1);
-      extra_heads_ = 0;
-    } else if (size > tar_extra_max_bytes || ++extra_heads_ > extra_heads_max) {
+      left_ = std::min(std::exchange(pax_size_, std::nullopt).value_or(size), no_more_members - 1);
+      extra_headers_ = 0;
+    } else if (size > tar_extra_max_bytes || ++extra_headers_ > extra_headers_max) {
       return bad_archive("the archive contains entries other than regular files");
     } else {
       extra_ = in_blocks(size);
@@ -174,39 +174,40 @@ archive_reader::read<archive::manifest> archive_reader::begin() {
   if (!*size) return std::nullopt;
   auto got = manifest_member();
   if (!got || !*got) return got;
-  about_ = std::move(**got);
+  manifest_ = std::move(**got);
   auto left = from_.unread();
-  for (auto& f : about_.files) {
-    f.path = disk_in_words(f);
+  for (auto& f : manifest_.files) {
+    f.path = disk_description(f);
     if (f.bytes == 0)
       return build::refuse("the manifest was written by an early release and has no file sizes",
                            "restore this backup with `blixard backup restore FILE`");
     if (f.bytes > left) return bad_archive("the archive is truncated in " + f.path);
     left -= f.bytes;
   }
-  return about_;
+  return manifest_;
 }
 
 archive_reader::read<std::string> archive_reader::chunk_of_disk(std::size_t most) {
-  const auto& file = about_.files.at(disk_);
+  const auto& file = manifest_.files.at(disk_);
   const bool is_new = !left_;
   const auto left = member();
   if (!left) return tl::unexpected(left.error());
   if (!*left) return std::nullopt;
-  const auto another = [&] {
+  const auto wrong_file = [&] {
     return bad_archive("the next file in the archive is not " + file.path + " of this backup",
                        errc::conflict);
   };
-  if (is_new && *left_ != file.bytes) return another();
+  if (is_new && *left_ != file.bytes) return wrong_file();
   const auto bytes = std::min<std::uint64_t>(most, *left_);
-  const auto filler = bytes == *left_ ? in_blocks(file.bytes) - file.bytes : 0;
-  auto got = take(bytes + filler);
+  const auto padding = bytes == *left_ ? in_blocks(file.bytes) - file.bytes : 0;
+  auto got = take(bytes + padding);
   if (!got || !*got) return got;
   (*got)->resize(bytes);
   if (*left_ == file.bytes) {
-    const auto head =
+    const auto header =
         archive::qcow2_head_of(std::string_view{**got}.substr(0, archive::qcow2_head::bytes));
-    if (!head || head->id != file.id || head->disk_bytes != file.disk_bytes) return another();
+    if (!header || header->id != file.id || header->disk_bytes != file.disk_bytes)
+      return wrong_file();
   }
   *left_ -= bytes;
   if (*left_ != 0) return got;
@@ -216,24 +217,24 @@ archive_reader::read<std::string> archive_reader::chunk_of_disk(std::size_t most
 }
 
 archive_reader::read<std::string> archive_reader::next(std::size_t most) {
-  if (!last_) {
-    auto piece = chunk_of_disk(most);
-    if (!piece || !*piece || disk_ < about_.files.size()) return piece;
-    last_ = std::move(*piece);
+  if (!final_chunk_) {
+    auto chunk = chunk_of_disk(most);
+    if (!chunk || !*chunk || disk_ < manifest_.files.size()) return chunk;
+    final_chunk_ = std::move(*chunk);
   }
   const auto size = member();
   if (!size) return tl::unexpected(size.error());
   if (!*size) return std::nullopt;
-  if (**size == no_more_members) return std::move(last_);
-  const auto again = manifest_member();
-  if (!again) return tl::unexpected(again.error());
-  if (!*again) return std::nullopt;
-  const auto& files = (*again)->files;
-  if (!std::ranges::equal(files, about_.files, {}, &archive::manifest::file::id,
+  if (**size == no_more_members) return std::move(final_chunk_);
+  const auto trailing = manifest_member();
+  if (!trailing) return tl::unexpected(trailing.error());
+  if (!*trailing) return std::nullopt;
+  const auto& files = (*trailing)->files;
+  if (!std::ranges::equal(files, manifest_.files, {}, &archive::manifest::file::id,
                           &archive::manifest::file::id))
     return bad_archive("the archive's two manifests belong to different backups", errc::conflict);
-  for (std::size_t i = 0; i < files.size(); ++i) about_.files[i].sha256 = files[i].sha256;
-  return std::move(last_);
+  for (std::size_t i = 0; i < files.size(); ++i) manifest_.files[i].sha256 = files[i].sha256;
+  return std::move(final_chunk_);
 }
 
 }  // namespace blixard::cli

@@ -23,8 +23,8 @@
 namespace blixard::cli {
 
 /// Returns the GNU tar header that precedes a file's contents.
-[[nodiscard]] std::string tar_head(std::string_view name, std::uint64_t bytes,
-                                   std::int64_t time_ms);
+[[nodiscard]] std::string tar_header(std::string_view name, std::uint64_t bytes,
+                                     std::int64_t time_ms);
 /// Returns a complete archive member for a small file: header, contents and padding.
 [[nodiscard]] std::string tar_member(std::string_view name, std::string_view text,
                                      std::int64_t time_ms);
@@ -36,7 +36,7 @@ class archive_reader {
  public:
   static constexpr std::size_t manifest_max_bytes = std::size_t{512} * 1024;
   /// The most non-file headers (long names, times, directories) that may precede one file.
-  static constexpr int extra_heads_max = 16;
+  static constexpr int extra_headers_max = 16;
   /// The result of a read. It holds nullopt if the stream has not delivered enough data yet; see
   /// wait_for_stream(). Errors: invalid_argument, conflict.
   template <class T>
@@ -50,7 +50,7 @@ class archive_reader {
   /// one another. The final chunk is withheld until the archive is known to be complete.
   [[nodiscard]] read<std::string> next(std::size_t most);
   /// Returns the manifest. After the final chunk it includes the hashes, if the archive has them.
-  [[nodiscard]] const archive::manifest& about() const noexcept { return about_; }
+  [[nodiscard]] const archive::manifest& about() const noexcept { return manifest_; }
 
  private:
   [[nodiscard]] read<std::string> take(std::size_t bytes);
@@ -59,13 +59,13 @@ class archive_reader {
   [[nodiscard]] read<std::string> chunk_of_disk(std::size_t most);
 
   file_stream& from_;
-  archive::manifest about_;
-  std::size_t disk_ = 0;                 // index of the disk being read
-  std::optional<std::uint64_t> left_;    // unread bytes of the current member
-  std::optional<std::size_t> extra_;     // bytes that follow a non-file header
-  std::optional<std::uint64_t> larger_;  // the next file's size, from a pax header
-  int extra_heads_ = 0;
-  std::optional<std::string> last_;  // the final chunk, while it is withheld
+  archive::manifest manifest_;
+  std::size_t disk_ = 0;                   // index of the disk being read
+  std::optional<std::uint64_t> left_;      // unread bytes of the current member
+  std::optional<std::size_t> extra_;       // bytes that follow a non-file header
+  std::optional<std::uint64_t> pax_size_;  // the next file's size, from a pax header
+  int extra_headers_ = 0;
+  std::optional<std::string> final_chunk_;  // the final chunk, while it is withheld
 };
 
 }  // namespace blixard::cli

@@ -19,14 +19,14 @@
 
 namespace blixard::cli {
 
-class backup_taking : public procedure {
+class backup_download : public procedure {
  public:
-  explicit backup_taking(const procedure_plan& plan);
+  explicit backup_download(const procedure_plan& plan);
 
   task::step start(task_clock now) override;
   task::step on_reply(const reply& r, task_clock now, std::size_t which) final;
   task::step on_timer(task_clock now) final;
-  std::vector<request> last_words() final;
+  std::vector<request> cleanup_requests() final;
 
  protected:
   // The same values as in upload.cpp.
@@ -46,7 +46,7 @@ class backup_taking : public procedure {
 
   [[nodiscard]] const pb::ImageFile& disk() const { return image_.files(disk_); }
   [[nodiscard]] static pb::Query read_at(const pb::ImageFile& file, std::uint64_t offset);
-  [[nodiscard]] request ask_its_node(const pb::Query& q) const;
+  [[nodiscard]] request snapshot_node_query(const pb::Query& q) const;
   /// Ends the copy, successful or not, and asks the node to release the snapshot. Otherwise the
   /// node would keep the snapshot until a timeout.
   [[nodiscard]] task::step release_snapshot(command_result end);
@@ -58,16 +58,16 @@ class backup_taking : public procedure {
   command_result end_;
 
  private:
-  enum class work : std::uint8_t { vm, snapshot, copy, release, conclude };
+  enum class stage : std::uint8_t { vm, snapshot, copy, release, conclude };
 
-  [[nodiscard]] task::step take_vm(command_result got);
-  [[nodiscard]] std::vector<request> what_forgets() const;
+  [[nodiscard]] task::step on_vm(command_result got);
+  [[nodiscard]] std::vector<request> release_requests() const;
 
   const std::uint32_t timeout_ms_;
-  work doing_ = work::vm;
+  stage stage_ = stage::vm;
   node_job job_;
-  node_id on_;  // the node that has the snapshot
-  std::size_t to_forget_ = 0;
+  node_id snapshot_node_;  // the node that has the snapshot
+  std::size_t pending_releases_ = 0;
 };
 
 /// Returns the procedure that writes a backup to invocation::stream, in the format of

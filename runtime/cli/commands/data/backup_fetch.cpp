@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::uint32_t fetch_level = 2;
 
-tl::expected<pb::TestWishes, error> test_wishes_of(const invocation& i) {
+tl::expected<pb::TestWishes, error> test_options_of(const invocation& i) {
   const auto seconds = build::number_flag(i, "--within", {1, test_limits::seconds}, 0);
   if (!seconds) return tl::unexpected(seconds.error());
   pb::TestWishes out;
@@ -38,10 +38,10 @@ tl::expected<pb::BackupFetch, error> fetch_of(const invocation& i) {
     if (!is_dns_label(name))
       return build::refuse(build::quoted(name) + " is not a name", label_hint(name));
   out.set_taken(i.value("--taken").value_or(""));
-  const auto wished = is_test
-                          ? test_wishes_of(i).map([&](const auto& as) { *out.mutable_test() = as; })
-                          : wishes_of(i).map([&](const auto& as) { *out.mutable_restore() = as; });
-  if (!wished) return tl::unexpected(wished.error());
+  const auto parsed =
+      is_test ? test_options_of(i).map([&](const auto& as) { *out.mutable_test() = as; })
+              : restore_options_of(i).map([&](const auto& as) { *out.mutable_restore() = as; });
+  if (!parsed) return tl::unexpected(parsed.error());
   if (!i.has("--from") && !i.has("--secrets")) return out;
   return target_of(i, "--from").map([&](const pb::BackupTarget& from) {
     *out.mutable_from() = from;
@@ -61,48 +61,48 @@ class backup_fetch final : public procedure {
   task::step start(task_clock /*now*/) override {
     auto wanted = fetch_of(inv_);
     if (!wanted) return finish_with(wanted.error());
-    wanted_ = std::move(*wanted);
+    fetch_ = std::move(*wanted);
     return send_one(build::local_status(timeout_ms_));
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
-    switch (doing_) {
-      case work::level:
-        return take_level(result_of(r));
-      case work::job:
+    switch (stage_) {
+      case stage::level:
+        return on_level(result_of(r));
+      case stage::job:
         if (auto next = job_.on_reply(r)) return std::move(*next);
-        return take_job();
-      case work::vm:
+        return on_job_end();
+      case stage::vm:
         break;
     }
     return finish_with(result_of(r));
   }
 
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
-  std::vector<request> last_words() override { return job_.last_words(); }
-  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
+  std::vector<request> cleanup_requests() override { return job_.cleanup_requests(); }
+  [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  enum class work : std::uint8_t { level, job, vm };
+  enum class stage : std::uint8_t { level, job, vm };
 
   /// Checks the feature level. A node of an earlier release would mistake the job for an image
   /// import without a file.
-  task::step take_level(command_result got) {
+  task::step on_level(command_result got) {
     if (!got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < fetch_level) return finish_with(members_are_older());
-    doing_ = work::job;
+    if (got.answer->status().level() < fetch_level) return finish_with(feature_level_error());
+    stage_ = stage::job;
     pb::JobStart what;
-    *what.mutable_restore() = wanted_;
+    *what.mutable_restore() = fetch_;
     what.set_lasts(true);
     return job_.start(std::move(what), {});
   }
 
-  task::step take_job() {
-    if (!job_.end().ok() || wanted_.has_test()) return finish_with(job_.end());
-    doing_ = work::vm;
+  task::step on_job_end() {
+    if (!job_.end().ok() || fetch_.has_test()) return finish_with(job_.end());
+    stage_ = stage::vm;
     const auto& fetched = job_.end().answer->job().fetched();
     pb::Query q;
-    q.mutable_vm_show()->set_tenant(wanted_.tenant());
+    q.mutable_vm_show()->set_tenant(fetch_.tenant());
     q.mutable_vm_show()->set_name(fetched.vm());
     request_context c;
     c.timeout_ms = timeout_ms_;
@@ -114,8 +114,8 @@ class backup_fetch final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  pb::BackupFetch wanted_;
-  work doing_ = work::level;
+  pb::BackupFetch fetch_;
+  stage stage_ = stage::level;
   node_job job_;
 };
 

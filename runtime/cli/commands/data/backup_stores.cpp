@@ -23,9 +23,9 @@ namespace {
 
 using namespace build;
 
-constexpr std::uint32_t look_again_ms = 200;
+constexpr std::uint32_t backup_poll_ms = 200;
 constexpr int unanswered_max = 30;
-constexpr std::string_view a_date = "2026-12-26";
+constexpr std::string_view sample_date = "2026-12-26";
 
 constexpr std::array any_vm_arg{arg_spec{.name = "VM", .kind = completes::vm, .optional = true}};
 constexpr std::array one_vm_arg{arg_spec{.name = "VM", .kind = completes::vm}};
@@ -59,7 +59,7 @@ constexpr std::array backup_delete_flags{
 
 /// Builds the request for `backup list` or `backup delete`. The target is added later, because its
 /// secrets may come from a pipe and can be read only once.
-tl::expected<pb::StoreErrand, error> errand_of(const invocation& i) {
+tl::expected<pb::StoreErrand, error> store_request_of(const invocation& i) {
   if (!i.args.empty())
     if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
   pb::StoreErrand out;
@@ -72,7 +72,7 @@ tl::expected<pb::StoreErrand, error> errand_of(const invocation& i) {
   if (taken.has_value() == i.has("--all"))
     return refuse("specify the backups to delete with either --taken TIME or --all",
                   "see `" + command_about("backup list", tenant_of(i), i.args[0]) + "`");
-  if (taken && taken->size() < a_date.size())
+  if (taken && taken->size() < sample_date.size())
     return refuse("--taken: " + build::quoted(*taken) + " is not a complete date",
                   "such as 2026-12-26 or 2026-12-26T02:00:07");
   auto& removal = *out.mutable_remove();
@@ -83,29 +83,29 @@ tl::expected<pb::StoreErrand, error> errand_of(const invocation& i) {
   return out;
 }
 
-result errand_request(const invocation& i, const request_context& c) {
-  return errand_of(i).map([&](const pb::StoreErrand& errand) {
+result build_store_request(const invocation& i, const request_context& c) {
+  return store_request_of(i).map([&](const pb::StoreErrand& store_request) {
     pb::Query q;
-    *q.mutable_store_errand() = errand;
+    *q.mutable_store_errand() = store_request;
     return make_request(frame_kind::local, q, c);
   });
 }
 
-class on_target final : public procedure {
+class store_command final : public procedure {
  public:
-  explicit on_target(const procedure_plan& plan)
-      : inv_(plan.inv), who_(plan.who), errand_(plan.timeout_ms) {}
+  explicit store_command(const procedure_plan& plan)
+      : inv_(plan.inv), caller_(plan.who), target_request_(plan.timeout_ms) {}
 
   task::step start(task_clock /*now*/) override {
-    auto what = errand_of(inv_);
+    auto what = store_request_of(inv_);
     if (!what) return finish_with(what.error());
     const auto target = target_of(inv_, from_flag.name);
     if (!target) return finish_with(target.error());
-    what_ = std::move(*what);
-    if (!target->url().empty()) *what_.mutable_target() = *target;
-    if (!what_.has_remove() || who_ != caller::person || inv_.has("--yes"))
-      return errand_.start(what_);
-    const auto& removal = what_.remove();
+    request_ = std::move(*what);
+    if (!target->url().empty()) *request_.mutable_target() = *target;
+    if (!request_.has_remove() || caller_ != caller::person || inv_.has("--yes"))
+      return target_request_.start(request_);
+    const auto& removal = request_.remove();
     return {.what = task::step::kind::ask,
             .question = "Delete " + std::string{removal.all() ? "all" : "the"} + " backups of " +
                         shown_name(removal.tenant(), removal.vm()) +
@@ -113,27 +113,27 @@ class on_target final : public procedure {
                         " permanently?"};
   }
 
-  task::step on_choice(bool agreed, task_clock /*now*/) override {
-    return agreed ? errand_.start(what_)
+  task::step on_confirmation(bool agreed, task_clock /*now*/) override {
+    return agreed ? target_request_.start(request_)
                   : finish_with(make_error(errc::cancelled, "nothing was done"));
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
-    auto next = errand_.on_reply(r);
-    return next ? std::move(*next) : finish_with(errand_.end());
+    auto next = target_request_.on_reply(r);
+    return next ? std::move(*next) : finish_with(target_request_.end());
   }
 
-  task::step on_timer(task_clock /*now*/) override { return errand_.on_timer(); }
+  task::step on_timer(task_clock /*now*/) override { return target_request_.on_timer(); }
 
  private:
   const invocation inv_;
-  const caller who_;
-  pb::StoreErrand what_;
-  target_request errand_;
+  const caller caller_;
+  pb::StoreErrand request_;
+  target_request target_request_;
 };
 
-std::unique_ptr<procedure> make_on_target(const procedure_plan& plan) {
-  return std::make_unique<on_target>(plan);
+std::unique_ptr<procedure> make_store_command(const procedure_plan& plan) {
+  return std::make_unique<store_command>(plan);
 }
 
 // ---------------------------------------------------------------- run
@@ -148,7 +148,7 @@ result run_request(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-bool is_meant(const pb::Cover& cover, const invocation* i) {
+bool is_selected_backup_policy(const pb::Cover& cover, const invocation* i) {
   return cover.action() == pb::Policy::BACKUP &&
          (i == nullptr || i->value("--policy").value_or(cover.policy()) == cover.policy());
 }
@@ -166,13 +166,13 @@ class run_now final : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     auto got = result_of(r);
-    const bool may_pass = is_passing(got) || got.failure.code == errc::no_leader ||
-                          got.failure.code == errc::leadership_lost;
-    if (which != 0 && may_pass && ++unanswered_ <= unanswered_max) return wait({});
+    const bool is_transient = is_transient_failure(got) || got.failure.code == errc::no_leader ||
+                              got.failure.code == errc::leadership_lost;
+    if (which != 0 && is_transient && ++unanswered_ <= unanswered_max) return wait({});
     if (!got.ok()) return finish_with(std::move(got));
     unanswered_ = 0;
-    if (which != 0) return look_at(std::move(got));
-    asked_ = got.index.value();
+    if (which != 0) return check_progress(std::move(got));
+    run_index_ = got.index.value();
     return on_timer(now);
   }
 
@@ -182,31 +182,31 @@ class run_now final : public procedure {
     return send_one(vm_show(inv_, c));
   }
 
-  [[nodiscard]] std::string what_goes_on() const override {
-    return asked_ == 0 ? std::string{} : "the backup continues: see `task list`";
+  [[nodiscard]] std::string background_hint() const override {
+    return run_index_ == 0 ? std::string{} : "the backup continues: see `task list`";
   }
 
  private:
   static task::step wait(std::string progress) {
     return {
-        .what = task::step::kind::wait, .wait_ms = look_again_ms, .progress = std::move(progress)};
+        .what = task::step::kind::wait, .wait_ms = backup_poll_ms, .progress = std::move(progress)};
   }
 
-  task::step look_at(command_result got) const {
+  task::step check_progress(command_result got) const {
     const auto subject = "backup of " + shown_name(tenant_of(inv_), inv_.args[0]);
     const auto show = "see `" + command_about("vm show", tenant_of(inv_), inv_.args[0]) + "`";
     const pb::Cover* failed = nullptr;
     bool has_any = false;
     for (const auto& cover : got.answer->vm().policies()) {
-      if (!is_meant(cover, &inv_)) continue;
+      if (!is_selected_backup_policy(cover, &inv_)) continue;
       has_any = true;
-      if (cover.ended_id() <= asked_ ||
-          cover.asked() == asked_)  // A run is repeated if its node fails.
+      if (cover.ended_id() <= run_index_ ||
+          cover.asked() == run_index_)  // A run is repeated if its node fails.
         return wait(subject + ": " +
                     (cover.has_running() ? "running"
                      : cover.has_waits() ? printable(cover.trouble())
                                          : "queued"));
-      if (cover.good_id() <= asked_) failed = &cover;
+      if (cover.good_id() <= run_index_) failed = &cover;
     }
     if (!has_any)
       return finish_with(make_error(errc::invalid_state, "the VM is no longer in any backup policy",
@@ -220,7 +220,7 @@ class run_now final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const operation_id op_;
-  std::uint64_t asked_ = 0;  // log index of the PolicyRun command
+  std::uint64_t run_index_ = 0;  // log index of the PolicyRun command
   int unanswered_ = 0;
 };
 
@@ -291,7 +291,7 @@ json store_report_json(const command_result& r, const invocation* /*inv*/) {
 std::string runs_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   std::string out;
   for (const auto& c : r.answer->vm().policies()) {
-    if (!is_meant(c, &inv)) continue;
+    if (!is_selected_backup_policy(c, &inv)) continue;
     out += "backup of " + format_utc(c.good_ms()) + " is good: " + format_size(c.bytes()) + ", " +
            format_size(c.added_bytes()) + " of it new, stored in " +
            printable(c.url() + "/" + c.store()) + "\n";
@@ -303,7 +303,7 @@ std::string runs_text(const command_result& r, const invocation& inv, std::size_
 json runs_json(const command_result& r, const invocation* inv) {
   json runs = json::array();
   for (const auto& c : r.answer->vm().policies())
-    if (is_meant(c, inv))
+    if (is_selected_backup_policy(c, inv))
       runs.push_back({{"policy", c.policy()},
                       {"taken_ms", c.good_ms()},
                       {"bytes", c.bytes()},
@@ -320,7 +320,7 @@ const resource& backup_store_resource() {
   static const resource all{
       .commands = {{"backup", "list", any_vm_arg, backup_list_flags,
                     "list the VMs that have backups, or the backups of one VM", "backup list web",
-                    action::request, errand_request, make_on_target},
+                    action::request, build_store_request, make_store_command},
                    {"backup", "run", one_vm_arg, run_flags, "run a VM's backup policies now",
                     "backup run web", action::request, run_request,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
@@ -328,8 +328,8 @@ const resource& backup_store_resource() {
                     }},
                    {"backup", "delete", one_vm_arg, backup_delete_flags,
                     "delete a VM's backups from the backup target",
-                    "backup delete web --taken 2026-12-26", action::request, errand_request,
-                    make_on_target}},
+                    "backup delete web --taken 2026-12-26", action::request, build_store_request,
+                    make_store_command}},
       .views = {{pb::Answer::kStoreReportFieldNumber, store_report_text, store_report_json},
                 {pb::Answer::kVmFieldNumber, runs_text, runs_json}}};
   return all;

@@ -22,9 +22,9 @@
 namespace blixard::cli {
 namespace {
 
-class backup_stream final : public backup_taking {
+class backup_stream final : public backup_download {
  public:
-  using backup_taking::backup_taking;
+  using backup_download::backup_download;
 
  private:
   static constexpr auto cluster_bytes = archive::qcow2_file::cluster_bytes;
@@ -43,15 +43,15 @@ class backup_stream final : public backup_taking {
     return continue_copy();
   }
 
-  task::step continue_copy() override { return is_open_ ? send_more() : ask_map(); }
+  task::step continue_copy() override { return is_open_ ? send_more() : request_map(); }
 
   task::step on_chunk(std::size_t /*which*/, command_result got) override {
-    if (!got.ok() && is_passing(got) && ++tries_ <= tries_max)
+    if (!got.ok() && is_transient_failure(got) && ++tries_ <= tries_max)
       return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
     if (!got.ok()) return release_snapshot(std::move(got));
     tries_ = 0;
-    const auto& piece = got.answer->piece();
-    const auto taken = is_open_ ? take_data(piece) : take_map(piece);
+    const auto& chunk = got.answer->piece();
+    const auto taken = is_open_ ? on_data(chunk) : on_map(chunk);
     return taken ? continue_copy() : release_snapshot(result_of(taken.error()));
   }
 
@@ -62,13 +62,13 @@ class backup_stream final : public backup_taking {
 
   // ---------------------------------------------------------------- the data map
 
-  task::step ask_map() {
-    for (; mapped_ < layouts_.size(); ++mapped_, at_ = 0) {
+  task::step request_map() {
+    for (; mapped_ < layouts_.size(); ++mapped_, offset_ = 0) {
       const auto& file = image_.files(static_cast<int>(mapped_));
-      if (at_ < file.bytes()) {
-        auto q = read_at(file, at_);
+      if (offset_ < file.bytes()) {
+        auto q = read_at(file, offset_);
         q.mutable_file_read()->set_map(true);
-        return send_one(ask_its_node(q));
+        return send_one(snapshot_node_query(q));
       }
       layouts_[mapped_].close();
       manifest_.files[mapped_].bytes = layouts_[mapped_].bytes();
@@ -77,36 +77,36 @@ class backup_stream final : public backup_taking {
     return send_more();
   }
 
-  tl::expected<void, error> take_map(const pb::FilePiece& map) {
+  tl::expected<void, error> on_map(const pb::FilePiece& map) {
     if (!map.data().empty())  // an earlier release ignores `map` and sends data
       return tl::unexpected(make_error(errc::unsupported, "the VM's node runs an earlier release",
                                        "update that node, or use `blixard backup create`"));
-    if (map.offset() <= at_) return wrong_chunk();
+    if (map.offset() <= offset_) return wrong_chunk();
     for (int i = 0; i + 1 < map.extents_size(); i += 2)
       layouts_[mapped_].add_data(map.extents(i), map.extents(i + 1));
-    at_ = map.offset();
+    offset_ = map.offset();
     return {};
   }
 
   // ---------------------------------------------------------------- the archive
 
-  [[nodiscard]] static std::string member_of(const archive::manifest& m) {
+  [[nodiscard]] static std::string manifest_member(const archive::manifest& m) {
     return tar_member(archive::manifest_of(m.files.front().path), text_of(m), m.taken_ms);
   }
-  [[nodiscard]] std::string head_of(const archive::manifest::file& f) const {
-    return tar_head(f.path, f.bytes, manifest_.taken_ms);
+  [[nodiscard]] std::string header_of(const archive::manifest::file& f) const {
+    return tar_header(f.path, f.bytes, manifest_.taken_ms);
   }
 
   void open_archive() {
-    const auto first = member_of(manifest_);
+    const auto first = manifest_member(manifest_);
     std::uint64_t bytes = first.size() + tar_end().size();
-    auto at_the_end = manifest_;
-    for (auto& f : at_the_end.files) {
+    auto final_manifest = manifest_;
+    for (auto& f : final_manifest.files) {
       f.sha256.resize(sha256::bytes);
-      bytes += head_of(f).size() + f.bytes;
+      bytes += header_of(f).size() + f.bytes;
     }
-    out_.open(manifest_.spec.name() + ".tar", bytes + member_of(at_the_end).size());
-    out_.write(first + head_of(manifest_.files.front()));
+    out_.open(manifest_.spec.name() + ".tar", bytes + manifest_member(final_manifest).size());
+    out_.write(first + header_of(manifest_.files.front()));
     is_open_ = true;
   }
 
@@ -114,44 +114,44 @@ class backup_stream final : public backup_taking {
     return layouts_[static_cast<std::size_t>(disk_)];
   }
 
-  void write_of_disk(std::string_view bytes) {
+  void write_disk_bytes(std::string_view bytes) {
     hash_.add(bytes);
     out_.write(bytes);
   }
 
   task::step send_more() {
-    while (out_.has_room()) {
+    while (out_.has_capacity()) {
       if (const auto head = layout().next_of_head(); !head.empty()) {
-        write_of_disk(head);
+        write_disk_bytes(head);
       } else if (run_ < layout().runs().size()) {
-        at_ = std::max(at_, layout().runs()[run_].begin * cluster_bytes);
-        auto q = read_at(disk(), at_);
-        q.mutable_file_read()->set_bytes(static_cast<std::uint32_t>(wanted()));
-        return send_one(ask_its_node(q));
+        offset_ = std::max(offset_, layout().runs()[run_].begin * cluster_bytes);
+        auto q = read_at(disk(), offset_);
+        q.mutable_file_read()->set_bytes(static_cast<std::uint32_t>(next_chunk_size()));
+        return send_one(snapshot_node_query(q));
       } else if (end_disk()) {
-        out_.write(member_of(manifest_) + tar_end());
+        out_.write(manifest_member(manifest_) + tar_end());
         return release_snapshot(std::move(end_));
       }
     }
     return wait_for_stream();
   }
 
-  [[nodiscard]] std::uint64_t wanted() {
-    return std::min(chunk_bytes, layout().runs()[run_].end * cluster_bytes - at_);
+  [[nodiscard]] std::uint64_t next_chunk_size() {
+    return std::min(chunk_bytes, layout().runs()[run_].end * cluster_bytes - offset_);
   }
 
   /// Writes one chunk, padded with zeros. The data may start after a hole, and may end early at the
   /// end of the disk.
-  tl::expected<void, error> take_data(const pb::FilePiece& piece) {
-    std::string all(wanted(), '\0');
-    const auto end = std::min(at_ + all.size(), disk().bytes());
-    const auto& data = piece.data();
-    if (piece.offset() < at_ || piece.offset() + data.size() != std::max(end, piece.offset()))
+  tl::expected<void, error> on_data(const pb::FilePiece& chunk) {
+    std::string all(next_chunk_size(), '\0');
+    const auto end = std::min(offset_ + all.size(), disk().bytes());
+    const auto& data = chunk.data();
+    if (chunk.offset() < offset_ || chunk.offset() + data.size() != std::max(end, chunk.offset()))
       return wrong_chunk();
-    if (!data.empty()) data.copy(all.data() + (piece.offset() - at_), data.size());
-    write_of_disk(all);
-    at_ += all.size();
-    if (at_ == layout().runs()[run_].end * cluster_bytes) ++run_;
+    if (!data.empty()) data.copy(all.data() + (chunk.offset() - offset_), data.size());
+    write_disk_bytes(all);
+    offset_ += all.size();
+    if (offset_ == layout().runs()[run_].end * cluster_bytes) ++run_;
     return {};
   }
 
@@ -160,9 +160,9 @@ class backup_stream final : public backup_taking {
     auto file = manifest_.files.begin() + disk_++;
     file->sha256 = std::exchange(hash_, sha256{}).end();
     run_ = 0;
-    at_ = 0;
+    offset_ = 0;
     if (++file == manifest_.files.end()) return true;
-    out_.write(head_of(*file));
+    out_.write(header_of(*file));
     return false;
   }
 
@@ -170,8 +170,8 @@ class backup_stream final : public backup_taking {
   std::vector<archive::qcow2_layout> layouts_;  // one for each file of the manifest
   std::size_t mapped_ = 0;                      // number of layouts that are complete
   bool is_open_ = false;
-  std::size_t run_ = 0;   // index of the current run of data clusters
-  std::uint64_t at_ = 0;  // disk offset of the next request
+  std::size_t run_ = 0;       // index of the current run of data clusters
+  std::uint64_t offset_ = 0;  // disk offset of the next request
   sha256 hash_;
   int tries_ = 0;
 };

@@ -20,7 +20,7 @@ bool is_hex(char c) {
 struct sum_line {
   std::string_view digits;
   std::string_view before;
-  std::string_view behind;
+  std::string_view after;
 };
 
 sum_line read_line(std::string_view line) {
@@ -40,10 +40,10 @@ sum_line read_line(std::string_view line) {
 bool names_file(std::string_view text, std::string_view name) {
   for (auto at = text.find(name); at != std::string_view::npos; at = text.find(name, at + 1)) {
     constexpr std::string_view before = " \t*(/\\\"";
-    constexpr std::string_view behind = " \t)\"";
+    constexpr std::string_view after = " \t)\"";
     const auto end = at + name.size();
     if ((at == 0 || before.find(text[at - 1]) != std::string_view::npos) &&
-        (end == text.size() || behind.find(text[end]) != std::string_view::npos))
+        (end == text.size() || after.find(text[end]) != std::string_view::npos))
       return true;
   }
   return false;
@@ -55,7 +55,7 @@ bool is_sum(std::string_view digits) {
 
 /// Returns the error for text without a usable checksum. `digits` is the length of its longest hex
 /// run, which reveals MD5 and SHA-1.
-tl::unexpected<error> no_sum(std::size_t digits) {
+tl::unexpected<error> no_checksum_error(std::size_t digits) {
   constexpr std::size_t md5_digits = 32;
   constexpr std::size_t sha1_digits = 40;
   const char* const hint = "compute a checksum with `sha256sum FILE` or `sha512sum FILE`";
@@ -69,7 +69,7 @@ tl::unexpected<error> no_sum(std::size_t digits) {
 
 }  // namespace
 
-tl::expected<std::string, error> sum_in(std::string_view text, std::string_view name) {
+tl::expected<std::string, error> find_checksum(std::string_view text, std::string_view name) {
   std::vector<sum_line> sums;
   std::size_t longest = 0;
   while (!text.empty()) {
@@ -80,15 +80,15 @@ tl::expected<std::string, error> sum_in(std::string_view text, std::string_view 
     longest = std::max(longest, found.digits.size());
     if (is_sum(found.digits)) sums.push_back(found);
   }
-  if (sums.empty()) return no_sum(longest);
+  if (sums.empty()) return no_checksum_error(longest);
   // If the file has both checksums, prefer SHA-512.
   const sum_line* best = nullptr;
   for (const auto& sum : sums)
-    if (!name.empty() && (names_file(sum.before, name) || names_file(sum.behind, name)) &&
+    if (!name.empty() && (names_file(sum.before, name) || names_file(sum.after, name)) &&
         (best == nullptr || sum.digits.size() > best->digits.size()))
       best = &sum;
   if (best == nullptr && sums.size() == 1) best = &sums.front();
-  if (best != nullptr) return bytes_of_hex(best->digits);
+  if (best != nullptr) return hex_decode(best->digits);
   return build::refuse("has " + std::to_string(sums.size()) + " checksums, but none for " +
                            (name.empty() ? "this image" : std::string{name}),
                        "pass the checksum itself with --sha256 or --sha512");

@@ -19,6 +19,7 @@ namespace blixard::cli {
 /// Returns the checksum as 32 or 64 bytes. `name` selects the file if the text has several
 /// checksums, and may be empty otherwise. Fails with errc::invalid_argument if the text has no
 /// checksum of the right length, uses another algorithm, or does not list `name`. Does no I/O.
-[[nodiscard]] tl::expected<std::string, error> sum_in(std::string_view text, std::string_view name);
+[[nodiscard]] tl::expected<std::string, error> find_checksum(std::string_view text,
+                                                             std::string_view name);
 
 }  // namespace blixard::cli

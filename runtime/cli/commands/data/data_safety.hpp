@@ -47,7 +47,7 @@ result disk_verify(const invocation& i, const request_context& c);
 
 /// Returns a suffix such as "; 'vm undelete db' can restore it within 1 day". Empty unless the VM
 /// is going to the trash with a disk.
-[[nodiscard]] std::string way_back_text(const pb::Vm& vm);
+[[nodiscard]] std::string undelete_hint_text(const pb::Vm& vm);
 /// Formats the output of `vm undelete`, including anything that could not be restored.
 [[nodiscard]] std::string undeleted_text(const command_result& r, const node_names& names);
 

@@ -54,44 +54,45 @@ std::string id_of(std::string_view text) {
   return uuid_of(digits);
 }
 
-template <class Part>
-checked name_disk(const invocation& i, Part& part) {
+template <class Message>
+checked fill_disk_name(const invocation& i, Message& message) {
   if (!is_dns_label(i.arg(0)))
     return refuse(quoted(i.arg(0)) + " is not the name of a disk", label_hint(i.arg(0)));
   if (!is_dns_label(tenant_of(i)))
     return refuse("--tenant: " + build::quoted(tenant_of(i)) + " is not a name",
                   label_hint(tenant_of(i)));
-  part.set_tenant(tenant_of(i));
-  part.set_name(i.args[0]);
+  message.set_tenant(tenant_of(i));
+  message.set_name(i.args[0]);
   return {};
 }
 
 /// Builds the request for `disk create` or `disk set --size`.
-template <auto Part>
-result disk_sized(const invocation& i, const request_context& c) {
+template <auto Message>
+result sized_disk_request(const invocation& i, const request_context& c) {
   pb::Command command;
-  auto& part = *(command.*Part)();
-  if (auto ok = name_disk(i, part); !ok) return tl::unexpected(ok.error());
+  auto& message = *(command.*Message)();
+  if (auto ok = fill_disk_name(i, message); !ok) return tl::unexpected(ok.error());
   const auto bytes = size_flag(i, "--size");
   if (!bytes) return tl::unexpected(bytes.error());
   if (*bytes == 0) return refuse("--size is missing", "such as --size 50G");
-  part.set_bytes(*bytes);
-  if constexpr (requires { part.set_copies(0); }) {
-    const auto copies = number_flag(i, "--replicas", {1, 3}, 0);
-    if (!copies) return tl::unexpected(copies.error());
-    part.set_copies(static_cast<std::uint32_t>(*copies));
+  message.set_bytes(*bytes);
+  if constexpr (requires { message.set_copies(0); }) {
+    const auto replicas = number_flag(i, "--replicas", {1, 3}, 0);
+    if (!replicas) return tl::unexpected(replicas.error());
+    message.set_copies(static_cast<std::uint32_t>(*replicas));
   }
   return propose(frame_kind::command, command, c);
 }
 
 result disk_set(const invocation& i, const request_context& c) {
   if (!i.has("--iops") && !i.has("--bandwidth"))
-    return disk_sized<&pb::Command::mutable_disk_set>(i, c);
+    return sized_disk_request<&pb::Command::mutable_disk_set>(i, c);
   if (i.has("--size"))
     return refuse("--size cannot be combined with --iops or --bandwidth", "run `disk set` twice");
   pb::Command command;
   auto& set = *command.mutable_disk_set();
-  const auto ok = name_disk(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
+  const auto ok =
+      fill_disk_name(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
@@ -99,7 +100,7 @@ result disk_set(const invocation& i, const request_context& c) {
 result disk_attach(const invocation& i, const request_context& c) {
   pb::Command command;
   auto& attach = *command.mutable_disk_attach();
-  if (auto ok = name_disk(i, attach); !ok) return tl::unexpected(ok.error());
+  if (auto ok = fill_disk_name(i, attach); !ok) return tl::unexpected(ok.error());
   if (!is_dns_label(i.arg(1)))
     return refuse(quoted(i.arg(1)) + " is not a name", label_hint(i.arg(1)));
   attach.set_vm(i.args[1]);
@@ -108,14 +109,15 @@ result disk_attach(const invocation& i, const request_context& c) {
 
 result disk_detach(const invocation& i, const request_context& c) {
   pb::Command command;
-  if (auto ok = name_disk(i, *command.mutable_disk_detach()); !ok)
+  if (auto ok = fill_disk_name(i, *command.mutable_disk_detach()); !ok)
     return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
 
 result disk_show(const invocation& i, const request_context& c) {
   pb::Query query;
-  if (auto ok = name_disk(i, *query.mutable_disk_show()); !ok) return tl::unexpected(ok.error());
+  if (auto ok = fill_disk_name(i, *query.mutable_disk_show()); !ok)
+    return tl::unexpected(ok.error());
   return ask(query, i, c);
 }
 
@@ -126,7 +128,7 @@ result disk_delete(const invocation& i, const request_context& c) {
   if (id.empty()) {
     if (i.has("--node"))
       return refuse("--node applies only to leftover files, specified by their id");
-    if (auto ok = name_disk(i, *command.mutable_disk_delete()); !ok)
+    if (auto ok = fill_disk_name(i, *command.mutable_disk_delete()); !ok)
       return tl::unexpected(ok.error());
     return propose(frame_kind::command, command, c);
   }
@@ -143,8 +145,8 @@ result disk_delete(const invocation& i, const request_context& c) {
 // ---------------------------------------------------------------- output
 
 json disk_row_json(const disk_row& row) {
-  json copies = json::array();
-  for (const auto& c : row.copies) copies.push_back(copy_json(c));
+  json replicas = json::array();
+  for (const auto& c : row.replicas) replicas.push_back(replica_json(c));
   return {{"id", row.id},
           {"name", row.name},
           {"what", row.disk ? "disk" : "work folder"},  // released name
@@ -153,7 +155,7 @@ json disk_row_json(const disk_row& row) {
           {"bytes", row.bytes},
           {"format", row.format},
           {"image", row.image},
-          {"copies", std::move(copies)},
+          {"copies", std::move(replicas)},
           {"waits_for", row.waits_for},
           {"leaving", row.leaving}};
 }
@@ -170,9 +172,9 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
   for (const auto& row : disks.rows) {
     std::string nodes;
     bool used = false;
-    for (const auto& c : row.copies) {
+    for (const auto& c : row.replicas) {
       nodes += (nodes.empty() ? "" : ", ") +
-               (c.set_aside() ? inv.names().of(c.node) : copy_text(c, inv.names()));
+               (c.set_aside() ? inv.names().of(c.node) : replica_text(c, inv.names()));
       used = used || !c.set_aside();
     }
     kept = kept || row.kept;
@@ -196,7 +198,7 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
          (kept ? "'disk delete " + column +
                      "' deletes only the leftover files, not the replicas in use\n"
                : "") +
-         more_text(disks.truncated, disks.next);
+         truncation_note(disks.truncated, disks.next);
 }
 
 json disks_json(const disk_items& disks) {
@@ -224,7 +226,8 @@ const resource& disk_resource() {
   static const resource all{
       .commands = {command_spec{"disk", "create", disk_arg, create_disk_flags,
                                 "create an empty, detached disk", "disk create data --size 50G",
-                                action::request, disk_sized<&pb::Command::mutable_disk_create>},
+                                action::request,
+                                sized_disk_request<&pb::Command::mutable_disk_create>},
                    command_spec{"disk", "attach", attach_args, tenant_flags,
                                 "attach a disk to a VM, even while the VM runs",
                                 "disk attach data db", action::request, disk_attach},

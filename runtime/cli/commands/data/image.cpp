@@ -51,8 +51,8 @@ constexpr std::array add_flags{
 constexpr std::array image_list_flags{limit, after, stale};
 
 checked check_image_name(const invocation& i) {
-  const bool is_snapshots = i.spec->verb != "add" && snapshot_name::parse(i.arg(0));
-  if (is_dns_label(i.arg(0)) || is_snapshots) return {};
+  const bool is_snapshot = i.spec->verb != "add" && snapshot_name::parse(i.arg(0));
+  if (is_dns_label(i.arg(0)) || is_snapshot) return {};
   return refuse(build::quoted(i.arg(0)) + " is not the name of an image", label_hint(i.arg(0)));
 }
 
@@ -68,7 +68,7 @@ tl::expected<std::string, error> checksum_of(const invocation& i, std::string_vi
     const auto text = is_file ? text_of_file(i, flag, *given) : *given;
     if (!text) return tl::unexpected(text.error());
     const auto name = from.substr(from.rfind('/') + 1);
-    auto sum = sum_in(*text, name.substr(0, name.find('?')));
+    auto sum = find_checksum(*text, name.substr(0, name.find('?')));
     if (!sum) {
       sum.error().message = build::quoted(*given) + " " + sum.error().message;
       return at_flag(flag, std::move(sum.error()));
@@ -145,7 +145,7 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
                                    format_size(file.bytes()),
                                    format_of(image),
                                    dash_if(file.nodes().empty(), names.of(file.nodes())),
-                                   hex_of(file.hash()).substr(0, digits_shown)};
+                                   hex_encode(file.hash()).substr(0, digits_shown)};
     if (has_tenants) cells.push_back(dash_if(image.tenant().empty(), image.tenant()));
     table.add(std::move(cells));
   }
@@ -159,11 +159,11 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
     for (const auto& vm : images.items(0).used_by()) out += " " + vm;
     out += "\n";
   }
-  return out + more_text(images.truncated(), images.next());
+  return out + truncation_note(images.truncated(), images.next());
 }
 
 json file_json(const pb::ImageFile& file) {
-  return {{"sha256", hex_of(file.hash())},
+  return {{"sha256", hex_encode(file.hash())},
           {"bytes", file.bytes()},
           {"disk_bytes", file.disk_bytes()},
           {"format", file.format()},
@@ -180,7 +180,7 @@ json image_json(const pb::Image& image) {
   return {{"name", image.name()},
           {"created_ms", image.created_ms()},
           {"files", std::move(files)},
-          {"firmware", firmware_word(image)},
+          {"firmware", firmware_id(image)},
           {"cd", cd_json(image)},
           {"memory", memory_json(image)},
           {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
@@ -193,9 +193,9 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
   pb::ImageImport out;
   out.set_name(i.args[0]);
-  const auto whose = i.value("--tenant").value_or(std::string{star});
-  if (auto ok = check_name_or_star("--tenant: ", whose); !ok) return tl::unexpected(ok.error());
-  if (whose != star) out.set_tenant(whose);
+  const auto owner = i.value("--tenant").value_or(std::string{star});
+  if (auto ok = check_name_or_star("--tenant: ", owner); !ok) return tl::unexpected(ok.error());
+  if (owner != star) out.set_tenant(owner);
   const auto from = i.arg(1);
   const bool is_url = from.starts_with("http://") || from.starts_with("https://");
   const auto on_node = i.value("--on-node");
@@ -246,7 +246,7 @@ const resource& image_resource() {
   return all;
 }
 
-std::optional<snapshot_name> snapshot_meant(const invocation& i, std::string_view text) {
+std::optional<snapshot_name> parse_snapshot_arg(const invocation& i, std::string_view text) {
   const auto slash = text.find('/');
   const bool names_tenant = slash != std::string_view::npos;
   const auto rest = names_tenant ? text.substr(slash + 1) : text;

@@ -22,8 +22,8 @@ namespace blixard::cli {
 
 /// Parses VM@NAME as a snapshot in the command's tenant, or TENANT/VM@NAME as a snapshot in that
 /// tenant. Returns nullopt for any other text.
-[[nodiscard]] std::optional<snapshot_name> snapshot_meant(const invocation& i,
-                                                          std::string_view text);
+[[nodiscard]] std::optional<snapshot_name> parse_snapshot_arg(const invocation& i,
+                                                              std::string_view text);
 
 [[nodiscard]] std::unique_ptr<procedure> make_image_add(const procedure_plan& plan);
 

@@ -27,58 +27,58 @@ class image_add final : public procedure {
     if (!checked) return finish_with(checked.error());
     const auto wanted = image_to_add(inv_);
     if (!wanted) return finish_with(wanted.error());
-    wanted_ = *wanted;
-    if (inv_.args.size() > 1 && wanted_.url().empty()) {
+    import_ = *wanted;
+    if (inv_.args.size() > 1 && import_.url().empty()) {
       file_.emplace("image " + inv_.args[0], inv_.args[1], timeout_ms_);
       if (auto opened = file_->open(); !opened) return finish_with(opened.error());
-      wanted_.set_upload(file_->id());
+      import_.set_upload(file_->id());
     }
-    if (wanted_.tenant().empty()) return ask_name();
-    doing_ = work::level;
+    if (import_.tenant().empty()) return check_name();
+    stage_ = stage::level;
     return send_one(build::local_status(timeout_ms_));
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
-    switch (doing_) {
-      case work::level:
-        return take_level(result_of(r));
-      case work::name:
-        return take_name(result_of(r));
-      case work::permissions:
-        return take_permissions(result_of(r));
-      case work::upload:
+    switch (stage_) {
+      case stage::level:
+        return on_level(result_of(r));
+      case stage::name:
+        return on_name(result_of(r));
+      case stage::permissions:
+        return on_permissions(result_of(r));
+      case stage::upload:
         if (auto next = file_->on_reply(r)) return std::move(*next);
         return file_->end().ok() ? begin_job(file_->node()) : finish_with(file_->end());
-      case work::job:
+      case stage::job:
         break;
     }
     if (auto next = job_.on_reply(r)) return std::move(*next);
-    return finish_with(file_ ? in_words_of(job_.end(), inv_.args[1]) : job_.end());
+    return finish_with(file_ ? with_local_path(job_.end(), inv_.args[1]) : job_.end());
   }
 
   task::step on_timer(task_clock /*now*/) override {
-    return doing_ == work::job ? job_.on_timer() : file_->on_timer();
+    return stage_ == stage::job ? job_.on_timer() : file_->on_timer();
   }
 
-  std::vector<request> last_words() override {
-    if (doing_ == work::upload) return {job_.end_before_start(file_->node())};
-    return job_.last_words();
+  std::vector<request> cleanup_requests() override {
+    if (stage_ == stage::upload) return {job_.cancel_upload_request(file_->node())};
+    return job_.cleanup_requests();
   }
-  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
+  [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  enum class work : std::uint8_t { level, name, permissions, upload, job };
+  enum class stage : std::uint8_t { level, name, permissions, upload, job };
 
   /// Checks the feature level. A node of an earlier release would ignore --tenant and make the
   /// image visible to all tenants.
-  task::step take_level(command_result got) {
+  task::step on_level(command_result got) {
     if (!got.ok()) return finish_with(std::move(got));
-    if (got.answer->status().level() < permissions_level) return finish_with(members_are_older());
-    return ask_name();
+    if (got.answer->status().level() < permissions_level) return finish_with(feature_level_error());
+    return check_name();
   }
 
-  task::step ask_name() {
-    doing_ = work::name;
+  task::step check_name() {
+    stage_ = stage::name;
     request_context c;
     c.timeout_ms = timeout_ms_;
     pb::Query q;
@@ -86,14 +86,14 @@ class image_add final : public procedure {
     return send_one(build::make_request(frame_kind::query, q, c));
   }
 
-  task::step take_name(command_result got) {
+  task::step on_name(command_result got) {
     if (got.ok())
       return finish_with(result_of(
           make_error(errc::already_exists, "image '" + inv_.args[0] + "' already exists",
                      "choose another name, or run `image delete " + inv_.args[0] + "` first")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     if (!file_) return begin_job({});
-    doing_ = work::permissions;
+    stage_ = stage::permissions;
     request_context c;
     c.timeout_ms = timeout_ms_;
     pb::Query q;
@@ -103,29 +103,29 @@ class image_add final : public procedure {
 
   /// Skips the upload if the caller lacks the required role, so that the node rejects the job
   /// immediately. Nodes of earlier releases have no roles, so a failed query is ignored.
-  task::step take_permissions(const command_result& got) {
+  task::step on_permissions(const command_result& got) {
     const auto is_enough = [&](const pb::Access::Grant& has) {
       return has.role() >= pb::ROLE_OPERATOR &&
-             (has.tenant() == "*" || has.tenant() == wanted_.tenant());
+             (has.tenant() == "*" || has.tenant() == import_.tenant());
     };
     if (got.ok() && std::ranges::none_of(got.answer->caller().grants(), is_enough))
       return begin_job({});
-    doing_ = work::upload;
-    return file_->start({}, job_.purpose_of(wanted_));
+    stage_ = stage::upload;
+    return file_->start({}, job_.purpose_of(import_));
   }
 
   task::step begin_job(node_id on) {
-    doing_ = work::job;
+    stage_ = stage::job;
     pb::JobStart what;
-    *what.mutable_image() = wanted_;
+    *what.mutable_image() = import_;
     what.set_lasts(true);
     return job_.start(std::move(what), on);
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  work doing_ = work::name;
-  pb::ImageImport wanted_;
+  stage stage_ = stage::name;
+  pb::ImageImport import_;
   std::optional<upload> file_;  // unset for a URL or --on-node
   node_job job_;
 };

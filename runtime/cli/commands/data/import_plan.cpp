@@ -21,11 +21,11 @@ namespace {
 using report_row = pb::ImportReport::Row;
 
 // Defaults for a source that is only a disk, without a description of its VM.
-constexpr std::uint64_t unsaid_vcpus = 2;
-constexpr std::uint64_t unsaid_memory_bytes = 2 * limits::GiB;
+constexpr std::uint64_t default_import_vcpus = 2;
+constexpr std::uint64_t default_import_memory_bytes = 2 * limits::GiB;
 
 /// Converts a name to a DNS label: "Web Server (old)" becomes "web-server-old".
-std::string label_like(std::string_view text) {
+std::string to_dns_label(std::string_view text) {
   constexpr std::size_t longest = 55;  // leaves space for the "-diskN" suffix
   std::string out;
   for (const char c : imports::lower(text)) {
@@ -44,7 +44,7 @@ pb::Firmware firmware_for(imports::firmware was) {
       return pb::FIRMWARE_UEFI;
     case imports::firmware::secure:
       return pb::FIRMWARE_SECURE;
-    case imports::firmware::unsaid:
+    case imports::firmware::unspecified:
       break;
   }
   return pb::FIRMWARE_UNKNOWN;
@@ -53,10 +53,10 @@ pb::Firmware firmware_for(imports::firmware was) {
 class import_planner {
  public:
   import_planner(const invocation& i, const imports::source& from)
-      : inv_(i), from_(from), was_(from.vm), spec_(out_.spec) {}
+      : inv_(i), from_(from), source_vm_(from.vm), spec_(out_.spec) {}
 
   tl::expected<import_plan, error> plan() {
-    take_description();
+    import_description();
     const auto described = spec_;
     auto flags = inv_;
     // In fill_spec(), --os applies the defaults for a new Windows installation.
@@ -64,18 +64,18 @@ class import_planner {
     if (auto ok = build::fill_spec(flags, spec_, build::spec_kind::new_vm); !ok)
       return tl::unexpected(ok.error());
     out_.report.set_name(spec_.name());
-    out_.report.set_source(std::string{was_.kind});
+    out_.report.set_source(std::string{source_vm_.kind});
     if (!is_dns_label(spec_.name()))
-      problem({"'" + was_.name + "' cannot be converted to a valid VM name",
+      problem({"'" + source_vm_.name + "' cannot be converted to a valid VM name",
                "specify a NAME after the file"});
-    tell_machine(described);
-    take_identity();
-    take_cards();
-    take_disks();
-    take_limits();
-    for (const auto& r : was_.remarks)
+    report_machine(described);
+    import_identity();
+    import_nics();
+    import_disks();
+    import_limits();
+    for (const auto& r : source_vm_.remarks)
       row(r.is_lost ? report_row::LOST : report_row::TRANSLATED, r.what, r.was, r.becomes);
-    for (const auto& p : was_.problems) problem(p);
+    for (const auto& p : source_vm_.problems) problem(p);
     auto& rows = *out_.report.mutable_rows();
     std::stable_sort(rows.pointer_begin(), rows.pointer_end(),
                      [](const auto* a, const auto* b) { return a->fate() < b->fate(); });
@@ -106,36 +106,38 @@ class import_planner {
     added.set_acceptable(p.is_acceptable);
   }
 
-  void take_description() {
-    spec_.set_name(inv_.arg(1).empty() ? label_like(was_.name) : std::string{inv_.arg(1)});
+  void import_description() {
+    spec_.set_name(inv_.arg(1).empty() ? to_dns_label(source_vm_.name) : std::string{inv_.arg(1)});
     spec_.set_tenant(build::tenant_of(inv_));
     spec_.set_backend(pb::BACKEND_QEMU);
     spec_.set_desired(pb::DESIRED_STOPPED);
     spec_.set_boots_own_disk(true);
     spec_.set_vcpus(static_cast<std::uint32_t>(
-        was_.vcpus == 0 ? unsaid_vcpus : std::min<std::uint64_t>(was_.vcpus, UINT32_MAX)));
-    spec_.set_memory_bytes(was_.memory_bytes == 0 ? unsaid_memory_bytes : was_.memory_bytes);
-    spec_.set_firmware(firmware_for(was_.starts_by));
-    spec_.set_tpm(was_.has_tpm);
-    spec_.set_watchdog(was_.has_watchdog);
+        source_vm_.vcpus == 0 ? default_import_vcpus
+                              : std::min<std::uint64_t>(source_vm_.vcpus, UINT32_MAX)));
+    spec_.set_memory_bytes(source_vm_.memory_bytes == 0 ? default_import_memory_bytes
+                                                        : source_vm_.memory_bytes);
+    spec_.set_firmware(firmware_for(source_vm_.starts_by));
+    spec_.set_tpm(source_vm_.has_tpm);
+    spec_.set_watchdog(source_vm_.has_watchdog);
     const auto os = inv_.value("--os");
-    if (os ? *os == "windows" : was_.is_windows) spec_.set_os(pb::OS_WINDOWS);
-    if (was_.notes.empty()) return;
+    if (os ? *os == "windows" : source_vm_.is_windows) spec_.set_os(pb::OS_WINDOWS);
+    if (source_vm_.notes.empty()) return;
     auto& notes = *spec_.add_labels();
     notes.set_key("notes");
-    notes.set_value(was_.notes);
+    notes.set_value(source_vm_.notes);
     std::ranges::replace(*notes.mutable_value(), '\n', ' ');
     row(report_row::TAKEN, "notes", notes.value(), "label `notes`");
   }
 
-  void tell_machine(const pb::VmSpec& described) {
-    compare("name", was_.name, spec_.name());
-    compare("processors", was_.vcpus == 0 ? "" : std::to_string(was_.vcpus),
+  void report_machine(const pb::VmSpec& described) {
+    compare("name", source_vm_.name, spec_.name());
+    compare("processors", source_vm_.vcpus == 0 ? "" : std::to_string(source_vm_.vcpus),
             std::to_string(spec_.vcpus()));
-    compare("memory", was_.memory_bytes == 0 ? "" : format_size(was_.memory_bytes),
+    compare("memory", source_vm_.memory_bytes == 0 ? "" : format_size(source_vm_.memory_bytes),
             format_size(spec_.memory_bytes()));
-    const auto name = [](const pb::VmSpec& s, const char* unsaid) {
-      return std::string{s.firmware() == pb::FIRMWARE_UNKNOWN ? unsaid : firmware_name(s)};
+    const auto name = [](const pb::VmSpec& s, const char* unspecified) {
+      return std::string{s.firmware() == pb::FIRMWARE_UNKNOWN ? unspecified : firmware_name(s)};
     };
     compare("firmware", name(described, ""), name(spec_, "detected from the disk"));
     if (spec_.watchdog()) row(report_row::TAKEN, "watchdog", "", "resets a hung guest");
@@ -145,21 +147,22 @@ class import_planner {
       row(report_row::TRANSLATED, "drivers", "", "virtio, for disks and NICs");
   }
 
-  void take_identity() {
-    const bool is_known = is_machine_uuid(was_.uuid);
-    if (spec_.uuid().empty() && is_known && !inv_.has("--new-identity")) spec_.set_uuid(was_.uuid);
-    compare("UUID", is_known ? uuid_text(was_.uuid) : "",
+  void import_identity() {
+    const bool is_known = is_machine_uuid(source_vm_.uuid);
+    if (spec_.uuid().empty() && is_known && !inv_.has("--new-identity"))
+      spec_.set_uuid(source_vm_.uuid);
+    compare("UUID", is_known ? uuid_text(source_vm_.uuid) : "",
             spec_.uuid().empty() ? "generated" : uuid_text(spec_.uuid()));
   }
 
-  void take_cards() {
-    if (!was_.cards.empty() && !inv_.has("--network"))
+  void import_nics() {
+    if (!source_vm_.cards.empty() && !inv_.has("--network"))
       problem({"no network is specified for the VM's NICs",
                "add one --network for each NIC: bridge:NAME for a LAN of the hosts, where static "
                "addresses keep working, or default for the cluster's network"});
-    if (was_.cards.empty() && !inv_.has("--network"))
+    if (source_vm_.cards.empty() && !inv_.has("--network"))
       row(report_row::TRANSLATED, "network", "not specified", "default");
-    for (int n = 0; const auto& card : was_.cards) {
+    for (int n = 0; const auto& card : source_vm_.cards) {
       const auto what = "card " + std::to_string(++n);
       const auto was = card.model + (card.model.empty() ? "on " : " on ") + card.network;
       if (inv_.has("--network") && n > spec_.nics_size()) {
@@ -168,24 +171,24 @@ class import_planner {
       }
       pb::NicSpec unplaced;
       auto& nic = n <= spec_.nics_size() ? *spec_.mutable_nics(n - 1) : unplaced;
-      if (nic.mac().empty() && why_no_mac(card.mac).empty() && !inv_.has("--new-identity"))
+      if (nic.mac().empty() && mac_problem(card.mac).empty() && !inv_.has("--new-identity"))
         nic.set_mac(card.mac);
       row(report_row::TRANSLATED, what, was, nic.network().empty() ? "?" : "on " + nic.network());
-      compare("MAC of " + what, hex_of(card.mac, ":"),
-              nic.mac().empty() ? "generated" : hex_of(nic.mac(), ":"));
+      compare("MAC of " + what, hex_encode(card.mac, ":"),
+              nic.mac().empty() ? "generated" : hex_encode(nic.mac(), ":"));
     }
   }
 
   void add_files(const imports::source_disk& disk, pb::ForeignDisk& to) {
     for (const auto& extent : disk.extents) {
-      auto& part = *to.add_extents();
-      part.set_bytes(extent.bytes);
+      auto& planned_extent = *to.add_extents();
+      planned_extent.set_bytes(extent.bytes);
       for (const auto& layer : extent.layers) {
         // Several disks may share a backing file, which is uploaded only once.
         const auto same = std::ranges::find_if(out_.files, [&](const imports::layer& other) {
           return other.file.path == layer.file.path && other.file.offset == layer.file.offset;
         });
-        auto& file = *part.add_layers();
+        auto& file = *planned_extent.add_layers();
         file.set_place(static_cast<std::uint32_t>(same - out_.files.begin()));
         file.set_format(layer.format);
         if (same != out_.files.end()) continue;
@@ -195,7 +198,7 @@ class import_planner {
     }
   }
 
-  void take_disks() {
+  void import_disks() {
     for (int n = 0; const auto& disk : from_.disks) {
       auto& to = *out_.disks.add_disks();
       if (++n > 1) to.set_name(spec_.name() + "-disk" + std::to_string(n));
@@ -212,7 +215,7 @@ class import_planner {
         row(report_row::TRANSLATED, "base of disk " + std::to_string(n), layers[below].file.name,
             "merged into that disk");
     }
-    if (out_.files.empty() && was_.problems.empty())
+    if (out_.files.empty() && source_vm_.problems.empty())
       problem({"all of the VM's disks are empty", "see `help vm create`"});
     if (from_.variables && is_uefi(spec_)) {
       add_files(*from_.variables, *out_.disks.mutable_variables());
@@ -222,18 +225,18 @@ class import_planner {
       add_files(*from_.tpm, *out_.disks.mutable_tpm());
       row(report_row::TAKEN, "TPM", from_.tpm->name,
           "including keys; BitLocker may still ask for its recovery key");
-    } else if (was_.has_tpm) {
+    } else if (source_vm_.has_tpm) {
       row(report_row::LOST, "TPM", "stored keys", spec_.tpm() ? "an empty TPM" : "none");
     }
   }
 
   /// Converts I/O limits. The source has a limit for each disk; the imported disks share the sum of
   /// these limits.
-  void take_limits() {
+  void import_limits() {
     const auto sum = [&](std::uint64_t imports::described_disk::*limit, const char* what) {
       std::uint64_t all = 0;
       bool each = true;
-      for (const auto& disk : was_.disks) {
+      for (const auto& disk : source_vm_.disks) {
         all += std::min<std::uint64_t>(disk.*limit, limits::GiB << 10U);
         each = each && disk.*limit != 0;
       }
@@ -241,7 +244,7 @@ class import_planner {
         row(report_row::LOST, what, "limit on some disks", "see `help disk set`");
       return each ? all : 0;
     };
-    const auto outcome = was_.disks.size() == 1 ? report_row::TAKEN : report_row::TRANSLATED;
+    const auto outcome = source_vm_.disks.size() == 1 ? report_row::TAKEN : report_row::TRANSLATED;
     if (const auto all = sum(&imports::described_disk::iops, "IOPS");
         all != 0 && !spec_.io().has_iops()) {
       spec_.mutable_io()->set_iops(all);
@@ -256,7 +259,7 @@ class import_planner {
 
   const invocation& inv_;
   const imports::source& from_;
-  const imports::description& was_;
+  const imports::description& source_vm_;
   import_plan out_;
   pb::VmSpec& spec_;
 };

@@ -73,7 +73,7 @@ std::optional<std::vector<std::string_view>> parts_of(std::string_view text, std
   return out.size() == n ? std::optional(std::move(out)) : std::nullopt;
 }
 
-error no_place(std::string_view list) {
+error bad_cursor_error(std::string_view list) {
   return make_error(
       errc::invalid_argument, "--after is not a cursor from " + std::string(list),
       "use the `next` value from the previous output, and keep the other flags the same");
@@ -83,12 +83,12 @@ error no_place(std::string_view list) {
 
 /// A VM's sort key: the --sort property, then the tenant and name. Sizes are negated so that the
 /// largest come first.
-struct standing {
+struct vm_sort_key {
   std::int64_t rank = 0;
   std::string_view tenant;
   std::string_view name;
 
-  friend bool operator<(const standing& a, const standing& b) {
+  friend bool operator<(const vm_sort_key& a, const vm_sort_key& b) {
     if (a.rank != b.rank) return a.rank < b.rank;
     return a.tenant != b.tenant ? a.tenant < b.tenant : natural_less(a.name, b.name);
   }
@@ -103,14 +103,14 @@ std::int64_t rank_of(const pb::Vm& vm, std::string_view by) {
   return 0;
 }
 
-std::string list_status_text(const standing& s) {
+std::string list_cursor_text(const vm_sort_key& s) {
   return std::to_string(s.rank) + "/" + std::string(s.tenant) + "/" + std::string(s.name);
 }
 
-std::optional<standing> sort_key_of_text(std::string_view text) {
+std::optional<vm_sort_key> sort_key_of_text(std::string_view text) {
   const auto parts = parts_of(text, 3);
   if (!parts) return std::nullopt;
-  standing out{.tenant = (*parts)[1], .name = (*parts)[2]};
+  vm_sort_key out{.tenant = (*parts)[1], .name = (*parts)[2]};
   const auto* end = (*parts)[0].data() + (*parts)[0].size();
   const auto read = std::from_chars((*parts)[0].data(), end, out.rank);
   return read.ec == std::errc{} && read.ptr == end ? std::optional(out) : std::nullopt;
@@ -140,12 +140,12 @@ class sorted_list final : public procedure {
         found_(limit_of(plan.inv), less{by_}) {}
 
   task::step start(task_clock now) override {
-    until_ = deadline(now, timeout_ms_);
+    deadline_ = deadline(now, timeout_ms_);
     if (const auto checked = inv_.spec->build(inv_, {}); !checked)
       return finish_with(checked.error());
     if (!after_.empty()) {
-      behind_ = sort_key_of_text(after_);
-      if (!behind_) return finish_with(no_place("vm list --sort " + by_));
+      cursor_ = sort_key_of_text(after_);
+      if (!cursor_) return finish_with(bad_cursor_error("vm list --sort " + by_));
     }
     return all_.ask(now, timeout_ms_);
   }
@@ -155,26 +155,26 @@ class sorted_list final : public procedure {
     auto out = all_.page();
     if (!out.ok()) return finish_with(std::move(out));
     for (const auto& vm : out.answer->vms().vms())
-      if (!behind_ || *behind_ < standing_of(vm, by_)) found_.offer(vm);
-    if (!done) return all_.ask(now, until_.left_ms(now));
+      if (!cursor_ || *cursor_ < sort_key_of(vm, by_)) found_.offer(vm);
+    if (!done) return all_.ask(now, deadline_.left_ms(now));
     auto answer = std::make_shared<pb::Answer>();
     auto& items = *answer->mutable_vms();
     for (auto& vm : found_.take()) *items.add_vms() = std::move(vm);
     items.set_truncated(found_.more() || all_.truncated());
     if (found_.more())
-      items.set_next(list_status_text(standing_of(items.vms(items.vms_size() - 1), by_)));
+      items.set_next(list_cursor_text(sort_key_of(items.vms(items.vms_size() - 1), by_)));
     out.answer = std::move(answer);
     return finish_with(std::move(out));
   }
 
  private:
-  static standing standing_of(const pb::Vm& vm, std::string_view by) {
+  static vm_sort_key sort_key_of(const pb::Vm& vm, std::string_view by) {
     return {rank_of(vm, by), vm.spec().tenant(), vm.spec().name()};
   }
   struct less {
     std::string by;
     bool operator()(const pb::Vm& a, const pb::Vm& b) const {
-      return standing_of(a, by) < standing_of(b, by);
+      return sort_key_of(a, by) < sort_key_of(b, by);
     }
   };
 
@@ -182,8 +182,8 @@ class sorted_list final : public procedure {
   const std::uint32_t timeout_ms_;
   const std::string by_;
   const std::string after_;
-  std::optional<standing> behind_;  // parsed from after_
-  deadline until_;
+  std::optional<vm_sort_key> cursor_;  // parsed from after_
+  deadline deadline_;
   pages all_;
   first_items<pb::Vm, less> found_;
 };
@@ -192,15 +192,15 @@ class sorted_list final : public procedure {
 
 /// Sorts disks before leftover files, and each of these groups by tenant and VM name.
 struct disk_less {
-  static auto place_of(const disk_row& d) { return std::tie(d.kept, d.tenant, d.vm, d.id); }
-  bool operator()(const disk_row& a, const disk_row& b) const { return place_of(a) < place_of(b); }
+  static auto key_of(const disk_row& d) { return std::tie(d.kept, d.tenant, d.vm, d.id); }
+  bool operator()(const disk_row& a, const disk_row& b) const { return key_of(a) < key_of(b); }
 };
 
-std::string list_status_text(const disk_row& d) {
+std::string list_cursor_text(const disk_row& d) {
   return std::string(d.kept ? "kept/" : "used/") + d.tenant + "/" + d.vm + "/" + d.id;
 }
 
-std::optional<disk_row> place_of_text(std::string_view text) {
+std::optional<disk_row> disk_of_cursor(std::string_view text) {
   const auto parts = parts_of(text, 4);
   if (!parts || ((*parts)[0] != "kept" && (*parts)[0] != "used")) return std::nullopt;
   return disk_row{.id = std::string((*parts)[3]),
@@ -221,28 +221,29 @@ class disk_list final : public procedure {
         found_(limit_of(plan.inv), {}) {}
 
   task::step start(task_clock now) override {
-    until_ = deadline(now, timeout_ms_);
+    deadline_ = deadline(now, timeout_ms_);
     if (const auto checked = inv_.spec->build(inv_, {}); !checked)
       return finish_with(checked.error());
     if (const auto after = inv_.value("--after"); after && !after->empty()) {
-      behind_ = place_of_text(*after);
-      if (!behind_) return finish_with(no_place("disk list"));
+      cursor_ = disk_of_cursor(*after);
+      if (!cursor_) return finish_with(bad_cursor_error("disk list"));
     }
     return nodes_.ask(now, timeout_ms_);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    if (at_ == stage::detached) return on_detached(r, now);
-    auto& asked = at_ == stage::vms ? vms_ : nodes_;
+    if (stage_ == stage::detached) return on_detached(r, now);
+    auto& asked = stage_ == stage::vms ? vms_ : nodes_;
     const bool done = asked.take(r);
     if (!asked.page().ok()) return finish_with(asked.page());
     const auto& answer = *asked.page().answer;
-    for (const auto& node : answer.nodes().nodes()) add_kept(node);
+    for (const auto& node : answer.nodes().nodes()) add_leftovers(node);
     for (const auto& vm : answer.vms().vms()) offer_disks(vm);
-    if (!done) return asked.ask(now, until_.left_ms(now));
-    if (std::exchange(at_, at_ == stage::nodes ? stage::vms : stage::detached) == stage::nodes)
-      return vms_.ask(now, until_.left_ms(now));
-    return detached_.ask(inv_, now, until_.left_ms(now));
+    if (!done) return asked.ask(now, deadline_.left_ms(now));
+    if (std::exchange(stage_, stage_ == stage::nodes ? stage::vms : stage::detached) ==
+        stage::nodes)
+      return vms_.ask(now, deadline_.left_ms(now));
+    return detached_.ask(inv_, now, deadline_.left_ms(now));
   }
 
  private:
@@ -252,55 +253,56 @@ class disk_list final : public procedure {
     const bool done = detached_.take(r);
     if (!detached_.page().ok()) return finish_with(detached_.page());
     for (const auto& d : detached_.page().answer->disks().items()) offer_disk(shown_disk(d));
-    if (!done) return detached_.ask(inv_, now, until_.left_ms(now));
-    for (const auto& [id, row] : kept_) offer(row);
-    return finish_with(whole());
+    if (!done) return detached_.ask(inv_, now, deadline_.left_ms(now));
+    for (const auto& [id, row] : leftovers_) offer(row);
+    return finish_with(final_result());
   }
 
-  void add_kept(const pb::Node& node) {
-    some_unlisted_ = some_unlisted_ || lists_some_kept(node);
+  void add_leftovers(const pb::Node& node) {
+    some_unlisted_ = some_unlisted_ || has_more_leftovers(node);
     for (const auto& k : node.kept()) {
-      auto& row = kept_[uuid_text(k.id())];
-      if (row.copies.empty())
+      auto& row = leftovers_[uuid_text(k.id())];
+      if (row.replicas.empty())
         row = {.id = uuid_text(k.id()),
                .vm = k.vm(),
                .tenant = k.tenant(),
                .bytes = k.bytes(),
                .disk = k.disk(),
                .kept = true};
-      row.copies.push_back({.node = node.id(), .state = "set aside"});  // released name
+      row.replicas.push_back({.node = node.id(), .state = "set aside"});  // released name
     }
   }
 
   void offer_disks(const pb::Vm& vm) {
     // Firmware disks are hidden, unless one has leftover files that the user may want to delete.
     for (const auto& d : vm.disks())
-      if (!is_firmware(d) || kept_.contains(uuid_text(d.id())))
+      if (!is_firmware(d) || leftovers_.contains(uuid_text(d.id())))
         offer_disk(shown_disk(d, vm.spec().tenant(), vm.spec().name()));
   }
 
   /// Offers a disk, merged with any leftover replicas of it.
   void offer_disk(disk_row row) {
-    if (const auto old = kept_.extract(row.id)) {
-      const auto known = row.copies;
-      std::ranges::copy_if(old.mapped().copies, std::back_inserter(row.copies), [&](const auto& c) {
-        return std::ranges::find(known, c.node, &disk_row::copy::node) == known.end();
-      });
+    if (const auto old = leftovers_.extract(row.id)) {
+      const auto known = row.replicas;
+      std::ranges::copy_if(
+          old.mapped().replicas, std::back_inserter(row.replicas), [&](const auto& c) {
+            return std::ranges::find(known, c.node, &disk_row::replica::node) == known.end();
+          });
     }
     offer(row);
   }
 
   void offer(const disk_row& row) {
-    const auto is_there = [&](const auto& c) { return c.node == node_; };
-    if (node_ != 0 && std::ranges::none_of(row.copies, is_there)) return;
-    if (!behind_ || disk_less{}(*behind_, row)) found_.offer(row);
+    const auto is_on_node = [&](const auto& c) { return c.node == node_; };
+    if (node_ != 0 && std::ranges::none_of(row.replicas, is_on_node)) return;
+    if (!cursor_ || disk_less{}(*cursor_, row)) found_.offer(row);
   }
 
-  command_result whole() {
+  command_result final_result() {
     auto items = std::make_shared<disk_items>();
     items->rows = found_.take();
     items->truncated = found_.more() || vms_.truncated() || nodes_.truncated() || some_unlisted_;
-    if (found_.more()) items->next = list_status_text(items->rows.back());
+    if (found_.more()) items->next = list_cursor_text(items->rows.back());
     auto out = vms_.page();
     out.disks = std::move(items);
     return out;
@@ -309,14 +311,14 @@ class disk_list final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const std::uint64_t node_ = parse_unsigned(inv_.value("--node").value_or("")).value_or(0);
-  std::optional<disk_row> behind_;  // parsed from --after
-  deadline until_;
+  std::optional<disk_row> cursor_;  // parsed from --after
+  deadline deadline_;
   pages nodes_;
   pages vms_;
   detached_disks detached_;
-  stage at_ = stage::nodes;
+  stage stage_ = stage::nodes;
   // Leftover files by id that match no disk seen so far.
-  std::map<std::string, disk_row, std::less<>> kept_;
+  std::map<std::string, disk_row, std::less<>> leftovers_;
   bool some_unlisted_ = false;  // A node has more leftover files than it lists.
   first_items<disk_row, disk_less> found_;
 };

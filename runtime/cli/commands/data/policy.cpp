@@ -138,7 +138,7 @@ checked read_time(std::string_view text, P& to) {
 checked read_days(std::string_view text, P& to) {
   constexpr std::array<std::string_view, 7> days{"monday", "tuesday",  "wednesday", "thursday",
                                                  "friday", "saturday", "sunday"};
-  const auto place_of = [&](std::string_view day) {
+  const auto index_of_day = [&](std::string_view day) {
     const auto* found = std::ranges::find_if(
         days, [day](std::string_view whole) { return day.size() >= 3 && whole.starts_with(day); });
     return static_cast<unsigned>(found - days.begin());
@@ -147,8 +147,8 @@ checked read_days(std::string_view text, P& to) {
   for (const auto& part : comma_parts(text)) {
     const std::string range = part == "daily" ? "mon-sun" : part;
     const auto dash = range.find('-');
-    const auto first = place_of(range.substr(0, dash));
-    const auto last = dash == std::string::npos ? first : place_of(range.substr(dash + 1));
+    const auto first = index_of_day(range.substr(0, dash));
+    const auto last = dash == std::string::npos ? first : index_of_day(range.substr(dash + 1));
     if (first == days.size() || last == days.size())
       return refuse("--on: " + build::quoted(part) + " is not a day of the week",
                     "such as mon-fri, sat,sun or daily");
@@ -229,7 +229,7 @@ checked read_switch(std::string_view text, P& to) {
 }
 
 /// Parses --label, --vm and --all. Any of them replaces the policy's whole selection of VMs.
-checked read_choice(const invocation& i, pb::PolicySet& to) {
+checked read_selection(const invocation& i, pb::PolicySet& to) {
   const bool names_some = i.has("--label") || i.has("--vm");
   if (names_some && i.has("--all")) return refuse("--all cannot be combined with --label or --vm");
   if (!names_some && !i.has("--all")) return {};
@@ -255,7 +255,7 @@ checked read_choice(const invocation& i, pb::PolicySet& to) {
 /// Parses the flags. Given values replace those in `to`.
 checked read_flags(const invocation& i, pb::PolicySet& to) {
   auto& policy = *to.mutable_policy();
-  checked ok = read_choice(i, to);
+  checked ok = read_selection(i, to);
   const auto read = [&](std::string_view flag, int field, const auto& reader) {
     const auto text = i.value(flag);
     if (!ok || !text) return;
@@ -277,9 +277,9 @@ checked read_flags(const invocation& i, pb::PolicySet& to) {
   });
   // Only inline secrets are set here. A secrets file is read once, by the procedure that tests the
   // target.
-  if (const auto carried = i.texts.find(i.value("--secrets").value_or(""));
-      carried != i.texts.end())
-    to.set_secrets(carried->second);
+  if (const auto inline_text = i.texts.find(i.value("--secrets").value_or(""));
+      inline_text != i.texts.end())
+    to.set_secrets(inline_text->second);
   return ok;
 }
 
@@ -291,7 +291,7 @@ checked check_policy_name(const invocation& i) {
 // ---------------------------------------------------------------- requests
 
 /// Sets a new policy's action and the defaults for that action.
-checked begin_policy(const invocation& i, P& policy) {
+checked init_policy(const invocation& i, P& policy) {
   const auto action = i.value("--do").value_or("backup");
   const auto known = split_choices(policy_create_flags.front().choices);
   const auto found = std::ranges::find(known, action);
@@ -300,7 +300,7 @@ checked begin_policy(const invocation& i, P& policy) {
   policy.set_action(static_cast<P::Action>(found - known.begin()));
   policy.set_tenant(i.value("--tenant").value_or(std::string{default_tenant}));
   policy.set_minute(2 * 60);
-  if (!i.has("--zone")) policy.set_zone(calendar::own_zone());
+  if (!i.has("--zone")) policy.set_zone(calendar::local_zone_name());
   if (!i.has("--label") && !i.has("--vm") && !i.has("--all"))
     return refuse("the policy must select VMs", "add --label K=V, --vm NAME or --all");
   if (policy.action() != P::BACKUP && (i.has("--to") || i.has("--secrets")))
@@ -324,7 +324,7 @@ tl::expected<pb::Command, error> change_of(const invocation& i) {
   auto& change = *(is_new ? command.mutable_policy_create() : command.mutable_policy_set());
   auto& policy = *change.mutable_policy();
   auto ok = check_policy_name(i);
-  if (ok && is_new) ok = begin_policy(i, policy);
+  if (ok && is_new) ok = init_policy(i, policy);
   if (ok) ok = read_flags(i, change);
   if (!ok) return tl::unexpected(ok.error());
   policy.set_name(i.args[0]);
@@ -342,7 +342,7 @@ result change_policy(const invocation& i, const request_context& c) {
   return change_of(i).map([&](pb::Command made) { return propose(frame_kind::command, made, c); });
 }
 
-result about_policy(const invocation& i, const request_context& c) {
+result run_or_delete_policy(const invocation& i, const request_context& c) {
   if (auto ok = check_policy_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   if (i.spec->verb == "run")
@@ -397,10 +397,10 @@ class before_command : public procedure {
 
 /// Tests the target before the policy is stored, so that a wrong passphrase or a missing directory
 /// is reported now and not at the first scheduled run.
-class first_contact final : public before_command {
+class target_check final : public before_command {
  public:
-  explicit first_contact(const procedure_plan& plan)
-      : before_command(plan), errand_(plan.timeout_ms) {}
+  explicit target_check(const procedure_plan& plan)
+      : before_command(plan), target_request_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override {
     auto made = change_of(inv_);
@@ -417,11 +417,11 @@ class first_contact final : public before_command {
       auto got = result_of(r);
       return got.ok() ? contact(got.answer->policies(), now) : finish_with(std::move(got));
     }
-    if (auto next = errand_.on_reply(r)) return std::move(*next);
-    return errand_.end().ok() ? propose_it(now) : finish_with(errand_.end());
+    if (auto next = target_request_.on_reply(r)) return std::move(*next);
+    return target_request_.end().ok() ? send_command(now) : finish_with(target_request_.end());
   }
 
-  task::step on_timer(task_clock /*now*/) override { return errand_.on_timer(); }
+  task::step on_timer(task_clock /*now*/) override { return target_request_.on_timer(); }
 
  private:
   task::step contact(const pb::PolicyItems& known, task_clock now) {
@@ -429,7 +429,7 @@ class first_contact final : public before_command {
     const auto own = std::ranges::find(known.items(), inv_.args[0], &P::name);
     // The name is taken (create) or unknown (set). Let the cluster report that, and leave the
     // target untouched.
-    if ((own == known.items().end()) != is_new) return propose_it(now);
+    if ((own == known.items().end()) != is_new) return send_command(now);
     if (!is_new && own->action() != P::BACKUP)
       return finish_with(refuse("--to and --secrets are only for backup policies").value());
     if (!inv_.has("--to")) inv_.flags["--to"] = {own->url()};
@@ -444,26 +444,26 @@ class first_contact final : public before_command {
               .value());
     auto& change = *(is_new ? command_.mutable_policy_create() : command_.mutable_policy_set());
     change.set_secrets(target->secrets());
-    pb::StoreErrand errand;
-    *errand.mutable_target() = *target;
+    pb::StoreErrand store_request;
+    *store_request.mutable_target() = *target;
     // If a known target is empty, it is not mounted, so do not initialise it again.
-    errand.mutable_contact()->set_may_create(!is_known);
-    return errand_.start(std::move(errand));
+    store_request.mutable_contact()->set_may_create(!is_known);
+    return target_request_.start(std::move(store_request));
   }
 
-  task::step propose_it(task_clock now) {
+  task::step send_command(task_clock now) {
     is_proposed_ = true;
     return send_one(propose(frame_kind::command, command_, context(now)));
   }
 
   pb::Command command_;
-  target_request errand_;
+  target_request target_request_;
   bool is_proposed_ = false;
 };
 
-class forgetting final : public before_command {
+class forget_confirmation final : public before_command {
  public:
-  explicit forgetting(const procedure_plan& plan) : before_command(plan) {}
+  explicit forget_confirmation(const procedure_plan& plan) : before_command(plan) {}
 
   task::step start(task_clock now) override {
     if (const auto whole = forget_target(inv_, context(now)); !whole)
@@ -473,7 +473,7 @@ class forgetting final : public before_command {
                 "The backups on this target cannot be read without the passphrase. Remove the "
                 "stored secrets?"};
   }
-  task::step on_choice(bool agreed, task_clock now) override {
+  task::step on_confirmation(bool agreed, task_clock now) override {
     return agreed ? send_one(forget_target(inv_, context(now)))
                   : finish_with(make_error(errc::cancelled, "nothing was done"));
   }
@@ -482,14 +482,14 @@ class forgetting final : public before_command {
   }
 };
 
-std::unique_ptr<procedure> make_contact(const procedure_plan& plan) {
+std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
   if (!plan.inv.has("--to") && !plan.inv.has("--secrets")) return nullptr;
-  return std::make_unique<first_contact>(plan);
+  return std::make_unique<target_check>(plan);
 }
 
-std::unique_ptr<procedure> make_forgetting(const procedure_plan& plan) {
+std::unique_ptr<procedure> make_forget_confirmation(const procedure_plan& plan) {
   if (plan.who != caller::person || plan.inv.has("--yes")) return nullptr;
-  return std::make_unique<forgetting>(plan);
+  return std::make_unique<forget_confirmation>(plan);
 }
 
 }  // namespace
@@ -500,24 +500,24 @@ const resource& policy_resource() {
           {{"policy", "create", new_policy_arg, policy_create_flags,
             "schedule backups, snapshots, starts or stops of VMs",
             "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
-            action::request, change_policy, make_contact},
+            action::request, change_policy, make_target_check},
            {"policy", "set", policy_arg, policy_set_flags,
             "change, pause or resume a policy, or set its secrets",
-            "policy set nightly --keep 14d,6m", action::request, change_policy, make_contact},
+            "policy set nightly --keep 14d,6m", action::request, change_policy, make_target_check},
            {"policy", "show", policy_arg, policy_show_flags,
             "show a policy and the status of each of its VMs", "policy show nightly",
             action::request, show_policy},
            {"policy", "list", no_args, policy_list_flags, "list all policies and their problems",
             "policy list", action::request, list_policies},
            {"policy", "run", policy_arg, no_flags, "run a policy now, in addition to its schedule",
-            "policy run nightly", action::request, about_policy},
+            "policy run nightly", action::request, run_or_delete_policy},
            {"policy", "delete", policy_arg, no_flags,
             "delete a policy; its backups and snapshots are kept", "policy delete nightly",
-            action::request, about_policy},
+            action::request, run_or_delete_policy},
            {"policy", "forget", target_arg, forget_flags,
             "remove the stored secrets of an unused backup target", "policy forget /mnt/backups",
-            action::request, forget_target, make_forgetting}},
-      .views = {policy_answers()}};
+            action::request, forget_target, make_forget_confirmation}},
+      .views = {policies_view()}};
   return all;
 }
 

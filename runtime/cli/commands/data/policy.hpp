@@ -11,7 +11,7 @@
 
 namespace blixard::cli {
 
-[[nodiscard]] view policy_answers();
+[[nodiscard]] view policies_view();
 /// Adds the lines of `vm show` about the VM's scheduled backups, snapshots, starts and stops.
 void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f);
 [[nodiscard]] json policies_json(const pb::Vm& vm);

@@ -18,17 +18,17 @@ namespace {
 using P = pb::Policy;
 
 template <std::size_t N>
-std::string word_at(const std::array<std::string_view, N>& words, int place) {
+std::string name_at(const std::array<std::string_view, N>& words, int place) {
   const auto at = static_cast<std::size_t>(place);
   return std::string{at < N ? words[at] : "unknown"};
 }
-std::string action_word(P::Action a) {
-  return word_at<4>({"backup", "snapshot", "start", "stop"}, a);
+std::string policy_action_name(P::Action a) {
+  return name_at<4>({"backup", "snapshot", "start", "stop"}, a);
 }
-std::string standing_word(const pb::Cover& c) {
-  return word_at<4>({"never", "good", "failing", "late"}, c.standing());
+std::string cover_state_name(const pb::Cover& c) {
+  return name_at<4>({"never", "good", "failing", "late"}, c.standing());
 }
-bool keeps_some(P::Action a) { return a == P::BACKUP || a == P::SNAPSHOT; }
+bool has_retention(P::Action a) { return a == P::BACKUP || a == P::SNAPSHOT; }
 
 void append(std::string& to, std::string_view between, const std::string& more) {
   if (!to.empty() && !more.empty()) to += between;
@@ -89,7 +89,7 @@ std::vector<std::string> selector_texts(const P& p) {
 // ---------------------------------------------------------------- text
 
 /// Describes the selected VMs, such as "env=prod", "web, db of shop" or "all VMs of all tenants".
-std::string choice_text(const P& p) {
+std::string selection_text(const P& p) {
   std::string out;
   for (const auto& vm : p.vms()) append(out, ", ", vm);
   for (const auto& label : selector_texts(p)) append(out, " ", printable(label));
@@ -109,7 +109,7 @@ std::string next_text(const P& p) {
 
 /// Returns text such as "40 good, 1 late".
 std::string counts_text(const P& p) {
-  if (!keeps_some(p.action())) return {};
+  if (!has_retention(p.action())) return {};
   std::string out;
   const auto add = [&](std::uint64_t n, const char* what) {
     if (n != 0) append(out, ", ", std::to_string(n) + what);
@@ -129,7 +129,7 @@ std::string subject_of(const pb::Cover& c) {
 
 /// Describes the VM's problem or warning, and its running or next attempt. Empty if there is
 /// nothing to report.
-std::string remark_of(const pb::Cover& c, const node_names& names) {
+std::string cover_note_text(const pb::Cover& c, const node_names& names) {
   std::string out = printable(c.trouble().empty() ? c.warning() : c.trouble());
   if (c.has_running())
     append(out, "; ",
@@ -148,7 +148,7 @@ std::string cover_text(const pb::Cover& c, const node_names& names) {
   if (c.standing() == pb::Cover::LATE) out = "LATE since " + format_utc(c.late_ms());
   if (c.standing() == pb::Cover::FAILING) out = "FAILING";
   append(out, "; ", c.good_ms() == 0 ? "none yet" : "last good " + format_utc(c.good_ms()));
-  append(out, "; ", remark_of(c, names));
+  append(out, "; ", cover_note_text(c, names));
   return out;
 }
 
@@ -167,7 +167,7 @@ std::string test_text(const pb::Cover& c) {
 /// Warns about a selection that matches too few VMs. A misspelt name or label is not an error,
 /// because the VM may be created later.
 std::string missing_text(const P& p) {
-  if (!keeps_some(p.action()) || p.has_sweep()) return {};
+  if (!has_retention(p.action()) || p.has_sweep()) return {};
   const auto& n = p.counts();
   const auto taken = n.never() + n.good() + n.failing() + n.late();
   const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
@@ -193,8 +193,8 @@ std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
   text_table table({"POLICY", "ACTION", "WHEN", "NEXT", "VMS"});
   std::string below;
   for (const auto& p : all.items()) {
-    table.add({p.name(), action_word(p.action()), when_text(p), next_text(p),
-               keeps_some(p.action()) ? counts_text(p) : choice_text(p)});
+    table.add({p.name(), policy_action_name(p.action()), when_text(p), next_text(p),
+               has_retention(p.action()) ? counts_text(p) : selection_text(p)});
     below += warnings_of(p);
     if (p.lacks_secrets()) continue;
     if (p.state().standing() >= pb::Cover::FAILING)
@@ -213,8 +213,8 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
   const auto& p = page.items(0);
   text_fields f;
   f.add("policy", p.name());
-  f.add("action", action_word(p.action()));
-  f.add("selects", choice_text(p));
+  f.add("action", policy_action_name(p.action()));
+  f.add("selects", selection_text(p));
   f.add("schedule", when_text(p));
   f.add("last run", p.due_ms() == 0 ? "" : calendar::local_text(p.zone(), p.due_ms()));
   f.add("next run", next_text(p));
@@ -224,7 +224,7 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
         p.upload_kib() == 0
             ? ""
             : "at most " + format_size(std::uint64_t{p.upload_kib()} * 1024) + " per second");
-  if (keeps_some(p.action()))
+  if (has_retention(p.action()))
     f.add("time limit", run_limit::text_of(run_limit::seconds_of(p)) + " for each VM");
   if (p.action() == P::BACKUP) {
     f.add("test", !p.tests()           ? "off"
@@ -235,23 +235,23 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
   f.add("VMs", counts_text(p));
   text_table table({"VM", "STATE", "LAST GOOD", "TEST", "NOTE"});
   for (const auto& c : p.covers())
-    table.add({subject_of(c), standing_word(c), format_utc(c.good_ms()),
+    table.add({subject_of(c), cover_state_name(c), format_utc(c.good_ms()),
                !c.has_test()                                  ? "-"
                : c.test().verdict() == pb::BackupTest::PASSED ? "passed"
                                                               : "failed",
-               remark_of(c, names)});
+               cover_note_text(c, names)});
   return f.str() + warnings_of(p) + (table.empty() ? "" : "\n" + table.str()) +
-         more_text(page.truncated(), page.next());
+         truncation_note(page.truncated(), page.next());
 }
 
 std::string changed_text(const P& p, const invocation& inv) {
   if (inv.spec->verb == "run")
     return p.name() + " has started: " +
-           (keeps_some(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
+           (has_retention(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
            " shows the progress\n";
-  std::string out = p.name() + ": " + action_word(p.action()) + " of " + choice_text(p) + ", " +
-                    (p.weekdays() == 0 ? "daily " : "") + when_text(p);
-  if (keeps_some(p.action())) out += ", keeps " + keep_text(p.keep());
+  std::string out = p.name() + ": " + policy_action_name(p.action()) + " of " + selection_text(p) +
+                    ", " + (p.weekdays() == 0 ? "daily " : "") + when_text(p);
+  if (has_retention(p.action())) out += ", keeps " + keep_text(p.keep());
   out += p.paused() ? "; paused\n" : "\n";
   if (inv.spec->verb == "create" && p.action() == P::BACKUP)
     out +=
@@ -264,7 +264,7 @@ std::string changed_text(const P& p, const invocation& inv) {
 // ---------------------------------------------------------------- JSON
 
 json test_json(const pb::BackupTest& t) {
-  return {{"result", word_at<3>({"not_tried", "passed", "failed"}, t.verdict())},
+  return {{"result", name_at<3>({"not_tried", "passed", "failed"}, t.verdict())},
           {"time_ms", t.time_ms()},
           {"taken_ms", t.taken_ms()},
           {"reason", t.reason()}};
@@ -272,10 +272,10 @@ json test_json(const pb::BackupTest& t) {
 
 json cover_json(const pb::Cover& c) {
   return {{"policy", c.policy()},
-          {"do", action_word(c.action())},
+          {"do", policy_action_name(c.action())},
           {"tenant", c.tenant()},
           {"vm", c.vm()},
-          {"state", keeps_some(c.action()) ? standing_word(c) : ""},
+          {"state", has_retention(c.action()) ? cover_state_name(c) : ""},
           {"good_ms", c.good_ms()},
           {"late_ms", c.late_ms()},
           {"trouble", c.trouble()},
@@ -298,7 +298,7 @@ json policy_json(const P& p) {
   const auto& n = p.counts();
   return {{"name", p.name()},
           {"tenant", p.tenant()},
-          {"do", action_word(p.action())},
+          {"do", policy_action_name(p.action())},
           {"labels", json(selector_texts(p))},
           {"vms", json(std::vector(p.vms().begin(), p.vms().end()))},
           {"at", time_of_day(p)},
@@ -307,7 +307,7 @@ json policy_json(const P& p) {
           {"keep", keep_text(p.keep())},
           {"to", p.url()},
           {"limit_upload_bytes", std::uint64_t{p.upload_kib()} * 1024},
-          {"time_limit_seconds", keeps_some(p.action()) ? run_limit::seconds_of(p) : 0U},
+          {"time_limit_seconds", has_retention(p.action()) ? run_limit::seconds_of(p) : 0U},
           {"tests", p.tests()},
           {"expect", p.expect()},
           {"paused", p.paused()},
@@ -328,7 +328,7 @@ json policy_json(const P& p) {
 
 }  // namespace
 
-view policy_answers() {
+view policies_view() {
   return {pb::Answer::kPoliciesFieldNumber,
           [](const command_result& r, const invocation& inv, std::size_t) {
             const auto& all = r.answer->policies();
@@ -354,11 +354,11 @@ view policy_answers() {
 
 void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f) {
   for (const auto& c : vm.policies()) {
-    if (!keeps_some(c.action())) {
+    if (!has_retention(c.action())) {
       f.add(c.action() == P::START ? "started by" : "stopped by", "policy " + c.policy());
       continue;
     }
-    f.add(action_word(c.action()), "policy " + c.policy() + ": " + cover_text(c, names));
+    f.add(policy_action_name(c.action()), "policy " + c.policy() + ": " + cover_text(c, names));
     f.add("backup test", test_text(c));
   }
 }

@@ -36,14 +36,14 @@ constexpr std::uint32_t memory_level = 2;
 constexpr std::array snapshot_list_flags{limit, after, stale};
 
 /// Returns the full name under which the cluster stores the snapshot.
-tl::expected<std::string, error> whole_name(const invocation& i, std::string_view name) {
+tl::expected<std::string, error> full_snapshot_name(const invocation& i, std::string_view name) {
   if (is_dns_label(name)) return std::string{name};
-  if (const auto with_vm = snapshot_meant(i, name)) return with_vm->text();
+  if (const auto with_vm = parse_snapshot_arg(i, name)) return with_vm->text();
   return refuse(build::quoted(name) + " is not a name", label_hint(name));
 }
 
 /// A snapshot's full name, and the VM that it belongs to.
-struct wanted_snapshot {
+struct snapshot_ref {
   std::string tenant;
   std::string vm;
   std::string name;
@@ -51,24 +51,24 @@ struct wanted_snapshot {
 
 /// Parses "VM SNAPSHOT" or "VM@SNAPSHOT". In the second form the name is scoped to the VM, so
 /// several VMs can use the same name.
-tl::expected<wanted_snapshot, error> snapshot_named_in(const invocation& i) {
+tl::expected<snapshot_ref, error> snapshot_named_in(const invocation& i) {
   if (i.args.size() > 1) {
-    const auto name = check_vm(i).and_then([&] { return whole_name(i, i.arg(1)); });
+    const auto name = check_vm(i).and_then([&] { return full_snapshot_name(i, i.arg(1)); });
     if (!name) return tl::unexpected(name.error());
     // Saved memory belongs to one tenant, so such a snapshot never gets a cluster-wide name.
     if (i.has("--memory") && is_dns_label(*name))
-      return wanted_snapshot{tenant_of(i), i.args[0],
-                             snapshot_name{tenant_of(i), i.args[0], *name}.text()};
-    return wanted_snapshot{tenant_of(i), i.args[0], *name};
+      return snapshot_ref{tenant_of(i), i.args[0],
+                          snapshot_name{tenant_of(i), i.args[0], *name}.text()};
+    return snapshot_ref{tenant_of(i), i.args[0], *name};
   }
-  const auto whole = snapshot_meant(i, i.arg(0));
+  const auto whole = parse_snapshot_arg(i, i.arg(0));
   if (!whole)
     return refuse(build::quoted(i.arg(0)) + " is not of the form VM@SNAPSHOT",
                   "include the VM's name, such as web@before-update");
   if (i.has("--tenant") && whole->tenant != tenant_of(i))
     return refuse(build::quoted(i.arg(0)) + " is not a snapshot of tenant " + tenant_of(i),
                   "omit either --tenant or the tenant in the name");
-  return wanted_snapshot{whole->tenant, whole->vm, whole->text()};
+  return snapshot_ref{whole->tenant, whole->vm, whole->text()};
 }
 
 /// Validates the command line. The procedure below does the actual work.
@@ -89,60 +89,60 @@ class snapshot_create final : public procedure {
   explicit snapshot_create(const procedure_plan& plan)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
-        wanted_(snapshot_named_in(plan.inv)),
+        snapshot_(snapshot_named_in(plan.inv)),
         job_("snapshot " + plan.inv.args.back(), timeout_ms_) {}
 
   task::step start(task_clock /*now*/) override {
-    if (!wanted_) return finish_with(wanted_.error());
+    if (!snapshot_) return finish_with(snapshot_.error());
     // Check the feature level first: a node of an earlier release would silently omit the memory.
-    return asks_level_ ? send_one(local_status(timeout_ms_)) : look_for_name();
+    return checks_level_ ? send_one(local_status(timeout_ms_)) : check_name();
   }
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
-    if (asks_level_ && which == 0) {
+    if (checks_level_ && which == 0) {
       auto status = result_of(r);
       if (!status.ok()) return finish_with(std::move(status));
-      return status.answer->status().level() < memory_level ? finish_with(members_are_older())
-                                                            : look_for_name();
+      return status.answer->status().level() < memory_level ? finish_with(feature_level_error())
+                                                            : check_name();
     }
-    if (which > (asks_level_ ? 1U : 0U)) {
+    if (which > (checks_level_ ? 1U : 0U)) {
       auto next = job_.on_reply(r);
       return next ? std::move(*next) : finish_with(job_.end());
     }
     auto got = result_of(r);
     if (got.ok())
-      return finish_with(
-          result_of(make_error(errc::already_exists, "image '" + wanted_->name + "' already exists",
-                               !is_dns_label(wanted_->name)
-                                   ? "choose another name, or delete the existing snapshot first"
-                                   : "`snapshot create " + wanted_->vm + "@" + wanted_->name +
-                                         "` uses that name for this VM only")));
+      return finish_with(result_of(
+          make_error(errc::already_exists, "image '" + snapshot_->name + "' already exists",
+                     !is_dns_label(snapshot_->name)
+                         ? "choose another name, or delete the existing snapshot first"
+                         : "`snapshot create " + snapshot_->vm + "@" + snapshot_->name +
+                               "` uses that name for this VM only")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     what.set_lasts(true);
     auto& take = *what.mutable_snapshot();
-    take.set_tenant(wanted_->tenant);
-    take.set_vm(wanted_->vm);
-    take.set_name(wanted_->name);
+    take.set_tenant(snapshot_->tenant);
+    take.set_vm(snapshot_->vm);
+    take.set_name(snapshot_->name);
     take.set_memory(inv_.has("--memory"));
     return job_.start(std::move(what), {});
   }
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
-  std::vector<request> last_words() override { return job_.last_words(); }
-  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
+  std::vector<request> cleanup_requests() override { return job_.cleanup_requests(); }
+  [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
-  [[nodiscard]] task::step look_for_name() const {
+  [[nodiscard]] task::step check_name() const {
     pb::Query q;
-    q.set_image_show(wanted_->name);
+    q.set_image_show(snapshot_->name);
     request_context c;
     c.timeout_ms = timeout_ms_;
     return send_one(make_request(frame_kind::query, q, c));
   }
 
   const invocation inv_;
-  const bool asks_level_ = inv_.has("--memory");
+  const bool checks_level_ = inv_.has("--memory");
   const std::uint32_t timeout_ms_;
-  const tl::expected<wanted_snapshot, error> wanted_;
+  const tl::expected<snapshot_ref, error> snapshot_;
   node_job job_;
 };
 
@@ -163,7 +163,7 @@ result restore(const invocation& i, const request_context& c) {
 }
 
 result delete_snapshot(const invocation& i, const request_context& c) {
-  const auto name = whole_name(i, i.arg(0));
+  const auto name = full_snapshot_name(i, i.arg(0));
   if (!name) return tl::unexpected(name.error());
   pb::Command command;
   command.set_image_delete(*name);
@@ -189,11 +189,12 @@ std::vector<pb::Image> snapshots_in(const pb::ImageItems& images) {
 
 std::string snapshots_text(const pb::ImageItems& images, const node_names& names) {
   const auto snapshots = snapshots_in(images);
-  if (snapshots.empty()) return "no snapshots\n" + more_text(images.truncated(), images.next());
-  const bool some_memory = std::ranges::any_of(snapshots, &pb::Image::has_memory);
+  if (snapshots.empty())
+    return "no snapshots\n" + truncation_note(images.truncated(), images.next());
+  const bool any_memory = std::ranges::any_of(snapshots, &pb::Image::has_memory);
   constexpr std::ptrdiff_t memory_column = 4;
   std::vector<std::string> titles{"SNAPSHOT", "VM", "TAKEN", ">DISK", "FROZEN", "NODES"};
-  if (some_memory) titles.insert(titles.begin() + memory_column, ">MEMORY");
+  if (any_memory) titles.insert(titles.begin() + memory_column, ">MEMORY");
   text_table table(std::move(titles));
   for (const auto& one : snapshots) {
     std::vector<std::string> cells{
@@ -203,12 +204,12 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
         format_size(one.files(0).disk_bytes()),
         dash_if(one.has_memory(), one.source().frozen() ? "yes" : "no"),
         dash_if(one.files(0).nodes().empty(), names.of(one.files(0).nodes()))};
-    if (some_memory)
+    if (any_memory)
       cells.insert(cells.begin() + memory_column,
                    dash_if(!one.has_memory(), format_size(one.memory().memory_bytes())));
     table.add(std::move(cells));
   }
-  return table.str() + more_text(images.truncated(), images.next());
+  return table.str() + truncation_note(images.truncated(), images.next());
 }
 
 }  // namespace

@@ -15,24 +15,24 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t errand_pause_ms = 100;
-constexpr int errand_lost_max = 30;
+constexpr std::uint32_t target_poll_ms = 100;
+constexpr int target_lost_replies_max = 30;
 
 /// Prompts for the secrets, and returns them in the format of a secrets file. If the target may be
 /// new, the passphrase must be entered twice.
-tl::expected<std::string, error> typed_secrets(const backup_target& place, bool may_be_new) {
+tl::expected<std::string, error> prompt_for_secrets(const backup_target& place, bool may_be_new) {
   if (place.is == backup_target::kind::sftp)
     return build::refuse("an SFTP private key cannot be entered at a prompt",
                          "specify a file, or pipe the secrets to standard input");
   std::string out;
   const auto add = [&](const std::string& name, std::string_view question) {
-    auto line = ask_hidden_line(question);
+    auto line = prompt_for_secret(question);
     out += name + "='" + line.value_or("") + "'\n";
     return line;
   };
   const auto passphrase = add("RESTIC_PASSWORD", "passphrase (hidden): ");
   const auto again =
-      passphrase && may_be_new ? ask_hidden_line("repeat the passphrase: ") : passphrase;
+      passphrase && may_be_new ? prompt_for_secret("repeat the passphrase: ") : passphrase;
   if (again && again != passphrase) return build::refuse("the passphrases do not match");
   if (again &&
       (place.is != backup_target::kind::s3 ||
@@ -43,12 +43,13 @@ tl::expected<std::string, error> typed_secrets(const backup_target& place, bool 
 
 tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name,
                                             const backup_target& place) {
-  if (const auto carried = i.texts.find(name); carried != i.texts.end()) return carried->second;
+  if (const auto inline_text = i.texts.find(name); inline_text != i.texts.end())
+    return inline_text->second;
   if (name.starts_with("RESTIC_PASSWORD="))  // reject it here: a later error would print it
     return build::refuse("expected a file name, not the passphrase itself",
                          "`--secrets -` prompts for the passphrase");
   const bool is_input = name == "-";
-  if (is_input && ::isatty(STDIN_FILENO) != 0) return typed_secrets(place, i.has("--to"));
+  if (is_input && ::isatty(STDIN_FILENO) != 0) return prompt_for_secrets(place, i.has("--to"));
   const auto path = is_input ? "/dev/stdin" : expand_home(name, home_directory());
   return read_named_file(path, target_secrets_max_bytes).map_error([&](const error& e) {
     return make_error(errc::invalid_argument, path + ": " + e.message);
@@ -68,33 +69,33 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   out.set_url(place->url);
   if (!file) return out;
   const auto secrets = secrets_in(i, *file, *place);
-  const auto whole = secrets.and_then([&](const auto& text) { return parse_target(*url, text); });
-  if (!whole) return build::at_flag(secrets_flag.name, whole.error());
+  const auto parsed = secrets.and_then([&](const auto& text) { return parse_target(*url, text); });
+  if (!parsed) return build::at_flag(secrets_flag.name, parsed.error());
   out.set_secrets(*secrets);
   return out;
 }
 
 task::step target_request::start(pb::StoreErrand what) {
   what.set_id(random_bits());
-  *question_.mutable_store_errand() = std::move(what);
+  *query_.mutable_store_errand() = std::move(what);
   return on_timer();
 }
 
 task::step target_request::on_timer() const {
-  return send_one(ask_node(question_, on_, timeout_ms_));
+  return send_one(node_query(query_, node_, timeout_ms_));
 }
 
 std::optional<task::step> target_request::on_reply(const reply& r) {
   auto got = result_of(r);
-  const task::step wait{.what = task::step::kind::wait, .wait_ms = errand_pause_ms};
-  if (is_passing(got) && on_ && ++lost_ <= errand_lost_max) return wait;
+  const task::step wait{.what = task::step::kind::wait, .wait_ms = target_poll_ms};
+  if (is_transient_failure(got) && node_ && ++lost_ <= target_lost_replies_max) return wait;
   if (!got.ok() || got.answer->store_report().ended()) {
     end_ = std::move(got);
     return std::nullopt;
   }
   lost_ = 0;
-  on_ = got.node;
-  question_.mutable_store_errand()->set_again(true);
+  node_ = got.node;
+  query_.mutable_store_errand()->set_again(true);
   return wait;
 }
 

@@ -42,8 +42,8 @@ class target_request {
 
  private:
   const std::uint32_t timeout_ms_;
-  pb::Query question_;
-  node_id on_;
+  pb::Query query_;
+  node_id node_;
   int lost_ = 0;  // consecutive lost replies
   command_result end_;
 };

@@ -25,7 +25,7 @@ using namespace build;
 constexpr std::array trash_list_flags{limit, after, stale};
 constexpr std::array trash_delete_flags{deleted_id, yes, tenant};
 
-checked name_deleted(const invocation& i, pb::TrashRef& which) {
+checked fill_trash_ref(const invocation& i, pb::TrashRef& which) {
   if (auto ok = check_vm(i); !ok) return ok;
   const auto id = number_flag(i, "--id", {.min = 1}, 0);
   if (!id) return tl::unexpected(id.error());
@@ -37,7 +37,7 @@ checked name_deleted(const invocation& i, pb::TrashRef& which) {
 
 result trash_delete(const invocation& i, const request_context& c) {
   pb::Command command;
-  if (auto ok = name_deleted(i, *command.mutable_trash_delete()); !ok)
+  if (auto ok = fill_trash_ref(i, *command.mutable_trash_delete()); !ok)
     return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
@@ -49,11 +49,12 @@ class trash_deletion final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock /*now*/) override {
-    if (const auto typed = trash_delete(inv_, {}); !typed) return finish_with(typed.error());
+    if (const auto validated = trash_delete(inv_, {}); !validated)
+      return finish_with(validated.error());
     return {.what = task::step::kind::ask,
             .question = "Delete " + inv_.args[0] + " permanently, with its disks?"};
   }
-  task::step on_choice(bool is_wanted, task_clock now) override {
+  task::step on_confirmation(bool is_wanted, task_clock now) override {
     if (!is_wanted) return finish_with(make_error(errc::cancelled, "nothing was done"));
     return send_one(trash_delete(
         inv_,
@@ -70,7 +71,7 @@ class trash_deletion final : public procedure {
 };
 
 std::unique_ptr<procedure> make_trash_deletion(const procedure_plan& plan) {
-  return asks_first(plan.inv, plan.who) ? std::make_unique<trash_deletion>(plan) : nullptr;
+  return needs_confirmation(plan.inv, plan.who) ? std::make_unique<trash_deletion>(plan) : nullptr;
 }
 
 result trash_list(const invocation& i, const request_context& c) {
@@ -98,8 +99,8 @@ std::string trash_period_text(std::uint32_t seconds) {
 std::vector<std::uint64_t> locations_in_trash(const pb::DeletedVm& deleted) {
   std::vector<std::uint64_t> out;
   if (deleted.vm().disks().empty()) return out;
-  for (const auto& copy : deleted.vm().disks(0).copies())
-    if (is_good(copy)) out.push_back(copy.node());
+  for (const auto& replica : deleted.vm().disks(0).copies())
+    if (is_in_sync(replica)) out.push_back(replica.node());
   return out;
 }
 
@@ -118,9 +119,9 @@ std::string trash_text(const pb::TrashItems& trash, const node_names& names) {
   for (const auto* deleted : newest_first(trash)) {
     const auto& vm = deleted->vm();
     std::string nodes;
-    for (const auto home : locations_in_trash(*deleted)) {
-      const bool is_ready = std::ranges::find(deleted->ready(), home) != deleted->ready().end();
-      nodes += (nodes.empty() ? "" : ", ") + names.of(home) + (is_ready ? "" : " (not found)");
+    for (const auto location : locations_in_trash(*deleted)) {
+      const bool is_ready = std::ranges::find(deleted->ready(), location) != deleted->ready().end();
+      nodes += (nodes.empty() ? "" : ", ") + names.of(location) + (is_ready ? "" : " (not found)");
     }
     const auto bytes = disk_bytes_of(vm.spec());
     const auto until_ms = kept_until_ms(*deleted);
@@ -130,7 +131,7 @@ std::string trash_text(const pb::TrashItems& trash, const node_names& names) {
                dash_if(vm.trashing().by().empty(), printable(vm.trashing().by())),
                until_ms == 0 ? "deleted manually" : format_utc(until_ms)});
   }
-  return table.str() + more_text(trash.truncated(), trash.next());
+  return table.str() + truncation_note(trash.truncated(), trash.next());
 }
 
 json deleted_json(const pb::DeletedVm* deleted) {
@@ -155,7 +156,8 @@ json deleted_json(const pb::DeletedVm* deleted) {
 result build::vm_undelete(const invocation& i, const request_context& c) {
   pb::Command command;
   auto& undelete = *command.mutable_vm_undelete();
-  if (auto ok = name_deleted(i, *undelete.mutable_which()); !ok) return tl::unexpected(ok.error());
+  if (auto ok = fill_trash_ref(i, *undelete.mutable_which()); !ok)
+    return tl::unexpected(ok.error());
   if (const auto name = i.value("--as")) {
     if (!is_dns_label(*name))
       return refuse("--as: " + build::quoted(*name) + " is not a name", label_hint(*name));
@@ -165,9 +167,11 @@ result build::vm_undelete(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::string way_back_text(const pb::Vm& vm) {
-  const auto goes = [](const pb::Disk& disk) { return disk.image().empty() && !disk.leaving(); };
-  if (!vm.has_trashing() || std::ranges::none_of(vm.disks(), goes)) return {};
+std::string undelete_hint_text(const pb::Vm& vm) {
+  const auto is_trashed = [](const pb::Disk& disk) {
+    return disk.image().empty() && !disk.leaving();
+  };
+  if (!vm.has_trashing() || std::ranges::none_of(vm.disks(), is_trashed)) return {};
   return "; '" + command_about("vm undelete", vm.spec().tenant(), vm.spec().name()) +
          "' can restore it within " + trash_period_text(vm.trashing().seconds());
 }

@@ -27,14 +27,14 @@ constexpr std::uint64_t stat_block_bytes = 512;  // the unit of st_blocks
 
 /// Derives the upload id. It includes `offset`, because several ranges of one file may be uploaded.
 std::uint64_t upload_id(const std::string& path, const struct stat& info, std::uint64_t offset) {
-  const auto whole = std::filesystem::absolute(path).lexically_normal().string();
-  return hash_text(whole + '\0' + std::to_string(info.st_size) + '\0' +
+  const auto absolute_path = std::filesystem::absolute(path).lexically_normal().string();
+  return hash_text(absolute_path + '\0' + std::to_string(info.st_size) + '\0' +
                    std::to_string(info.st_mtim.tv_sec) + '.' +
                    std::to_string(info.st_mtim.tv_nsec)) +
          offset;
 }
 
-void rename_in(std::string& text, const std::string& what, const std::string& to) {
+void replace_all_in(std::string& text, const std::string& what, const std::string& to) {
   for (auto at = text.find(what); at != std::string::npos; at = text.find(what, at + to.size()))
     text.replace(at, what.size(), to);
 }
@@ -42,7 +42,7 @@ void rename_in(std::string& text, const std::string& what, const std::string& to
 }  // namespace
 
 tl::expected<void, error> upload::open(std::uint64_t offset, std::uint64_t bytes) {
-  is_part_ = true;
+  is_range_ = true;
   offset_ = offset;
   size_ = bytes;
   return open();
@@ -55,12 +55,12 @@ tl::expected<void, error> upload::open() {
   if (!file_ || ::fstat(file_.get(), &info) != 0)
     return tl::unexpected(make_error(errno == ENOENT ? errc::not_found : errc::invalid_argument,
                                      path + ": " + system_text()));
-  const bool is_device = is_part_ && S_ISBLK(info.st_mode);
+  const bool is_device = is_range_ && S_ISBLK(info.st_mode);
   if (!is_device && (!S_ISREG(info.st_mode) || info.st_size == 0))
     return tl::unexpected(
         make_error(errc::invalid_argument, path + " is empty, or not a regular file"));
-  if (!is_part_) size_ = static_cast<std::uint64_t>(info.st_size);
-  takes_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * stat_block_bytes);
+  if (!is_range_) size_ = static_cast<std::uint64_t>(info.st_size);
+  allocated_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * stat_block_bytes);
   // A block device has no reliable modification time, so data from an earlier attempt may be stale.
   id_ = is_device ? random_bits() : upload_id(path, info, offset_);
   return {};
@@ -68,33 +68,33 @@ tl::expected<void, error> upload::open() {
 
 void upload::open(archive_reader& from, std::uint64_t bytes) {
   archive_ = &from;
-  size_ = takes_ = bytes;
+  size_ = allocated_ = bytes;
   id_ = random_bits();
 }
 
 task::step upload::start(node_id on, pb::Upload::Purpose purpose) {
-  on_ = on;
+  node_ = on;
   purpose_ = std::move(purpose);
-  return ask_how_far();
+  return query_offset();
 }
 
 /// Asks for the node's offset by sending a chunk without data. Data that the node already has is
 /// not sent again, and a node without enough space rejects the upload before any data is sent.
-task::step upload::ask_how_far() {
+task::step upload::query_offset() {
   failed_.reset();
   is_in_order_ = true;
   sent_.reset();
-  ++under_way_;
+  ++in_flight_;
   pb::Query q;
   q.mutable_upload()->set_id(id_);
   q.mutable_upload()->set_total(size_);
-  q.mutable_upload()->set_takes(takes_);
+  q.mutable_upload()->set_takes(allocated_);
   *q.mutable_upload()->mutable_purpose() = purpose_;
-  return send_one(ask_node(q, on_, timeout_ms_));
+  return send_one(node_query(q, node_, timeout_ms_));
 }
 
 std::optional<task::step> upload::finish(command_result r) {
-  end_ = in_words_of(std::move(r), path_);
+  end_ = with_local_path(std::move(r), path_);
   return std::nullopt;
 }
 
@@ -103,10 +103,10 @@ std::optional<task::step> upload::finish(command_result r) {
 /// offset.
 std::optional<task::step> upload::on_reply(const reply& r) {
   auto got = result_of(r);
-  --under_way_;
+  --in_flight_;
   if (got.ok()) {
     const auto done = got.answer->job().done_bytes();
-    on_ = got.node;
+    node_ = got.node;
     tries_ = 0;
     is_in_order_ = is_in_order_ && (!sent_ || done > done_);
     done_ = done;
@@ -116,14 +116,14 @@ std::optional<task::step> upload::on_reply(const reply& r) {
   }
   if (!failed_ && is_in_order_ && *sent_ < size_)
     return archive_ != nullptr ? send_next() : send_more();
-  if (under_way_ > 0) return task::step{.what = task::step::kind::send};
-  if (failed_ && is_passing(*failed_) && ++tries_ <= tries_max)
+  if (in_flight_ > 0) return task::step{.what = task::step::kind::send};
+  if (failed_ && is_transient_failure(*failed_) && ++tries_ <= tries_max)
     return task::step{.what = task::step::kind::wait, .wait_ms = try_again_ms};
   if (failed_) return finish(std::move(*failed_));
   if (done_ == size_ && archive_ == nullptr && is_changed())
     return finish(
         result_of(make_error(errc::conflict, path_ + " changed during the upload", "try again")));
-  if (done_ < size_) return ask_how_far();
+  if (done_ < size_) return query_offset();
   if (done_ > size_)
     return finish(
         result_of(make_error(errc::conflict, path_ + " was truncated during the upload")));
@@ -137,36 +137,36 @@ bool upload::is_changed() const {
           upload_id(expand_home(path_, home_directory()), info, offset_) != id_);
 }
 
-request upload::chunk_with(std::string data) {
+request upload::chunk_request(std::string data) {
   pb::Query q;
-  auto& piece = *q.mutable_upload();
-  piece.set_id(id_);
-  piece.set_offset(*sent_);
-  *piece.mutable_purpose() = purpose_;
+  auto& chunk = *q.mutable_upload();
+  chunk.set_id(id_);
+  chunk.set_offset(*sent_);
+  *chunk.mutable_purpose() = purpose_;
   *sent_ += data.size();
-  piece.set_data(std::move(data));
-  ++under_way_;
-  return ask_node(q, on_, timeout_ms_);
+  chunk.set_data(std::move(data));
+  ++in_flight_;
+  return node_query(q, node_, timeout_ms_);
 }
 
 task::step upload::send_next() {
   if (*sent_ == taken_) {
-    auto piece = archive_->next(chunk_bytes);
-    if (!piece) return finish_with(piece.error());
-    awaits_archive_ = !*piece;
+    auto chunk = archive_->next(chunk_bytes);
+    if (!chunk) return finish_with(chunk.error());
+    awaits_archive_ = !*chunk;
     if (awaits_archive_) return wait_for_stream();
-    held_ = std::move(**piece);
-    taken_ += held_.size();
+    latest_chunk_ = std::move(**chunk);
+    taken_ += latest_chunk_.size();
   }
-  if (*sent_ + held_.size() != taken_)
+  if (*sent_ + latest_chunk_.size() != taken_)
     return finish_with(
         make_error(errc::unavailable, "the node lost part of the upload", "try again"));
-  return send_one(chunk_with(held_));
+  return send_one(chunk_request(latest_chunk_));
 }
 
 task::step upload::send_more() {
   task::step out{.what = task::step::kind::send};
-  while (under_way_ < upload_window && *sent_ < size_) {
+  while (in_flight_ < upload_window && *sent_ < size_) {
     std::string data(std::min<std::uint64_t>(chunk_bytes, size_ - *sent_), '\0');
     const auto n =
         ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_));
@@ -175,18 +175,19 @@ task::step upload::send_more() {
           errc::invalid_argument,
           path_ + ": " + (n == 0 ? std::string{"truncated during the upload"} : system_text())));
     data.resize(static_cast<std::size_t>(n));
-    out.send.push_back(chunk_with(std::move(data)));
+    out.send.push_back(chunk_request(std::move(data)));
   }
   out.progress = progress_text("uploading", subject_, done_, size_);
   return out;
 }
 
-command_result in_words_of(command_result r, const std::string& path, const std::string& word) {
-  rename_in(r.failure.message, word, path);
+command_result with_local_path(command_result r, const std::string& path,
+                               const std::string& placeholder) {
+  replace_all_in(r.failure.message, placeholder, path);
   // Hints put the path in single quotes, where a shell does not expand ~.
   auto quoted = expand_home(path, home_directory());
-  rename_in(quoted, "'", "'\\''");
-  rename_in(r.failure.hint, word, quoted);
+  replace_all_in(quoted, "'", "'\\''");
+  replace_all_in(r.failure.hint, placeholder, quoted);
   return r;
 }
 

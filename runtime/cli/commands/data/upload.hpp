@@ -36,18 +36,18 @@ class upload {
   /// Handles a reply and returns the next step. Returns nullopt once the upload has finished; see
   /// end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
-  [[nodiscard]] task::step on_timer() { return awaits_archive_ ? send_next() : ask_how_far(); }
+  [[nodiscard]] task::step on_timer() { return awaits_archive_ ? send_next() : query_offset(); }
   /// Returns the result, which is a success if node() has the whole file.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
-  [[nodiscard]] node_id node() const noexcept { return on_; }
+  [[nodiscard]] node_id node() const noexcept { return node_; }
   /// Returns pb::Upload.id. The id changes when the file changes.
   [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
  private:
-  [[nodiscard]] task::step ask_how_far();
+  [[nodiscard]] task::step query_offset();
   [[nodiscard]] task::step send_more();
   [[nodiscard]] task::step send_next();
-  [[nodiscard]] request chunk_with(std::string data);
+  [[nodiscard]] request chunk_request(std::string data);
   [[nodiscard]] bool is_changed() const;
   [[nodiscard]] std::optional<task::step> finish(command_result r);
 
@@ -56,28 +56,28 @@ class upload {
   const std::uint32_t timeout_ms_;
   unique_fd file_;
   archive_reader* archive_ = nullptr;  // if not null, replaces file_
-  std::string held_;                   // the latest chunk from the archive
+  std::string latest_chunk_;           // the latest chunk from the archive
   std::uint64_t taken_ = 0;            // bytes read from the archive so far
   bool awaits_archive_ = false;
   std::uint64_t id_ = 0;
   std::uint64_t offset_ = 0;  // file offset at which the uploaded range starts
-  bool is_part_ = false;
+  bool is_range_ = false;
   std::uint64_t size_ = 0;
-  std::uint64_t takes_ = 0;  // bytes of size_ that are allocated, excluding holes
-  node_id on_;
+  std::uint64_t allocated_ = 0;  // bytes of size_ that are allocated, excluding holes
+  node_id node_;
   pb::Upload::Purpose purpose_;
   std::optional<std::uint64_t> sent_;  // bytes sent; unset until the node reports its offset
   std::uint64_t done_ = 0;             // bytes that the node has confirmed
-  int under_way_ = 0;                  // requests in flight
+  int in_flight_ = 0;                  // requests in flight
   bool is_in_order_ = true;            // false once a chunk is lost
   std::optional<command_result> failed_;
   int tries_ = 0;
   command_result end_;
 };
 
-/// Replaces the placeholder `word` with `path` in an error's message and hint. Nodes do not know
-/// the name of an uploaded file, so they call it FILE.
-[[nodiscard]] command_result in_words_of(command_result r, const std::string& path,
-                                         const std::string& word = "FILE");
+/// Replaces the placeholder `placeholder` with `path` in an error's message and hint. Nodes do not
+/// know the name of an uploaded file, so they call it FILE.
+[[nodiscard]] command_result with_local_path(command_result r, const std::string& path,
+                                             const std::string& placeholder = "FILE");
 
 }  // namespace blixard::cli

@@ -66,8 +66,8 @@ std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names
 }
 
 std::string verify_progress_text(const pb::NamedDisk& disk) {
-  const auto& copies = disk.disk().copies();
-  if (std::ranges::count_if(copies, [](const auto& c) { return is_good(c); }) < 2)
+  const auto& replicas = disk.disk().copies();
+  if (std::ranges::count_if(replicas, [](const auto& c) { return is_in_sync(c); }) < 2)
     return "waiting until another replica is in sync";
   if (!disk.verifying().begun()) return "waiting for the node that runs " + disk.vm();
   return std::to_string(disk.verifying().percent()) + " %";
@@ -75,7 +75,7 @@ std::string verify_progress_text(const pb::NamedDisk& disk) {
 
 /// Returns the hint on how to repair the disk. With two replicas there is no way to determine which
 /// is correct, so the user must choose.
-std::string way_to_repair(const pb::NamedDisk& disk, const node_names& names) {
+std::string repair_hint(const pb::NamedDisk& disk, const node_names& names) {
   const auto& found = disk.verified();
   const auto about = [&](const char* command, const std::string& name) {
     return "`" + command_about(command, tenant_of_disk(disk), name);
@@ -85,16 +85,16 @@ std::string way_to_repair(const pb::NamedDisk& disk, const node_names& names) {
   const auto& to = other == found.copies().end() ? found.copies(0) : *other;
   // Migrate cold: after a live migration the guest would still have cached data from the other
   // replica.
-  const auto move = about("vm migrate", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
+  const auto migrate = about("vm migrate", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
   if (found.unreadable() != 0)
-    return "to rewrite these blocks, run " + move + " and then " + repair;
+    return "to rewrite these blocks, run " + migrate + " and then " + repair;
   if (to.differing() == 0) return "to rewrite these blocks, run " + repair;
   const auto own = "node " + names.of(found.node());
   if (is_outvoted(found))
-    return "the replica on " + own + " is probably the damaged one: to overwrite it, run " + move +
-           " and then " + repair;
+    return "the replica on " + own + " is probably the damaged one: to overwrite it, run " +
+           migrate + " and then " + repair;
   return repair + " keeps the replica on the node that runs the VM, which was " + own +
-         "; to keep the replica on node " + names.of(to.node()) + " instead, first run " + move;
+         "; to keep the replica on node " + names.of(to.node()) + " instead, first run " + migrate;
 }
 
 class verification final : public procedure {
@@ -103,7 +103,7 @@ class verification final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
-    until_ = deadline(now, timeout_ms_);
+    deadline_ = deadline(now, timeout_ms_);
     return send_one(build::disk_verify(
         inv_,
         {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_}));
@@ -124,7 +124,7 @@ class verification final : public procedure {
     const auto& disk = got.answer->disks().items(0);
     if (id_ == 0) id_ = disk.verifying().id();
     name_ = disk.disk().name();
-    if (disk.verified().id() >= id_) return finish_with(judged(got));
+    if (disk.verified().id() >= id_) return finish_with(with_verdict(got));
     if (!disk.has_verifying())
       return finish_with(
           make_error(errc::cancelled, "the comparison ended without a result",
@@ -136,44 +136,46 @@ class verification final : public procedure {
     pb::Query query;
     query.mutable_disk_show()->set_tenant(build::tenant_of(inv_));
     query.mutable_disk_show()->set_name(name_);
-    return send_one(build::ask(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = one_look_ms}));
+    return send_one(
+        build::ask(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = poll_timeout_ms}));
   }
 
-  [[nodiscard]] std::string what_goes_on() const override {
+  [[nodiscard]] std::string background_hint() const override {
     if (id_ == 0) return {};
     return "the comparison continues: `" +
            command_about("disk show", build::tenant_of(inv_), name_) + "` reports the result";
   }
 
  private:
-  static constexpr std::uint32_t look_every_ms = 500;
-  static constexpr std::uint32_t one_look_ms = 5'000;
+  static constexpr std::uint32_t poll_interval_ms = 500;
+  static constexpr std::uint32_t poll_timeout_ms = 5'000;
   static constexpr int failures_max = 20;  // consecutive failed polls
 
   /// Waits for the next poll. A comparison takes longer with a larger disk, so only an explicit
   /// --timeout ends the wait.
   [[nodiscard]] task::step wait(task_clock now, std::string progress) const {
-    if (inv_.has("--timeout") && until_.passed(now))
-      return finish_with(make_error(errc::timeout, "timed out", what_goes_on()));
-    return {
-        .what = task::step::kind::wait, .wait_ms = look_every_ms, .progress = std::move(progress)};
+    if (inv_.has("--timeout") && deadline_.passed(now))
+      return finish_with(make_error(errc::timeout, "timed out", background_hint()));
+    return {.what = task::step::kind::wait,
+            .wait_ms = poll_interval_ms,
+            .progress = std::move(progress)};
   }
 
   /// Turns a difference into an error, so that scripts can detect it from the exit code.
-  [[nodiscard]] command_result judged(command_result r) const {
+  [[nodiscard]] command_result with_verdict(command_result r) const {
     const auto& disk = r.answer->disks().items(0);
     if (!needs_attention(disk.verified())) return r;
     std::string all;
     for (const auto& line : findings_of(disk, inv_.names()))
       all += (all.empty() ? "" : ". ") + line;
-    r.failure = make_error(errc::conflict, std::move(all), way_to_repair(disk, inv_.names()));
+    r.failure = make_error(errc::conflict, std::move(all), repair_hint(disk, inv_.names()));
     return r;
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const operation_id op_;
-  deadline until_;
+  deadline deadline_;
   std::uint64_t id_ = 0;  // pb::Verifying.id; 0 until the command is answered
   std::string name_;      // the disk's name
   int failures_ = 0;
@@ -212,34 +214,34 @@ std::string verify_text(const pb::NamedDisk& disk, const node_names& names) {
   out += "compared " + format_utc(disk.verified().time_ms()) + ":\n";
   for (const auto& line : findings_of(disk, names)) out += "  " + line + "\n";
   if (needs_attention(disk.verified(), disk.disk()) && !disk.verified().copies().empty())
-    out += "fix: " + way_to_repair(disk, names) + "\n";
+    out += "fix: " + repair_hint(disk, names) + "\n";
   return out;
 }
 
 void add_verify_json(const pb::NamedDisk& disk, json& to) {
-  const auto& asked = disk.verifying();
+  const auto& running = disk.verifying();
   const auto& found = disk.verified();
   to["verifying"] = !disk.has_verifying() ? json(nullptr)
-                                          : json{{"id", asked.id()},
-                                                 {"since_ms", asked.since_ms()},
-                                                 {"by", asked.by()},
-                                                 {"percent", asked.percent()},
-                                                 {"repair", asked.repair_from() != 0}};
-  json copies = json::array();
+                                          : json{{"id", running.id()},
+                                                 {"since_ms", running.since_ms()},
+                                                 {"by", running.by()},
+                                                 {"percent", running.percent()},
+                                                 {"repair", running.repair_from() != 0}};
+  json replicas = json::array();
   for (const auto& c : found.copies())
-    copies.push_back({{"node", c.node()},
-                      {"differing_blocks", c.differing()},
-                      {"more", c.more()},
-                      {"unreadable_blocks", c.unreadable()},
-                      {"repaired", c.repaired()},
-                      {"found_ms", c.earlier_ms() != 0 ? c.earlier_ms() : found.time_ms()}});
+    replicas.push_back({{"node", c.node()},
+                        {"differing_blocks", c.differing()},
+                        {"more", c.more()},
+                        {"unreadable_blocks", c.unreadable()},
+                        {"repaired", c.repaired()},
+                        {"found_ms", c.earlier_ms() != 0 ? c.earlier_ms() : found.time_ms()}});
   to["verified"] = !disk.has_verified() ? json(nullptr)
                                         : json{{"id", found.id()},
                                                {"time_ms", found.time_ms()},
                                                {"ok", !needs_attention(found)},
                                                {"node", found.node()},
                                                {"unreadable_blocks", found.unreadable()},
-                                               {"copies", std::move(copies)}};
+                                               {"copies", std::move(replicas)}};
 }
 
 }  // namespace blixard::cli

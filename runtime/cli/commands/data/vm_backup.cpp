@@ -31,7 +31,7 @@ using namespace build;
 namespace fs = std::filesystem;
 
 constexpr std::size_t download_window = 8;  // the same as in upload.cpp
-constexpr std::uint64_t hashed_at_once = 16 * limits::MiB;
+constexpr std::uint64_t hash_step_bytes = 16 * limits::MiB;
 constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
                                  arg_spec{.name = "FILE|FOLDER", .kind = completes::file}};
 constexpr std::array restore_args{
@@ -60,12 +60,12 @@ std::string text_of_time(std::int64_t now_ms) {
 
 /// Returns true if `name` is a temporary file of an unfinished backup of `vm`. Such names have the
 /// form VM-TIMESTAMP...tmp, which no other program is likely to use.
-bool is_half_of(const std::string& vm, const std::string& name) {
+bool is_unfinished_backup(const std::string& vm, const std::string& name) {
   const auto begin = vm + "-";
   if (!name.starts_with(begin) || !name.ends_with(".tmp")) return false;
-  const auto like = text_of_time(1);  // a sample timestamp; 0 would mean "no time"
-  const auto time = std::string_view{name}.substr(begin.size(), like.size());
-  return std::ranges::equal(time, like, [](char a, char b) {
+  const auto sample = text_of_time(1);  // a sample timestamp; 0 would mean "no time"
+  const auto time = std::string_view{name}.substr(begin.size(), sample.size());
+  return std::ranges::equal(time, sample, [](char a, char b) {
     return (a >= '0' && a <= '9') == (b >= '0' && b <= '9') && (b != '-' || a == '-');
   });
 }
@@ -74,20 +74,21 @@ bool is_half_of(const std::string& vm, const std::string& name) {
 /// VM's name, the time, and the tenant unless it is the default.
 std::string file_for(const invocation& i, std::int64_t now_ms) {
   const auto path = expand_home(i.args[1], home_directory());
-  std::error_code unknown;
-  if (!fs::is_directory(path, unknown)) return path;
-  archive::remove_abandoned(path,
-                            [&](const std::string& name) { return is_half_of(i.args[0], name); });
-  const auto whose = tenant_of(i) == default_tenant ? std::string{} : "." + tenant_of(i);
-  return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + whose + ".qcow2")).string();
+  std::error_code ignored;
+  if (!fs::is_directory(path, ignored)) return path;
+  archive::remove_abandoned(
+      path, [&](const std::string& name) { return is_unfinished_backup(i.args[0], name); });
+  const auto tenant_suffix = tenant_of(i) == default_tenant ? std::string{} : "." + tenant_of(i);
+  return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + tenant_suffix + ".qcow2"))
+      .string();
 }
 
 /// Checks that the backup would overwrite only an earlier backup or an empty file.
-checked check_place(const std::string& path) {
-  std::error_code unknown;
-  const bool is_backup = fs::exists(archive::manifest_of(path), unknown);
-  if (is_backup || !fs::exists(path, unknown)) return {};
-  if (fs::is_regular_file(path, unknown) && fs::file_size(path, unknown) == 0) return {};
+checked check_overwrite(const std::string& path) {
+  std::error_code ignored;
+  const bool is_backup = fs::exists(archive::manifest_of(path), ignored);
+  if (is_backup || !fs::exists(path, ignored)) return {};
+  if (fs::is_regular_file(path, ignored) && fs::file_size(path, ignored) == 0) return {};
   return refuse(
       path + " exists and is not a VM backup: " + archive::manifest_of(path) + " is missing",
       "the file may be a disk of another backup: choose another name, or delete the file first",
@@ -96,25 +97,25 @@ checked check_place(const std::string& path) {
 
 // ---------------------------------------------------------------- the procedure
 
-class backup_create final : public backup_taking {
+class backup_create final : public backup_download {
  public:
-  using backup_taking::backup_taking;
+  using backup_download::backup_download;
 
   task::step start(task_clock now) override {
     path_ = file_for(inv_, now.wall_ms);
     // Check that the file can be written before the node does any work.
-    if (auto begun = check_place(path_).and_then([&] { return begin_file({}); }); !begun)
+    if (auto begun = check_overwrite(path_).and_then([&] { return begin_file({}); }); !begun)
       return finish_with(begun.error());
-    return backup_taking::start(now);
+    return backup_download::start(now);
   }
 
  private:
   task::step begin_copy(std::size_t which) override {
-    given_out_ = which;
+    requests_sent_ = which;
     return begin_disk();
   }
 
-  task::step give_up(command_result why) {
+  task::step abort_backup(command_result why) {
     files_.clear();
     return release_snapshot(std::move(why));
   }
@@ -132,7 +133,8 @@ class backup_create final : public backup_taking {
   task::step begin_disk() {
     next_ = 0;
     if (disk_ != 0)
-      if (auto begun = begin_file(disk().disk()); !begun) return give_up(result_of(begun.error()));
+      if (auto begun = begin_file(disk().disk()); !begun)
+        return abort_backup(result_of(begun.error()));
     return continue_copy();
   }
 
@@ -140,53 +142,55 @@ class backup_create final : public backup_taking {
   /// latest requests first.
   task::step continue_copy() override {
     task::step out{.what = task::step::kind::send};
-    while (asked_.size() < download_window && (!again_.empty() || next_ < disk().bytes())) {
+    while (in_flight_.size() < download_window && (!retries_.empty() || next_ < disk().bytes())) {
       auto at = next_;
-      if (again_.empty()) {
+      if (retries_.empty()) {
         next_ += chunk_bytes;
       } else {
-        at = again_.back();
-        again_.pop_back();
+        at = retries_.back();
+        retries_.pop_back();
       }
-      asked_.emplace(given_out_++, at);
-      out.send.push_back(ask_its_node(read_at(disk(), at)));
+      in_flight_.emplace(requests_sent_++, at);
+      out.send.push_back(snapshot_node_query(read_at(disk(), at)));
     }
-    out.progress = progress_text("receiving", "backup of " + inv_.args[0],
-                                 std::min(asked_.begin()->second, disk().bytes()), disk().bytes());
+    out.progress =
+        progress_text("receiving", "backup of " + inv_.args[0],
+                      std::min(in_flight_.begin()->second, disk().bytes()), disk().bytes());
     return out;
   }
 
   task::step on_chunk(std::size_t which, command_result got) override {
-    const auto at = asked_.extract(which).mapped();
+    const auto at = in_flight_.extract(which).mapped();
     if (got.ok()) {
       tries_ = 0;
-      if (auto kept = keep(at, got.answer->piece()); !kept) failed_ = result_of(kept.error());
-    } else if (is_passing(got) && ++tries_ <= tries_max) {
-      again_.push_back(at);
+      if (auto kept = write_chunk(at, got.answer->piece()); !kept)
+        failed_ = result_of(kept.error());
+    } else if (is_transient_failure(got) && ++tries_ <= tries_max) {
+      retries_.push_back(at);
     } else {
       failed_ = std::move(got);
     }
-    const bool waits = failed_ || !again_.empty();  // drain all requests in flight first
-    if (waits && !asked_.empty()) return {.what = task::step::kind::send};
-    if (failed_) return give_up(std::move(*failed_));
+    const bool waits = failed_ || !retries_.empty();  // drain all requests in flight first
+    if (waits && !in_flight_.empty()) return {.what = task::step::kind::send};
+    if (failed_) return abort_backup(std::move(*failed_));
     if (waits) return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
-    return asked_.empty() && next_ >= disk().bytes() ? end_disk() : continue_copy();
+    return in_flight_.empty() && next_ >= disk().bytes() ? end_disk() : continue_copy();
   }
 
   /// Writes a chunk to the file. If there is a hole, the data starts after the requested offset.
-  tl::expected<void, error> keep(std::uint64_t at, const pb::FilePiece& piece) {
+  tl::expected<void, error> write_chunk(std::uint64_t at, const pb::FilePiece& chunk) {
     const auto end = std::min(at + chunk_bytes, disk().bytes());
-    if (piece.offset() < at || piece.offset() + piece.data().size() > std::max(end, piece.offset()))
+    if (chunk.offset() < at || chunk.offset() + chunk.data().size() > std::max(end, chunk.offset()))
       return tl::unexpected(
           make_error(errc::internal, "the node sent the wrong chunk of the backup"));
-    if (piece.data().empty()) {  // a hole: skip ahead to its end
-      next_ = std::max(next_, piece.offset() / chunk_bytes * chunk_bytes);
+    if (chunk.data().empty()) {  // a hole: skip ahead to its end
+      next_ = std::max(next_, chunk.offset() / chunk_bytes * chunk_bytes);
       return {};
     }
     // Align to a qcow2 cluster, because holes in the node's file system need not be aligned.
-    const auto before = piece.offset() % archive::qcow2_file::cluster_bytes;
-    if (before == 0) return files_.back()->put(piece.offset(), piece.data());
-    return files_.back()->put(piece.offset() - before, std::string(before, '\0') + piece.data());
+    const auto before = chunk.offset() % archive::qcow2_file::cluster_bytes;
+    if (before == 0) return files_.back()->put(chunk.offset(), chunk.data());
+    return files_.back()->put(chunk.offset() - before, std::string(before, '\0') + chunk.data());
   }
 
   task::step end_disk() {
@@ -194,7 +198,7 @@ class backup_create final : public backup_taking {
     manifest_.files.back().disk_bytes = disk().disk_bytes();
     manifest_.files.back().bytes = files_.back()->bytes();
     if (done && ++disk_ < image_.files_size()) return begin_disk();
-    return done ? release_snapshot(std::move(end_)) : give_up(result_of(done.error()));
+    return done ? release_snapshot(std::move(end_)) : abort_backup(result_of(done.error()));
   }
 
   /// Hashes the files as they are stored locally. This can take minutes, so each call hashes only a
@@ -202,19 +206,19 @@ class backup_create final : public backup_taking {
   task::step conclude() override {
     auto& file = *files_[hashed_];
     std::string some(limits::MiB, '\0');
-    for (const auto until = at_ + hashed_at_once; at_ < until;) {
-      const auto got = file.file().read(at_, some);
+    for (const auto until = hash_offset_ + hash_step_bytes; hash_offset_ < until;) {
+      const auto got = file.file().read(hash_offset_, some);
       if (!got) return finish_with(got.error());
       hash_.add({some.data(), *got});
-      at_ += *got;
+      hash_offset_ += *got;
       if (*got == some.size()) continue;
       manifest_.files[hashed_].sha256 = std::exchange(hash_, sha256{}).end();
-      at_ = 0;
+      hash_offset_ = 0;
       if (++hashed_ == files_.size()) return finish();
       break;
     }
     return {.what = task::step::kind::wait,
-            .progress = progress_text("checking", "backup of " + inv_.args[0], at_,
+            .progress = progress_text("checking", "backup of " + inv_.args[0], hash_offset_,
                                       files_[hashed_]->bytes())};
   }
 
@@ -227,14 +231,15 @@ class backup_create final : public backup_taking {
   /// Renames all files into place. An earlier backup stays intact until the new backup is complete.
   tl::expected<void, error> place_all() {
     const auto former = archive::read_manifest(path_);
-    archive::atomic_file about{archive::manifest_of(path_), 0600};  // may contain a password hash
-    auto done =
-        about.begin().and_then([&] { return about.write(0, text_of(manifest_)); }).and_then([&] {
-          return about.end();
-        });
+    archive::atomic_file manifest_file{archive::manifest_of(path_),
+                                       0600};  // may contain a password hash
+    auto done = manifest_file.begin()
+                    .and_then([&] { return manifest_file.write(0, text_of(manifest_)); })
+                    .and_then([&] { return manifest_file.end(); });
     // Attached disks go first: their unique names are not in use until the manifest lists them.
-    for (std::size_t i = files_.size(); done && i-- > 0;) done = files_[i]->file().appear();
-    if (done) done = about.place();
+    for (std::size_t i = files_.size(); done && i-- > 0;)
+      done = files_[i]->file().rename_into_place();
+    if (done) done = manifest_file.place();
     if (!done) {
       for (std::size_t i = 1; i < manifest_.files.size(); ++i) {
         std::error_code ignored;
@@ -248,15 +253,15 @@ class backup_create final : public backup_taking {
 
   std::string path_;  // the file of the VM's system disk
   std::vector<std::unique_ptr<archive::qcow2_file>>
-      files_;                                   // in manifest order; the last is being written
-  std::uint64_t next_ = 0;                      // disk offset of the next request
-  std::size_t given_out_ = 0;                   // number of requests sent so far
-  std::map<std::size_t, std::uint64_t> asked_;  // offsets in flight, by request number
-  std::vector<std::uint64_t> again_;            // offsets to request again
+      files_;                                       // in manifest order; the last is being written
+  std::uint64_t next_ = 0;                          // disk offset of the next request
+  std::size_t requests_sent_ = 0;                   // number of requests sent so far
+  std::map<std::size_t, std::uint64_t> in_flight_;  // offsets in flight, by request number
+  std::vector<std::uint64_t> retries_;              // offsets to request again
   std::optional<command_result> failed_;
   int tries_ = 0;
-  std::size_t hashed_ = 0;  // number of files that are hashed
-  std::uint64_t at_ = 0;    // offset in the file being hashed
+  std::size_t hashed_ = 0;         // number of files that are hashed
+  std::uint64_t hash_offset_ = 0;  // offset in the file being hashed
   sha256 hash_;
 };
 

@@ -59,7 +59,7 @@ inline constexpr std::array test_flags{
     time_limit};
 
 /// Parses the flags of `backup restore` that change the restored VM.
-[[nodiscard]] tl::expected<pb::RestoreWishes, error> wishes_of(const invocation& i);
+[[nodiscard]] tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i);
 
 namespace build {
 /// Builds the request that starts a node's job for `backup restore --vm` or `backup test`.

@@ -8,44 +8,44 @@
 namespace blixard::cli {
 
 task::step vm_from_files::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
-  switch (doing_) {
-    case work::first:
+  switch (stage_) {
+    case stage::first:
       return on_first_answer(result_of(r), now);
-    case work::check:
+    case stage::check:
       return on_check(result_of(r));
-    case work::image:
-      return take_image(result_of(r), now);
-    case work::upload: {
+    case stage::image:
+      return on_image(result_of(r), now);
+    case stage::upload: {
       auto& file = files_[sent_].sent;
-      if (auto next = file.on_reply(r)) return of_upload(std::move(*next));
-      return file.end().ok() ? send_next() : of_upload(finish_with(file.end()));
+      if (auto next = file.on_reply(r)) return upload_step(std::move(*next));
+      return file.end().ok() ? send_next() : upload_step(finish_with(file.end()));
     }
-    case work::job:
+    case stage::job:
       if (auto next = job_->on_reply(r)) return std::move(*next);
-      if (!job_->end().ok()) return finish_with(with_names_of_files(job_->end()));
-      return make_vm(job_->end(), now);
-    case work::create:
-      return take_vm(result_of(r), now);
-    case work::take_back:
+      if (!job_->end().ok()) return finish_with(with_file_names(job_->end()));
+      return create_vm(job_->end(), now);
+    case stage::create:
+      return on_vm_created(result_of(r), now);
+    case stage::roll_back:
       break;
   }
   return finish_with(std::move(end_));
 }
 
 task::step vm_from_files::on_timer(task_clock now) {
-  if (doing_ == work::first) return start(now);
-  return doing_ == work::job ? job_->on_timer() : of_upload(files_[sent_].sent.on_timer());
+  if (stage_ == stage::first) return start(now);
+  return stage_ == stage::job ? job_->on_timer() : upload_step(files_[sent_].sent.on_timer());
 }
 
-std::vector<request> vm_from_files::last_words() {
-  if (doing_ == work::create || doing_ == work::take_back) return {delete_image({})};
-  if (doing_ != work::upload && doing_ != work::job) return {};
-  auto out = job_->last_words();
-  if (stay_ != uploads_stay::always) {
+std::vector<request> vm_from_files::cleanup_requests() {
+  if (stage_ == stage::create || stage_ == stage::roll_back) return {delete_image({})};
+  if (stage_ != stage::upload && stage_ != stage::job) return {};
+  auto out = job_->cleanup_requests();
+  if (keep_ != keep_uploads::always) {
     for (std::size_t i = 0; i <= sent_ && i < files_.size(); ++i)
-      out.push_back(end_on_node(id_of_file(i), files_[i].sent.node()));
-  } else if (const auto on = files_.front().sent.node(); on && doing_ == work::upload) {
-    out.push_back(job_->end_before_start(on));
+      out.push_back(job_end_request(id_of_file(i), files_[i].sent.node()));
+  } else if (const auto on = files_.front().sent.node(); on && stage_ == stage::upload) {
+    out.push_back(job_->cancel_upload_request(on));
   }
   return out;
 }
@@ -62,30 +62,31 @@ request_context vm_from_files::context(task_clock now) const {
 }
 
 task::step vm_from_files::check(pb::VmCheck wanted, task_clock now) {
-  doing_ = work::check;
+  stage_ = stage::check;
   pb::Command c;
   *c.mutable_vm_check() = std::move(wanted);
   return send_one(build::propose(frame_kind::command, c, context(now)));
 }
 
 task::step vm_from_files::transfer(std::string subject) {
-  doing_ = work::image;
+  stage_ = stage::image;
   job_.emplace(std::move(subject), timeout_ms_);
-  wanted_ = image_to_add();
+  import_ = image_to_add();
   pb::Query q;
-  q.set_image_show(wanted_.name());
+  q.set_image_show(import_.name());
   return send_one(build::make_request(frame_kind::query, q, context()));
 }
 
-task::step vm_from_files::take_image(command_result got, task_clock now) {
-  if (got.ok()) return make_vm(got, now);
+task::step vm_from_files::on_image(command_result got, task_clock now) {
+  if (got.ok()) return create_vm(got, now);
   if (got.failure.code != errc::not_found) return finish_with(std::move(got));
-  doing_ = work::upload;
-  return files_.front().sent.start({}, job_->purpose_of(wanted_));
+  stage_ = stage::upload;
+  return files_.front().sent.start({}, job_->purpose_of(import_));
 }
 
-task::step vm_from_files::of_upload(task::step s) {
-  if (stay_ == uploads_stay::never && s.what == task::step::kind::finish) s.send = last_words();
+task::step vm_from_files::upload_step(task::step s) {
+  if (keep_ == keep_uploads::never && s.what == task::step::kind::finish)
+    s.send = cleanup_requests();
   return s;
 }
 
@@ -93,42 +94,43 @@ task::step vm_from_files::of_upload(task::step s) {
 /// the first.
 task::step vm_from_files::send_next() {
   const auto on = files_[sent_].sent.node();
-  if (++sent_ < files_.size()) return files_[sent_].sent.start(on, job_->purpose_of(wanted_));
-  doing_ = work::job;
-  wanted_ = image_to_add();
+  if (++sent_ < files_.size()) return files_[sent_].sent.start(on, job_->purpose_of(import_));
+  stage_ = stage::job;
+  import_ = image_to_add();
   pb::JobStart what;
-  *what.mutable_image() = wanted_;
+  *what.mutable_image() = import_;
   return job_->start(std::move(what), on);
 }
 
 /// Replaces the node's placeholders with file names, longest match first: "FILE:data2", then
 /// "FILE:data", then "FILE".
-command_result vm_from_files::with_names_of_files(command_result r) const {
+command_result vm_from_files::with_file_names(command_result r) const {
   std::map<std::string, std::string, std::greater<>> names{{"FILE", files_.front().name}};
   for (std::size_t i = 1; i < files_.size(); ++i)
-    names["FILE:" + wanted_.more(static_cast<int>(i - 1)).disk()] = files_[i].name;
-  for (const auto& [word, name] : names) r = in_words_of(std::move(r), name, word);
+    names["FILE:" + import_.more(static_cast<int>(i - 1)).disk()] = files_[i].name;
+  for (const auto& [placeholder, name] : names)
+    r = with_local_path(std::move(r), name, placeholder);
   return r;
 }
 
-task::step vm_from_files::make_vm(const command_result& image, task_clock now) {
+task::step vm_from_files::create_vm(const command_result& image, task_clock now) {
   auto vm = vm_to_create(image.answer->images().items(0), image.node);
-  if (!vm) return take_back(result_of(vm.error()), now);
-  doing_ = work::create;
+  if (!vm) return roll_back(result_of(vm.error()), now);
+  stage_ = stage::create;
   pb::Command c;
   *c.mutable_vm_create() = std::move(*vm);
   return send_one(build::propose(frame_kind::planned, c, context(now)));
 }
 
-task::step vm_from_files::take_vm(command_result got, task_clock now) {
-  if (!got.ok()) return take_back(std::move(got), now);
+task::step vm_from_files::on_vm_created(command_result got, task_clock now) {
+  if (!got.ok()) return roll_back(std::move(got), now);
   auto end = finish_with(std::move(got));
   end.note = last_note(job_->notes());
   return end;
 }
 
-task::step vm_from_files::take_back(command_result why, task_clock now) {
-  doing_ = work::take_back;
+task::step vm_from_files::roll_back(command_result why, task_clock now) {
+  stage_ = stage::roll_back;
   end_ = std::move(why);
   return send_one(delete_image(now));
 }
@@ -137,7 +139,7 @@ task::step vm_from_files::take_back(command_result why, task_clock now) {
 /// all and uses the image.
 request vm_from_files::delete_image(task_clock now) const {
   pb::Command c;
-  c.set_image_delete(wanted_.name());
+  c.set_image_delete(import_.name());
   return build::propose(frame_kind::command, c, context(now));
 }
 

@@ -28,14 +28,14 @@ class vm_from_files : public procedure {
  public:
   [[nodiscard]] task::step on_reply(const reply& r, task_clock now, std::size_t which) final;
   [[nodiscard]] task::step on_timer(task_clock now) final;
-  [[nodiscard]] std::vector<request> last_words() final;
+  [[nodiscard]] std::vector<request> cleanup_requests() final;
 
  protected:
   /// Whether the node keeps uploaded data for a later attempt.
-  enum class uploads_stay : std::uint8_t { always, unless_given_up, never };
+  enum class keep_uploads : std::uint8_t { always, unless_cancelled, never };
 
-  vm_from_files(const procedure_plan& plan, uploads_stay stay)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), stay_(stay) {}
+  vm_from_files(const procedure_plan& plan, keep_uploads keep)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), keep_(keep) {}
 
   /// Handles the reply to the query of start(). Must continue with check(), or finish.
   [[nodiscard]] virtual task::step on_first_answer(command_result got, task_clock now) = 0;
@@ -64,28 +64,28 @@ class vm_from_files : public procedure {
   [[nodiscard]] request_context context(task_clock now = {}) const;
 
  private:
-  enum class work : std::uint8_t { first, check, image, upload, job, create, take_back };
+  enum class stage : std::uint8_t { first, check, image, upload, job, create, roll_back };
   struct named_upload {
     upload sent;
     std::string name;
   };
 
-  [[nodiscard]] task::step take_image(command_result got, task_clock now);
-  [[nodiscard]] task::step of_upload(task::step s);
+  [[nodiscard]] task::step on_image(command_result got, task_clock now);
+  [[nodiscard]] task::step upload_step(task::step s);
   [[nodiscard]] task::step send_next();
-  [[nodiscard]] command_result with_names_of_files(command_result r) const;
-  [[nodiscard]] task::step make_vm(const command_result& image, task_clock now);
-  [[nodiscard]] task::step take_vm(command_result got, task_clock now);
-  [[nodiscard]] task::step take_back(command_result why, task_clock now);
+  [[nodiscard]] command_result with_file_names(command_result r) const;
+  [[nodiscard]] task::step create_vm(const command_result& image, task_clock now);
+  [[nodiscard]] task::step on_vm_created(command_result got, task_clock now);
+  [[nodiscard]] task::step roll_back(command_result why, task_clock now);
   [[nodiscard]] request delete_image(task_clock now) const;
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const uploads_stay stay_;
-  work doing_ = work::first;
+  const keep_uploads keep_;
+  stage stage_ = stage::first;
   std::vector<named_upload> files_;
   std::size_t sent_ = 0;  // number of files that are uploaded
-  pb::ImageImport wanted_;
+  pb::ImageImport import_;
   std::optional<node_job> job_;
   command_result end_;
 };

@@ -122,22 +122,23 @@ json import_report_json(const pb::ImportReport& report) {
 
 error failure_of(const pb::ImportReport& report) {
   const auto& problems = report.problems();
-  const bool can_go_on = std::ranges::all_of(problems, &pb::ImportReport::Problem::acceptable);
+  const bool is_acceptable = std::ranges::all_of(problems, &pb::ImportReport::Problem::acceptable);
   const auto more = problems.size() - 1;
   return make_error(
       errc::unsupported,
       problems[0].message() + (more == 0 ? "" : " (and " + std::to_string(more) + " more)"),
-      can_go_on ? "add --accept-loss to import the VM anyway" : problems[0].hint());
+      is_acceptable ? "add --accept-loss to import the VM anyway" : problems[0].hint());
 }
 
 // ---------------------------------------------------------------- the procedure
 
 class vm_import final : public vm_from_files {
  public:
-  explicit vm_import(const procedure_plan& plan) : vm_from_files(plan, uploads_stay::always) {}
+  explicit vm_import(const procedure_plan& plan) : vm_from_files(plan, keep_uploads::always) {}
 
   task::step start(task_clock /*now*/) override {
-    if (const auto typed = inv().spec->build(inv(), {}); !typed) return finish_with(typed.error());
+    if (const auto validated = inv().spec->build(inv(), {}); !validated)
+      return finish_with(validated.error());
     std::vector<std::string> directories;
     for (const auto& directory : inv().values("--files"))
       directories.push_back(expand_home(directory, home_directory()));
@@ -197,7 +198,7 @@ class vm_import final : public vm_from_files {
   /// node can start is pointless.
   task::step on_first_answer(command_result got, task_clock now) override {
     if (!got.ok()) return end_with_report(std::move(got));
-    if (got.answer->status().level() < imports_level) return finish_with(members_are_older());
+    if (got.answer->status().level() < imports_level) return finish_with(feature_level_error());
     pb::VmCheck wanted;
     auto& spec = *wanted.mutable_create()->mutable_spec();
     spec = plan_.spec;
@@ -210,7 +211,8 @@ class vm_import final : public vm_from_files {
       file.set_disk(disk.name());
       file.set_hash(std::string(sha256::bytes, '?'));
       file.set_format("raw");
-      for (const auto& part : disk.extents()) file.set_disk_bytes(file.disk_bytes() + part.bytes());
+      for (const auto& extent : disk.extents())
+        file.set_disk_bytes(file.disk_bytes() + extent.bytes());
     }
     return check(std::move(wanted), now);
   }
@@ -249,7 +251,7 @@ class vm_import final : public vm_from_files {
 };
 
 /// Validates the command line without reading the source.
-build::result import_as_typed(const invocation& i, const request_context& c) {
+build::result validate_import(const invocation& i, const request_context& c) {
   if (i.args.size() > 1 && !is_dns_label(i.args[1]))
     return build::refuse(build::quoted(i.args[1]) + " is not a name", label_hint(i.args[1]));
   const auto planned = plan_import(i, {});
@@ -273,7 +275,7 @@ command_spec vm_import_command() {
           "import a VM or disk from another hypervisor",
           "vm import server.ova --network bridge:br0",
           action::request,
-          import_as_typed,
+          validate_import,
           make_vm_import};
 }
 

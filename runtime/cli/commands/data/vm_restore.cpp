@@ -26,13 +26,14 @@ class restore_from_file final : public vm_from_files {
  public:
   /// Uploads from an archive are never kept, because a later attempt cannot resume them.
   explicit restore_from_file(const procedure_plan& plan)
-      : vm_from_files(plan, plan.inv.stream != nullptr ? uploads_stay::never
-                                                       : uploads_stay::unless_given_up) {
+      : vm_from_files(plan, plan.inv.stream != nullptr ? keep_uploads::never
+                                                       : keep_uploads::unless_cancelled) {
     if (inv().stream != nullptr) archive_.emplace(*inv().stream);
   }
 
   task::step start(task_clock /*now*/) override {
-    if (const auto typed = inv().spec->build(inv(), {}); !typed) return finish_with(typed.error());
+    if (const auto validated = inv().spec->build(inv(), {}); !validated)
+      return finish_with(validated.error());
     auto found = archive_ ? archive_->begin()
                           : archive_reader::read<archive::manifest>{archive::read_manifest(
                                 expand_home(inv().args[0], home_directory()))};
@@ -40,7 +41,8 @@ class restore_from_file final : public vm_from_files {
     if (!*found) return wait_for_stream();
     manifest_ = std::move(**found);
     if (inv().has("--tenant")) manifest_.spec.set_tenant(tenant_of(inv()));
-    auto vm = wishes_of(inv()).and_then([&](const auto& as) { return vm_of(manifest_, as); });
+    auto vm =
+        restore_options_of(inv()).and_then([&](const auto& as) { return vm_of(manifest_, as); });
     if (!vm) return finish_with(vm.error());
     create_ = std::move(*vm);
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
@@ -67,8 +69,8 @@ class restore_from_file final : public vm_from_files {
     }
     // Image names are cluster-wide, even where another tenant's image is invisible, so include the
     // tenant.
-    if (const auto whose = tenant_or_default(create_.spec().tenant()); whose != default_tenant)
-      all += whose;
+    if (const auto owner = tenant_or_default(create_.spec().tenant()); owner != default_tenant)
+      all += owner;
     // The same files give the same image name, so the result of an earlier attempt is reused.
     image_ = image_of(manifest_, "backup-" + hex_digits(hash_text(all)), create_.spec().name());
     create_.mutable_spec()->set_image(image_.name());
@@ -91,11 +93,11 @@ class restore_from_file final : public vm_from_files {
   task::step on_check(command_result got) override {
     // Earlier releases have no dry run, so errors appear only when the VM is created. The first
     // release rejects an unknown command with permission_denied and no log index.
-    const bool is_known = got.failure.code != errc::unsupported &&
-                          (got.failure.code != errc::permission_denied || got.index);
-    if (!got.ok() && is_known) return finish_with(std::move(got));
+    const bool supports_check = got.failure.code != errc::unsupported &&
+                                (got.failure.code != errc::permission_denied || got.index);
+    if (!got.ok() && supports_check) return finish_with(std::move(got));
     // A cluster that supports the dry run also supports images that belong to a tenant.
-    if (is_known) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
+    if (supports_check) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
     auto next = transfer("backup " + inv().args[0]);
     next.note =
         archive::what_differs(manifest_, create_, image_, got.ok() ? &got.answer->vm() : nullptr);
@@ -137,7 +139,7 @@ class restore_from_file final : public vm_from_files {
 
 }  // namespace
 
-tl::expected<pb::RestoreWishes, error> wishes_of(const invocation& i) {
+tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   if (i.has("--as") && !i.arg(1).empty()) return refuse("the new name is given twice", "omit --as");
   pb::RestoreWishes out;
   out.set_name(i.value("--as").value_or(std::string{i.arg(1)}));
@@ -172,11 +174,11 @@ result build::backup_restore(const invocation& i, const request_context& c) {
     if (i.has(flag))
       return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
                     "use --vm VM instead of FILE");
-  const auto wishes = wishes_of(i);
-  if (!wishes) return tl::unexpected(wishes.error());
+  const auto options = restore_options_of(i);
+  if (!options) return tl::unexpected(options.error());
   pb::Command command;
   auto& spec = *command.mutable_vm_create()->mutable_spec();
-  spec.set_name(wishes->name());
+  spec.set_name(options->name());
   if (auto ok = add_ports(i, spec); !ok) return tl::unexpected(ok.error());
   return propose(frame_kind::planned, command, c);
 }

@@ -21,13 +21,13 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::size_t at_once_max = 32;
+constexpr std::size_t parallel_tasks_max = 32;
 constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
 using kind = task::step::kind;
 
 /// Builds the `vm list` command that resolves --label to names, within one tenant.
-std::vector<std::string> names_given(const invocation& inv) {
+std::vector<std::string> label_query(const invocation& inv) {
   std::vector<std::string> out{"vm", "list", "--tenant=" + build::tenant_of(inv)};
   for (const auto& l : inv.values("--label")) out.push_back("--label=" + l);
   return out;
@@ -36,54 +36,54 @@ std::vector<std::string> names_given(const invocation& inv) {
 class vm_batch final : public procedure {
  public:
   explicit vm_batch(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who) {
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), caller_(plan.who) {
     std::unordered_set<std::string_view> seen;
     for (const auto& name : inv_.args)
       if (seen.insert(name).second) names_.push_back(name);
     // With `vm create`, --label sets labels on the new VMs instead of selecting existing ones.
-    const bool are_there = inv_.spec->act == action::several;
-    if (are_there && inv_.has("--label")) list_.emplace(names_given(inv_));
-    looks_ = are_there && !list_ && names_.size() == 1;
-    one_.spec = inv_.spec;
-    one_.flags = inv_.flags;
-    one_.nodes = inv_.nodes;
-    one_.texts = inv_.texts;
-    if (are_there) one_.flags.erase("--label");
-    one_.flags.erase("--timeout");
+    const bool vms_exist = inv_.spec->act == action::several;
+    if (vms_exist && inv_.has("--label")) list_.emplace(label_query(inv_));
+    awaits_vm_ = vms_exist && !list_ && names_.size() == 1;
+    per_vm_.spec = inv_.spec;
+    per_vm_.flags = inv_.flags;
+    per_vm_.nodes = inv_.nodes;
+    per_vm_.texts = inv_.texts;
+    if (vms_exist) per_vm_.flags.erase("--label");
+    per_vm_.flags.erase("--timeout");
     // The batch is confirmed once, as a whole.
-    if (inv_.spec->verb == "delete") one_.flags["--yes"] = {""};
+    if (inv_.spec->verb == "delete") per_vm_.flags["--yes"] = {""};
   }
 
   task::step start(task_clock now) override {
-    until_ = deadline(now, timeout_ms_);
-    if (looks_) return look(now);
-    return list_ ? ask_list(now) : confirm(now);
+    deadline_ = deadline(now, timeout_ms_);
+    if (awaits_vm_) return fetch_vm(now);
+    return list_ ? request_page(now) : confirm(now);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    if (std::exchange(looks_, false)) return look_at_disks(result_of(r), now);
-    if (std::exchange(asks_level_, false)) {
+    if (std::exchange(awaits_vm_, false)) return classify_disks(result_of(r), now);
+    if (std::exchange(awaits_level_, false)) {
       const auto status = result_of(r);
       // From this feature level on, attached disks outlive their VM.
-      constexpr std::uint32_t attached_stay = 2;
-      const bool stay = status.ok() && status.answer->status().level() >= attached_stay;
-      if (!stay) attached_.clear();
-      has_disk_ = has_disk_ || !stay;
+      constexpr std::uint32_t keeps_attached_level = 2;
+      const bool kept = status.ok() && status.answer->status().level() >= keeps_attached_level;
+      if (!kept) attached_.clear();
+      has_disk_ = has_disk_ || !kept;
       return confirm(now);
     }
     if (!list_) {
-      const auto [one, of_it] = asked_.at(which);
+      const auto [one, task_request] = requests_.at(which);
       task::step out{.what = kind::send};
       if (const auto at = running_.find(one); at != running_.end())
-        take(one, at->second.work->on_reply(r, now, of_it), now, out);
-      return begin_more(std::move(out), now);
+        take(one, at->second.work->on_reply(r, now, task_request), now, out);
+      return start_more_tasks(std::move(out), now);
     }
     const bool done = list_->take(r);
     const auto& found = list_->page();
     if (!found.ok()) return finish_with(found);
     for (const auto& vm : found.answer->vms().vms()) names_.push_back(vm.spec().name());
     if (names_.size() > items_max || list_->truncated()) return finish_with(too_many());
-    if (!done) return ask_list(now);
+    if (!done) return request_page(now);
     list_.reset();
     return confirm(now);
   }
@@ -98,13 +98,13 @@ class vm_batch final : public procedure {
       one.timer_ms = never;
       take(i, one.work->on_timer(now), now, out);
     }
-    return begin_more(std::move(out), now);
+    return start_more_tasks(std::move(out), now);
   }
 
-  task::step on_choice(bool yes, task_clock now) override {
+  task::step on_confirmation(bool yes, task_clock now) override {
     if (!yes) return finish_with(make_error(errc::cancelled, "nothing was done"));
-    until_ = deadline(now, timeout_ms_);  // the wait for confirmation does not count
-    return begin_more({.what = kind::send}, now);
+    deadline_ = deadline(now, timeout_ms_);  // the wait for confirmation does not count
+    return start_more_tasks({.what = kind::send}, now);
   }
 
  private:
@@ -113,15 +113,15 @@ class vm_batch final : public procedure {
   struct running {
     std::unique_ptr<task> work;
     std::uint64_t timer_ms = never;
-    std::size_t asked = 0;  // number of requests that the task has sent
+    std::size_t requests_sent = 0;  // number of requests that the task has sent
   };
 
   /// Fetches the only named VM, to find out whether deleting it would lose data.
-  task::step look(task_clock now) {
-    asked_.emplace_back();  // keeps the request numbers aligned; no task owns this request
+  task::step fetch_vm(task_clock now) {
+    requests_.emplace_back();  // keeps the request numbers aligned; no task owns this request
     request_context c;
     c.now_ms = now.wall_ms;
-    c.timeout_ms = until_.left_ms(now);
+    c.timeout_ms = deadline_.left_ms(now);
     auto r = build::vm_show(command_for(names_[0]), c);
     return send_one(std::move(r));
   }
@@ -129,7 +129,7 @@ class vm_batch final : public procedure {
   /// Sorts the VM's disks into those that are deleted with the VM and attached disks. Attached
   /// disks are kept only if the cluster's feature level is high enough, so the level is queried
   /// next.
-  task::step look_at_disks(const command_result& vm, task_clock now) {
+  task::step classify_disks(const command_result& vm, task_clock now) {
     has_disk_ = false;
     for (int i = 0; vm.ok() && i < vm.answer->vm().disks_size(); ++i) {
       const auto& disk = vm.answer->vm().disks(i);
@@ -141,42 +141,42 @@ class vm_batch final : public procedure {
         has_disk_ = has_disk_ || disk.image().empty();
     }
     if (attached_.empty() || inv_.has("--keep-disk")) return confirm(now);
-    asks_level_ = true;
-    asked_.emplace_back();  // no task owns this request
-    return send_one(build::local_status(until_.left_ms(now)));
+    awaits_level_ = true;
+    requests_.emplace_back();  // no task owns this request
+    return send_one(build::local_status(deadline_.left_ms(now)));
   }
 
-  task::step ask_list(task_clock now) {
-    asked_.emplace_back();  // no task owns this request
-    return list_->ask(now, until_.left_ms(now));
+  task::step request_page(task_clock now) {
+    requests_.emplace_back();  // no task owns this request
+    return list_->ask(now, deadline_.left_ms(now));
   }
 
   /// Returns the error for a --label that matches too many VMs. None of the VMs is changed.
   [[nodiscard]] error too_many() const {
-    const auto told = std::to_string(std::min(names_.size(), items_max));
-    return make_error(errc::too_large, "more than " + told + " VMs have these labels",
+    const auto limit_text = std::to_string(std::min(names_.size(), items_max));
+    return make_error(errc::too_large, "more than " + limit_text + " VMs have these labels",
                       "specify the VMs by name, or add another --label");
   }
 
   /// Asks the user to confirm a deletion, unless it affects only one VM that has no disk to lose.
   task::step confirm(task_clock now) {
-    const bool asks = asks_first(inv_, who_) && !names_.empty() && has_disk_;
-    if (!asks) return begin_more({.what = kind::send}, now);
+    const bool asks = needs_confirmation(inv_, caller_) && !names_.empty() && has_disk_;
+    if (!asks) return start_more_tasks({.what = kind::send}, now);
     name_list some;
     for (const auto& name : names_) some.add(name);
     task::step out{.what = kind::ask};
     const std::string disks = names_.size() == 1 ? "its disk?" : "their disks?";
-    std::string stay;
+    std::string kept;
     for (const auto& name : attached_)
-      stay += (stay.empty() ? " Attached disks are kept: " : ", ") + name;
+      kept += (kept.empty() ? " Attached disks are kept: " : ", ") + name;
     out.question = "Delete " + some.text() + (inv_.has("--now") ? " permanently" : "") +
-                   (inv_.has("--keep-disk") ? ", and keep " : ", with ") + disks + stay;
+                   (inv_.has("--keep-disk") ? ", and keep " : ", with ") + disks + kept;
     return out;
   }
 
   /// Returns the command for a single VM of the batch.
   [[nodiscard]] invocation command_for(const std::string& name) const {
-    auto out = one_;
+    auto out = per_vm_;
     out.args.push_back(name);
     return out;
   }
@@ -185,7 +185,7 @@ class vm_batch final : public procedure {
   void take(std::size_t i, task::step s, task_clock now, task::step& out) {
     auto& one = running_.at(i);
     for (auto& r : s.send) {
-      asked_.emplace_back(i, one.asked++);
+      requests_.emplace_back(i, one.requests_sent++);
       out.send.push_back(std::move(r));
     }
     if (s.what == kind::wait || s.wait_ms != 0) one.timer_ms = now.mono_ms + s.wait_ms;
@@ -195,21 +195,21 @@ class vm_batch final : public procedure {
     running_.erase(i);
   }
 
-  task::step begin_more(task::step out, task_clock now) {
+  task::step start_more_tasks(task::step out, task_clock now) {
     if (results_.empty()) results_.resize(names_.size());
-    while (begun_ < names_.size() && running_.size() < at_once_max) {
-      const auto i = begun_++;
+    while (started_ < names_.size() && running_.size() < parallel_tasks_max) {
+      const auto i = started_++;
       auto& work = running_[i].work;
-      work =
-          std::make_unique<task>(command_for(names_[i]), operation_id{}, until_.left_ms(now), who_);
-      if (until_.passed(now))
+      work = std::make_unique<task>(command_for(names_[i]), operation_id{}, deadline_.left_ms(now),
+                                    caller_);
+      if (deadline_.passed(now))
         take(i,
              finish_with(make_error(errc::cancelled, "not attempted: the timeout expired first")),
              now, out);
       else
         take(i, work->start(now), now, out);
     }
-    if (running_.empty()) return finish_with(whole());
+    if (running_.empty()) return finish_with(combined_result());
     std::uint64_t next = never;
     for (const auto& [i, one] : running_) next = std::min(next, one.timer_ms);
     if (next != never)
@@ -218,7 +218,7 @@ class vm_batch final : public procedure {
   }
 
   /// Combines the results of all VMs. The first failure becomes the error of the batch.
-  command_result whole() {
+  command_result combined_result() {
     if (inv_.args.size() == 1) {  // One name: return the same result as the plain command.
       results_[0].about.clear();
       return std::move(results_[0]);
@@ -239,30 +239,30 @@ class vm_batch final : public procedure {
   }
 
   invocation inv_;
-  invocation one_;  // the per-VM command, without a VM name
+  invocation per_vm_;  // the per-VM command, without a VM name
   std::uint32_t timeout_ms_;
-  caller who_;
-  deadline until_;
+  caller caller_;
+  deadline deadline_;
   std::optional<pages> list_;  // set while --label is being resolved
   std::vector<std::string> names_;
-  bool looks_ = false;                      // waiting for the details of the only named VM
+  bool awaits_vm_ = false;                  // waiting for the details of the only named VM
   bool has_disk_ = true;                    // false once it is known that no disk would be lost
-  bool asks_level_ = false;                 // waiting for the cluster's feature level
+  bool awaits_level_ = false;               // waiting for the cluster's feature level
   std::vector<std::string> attached_;       // that VM's attached disks, which are kept
   std::map<std::size_t, running> running_;  // by index in names_
-  std::size_t begun_ = 0;
+  std::size_t started_ = 0;
   std::vector<command_result> results_;  // by index in names_
   // For each request sent: the index of its task, and the request's number within that task.
-  std::vector<std::pair<std::size_t, std::size_t>> asked_;
+  std::vector<std::pair<std::size_t, std::size_t>> requests_;
 };
 
 }  // namespace
 
-bool asks_first(const invocation& inv, caller who) {
+bool needs_confirmation(const invocation& inv, caller who) {
   return who == caller::person && inv.spec->verb == "delete" && !inv.has("--yes");
 }
 
-tl::expected<bool, error> names_several(const invocation& inv) {
+tl::expected<bool, error> targets_several_vms(const invocation& inv) {
   const bool labels = inv.has("--label");
   if (labels && !inv.args.empty())
     return tl::unexpected(

@@ -9,7 +9,7 @@ pb::Firmware firmware_named(std::string_view word) {
   return word == "uefi" ? pb::FIRMWARE_UEFI : pb::FIRMWARE_BIOS;
 }
 
-std::string firmware_word(const pb::Vm& vm) {
+std::string firmware_id(const pb::Vm& vm) {
   const bool is_process =
       vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS;
   return std::string{is_process ? "" : firmware_name(vm.spec())};
@@ -21,11 +21,12 @@ std::string firmware_text(const pb::Vm& vm, const node_names& names) {
   std::string nodes;
   if (disk != nullptr && is_uefi(vm.spec()))
     for (const auto& c : disk->copies())
-      nodes += (nodes.empty() ? ", variables on node " : ", ") + copy_text(shown_copy(c), names);
-  return firmware_word(vm) + nodes;
+      nodes +=
+          (nodes.empty() ? ", variables on node " : ", ") + replica_text(shown_replica(c), names);
+  return firmware_id(vm) + nodes;
 }
 
-std::string firmware_word(const pb::Image& image) {
+std::string firmware_id(const pb::Image& image) {
   if (image.firmware() == pb::FIRMWARE_BIOS) return "bios";
   if (image.firmware() == pb::FIRMWARE_UEFI) return "uefi";
   if (image.firmware() == pb::FIRMWARE_BOTH) return "both";
@@ -40,7 +41,7 @@ std::string firmware_text(const pb::Image& image) {
   return "not bootable: the image has neither boot code nor an EFI partition\n";
 }
 
-std::vector<std::string> firmware_words(const pb::QemuOffer& qemu) {
+std::vector<std::string> firmware_ids(const pb::QemuOffer& qemu) {
   std::vector<std::string> out{"bios"};
   if (qemu.uefi()) out.emplace_back("uefi");
   if (qemu.secure_boot()) out.emplace_back("secure");
@@ -50,7 +51,7 @@ std::vector<std::string> firmware_words(const pb::QemuOffer& qemu) {
 std::string firmware_text(const pb::Node& node) {
   if (!node.has_qemu()) return {};
   std::string out;
-  for (const auto& word : firmware_words(node.qemu())) out += (out.empty() ? "" : ", ") + word;
+  for (const auto& word : firmware_ids(node.qemu())) out += (out.empty() ? "" : ", ") + word;
   if (!node.qemu().uefi()) out += "; UEFI requires the ovmf package";
   return out + (node.qemu().swtpm() ? "; TPM" : "; a TPM requires the swtpm package");
 }

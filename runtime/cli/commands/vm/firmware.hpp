@@ -17,16 +17,16 @@ namespace blixard::cli {
 /// BIOS only by default.
 [[nodiscard]] std::string firmware_text(const pb::Vm& vm, const node_names& names);
 /// Returns "bios", "uefi" or "secure". Empty for a process.
-[[nodiscard]] std::string firmware_word(const pb::Vm& vm);
+[[nodiscard]] std::string firmware_id(const pb::Vm& vm);
 
 /// Returns a line that states which firmware can boot the image. Empty if the image has not been
 /// inspected.
 [[nodiscard]] std::string firmware_text(const pb::Image& image);
 /// Returns "bios", "uefi", "both" or "none". Empty if the image has not been inspected.
-[[nodiscard]] std::string firmware_word(const pb::Image& image);
+[[nodiscard]] std::string firmware_id(const pb::Image& image);
 
 /// Lists the firmware and TPM support that the node offers. Empty if the node has no QEMU.
 [[nodiscard]] std::string firmware_text(const pb::Node& node);
-[[nodiscard]] std::vector<std::string> firmware_words(const pb::QemuOffer& qemu);
+[[nodiscard]] std::vector<std::string> firmware_ids(const pb::QemuOffer& qemu);
 
 }  // namespace blixard::cli

@@ -65,7 +65,7 @@ std::string from_utf16(std::string_view bytes, bool little) {
 }
 
 /// Converts Windows (\r\n) and classic Mac OS (\r) line endings to \n.
-std::string with_our_line_ends(std::string_view text) {
+std::string with_unix_line_endings(std::string_view text) {
   std::string out;
   for (std::size_t i = 0; i < text.size(); ++i)
     if (text[i] != '\r')
@@ -88,8 +88,8 @@ constexpr std::array key_types{"ssh-ed25519",
 
 /// Returns true if `text` is a complete key in Base64: a sequence of length-prefixed fields, the
 /// first of which equals `type`.
-bool is_whole_key(std::string_view type, std::string_view text) {
-  const auto bytes = bytes_of_base64(text);
+bool is_complete_key(std::string_view type, std::string_view text) {
+  const auto bytes = base64_decode(text);
   if (!bytes) return false;
   std::string_view rest{*bytes};
   for (bool first = true; !rest.empty(); first = false) {
@@ -116,11 +116,11 @@ std::vector<std::string_view> split_fields(std::string_view line) {
   return out;
 }
 
-bool has_whole_key(std::string_view line) {
+bool has_complete_key(std::string_view line) {
   const auto words = split_fields(line);
   for (std::size_t i = 0; i + 1 < words.size(); ++i)
     if (std::ranges::find(key_types, words[i]) != key_types.end())
-      return is_whole_key(words[i], words[i + 1]);
+      return is_complete_key(words[i], words[i + 1]);
   return false;
 }
 
@@ -128,7 +128,7 @@ checked add_keys(const invocation& i, pb::FirstBoot& to) {
   if (i.has("--ssh-key")) to.clear_ssh_keys();
   for (const auto& value : i.values("--ssh-key")) {
     // Users often paste the key itself instead of a file name, so accept both.
-    const bool is_key = value.find(' ') != std::string::npos && has_whole_key(value);
+    const bool is_key = value.find(' ') != std::string::npos && has_complete_key(value);
     const auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
     if (!text) return tl::unexpected(text.error());
     auto keys = public_keys(*text);
@@ -158,7 +158,7 @@ checked check_yaml(std::string_view text) {
                                                                             &yaml_parser_delete};
   yaml_parser_set_input_string(&parser, reinterpret_cast<const unsigned char*>(text.data()),
                                text.size());
-  bool looks_at_root = false;
+  bool expects_root = false;
   for (bool more = true; more;) {
     yaml_event_t event;
     if (yaml_parser_parse(&parser, &event) == 0)
@@ -169,11 +169,11 @@ checked check_yaml(std::string_view text) {
                     "indent with spaces, not tabs; close all brackets and quotes");
     const auto type = event.type;
     yaml_event_delete(&event);
-    if (std::exchange(looks_at_root, false) && type != YAML_MAPPING_START_EVENT &&
+    if (std::exchange(expects_root, false) && type != YAML_MAPPING_START_EVENT &&
         type != YAML_DOCUMENT_END_EVENT)
       return refuse("has no settings in its #cloud-config",
                     "write each setting as a line KEY: VALUE");
-    looks_at_root = type == YAML_DOCUMENT_START_EVENT;
+    expects_root = type == YAML_DOCUMENT_START_EVENT;
     more = type != YAML_STREAM_END_EVENT;
   }
   return {};
@@ -203,8 +203,8 @@ checked add_user_data(const invocation& i, pb::FirstBoot& to) {
 tl::expected<std::string, error> text_of_file(const invocation& i, std::string_view flag,
                                               const std::string& name) {
   const auto path = expand_home(name, home_directory());
-  const auto carried = i.texts.find(name);
-  const auto bytes = carried != i.texts.end() ? carried->second : read_named_file(path);
+  const auto inline_text = i.texts.find(name);
+  const auto bytes = inline_text != i.texts.end() ? inline_text->second : read_named_file(path);
   if (!bytes)
     return build::at_flag(flag,
                           make_error(errc::invalid_argument, path + ": " + bytes.error().message));
@@ -225,7 +225,7 @@ tl::expected<std::string, error> plain_text(std::string_view bytes) {
     text = bytes.substr(bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0);
   if (!is_utf8(text) || text.find('\0') != std::string::npos)
     return refuse("is not UTF-8", "save the file as UTF-8");
-  return with_our_line_ends(text);
+  return with_unix_line_endings(text);
 }
 
 tl::expected<std::vector<std::string>, error> public_keys(std::string_view text) {
@@ -242,7 +242,7 @@ tl::expected<std::vector<std::string>, error> public_keys(std::string_view text)
                     "convert the key with `ssh-keygen -i -f FILE`");
     if (begins_with_any(line, {"-----BEGIN", "PuTTY-User-Key-File"}))
       return refuse("is a private key", "use the public key, usually FILE.pub");
-    if (!has_whole_key(line))
+    if (!has_complete_key(line))
       return refuse("has no complete public key in line " + std::to_string(number),
                     "each line must be a key as in FILE.pub: ssh-ed25519 AAAA... COMMENT");
     out.emplace_back(line);

@@ -22,10 +22,10 @@ namespace {
 
 using namespace build;
 
-constexpr std::uint32_t usual_command_ms = 3'600'000;
-constexpr std::uint32_t waits_at_node_ms = 2'000;
-constexpr std::uint32_t exec_answer_ms = 10'000;
-constexpr std::uint32_t exec_again_ms = 500;
+constexpr std::uint32_t default_command_timeout_ms = 3'600'000;
+constexpr std::uint32_t exec_long_poll_ms = 2'000;
+constexpr std::uint32_t exec_reply_timeout_ms = 10'000;
+constexpr std::uint32_t exec_retry_ms = 500;
 constexpr std::uint32_t guest_pause_max_ms = 250;
 
 constexpr std::array exec_args{arg_spec{.name = "NAME", .kind = completes::vm},
@@ -48,7 +48,7 @@ bool is_plain_text(const std::string& word) {
 }
 
 result vm_exec(const invocation& i, const request_context& c) {
-  return exec_order(i).map([&](const pb::GuestExec& exec_request) {
+  return exec_request_of(i).map([&](const pb::GuestExec& exec_request) {
     pb::Query query;
     *query.mutable_guest_exec() = exec_request;
     return guest_query(query, c.timeout_ms);
@@ -58,18 +58,18 @@ result vm_exec(const invocation& i, const request_context& c) {
 result vm_copy(const invocation& i, const request_context& c) {
   const auto ends = ends_of_copy(i);
   if (!ends) return tl::unexpected(ends.error());
-  const auto& inside = ends->first.vm.empty() ? ends->second : ends->first;
+  const auto& guest_end = ends->first.vm.empty() ? ends->second : ends->first;
   pb::Query query;
   auto& file = *query.mutable_guest_file();
   file.set_tenant(tenant_of(i));
-  file.set_name(inside.vm);
-  file.set_path(inside.path);
+  file.set_name(guest_end.vm);
+  file.set_path(guest_end.path);
   return guest_query(query, c.timeout_ms);
 }
 
 /// Parses one argument of `vm copy` as scp does: the text before a colon is a VM name, unless it
 /// contains a slash.
-copy_end end_in(const std::string& word) {
+copy_end parse_copy_end(const std::string& word) {
   const auto at = word.find_first_of(":/");
   if (at == 0 || at == std::string::npos || word[at] == '/') return {{}, word};
   return {word.substr(0, at), word.substr(at + 1)};
@@ -103,7 +103,7 @@ request guest_query(const pb::Query& query, std::uint32_t timeout_ms) {
   return make_request(frame_kind::query, query, c);
 }
 
-tl::expected<pb::GuestExec, error> exec_order(const invocation& i) {
+tl::expected<pb::GuestExec, error> exec_request_of(const invocation& i) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
   pb::GuestExec exec_request;
   exec_request.set_tenant(tenant_of(i));
@@ -115,7 +115,7 @@ tl::expected<pb::GuestExec, error> exec_order(const invocation& i) {
     exec_request.add_argv(i.args[n]);
   }
   exec_request.set_input(i.value("--input").value_or(""));
-  exec_request.set_timeout_ms(usual_command_ms);
+  exec_request.set_timeout_ms(default_command_timeout_ms);
   exec_request.set_last(i.has("--last"));
   if (!i.has(has_time_limit)) return exec_request;
   const auto ms = parse_duration_ms(i.value("--timeout").value_or(""));
@@ -127,18 +127,18 @@ tl::expected<pb::GuestExec, error> exec_order(const invocation& i) {
 }
 
 tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation& i) {
-  std::pair ends{end_in(i.args[0]), end_in(i.args[1])};
+  std::pair ends{parse_copy_end(i.args[0]), parse_copy_end(i.args[1])};
   if (ends.first.vm.empty() == ends.second.vm.empty())
     return refuse(
         "vm copy needs one path in a VM, written as VM:/PATH, and one local path",
         "such as `vm copy app.conf web:/etc/`; write ./a:b for a local name with a colon");
-  const auto& inside = ends.first.vm.empty() ? ends.second : ends.first;
-  auto about = i;
-  about.args = {inside.vm};
-  if (auto ok = check_vm(about); !ok) return tl::unexpected(ok.error());
-  if (!inside.path.starts_with('/') || !is_plain_text(inside.path))
-    return refuse(build::quoted(inside.path) + " is not an absolute path in UTF-8",
-                  "such as " + inside.vm + ":/tmp/");
+  const auto& guest_end = ends.first.vm.empty() ? ends.second : ends.first;
+  auto vm_only = i;
+  vm_only.args = {guest_end.vm};
+  if (auto ok = check_vm(vm_only); !ok) return tl::unexpected(ok.error());
+  if (!guest_end.path.starts_with('/') || !is_plain_text(guest_end.path))
+    return refuse(build::quoted(guest_end.path) + " is not an absolute path in UTF-8",
+                  "such as " + guest_end.vm + ":/tmp/");
   return ends;
 }
 
@@ -148,8 +148,8 @@ task::step guest_run::ask() const {
   pb::Query query;
   auto& exec = *query.mutable_guest_exec();
   exec = exec_request_;
-  exec.set_wait_ms(waits_at_node_ms);
-  return send_one(guest_query(query, exec_answer_ms));
+  exec.set_wait_ms(exec_long_poll_ms);
+  return send_one(guest_query(query, exec_reply_timeout_ms));
 }
 
 std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
@@ -164,10 +164,10 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
   if (!timeout_) return wait_for_guest(got.failure, now);
   // A reply with a log index is the node's final result for the command, so it is not retried.
   const auto code = got.failure.code;
-  const bool is_lost = !got.index && (is_passing(got) || code == errc::no_leader ||
+  const bool is_lost = !got.index && (is_transient_failure(got) || code == errc::no_leader ||
                                       code == errc::not_leader || code == errc::leadership_lost);
   if (is_lost && !timeout_->passed(now))
-    return task::step{.what = task::step::kind::wait, .wait_ms = exec_again_ms};
+    return task::step{.what = task::step::kind::wait, .wait_ms = exec_retry_ms};
   // The command has already started, so the error code must not imply that it had no effect.
   if (outcome_of(code) == outcome::fail) {
     got.failure.code = errc::connection_lost;
@@ -179,8 +179,8 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
 
 std::optional<task::step> guest_run::wait_for_guest(const error& refusal, task_clock now) {
   if (refusal.code != errc::invalid_state || refusal.retry_after_ms == 0) return std::nullopt;
-  if (!comes_) comes_ = deadline{now, comes_ms_};
-  if (comes_->passed(now)) return std::nullopt;
+  if (!boot_deadline_) boot_deadline_ = deadline{now, boot_wait_ms_};
+  if (boot_deadline_->passed(now)) return std::nullopt;
   pause_ms_ = std::clamp(pause_ms_ + pause_ms_ / 4, guest_limits::ask_again_ms, guest_pause_max_ms);
   return task::step{.what = task::step::kind::wait,
                     .wait_ms = pause_ms_,
@@ -194,7 +194,7 @@ request guest_run::cancel() const {
   exec.set_name(exec_request_.name());
   exec.set_id(exec_request_.id());
   exec.set_step(pb::GuestExec::CANCEL);
-  return guest_query(query, exec_answer_ms);
+  return guest_query(query, exec_reply_timeout_ms);
 }
 
 // ---------------------------------------------------------------- results

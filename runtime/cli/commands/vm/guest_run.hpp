@@ -22,11 +22,11 @@ class guest_run {
 
   /// How long to wait for a booting guest and its agent. The node usually stops asking for retries
   /// sooner.
-  static constexpr std::uint32_t guest_comes_ms = 600'000;
+  static constexpr std::uint32_t guest_boot_timeout_ms = 600'000;
 
   /// `exec_request` must have all fields set except step and wait_ms.
-  explicit guest_run(pb::GuestExec exec_request, std::uint32_t comes_ms = guest_comes_ms)
-      : exec_request_(std::move(exec_request)), comes_ms_(comes_ms) {}
+  explicit guest_run(pb::GuestExec exec_request, std::uint32_t boot_wait_ms = guest_boot_timeout_ms)
+      : exec_request_(std::move(exec_request)), boot_wait_ms_(boot_wait_ms) {}
 
   /// Returns the next request. Also call this after a wait.
   [[nodiscard]] task::step ask() const;
@@ -42,8 +42,8 @@ class guest_run {
   [[nodiscard]] std::optional<task::step> wait_for_guest(const error& refusal, task_clock now);
 
   pb::GuestExec exec_request_;
-  std::uint32_t comes_ms_;
-  std::optional<deadline> comes_;
+  std::uint32_t boot_wait_ms_;
+  std::optional<deadline> boot_deadline_;
   std::uint32_t pause_ms_ = 0;
   std::optional<deadline> timeout_;  // unset until the VM's node first replies
 };
@@ -65,6 +65,6 @@ struct copy_end {
 [[nodiscard]] std::unique_ptr<procedure> make_guest_copy(const procedure_plan& plan);
 
 /// Builds the request for `vm exec`, without a command id.
-[[nodiscard]] tl::expected<pb::GuestExec, error> exec_order(const invocation& i);
+[[nodiscard]] tl::expected<pb::GuestExec, error> exec_request_of(const invocation& i);
 
 }  // namespace blixard::cli

@@ -39,14 +39,15 @@ namespace {
 
 class guest_exec final : public procedure {
  public:
-  explicit guest_exec(const procedure_plan& plan) : exec_request_(exec_order(plan.inv)) {
+  explicit guest_exec(const procedure_plan& plan) : exec_request_(exec_request_of(plan.inv)) {
     if (!exec_request_) return;
     // Derive the command id from the operation id, so that a retry does not run the command twice.
     const auto& op = plan.op;
     const auto id =
         op.client.empty() ? random_bits() : hash_text(op.client + "/" + std::to_string(op.seq));
     exec_request_->set_id(id | 1U);
-    run_.emplace(*exec_request_, std::min(exec_request_->timeout_ms(), guest_run::guest_comes_ms));
+    run_.emplace(*exec_request_,
+                 std::min(exec_request_->timeout_ms(), guest_run::guest_boot_timeout_ms));
   }
 
   task::step start(task_clock /*now*/) override {
@@ -58,7 +59,7 @@ class guest_exec final : public procedure {
     return next ? std::move(*next) : finish_with(std::move(got));
   }
   task::step on_timer(task_clock /*now*/) override { return run_->ask(); }
-  std::vector<request> last_words() override {
+  std::vector<request> cleanup_requests() override {
     return run_ ? std::vector{run_->cancel()} : std::vector<request>{};
   }
 
@@ -71,12 +72,12 @@ class guest_exec final : public procedure {
 
 constexpr std::uint32_t script_ms = 120'000;
 constexpr std::uint32_t chunk_ms = 60'000;
-constexpr int chunk_tries = 5;
-constexpr std::uint32_t chunk_again_ms = 1000;
+constexpr int chunk_attempts_max = 5;
+constexpr std::uint32_t chunk_retry_ms = 1000;
 /// The most that is read from a file that reports a size of 0, such as a file in /proc.
 constexpr std::uint64_t unsized_max_bytes = std::uint64_t{16} << 20U;
 constexpr unsigned mode_bits = 0777;
-constexpr unsigned usual_mode = 0644;
+constexpr unsigned default_file_mode = 0644;
 
 // The scripts use the same exit codes as `ctl`.
 constexpr std::uint32_t exit_not_found = 3;
@@ -93,8 +94,8 @@ umask 077; set -C; : >"${to%/*}/.${to##*/}$3" && printf %s "$to")sh";
 constexpr const char* end_script = R"sh(set -e; mode=$3
 if [ -e "$2" ]; then mode=$(stat -c %a "$2"); chown "$(stat -c %u:%g "$2")" "$1"; fi
 chmod "$mode" "$1"; sync "$1"; mv -f "$1" "$2")sh";
-constexpr const char* drop_script = R"sh(rm -f "$1")sh";
-constexpr const char* look_script =
+constexpr const char* remove_script = R"sh(rm -f "$1")sh";
+constexpr const char* stat_script =
     R"sh([ -e "$1" ] || { echo "file $1 does not exist" >&2; exit 3; }
 [ -f "$1" ] || { echo "$1 is not a regular file" >&2; exit 2; }
 stat -L -c '%s %a' "$1")sh";
@@ -104,40 +105,41 @@ std::string base_name(const std::string& path) { return path.substr(path.rfind('
 /// Base class for both directions: runs the scripts, and sends and retries chunk requests.
 class guest_copy : public procedure {
  public:
-  guest_copy(const invocation& i, copy_end inside, const std::string& local)
-      : inside_(std::move(inside)),
+  guest_copy(const invocation& i, copy_end guest_end, const std::string& local)
+      : guest_end_(std::move(guest_end)),
         local_(expand_home(local, home_directory())),
         stream_(i.stream),
         tenant_(build::tenant_of(i)) {}
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) final {
     auto got = result_of(r);
-    if (!run_) return take_chunk(got);
+    if (!run_) return on_chunk_reply(got);
     if (auto next = run_->take(got, now)) return std::move(*next);
     run_.reset();
     if (failed_) return finish_with(*failed_);
     if (!got.ok()) return fail(got.failure);
-    const auto& said = got.answer->guest_output();
-    if (said.exit_code() == 0) return script_ended(said.out());
-    return fail(make_error(
-        said.exit_code() == exit_not_found ? errc::not_found : errc::invalid_argument,
-        "in VM '" + inside_.vm + "': " + excerpt(said.err().substr(0, said.err().find('\n')))));
+    const auto& output = got.answer->guest_output();
+    if (output.exit_code() == 0) return script_ended(output.out());
+    return fail(
+        make_error(output.exit_code() == exit_not_found ? errc::not_found : errc::invalid_argument,
+                   "in VM '" + guest_end_.vm +
+                       "': " + excerpt(output.err().substr(0, output.err().find('\n')))));
   }
   task::step on_timer(task_clock /*now*/) final { return run_ ? run_->ask() : next_chunk(); }
-  std::vector<request> last_words() final {
-    return unfinished_.empty() ? std::vector<request>{} : run(drop_script, {unfinished_}).send;
+  std::vector<request> cleanup_requests() final {
+    return unfinished_.empty() ? std::vector<request>{} : run(remove_script, {unfinished_}).send;
   }
 
  protected:
   [[nodiscard]] virtual task::step script_ended(const std::string& printed) = 0;
   /// Requests the chunk at offset done_, or finishes the copy after the last chunk.
   [[nodiscard]] virtual task::step next_chunk() = 0;
-  [[nodiscard]] virtual tl::expected<void, error> chunk_ended(const pb::GuestPiece& piece) = 0;
+  [[nodiscard]] virtual tl::expected<void, error> chunk_ended(const pb::GuestPiece& chunk) = 0;
 
   [[nodiscard]] task::step run(const char* script, std::initializer_list<std::string> words) {
     pb::GuestExec exec_request;
     exec_request.set_tenant(tenant_);
-    exec_request.set_name(inside_.vm);
+    exec_request.set_name(guest_end_.vm);
     exec_request.set_id(random_bits() | 1U);
     exec_request.set_timeout_ms(script_ms);
     for (const char* word : {"/bin/sh", "-c", script, "sh"}) exec_request.add_argv(word);
@@ -145,12 +147,12 @@ class guest_copy : public procedure {
     return run_.emplace(std::move(exec_request)).ask();
   }
 
-  [[nodiscard]] task::step send(pb::GuestFile piece) const {
-    piece.set_tenant(tenant_);
-    piece.set_name(inside_.vm);
-    piece.set_offset(done_);
+  [[nodiscard]] task::step send(pb::GuestFile chunk) const {
+    chunk.set_tenant(tenant_);
+    chunk.set_name(guest_end_.vm);
+    chunk.set_offset(done_);
     pb::Query query;
-    *query.mutable_guest_file() = std::move(piece);
+    *query.mutable_guest_file() = std::move(chunk);
     auto out = send_one(guest_query(query, chunk_ms));
     if (done_ != 0) out.progress = format_size(done_) + " of " + format_size(size_);
     return out;
@@ -160,7 +162,7 @@ class guest_copy : public procedure {
   [[nodiscard]] task::step fail(const error& why) {
     if (unfinished_.empty()) return finish_with(why);
     failed_ = why;
-    return run(drop_script, {std::exchange(unfinished_, {})});
+    return run(remove_script, {std::exchange(unfinished_, {})});
   }
 
   [[nodiscard]] task::step copied(const std::string& to) const {
@@ -170,7 +172,7 @@ class guest_copy : public procedure {
     return finish_with(command_result{.answer = std::move(all)});
   }
 
-  const copy_end inside_;
+  const copy_end guest_end_;
   std::string local_;
   file_stream* const stream_;  // if not null, replaces the local file
   std::string unfinished_;     // temporary file in the guest; empty if there is none
@@ -178,11 +180,11 @@ class guest_copy : public procedure {
   std::uint64_t done_ = 0;
 
  private:
-  task::step take_chunk(const command_result& got) {
-    if (!got.ok() && is_passing(got) && ++tries_ < chunk_tries)
-      return {.what = task::step::kind::wait, .wait_ms = chunk_again_ms};
+  task::step on_chunk_reply(const command_result& got) {
+    if (!got.ok() && is_transient_failure(got) && ++attempts_ < chunk_attempts_max)
+      return {.what = task::step::kind::wait, .wait_ms = chunk_retry_ms};
     if (!got.ok()) return fail(got.failure);
-    tries_ = 0;
+    attempts_ = 0;
     if (const auto ok = chunk_ended(got.answer->guest_piece()); !ok) return fail(ok.error());
     return next_chunk();
   }
@@ -190,7 +192,7 @@ class guest_copy : public procedure {
   const std::string tenant_;
   std::optional<guest_run> run_;
   std::optional<error> failed_;
-  int tries_ = 0;
+  int attempts_ = 0;
 };
 
 class copy_into_guest final : public guest_copy {
@@ -200,32 +202,32 @@ class copy_into_guest final : public guest_copy {
   task::step start(task_clock /*now*/) override {
     if (stream_ != nullptr) return start_from_stream();
     file_ = unique_fd{::open(local_.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
-    if (!file_ || ::fstat(file_.get(), &was_) != 0) {
+    if (!file_ || ::fstat(file_.get(), &opened_stat_) != 0) {
       const auto code = errno == ENOENT ? errc::not_found : errc::invalid_argument;
       return finish_with(make_error(code, system_error("cannot read " + local_).message));
     }
-    if (!S_ISREG(was_.st_mode) || !is_utf8(local_))
+    if (!S_ISREG(opened_stat_.st_mode) || !is_utf8(local_))
       return finish_with(make_error(
           errc::invalid_argument, local_ + " is not a regular file, or its name is not UTF-8",
           "to copy a directory, pack it with tar and unpack it in the guest"));
-    size_ = static_cast<std::uint64_t>(was_.st_size);
-    return run(begin_script, {inside_.path, base_name(local_), temporary_});
+    size_ = static_cast<std::uint64_t>(opened_stat_.st_size);
+    return run(begin_script, {guest_end_.path, base_name(local_), temporary_});
   }
 
  private:
   /// A stream has no file name or mode, so the target must name a file and gets the default mode.
   task::step start_from_stream() {
-    if (inside_.path.ends_with('/'))
+    if (guest_end_.path.ends_with('/'))
       return finish_with(make_error(errc::invalid_argument,
                                     "the path in the guest must include a file name",
-                                    "such as " + inside_.vm + ":/tmp/app.conf"));
+                                    "such as " + guest_end_.vm + ":/tmp/app.conf"));
     size_ = stream_->unread();
-    was_.st_mode = usual_mode;
-    return run(begin_script, {inside_.path, "", temporary_});
+    opened_stat_.st_mode = default_file_mode;
+    return run(begin_script, {guest_end_.path, "", temporary_});
   }
 
   task::step script_ended(const std::string& printed) override {
-    if (!target_.empty()) return copied(inside_.vm + ":" + target_);
+    if (!target_.empty()) return copied(guest_end_.vm + ":" + target_);
     if (!printed.starts_with('/') || !is_utf8(printed) || printed.size() > guest_limits::path_bytes)
       return fail(
           make_error(errc::invalid_argument, "the guest did not return a valid destination path"));
@@ -238,10 +240,11 @@ class copy_into_guest final : public guest_copy {
   /// opened.
   [[nodiscard]] std::optional<std::string> read_local(std::size_t bytes) const {
     std::string data(bytes, '\0');
-    struct stat is {};
+    struct stat current {};
     const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(done_));
-    if (n != static_cast<ssize_t>(data.size()) || ::fstat(file_.get(), &is) != 0 ||
-        is.st_mtim.tv_sec != was_.st_mtim.tv_sec || is.st_mtim.tv_nsec != was_.st_mtim.tv_nsec)
+    if (n != static_cast<ssize_t>(data.size()) || ::fstat(file_.get(), &current) != 0 ||
+        current.st_mtim.tv_sec != opened_stat_.st_mtim.tv_sec ||
+        current.st_mtim.tv_nsec != opened_stat_.st_mtim.tv_nsec)
       return std::nullopt;
     return data;
   }
@@ -252,14 +255,14 @@ class copy_into_guest final : public guest_copy {
     if (!data_ && stream_ != nullptr) return wait_for_stream();
     if (!data_) return fail(make_error(errc::conflict, local_ + " changed during the copy"));
     if (data_->empty()) {
-      const auto mode = was_.st_mode & mode_bits;
+      const auto mode = opened_stat_.st_mode & mode_bits;
       const auto octal = std::to_string((mode >> 6U) * 100 + (mode >> 3U & 7U) * 10 + (mode & 7U));
       return run(end_script, {unfinished_, target_, octal});
     }
-    pb::GuestFile piece;
-    piece.set_path(unfinished_);
-    piece.set_data(*data_);
-    return send(std::move(piece));
+    pb::GuestFile chunk;
+    chunk.set_path(unfinished_);
+    chunk.set_data(*data_);
+    return send(std::move(chunk));
   }
 
   tl::expected<void, error> chunk_ended(const pb::GuestPiece& /*chunk*/) override {
@@ -270,7 +273,7 @@ class copy_into_guest final : public guest_copy {
 
   const std::string temporary_ = ".blixard-" + hex_digits(random_bits());
   unique_fd file_;
-  struct stat was_ {};
+  struct stat opened_stat_ {};
   std::string target_;
   std::optional<std::string> data_;  // the chunk at done_, kept until the guest confirms it
 };
@@ -281,10 +284,10 @@ class copy_out_of_guest final : public guest_copy {
 
   task::step start(task_clock /*now*/) override {
     namespace fs = std::filesystem;
-    std::error_code unknown;
-    if (stream_ == nullptr && fs::is_directory(local_, unknown))
-      local_ = (fs::path{local_} / base_name(inside_.path)).string();
-    return run(look_script, {inside_.path});
+    std::error_code ignored;
+    if (stream_ == nullptr && fs::is_directory(local_, ignored))
+      local_ = (fs::path{local_} / base_name(guest_end_.path)).string();
+    return run(stat_script, {guest_end_.path});
   }
 
  private:
@@ -299,51 +302,51 @@ class copy_out_of_guest final : public guest_copy {
       return fail(
           make_error(errc::invalid_argument, "the guest did not report the size of the file"));
     if (stream_ != nullptr) return next_chunk();
-    std::error_code unknown;
-    const auto there = std::filesystem::status(local_, unknown);
-    if (local_.empty() || (exists(there) && !is_regular_file(there)))
+    std::error_code ignored;
+    const auto existing = std::filesystem::status(local_, ignored);
+    if (local_.empty() || (exists(existing) && !is_regular_file(existing)))
       return fail(make_error(errc::invalid_argument, local_ + " is not a regular file"));
-    if (exists(there)) mode = static_cast<unsigned>(there.permissions());
+    if (exists(existing)) mode = static_cast<unsigned>(existing.permissions());
     file_.emplace(local_, mode & mode_bits, local_ + ".blixard-" + hex_digits(random_bits()));
     if (const auto begun = file_->begin(); !begun) return fail(begun.error());
     return next_chunk();
   }
 
-  [[nodiscard]] std::uint32_t wanted() const {
+  [[nodiscard]] std::uint32_t next_chunk_size() const {
     const auto left = (size_ == 0 ? unsized_max_bytes : size_) - done_;
     return static_cast<std::uint32_t>(std::min<std::uint64_t>(guest_limits::chunk_bytes, left));
   }
 
   task::step next_chunk() override {
-    if (!is_over_ && wanted() != 0) {
-      if (stream_ != nullptr && !stream_->has_room()) return wait_for_stream();
-      pb::GuestFile piece;
-      piece.set_path(inside_.path);
-      piece.set_read_bytes(wanted());
-      return send(std::move(piece));
+    if (!at_eof_ && next_chunk_size() != 0) {
+      if (stream_ != nullptr && !stream_->has_capacity()) return wait_for_stream();
+      pb::GuestFile chunk;
+      chunk.set_path(guest_end_.path);
+      chunk.set_read_bytes(next_chunk_size());
+      return send(std::move(chunk));
     }
-    if (size_ == 0 && !is_over_)
+    if (size_ == 0 && !at_eof_)
       return fail(make_error(errc::too_large,
-                             inside_.path + " reports a size of 0 and is too long to copy"));
+                             guest_end_.path + " reports a size of 0 and is too long to copy"));
     if (stream_ != nullptr) return copied(local_);
     if (const auto placed = file_->end().and_then([&] { return file_->place(); }); !placed)
       return fail(placed.error());
     return copied(local_);
   }
 
-  tl::expected<void, error> chunk_ended(const pb::GuestPiece& piece) override {
-    const auto data = std::string_view{piece.data()}.substr(0, wanted());
-    is_over_ = data.empty();
+  tl::expected<void, error> chunk_ended(const pb::GuestPiece& chunk) override {
+    const auto data = std::string_view{chunk.data()}.substr(0, next_chunk_size());
+    at_eof_ = data.empty();
     const auto at = std::exchange(done_, done_ + data.size());
     if (stream_ == nullptr) return file_->write(at, data);
     // Announce no size: a file may be shorter than its reported size, as files in /sys are.
-    if (at == 0) stream_->open(base_name(inside_.path), std::nullopt);
+    if (at == 0) stream_->open(base_name(guest_end_.path), std::nullopt);
     stream_->write(data);
     return {};
   }
 
   std::optional<archive::atomic_file> file_;
-  bool is_over_ = false;
+  bool at_eof_ = false;
 };
 
 }  // namespace

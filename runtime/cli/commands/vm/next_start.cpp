@@ -14,10 +14,10 @@ namespace {
 class changes {
  public:
   void add(bool differs, const std::string& what, const std::string& then, const std::string& now) {
-    const auto said = [](const std::string& value) { return value.empty() ? "none" : value; };
-    if (differs) say(what + said(then) + " instead of " + said(now));
+    const auto or_none = [](const std::string& value) { return value.empty() ? "none" : value; };
+    if (differs) append_change(what + or_none(then) + " instead of " + or_none(now));
   }
-  void say(const std::string& change) { text_ += (text_.empty() ? "" : ", ") + change; }
+  void append_change(const std::string& change) { text_ += (text_.empty() ? "" : ", ") + change; }
   [[nodiscard]] const std::string& text() const noexcept { return text_; }
 
  private:
@@ -44,13 +44,15 @@ std::string command_line_text(const pb::ProcessImage& process) {
 void add_size(const pb::Vm& vm, changes& to) {
   if (!vm.has_runs_as()) return;
   const auto& has = vm.runs_as();
-  const auto& gets = vm.spec();
-  if (has.vcpus() != gets.vcpus())
-    to.say(std::to_string(gets.vcpus()) + " vcpus instead of " + std::to_string(has.vcpus()));
-  if (has.memory_bytes() != gets.memory_bytes())
-    to.say(format_size(gets.memory_bytes()) + " of memory instead of " +
-           format_size(has.memory_bytes()));
-  to.add(forwards_of(has) != forwards_of(gets), "ports ", forwards_of(gets), forwards_of(has));
+  const auto& pending = vm.spec();
+  if (has.vcpus() != pending.vcpus())
+    to.append_change(std::to_string(pending.vcpus()) + " vcpus instead of " +
+                     std::to_string(has.vcpus()));
+  if (has.memory_bytes() != pending.memory_bytes())
+    to.append_change(format_size(pending.memory_bytes()) + " of memory instead of " +
+                     format_size(has.memory_bytes()));
+  to.add(forwards_of(has) != forwards_of(pending), "ports ", forwards_of(pending),
+         forwards_of(has));
 }
 
 /// Adds the changes that always require a restart.
@@ -58,8 +60,8 @@ void add_next(const pb::Vm& vm, changes& to) {
   const auto& has = vm.spec();
   const auto& next = vm.next();
   if (next.copies() != 0)
-    to.say(std::to_string(next.copies()) +
-           (next.copies() == 1 ? " disk replica" : " disk replicas"));
+    to.append_change(std::to_string(next.copies()) +
+                     (next.copies() == 1 ? " disk replica" : " disk replicas"));
   to.add(next.has_copy_lag_seconds(), "replica lag ",
          std::to_string(next.copy_lag_seconds()) + " s",
          std::to_string(has.copy_lag_seconds()) + " s");
@@ -69,12 +71,15 @@ void add_next(const pb::Vm& vm, changes& to) {
   to.add(!next.nics().empty() && (!has_other_macs || addresses_text(then) != addresses_text(vm)),
          "address ", addresses_text(then), addresses_text(vm));
   to.add(has_other_macs, "MAC address ", given_macs_text(then), given_macs_text(vm));
-  if (next.has_screen()) to.say(next.screen() ? "a screen" : "no screen");
-  const auto& boots = next.qemu();
+  if (next.has_screen()) to.append_change(next.screen() ? "a screen" : "no screen");
+  const auto& next_boot = next.qemu();
   if (next.has_qemu()) {
-    to.add(boots.kernel() != has.qemu().kernel(), "kernel ", boots.kernel(), has.qemu().kernel());
-    to.add(boots.initrd() != has.qemu().initrd(), "initrd ", boots.initrd(), has.qemu().initrd());
-    to.add(boots.append() != has.qemu().append(), "append ", boots.append(), has.qemu().append());
+    to.add(next_boot.kernel() != has.qemu().kernel(), "kernel ", next_boot.kernel(),
+           has.qemu().kernel());
+    to.add(next_boot.initrd() != has.qemu().initrd(), "initrd ", next_boot.initrd(),
+           has.qemu().initrd());
+    to.add(next_boot.append() != has.qemu().append(), "append ", next_boot.append(),
+           has.qemu().append());
   }
   to.add(next.has_process(), "command ", command_line_text(next.process()),
          command_line_text(has.process()));
@@ -86,13 +91,13 @@ std::string next_start_text(const pb::Vm& vm) {
   changes out;
   if (vm.desired() == pb::DESIRED_DELETED) return {};  // a deleted VM does not start again
   add_size(vm, out);
-  if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.say(cpu);
+  if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.append_change(cpu);
   add_next(vm, out);
-  if (const auto devices = next_devices_text(vm); !devices.empty()) out.say(devices);
+  if (const auto devices = next_devices_text(vm); !devices.empty()) out.append_change(devices);
   if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
-    out.say("on another node: '" +
-            command_about("vm restart", vm.spec().tenant(), vm.spec().name()) +
-            "' migrates the VM");
+    out.append_change("on another node: '" +
+                      command_about("vm restart", vm.spec().tenant(), vm.spec().name()) +
+                      "' migrates the VM");
   return out.text();
 }
 

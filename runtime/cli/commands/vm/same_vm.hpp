@@ -11,7 +11,7 @@ namespace blixard::cli {
 /// Returns the `vm create` flags whose requested values differ from the existing VM. Settings that
 /// were not requested are ignored, because the cluster may have chosen them or the user may have
 /// changed them since. Does no I/O.
-[[nodiscard]] std::vector<std::string_view> flags_that_differ(const pb::VmSpec& asked,
-                                                              pb::Vm there);
+[[nodiscard]] std::vector<std::string_view> flags_that_differ(const pb::VmSpec& requested,
+                                                              pb::Vm existing);
 
 }  // namespace blixard::cli

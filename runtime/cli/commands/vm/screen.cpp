@@ -26,7 +26,7 @@ namespace blixard::cli {
 namespace {
 
 /// Twice the memory of the VM's graphics card.
-constexpr std::uint64_t picture_max_bytes = std::uint64_t{32} << 20U;
+constexpr std::uint64_t screenshot_max_bytes = std::uint64_t{32} << 20U;
 
 constexpr std::array screen_args{
     arg_spec{.name = "NAME", .kind = completes::vm},
@@ -35,7 +35,7 @@ constexpr std::array screen_flags{
     flag_spec{.name = "--open", .help = "open the screen in a VNC viewer, with keyboard and mouse"},
     tenant};
 
-request ask_screen(const pb::ScreenCall& call, std::uint32_t timeout_ms) {
+request screen_query(const pb::ScreenCall& call, std::uint32_t timeout_ms) {
   pb::Query query;
   *query.mutable_screen() = call;
   request_context c;
@@ -48,7 +48,7 @@ build::result vm_screen(const invocation& i, const request_context& c) {
     return build::refuse("a viewer cannot be opened from here",
                          "run this in a terminal: blixard vm screen " + i.args[0] + " --open",
                          errc::unsupported);
-  return screen_call_of(i).map([&](const auto& call) { return ask_screen(call, c.timeout_ms); });
+  return screen_call_of(i).map([&](const auto& call) { return screen_query(call, c.timeout_ms); });
 }
 
 /// Reads a big-endian number from a PNG. Every PNG has its width at offset 16 and its height at 20.
@@ -58,9 +58,9 @@ std::uint32_t png_number_at(std::string_view png, std::size_t offset) {
   return out;
 }
 
-class picture_taking final : public procedure {
+class screenshot_download final : public procedure {
  public:
-  picture_taking(const procedure_plan& plan, pb::ScreenCall call)
+  screenshot_download(const procedure_plan& plan, pb::ScreenCall call)
       : call_(std::move(call)),
         timeout_ms_(plan.timeout_ms),
         stream_(plan.inv.stream),
@@ -68,22 +68,22 @@ class picture_taking final : public procedure {
 
   task::step start(task_clock /*now*/) override {
     namespace fs = std::filesystem;
-    const auto usual = call_.name() + ".png";
-    if (stream_ != nullptr || path_.empty()) path_ = usual;
+    const auto default_name = call_.name() + ".png";
+    if (stream_ != nullptr || path_.empty()) path_ = default_name;
     if (stream_ != nullptr) return next_chunk();
-    std::error_code unknown;
-    if (fs::is_directory(path_, unknown)) path_ = (fs::path{path_} / usual).string();
-    const auto there = fs::status(path_, unknown);
+    std::error_code ignored;
+    if (fs::is_directory(path_, ignored)) path_ = (fs::path{path_} / default_name).string();
+    const auto existing = fs::status(path_, ignored);
     if (const auto directory = fs::path{path_}.parent_path();
-        !directory.empty() && fs::status(directory, unknown).type() == fs::file_type::not_found)
+        !directory.empty() && fs::status(directory, ignored).type() == fs::file_type::not_found)
       return finish_with(make_error(
           errc::not_found, "directory " + excerpt(directory.string()) + " does not exist"));
-    if ((exists(there) && !is_regular_file(there)) || !is_utf8(path_))
+    if ((exists(existing) && !is_regular_file(existing)) || !is_utf8(path_))
       return finish_with(
           make_error(errc::invalid_argument,
                      excerpt(path_) + " is not a regular file, or its name is not UTF-8"));
-    constexpr mode_t usual_mode = 0640;
-    file_.emplace(path_, usual_mode, path_ + ".blixard-" + hex_digits(random_bits()));
+    constexpr mode_t screenshot_mode = 0640;
+    file_.emplace(path_, screenshot_mode, path_ + ".blixard-" + hex_digits(random_bits()));
     const auto begun = file_->begin();
     return begun ? next_chunk() : finish_with(begun.error());
   }
@@ -99,20 +99,20 @@ class picture_taking final : public procedure {
   task::step on_timer(task_clock /*now*/) override { return next_chunk(); }
 
  private:
-  tl::expected<void, error> put(const pb::ScreenPiece& piece) {
+  tl::expected<void, error> put(const pb::ScreenPiece& chunk) {
     constexpr std::size_t head_bytes = 24;
-    const std::string_view data = piece.data();
+    const std::string_view data = chunk.data();
     const auto at = call_.offset();
-    if (at == 0) whole_.set_bytes(piece.bytes());
-    if (data.size() < (at == 0 ? head_bytes : 1) || at + data.size() > whole_.bytes() ||
-        whole_.bytes() > picture_max_bytes)
+    if (at == 0) screenshot_.set_bytes(chunk.bytes());
+    if (data.size() < (at == 0 ? head_bytes : 1) || at + data.size() > screenshot_.bytes() ||
+        screenshot_.bytes() > screenshot_max_bytes)
       return tl::unexpected(make_error(errc::internal, "the VM's node sent an invalid screenshot"));
     if (at == 0) {
-      whole_.set_width(png_number_at(data, 16));
-      whole_.set_height(png_number_at(data, 20));
-      if (stream_ != nullptr) stream_->open(path_, whole_.bytes());
+      screenshot_.set_width(png_number_at(data, 16));
+      screenshot_.set_height(png_number_at(data, 20));
+      if (stream_ != nullptr) stream_->open(path_, screenshot_.bytes());
     }
-    call_.set_id(piece.id());
+    call_.set_id(chunk.id());
     call_.set_offset(at + data.size());
     if (file_) return file_->write(at, data);
     stream_->write(data);
@@ -120,16 +120,16 @@ class picture_taking final : public procedure {
   }
 
   task::step next_chunk() {
-    if (call_.offset() == 0 || call_.offset() < whole_.bytes()) {
-      if (stream_ != nullptr && !stream_->has_room()) return wait_for_stream();
-      return send_one(ask_screen(call_, timeout_ms_));
+    if (call_.offset() == 0 || call_.offset() < screenshot_.bytes()) {
+      if (stream_ != nullptr && !stream_->has_capacity()) return wait_for_stream();
+      return send_one(screen_query(call_, timeout_ms_));
     }
     if (file_)
       if (const auto placed = file_->end().and_then([&] { return file_->place(); }); !placed)
         return finish_with(placed.error());
-    whole_.set_path(path_);
+    screenshot_.set_path(path_);
     auto answer = std::make_shared<pb::Answer>();
-    *answer->mutable_screen() = whole_;
+    *answer->mutable_screen() = screenshot_;
     return finish_with(command_result{.answer = std::move(answer)});
   }
 
@@ -138,21 +138,21 @@ class picture_taking final : public procedure {
   file_stream* const stream_;  // if not null, replaces the file
   std::string path_;
   std::optional<archive::atomic_file> file_;
-  pb::ScreenPiece whole_;
+  pb::ScreenPiece screenshot_;
 };
 
-std::unique_ptr<procedure> make_picture(const procedure_plan& plan) {
+std::unique_ptr<procedure> make_screenshot(const procedure_plan& plan) {
   auto call = screen_call_of(plan.inv);
   if (!call || plan.inv.has("--open")) return nullptr;  // The plain request then reports the error.
-  return std::make_unique<picture_taking>(plan, std::move(*call));
+  return std::make_unique<screenshot_download>(plan, std::move(*call));
 }
 
-std::string picture_text(const pb::ScreenPiece& p) {
+std::string screenshot_text(const pb::ScreenPiece& p) {
   return "wrote " + printable(p.path()) + ", " + std::to_string(p.width()) + " x " +
          std::to_string(p.height()) + " pixels\n";
 }
 
-json picture_json(const pb::ScreenPiece& p) {
+json screenshot_json(const pb::ScreenPiece& p) {
   return {{"file", p.path()}, {"bytes", p.bytes()}, {"width", p.width()}, {"height", p.height()}};
 }
 
@@ -181,8 +181,8 @@ const resource& screen_resource() {
   static const resource all{
       .commands = {command_spec{"vm", "screen", screen_args, screen_flags,
                                 "save a screenshot of a VM to FILE [NAME.png]", "vm screen web",
-                                action::request, vm_screen, make_picture}},
-      .views = {plain_view<&pb::Answer::screen, picture_text, picture_json>(
+                                action::request, vm_screen, make_screenshot}},
+      .views = {plain_view<&pb::Answer::screen, screenshot_text, screenshot_json>(
           pb::Answer::kScreenFieldNumber)}};
   return all;
 }

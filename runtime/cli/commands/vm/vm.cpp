@@ -207,10 +207,10 @@ std::string decision_text(const pb::Decision& d, const command_result& r, const 
 
 /// Joins console lines. With `continues`, an unterminated last line gets no newline, because the
 /// next reply continues it.
-std::string lines_text(const pb::TextLines& lines, bool goes_on) {
+std::string lines_text(const pb::TextLines& lines, bool continues) {
   std::string out;
   for (const auto& line : lines.lines()) out += line + "\n";
-  if (goes_on && lines.partial() && !out.empty()) out.pop_back();
+  if (continues && lines.partial() && !out.empty()) out.pop_back();
   return out;
 }
 
@@ -237,7 +237,7 @@ json lines_json(const command_result& r, const invocation* inv) {
   out["next"] = lines.next();
   out["skipped"] = lines.skipped();
   out["partial"] = lines.partial();
-  out["truncated"] = inv != nullptr && lacks_older_lines(r, *inv);
+  out["truncated"] = inv != nullptr && is_log_truncated(r, *inv);
   return out;
 }
 
@@ -257,7 +257,7 @@ result build::vm_show(const invocation& i, const request_context& c) {
   return ask(query, i, c);
 }
 
-void build::drop_unlisted(const invocation& list, pb::VmItems& items) {
+void build::filter_vm_list(const invocation& list, pb::VmItems& items) {
   pb::VmList wanted;
   if (!fill_list(list, wanted)) return;  // invalid flags: no request was sent
   const auto is_other = [&](const pb::Vm& vm) {
@@ -308,52 +308,51 @@ std::vector<view> vm_views() {
 
 const resource& vm_resource() {
   static const resource all{
-      .commands = {command_spec{"vm", "create", new_vm_arg, create_flags(),
-                                "create and start a VM, or several as in job-{1..50}",
-                                "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
-                                make_vm_creation},
-                   command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs",
-                                "vm start web", action::several, act<pb::VM_START>},
-                   command_spec{"vm", "stop", vms_arg, stop_flags, "shut down VMs",
-                                "vm stop web db", action::several, act<pb::VM_STOP>},
-                   command_spec{"vm", "restart", vms_arg, vm_flags, "restart VMs", "vm restart web",
-                                action::several, act<pb::VM_RESTART>},
-                   command_spec{"vm", "pause", vms_arg, vm_flags,
-                                "pause VMs, keeping their memory in RAM", "vm pause web",
-                                action::several, act<pb::VM_PAUSE>},
-                   command_spec{"vm", "suspend", vms_arg, vm_flags,
-                                "save the memory of VMs to disk and stop them", "vm suspend web",
-                                action::several, act<pb::VM_SUSPEND>},
-                   command_spec{"vm", "resume", vms_arg, vm_flags, "resume paused or suspended VMs",
-                                "vm resume web", action::several, act<pb::VM_RESUME>},
-                   command_spec{"vm", "set", vm_arg, set_flags(),
-                                "change a VM's settings; some apply only at its next start",
-                                "vm set db --memory 2G", action::request, vm_set, make_vm_setting},
-                   command_spec{"vm", "migrate", vm_arg, move_flags,
-                                "migrate a VM to another node, live if possible",
-                                "vm migrate db --to 2", action::request, vm_migrate, make_move},
-                   command_spec{"vm", "delete", vms_arg, vm_delete_flags,
-                                "power off and delete VMs; attached disks are kept",
-                                "vm delete web", action::several, act<pb::VM_DELETE>},
-                   command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
-                                "restore a deleted VM and its disks from the trash",
-                                "vm undelete db", action::request, vm_undelete},
-                   vm_import_command(),
-                   command_spec{"vm", "list", no_args, vm_list_flags, "list all VMs", "vm list",
-                                action::request, vm_list, make_sorted_list},
-                   command_spec{"vm", "show", vm_arg, read_vm_flags,
-                                "show a VM's settings, state and recent events", "vm show web",
-                                action::request, vm_show, make_vm_showing},
-                   vm_top_command(), vm_stats_command(),
-                   command_spec{"vm", "logs", vm_arg, logs_flags,
-                                "print the last lines of a VM's console", "vm logs web -n 20",
-                                action::follow, vm_logs},
-                   command_spec{"vm", "console", vm_arg, console_flags,
-                                "attach to a VM's serial console; press Ctrl-] to detach",
-                                "vm console web", action::console},
-                   command_spec{"vm", "explain", vm_arg, explain_flags,
-                                "explain which nodes can run a VM, and why others cannot",
-                                "vm explain web", action::request, vm_explain}},
+      .commands =
+          {command_spec{"vm", "create", new_vm_arg, create_flags(),
+                        "create and start a VM, or several as in job-{1..50}",
+                        "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
+                        make_vm_creation},
+           command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs", "vm start web",
+                        action::several, act<pb::VM_START>},
+           command_spec{"vm", "stop", vms_arg, stop_flags, "shut down VMs", "vm stop web db",
+                        action::several, act<pb::VM_STOP>},
+           command_spec{"vm", "restart", vms_arg, vm_flags, "restart VMs", "vm restart web",
+                        action::several, act<pb::VM_RESTART>},
+           command_spec{"vm", "pause", vms_arg, vm_flags, "pause VMs, keeping their memory in RAM",
+                        "vm pause web", action::several, act<pb::VM_PAUSE>},
+           command_spec{"vm", "suspend", vms_arg, vm_flags,
+                        "save the memory of VMs to disk and stop them", "vm suspend web",
+                        action::several, act<pb::VM_SUSPEND>},
+           command_spec{"vm", "resume", vms_arg, vm_flags, "resume paused or suspended VMs",
+                        "vm resume web", action::several, act<pb::VM_RESUME>},
+           command_spec{"vm", "set", vm_arg, set_flags(),
+                        "change a VM's settings; some apply only at its next start",
+                        "vm set db --memory 2G", action::request, vm_set, make_vm_update},
+           command_spec{"vm", "migrate", vm_arg, migrate_flags,
+                        "migrate a VM to another node, live if possible", "vm migrate db --to 2",
+                        action::request, vm_migrate, make_migration},
+           command_spec{"vm", "delete", vms_arg, vm_delete_flags,
+                        "power off and delete VMs; attached disks are kept", "vm delete web",
+                        action::several, act<pb::VM_DELETE>},
+           command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
+                        "restore a deleted VM and its disks from the trash", "vm undelete db",
+                        action::request, vm_undelete},
+           vm_import_command(),
+           command_spec{"vm", "list", no_args, vm_list_flags, "list all VMs", "vm list",
+                        action::request, vm_list, make_sorted_list},
+           command_spec{"vm", "show", vm_arg, read_vm_flags,
+                        "show a VM's settings, state and recent events", "vm show web",
+                        action::request, vm_show, make_vm_show_with_stats},
+           vm_top_command(), vm_stats_command(),
+           command_spec{"vm", "logs", vm_arg, logs_flags, "print the last lines of a VM's console",
+                        "vm logs web -n 20", action::follow, vm_logs},
+           command_spec{"vm", "console", vm_arg, console_flags,
+                        "attach to a VM's serial console; press Ctrl-] to detach", "vm console web",
+                        action::console},
+           command_spec{"vm", "explain", vm_arg, explain_flags,
+                        "explain which nodes can run a VM, and why others cannot", "vm explain web",
+                        action::request, vm_explain}},
       .views = vm_views()};
   return all;
 }

@@ -33,7 +33,7 @@ result vm_list(const invocation& i, const request_context& c);
 [[nodiscard]] std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan);
 /// Returns the procedure for `vm set`, which applies the changes and reports those that wait for
 /// the VM's next start (vm_set.cpp).
-[[nodiscard]] std::unique_ptr<procedure> make_vm_setting(const procedure_plan& plan);
+[[nodiscard]] std::unique_ptr<procedure> make_vm_update(const procedure_plan& plan);
 
 [[nodiscard]] std::string disks_text(const disk_items& disks, const invocation& inv,
                                      std::size_t columns);

@@ -8,21 +8,21 @@
 namespace blixard::cli {
 namespace {
 
-bool is_no_machine(const pb::Vm& vm) {
+bool runs_as_process(const pb::Vm& vm) {
   return vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS;
 }
 
-bool has_guest_now(const pb::Vm& vm) {
+bool has_started_guest(const pb::Vm& vm) {
   return vm.has_started_as() && vm.node() != 0 && vm.phase() != pb::PHASE_SCHEDULED;
 }
 
 const pb::Machine& machine_of(const pb::Vm& vm) {
-  return has_guest_now(vm) ? vm.started_as() : vm.machine();
+  return has_started_guest(vm) ? vm.started_as() : vm.machine();
 }
 
 /// Returns the value of --cpu. A VM created by an early release has no machine record and behaves
 /// as with `--cpu host`.
-std::string cpu_asked_for(const pb::Vm& vm) {
+std::string requested_cpu(const pb::Vm& vm) {
   if (!vm.spec().cpu().empty()) return vm.spec().cpu();
   return std::string{vm.has_machine() ? auto_cpu : host_cpu};
 }
@@ -32,7 +32,7 @@ std::string model_in(const pb::Machine& machine) {
 }
 
 /// Returns true if the CPU model is not chosen yet, because the VM has never been placed.
-bool is_to_be_chosen(const pb::Vm& vm) {
+bool is_cpu_undecided(const pb::Vm& vm) {
   return vm.node() == 0 && vm.has_machine() && vm.machine().cpu().empty() &&
          vm.spec().cpu() != host_cpu;
 }
@@ -40,25 +40,25 @@ bool is_to_be_chosen(const pb::Vm& vm) {
 }  // namespace
 
 std::string cpu_text(const pb::Vm& vm) {
-  if (is_no_machine(vm)) return {};
-  if (is_to_be_chosen(vm)) return cpu_asked_for(vm);
+  if (runs_as_process(vm)) return {};
+  if (is_cpu_undecided(vm)) return requested_cpu(vm);
   const auto& has = machine_of(vm);
   auto out = printable(model_in(has));
   if (!has.type().empty()) out += ", machine " + printable(has.type());
-  if (cpu_asked_for(vm) == host_cpu && has.cpu().empty())
+  if (requested_cpu(vm) == host_cpu && has.cpu().empty())
     return out + "; live migration requires `--cpu auto`";
   return vm.spec().cpu().empty() ? out : out + "; --cpu " + printable(vm.spec().cpu());
 }
 
 json cpu_json(const pb::Vm& vm) {
-  if (is_no_machine(vm)) return nullptr;
-  return {{"wanted", cpu_asked_for(vm)},
-          {"model", is_to_be_chosen(vm) ? std::string{} : model_in(machine_of(vm))},
+  if (runs_as_process(vm)) return nullptr;
+  return {{"wanted", requested_cpu(vm)},
+          {"model", is_cpu_undecided(vm) ? std::string{} : model_in(machine_of(vm))},
           {"machine", machine_of(vm).type()}};
 }
 
 std::string next_cpu_text(const pb::Vm& vm) {
-  if (!has_guest_now(vm) || vm.started_as().cpu() == vm.machine().cpu()) return {};
+  if (!has_started_guest(vm) || vm.started_as().cpu() == vm.machine().cpu()) return {};
   return "CPU " + printable(model_in(vm.machine())) + " instead of " +
          printable(model_in(vm.started_as()));
 }
@@ -67,7 +67,7 @@ json qemu_json(const pb::Node& node) {
   if (!node.has_qemu()) return nullptr;
   const auto& has = node.qemu();
   return {{"version", has.version()},
-          {"firmware", firmware_words(has)},
+          {"firmware", firmware_ids(has)},
           {"tpm", has.swtpm()},
           {"cpus", json(std::vector(has.cpus().begin(), has.cpus().end()))},
           {"machines", json(std::vector(has.types().begin(), has.types().end()))}};

@@ -27,7 +27,7 @@ using namespace build;
 
 /// Returns true for the temporary images that `backup restore` and `vm import` create. Their names
 /// are "backup-" or "import-" followed by 16 hex digits.
-bool is_of_backup(std::string_view image) {
+bool is_temporary_image(std::string_view image) {
   const std::string_view begin = image.starts_with("import-") ? "import-" : "backup-";
   return image.starts_with(begin) && image.size() == begin.size() + hex_digits(0).size() &&
          image.find_first_not_of("0123456789abcdef", begin.size()) == std::string_view::npos;
@@ -36,16 +36,16 @@ bool is_of_backup(std::string_view image) {
 /// Returns the VM's spec as a template for --like. Omits everything that only one VM can have:
 /// names, addresses, host ports and disk contents.
 pb::VmSpec template_of(pb::Vm vm) {
-  take_next(vm);
+  apply_pending_settings(vm);
   pb::VmSpec out = vm.spec();
   out.clear_attached_bytes();
   out.clear_boots_own_disk();
   if (out.screen()) out.clear_screen();  // the new VM gets a screen by default where possible
-  if (is_of_backup(out.image())) out.clear_image();
+  if (is_temporary_image(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_new_tpm();
   // This restart policy was implied by --on-exit.
-  if (goes_on_exit(out)) out.mutable_restart()->clear_when();
+  if (is_deleted_on_exit(out)) out.mutable_restart()->clear_when();
   out.clear_ttl_seconds();  // A VM deletes itself only on explicit request.
   out.clear_on_exit();
   out.clear_devices();
@@ -100,7 +100,7 @@ result create_request(const pb::VmSpec& spec, const invocation& i, const request
 
 /// Flag pairs for the suggested `vm set` command. There the first flag either requires the second
 /// or resets its value, so both must be given.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 7> go_together{
+constexpr std::array<std::pair<std::string_view, std::string_view>, 7> linked_flags{
     {{"--kernel", "--initrd"},
      {"--initrd", "--kernel"},
      {"--ssh-password", "--password-hash"},
@@ -132,51 +132,57 @@ class vm_creation final : public procedure {
   task::step start(task_clock now) override {
     if (creates_several(inv_))  // Several names reach this procedure only if invalid.
       if (const auto ok = check_several(inv_); !ok) return finish_with(ok.error());
-    const auto typed = spec_for(inv_, {});  // validate before sending any request
-    if (!typed) return finish_with(typed.error());
-    wanted_ = *typed;
+    const auto from_flags = spec_for(inv_, {});  // validate before sending any request
+    if (!from_flags) return finish_with(from_flags.error());
+    spec_ = *from_flags;
     if (!has_newer_flags(inv_)) return begin(now);
-    doing_ = work::ask_level;
+    stage_ = stage::check_level;
     return send_one(local_status(timeout_ms_));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    switch (doing_) {
-      case work::ask_level:
+    switch (stage_) {
+      case stage::check_level:
         if (!got.ok()) return finish_with(std::move(got));
-        return got.answer->status().level() < newer_flags_level ? finish_with(members_are_older())
+        return got.answer->status().level() < newer_flags_level ? finish_with(feature_level_error())
                                                                 : begin(now);
-      case work::look_at_other:
-        return got.ok() ? ask_for_the_same(got.answer->vm(), now) : finish_with(std::move(got));
-      case work::look_at_image:
-        return take_image(got, now);
-      case work::create:
+      case stage::fetch_template:
+        return got.ok() ? on_template(got.answer->vm(), now) : finish_with(std::move(got));
+      case stage::fetch_image:
+        return on_image(got, now);
+      case stage::create:
         if (got.failure.code == errc::not_found && lacks_image_)
           got.failure.hint = "VM " + *inv_.value("--like") +
                              " was created from that image: choose another with --image IMAGE";
         // Whatever the error is, the VM may already exist, so --if-missing looks it up. The
         // exception is a caller without permission to create the VM, who may not see enough of it
         // to compare.
-        if (got.ok() || is_passing(got) || got.failure.code == errc::permission_denied ||
+        if (got.ok() || is_transient_failure(got) || got.failure.code == errc::permission_denied ||
             !inv_.has("--if-missing"))
           return finish_with(std::move(got));
-        refused_ = std::move(got);
-        doing_ = work::look_at_it;
+        rejection_ = std::move(got);
+        stage_ = stage::fetch_existing;
         return send_one(show(inv_.args[0]));
-      case work::look_at_it:
+      case stage::fetch_existing:
         return finish_with(compare(std::move(got)));
     }
     return finish_with(std::move(got));
   }
 
  private:
-  enum class work : std::uint8_t { create, ask_level, look_at_other, look_at_image, look_at_it };
+  enum class stage : std::uint8_t {
+    create,
+    check_level,
+    fetch_template,
+    fetch_image,
+    fetch_existing
+  };
 
   task::step begin(task_clock now) {
     const auto like = inv_.value("--like");
-    if (!like) return ask_for(pb::VmSpec{wanted_}, now);
-    doing_ = work::look_at_other;
+    if (!like) return send_create(pb::VmSpec{spec_}, now);
+    stage_ = stage::fetch_template;
     return send_one(show(*like));
   }
 
@@ -192,16 +198,16 @@ class vm_creation final : public procedure {
     return make_request(frame_kind::query, query, c);
   }
 
-  task::step ask_for_the_same(const pb::Vm& other, task_clock now) {
+  task::step on_template(const pb::Vm& other, task_clock now) {
     const auto& file = other.spec().qemu().disk_image();
-    const bool has_beginning =
+    const bool has_boot_source =
         inv_.has("--disk-image") || inv_.has("--image") || inv_.has("--kernel");
-    if (!file.empty() && !has_beginning)
+    if (!file.empty() && !has_boot_source)
       return finish_with(make_error(
           errc::invalid_argument,
           "--like: the disk of VM " + other.spec().name() + " is a host file that cannot be shared",
           "specify another file with --disk-image FILE, or an image with --image IMAGE"));
-    if (is_of_backup(other.spec().image()) && !has_beginning)
+    if (is_temporary_image(other.spec().image()) && !has_boot_source)
       return finish_with(make_error(
           errc::invalid_argument,
           "--like: VM " + other.spec().name() +
@@ -211,28 +217,28 @@ class vm_creation final : public procedure {
           "choose an image for this VM with --image IMAGE"));
     const auto spec = spec_for(inv_, template_of(other));
     if (!spec) return finish_with(spec.error());
-    if (spec->image().empty()) return ask_for(*spec, now);
-    doing_ = work::look_at_image;
-    wanted_ = *spec;
+    if (spec->image().empty()) return send_create(*spec, now);
+    stage_ = stage::fetch_image;
+    spec_ = *spec;
     pb::Query query;
-    query.set_image_show(wanted_.image());
+    query.set_image_show(spec_.image());
     return send_one(request_for(query));
   }
 
   /// Enlarges the disk size inherited through --like if the image needs more, then creates the VM.
-  task::step take_image(const command_result& got, task_clock now) {
+  task::step on_image(const command_result& got, task_clock now) {
     lacks_image_ = got.failure.code == errc::not_found && !inv_.has("--image");
-    auto spec = wanted_;
+    auto spec = spec_;
     if (got.ok() && !inv_.has("--disk"))
       for (const auto& image : got.answer->images().items())
         if (!image.files().empty())
           spec.set_disk_bytes(std::max(spec.disk_bytes(), image.files(0).disk_bytes()));
-    return ask_for(spec, now);
+    return send_create(spec, now);
   }
 
-  task::step ask_for(const pb::VmSpec& spec, task_clock now) {
-    doing_ = work::create;
-    wanted_ = spec;
+  task::step send_create(const pb::VmSpec& spec, task_clock now) {
+    stage_ = stage::create;
+    spec_ = spec;
     request_context c;
     c.now_ms = now.wall_ms;
     c.client = op_.client;
@@ -244,28 +250,28 @@ class vm_creation final : public procedure {
   /// Returns the existing VM if it matches the request. Otherwise returns the error of the create
   /// request, listing the differing flags if the VM exists.
   command_result compare(command_result got) {
-    if (!got.ok()) return std::move(refused_);
+    if (!got.ok()) return std::move(rejection_);
     const auto& vm = got.answer->vm();
-    if (vm.desired() == pb::DESIRED_DELETED) return std::move(refused_);
-    const auto others = flags_that_differ(wanted_, vm);
+    if (vm.desired() == pb::DESIRED_DELETED) return std::move(rejection_);
+    const auto others = flags_that_differ(spec_, vm);
     if (others.empty()) return got;
     std::string names;
     for (const auto flag : others) names += (names.empty() ? "" : ", ") + std::string{flag};
-    refused_.failure.code = errc::already_exists;
-    refused_.failure.message =
+    rejection_.failure.code = errc::already_exists;
+    rejection_.failure.message =
         "VM " + shown_name(vm.spec()) + " already exists and differs in " + names;
-    refused_.failure.hint = way_to(vm.spec(), others);
-    return std::move(refused_);
+    rejection_.failure.hint = matching_hint(vm.spec(), others);
+    return std::move(rejection_);
   }
 
   /// Returns a hint with the `vm set` command that would make the VM match, if there is such a
   /// command.
-  [[nodiscard]] std::string way_to(const pb::VmSpec& vm,
-                                   std::vector<std::string_view> flags) const {
+  [[nodiscard]] std::string matching_hint(const pb::VmSpec& vm,
+                                          std::vector<std::string_view> flags) const {
     const auto is_named = [&](std::string_view flag) {
       return std::ranges::find(flags, flag) != flags.end();
     };
-    for (const auto& [one, other] : go_together)
+    for (const auto& [one, other] : linked_flags)
       if (is_named(one) && !is_named(other) && inv_.has(other)) flags.push_back(other);
     std::string command = command_about("vm set", vm.tenant(), vm.name());
     for (const auto flag : flags) {
@@ -283,10 +289,10 @@ class vm_creation final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const operation_id op_;
-  work doing_ = work::create;
-  pb::VmSpec wanted_;
+  stage stage_ = stage::create;
+  pb::VmSpec spec_;
   bool lacks_image_ = false;  // the image of the --like VM has been deleted
-  command_result refused_;
+  command_result rejection_;
 };
 
 }  // namespace

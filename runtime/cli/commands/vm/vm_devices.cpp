@@ -88,7 +88,7 @@ build::checked build::fill_devices(const invocation& i, pb::VmSpec& spec) {
   return has_limit_flags(i) ? fill_limits(i, *spec.mutable_io()) : checked{};
 }
 
-build::checked build::name_devices(const invocation& i, pb::VmSet& set) {
+build::checked build::mark_device_fields(const invocation& i, pb::VmSet& set) {
   for (const auto& [flag, opposite, field] : device_fields) {
     if (i.has(flag) && i.has(opposite))
       return refuse(std::string{flag} + " and " + std::string{opposite} + " cannot be combined",
@@ -102,24 +102,25 @@ build::checked build::name_devices(const invocation& i, pb::VmSet& set) {
   return {};
 }
 
-void add_differing_devices(const pb::VmSpec& asked, const pb::VmSpec& there,
+void add_differing_devices(const pb::VmSpec& requested, const pb::VmSpec& existing,
                            std::vector<std::string_view>& flags) {
-  const auto add = [&flags](std::string_view flag, bool is_asked, bool is_so) {
-    if (is_asked && !is_so) flags.push_back(flag);
+  const auto add = [&flags](std::string_view flag, bool is_requested, bool matches) {
+    if (is_requested && !matches) flags.push_back(flag);
   };
   // An empty drive also matches, because an installer CD is usually ejected after use.
   const auto is_in_drive = [](const std::string& wanted, const std::string& has) {
     return has.empty() || has == wanted;
   };
-  add("--cdrom", !asked.cdroms().empty(),
-      std::ranges::equal(asked.cdroms(), there.cdroms(), is_in_drive));
-  add("--boot", asked.cdrom_first(), there.cdrom_first());
-  add("--watchdog", asked.watchdog(), there.watchdog());
-  add("--return-memory", asked.returns_memory(), there.returns_memory());
-  add("--device", !asked.devices().empty(),
-      std::ranges::is_permutation(asked.devices(), there.devices()));
-  add("--iops", asked.io().has_iops(), asked.io().iops() == there.io().iops());
-  add("--bandwidth", asked.io().has_bandwidth(), asked.io().bandwidth() == there.io().bandwidth());
+  add("--cdrom", !requested.cdroms().empty(),
+      std::ranges::equal(requested.cdroms(), existing.cdroms(), is_in_drive));
+  add("--boot", requested.cdrom_first(), existing.cdrom_first());
+  add("--watchdog", requested.watchdog(), existing.watchdog());
+  add("--return-memory", requested.returns_memory(), existing.returns_memory());
+  add("--device", !requested.devices().empty(),
+      std::ranges::is_permutation(requested.devices(), existing.devices()));
+  add("--iops", requested.io().has_iops(), requested.io().iops() == existing.io().iops());
+  add("--bandwidth", requested.io().has_bandwidth(),
+      requested.io().bandwidth() == existing.io().bandwidth());
 }
 
 // ---------------------------------------------------------------- output
@@ -163,29 +164,32 @@ json devices_json(const pb::Vm& vm) {
 std::string next_devices_text(const pb::Vm& vm) {
   if (!vm.next().has_devices()) return {};
   const auto& has = vm.spec();
-  const auto& gets = vm.next().devices();
+  const auto& pending = vm.next().devices();
   repeated_names out;
-  const auto drives = gets.cdroms_size();
+  const auto drives = pending.cdroms_size();
   if (drives != has.cdroms_size())
     out.Add(drives == 0 ? std::string{"no CD drive"}
                         : std::to_string(drives) + (drives == 1 ? " CD drive (" : " CD drives (") +
-                              names_text(gets.cdroms()) + ")");
-  if (gets.cdrom_first() != has.cdrom_first())
-    out.Add(gets.cdrom_first() ? "boot from CD first" : "boot from disk first");
-  if (gets.watchdog() != has.watchdog()) out.Add(gets.watchdog() ? "a watchdog" : "no watchdog");
-  if (gets.returns_memory() != has.returns_memory())
-    out.Add(gets.returns_memory() ? "a memory balloon" : "no memory balloon");
+                              names_text(pending.cdroms()) + ")");
+  if (pending.cdrom_first() != has.cdrom_first())
+    out.Add(pending.cdrom_first() ? "boot from CD first" : "boot from disk first");
+  if (pending.watchdog() != has.watchdog())
+    out.Add(pending.watchdog() ? "a watchdog" : "no watchdog");
+  if (pending.returns_memory() != has.returns_memory())
+    out.Add(pending.returns_memory() ? "a memory balloon" : "no memory balloon");
   return names_text(out);
 }
 
 void add_next_devices(const pb::Vm& vm, json& to) {
   if (!vm.next().has_devices()) return;
   const auto& has = vm.spec();
-  const auto& gets = vm.next().devices();
-  if (gets.cdroms_size() != has.cdroms_size()) to["cdroms"] = names_json(gets.cdroms());
-  if (gets.cdrom_first() != has.cdrom_first()) to["boot"] = first_boot_place(gets.cdrom_first());
-  if (gets.watchdog() != has.watchdog()) to["watchdog"] = gets.watchdog();
-  if (gets.returns_memory() != has.returns_memory()) to["return_memory"] = gets.returns_memory();
+  const auto& pending = vm.next().devices();
+  if (pending.cdroms_size() != has.cdroms_size()) to["cdroms"] = names_json(pending.cdroms());
+  if (pending.cdrom_first() != has.cdrom_first())
+    to["boot"] = first_boot_place(pending.cdrom_first());
+  if (pending.watchdog() != has.watchdog()) to["watchdog"] = pending.watchdog();
+  if (pending.returns_memory() != has.returns_memory())
+    to["return_memory"] = pending.returns_memory();
 }
 
 std::string devices_text(const pb::Node& node) {

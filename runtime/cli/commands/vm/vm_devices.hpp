@@ -24,7 +24,7 @@ inline constexpr flag_spec cdrom{
     .kind = completes::listed,
     .repeated = true,
     .choices = "image"};
-inline constexpr flag_spec other_cdrom{
+inline constexpr flag_spec set_cdrom{
     .name = "--cdrom",
     .value = "IMAGE",
     .help = "ISO image for each CD drive, in drive order, or `none` for an empty drive",
@@ -75,12 +75,12 @@ namespace build {
 [[nodiscard]] checked fill_limits(const invocation& i, pb::IoLimits& io);
 [[nodiscard]] checked fill_devices(const invocation& i, pb::VmSpec& spec);
 /// Adds to `set` the device fields that `vm set` replaces, and the request to eject CDs.
-[[nodiscard]] checked name_devices(const invocation& i, pb::VmSet& set);
+[[nodiscard]] checked mark_device_fields(const invocation& i, pb::VmSet& set);
 
 }  // namespace build
 
 /// Adds to `flags` the device flags whose requested values differ from the existing VM.
-void add_differing_devices(const pb::VmSpec& asked, const pb::VmSpec& there,
+void add_differing_devices(const pb::VmSpec& requested, const pb::VmSpec& existing,
                            std::vector<std::string_view>& flags);
 
 /// Returns text such as "500 operations and 20M per second". Empty if there is no limit.

@@ -25,7 +25,7 @@ namespace {
 using namespace build;
 
 constexpr std::string_view strategies = "most_available|least_available|round_robin|manual";
-constexpr std::array all_flags{
+constexpr std::array vm_create_flags{
     flag_spec{.name = "--like",
               .value = "VM",
               .help = "copy the settings of this VM, except its addresses, ports and data; other "
@@ -204,18 +204,18 @@ constexpr std::array all_flags{
 };
 
 /// Returns the `vm create` flag with this name, for reuse in `vm set`.
-constexpr flag_spec as_created(std::string_view name) {
-  return *std::ranges::find(all_flags, name, &flag_spec::name);
+constexpr flag_spec create_flag(std::string_view name) {
+  return *std::ranges::find(vm_create_flags, name, &flag_spec::name);
 }
 
-constexpr std::array changing_flags{
-    as_created("--vcpus"),
-    as_created("--cpu"),
-    as_created("--memory"),
+constexpr std::array vm_set_flags{
+    create_flag("--vcpus"),
+    create_flag("--cpu"),
+    create_flag("--memory"),
     flag_spec{
         .name = "--disk", .value = "SIZE", .help = "enlarge the VM's system disk to this size"},
-    as_created("--replicas"),
-    as_created("--replica-lag"),
+    create_flag("--replicas"),
+    create_flag("--replica-lag"),
     flag_spec{.name = "--firmware",
               .value = "F",
               .help = "firmware type; secure is UEFI with secure boot; the VM must be stopped",
@@ -228,7 +228,7 @@ constexpr std::array changing_flags{
               .help = "reset the UEFI variables: boot entries, settings and added keys"},
     device_flag::iops,
     device_flag::bandwidth,
-    device_flag::other_cdrom,
+    device_flag::set_cdrom,
     device_flag::eject,
     device_flag::no_cdrom,
     device_flag::boot,
@@ -247,10 +247,10 @@ constexpr std::array changing_flags{
               .help = "stop forwarding this host port",
               .repeated = true},
     flag_spec{.name = "--no-ports", .help = "remove all forwarded ports"},
-    as_created("--network"),
-    as_created("--ip"),
-    as_created("--mac"),
-    as_created("--publish"),
+    create_flag("--network"),
+    create_flag("--ip"),
+    create_flag("--mac"),
+    create_flag("--publish"),
     flag_spec{.name = "--no-publish",
               .value = "HOST",
               .help = "stop publishing this host port; add /udp for UDP",
@@ -262,7 +262,7 @@ constexpr std::array changing_flags{
               .value = "NODE",
               .help = "pin the VM to this node, or `any` to unpin it",
               .kind = completes::node},
-    as_created("--strategy"),
+    create_flag("--strategy"),
     flag_spec{
         .name = "--require",
         .value = "K=V",
@@ -272,25 +272,25 @@ constexpr std::array changing_flags{
               .value = "K",
               .help = "remove the requirement for label K",
               .repeated = true},
-    as_created("--anti-affinity"),
+    create_flag("--anti-affinity"),
     flag_spec{.name = "--no-anti-affinity", .help = "remove the VM from its anti-affinity group"},
-    as_created("--max-per-node"),
-    as_created("--soft"),
-    as_created("--spread"),
+    create_flag("--max-per-node"),
+    create_flag("--soft"),
+    create_flag("--spread"),
     flag_spec{.name = "--no-spread", .help = "remove the --spread setting"},
-    as_created("--priority"),
+    create_flag("--priority"),
     flag_spec{.name = "--after",
               .value = "VM",
               .help = "wait for this other VM to run before starting; replaces the previous list",
               .kind = completes::vm,
               .repeated = true},
     flag_spec{.name = "--no-after", .help = "start without waiting for other VMs"},
-    as_created("--no-preempt"),
+    create_flag("--no-preempt"),
     flag_spec{.name = "--preempt", .help = "undo --no-preempt; has no effect"},
-    as_created("--restart"),
-    as_created("--restarts"),
-    as_created("--backoff"),
-    other_ttl_flag,
+    create_flag("--restart"),
+    create_flag("--restarts"),
+    create_flag("--backoff"),
+    set_ttl_flag,
     on_exit_flag,
     health_flag,
     health_interval,
@@ -298,17 +298,17 @@ constexpr std::array changing_flags{
     health_threshold,
     health_boot,
     no_health,
-    as_created("--stop-timeout"),
-    as_created("--screen"),
-    as_created("--on-host-stop"),
+    create_flag("--stop-timeout"),
+    create_flag("--screen"),
+    create_flag("--on-host-stop"),
     os_flag,
     hardware_flag,
     tpm_flag,
     no_tpm_flag,
     new_tpm_flag,
-    as_created("--kernel"),
-    as_created("--initrd"),
-    as_created("--append"),
+    create_flag("--kernel"),
+    create_flag("--initrd"),
+    create_flag("--append"),
     flag_spec{.name = "--command",
               .value = "TEXT",
               .help = "replace the program and arguments of the process backend"},
@@ -320,12 +320,12 @@ constexpr std::array changing_flags{
               .value = "K",
               .help = "remove this environment variable",
               .repeated = true},
-    as_created("--hostname"),
-    as_created("--user"),
-    as_created("--ssh-key"),
-    as_created("--password-hash"),
-    as_created("--ssh-password"),
-    as_created("--user-data"),
+    create_flag("--hostname"),
+    create_flag("--user"),
+    create_flag("--ssh-key"),
+    create_flag("--password-hash"),
+    create_flag("--ssh-password"),
+    create_flag("--user-data"),
     tenant,
 };
 
@@ -352,7 +352,7 @@ checked put_size(const invocation& i, std::string_view flag, Set set) {
 }
 
 /// Parses --replica-lag, rounding up to whole seconds.
-checked fill_copy_lag(const invocation& i, pb::VmSpec& spec) {
+checked fill_replica_lag(const invocation& i, pb::VmSpec& spec) {
   const auto text = i.value("--replica-lag");
   if (!text) return {};
   const auto ms = parse_duration_ms(*text);
@@ -374,7 +374,7 @@ checked fill_resources(const invocation& i, pb::VmSpec& spec) {
           if (n == 1) spec.clear_copy_lag_seconds();  // a single replica cannot lag
         });
       })
-      .and_then([&] { return fill_copy_lag(i, spec); });
+      .and_then([&] { return fill_replica_lag(i, spec); });
 }
 
 checked fill_stop_timeout(const invocation& i, pb::VmSpec& spec) {
@@ -426,9 +426,9 @@ checked put_pairs(const invocation& i, std::string_view flag, pairs& to) {
     if (!seen.insert(key).second)
       return refuse(std::string(flag) + ": " + excerpt(key) + " is given twice",
                     "a key can have only one value");
-    const auto there =
+    const auto existing =
         std::find_if(to.begin(), to.end(), [&](const auto& l) { return l.key() == key; });
-    auto& label = there == to.end() ? *to.Add() : *there;
+    auto& label = existing == to.end() ? *to.Add() : *existing;
     label.set_key(text.substr(0, equals));
     label.set_value(text.substr(equals + 1));
   }
@@ -458,7 +458,7 @@ checked add_image_files(const invocation& i, pb::QemuImage& image) {
 /// Parses the flags that choose the disk's initial contents.
 checked fill_disk(const invocation& i, pb::VmSpec& spec) {
   if (const auto v = i.value("--image")) {
-    const auto snapshot = snapshot_meant(i, *v);
+    const auto snapshot = parse_snapshot_arg(i, *v);
     if (!is_dns_label(*v) && !snapshot)
       return refuse("--image: " + build::quoted(*v) + " is not the name of an image",
                     "see `image list`; for a file on the node, use --disk-image");
@@ -533,11 +533,11 @@ checked fill_requirements(const invocation& i, pb::Placement& placement) {
   constraints wanted;
   if (auto ok = add_constraints(i, "--require", wanted); !ok) return ok;
   auto& all = *placement.mutable_constraints();
-  const auto is_again = [&](const pb::Constraint& old) {
+  const auto is_replaced = [&](const pb::Constraint& old) {
     return std::any_of(wanted.begin(), wanted.end(),
                        [&](const auto& c) { return c.key() == old.key(); });
   };
-  all.erase(std::remove_if(all.begin(), all.end(), is_again), all.end());
+  all.erase(std::remove_if(all.begin(), all.end(), is_replaced), all.end());
   all.MergeFrom(wanted);
   return {};
 }
@@ -627,8 +627,8 @@ checked fill_ports(const invocation& i, pb::VmSpec& spec, spec_kind what) {
 
 }  // namespace
 
-std::span<const flag_spec> create_flags() { return all_flags; }
-std::span<const flag_spec> set_flags() { return changing_flags; }
+std::span<const flag_spec> create_flags() { return vm_create_flags; }
+std::span<const flag_spec> set_flags() { return vm_set_flags; }
 
 checked build::add_ports(const invocation& i, pb::VmSpec& spec) {
   std::unordered_set<std::uint64_t> seen;

@@ -38,20 +38,21 @@ build::checked fill_check(std::string_view text, pb::HealthCheck& check) {
 
 /// Parses a duration flag, rounding up to whole seconds, and passes the value to `set`.
 template <class Set>
-build::checked put_health_time(const invocation& i, std::string_view flag, std::uint32_t most,
-                               Set set) {
+build::checked put_health_time(const invocation& i, std::string_view flag,
+                               std::uint32_t max_seconds, Set set) {
   const auto text = i.value(flag);
   if (!text) return {};
   const auto ms = parse_duration_ms(*text);
   if (!ms) return build::at_flag(flag, ms.error());
-  if (*ms == 0 || *ms > std::uint64_t{most} * 1000)
-    return build::refuse(std::string{flag} + " must be from 1 to " + std::to_string(most) + " s");
+  if (*ms == 0 || *ms > std::uint64_t{max_seconds} * 1000)
+    return build::refuse(std::string{flag} + " must be from 1 to " + std::to_string(max_seconds) +
+                         " s");
   set(static_cast<std::uint32_t>((*ms + 999) / 1000));
   return {};
 }
 
 /// Formats the check in the syntax of --health.
-std::string as_typed(const pb::HealthCheck& check) {
+std::string health_flag_value(const pb::HealthCheck& check) {
   if (check.kind() == pb::HealthCheck::EXEC) return "exec:" + check.command();
   if (check.kind() == pb::HealthCheck::AGENT) return "agent";
   return (check.kind() == pb::HealthCheck::TCP ? "tcp:" : "http:") + std::to_string(check.port()) +
@@ -97,7 +98,7 @@ std::string health_text(const pb::Vm& vm) {
 std::string health_check_text(const pb::VmSpec& spec) {
   if (!has_health_check(spec)) return {};
   const auto& c = spec.health();
-  return quote_word(as_typed(c)) + ", every " + std::to_string(c.interval_seconds()) +
+  return quote_word(health_flag_value(c)) + ", every " + std::to_string(c.interval_seconds()) +
          " s, timeout " + std::to_string(c.timeout_seconds()) + " s, threshold " +
          std::to_string(c.threshold()) + ", " + std::to_string(c.boot_seconds()) + " s to boot";
 }
@@ -109,7 +110,7 @@ json health_json(const pb::Vm& vm) {
   return {{"state", state.empty() ? "unknown" : std::string{state}},
           {"since_ms", vm.health_ms()},
           {"reason", vm.health_reason()},
-          {"check", as_typed(c)},
+          {"check", health_flag_value(c)},
           {"interval_seconds", c.interval_seconds()},
           {"timeout_seconds", c.timeout_seconds()},
           {"threshold", c.threshold()},

@@ -21,16 +21,16 @@ namespace {
 
 constexpr std::uint32_t first_pause_ms = 25;
 constexpr std::uint32_t longest_pause_ms = 500;
-constexpr std::uint32_t job_look_ms = 5'000;
+constexpr std::uint32_t job_poll_timeout_ms = 5'000;
 /// How long to keep polling while no node replies.
 constexpr std::uint32_t job_timeout_ms = 60'000;
 /// Fetch this many events, because rejected commands and notices of dropped events may follow the
 /// job's last event.
 constexpr std::uint32_t job_events = 100;
 
-bool may_look_for_job_again(const command_result& r) {
+bool can_retry_job_poll(const command_result& r) {
   const auto code = r.failure.code;
-  return is_passing(r) || code == errc::no_leader || code == errc::not_leader ||
+  return is_transient_failure(r) || code == errc::no_leader || code == errc::not_leader ||
          code == errc::leadership_lost;
 }
 
@@ -54,7 +54,7 @@ class job_wait final : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    if (!is_wait_vm() && may_look_for_job_again(got) && timeout_ && !timeout_->passed(now))
+    if (!is_wait_vm() && can_retry_job_poll(got) && timeout_ && !timeout_->passed(now))
       return pause();
     timeout_ = deadline{now, job_timeout_ms};
     if (has_ended_) return finish_with(outcome(std::move(got)));
@@ -88,7 +88,7 @@ class job_wait final : public procedure {
 
   [[nodiscard]] task::step ask() const {
     request_context c;
-    c.timeout_ms = job_look_ms;
+    c.timeout_ms = job_poll_timeout_ms;
     if (!has_ended_) return send_one(build::vm_show(inv_, c));
     pb::Query query;
     auto& wanted = *query.mutable_event_list();
@@ -105,7 +105,7 @@ class job_wait final : public procedure {
 
   [[nodiscard]] command_result outcome(command_result events) {
     const auto* end = events.ok() ? last_job_end(events.answer->events()) : nullptr;
-    if (end != nullptr) return is_wait_vm() ? has_gone(*end) : as_command(*end, events);
+    if (end != nullptr) return is_wait_vm() ? deleted_result(*end) : as_exec_result(*end, events);
     if (!events.ok() && !is_wait_vm()) return events;
     if (missing_) return std::move(*missing_);
     return result_of(make_error(errc::not_found,
@@ -114,7 +114,7 @@ class job_wait final : public procedure {
   }
 
   /// Returns the result of `wait vm` for a deleted job. A deleted job satisfies `--for stopped`.
-  [[nodiscard]] command_result has_gone(const pb::Event& end) {
+  [[nodiscard]] command_result deleted_result(const pb::Event& end) {
     auto out = std::move(*missing_);
     out.failure = inv_.value("--for") == "stopped"
                       ? error{errc::ok, {}, {}, 0}
@@ -124,7 +124,7 @@ class job_wait final : public procedure {
   }
 
   /// Converts the job's end event into a result of the same form as that of `vm exec`.
-  [[nodiscard]] command_result as_command(const pb::Event& end, command_result events) const {
+  [[nodiscard]] command_result as_exec_result(const pb::Event& end, command_result events) const {
     const auto code = job_exit_code(end.why());
     if (!code)
       return result_of(
@@ -151,8 +151,8 @@ class job_wait final : public procedure {
 build::checked build::fill_job(const invocation& i, pb::VmSpec& spec, spec_kind what) {
   if (const auto word = i.value("--on-exit"))
     spec.set_on_exit(word == "delete" ? pb::ON_EXIT_DELETE : pb::ON_EXIT_KEEP);
-  const bool says_restart = i.has("--restart") || i.has("--restarts") || i.has("--backoff");
-  if (what == spec_kind::new_vm && goes_on_exit(spec) && !says_restart)
+  const bool has_restart_flag = i.has("--restart") || i.has("--restarts") || i.has("--backoff");
+  if (what == spec_kind::new_vm && is_deleted_on_exit(spec) && !has_restart_flag)
     spec.mutable_restart()->set_when(pb::RESTART_NEVER);
   const auto text = i.value("--ttl");
   if (!text || text == "never") return {};
@@ -168,7 +168,7 @@ std::string job_text(const pb::Vm& vm) {
   if (!vm.has_lifetime() || vm.desired() == pb::DESIRED_DELETED) return {};
   const auto& lifetime = vm.lifetime();
   std::string out = lifetime.since_index() == 0 ? "" : "at " + format_utc(lifetime.ends_ms());
-  if (goes_on_exit(vm.spec())) out += out.empty() ? "on exit" : " or on exit";
+  if (is_deleted_on_exit(vm.spec())) out += out.empty() ? "on exit" : " or on exit";
   return out + (lifetime.to_trash() ? ", to the trash" : ", permanently");
 }
 
@@ -177,7 +177,7 @@ std::string job_cell(const pb::Vm& vm) {
   if (vm.lifetime().since_index() == 0) return "on exit";
   auto time = format_utc(vm.lifetime().ends_ms());  // "2026-12-22 14:12:11Z"
   if (time.size() == 20) time = time.substr(5, 11) + "Z";
-  return goes_on_exit(vm.spec()) ? "on exit, " + time : time;
+  return is_deleted_on_exit(vm.spec()) ? "on exit, " + time : time;
 }
 
 json job_json(const pb::Vm& vm) {
@@ -186,7 +186,7 @@ json job_json(const pb::Vm& vm) {
   const auto code = job_exit_code(lifetime.end());
   return {{"ttl_seconds", vm.spec().ttl_seconds()},
           {"expires_ms", lifetime.ends_ms()},
-          {"on_exit", goes_on_exit(vm.spec()) ? "delete" : "keep"},
+          {"on_exit", is_deleted_on_exit(vm.spec()) ? "delete" : "keep"},
           {"to_trash", lifetime.to_trash()},
           {"ended", lifetime.has_end()},
           {"exit_code", code ? json(*code) : json(nullptr)}};

@@ -18,7 +18,7 @@ inline constexpr flag_spec ttl_flag{
     .name = "--ttl",
     .value = "TIME",
     .help = "delete the VM and its disk after this time, such as 10m, 2h or 7d [never]"};
-inline constexpr flag_spec other_ttl_flag{
+inline constexpr flag_spec set_ttl_flag{
     .name = "--ttl",
     .value = "TIME",
     .help = "delete the VM after this time, counted from now; `never` removes the limit"};

@@ -18,13 +18,13 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t live_moves_level = 2;
+constexpr std::uint32_t live_migration_level = 2;
 
 /// Returns true if the flags require a live migration. Nodes of earlier releases would ignore them
 /// and migrate cold.
-bool insists_on_live(const invocation& i) { return i.has("--live") || i.has("--verify"); }
+bool requires_live(const invocation& i) { return i.has("--live") || i.has("--verify"); }
 
-tl::expected<pb::VmMove, error> move_of(const invocation& i) {
+tl::expected<pb::VmMove, error> migration_request_of(const invocation& i) {
   if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
   for (const auto& [a, b] : {std::pair{"--to", "--abort"},
                              {"--cold", "--abort"},
@@ -35,25 +35,25 @@ tl::expected<pb::VmMove, error> move_of(const invocation& i) {
                              {"--until-done", "--no-wait"}})
     if (i.has(a) && i.has(b))
       return build::refuse(std::string{a} + " and " + b + " cannot be combined");
-  pb::VmMove move;
-  move.set_tenant(build::tenant_of(i));
-  move.set_name(i.args[0]);
+  pb::VmMove migration;
+  migration.set_tenant(build::tenant_of(i));
+  migration.set_name(i.args[0]);
   const auto to = i.value("--to");
-  move.set_anywhere(!to && !i.has("--abort"));
+  migration.set_anywhere(!to && !i.has("--abort"));
   if (to) {
     const auto node = build::node_number(*to);
     if (!node) return build::at_flag("--to", node.error());
-    move.set_to(*node);
+    migration.set_to(*node);
   }
-  move.set_cold(i.has("--cold"));
-  move.set_only_live(i.has("--live"));
-  move.set_verify(i.has("--verify"));
-  return move;
+  migration.set_cold(i.has("--cold"));
+  migration.set_only_live(i.has("--live"));
+  migration.set_verify(i.has("--verify"));
+  return migration;
 }
 
-build::result propose_move(const pb::VmMove& move, const request_context& c) {
+build::result propose_migration(const pb::VmMove& migration, const request_context& c) {
   pb::Command command;
-  *command.mutable_vm_move() = move;
+  *command.mutable_vm_move() = migration;
   return build::propose(frame_kind::command, command, c);
 }
 
@@ -69,8 +69,9 @@ std::string plan_text(const pb::MovePlan& plan, const std::string& vm, const nod
 }
 
 std::string step_text(const pb::Vm& vm, const node_names& names) {
-  if (const auto* copy = copy_on(vm, node_id{vm.move_to()}); copy != nullptr && !is_good(*copy))
-    return "copying the disk, " + std::to_string(copy->percent()) + " %";
+  if (const auto* replica = replica_on(vm, node_id{vm.move_to()});
+      replica != nullptr && !is_in_sync(*replica))
+    return "copying the disk, " + std::to_string(replica->percent()) + " %";
   if (!vm.moving().live()) return "shutting down on node " + names.of(vm.node());
   const auto& sent = vm.moving().progress();
   if (sent.total_bytes() == 0) return "sending memory";
@@ -91,21 +92,21 @@ std::string downtime_text(const pb::Moved& moved) {
 /// copied, so the migration cannot proceed.
 bool is_stuck(const pb::Vm& vm) {
   return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
-         !is_ready_to_move(vm);
+         !is_ready_to_migrate(vm);
 }
 
-class moving final : public procedure {
+class migration_watch final : public procedure {
  public:
-  explicit moving(const procedure_plan& plan)
+  explicit migration_watch(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
-    until_ = deadline(now, timeout_ms_);
-    auto move = move_of(inv_);
-    if (!move) return finish_with(move.error());
-    move_ = std::move(*move);
+    deadline_ = deadline(now, timeout_ms_);
+    auto migration = migration_request_of(inv_);
+    if (!migration) return finish_with(migration.error());
+    request_ = std::move(*migration);
     pb::Query query;
-    *query.mutable_move_plan() = move_;
+    *query.mutable_move_plan() = request_;
     return send_one(build::ask(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_}));
   }
 
@@ -125,84 +126,85 @@ class moving final : public procedure {
       id_ = got.answer->vm().move().index();
       to_ = got.answer->vm().move_to();
     }
-    return look_at(std::move(got), now);
+    return check_progress(std::move(got), now);
   }
 
   task::step on_timer(task_clock now) override {
-    return send_one(build::vm_show(inv_, {.now_ms = now.wall_ms, .timeout_ms = one_look_ms}));
+    return send_one(build::vm_show(inv_, {.now_ms = now.wall_ms, .timeout_ms = poll_timeout_ms}));
   }
 
-  [[nodiscard]] std::string what_goes_on() const override {
+  [[nodiscard]] std::string background_hint() const override {
     if (to_ == 0) return {};
     return "the migration continues: `" + about("vm show") + "` shows its progress, and `" +
            about("vm migrate") + " --abort` cancels it";
   }
 
  private:
-  static constexpr std::uint32_t look_every_ms = 100;
-  static constexpr std::uint32_t one_look_ms = 5'000;
+  static constexpr std::uint32_t poll_interval_ms = 100;
+  static constexpr std::uint32_t poll_timeout_ms = 5'000;
   static constexpr int failures_max = 100;  // consecutive failed polls
 
   [[nodiscard]] std::string about(const char* command) const {
-    return command_about(command, move_.tenant(), move_.name());
+    return command_about(command, request_.tenant(), request_.name());
   }
 
   /// Sends the command. It is sent even if there is no plan: the command then reports the error
   /// itself, or runs on a cluster of an earlier release.
   task::step begin(command_result planned, task_clock now) {
     const bool has_plan = planned.ok() && planned.answer->has_move_plan();
-    if (!has_plan && insists_on_live(inv_))
+    if (!has_plan && requires_live(inv_))
       return planned.ok() || planned.failure.code == errc::unsupported
-                 ? finish_with(members_are_older())
+                 ? finish_with(feature_level_error())
                  : finish_with(std::move(planned));
     std::string note;
     if (has_plan && planned.answer->move_plan().to() != planned.answer->move_plan().from()) {
       const auto& plan = planned.answer->move_plan();
-      note = plan_text(plan, move_.name(), inv_.names());
+      note = plan_text(plan, request_.name(), inv_.names());
       waits_ = !inv_.has("--no-wait");
       // Bind the command to the plan that was announced.
-      move_.set_to(plan.to());
-      move_.clear_anywhere();
-      move_.set_only_live(plan.live());
+      request_.set_to(plan.to());
+      request_.clear_anywhere();
+      request_.set_only_live(plan.live());
     }
-    auto step = send_one(propose_move(move_, {.now_ms = now.wall_ms,
-                                              .client = op_.client,
-                                              .seq = op_.seq,
-                                              .timeout_ms = until_.left_ms(now)}));
+    auto step = send_one(propose_migration(request_, {.now_ms = now.wall_ms,
+                                                      .client = op_.client,
+                                                      .seq = op_.seq,
+                                                      .timeout_ms = deadline_.left_ms(now)}));
     step.note = std::move(note);
     return step;
   }
 
-  task::step look_at(command_result got, task_clock now) {
+  task::step check_progress(command_result got, task_clock now) {
     const auto& vm = got.answer->vm();
     // Below feature level 2, migrations have no id.
     if (id_ == 0) return finish_with(std::move(got));
     if (vm.move().index() == id_ && is_stuck(vm))
-      return finish_with(make_error(
-          errc::invalid_state,
-          move_.name() + " was stopped before its disk was copied to node " + inv_.names().of(to_),
-          "run `" + about("vm start") +
-              "` and migrate again: the disk is copied only while the VM runs"));
+      return finish_with(
+          make_error(errc::invalid_state,
+                     request_.name() + " was stopped before its disk was copied to node " +
+                         inv_.names().of(to_),
+                     "run `" + about("vm start") +
+                         "` and migrate again: the disk is copied only while the VM runs"));
     if (vm.move().index() == id_ || vm.arrival().moved().index() == id_)
-      return wait(now, "migrating " + move_.name() + " " + move_text(vm, inv_.names()));
+      return wait(now, "migrating " + request_.name() + " " + migration_text(vm, inv_.names()));
     const auto& moved = vm.moved();
     if (moved.index() != id_) {
       if (vm.node() == to_) return finish_with(std::move(got));
       const auto last = vm.events().empty() ? std::string{} : vm.events().rbegin()->text();
       return finish_with(make_error(errc::cancelled,
-                                    move_.name() + " did not migrate to node " +
+                                    request_.name() + " did not migrate to node " +
                                         inv_.names().of(to_) + ": " + printable(last),
                                     "`" + about("vm show") + "` shows the VM's history"));
     }
     if (moved.outcome() == pb::Moved::FAILED)
       return finish_with(
           make_error(errc::conflict,
-                     move_.name() + " stays on node " + inv_.names().of(moved.from()) + ": " +
+                     request_.name() + " stays on node " + inv_.names().of(moved.from()) + ": " +
                          printable(moved.reason()),
                      "`" + about("vm migrate") + " --cold` shuts down the VM and migrates it"));
     if (moved.outcome() != pb::Moved::ARRIVED)
       return finish_with(make_error(
-          errc::conflict, move_.name() + " was migrated, but lost its memory and is restarting",
+          errc::conflict, request_.name() + " was migrated, but lost its memory and is restarting",
           "`" + about("vm show") + "` shows the VM's history"));
     auto note = downtime_text(moved);
     auto step = finish_with(std::move(got));
@@ -213,17 +215,18 @@ class moving final : public procedure {
   /// Waits for the next poll. A migration takes longer with larger disks and memory, so only an
   /// explicit --timeout ends the wait.
   [[nodiscard]] task::step wait(task_clock now, std::string progress) const {
-    if (inv_.has("--timeout") && until_.passed(now))
-      return finish_with(make_error(errc::timeout, "timed out", what_goes_on()));
-    return {
-        .what = task::step::kind::wait, .wait_ms = look_every_ms, .progress = std::move(progress)};
+    if (inv_.has("--timeout") && deadline_.passed(now))
+      return finish_with(make_error(errc::timeout, "timed out", background_hint()));
+    return {.what = task::step::kind::wait,
+            .wait_ms = poll_interval_ms,
+            .progress = std::move(progress)};
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const operation_id op_;
-  deadline until_;
-  pb::VmMove move_;
+  deadline deadline_;
+  pb::VmMove request_;
   bool waits_ = false;
   std::uint64_t id_ = 0;  // the migration's id (pb::Begun.index)
   std::uint64_t to_ = 0;  // target node; 0 until the command is answered
@@ -233,20 +236,21 @@ class moving final : public procedure {
 }  // namespace
 
 build::result build::vm_migrate(const invocation& i, const request_context& c) {
-  return move_of(i).and_then([&](const pb::VmMove& move) { return propose_move(move, c); });
+  return migration_request_of(i).and_then(
+      [&](const pb::VmMove& migration) { return propose_migration(migration, c); });
 }
 
 /// Without --until-done or --no-wait, `vm migrate` is a single request, with the reply and exit
 /// code that scripts expect. On a terminal, as_run_for() adds --until-done.
-std::unique_ptr<procedure> make_move(const procedure_plan& plan) {
+std::unique_ptr<procedure> make_migration(const procedure_plan& plan) {
   const auto& inv = plan.inv;
-  const bool is_read = plan.who == caller::person && inv.value("-o") != "json";
-  if (!inv.has("--abort") && (inv.has("--until-done") || (is_read && inv.has("--no-wait"))))
-    return std::make_unique<moving>(plan);
-  return insists_on_live(inv) ? make_from_level(plan, live_moves_level) : nullptr;
+  const bool is_human_output = plan.who == caller::person && inv.value("-o") != "json";
+  if (!inv.has("--abort") && (inv.has("--until-done") || (is_human_output && inv.has("--no-wait"))))
+    return std::make_unique<migration_watch>(plan);
+  return requires_live(inv) ? make_level_gated(plan, live_migration_level) : nullptr;
 }
 
-std::string move_text(const pb::Vm& vm, const node_names& names) {
+std::string migration_text(const pb::Vm& vm, const node_names& names) {
   if (vm.move_to() == 0)
     return vm.has_arrival()
                ? "live to node " + names.of(vm.node()) + ": the guest is about to resume"
@@ -261,7 +265,7 @@ std::string move_text(const pb::Vm& vm, const node_names& names) {
          printable(how.reason()) + ")";
 }
 
-std::string last_move_text(const pb::Vm& vm, const node_names& names) {
+std::string last_migration_text(const pb::Vm& vm, const node_names& names) {
   if (!vm.has_moved()) return {};
   const auto& moved = vm.moved();
   const auto out = "from node " + names.of(moved.from()) + " to node " + names.of(moved.to()) +
@@ -271,14 +275,14 @@ std::string last_move_text(const pb::Vm& vm, const node_names& names) {
   return out + downtime_text(moved);
 }
 
-json move_json(const pb::Vm& vm) {
+json migration_json(const pb::Vm& vm) {
   if (vm.move_to() == 0 && !vm.has_arrival()) return nullptr;
   const bool arrives = vm.move_to() == 0;
   const auto& how = vm.moving();
-  const char* step = arrives                 ? "arrival"
-                     : !is_ready_to_move(vm) ? "disk"
-                     : how.live()            ? "memory"
-                                             : "shutdown";
+  const char* step = arrives                    ? "arrival"
+                     : !is_ready_to_migrate(vm) ? "disk"
+                     : how.live()               ? "memory"
+                                                : "shutdown";
   return {{"id", arrives ? vm.arrival().moved().index() : vm.move().index()},
           {"to", arrives ? vm.node() : vm.move_to()},
           {"live", arrives || how.live()},
@@ -289,7 +293,7 @@ json move_json(const pb::Vm& vm) {
           {"left_bytes", how.progress().left_bytes()}};
 }
 
-json last_move_json(const pb::Vm& vm) {
+json last_migration_json(const pb::Vm& vm) {
   if (!vm.has_moved()) return nullptr;
   const auto& moved = vm.moved();
   const char* outcome = moved.outcome() == pb::Moved::ARRIVED  ? "arrived"

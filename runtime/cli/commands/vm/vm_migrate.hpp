@@ -15,7 +15,7 @@
 
 namespace blixard::cli {
 
-inline constexpr std::array move_flags{
+inline constexpr std::array migrate_flags{
     flag_spec{.name = "--to",
               .value = "NODE",
               .help = "target node [the best other node]",
@@ -39,15 +39,15 @@ namespace build {
 [[nodiscard]] result vm_migrate(const invocation& i, const request_context& c);
 }
 
-[[nodiscard]] std::unique_ptr<procedure> make_move(const procedure_plan& plan);
+[[nodiscard]] std::unique_ptr<procedure> make_migration(const procedure_plan& plan);
 
 // These functions return an empty string or null if there is no such migration.
 /// Describes the migration in progress, such as "live to node 2: sent 120M of memory, 72M left".
-[[nodiscard]] std::string move_text(const pb::Vm& vm, const node_names& names);
+[[nodiscard]] std::string migration_text(const pb::Vm& vm, const node_names& names);
 /// Describes the last live migration.
-[[nodiscard]] std::string last_move_text(const pb::Vm& vm, const node_names& names);
+[[nodiscard]] std::string last_migration_text(const pb::Vm& vm, const node_names& names);
 
-[[nodiscard]] json move_json(const pb::Vm& vm);
-[[nodiscard]] json last_move_json(const pb::Vm& vm);
+[[nodiscard]] json migration_json(const pb::Vm& vm);
+[[nodiscard]] json last_migration_json(const pb::Vm& vm);
 
 }  // namespace blixard::cli

@@ -71,14 +71,14 @@ checked build::add_identity(const invocation& i, pb::VmSpec& spec) {
   if (macs.size() > static_cast<std::size_t>(spec.nics_size()))
     return refuse("--mac is given more often than --network", "a VM has one NIC on each network");
   for (std::size_t n = 0; n < macs.size(); ++n) {
-    const auto mac = mac_in(macs[n]);
-    if (const auto why = why_no_mac(mac); !why.empty())
+    const auto mac = parse_mac_bytes(macs[n]);
+    if (const auto why = mac_problem(mac); !why.empty())
       return refuse("--mac: " + build::quoted(macs[n]) + " " + std::string{why},
                     "such as 52:54:00:12:34:56");
     spec.mutable_nics(static_cast<int>(n))->set_mac(mac);
   }
   if (const auto text = i.value("--uuid")) {
-    spec.set_uuid(uuid_in(*text));
+    spec.set_uuid(parse_uuid_bytes(*text));
     if (!is_machine_uuid(spec.uuid()))
       return refuse("--uuid: " + build::quoted(*text) + " is not a valid machine UUID",
                     "such as 4c4c4544-0042-3510-8054-b7c04f4e3432");
@@ -86,7 +86,7 @@ checked build::add_identity(const invocation& i, pb::VmSpec& spec) {
   return {};
 }
 
-checked build::fill_unpublished(const invocation& i, pb::VmSpec& gone) {
+checked build::fill_unpublished(const invocation& i, pb::VmSpec& removed) {
   for (const std::string_view text : i.values("--no-publish")) {
     auto port = text;
     const bool udp = take_protocol(port);
@@ -94,7 +94,7 @@ checked build::fill_unpublished(const invocation& i, pb::VmSpec& gone) {
     if (!host || *host == 0)
       return refuse("--no-publish: " + build::quoted(text) + " is not a port",
                     "such as 8080 or 53/udp: the HOST part of --publish");
-    auto& one = *gone.add_publish();
+    auto& one = *removed.add_publish();
     one.set_host(static_cast<std::uint32_t>(*host));
     one.set_udp(udp);
   }
@@ -165,7 +165,7 @@ std::string given_macs_text(const pb::Vm& vm) {
   std::string out;
   bool was_given = false;
   for (const auto& nic : vm.nics()) {
-    out += (out.empty() ? "" : ", ") + hex_of(nic.mac(), ":");
+    out += (out.empty() ? "" : ", ") + hex_encode(nic.mac(), ":");
     was_given = was_given || !nic.made_mac().empty();
   }
   return was_given ? out : std::string{};
@@ -186,7 +186,7 @@ json nics_json(const pb::Vm& vm) {
         {{"network", nic.network()},
          {"address", nic.address()},
          {"address6", nic.address6()},
-         {"mac", hex_of(nic.mac(), ":")},
+         {"mac", hex_encode(nic.mac(), ":")},
          {"has_address", guest_has_nics(vm) && !nic.address().empty()},
          {"has_address6", guest_has_nics(vm) && vm.missing_addresses() == pb::MISSING_NONE &&
                               !nic.address6().empty()}});

@@ -46,7 +46,7 @@ namespace build {
 /// Parses --mac, whose values follow the order of the networks, and --uuid.
 [[nodiscard]] checked add_identity(const invocation& i, pb::VmSpec& spec);
 /// Parses --no-publish, and adds the host ports that it names to `removed`.
-[[nodiscard]] checked fill_unpublished(const invocation& i, pb::VmSpec& gone);
+[[nodiscard]] checked fill_unpublished(const invocation& i, pb::VmSpec& removed);
 /// Parses --reach into a reachability query.
 [[nodiscard]] checked fill_reach(const invocation& i, pb::VmReach& query);
 }  // namespace build

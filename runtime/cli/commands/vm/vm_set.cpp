@@ -23,71 +23,72 @@ namespace {
 using namespace build;
 
 constexpr std::uint32_t change_poll_ms = 200;
-constexpr std::uint32_t looks_max = 15;
+constexpr std::uint32_t change_polls_max = 15;
 // The feature level from which `vm set` supports all of its flags.
-constexpr std::uint32_t changes_all = 2;
+constexpr std::uint32_t all_changes_level = 2;
 /// The flags that every feature level supports.
-constexpr std::array<std::string_view, 15> of_every_level{
+constexpr std::array<std::string_view, 15> flags_of_all_levels{
     "--vcpus",   "--memory",       "--disk",     "--port",    "--no-ports",
     "--label",   "--no-labels",    "--priority", "--restart", "--restarts",
     "--backoff", "--stop-timeout", "--tenant",   "--timeout", "-o"};
 
 /// A flag, and the number of a Protobuf field that the flag replaces.
-struct given {
+struct replaced_field {
   std::string_view flag;
   int field;
 };
-constexpr std::array spec_fields{given{"--no-ports", pb::VmSpec::kPortsFieldNumber},
-                                 given{"--no-labels", pb::VmSpec::kLabelsFieldNumber},
-                                 given{"--restart", pb::VmSpec::kRestartFieldNumber},
-                                 given{"--no-health", pb::VmSpec::kHealthFieldNumber},
-                                 given{"--cpu", pb::VmSpec::kCpuFieldNumber},
-                                 given{"--firmware", pb::VmSpec::kFirmwareFieldNumber},
-                                 given{"--tpm", pb::VmSpec::kTpmFieldNumber},
-                                 given{"--no-tpm", pb::VmSpec::kTpmFieldNumber},
-                                 given{"--os", pb::VmSpec::kOsFieldNumber},
-                                 given{"--hardware", pb::VmSpec::kHardwareFieldNumber},
-                                 given{"--replicas", pb::VmSpec::kCopiesFieldNumber},
-                                 given{"--replica-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
-                                 given{"--network", pb::VmSpec::kNicsFieldNumber},
-                                 given{"--after", pb::VmSpec::kAfterFieldNumber},
-                                 given{"--on-host-stop", pb::VmSpec::kOnHostStopFieldNumber},
-                                 given{"--ttl", pb::VmSpec::kTtlSecondsFieldNumber},
-                                 given{"--on-exit", pb::VmSpec::kOnExitFieldNumber},
-                                 given{"--no-after", pb::VmSpec::kAfterFieldNumber},
-                                 given{"--preempt", pb::VmSpec::kNotPreemptibleFieldNumber}};
+constexpr std::array spec_fields{
+    replaced_field{"--no-ports", pb::VmSpec::kPortsFieldNumber},
+    replaced_field{"--no-labels", pb::VmSpec::kLabelsFieldNumber},
+    replaced_field{"--restart", pb::VmSpec::kRestartFieldNumber},
+    replaced_field{"--no-health", pb::VmSpec::kHealthFieldNumber},
+    replaced_field{"--cpu", pb::VmSpec::kCpuFieldNumber},
+    replaced_field{"--firmware", pb::VmSpec::kFirmwareFieldNumber},
+    replaced_field{"--tpm", pb::VmSpec::kTpmFieldNumber},
+    replaced_field{"--no-tpm", pb::VmSpec::kTpmFieldNumber},
+    replaced_field{"--os", pb::VmSpec::kOsFieldNumber},
+    replaced_field{"--hardware", pb::VmSpec::kHardwareFieldNumber},
+    replaced_field{"--replicas", pb::VmSpec::kCopiesFieldNumber},
+    replaced_field{"--replica-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
+    replaced_field{"--network", pb::VmSpec::kNicsFieldNumber},
+    replaced_field{"--after", pb::VmSpec::kAfterFieldNumber},
+    replaced_field{"--on-host-stop", pb::VmSpec::kOnHostStopFieldNumber},
+    replaced_field{"--ttl", pb::VmSpec::kTtlSecondsFieldNumber},
+    replaced_field{"--on-exit", pb::VmSpec::kOnExitFieldNumber},
+    replaced_field{"--no-after", pb::VmSpec::kAfterFieldNumber},
+    replaced_field{"--preempt", pb::VmSpec::kNotPreemptibleFieldNumber}};
 constexpr std::array placement_fields{
-    given{"--strategy", pb::Placement::kStrategyFieldNumber},
-    given{"--node", pb::Placement::kNodeFieldNumber},
-    given{"--anti-affinity", pb::Placement::kAntiAffinityGroupFieldNumber},
-    given{"--anti-affinity", pb::Placement::kMaxPerNodeFieldNumber},
-    given{"--anti-affinity", pb::Placement::kSoftFieldNumber},
-    given{"--no-anti-affinity", pb::Placement::kAntiAffinityGroupFieldNumber},
-    given{"--no-anti-affinity", pb::Placement::kMaxPerNodeFieldNumber},
-    given{"--no-anti-affinity", pb::Placement::kSoftFieldNumber},
-    given{"--anti-affinity", pb::Placement::kSpreadFieldNumber},
-    given{"--no-anti-affinity", pb::Placement::kSpreadFieldNumber},
-    given{"--spread", pb::Placement::kSpreadFieldNumber},
-    given{"--no-spread", pb::Placement::kSpreadFieldNumber},
-    given{"--max-per-node", pb::Placement::kMaxPerNodeFieldNumber},
-    given{"--soft", pb::Placement::kSoftFieldNumber}};
+    replaced_field{"--strategy", pb::Placement::kStrategyFieldNumber},
+    replaced_field{"--node", pb::Placement::kNodeFieldNumber},
+    replaced_field{"--anti-affinity", pb::Placement::kAntiAffinityGroupFieldNumber},
+    replaced_field{"--anti-affinity", pb::Placement::kMaxPerNodeFieldNumber},
+    replaced_field{"--anti-affinity", pb::Placement::kSoftFieldNumber},
+    replaced_field{"--no-anti-affinity", pb::Placement::kAntiAffinityGroupFieldNumber},
+    replaced_field{"--no-anti-affinity", pb::Placement::kMaxPerNodeFieldNumber},
+    replaced_field{"--no-anti-affinity", pb::Placement::kSoftFieldNumber},
+    replaced_field{"--anti-affinity", pb::Placement::kSpreadFieldNumber},
+    replaced_field{"--no-anti-affinity", pb::Placement::kSpreadFieldNumber},
+    replaced_field{"--spread", pb::Placement::kSpreadFieldNumber},
+    replaced_field{"--no-spread", pb::Placement::kSpreadFieldNumber},
+    replaced_field{"--max-per-node", pb::Placement::kMaxPerNodeFieldNumber},
+    replaced_field{"--soft", pb::Placement::kSoftFieldNumber}};
 // --user-data clears the user and password settings, and --user and --password-hash clear the user
 // data.
 constexpr std::array first_boot_fields{
-    given{"--hostname", pb::FirstBoot::kHostnameFieldNumber},
-    given{"--ssh-key", pb::FirstBoot::kSshKeysFieldNumber},
-    given{"--user", pb::FirstBoot::kUserFieldNumber},
-    given{"--user", pb::FirstBoot::kUserDataFieldNumber},
-    given{"--password-hash", pb::FirstBoot::kPasswordHashFieldNumber},
-    given{"--password-hash", pb::FirstBoot::kUserDataFieldNumber},
-    given{"--ssh-password", pb::FirstBoot::kSshPasswordFieldNumber},
-    given{"--user-data", pb::FirstBoot::kUserDataFieldNumber},
-    given{"--user-data", pb::FirstBoot::kUserFieldNumber},
-    given{"--user-data", pb::FirstBoot::kPasswordHashFieldNumber},
-    given{"--user-data", pb::FirstBoot::kSshPasswordFieldNumber}};
+    replaced_field{"--hostname", pb::FirstBoot::kHostnameFieldNumber},
+    replaced_field{"--ssh-key", pb::FirstBoot::kSshKeysFieldNumber},
+    replaced_field{"--user", pb::FirstBoot::kUserFieldNumber},
+    replaced_field{"--user", pb::FirstBoot::kUserDataFieldNumber},
+    replaced_field{"--password-hash", pb::FirstBoot::kPasswordHashFieldNumber},
+    replaced_field{"--password-hash", pb::FirstBoot::kUserDataFieldNumber},
+    replaced_field{"--ssh-password", pb::FirstBoot::kSshPasswordFieldNumber},
+    replaced_field{"--user-data", pb::FirstBoot::kUserDataFieldNumber},
+    replaced_field{"--user-data", pb::FirstBoot::kUserFieldNumber},
+    replaced_field{"--user-data", pb::FirstBoot::kPasswordHashFieldNumber},
+    replaced_field{"--user-data", pb::FirstBoot::kSshPasswordFieldNumber}};
 
 template <class Rows>
-void name_fields(const invocation& i, const Rows& rows,
+void mark_fields(const invocation& i, const Rows& rows,
                  google::protobuf::RepeatedField<std::uint32_t>& to) {
   for (const auto& [flag, field] : rows) {
     const auto number = static_cast<std::uint32_t>(field);
@@ -96,20 +97,20 @@ void name_fields(const invocation& i, const Rows& rows,
 }
 
 /// Collects the entries to remove, identified by their keys.
-checked fill_without(const invocation& i, pb::VmSpec& gone) {
-  for (const auto& key : i.values("--no-label")) gone.add_labels()->set_key(key);
-  for (const auto& key : i.values("--no-env")) gone.mutable_process()->add_env()->set_key(key);
+checked fill_without(const invocation& i, pb::VmSpec& removed) {
+  for (const auto& key : i.values("--no-label")) removed.add_labels()->set_key(key);
+  for (const auto& key : i.values("--no-env")) removed.mutable_process()->add_env()->set_key(key);
   for (const auto& key : i.values("--no-require"))
-    gone.mutable_placement()->add_constraints()->set_key(key);
+    removed.mutable_placement()->add_constraints()->set_key(key);
   // An empty value removes the setting. The placeholder "any" removes whatever value the VM has.
-  if (i.value("--kernel") == "") gone.mutable_qemu()->set_kernel("any");
-  if (i.value("--append") == "") gone.mutable_qemu()->set_append("any");
+  if (i.value("--kernel") == "") removed.mutable_qemu()->set_kernel("any");
+  if (i.value("--append") == "") removed.mutable_qemu()->set_append("any");
   for (const auto& text : i.values("--no-port")) {
     const auto host = parse_unsigned(text, 65535);
     if (!host) return at_flag("--no-port", host.error());
-    gone.add_ports()->set_host(static_cast<std::uint32_t>(*host));
+    removed.add_ports()->set_host(static_cast<std::uint32_t>(*host));
   }
-  return fill_unpublished(i, gone);
+  return fill_unpublished(i, removed);
 }
 
 /// Builds the change request. It holds the given values, and the numbers of the fields that are
@@ -120,16 +121,16 @@ tl::expected<pb::VmSet, error> set_of(const invocation& i) {
   const auto ok = check_vm(i)
                       .and_then([&] { return fill_spec(i, spec, spec_kind::change); })
                       .and_then([&] { return fill_first_boot(i, spec); })
-                      .and_then([&] { return name_devices(i, set); })
+                      .and_then([&] { return mark_device_fields(i, set); })
                       .and_then([&] { return fill_without(i, *set.mutable_without()); });
   if (!ok) return tl::unexpected(ok.error());
   // Remove the previous constraints on the labels that --require names.
   for (const auto& c : spec.placement().constraints())
     set.mutable_without()->mutable_placement()->add_constraints()->set_key(c.key());
   if (set.without().ByteSizeLong() == 0) set.clear_without();
-  name_fields(i, spec_fields, *set.mutable_fields());
-  name_fields(i, placement_fields, *set.mutable_placement());
-  name_fields(i, first_boot_fields, *set.mutable_first_boot());
+  mark_fields(i, spec_fields, *set.mutable_fields());
+  mark_fields(i, placement_fields, *set.mutable_placement());
+  mark_fields(i, first_boot_fields, *set.mutable_first_boot());
   set.set_renew_keys(i.has("--renew-keys"));
   set.set_reset_variables(i.has("--reset-variables"));
   spec.clear_backend();
@@ -139,52 +140,53 @@ tl::expected<pb::VmSet, error> set_of(const invocation& i) {
   return set;
 }
 
-bool says_something(const pb::VmSet& set) {
+bool has_changes(const pb::VmSet& set) {
   return set.spec().ByteSizeLong() != 0 || !set.fields().empty() || set.has_without() ||
          set.renew_keys() || set.reset_variables() || !set.placement().empty() ||
          !set.first_boot().empty();
 }
 
 /// Returns true if the node has not yet reported which changes it could apply to the running VM.
-bool is_being_taken(const pb::Vm& vm) {
+bool is_being_applied(const pb::Vm& vm) {
   const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
   return runs && vm.has_runs_as() && !vm.outgrown() && vm.taken_index() < vm.set_index();
 }
 
-class vm_setting final : public procedure {
+class vm_update final : public procedure {
  public:
-  explicit vm_setting(const procedure_plan& plan)
+  explicit vm_update(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
-    const auto whole = inv_.spec->build(inv_, context(now));
-    if (!whole) return finish_with(whole.error());
+    const auto validated = inv_.spec->build(inv_, context(now));
+    if (!validated) return finish_with(validated.error());
     if (!inv_.has("--disk")) return begin(now);
-    doing_ = work::find_disk;
+    stage_ = stage::find_disk;
     return show();
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    switch (doing_) {
-      case work::find_disk:
+    switch (stage_) {
+      case stage::find_disk:
         if (!got.ok()) return finish_with(std::move(got));
         return got.answer->vm().spec().disk_bytes() != 0 ? begin(now) : finish_with(no_disk());
-      case work::ask_level:
+      case stage::check_level:
         if (!got.ok()) return finish_with(std::move(got));
-        if (got.answer->status().level() < changes_all) return finish_with(members_are_older());
+        if (got.answer->status().level() < all_changes_level)
+          return finish_with(feature_level_error());
         return set(now);
-      case work::set:
+      case stage::set:
         if (!got.ok()) return finish_with(std::move(got));
-        return look(std::move(got), now);
-      case work::look:
+        return poll(std::move(got), now);
+      case stage::poll:
         if (!got.ok()) return end(now);  // only the poll failed; the change was made
-        return look(std::move(got), now);
-      case work::grow:
+        return poll(std::move(got), now);
+      case stage::grow:
         if (!got.ok()) return finish_with(std::move(got));
-        doing_ = work::show;
+        stage_ = stage::show;
         return show();
-      case work::show:
+      case stage::show:
         return finish_with(std::move(got));
     }
     return finish_with(std::move(got));
@@ -193,7 +195,7 @@ class vm_setting final : public procedure {
   task::step on_timer(task_clock /*now*/) override { return show(); }
 
  private:
-  enum class work : std::uint8_t { find_disk, ask_level, set, look, grow, show };
+  enum class stage : std::uint8_t { find_disk, check_level, set, poll, grow, show };
 
   [[nodiscard]] request_context context(task_clock now) const {
     request_context c;
@@ -211,28 +213,28 @@ class vm_setting final : public procedure {
   }
 
   task::step begin(task_clock now) {
-    const bool is_known_to_all = std::ranges::all_of(inv_.flags, [](const auto& flag) {
-      return std::ranges::find(of_every_level, flag.first) != of_every_level.end();
+    const bool works_at_all_levels = std::ranges::all_of(inv_.flags, [](const auto& flag) {
+      return std::ranges::find(flags_of_all_levels, flag.first) != flags_of_all_levels.end();
     });
-    if (is_known_to_all) return set(now);
-    doing_ = work::ask_level;
+    if (works_at_all_levels) return set(now);
+    stage_ = stage::check_level;
     return send_one(local_status(timeout_ms_));
   }
 
   task::step set(task_clock now) {
     const auto wanted = set_of(inv_);
     if (!wanted) return finish_with(wanted.error());
-    if (!says_something(*wanted)) return end(now);
-    doing_ = work::set;
+    if (!has_changes(*wanted)) return end(now);
+    stage_ = stage::set;
     return send_one(inv_.spec->build(inv_, context(now)));
   }
 
   /// Polls until the node has reported which changes it could apply to the running VM, or the poll
   /// limit is reached.
-  task::step look(command_result got, task_clock now) {
+  task::step poll(command_result got, task_clock now) {
     set_ = std::move(got);
-    if (!is_being_taken(set_.answer->vm()) || ++looks_ > looks_max) return end(now);
-    doing_ = work::look;
+    if (!is_being_applied(set_.answer->vm()) || ++polls_ > change_polls_max) return end(now);
+    stage_ = stage::poll;
     return {.what = task::step::kind::wait, .wait_ms = change_poll_ms};
   }
 
@@ -244,7 +246,7 @@ class vm_setting final : public procedure {
     disk.set_tenant(tenant_of(inv_));
     disk.set_name(inv_.args[0]);  // a VM's system disk has the VM's name
     disk.set_bytes(bytes.value_or(0));
-    doing_ = work::grow;
+    stage_ = stage::grow;
     auto c = context(now);
     if (set_.answer) c.client.clear();  // the change to the VM has already used the operation id
     return send_one(propose(frame_kind::command, command, c));
@@ -262,9 +264,9 @@ class vm_setting final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const operation_id op_;
-  work doing_ = work::set;
+  stage stage_ = stage::set;
   command_result set_;
-  std::uint32_t looks_ = 0;
+  std::uint32_t polls_ = 0;
 };
 
 }  // namespace
@@ -272,7 +274,7 @@ class vm_setting final : public procedure {
 result build::vm_set(const invocation& i, const request_context& c) {
   const auto set = set_of(i);
   if (!set) return tl::unexpected(set.error());
-  if (!says_something(*set) && !i.has("--disk"))
+  if (!has_changes(*set) && !i.has("--disk"))
     return refuse("vm set needs at least one setting to change",
                   "such as --memory 2G; see `help vm set`");
   pb::Command command;
@@ -280,8 +282,8 @@ result build::vm_set(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::unique_ptr<procedure> make_vm_setting(const procedure_plan& plan) {
-  return std::make_unique<vm_setting>(plan);
+std::unique_ptr<procedure> make_vm_update(const procedure_plan& plan) {
+  return std::make_unique<vm_update>(plan);
 }
 
 }  // namespace blixard::cli

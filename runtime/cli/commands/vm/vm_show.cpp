@@ -44,7 +44,7 @@ std::string backend_text(const pb::Vm& vm) {
 
 /// Returns the text of the REASON column. If a node gave up on the VM, only the cause is shown, to
 /// save space.
-std::string_view reason_in_a_list(const pb::Vm& vm) {
+std::string_view reason_cell(const pb::Vm& vm) {
   const std::string_view reason = vm.reason();
   if (reason.empty()) return vm.health_reason();
   // Feature levels 0 and 1 have no reason code, so the text is matched instead.
@@ -68,28 +68,28 @@ class vm_rows {
                        dash_if(!guest_has_nics(*vm), addresses_text(*vm)), backend_text(*vm),
                        std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
                        std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
-                       printable(reason_in_a_list(*vm))});
-      some_restarted_ = some_restarted_ || failures != 0;
-      some_address_ = some_address_ || guest_has_nics(*vm);
-      some_reason_ = some_reason_ || !reason_in_a_list(*vm).empty();
-      some_check_ = some_check_ || has_health_check(vm->spec());
-      some_job_ = some_job_ || vm->has_lifetime();
+                       printable(reason_cell(*vm))});
+      any_restarted_ = any_restarted_ || failures != 0;
+      any_address_ = any_address_ || guest_has_nics(*vm);
+      any_reason_ = any_reason_ || !reason_cell(*vm).empty();
+      any_check_ = any_check_ || has_health_check(vm->spec());
+      any_job_ = any_job_ || vm->has_lifetime();
     }
   }
 
   [[nodiscard]] std::string str(std::size_t columns) const {
-    constexpr std::size_t reason_wanted = 36;
-    constexpr std::size_t reason_least = 8;
+    constexpr std::size_t reason_width = 36;
+    constexpr std::size_t reason_width_min = 8;
     std::vector<std::size_t> kept{name, phase, health, node, address, backend, vcpus, memory};
-    if (!some_check_) std::erase(kept, health);
-    if (!some_address_) std::erase(kept, address);
-    if (some_restarted_) kept.push_back(restarts);
-    if (some_job_) kept.push_back(goes);
-    const auto wanted = columns - (some_reason_ ? reason_wanted + 2 : 0);
-    for (const auto least : {backend, vcpus, memory, restarts, address, node, goes})
-      if (width(kept) > wanted) std::erase(kept, least);
-    const auto room = columns - std::min(columns, width(kept) + 2);
-    if (some_reason_ && room >= reason_least) kept.push_back(reason);
+    if (!any_check_) std::erase(kept, health);
+    if (!any_address_) std::erase(kept, address);
+    if (any_restarted_) kept.push_back(restarts);
+    if (any_job_) kept.push_back(expires);
+    const auto wanted = columns - (any_reason_ ? reason_width + 2 : 0);
+    for (const auto optional_column : {backend, vcpus, memory, restarts, address, node, expires})
+      if (width(kept) > wanted) std::erase(kept, optional_column);
+    const auto available = columns - std::min(columns, width(kept) + 2);
+    if (any_reason_ && available >= reason_width_min) kept.push_back(reason);
     std::vector<std::string> head;
     head.reserve(kept.size());
     for (const auto i : kept) head.emplace_back(titles[i]);
@@ -97,7 +97,7 @@ class vm_rows {
     for (const auto& row : rows_) {
       std::vector<std::string> cells;
       cells.reserve(kept.size());
-      for (const auto i : kept) cells.push_back(i == reason ? abridged(row[i], room) : row[i]);
+      for (const auto i : kept) cells.push_back(i == reason ? abridged(row[i], available) : row[i]);
       table.add(std::move(cells));
     }
     return table.str();
@@ -114,7 +114,7 @@ class vm_rows {
     vcpus,
     memory,
     restarts,
-    goes,
+    expires,
     reason
   };
   static constexpr std::array<std::string_view, 11> titles{
@@ -133,11 +133,11 @@ class vm_rows {
   }
 
   std::vector<std::array<std::string, 11>> rows_;
-  bool some_check_ = false;
-  bool some_job_ = false;
-  bool some_address_ = false;
-  bool some_restarted_ = false;
-  bool some_reason_ = false;
+  bool any_check_ = false;
+  bool any_job_ = false;
+  bool any_address_ = false;
+  bool any_restarted_ = false;
+  bool any_reason_ = false;
 };
 
 std::string quoted_command(std::string_view command, const pb::VmSpec& vm) {
@@ -145,7 +145,7 @@ std::string quoted_command(std::string_view command, const pb::VmSpec& vm) {
 }
 
 /// Explains in one line why the VM is not running or not healthy. Empty if there is no such reason.
-std::string why_text(const pb::Vm& vm) {
+std::string vm_reason_text(const pb::Vm& vm) {
   if (!vm.reason().empty()) return vm.reason();
   if (!vm.health_reason().empty()) return vm.health_reason();
   if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PENDING)
@@ -221,15 +221,15 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   std::string after_text;
   for (const auto& name : spec.after()) after_text += (after_text.empty() ? "" : ", ") + name;
   f.add("starts after", after_text);
-  constexpr std::uint32_t usual_priority = 500;
-  if (spec.has_priority() && spec.priority() != usual_priority)
+  constexpr std::uint32_t standard_priority = 500;
+  if (spec.has_priority() && spec.priority() != standard_priority)
     f.add("priority", std::to_string(spec.priority()));
   f.add("preempted", spec.not_preemptible() ? "never" : "");
 }
 
 /// Lists the disks that are being attached to or detached from the running VM, and why that is
 /// delayed. Empty if there are none.
-std::string disks_to_come(const pb::Vm& vm) {
+std::string pending_disks_text(const pb::Vm& vm) {
   std::string out;
   const auto add = [&](const char* what, const std::string& disk) {
     out += (out.empty() ? "" : ", ") + std::string{what} + " " + disk;
@@ -247,18 +247,18 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
     if (is_firmware(d)) continue;
     std::string nodes;
     for (const auto& c : d.copies())
-      nodes += (nodes.empty() ? " on node " : ", ") + copy_text(shown_copy(c), names);
+      nodes += (nodes.empty() ? " on node " : ", ") + replica_text(shown_replica(c), names);
     f.add(d.name().empty() ? "disk" : "disk " + d.name(),
           uuid_text(d.id()) + (d.bytes() == 0 ? "" : ", " + format_size(d.bytes())) +
               (d.format().empty() ? "" : ", " + d.format()) +
               (nodes.empty() ? ", not used yet" : "," + nodes));
   }
-  f.add("disks pending", disks_to_come(vm));
-  const auto copies = vm.disks().empty() ? 0U : static_cast<unsigned>(vm.disks(0).copies_size());
-  if (is_copied(vm) && copies != 0 && copies < vm.spec().copies())
-    f.add("replicas", std::to_string(copies) + " of " + std::to_string(vm.spec().copies()) +
+  f.add("disks pending", pending_disks_text(vm));
+  const auto replicas = vm.disks().empty() ? 0U : static_cast<unsigned>(vm.disks(0).copies_size());
+  if (is_replicated(vm) && replicas != 0 && replicas < vm.spec().copies())
+    f.add("replicas", std::to_string(replicas) + " of " + std::to_string(vm.spec().copies()) +
                           ": no other node has capacity for a replica");
-  if (is_unsure_of_copies(vm) && copies > 1)
+  if (is_newest_replica_unknown(vm) && replicas > 1)
     f.add("newest replica",
           "unknown: the replicas are compared once all of their nodes are reachable");
   if (const auto lag = vm.spec().copy_lag_seconds(); lag != 0)
@@ -272,12 +272,12 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
 
 /// Describes the pending action, for appending to the current phase. A command returns before the
 /// node has acted on it.
-std::string to_come(const pb::Vm& vm, const node_names& names) {
+std::string pending_action_text(const pb::Vm& vm, const node_names& names) {
   const bool placed = vm.node() != 0;
   if (vm.move_to() != 0)
     return (vm.moving().live() ? ", migrating live to node " : ", migrating to node ") +
            names.of(vm.move_to());
-  if (is_to_be_suspended(vm) && !is_suspended(vm)) return ", to be suspended";
+  if (should_be_suspended(vm) && !is_suspended(vm)) return ", to be suspended";
   if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() != pb::PHASE_PAUSED) return ", to be paused";
   if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PAUSED)
     return ", to be resumed";
@@ -340,15 +340,15 @@ json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
   json out = json::array();
   for (const auto& d : disks) {
     if (is_firmware(d)) continue;
-    json copies = json::array();
-    for (const auto& c : d.copies()) copies.push_back(copy_json(shown_copy(c)));
+    json replicas = json::array();
+    for (const auto& c : d.copies()) replicas.push_back(replica_json(shown_replica(c)));
     out.push_back({{"id", uuid_text(d.id())},
                    {"name", d.name()},
                    {"bytes", d.bytes()},
                    {"image", d.image()},
                    {"format", d.format()},
                    {"io", limits_json(d.io())},
-                   {"copies", std::move(copies)},
+                   {"copies", std::move(replicas)},
                    {"leaving", d.leaving()}});
   }
   return out;
@@ -365,7 +365,8 @@ std::string vms_text(const pb::VmItems& items, const invocation& list, std::size
       if (a->spec().tenant() != b->spec().tenant()) return a->spec().tenant() < b->spec().tenant();
       return natural_less(a->spec().name(), b->spec().name());
     });
-  return vm_rows(rows, list.names()).str(columns) + more_text(items.truncated(), items.next());
+  return vm_rows(rows, list.names()).str(columns) +
+         truncation_note(items.truncated(), items.next());
 }
 
 std::string vm_text(const pb::Vm& vm, const node_names& names) {
@@ -377,12 +378,12 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   if (vm.has_test())
     f.add("purpose", "tests the backup of " + vm.test().of() + ", and is deleted afterwards");
   f.add("health", health_text(vm));
-  f.add("reason", why_text(vm));
+  f.add("reason", vm_reason_text(vm));
   f.add("desired", shown_desired(vm));
   f.add("auto-delete", job_text(vm));
   f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
-  f.add("migration", move_text(vm, names));
-  f.add("last live migration", last_move_text(vm, names));
+  f.add("migration", migration_text(vm, names));
+  f.add("last live migration", last_migration_text(vm, names));
   f.add("backend", backend_text(vm));
   f.add("pid", vm.pid() == 0 ? "" : std::to_string(vm.pid()));
   f.add("vcpus", std::to_string(spec.vcpus()));
@@ -432,15 +433,16 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
 std::string vm_line(const pb::Vm& vm, const node_names& names) {
   std::string out = shown_name(vm.spec()) + ": " + shown_phase(vm);
   if (vm.node() != 0) out += " on node " + names.of(vm.node());
-  out += warm_to_come(vm);
+  out += pending_warm_text(vm);
   if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + health_label(vm.health());
   if (const auto& why = vm.reason().empty() ? vm.health_reason() : vm.reason(); !why.empty())
     out += " (" + printable(why) + ")";
   if (const auto waits = next_start_text(vm); !waits.empty())
     out += "; at the next start: " + waits;
-  if (const auto disks = disks_to_come(vm); !disks.empty()) out += "; " + disks;
+  if (const auto disks = pending_disks_text(vm); !disks.empty()) out += "; " + disks;
   if (const auto when = job_text(vm); !when.empty()) out += "; will be deleted " + when;
-  out += to_come(vm, names) + way_back_text(vm) + "\n" + rejected_text(vm.rejected(), names);
+  out += pending_action_text(vm, names) + undelete_hint_text(vm) + "\n" +
+         rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   return out;
 }
@@ -462,7 +464,7 @@ json vm_json(const pb::Vm& vm) {
       {"accelerator", vm.accelerator()},
       {"vcpus", spec.vcpus()},
       {"cpu", cpu_json(vm)},
-      {"firmware", firmware_word(vm)},
+      {"firmware", firmware_id(vm)},
       {"memory_bytes", spec.memory_bytes()},
       {"disk_bytes", spec.disk_bytes()},
       {"labels", labels_json(spec.labels())},
@@ -498,8 +500,8 @@ json vm_json(const pb::Vm& vm) {
       {"copies", spec.copies()},
       {"copy_lag_seconds", spec.copy_lag_seconds()},
       {"move_to", vm.move_to()},
-      {"move", move_json(vm)},
-      {"last_move", last_move_json(vm)},
+      {"move", migration_json(vm)},
+      {"last_move", last_migration_json(vm)},
       {"first_boot", first_boot_json(spec)},
       {"runs_as", runs_as_json(vm)},
       {"next_start", next_start_json(vm)},

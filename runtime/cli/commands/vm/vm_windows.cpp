@@ -23,14 +23,14 @@ const char* hardware_name(pb::Hardware hardware) {
 
 struct windows_devices {
   std::string disk;
-  std::string links;
+  std::string nics;
   windows_devices(bool emulated_disk, bool emulated_links)
-      : disk(emulated_disk ? "sata" : "virtio"), links(emulated_links ? "e1000e" : "virtio") {}
-  [[nodiscard]] std::string text() const { return "disk " + disk + ", NICs " + links; }
+      : disk(emulated_disk ? "sata" : "virtio"), nics(emulated_links ? "e1000e" : "virtio") {}
+  [[nodiscard]] std::string text() const { return "disk " + disk + ", NICs " + nics; }
 };
 
 windows_devices devices_at_next_start(const pb::Vm& vm) {
-  return {starts_with_emulated_disk(vm), starts_with_emulated_links(vm)};
+  return {starts_with_emulated_disk(vm), starts_with_emulated_nics(vm)};
 }
 
 windows_devices devices_now(const pb::Vm& vm) {
@@ -109,17 +109,17 @@ json windows_json(const pb::Vm& vm) {
   const auto next = devices_at_next_start(vm);
   return {{"hardware", hardware_name(vm.spec().hardware())},
           {"disk", now.disk},
-          {"links", now.links},
+          {"links", now.nics},
           {"next_disk", next.disk},
-          {"next_links", next.links},
+          {"next_links", next.nics},
           {"clock_offset_seconds", vm.windows().last().clock_offset_seconds()}};
 }
 
 std::string too_small_for_windows_text(const pb::VmSpec& spec) {
   if (spec.os() != pb::OS_WINDOWS || spec.cdroms().empty()) return {};
   std::string out;
-  const auto lacks = [&out](bool does, std::string_view flag) {
-    if (does) out.append(out.empty() ? "installing Windows 11 requires " : " ").append(flag);
+  const auto lacks = [&out](bool is_lacking, std::string_view flag) {
+    if (is_lacking) out.append(out.empty() ? "installing Windows 11 requires " : " ").append(flag);
   };
   lacks(spec.vcpus() < windows_vcpus, "--vcpus 2");
   lacks(spec.memory_bytes() < windows_memory_bytes, "--memory 4G");

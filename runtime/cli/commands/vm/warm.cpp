@@ -56,7 +56,7 @@ json memory_json(const pb::Image& image) {
   const auto nodes = nodes_with_memory(image);
   json files = json::array();
   for (const auto& file : image.memory_files())
-    files.push_back({{"sha256", hex_of(file.hash())}, {"bytes", file.bytes()}});
+    files.push_back({{"sha256", hex_encode(file.hash())}, {"bytes", file.bytes()}});
   return {{"bytes", memory.memory_bytes()},
           {"vcpus", memory.vcpus()},
           {"for_copies", memory.prepared()},
@@ -78,8 +78,8 @@ std::string warm_text(const pb::Vm& vm) {
   return "no, boots without " + memory + ": " + printable(start.reason());
 }
 
-std::string warm_to_come(const pb::Vm& vm) {
-  if (is_to_start_warm(vm))
+std::string pending_warm_text(const pb::Vm& vm) {
+  if (should_start_warm(vm))
     return vm.warm().itself() ? ", resumes from its saved memory" : ", warm start";
   const bool is_new = !vm.disks().empty() && vm.disks(0).format().empty();
   const bool is_cold = vm.has_warm() && vm.warm().step() == pb::WarmStart::COLD;

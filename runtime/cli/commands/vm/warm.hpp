@@ -22,7 +22,7 @@ namespace blixard::cli {
 [[nodiscard]] std::string warm_text(const pb::Vm& vm);
 /// Returns a suffix for the VM's phase that states whether its coming start is warm or cold. Empty
 /// once the VM has started.
-[[nodiscard]] std::string warm_to_come(const pb::Vm& vm);
+[[nodiscard]] std::string pending_warm_text(const pb::Vm& vm);
 [[nodiscard]] json warm_json(const pb::Vm& vm);
 
 }  // namespace blixard::cli

@@ -27,7 +27,7 @@ constexpr std::size_t token_id_bytes = 3;
 
 const access_table& rows(const machine::tables& t) { return std::get<access_table>(t.all); }
 
-permissions of_name(const access_table::tree& names, std::string_view name) {
+permissions permissions_of_user(const access_table::tree& names, std::string_view name) {
   const auto* row = names.find(name);
   if (row == nullptr ||
       (injected(access_bug::empty_row_is_anybody) && row->message->grants().empty()))
@@ -35,8 +35,8 @@ permissions of_name(const access_table::tree& names, std::string_view name) {
   return row == nullptr ? permissions{} : permissions{row->message};
 }
 
-permissions of_who(const inventory& nodes, const access_table::tree& names,
-                   const token_table::tree& tokens, const pb::Who& who) {
+permissions permissions_of_caller(const inventory& nodes, const access_table::tree& names,
+                                  const token_table::tree& tokens, const pb::Who& who) {
   if (who.outside()) return permissions::none();
   if (who.node() != 0) {
     const auto* node = nodes.find(node_id{who.node()});
@@ -48,7 +48,7 @@ permissions of_who(const inventory& nodes, const access_table::tree& names,
     if (token == nullptr || who.name().empty() || token->message->name() != who.name())
       return permissions::none();
   }
-  return of_name(names, who.name());
+  return permissions_of_user(names, who.name());
 }
 
 /// Returns the user's row as it will be after the command.
@@ -57,8 +57,8 @@ pb::Access row_after(const machine::tables& t, const pb::AccessSet& wanted) {
   pb::Access row = old == nullptr || wanted.tenant().empty() ? pb::Access{} : *old;
   row.set_name(wanted.name());
   auto& grants = *row.mutable_grants();
-  const auto is_its = [&](const auto& grant) { return grant.tenant() == wanted.tenant(); };
-  grants.erase(std::remove_if(grants.begin(), grants.end(), is_its), grants.end());
+  const auto is_same_tenant = [&](const auto& grant) { return grant.tenant() == wanted.tenant(); };
+  grants.erase(std::remove_if(grants.begin(), grants.end(), is_same_tenant), grants.end());
   if (wanted.role() == pb::ROLE_NONE) return row;
   auto& grant = *grants.Add();
   grant.set_tenant(wanted.tenant());
@@ -70,36 +70,37 @@ pb::Access row_after(const machine::tables& t, const pb::AccessSet& wanted) {
 
 /// Requires the admin role in every tenant in which the user's role changes. Creating a user's
 /// first row also removes the roles inherited from "*", and deleting the row restores them.
-void may_set(const machine::tables& t, const pb::Command& c, judge& j) {
+void authorize_access_set(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& wanted = c.access_set();
   const std::string_view what = wanted.forget()                  ? "`access delete`"
                                 : wanted.role() == pb::ROLE_NONE ? "`access revoke`"
                                                                  : "`access grant`";
   if (wanted.tenant().empty() || wanted.forget())
-    return j.takes(pb::ROLE_ADMIN, everywhere, std::string{what} + " for all tenants");
-  j.takes(pb::ROLE_ADMIN, wanted.tenant(), what);
+    return j.require(pb::ROLE_ADMIN, everywhere, std::string{what} + " for all tenants");
+  j.require(pb::ROLE_ADMIN, wanted.tenant(), what);
   if (rows(t).find(wanted.name()) != nullptr) return;
-  const auto had = of_name(rows(t).items(), wanted.name()).grants();
+  const auto had = permissions_of_user(rows(t).items(), wanted.name()).grants();
   for (const auto& grant : had.grants())
-    j.takes(pb::ROLE_ADMIN, grant.tenant(),
-            "replacing the roles that " + quote(wanted.name()) + " inherits from '*'");
+    j.require(pb::ROLE_ADMIN, grant.tenant(),
+              "replacing the roles that " + quote(wanted.name()) + " inherits from '*'");
 }
 
 bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
-  const auto no = [&](std::string why) {
+  const auto reject = [&](std::string why) {
     refuse(answer, errc::invalid_argument, std::move(why));
     return false;
   };
   if (wanted.name() != anybody && !is_dns_label(wanted.name()))
-    return no("the name " + quote(wanted.name()) + name_rule);
-  if (!pb::Role_IsValid(wanted.role())) return no("this version does not support that role");
+    return reject("the name " + quote(wanted.name()) + name_rule);
+  if (!pb::Role_IsValid(wanted.role())) return reject("this version does not support that role");
   if (wanted.tenant().empty())
-    return wanted.role() == pb::ROLE_NONE || no("a role requires a tenant, or '*' for all tenants");
+    return wanted.role() == pb::ROLE_NONE ||
+           reject("a role requires a tenant, or '*' for all tenants");
   return wanted.tenant() == everywhere || is_dns_label(wanted.tenant()) ||
-         no("tenant " + quote(wanted.tenant()) + name_rule);
+         reject("tenant " + quote(wanted.tenant()) + name_rule);
 }
 
-void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answer) {
+void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answer& answer) {
   if (!is_valid_access(wanted, answer)) return;
   auto& table = std::get<access_table>(w.tables.all);
   if (wanted.forget()) {
@@ -110,11 +111,11 @@ void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answe
     return;
   }
   const auto* old = table.find(wanted.name());
-  if (auto why = why_not_with_its_tokens(w.tables, wanted, w.time_ms))
+  if (auto why = validate_grant_against_tokens(w.tables, wanted, w.time_ms))
     return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
   auto row = row_after(w.tables, wanted);
-  const bool takes_one = wanted.role() == pb::ROLE_NONE && !wanted.tenant().empty();
-  if (takes_one && (old == nullptr || old->grants_size() == row.grants_size()))
+  const bool revokes_one = wanted.role() == pb::ROLE_NONE && !wanted.tenant().empty();
+  if (revokes_one && (old == nullptr || old->grants_size() == row.grants_size()))
     return refuse(answer, errc::not_found,
                   quote(wanted.name()) + " was not granted a role in " + quote(wanted.tenant()),
                   "see `access list`; omit --tenant to revoke all roles of the user");
@@ -129,13 +130,14 @@ void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answe
   auto& shown = *answer.mutable_access()->add_items();
   shown.set_name(row.name());
   for (const auto& grant : row.grants())
-    if (w.tables.of_caller.in(grant.tenant()) == pb::ROLE_ADMIN) *shown.add_grants() = grant;
+    if (w.tables.caller_permissions.in(grant.tenant()) == pb::ROLE_ADMIN)
+      *shown.add_grants() = grant;
   table.put(std::move(row));
 }
 
 /// Encodes the part of a row that the caller may see: their own roles, and other users' roles in
 /// tenants where the caller is admin. Returns an empty string if nothing is visible.
-std::string row_as_seen(const pb::Access& row, const std::string& caller, const permissions& has) {
+std::string visible_row(const pb::Access& row, const std::string& caller, const permissions& has) {
   if (row.name() == caller || has.in(everywhere) == pb::ROLE_ADMIN) return row.SerializeAsString();
   pb::Access shown;
   for (const auto& grant : row.grants())
@@ -149,8 +151,8 @@ std::unique_ptr<listing> list_access(const machine::tables& t, const pb::Query& 
   return std::make_unique<named_listing<access_table, pb::AccessItems>>(
       pb::Answer::kAccessFieldNumber, rows(t), query.access_list().limit(),
       query.access_list().after(),
-      [caller = query.who().name(), has = options.of_caller](const auto& i) {
-        return row_as_seen(*i.message, caller, has);
+      [caller = query.who().name(), has = options.caller_permissions](const auto& i) {
+        return visible_row(*i.message, caller, has);
       });
 }
 
@@ -167,17 +169,17 @@ void whoami(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
 
 }  // namespace
 
-std::string token_id(std::string_view hash) { return hex_of(hash.substr(0, token_id_bytes)); }
+std::string token_id(std::string_view hash) { return hex_encode(hash.substr(0, token_id_bytes)); }
 
 permissions machine::tables::permissions_of(const pb::Who& caller) const {
-  return of_who(vms_and_nodes.inventory(), rows(*this).items(), std::get<token_table>(all).items(),
-                caller);
+  return permissions_of_caller(vms_and_nodes.inventory(), rows(*this).items(),
+                               std::get<token_table>(all).items(), caller);
 }
 
 permissions machine::permissions_of(const pb::Who& who) const { return t_->permissions_of(who); }
 
 std::optional<error> machine::refusal_of(const pb::Query& query, query_needs needs) const {
-  judge j{query.who(), t_->permissions_of(query.who())};
+  permission_check j{query.who(), t_->permissions_of(query.who())};
   needs(*t_, query, j);
   return j.refusal();
 }
@@ -188,7 +190,7 @@ std::optional<error> machine::refusal_of(const pb::Query& query) const {
   return refusal_of(query, needs::any_role);  // a completion query, or one that answer() rejects
 }
 
-permissions_view machine::for_doors() const {
+permissions_view machine::for_authenticator() const {
   return {inventory(), rows(*t_).items(), std::get<token_table>(t_->all).items(),
           std::get<authority_table>(t_->all).items(), applied_index()};
 }
@@ -201,7 +203,7 @@ hash128 machine::permissions_stamp() const noexcept {
 }
 
 permissions permissions_view::of(const pb::Who& who) const {
-  return of_who(*nodes, names, tokens, who);
+  return permissions_of_caller(*nodes, names, tokens, who);
 }
 
 const pb::Token* permissions_view::token(std::string_view hash) const {
@@ -226,8 +228,8 @@ const rule_set& access_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set names_and_roles{
-      .commands = {{c::kAccessSetFieldNumber, permissions_level, proposer::client, room::not_needed,
-                    may_set, run<&c::access_set, set_access>}},
+      .commands = {{c::kAccessSetFieldNumber, permissions_level, proposer::client,
+                    size_check::not_needed, authorize_access_set, run<&c::access_set, set_access>}},
       .queries = {
           {.field = q::kAccessListFieldNumber, .needs = needs::any_role, .list = list_access},
           {.field = q::kWhoamiFieldNumber, .needs = needs::nothing, .answer = whoami}}};

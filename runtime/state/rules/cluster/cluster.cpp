@@ -36,7 +36,7 @@ namespace {
 
 /// Stores the file ids of VMs created by the first release. Until level 1, only the nodes could
 /// derive these ids.
-void name_all_files(fleet& all, cluster_id cluster) {
+void assign_all_file_ids(fleet& all, cluster_id cluster) {
   std::vector<vm_ptr> old;
   all.vms().for_each([&](const vm_item& i) {
     if (i.vm->uuid().empty()) old.push_back(i.vm);
@@ -44,7 +44,7 @@ void name_all_files(fleet& all, cluster_id cluster) {
   for (const auto& vm : old) {
     pb::Vm now = *vm;
     adopt_disks(now);
-    name_files(now, cluster);
+    assign_file_ids(now, cluster);
     all.put_vm(std::move(now));
   }
 }
@@ -52,7 +52,7 @@ void name_all_files(fleet& all, cluster_id cluster) {
 /// Rewrites every placed VM so that it gets a `placed_index` (fleet::number_stay). A VM that runs
 /// steadily would otherwise never be written again, and without the index the next outage would
 /// stop it.
-void number_all_stays(fleet& all) {
+void assign_all_placement_indexes(fleet& all) {
   std::vector<vm_ptr> placed;
   all.vms().for_each([&](const vm_item& i) {
     if (i.vm->node() != 0) placed.push_back(i.vm);
@@ -62,7 +62,7 @@ void number_all_stays(fleet& all) {
 
 /// Raises the feature level. A level that this program does not support is stored too, so that the
 /// node detects it (inventory.level) and exits.
-void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& answer) {
+void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::Answer& answer) {
   auto& all = w.vms_and_nodes;
   const auto now = all.inventory().level;
   if (wanted.level() <= now) return;  // two leaders proposed the same level
@@ -75,13 +75,13 @@ void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& a
                       std::to_string(wanted.level()));
   if (now == 0 && wanted.cluster_id() != 0) {
     const cluster_id cluster{wanted.cluster_id()};
-    name_all_files(all, cluster);
-    give_range(w, cluster);
+    assign_all_file_ids(all, cluster);
+    assign_ipv6_range(w, cluster);
   }
   all.set_level(wanted.level());
   note(w, {"cluster"},
        describe::make_reason(describe::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
-  if (now < give_back_level && wanted.level() >= give_back_level) number_all_stays(all);
+  if (now < give_back_level && wanted.level() >= give_back_level) assign_all_placement_indexes(all);
 }
 
 void show_status(const machine::tables& t, pb::Answer& out) {
@@ -120,8 +120,8 @@ const rule_set& cluster_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set cluster{
-      .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::cluster_level, raise_level>}},
+      .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::cluster_level, raise_level>}},
       .queries = {
           {.field = q::kClusterStatusFieldNumber,
            .needs = needs::any_role_or_itself,

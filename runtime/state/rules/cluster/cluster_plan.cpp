@@ -18,7 +18,7 @@ namespace {
 
 using node_ids = google::protobuf::RepeatedField<std::uint64_t>;
 
-void sort_once_each(node_ids& ids) {
+void sort_unique_ids(node_ids& ids) {
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
 }
@@ -31,26 +31,26 @@ bool could_register(const pb::WhatIf::NewNode& node) {
 }
 
 /// Validates the query. On failure, writes the error to `answer` and returns false.
-bool can_be_answered(const inventory& in, const pb::WhatIf& q, pb::Answer& answer) {
-  const auto no = [&](errc code, std::string why, std::string hint = {}) {
+bool validate_what_if(const inventory& in, const pb::WhatIf& q, pb::Answer& answer) {
+  const auto reject = [&](errc code, std::string why, std::string hint = {}) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
   };
   if (q.add_size() + q.drain_size() + q.fail_size() > what_if_max_nodes)
-    return no(errc::too_large,
-              "a plan can cover at most " + std::to_string(what_if_max_nodes) + " nodes");
+    return reject(errc::too_large,
+                  "a plan can cover at most " + std::to_string(what_if_max_nodes) + " nodes");
   if (!std::ranges::all_of(q.add(), could_register))
-    return no(errc::invalid_argument,
-              "a new node needs vcpus and memory, at most 2^50 of each, and at most 64 labels");
+    return reject(errc::invalid_argument,
+                  "a new node needs vcpus and memory, at most 2^50 of each, and at most 64 labels");
   node_ids back;
   if (q.back() != 0) back.Add(q.back());
   if (!back.empty() && q.add_size() + q.drain_size() + q.fail_size() != 0)
-    return no(errc::invalid_argument,
-              "--back cannot be combined with adding, draining or failing nodes");
+    return reject(errc::invalid_argument,
+                  "--back cannot be combined with adding, draining or failing nodes");
   for (const auto* ids : {&q.drain(), &q.fail(), &std::as_const(back)})
     for (const auto id : *ids)
       if (const auto* n = in.find(node_id{id}); n == nullptr || n->info->state() == pb::NODE_LEFT)
-        return no(errc::not_found, "there is no node " + std::to_string(id), "see `node list`");
+        return reject(errc::not_found, "there is no node " + std::to_string(id), "see `node list`");
   return true;
 }
 
@@ -60,20 +60,20 @@ class forecast_listing final : public listing {
       : vms_(all.vms()),
         disks_(all.detached_disks().items()),
         nodes_(all.inventory()),
-        question_(std::move(question)),
+        query_(std::move(question)),
         options_(std::move(options)) {
-    if (!can_be_answered(nodes_, question_, answer_)) return;
-    sort_once_each(*question_.mutable_drain());
-    sort_once_each(*question_.mutable_fail());
+    if (!validate_what_if(nodes_, query_, answer_)) return;
+    sort_unique_ids(*query_.mutable_drain());
+    sort_unique_ids(*query_.mutable_fail());
   }
 
-  bool go_on() override {
+  bool proceed() override {
     if (answer_.error() != 0) return false;
     if (!forecast_) {
-      if (!gather()) forecast_.emplace(nodes_, question_, std::move(concerned_));
+      if (!gather()) forecast_.emplace(nodes_, query_, std::move(affected_));
       return true;
     }
-    if (forecast_->go_on() || look_at_disks(*answer_.mutable_forecast())) return true;
+    if (forecast_->proceed() || scan_disks(*answer_.mutable_forecast())) return true;
     write(*answer_.mutable_forecast());
     return false;
   }
@@ -86,11 +86,11 @@ class forecast_listing final : public listing {
   }
 
  private:
-  [[nodiscard]] bool is_to_come_back(const pb::Vm& vm) const {
-    if (question_.back() == 0 || vm.node() == 0 || vm.node() == question_.back() ||
+  [[nodiscard]] bool should_return(const pb::Vm& vm) const {
+    if (query_.back() == 0 || vm.node() == 0 || vm.node() == query_.back() ||
         vm.desired() == pb::DESIRED_DELETED)
       return false;
-    const auto& had = nodes_.find(node_id{question_.back()})->info->drained();
+    const auto& had = nodes_.find(node_id{query_.back()})->info->drained();
     return std::binary_search(had.begin(), had.end(), vm.id());
   }
 
@@ -100,8 +100,7 @@ class forecast_listing final : public listing {
     vms_.for_each_from(next_, [&](const vm_item& i) {
       next_ = i.id;
       if (++seen > units_per_step) return false;
-      if (forecast::concerns(question_, *i.vm) || is_to_come_back(*i.vm))
-        concerned_.push_back(i.vm);
+      if (forecast::concerns(query_, *i.vm) || should_return(*i.vm)) affected_.push_back(i.vm);
       return true;
     });
     return seen > units_per_step;
@@ -109,7 +108,7 @@ class forecast_listing final : public listing {
 
   /// Evaluates the next batch of disks that are not attached to a VM; each may need a placement.
   /// Returns false after the last batch.
-  bool look_at_disks(pb::Forecast& out) {
+  bool scan_disks(pb::Forecast& out) {
     constexpr int disks_per_step = 16;
     constexpr int disks_named_max = 100;
     int seen = 0;
@@ -121,7 +120,7 @@ class forecast_listing final : public listing {
       auto outcome = forecast_->outcome_of_disk(*i.message);
       if (!outcome) return true;
       out.set_disk_count(out.disk_count() + 1);
-      if (options_.of_caller.sees(outcome->tenant()) && out.disks_size() < disks_named_max)
+      if (options_.caller_permissions.sees(outcome->tenant()) && out.disks_size() < disks_named_max)
         *out.add_disks() = std::move(*outcome);
       return true;
     });
@@ -133,7 +132,7 @@ class forecast_listing final : public listing {
     std::size_t size = 0;
     for (auto& one : forecast_->take()) {
       ++(*out.mutable_counts())[one.outcome.what()];
-      if (!options_.of_caller.sees(one.outcome.tenant())) continue;
+      if (!options_.caller_permissions.sees(one.outcome.tenant())) continue;
       size += one.outcome.ByteSizeLong();
       if (std::cmp_less(out.vms_size(), items_of(0)) && size <= limits::list_max_bytes)
         *out.add_vms() = std::move(one.outcome);
@@ -141,20 +140,20 @@ class forecast_listing final : public listing {
         out.set_truncated(true);
     }
     out.mutable_added()->Add(forecast_->added().begin(), forecast_->added().end());
-    *out.mutable_off() = question_.drain();
-    out.mutable_off()->MergeFrom(question_.fail());
-    sort_once_each(*out.mutable_off());
+    *out.mutable_off() = query_.drain();
+    out.mutable_off()->MergeFrom(query_.fail());
+    sort_unique_ids(*out.mutable_off());
     voters{nodes_, options_.see}.count(out);
   }
 
   const vm_tree vms_;
   const disk_table::tree disks_;
   const inventory nodes_;
-  pb::WhatIf question_;
+  pb::WhatIf query_;
   const list_options options_;
   vm_id next_;  // where gather() resumes
   std::string next_disk_;
-  std::vector<vm_ptr> concerned_;
+  std::vector<vm_ptr> affected_;
   std::optional<forecast> forecast_;
   pb::Answer answer_;
 };

@@ -23,8 +23,9 @@ std::string_view tenant_or_none(std::string_view tenant) noexcept {
 }
 
 template <class Part>
-command_summary of_tenant(std::string_view word, const Part& part, std::uint64_t variant = 0) {
-  return {.about = {word, tenant_or_default(part.tenant()), part.name()}, .n = {0, variant}};
+command_summary tenant_object_summary(std::string_view resource, const Part& part,
+                                      std::uint64_t variant = 0) {
+  return {.about = {resource, tenant_or_default(part.tenant()), part.name()}, .n = {0, variant}};
 }
 
 command_summary with_number(command_summary summary, std::uint64_t number) {
@@ -42,7 +43,7 @@ void add_setting(command_summary& summary, int field, std::uint64_t value) {
   summary.n[summary.numbers++] = value;
 }
 
-command_summary of_quota(const pb::QuotaSet& set) {
+command_summary quota_summary(const pb::QuotaSet& set) {
   using q = pb::Quota;
   const auto& quota = set.quota();
   command_summary out{.about = {"quota", quota.tenant(), quota.tenant()}};
@@ -59,7 +60,7 @@ command_summary of_quota(const pb::QuotaSet& set) {
   return out;
 }
 
-command_summary of_settings(const pb::ClusterSettings& set) {
+command_summary settings_summary(const pb::ClusterSettings& set) {
   using s = pb::ClusterSettings;
   command_summary out{.about = {"cluster"}};
   if (set.has_voters()) add_setting(out, s::kVotersFieldNumber, set.voters());
@@ -76,7 +77,7 @@ command_summary of_settings(const pb::ClusterSettings& set) {
 }
 
 /// For settings that are lists, records only the length.
-command_summary of_network(const pb::NetworkSet& set) {
+command_summary network_summary(const pb::NetworkSet& set) {
   using n = pb::Network;
   const auto& network = set.network();
   command_summary out{.about = {"network", {}, network.name()}};
@@ -92,7 +93,7 @@ command_summary of_network(const pb::NetworkSet& set) {
   return out;
 }
 
-command_summary of_access(const pb::AccessSet& set) {
+command_summary access_summary(const pb::AccessSet& set) {
   const std::uint64_t variant = set.forget()                  ? 3
                                 : set.role() != pb::ROLE_NONE ? 0
                                 : set.tenant().empty()        ? 2
@@ -103,15 +104,15 @@ command_summary of_access(const pb::AccessSet& set) {
           .detail = set.tenant()};
 }
 
-command_summary of_token(const pb::TokenCreate& create) {
-  const bool is_whole = create.hash().size() == sha256::bytes;
+command_summary token_summary(const pb::TokenCreate& create) {
+  const bool has_valid_hash = create.hash().size() == sha256::bytes;
   return {.about = {"token", {}, {}, create.host()},
-          .made_name = is_whole ? token_id(create.hash()) : std::string{},
+          .generated_name = has_valid_hash ? token_id(create.hash()) : std::string{},
           .n = {0, create.name().empty() ? 1U : 0U},
           .detail = create.name()};
 }
 
-command_summary of_image(const pb::Image& image, std::uint64_t node) {
+command_summary image_summary(const pb::Image& image, std::uint64_t node) {
   const bool is_snapshot = image.has_source();
   return {.about = {is_snapshot ? "snapshot" : "image", tenant_or_none(tenant_of(image)),
                     image.name(), node},
@@ -121,27 +122,27 @@ command_summary of_image(const pb::Image& image, std::uint64_t node) {
 
 // Callers can see their own events, so the event must not reveal the tenant of an object that is
 // hidden from the caller.
-command_summary of_image_named(const machine::tables& t, const std::string& name) {
+command_summary image_summary_by_name(const machine::tables& t, const std::string& name) {
   const auto* image = std::get<image_table>(t.all).find(name);
-  if (image != nullptr && sees(t.of_caller, *image)) return of_image(*image, 0);
+  if (image != nullptr && sees(t.caller_permissions, *image)) return image_summary(*image, 0);
   return {.about = {"image", {}, name}};
 }
 
-command_summary of_rule_named(const machine::tables& t, const std::string& name) {
+command_summary rule_summary_by_name(const machine::tables& t, const std::string& name) {
   const auto* rule = std::get<rule_table>(t.all).find(name);
-  const bool is_seen = rule != nullptr && t.of_caller.sees(rule->to_tenant());
-  return {.about = {"rule", is_seen ? rule->to_tenant() : std::string_view{}, name}};
+  const bool is_visible = rule != nullptr && t.caller_permissions.sees(rule->to_tenant());
+  return {.about = {"rule", is_visible ? rule->to_tenant() : std::string_view{}, name}};
 }
 
-command_summary of_policy_named(const machine::tables& t, const std::string& name,
-                                std::uint64_t variant = 0) {
+command_summary policy_summary_by_name(const machine::tables& t, const std::string& name,
+                                       std::uint64_t variant = 0) {
   const auto* policy = std::get<policy_table>(t.all).find(name);
-  const bool is_seen = policy != nullptr && t.of_caller.sees(policy->tenant());
-  return {.about = {"policy", is_seen ? tenant_or_none(policy->tenant()) : "", name},
+  const bool is_visible = policy != nullptr && t.caller_permissions.sees(policy->tenant());
+  return {.about = {"policy", is_visible ? tenant_or_none(policy->tenant()) : "", name},
           .n = {0, variant}};
 }
 
-std::optional<command_summary> of_policy(const machine::tables& t, const cmd& c) {
+std::optional<command_summary> policy_summary(const machine::tables& t, const cmd& c) {
   switch (c.op_case()) {
     case cmd::kPolicyCreate: {
       const auto& policy = c.policy_create().policy();
@@ -149,13 +150,13 @@ std::optional<command_summary> of_policy(const machine::tables& t, const cmd& c)
           .about = {"policy", tenant_or_none(tenant_or_default(policy.tenant())), policy.name()}};
     }
     case cmd::kPolicySet:
-      return of_policy_named(t, c.policy_set().policy().name(),
-                             c.policy_set().secrets().empty() ? 0 : 1);
+      return policy_summary_by_name(t, c.policy_set().policy().name(),
+                                    c.policy_set().secrets().empty() ? 0 : 1);
     case cmd::kPolicyDelete:
-      return of_policy_named(t, c.policy_delete());
+      return policy_summary_by_name(t, c.policy_delete());
     case cmd::kPolicyRun: {
       const auto& run = c.policy_run();
-      if (run.vm().empty()) return of_policy_named(t, run.name());
+      if (run.vm().empty()) return policy_summary_by_name(t, run.name());
       return command_summary{.about = {"vm", tenant_or_default(run.tenant()), run.vm()},
                              .n = {0, 1}};
     }
@@ -166,11 +167,11 @@ std::optional<command_summary> of_policy(const machine::tables& t, const cmd& c)
   }
 }
 
-command_summary by_its_fields(const cmd& c) {
+command_summary summary_from_fields(const cmd& c) {
   using field = google::protobuf::FieldDescriptor;
   const auto* op = cmd::descriptor()->FindFieldByNumber(c.op_case());
-  const std::string_view words{op->name()};
-  command_summary out{.about = {words.substr(0, words.find('_'))}};
+  const std::string_view op_name{op->name()};
+  command_summary out{.about = {op_name.substr(0, op_name.find('_'))}};
   const auto text = [](const google::protobuf::Message& m, const field* f) -> std::string_view {
     if (f == nullptr || f->is_repeated() || f->type() != field::TYPE_STRING) return {};
     return m.GetReflection()->GetStringReference(m, f, nullptr);
@@ -188,56 +189,59 @@ command_summary by_its_fields(const cmd& c) {
   return out;
 }
 
-std::optional<command_summary> of_vm_or_disk(const cmd& c) {
+std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
   switch (c.op_case()) {
     case cmd::kVmCreate:
-      return of_tenant("vm", c.vm_create().spec());
+      return tenant_object_summary("vm", c.vm_create().spec());
     case cmd::kVmCheck:
-      return of_tenant("vm", c.vm_check().create().spec());
+      return tenant_object_summary("vm", c.vm_check().create().spec());
     case cmd::kVmAction:
-      return of_tenant("vm", c.vm_action(), static_cast<std::uint32_t>(c.vm_action().action()));
+      return tenant_object_summary("vm", c.vm_action(),
+                                   static_cast<std::uint32_t>(c.vm_action().action()));
     case cmd::kVmMove:
-      return of_tenant("vm", c.vm_move(), c.vm_move().to() == 0 && !c.vm_move().anywhere() ? 1 : 0);
+      return tenant_object_summary("vm", c.vm_move(),
+                                   c.vm_move().to() == 0 && !c.vm_move().anywhere() ? 1 : 0);
     case cmd::kVmSet:
-      return of_tenant("vm", c.vm_set());
+      return tenant_object_summary("vm", c.vm_set());
     case cmd::kVmUndelete: {
-      auto out = of_tenant("vm", c.vm_undelete().which());
+      auto out = tenant_object_summary("vm", c.vm_undelete().which());
       if (!c.vm_undelete().name().empty()) out.about.name = c.vm_undelete().name();
       return out;
     }
     case cmd::kTrashDelete:
-      return of_tenant("vm", c.trash_delete());
+      return tenant_object_summary("vm", c.trash_delete());
     case cmd::kSnapshotRestore: {
       const auto& back = c.snapshot_restore();
       return command_summary{.about = {"vm", tenant_or_default(back.tenant()), back.vm()},
                              .detail = back.image()};
     }
     case cmd::kDiskCreate:
-      return with_number(of_tenant("disk", c.disk_create()), c.disk_create().bytes());
+      return with_number(tenant_object_summary("disk", c.disk_create()), c.disk_create().bytes());
     case cmd::kDiskAttach:
-      return with_detail(of_tenant("disk", c.disk_attach()), c.disk_attach().vm());
+      return with_detail(tenant_object_summary("disk", c.disk_attach()), c.disk_attach().vm());
     case cmd::kDiskDetach:
-      return of_tenant("disk", c.disk_detach());
+      return tenant_object_summary("disk", c.disk_detach());
     case cmd::kDiskSet:
-      if (c.disk_set().has_io()) return of_tenant("disk", c.disk_set(), 1);
-      return with_number(of_tenant("disk", c.disk_set()), c.disk_set().bytes());
+      if (c.disk_set().has_io()) return tenant_object_summary("disk", c.disk_set(), 1);
+      return with_number(tenant_object_summary("disk", c.disk_set()), c.disk_set().bytes());
     case cmd::kDiskDelete:
-      return of_tenant("disk", c.disk_delete());
+      return tenant_object_summary("disk", c.disk_delete());
     case cmd::kDiskVerify:
-      return of_tenant("disk", c.disk_verify(), c.disk_verify().abort() ? 1 : 0);
+      return tenant_object_summary("disk", c.disk_verify(), c.disk_verify().abort() ? 1 : 0);
     case cmd::kDiskRemove: {
       const auto& id = c.disk_remove().id();
-      return command_summary{.about = {"disk", {}, {}, c.disk_remove().node()},
-                             .made_name = id.size() == uuid_bytes ? uuid_text(id) : std::string{}};
+      return command_summary{
+          .about = {"disk", {}, {}, c.disk_remove().node()},
+          .generated_name = id.size() == uuid_bytes ? uuid_text(id) : std::string{}};
     }
     default:
       return std::nullopt;
   }
 }
 
-command_summary of_any(const machine::tables& t, const cmd& c) {
-  if (auto summary = of_vm_or_disk(c)) return std::move(*summary);
-  if (auto summary = of_policy(t, c)) return std::move(*summary);
+command_summary any_command_summary(const machine::tables& t, const cmd& c) {
+  if (auto summary = vm_or_disk_summary(c)) return std::move(*summary);
+  if (auto summary = policy_summary(t, c)) return std::move(*summary);
   switch (c.op_case()) {
     case cmd::kNodeCordon:
       return {.about = {"node", {}, {}, c.node_cordon().node()},
@@ -246,40 +250,40 @@ command_summary of_any(const machine::tables& t, const cmd& c) {
       return {.about = {"node", {}, {}, c.node_drain().node()},
               .n = {0, c.node_drain().drain() ? 0U : 1U}};
     case cmd::kImageAdd:
-      return of_image(c.image_add().image(), c.image_add().node());
+      return image_summary(c.image_add().image(), c.image_add().node());
     case cmd::kImageDelete:
-      return of_image_named(t, c.image_delete());
+      return image_summary_by_name(t, c.image_delete());
     case cmd::kNetworkSet:
-      return of_network(c.network_set());
+      return network_summary(c.network_set());
     case cmd::kRuleCreate:
       return {.about = {"rule", tenant_or_default(c.rule_create().to_tenant()),
                         c.rule_create().name()}};
     case cmd::kRuleDelete:
-      return of_rule_named(t, c.rule_delete());
+      return rule_summary_by_name(t, c.rule_delete());
     case cmd::kQuotaSet:
-      return of_quota(c.quota_set());
+      return quota_summary(c.quota_set());
     case cmd::kQuotaDelete:
       return {.about = {"quota", c.quota_delete(), c.quota_delete()}};
     case cmd::kClusterSet:
-      return of_settings(c.cluster_set());
+      return settings_summary(c.cluster_set());
     case cmd::kAccessSet:
-      return of_access(c.access_set());
+      return access_summary(c.access_set());
     case cmd::kTokenCreate:
-      return of_token(c.token_create());
+      return token_summary(c.token_create());
     case cmd::kHostClaim:
       return {.about = {"token", {}, c.host_claim().token()}, .detail = c.host_claim().address()};
     case cmd::kAuthoritySet:
       return {.about = {"cluster", {}, {}, c.authority_set().node()}};
     case cmd::kTaskCancel:
-      return {.about = {"task"}, .made_name = std::to_string(c.task_cancel())};
+      return {.about = {"task"}, .generated_name = std::to_string(c.task_cancel())};
     default:
-      return by_its_fields(c);
+      return summary_from_fields(c);
   }
 }
 
 }  // namespace
 
-bool leaves_event(const pb::Command& c, bool was_denied) noexcept {
+bool produces_event(const pb::Command& c, bool was_denied) noexcept {
   switch (c.op_case()) {
     case cmd::kKvPut:
     case cmd::kKvCas:
@@ -298,12 +302,12 @@ bool leaves_event(const pb::Command& c, bool was_denied) noexcept {
 }
 
 command_summary summary_of(const machine::tables& t, const pb::Command& c) {
-  auto out = of_any(t, c);
+  auto out = any_command_summary(t, c);
   out.n[0] = static_cast<std::uint64_t>(c.has_vm_check() ? cmd::kVmCreate : c.op_case());
   return out;
 }
 
-void note_deletion(const at_work& w) {
+void note_deletion(const command_context& w) {
   const auto summary = summary_of(w.tables, w.tables.scratch);
   note(w, summary.about,
        describe::make_reason(describe::reason::COMMAND, {summary.n[0], summary.n[1]}));

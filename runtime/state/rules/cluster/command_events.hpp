@@ -17,8 +17,8 @@ namespace blixard::state {
 /// The content of a pb::Why with code COMMAND, and the event's subject. The string views point into
 /// the command and the state.
 struct command_summary {
-  event_about about;
-  std::string made_name = {};  // an id as text; if set, replaces about.name
+  event_subject about;
+  std::string generated_name = {};  // an id as text; if set, replaces about.name
   /// The field number in pb::Command, then a variant (runtime/describe/events.cpp), then a size, a
   /// role, or settings as pairs of field number and value.
   std::array<std::uint64_t, 10> n = {};
@@ -26,13 +26,13 @@ struct command_summary {
   std::string_view detail = {};  // the only entry of pb::Why.names; empty if there is none
 
   [[nodiscard]] std::string_view name() const noexcept {
-    return made_name.empty() ? about.name : std::string_view{made_name};
+    return generated_name.empty() ? about.name : std::string_view{generated_name};
   }
 };
 
 /// Returns true if the command produces its own event. Client commands do, except key-value
 /// commands, and so do commands that a node proposes on behalf of a client.
-[[nodiscard]] bool leaves_event(const pb::Command& c, bool was_denied) noexcept;
+[[nodiscard]] bool produces_event(const pb::Command& c, bool was_denied) noexcept;
 
 /// Summarises a command. For commands without special handling, the subject comes from the fields
 /// `tenant`, `name` and `node`.
@@ -40,6 +40,6 @@ struct command_summary {
 
 /// Records the event for deleting an object that the command identifies only by name. Call it
 /// before the deletion, while the object's tenant can still be looked up.
-void note_deletion(const at_work& w);
+void note_deletion(const command_context& w);
 
 }  // namespace blixard::state

@@ -23,21 +23,21 @@
 namespace blixard::state {
 namespace {
 
-constexpr plan_options only_its_node{.listed_max = 1, .rejected_max = 0};
+constexpr plan_options target_only{.listed_max = 1, .rejected_max = 0};
 
-/// Returns the reason that what_binds() reports, encoded as the number for IS_BOUND.
-std::uint64_t how_bound(const pb::Vm& vm) {
+/// Returns the reason that node_binding_text() reports, encoded as the number for IS_BOUND.
+std::uint64_t binding_code(const pb::Vm& vm) {
   if (vm.spec().placement().node() == vm.node()) return 0;
   if (vm.has_suspension()) return 3;
-  return can_be_copied(vm) ? 2 : 1;
+  return can_be_replicated(vm) ? 2 : 1;
 }
 
 /// A stopped VM cannot get a new replica: replicas are created only while the VM runs.
 bool lacks_its_disk_on(const pb::Vm& vm, node_id node) {
-  return vm.desired() == pb::DESIRED_STOPPED && can_be_copied(vm) && !is_good_on(vm, node);
+  return vm.desired() == pb::DESIRED_STOPPED && can_be_replicated(vm) && !is_in_sync_on(vm, node);
 }
 
-bool is_to_be_up(const pb::Vm& vm) {
+bool is_desired_up(const pb::Vm& vm) {
   return vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
 }
 
@@ -50,7 +50,7 @@ bool had_failed_before(const pb::Node& node, const pb::Vm& vm) {
 }
 
 /// Records the VMs that had already failed, so that the drain does not wait for them to be healthy.
-void note_failed(const fleet& all, pb::Node& node) {
+void record_failed_vms(const fleet& all, pb::Node& node) {
   node.clear_drained_down();
   for (const auto id : node.drained())
     if (const auto vm = all.vm(vm_id{id}); vm && has_failed(*vm)) node.add_drained_down(id);
@@ -65,32 +65,33 @@ void remember_vms(const fleet& all, pb::Node& node) {
       if (all.vm(vm_id{id})) ids.emplace(id);
   node.clear_drained();
   for (const vm_id id : ids) node.add_drained(id.value());
-  note_failed(all, node);
+  record_failed_vms(all, node);
 }
 
-void call_off_move(const at_work& w, const pb::Vm& vm) {
+void cancel_drain_migration(const command_context& w, const pb::Vm& vm) {
   pb::VmMove stay;
   stay.set_tenant(vm.spec().tenant());
   stay.set_name(vm.spec().name());
-  pb::Answer unread;
-  move_vm(w, stay, unread);
+  pb::Answer ignored;
+  migrate_vm(w, stay, ignored);
 }
 
 /// Ends the drain task. Migrations back to the node that are in progress are cancelled.
-void end_drain(const at_work& w, pb::Node& node, reason::Code how, const reason& cause = {}) {
-  note_task(w, drain_of(node), how, cause);
+void end_drain(const command_context& w, pb::Node& node, reason::Code how,
+               const reason& cause = {}) {
+  note_task(w, drain_task_of(node), how, cause);
   if (node.returning())
     for (const auto id : node.drained())
       if (const auto vm = w.vms_and_nodes.vm(vm_id{id});
           vm && vm->move_to() != 0 && vm->move().part_of() == node.drain().index())
-        call_off_move(w, *vm);
+        cancel_drain_migration(w, *vm);
   node.clear_drain();
   node.clear_returning();
 }
 
 /// Undoes a drain. Only VMs that are on other nodes stay on the list; with `back`, they start to
 /// return.
-void undrain(const at_work& w, pb::Node& node, bool back) {
+void undrain(const command_context& w, pb::Node& node, bool back) {
   if (node.returning() && back) return;
   if (node.has_drain()) end_drain(w, node, reason::TASK_CANCELLED);
   auto& ids = *node.mutable_drained();
@@ -99,17 +100,17 @@ void undrain(const at_work& w, pb::Node& node, bool back) {
     return !vm || vm->node() == node.id();
   };
   ids.erase(std::remove_if(ids.begin(), ids.end(), is_not_away), ids.end());
-  note_failed(w.vms_and_nodes, node);
+  record_failed_vms(w.vms_and_nodes, node);
   node.set_returning(back && !ids.empty());
   if (node.returning()) begin_drain(w, node, static_cast<std::uint64_t>(ids.size()));
 }
 
-void follow_drain(const at_work& w, const node_usage& n) {
-  const auto is_on_its_way = [&](std::uint64_t id) {
+void update_drain(const command_context& w, const node_usage& n) {
+  const auto is_outstanding = [&](std::uint64_t id) {
     const auto vm = w.vms_and_nodes.vm(vm_id{id});
     return vm && is_awaited(*n.info, *vm) && !injected(bug::drain_ends_early);
   };
-  const bool is_done = is_empty(n) && std::ranges::none_of(n.info->drained(), is_on_its_way);
+  const bool is_done = is_empty(n) && std::ranges::none_of(n.info->drained(), is_outstanding);
   if (!is_done && n.info->draining()) return;
   pb::Node node = *n.info;
   if (is_done)
@@ -133,16 +134,16 @@ reason about_vm(const pb::Vm& vm, const reason& why) {
 }
 
 /// The status of the VMs that should return to a node.
-struct returners {
+struct return_status {
   std::vector<std::uint64_t> left;  // VMs that are not yet back and running
   reason first_stuck;
-  reason given_up;       // set if a previously healthy VM fails to run on the node
-  bool goes_on = false;  // at least one VM can still return
+  reason given_up;            // set if a previously healthy VM fails to run on the node
+  bool can_progress = false;  // at least one VM can still return
 };
 
-returners look_at_returners(const fleet& all, const pb::Node& node) {
-  returners out;
-  out.goes_on = node.state() != pb::NODE_READY;  // the node's capacity is not known yet
+return_status return_status_of(const fleet& all, const pb::Node& node) {
+  return_status out;
+  out.can_progress = node.state() != pb::NODE_READY;  // the node's capacity is not known yet
   for (const auto id : node.drained()) {
     const auto vm = all.vm(vm_id{id});
     if (!vm || vm->desired() == pb::DESIRED_DELETED) continue;
@@ -153,11 +154,11 @@ returners look_at_returners(const fleet& all, const pb::Node& node) {
       out.given_up = about_vm(*vm, make_reason(reason::HAS_LEFT, {node.id(), 1U}));
     }
     out.left.push_back(id);
-    if (out.goes_on) continue;
+    if (out.can_progress) continue;
     const auto why = is_elsewhere && vm->move_to() == 0
-                         ? why_not_back(all.inventory(), *vm, node_id{node.id()})
+                         ? return_blocker(all.inventory(), *vm, node_id{node.id()})
                          : reason{};
-    out.goes_on = why.code() == reason::NOTHING;
+    out.can_progress = why.code() == reason::NOTHING;
     if (out.first_stuck.code() == reason::NOTHING) out.first_stuck = about_vm(*vm, why);
   }
   return out;
@@ -166,11 +167,12 @@ returners look_at_returners(const fleet& all, const pb::Node& node) {
 /// Ends a return that cannot make progress, because nobody expects a VM to migrate weeks later when
 /// capacity becomes free. Also ends it if the node gives up on a VM; otherwise the VM would be
 /// migrated back every time it runs elsewhere.
-void follow_return(const at_work& w, const pb::Node& before) {
-  const auto seen = look_at_returners(w.vms_and_nodes, before);
+void update_return(const command_context& w, const pb::Node& before) {
+  const auto seen = return_status_of(w.vms_and_nodes, before);
   const bool is_wanted = !before.cordoned() && !before.removed();
   const bool is_harmful = seen.given_up.code() != reason::NOTHING;
-  if (is_wanted && !is_harmful && seen.goes_on && std::ssize(seen.left) == before.drained_size())
+  if (is_wanted && !is_harmful && seen.can_progress &&
+      std::ssize(seen.left) == before.drained_size())
     return;
   pb::Node node = before;
   node.mutable_drained()->Assign(seen.left.begin(), seen.left.end());
@@ -180,7 +182,7 @@ void follow_return(const at_work& w, const pb::Node& before) {
     end_drain(w, node, reason::TASK_CANCELLED);
   else if (is_harmful)
     end_drain(w, node, reason::TASK_FAILED, seen.given_up);
-  else if (!seen.goes_on)
+  else if (!seen.can_progress)
     end_drain(w, node, reason::TASK_FAILED, seen.first_stuck);
   w.vms_and_nodes.put_node(std::move(node));
 }
@@ -188,22 +190,22 @@ void follow_return(const at_work& w, const pb::Node& before) {
 }  // namespace
 
 std::uint32_t moves_at_once(const pb::ClusterSettings& settings) noexcept {
-  if (injected(bug::drain_without_bound)) return moves_at_once_max;
-  return settings.has_moves_at_once() ? settings.moves_at_once() : usual_moves_at_once;
+  if (injected(bug::drain_without_bound)) return max_migrations_limit;
+  return settings.has_moves_at_once() ? settings.moves_at_once() : default_max_migrations;
 }
 
 std::uint32_t shutdown_drain_seconds(const pb::ClusterSettings& settings) noexcept {
   return settings.has_shutdown_drain_seconds() ? settings.shutdown_drain_seconds()
-                                               : usual_shutdown_drain_seconds;
+                                               : default_shutdown_drain_seconds;
 }
 
-way_off way_of_drain(const inventory& in, const pb::Vm& vm) {
-  way_off out;
-  if (!what_binds(vm).empty()) {
-    out.stays = make_reason(reason::IS_BOUND, {how_bound(vm)});
+drain_target drain_target_of(const inventory& in, const pb::Vm& vm) {
+  drain_target out;
+  if (!node_binding_text(vm).empty()) {
+    out.stays = make_reason(reason::IS_BOUND, {binding_code(vm)});
     return out;
   }
-  out.plan = plan_of_move(in, vm, only_its_node);
+  out.plan = choose_migration_target(in, vm, target_only);
   const node_id to{out.plan.node()};
   if (!to)
     out.stays = make_reason(reason::FITS_NOWHERE);
@@ -214,41 +216,42 @@ way_off way_of_drain(const inventory& in, const pb::Vm& vm) {
   return out;
 }
 
-node_id way_of_evacuation(const inventory& in, const pb::Vm& vm) {
+node_id evacuation_target_of(const inventory& in, const pb::Vm& vm) {
   const auto& from = *in.find(node_id{vm.node()})->info;
-  if (vm.spec().on_host_stop() != pb::HOST_STOP_MOVE || !can_ever_move_live(vm, from, in.level))
+  if (vm.spec().on_host_stop() != pb::HOST_STOP_MOVE || !can_ever_migrate_live(vm, from, in.level))
     return {};
-  const auto to = way_of_drain(in, vm).to;
-  return to && can_move_live(in, vm, to) ? to : node_id{};
+  const auto to = drain_target_of(in, vm).to;
+  return to && can_migrate_live(in, vm, to) ? to : node_id{};
 }
 
-reason why_not_back(const inventory& in, const pb::Vm& vm, node_id home) {
+reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home) {
   const auto cannot = [&](std::uint64_t how) {
     return make_reason(reason::CANNOT_RETURN, {home.value(), how});
   };
-  if (!what_binds(vm).empty() || !is_healthy(*in.find(node_id{vm.node()})->info)) return cannot(1);
+  if (!node_binding_text(vm).empty() || !is_healthy(*in.find(node_id{vm.node()})->info))
+    return cannot(1);
   if (lacks_its_disk_on(vm, home)) return cannot(2);
-  const std::array with_copy{home.value()};
+  const std::array replica_nodes{home.value()};
   plan_options options;
-  if (is_good_on(vm, home)) options.locations = with_copy;
-  return fits(in, as_it_runs_here(vm).spec(), home, options) ? reason{} : cannot(0);
+  if (is_in_sync_on(vm, home)) options.locations = replica_nodes;
+  return fits(in, with_effective_spec(vm).spec(), home, options) ? reason{} : cannot(0);
 }
 
 bool is_awaited(const pb::Node& node, const pb::Vm& vm) {
-  if (!is_to_be_up(vm)) return false;
+  if (!is_desired_up(vm)) return false;
   if (vm.has_arrival()) return true;
-  if (runs_well(vm) || vm.phase() == pb::PHASE_PAUSED) return false;
+  if (is_running_healthy(vm) || vm.phase() == pb::PHASE_PAUSED) return false;
   return !has_failed(vm) || !had_failed_before(node, vm);
 }
 
-reason not_up_yet(const pb::Vm& vm) {
+reason awaited_reason(const pb::Vm& vm) {
   return make_reason(reason::HAS_LEFT, {vm.node(), has_failed(vm) ? 1U : 0U});
 }
 
 bool can_evacuate(const machine& m, node_id node) {
   const auto in = m.inventory();
   const auto can_leave = [&](const auto& vm) {
-    return vm->move_to() != 0 ? vm->moving().live() : way_of_evacuation(*in, *vm) != node_id{};
+    return vm->move_to() != 0 ? vm->moving().live() : evacuation_target_of(*in, *vm) != node_id{};
   };
   // An arriving VM opens its disks on the target, and would have to wait for the replica here.
   const auto arrives = [&](std::uint64_t id) {
@@ -260,7 +263,7 @@ bool can_evacuate(const machine& m, node_id node) {
                   std::ranges::any_of(self->drained(), arrives));
 }
 
-void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answer) {
+void drain_node(const command_context& w, const pb::NodeDrain& request, pb::Answer& answer) {
   auto& all = w.vms_and_nodes;
   const node_id id{request.node()};
   const auto old = all.node(id);
@@ -270,7 +273,7 @@ void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answ
   if (w.level() >= drains_level && request.drain()) {
     remember_vms(all, next);
     if (next.returning()) end_drain(w, next, reason::TASK_CANCELLED);
-    if (!next.has_drain()) begin_drain(w, next, seated_on(*all.inventory().find(id)));
+    if (!next.has_drain()) begin_drain(w, next, vm_count_on(*all.inventory().find(id)));
   } else if (w.level() >= drains_level) {
     undrain(w, next, request.back());
   }
@@ -279,7 +282,7 @@ void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answ
   if (!request.drain()) {
     const std::set<vm_id> here = all.vms_on(id);  // VMs that have not left yet stay
     for (const vm_id each : here)
-      if (const auto vm = all.vm(each); vm->move_to() != 0) call_off_move(w, *vm);
+      if (const auto vm = all.vm(each); vm->move_to() != 0) cancel_drain_migration(w, *vm);
   }
   pb::NodeCordon cordon;
   cordon.set_node(id.value());
@@ -287,30 +290,30 @@ void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answ
   cordon_node(w, cordon, answer);
 }
 
-bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
-                  pb::Answer& answer) {
-  const auto no = [&](const char* why) {
+bool validate_drain_migration(const command_context& w, const pb::Vm& vm, const pb::VmMove& request,
+                              pb::Answer& answer) {
+  const auto reject = [&](const char* why) {
     refuse(answer, errc::conflict, why);
     return false;
   };
   const auto& all = w.vms_and_nodes;
   const node_id id{request.for_node()};
   const auto node = all.node(id);
-  if (!node) return no("there is no such node");
+  if (!node) return reject("there is no such node");
   const bool is_wanted = vm.node() == id.value() ? node->draining() || node->evacuating()
                                                  : node->returning() && request.to() == id.value();
-  if (!is_wanted || vm.move_to() != 0) return no("the drain no longer needs this migration");
-  const auto moves = [&](auto each) {
+  if (!is_wanted || vm.move_to() != 0) return reject("the drain no longer needs this migration");
+  const auto is_migrating = [&](auto each) {
     const auto other = all.vm(vm_id{each});
     return other && other->move_to() != 0 && (other->node() == id.value()) != node->returning();
   };
-  const auto under_way = node->returning() ? std::ranges::count_if(node->drained(), moves)
-                                           : std::ranges::count_if(all.vms_on(id), moves);
-  return std::cmp_less(under_way, moves_at_once(settings_of(w.tables))) ||
-         no("the limit of parallel migrations (--max-migrations) is reached");
+  const auto in_progress = node->returning() ? std::ranges::count_if(node->drained(), is_migrating)
+                                             : std::ranges::count_if(all.vms_on(id), is_migrating);
+  return std::cmp_less(in_progress, moves_at_once(settings_of(w.tables))) ||
+         reject("the limit of parallel migrations (--max-migrations) is reached");
 }
 
-void evacuate(const at_work& w, node_id id, bool on) {
+void evacuate(const command_context& w, node_id id, bool on) {
   auto& all = w.vms_and_nodes;
   pb::Node node = *all.node(id);
   if (w.level() < drains_level || node.evacuating() == on) return;
@@ -325,10 +328,11 @@ void evacuate(const at_work& w, node_id id, bool on) {
   // The guests shut down now. That completes any cold migration whose disks are on the target.
   const std::set<vm_id> here = all.vms_on(id);
   for (const vm_id each : here)
-    if (const auto vm = all.vm(each); vm->move_to() != 0 && !is_leaving(*vm)) call_off_move(w, *vm);
+    if (const auto vm = all.vm(each); vm->move_to() != 0 && !is_leaving(*vm))
+      cancel_drain_migration(w, *vm);
 }
 
-void keep_drain(const pb::Node* old, pb::Node& now) {
+void carry_over_drain(const pb::Node* old, pb::Node& now) {
   const pb::Node& known = old == nullptr ? pb::Node::default_instance() : *old;
   now.clear_drain();
   if (known.has_drain()) *now.mutable_drain() = known.drain();
@@ -338,14 +342,14 @@ void keep_drain(const pb::Node* old, pb::Node& now) {
   now.clear_evacuating();
 }
 
-void follow_drains(const at_work& w) {
+void update_drains(const command_context& w) {
   const auto& drains = w.vms_and_nodes.drains();
   for (const node_id id : std::vector(drains.begin(), drains.end())) {
     const node_usage n = *w.vms_and_nodes.inventory().find(id);
     if (n.info->returning())
-      follow_return(w, *n.info);
+      update_return(w, *n.info);
     else
-      follow_drain(w, n);
+      update_drain(w, n);
   }
 }
 

@@ -25,11 +25,11 @@
 namespace blixard::state {
 
 class machine;
-struct at_work;
+struct command_context;
 
-inline constexpr std::uint32_t usual_moves_at_once = 2;
-inline constexpr std::uint32_t moves_at_once_max = 32;
-inline constexpr std::uint32_t usual_shutdown_drain_seconds = 120;
+inline constexpr std::uint32_t default_max_migrations = 2;
+inline constexpr std::uint32_t max_migrations_limit = 32;
+inline constexpr std::uint32_t default_shutdown_drain_seconds = 120;
 /// systemd aborts a shutdown after 30 minutes, and the remaining VMs also need time to shut down.
 inline constexpr std::uint32_t shutdown_drain_max_seconds = 1200;
 
@@ -37,22 +37,22 @@ inline constexpr std::uint32_t shutdown_drain_max_seconds = 1200;
 [[nodiscard]] std::uint32_t shutdown_drain_seconds(const pb::ClusterSettings& settings) noexcept;
 
 /// The migration target of a VM, or the reason why it has none.
-struct way_off {
+struct drain_target {
   node_id to;              // 0 if there is no target
   describe::reason stays;  // why the VM cannot leave; set if `to` is 0
   pb::Decision plan;       // the planner's result, if the planner was consulted
 };
 /// Chooses the target for a VM on a draining node.
-[[nodiscard]] way_off way_of_drain(const inventory& in, const pb::Vm& vm);
+[[nodiscard]] drain_target drain_target_of(const inventory& in, const pb::Vm& vm);
 /// Chooses the target for a VM whose host is shutting down. Returns 0 if the VM stays.
-[[nodiscard]] node_id way_of_evacuation(const inventory& in, const pb::Vm& vm);
+[[nodiscard]] node_id evacuation_target_of(const inventory& in, const pb::Vm& vm);
 /// Returns why a VM on another node cannot return to `home`, or an empty reason if it can.
-[[nodiscard]] describe::reason why_not_back(const inventory& in, const pb::Vm& vm, node_id home);
+[[nodiscard]] describe::reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home);
 
 /// Returns true if the drain of `node`, which migrated the VM, is still waiting for the VM to run.
 [[nodiscard]] bool is_awaited(const pb::Node& node, const pb::Vm& vm);
 /// Returns the reason to report for a VM for which is_awaited() is true.
-[[nodiscard]] describe::reason not_up_yet(const pb::Vm& vm);
+[[nodiscard]] describe::reason awaited_reason(const pb::Vm& vm);
 
 /// Returns true if any VM of the node is migrating live to another node, or could.
 [[nodiscard]] bool can_evacuate(const machine& m, node_id node);
@@ -60,18 +60,18 @@ struct way_off {
 // ---------------------------------------------------------------- rules
 
 /// Applies `node drain` and `node undrain`.
-void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answer);
+void drain_node(const command_context& w, const pb::NodeDrain& request, pb::Answer& answer);
 /// Validates a migration that the leader proposed for a drain (pb::VmMove.for_node). The proposal
 /// may be a duplicate or based on an older state. On failure, writes the error to `answer` and
 /// returns false.
-[[nodiscard]] bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
-                                pb::Answer& answer);
+[[nodiscard]] bool validate_drain_migration(const command_context& w, const pb::Vm& vm,
+                                            const pb::VmMove& request, pb::Answer& answer);
 /// Handles a host shutdown. While `on` is true, the node's VMs may still migrate away.
-void evacuate(const at_work& w, node_id id, bool on);
+void evacuate(const command_context& w, node_id id, bool on);
 /// Carries the drain state over when a node registers again. `old` is the previous record, or null.
-void keep_drain(const pb::Node* old, pb::Node& now);
+void carry_over_drain(const pb::Node* old, pb::Node& now);
 /// Completes the drains and returns that have finished. Called after each entry that changed VMs or
 /// nodes.
-void follow_drains(const at_work& w);
+void update_drains(const command_context& w);
 
 }  // namespace blixard::state

@@ -23,7 +23,7 @@ namespace blixard::state {
 /// CA is dropped.
 inline constexpr std::size_t authorities_max = 32;
 /// How long a host has to start its node after claiming an id.
-inline constexpr std::int64_t claim_lasts_ms = 24 * 3'600'000;
+inline constexpr std::int64_t claim_lifetime_ms = 24 * 3'600'000;
 
 /// Returns true if the node is still a member. The inventory also keeps rows for removed nodes.
 [[nodiscard]] inline bool is_member(const pb::Node& node) {
@@ -32,18 +32,18 @@ inline constexpr std::int64_t claim_lasts_ms = 24 * 3'600'000;
 
 /// Returns the error that the claim would get at `now_ms`, if any. A node checks this before it
 /// proposes the claim, so that rejected claims do not reach the log.
-[[nodiscard]] std::optional<error> why_not_claimed(const permissions_view& known,
-                                                   const pb::HostClaim& claim, std::int64_t now_ms);
+[[nodiscard]] std::optional<error> validate_claim(const permissions_view& known,
+                                                  const pb::HostClaim& claim, std::int64_t now_ms);
 /// Returns the ids of the join tokens whose claims have expired. The leader revokes them.
-[[nodiscard]] std::vector<std::string> ended_claims(const permissions_view& known,
-                                                    std::int64_t now_ms);
+[[nodiscard]] std::vector<std::string> expired_claims(const permissions_view& known,
+                                                      std::int64_t now_ms);
 /// Returns the pb::Authority.name that the next CA must have.
 [[nodiscard]] std::string next_authority(const authority_table::tree& all);
 
 /// Called after a configuration change. Records the key of a claimed host that became a member, and
 /// deletes the join tokens of a removed one.
-void follow_members(const at_work& w, const pb::ConfChange& change);
+void update_enrollment(const command_context& w, const pb::ConfChange& change);
 /// Deletes all CAs, join tokens and node keys. Used when a cluster is restored from a backup.
-void forget_hosts(const at_work& w);
+void clear_enrollment(const command_context& w);
 
 }  // namespace blixard::state

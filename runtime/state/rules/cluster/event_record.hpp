@@ -12,23 +12,24 @@ namespace blixard::state {
 
 /// The maximum number of events per entry. If there are more, the last event reports how many were
 /// dropped.
-inline constexpr std::size_t events_of_an_entry_max = 1000;
+inline constexpr std::size_t events_per_entry_max = 1000;
 
 /// Returns false if the entry certainly has no events. A key-value put has none, and this check is
 /// its only overhead.
-[[nodiscard]] inline bool may_leave_events(machine::tables& t) noexcept {
+[[nodiscard]] inline bool may_have_events(machine::tables& t) noexcept {
   const auto& replaced = t.vms_and_nodes.replaced();
-  return t.is_judged || !t.noted.empty() || !replaced.vms.empty() || !replaced.nodes.empty();
+  return t.has_pending_event || !t.noted.empty() || !replaced.vms.empty() ||
+         !replaced.nodes.empty();
 }
 
 /// Writes the entry's events. `error` is the error code of its answer. tests/bench/e2e/events.py
 /// finds this function by name.
 void write_events(machine::tables& t, std::uint32_t error);
 
-/// Calls write_events() and clears its inputs, so that may_leave_events() is false afterwards.
+/// Calls write_events() and clears its inputs, so that may_have_events() is false afterwards.
 inline void record_events(machine::tables& t, std::uint32_t error) {
   write_events(t, error);
-  t.is_judged = false;
+  t.has_pending_event = false;
   t.noted.clear();
   t.vms_and_nodes.replaced().vms.clear();
   t.vms_and_nodes.replaced().nodes.clear();

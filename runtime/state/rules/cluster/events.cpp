@@ -21,9 +21,9 @@
 namespace blixard::state {
 namespace {
 
-void take_note(const at_work& w, const pb::Event& told, pb::Answer& answer) {
-  note(w, {told.noun(), told.tenant(), told.name(), told.node()}, told.why());
-  w.tables.noted.back().set_error(told.error());
+void apply_event_note(const command_context& w, const pb::Event& reported, pb::Answer& answer) {
+  note(w, {reported.noun(), reported.tenant(), reported.name(), reported.node()}, reported.why());
+  w.tables.noted.back().set_error(reported.error());
   answer.mutable_done();
 }
 
@@ -47,10 +47,10 @@ bool is_of_kind(const std::string& kind, const std::string& wanted) {
 
 /// Lists the events that follow `after`. Without `after`, it first scans backwards from the end to
 /// find the start of the newest `limit` matches.
-class event_listing final : public pieces {
+class event_listing final : public chunked_listing {
  public:
   event_listing(const machine::tables& t, const pb::Query& query, permissions caller)
-      : pieces(pb::Answer::kEventsFieldNumber, items_of(query.event_list().limit())),
+      : chunked_listing(pb::Answer::kEventsFieldNumber, items_of(query.event_list().limit())),
         all_(std::get<event_table>(t.all).frozen()),
         q_(query.event_list()),
         caller_name_(query.who().name()),
@@ -64,19 +64,19 @@ class event_listing final : public pieces {
     });
     pages_.push_back(&all_.open);
     if (!q_.has_after()) {
-      turn_to(pages_.size() - 1);
+      load_page(pages_.size() - 1);
       first_ = {page_, at_ = events_.size()};
       return;
     }
     if (pages_.front()->before() > q_.after()) kept_from_ = pages_.front()->before() + 1;
-    turn_to(0);
+    load_page(0);
     const auto is_before = [&](std::string_view e) { return read(e).index() <= q_.after(); };
     at_ = static_cast<std::size_t>(std::ranges::partition_point(events_, is_before) -
                                    events_.begin());
   }
 
-  bool go_on() override {
-    for (begin_step(); may_look();) {
+  bool proceed() override {
+    for (begin_step(); may_visit();) {
       if (to_find_ != 0) {
         step_back();
       } else if (!step_forward()) {
@@ -90,7 +90,7 @@ class event_listing final : public pieces {
   }
 
  private:
-  void turn_to(std::size_t page) {
+  void load_page(std::size_t page) {
     page_ = page;
     events_ = events_in(*pages_[page]);
   }
@@ -105,13 +105,13 @@ class event_listing final : public pieces {
       first_ = {page_, at_};
       --to_find_;
     } else if (page_ != 0) {
-      turn_to(page_ - 1);
+      load_page(page_ - 1);
       at_ = events_.size();
     } else {
       const bool may_be_more = pages_.front()->before() != 0 && event_.time_ms() >= q_.since_ms();
       if (may_be_more) kept_from_ = pages_.front()->before() + 1;
       to_find_ = 0;
-      turn_to(first_.first);
+      load_page(first_.first);
       at_ = first_.second;
     }
   }
@@ -120,13 +120,13 @@ class event_listing final : public pieces {
   bool step_forward() {
     if (at_ == events_.size()) {
       if (page_ + 1 == pages_.size()) return false;
-      turn_to(page_ + 1);
+      load_page(page_ + 1);
       at_ = 0;
       return true;
     }
     if (!is_wanted(read(events_[at_++]))) return true;
     const bool may_end = event_.index() != last_ || injected(access_bug::page_ends_in_entry);
-    if (may_end && !has_room(0)) {
+    if (may_end && !has_capacity(0)) {
       is_truncated_ = true;
       next_ = last_;
       return false;
@@ -152,11 +152,12 @@ class event_listing final : public pieces {
       return wanted.empty() || wanted == is;
     };
     const auto code = e.why().code();
-    const bool has_left_it =
+    const bool migrated_from_node =
         (code == reason::MOVED || code == reason::MOVED_LIVE || code == reason::MOVED_WITHOUT) &&
         describe::number_of(e.why(), 0) == q_.node();
     if (!fits(q_.noun(), e.noun()) || !fits(q_.tenant(), e.tenant()) ||
-        !fits(q_.name(), e.name()) || (q_.node() != 0 && e.node() != q_.node() && !has_left_it))
+        !fits(q_.name(), e.name()) ||
+        (q_.node() != 0 && e.node() != q_.node() && !migrated_from_node))
       return false;
     if (!is_own(e) && role_for(e) == pb::ROLE_NONE) return false;
     if (q_.kinds().empty()) return true;
@@ -171,7 +172,7 @@ class event_listing final : public pieces {
       event_.mutable_who()->clear_token();
       if (role_for(event_) == pb::ROLE_NONE) event_.clear_who();
     }
-    describe::put_words(event_, names_);
+    describe::annotate(event_, names_);
     const auto size = event_.ByteSizeLong();
     event_.SerializeWithCachedSizesToArray(add_item(size));
   }
@@ -196,7 +197,7 @@ class event_listing final : public pieces {
 
 /// Checks permissions and rejects unknown kinds. A mistyped kind would otherwise match nothing, and
 /// look as if no such event had happened.
-void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j) {
+void authorize_event_list(const machine::tables& t, const pb::Query& q, permission_check& j) {
   static const auto known = describe::known_kinds();
   needs::any_role(t, q, j);
   for (const auto& kind : q.event_list().kinds()) {
@@ -211,12 +212,12 @@ void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j
 
 std::unique_ptr<listing> list_events(const machine::tables& t, const pb::Query& query,
                                      const list_options& options) {
-  return std::make_unique<event_listing>(t, query, options.of_caller);
+  return std::make_unique<event_listing>(t, query, options.caller_permissions);
 }
 
 }  // namespace
 
-void note(const at_work& w, const event_about& what, describe::reason why) {
+void note(const command_context& w, const event_subject& what, describe::reason why) {
   if (w.level() < events_level) return;
   for (auto* part = &why; part != nullptr;
        part = part->has_because() ? part->mutable_because() : nullptr)
@@ -232,10 +233,10 @@ void note(const at_work& w, const event_about& what, describe::reason why) {
 const rule_set& event_rules() {
   using c = pb::Command;
   static const rule_set events{
-      .commands = {{c::kEventNoteFieldNumber, events_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::event_note, take_note>}},
+      .commands = {{c::kEventNoteFieldNumber, events_level, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::event_note, apply_event_note>}},
       .queries = {{.field = pb::Query::kEventListFieldNumber,
-                   .needs = needs_to_list_events,
+                   .needs = authorize_event_list,
                    .list = list_events}}};
   return events;
 }

@@ -30,7 +30,7 @@ inline constexpr std::uint32_t events_level = 2;
 
 /// The subject of an event. Viewers of the tenant can see the event; if there is no tenant, only
 /// viewers of all tenants can.
-struct event_about {
+struct event_subject {
   std::string_view resource;  // the resource: "disk", "image", "node", "cluster", "task"
   std::string_view tenant = {};
   std::string_view name = {};
@@ -40,6 +40,6 @@ struct event_about {
 /// Records an event that is not part of a VM's history. The event is kept even if the command is
 /// rejected afterwards. Its text is a prefix such as "disk shop/data: " or "node 2: ", followed by
 /// the description of `why`. Does nothing below events_level.
-void note(const at_work& w, const event_about& what, describe::reason why);
+void note(const command_context& w, const event_subject& what, describe::reason why);
 
 }  // namespace blixard::state

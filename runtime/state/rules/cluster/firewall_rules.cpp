@@ -19,7 +19,7 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t rules_max = 1000;
-constexpr int parts_max = 16;  // limit for each list of labels or port ranges
+constexpr int rule_list_items_max = 16;  // limit for each list of labels or port ranges
 // Values of pb::Rule.protocol.
 constexpr std::string_view any = "any";
 constexpr std::string_view tcp = "tcp";
@@ -39,45 +39,47 @@ bool has_labels(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& wanted
   });
 }
 
-bool is_valid_rule(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
-  const auto no = [&](std::string message, std::string hint = {}) {
+bool is_valid_rule(const command_context& w, const pb::Rule& r, pb::Answer& answer) {
+  const auto reject = [&](std::string message, std::string hint = {}) {
     refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
     return false;
   };
   for (const auto* name : {&r.name(), &r.to_tenant(), &r.from_tenant()})
-    if (!is_dns_label(*name)) return no(quote(*name) + name_rule);
-  auto network = bridge_itself(r.network());
+    if (!is_dns_label(*name)) return reject(quote(*name) + name_rule);
+  auto network = parse_bridge_network(r.network());
   if (!network) network = network_of(w.tables, r.network());
-  if (!network || !as_seen(w.tables.of_caller, *network))
-    return no("there is no network " + quote(r.network()), "see `network list`");
+  if (!network || !as_seen(w.tables.caller_permissions, *network))
+    return reject("there is no network " + quote(r.network()), "see `network list`");
   if (!network->bridge().empty())
-    return no("network " + quote(r.network()) +
-                  w.worded(" is a bridge to your LAN, where rules do not apply",
-                           " is a LAN of yours, on which no rules hold"),
-              w.worded("rules apply to networks whose addresses the cluster assigns",
-                       "they are for networks with addresses of the cluster's"));
-  if (r.to_size() > parts_max || r.from_size() > parts_max || r.ports_size() > parts_max)
-    return no("a rule has at most " + std::to_string(parts_max) + " labels, and as many ports");
+    return reject("network " + quote(r.network()) +
+                      w.worded(" is a bridge to your LAN, where rules do not apply",
+                               " is a LAN of yours, on which no rules hold"),
+                  w.worded("rules apply to networks whose addresses the cluster assigns",
+                           "they are for networks with addresses of the cluster's"));
+  if (r.to_size() > rule_list_items_max || r.from_size() > rule_list_items_max ||
+      r.ports_size() > rule_list_items_max)
+    return reject("a rule has at most " + std::to_string(rule_list_items_max) +
+                  " labels, and as many ports");
   if (!r.from_addresses().empty() && !parse_subnet(r.from_addresses()))
-    return no(quote(r.from_addresses()) +
-                  w.worded(" is not an address range", " is no range of addresses"),
-              "such as 192.168.0.0/16");
+    return reject(quote(r.from_addresses()) +
+                      w.worded(" is not an address range", " is no range of addresses"),
+                  "such as 192.168.0.0/16");
   if (!r.from_addresses().empty() && !r.from().empty())
-    return no(w.worded("the source of a rule is either VMs or an address range, not both",
-                       "a rule is about VMs or about addresses, not both"));
+    return reject(w.worded("the source of a rule is either VMs or an address range, not both",
+                           "a rule is about VMs or about addresses, not both"));
   if (std::ranges::find(protocols, r.protocol()) == protocols.end())
-    return no("protocol " + quote(r.protocol()) +
-              w.worded(" must be tcp, udp, icmp or any", " is none of tcp, udp, icmp and any"));
+    return reject("protocol " + quote(r.protocol()) +
+                  w.worded(" must be tcp, udp, icmp or any", " is none of tcp, udp, icmp and any"));
   if (!r.ports().empty() && r.protocol() != tcp && r.protocol() != udp)
-    return no("only tcp and udp have ports");
+    return reject("only tcp and udp have ports");
   for (const auto& p : r.ports())
     if (p.first() == 0 || p.last() > 65535 || p.last() < p.first())
-      return no(w.worded("ports are 1 to 65535, and a range begins with the lower one",
-                         "ports are 1 to 65535, and go up"));
+      return reject(w.worded("ports are 1 to 65535, and a range begins with the lower one",
+                             "ports are 1 to 65535, and go up"));
   return true;
 }
 
-void create_rule(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
+void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& answer) {
   pb::Rule rule = wanted;
   rule.set_to_tenant(std::string{tenant_or_default(wanted.to_tenant())});
   if (rule.from_tenant().empty()) rule.set_from_tenant(rule.to_tenant());
@@ -90,15 +92,15 @@ void create_rule(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
   if (table.items().size() >= rules_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(rules_max) + " rules, its limit");
-  if (!w.tables.has_room(rule.ByteSizeLong(), answer)) return;
+  if (!w.tables.has_capacity(rule.ByteSizeLong(), answer)) return;
   rule.set_created_ms(w.time_ms);
   *answer.mutable_rules()->add_items() = rule;
   table.put(std::move(rule));
 }
 
-void remove_rule(const at_work& w, const std::string& name, pb::Answer& answer) {
+void remove_rule(const command_context& w, const std::string& name, pb::Answer& answer) {
   const auto* rule = rules_in(w.tables).find(name);
-  if (rule == nullptr || !w.tables.of_caller.sees(rule->to_tenant()))
+  if (rule == nullptr || !w.tables.caller_permissions.sees(rule->to_tenant()))
     return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
   note_deletion(w);
   std::get<rule_table>(w.tables.all).erase(name);
@@ -118,64 +120,70 @@ class reach {
     for (const auto* vm : {&from, &to})
       if (!is_up(*vm)) return;
     if (!are_connected(from, to)) return;
-    const auto ends = links(from, to);
-    const auto* mine = ends.first;
-    const auto* theirs = ends.second;
-    if (theirs == nullptr)
-      return say(
+    const auto ends = pick_nics(from, to);
+    const auto* source_nic = ends.first;
+    const auto* target_nic = ends.second;
+    if (target_nic == nullptr)
+      return add_line(
           "they share no network of the cluster: a VM on a bridge is part of that LAN, where rules "
           "do not apply, so the LAN decides whether they reach each other");
-    const auto way = name + " (" + theirs->address() + ")" +
-                     (q_.port() == 0 ? "" : ", " + protocol + " port " + std::to_string(q_.port()));
-    const pb::Rule* opens = nullptr;
-    const pb::Rule* shuts = nullptr;
+    const auto destination =
+        name + " (" + target_nic->address() + ")" +
+        (q_.port() == 0 ? "" : ", " + protocol + " port " + std::to_string(q_.port()));
+    const pb::Rule* allowing = nullptr;
+    const pb::Rule* denying = nullptr;
     rules_in(t_).items().for_each([&](const rule_table::item& i) {
       const auto& rule = *i.message;
-      if (!is_target(rule, to, *theirs) || !is_about(rule, protocol, q_.port())) return;
+      if (!is_target(rule, to, *target_nic) || !matches_service(rule, protocol, q_.port())) return;
       const auto range = parse_subnet(rule.from_addresses());
-      const auto address = parse_ipv4(mine->address());
-      if (range && address ? !range->has(*address) : !is_source(rule, from, *mine)) return;
-      auto& which = rule.deny() ? shuts : opens;
+      const auto address = parse_ipv4(source_nic->address());
+      if (range && address ? !range->has(*address) : !is_source(rule, from, *source_nic)) return;
+      auto& which = rule.deny() ? denying : allowing;
       if (which == nullptr) which = &rule;
     });
-    if (shuts != nullptr) return say(rule_label(shuts->name()) + " denies traffic to " + way);
+    if (denying != nullptr)
+      return add_line(rule_label(denying->name()) + " denies traffic to " + destination);
     const bool same_tenant = from.spec().tenant() == to.spec().tenant();
-    if (opens != nullptr)
-      say(rule_label(opens->name()) + " allows traffic to " + way);
-    else if (same_tenant && mine->network() == theirs->network())
-      say("traffic to " + way + " is allowed: VMs of one tenant on one network reach each other");
+    if (allowing != nullptr)
+      add_line(rule_label(allowing->name()) + " allows traffic to " + destination);
+    else if (same_tenant && source_nic->network() == target_nic->network())
+      add_line("traffic to " + destination +
+               " is allowed: VMs of one tenant on one network reach each other");
     else
-      return say("no rule allows traffic to " + way +
-                 (same_tenant ? ": it is on another network" : ": it belongs to another tenant") +
-                 "; see `help rule create`");
-    say_what_is_in_the_way(from.node());
-    if (from.node() != to.node()) say_what_is_in_the_way(to.node());
+      return add_line(
+          "no rule allows traffic to " + destination +
+          (same_tenant ? ": it is on another network" : ": it belongs to another tenant") +
+          "; see `help rule create`");
+    add_node_problems(from.node());
+    if (from.node() != to.node()) add_node_problems(to.node());
     if (protocol == tcp && q_.port() != 0)
-      lines_.set_listener(theirs->address());
+      lines_.set_listener(target_nic->address());
     else
-      say("if the guest does not answer, it is not listening on that address, or its own firewall "
+      add_line(
+          "if the guest does not answer, it is not listening on that address, or its own firewall "
           "blocks the traffic");
   }
 
  private:
-  void say(const std::string& line) { lines_.add_lines(line); }
+  void add_line(const std::string& line) { lines_.add_lines(line); }
 
   bool is_up(const pb::Vm& vm) {
     const auto node = t_.vms_and_nodes.node(node_id{vm.node()});
     const auto name = "VM " + quote(vm.spec().name());
     if (vm.phase() != pb::PHASE_RUNNING)
-      say(name + " is " + std::string{phase_name(vm.phase())});
+      add_line(name + " is " + std::string{phase_name(vm.phase())});
     else if (!node || reach_of(*node).who == pb::Node::REACH_NONE)
-      say(name + " is on node " + std::to_string(vm.node()) +
-          ", whose VMs do not reach each other: see `node show " + std::to_string(vm.node()) + "`");
+      add_line(name + " is on node " + std::to_string(vm.node()) +
+               ", whose VMs do not reach each other: see `node show " + std::to_string(vm.node()) +
+               "`");
     else
       return true;
     return false;
   }
 
-  void say_what_is_in_the_way(std::uint64_t node) {
+  void add_node_problems(std::uint64_t node) {
     const auto problems = problems_of(*t_.vms_and_nodes.node(node_id{node}));
-    if (!problems.empty()) say("on node " + std::to_string(node) + ": " + joined(problems));
+    if (!problems.empty()) add_line("on node " + std::to_string(node) + ": " + joined(problems));
   }
 
   bool are_connected(const pb::Vm& from, const pb::Vm& to) {
@@ -183,9 +191,9 @@ class reach {
     for (const auto* vm : {&from, &to}) {
       const auto node = t_.vms_and_nodes.node(node_id{vm->node()});
       if (reach_of(*node).who != pb::Node::REACH_HERE) continue;
-      say("VM " + quote(vm->spec().name()) + " is on node " + std::to_string(vm->node()) +
-          ", whose VMs have no connection to VMs on other nodes: see `node show " +
-          std::to_string(vm->node()) + "`");
+      add_line("VM " + quote(vm->spec().name()) + " is on node " + std::to_string(vm->node()) +
+               ", whose VMs have no connection to VMs on other nodes: see `node show " +
+               std::to_string(vm->node()) + "`");
       return false;
     }
     return true;
@@ -193,13 +201,13 @@ class reach {
 
   /// Picks one NIC of each VM: a pair on the same network if there is one, otherwise the first NIC
   /// of each that has an address.
-  static std::pair<const pb::Nic*, const pb::Nic*> links(const pb::Vm& from, const pb::Vm& to) {
+  static std::pair<const pb::Nic*, const pb::Nic*> pick_nics(const pb::Vm& from, const pb::Vm& to) {
     std::pair<const pb::Nic*, const pb::Nic*> out{nullptr, nullptr};
-    for (const auto& mine : from.nics())
-      for (const auto& theirs : to.nics()) {
-        if (mine.address().empty() || theirs.address().empty()) continue;
-        if (mine.network() == theirs.network()) return {&mine, &theirs};
-        if (out.first == nullptr) out = {&mine, &theirs};
+    for (const auto& source_nic : from.nics())
+      for (const auto& target_nic : to.nics()) {
+        if (source_nic.address().empty() || target_nic.address().empty()) continue;
+        if (source_nic.network() == target_nic.network()) return {&source_nic, &target_nic};
+        if (out.first == nullptr) out = {&source_nic, &target_nic};
       }
     return out;
   }
@@ -231,7 +239,7 @@ bool is_source(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
          (rule.network().empty() || rule.network() == nic.network()) && has_labels(rule.from(), vm);
 }
 
-bool is_about(const pb::Rule& rule, std::string_view protocol, std::uint32_t port) {
+bool matches_service(const pb::Rule& rule, std::string_view protocol, std::uint32_t port) {
   if (rule.protocol() != any && rule.protocol() != protocol) return false;
   return rule.ports().empty() || std::ranges::any_of(rule.ports(), [&](const pb::PortRange& p) {
            return p.first() <= port && port <= p.last();
@@ -242,9 +250,9 @@ const rule_set& firewall_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, room::asked,
-                    needs::its_operator, run<&c::rule_create, create_rule>},
-                   {c::kRuleDeleteFieldNumber, 1, proposer::client, room::not_needed,
+      .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, size_check::asked,
+                    needs::tenant_operator, run<&c::rule_create, create_rule>},
+                   {c::kRuleDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::rule_delete, run<&c::rule_delete, remove_rule>}},
       .queries = {{.field = q::kVmReachFieldNumber,
                    .needs = needs::sees_vm,
@@ -255,7 +263,8 @@ const rule_set& firewall_rules() {
                               const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
                          pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
-                         query.rule_list().after(), [caller = options.of_caller](const auto& i) {
+                         query.rule_list().after(),
+                         [caller = options.caller_permissions](const auto& i) {
                            return caller.sees(i.message->to_tenant())
                                       ? i.message->SerializeAsString()
                                       : std::string{};

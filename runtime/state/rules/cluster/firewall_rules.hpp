@@ -15,6 +15,7 @@ namespace blixard::state {
 /// whose source is an address range.
 [[nodiscard]] bool is_source(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic);
 /// Returns true if the rule covers the protocol ("tcp", "udp", "icmp" or "any") and the port.
-[[nodiscard]] bool is_about(const pb::Rule& rule, std::string_view protocol, std::uint32_t port);
+[[nodiscard]] bool matches_service(const pb::Rule& rule, std::string_view protocol,
+                                   std::uint32_t port);
 
 }  // namespace blixard::state

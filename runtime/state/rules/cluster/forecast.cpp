@@ -19,7 +19,7 @@
 namespace blixard::state {
 namespace {
 
-constexpr plan_options only_the_best{.listed_max = 1, .rejected_max = 0};
+constexpr plan_options best_candidate_only{.listed_max = 1, .rejected_max = 0};
 
 bool is_among(const google::protobuf::RepeatedField<std::uint64_t>& ascending, std::uint64_t node) {
   return std::binary_search(ascending.begin(), ascending.end(), node);
@@ -42,13 +42,13 @@ pb::Fate outcome_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0)
   return out;
 }
 
-void say_what_helps(const pb::Decision& verdict, const describe::namer& names, pb::Fate& out) {
+void set_suggested_fixes(const pb::Decision& verdict, const describe::namer& names, pb::Fate& out) {
   *out.mutable_fixes() = verdict.fixes();
   // The standard text for ADD_NODE describes a cluster that has never had a node.
   const bool has_no_other =
       verdict.fixes_size() == 1 && verdict.fixes(0).code() == pb::Why::ADD_NODE;
   out.set_note(has_no_other ? "add a node: no other node can run VMs"
-                            : describe::say_fixes(verdict.fixes(), limits::level, names));
+                            : describe::fixes_sentence(verdict.fixes(), limits::level, names));
 }
 
 }  // namespace
@@ -57,13 +57,13 @@ bool gets_a_node(const pb::Fate& outcome) noexcept {
   return outcome.what() == pb::Fate::STARTS || outcome.what() == pb::Fate::MOVES;
 }
 
-voters::voters(const inventory& in, const eyes& see) {
+voters::voters(const inventory& in, const node_observer& see) {
   if (!see) return;
   in.nodes.for_each([&](const node_usage& n) {
     const auto seen = see(n.id);
     if (!seen.votes) return;
     ++all_;
-    if (does_answer(*n.info, seen) && !seen.recovering) answering_.push_back(n.id);
+    if (is_responsive(*n.info, seen) && !seen.recovering) answering_.push_back(n.id);
   });
 }
 
@@ -77,11 +77,11 @@ void voters::count(pb::Forecast& out) const {
 }
 
 forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms)
-    : play_(nodes), question_(std::move(question)) {
-  std::ranges::sort(vms, {}, [](const vm_ptr& vm) { return place_in_line::of(*vm); });
+    : simulation_(nodes), query_(std::move(question)) {
+  std::ranges::sort(vms, {}, [](const vm_ptr& vm) { return pending_position::of(*vm); });
   vms_.resize(vms.size());
   for (std::size_t i = 0; i < vms.size(); ++i) vms_[i].was = std::move(vms[i]);
-  if (question_.back() != 0) play_.undrain(node_id{question_.back()});
+  if (query_.back() != 0) simulation_.undrain(node_id{query_.back()});
 }
 
 bool forecast::concerns(const pb::WhatIf& question, const pb::Vm& vm) {
@@ -93,7 +93,7 @@ bool forecast::concerns(const pb::WhatIf& question, const pb::Vm& vm) {
   });
 }
 
-bool forecast::go_on() {
+bool forecast::proceed() {
   while (stage_ != stage::done && next_ == steps_of(stage_)) {
     stage_ = static_cast<stage>(static_cast<int>(stage_) + 1);
     next_ = 0;
@@ -106,22 +106,22 @@ bool forecast::go_on() {
 std::size_t forecast::steps_of(stage s) const {
   switch (s) {
     case stage::back:
-      return question_.back() == 0 ? 0 : vms_.size();
+      return query_.back() == 0 ? 0 : vms_.size();
     case stage::add:
-      return static_cast<std::size_t>(question_.add_size());
+      return static_cast<std::size_t>(query_.add_size());
     case stage::wait:
-      return question_.add().empty() ? 0 : vms_.size();
+      return query_.add().empty() ? 0 : vms_.size();
     case stage::cordon:
-      return static_cast<std::size_t>(question_.drain_size());
+      return static_cast<std::size_t>(query_.drain_size());
     case stage::move:
     case stage::copy:
-      return question_.drain().empty() ? 0 : vms_.size();
+      return query_.drain().empty() ? 0 : vms_.size();
     case stage::fail:
-      return static_cast<std::size_t>(question_.fail_size()) +
-             static_cast<std::size_t>(question_.drain_size());
+      return static_cast<std::size_t>(query_.fail_size()) +
+             static_cast<std::size_t>(query_.drain_size());
     case stage::lose:
     case stage::start:
-      return question_.fail().empty() ? 0 : vms_.size();
+      return query_.fail().empty() ? 0 : vms_.size();
     case stage::done:
       break;
   }
@@ -131,24 +131,24 @@ std::size_t forecast::steps_of(stage s) const {
 void forecast::step(stage s, std::size_t n) {
   switch (s) {
     case stage::back:
-      return move_back(vms_[n]);
+      return migrate_back(vms_[n]);
     case stage::add:
-      return add(question_.add(static_cast<int>(n)));
+      return add(query_.add(static_cast<int>(n)));
     case stage::wait:
       if (is_pending(vms_[n].now())) start(vms_[n]);
       return;
     case stage::cordon:
-      return play_.drain(node_id{question_.drain(static_cast<int>(n))});
+      return simulation_.drain(node_id{query_.drain(static_cast<int>(n))});
     case stage::move:
       return move(vms_[n]);
     case stage::copy:
-      return move_copies(vms_[n]);
+      return relocate_replicas(vms_[n]);
     case stage::fail:
-      return play_.fail(switched_off(question_, static_cast<int>(n)));
+      return simulation_.fail(switched_off(query_, static_cast<int>(n)));
     case stage::lose:
       return lose(vms_[n]);
     case stage::start:
-      if (vms_[n].lost_its_node && is_pending(vms_[n].now())) start(vms_[n]);
+      if (vms_[n].lost_node && is_pending(vms_[n].now())) start(vms_[n]);
       return;
     case stage::done:
       return;
@@ -158,27 +158,28 @@ void forecast::step(stage s, std::size_t n) {
 /// Adds a simulated node. It normally gets the next id above all known ones.
 void forecast::add(const pb::WhatIf::NewNode& node) {
   std::uint64_t id = added_.empty() ? 0 : added_.back();
-  if (id == 0) play_.nodes().nodes.for_each([&](const node_usage& n) { id = n.id.value(); });
-  while (id == 0 || play_.nodes().find(node_id{id}) != nullptr) ++id;
-  play_.add(node_id{id}, node);
+  if (id == 0) simulation_.nodes().nodes.for_each([&](const node_usage& n) { id = n.id.value(); });
+  while (id == 0 || simulation_.nodes().find(node_id{id}) != nullptr) ++id;
+  simulation_.add(node_id{id}, node);
   added_.push_back(id);
 }
 
 void forecast::start(subject& vm) {
-  auto options = only_the_best;
+  auto options = best_candidate_only;
   // Do not suggest bringing the failed node back.
-  if (vm.lost_its_node) options.leaves = node_id{vm.was->node()};
-  const auto decision = plan_of_start(play_.nodes(), vm.now(), options);
+  if (vm.lost_node) options.leaves = node_id{vm.was->node()};
+  const auto decision = plan_of_start(simulation_.nodes(), vm.now(), options);
   if (decision.node() == 0) {
     vm.outcome = without_node(vm, decision);
     return;
   }
   vm.outcome = outcome_of(*vm.was, pb::Fate::STARTS, decision.node());
-  if (!injected(bug::room_given_twice)) play_.start(vm.to_change(), node_id{decision.node()});
+  if (!injected(bug::capacity_given_twice))
+    simulation_.start(vm.to_change(), node_id{decision.node()});
 }
 
 pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) const {
-  const auto& in = play_.nodes();
+  const auto& in = simulation_.nodes();
   const auto names = names_of(in);
   const auto is_away = [&](std::uint64_t node) {
     const auto* n = in.find(node_id{node});
@@ -193,7 +194,7 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
     out.set_what(pb::Fate::WAITS_FOR_DISK);
     out.set_note("no remaining node has an in-sync replica");
   } else {
-    say_what_helps(verdict, names, out);
+    set_suggested_fixes(verdict, names, out);
   }
   return out;
 }
@@ -201,80 +202,80 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
 /// Mirrors drain_requests in runtime/consensus.
 void forecast::move(subject& vm) {
   const auto& now = vm.now();
-  if (!is_among(question_.drain(), now.node())) return;
-  const auto& in = play_.nodes();
+  if (!is_among(query_.drain(), now.node())) return;
+  const auto& in = simulation_.nodes();
   const auto names = names_of(in);
   vm.outcome = outcome_of(*vm.was, pb::Fate::STAYS);
   const auto way =
-      now.move_to() != 0 ? way_off{node_id{now.move_to()}, {}, {}} : way_of_drain(in, now);
+      now.move_to() != 0 ? drain_target{node_id{now.move_to()}, {}, {}} : drain_target_of(in, now);
   if (way.stays.code() == describe::reason::IS_BOUND)
-    return vm.outcome->set_note("it " + std::string{what_binds(now)} + " node " +
+    return vm.outcome->set_note("it " + std::string{node_binding_text(now)} + " node " +
                                 names(now.node()));
   if (way.stays.code() == describe::reason::FITS_NOWHERE)
-    return say_what_helps(way.plan, names, *vm.outcome);
-  if (!way.to) return vm.outcome->set_note("it " + describe::say(way.stays));
+    return set_suggested_fixes(way.plan, names, *vm.outcome);
+  if (!way.to) return vm.outcome->set_note("it " + describe::sentence_for(way.stays));
   move_to(vm, way.to);
 }
 
-void forecast::move_back(subject& vm) {
-  const node_id home{question_.back()};
-  const auto& in = play_.nodes();
+void forecast::migrate_back(subject& vm) {
+  const node_id home{query_.back()};
+  const auto& in = simulation_.nodes();
   const auto stays =
-      vm.now().move_to() == home.value() ? describe::reason{} : why_not_back(in, vm.now(), home);
+      vm.now().move_to() == home.value() ? describe::reason{} : return_blocker(in, vm.now(), home);
   if (stays.code() == describe::reason::NOTHING) return move_to(vm, home);
   vm.outcome = outcome_of(*vm.was, pb::Fate::STAYS);
-  vm.outcome->set_note("it " + describe::say(stays, limits::level, names_of(in)));
+  vm.outcome->set_note("it " + describe::sentence_for(stays, limits::level, names_of(in)));
 }
 
 void forecast::move_to(subject& vm, node_id to) {
   const auto& now = vm.now();
-  const auto& in = play_.nodes();
-  const auto cold =
-      now.move_to() == to.value() && now.has_moving() && !now.moving().live()
-          ? now.moving().why()
-          : why_not_live(now, *in.find(node_id{now.node()})->info, *in.find(to)->info, in.level);
+  const auto& in = simulation_.nodes();
+  const auto cold = now.move_to() == to.value() && now.has_moving() && !now.moving().live()
+                        ? now.moving().why()
+                        : cold_migration_reason(now, *in.find(node_id{now.node()})->info,
+                                                *in.find(to)->info, in.level);
   vm.outcome = outcome_of(*vm.was, pb::Fate::MOVES, to.value());
   vm.outcome->set_live(cold.code() == describe::reason::NOTHING);
   if (now.desired() != pb::DESIRED_STOPPED)
-    vm.outcome->set_note(describe::say(cold, limits::level, names_of(in)));
-  play_.move(vm.to_change(), to);
+    vm.outcome->set_note(describe::sentence_for(cold, limits::level, names_of(in)));
+  simulation_.move(vm.to_change(), to);
 }
 
-void forecast::move_copies(subject& vm) {
-  if (!is_copied(vm.now())) return;
-  play_.settle_copies(vm.to_change());
+void forecast::relocate_replicas(subject& vm) {
+  if (!is_replicated(vm.now())) return;
+  simulation_.settle_replicas(vm.to_change());
   const auto& now = vm.now();
   for (const auto& copy : now.disks(0).copies()) {
-    if (copy.node() == now.node() || !is_among(question_.drain(), copy.node())) continue;
+    if (copy.node() == now.node() || !is_among(query_.drain(), copy.node())) continue;
     auto outcome = outcome_of(now, pb::Fate::COPY_STAYS);
     outcome.set_from(copy.node());
-    outcome.set_note(copies_can_change(now, play_.nodes().level)
+    outcome.set_note(replicas_can_change(now, simulation_.nodes().level)
                          ? "no other node can hold a replica"
                          : "a replica can be created only while the VM runs");
-    copies_.push_back({std::move(outcome), vm.was});
+    stuck_replicas_.push_back({std::move(outcome), vm.was});
   }
 }
 
 void forecast::lose(subject& vm) {
-  if (!is_among(question_.fail(), vm.now().node())) return;
-  play_.lose_node(vm.to_change());
-  vm.lost_its_node = true;
+  if (!is_among(query_.fail(), vm.now().node())) return;
+  simulation_.lose_node(vm.to_change());
+  vm.lost_node = true;
 }
 
 std::optional<pb::Fate> forecast::outcome_of_disk(const pb::NamedDisk& disk) const {
   const auto is_left = [this](const pb::Disk::Copy& c) {
-    const auto* n = play_.nodes().find(node_id{c.node()});
-    return is_good(c) && n != nullptr && is_healthy(*n->info);
+    const auto* n = simulation_.nodes().find(node_id{c.node()});
+    return is_in_sync(c) && n != nullptr && is_healthy(*n->info);
   };
   const auto& copies = disk.disk().copies();
   const auto good_among = [&](const auto& nodes) {
     return std::ranges::find_if(
-        copies, [&](const auto& c) { return is_good(c) && is_among(nodes, c.node()); });
+        copies, [&](const auto& c) { return is_in_sync(c) && is_among(nodes, c.node()); });
   };
-  const auto drained = good_among(question_.drain());
-  const auto lost = drained != copies.end() ? drained : good_among(question_.fail());
+  const auto drained = good_among(query_.drain());
+  const auto lost = drained != copies.end() ? drained : good_among(query_.fail());
   if (lost == copies.end() || std::ranges::any_of(copies, is_left)) return std::nullopt;
-  if (lost == drained && can_get_a_copy(play_.nodes(), disk)) return std::nullopt;
+  if (lost == drained && can_add_detached_replica(simulation_.nodes(), disk)) return std::nullopt;
   pb::Fate out;
   out.set_tenant(tenant_of_disk(disk));
   out.set_name(disk.disk().name());
@@ -289,7 +290,7 @@ std::vector<forecast::prediction> forecast::take() {
   std::vector<prediction> out;
   for (auto& vm : vms_)
     if (vm.outcome) out.push_back({std::move(*vm.outcome), vm.was});
-  std::ranges::move(copies_, std::back_inserter(out));
+  std::ranges::move(stuck_replicas_, std::back_inserter(out));
   std::stable_partition(out.begin(), out.end(),
                         [](const prediction& o) { return !gets_a_node(o.outcome); });
   return out;

@@ -32,7 +32,7 @@ inline constexpr int what_if_max_nodes = 1000;
 class voters {
  public:
   /// O(nodes). If `see` is empty, no voters are known.
-  voters(const inventory& in, const eyes& see);
+  voters(const inventory& in, const node_observer& see);
   [[nodiscard]] bool answers(node_id node) const;
   /// Stores in `out` how many voters there are, and how many remain without the nodes in `out.off`,
   /// which must not contain duplicates.
@@ -53,7 +53,7 @@ class forecast {
   [[nodiscard]] static bool concerns(const pb::WhatIf& question, const pb::Vm& vm);
 
   /// Performs at most one placement. Returns false when the forecast is complete.
-  [[nodiscard]] bool go_on();
+  [[nodiscard]] bool proceed();
 
   struct prediction {
     pb::Fate outcome;
@@ -73,7 +73,7 @@ class forecast {
     vm_ptr was;
     std::optional<pb::Vm> changed;
     std::optional<pb::Fate> outcome;
-    bool lost_its_node = false;
+    bool lost_node = false;
 
     [[nodiscard]] const pb::Vm& now() const { return changed ? *changed : *was; }
     [[nodiscard]] pb::Vm& to_change() { return changed ? *changed : changed.emplace(*was); }
@@ -84,16 +84,16 @@ class forecast {
   void add(const pb::WhatIf::NewNode& node);
   void start(subject& vm);
   void move(subject& vm);
-  void move_back(subject& vm);
+  void migrate_back(subject& vm);
   void move_to(subject& vm, node_id to);
-  void move_copies(subject& vm);
+  void relocate_replicas(subject& vm);
   void lose(subject& vm);
   [[nodiscard]] pb::Fate without_node(const subject& vm, const pb::Decision& verdict) const;
 
-  simulated_nodes play_;
-  const pb::WhatIf question_;
-  std::vector<subject> vms_;        // by priority
-  std::vector<prediction> copies_;  // replicas that cannot leave their node
+  simulated_nodes simulation_;
+  const pb::WhatIf query_;
+  std::vector<subject> vms_;                // by priority
+  std::vector<prediction> stuck_replicas_;  // replicas that cannot leave their node
   std::vector<std::uint64_t> added_;
   stage stage_ = stage::back;
   std::size_t next_ = 0;  // next step within the stage

@@ -26,7 +26,7 @@ constexpr int nics_max = 8;
 constexpr int servers_max = 8;
 constexpr int reserved_max = 100;
 constexpr int tenants_max = 1000;
-constexpr std::size_t link_name_max_bytes = 15;
+constexpr std::size_t interface_name_max_bytes = 15;
 constexpr unsigned smallest_prefix = 8;
 constexpr unsigned largest_prefix = 29;
 constexpr unsigned largest_default_prefix = 20;  // leaves space for the node addresses
@@ -39,28 +39,28 @@ std::string network_label(std::string_view name) { return "network " + quote(nam
 /// Returns all networks, including the default network even if it is not stored.
 network_table all_networks(const machine::tables& t) {
   auto out = networks(t);
-  if (out.find(default_network) == nullptr) out.put(usual_network());
+  if (out.find(default_network) == nullptr) out.put(initial_default_network());
   return out;
 }
 
 std::optional<pb::Network> find(const machine::tables& t, std::string_view name) {
   if (name.empty()) name = default_network;
   if (const auto* known = networks(t).find(name)) return *known;
-  return name == default_network ? std::optional(usual_network()) : std::nullopt;
+  return name == default_network ? std::optional(initial_default_network()) : std::nullopt;
 }
 
 void refuse_unknown_network(std::string_view name, pb::Answer& answer) {
   refuse(answer, errc::not_found, "there is no " + network_label(name), "see `network list`");
 }
 
-std::uint64_t used_of(const fleet& all, const pb::Network& network) {
+std::uint64_t addresses_in_use(const fleet& all, const pb::Network& network) {
   return network.subnet().empty() ? all.by<address_book>().vms_on(network.name())
                                   : all.by<address_book>().addresses(network.name()).size();
 }
 
 pb::Network network_with_usage(const fleet& all, const pb::Network& network) {
   pb::Network out = network;
-  out.set_addresses_used(used_of(all, network));
+  out.set_addresses_used(addresses_in_use(all, network));
   if (const auto plan = address_plan::of(network))
     out.set_addresses_free(plan->free(all.by<address_book>().addresses(network.name())));
   return out;
@@ -68,71 +68,74 @@ pb::Network network_with_usage(const fleet& all, const pb::Network& network) {
 
 // ---------------------------------------------------------------- validation
 
-bool is_usable_subnet(const at_work& w, const pb::Network& n, pb::Answer& answer) {
-  const auto no = [&](std::string why, std::string hint = "such as 10.88.0.0/24") {
+bool is_usable_subnet(const command_context& w, const pb::Network& n, pb::Answer& answer) {
+  const auto reject = [&](std::string why, std::string hint = "such as 10.88.0.0/24") {
     refuse(answer, errc::invalid_argument, "subnet " + quote(n.subnet()) + " " + std::move(why),
            std::move(hint));
     return false;
   };
   const auto subnet = parse_subnet(n.subnet());
   if (!subnet)
-    return no(w.worded("is not valid: write ADDRESS/BITS, with all host bits of the address zero",
-                       "is none: ADDRESS/BITS is, where the address has no bits behind BITS"));
+    return reject(
+        w.worded("is not valid: write ADDRESS/BITS, with all host bits of the address zero",
+                 "is none: ADDRESS/BITS is, where the address has no bits behind BITS"));
   const auto most = n.name() == default_network ? largest_default_prefix : largest_prefix;
   if (const auto bits = prefix_of(*subnet); bits < smallest_prefix || bits > most)
-    return no("has /" + std::to_string(bits) + ": /" + std::to_string(smallest_prefix) + " to /" +
-              std::to_string(most) + w.worded(" are allowed", " can be"));
+    return reject("has /" + std::to_string(bits) + ": /" + std::to_string(smallest_prefix) +
+                  " to /" + std::to_string(most) + w.worded(" are allowed", " can be"));
   const auto top = subnet->first >> 24U;
   if (top == 0 || top == 127 || top >= 224 || (subnet->first >> 16U) == 0xa9feU)
-    return no(
+    return reject(
         w.worded("is in a reserved, loopback, link-local or multicast range", "is not for hosts"));
   return true;
 }
 
-bool is_link_name(std::string_view name) {
-  return !name.empty() && name.size() <= link_name_max_bytes && name != "." && name != ".." &&
+bool is_interface_name(std::string_view name) {
+  return !name.empty() && name.size() <= interface_name_max_bytes && name != "." && name != ".." &&
          std::ranges::all_of(name,
                              [](char c) { return c > ' ' && c < 0x7F && c != '/' && c != '"'; });
 }
 
-bool is_valid_network(const at_work& w, const pb::Network& n, pb::Answer& answer) {
-  const auto no = [&](std::string message, std::string hint = {}) {
+bool is_valid_network(const command_context& w, const pb::Network& n, pb::Answer& answer) {
+  const auto reject = [&](std::string message, std::string hint = {}) {
     refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
     return false;
   };
-  if (!is_dns_label(n.name())) return no(network_label(n.name()) + name_rule);
+  if (!is_dns_label(n.name())) return reject(network_label(n.name()) + name_rule);
   if (w.level() >= permissions_level && n.tenants_size() > tenants_max)
-    return no("a network is open to at most " + std::to_string(tenants_max) + " tenants by name",
-              "use --tenant '*' to open it to all tenants");
+    return reject(
+        "a network is open to at most " + std::to_string(tenants_max) + " tenants by name",
+        "use --tenant '*' to open it to all tenants");
   for (const auto& tenant : n.tenants())
     if (w.level() >= permissions_level && tenant != everywhere && !is_dns_label(tenant))
-      return no("tenant " + quote(tenant) + name_rule);
+      return reject("tenant " + quote(tenant) + name_rule);
   if (!n.subnet6().empty() && n.name() != default_network)
-    return no(
+    return reject(
         w.worded("the IPv6 subnet cannot be set: IPv6 addresses come from the cluster's range",
                  "IPv6 addresses are those of the cluster's own range"));
   if (n.subnet().empty() == n.bridge().empty())
-    return no(w.worded("a network needs either a subnet or a host bridge",
-                       "a network has a subnet, or a bridge of the hosts"),
-              "give one of the two");
+    return reject(w.worded("a network needs either a subnet or a host bridge",
+                           "a network has a subnet, or a bridge of the hosts"),
+                  "give one of the two");
   if (!n.bridge().empty())
-    return is_link_name(n.bridge()) || no(quote(n.bridge()) + " cannot be the name of a bridge");
+    return is_interface_name(n.bridge()) ||
+           reject(quote(n.bridge()) + " cannot be the name of a bridge");
   if (!is_usable_subnet(w, n, answer)) return false;
   if (n.dns_size() > servers_max || n.reserved_size() > reserved_max)
-    return no("a network has at most " + std::to_string(servers_max) + " DNS servers and " +
-              std::to_string(reserved_max) + " reserved ranges");
+    return reject("a network has at most " + std::to_string(servers_max) + " DNS servers and " +
+                  std::to_string(reserved_max) + " reserved ranges");
   for (const auto& server : n.dns())
     if (!parse_ipv4(server))
-      return no("DNS server " + quote(server) +
-                w.worded(" is not an IPv4 address", " is no IPv4 address"));
+      return reject("DNS server " + quote(server) +
+                    w.worded(" is not an IPv4 address", " is no IPv4 address"));
   for (const auto& text : n.reserved())
     if (const auto range = parse_range(text); !range ||
                                               !parse_subnet(n.subnet())->has(range->first) ||
                                               !parse_subnet(n.subnet())->has(range->last))
-      return no("reserved " + quote(text) +
-                    w.worded(" is not an address or range in " + n.subnet(),
-                             " is no address of " + n.subnet() + ", nor a range"),
-                "such as 10.88.0.10 or 10.88.0.10-10.88.0.20");
+      return reject("reserved " + quote(text) +
+                        w.worded(" is not an address or range in " + n.subnet(),
+                                 " is no address of " + n.subnet() + ", nor a range"),
+                    "such as 10.88.0.10 or 10.88.0.10-10.88.0.20");
   return true;
 }
 
@@ -152,7 +155,7 @@ std::string node_within(const machine::tables& t, const pb::Network& n, const ip
 
 /// Checks that the subnet overlaps no other network and contains no node's address. A host has only
 /// one route to each address.
-bool is_apart(const machine::tables& t, const pb::Network& n, pb::Answer& answer) {
+bool check_no_overlap(const machine::tables& t, const pb::Network& n, pb::Answer& answer) {
   const auto subnet = parse_subnet(n.subnet());
   if (!subnet) return true;
   std::string other;
@@ -169,7 +172,7 @@ bool is_apart(const machine::tables& t, const pb::Network& n, pb::Answer& answer
 
 // ---------------------------------------------------------------- commands
 
-void store_network(const at_work& w, pb::Network network, pb::Answer& answer) {
+void store_network(const command_context& w, pb::Network network, pb::Answer& answer) {
   network.clear_addresses_used();
   network.clear_addresses_free();
   *answer.mutable_networks()->add_items() = network_with_usage(w.vms_and_nodes, network);
@@ -179,7 +182,7 @@ void store_network(const at_work& w, pb::Network network, pb::Answer& answer) {
 /// Splits a bridge name such as "br0/20" into bridge br0 and VLAN 20. Commands encode the VLAN this
 /// way so that versions without VLAN support reject the name. On failure, writes the error to
 /// `answer` and returns false.
-bool take_vlan(pb::Network& n, pb::Answer& answer) {
+bool extract_vlan(pb::Network& n, pb::Answer& answer) {
   constexpr std::uint32_t vlan_max = 4094;
   n.clear_vlan();
   const auto slash = n.bridge().find('/');
@@ -198,9 +201,9 @@ bool take_vlan(pb::Network& n, pb::Answer& answer) {
   return true;
 }
 
-void create_network(const at_work& w, const pb::Network& asked, pb::Answer& answer) {
+void create_network(const command_context& w, const pb::Network& asked, pb::Answer& answer) {
   pb::Network wanted = asked;
-  if (w.level() >= vlan_level && !take_vlan(wanted, answer)) return;
+  if (w.level() >= vlan_level && !extract_vlan(wanted, answer)) return;
   if (!is_valid_network(w, wanted, answer)) return;
   if (find(w.tables, wanted.name()))
     return refuse(answer, errc::already_exists, network_label(wanted.name()) + " exists",
@@ -208,14 +211,15 @@ void create_network(const at_work& w, const pb::Network& asked, pb::Answer& answ
   if (networks(w.tables).items().size() >= networks_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(networks_max) + " networks, its limit");
-  if (!is_apart(w.tables, wanted, answer) || !w.tables.has_room(wanted.ByteSizeLong(), answer))
+  if (!check_no_overlap(w.tables, wanted, answer) ||
+      !w.tables.has_capacity(wanted.ByteSizeLong(), answer))
     return;
   pb::Network network = wanted;
   network.set_created_ms(w.time_ms);
   store_network(w, std::move(network), answer);
 }
 
-void set_network(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
+void set_network(const command_context& w, const pb::NetworkSet& change, pb::Answer& answer) {
   const auto& wanted = change.network();
   const auto old = find(w.tables, wanted.name());
   if (!old) return refuse_unknown_network(wanted.name(), answer);
@@ -244,17 +248,20 @@ void set_network(const at_work& w, const pb::NetworkSet& change, pb::Answer& ans
                       "create another one");
     }
   if (!is_valid_network(w, now, answer)) return;
-  if (const auto used = used_of(w.vms_and_nodes, *old); used != 0 && now.subnet() != old->subnet())
+  if (const auto used = addresses_in_use(w.vms_and_nodes, *old);
+      used != 0 && now.subnet() != old->subnet())
     return refuse(answer, errc::invalid_state,
                   network_label(now.name()) + " has " + std::to_string(used) +
                       w.worded(" addresses in use, so its subnet cannot be changed",
                                " addresses in use: its subnet stays"),
                   "VMs keep their addresses until they are deleted; create another network");
-  if (!is_apart(w.tables, now, answer) || !w.tables.has_room(now.ByteSizeLong(), answer)) return;
+  if (!check_no_overlap(w.tables, now, answer) ||
+      !w.tables.has_capacity(now.ByteSizeLong(), answer))
+    return;
   store_network(w, std::move(now), answer);
 }
 
-void delete_network(const at_work& w, const std::string& name, pb::Answer& answer) {
+void delete_network(const command_context& w, const std::string& name, pb::Answer& answer) {
   const auto old = find(w.tables, name);
   if (!old) return refuse_unknown_network(name, answer);
   if (name == default_network)
@@ -283,7 +290,7 @@ std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
                               const list_options& options) {
   network_table shown;
   all_networks(t).items().for_each([&](const network_table::item& i) {
-    if (const auto seen = as_seen(options.of_caller, *i.message))
+    if (const auto seen = as_seen(options.caller_permissions, *i.message))
       shown.put(network_with_usage(t.vms_and_nodes, *seen));
   });
   return std::make_unique<named_listing<network_table, pb::NetworkItems>>(
@@ -293,35 +300,36 @@ std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
 
 // ---------------------------------------------------------------- address assignment
 
-class nic_maker : at_work {
+class nic_builder : command_context {
  public:
-  nic_maker(const at_work& w, pb::Vm& vm, pb::Answer& answer)
-      : at_work(w), vm_(vm), answer_(answer) {
-    had_.Swap(vm.mutable_nics());
+  nic_builder(const command_context& w, pb::Vm& vm, pb::Answer& answer)
+      : command_context(w), vm_(vm), answer_(answer) {
+    previous_.Swap(vm.mutable_nics());
   }
 
   bool add(const pb::NicSpec& wanted);
-  bool may_publish();
+  bool validate_published_ports();
 
  private:
-  bool no(errc code, std::string message, std::string hint = {}) {
+  bool reject(errc code, std::string message, std::string hint = {}) {
     refuse(answer_, code, std::move(message), std::move(hint));
     return false;
   }
   [[nodiscard]] std::string owner(vm_id id) const {
     const auto vm = vms_and_nodes.vm(id);
-    if (vm && !tables.of_caller.sees(vm->spec().tenant())) return "a VM of another tenant";
+    if (vm && !tables.caller_permissions.sees(vm->spec().tenant())) return "a VM of another tenant";
     return "VM " + quote(vm ? vm->spec().name() : std::string{});
   }
   /// Returns the VM's existing NIC on the network, unless the VM requests a different address.
   [[nodiscard]] const pb::Nic* kept(const std::string& network, std::string_view address) const {
-    const auto it = std::ranges::find(had_, network, &pb::Nic::network);
-    return it != had_.end() && (address.empty() || address == it->address()) ? &*it : nullptr;
+    const auto it = std::ranges::find(previous_, network, &pb::Nic::network);
+    return it != previous_.end() && (address.empty() || address == it->address()) ? &*it : nullptr;
   }
   [[nodiscard]] bool is_own(vm_id owner) const {
     return vm_.id() != 0 && owner.value() == vm_.id();
   }
-  bool may_have(const address_plan& plan, const std::string& network, std::string_view text);
+  bool validate_address(const address_plan& plan, const std::string& network,
+                        std::string_view text);
   /// Returns the VM's id. Ids increase with each new VM, so addresses do too.
   [[nodiscard]] std::uint64_t number() const {
     return vm_.id() != 0 ? vm_.id() : tables.next_vm_id;
@@ -329,30 +337,30 @@ class nic_maker : at_work {
 
   pb::Vm& vm_;
   pb::Answer& answer_;
-  google::protobuf::RepeatedPtrField<pb::Nic> had_;
+  google::protobuf::RepeatedPtrField<pb::Nic> previous_;
 };
 
-bool nic_maker::may_have(const address_plan& plan, const std::string& network,
-                         std::string_view text) {
+bool nic_builder::validate_address(const address_plan& plan, const std::string& network,
+                                   std::string_view text) {
   const auto address = parse_ipv4(text);
   if (!address)
-    return no(errc::invalid_argument,
-              quote(text) + worded(" is not an IPv4 address", " is no IPv4 address"));
+    return reject(errc::invalid_argument,
+                  quote(text) + worded(" is not an IPv4 address", " is no IPv4 address"));
   if (!plan.is_for_vms(*address))
-    return no(errc::invalid_argument,
-              std::string{text} +
-                  worded(" is not available to VMs on ", " is no address for VMs of ") +
-                  network_label(network),
-              "see `network show " + network + "`");
+    return reject(errc::invalid_argument,
+                  std::string{text} +
+                      worded(" is not available to VMs on ", " is no address for VMs of ") +
+                      network_label(network),
+                  "see `network show " + network + "`");
   const auto& taken = vms_and_nodes.by<address_book>().addresses(network);
   if (const auto it = taken.find(*address); it != taken.end() && !is_own(it->second))
-    return no(errc::already_exists, owner(it->second) + " has " + std::string{text},
-              "choose another address, or none");
+    return reject(errc::already_exists, owner(it->second) + " has " + std::string{text},
+                  "choose another address, or none");
   return true;
 }
 
-bool nic_maker::add(const pb::NicSpec& wanted) {
-  auto network = bridge_itself(wanted.network());
+bool nic_builder::add(const pb::NicSpec& wanted) {
+  auto network = parse_bridge_network(wanted.network());
   if (!network) network = find(tables, wanted.network());
   if (!network) {
     refuse_unknown_network(wanted.network(), answer_);
@@ -360,12 +368,12 @@ bool nic_maker::add(const pb::NicSpec& wanted) {
   }
   const auto& name = network->name();
   if (std::ranges::any_of(vm_.nics(), [&](const pb::Nic& n) { return n.network() == name; }))
-    return no(errc::invalid_argument,
-              worded("a VM can have only one interface on ", "the VM would be twice on ") +
-                  network_label(name));
+    return reject(errc::invalid_argument,
+                  worded("a VM can have only one interface on ", "the VM would be twice on ") +
+                      network_label(name));
   if (const auto* nic = kept(name, wanted.address())) {
     auto& same = *vm_.add_nics() = *nic;
-    same.set_mac(made_mac_of(*nic));  // give_identity applies a user-chosen MAC later
+    same.set_mac(generated_mac_of(*nic));  // assign_identity applies a user-chosen MAC later
     same.clear_made_mac();
     return true;
   }
@@ -374,71 +382,74 @@ bool nic_maker::add(const pb::NicSpec& wanted) {
   const auto plan = address_plan::of(*network);
   if (!plan) {
     if (!wanted.address().empty())
-      return no(errc::invalid_argument,
-                network_label(name) + worded(" is a bridge: its addresses are assigned by the LAN",
-                                             " gives no addresses: the LAN does"));
+      return reject(
+          errc::invalid_argument,
+          network_label(name) + worded(" is a bridge: its addresses are assigned by the LAN",
+                                       " gives no addresses: the LAN does"));
     const auto drawn = hash_of(object_kind::named, number(), name);
     nic.set_mac(mac_of(static_cast<ipv4>(drawn.low)));
     nic.mutable_mac()->at(1) = '\xbc';  // distinct from MACs derived from IP addresses
     return true;
   }
   if (!wanted.address().empty()) {
-    if (!may_have(*plan, name, wanted.address())) return false;
+    if (!validate_address(*plan, name, wanted.address())) return false;
     nic.set_address(wanted.address());
   } else {
     const auto& taken = vms_and_nodes.by<address_book>().addresses(name);
     const auto turn = static_cast<ipv4>(number() % plan->subnet().size());
     const auto found = plan->next_free(taken, plan->gateway() + turn);
     if (!found)
-      return no(errc::quota_exceeded,
-                network_label(name) + " has no free address: " + std::to_string(taken.size()) +
-                    " are in use",
-                "`network create lab --subnet 10.88.0.0/16` makes one, and --network lab puts the "
-                "VM there");
+      return reject(
+          errc::quota_exceeded,
+          network_label(name) + " has no free address: " + std::to_string(taken.size()) +
+              " are in use",
+          "`network create lab --subnet 10.88.0.0/16` makes one, and --network lab puts the "
+          "VM there");
     nic.set_address(to_text(*found));
   }
   const auto address = *parse_ipv4(nic.address());
-  nic.set_address6(beside(find(tables, default_network)->subnet6(), address));
+  nic.set_address6(ipv6_for(find(tables, default_network)->subnet6(), address));
   nic.set_mac(mac_of(address));
   return true;
 }
 
-bool nic_maker::may_publish() {
+bool nic_builder::validate_published_ports() {
   const auto& spec = vm_.spec();
   if (vm_.nics(0).address().empty() && (!spec.publish().empty() || !spec.ports().empty()))
-    return no(errc::invalid_argument,
-              worded("ports cannot be published on " + network_label(vm_.nics(0).network()) +
-                         ": its addresses are assigned by the LAN, not by the cluster",
-                     "ports of the hosts lead to addresses of the cluster, and on " +
-                         network_label(vm_.nics(0).network()) + " the LAN gives them"),
-              worded("give --network default as the first network, or publish no ports",
-                     "--network default in front of it, or no ports"));
+    return reject(errc::invalid_argument,
+                  worded("ports cannot be published on " + network_label(vm_.nics(0).network()) +
+                             ": its addresses are assigned by the LAN, not by the cluster",
+                         "ports of the hosts lead to addresses of the cluster, and on " +
+                             network_label(vm_.nics(0).network()) + " the LAN gives them"),
+                  worded("give --network default as the first network, or publish no ports",
+                         "--network default in front of it, or no ports"));
   std::set<std::pair<std::uint32_t, bool>> seen;
   for (const auto& port : vm_.spec().publish()) {
     const auto text = "port " + std::to_string(port.host()) + (port.udp() ? " (UDP)" : "");
     if (port.host() == 0 || port.host() > 65535 || port.guest() == 0 || port.guest() > 65535)
-      return no(errc::invalid_argument, "ports are 1 to 65535");
+      return reject(errc::invalid_argument, "ports are 1 to 65535");
     if (!seen.insert({port.host(), port.udp()}).second)
-      return no(errc::invalid_argument, text + " is published twice");
+      return reject(errc::invalid_argument, text + " is published twice");
     if (const auto who = vms_and_nodes.by<address_book>().publisher_of(port); who && !is_own(who))
-      return no(errc::already_exists, owner(who) + " publishes " + text, "choose another port");
+      return reject(errc::already_exists, owner(who) + " publishes " + text, "choose another port");
     if (port.udp()) continue;
     const auto end = ":" + std::to_string(port.host());
     bool is_ours = false;
     vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
       is_ours = is_ours || (n.info->state() != pb::NODE_LEFT && n.info->address().ends_with(end));
     });
-    if (is_ours) return no(errc::already_exists, "nodes listen on " + text, "choose another port");
+    if (is_ours)
+      return reject(errc::already_exists, "nodes listen on " + text, "choose another port");
   }
   return true;
 }
 
 /// Matches each requested address to the network that contains it, regardless of the order in which
 /// they were given.
-std::vector<pb::NicSpec> sorted_out(const at_work& w,
-                                    const google::protobuf::RepeatedPtrField<pb::NicSpec>& wanted) {
+std::vector<pb::NicSpec> match_requested_addresses(
+    const command_context& w, const google::protobuf::RepeatedPtrField<pb::NicSpec>& wanted) {
   std::vector<pb::NicSpec> out{wanted.begin(), wanted.end()};
-  const auto is_of = [&](const pb::NicSpec& nic, const std::string& address) {
+  const auto contains = [&](const pb::NicSpec& nic, const std::string& address) {
     const auto network = find(w.tables, nic.network());
     const auto subnet = network ? parse_subnet(network->subnet()) : std::nullopt;
     const auto known = parse_ipv4(address);
@@ -446,24 +457,25 @@ std::vector<pb::NicSpec> sorted_out(const at_work& w,
   };
   for (auto& nic : out)
     for (auto& other : out)
-      if (!nic.address().empty() && !is_of(nic, nic.address()) && is_of(other, nic.address()) &&
-          !is_of(other, other.address()))
+      if (!nic.address().empty() && !contains(nic, nic.address()) &&
+          contains(other, nic.address()) && !contains(other, other.address()))
         std::swap(*nic.mutable_address(), *other.mutable_address());
   return out;
 }
 
 }  // namespace
 
-pb::Network usual_network() {
+pb::Network initial_default_network() {
   pb::Network out;
   out.set_name(std::string{default_network});
   out.set_subnet("10.77.0.0/16");
   return out;
 }
 
-std::optional<pb::Network> bridge_itself(std::string_view name) {
+std::optional<pb::Network> parse_bridge_network(std::string_view name) {
   constexpr std::string_view prefix = "bridge:";
-  if (!name.starts_with(prefix) || !is_link_name(name.substr(prefix.size()))) return std::nullopt;
+  if (!name.starts_with(prefix) || !is_interface_name(name.substr(prefix.size())))
+    return std::nullopt;
   pb::Network out;
   out.set_name(std::string{name});
   out.set_bridge(std::string{name.substr(prefix.size())});
@@ -489,10 +501,10 @@ std::optional<address_plan> address_plan::of(const pb::Network& network) {
     if (const auto range = parse_range(text)) kept.push_back(*range);
   std::ranges::sort(kept, {}, &ipv4_range::first);
   for (const auto& range : kept) {
-    if (!out.kept_.empty() && range.first <= out.kept_.back().last)
-      out.kept_.back().last = std::max(out.kept_.back().last, range.last);
+    if (!out.excluded_.empty() && range.first <= out.excluded_.back().last)
+      out.excluded_.back().last = std::max(out.excluded_.back().last, range.last);
     else
-      out.kept_.push_back(range);
+      out.excluded_.push_back(range);
   }
   return out;
 }
@@ -507,9 +519,9 @@ std::optional<ipv4> address_plan::next_free(const address_book::taken& taken, ip
   const ipv4 begin = at;
   for (bool around = false; !around || at < begin;) {
     const auto kept =
-        std::ranges::find_if(kept_, [&](const ipv4_range& range) { return range.has(at); });
-    if (kept == kept_.end() && !taken.contains(at)) return at;
-    const ipv4 last = kept == kept_.end() ? at : kept->last;
+        std::ranges::find_if(excluded_, [&](const ipv4_range& range) { return range.has(at); });
+    if (kept == excluded_.end() && !taken.contains(at)) return at;
+    const ipv4 last = kept == excluded_.end() ? at : kept->last;
     if (last == subnet_.last && around) return std::nullopt;
     around = around || last == subnet_.last;
     at = last == subnet_.last ? subnet_.first : last + 1;
@@ -519,7 +531,7 @@ std::optional<ipv4> address_plan::next_free(const address_book::taken& taken, ip
 
 std::uint64_t address_plan::free(const address_book::taken& taken) const {
   std::uint64_t out = subnet_.size() - taken.size();
-  for (const auto& range : kept_) {
+  for (const auto& range : excluded_) {
     out -= range.size();
     out += static_cast<std::uint64_t>(
         std::distance(taken.lower_bound(range.first), taken.upper_bound(range.last)));
@@ -546,9 +558,9 @@ std::map<node_id, ipv4> node_addresses(const inventory& in, const address_plan& 
   return out;
 }
 
-void give_range(const at_work& w, cluster_id cluster) {
+void assign_ipv6_range(const command_context& w, cluster_id cluster) {
   auto usual = *find(w.tables, default_network);
-  usual.set_subnet6(unique_range(cluster.value() >> generation_bits));
+  usual.set_subnet6(unique_local_range(cluster.value() >> generation_bits));
   std::get<network_table>(w.tables.all).put(std::move(usual));
 }
 
@@ -559,10 +571,10 @@ std::string mac_of(ipv4 address) {
   return out;
 }
 
-bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
+bool assign_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
   const auto& spec = vm.spec();
   if (spec.backend() == pb::BACKEND_PROCESS) {
-    if (spec.nics().empty() && spec.publish().empty()) return give_identity(w, vm, answer);
+    if (spec.nics().empty() && spec.publish().empty()) return assign_identity(w, vm, answer);
     refuse(
         answer, errc::invalid_argument,
         w.worded("a process uses its host's network, so it cannot have networks or published ports",
@@ -575,16 +587,16 @@ bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
                " networks at most");
     return false;
   }
-  nic_maker make{w, vm, answer};
+  nic_builder make{w, vm, answer};
   if (spec.nics().empty())
-    return make.add({}) && make.may_publish() && give_identity(w, vm, answer);
-  const auto wanted = sorted_out(w, spec.nics());
+    return make.add({}) && make.validate_published_ports() && assign_identity(w, vm, answer);
+  const auto wanted = match_requested_addresses(w, spec.nics());
   return std::ranges::all_of(wanted, [&](const auto& nic) { return make.add(nic); }) &&
-         make.may_publish() && give_identity(w, vm, answer);
+         make.validate_published_ports() && assign_identity(w, vm, answer);
 }
 
-bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spec,
-                     pb::Answer& answer) {
+bool match_addresses_to_nics(const command_context& w, const pb::VmSet& request, pb::VmSpec& spec,
+                             pb::Answer& answer) {
   if (std::ranges::find(request.fields(), spec_field_of_nics) != request.fields().end())
     return true;
   for (int place = 0; const auto& given : request.spec().nics()) {
@@ -613,21 +625,21 @@ bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spe
   return true;
 }
 
-void adopt_addresses(const at_work& w, pb::Vm& vm) {
+void adopt_addresses(const command_context& w, pb::Vm& vm) {
   if (!vm.nics().empty() || vm.has_test() || vm.spec().backend() == pb::BACKEND_PROCESS) return;
   pb::Answer ignored;
-  if (!give_addresses(w, vm, ignored)) vm.clear_nics();
+  if (!assign_addresses(w, vm, ignored)) vm.clear_nics();
 }
 
 const rule_set& network_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, room::asked,
+      .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, size_check::asked,
                     needs::admin_of_all, run<&c::network_create, create_network>},
-                   {c::kNetworkSetFieldNumber, 1, proposer::client, room::asked,
+                   {c::kNetworkSetFieldNumber, 1, proposer::client, size_check::asked,
                     needs::admin_of_all, run<&c::network_set, set_network>},
-                   {c::kNetworkDeleteFieldNumber, 1, proposer::client, room::not_needed,
+                   {c::kNetworkDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::admin_of_all, run<&c::network_delete, delete_network>}},
       .queries = {{.field = q::kNetworkShowFieldNumber,
                    .needs = needs::any_role,

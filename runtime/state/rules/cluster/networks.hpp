@@ -27,7 +27,7 @@ namespace blixard::state {
 inline constexpr std::string_view default_network = "default";
 
 /// Returns the default network with its initial settings.
-[[nodiscard]] pb::Network usual_network();
+[[nodiscard]] pb::Network initial_default_network();
 
 /// Returns the network with that name, or nothing if it does not exist.
 [[nodiscard]] std::optional<pb::Network> network_of(const machine::tables& t,
@@ -35,7 +35,7 @@ inline constexpr std::string_view default_network = "default";
 
 /// Parses a name such as "bridge:br0", which refers directly to the LAN behind that host bridge and
 /// needs no stored network. Returns nothing for any other name.
-[[nodiscard]] std::optional<pb::Network> bridge_itself(std::string_view name);
+[[nodiscard]] std::optional<pb::Network> parse_bridge_network(std::string_view name);
 
 /// Divides a subnet into addresses for the gateway, VMs, nodes and reserved ranges.
 class address_plan {
@@ -58,7 +58,7 @@ class address_plan {
  private:
   ipv4_range subnet_;
   std::optional<ipv4_range> nodes_;
-  std::vector<ipv4_range> kept_;  // never allocated automatically; sorted and disjoint
+  std::vector<ipv4_range> excluded_;  // never allocated automatically; sorted and disjoint
 };
 
 /// Returns each node's address in the default network. The address is derived from the node id
@@ -68,7 +68,7 @@ class address_plan {
 
 /// Assigns the cluster its own IPv6 range. Each VM has an address in that range in addition to its
 /// first address.
-void give_range(const at_work& w, cluster_id cluster);
+void assign_ipv6_range(const command_context& w, cluster_id cluster);
 
 /// Returns the six-byte MAC address for an IPv4 address: 02:bb followed by the address.
 [[nodiscard]] std::string mac_of(ipv4 address);
@@ -76,13 +76,13 @@ void give_range(const at_work& w, cluster_id cluster);
 /// Assigns the addresses that the VM's spec requests and validates its published ports. The VM
 /// keeps its addresses on networks that it is already on. On failure, writes the error to `answer`
 /// and returns false.
-[[nodiscard]] bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer);
+[[nodiscard]] bool assign_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer);
 /// Matches each address that `vm set` gives without a network to the NIC whose subnet contains it.
 /// If there is no such NIC, writes the error to `answer` and returns false.
-[[nodiscard]] bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spec,
-                                   pb::Answer& answer);
-/// Like give_addresses, for a VM created by the first release. If no address is available, the VM
+[[nodiscard]] bool match_addresses_to_nics(const command_context& w, const pb::VmSet& request,
+                                           pb::VmSpec& spec, pb::Answer& answer);
+/// Like assign_addresses, for a VM created by the first release. If no address is available, the VM
 /// still starts, without one.
-void adopt_addresses(const at_work& w, pb::Vm& vm);
+void adopt_addresses(const command_context& w, pb::Vm& vm);
 
 }  // namespace blixard::state

@@ -66,7 +66,7 @@ bool may_run_vms(const pb::Node& node) {
 
 /// Returns the state of a node that is up. A removed node may still run VMs until its lease
 /// expires.
-pb::NodeState state_while_there(const pb::Node& node) {
+pb::NodeState state_while_up(const pb::Node& node) {
   if (node.removed()) return pb::NODE_DRAINING;
   if (node.disk_full()) return pb::NODE_DISK_FULL;
   return node.cordoned() ? pb::NODE_CORDONED : pb::NODE_READY;
@@ -103,28 +103,28 @@ void show_node(const node_usage& n, pb::Answer& answer) {
   write_node(n, *answer.mutable_nodes()->add_nodes());
 }
 
-class node_commands : at_work {
+class node_commands : command_context {
  public:
-  explicit node_commands(const at_work& w) : at_work(w) {}
+  explicit node_commands(const command_context& w) : command_context(w) {}
 
-  void enroll(const pb::NodeRegister& reg, pb::Answer& answer);
+  void register_node(const pb::NodeRegister& reg, pb::Answer& answer);
   void down(const pb::NodeDown& down, pb::Answer& answer);
   void cordon(const pb::NodeCordon& cordon, pb::Answer& answer);
   void disk(const pb::NodeDisk& disk, pb::Answer& answer);
   void lease(const pb::NodeLease& lease, pb::Answer& answer);
-  void learn_address(const pb::ConfChange& change);
-  void forget_removed(const pb::ConfChange& change);
+  void record_address(const pb::ConfChange& change);
+  void apply_removals(const pb::ConfChange& change);
 
  private:
   void release_vms_of(node_id node, bool removed);
-  void forget_copies_on(node_id node);
+  void invalidate_replicas_on(node_id node);
   void give_back_vms(node_id node);
-  [[nodiscard]] bool has_disk_and_room(const pb::Vm& vm, node_id node) const;
+  [[nodiscard]] bool has_replica_and_capacity(const pb::Vm& vm, node_id node) const;
   [[nodiscard]] pb::Vm given_back(const pb::Vm& vm) const;
   [[nodiscard]] pb::Vm without_node(const pb::Vm& vm, bool removed) const;
 };
 
-void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
+void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answer) {
   pb::Node now = reg.node();
   if (!is_registrable(now, answer)) return;
   const node_id id{now.id()};
@@ -177,9 +177,9 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   now.set_lease_seconds(std::max(now.lease_seconds(), usual_lease_seconds(tables)));
   now.set_cordoned(old && old->cordoned());
   now.set_draining(old && old->draining());
-  if (level() >= drains_level) keep_drain(old.get(), now);
+  if (level() >= drains_level) carry_over_drain(old.get(), now);
   now.set_removed(old && old->removed());
-  now.set_state(state_while_there(now));
+  now.set_state(state_while_up(now));
   if (now.address().empty() && old) now.set_address(old->address());
   // A node cannot set its own key.
   if (level() >= permissions_level) now.set_key(old ? old->key() : "");
@@ -190,7 +190,7 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
     if (old) *now.mutable_removals() = old->removals();
     if (old) *now.mutable_former_disks() = old->former_disks();
     if (old && old->disk() != now.disk()) {
-      if (old->disk() != 0) forget_copies_on(id);
+      if (old->disk() != 0) invalidate_replicas_on(id);
       replace_disk(old.get(), now.disk(), now);
     }
   }
@@ -218,11 +218,11 @@ pb::Vm node_commands::given_back(const pb::Vm& vm) const {
 
 /// Checks the replica and the capacity again, because the host may have fewer resources than
 /// before.
-bool node_commands::has_disk_and_room(const pb::Vm& vm, node_id node) const {
+bool node_commands::has_replica_and_capacity(const pb::Vm& vm, node_id node) const {
   const auto& n = *vms_and_nodes.inventory().find(node);
   const bool is_counted = slot_of(vm) == node;
-  const auto more = is_counted ? resources{} : needs_of(as_it_runs_here(vm).spec());
-  return (vm.disks().empty() || is_good_on(vm, node)) &&
+  const auto more = is_counted ? resources{} : needs_of(with_effective_spec(vm).spec());
+  return (vm.disks().empty() || is_in_sync_on(vm, node)) &&
          n.allocated.vcpus + more.vcpus <= n.capacity.vcpus &&
          n.allocated.memory_bytes + more.memory_bytes <= n.capacity.memory_bytes;
 }
@@ -232,25 +232,25 @@ void node_commands::give_back_vms(node_id node) {
   for (const auto& next : vms_and_nodes.by<slot_index>().pending()) {
     auto vm = vms_and_nodes.vm(next.id);
     const auto& was = vm->left_behind();
-    const bool is_as_it_was = node_id{was.node()} == node && was.generation() == vm->generation();
-    if (is_as_it_was && !is_unsure_of_copies(*vm)) left.push_back(std::move(vm));
+    const bool is_unchanged = node_id{was.node()} == node && was.generation() == vm->generation();
+    if (is_unchanged && !is_newest_replica_unknown(*vm)) left.push_back(std::move(vm));
   }
   for (const auto& vm : left)
-    if (has_disk_and_room(*vm, node)) vms_and_nodes.put_vm(given_back(*vm));
+    if (has_replica_and_capacity(*vm, node)) vms_and_nodes.put_vm(given_back(*vm));
 }
 
 /// Marks the node's replicas as out of date after it returns with another data directory, if
 /// another node has an in-sync replica. For a disk without another one, the node itself reports
 /// whether it still has the disk.
-void node_commands::forget_copies_on(node_id node) {
+void node_commands::invalidate_replicas_on(node_id node) {
   std::vector<vm_ptr> there;
   vms_and_nodes.vms().for_each([&](const vm_item& i) {
-    if (is_good_on(*i.vm, node)) there.push_back(i.vm);
+    if (is_in_sync_on(*i.vm, node)) there.push_back(i.vm);
   });
   for (const auto& vm : there)
-    if (pb::Vm next = *vm; take_copy_out(next, node, time_ms))
+    if (pb::Vm next = *vm; mark_replica_lost(next, node, time_ms))
       vms_and_nodes.put_vm(std::move(next));
-  forget_detached_copies(vms_and_nodes, node, time_ms);
+  invalidate_detached_replicas(vms_and_nodes, node, time_ms);
 }
 
 /// Builds the DISK_AWAY reason: the VM's previous node, then the nodes with an older replica that
@@ -271,7 +271,7 @@ pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
   const auto locations = locations_of(out, level());
   const bool bound = std::ranges::find(locations, vm.node()) != locations.end() &&
                      std::ranges::none_of(locations, [&](std::uint64_t home) {
-                       return home != vm.node() && vms_and_nodes.is_there(node_id{home});
+                       return home != vm.node() && vms_and_nodes.is_present(node_id{home});
                      });
   out.set_generation(vm.generation() + 1);
   out.set_node(0);
@@ -311,7 +311,7 @@ void node_commands::release_vms_of(node_id node, bool removed) {
     // A stopped VM with a disk can start only on this node, so it keeps its reservation there.
     const bool stays = level() != 0 && !removed && vm->phase() == pb::PHASE_STOPPED &&
                        vm->desired() == pb::DESIRED_STOPPED && has_any_disk(*vm);
-    if (vm->desired() == pb::DESIRED_DELETED && level() >= attached_stay_level) {
+    if (vm->desired() == pb::DESIRED_DELETED && level() >= keep_attached_disks_level) {
       delete_vm(*this, *vm, {}, removals);
     } else if (vm->desired() == pb::DESIRED_DELETED) {
       if (level() != 0) add_removals(*vm, {}, removals);
@@ -356,7 +356,7 @@ void node_commands::cordon(const pb::NodeCordon& cordon, pb::Answer& answer) {
     now.set_cordoned(cordon.cordon());
     if (!cordon.cordon()) now.set_draining(false);
     // A joining or down node keeps that state, and shows as cordoned once it is up.
-    if (is_healthy(now)) now.set_state(state_while_there(now));
+    if (is_healthy(now)) now.set_state(state_while_up(now));
     vms_and_nodes.put_node(std::move(now));
   }
   show_node(*vms_and_nodes.inventory().find(id), answer);
@@ -378,7 +378,7 @@ void node_commands::disk(const pb::NodeDisk& disk, pb::Answer& answer) {
     pb::Node now = *old;
     now.set_disk_full(disk.full());
     now.set_read_only(read_only);
-    now.set_state(state_while_there(now));
+    now.set_state(state_while_up(now));
     vms_and_nodes.put_node(std::move(now));
   }
   show_node(*vms_and_nodes.inventory().find(id), answer);
@@ -411,7 +411,7 @@ void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
 /// Applies node removals. A node that holds no lease is `left` immediately. A node that may hold
 /// one is stored as draining until the lease expires, because its VMs cannot start elsewhere before
 /// that.
-void node_commands::forget_removed(const pb::ConfChange& change) {
+void node_commands::apply_removals(const pb::ConfChange& change) {
   for (const auto& c : change.changes()) {
     const auto old = vms_and_nodes.node(node_id{c.node()});
     if (c.op() != pb::CONF_REMOVE || !old || old->state() == pb::NODE_LEFT) continue;
@@ -421,14 +421,14 @@ void node_commands::forget_removed(const pb::ConfChange& change) {
     if (old->state() == pb::NODE_DOWN || old->state() == pb::NODE_JOINING)
       leave(now);
     else
-      now.set_state(state_while_there(now));
+      now.set_state(state_while_up(now));
     vms_and_nodes.put_node(std::move(now));
   }
 }
 
 /// Records the address from a configuration change that adds a node. The node is `joining` until it
 /// registers. A node that has left can return this way, as a new node.
-void node_commands::learn_address(const pb::ConfChange& change) {
+void node_commands::record_address(const pb::ConfChange& change) {
   pb::NodeAddress who;
   if (change.context().empty() || !who.ParseFromString(change.context())) return;
   const node_id id{who.node()};
@@ -448,7 +448,7 @@ void node_commands::learn_address(const pb::ConfChange& change) {
     now.set_draining(false);
   }
   now.set_removed(false);
-  if (now.state() == pb::NODE_DRAINING) now.set_state(state_while_there(now));
+  if (now.state() == pb::NODE_DRAINING) now.set_state(state_while_up(now));
   now.set_id(id.value());
   now.set_address(who.address());
   vms_and_nodes.put_node(std::move(now));
@@ -466,34 +466,34 @@ void query_node(const machine::tables& t, const pb::NodeRef& q, const permission
   write_node(*n, shown);
   leave_out_files(caller, shown);
   // Replicas do not count as leftover files. The node also omits them once it has caught up.
-  const auto is_copy = [&](const pb::KeptFiles& files) {
+  const auto is_replica = [&](const pb::KeptFiles& files) {
     const auto vm = t.vms_and_nodes.owner_of(files.id());
-    if (vm) return copy_on(*vm, n->id) != nullptr;
+    if (vm) return replica_on(*vm, n->id) != nullptr;
     const auto* detached = t.vms_and_nodes.detached_disk_of(files.id());
     return detached != nullptr &&
            std::ranges::any_of(detached->disk().copies(),
                                [&](const auto& copy) { return copy.node() == n->id.value(); });
   };
   auto& kept = *shown.mutable_kept();
-  kept.erase(std::remove_if(kept.begin(), kept.end(), is_copy), kept.end());
+  kept.erase(std::remove_if(kept.begin(), kept.end(), is_replica), kept.end());
 }
 
-class node_listing final : public pieces {
+class node_listing final : public chunked_listing {
  public:
   node_listing(const node_tree& nodes, pb::NodeList q, const list_options& options)
-      : pieces(pb::Answer::kNodesFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kNodesFieldNumber, items_of(q.limit())),
         nodes_(nodes),
         q_(std::move(q)),
         see_(options.see),
-        caller_(options.of_caller),
+        caller_(options.caller_permissions),
         from_(q_.after() + (q_.after() != 0 ? 1 : 0)) {}
 
-  bool go_on() override {
+  bool proceed() override {
     begin_step();
     bool more = false;
     if (from_ == 0 && q_.after() != 0) return false;  // `after` was the highest possible id
     nodes_.for_each_from(node_id{from_}, [&](const node_usage& n) {
-      if (may_look()) return add(n);
+      if (may_visit()) return add(n);
       from_ = n.id.value();
       more = true;
       return false;
@@ -504,10 +504,10 @@ class node_listing final : public pieces {
  private:
   bool add(const node_usage& n) {
     if (!satisfies(n.info->labels(), q_.labels())) return true;
-    if (q_.names() && !is_own_node_name(n.id.value(), n.info->name())) return true;
+    if (q_.names() && !is_custom_node_name(n.id.value(), n.info->name())) return true;
     show_node(n);
     const auto bytes = shown_.ByteSizeLong();
-    if (!has_room(bytes)) {
+    if (!has_capacity(bytes)) {
       out().add_varint(pb::NodeItems::kTruncatedFieldNumber, 1);
       out().add_varint(pb::NodeItems::kNextFieldNumber, last_);
       return false;
@@ -525,14 +525,14 @@ class node_listing final : public pieces {
     }
     write_node(n, shown_);
     leave_out_files(caller_, shown_);
-    name_problems(shown_);
-    const auto what = condition_of(*n.info, see_ ? see_(n.id) : node_sight{});
+    append_problems_to_reason(shown_);
+    const auto what = condition_of(*n.info, see_ ? see_(n.id) : node_observation{});
     shown_.set_condition(std::string{to_string(what)});
   }
 
   const node_tree nodes_;
   const pb::NodeList q_;
-  const eyes see_;
+  const node_observer see_;
   const permissions caller_;
   std::uint64_t from_;
   std::uint64_t last_ = 0;
@@ -546,7 +546,7 @@ class node_names final : public name_listing {
   node_names(const node_tree& nodes, const std::string& prefix)
       : name_listing(prefix), nodes_(nodes) {}
 
-  bool go_on() override {
+  bool proceed() override {
     std::uint64_t low = 0;
     const auto* end = prefix_.data() + prefix_.size();
     const auto read = std::from_chars(prefix_.data(), end, low);
@@ -567,7 +567,7 @@ class node_names final : public name_listing {
   void offer_named() {
     nodes_.for_each_from(node_id{0}, [&](const node_usage& n) {
       const auto& name = n.info->name();
-      return !is_own_node_name(n.id.value(), name) || !name.starts_with(prefix_) || offer(name);
+      return !is_custom_node_name(n.id.value(), name) || !name.starts_with(prefix_) || offer(name);
     });
   }
   /// Offers the ids in the range, up to the completion limit. Returns false if the limit is reached
@@ -593,13 +593,13 @@ void write_node(const node_usage& n, pb::Node& out) {
   to_proto(n.allocated, *out.mutable_allocated());
 }
 
-void learn_members(const at_work& w, const pb::ConfChange& change) {
-  node_commands{w}.learn_address(change);
-  node_commands{w}.forget_removed(change);
-  follow_members(w, change);
+void learn_members(const command_context& w, const pb::ConfChange& change) {
+  node_commands{w}.record_address(change);
+  node_commands{w}.apply_removals(change);
+  update_enrollment(w, change);
 }
 
-void cordon_node(const at_work& w, const pb::NodeCordon& cordon, pb::Answer& answer) {
+void cordon_node(const command_context& w, const pb::NodeCordon& cordon, pb::Answer& answer) {
   node_commands{w}.cordon(cordon, answer);
 }
 
@@ -607,19 +607,20 @@ const rule_set& node_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set nodes{
-      .commands = {{c::kNodeRegisterFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::node_register, &node_commands::enroll>},
-                   {c::kNodeDownFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
-                    [](const at_work& w, const c& command, applied_result& out) {
+      .commands = {{c::kNodeRegisterFieldNumber, 0, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::node_register, &node_commands::register_node>},
+                   {c::kNodeDownFieldNumber, 0, proposer::node, size_check::not_needed,
+                    needs::nodes_only,
+                    [](const command_context& w, const c& command, applied_result& out) {
                       if (command.node_down().node() != 0 || !former_nodes_ended(w, out))
                         node_commands{w}.down(command.node_down(), *out.answer);
                     }},
-                   {c::kNodeCordonFieldNumber, 0, proposer::client, room::not_needed,
+                   {c::kNodeCordonFieldNumber, 0, proposer::client, size_check::not_needed,
                     needs::operator_of_all, run<&c::node_cordon, &node_commands::cordon>},
-                   {c::kNodeDiskFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::node_disk, &node_commands::disk>},
-                   {c::kNodeLeaseFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::node_lease, &node_commands::lease>}},
+                   {c::kNodeDiskFieldNumber, 0, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::node_disk, &node_commands::disk>},
+                   {c::kNodeLeaseFieldNumber, 1, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::node_lease, &node_commands::lease>}},
       .queries = {{.field = q::kNodeShowFieldNumber,
                    .needs = needs::any_role_or_itself,
                    .answer = reply_as_seen<&q::node_show, query_node>},

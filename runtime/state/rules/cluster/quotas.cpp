@@ -33,7 +33,7 @@ std::string text_of(const quota_amount& a, std::uint64_t n) {
   return a.bytes ? size_text(n) : std::to_string(n);
 }
 
-bool admits(const at_work& w, const demand& more, pb::Answer& answer) {
+bool admits(const command_context& w, const demand& more, pb::Answer& answer) {
   const auto* quota = quotas(w.tables).find(more.tenant);
   if (quota == nullptr) return true;
   const auto* known = w.vms_and_nodes.tenants().find(more.tenant);
@@ -61,7 +61,7 @@ bool admits(const at_work& w, const demand& more, pb::Answer& answer) {
   return false;
 }
 
-void set_quota(const at_work& w, const pb::QuotaSet& wanted, pb::Answer& answer) {
+void set_quota(const command_context& w, const pb::QuotaSet& wanted, pb::Answer& answer) {
   const auto& tenant = wanted.quota().tenant();
   if (!is_dns_label(tenant))
     return refuse(answer, errc::invalid_argument, "tenant " + quote(tenant) + name_rule);
@@ -81,7 +81,7 @@ void set_quota(const at_work& w, const pb::QuotaSet& wanted, pb::Answer& answer)
   answer.mutable_done();
 }
 
-void delete_quota(const at_work& w, const std::string& tenant, pb::Answer& answer) {
+void delete_quota(const command_context& w, const std::string& tenant, pb::Answer& answer) {
   if (!std::get<quota_table>(w.tables.all).erase(tenant))
     return refuse(answer, errc::not_found, "tenant " + quote(tenant) + " has no quota",
                   "see `quota list`");
@@ -113,9 +113,9 @@ const rule_set& quota_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set quotas_and_use{
-      .commands = {{c::kQuotaSetFieldNumber, 1, proposer::client, room::not_needed,
+      .commands = {{c::kQuotaSetFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::admin_of_all, run<&c::quota_set, set_quota>},
-                   {c::kQuotaDeleteFieldNumber, 1, proposer::client, room::not_needed,
+                   {c::kQuotaDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::admin_of_all, run<&c::quota_delete, delete_quota>}},
       .queries = {{.field = q::kQuotaShowFieldNumber,
                    .needs = needs::any_role,
@@ -128,7 +128,7 @@ const rule_set& quota_rules() {
                          pb::Answer::kQuotasFieldNumber, quotas(t), query.quota_list().limit(),
                          query.quota_list().after(),
                          [tenants = t.vms_and_nodes.tenants(),
-                          caller = options.of_caller](const auto& i) {
+                          caller = options.caller_permissions](const auto& i) {
                            if (!caller.sees(i.message->tenant())) return std::string{};
                            return quota_with_usage(tenants, *i.message).SerializeAsString();
                          });

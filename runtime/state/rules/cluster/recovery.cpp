@@ -38,21 +38,21 @@ namespace {
 constexpr const char* former_nodes = "former nodes";    // row in the settings table
 constexpr const char* ended_cluster = "ended cluster";  // label key; the value is the cluster id
 
-class founder : at_work {
+class recovery_builder : command_context {
  public:
-  founder(const at_work& w, const recovery& how) : at_work(w), how_(how) {}
+  recovery_builder(const command_context& w, const recovery& how) : command_context(w), how_(how) {}
 
   void run() {
     // No member with an older version remains. Raise the level first, because it determines what
     // binds a VM to a lost node.
     if (level() < limits::level) vms_and_nodes.set_level(limits::level);
-    for (const vm_id id : all_vms()) vms_and_nodes.put_vm(known_by_itself(*vms_and_nodes.vm(id)));
-    doubt_detached_disks();
+    for (const vm_id id : all_vms()) vms_and_nodes.put_vm(recovered_vm(*vms_and_nodes.vm(id)));
+    mark_detached_disks_uncertain();
     hold_trash();
-    if (!how_.keeps_directory) forget_hosts(*this);
+    if (!how_.keeps_directory) clear_enrollment(*this);
     for (const node_id id : all_nodes()) {
-      name_removals(id);
-      name_end(id);
+      resolve_removal_ids(id);
+      label_former_cluster(id);
       if (id == how_.member)
         admit(id);
       else
@@ -74,29 +74,30 @@ class founder : at_work {
 
   /// Makes a VM's record independent of the former cluster. For example, the file ids of VMs from
   /// the first release are derived from the cluster id, which changes now.
-  [[nodiscard]] pb::Vm known_by_itself(pb::Vm vm) const {
+  [[nodiscard]] pb::Vm recovered_vm(pb::Vm vm) const {
     adopt_disks(vm);
-    name_files(vm, how_.former);
+    assign_file_ids(vm, how_.former);
     vm.clear_placed_index();  // the former cluster may have placed it elsewhere since
     vm.clear_left_behind();
     if (!vm.joining().empty()) note(vm, now(), reason::GETS_NO_DISK);
     vm.clear_joining();
     vm.clear_verifying();  // the authoritative replica may have changed
     if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
-    forget_memory(vm);
-    lift_job(vm, now());  // a user may have cleared these settings after this state was saved
-    compare_copies(vm);
+    discard_saved_memory(vm);
+    clear_job_settings(vm,
+                       now());  // a user may have cleared these settings after this state was saved
+    recheck_replicas(vm);
     // If the VM's node keeps its log, keep the generation: an exit that the node observed but could
     // not report must still be accepted.
-    const bool is_whole = how_.keeps_directory && node_id{vm.node()} == how_.member;
-    if (!is_whole) vm.set_generation(first_number(vm.generation(), how_.unix_ms));
+    const bool keeps_log = how_.keeps_directory && node_id{vm.node()} == how_.member;
+    if (!keeps_log) vm.set_generation(first_number(vm.generation(), how_.unix_ms));
     return vm;
   }
 
   /// Discards saved memory, which is valid for only one placement. A suspended VM that was waiting
   /// for its node becomes pending and can start on any node.
-  void forget_memory(pb::Vm& vm) const {
-    const bool waited = is_suspended(vm) && !is_to_be_suspended(vm);
+  void discard_saved_memory(pb::Vm& vm) const {
+    const bool waited = is_suspended(vm) && !should_be_suspended(vm);
     lose_memory(vm, now(), describe::make_reason(reason::CLUSTER_IS_NEW));
     if (!waited) return;
     leave_files(vm, false);
@@ -107,9 +108,9 @@ class founder : at_work {
 
   /// Marks it as unknown which replica is the newest. The replicas determine that themselves
   /// (runtime/disks/replication) once all of their nodes are up.
-  void compare_copies(pb::Vm& vm) const {
-    if (!is_copied(vm)) return;
-    doubt_copies(vm, first_number(vm.copies_generation(), how_.unix_ms));
+  void recheck_replicas(pb::Vm& vm) const {
+    if (!is_replicated(vm)) return;
+    mark_replicas_uncertain(vm, first_number(vm.copies_generation(), how_.unix_ms));
     const bool is_up = vm.desired() != pb::DESIRED_STOPPED && vm.desired() != pb::DESIRED_DELETED;
     if (node_id{vm.node()} != how_.member || vm.disks(0).copies_size() < 2 || !is_up) return;
     leave_files(vm, false);
@@ -120,7 +121,7 @@ class founder : at_work {
 
   /// Does the same for disks that are not attached to a VM. The next VM to use such a disk
   /// determines the newest replica.
-  void doubt_detached_disks() const {
+  void mark_detached_disks_uncertain() const {
     std::vector<pb::NamedDisk> all;
     vms_and_nodes.detached_disks().items().for_each(
         [&](const disk_table::item& i) { all.push_back(*i.message); });
@@ -141,7 +142,7 @@ class founder : at_work {
     std::vector<pb::DeletedVm> all;
     trash.items().for_each([&](const trash_table::item& i) { all.push_back(*i.message); });
     for (auto& deleted : all) {
-      *deleted.mutable_vm() = known_by_itself(deleted.vm());
+      *deleted.mutable_vm() = recovered_vm(deleted.vm());
       trash.put(std::move(deleted));
     }
     for (const node_id id : all_nodes()) {
@@ -152,7 +153,7 @@ class founder : at_work {
     }
   }
 
-  void name_removals(node_id id) {
+  void resolve_removal_ids(node_id id) {
     const auto old = vms_and_nodes.node(id);
     if (old->removals().empty()) return;
     pb::Node now = *old;
@@ -160,7 +161,7 @@ class founder : at_work {
     vms_and_nodes.put_node(std::move(now));
   }
 
-  void name_end(node_id id) {
+  void label_former_cluster(node_id id) {
     pb::Node now = *vms_and_nodes.node(id);
     const auto of = [](const pb::Label& l) { return l.key() == ended_cluster; };
     auto& labels = *now.mutable_labels();
@@ -223,15 +224,15 @@ void machine::begin_cluster(const recovery& how) {
   if (injected(access_bug::events_not_in_backup)) std::get<event_table>(t.all) = {};
   changes made;
   t.vms_and_nodes.begin(t.applied, &made);
-  founder{at_work{t}, how}.run();
+  recovery_builder{command_context{t}, how}.run();
   t.vms_and_nodes.begin(t.applied, nullptr);
-  note(at_work{t}, {"cluster", {}, {}, how.member.value()},
+  note(command_context{t}, {"cluster", {}, {}, how.member.value()},
        make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
                    {how.member.value(), last.value()}));
-  end_all_runs(at_work{t});
-  follow_policies(at_work{t});
-  end_all_jobs(at_work{t});
-  follow_tasks(at_work{t}, false);
+  end_all_runs(command_context{t});
+  follow_policies(command_context{t});
+  end_all_jobs(command_context{t});
+  update_tasks(command_context{t}, false);
   record_events(t, 0);
   pb::ClusterSettings others;
   others.set_name(former_nodes);
@@ -255,7 +256,7 @@ std::vector<blixard::cluster_id> ended_clusters(const inventory& now) {
   return out;
 }
 
-bool former_nodes_ended(const at_work& w, applied_result& out) {
+bool former_nodes_ended(const command_context& w, applied_result& out) {
   if (!std::get<settings_table>(w.tables.all).erase(former_nodes)) return false;
   out.answer->mutable_done();
   return true;

@@ -88,7 +88,7 @@ std::string_view action_text(pb::VmActionKind action) {
   return action == pb::VM_RESUME ? "`vm resume`" : "`vm delete`";
 }
 
-typed_command of_a_tenant(const pb::Command& c) {
+typed_command tenant_command(const pb::Command& c) {
   if (c.has_vm_action()) return {action_text(c.vm_action().action()), c.vm_action().tenant()};
   if (c.has_vm_move()) return {"`vm migrate`", c.vm_move().tenant()};
   if (c.has_disk_create()) return {"`disk create`", c.disk_create().tenant()};
@@ -117,38 +117,40 @@ std::string_view action_text(const pb::Command& c) {
 
 /// Requires the admin role for options that run programs or read files as the node's system user,
 /// which can read the node's key.
-void of_the_host(const pb::VmSpec& spec, judge& j) {
-  const auto takes_admin = [&](bool is_asked, std::string_view what) {
-    if (is_asked) j.takes(pb::ROLE_ADMIN, everywhere, what);
+void authorize_host_access(const pb::VmSpec& spec, permission_check& j) {
+  const auto require_admin = [&](bool is_requested, std::string_view what) {
+    if (is_requested) j.require(pb::ROLE_ADMIN, everywhere, what);
   };
-  takes_admin(!spec.process().argv().empty(), "--command");
-  takes_admin(!spec.process().env().empty(), "--env");
-  takes_admin(spec.backend() == pb::BACKEND_PROCESS, "--backend process");
-  takes_admin(!spec.qemu().kernel().empty(), "--kernel");
-  takes_admin(!spec.qemu().initrd().empty(), "--initrd");
-  takes_admin(!spec.qemu().disk_image().empty() || !spec.qemu().backing_images().empty(),
-              "--disk-image");
+  require_admin(!spec.process().argv().empty(), "--command");
+  require_admin(!spec.process().env().empty(), "--env");
+  require_admin(spec.backend() == pb::BACKEND_PROCESS, "--backend process");
+  require_admin(!spec.qemu().kernel().empty(), "--kernel");
+  require_admin(!spec.qemu().initrd().empty(), "--initrd");
+  require_admin(!spec.qemu().disk_image().empty() || !spec.qemu().backing_images().empty(),
+                "--disk-image");
 }
 
 /// Requires the operator role in all tenants for options that take a shared resource away from
 /// other tenants.
-void of_everybody(const pb::VmSpec& spec, judge& j) {
-  const auto takes_operator = [&](bool is_asked, std::string_view what) {
-    if (is_asked) j.takes(pb::ROLE_OPERATOR, everywhere, what);
+void authorize_shared_resources(const pb::VmSpec& spec, permission_check& j) {
+  const auto require_operator = [&](bool is_requested, std::string_view what) {
+    if (is_requested) j.require(pb::ROLE_OPERATOR, everywhere, what);
   };
   const auto is_low = [](const pb::PortForward& p) { return p.host() < first_free_port; };
-  takes_operator(!spec.publish().empty(), "--publish");
-  takes_operator(std::ranges::any_of(spec.ports(), is_low), "--port below 1024");
-  takes_operator(!spec.devices().empty(), "--device");
-  takes_operator(spec.priority() > usual_priority, "--priority above 500");
+  require_operator(!spec.publish().empty(), "--publish");
+  require_operator(std::ranges::any_of(spec.ports(), is_low), "--port below 1024");
+  require_operator(!spec.devices().empty(), "--device");
+  require_operator(spec.priority() > usual_priority, "--priority above 500");
 }
 
-void on_network(const tables& t, const std::string& name, std::string_view tenant, judge& j) {
+void authorize_network(const tables& t, const std::string& name, std::string_view tenant,
+                       permission_check& j) {
   const std::string_view shown = name.empty() ? default_network : name;
   const auto* network = std::get<network_table>(t.all).find(shown);
   const bool is_open = network != nullptr ? is_open_to(*network, tenant) : shown == default_network;
   if (is_open || j.has().in(everywhere) == pb::ROLE_ADMIN) return;
-  if (bridge_itself(name)) return j.takes(pb::ROLE_ADMIN, everywhere, "--network bridge:...");
+  if (parse_bridge_network(name))
+    return j.require(pb::ROLE_ADMIN, everywhere, "--network bridge:...");
   j.refuse(make_error(
       errc::permission_denied,
       "there is no network " + quote(shown) + " that is open to tenant " + quote(tenant) +
@@ -157,14 +159,14 @@ void on_network(const tables& t, const std::string& name, std::string_view tenan
 }
 
 /// The prefix of the MAC addresses that the cluster generates for VMs on a LAN.
-constexpr std::string_view drawn_for_lans = "\x02\xbc";
+constexpr std::string_view lan_mac_prefix = "\x02\xbc";
 
 /// Restricts --mac on a LAN: the chosen address could be that of any machine there, including the
 /// router.
-void with_mac_on(const tables& t, const std::string& name, judge& j) {
+void authorize_mac(const tables& t, const std::string& name, permission_check& j) {
   const auto network = network_of(t, name.empty() ? default_network : name);
   if (network && !network->bridge().empty())
-    j.takes(pb::ROLE_OPERATOR, everywhere, "--mac on a LAN");
+    j.require(pb::ROLE_OPERATOR, everywhere, "--mac on a LAN");
 }
 
 using nic_specs = google::protobuf::RepeatedPtrField<pb::NicSpec>;
@@ -174,145 +176,148 @@ bool has_chosen_mac(const nic_specs& nics) {
 }
 
 /// Returns the NICs of the VM's next start, which are the ones that `vm set` changes.
-const nic_specs& nics_to_come(const pb::Vm& vm) {
+const nic_specs& next_start_nics(const pb::Vm& vm) {
   return vm.next().nic_specs().empty() ? vm.spec().nics() : vm.next().nic_specs();
 }
 
-void vm_is_seen(std::string_view tenant, const std::string& name, judge& j) {
+void require_visible_vm(std::string_view tenant, const std::string& name, permission_check& j) {
   if (j.has().sees(tenant_or_default(tenant))) return;
   pb::Answer none;
   no_such_vm(none, tenant_or_default(tenant), name);
   j.refuse(make_error(errc::not_found, none.message(), none.hint()));
 }
 
-void adds_image(std::string_view tenant, judge& j) {
-  if (tenant != everywhere) return j.takes(pb::ROLE_OPERATOR, tenant, "`image add`");
-  j.takes(pb::ROLE_OPERATOR, everywhere, "`image add` without --tenant");
+void authorize_image_add(std::string_view tenant, permission_check& j) {
+  if (tenant != everywhere) return j.require(pb::ROLE_OPERATOR, tenant, "`image add`");
+  j.require(pb::ROLE_OPERATOR, everywhere, "`image add` without --tenant");
 }
 
 }  // namespace
 
 // ---------------------------------------------------------------- commands
 
-void a_node(const tables& /*t*/, const pb::Command& /*c*/, judge& /*j*/) {}
-void the_door(const tables& /*t*/, const pb::Command& /*c*/, judge& /*j*/) {}
+void nodes_only(const tables& /*t*/, const pb::Command& /*c*/, permission_check& /*j*/) {}
+void checked_by_authenticator(const tables& /*t*/, const pb::Command& /*c*/,
+                              permission_check& /*j*/) {}
 
-void its_operator(const tables& /*t*/, const pb::Command& c, judge& j) {
-  const auto typed = of_a_tenant(c);
-  j.takes(pb::ROLE_OPERATOR, tenant_or_default(typed.tenant), typed.text);
+void tenant_operator(const tables& /*t*/, const pb::Command& c, permission_check& j) {
+  const auto typed = tenant_command(c);
+  j.require(pb::ROLE_OPERATOR, tenant_or_default(typed.tenant), typed.text);
 }
 
-void operator_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
-  j.takes(pb::ROLE_OPERATOR, everywhere, action_text(c));
+void operator_of_all(const tables& /*t*/, const pb::Command& c, permission_check& j) {
+  j.require(pb::ROLE_OPERATOR, everywhere, action_text(c));
 }
 
-void admin_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
-  j.takes(pb::ROLE_ADMIN, everywhere, action_text(c));
+void admin_of_all(const tables& /*t*/, const pb::Command& c, permission_check& j) {
+  j.require(pb::ROLE_ADMIN, everywhere, action_text(c));
 }
 
-void vm_create(const tables& t, const pb::Command& c, judge& j) {
+void vm_create(const tables& t, const pb::Command& c, permission_check& j) {
   const auto& create = c.has_vm_check() ? c.vm_check().create() : c.vm_create();
   const auto& spec = create.spec();
   const auto tenant = tenant_or_default(spec.tenant());
-  j.takes(pb::ROLE_OPERATOR, tenant, "`vm create`");
-  of_the_host(spec, j);
-  of_everybody(spec, j);
+  j.require(pb::ROLE_OPERATOR, tenant, "`vm create`");
+  authorize_host_access(spec, j);
+  authorize_shared_resources(spec, j);
   // A clone boots the same host files as its source. An admin granted those to the source's tenant
   // only.
   const auto* image = std::get<image_table>(t.all).find(spec.image());
   if (image != nullptr && sees(j.has(), *image) && tenant_of(*image) != tenant &&
       !(image->source().kernel().empty() && image->source().initrd().empty()))
-    j.takes(pb::ROLE_ADMIN, everywhere, "cloning another tenant's VM that uses --kernel");
-  const auto cards = cards_of(spec, image);
-  if (cards.empty()) on_network(t, {}, tenant, j);
+    j.require(pb::ROLE_ADMIN, everywhere, "cloning another tenant's VM that uses --kernel");
+  const auto cards = nic_specs_of(spec, image);
+  if (cards.empty()) authorize_network(t, {}, tenant, j);
   for (const auto& nic : cards) {
-    on_network(t, nic.network(), tenant, j);
-    if (!nic.mac().empty()) with_mac_on(t, nic.network(), j);
+    authorize_network(t, nic.network(), tenant, j);
+    if (!nic.mac().empty()) authorize_mac(t, nic.network(), j);
   }
   for (const auto& had : create.restored().nics())
-    if (!had.mac().starts_with(drawn_for_lans)) with_mac_on(t, had.network(), j);
+    if (!had.mac().starts_with(lan_mac_prefix)) authorize_mac(t, had.network(), j);
 }
 
-void vm_undelete(const tables& t, const pb::Command& c, judge& j) {
+void vm_undelete(const tables& t, const pb::Command& c, permission_check& j) {
   const auto tenant = tenant_or_default(c.vm_undelete().which().tenant());
-  j.takes(pb::ROLE_OPERATOR, tenant, "`vm undelete`");
+  j.require(pb::ROLE_OPERATOR, tenant, "`vm undelete`");
   pb::Answer none;
   const auto* deleted = find_deleted(t, c.vm_undelete().which(), none);
   if (deleted == nullptr || deleted->vm().trashing().by() == name_of(j.who())) return;
   const auto& spec = deleted->vm().spec();
-  of_the_host(spec, j);
-  of_everybody(spec, j);
-  for (const auto& nic : deleted->vm().nics()) on_network(t, nic.network(), tenant, j);
+  authorize_host_access(spec, j);
+  authorize_shared_resources(spec, j);
+  for (const auto& nic : deleted->vm().nics()) authorize_network(t, nic.network(), tenant, j);
 }
 
-void vm_set(const tables& t, const pb::Command& c, judge& j) {
+void vm_set(const tables& t, const pb::Command& c, permission_check& j) {
   const auto& request = c.vm_set();
   const auto tenant = tenant_or_default(request.tenant());
-  j.takes(pb::ROLE_OPERATOR, tenant, "`vm set`");
-  of_the_host(request.spec(), j);
-  if (!request.without().process().env().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "--env");
-  of_everybody(request.spec(), j);
+  j.require(pb::ROLE_OPERATOR, tenant, "`vm set`");
+  authorize_host_access(request.spec(), j);
+  if (!request.without().process().env().empty()) j.require(pb::ROLE_ADMIN, everywhere, "--env");
+  authorize_shared_resources(request.spec(), j);
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
   const auto& check = request.spec().health();
   if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))
-    j.takes(pb::ROLE_ADMIN, everywhere, "--health for a host process");
+    j.require(pb::ROLE_ADMIN, everywhere, "--health for a host process");
   if (vm && has_chosen_mac(request.spec().nics()))
-    for (const auto& nic : nics_to_come(*vm)) with_mac_on(t, nic.network(), j);
+    for (const auto& nic : next_start_nics(*vm)) authorize_mac(t, nic.network(), j);
   const auto& fields = request.fields();
   if (!vm || std::ranges::find(fields, std::uint32_t{pb::VmSpec::kNicsFieldNumber}) == fields.end())
     return;
-  const auto comes_to = [&](const std::string& network) {
+  const auto authorize_new_network = [&](const std::string& network) {
     const auto name = network.empty() ? default_network : network;
     if (std::ranges::none_of(vm->nics(), [&](const pb::Nic& has) { return has.network() == name; }))
-      on_network(t, network, tenant, j);
+      authorize_network(t, network, tenant, j);
   };
-  if (request.spec().nics().empty()) comes_to({});
+  if (request.spec().nics().empty()) authorize_new_network({});
   for (const auto& nic : request.spec().nics()) {
-    comes_to(nic.network());
+    authorize_new_network(nic.network());
     if (has_chosen_mac(request.spec().nics()) ||
-        has_chosen_mac(nics_to_come(*vm)))  // the chosen MAC carries over
-      with_mac_on(t, nic.network(), j);
+        has_chosen_mac(next_start_nics(*vm)))  // the chosen MAC carries over
+      authorize_mac(t, nic.network(), j);
   }
 }
 
 /// Checks the permissions again: the caller may have lost them while the node prepared the files.
-void image_add(const tables& /*t*/, const pb::Command& c, judge& j) {
+void image_add(const tables& /*t*/, const pb::Command& c, permission_check& j) {
   const auto& image = c.image_add().image();
-  if (image.has_source()) return j.takes(pb::ROLE_OPERATOR, tenant_of(image), "`snapshot create`");
-  adds_image(tenant_of(image), j);
+  if (image.has_source())
+    return j.require(pb::ROLE_OPERATOR, tenant_of(image), "`snapshot create`");
+  authorize_image_add(tenant_of(image), j);
 }
 
-void image_delete(const tables& t, const pb::Command& c, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, "`image delete`");
+void image_delete(const tables& t, const pb::Command& c, permission_check& j) {
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, "`image delete`");
   const auto* image = std::get<image_table>(t.all).find(c.image_delete());
   if (image != nullptr && sees(j.has(), *image))
-    j.takes(pb::ROLE_OPERATOR, tenant_of(*image), "`image delete`");
+    j.require(pb::ROLE_OPERATOR, tenant_of(*image), "`image delete`");
 }
 
-void rule_delete(const tables& t, const pb::Command& c, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, "`rule delete`");
+void rule_delete(const tables& t, const pb::Command& c, permission_check& j) {
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, "`rule delete`");
   const auto* rule = std::get<rule_table>(t.all).find(c.rule_delete());
   if (rule != nullptr && j.has().sees(rule->to_tenant()))
-    j.takes(pb::ROLE_OPERATOR, rule->to_tenant(), "`rule delete`");
+    j.require(pb::ROLE_OPERATOR, rule->to_tenant(), "`rule delete`");
 }
 
 // ---------------------------------------------------------------- queries
 
-void the_door(const tables& /*t*/, const pb::Query& /*q*/, judge& /*j*/) {}
-void nothing(const tables& /*t*/, const pb::Query& /*q*/, judge& /*j*/) {}
+void checked_by_authenticator(const tables& /*t*/, const pb::Query& /*q*/,
+                              permission_check& /*j*/) {}
+void nothing(const tables& /*t*/, const pb::Query& /*q*/, permission_check& /*j*/) {}
 
-void any_role(const tables& /*t*/, const pb::Query& /*q*/, judge& j) {
-  j.takes_somewhere(pb::ROLE_VIEWER, "reading");
+void any_role(const tables& /*t*/, const pb::Query& /*q*/, permission_check& j) {
+  j.require_in_any_tenant(pb::ROLE_VIEWER, "reading");
 }
 
-void any_role_or_itself(const tables& t, const pb::Query& q, judge& j) {
+void any_role_or_itself(const tables& t, const pb::Query& q, permission_check& j) {
   const bool is_itself = q.has_cluster_status() || q.node_show().id() == j.who().node();
   if (!j.who().outside() || !is_itself) any_role(t, q, j);
 }
 
-void sees_vm(const tables& t, const pb::Query& q, judge& j) {
+void sees_vm(const tables& t, const pb::Query& q, permission_check& j) {
   any_role(t, q, j);
-  const auto names = [&](const auto& part) { vm_is_seen(part.tenant(), part.name(), j); };
+  const auto names = [&](const auto& part) { require_visible_vm(part.tenant(), part.name(), j); };
   if (q.has_vm_show()) return names(q.vm_show());
   if (q.has_vm_explain()) return names(q.vm_explain());
   if (q.has_move_plan()) return names(q.move_plan());
@@ -328,58 +333,58 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
   names(way);
   // If neither VM exists, the error names the first.
   if (t.vms_and_nodes.vm(tenant_or_default(way.tenant()), way.name()))
-    vm_is_seen(way.to_tenant().empty() ? way.tenant() : way.to_tenant(), way.to(), j);
+    require_visible_vm(way.to_tenant().empty() ? way.tenant() : way.to_tenant(), way.to(), j);
 }
 
-void console_write(const tables& t, const pb::Query& q, judge& j) {
+void console_write(const tables& t, const pb::Query& q, permission_check& j) {
   sees_vm(t, q, j);
   // VNC has no view-only mode, so viewers get only screenshots.
   if (q.has_screen() && q.screen().step() == pb::ScreenCall::PICTURE) return;
   if (q.has_screen())
-    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.screen().tenant()),
-                   "opening a live screen");
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(q.screen().tenant()),
+                     "opening a live screen");
   // The operator role is enough, because the guest agent runs nothing on the host.
   if (q.has_guest_exec())
-    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_exec().tenant()),
-                   "running a command in a guest");
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(q.guest_exec().tenant()),
+                     "running a command in a guest");
   if (q.has_guest_file())
-    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_file().tenant()), "`vm copy`");
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(q.guest_file().tenant()), "`vm copy`");
   const auto tenant = tenant_or_default(q.console_write().tenant());
-  j.takes(pb::ROLE_OPERATOR, tenant, "typing on a console");
+  j.require(pb::ROLE_OPERATOR, tenant, "typing on a console");
   const auto vm = t.vms_and_nodes.vm(tenant, q.console_write().name());
   if (vm && !vm->spec().process().argv().empty())
-    j.takes(pb::ROLE_ADMIN, everywhere, "typing on the console of a host process");
+    j.require(pb::ROLE_ADMIN, everywhere, "typing on the console of a host process");
 }
 
-void admin_of_all(const tables& /*t*/, const pb::Query& q, judge& j) {
-  j.takes(pb::ROLE_ADMIN, everywhere, q.has_backup() ? "`cluster backup`" : "`cluster rekey`");
+void admin_of_all(const tables& /*t*/, const pb::Query& q, permission_check& j) {
+  j.require(pb::ROLE_ADMIN, everywhere, q.has_backup() ? "`cluster backup`" : "`cluster rekey`");
 }
 
-void any_operator(const tables& /*t*/, const pb::Query& q, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, q.has_trial() ? "a dry run" : "managing images");
+void any_operator(const tables& /*t*/, const pb::Query& q, permission_check& j) {
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, q.has_trial() ? "a dry run" : "managing images");
 }
 
-void job_start(const tables& /*t*/, const pb::Query& q, judge& j) {
+void job_start(const tables& /*t*/, const pb::Query& q, permission_check& j) {
   const auto& job = q.job_start();
   if (job.has_snapshot())
-    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(job.snapshot().tenant()),
-                   job.snapshot().name().empty() ? "`backup create`" : "`snapshot create`");
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(job.snapshot().tenant()),
+                     job.snapshot().name().empty() ? "`backup create`" : "`snapshot create`");
   if (const auto& back = job.restore(); job.has_restore()) {
-    j.takes(pb::ROLE_OPERATOR, tenant_or_default(back.tenant()),
-            back.has_test() ? "`backup test`" : "`backup restore`");
-    if (back.has_from()) j.takes(pb::ROLE_ADMIN, everywhere, "--from");
+    j.require(pb::ROLE_OPERATOR, tenant_or_default(back.tenant()),
+              back.has_test() ? "`backup test`" : "`backup restore`");
+    if (back.has_from()) j.require(pb::ROLE_ADMIN, everywhere, "--from");
     return;
   }
   const auto& image = job.image();
-  adds_image(image.tenant().empty() ? everywhere : image.tenant(), j);
-  if (!image.path().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "`image add --on-node`");
-  if (!image.url().empty()) j.takes(pb::ROLE_OPERATOR, everywhere, "`image add URL`");
+  authorize_image_add(image.tenant().empty() ? everywhere : image.tenant(), j);
+  if (!image.path().empty()) j.require(pb::ROLE_ADMIN, everywhere, "`image add --on-node`");
+  if (!image.url().empty()) j.require(pb::ROLE_OPERATOR, everywhere, "`image add URL`");
 }
 
 /// Knowing a file's hash does not grant access to the file. The files of backups are authorised by
 /// their jobs.
-void file_read(const tables& t, const pb::Query& q, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, "reading an image file");
+void file_read(const tables& t, const pb::Query& q, permission_check& j) {
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, "reading an image file");
   const auto& hash = q.file_read().hash();
   if (j.has().changes(everywhere) || hash.size() != sha256::bytes) return;
   bool may = false;
@@ -390,25 +395,26 @@ void file_read(const tables& t, const pb::Query& q, judge& j) {
                                       [&](const pb::ImageFile& f) { return f.hash() == hash; }));
   });
   if (!may)
-    j.takes(pb::ROLE_OPERATOR, everywhere, "reading a file that is not part of your images");
+    j.require(pb::ROLE_OPERATOR, everywhere, "reading a file that is not part of your images");
 }
 
-void target_request(const tables& /*t*/, const pb::Query& q, judge& j) {
-  const auto& errand = q.store_errand();
-  if (errand.has_target() || errand.has_contact())
-    return j.takes(pb::ROLE_ADMIN, everywhere, "specifying a backup target");
-  if (errand.has_remove())
-    return j.takes(pb::ROLE_ADMIN, tenant_or_default(errand.remove().tenant()), "`backup delete`");
-  const auto& list = errand.list();
-  const bool is_of_all = list.tenant().empty() && list.vm().empty();
-  if (is_of_all) return j.takes_somewhere(pb::ROLE_VIEWER, "`backup list`");
-  j.takes(pb::ROLE_VIEWER, tenant_or_default(list.tenant()), "`backup list`");
+void target_request(const tables& /*t*/, const pb::Query& q, permission_check& j) {
+  const auto& store_request = q.store_errand();
+  if (store_request.has_target() || store_request.has_contact())
+    return j.require(pb::ROLE_ADMIN, everywhere, "specifying a backup target");
+  if (store_request.has_remove())
+    return j.require(pb::ROLE_ADMIN, tenant_or_default(store_request.remove().tenant()),
+                     "`backup delete`");
+  const auto& list = store_request.list();
+  const bool is_unfiltered = list.tenant().empty() && list.vm().empty();
+  if (is_unfiltered) return j.require_in_any_tenant(pb::ROLE_VIEWER, "`backup list`");
+  j.require(pb::ROLE_VIEWER, tenant_or_default(list.tenant()), "`backup list`");
 }
 
-void host_certificate(const tables& /*t*/, const pb::Query& /*q*/, judge& j) {
+void host_certificate(const tables& /*t*/, const pb::Query& /*q*/, permission_check& j) {
   const auto& who = j.who();
-  const bool is_invited = !who.token().empty() && who.name().empty();
-  if (is_invited || (who.node() != 0 && j.has().in(everywhere) == pb::ROLE_ADMIN)) return;
+  const bool has_join_token = !who.token().empty() && who.name().empty();
+  if (has_join_token || (who.node() != 0 && j.has().in(everywhere) == pb::ROLE_ADMIN)) return;
   j.refuse(make_error(errc::permission_denied, "requesting a certificate requires a join token",
                       "an admin of all tenants can create one with `node invite`"));
 }

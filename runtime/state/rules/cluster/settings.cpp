@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::string_view the_cluster = "cluster";
 
-bool may_set_failover(const at_work& w, std::uint32_t seconds, pb::Answer& answer) {
+bool validate_failover(const command_context& w, std::uint32_t seconds, pb::Answer& answer) {
   constexpr auto least = limits::failover_after.count();
   constexpr auto most = limits::failover_after_max.count();
   if (w.level() < failover_level) {
@@ -32,10 +32,10 @@ bool may_set_failover(const at_work& w, std::uint32_t seconds, pb::Answer& answe
   return false;
 }
 
-bool may_set_drains(const pb::ClusterSettings& wanted, pb::Answer& answer) {
-  if (moves_at_once(wanted) == 0 || moves_at_once(wanted) > moves_at_once_max)
+bool validate_drain_settings(const pb::ClusterSettings& wanted, pb::Answer& answer) {
+  if (moves_at_once(wanted) == 0 || moves_at_once(wanted) > max_migrations_limit)
     refuse(answer, errc::invalid_argument,
-           "--max-migrations must be from 1 to " + std::to_string(moves_at_once_max));
+           "--max-migrations must be from 1 to " + std::to_string(max_migrations_limit));
   else if (shutdown_drain_seconds(wanted) > shutdown_drain_max_seconds)
     refuse(answer, errc::invalid_argument,
            "--shutdown-drain must be at most " + std::to_string(shutdown_drain_max_seconds / 60) +
@@ -45,7 +45,7 @@ bool may_set_drains(const pb::ClusterSettings& wanted, pb::Answer& answer) {
 
 /// Applies a longer lease duration to all nodes immediately. A shorter duration takes effect for a
 /// node only when it reports that it holds no longer lease (nodes.cpp).
-void lengthen_leases(const at_work& w) {
+void lengthen_leases(const command_context& w) {
   const auto seconds = usual_lease_seconds(w.tables);
   std::vector<node_ptr> shorter;
   w.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
@@ -58,7 +58,7 @@ void lengthen_leases(const at_work& w) {
   }
 }
 
-void set_settings(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer) {
+void set_settings(const command_context& w, const pb::ClusterSettings& wanted, pb::Answer& answer) {
   const auto voters = wanted.voters();
   if (wanted.has_voters() && (voters % 2 == 0 || voters > limits::voters_max))
     return refuse(
@@ -68,8 +68,8 @@ void set_settings(const at_work& w, const pb::ClusterSettings& wanted, pb::Answe
         w.worded("an even number of voters tolerates no more failures than one voter fewer",
                  "of an even number no more may fail than of one less"));
   const auto failover = wanted.failover_after_seconds();
-  if (wanted.has_failover_after_seconds() && !may_set_failover(w, failover, answer)) return;
-  if (w.level() >= drains_level && !may_set_drains(wanted, answer)) return;
+  if (wanted.has_failover_after_seconds() && !validate_failover(w, failover, answer)) return;
+  if (w.level() >= drains_level && !validate_drain_settings(wanted, answer)) return;
   auto& table = std::get<settings_table>(w.tables.all);
   const auto* old = table.find(the_cluster);
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;
@@ -108,13 +108,13 @@ std::uint32_t machine::failover_after_seconds() const {
 
 std::uint32_t machine::voters_wanted() const {
   const auto* all = std::get<settings_table>(t_->all).find(the_cluster);
-  return all != nullptr && all->has_voters() ? all->voters() : limits::voters_usual;
+  return all != nullptr && all->has_voters() ? all->voters() : limits::voters_default;
 }
 
 const rule_set& settings_rules() {
   using c = pb::Command;
   static const rule_set settings{
-      .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, room::not_needed,
+      .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::admin_of_all, run<&c::cluster_set, set_settings>}}};
   return settings;
 }

@@ -16,7 +16,7 @@ namespace blixard::state {
 namespace {
 
 /// Marks the replica on the node as in sync.
-void make_good(pb::Vm& vm, std::uint64_t node) {
+void mark_replica_in_sync(pb::Vm& vm, std::uint64_t node) {
   for (auto& disk : *vm.mutable_disks())
     for (auto& copy : *disk.mutable_copies())
       if (copy.node() == node) copy.set_state(pb::Disk::COPY_IN_SYNC);
@@ -33,8 +33,8 @@ pb::Decision plan_of_start(const inventory& in, const pb::Vm& vm, plan_options o
   if (out.node() != 0 || !vm.outgrown()) return out;
   // If an oversized VM fits nowhere, running with its previous spec is better than not running
   // (vm_set.hpp).
-  auto as_it_was = plan(in, as_it_runs_here(vm).spec(), options);
-  return as_it_was.node() != 0 ? as_it_was : out;
+  auto with_old_spec = plan(in, with_effective_spec(vm).spec(), options);
+  return with_old_spec.node() != 0 ? with_old_spec : out;
 }
 
 void simulated_nodes::add(node_id id, const pb::WhatIf::NewNode& wanted) {
@@ -118,28 +118,28 @@ void simulated_nodes::start(pb::Vm& vm, node_id node) {
   const pb::Vm old = vm;
   slot(vm, node);
   vm.set_phase(pb::PHASE_SCHEDULED);
-  add_copies(nodes(), vm, 0);
+  add_replicas(nodes(), vm, 0);
   if (vm.spec().placement().strategy() == pb::STRATEGY_ROUND_ROBIN) nodes_.note_round_robin(node);
   nodes_.count_as(old, vm);
 }
 
 void simulated_nodes::move(pb::Vm& vm, node_id node) {
   const pb::Vm old = vm;
-  if (can_be_copied(vm) && copy_on(vm, node) == nullptr)
+  if (can_be_replicated(vm) && replica_on(vm, node) == nullptr)
     for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(node.value());
-  make_good(vm, node.value());
+  mark_replica_in_sync(vm, node.value());
   slot(vm, node);
   nodes_.count_as(old, vm);
 }
 
-void simulated_nodes::settle_copies(pb::Vm& vm) {
+void simulated_nodes::settle_replicas(pb::Vm& vm) {
   constexpr std::uint32_t steps_max =
-      2 * (copies_max + 1);  // each replica is added and dropped at most once
+      2 * (replicas_max + 1);  // each replica is added and dropped at most once
   for (std::uint32_t step = 0; step < steps_max; ++step) {
-    const auto wanted = copies_wanted(nodes(), vm, 0, INT64_MAX);
+    const auto wanted = replicas_wanted(nodes(), vm, 0, INT64_MAX);
     const pb::Vm old = vm;
-    if (!wanted || !place_copy(vm, *wanted, 0)) return;
-    make_good(vm, wanted->add());
+    if (!wanted || !place_replica(vm, *wanted, 0)) return;
+    mark_replica_in_sync(vm, wanted->add());
     nodes_.count_as(old, vm);
   }
 }

@@ -44,7 +44,7 @@ class simulated_nodes {
   /// Migrates the VM and its disks to the node, as if the disks had already been copied.
   void move(pb::Vm& vm, node_id node);
   /// Adds and drops replicas of the VM's disks as the leader would, until no change is needed.
-  void settle_copies(pb::Vm& vm);
+  void settle_replicas(pb::Vm& vm);
 
  private:
   void slot(pb::Vm& vm, node_id node) const;

@@ -12,7 +12,7 @@ namespace {
 /// Returns true if the owner configured the VM so that it cannot run without its node.
 bool is_bound_on_purpose(const forecast::prediction& o) {
   return o.outcome.what() == pb::Fate::PINNED ||
-         (o.outcome.what() == pb::Fate::WAITS_FOR_DISK && !is_copied(*o.vm));
+         (o.outcome.what() == pb::Fate::WAITS_FOR_DISK && !is_replicated(*o.vm));
 }
 
 }  // namespace
@@ -24,13 +24,13 @@ bool survey::is_of(const host_view& state) const noexcept {
   return vms_ == state.vms && nodes_->version == state.nodes->version;
 }
 
-bool survey::go_on() {
+bool survey::proceed() {
   if (next_vm_) {
     gather();
     return true;
   }
   if (forecast_) {
-    if (!forecast_->go_on()) keep(by_node_.at(failing_));
+    if (!forecast_->proceed()) keep(by_node_.at(failing_));
     return true;
   }
   const auto next = by_node_.upper_bound(failing_);
@@ -55,7 +55,7 @@ void survey::gather() {
   });
 }
 
-void survey::keep(of_node& to) {
+void survey::keep(node_result& to) {
   for (auto& one : forecast_->take()) {
     ++to.counts[static_cast<std::size_t>(one.outcome.what())];
     if (gets_a_node(one.outcome)) continue;
@@ -70,8 +70,9 @@ void survey::keep(of_node& to) {
   forecast_.reset();
 }
 
-pb::Reserve survey::shown(const host_view& now, const eyes& see, const permissions& caller) const {
-  static const of_node no_vms;
+pb::Reserve survey::shown(const host_view& now, const node_observer& see,
+                          const permissions& caller) const {
+  static const node_result no_vms;
   const voters members{*now.nodes, see};
   pb::Reserve out;
   out.set_index(index_.value());

@@ -32,7 +32,7 @@ class survey {
   survey(const host_view& of, log_index index);
 
   /// Performs at most one placement. Returns false when the survey is complete.
-  [[nodiscard]] bool go_on();
+  [[nodiscard]] bool proceed();
 
   /// Returns true if a survey of `state` would have the same result. O(1).
   [[nodiscard]] bool is_of(const host_view& state) const noexcept;
@@ -40,11 +40,11 @@ class survey {
   [[nodiscard]] std::uint64_t vms_without_reserve() const noexcept { return without_reserve_; }
   /// Returns the result for each node that is up in `now`, with the current reachability of the
   /// voters. The survey must be complete.
-  [[nodiscard]] pb::Reserve shown(const host_view& now, const eyes& see,
+  [[nodiscard]] pb::Reserve shown(const host_view& now, const node_observer& see,
                                   const permissions& caller) const;
 
  private:
-  struct of_node {
+  struct node_result {
     std::vector<vm_ptr> vms;  // handed to the node's forecast when it starts
     std::array<std::uint64_t, pb::Fate::What_ARRAYSIZE> counts{};
     std::vector<pb::Fate> waiting;
@@ -52,13 +52,13 @@ class survey {
   };
 
   void gather();
-  void keep(of_node& to);
+  void keep(node_result& to);
 
   const vm_tree vms_;
   const std::shared_ptr<const inventory> nodes_;
   const log_index index_;
   std::optional<vm_id> next_vm_ = vm_id{};  // where gather() resumes; empty once it is done
-  std::map<node_id, of_node> by_node_;
+  std::map<node_id, node_result> by_node_;
   node_id failing_;  // the node of the current forecast
   std::optional<forecast> forecast_;
   std::size_t kept_ = 0;

@@ -24,9 +24,9 @@ namespace {
 
 constexpr std::size_t waits_named_max = 10;
 /// For each drain, the planner checks at most this many VMs for a target. Each check takes 28 us.
-constexpr int plans_of_a_drain_max = 64;
+constexpr int plans_per_drain_max = 64;
 
-void take_beginning(const pb::Begun& begun, pb::Task& task) {
+void copy_task_origin(const pb::Begun& begun, pb::Task& task) {
   task.set_id(begun.index());
   task.set_by(begun.by());
   task.set_since_ms(begun.time_ms());
@@ -40,7 +40,8 @@ std::uint32_t percent_of(std::uint64_t done, std::uint64_t total) {
   return static_cast<std::uint32_t>(std::min(whole, 99.0));
 }
 
-pb::Task copy_of(const std::string& tenant, const std::string& name, const pb::Disk::Copy& copy) {
+pb::Task replica_task_of(const std::string& tenant, const std::string& name,
+                         const pb::Disk::Copy& copy) {
   pb::Task out;
   out.set_key("copy/" + tenant + "/" + name + "/" + std::to_string(copy.node()));
   out.set_kind(pb::Task::COPY);
@@ -60,8 +61,8 @@ bool has_guest(const pb::Vm& vm) {
 /// Collects a drain's progress and what it is waiting for. Items that need an operator come first.
 class drain_survey {
  public:
-  explicit drain_survey(const node_usage& node) : task_(drain_of(*node.info)) {
-    not_done_ = task_.back() ? 0 : seated_on(node);
+  explicit drain_survey(const node_usage& node) : task_(drain_task_of(*node.info)) {
+    not_done_ = task_.back() ? 0 : vm_count_on(node);
     vms_ = node.info->drain().vms();
   }
 
@@ -72,38 +73,39 @@ class drain_survey {
           vm.desired() == pb::DESIRED_STOPPED ? make_reason(reason::COPY_IS_HERE, {1})
                                               : make_reason(reason::DISK_AWAY, {task_.node()}));
     else if (vm.move_to() != 0)
-      add(urgency::under_way, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
+      add(urgency::in_progress, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
     else if (vm.desired() == pb::DESIRED_DELETED)
-      add(urgency::under_way, vm, make_reason(reason::IS_ENDING, {vm.node()}));
+      add(urgency::in_progress, vm, make_reason(reason::IS_ENDING, {vm.node()}));
     else
-      waits_to_move(vm, plans_++ < plans_of_a_drain_max || !what_binds(vm).empty()
-                            ? way_of_drain(in, vm).stays
-                            : reason{});
+      add_pending_migration(vm, plans_++ < plans_per_drain_max || !node_binding_text(vm).empty()
+                                    ? drain_target_of(in, vm).stays
+                                    : reason{});
   }
   /// Adds a VM from pb::Node.drained.
   void had(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
     const bool is_here = slot_of(vm) == node_id{node.id()};
     if (!task_.back() && is_here) return;  // has() reports this VM
-    const bool has_moved = !task_.back() || is_here || vm.node() == 0;
-    if (has_moved && !is_awaited(node, vm)) return;
+    const bool has_migrated = !task_.back() || is_here || vm.node() == 0;
+    if (has_migrated && !is_awaited(node, vm)) return;
     ++not_done_;
-    if (has_moved)
-      add(vm.phase() == pb::PHASE_FAILED ? urgency::stuck : urgency::under_way, vm, not_up_yet(vm));
+    if (has_migrated)
+      add(vm.phase() == pb::PHASE_FAILED ? urgency::stuck : urgency::in_progress, vm,
+          awaited_reason(vm));
     else if (vm.move_to() != 0)
-      add(urgency::under_way, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
+      add(urgency::in_progress, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
     else
-      waits_to_move(vm, node.state() == pb::NODE_READY && plans_++ < plans_of_a_drain_max
-                            ? why_not_back(in, vm, node_id{node.id()})
-                            : reason{});
+      add_pending_migration(vm, node.state() == pb::NODE_READY && plans_++ < plans_per_drain_max
+                                    ? return_blocker(in, vm, node_id{node.id()})
+                                    : reason{});
   }
   /// Adds a VM that is on another node but has a replica on this one.
-  void has_copy_of(const pb::Vm& vm) {
-    const bool goes = has_guest(vm);
-    add(goes ? urgency::under_way : urgency::stuck, vm,
-        make_reason(reason::COPY_IS_HERE, {goes ? 0U : 1U}));
+  void add_replica_of(const pb::Vm& vm) {
+    const bool can_leave = has_guest(vm);
+    add(can_leave ? urgency::in_progress : urgency::stuck, vm,
+        make_reason(reason::COPY_IS_HERE, {can_leave ? 0U : 1U}));
   }
   void has(const pb::NamedDisk& disk) {
-    add(urgency::under_way,
+    add(urgency::in_progress,
         make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(disk), disk.disk().name()}));
   }
 
@@ -115,14 +117,14 @@ class drain_survey {
     if (out.vms() != 0) out.set_percent(percent_of(out.vms_done(), out.vms()));
     return out;
   }
-  void name_waits(pb::Task& to) const {
+  void copy_waits(pb::Task& to) const {
     for (const auto& each : waits_) *to.add_waits() = each.second;
   }
 
  private:
-  enum class urgency : std::uint8_t { stuck, under_way, later };
+  enum class urgency : std::uint8_t { stuck, in_progress, later };
 
-  void waits_to_move(const pb::Vm& vm, const reason& stays) {
+  void add_pending_migration(const pb::Vm& vm, const reason& stays) {
     if (stays.code() == reason::NOTHING)
       add(urgency::later, vm, make_reason(reason::HAS_ITS_TURN));
     else
@@ -146,11 +148,11 @@ class drain_survey {
   int plans_ = 0;
 };
 
-class task_listing final : public pieces {
+class task_listing final : public chunked_listing {
  public:
   /// Lists the task with that `id`, or all tasks that match `q` if `id` is 0.
   task_listing(const machine::tables& t, pb::TaskList q, std::uint64_t id, list_options options)
-      : pieces(pb::Answer::kTasksFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kTasksFieldNumber, items_of(q.limit())),
         rows_(std::get<task_table>(t.all).items()),
         all_(t.vms_and_nodes.frozen()),
         names_(names_of(all_.inventory)),
@@ -158,15 +160,15 @@ class task_listing final : public pieces {
         id_(id),
         options_(std::move(options)) {}
 
-  bool go_on() override {
+  bool proceed() override {
     begin_step();
-    if (at_ == stage::jobs && look_at(rows_, row_, &task_listing::see_job))
+    if (at_ == stage::jobs && scan(rows_, row_, &task_listing::visit_job))
       at_ = q_.only_jobs() || (id_ != 0 && !found_.empty()) ? stage::answer : stage::nodes;
-    if (at_ == stage::nodes && look_at(all_.inventory.nodes, node_, &task_listing::see_node))
+    if (at_ == stage::nodes && scan(all_.inventory.nodes, node_, &task_listing::visit_node))
       at_ = stage::vms;
-    if (at_ == stage::vms && look_at(all_.vms, vm_, &task_listing::see_vm)) at_ = stage::disks;
-    if (at_ == stage::disks && look_at(all_.disks.items, disk_, &task_listing::see_disk)) {
-      for (const auto& each : drains_) see_drain(each.second);
+    if (at_ == stage::vms && scan(all_.vms, vm_, &task_listing::visit_vm)) at_ = stage::disks;
+    if (at_ == stage::disks && scan(all_.disks.items, disk_, &task_listing::visit_disk)) {
+      for (const auto& each : drains_) visit_drain(each.second);
       at_ = stage::answer;
     }
     return at_ != stage::answer || write_some();
@@ -177,11 +179,10 @@ class task_listing final : public pieces {
 
   /// Scans the tree for one step, resuming at `from`. Returns true when it reaches the end.
   template <class Item, class Order, class Key>
-  bool look_at(const cow_tree<Item, Order>& tree, Key& from,
-               void (task_listing::*see)(const Item&)) {
+  bool scan(const cow_tree<Item, Order>& tree, Key& from, void (task_listing::*see)(const Item&)) {
     bool whole = true;
     tree.for_each_from(Key{from}, [&](const Item& item) {
-      whole = may_look();
+      whole = may_visit();
       if (whole)
         (this->*see)(item);
       else
@@ -191,7 +192,7 @@ class task_listing final : public pieces {
     return whole;
   }
 
-  void see_job(const task_table::item& row) {
+  void visit_job(const task_table::item& row) {
     pb::Task task = *row.message;
     if (const auto& p = task.progress(); p.total() != 0)
       task.set_percent(percent_of(p.done(), p.total()));
@@ -199,50 +200,50 @@ class task_listing final : public pieces {
     offer(std::move(task));
   }
 
-  void see_node(const node_usage& n) {
+  void visit_node(const node_usage& n) {
     const bool is_task = n.info->has_drain() || (n.info->draining() && !is_empty(n));
-    if (!is_task || !is_wanted(drain_of(*n.info))) return;
+    if (!is_task || !is_wanted(drain_task_of(*n.info))) return;
     auto& drain = drains_.emplace(n.id, drain_survey{n}).first->second;
     for (const auto id : n.info->drained())
       if (const auto* item = all_.vms.find(vm_id{id}))
         drain.had(all_.inventory, *n.info, *item->vm);
   }
 
-  void see_drain(const drain_survey& drain) {
+  void visit_drain(const drain_survey& drain) {
     auto task = drain.task();
     wait_for_node(task.node(), task);
-    drain.name_waits(task);
+    drain.copy_waits(task);
     offer(std::move(task));
   }
 
-  void see_vm(const vm_item& item) {
+  void visit_vm(const vm_item& item) {
     const pb::Vm& vm = *item.vm;
     const node_id slot = slot_of(vm);
     if (auto* drain = drain_on(slot)) drain->has(all_.inventory, vm);
-    if (vm.move_to() != 0) see_move(vm);
-    if (vm.has_verifying()) see_verify(vm);
+    if (vm.move_to() != 0) visit_migration(vm);
+    if (vm.has_verifying()) visit_verification(vm);
     if (vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED)
-      offer(suspension_of(vm));
+      offer(suspension_task_of(vm));
     if (vm.disks().empty()) return;
     for (const auto& copy : vm.disks(0).copies()) {
       if (auto* drain = drain_on(node_id{copy.node()}); drain && node_id{copy.node()} != slot)
-        drain->has_copy_of(vm);
-      if (!is_good(copy) && copy.node() != vm.move_to() && vm.desired() != pb::DESIRED_DELETED)
-        see_copy(vm, copy);
+        drain->add_replica_of(vm);
+      if (!is_in_sync(copy) && copy.node() != vm.move_to() && vm.desired() != pb::DESIRED_DELETED)
+        visit_replica(vm, copy);
     }
   }
 
-  void see_move(const pb::Vm& vm) {
-    auto task = move_of(vm);
+  void visit_migration(const pb::Vm& vm) {
+    auto task = migration_task_of(vm);
     wait_for_node(vm.node(), task);
     wait_for_node(vm.move_to(), task);
-    const auto* copy = copy_on(vm, node_id{vm.move_to()});
-    if (moves_live(vm)) {
+    const auto* copy = replica_on(vm, node_id{vm.move_to()});
+    if (is_migrating_live(vm)) {
       const auto& sent = vm.moving().progress();
       const auto all = sent.total_bytes();
       if (all != 0) task.set_percent(percent_of(all - std::min(all, sent.left_bytes()), all));
       *task.add_waits() = make_reason(reason::SENDS_MEMORY, {vm.move_to()});
-    } else if (copy == nullptr || is_good(*copy)) {
+    } else if (copy == nullptr || is_in_sync(*copy)) {
       *task.add_waits() = make_reason(reason::IS_ENDING, {vm.node()});
     } else {
       task.set_percent(percent_of(copy->percent(), 100));
@@ -252,16 +253,16 @@ class task_listing final : public pieces {
     offer(std::move(task));
   }
 
-  void see_verify(const pb::Vm& vm) {
-    auto task = verify_of(vm);
+  void visit_verification(const pb::Vm& vm) {
+    auto task = verify_task_of(vm);
     task.set_percent(percent_of(vm.verifying().percent(), 100));
     wait_for_node(vm.node(), task);
     if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
     offer(std::move(task));
   }
 
-  void see_copy(const pb::Vm& vm, const pb::Disk::Copy& copy) {
-    auto task = copy_of(vm.spec().tenant(), vm.spec().name(), copy);
+  void visit_replica(const pb::Vm& vm, const pb::Disk::Copy& copy) {
+    auto task = replica_task_of(vm.spec().tenant(), vm.spec().name(), copy);
     task.set_vm(vm.spec().name());
     task.set_node(vm.node());
     task.set_percent(percent_of(copy.percent(), 100));
@@ -271,12 +272,12 @@ class task_listing final : public pieces {
   }
 
   /// Nodes do not report progress for the replicas of an unattached disk.
-  void see_disk(const disk_table::item& item) {
+  void visit_disk(const disk_table::item& item) {
     const pb::NamedDisk& disk = *item.message;
     for (const auto& copy : disk.disk().copies()) {
       if (auto* drain = drain_on(node_id{copy.node()})) drain->has(disk);
-      if (is_good(copy)) continue;
-      auto task = copy_of(tenant_of_disk(disk), disk.disk().name(), copy);
+      if (is_in_sync(copy)) continue;
+      auto task = replica_task_of(tenant_of_disk(disk), disk.disk().name(), copy);
       task.set_name(disk.disk().name());
       task.set_node(disk.node());
       wait_for_node(copy.node(), task);
@@ -297,13 +298,13 @@ class task_listing final : public pieces {
       *task.add_waits() = make_reason(reason::NODE_REMOVED, {id});
     else if (!is_healthy(*n->info))
       *task.add_waits() = make_reason(reason::NODE_DOWN, {id});
-    else if (options_.see && !does_answer(*n->info, options_.see(n->id)))
+    else if (options_.see && !is_responsive(*n->info, options_.see(n->id)))
       *task.add_waits() = make_reason(reason::NODE_SILENT, {id});
   }
 
   [[nodiscard]] bool is_wanted(const pb::Task& task) const {
     const auto& kinds = q_.kinds();
-    return sees(options_.of_caller, task) && (id_ == 0 || task.id() == id_) &&
+    return sees(options_.caller_permissions, task) && (id_ == 0 || task.id() == id_) &&
            task.key() > q_.after() && (q_.tenant().empty() || task.tenant() == q_.tenant()) &&
            (q_.vm().empty() || task.vm() == q_.vm()) &&
            (q_.node() == 0 || task.node() == q_.node() || task.to() == q_.node()) &&
@@ -321,14 +322,14 @@ class task_listing final : public pieces {
   /// Encodes the next tasks. Returns false when the response is complete.
   bool write_some() {
     for (; !found_.empty(); found_.erase(found_.begin())) {
-      if (!may_look()) return true;
+      if (!may_visit()) return true;
       auto& task = found_.begin()->second;
       if (task.since_ms() != 0 && options_.now_ms != 0)
         task.set_age_ms(static_cast<std::uint64_t>(
             std::max<std::int64_t>(options_.now_ms - task.since_ms(), 0)));
-      describe::put_words(task, names_);
+      describe::annotate(task, names_);
       const auto bytes = task.ByteSizeLong();
-      if (!has_room(bytes)) {
+      if (!has_capacity(bytes)) {
         out().add_varint(pb::TaskItems::kTruncatedFieldNumber, 1);
         out().add(pb::TaskItems::kNextFieldNumber, last_);
         return false;
@@ -358,7 +359,7 @@ class task_listing final : public pieces {
 
 }  // namespace
 
-std::uint64_t seated_on(const node_usage& node) noexcept {
+std::uint64_t vm_count_on(const node_usage& node) noexcept {
   return std::accumulate(node.vms.begin(), node.vms.end(), std::uint64_t{0});
 }
 
@@ -366,17 +367,17 @@ bool is_empty(const node_usage& node) noexcept {
   return node.vms == phase_counts{} && node.allocated.disk_bytes == 0;
 }
 
-pb::Task drain_of(const pb::Node& node) {
+pb::Task drain_task_of(const pb::Node& node) {
   pb::Task out;
   out.set_key("drain/" + std::to_string(node.id()));
   out.set_kind(pb::Task::DRAIN);
   out.set_node(node.id());
   out.set_back(node.returning());
-  take_beginning(node.drain(), out);
+  copy_task_origin(node.drain(), out);
   return out;
 }
 
-pb::Task move_of(const pb::Vm& vm) {
+pb::Task migration_task_of(const pb::Vm& vm) {
   pb::Task out;
   out.set_key("move/" + vm.spec().tenant() + "/" + vm.spec().name());
   out.set_kind(pb::Task::MOVE);
@@ -384,11 +385,11 @@ pb::Task move_of(const pb::Vm& vm) {
   out.set_vm(vm.spec().name());
   out.set_node(vm.node());
   out.set_to(vm.move_to());
-  take_beginning(vm.move(), out);
+  copy_task_origin(vm.move(), out);
   return out;
 }
 
-pb::Task verify_of(const pb::Vm& vm) {
+pb::Task verify_task_of(const pb::Vm& vm) {
   pb::Task out;
   out.set_id(vm.verifying().id());
   out.set_key(task_key(out.id()));

@@ -23,7 +23,7 @@ namespace {
 constexpr std::size_t task_name_max_bytes = 256;
 constexpr std::size_t task_failure_max_bytes = 400;
 
-task_table& task_rows(const at_work& w) { return std::get<task_table>(w.tables.all); }
+task_table& task_rows(const command_context& w) { return std::get<task_table>(w.tables.all); }
 
 std::string task_label(std::uint64_t id) { return "task " + std::to_string(id); }
 
@@ -39,7 +39,8 @@ std::string name_of_caller(const pb::Who& who) {
 }
 
 /// Deletes the job's row and records its end. `task` must be a copy of the row.
-void end_job(const at_work& w, const pb::Task& task, reason::Code how, const reason& cause = {}) {
+void end_job(const command_context& w, const pb::Task& task, reason::Code how,
+             const reason& cause = {}) {
   task_rows(w).erase(task.key());
   note_task(w, task, how, cause);
   if (task.kind() == pb::Task::BACKUP_TEST) clear_test(w, task);
@@ -50,36 +51,37 @@ std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
   const auto& all = t.vms_and_nodes;
   if (const auto* row = std::get<task_table>(t.all).find(task_key(id))) return *row;
   if (const auto vm = all.vm(all.by<task_index>().of_task(id))) {
-    if (vm->suspension().begun().index() == id) return suspension_of(*vm);
-    return vm->move().index() == id ? move_of(*vm) : verify_of(*vm);
+    if (vm->suspension().begun().index() == id) return suspension_task_of(*vm);
+    return vm->move().index() == id ? migration_task_of(*vm) : verify_task_of(*vm);
   }
   for (const node_id drained : all.drains())
-    if (const auto node = all.node(drained); node->drain().index() == id) return drain_of(*node);
+    if (const auto node = all.node(drained); node->drain().index() == id)
+      return drain_task_of(*node);
   return std::nullopt;
 }
 
 // ---------------------------------------------------------------- permissions
 
 /// Requires the permissions that are needed to start the task.
-void takes_as_start(const pb::Task& task, std::string_view what, judge& j) {
-  const bool is_of_all = task.tenant().empty() || task.part_of() != 0;
-  j.takes(pb::ROLE_OPERATOR, is_of_all ? everywhere : task.tenant(), what);
-  if (task.source() == pb::Task::FROM_URL) j.takes(pb::ROLE_OPERATOR, everywhere, what);
+void require_start_permissions(const pb::Task& task, std::string_view what, permission_check& j) {
+  const bool is_cluster_wide = task.tenant().empty() || task.part_of() != 0;
+  j.require(pb::ROLE_OPERATOR, is_cluster_wide ? everywhere : task.tenant(), what);
+  if (task.source() == pb::Task::FROM_URL) j.require(pb::ROLE_OPERATOR, everywhere, what);
   if (task.source() == pb::Task::FROM_NODE || task.kind() == pb::Task::CLUSTER_BACKUP)
-    j.takes(pb::ROLE_ADMIN, everywhere, what);
+    j.require(pb::ROLE_ADMIN, everywhere, what);
 }
 
-void needs_to_begin(const machine::tables& /*t*/, const pb::Command& c, judge& j) {
-  takes_as_start(c.task_begin().task(), "starting this task", j);
+void authorize_task_begin(const machine::tables& /*t*/, const pb::Command& c, permission_check& j) {
+  require_start_permissions(c.task_begin().task(), "starting this task", j);
 }
 
-void needs_to_cancel(const machine::tables& t, const pb::Command& c, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, "cancelling a task");
+void authorize_task_cancel(const machine::tables& t, const pb::Command& c, permission_check& j) {
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, "cancelling a task");
   if (const auto task = find_task(t, c.task_cancel()); task && sees(j.has(), *task))
-    takes_as_start(*task, "cancelling this task", j);
+    require_start_permissions(*task, "cancelling this task", j);
 }
 
-void needs_to_show(const machine::tables& t, const pb::Query& q, judge& j) {
+void authorize_task_show(const machine::tables& t, const pb::Query& q, permission_check& j) {
   needs::any_role(t, q, j);
   if (const auto task = find_task(t, q.task_show()); !task || !sees(j.has(), *task))
     j.refuse(no_such_task(q.task_show()));
@@ -87,19 +89,20 @@ void needs_to_show(const machine::tables& t, const pb::Query& q, judge& j) {
 
 // ---------------------------------------------------------------- commands
 
-void set_progress(pb::Task& row, const pb::Task::Progress& said_of_it) {
+void set_progress(pb::Task& row, const pb::Task::Progress& reported) {
   auto& progress = *row.mutable_progress();
-  progress.set_step(said_of_it.step());
-  progress.set_done(said_of_it.done());
-  progress.set_total(said_of_it.total());
+  progress.set_step(reported.step());
+  progress.set_done(reported.done());
+  progress.set_total(reported.total());
 }
 
-void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& answer) {
+void begin_job_task(const command_context& w, const pb::TaskBegin& request, pb::Answer& answer) {
   const auto& wanted = request.task();
   const bool is_job = wanted.kind() >= pb::Task::IMAGE && wanted.kind() <= pb::Task::BACKUP_TEST;
   if (!is_job && wanted.kind() != pb::Task::IMPORT)
     return refuse(answer, errc::invalid_argument, "this kind of task is not a node job");
-  if (why_gone(w.vms_and_nodes, wanted.node(), wanted.incarnation()).code() != reason::NOTHING)
+  if (node_gone_reason(w.vms_and_nodes, wanted.node(), wanted.incarnation()).code() !=
+      reason::NOTHING)
     return refuse(
         answer, errc::conflict,
         "node " + std::to_string(wanted.node()) +
@@ -128,7 +131,7 @@ void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& 
 
 /// Applies a progress or completion report. A report for a task that has already ended is ignored;
 /// it is not an error.
-void update_job_task(const at_work& w, const pb::TaskSay& updates, pb::Answer& answer) {
+void update_job_task(const command_context& w, const pb::TaskSay& updates, pb::Answer& answer) {
   answer.mutable_done();
   const auto* known = task_rows(w).find(task_key(updates.id()));
   if (known == nullptr) return;
@@ -141,14 +144,14 @@ void update_job_task(const at_work& w, const pb::TaskSay& updates, pb::Answer& a
   } else if (row.cancelled()) {
     end_job(w, row, reason::TASK_CANCELLED);
   } else {
-    const bool was_given_up = updates.error() == static_cast<std::uint32_t>(errc::cancelled);
-    end_job(w, row, was_given_up ? reason::TASK_CANCELLED : reason::TASK_FAILED,
-            said(bounded(updates.message(), task_failure_max_bytes)));
+    const bool was_abandoned = updates.error() == static_cast<std::uint32_t>(errc::cancelled);
+    end_job(w, row, was_abandoned ? reason::TASK_CANCELLED : reason::TASK_FAILED,
+            verbatim_reason(bounded(updates.message(), task_failure_max_bytes)));
   }
 }
 
 /// Returns the command that undoes the one that started the task, or an empty command for a job.
-pb::Command opposite_of(const pb::Task& task) {
+pb::Command undo_command_of(const pb::Task& task) {
   pb::Command c;
   if (task.kind() == pb::Task::DRAIN) {
     c.mutable_node_drain()->set_node(task.node());
@@ -168,11 +171,11 @@ pb::Command opposite_of(const pb::Task& task) {
   return c;
 }
 
-void cancel_task(const at_work& w, const pb::Command& command, applied_result& out) {
+void cancel_task(const command_context& w, const pb::Command& command, applied_result& out) {
   pb::Answer& answer = *out.answer;
   const auto id = command.task_cancel();
   auto task = find_task(w.tables, id);
-  if (!task || !sees(w.tables.of_caller, *task)) {
+  if (!task || !sees(w.tables.caller_permissions, *task)) {
     const auto why = no_such_task(id);
     return refuse(answer, why.code, why.message, why.hint);
   }
@@ -180,9 +183,9 @@ void cancel_task(const at_work& w, const pb::Command& command, applied_result& o
     return refuse(answer, errc::invalid_state,
                   task_label(id) + " is part of a drain, which would start it again",
                   "`task cancel " + std::to_string(task->part_of()) + "` cancels the drain");
-  const auto opposite = opposite_of(*task);
-  if (const auto* rule = rule_of_command(static_cast<std::uint32_t>(opposite.op_case()))) {
-    rule->run(w, opposite, out);
+  const auto undo = undo_command_of(*task);
+  if (const auto* rule = rule_of_command(static_cast<std::uint32_t>(undo.op_case()))) {
+    rule->run(w, undo, out);
   } else if (!task->cancelled()) {
     task->set_cancelled(true);
     note_task(w, *task, reason::TASK_TO_STOP);
@@ -195,7 +198,7 @@ void cancel_task(const at_work& w, const pb::Command& command, applied_result& o
 
 /// Ends every job for which `why` returns a reason.
 template <class Why>
-void end_jobs(const at_work& w, const Why& why) {
+void end_jobs(const command_context& w, const Why& why) {
   const auto rows = task_rows(w).frozen();
   rows.items.for_each([&](const task_table::item& i) {
     const pb::Task& row = *i.message;
@@ -206,19 +209,20 @@ void end_jobs(const at_work& w, const Why& why) {
 
 }  // namespace
 
-reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
+reason node_gone_reason(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
   const auto node = all.node(node_id{id});
   if (!node || node->state() == pb::NODE_LEFT) return make_reason(reason::NODE_REMOVED, {id});
   if (node->incarnation() != incarnation) return make_reason(reason::NODE_BEGAN_ANEW, {id});
   return is_healthy(*node) ? reason{} : make_reason(reason::NODE_DOWN, {id});
 }
 
-void note_task(const at_work& w, const pb::Task& task, reason::Code what, const reason& cause) {
+void note_task(const command_context& w, const pb::Task& task, reason::Code what,
+               const reason& cause) {
   const auto id = std::to_string(task.id());
   note(w, {"task", task.tenant(), id, task.node()}, because(describe::about(task, what), cause));
 }
 
-pb::Begun begun_now(const at_work& w) {
+pb::Begun begun_now(const command_context& w) {
   pb::Begun out;
   out.set_index(w.applied.value());
   out.set_time_ms(w.time_ms);
@@ -226,7 +230,7 @@ pb::Begun begun_now(const at_work& w) {
   return out;
 }
 
-void begin_move(const at_work& w, pb::Vm& vm) {
+void begin_migration_task(const command_context& w, pb::Vm& vm) {
   if (w.level() >= tasks_level) *vm.mutable_move() = begun_now(w);
 }
 
@@ -236,13 +240,13 @@ void join_drain(const pb::Node& from, pb::Vm& vm) {
   vm.mutable_move()->set_by(from.drain().by());
 }
 
-void begin_drain(const at_work& w, pb::Node& node, std::uint64_t vms) {
+void begin_drain(const command_context& w, pb::Node& node, std::uint64_t vms) {
   *node.mutable_drain() = begun_now(w);
   node.mutable_drain()->set_vms(vms);
-  note_task(w, drain_of(node), reason::TASK_BEGUN);
+  note_task(w, drain_task_of(node), reason::TASK_BEGUN);
 }
 
-bool may_finish(const at_work& w, std::uint64_t task, pb::Answer& answer) {
+bool may_finish(const command_context& w, std::uint64_t task, pb::Answer& answer) {
   if (task == 0 || w.level() < tasks_level) return true;
   const auto* row = task_rows(w).find(task_key(task));
   if (row == nullptr)
@@ -254,21 +258,21 @@ bool may_finish(const at_work& w, std::uint64_t task, pb::Answer& answer) {
   return row != nullptr && !row->cancelled();
 }
 
-void finish_task(const at_work& w, std::uint64_t task) {
+void finish_task(const command_context& w, std::uint64_t task) {
   if (const auto* row = task_rows(w).find(task_key(task)))
     end_job(w, pb::Task{*row}, reason::TASK_DONE);
 }
 
-void follow_tasks(const at_work& w, bool nodes_changed) {
+void update_tasks(const command_context& w, bool nodes_changed) {
   if (w.level() < tasks_level) return;
-  follow_drains(w);
+  update_drains(w);
   if (!nodes_changed) return;
   end_jobs(w, [&](const pb::Task& row) {
-    return why_gone(w.vms_and_nodes, row.node(), row.incarnation());
+    return node_gone_reason(w.vms_and_nodes, row.node(), row.incarnation());
   });
 }
 
-void end_all_jobs(const at_work& w) {
+void end_all_jobs(const command_context& w) {
   end_jobs(w, [](const pb::Task&) { return make_reason(reason::CLUSTER_IS_NEW); });
 }
 
@@ -276,14 +280,15 @@ const rule_set& task_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands = {{c::kTaskBeginFieldNumber, tasks_level, proposer::node, room::not_needed,
-                    needs_to_begin, run<&c::task_begin, begin_job_task>},
-                   {c::kTaskSayFieldNumber, tasks_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::task_say, update_job_task>},
-                   {c::kTaskCancelFieldNumber, tasks_level, proposer::client, room::not_needed,
-                    needs_to_cancel, cancel_task}},
-      .queries = {{.field = q::kTaskListFieldNumber, .needs = needs::any_role, .list = list_tasks},
-                  {.field = q::kTaskShowFieldNumber, .needs = needs_to_show, .list = list_tasks}}};
+      .commands = {{c::kTaskBeginFieldNumber, tasks_level, proposer::node, size_check::not_needed,
+                    authorize_task_begin, run<&c::task_begin, begin_job_task>},
+                   {c::kTaskSayFieldNumber, tasks_level, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::task_say, update_job_task>},
+                   {c::kTaskCancelFieldNumber, tasks_level, proposer::client,
+                    size_check::not_needed, authorize_task_cancel, cancel_task}},
+      .queries = {
+          {.field = q::kTaskListFieldNumber, .needs = needs::any_role, .list = list_tasks},
+          {.field = q::kTaskShowFieldNumber, .needs = authorize_task_show, .list = list_tasks}}};
   return all;
 }
 

@@ -31,46 +31,46 @@ inline constexpr std::size_t task_rows_max = 10'000;
 // ---------------------------------------------------------------- for other resources' rules
 
 /// Describes the current entry as the start of a task.
-[[nodiscard]] pb::Begun begun_now(const at_work& w);
+[[nodiscard]] pb::Begun begun_now(const command_context& w);
 /// Starts the migration task. Call it after the current entry has set `move_to`.
-void begin_move(const at_work& w, pb::Vm& vm);
+void begin_migration_task(const command_context& w, pb::Vm& vm);
 /// Makes a migration part of the node's drain. Used for migrations that the leader proposed, away
 /// from the node or back to it.
 void join_drain(const pb::Node& from, pb::Vm& vm);
 /// Starts the drain task for `vms` VMs. Call it after the current entry has set `draining` or
 /// `returning`.
-void begin_drain(const at_work& w, pb::Node& node, std::uint64_t vms);
+void begin_drain(const command_context& w, pb::Node& node, std::uint64_t vms);
 /// Records an event for the start or the end of a task.
-void note_task(const at_work& w, const pb::Task& task, describe::reason::Code what,
+void note_task(const command_context& w, const pb::Task& task, describe::reason::Code what,
                const describe::reason& cause = {});
 
 /// Returns why that incarnation of the node is no longer working, or an empty reason if it is up.
-[[nodiscard]] describe::reason why_gone(const fleet& all, std::uint64_t id,
-                                        std::uint64_t incarnation);
+[[nodiscard]] describe::reason node_gone_reason(const fleet& all, std::uint64_t id,
+                                                std::uint64_t incarnation);
 
 /// Returns true if the job's result may still be stored, which is always the case for task 0 (no
 /// task). Otherwise writes the error to `answer`.
-[[nodiscard]] bool may_finish(const at_work& w, std::uint64_t task, pb::Answer& answer);
+[[nodiscard]] bool may_finish(const command_context& w, std::uint64_t task, pb::Answer& answer);
 /// Ends the job successfully, after its result has been stored.
-void finish_task(const at_work& w, std::uint64_t task);
+void finish_task(const command_context& w, std::uint64_t task);
 
 /// Ends the drains that have finished and, if `nodes_changed`, the jobs whose nodes are gone.
 /// Called after each entry that changed nodes or VMs.
-void follow_tasks(const at_work& w, bool nodes_changed);
+void update_tasks(const command_context& w, bool nodes_changed);
 /// Ends all jobs when the state is recovered or restored, because no node of the new cluster runs
 /// them.
-void end_all_jobs(const at_work& w);
+void end_all_jobs(const command_context& w);
 
 // ---------------------------------------------------------------- task_list.cpp
 
 /// Returns the number of VMs that are on the node or waiting for it.
-[[nodiscard]] std::uint64_t seated_on(const node_usage& node) noexcept;
+[[nodiscard]] std::uint64_t vm_count_on(const node_usage& node) noexcept;
 /// Returns true if the node has no VMs and no replicas.
 [[nodiscard]] bool is_empty(const node_usage& node) noexcept;
 /// These three describe a task, without its progress and wait reasons.
-[[nodiscard]] pb::Task drain_of(const pb::Node& node);
-[[nodiscard]] pb::Task move_of(const pb::Vm& vm);
-[[nodiscard]] pb::Task verify_of(const pb::Vm& vm);
+[[nodiscard]] pb::Task drain_task_of(const pb::Node& node);
+[[nodiscard]] pb::Task migration_task_of(const pb::Vm& vm);
+[[nodiscard]] pb::Task verify_task_of(const pb::Vm& vm);
 /// A task is visible to viewers of its tenant. A task without a tenant is visible to viewers of all
 /// tenants.
 [[nodiscard]] bool sees(const permissions& caller, const pb::Task& task) noexcept;

@@ -20,13 +20,13 @@ namespace blixard::state {
 namespace {
 
 constexpr std::size_t tokens_max = 10'000;
-constexpr std::size_t tokens_of_a_name_max = 100;
+constexpr std::size_t tokens_per_user_max = 100;
 constexpr std::int64_t day_ms = 24 * 3'600'000;
-constexpr std::uint64_t lasts_max_days = 3650;
+constexpr std::uint64_t lifetime_max_days = 3650;
 // How long an expired token is kept, so that its holder gets the error "expired" rather than
 // "unknown".
 constexpr std::int64_t token_kept_ms = 30 * day_ms;
-constexpr std::int64_t invitation_kept_ms = day_ms;
+constexpr std::int64_t join_token_kept_ms = day_ms;
 
 const token_table& tokens(const machine::tables& t) { return std::get<token_table>(t.all); }
 
@@ -38,9 +38,9 @@ const pb::Token* parent_of(const token_table& all, const pb::Token& token) {
 }
 
 /// Returns the token followed by its ancestors.
-std::vector<const pb::Token*> line_of(const token_table& all, const pb::Token& token) {
+std::vector<const pb::Token*> token_ancestry(const token_table& all, const pb::Token& token) {
   std::vector<const pb::Token*> out{&token};
-  while (out.size() < tokens_of_a_name_max) {  // a reused id could form a cycle
+  while (out.size() < tokens_per_user_max) {  // a reused id could form a cycle
     const auto* parent = parent_of(all, *out.back());
     if (parent == nullptr) break;
     out.push_back(parent);
@@ -50,87 +50,91 @@ std::vector<const pb::Token*> line_of(const token_table& all, const pb::Token& t
 
 /// A token has all the permissions of its user. Managing it therefore requires being that user, or
 /// being admin of every tenant in which the user has a role.
-void speaks_for(const machine::tables& t, const std::string& name, std::string_view what,
-                judge& j) {
-  if (name.empty()) return j.takes(pb::ROLE_ADMIN, everywhere, "managing join tokens");
-  if (name == j.who().name()) return j.takes_somewhere(pb::ROLE_VIEWER, what);
+void authorize_token_owner(const machine::tables& t, const std::string& name, std::string_view what,
+                           permission_check& j) {
+  if (name.empty()) return j.require(pb::ROLE_ADMIN, everywhere, "managing join tokens");
+  if (name == j.who().name()) return j.require_in_any_tenant(pb::ROLE_VIEWER, what);
   pb::Who other;
   other.set_name(name);
   const auto has = t.permissions_of(other).grants();
   const auto for_other = std::string{what} + " for " + quote(name);
   // A user without a role could later be granted any role by another admin.
-  if (has.grants().empty()) j.takes(pb::ROLE_ADMIN, everywhere, for_other + ", who has no role,");
+  if (has.grants().empty()) j.require(pb::ROLE_ADMIN, everywhere, for_other + ", who has no role,");
   for (const auto& grant : has.grants())  // never name a tenant hidden from the caller
-    j.takes(pb::ROLE_ADMIN, j.has().sees(grant.tenant()) ? grant.tenant() : everywhere, for_other);
+    j.require(pb::ROLE_ADMIN, j.has().sees(grant.tenant()) ? grant.tenant() : everywhere,
+              for_other);
 }
 
-bool is_seen(const machine::tables& t, const pb::Token& token, const pb::Who& who,
-             const permissions& has) {
+bool is_token_visible(const machine::tables& t, const pb::Token& token, const pb::Who& who,
+                      const permissions& has) {
   if (has.in(everywhere) == pb::ROLE_ADMIN) return true;
   // The creator can always revoke a token, whichever roles others grant to its user later.
   if (!who.name().empty() && token.by() == who.name()) return true;
-  judge j{who, has};
-  speaks_for(t, token.name(), {}, j);
+  permission_check j{who, has};
+  authorize_token_owner(t, token.name(), {}, j);
   return !j.refusal();
 }
 
-void may_create(const machine::tables& t, const pb::Command& c, judge& j) {
-  speaks_for(t, c.token_create().name(), "`token create`", j);
+void authorize_token_create(const machine::tables& t, const pb::Command& c, permission_check& j) {
+  authorize_token_owner(t, c.token_create().name(), "`token create`", j);
 }
 
-void may_revoke(const machine::tables& /*t*/, const pb::Command& /*c*/, judge& j) {
+void authorize_token_revoke(const machine::tables& /*t*/, const pb::Command& /*c*/,
+                            permission_check& j) {
   // Any role is enough, because revoke_token() finds only tokens that the caller can see.
-  j.takes_somewhere(pb::ROLE_VIEWER, "`token revoke`");
+  j.require_in_any_tenant(pb::ROLE_VIEWER, "`token revoke`");
 }
 
 /// Returns true if an expired token should be deleted. Other users' tokens are deleted only when
 /// the table is full, because the proposer's clock could be a year ahead.
-bool is_to_go(const at_work& w, const pb::Token& token, const std::string& for_name) {
-  const auto kept_ms = token.name().empty() ? invitation_kept_ms : token_kept_ms;
+bool should_prune_token(const command_context& w, const pb::Token& token,
+                        const std::string& for_name) {
+  const auto kept_ms = token.name().empty() ? join_token_kept_ms : token_kept_ms;
   return w.time_ms - token.ends_ms() > kept_ms &&
          (token.name() == for_name || tokens(w.tables).items().size() >= tokens_max);
 }
 
-void forget_ended(const at_work& w, const std::string& for_name) {
+void prune_expired_tokens(const command_context& w, const std::string& for_name) {
   std::vector<std::string> ended;
   tokens(w.tables).items().for_each([&](const token_table::item& i) {
-    if (is_to_go(w, *i.message, for_name)) ended.push_back(i.message->id());
+    if (should_prune_token(w, *i.message, for_name)) ended.push_back(i.message->id());
   });
   for (const auto& id : ended) std::get<token_table>(w.tables.all).erase(id);
 }
 
-bool may_be_made(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
-  const auto no = [&](errc code, std::string why, std::string hint = {}) {
+bool validate_token(const command_context& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
+  const auto reject = [&](errc code, std::string why, std::string hint = {}) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
   };
   if (wanted.hash().size() != sha256::bytes)
-    return no(errc::invalid_argument, "a token requires the SHA-256 hash of its secret");
+    return reject(errc::invalid_argument, "a token requires the SHA-256 hash of its secret");
   if (!wanted.name().empty() && !is_dns_label(wanted.name()))
-    return no(errc::invalid_argument, "the name " + quote(wanted.name()) + name_rule);
+    return reject(errc::invalid_argument, "the name " + quote(wanted.name()) + name_rule);
   if (!wanted.name().empty() && wanted.host() != 0)
-    return no(errc::invalid_argument, "a token is either for a user or for a host, not both");
-  if (wanted.lasts_seconds() == 0 || wanted.lasts_seconds() > lasts_max_days * (day_ms / 1000))
-    return no(errc::invalid_argument, "a token's lifetime must be from 1 second to " +
-                                          std::to_string(lasts_max_days) + " days");
+    return reject(errc::invalid_argument, "a token is either for a user or for a host, not both");
+  if (wanted.lasts_seconds() == 0 || wanted.lasts_seconds() > lifetime_max_days * (day_ms / 1000))
+    return reject(errc::invalid_argument, "a token's lifetime must be from 1 second to " +
+                                              std::to_string(lifetime_max_days) + " days");
   if (tokens(w.tables).find(token_id(wanted.hash())) != nullptr)
-    return no(errc::already_exists, "the new token's id is already in use",
-              "run the command again");
+    return reject(errc::already_exists, "the new token's id is already in use",
+                  "run the command again");
   std::size_t all = 0;
-  std::size_t its = 0;
+  std::size_t of_user = 0;
   tokens(w.tables).items().for_each([&](const token_table::item& i) {
-    if (is_to_go(w, *i.message, wanted.name())) return;
+    if (should_prune_token(w, *i.message, wanted.name())) return;
     ++all;
-    if (i.message->name() == wanted.name()) ++its;
+    if (i.message->name() == wanted.name()) ++of_user;
   });
-  if (!wanted.name().empty() && its >= tokens_of_a_name_max)
-    return no(errc::quota_exceeded,
-              quote(wanted.name()) + " has " + std::to_string(its) + " tokens, which is the limit",
-              "`token revoke ID` removes one");
-  return all < tokens_max || no(errc::quota_exceeded,
-                                "the cluster has " + std::to_string(tokens_max) +
-                                    " access and join tokens, which is the limit",
-                                "`token revoke ID` removes one");
+  if (!wanted.name().empty() && of_user >= tokens_per_user_max)
+    return reject(
+        errc::quota_exceeded,
+        quote(wanted.name()) + " has " + std::to_string(of_user) + " tokens, which is the limit",
+        "`token revoke ID` removes one");
+  return all < tokens_max || reject(errc::quota_exceeded,
+                                    "the cluster has " + std::to_string(tokens_max) +
+                                        " access and join tokens, which is the limit",
+                                    "`token revoke ID` removes one");
 }
 
 pb::Token without_hash(pb::Token token) {
@@ -138,8 +142,8 @@ pb::Token without_hash(pb::Token token) {
   return token;
 }
 
-void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
-  if (!may_be_made(w, wanted, answer)) return;
+void create_token(const command_context& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
+  if (!validate_token(w, wanted, answer)) return;
   auto& table = std::get<token_table>(w.tables.all);
   const auto& who = w.tables.who;
   pb::Token token;
@@ -153,24 +157,25 @@ void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& a
   // A token must not outlive the token that created it, or its holder could renew access forever.
   const auto* own = table.find(who.token());
   if (own != nullptr && own->name() == wanted.name() &&
-      w.tables.of_caller.in(everywhere) != pb::ROLE_ADMIN) {
+      w.tables.caller_permissions.in(everywhere) != pb::ROLE_ADMIN) {
     token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
     token.set_parent(own->id());
   }
-  forget_ended(w, wanted.name());
+  prune_expired_tokens(w, wanted.name());
   *answer.mutable_tokens()->add_items() = without_hash(token);
   table.put(std::move(token));
 }
 
-void revoke_token(const at_work& w, const std::string& id, pb::Answer& answer) {
+void revoke_token(const command_context& w, const std::string& id, pb::Answer& answer) {
   auto& table = std::get<token_table>(w.tables.all);
   const auto* token = table.find(id);
-  if (token == nullptr || !is_seen(w.tables, *token, w.tables.who, w.tables.of_caller))
+  if (token == nullptr ||
+      !is_token_visible(w.tables, *token, w.tables.who, w.tables.caller_permissions))
     return refuse(answer, errc::not_found, "there is no token " + quote(id), "see `token list`");
   std::vector<std::string> gone;
   table.items().for_each([&](const token_table::item& i) {
     if (i.message->name() == token->name() &&
-        std::ranges::count(line_of(table, *i.message), token) != 0)
+        std::ranges::count(token_ancestry(table, *i.message), token) != 0)
       gone.push_back(i.message->id());
   });
   for (const auto& one : gone) table.erase(one);
@@ -179,11 +184,12 @@ void revoke_token(const at_work& w, const std::string& id, pb::Answer& answer) {
 
 std::unique_ptr<listing> list_tokens(const machine::tables& t, const pb::Query& query,
                                      const list_options& options) {
-  const bool sees_all = options.of_caller.in(everywhere) == pb::ROLE_ADMIN;
+  const bool sees_all = options.caller_permissions.in(everywhere) == pb::ROLE_ADMIN;
   token_table seen;
   if (!sees_all)
     tokens(t).items().for_each([&](const token_table::item& i) {
-      if (is_seen(t, *i.message, query.who(), options.of_caller)) seen.put(*i.message);
+      if (is_token_visible(t, *i.message, query.who(), options.caller_permissions))
+        seen.put(*i.message);
     });
   return std::make_unique<named_listing<token_table, pb::TokenItems>>(
       pb::Answer::kTokensFieldNumber, sees_all ? tokens(t) : seen, query.token_list().limit(),
@@ -193,24 +199,25 @@ std::unique_ptr<listing> list_tokens(const machine::tables& t, const pb::Query& 
 
 }  // namespace
 
-std::optional<error> why_not_with_its_tokens(const machine::tables& t, const pb::AccessSet& grant,
-                                             std::int64_t now_ms) {
-  const auto has_it = [&](std::string_view name) {
+std::optional<error> validate_grant_against_tokens(const machine::tables& t,
+                                                   const pb::AccessSet& grant,
+                                                   std::int64_t now_ms) {
+  const auto has_role = [&](std::string_view name) {
     pb::Who who;
     who.set_name(name == name_of({}) ? "" : std::string{name});
     return t.permissions_of(who).in(grant.tenant()) >= grant.role();
   };
-  if (has_it(grant.name())) return std::nullopt;
+  if (has_role(grant.name())) return std::nullopt;
   std::optional<error> why;
   tokens(t).items().for_each([&](const token_table::item& i) {
     if (why || i.message->name() != grant.name() || i.message->ends_ms() <= now_ms) return;
-    const auto& first = *line_of(tokens(t), *i.message).back();
-    const auto& maker = first.by();
-    const bool is_root = !is_dns_label(maker);
-    if (is_root || maker == grant.name() || has_it(maker)) return;
+    const auto& first = *token_ancestry(tokens(t), *i.message).back();
+    const auto& creator = first.by();
+    const bool is_root = !is_dns_label(creator);
+    if (is_root || creator == grant.name() || has_role(creator)) return;
     why = make_error(
         errc::invalid_state,
-        maker + " created token " + first.id() + " of " + grant.name() +
+        creator + " created token " + first.id() + " of " + grant.name() +
             " and may have kept it, but does not have the role being granted",
         "run `token revoke " + first.id() + "` first, and create a new token afterwards");
   });
@@ -222,9 +229,11 @@ const rule_set& token_rules() {
   using q = pb::Query;
   static const rule_set secrets{
       .commands = {{c::kTokenCreateFieldNumber, permissions_level, proposer::client,
-                    room::not_needed, may_create, run<&c::token_create, create_token>},
+                    size_check::not_needed, authorize_token_create,
+                    run<&c::token_create, create_token>},
                    {c::kTokenRevokeFieldNumber, permissions_level, proposer::client,
-                    room::not_needed, may_revoke, run<&c::token_revoke, revoke_token>}},
+                    size_check::not_needed, authorize_token_revoke,
+                    run<&c::token_revoke, revoke_token>}},
       .queries = {
           {.field = q::kTokenListFieldNumber, .needs = needs::any_role, .list = list_tokens}}};
   return secrets;

@@ -12,8 +12,8 @@ namespace blixard::state {
 
 /// Prevents privilege escalation through a token that its creator may have kept. Returns an error
 /// if the user has a token that was created by someone else who lacks the role being granted.
-[[nodiscard]] std::optional<error> why_not_with_its_tokens(const machine::tables& t,
-                                                           const pb::AccessSet& grant,
-                                                           std::int64_t now_ms);
+[[nodiscard]] std::optional<error> validate_grant_against_tokens(const machine::tables& t,
+                                                                 const pb::AccessSet& grant,
+                                                                 std::int64_t now_ms);
 
 }  // namespace blixard::state

@@ -13,13 +13,13 @@ namespace {
 
 using sample = std::optional<std::int64_t>;
 
-sample good_at(const pb::Cover& row) {
+sample last_success_seconds(const pb::Cover& row) {
   return row.good_id() != 0 ? sample{row.good_ms() / 1000} : std::nullopt;
 }
 
 sample missing_since(const pb::Cover& row) {
   if (row.late_ms() == 0 && (!row.has_failure() || row.owed())) return std::nullopt;
-  return good_at(row).value_or(row.since_ms() / 1000);
+  return last_success_seconds(row).value_or(row.since_ms() / 1000);
 }
 
 sample test_passed(const pb::Cover& row) {
@@ -32,7 +32,7 @@ struct backup_family {
   std::string_view help;
 };
 constexpr std::array backup_families{
-    backup_family{"blixard_vm_backup_good_timestamp_seconds", good_at,
+    backup_family{"blixard_vm_backup_good_timestamp_seconds", last_success_seconds,
                   "Time of the VM's last successful backup."},
     backup_family{"blixard_vm_backup_missing_since_timestamp_seconds", missing_since,
                   "Time since which the VM has had no successful backup. Present only if the "

@@ -21,18 +21,20 @@
 namespace blixard::state {
 
 /// Returns true if some node could take another replica of the disk.
-[[nodiscard]] bool can_get_a_copy(const inventory& in, const pb::NamedDisk& disk);
+[[nodiscard]] bool can_add_detached_replica(const inventory& in, const pb::NamedDisk& disk);
 
 /// Returns the next replica change that the leader should propose, or nullopt if none is needed or
 /// no node is available. `vm` is the VM that the disk is waiting for (NamedDisk.waits_for), or
 /// null; the disk needs a replica on every node where that VM has an in-sync one. `stays_away`
 /// returns true for a node that has been down for so long that its replicas are replaced.
-[[nodiscard]] std::optional<pb::CopyPlace> detached_copies_wanted(
+[[nodiscard]] std::optional<pb::CopyPlace> next_detached_replica_change(
     const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
     const std::function<bool(node_id)>& stays_away);
 
 /// These apply pb::CopyPlace and pb::CopiesChange to a detached disk.
-void place_detached_copy(const at_work& w, const pb::CopyPlace& request, pb::Answer& answer);
-void change_detached_copy(const at_work& w, const pb::CopiesChange& change, pb::Answer& answer);
+void place_detached_replica(const command_context& w, const pb::CopyPlace& request,
+                            pb::Answer& answer);
+void change_detached_replica(const command_context& w, const pb::CopiesChange& change,
+                             pb::Answer& answer);
 
 }  // namespace blixard::state

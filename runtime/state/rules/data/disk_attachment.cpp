@@ -21,31 +21,31 @@ namespace {
 
 /// Gives the disk a replica on each of `nodes`, and marks those that are not in `good` as out of
 /// date.
-void put_copies(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
-                const std::vector<std::uint64_t>& good, std::uint64_t generation,
-                std::int64_t now_ms) {
-  const disk_copies before = disk.copies();
+void set_replica_nodes(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
+                       const std::vector<std::uint64_t>& good, std::uint64_t generation,
+                       std::int64_t now_ms) {
+  const disk_replicas before = disk.copies();
   disk.clear_copies();
   for (const auto node : nodes) {
-    auto& copy = *disk.add_copies();
-    if (const auto* old = copy_on(before, node_id{node}); old != nullptr) copy = *old;
-    copy.set_node(node);
+    auto& replica = *disk.add_copies();
+    if (const auto* old = replica_on(before, node_id{node}); old != nullptr) replica = *old;
+    replica.set_node(node);
     if (std::ranges::find(good, node) != good.end()) continue;
-    copy.set_state(pb::Disk::COPY_OUT);
-    copy.set_since_ms(now_ms);
-    copy.clear_stamp();  // the replica is useless without the other disks
-    copy.set_placed(generation);
+    replica.set_state(pb::Disk::COPY_OUT);
+    replica.set_since_ms(now_ms);
+    replica.clear_stamp();  // the replica is useless without the other disks
+    replica.set_placed(generation);
   }
 }
 
 /// Gives the VM's disks and `disk` the same replica nodes and states. A node that lacks any of the
 /// disks is resynchronised once the VM runs. Returns false if no node has all of them in sync.
-bool agree_on_copies(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
+bool align_replicas(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
   if (vm.disks().empty()) return true;
-  const disk_copies vm_replicas = vm.disks(0).copies();
-  const disk_copies added_replicas = disk.copies();
-  const auto as_new = [](const disk_copies& all) {  // a new disk is empty, so equal on all nodes
-    disk_copies out = all;
+  const disk_replicas vm_replicas = vm.disks(0).copies();
+  const disk_replicas added_replicas = disk.copies();
+  const auto as_new = [](const disk_replicas& all) {  // a new disk is empty, so equal on all nodes
+    disk_replicas out = all;
     for (auto& c : out) c.clear_stamp();
     return out;
   };
@@ -63,14 +63,14 @@ bool agree_on_copies(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
     for (const auto& c : *all) {
       if (std::ranges::find(nodes, c.node()) != nodes.end()) continue;
       nodes.push_back(c.node());
-      if (is_good_on(vm_replicas, node_id{c.node()}) &&
-          is_good_on(added_replicas, node_id{c.node()}))
+      if (is_in_sync_on(vm_replicas, node_id{c.node()}) &&
+          is_in_sync_on(added_replicas, node_id{c.node()}))
         good.push_back(c.node());
     }
   if (good.empty()) return false;
   for (auto& one : *vm.mutable_disks())
-    put_copies(one, nodes, good, vm.copies_generation(), now_ms);
-  put_copies(disk, nodes, good, vm.copies_generation(), now_ms);
+    set_replica_nodes(one, nodes, good, vm.copies_generation(), now_ms);
+  set_replica_nodes(disk, nodes, good, vm.copies_generation(), now_ms);
   return true;
 }
 
@@ -79,30 +79,31 @@ bool agree_on_copies(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
 int index_of_disk(const pb::Vm& vm, std::string_view name) {
   for (int i = 0; i < vm.disks_size(); ++i) {
     const auto& disk = vm.disks(i);
-    const auto& its = disk.name().empty() ? vm.spec().name() : disk.name();
-    if (disk.image().empty() && its == name) return i;
+    const auto& disk_name = disk.name().empty() ? vm.spec().name() : disk.name();
+    if (disk.image().empty() && disk_name == name) return i;
   }
   return -1;
 }
 
 bool may_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
-  const auto& there = disk.disk().copies();
+  const auto& replicas = disk.disk().copies();
   if (disk.doubted()) return false;  // the newest replica is found only at a VM start
-  if (there.empty()) return true;
-  if (vm.disks().empty()) return vm.node() == 0 || is_good_on(there, node_id{vm.node()});
+  if (replicas.empty()) return true;
+  if (vm.disks().empty()) return vm.node() == 0 || is_in_sync_on(replicas, node_id{vm.node()});
   const auto& own = vm.disks(0).copies();
-  const auto goods = std::count_if(own.begin(), own.end(), is_good);
+  const auto in_sync_count = std::count_if(own.begin(), own.end(), is_in_sync);
   // After an unclean stop, the replicas of the disk may differ.
-  return (!disk.open() || goods <= 1) && std::all_of(own.begin(), own.end(), [&](const auto& c) {
-           return !is_good(c) || is_good_on(there, node_id{c.node()});
+  return (!disk.open() || in_sync_count <= 1) &&
+         std::all_of(own.begin(), own.end(), [&](const auto& c) {
+           return !is_in_sync(c) || is_in_sync_on(replicas, node_id{c.node()});
          });
 }
 
 bool is_due_to_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
   const auto& joining = vm.joining();
-  const bool is_told =
+  const bool is_announced =
       std::find(joining.begin(), joining.end(), disk.disk().name()) != joining.end();
-  return !is_told && may_join(vm, disk);
+  return !is_announced && may_join(vm, disk);
 }
 
 bool is_fully_stopped(const pb::Vm& vm) noexcept {
@@ -113,23 +114,23 @@ bool is_fully_stopped(const pb::Vm& vm) noexcept {
 bool join(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) {
   pb::Disk disk = from.disk();
   vm.set_copies_generation(std::max(vm.copies_generation(), from.generation()) + 1);
-  if (!agree_on_copies(vm, disk, now_ms)) return false;
+  if (!align_replicas(vm, disk, now_ms)) return false;
   auto& spec = *vm.mutable_spec();
   spec.set_attached_bytes(spec.attached_bytes() + disk.bytes());
   if (spec.copies() == 0) {
-    const auto usual = usual_copies(spec);
+    const auto usual = default_replica_count(spec);
     spec.set_copies(usual == 1 || from.copies() == 0 ? usual : from.copies());
   }
   vm.set_disks_open(vm.disks_open() || from.open());
   *vm.add_disks() = std::move(disk);
-  if (from.doubted()) doubt_copies(vm, vm.copies_generation());
+  if (from.doubted()) mark_replicas_uncertain(vm, vm.copies_generation());
   return true;
 }
 
-pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int place, std::int64_t now_ms) {
+pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms) {
   pb::NamedDisk out;
   auto& disk = *out.mutable_disk();
-  disk = vm.disks(place);
+  disk = vm.disks(index);
   auto& spec = *vm.mutable_spec();
   if (disk.name().empty()) {
     disk.set_name(spec.name());
@@ -140,16 +141,16 @@ pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int place, std::int64_t now_ms) {
   out.set_key(disk_key(spec.tenant(), disk.name()));
   out.set_generation(vm.copies_generation());
   out.set_open(vm.disks_open());
-  out.set_doubted(is_unsure_of_copies(vm) && disk.copies_size() > 1);
+  out.set_doubted(is_newest_replica_unknown(vm) && disk.copies_size() > 1);
   out.set_since_ms(now_ms);
   out.set_copies(spec.copies());
   disk.clear_leaving();
-  vm.mutable_disks()->DeleteSubrange(place, 1);
+  vm.mutable_disks()->DeleteSubrange(index, 1);
   if (vm.disks().empty()) vm.clear_disks_open();
   return out;
 }
 
-void refit(const at_work& w, pb::Vm& vm) {
+void refit(const command_context& w, pb::Vm& vm) {
   auto& all = w.vms_and_nodes;
   for (int i = vm.disks_size(); i-- > 0;) {
     if (!vm.disks(i).leaving()) continue;
@@ -171,11 +172,11 @@ void refit(const at_work& w, pb::Vm& vm) {
   }
   if (vm.disks().empty() || vm.node() == 0) return;
   settle(vm);
-  add_copies(all.inventory(), vm, w.time_ms);
+  add_replicas(all.inventory(), vm, w.time_ms);
   for (const auto& c : vm.disks(0).copies()) withdraw_removals(all, vm, node_id{c.node()});
 }
 
-void release_waiting(fleet& all, const pb::Vm& vm) {
+void release_waiting_disks(fleet& all, const pb::Vm& vm) {
   for (const auto& name : vm.joining()) {
     const auto* disk = all.detached_disks().find(disk_key(vm.spec().tenant(), name));
     if (disk == nullptr || disk->waits_for() != vm.spec().name()) continue;

@@ -17,7 +17,7 @@
 
 namespace blixard::state {
 
-struct at_work;
+struct command_context;
 
 /// Returns the index of the named disk in Vm.disks, or -1. A --disk-image file has no name and is
 /// never found.
@@ -43,9 +43,9 @@ struct at_work;
 [[nodiscard]] pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms);
 
 /// Completes the pending attachments and detachments. The guest must not be writing to its disks.
-void refit(const at_work& w, pb::Vm& vm);
+void refit(const command_context& w, pb::Vm& vm);
 
 /// Cancels the pending attachments of a deleted VM. The disks stay detached.
-void release_waiting(fleet& all, const pb::Vm& vm);
+void release_waiting_disks(fleet& all, const pb::Vm& vm);
 
 }  // namespace blixard::state

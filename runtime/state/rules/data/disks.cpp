@@ -35,13 +35,13 @@ std::string disk_label(std::string_view name) { return "disk " + quote(name); }
 std::string nodes_text(const replica_field& all) {
   std::string out;
   for (const auto& c : all)
-    if (is_good(c)) out += (out.empty() ? "node " : ", ") + std::to_string(c.node());
+    if (is_in_sync(c)) out += (out.empty() ? "node " : ", ") + std::to_string(c.node());
   return out.empty() ? "no node" : out;
 }
 
-class disk_commands : at_work {
+class disk_commands : command_context {
  public:
-  explicit disk_commands(const at_work& w) : at_work(w) {}
+  explicit disk_commands(const command_context& w) : command_context(w) {}
 
   void create(const pb::DiskCreate& request, pb::Answer& answer);
   void attach(const pb::DiskAttach& request, pb::Answer& answer);
@@ -50,15 +50,15 @@ class disk_commands : at_work {
   void remove(const pb::DiskRef& request, pb::Answer& answer);
 
  private:
-  void attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
-  void attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
-  void cancel_detach(const pb::Vm& vm, int place, pb::Answer& answer);
+  void attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
+  void attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
+  void cancel_detach(const pb::Vm& vm, int index, pb::Answer& answer);
   void set_limits(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
                   pb::Answer& answer);
-  void stop_waiting(const pb::NamedDisk& disk, pb::Answer& answer);
-  [[nodiscard]] bool is_sure(const pb::Vm& vm, pb::Answer& answer) const;
-  [[nodiscard]] bool have_room(const replica_field& replicas, std::uint64_t bytes,
-                               pb::Answer& answer) const;
+  void cancel_attach(const pb::NamedDisk& disk, pb::Answer& answer);
+  [[nodiscard]] bool check_newest_replica_known(const pb::Vm& vm, pb::Answer& answer) const;
+  [[nodiscard]] bool check_disk_capacity(const replica_field& replicas, std::uint64_t bytes,
+                                         pb::Answer& answer) const;
   void show(const pb::NamedDisk& disk, pb::Answer& answer) const {
     *answer.mutable_disks()->add_items() = disk;
   }
@@ -71,7 +71,7 @@ void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Ans
 }
 
 /// Returns the hint for a caller who needs a disk that is attached to `user`.
-std::string detach_hint(const at_work& w, const pb::Vm& user, const std::string& disk) {
+std::string detach_hint(const command_context& w, const pb::Vm& user, const std::string& disk) {
   std::string detach = "`disk detach " + disk + "` first";
   if (!user.disks(index_of_disk(user, disk)).leaving()) return detach;
   return w.worded(
@@ -83,10 +83,10 @@ std::string detach_hint(const at_work& w, const pb::Vm& user, const std::string&
 
 /// Starts a new replica generation, which invalidates any disk change that the VM's node has begun
 /// on the basis of the old list of disks.
-void wants_others(pb::Vm& vm) { vm.set_copies_generation(vm.copies_generation() + 1); }
+void invalidate_disk_changes(pb::Vm& vm) { vm.set_copies_generation(vm.copies_generation() + 1); }
 
-bool disk_commands::is_sure(const pb::Vm& vm, pb::Answer& answer) const {
-  if (!is_unsure_of_copies(vm)) return true;
+bool disk_commands::check_newest_replica_known(const pb::Vm& vm, pb::Answer& answer) const {
+  if (!is_newest_replica_unknown(vm)) return true;
   refuse(
       answer, errc::invalid_state,
       worded("the newest replica of the disks of " + vm_label(vm) +
@@ -97,8 +97,8 @@ bool disk_commands::is_sure(const pb::Vm& vm, pb::Answer& answer) const {
 }
 
 /// Checks that each node with a replica has `bytes` of free capacity, for a new or growing disk.
-bool disk_commands::have_room(const replica_field& replicas, std::uint64_t bytes,
-                              pb::Answer& answer) const {
+bool disk_commands::check_disk_capacity(const replica_field& replicas, std::uint64_t bytes,
+                                        pb::Answer& answer) const {
   for (const auto& c : replicas) {
     const auto* n = vms_and_nodes.inventory().find(node_id{c.node()});
     if (n == nullptr || n->capacity.disk_bytes == 0 ||
@@ -124,10 +124,10 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
     return refuse(answer, errc::invalid_argument,
                   worded("the size of a disk must be 1 byte to ", "a disk has 1 byte to ") +
                       size_text(spec_limits::disk_max));
-  if (request.copies() > copies_max)
+  if (request.copies() > replicas_max)
     return refuse(answer, errc::invalid_argument,
                   worded("--replicas is ", "copies is ") + std::to_string(request.copies()) +
-                      ", at most " + std::to_string(copies_max));
+                      ", at most " + std::to_string(replicas_max));
   if (!is_disk_name_free(vms_and_nodes, tenant, name, answer)) return;
   if (vms_and_nodes.detached_disks().items().size() >= detached_disks_max)
     return refuse(answer, errc::quota_exceeded,
@@ -138,9 +138,9 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
   disk.set_since_ms(time_ms);
   disk.mutable_disk()->set_name(name);
   disk.mutable_disk()->set_bytes(request.bytes());
-  disk.mutable_disk()->set_id(made_disk_id(applied, time_ms, disk.key()));
+  disk.mutable_disk()->set_id(derive_disk_id(applied, time_ms, disk.key()));
   disk.set_copies(request.copies());
-  if (!tables.has_room(disk.ByteSizeLong(), answer) ||
+  if (!tables.has_capacity(disk.ByteSizeLong(), answer) ||
       !all_admit(*this, {tenant, 0, {0, 0, request.bytes()}}, answer))
     return;
   show(disk, answer);
@@ -154,9 +154,9 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
   if (found == nullptr) {
     const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
     if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
-    if (const int place = index_of_disk(*user, request.name());
-        user == vm && user->disks(place).leaving())
-      return cancel_detach(*user, place, answer);
+    if (const int index = index_of_disk(*user, request.name());
+        user == vm && user->disks(index).leaving())
+      return cancel_detach(*user, index, answer);
     return refuse(answer, errc::invalid_state,
                   vm_label(*user) + " has " + disk_label(request.name()),
                   detach_hint(*this, *user, request.name()));
@@ -168,8 +168,8 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
                       worded(" is being attached to VM ", " is to go to VM ") +
                       quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
-  if (!is_no_test(*vm, answer) || !is_sure(*vm, answer) || !has_real_disks(*vm, answer) ||
-      !has_no_saved_memory(*vm, answer))
+  if (!check_not_test_vm(*vm, answer) || !check_newest_replica_known(*vm, answer) ||
+      !has_real_disks(*vm, answer) || !check_no_saved_memory(*vm, answer))
     return;
   if (found->doubted() && (!vm->disks().empty() || !is_fully_stopped(*vm)))
     return refuse(answer, errc::invalid_state,
@@ -184,12 +184,12 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
                   vm_label(*vm) + " has " + std::to_string(vm_disks_max) +
                       worded(" disks, the maximum", " disks, the most"));
   const auto disk = *found;  // copied, because the table entry is about to change
-  is_fully_stopped(*vm) ? attach_at_rest(disk, *vm, answer)
-                        : attach_while_it_runs(disk, *vm, answer);
+  is_fully_stopped(*vm) ? attach_to_stopped_vm(disk, *vm, answer)
+                        : attach_to_running_vm(disk, *vm, answer);
 }
 
-void disk_commands::attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm,
-                                   pb::Answer& answer) {
+void disk_commands::attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm& vm,
+                                         pb::Answer& answer) {
   const auto& name = disk.disk().name();
   pb::Vm next = vm;
   if (next.disks().empty() && next.node() != 0) {  // the VM will be placed where the disk is
@@ -205,7 +205,7 @@ void disk_commands::attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm,
                       worded("` first: the disk is then replicated to the node where the VM runs",
                              "` first: then it is copied to where that runs"));
   const bool is_new = disk.disk().copies().empty();
-  if (is_new && !have_room(next.disks(0).copies(), disk.disk().bytes(), answer)) return;
+  if (is_new && !check_disk_capacity(next.disks(0).copies(), disk.disk().bytes(), answer)) return;
   next.set_generation(vm.generation() + 1);
   note(next, now(), make_reason(reason::GOT_DISK, {}, {name}));
   // Cancel any pending deletion of the disk's files on these nodes.
@@ -218,7 +218,7 @@ void disk_commands::attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm,
 
 /// Also handles a repeated request, since the disk's replicas may have reached the VM's nodes
 /// since.
-void disk_commands::attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm& vm,
+void disk_commands::attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm& vm,
                                          pb::Answer& answer) {
   const auto& name = disk.disk().name();
   if (!disk.disk().base().empty() && disk.disk().format().empty())
@@ -229,41 +229,41 @@ void disk_commands::attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm
                    " begins as an image, which is copied when its VM starts"),
         "`vm stop " + vm.spec().name() + "` first");
   if (disk.disk().copies().empty() && !vm.disks().empty() &&
-      !have_room(vm.disks(0).copies(), disk.disk().bytes(), answer))
+      !check_disk_capacity(vm.disks(0).copies(), disk.disk().bytes(), answer))
     return;
   pb::Vm next = vm;
   if (disk.waits_for().empty()) {
-    auto waits = disk;
-    waits.set_waits_for(vm.spec().name());
-    vms_and_nodes.put_disk(std::move(waits));
+    auto waiting = disk;
+    waiting.set_waits_for(vm.spec().name());
+    vms_and_nodes.put_disk(std::move(waiting));
     note(next, now(), make_reason(reason::IS_TO_GET_DISK, {}, {name}));
   }
   const auto& joining = vm.joining();
   if (may_join(vm, disk) && std::find(joining.begin(), joining.end(), name) == joining.end()) {
     next.add_joining(name);
-    wants_others(next);
+    invalidate_disk_changes(next);
   }
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
 }
 
 /// Cancels a detachment that has not completed yet.
-void disk_commands::cancel_detach(const pb::Vm& vm, int place, pb::Answer& answer) {
+void disk_commands::cancel_detach(const pb::Vm& vm, int index, pb::Answer& answer) {
   pb::Vm next = vm;
-  next.mutable_disks(place)->clear_leaving();
-  wants_others(next);
+  next.mutable_disks(index)->clear_leaving();
+  invalidate_disk_changes(next);
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
 }
 
-void disk_commands::stop_waiting(const pb::NamedDisk& disk, pb::Answer& answer) {
+void disk_commands::cancel_attach(const pb::NamedDisk& disk, pb::Answer& answer) {
   auto next = disk;
   const std::string tenant = tenant_of_disk(disk);
   if (const auto vm = vms_and_nodes.vm(tenant, disk.waits_for())) {
     pb::Vm without = *vm;
     auto& joining = *without.mutable_joining();
     joining.erase(std::remove(joining.begin(), joining.end(), disk.disk().name()), joining.end());
-    wants_others(without);
+    invalidate_disk_changes(without);
     if (joining.size() != vm->joining_size()) vms_and_nodes.put_vm(std::move(without));
   }
   next.clear_waits_for();
@@ -278,14 +278,15 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
     const auto* detached = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
     if (detached == nullptr) return refuse_unknown_disk(tenant, request.name(), answer);
     return detached->waits_for().empty() ? show(*detached, answer)
-                                         : stop_waiting(*detached, answer);
+                                         : cancel_attach(*detached, answer);
   }
-  if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer) || !has_no_saved_memory(*vm, answer))
+  if (!check_newest_replica_known(*vm, answer) || !has_real_disks(*vm, answer) ||
+      !check_no_saved_memory(*vm, answer))
     return;
-  const int place = index_of_disk(*vm, request.name());
+  const int index = index_of_disk(*vm, request.name());
   pb::Vm next = *vm;
   if (is_fully_stopped(*vm)) {
-    auto disk = remove_disk_from_vm(next, place, time_ms);
+    auto disk = remove_disk_from_vm(next, index, time_ms);
     next.set_generation(vm->generation() + 1);
     note(next, now(), make_reason(reason::GAVE_DISK, {}, {request.name()}));
     vms_and_nodes.put_vm(std::move(next));
@@ -298,19 +299,19 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
         vm_label(*vm) + " is being deleted" +
             (vm->keep_disks() ? worded(", and its disks will be kept", ", and leaves its disks")
                               : " with its disks"));
-  if (vm->disks(place).name().empty())
+  if (vm->disks(index).name().empty())
     return refuse(
         answer, errc::invalid_state,
         vm_label(*vm) + " is " + std::string{phase_name(vm->phase())} +
             worded(": the disk that it was created with can only be detached while it is stopped",
                    ", and keeps the disk that it was created with while it is"),
         "`vm stop " + vm->spec().name() + "` first");
-  if (!vm->disks(place).leaving()) {
-    next.mutable_disks(place)->set_leaving(true);
-    wants_others(next);
+  if (!vm->disks(index).leaving()) {
+    next.mutable_disks(index)->set_leaving(true);
+    invalidate_disk_changes(next);
     note(next, now(), make_reason(reason::IS_TO_GIVE_DISK, {}, {request.name()}));
   }
-  show(as_named(next, place), answer);
+  show(as_named(next, index), answer);
   vms_and_nodes.put_vm(std::move(next));
 }
 
@@ -335,25 +336,25 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const auto* found = vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
   if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
-  const int place = vm ? index_of_disk(*vm, request.name()) : 0;
+  const int index = vm ? index_of_disk(*vm, request.name()) : 0;
   if (level() >= devices_level && request.has_io() && request.bytes() == 0)
-    return set_limits(request, vm ? as_named(*vm, place) : *found, vm.get(), answer);
-  if (vm && !has_no_saved_memory(*vm, answer)) return;
-  const pb::Disk& old = vm ? vm->disks(place) : found->disk();
+    return set_limits(request, vm ? as_named(*vm, index) : *found, vm.get(), answer);
+  if (vm && !check_no_saved_memory(*vm, answer)) return;
+  const pb::Disk& old = vm ? vm->disks(index) : found->disk();
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,
                   disk_label(request.name()) + " has " + size_text(old.bytes()) +
                       ": it can only grow, to " + size_text(spec_limits::disk_max) + " at most");
   const auto more = request.bytes() - old.bytes();
-  if (!have_room(old.copies(), more, answer) ||
+  if (!check_disk_capacity(old.copies(), more, answer) ||
       !all_admit(*this, {tenant, 0, {0, 0, more}}, answer))
     return;
-  pb::NamedDisk shown = found != nullptr ? *found : as_named(*vm, place);
+  pb::NamedDisk shown = found != nullptr ? *found : as_named(*vm, index);
   shown.mutable_disk()->set_bytes(request.bytes());
   show(shown, answer);
   if (!vm) return vms_and_nodes.put_disk(std::move(shown));
   pb::Vm next = *vm;
-  next.mutable_disks(place)->set_bytes(request.bytes());
+  next.mutable_disks(index)->set_bytes(request.bytes());
   auto& spec = *next.mutable_spec();
   if (old.name().empty())
     spec.set_disk_bytes(request.bytes());
@@ -370,10 +371,10 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
   if (found == nullptr) {
     const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
     if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
-    return refuse(answer, errc::invalid_state,
-                  vm_label(*user) + " has " + disk_label(request.name()),
-                  detach_hint(*this, *user, request.name()) +
-                      (level() < attached_stay_level ? "; deleting the VM deletes its disks" : ""));
+    return refuse(
+        answer, errc::invalid_state, vm_label(*user) + " has " + disk_label(request.name()),
+        detach_hint(*this, *user, request.name()) +
+            (level() < keep_attached_disks_level ? "; deleting the VM deletes its disks" : ""));
   }
   if (!found->waits_for().empty())
     return refuse(answer, errc::invalid_state,
@@ -410,9 +411,9 @@ std::string disk_key(std::string_view tenant, std::string_view name) {
   return (out += '/') += name;
 }
 
-pb::NamedDisk as_named(const pb::Vm& vm, int place) {
+pb::NamedDisk as_named(const pb::Vm& vm, int index) {
   pb::NamedDisk out;
-  *out.mutable_disk() = vm.disks(place);
+  *out.mutable_disk() = vm.disks(index);
   if (out.disk().name().empty()) out.mutable_disk()->set_name(vm.spec().name());
   out.set_key(disk_key(vm.spec().tenant(), out.disk().name()));
   out.set_vm(vm.spec().name());
@@ -446,18 +447,19 @@ void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms) {
     if (outlives(vm, vm.disks(i))) all.put_disk(remove_disk_from_vm(rest, i, now_ms));
 }
 
-void forget_detached_copies(fleet& all, node_id node, std::int64_t now_ms) {
-  std::vector<pb::NamedDisk> there;
+void invalidate_detached_replicas(fleet& all, node_id node, std::int64_t now_ms) {
+  std::vector<pb::NamedDisk> affected;
   all.detached_disks().items().for_each([&](const disk_table::item& i) {
     const auto& known = i.message->disk().copies();
     const bool other = std::any_of(known.begin(), known.end(), [&](const auto& c) {
-      return is_good(c) && c.node() != node.value();
+      return is_in_sync(c) && c.node() != node.value();
     });
     // Skip a disk whose newest replica is unknown: the node may have lost its log but kept the disk
     // file, and that file may be the newest.
-    if (other && is_good_on(known, node) && !i.message->doubted()) there.push_back(*i.message);
+    if (other && is_in_sync_on(known, node) && !i.message->doubted())
+      affected.push_back(*i.message);
   });
-  for (auto& disk : there) {
+  for (auto& disk : affected) {
     for (auto& c : *disk.mutable_disk()->mutable_copies()) {
       if (c.node() != node.value()) continue;
       c.set_state(pb::Disk::COPY_OUT);
@@ -472,16 +474,16 @@ const rule_set& disk_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set disks{
-      .commands = {{c::kDiskCreateFieldNumber, 1, proposer::client, room::asked,
-                    needs::its_operator, run<&c::disk_create, &disk_commands::create>},
-                   {c::kDiskAttachFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::disk_attach, &disk_commands::attach>},
-                   {c::kDiskDetachFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::disk_detach, &disk_commands::detach>},
-                   {c::kDiskSetFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::disk_set, &disk_commands::set>},
-                   {c::kDiskDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::disk_delete, &disk_commands::remove>}},
+      .commands = {{c::kDiskCreateFieldNumber, 1, proposer::client, size_check::asked,
+                    needs::tenant_operator, run<&c::disk_create, &disk_commands::create>},
+                   {c::kDiskAttachFieldNumber, 1, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::disk_attach, &disk_commands::attach>},
+                   {c::kDiskDetachFieldNumber, 1, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::disk_detach, &disk_commands::detach>},
+                   {c::kDiskSetFieldNumber, 1, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::disk_set, &disk_commands::set>},
+                   {c::kDiskDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::disk_delete, &disk_commands::remove>}},
       .queries = {{.field = q::kDiskShowFieldNumber,
                    .needs = needs::any_role,
                    .answer = reply_as_seen<&q::disk_show, show_disk>},
@@ -492,7 +494,7 @@ const rule_set& disk_rules() {
                      return std::make_unique<named_listing<disk_table, pb::DiskItems>>(
                          pb::Answer::kDisksFieldNumber, t.vms_and_nodes.detached_disks(),
                          query.disk_list().limit(), query.disk_list().after(),
-                         [caller = options.of_caller](const auto& i) {
+                         [caller = options.caller_permissions](const auto& i) {
                            const std::string_view key = i.message->key();
                            return caller.sees(key.substr(0, key.find('/')))
                                       ? i.message->SerializeAsString()

@@ -24,7 +24,7 @@ namespace blixard::state {
 inline constexpr int vm_disks_max = 16;
 
 /// Returns the VM's disk at `index` in the form that answers use.
-[[nodiscard]] pb::NamedDisk as_named(const pb::Vm& vm, int place);
+[[nodiscard]] pb::NamedDisk as_named(const pb::Vm& vm, int index);
 
 /// Returns false and sets the error in `answer` if the VM is a process, which keeps its data in its
 /// work directory and has no disks.
@@ -37,7 +37,7 @@ inline constexpr int vm_disks_max = 16;
 
 /// Marks the node's replicas of detached disks as out of date, if another node has an in-sync one.
 /// Called when a node comes back with a different data directory.
-void forget_detached_copies(fleet& all, node_id node, std::int64_t now_ms);
+void invalidate_detached_replicas(fleet& all, node_id node, std::int64_t now_ms);
 
 /// Turns the disks that outlive a deleted VM into detached disks.
 void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms);

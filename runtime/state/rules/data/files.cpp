@@ -21,10 +21,10 @@ namespace blixard::state {
 namespace {
 
 /// Returns the node's entry with its names cut to the allowed length.
-pb::KeptFiles kept_of(const pb::KeptFiles& told) {
-  pb::KeptFiles out = told;
-  out.set_vm(bounded(told.vm(), limits::name_max_bytes));
-  out.set_tenant(bounded(told.tenant(), limits::name_max_bytes));
+pb::KeptFiles bounded_kept_files(const pb::KeptFiles& reported) {
+  pb::KeptFiles out = reported;
+  out.set_vm(bounded(reported.vm(), limits::name_max_bytes));
+  out.set_tenant(bounded(reported.tenant(), limits::name_max_bytes));
   return out;
 }
 
@@ -51,19 +51,19 @@ void ask_for_removals(fleet& all, const removal_lists& lists) {
   }
 }
 
-void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals) {
+void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean, removal_lists& removals) {
   auto& all = w.vms_and_nodes;
   all.remove_vm(vm_id{vm.id()});
   if (all.inventory().level == 0) return;
-  note_job_is_gone(w, vm);
+  note_job_deleted(w, vm);
   keep_disks(all, vm, w.time_ms);
-  release_waiting(all, vm);
+  release_waiting_disks(all, vm);
   supersede(w, vm);
   if (vm.has_trashing()) return put_into_trash(w, vm, clean, removals);
   add_removals(vm, clean, removals);
 }
 
-void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean) {
+void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean) {
   removal_lists removals;
   delete_vm(w, vm, clean, removals);
   ask_for_removals(w.vms_and_nodes, removals);
@@ -81,13 +81,13 @@ void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node) {
   auto& removals = *now.mutable_removals();
   removals.erase(std::remove_if(removals.begin(), removals.end(),
                                 [&](const std::string& r) {
-                                  return std::ranges::find(ids, files_of_removal(r)) != ids.end();
+                                  return std::ranges::find(ids, removal_file_id(r)) != ids.end();
                                 }),
                  removals.end());
   if (removals.size() != old->removals_size()) all.put_node(std::move(now));
 }
 
-void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after) {
+void list_abandoned_disks(fleet& all, const pb::Vm& before, const pb::Vm& after) {
   const auto locations = locations_of(after, all.inventory().level);
   for (const auto id : locations_of(before, all.inventory().level)) {
     const auto old = all.node(node_id{id});
@@ -114,9 +114,9 @@ void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after) {
 
 namespace {
 
-class file_commands : at_work {
+class file_commands : command_context {
  public:
-  explicit file_commands(const at_work& w) : at_work(w) {}
+  explicit file_commands(const command_context& w) : command_context(w) {}
 
   void node_files(const pb::NodeFiles& files, pb::Answer& answer);
   void disk_remove(const pb::DiskRemove& request, pb::Answer& answer);
@@ -128,7 +128,7 @@ class file_commands : at_work {
 };
 
 /// Returns true if the node's list of set-aside files is full, so that it may have more.
-bool lists_some(const pb::Node& node) {
+bool has_full_kept_list(const pb::Node& node) {
   return static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max;
 }
 
@@ -145,7 +145,7 @@ void file_commands::node_files(const pb::NodeFiles& files, pb::Answer& answer) {
   for (const auto& one : files.kept())
     if (one.id().size() == uuid_bytes &&
         static_cast<std::size_t>(now.kept_size()) < limits::kept_files_max)
-      *now.add_kept() = kept_of(one);
+      *now.add_kept() = bounded_kept_files(one);
   const std::set<std::string_view> removed(files.removed().begin(), files.removed().end());
   auto& removals = *now.mutable_removals();
   removals.erase(std::remove_if(removals.begin(), removals.end(),
@@ -170,7 +170,7 @@ vm_ptr file_commands::user_of(node_id node, const pb::KeptFiles& files) const {
   if (is_bare_directory && level() >= left_directories_level)
     return vm->node() == node.value() ? vm : nullptr;
   const auto locations = locations_of(*vm, level());
-  const bool used = vm->node() == node.value() || copy_on(*vm, node) != nullptr ||
+  const bool used = vm->node() == node.value() || replica_on(*vm, node) != nullptr ||
                     std::ranges::find(locations, node.value()) != locations.end();
   return used ? vm : nullptr;
 }
@@ -180,7 +180,7 @@ vm_ptr file_commands::user_of(node_id node, const pb::KeptFiles& files) const {
 void file_commands::add_unlisted(const pb::DiskRemove& request, removal_lists& lists,
                                  vm_ptr& user) const {
   const auto node = vms_and_nodes.node(node_id{request.node()});
-  if (!lists.empty() || !node || !lists_some(*node)) return;
+  if (!lists.empty() || !node || !has_full_kept_list(*node)) return;
   pb::KeptFiles files;
   files.set_id(request.id());
   user = user_of(node_id{request.node()}, files);
@@ -198,7 +198,7 @@ void file_commands::refuse_unknown(const pb::DiskRemove& request, pb::Answer& an
                   "see `disk list`");
   std::string full;
   vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
-    if (full.empty() && lists_some(*n.info)) full = to_string(n.id);
+    if (full.empty() && has_full_kept_list(*n.info)) full = to_string(n.id);
   });
   if (full.empty())
     return refuse(answer, errc::not_found, "no node keeps files with the id " + id,
@@ -217,7 +217,7 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
                   "see `disk list`");
   removal_lists lists;
   vm_ptr user;
-  const auto look = [&](const node_usage& n) {
+  const auto scan_node = [&](const node_usage& n) {
     for (const auto& files : n.info->kept()) {
       if (files.id() != request.id()) continue;
       auto& list = lists[n.id];
@@ -228,9 +228,9 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
   };
   const auto& nodes = vms_and_nodes.inventory().nodes;
   if (request.node() == 0)
-    nodes.for_each(look);
+    nodes.for_each(scan_node);
   else if (const auto* n = nodes.find(node_id{request.node()}))
-    look(*n);
+    scan_node(*n);
   if (!user) add_unlisted(request, lists, user);
   if (!user && lists.empty()) user = vms_and_nodes.owner_of(request.id());
   const std::string id = uuid_text(request.id());
@@ -263,9 +263,9 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
 const rule_set& file_rules() {
   using c = pb::Command;
   static const rule_set files{
-      .commands = {{c::kNodeFilesFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::node_files, &file_commands::node_files>},
-                   {c::kDiskRemoveFieldNumber, 1, proposer::client, room::not_needed,
+      .commands = {{c::kNodeFilesFieldNumber, 1, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::node_files, &file_commands::node_files>},
+                   {c::kDiskRemoveFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::operator_of_all, run<&c::disk_remove, &file_commands::disk_remove>}}};
   return files;
 }

@@ -32,12 +32,12 @@ void ask_for_removals(fleet& all, const removal_lists& lists);
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node);
 /// Removes the VM from the VM table. Its files go to the trash (trash.hpp), or are deleted on all
 /// nodes. `clean` is the node that has already deleted its files, if any.
-void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean);
+void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean);
 /// Overload for deleting many VMs. The caller passes `removals` to ask_for_removals() at the end,
 /// so that each node's record is rewritten only once.
-void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals);
+void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean, removal_lists& removals);
 /// Lists the disks that the VM has given up as set-aside files of their nodes, so that they are
 /// shown even though those nodes are down.
-void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after);
+void list_abandoned_disks(fleet& all, const pb::Vm& before, const pb::Vm& after);
 
 }  // namespace blixard::state

@@ -35,13 +35,14 @@ constexpr std::size_t images_max = 10'000;
 constexpr std::size_t hash_bytes = 32;
 constexpr int users_shown_max = 100;
 // After this time, the unused temporary image of a restore counts as abandoned.
-constexpr std::int64_t unused_for_ms = 24 * 3'600'000;
+constexpr std::int64_t abandoned_after_ms = 24 * 3'600'000;
 constexpr double nearly_as_good = 0.1;  // score margin, as a node's free share
 
 const image_table& images(const machine::tables& t) { return std::get<image_table>(t.all); }
 
 /// Returns null if the image does not exist or the caller may not see it.
-const pb::Image* seen(const machine::tables& t, std::string_view name, const permissions& caller) {
+const pb::Image* find_visible_image(const machine::tables& t, std::string_view name,
+                                    const permissions& caller) {
   const auto* image = images(t).find(name);
   return image != nullptr && sees(caller, *image) ? image : nullptr;
 }
@@ -50,7 +51,7 @@ std::string disk_of_clone(const pb::ImageFile& file, std::string_view vm) {
   return file.disk() + "-" + std::string{vm};
 }
 
-std::string disk_name(const at_work& w, const pb::Image& image, const pb::ImageFile& file,
+std::string disk_name(const command_context& w, const pb::Image& image, const pb::ImageFile& file,
                       const pb::VmSpec& vm) {
   auto clone = disk_of_clone(file, vm.name());
   if (!image.passing() || w.level() < restored_level) return clone;
@@ -77,13 +78,13 @@ bool is_known(const pb::ImageFile& file, std::uint64_t node) {
 }
 
 /// Indexes the image's disk files first, then its memory files.
-const pb::ImageFile& file_at(const pb::Image& image, int place) {
-  return place < image.files_size() ? image.files(place)
-                                    : image.memory_files(place - image.files_size());
+const pb::ImageFile& file_at(const pb::Image& image, int index) {
+  return index < image.files_size() ? image.files(index)
+                                    : image.memory_files(index - image.files_size());
 }
-pb::ImageFile& file_at(pb::Image& image, int place) {
-  return place < image.files_size() ? *image.mutable_files(place)
-                                    : *image.mutable_memory_files(place - image.files_size());
+pb::ImageFile& file_at(pb::Image& image, int index) {
+  return index < image.files_size() ? *image.mutable_files(index)
+                                    : *image.mutable_memory_files(index - image.files_size());
 }
 
 /// Returns the VMs that have a disk that has yet to be created from one of the image's files.
@@ -103,7 +104,7 @@ std::set<vm_id> users_of(const fleet& all, const pb::Image& image) {
 
 /// Returns the VMs that were or will be created from the image, or have it in a CD drive. Disks are
 /// matched by hash, because the name in a spec may refer to a deleted image with the same name.
-std::set<vm_id> made_of(const fleet& all, const pb::Image& image) {
+std::set<vm_id> vms_using_image(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
   for (const auto& file : image.files())
     out.merge(std::set<vm_id>{all.by<image_index>().began_as(file.hash())});
@@ -113,23 +114,23 @@ std::set<vm_id> made_of(const fleet& all, const pb::Image& image) {
 
 pb::Image shown(const machine::tables& t, const pb::Image& image, const permissions& caller) {
   pb::Image out = image;
-  for (const auto id : made_of(t.vms_and_nodes, image))
+  for (const auto id : vms_using_image(t.vms_and_nodes, image))
     if (const auto vm = t.vms_and_nodes.vm(id);
         vm && caller.sees(vm->spec().tenant()) && out.used_by_size() < users_shown_max)
       out.add_used_by(vm->spec().tenant() + "/" + vm->spec().name());
   return out;
 }
 
-class image_commands : at_work {
+class image_commands : command_context {
  public:
-  explicit image_commands(const at_work& w) : at_work(w) {}
+  explicit image_commands(const command_context& w) : command_context(w) {}
 
   void add(const pb::ImageAdd& request, pb::Answer& answer);
-  void files(const pb::ImageFiles& told, pb::Answer& answer);
+  void files(const pb::ImageFiles& report, pb::Answer& answer);
   void remove(const std::string& name, pb::Answer& answer);
   void restore(const pb::SnapshotRestore& request, pb::Answer& answer);
   [[nodiscard]] bool is_needed(const pb::Image& image) const {
-    return !waiting_for(vms_and_nodes, image).empty() || !disk_to_begin_as(image).empty();
+    return !waiting_for(vms_and_nodes, image).empty() || !detached_disk_waiting_for(image).empty();
   }
 
  private:
@@ -137,22 +138,22 @@ class image_commands : at_work {
   [[nodiscard]] int count_files(const pb::Image& image) const {
     return image.files_size() + (level() >= warm_level ? image.memory_files_size() : 0);
   }
-  [[nodiscard]] bool is_sound(const pb::Image& image, pb::Answer& answer) const;
+  [[nodiscard]] bool is_valid_image(const pb::Image& image, pb::Answer& answer) const;
   void note_boot(pb::SnapshotSource& source) const;
   [[nodiscard]] bool may_restore(const pb::Vm& vm, const pb::Image& image,
                                  pb::Answer& answer) const;
-  [[nodiscard]] bool has_passed(const pb::Image& image) const;
-  [[nodiscard]] std::string disk_to_begin_as(const pb::Image& image) const;
+  [[nodiscard]] bool is_obsolete_temporary(const pb::Image& image) const;
+  [[nodiscard]] std::string detached_disk_waiting_for(const pb::Image& image) const;
   [[nodiscard]] pb::Image without_shared_files(const pb::Image& image) const;
-  [[nodiscard]] std::string disk_id(const pb::SnapshotRestore& request, int place) const;
+  [[nodiscard]] std::string disk_id(const pb::SnapshotRestore& request, int index) const;
 };
 
-bool image_commands::is_sound(const pb::Image& image, pb::Answer& answer) const {
+bool image_commands::is_valid_image(const pb::Image& image, pb::Answer& answer) const {
   const auto with_vm =
       level() >= named_with_vm_level ? snapshot_name::parse(image.name()) : std::nullopt;
-  const bool is_its_vms = with_vm && with_vm->vm == image.source().vm() &&
-                          with_vm->tenant == tenant_or_default(image.source().tenant());
-  if (!is_dns_label(image.name()) && !is_its_vms) {
+  const bool matches_source_vm = with_vm && with_vm->vm == image.source().vm() &&
+                                 with_vm->tenant == tenant_or_default(image.source().tenant());
+  if (!is_dns_label(image.name()) && !matches_source_vm) {
     refuse(answer, errc::invalid_argument, "image " + quote(image.name()) + name_rule);
     return false;
   }
@@ -160,15 +161,15 @@ bool image_commands::is_sound(const pb::Image& image, pb::Answer& answer) const 
     refuse(answer, errc::invalid_argument, "tenant " + quote(image.tenant()) + name_rule);
     return false;
   }
-  const bool sound = image.files_size() > 0 && image.files_size() <= vm_disks_max &&
-                     std::ranges::all_of(image.files(), [](const pb::ImageFile& f) {
-                       return f.hash().size() == hash_bytes && f.disk_bytes() != 0 &&
-                              f.disk_bytes() <= spec_limits::disk_max &&
-                              std::ranges::find(formats, f.format()) != formats.end();
-                     });
-  if (!sound)
+  const bool is_valid = image.files_size() > 0 && image.files_size() <= vm_disks_max &&
+                        std::ranges::all_of(image.files(), [](const pb::ImageFile& f) {
+                          return f.hash().size() == hash_bytes && f.disk_bytes() != 0 &&
+                                 f.disk_bytes() <= spec_limits::disk_max &&
+                                 std::ranges::find(formats, f.format()) != formats.end();
+                        });
+  if (!is_valid)
     refuse(answer, errc::invalid_argument, label(image) + " has no files, or unusable ones");
-  return sound;
+  return is_valid;
 }
 
 /// Records the source VM's boot settings that are not on its disks, so that a clone boots the same
@@ -188,17 +189,17 @@ void image_commands::note_boot(pb::SnapshotSource& source) const {
 void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   pb::Image image = request.image();
   image.clear_used_by();
-  if (!is_sound(image, answer)) return;
+  if (!is_valid_image(image, answer)) return;
   const auto* old = table().find(image.name());
   const auto same = [](const pb::ImageFile& a, const pb::ImageFile& b) {
     return a.hash() == b.hash() && a.disk() == b.disk();
   };
-  const bool is_anothers =
+  const bool has_other_tenant =
       old != nullptr && level() >= permissions_level && tenant_of(*old) != tenant_of(image);
   const bool has_other_memory =
       old != nullptr && level() >= warm_level &&
       !std::ranges::equal(old->memory_files(), image.memory_files(), same);
-  if (is_anothers || has_other_memory ||
+  if (has_other_tenant || has_other_memory ||
       (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
     return refuse(answer, errc::already_exists, "there is an " + label(*old),
                   "choose another name, or `image delete " + image.name() + "` first");
@@ -211,10 +212,10 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
     return refuse(answer, errc::quota_exceeded,
                   "there are " + std::to_string(images_max) +
                       worded(" images, the maximum", " images, the most"));
-  if (!tables.has_room(image.ByteSizeLong(), answer)) return;
+  if (!tables.has_capacity(image.ByteSizeLong(), answer)) return;
   image.set_created_ms(time_ms);
   image.set_created_index(applied.value());
-  if (level() >= own_system_level && image.has_source()) note_boot(*image.mutable_source());
+  if (level() >= boot_own_image_level && image.has_source()) note_boot(*image.mutable_source());
   for (int f = 0; f < count_files(image); ++f) {
     auto& file = file_at(image, f);
     file.clear_nodes();
@@ -226,52 +227,52 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
 }
 
 /// Applies a node's report of the files that it has and has lost to every image that uses them.
-void image_commands::files(const pb::ImageFiles& told, pb::Answer& answer) {
-  const auto node = vms_and_nodes.node(node_id{told.node()});
-  if (!node || node->incarnation() != told.incarnation())
+void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
+  const auto node = vms_and_nodes.node(node_id{report.node()});
+  if (!node || node->incarnation() != report.incarnation())
     return refuse(answer, errc::conflict,
-                  "node " + std::to_string(told.node()) +
+                  "node " + std::to_string(report.node()) +
                       worded(" is not registered with that incarnation",
                              " is not there as that incarnation"));
-  const std::set<std::string_view> here(told.here().begin(), told.here().end());
-  const std::set<std::string_view> gone(told.gone().begin(), told.gone().end());
+  const std::set<std::string_view> here(report.here().begin(), report.here().end());
+  const std::set<std::string_view> gone(report.gone().begin(), report.gone().end());
   std::vector<pb::Image> changed;
   table().items().for_each([&](const image_table::item& i) {
     pb::Image now;
     for (int f = 0; f < count_files(*i.message); ++f) {
       const auto& file = file_at(*i.message, f);
-      const bool is_new = here.contains(file.hash()) && !is_known(file, told.node());
-      const bool is_lost = gone.contains(file.hash()) && is_known(file, told.node());
+      const bool is_new = here.contains(file.hash()) && !is_known(file, report.node());
+      const bool is_lost = gone.contains(file.hash()) && is_known(file, report.node());
       if (!is_new && !is_lost) continue;
       if (now.name().empty()) now = *i.message;
       auto& nodes = *file_at(now, f).mutable_nodes();
       if (is_new)
-        nodes.Add(told.node());
+        nodes.Add(report.node());
       else
-        nodes.erase(std::remove(nodes.begin(), nodes.end(), told.node()), nodes.end());
+        nodes.erase(std::remove(nodes.begin(), nodes.end(), report.node()), nodes.end());
     }
     if (!now.name().empty()) changed.push_back(std::move(now));
   });
   for (auto& image : changed) table().put(std::move(image));
-  for (const auto& name : told.passing())
-    if (const auto* image = table().find(name); image != nullptr && has_passed(*image))
+  for (const auto& name : report.passing())
+    if (const auto* image = table().find(name); image != nullptr && is_obsolete_temporary(*image))
       table().erase(name);
   answer.mutable_done();
 }
 
 /// Returns true if the temporary image of a restore can be deleted: its disks have been written to,
 /// or no VM was created from it in time.
-bool image_commands::has_passed(const pb::Image& image) const {
+bool image_commands::is_obsolete_temporary(const pb::Image& image) const {
   if (!image.passing() || !waiting_for(vms_and_nodes, image).empty() ||
-      !disk_to_begin_as(image).empty())
+      !detached_disk_waiting_for(image).empty())
     return false;
   // Ignore VMs that an earlier restore of the same backup created.
-  const auto is_its = [&](vm_id id) {
+  const auto is_newer = [&](vm_id id) {
     return vms_and_nodes.vm(id)->created_index() > image.created_index();
   };
-  return time_ms - image.created_ms() > unused_for_ms ||
+  return time_ms - image.created_ms() > abandoned_after_ms ||
          std::ranges::all_of(image.files(), [&](const pb::ImageFile& f) {
-           return std::ranges::any_of(vms_and_nodes.by<image_index>().began_as(f.hash()), is_its);
+           return std::ranges::any_of(vms_and_nodes.by<image_index>().began_as(f.hash()), is_newer);
          });
 }
 
@@ -294,34 +295,34 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
 }
 
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
-  const auto* old = seen(tables, name, tables.of_caller);
+  const auto* old = find_visible_image(tables, name, tables.caller_permissions);
   if (old == nullptr) return refuse_unknown_image(name, answer);
-  if (!is_in_no_drive(*this, *old, answer)) return;
-  const bool own_copies = level() >= own_copies_level;
-  const auto going = own_copies ? without_shared_files(*old) : *old;
+  if (!check_not_in_drive(*this, *old, answer)) return;
+  const bool own_copies = level() >= independent_disks_level;
+  const auto exclusive = own_copies ? without_shared_files(*old) : *old;
   const auto users =
-      own_copies ? waiting_for(vms_and_nodes, going) : users_of(vms_and_nodes, going);
+      own_copies ? waiting_for(vms_and_nodes, exclusive) : users_of(vms_and_nodes, exclusive);
   if (!users.empty()) {
     const auto user = vms_and_nodes.vm(*users.begin());
-    if (!tables.of_caller.sees(user->spec().tenant()))
+    if (!tables.caller_permissions.sees(user->spec().tenant()))
       return refuse(answer, errc::invalid_state,
                     label(*old) + " is in use: a VM of another tenant has yet to start from it");
     const auto& first = user->spec().name();
     const auto& tenant = user->spec().tenant();
-    const auto whose = tenant == default_tenant ? std::string{} : " --tenant " + tenant;
+    const auto tenant_flag = tenant == default_tenant ? std::string{} : " --tenant " + tenant;
     const auto more = users.size() == 1 ? "" : " and " + std::to_string(users.size() - 1) + " more";
     if (!own_copies)
       return refuse(answer, errc::invalid_state,
                     label(*old) + " is in use: VM " + quote(first) + more + " began as it",
                     "delete the VM first; see `image show " + name + "`");
-    const auto start = "`vm start " + first + whose + "` creates its disk";
-    const auto wait = "`wait vm " + first + whose + "` waits until it has its disk";
+    const auto start = "`vm start " + first + tenant_flag + "` creates its disk";
+    const auto wait = "`wait vm " + first + tenant_flag + "` waits until it has its disk";
     return refuse(answer, errc::invalid_state,
                   label(*old) + " is in use: VM " + quote(first) + more +
                       (users.size() == 1 ? " has" : " have") + " yet to start from it",
                   user->desired() == pb::DESIRED_RUNNING ? wait : start);
   }
-  if (const auto disk = disk_to_begin_as(going); !disk.empty())
+  if (const auto disk = detached_disk_waiting_for(exclusive); !disk.empty())
     return refuse(answer, errc::invalid_state,
                   label(*old) + " is in use: disk " + quote(disk) +
                       worded(" has yet to be created from it", " is still to be made of it"),
@@ -333,15 +334,16 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
 
 /// Returns the name of a detached disk that has yet to be created from the image, or an empty
 /// string.
-std::string image_commands::disk_to_begin_as(const pb::Image& image) const {
+std::string image_commands::detached_disk_waiting_for(const pb::Image& image) const {
   std::string found;
   vms_and_nodes.detached_disks().items().for_each([&](const auto& i) {
     const auto& disk = i.message->disk();
     for (const auto& file : image.files())
       if (disk.format().empty() && disk.base() == file.hash())
-        found = tables.of_caller.sees(i.message->key().substr(0, i.message->key().find('/')))
-                    ? disk.name()
-                    : "(of another tenant)";
+        found =
+            tables.caller_permissions.sees(i.message->key().substr(0, i.message->key().find('/')))
+                ? disk.name()
+                : "(of another tenant)";
   });
   return found;
 }
@@ -361,41 +363,42 @@ const pb::ImageFile* file_for(const pb::Image& image, const pb::Vm& vm, const pb
 
 bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
                                  pb::Answer& answer) const {
-  const std::string who = "VM " + quote(vm.spec().name());
-  const auto no = [&](std::string why, std::string hint) {
+  const std::string vm_text = "VM " + quote(vm.spec().name());
+  const auto reject = [&](std::string why, std::string hint) {
     refuse(answer, errc::invalid_state, std::move(why), std::move(hint));
     return false;
   };
-  if (!has_no_saved_memory(vm, answer)) return false;
+  if (!check_no_saved_memory(vm, answer)) return false;
   if (vm.desired() != pb::DESIRED_STOPPED || vm.phase() != pb::PHASE_STOPPED)
-    return no(who + " is " + std::string{phase_name(vm.phase())} + ", not stopped",
-              "`vm stop " + vm.spec().name() + "` first");
+    return reject(vm_text + " is " + std::string{phase_name(vm.phase())} + ", not stopped",
+                  "`vm stop " + vm.spec().name() + "` first");
   if (!has_real_disks(vm, answer)) return false;
   if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
-    return no(label(image) + " is a CD, not a disk", {});
-  if (!has_own_disk(vm)) return no(who + " has no disk of its own", {});
+    return reject(label(image) + " is a CD, not a disk", {});
+  if (!has_own_disk(vm)) return reject(vm_text + " has no disk of its own", {});
   for (const auto& disk : vm.disks()) {
     const auto* file = file_for(image, vm, disk);
     if (file == nullptr && is_firmware(disk)) continue;  // it is recreated empty
     if (file == nullptr)
-      return no(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
-                    quote(disk.name()),
-                "`disk detach " + disk.name() + "` first, and attach it again");
-    const bool can_be_had = std::ranges::any_of(
-        file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_there(node_id{n}); });
-    if (!can_be_had)
-      return no(worded("no node that has " + label(image) + " is up",
-                       "no node that has " + label(image) + " is there"),
-                worded("the restore would delete the current disk, so wait until such a node is "
-                       "up; see `image show ",
-                       "its present disk would be gone: wait for one of them; see `image show ") +
-                    image.name() + "`");
+      return reject(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
+                        quote(disk.name()),
+                    "`disk detach " + disk.name() + "` first, and attach it again");
+    const bool is_available = std::ranges::any_of(
+        file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_present(node_id{n}); });
+    if (!is_available)
+      return reject(
+          worded("no node that has " + label(image) + " is up",
+                 "no node that has " + label(image) + " is there"),
+          worded("the restore would delete the current disk, so wait until such a node is "
+                 "up; see `image show ",
+                 "its present disk would be gone: wait for one of them; see `image show ") +
+              image.name() + "`");
     if (file->disk_bytes() > disk.bytes())
-      return no(label(image) + " needs a disk of " + size_text(file->disk_bytes()) + ", and " +
-                    who + " has " + size_text(disk.bytes()),
-                "`disk set " + (disk.name().empty() ? vm.spec().name() : disk.name()) + " --size " +
-                    std::to_string(file->disk_bytes()) +
-                    worded("` enlarges the disk", "` lets it grow"));
+      return reject(label(image) + " needs a disk of " + size_text(file->disk_bytes()) + ", and " +
+                        vm_text + " has " + size_text(disk.bytes()),
+                    "`disk set " + (disk.name().empty() ? vm.spec().name() : disk.name()) +
+                        " --size " + std::to_string(file->disk_bytes()) +
+                        worded("` enlarges the disk", "` lets it grow"));
   }
   return true;
 }
@@ -403,12 +406,12 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
 /// Returns the id for a restored disk: the random id from the request, or one derived from the log
 /// index, which is unique. Nodes identify files by id alone, so only a caller with access to all
 /// tenants may choose one.
-std::string image_commands::disk_id(const pb::SnapshotRestore& request, int place) const {
-  if (tables.of_caller.changes(everywhere) && place < request.disk_ids_size() &&
-      request.disk_ids(place).size() == uuid_bytes &&
-      !vms_and_nodes.owner_of(request.disk_ids(place)))
-    return request.disk_ids(place);
-  return made_disk_id(applied, time_ms, request.vm() + "/" + std::to_string(place));
+std::string image_commands::disk_id(const pb::SnapshotRestore& request, int index) const {
+  if (tables.caller_permissions.changes(everywhere) && index < request.disk_ids_size() &&
+      request.disk_ids(index).size() == uuid_bytes &&
+      !vms_and_nodes.owner_of(request.disk_ids(index)))
+    return request.disk_ids(index);
+  return derive_disk_id(applied, time_ms, request.vm() + "/" + std::to_string(index));
 }
 
 /// Replaces the VM's disks with new ones, which are created from the snapshot on whichever node the
@@ -417,11 +420,12 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
   if (!vm) return no_such_vm(answer, tenant, request.vm());
-  const auto* image = seen(tables, request.image(), tables.of_caller);
+  const auto* image = find_visible_image(tables, request.image(), tables.caller_permissions);
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
   if (image == nullptr) return refuse_unknown_image(request.image(), answer);
-  if (!may_restore(*vm, *image, answer) || !may_go_back_to(*this, *vm, *image, answer)) return;
+  if (!may_restore(*vm, *image, answer) || !check_firmware_for_restore(*this, *vm, *image, answer))
+    return;
   pb::Vm next = *vm;
   next.clear_keys_index();  // the UEFI variables come from the snapshot
   next.clear_variables_index();
@@ -433,12 +437,12 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   removal_lists lists;
   for (int i = 0; i < next.disks_size(); ++i) {
     auto& disk = *next.mutable_disks(i);
-    for (const auto& copy : disk.copies()) lists[node_id{copy.node()}].push_back(disk.id());
+    for (const auto& replica : disk.copies()) lists[node_id{replica.node()}].push_back(disk.id());
     disk.set_id(disk_id(request, i));
     disk.clear_copies();
     disk.clear_format();
     const auto* file = file_for(*image, next, disk);
-    begin_as(disk, file != nullptr ? *file : pb::ImageFile::default_instance());
+    set_base_image(disk, file != nullptr ? *file : pb::ImageFile::default_instance());
   }
   next.set_copies_generation(vm->copies_generation() + 1);
   next.clear_disks_open();
@@ -453,18 +457,20 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
 
 void show_image(const machine::tables& t, const std::string& name, const permissions& caller,
                 pb::Answer& out) {
-  const auto* image = seen(t, name, caller);
+  const auto* image = find_visible_image(t, name, caller);
   if (image == nullptr) return refuse_unknown_image(name, out);
   *out.mutable_images()->add_items() = shown(t, *image, caller);
 }
 
 }  // namespace
 
-bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, pb::Image& found,
-                   pb::Answer& answer) {
+bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* pending_image,
+                   pb::Image& found, pb::Answer& answer) {
   if (spec.image().empty()) return true;
-  const auto* image = coming != nullptr ? coming : seen(w.tables, spec.image(), w.tables.of_caller);
-  const auto no = [&](errc code, std::string why, std::string hint) {
+  const auto* image = pending_image != nullptr
+                          ? pending_image
+                          : find_visible_image(w.tables, spec.image(), w.tables.caller_permissions);
+  const auto reject = [&](errc code, std::string why, std::string hint) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
   };
@@ -472,35 +478,37 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
     refuse_unknown_image(spec.image(), answer);
     return false;
   }
-  if (coming != nullptr && (coming->files().empty() || coming->files_size() > vm_disks_max))
-    return no(errc::invalid_argument, label(*coming) + " has no files, or too many", {});
+  if (pending_image != nullptr &&
+      (pending_image->files().empty() || pending_image->files_size() > vm_disks_max))
+    return reject(errc::invalid_argument, label(*pending_image) + " has no files, or too many", {});
   if (spec.backend() == pb::BACKEND_PROCESS || !spec.process().argv().empty())
-    return no(errc::invalid_argument,
-              w.worded("a process has no disk, so it cannot use an image",
-                       "a process has no disk that could begin as an image"),
-              {});
+    return reject(errc::invalid_argument,
+                  w.worded("a process has no disk, so it cannot use an image",
+                           "a process has no disk that could begin as an image"),
+                  {});
   if (!spec.qemu().disk_image().empty())
-    return no(errc::invalid_argument,
-              w.worded("--image and --disk-image cannot be used together",
-                       "its disk is either an image of the cluster or a file of yours"),
-              w.worded("omit one of them", "leave one of the two out"));
+    return reject(errc::invalid_argument,
+                  w.worded("--image and --disk-image cannot be used together",
+                           "its disk is either an image of the cluster or a file of yours"),
+                  w.worded("omit one of them", "leave one of the two out"));
   if (w.level() >= devices_level && image->has_cd() && !image->cd().is_disk_too())
-    return no(errc::invalid_argument, label(*image) + " is a CD, not a disk",
-              "use it in a CD drive: --cdrom " + image->name() + " --disk SIZE");
+    return reject(errc::invalid_argument, label(*image) + " is a CD, not a disk",
+                  "use it in a CD drive: --cdrom " + image->name() + " --disk SIZE");
   const auto& own = image->files(0);
   if (spec.disk_bytes() == 0) spec.set_disk_bytes(own.disk_bytes());
   if (spec.disk_bytes() < own.disk_bytes())
-    return no(errc::invalid_argument,
-              label(*image) + " needs a disk of " + size_text(own.disk_bytes()) +
-                  ", and this one has " + size_text(spec.disk_bytes()),
-              w.worded("omit --disk, or give a larger size", "leave --disk out, or give it more"));
+    return reject(
+        errc::invalid_argument,
+        label(*image) + " needs a disk of " + size_text(own.disk_bytes()) + ", and this one has " +
+            size_text(spec.disk_bytes()),
+        w.worded("omit --disk, or give a larger size", "leave --disk out, or give it more"));
   found = *image;
   for (const auto& file : found.files()) {
     if (file.disk().empty() || (w.level() >= firmware_level && is_firmware(file))) continue;
     const auto name = disk_name(w, found, file, spec);
     if (!is_dns_label(name))
-      return no(errc::invalid_argument, "its disk would be called " + quote(name) + name_rule,
-                "choose a shorter name for the VM");
+      return reject(errc::invalid_argument, "its disk would be called " + quote(name) + name_rule,
+                    "choose a shorter name for the VM");
     if (!is_disk_name_free(w.vms_and_nodes, tenant_or_default(spec.tenant()), name, answer))
       return false;
     spec.set_attached_bytes(spec.attached_bytes() + file.disk_bytes());
@@ -508,10 +516,10 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
   return true;
 }
 
-void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
+void decide_boot(const command_context& w, pb::VmSpec& spec, const pb::Image& image) {
   // A VM restored from a backup keeps its boot settings.
-  if (w.level() < own_system_level || image.passing()) return;
-  take_tpm_and_windows(spec, image.source());
+  if (w.level() < boot_own_image_level || image.passing()) return;
+  inherit_tpm_and_windows(spec, image.source());
   // A user-supplied kernel or disk image also counts as the VM's own operating system.
   spec.set_boots_own_disk(!spec.qemu().kernel().empty() || !spec.qemu().disk_image().empty());
   if (spec.image().empty() || spec.boots_own_disk()) return;
@@ -529,45 +537,46 @@ void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
   spec.set_boots_own_disk(image.firmware() != pb::FIRMWARE_NONE);
 }
 
-void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image) {
-  begin_as(*vm.mutable_disks(0), image.files(0));
+void set_base_image(const command_context& w, pb::Vm& vm, const pb::Image& image) {
+  set_base_image(*vm.mutable_disks(0), image.files(0));
   for (const auto& file : image.files()) {
     if (file.disk().empty()) continue;
     if (is_firmware(file) && firmware_disk_of(vm) != nullptr) continue;
     auto& disk = *vm.add_disks();
     disk.set_name(is_firmware(file) ? file.disk() : disk_name(w, image, file, vm.spec()));
     disk.set_bytes(is_firmware(file) ? firmware_disk_bytes : file.disk_bytes());
-    disk.set_id(made_disk_id(w.applied, w.time_ms, disk.name()));
-    begin_as(disk, file);
+    disk.set_id(derive_disk_id(w.applied, w.time_ms, disk.name()));
+    set_base_image(disk, file);
   }
 }
 
-bool is_image_needed(const at_work& w, const pb::Image& image) {
+bool is_image_needed(const command_context& w, const pb::Image& image) {
   return image_commands{w}.is_needed(image);
 }
 
-void begin_as(pb::Disk& disk, const pb::ImageFile& file) {
+void set_base_image(pb::Disk& disk, const pb::ImageFile& file) {
   disk.set_base(file.hash());
   disk.set_base_format(file.format());
 }
 
-void renew_bases(const at_work& w, pb::Vm& vm) {
+void replace_missing_bases(const command_context& w, pb::Vm& vm) {
   const auto* own = images(w.tables).find(vm.spec().image());
   for (auto& disk : *vm.mutable_disks()) {
     if (disk.base().empty() || !disk.format().empty()) continue;
-    bool there = false;
+    bool base_exists = false;
     images(w.tables).items().for_each([&](const image_table::item& i) {
-      there = there || std::ranges::any_of(i.message->files(), [&](const pb::ImageFile& f) {
-                return f.hash() == disk.base();
-              });
+      base_exists =
+          base_exists || std::ranges::any_of(i.message->files(), [&](const pb::ImageFile& f) {
+            return f.hash() == disk.base();
+          });
     });
-    if (there) continue;
-    begin_as(disk, own != nullptr && disk.name().empty() ? own->files(0) : pb::ImageFile{});
+    if (base_exists) continue;
+    set_base_image(disk, own != nullptr && disk.name().empty() ? own->files(0) : pb::ImageFile{});
   }
 }
 
-node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
-                   const plan_options& options) {
+node_id node_preferring_image(const command_context& w, const pb::Vm& vm,
+                              const pb::Decision& decision, const plan_options& options) {
   if (const auto warm = node_for_warm_start(w, vm, decision, options)) return warm;
   const node_id best{decision.node()};
   const auto strategy = vm.spec().placement().strategy();
@@ -590,32 +599,33 @@ const rule_set& image_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands = {{c::kImageAddFieldNumber, 1, proposer::node, room::asked, needs::image_add,
+      .commands = {{c::kImageAddFieldNumber, 1, proposer::node, size_check::asked, needs::image_add,
                     run<&c::image_add, &image_commands::add>},
-                   {c::kImageFilesFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::image_files, &image_commands::files>},
-                   {c::kImageDeleteFieldNumber, 1, proposer::client, room::not_needed,
+                   {c::kImageFilesFieldNumber, 1, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::image_files, &image_commands::files>},
+                   {c::kImageDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::image_delete, run<&c::image_delete, &image_commands::remove>},
-                   {c::kBackupReturnFieldNumber, restores_level, proposer::node, room::asked,
-                    needs_to_return, run<&c::backup_return, return_backup>},
-                   {c::kBackupTestedFieldNumber, restores_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::backup_tested, hear_of_test>},
-                   {c::kSnapshotRestoreFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::snapshot_restore, &image_commands::restore>}},
-      .queries = {{.field = q::kImageShowFieldNumber,
-                   .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::image_show, show_image>},
-                  {.field = q::kImageListFieldNumber,
-                   .needs = needs::any_role,
-                   .list = [](const machine::tables& t, const q& query,
-                              const list_options& options) -> std::unique_ptr<listing> {
-                     return std::make_unique<named_listing<image_table, pb::ImageItems>>(
-                         pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
-                         query.image_list().after(), [caller = options.of_caller](const auto& i) {
-                           return sees(caller, *i.message) ? i.message->SerializeAsString()
-                                                           : std::string{};
-                         });
-                   }}}};
+                   {c::kBackupReturnFieldNumber, restores_level, proposer::node, size_check::asked,
+                    authorize_backup_restore, run<&c::backup_return, restore_backup_as_vm>},
+                   {c::kBackupTestedFieldNumber, restores_level, proposer::node,
+                    size_check::not_needed, needs::nodes_only,
+                    run<&c::backup_tested, apply_test_report>},
+                   {c::kSnapshotRestoreFieldNumber, 1, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::snapshot_restore, &image_commands::restore>}},
+      .queries = {
+          {.field = q::kImageShowFieldNumber,
+           .needs = needs::any_role,
+           .answer = reply_as_seen<&q::image_show, show_image>},
+          {.field = q::kImageListFieldNumber,
+           .needs = needs::any_role,
+           .list = [](const machine::tables& t, const q& query,
+                      const list_options& options) -> std::unique_ptr<listing> {
+             return std::make_unique<named_listing<image_table, pb::ImageItems>>(
+                 pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
+                 query.image_list().after(), [caller = options.caller_permissions](const auto& i) {
+                   return sees(caller, *i.message) ? i.message->SerializeAsString() : std::string{};
+                 });
+           }}}};
   return all;
 }
 

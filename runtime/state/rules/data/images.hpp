@@ -18,32 +18,34 @@ namespace blixard::state {
 /// none. The VM's own disk defaults to the image's size, and a snapshot with several disks adds the
 /// others. `pending_image` is an image that is treated as existing although it is not stored yet,
 /// or null. Returns false and sets the error in `answer` if the image cannot be used.
-[[nodiscard]] bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming,
-                                 pb::Image& found, pb::Answer& answer);
+[[nodiscard]] bool resolve_image(const command_context& w, pb::VmSpec& spec,
+                                 const pb::Image* pending_image, pb::Image& found,
+                                 pb::Answer& answer);
 
 /// Decides what a VM created from `image` boots: for a snapshot, whatever the source VM booted;
 /// otherwise the system on its disk.
-void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image);
+void decide_boot(const command_context& w, pb::VmSpec& spec, const pb::Image& image);
 
 /// Makes the image's first file the base of the new VM's own disk. Each further file becomes
 /// another disk, with the VM's name appended: disk `data` of a clone called web2 is `data-web2`. A
 /// disk restored from a backup keeps its original name if that is free.
-void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image);
+void set_base_image(const command_context& w, pb::Vm& vm, const pb::Image& image);
 
 /// Returns true if a disk has yet to be created from the image, so that it cannot be deleted.
-[[nodiscard]] bool is_image_needed(const at_work& w, const pb::Image& image);
+[[nodiscard]] bool is_image_needed(const command_context& w, const pb::Image& image);
 
 /// Makes `file` the base from which the disk is created.
-void begin_as(pb::Disk& disk, const pb::ImageFile& file);
+void set_base_image(pb::Disk& disk, const pb::ImageFile& file);
 
 /// Replaces missing bases of disks that must be created again. The base, such as a snapshot that
 /// the disk was restored from, may have been deleted. The disk is then created from the VM's image,
 /// or empty.
-void renew_bases(const at_work& w, pb::Vm& vm);
+void replace_missing_bases(const command_context& w, pb::Vm& vm);
 
 /// Returns the node that the decision names, or a nearly as good candidate that already has the
 /// VM's image, so that the VM can start without waiting for a transfer.
-[[nodiscard]] node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
-                                 const plan_options& options);
+[[nodiscard]] node_id node_preferring_image(const command_context& w, const pb::Vm& vm,
+                                            const pb::Decision& decision,
+                                            const plan_options& options);
 
 }  // namespace blixard::state

@@ -38,11 +38,12 @@ constexpr std::array settable{
     P::kTestsFieldNumber,       P::kExpectFieldNumber,    P::kPausedFieldNumber,
     P::kLimitSecondsFieldNumber};
 
-policy_table& policy_rows(const at_work& w) { return std::get<policy_table>(w.tables.all); }
-target_table& target_rows(const at_work& w) { return std::get<target_table>(w.tables.all); }
+policy_table& policy_rows(const command_context& w) { return std::get<policy_table>(w.tables.all); }
+target_table& target_rows(const command_context& w) { return std::get<target_table>(w.tables.all); }
 
 /// Returns null if the policy does not exist or the caller may not see it.
-const P* seen_policy(const machine::tables& t, std::string_view name, const permissions& caller) {
+const P* find_visible_policy(const machine::tables& t, std::string_view name,
+                             const permissions& caller) {
   const auto* policy = std::get<policy_table>(t.all).find(name);
   return policy != nullptr && caller.sees(policy->tenant()) ? policy : nullptr;
 }
@@ -52,54 +53,57 @@ void refuse_no_policy(pb::Answer& answer, std::string_view name) {
   refuse(answer, why.code, why.message, why.hint);
 }
 
-bool gives(const pb::PolicySet& change, int field) {
+bool policy_change_sets(const pb::PolicySet& change, int field) {
   return std::ranges::count(change.fields(), static_cast<std::uint32_t>(field)) != 0;
 }
 
 // ---------------------------------------------------------------- permissions
 
 /// A backup policy requires the admin role, because backups protect against an operator's mistakes.
-void takes_its_owner(const P& policy, std::string_view what, judge& j) {
-  j.takes(policy.action() == P::BACKUP ? pb::ROLE_ADMIN : pb::ROLE_OPERATOR,
-          tenant_or_default(policy.tenant()), what);
+void require_policy_role(const P& policy, std::string_view what, permission_check& j) {
+  j.require(policy.action() == P::BACKUP ? pb::ROLE_ADMIN : pb::ROLE_OPERATOR,
+            tenant_or_default(policy.tenant()), what);
 }
 
 /// Setting a target requires an admin of all tenants: nodes write to it as their own user, and
 /// connect to it from inside the network.
-void takes_for_a_target(judge& j) {
-  j.takes(pb::ROLE_ADMIN, everywhere, "setting a backup target or its secrets");
+void require_target_role(permission_check& j) {
+  j.require(pb::ROLE_ADMIN, everywhere, "setting a backup target or its secrets");
 }
 
-void needs_to_create(const machine::tables& /*t*/, const pb::Command& c, judge& j) {
-  takes_its_owner(c.policy_create().policy(), "`policy create`", j);
-  if (c.policy_create().policy().action() == P::BACKUP) takes_for_a_target(j);
+void authorize_policy_create(const machine::tables& /*t*/, const pb::Command& c,
+                             permission_check& j) {
+  require_policy_role(c.policy_create().policy(), "`policy create`", j);
+  if (c.policy_create().policy().action() == P::BACKUP) require_target_role(j);
 }
 
-void needs_of_named(const machine::tables& t, const std::string& name, std::string_view what,
-                    judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, what);
-  if (const auto* policy = seen_policy(t, name, j.has())) takes_its_owner(*policy, what, j);
+void authorize_named_policy(const machine::tables& t, const std::string& name,
+                            std::string_view what, permission_check& j) {
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, what);
+  if (const auto* policy = find_visible_policy(t, name, j.has()))
+    require_policy_role(*policy, what, j);
 }
 
-void needs_to_set(const machine::tables& t, const pb::Command& c, judge& j) {
+void authorize_policy_set(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& change = c.policy_set();
-  needs_of_named(t, change.policy().name(), "`policy set`", j);
-  if (gives(change, P::kUrlFieldNumber) || !change.secrets().empty()) takes_for_a_target(j);
-  if (gives(change, P::kWithStateFieldNumber))
-    j.takes(pb::ROLE_ADMIN, everywhere, "--cluster-state");
+  authorize_named_policy(t, change.policy().name(), "`policy set`", j);
+  if (policy_change_sets(change, P::kUrlFieldNumber) || !change.secrets().empty())
+    require_target_role(j);
+  if (policy_change_sets(change, P::kWithStateFieldNumber))
+    j.require(pb::ROLE_ADMIN, everywhere, "--cluster-state");
 }
 
-void needs_to_delete(const machine::tables& t, const pb::Command& c, judge& j) {
-  needs_of_named(t, c.policy_delete(), "`policy delete`", j);
+void authorize_policy_delete(const machine::tables& t, const pb::Command& c, permission_check& j) {
+  authorize_named_policy(t, c.policy_delete(), "`policy delete`", j);
 }
 
-void needs_to_run(const machine::tables& t, const pb::Command& c, judge& j) {
+void authorize_policy_run(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& run = c.policy_run();
   if (!run.vm().empty())
-    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(run.tenant()), "`backup run`");
-  j.takes_somewhere(pb::ROLE_OPERATOR, "`policy run`");
-  if (const auto* policy = seen_policy(t, run.name(), j.has()))
-    j.takes(pb::ROLE_OPERATOR, policy->tenant(), "`policy run`");
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(run.tenant()), "`backup run`");
+  j.require_in_any_tenant(pb::ROLE_OPERATOR, "`policy run`");
+  if (const auto* policy = find_visible_policy(t, run.name(), j.has()))
+    j.require(pb::ROLE_OPERATOR, policy->tenant(), "`policy run`");
 }
 
 // ---------------------------------------------------------------- validation
@@ -111,7 +115,7 @@ bool is_plain(const std::string& text) {
 }
 
 /// These functions return an error message, or an empty string if the policy is valid.
-std::string wrong_with_choice(const P& policy) {
+std::string policy_selection_error(const P& policy) {
   if (policy.tenant() != everywhere && !is_dns_label(policy.tenant()))
     return "tenant " + quote(policy.tenant()) + name_rule;
   if (policy.labels_size() > selectors_max || policy.vms_size() > named_vms_max)
@@ -125,17 +129,17 @@ std::string wrong_with_choice(const P& policy) {
   return {};
 }
 
-std::string wrong_with_action(const P& policy) {
+std::string policy_action_error(const P& policy) {
   if (!P::Action_IsValid(policy.action()))
     return "this version does not support the policy's action";
   const auto& keep = policy.keep();
   const auto kept =
       std::uint64_t{keep.last()} + keep.days() + keep.weeks() + keep.months() + keep.years();
   const bool backs_up = policy.action() == P::BACKUP;
-  const auto most = backs_up ? kept_backups_max : kept_snapshots_max;
+  const auto keep_limit = backs_up ? kept_backups_max : kept_snapshots_max;
   if (is_switch(policy) && kept != 0) return "--keep is only for backups and snapshots";
-  if (!is_switch(policy) && (kept == 0 || kept > most))
-    return "--keep must keep 1 to " + std::to_string(most) + " in total";
+  if (!is_switch(policy) && (kept == 0 || kept > keep_limit))
+    return "--keep must keep 1 to " + std::to_string(keep_limit) + " in total";
   if (policy.limit_seconds() > (is_switch(policy) ? 0 : run_limit::most_seconds))
     return "--time-limit is only for backups and snapshots, and can be at most " +
            run_limit::text_of(run_limit::most_seconds);
@@ -148,7 +152,7 @@ std::string wrong_with_action(const P& policy) {
   return {};
 }
 
-std::string wrong_with(const P& policy) {
+std::string policy_error(const P& policy) {
   if (!is_dns_label(policy.name())) return "policy " + quote(policy.name()) + name_rule;
   if (policy.name().size() > policy_name_max_bytes)
     return "a policy name can have at most " + std::to_string(policy_name_max_bytes) +
@@ -156,14 +160,15 @@ std::string wrong_with(const P& policy) {
   if (policy.minute() >= minutes_of_a_day || policy.weekdays() > each_weekday ||
       policy.zone().empty() || !is_plain(policy.zone()))
     return "the policy's time, days or time zone is not valid";
-  auto wrong = wrong_with_choice(policy);
-  return wrong.empty() ? wrong_with_action(policy) : wrong;
+  auto problem = policy_selection_error(policy);
+  return problem.empty() ? policy_action_error(policy) : problem;
 }
 
 /// Validates and stores the policy, along with the target's secrets if the command has any.
-void store_policy(const at_work& w, P policy, const std::string& secrets, pb::Answer& answer) {
-  if (auto wrong = wrong_with(policy); !wrong.empty())
-    return refuse(answer, errc::invalid_argument, std::move(wrong));
+void store_policy(const command_context& w, P policy, const std::string& secrets,
+                  pb::Answer& answer) {
+  if (auto problem = policy_error(policy); !problem.empty())
+    return refuse(answer, errc::invalid_argument, std::move(problem));
   if (secrets.size() > secrets_max_bytes || (!secrets.empty() && policy.url().empty()))
     return refuse(answer, errc::invalid_argument,
                   "--secrets is only for backups, and can be at most 16 KiB");
@@ -175,7 +180,7 @@ void store_policy(const at_work& w, P policy, const std::string& secrets, pb::An
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(targets_max) + " targets, its limit",
                   "`policy list` shows the targets that no policy uses; see `help policy forget`");
-  if (!w.tables.has_room(policy.ByteSizeLong() + secrets.size(), answer)) return;
+  if (!w.tables.has_capacity(policy.ByteSizeLong() + secrets.size(), answer)) return;
   if (!secrets.empty()) {
     pb::BackupTarget target;
     target.set_url(policy.url());
@@ -189,7 +194,7 @@ void store_policy(const at_work& w, P policy, const std::string& secrets, pb::An
 
 /// Copies the settable fields that are listed in `fields` from `given` to `policy`.
 template <class Fields>
-void take_fields(P& policy, P given, const Fields& fields) {
+void copy_policy_fields(P& policy, P given, const Fields& fields) {
   std::vector<const google::protobuf::FieldDescriptor*> taken;
   for (const int field : settable)
     if (std::ranges::any_of(fields, [field](auto f) { return static_cast<int>(f) == field; }))
@@ -201,32 +206,32 @@ void take_fields(P& policy, P given, const Fields& fields) {
 
 /// Enforces the policy limits, so that one tenant cannot use up the table. Returns false and sets
 /// the error in `answer` if a limit is reached.
-bool has_room_for_policy(const at_work& w, std::string_view tenant, pb::Answer& answer) {
+bool check_policy_limits(const command_context& w, std::string_view tenant, pb::Answer& answer) {
   const auto& all = policy_rows(w).items();
-  const auto no = [&](const std::string& who, std::size_t count, const char* limit) {
+  const auto reject = [&](const std::string& who, std::size_t count, const char* limit) {
     refuse(answer, errc::quota_exceeded, who + " has " + std::to_string(count) + limit,
            "see `policy list`; one policy can select many VMs by label");
     return false;
   };
-  if (all.size() >= policies_max) return no("the cluster", all.size(), " policies, its limit");
-  if (w.tables.of_caller.in(everywhere) >= pb::ROLE_ADMIN) return true;
+  if (all.size() >= policies_max) return reject("the cluster", all.size(), " policies, its limit");
+  if (w.tables.caller_permissions.in(everywhere) >= pb::ROLE_ADMIN) return true;
   std::size_t own = 0;
   all.for_each([&](const policy_table::item& i) { own += i.message->tenant() == tenant ? 1 : 0; });
   constexpr const char* by_admins = " policies; only an admin of all tenants can add more";
-  if (own >= policies_of_a_tenant_max) return no("tenant " + quote(tenant), own, by_admins);
+  if (own >= policies_of_a_tenant_max) return reject("tenant " + quote(tenant), own, by_admins);
   return all.size() + policies_for_admins < policies_max ||
-         no("the cluster", all.size(), by_admins);
+         reject("the cluster", all.size(), by_admins);
 }
 
-void create_policy(const at_work& w, const pb::PolicySet& request, pb::Answer& answer) {
+void create_policy(const command_context& w, const pb::PolicySet& request, pb::Answer& answer) {
   const auto& wanted = request.policy();
   if (policy_rows(w).find(wanted.name()) != nullptr)
     return refuse(answer, errc::already_exists,
                   "policy " + quote(wanted.name()) + " already exists",
                   "choose another name, or see `help policy set`");
-  if (!has_room_for_policy(w, tenant_or_default(wanted.tenant()), answer)) return;
+  if (!check_policy_limits(w, tenant_or_default(wanted.tenant()), answer)) return;
   P policy;
-  take_fields(policy, wanted, settable);
+  copy_policy_fields(policy, wanted, settable);
   policy.set_name(wanted.name());
   policy.set_tenant(std::string{tenant_or_default(wanted.tenant())});
   policy.set_action(wanted.action());
@@ -236,17 +241,18 @@ void create_policy(const at_work& w, const pb::PolicySet& request, pb::Answer& a
   store_policy(w, std::move(policy), request.secrets(), answer);
 }
 
-void set_policy(const at_work& w, const pb::PolicySet& change, pb::Answer& answer) {
-  const auto* old = seen_policy(w.tables, change.policy().name(), w.tables.of_caller);
+void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answer& answer) {
+  const auto* old =
+      find_visible_policy(w.tables, change.policy().name(), w.tables.caller_permissions);
   if (old == nullptr) return refuse_no_policy(answer, change.policy().name());
   P policy = *old;
-  take_fields(policy, change.policy(), change.fields());
+  copy_policy_fields(policy, change.policy(), change.fields());
   if (policy.url() != old->url()) policy.set_url_index(w.applied.value());
-  const bool other_times = policy.minute() != old->minute() || policy.zone() != old->zone() ||
-                           policy.weekdays() != old->weekdays();
+  const bool schedule_changed = policy.minute() != old->minute() || policy.zone() != old->zone() ||
+                                policy.weekdays() != old->weekdays();
   // A new schedule applies from now on, including today. Dates missed during a pause are skipped.
-  if (other_times) policy.clear_date();
-  if (other_times || policy.paused() != old->paused()) {
+  if (schedule_changed) policy.clear_date();
+  if (schedule_changed || policy.paused() != old->paused()) {
     policy.clear_next_ms();
     policy.set_turn(w.applied.value());
   }
@@ -254,8 +260,8 @@ void set_policy(const at_work& w, const pb::PolicySet& change, pb::Answer& answe
 }
 
 /// The policy's backups and snapshots are kept, and so are the secrets needed to read them.
-void delete_policy(const at_work& w, const std::string& name, pb::Answer& answer) {
-  if (seen_policy(w.tables, name, w.tables.of_caller) == nullptr)
+void delete_policy(const command_context& w, const std::string& name, pb::Answer& answer) {
+  if (find_visible_policy(w.tables, name, w.tables.caller_permissions) == nullptr)
     return refuse_no_policy(answer, name);
   auto& covers = std::get<coverage_table>(w.tables.all);
   std::vector<std::string> keys;
@@ -284,11 +290,11 @@ void refuse_without_secrets(pb::Answer& answer, const P& policy) {
          "`policy set " + policy.name() + " --secrets FILE` provides them");
 }
 
-bool lacks_secrets(const at_work& w, const P& policy) {
+bool lacks_secrets(const command_context& w, const P& policy) {
   return !policy.url().empty() && target_rows(w).find(policy.url()) == nullptr;
 }
 
-void run_for_vm(const at_work& w, const pb::PolicyRun& request, pb::Answer& answer) {
+void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = w.vms_and_nodes.vm(tenant, request.vm());
   if (!vm) return no_such_vm(answer, tenant, request.vm());
@@ -314,7 +320,7 @@ void run_for_vm(const at_work& w, const pb::PolicyRun& request, pb::Answer& answ
   for (const auto* policy : found)
     if (lacks_secrets(w, *policy)) return refuse_without_secrets(answer, *policy);
   for (const auto* policy : found) {
-    auto row = cover_of(w, *policy, vm.get());
+    auto row = coverage_row_for(w, *policy, vm.get());
     row.set_asked(w.applied.value());
     row.set_asked_by(name_of(w.tables.who));
     std::get<coverage_table>(w.tables.all).put(std::move(row));
@@ -322,9 +328,9 @@ void run_for_vm(const at_work& w, const pb::PolicyRun& request, pb::Answer& answ
   answer.mutable_done();
 }
 
-void run_policy(const at_work& w, const pb::PolicyRun& request, pb::Answer& answer) {
+void run_policy(const command_context& w, const pb::PolicyRun& request, pb::Answer& answer) {
   if (!request.vm().empty()) return run_for_vm(w, request, answer);
-  const auto* old = seen_policy(w.tables, request.name(), w.tables.of_caller);
+  const auto* old = find_visible_policy(w.tables, request.name(), w.tables.caller_permissions);
   if (old == nullptr) return refuse_no_policy(answer, request.name());
   if (lacks_secrets(w, *old)) return refuse_without_secrets(answer, *old);
   P policy = *old;
@@ -335,12 +341,12 @@ void run_policy(const at_work& w, const pb::PolicyRun& request, pb::Answer& answ
   policy_rows(w).put(std::move(policy));
 }
 
-void forget_target(const at_work& w, const std::string& url, pb::Answer& answer) {
+void forget_target(const command_context& w, const std::string& url, pb::Answer& answer) {
   std::string user;
-  const auto look = [&](const auto& i) {
+  const auto find_user = [&](const auto& i) {
     if (i.message->url() == url) user = i.message->name();
   };
-  policy_rows(w).items().for_each(look);
+  policy_rows(w).items().for_each(find_user);
   if (target_rows(w).find(url) == nullptr)
     return refuse(answer, errc::not_found, "the cluster has no secrets for that target",
                   "see `policy list`");
@@ -365,14 +371,16 @@ const rule_set& policy_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set all{
-      .commands = {{c::kPolicyCreateFieldNumber, policies_level, proposer::client, room::asked,
-                    needs_to_create, run<&c::policy_create, create_policy>},
-                   {c::kPolicySetFieldNumber, policies_level, proposer::client, room::asked,
-                    needs_to_set, run<&c::policy_set, set_policy>},
-                   {c::kPolicyDeleteFieldNumber, policies_level, proposer::client, room::not_needed,
-                    needs_to_delete, run<&c::policy_delete, delete_policy>},
-                   {c::kPolicyRunFieldNumber, policies_level, proposer::client, room::not_needed,
-                    needs_to_run, run<&c::policy_run, run_policy>}},
+      .commands = {{c::kPolicyCreateFieldNumber, policies_level, proposer::client,
+                    size_check::asked, authorize_policy_create,
+                    run<&c::policy_create, create_policy>},
+                   {c::kPolicySetFieldNumber, policies_level, proposer::client, size_check::asked,
+                    authorize_policy_set, run<&c::policy_set, set_policy>},
+                   {c::kPolicyDeleteFieldNumber, policies_level, proposer::client,
+                    size_check::not_needed, authorize_policy_delete,
+                    run<&c::policy_delete, delete_policy>},
+                   {c::kPolicyRunFieldNumber, policies_level, proposer::client,
+                    size_check::not_needed, authorize_policy_run, run<&c::policy_run, run_policy>}},
       .queries = {{.field = q::kPolicyListFieldNumber,
                    .needs = needs::any_role,
                    .answer = reply_as_seen<&q::policy_list, list_policies>},
@@ -385,28 +393,30 @@ const rule_set& policy_rules() {
 const rule_set& target_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {{c::kPolicyForgetFieldNumber, policies_level, proposer::client, room::not_needed,
-                    needs::admin_of_all, run<&c::policy_forget, forget_target>}}};
+      .commands = {{c::kPolicyForgetFieldNumber, policies_level, proposer::client,
+                    size_check::not_needed, needs::admin_of_all,
+                    run<&c::policy_forget, forget_target>}}};
   return all;
 }
 
 const rule_set& coverage_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {{c::kPolicyDueFieldNumber, policies_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::policy_due, hear_due>},
-                   {c::kPolicySweepFieldNumber, policies_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::policy_sweep, sweep_on>}}};
+      .commands = {
+          {c::kPolicyDueFieldNumber, policies_level, proposer::node, size_check::not_needed,
+           needs::nodes_only, run<&c::policy_due, apply_policy_due>},
+          {c::kPolicySweepFieldNumber, policies_level, proposer::node, size_check::not_needed,
+           needs::nodes_only, run<&c::policy_sweep, continue_sweep>}}};
   return all;
 }
 
 const rule_set& run_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {{c::kRunBeginFieldNumber, policies_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::run_begin, begin_run>},
-                   {c::kRunEndFieldNumber, policies_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::run_end, end_run>}}};
+      .commands = {{c::kRunBeginFieldNumber, policies_level, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::run_begin, begin_run>},
+                   {c::kRunEndFieldNumber, policies_level, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::run_end, end_run>}}};
   return all;
 }
 

@@ -49,15 +49,15 @@ inline constexpr std::size_t vms_of_a_sweep_max = 256;  // VMs per log entry
 
 /// Runs after an entry that changed VMs or nodes. Updates the coverage rows of the changed VMs, and
 /// ends the runs of nodes that went down or restarted.
-void follow_policies(const at_work& w);
+void follow_policies(const command_context& w);
 /// Removes all runs when a new cluster is recovered from this state, since no node is executing
 /// them. They are still owed.
-void end_all_runs(const at_work& w);
+void end_all_runs(const command_context& w);
 /// Records the result of a restore test in the VM's coverage rows.
-void note_test(const at_work& w, std::string_view tenant, std::string_view vm,
-               const pb::BackupTest& test);
+void record_test_result(const command_context& w, std::string_view tenant, std::string_view vm,
+                        const pb::BackupTest& test);
 /// Fills in pb::Vm.policies.
-void show_covers(const machine::tables& t, const permissions& caller, pb::Vm& vm);
+void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& vm);
 
 // ---------------------------------------------------------------- also used by the leader
 
@@ -104,17 +104,19 @@ struct next_run {
 [[nodiscard]] bool is_unused(const pb::Vm& vm) noexcept;
 /// Returns the policy's coverage row for `vm`, or a new row that is not stored yet. A null `vm`
 /// selects the row for the cluster state.
-[[nodiscard]] pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm);
+[[nodiscard]] pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy,
+                                         const pb::Vm* vm);
 /// Records an event about the row's VM, or about the cluster.
-void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, describe::reason why);
+void note_coverage_event(const command_context& w, const pb::Cover& row, std::uint64_t node,
+                         describe::reason why);
 /// Restarts the policy's sweep at the first VM. The pending work of a sweep in progress is kept.
 pb::Policy::Sweep& begin_sweep(pb::Policy& policy);
 
-void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer);
-void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answer);
-void follow_vms(const at_work& w);
-void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer);
-void end_run(const at_work& w, const pb::RunEnd& report, pb::Answer& answer);
+void apply_policy_due(const command_context& w, const pb::PolicyDue& due, pb::Answer& answer);
+void continue_sweep(const command_context& w, const pb::PolicySweep& request, pb::Answer& answer);
+void update_coverage_rows(const command_context& w);
+void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer& answer);
+void end_run(const command_context& w, const pb::RunEnd& report, pb::Answer& answer);
 void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                    pb::Answer& out);
 void show_policy(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,

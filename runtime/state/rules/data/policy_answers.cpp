@@ -13,13 +13,13 @@
 namespace blixard::state {
 namespace {
 
-constexpr int problems_of_a_list = 5;     // problem rows listed per policy
+constexpr int listed_problems_max = 5;    // problem rows listed per policy
 constexpr std::uint32_t page_max = 1000;  // coverage rows
 
 /// Adds the computed fields, which exist only in answers, to coverage rows and policies.
-class policy_teller {
+class policy_presenter {
  public:
-  policy_teller(const machine::tables& t, const permissions& caller)
+  policy_presenter(const machine::tables& t, const permissions& caller)
       : t_(t),
         caller_(caller),
         covers_(std::get<coverage_table>(t.all)),
@@ -32,7 +32,7 @@ class policy_teller {
 
   [[nodiscard]] pb::Cover shown(const pb::Policy& policy, const pb::Cover& row) const {
     pb::Cover out = row;
-    out.set_standing(standing_of(row));
+    out.set_standing(status_of(row));
     out.set_action(policy.action());
     const bool sees_policy = caller_.sees(policy.tenant());
     if (sees_policy) out.set_url(policy.url());
@@ -64,7 +64,7 @@ class policy_teller {
 
  private:
   [[nodiscard]] std::string say(const reason& why) const {
-    return describe::say(why, limits::level, names_);
+    return describe::sentence_for(why, limits::level, names_);
   }
 
   const machine::tables& t_;
@@ -79,7 +79,7 @@ class policy_teller {
 
 void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                    pb::Answer& out) {
-  const policy_teller teller{t, caller};
+  const policy_presenter presenter{t, caller};
   const auto& covers = std::get<coverage_table>(t.all);
   auto& list = *out.mutable_policies();
   std::set<std::string_view> used;
@@ -88,10 +88,10 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
     used.insert(policy.url());
     if (!caller.sees(policy.tenant())) return;
     if (!query.tenant().empty() && policy.tenant() != query.tenant()) return;
-    auto& one = *list.add_items() = teller.shown(policy);
+    auto& one = *list.add_items() = presenter.shown(policy);
     for (const auto& key : covers.of(policy.name()).troubled) {
-      if (one.covers_size() == problems_of_a_list) break;
-      *one.add_covers() = teller.shown(policy, *covers.find(key));
+      if (one.covers_size() == listed_problems_max) break;
+      *one.add_covers() = presenter.shown(policy, *covers.find(key));
     }
   });
   if (caller.in(everywhere) < pb::ROLE_ADMIN) return;
@@ -107,31 +107,31 @@ void show_policy(const machine::tables& t, const pb::PolicyList& query, const pe
     const auto why = no_such_policy(query.name());
     return refuse(out, why.code, why.message, why.hint);
   }
-  const policy_teller teller{t, caller};
+  const policy_presenter presenter{t, caller};
   auto& list = *out.mutable_policies();
-  auto& one = *list.add_items() = teller.shown(*policy);
-  const auto most = query.limit() == 0 ? page_max : std::min(query.limit(), page_max);
+  auto& one = *list.add_items() = presenter.shown(*policy);
+  const auto page_size = query.limit() == 0 ? page_max : std::min(query.limit(), page_max);
   const auto from = std::max(cover_key(policy->name(), 0), query.after()) + '\0';
   std::get<coverage_table>(t.all).items().for_each_from(
       std::string_view{from}, [&](const coverage_table::rows::item& i) {
         if (i.message->policy() != policy->name()) return false;
-        list.set_truncated(static_cast<std::uint32_t>(one.covers_size()) == most);
+        list.set_truncated(static_cast<std::uint32_t>(one.covers_size()) == page_size);
         if (list.truncated())
           list.set_next(one.covers().rbegin()->key());
         else
-          *one.add_covers() = teller.shown(*policy, *i.message);
+          *one.add_covers() = presenter.shown(*policy, *i.message);
         return !list.truncated();
       });
 }
 
-void show_covers(const machine::tables& t, const permissions& caller, pb::Vm& vm) {
+void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& vm) {
   const auto& policies = std::get<policy_table>(t.all).items();
   if (policies.empty()) return;
-  const policy_teller teller{t, caller};
+  const policy_presenter presenter{t, caller};
   policies.for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;
     if (const auto* row = std::get<coverage_table>(t.all).find(cover_key(policy.name(), vm.id()))) {
-      *vm.add_policies() = teller.shown(policy, *row);
+      *vm.add_policies() = presenter.shown(policy, *row);
     } else if (is_switch(policy) && policy_selects(policy, vm)) {
       auto& only_name = *vm.add_policies();
       only_name.set_policy(policy.name());
@@ -151,7 +151,7 @@ backup_census count_backups(const machine::tables& t) {
       return;
     }
     const auto* state = covers.find(cover_key(policy.name(), 0));
-    if ((state != nullptr && standing_of(*state) == pb::Cover::LATE) ||
+    if ((state != nullptr && status_of(*state) == pb::Cover::LATE) ||
         std::get<target_table>(t.all).find(policy.url()) == nullptr)
       ++out.troubled_policies;
     out.vms.set_never(out.vms.never() + n.never());

@@ -26,47 +26,50 @@ namespace {
 
 constexpr std::int64_t minute_ms = 60'000;
 /// Delays between the attempts for one date. After the last attempt, the next date is awaited.
-constexpr std::array<std::int64_t, 3> pauses_ms{5 * minute_ms, 15 * minute_ms, 45 * minute_ms};
+constexpr std::array<std::int64_t, 3> retry_delays_ms{5 * minute_ms, 15 * minute_ms,
+                                                      45 * minute_ms};
 // Six and a half days, so that every seventh nightly run prunes.
 constexpr std::int64_t prune_every_ms = (7 * 24 - 12) * (60 * minute_ms);
 constexpr std::uint64_t subsets = 30;
 constexpr std::size_t run_text_max_bytes = 400;
-constexpr std::size_t nodes_for_the_state = 8;
+constexpr std::size_t state_backup_nodes_max = 8;
 
-coverage_table& cover_rows(const at_work& w) { return std::get<coverage_table>(w.tables.all); }
-run_table& run_rows(const at_work& w) { return std::get<run_table>(w.tables.all); }
+coverage_table& coverage_rows_of(const command_context& w) {
+  return std::get<coverage_table>(w.tables.all);
+}
+run_table& run_rows(const command_context& w) { return std::get<run_table>(w.tables.all); }
 
 /// A retry time that is further ahead than the longest delay comes from a wrong clock, and is
 /// ignored.
-bool has_waited(const pb::Cover& row, std::int64_t now_ms) noexcept {
-  return row.retry_ms() <= now_ms || row.retry_ms() - now_ms > pauses_ms.back() + minute_ms;
+bool is_retry_due(const pb::Cover& row, std::int64_t now_ms) noexcept {
+  return row.retry_ms() <= now_ms || row.retry_ms() - now_ms > retry_delays_ms.back() + minute_ms;
 }
 
 /// Returns the VM's node if it is up, or else a node that is up and has an in-sync replica, or else
 /// 0.
 std::uint64_t node_for_vm(const fleet& all, const pb::Vm& vm) {
-  if (all.is_there(node_id{vm.node()})) return vm.node();
+  if (all.is_present(node_id{vm.node()})) return vm.node();
   if (vm.disks().empty()) return 0;
-  for (const auto& copy : vm.disks(0).copies())
-    if ((is_good(copy) || injected(policy_bug::backup_of_old_copy)) &&
-        all.is_there(node_id{copy.node()}))
-      return copy.node();
+  for (const auto& replica : vm.disks(0).copies())
+    if ((is_in_sync(replica) || injected(policy_bug::backup_of_old_replica)) &&
+        all.is_present(node_id{replica.node()}))
+      return replica.node();
   return 0;
 }
 
 /// Any node can back up the cluster state. Each retry uses another node, in case the previous one
 /// could not reach the target.
 std::uint64_t node_for_state(const fleet& all, const pb::Cover& row) {
-  std::vector<std::uint64_t> there;
+  std::vector<std::uint64_t> nodes_up;
   all.inventory().nodes.for_each_from(node_id{}, [&](const node_usage& n) {
-    if (all.is_there(n.id)) there.push_back(n.id.value());
-    return there.size() < nodes_for_the_state;
+    if (all.is_present(n.id)) nodes_up.push_back(n.id.value());
+    return nodes_up.size() < state_backup_nodes_max;
   });
-  return there.empty() ? 0 : there[row.attempts() % there.size()];
+  return nodes_up.empty() ? 0 : nodes_up[row.attempts() % nodes_up.size()];
 }
 
 /// Returns a name such as "web@nightly-20261226". Appends the run's id if that name is taken.
-std::string name_for_snapshot(const at_work& w, const pb::Run& run) {
+std::string name_for_snapshot(const command_context& w, const pb::Run& run) {
   snapshot_name name{run.tenant(), run.vm(), run.policy() + "-" + std::to_string(run.date())};
   if (std::get<image_table>(w.tables.all).find(name.text()) != nullptr)
     name.name += "-" + std::to_string(run.id());
@@ -74,7 +77,7 @@ std::string name_for_snapshot(const at_work& w, const pb::Run& run) {
 }
 
 /// Creates the task for a backup. Snapshots and tests are node jobs, which create their own tasks.
-void begin_backup_task(const at_work& w, const pb::Run& run, const pb::Cover& row) {
+void begin_backup_task(const command_context& w, const pb::Run& run, const pb::Cover& row) {
   pb::Task task;
   task.set_id(run.id());
   task.set_key(task_key(run.id()));
@@ -88,21 +91,21 @@ void begin_backup_task(const at_work& w, const pb::Run& run, const pb::Cover& ro
   std::get<task_table>(w.tables.all).put(std::move(task));
 }
 
-void remove_run(const at_work& w, const pb::Run& run) {
+void remove_run(const command_context& w, const pb::Run& run) {
   std::get<task_table>(w.tables.all).erase(task_key(run.id()));
   run_rows(w).erase(run.key());
 }
 
 /// Records the end of one run.
-class run_ending : at_work {
+class run_ending : command_context {
  public:
-  run_ending(const at_work& w, pb::Run run) : at_work(w), run_(std::move(run)) {
+  run_ending(const command_context& w, pb::Run run) : command_context(w), run_(std::move(run)) {
     const auto* policy = std::get<policy_table>(tables.all).find(run_.policy());
-    const auto* known = cover_rows(w).find(cover_key(run_.policy(), run_.vm_id()));
+    const auto* known = coverage_rows_of(w).find(cover_key(run_.policy(), run_.vm_id()));
     // Meanwhile the VM may have lost its label, or the policy may have been deleted or given
     // another target.
-    counts_ = known != nullptr && policy != nullptr && policy->url_index() < run_.id();
-    if (counts_) row_ = *known;
+    updates_row_ = known != nullptr && policy != nullptr && policy->url_index() < run_.id();
+    if (updates_row_) row_ = *known;
     row_.set_policy(run_.policy());
     row_.set_vm_id(run_.vm_id());
     row_.set_tenant(run_.tenant());
@@ -112,41 +115,41 @@ class run_ending : at_work {
 
   /// `failure` is empty if the node reports success. `was_lost` means that the node went down or
   /// restarted without a report, or that the VM has migrated to another node.
-  void end(const pb::RunEnd& updates, reason failure, bool was_lost) {
+  void end(const pb::RunEnd& report, reason failure, bool was_lost) {
     remove_run(*this, run_);
     if (was_cancelled_ && failure.code() != reason::NOTHING)
       failure = make_reason(reason::RUN_CANCELLED);
     // A snapshot has succeeded once it is in the state, whatever has happened to its node since.
-    const auto* snapshot = its_snapshot();
-    const bool is_good =
+    const auto* snapshot = snapshot_of_run();
+    const bool is_in_sync =
         run_.kind() == pb::Run::SNAPSHOT ? snapshot != nullptr : failure.code() == reason::NOTHING;
     if (run_.kind() == pb::Run::TEST) {
       end_test(failure);
     } else {
       // A manually requested run that was lost is retried only once, because the run itself may be
       // what brings its node down.
-      const bool comes_again = !is_good && was_lost && row_.ended_id() < row_.asked();
+      const bool retries_request = !is_in_sync && was_lost && row_.ended_id() < row_.asked();
       row_.set_ended_id(run_.id());
-      if (row_.asked() < run_.id() && !comes_again) {
+      if (row_.asked() < run_.id() && !retries_request) {
         row_.clear_asked();
         row_.clear_asked_by();
       }
-      if (!is_good)
+      if (!is_in_sync)
         fail(failure, was_lost);
       else if (snapshot != nullptr)
         keep_snapshot(*snapshot);
       else
-        keep_backup(updates);
+        keep_backup(report);
     }
-    if (counts_) cover_rows(*this).put(std::move(row_));
+    if (updates_row_) coverage_rows_of(*this).put(std::move(row_));
   }
 
  private:
-  [[nodiscard]] const pb::Image* its_snapshot() const {
+  [[nodiscard]] const pb::Image* snapshot_of_run() const {
     const auto* image = std::get<image_table>(tables.all).find(run_.snapshot());
-    const bool is_its = image != nullptr && image->created_index() > run_.id() &&
-                        image->source().vm_id() == run_.vm_id();
-    return is_its ? image : nullptr;
+    const bool is_from_run = image != nullptr && image->created_index() > run_.id() &&
+                             image->source().vm_id() == run_.vm_id();
+    return is_from_run ? image : nullptr;
   }
 
   /// The verdict arrives separately, through record_test_result().
@@ -172,20 +175,20 @@ class run_ending : at_work {
     if (run_.id() > row_.due_index()) row_.clear_owed();
   }
 
-  void keep_backup(const pb::RunEnd& updates) {
-    succeed(updates.taken_ms());
-    row_.set_bytes(updates.bytes());
-    row_.set_added_bytes(updates.added_bytes());
-    row_.set_store(bounded(updates.store(), run_text_max_bytes));
-    row_.set_warning(bounded(updates.warning(), run_text_max_bytes));
-    if (updates.pruned()) row_.set_pruned_ms(time_ms);
+  void keep_backup(const pb::RunEnd& report) {
+    succeed(report.taken_ms());
+    row_.set_bytes(report.bytes());
+    row_.set_added_bytes(report.added_bytes());
+    row_.set_store(bounded(report.store(), run_text_max_bytes));
+    row_.set_warning(bounded(report.warning(), run_text_max_bytes));
+    if (report.pruned()) row_.set_pruned_ms(time_ms);
     const auto took_ms = std::max<std::int64_t>(time_ms - run_.since_ms(), 0);
     auto why =
         make_reason(reason::BACKED_UP,
-                    {updates.bytes(), updates.added_bytes(), static_cast<std::uint64_t>(took_ms)},
+                    {report.bytes(), report.added_bytes(), static_cast<std::uint64_t>(took_ms)},
                     {run_.policy()});
     why.set_said(row_.warning());
-    note_cover(*this, row_, run_.node(), std::move(why));
+    note_coverage_event(*this, row_, run_.node(), std::move(why));
   }
 
   void keep_snapshot(const pb::Image& image) {
@@ -211,11 +214,12 @@ class run_ending : at_work {
     // Order by log index, which a wrong clock cannot disturb.
     for (const auto& one : all)
       dates.push_back({one.date(), static_cast<std::int64_t>(one.created_index()), one.asked()});
-    for (const std::size_t place : to_forget(dates, run_.keep(), run_.date())) {
-      const auto& name = all[static_cast<int>(place)].name();
+    for (const std::size_t index : to_forget(dates, run_.keep(), run_.date())) {
+      const auto& name = all[static_cast<int>(index)].name();
       if (is_image_needed(*this, *images.find(name))) continue;  // a later run deletes it
       images.erase(name);
-      note_cover(*this, row_, 0, make_reason(reason::SNAPSHOT_EXPIRED, {}, {run_.policy(), name}));
+      note_coverage_event(*this, row_, 0,
+                          make_reason(reason::SNAPSHOT_EXPIRED, {}, {run_.policy(), name}));
     }
     drop_gone();
   }
@@ -227,27 +231,28 @@ class run_ending : at_work {
       const auto failed = row_.attempts();
       // Do not retry a run that hit its time limit: it would time out again while the node's other
       // VMs wait.
-      const bool goes_on = failed < pauses_ms.size() && !was_cancelled_ &&
-                           cause.code() != reason::RUN_OVERDUE &&
-                           !(was_lost && injected(policy_bug::lost_run_is_done));
+      const bool will_retry = failed < retry_delays_ms.size() && !was_cancelled_ &&
+                              cause.code() != reason::RUN_OVERDUE &&
+                              !(was_lost && injected(policy_bug::lost_run_is_done));
       // Retry a lost run immediately: nothing is wrong with the VM or the target.
-      if (goes_on) pause_ms = was_lost ? 1 : static_cast<std::uint64_t>(pauses_ms[failed]);
+      if (will_retry) pause_ms = was_lost ? 1 : static_cast<std::uint64_t>(retry_delays_ms[failed]);
       row_.set_attempts(failed + 1);
-      row_.set_owed(goes_on);
-      row_.set_retry_ms(goes_on && !was_lost ? time_ms + pauses_ms[failed] : 0);
+      row_.set_owed(will_retry);
+      row_.set_retry_ms(will_retry && !was_lost ? time_ms + retry_delays_ms[failed] : 0);
     }
     const auto code =
         run_.kind() == pb::Run::SNAPSHOT ? reason::SNAPSHOT_FAILED : reason::BACKUP_FAILED;
     const std::uint64_t attempt = run_.is_owed() ? run_.attempt() : 0;
-    note_cover(*this, row_, run_.node(),
-               because(make_reason(code, {attempt, pause_ms}, {run_.policy()}), cause));
+    note_coverage_event(*this, row_, run_.node(),
+                        because(make_reason(code, {attempt, pause_ms}, {run_.policy()}), cause));
     *row_.mutable_failure() = std::move(cause);
     row_.set_failed_ms(time_ms);
   }
 
   const pb::Run run_;
   pb::Cover row_;
-  bool counts_ = false;  // the run updates its coverage row; otherwise it only records an event
+  bool updates_row_ =
+      false;  // the run updates its coverage row; otherwise it only records an event
   bool was_cancelled_ = false;
 };
 
@@ -275,7 +280,7 @@ void run_load::add(std::uint64_t node, std::uint64_t vm, const std::string& url)
 next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_load& load,
                      std::int64_t now_ms) {
   next_run out;
-  const auto held_by = [&](reason::Code why) {
+  const auto blocked_by = [&](reason::Code why) {
     out.waits = why;
     return out;
   };
@@ -286,22 +291,22 @@ next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_l
   const bool tests = row.test_owed() && !row.owed() && !is_asked && row.good_id() != 0;
   if (!row.owed() && !is_asked && !tests) return out;
   if (!url.empty() && std::get<target_table>(t.all).find(url) == nullptr)
-    return held_by(reason::LACKS_SECRETS);
-  if (out.policy->paused() && !is_asked) return held_by(reason::POLICY_PAUSED);
-  out.is_owed = row.owed() && has_waited(row, now_ms);
+    return blocked_by(reason::LACKS_SECRETS);
+  if (out.policy->paused() && !is_asked) return blocked_by(reason::POLICY_PAUSED);
+  out.is_owed = row.owed() && is_retry_due(row, now_ms);
   if (!out.is_owed && !is_asked && !tests) return out;
   const auto& all = t.vms_and_nodes;
   const auto vm = all.vm(vm_id{row.vm_id()});
   const auto node = vm ? node_for_vm(all, *vm) : row.vm_id() == 0 ? node_for_state(all, row) : 0;
-  if (node == 0) return held_by(reason::DISK_UNREACHED);
-  if (!load.has_capacity(node, row.vm_id(), url)) return held_by(reason::RUN_IN_LINE);
+  if (node == 0) return blocked_by(reason::DISK_UNREACHED);
+  if (!load.has_capacity(node, row.vm_id(), url)) return blocked_by(reason::RUN_IN_LINE);
   out.node = node;
   out.kind = tests ? pb::Run::TEST : url.empty() ? pb::Run::SNAPSHOT : pb::Run::BACKUP;
   return out;
 }
 
-void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer) {
-  const auto* row = cover_rows(w).find(request.cover());
+void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer& answer) {
+  const auto* row = coverage_rows_of(w).find(request.cover());
   const auto next =
       row != nullptr ? next_run_of(w.tables, *row, run_load{w.tables}, w.time_ms) : next_run{};
   if (next.node == 0 || next.node != request.node())
@@ -339,69 +344,70 @@ void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer
   answer.mutable_done();
 }
 
-void end_run(const at_work& w, const pb::RunEnd& updates, pb::Answer& answer) {
-  const auto* run = run_rows(w).find(task_key(updates.node()));
-  if (run == nullptr || (run->id() != updates.id() && !injected(policy_bug::old_attempt_counts)))
+void end_run(const command_context& w, const pb::RunEnd& report, pb::Answer& answer) {
+  const auto* run = run_rows(w).find(task_key(report.node()));
+  if (run == nullptr || (run->id() != report.id() && !injected(policy_bug::old_attempt_counts)))
     return refuse(answer, errc::conflict,
-                  "run " + std::to_string(updates.id()) + " has already ended");
+                  "run " + std::to_string(report.id()) + " has already ended");
   reason failure;
-  if (updates.error() != 0 && updates.overdue()) {
+  if (report.error() != 0 && report.overdue()) {
     failure = make_reason(reason::RUN_OVERDUE, {run->limit_seconds()});
-  } else if (updates.error() != 0) {
+  } else if (report.error() != 0) {
     failure.set_code(reason::SAID);
-    failure.set_said(updates.said().empty() ? "error " + std::to_string(updates.error())
-                                            : bounded(updates.said(), run_text_max_bytes));
+    failure.set_said(report.said().empty() ? "error " + std::to_string(report.error())
+                                           : bounded(report.said(), run_text_max_bytes));
   }
   // If the VM has migrated, its old node cannot take the snapshot. Count the run as lost, so that
   // it is retried on the new node.
   const auto vm = w.vms_and_nodes.vm(vm_id{run->vm_id()});
-  const bool was_left = vm && vm->node() != run->node() &&
-                        w.vms_and_nodes.is_there(node_id{vm->node()}) &&
-                        !policy_view{w.tables}.is_cancelled(*run);
-  run_ending{w, *run}.end(updates, std::move(failure), was_left);
+  const bool vm_has_migrated = vm && vm->node() != run->node() &&
+                               w.vms_and_nodes.is_present(node_id{vm->node()}) &&
+                               !policy_view{w.tables}.is_cancelled(*run);
+  run_ending{w, *run}.end(report, std::move(failure), vm_has_migrated);
   answer.mutable_done();
 }
 
-void follow_policies(const at_work& w) {
-  if (!std::get<policy_table>(w.tables.all).items().empty()) follow_vms(w);
+void follow_policies(const command_context& w) {
+  if (!std::get<policy_table>(w.tables.all).items().empty()) update_coverage_rows(w);
   if (w.vms_and_nodes.replaced().nodes.empty() || injected(policy_bug::run_outlives_its_node))
     return;
   const auto runs = run_rows(w).frozen();
   runs.items.for_each([&](const run_table::item& i) {
-    auto why = why_gone(w.vms_and_nodes, i.message->node(), i.message->incarnation());
+    auto why = node_gone_reason(w.vms_and_nodes, i.message->node(), i.message->incarnation());
     if (why.code() != reason::NOTHING) run_ending{w, *i.message}.end({}, std::move(why), true);
   });
 }
 
-void end_all_runs(const at_work& w) {
+void end_all_runs(const command_context& w) {
   const auto runs = run_rows(w).frozen();
   runs.items.for_each([&](const run_table::item& i) { remove_run(w, *i.message); });
 }
 
-void note_test(const at_work& w, std::string_view tenant, std::string_view vm,
-               const pb::BackupTest& test) {
+void record_test_result(const command_context& w, std::string_view tenant, std::string_view vm,
+                        const pb::BackupTest& test) {
   const auto tested = w.vms_and_nodes.vm(tenant, vm);
   if (!tested) return;
   std::vector<std::pair<std::string_view, pb::Cover>> rows;  // with their target URLs
   std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
-    const auto* known = cover_rows(w).find(cover_key(i.message->name(), tested->id()));
+    const auto* known = coverage_rows_of(w).find(cover_key(i.message->name(), tested->id()));
     if (known != nullptr && i.message->action() == pb::Policy::BACKUP)
       rows.emplace_back(i.message->url(), *known);
   });
   // The result applies only to the target that the tested backup came from.
-  std::string_view its_url;
+  std::string_view tested_url;
   run_rows(w).items().for_each([&](const run_table::item& i) {
     if (i.message->kind() == pb::Run::TEST && i.message->vm_id() == tested->id())
-      its_url = i.message->url();
+      tested_url = i.message->url();
   });
   for (const auto& [url, row] : rows)
-    if (row.good_id() != 0 && row.good_ms() == test.taken_ms() && its_url.empty()) its_url = url;
+    if (row.good_id() != 0 && row.good_ms() == test.taken_ms() && tested_url.empty())
+      tested_url = url;
   for (auto& [url, row] : rows) {
-    if (!its_url.empty() && url != its_url) continue;
+    if (!tested_url.empty() && url != tested_url) continue;
     row.clear_untried();
     const bool has_verdict = test.verdict() != pb::BackupTest::NOT_TRIED;
     *(has_verdict ? row.mutable_test() : row.mutable_untried()) = test;
-    cover_rows(w).put(std::move(row));
+    coverage_rows_of(w).put(std::move(row));
   }
 }
 

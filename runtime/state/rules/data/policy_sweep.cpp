@@ -24,7 +24,7 @@ bool has_label(const pb::Vm& vm, const pb::Policy::Selector& wanted) {
          wanted.negate();
 }
 
-void note_policy(const at_work& w, const pb::Policy& policy, reason why) {
+void note_policy(const command_context& w, const pb::Policy& policy, reason why) {
   note(w, {"policy", tenant_of(policy), policy.name()}, std::move(why));
 }
 
@@ -45,10 +45,10 @@ void forget_former_target(const pb::Policy& policy, pb::Cover& row) {
   row = std::move(fresh);
 }
 
-class sweeper : at_work {
+class sweeper : command_context {
  public:
-  sweeper(const at_work& w, pb::Policy policy)
-      : at_work(w),
+  sweeper(const command_context& w, pb::Policy policy)
+      : command_context(w),
         covers_(std::get<coverage_table>(w.tables.all)),
         policy_(std::move(policy)),
         sweep_(*policy_.mutable_sweep()),
@@ -59,16 +59,16 @@ class sweeper : at_work {
     tables.who.Clear();
     tables.who.set_name("policy " + policy_.name());
     if (sweep_.after() == 0 && !is_switch(policy_)) update_row(nullptr, policy_.with_state());
-    std::vector<vm_ptr> some;
+    std::vector<vm_ptr> batch;
     if (acts_ || !is_switch(policy_))
       vms_and_nodes.vms().for_each_from(vm_id{sweep_.after() + 1}, [&](const vm_item& i) {
-        some.push_back(i.vm);
-        return some.size() < vms_of_a_sweep_max;
+        batch.push_back(i.vm);
+        return batch.size() < vms_of_a_sweep_max;
       });
-    bool is_over = some.size() < vms_of_a_sweep_max;
-    for (const auto& vm : some) {
+    bool is_finished = batch.size() < vms_of_a_sweep_max;
+    for (const auto& vm : batch) {
       if (switched_ == switched_max) {
-        is_over = false;
+        is_finished = false;
         break;
       }
       sweep_.set_after(vm->id());
@@ -77,18 +77,18 @@ class sweeper : at_work {
       else if (policy_selects(policy_, *vm))
         switch_vm(*vm);
     }
-    if (is_over) end();
+    if (is_finished) end();
     std::get<policy_table>(tables.all).put(std::move(policy_));
   }
 
  private:
-  void update_row(const pb::Vm* vm, bool is_taken) {
-    if (!is_taken) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
-    auto row = cover_of(*this, policy_, vm);
+  void update_row(const pb::Vm* vm, bool is_selected) {
+    if (!is_selected) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
+    auto row = coverage_row_for(*this, policy_, vm);
     forget_former_target(policy_, row);
     if (acts_ || !policy_.tests()) row.clear_test_owed();
     if (acts_ && (vm == nullptr || !is_unused(*vm))) {
-      if (sweep_.is_due() && row.due_index() != policy_.due_index()) owe(row);
+      if (sweep_.is_due() && row.due_index() != policy_.due_index()) mark_run_owed(row);
       if (sweep_.asked() > std::max(row.ended_id(), row.asked())) {
         row.set_asked(sweep_.asked());
         row.set_asked_by(sweep_.asked_by());
@@ -98,16 +98,17 @@ class sweeper : at_work {
     covers_.put(std::move(row));
   }
 
-  void owe(pb::Cover& row) const {
-    const bool had_none = row.good_id() < row.due_index();
-    if (row.late_ms() == 0 && (had_none || sweep_.skipped())) {
+  void mark_run_owed(pb::Cover& row) const {
+    const bool missed_last_date = row.good_id() < row.due_index();
+    if (row.late_ms() == 0 && (missed_last_date || sweep_.skipped())) {
       row.set_late_ms(std::max<std::int64_t>(time_ms, 1));
       // Skipped dates are already reported by the policy's own event.
       const auto code =
           policy_.action() == pb::Policy::BACKUP ? reason::BACKUP_LATE : reason::SNAPSHOT_LATE;
-      if (had_none)
-        note_cover(*this, row, 0,
-                   make_reason(code, {static_cast<std::uint64_t>(row.good_ms())}, {row.policy()}));
+      if (missed_last_date)
+        note_coverage_event(
+            *this, row, 0,
+            make_reason(code, {static_cast<std::uint64_t>(row.good_ms())}, {row.policy()}));
     }
     row.set_date(policy_.date());
     row.set_due_index(policy_.due_index());
@@ -202,7 +203,7 @@ bool is_unused(const pb::Vm& vm) noexcept {
   return std::ranges::all_of(vm.disks(), [](const pb::Disk& d) { return d.copies().empty(); });
 }
 
-pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm) {
+pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy, const pb::Vm* vm) {
   auto key = cover_key(policy.name(), vm != nullptr ? vm->id() : 0);
   if (const auto* known = std::get<coverage_table>(w.tables.all).find(key)) return *known;
   pb::Cover row;
@@ -216,7 +217,8 @@ pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm)
   return row;
 }
 
-void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, describe::reason why) {
+void note_coverage_event(const command_context& w, const pb::Cover& row, std::uint64_t node,
+                         describe::reason why) {
   note(w, {row.vm_id() == 0 ? "cluster" : "vm", row.tenant(), row.vm(), node}, std::move(why));
 }
 
@@ -227,7 +229,7 @@ pb::Policy::Sweep& begin_sweep(pb::Policy& policy) {
   return sweep;
 }
 
-void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer) {
+void apply_policy_due(const command_context& w, const pb::PolicyDue& due, pb::Answer& answer) {
   auto& all = std::get<policy_table>(w.tables.all);
   const auto* old = all.find(due.name());
   if (old == nullptr || (old->turn() != due.turn() && !injected(policy_bug::date_due_twice)))
@@ -255,7 +257,7 @@ void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answer) {
+void continue_sweep(const command_context& w, const pb::PolicySweep& request, pb::Answer& answer) {
   const auto* policy = std::get<policy_table>(w.tables.all).find(request.name());
   if (policy == nullptr || !policy->has_sweep() || policy->sweep().after() != request.after())
     return refuse(answer, errc::conflict, "the policy's sweep has advanced in the meantime");
@@ -263,7 +265,7 @@ void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answ
   answer.mutable_done();
 }
 
-void follow_vms(const at_work& w) {
+void update_coverage_rows(const command_context& w) {
   auto& covers = std::get<coverage_table>(w.tables.all);
   for (const auto& one : w.vms_and_nodes.replaced().vms) {
     if (one.before && one.after &&
@@ -277,7 +279,7 @@ void follow_vms(const at_work& w) {
       if (!one.after || !policy_selects(policy, *one.after))
         covers.erase(key);
       else if (covers.find(key) == nullptr)
-        covers.put(cover_of(w, policy, one.after.get()));
+        covers.put(coverage_row_for(w, policy, one.after.get()));
     });
   }
 }

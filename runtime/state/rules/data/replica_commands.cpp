@@ -29,7 +29,7 @@ std::string node_label(std::uint64_t id) { return "node " + std::to_string(id); 
 
 /// Returns the history event for a change, or an empty reason for routine changes, such as those at
 /// every start and stop.
-reason told_of(const pb::CopiesChange& change) {
+reason event_for_replica_change(const pb::CopiesChange& change) {
   switch (change.what()) {
     case pb::CopiesChange::OUT:
       return make_reason(reason::COPY_OUT, {change.copy()});
@@ -49,22 +49,23 @@ reason told_of(const pb::CopiesChange& change) {
   return {};
 }
 
-class copy_commands : at_work {
+class replica_commands : command_context {
  public:
-  explicit copy_commands(const at_work& w) : at_work(w) {}
+  explicit replica_commands(const command_context& w) : command_context(w) {}
 
   void change(const pb::CopiesChange& change, pb::Answer& answer);
   void place(const pb::CopyPlace& request, pb::Answer& answer);
 
  private:
-  void leave_bad_copy(pb::Vm& vm, reason::Code why) const;
-  [[nodiscard]] bool doubt_all(const pb::Vm& old, const pb::CopiesChange& change, pb::Vm& vm) const;
-  void drop_file(const pb::Vm& vm, node_id node);
+  void leave_stale_replica(pb::Vm& vm, reason::Code why) const;
+  [[nodiscard]] bool doubt_all_replicas(const pb::Vm& old, const pb::CopiesChange& change,
+                                        pb::Vm& vm) const;
+  void delete_replica_files(const pb::Vm& vm, node_id node);
 };
 
 /// Unassigns the VM from a node whose replica turned out to be out of date, so that the VM is
 /// placed on a node with an in-sync replica.
-void copy_commands::leave_bad_copy(pb::Vm& vm, reason::Code what) const {
+void replica_commands::leave_stale_replica(pb::Vm& vm, reason::Code what) const {
   const auto from = vm.node();
   lose_memory(vm, now(), make_reason(what, {from}));
   leave_files(vm, false);
@@ -81,42 +82,43 @@ void copy_commands::leave_bad_copy(pb::Vm& vm, reason::Code what) const {
 /// Handles a report that the last in-sync replica is out of date too, for example after all nodes
 /// were restored from backups. The replicas must then be compared to find the newest. Returns false
 /// if `change` is not such a report.
-bool copy_commands::doubt_all(const pb::Vm& old, const pb::CopiesChange& change, pb::Vm& vm) const {
+bool replica_commands::doubt_all_replicas(const pb::Vm& old, const pb::CopiesChange& change,
+                                          pb::Vm& vm) const {
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
-  const auto is_other_good = [&](const auto& c) { return c.node() != old.node() && is_good(c); };
-  if (level() < doubt_level || !gives_up || change.node() != old.node() || old.node() == 0 ||
-      change.generation() != old.copies_generation() || is_unsure_of_copies(old) ||
-      !is_good_on(old, node_id{old.node()}) ||
+  const auto is_other_good = [&](const auto& c) { return c.node() != old.node() && is_in_sync(c); };
+  if (level() < restored_replicas_level || !gives_up || change.node() != old.node() ||
+      old.node() == 0 || change.generation() != old.copies_generation() ||
+      is_newest_replica_unknown(old) || !is_in_sync_on(old, node_id{old.node()}) ||
       std::ranges::any_of(old.disks(0).copies(), is_other_good))
     return false;
   vm = old;
-  doubt_copies(vm, old.copies_generation() + 1);
+  mark_replicas_uncertain(vm, old.copies_generation() + 1);
   return true;
 }
 
-void copy_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
-  if (!change.disk().empty()) return change_detached_copy(*this, change, answer);
+void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
+  if (!change.disk().empty()) return change_detached_replica(*this, change, answer);
   const auto old = vms_and_nodes.vm(vm_id{change.vm()});
   if (!old) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(change.vm()));
-  if (change.what() == pb::CopiesChange::HAND_OVER && level() >= live_moves_level)
-    return hand_vm_over(*this, *old, change, answer);
+  if (change.what() == pb::CopiesChange::HAND_OVER && level() >= live_migration_level)
+    return apply_handover(*this, *old, change, answer);
   pb::Vm next = *old;
-  if (doubt_all(*old, change, next)) {
-    leave_bad_copy(next, reason::COPIES_OLDER);
+  if (doubt_all_replicas(*old, change, next)) {
+    leave_stale_replica(next, reason::COPIES_OLDER);
     vms_and_nodes.put_vm(std::move(next));
     answer.mutable_done();
     return;
   }
-  if (const auto done = change_copies(next, change, time_ms); !done)
+  if (const auto done = change_replicas(next, change, time_ms); !done)
     return refuse(answer, done.error().code, done.error().message);
   if (change.what() == pb::CopiesChange::REFIT)
     refit(*this, next);
   else if (old->has_verifying() && !next.has_verifying())
     note_verified(*this, next);
   else if (change.what() == pb::CopiesChange::OUT && change.copy() == old->node())
-    leave_bad_copy(next, reason::COPY_OLDER);
-  else if (auto told = told_of(change); told.code() != reason::NOTHING)
-    note_seen(next, now(), std::move(told));
+    leave_stale_replica(next, reason::COPY_OLDER);
+  else if (auto event = event_for_replica_change(change); event.code() != reason::NOTHING)
+    note_observation(next, now(), std::move(event));
   // A cold migration can proceed: a new generation makes the source node stop the VM.
   if (!is_leaving(*old) && is_leaving(next)) next.set_generation(old->generation() + 1);
   vms_and_nodes.put_vm(std::move(next));
@@ -124,30 +126,31 @@ void copy_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
 }
 
 /// Asks the node to delete a dropped replica. Another replica has all of the data.
-void copy_commands::drop_file(const pb::Vm& vm, node_id node) {
+void replica_commands::delete_replica_files(const pb::Vm& vm, node_id node) {
   std::vector<std::string> ids;
   for (const auto& disk : vm.disks())
-    if (!disk.id().empty()) ids.push_back(removal_of_copy(disk.id(), vm.copies_generation()));
+    if (!disk.id().empty())
+      ids.push_back(encode_replica_removal(disk.id(), vm.copies_generation()));
   ask_for_removals(vms_and_nodes, {{node, std::move(ids)}});
 }
 
-void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
-  if (!request.disk().empty()) return place_detached_copy(*this, request, answer);
+void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
+  if (!request.disk().empty()) return place_detached_replica(*this, request, answer);
   const auto old = vms_and_nodes.vm(vm_id{request.vm()});
   if (!old)
     return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
-  if (request.add() != 0 && !vms_and_nodes.is_there(node_id{request.add()}))
+  if (request.add() != 0 && !vms_and_nodes.is_present(node_id{request.add()}))
     return refuse(answer, errc::conflict,
                   node_label(request.add()) + worded(" is not up", " is not there"));
   pb::Vm next = *old;
-  if (const auto done = place_copy(next, request, time_ms); !done)
+  if (const auto done = place_replica(next, request, time_ms); !done)
     return refuse(answer, done.error().code, done.error().message);
-  add_copies(vms_and_nodes.inventory(), next, time_ms);
-  for (const auto& copy : next.disks(0).copies())
-    if (copy_on(*old, node_id{copy.node()}) == nullptr)
-      withdraw_removals(vms_and_nodes, next, node_id{copy.node()});
-  if (request.drop() != 0 && copy_on(next, node_id{request.drop()}) == nullptr)
-    drop_file(next, node_id{request.drop()});
+  add_replicas(vms_and_nodes.inventory(), next, time_ms);
+  for (const auto& replica : next.disks(0).copies())
+    if (replica_on(*old, node_id{replica.node()}) == nullptr)
+      withdraw_removals(vms_and_nodes, next, node_id{replica.node()});
+  if (request.drop() != 0 && replica_on(next, node_id{request.drop()}) == nullptr)
+    delete_replica_files(next, node_id{request.drop()});
   vms_and_nodes.put_vm(std::move(next));
   answer.mutable_done();
 }
@@ -157,17 +160,17 @@ void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
 const rule_set& replica_rules() {
   using c = pb::Command;
   static const rule_set replicas{
-      .commands = {{c::kCopiesChangeFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::copies_change, &copy_commands::change>},
-                   {c::kCopyPlaceFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::copy_place, &copy_commands::place>},
-                   {c::kVmMoveFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::vm_move, move_vm>},
-                   {c::kNodeDrainFieldNumber, 1, proposer::client, room::not_needed,
+      .commands = {{c::kCopiesChangeFieldNumber, 1, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::copies_change, &replica_commands::change>},
+                   {c::kCopyPlaceFieldNumber, 1, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::copy_place, &replica_commands::place>},
+                   {c::kVmMoveFieldNumber, 1, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::vm_move, migrate_vm>},
+                   {c::kNodeDrainFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::operator_of_all, run<&c::node_drain, drain_node>}},
       .queries = {{.field = pb::Query::kMovePlanFieldNumber,
                    .needs = needs::sees_vm,
-                   .answer = reply<&pb::Query::move_plan, plan_move>}}};
+                   .answer = reply<&pb::Query::move_plan, plan_migration>}}};
   return replicas;
 }
 

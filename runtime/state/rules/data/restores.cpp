@@ -21,30 +21,31 @@
 namespace blixard::state {
 namespace {
 
-constexpr int test_cards_max = 8;
-constexpr std::size_t card_address_bytes = 6;
+constexpr int test_nics_max = 8;
+constexpr std::size_t test_mac_bytes = 6;
 constexpr std::uint32_t ask_agent_every_seconds = 2;
 
-const pb::Task* task_row(const at_work& w, std::uint64_t id) {
+const pb::Task* task_row(const command_context& w, std::uint64_t id) {
   return std::get<task_table>(w.tables.all).find(task_key(id));
 }
 
 /// Applies a nested command. Permissions were already checked for the outer one.
-pb::Answer answer_to(const at_work& w, const pb::Command& c) {
+pb::Answer apply_nested_command(const command_context& w, const pb::Command& c) {
   applied_result out;
   out.answer = std::make_unique<pb::Answer>();
   rule_of_command(static_cast<std::uint32_t>(c.op_case()))->run(w, c, out);
   return std::move(*out.answer);
 }
 
-bool went_well(const pb::Answer& part, pb::Answer& whole) {
-  if (part.error() == 0) return true;
-  refuse(whole, static_cast<errc>(part.error()), part.message(), part.hint());
-  if (part.has_decision()) *whole.mutable_decision() = part.decision();
+bool nested_succeeded(const pb::Answer& nested, pb::Answer& outer) {
+  if (nested.error() == 0) return true;
+  refuse(outer, static_cast<errc>(nested.error()), nested.message(), nested.hint());
+  if (nested.has_decision()) *outer.mutable_decision() = nested.decision();
   return false;
 }
 
-pb::Answer check_with(const at_work& w, const pb::VmCreate& create, const pb::Image& image) {
+pb::Answer check_vm_with_image(const command_context& w, const pb::VmCreate& create,
+                               const pb::Image& image) {
   pb::VmCheck check;
   *check.mutable_create() = create;
   *check.mutable_image() = image;
@@ -57,24 +58,24 @@ pb::Answer check_with(const at_work& w, const pb::VmCreate& create, const pb::Im
 
 /// Returns a spec with the same virtual hardware and nothing else: no labels, ports, start order or
 /// anti-affinity group, a single replica, and no restarts.
-pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
+pb::VmSpec spec_of_test(const pb::VmSpec& original, const pb::Task& task) {
   pb::VmSpec out;
   out.set_name(vm_of_test(task.id()));
   out.set_tenant(task.tenant());
   out.set_backend(pb::BACKEND_QEMU);
-  out.set_vcpus(had.vcpus());
-  out.set_tpm(had.tpm());
-  out.set_os(had.os());
-  out.set_hardware(had.hardware());
-  out.set_cpu(had.cpu());
-  out.set_firmware(had.firmware());
-  out.set_memory_bytes(had.memory_bytes());
-  out.set_disk_bytes(had.disk_bytes());
-  out.set_boots_own_disk(had.boots_own_disk());
-  if (had.screen()) out.set_screen(true);
-  out.mutable_qemu()->set_append(had.qemu().append());
-  if (had.has_first_boot()) out.mutable_first_boot();  // cloud-init waits for a seed drive
-  *out.mutable_placement()->mutable_constraints() = had.placement().constraints();
+  out.set_vcpus(original.vcpus());
+  out.set_tpm(original.tpm());
+  out.set_os(original.os());
+  out.set_hardware(original.hardware());
+  out.set_cpu(original.cpu());
+  out.set_firmware(original.firmware());
+  out.set_memory_bytes(original.memory_bytes());
+  out.set_disk_bytes(original.disk_bytes());
+  out.set_boots_own_disk(original.boots_own_disk());
+  if (original.screen()) out.set_screen(true);
+  out.mutable_qemu()->set_append(original.qemu().append());
+  if (original.has_first_boot()) out.mutable_first_boot();  // cloud-init waits for a seed drive
+  *out.mutable_placement()->mutable_constraints() = original.placement().constraints();
   out.set_copies(1);
   out.set_priority(0);
   out.mutable_restart()->set_when(pb::RESTART_NEVER);
@@ -87,11 +88,11 @@ pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
 
 /// Takes the kernel and initrd paths from the existing VM, where an admin set them. Host paths in
 /// the backup are not trusted.
-bool take_kernel(const at_work& w, const pb::VmSpec& had, const pb::Task& task, pb::VmSpec& spec,
-                 pb::Answer& answer) {
-  if (had.qemu().kernel().empty()) return true;
-  const auto living = w.vms_and_nodes.vm(task.tenant(), task.vm());
-  if (!living || living->spec().qemu().kernel().empty()) {
+bool inherit_host_kernel(const command_context& w, const pb::VmSpec& original, const pb::Task& task,
+                         pb::VmSpec& spec, pb::Answer& answer) {
+  if (original.qemu().kernel().empty()) return true;
+  const auto existing = w.vms_and_nodes.vm(task.tenant(), task.vm());
+  if (!existing || existing->spec().qemu().kernel().empty()) {
     refuse(answer, errc::invalid_state,
            "the backup boots a kernel from the host, and there is no VM " + quote(task.vm()) +
                " that has such a kernel",
@@ -99,32 +100,32 @@ bool take_kernel(const at_work& w, const pb::VmSpec& had, const pb::Task& task, 
                "-old`");
     return false;
   }
-  spec.mutable_qemu()->set_kernel(living->spec().qemu().kernel());
-  spec.mutable_qemu()->set_initrd(living->spec().qemu().initrd());
+  spec.mutable_qemu()->set_kernel(existing->spec().qemu().kernel());
+  spec.mutable_qemu()->set_initrd(existing->spec().qemu().initrd());
   return true;
 }
 
 /// Turns `create` into the request for a test VM. Pins the VM so that it never restarts elsewhere,
 /// preferably to the node that fetched its files.
-bool make_test(const at_work& w, const pb::Task& task, const pb::Image& image, pb::VmCreate& create,
-               pb::Answer& answer) {
+bool make_test(const command_context& w, const pb::Task& task, const pb::Image& image,
+               pb::VmCreate& create, pb::Answer& answer) {
   auto spec = spec_of_test(create.spec(), task);
-  if (!take_kernel(w, create.spec(), task, spec, answer)) return false;
+  if (!inherit_host_kernel(w, create.spec(), task, spec, answer)) return false;
   spec.set_image(image.name());
   pb::TestVm test;
   test.set_task(task.id());
   test.set_of(task.vm());
   for (const auto& nic : create.restored().nics())
-    if (nic.mac().size() == card_address_bytes && test.macs_size() < test_cards_max)
+    if (nic.mac().size() == test_mac_bytes && test.macs_size() < test_nics_max)
       test.add_macs(nic.mac());
   *create.mutable_spec() = std::move(spec);
   create.clear_restored();
   *create.mutable_restored()->mutable_test() = std::move(test);
 
-  const auto anywhere = check_with(w, create, image);
-  if (!went_well(anywhere, answer)) return false;
+  const auto unpinned = check_vm_with_image(w, create, image);
+  if (!nested_succeeded(unpinned, answer)) return false;
   const auto& in = w.vms_and_nodes.inventory();
-  const auto& full_spec = anywhere.vm().spec();
+  const auto& full_spec = unpinned.vm().spec();
   create.mutable_spec()->mutable_placement()->set_node(
       fits(in, full_spec, node_id{task.node()}) ? task.node() : plan(in, full_spec).node());
   return true;
@@ -133,8 +134,8 @@ bool make_test(const at_work& w, const pb::Task& task, const pb::Image& image, p
 // ---------------------------------------------------------------- commands
 
 /// Stores the image and then the VM. Removes the image again if the VM cannot be created.
-bool store_both(const at_work& w, const pb::Task& task, const pb::Image& image,
-                const pb::VmCreate& create, pb::Answer& answer) {
+bool store_image_and_vm(const command_context& w, const pb::Task& task, const pb::Image& image,
+                        const pb::VmCreate& create, pb::Answer& answer) {
   auto& images = std::get<image_table>(w.tables.all);
   if (images.find(image.name()) != nullptr) {
     refuse(answer, errc::conflict, "image " + quote(image.name()) + " already exists",
@@ -144,25 +145,26 @@ bool store_both(const at_work& w, const pb::Task& task, const pb::Image& image,
   pb::Command c;
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(task.node());
-  if (!went_well(answer_to(w, c), answer)) return false;
+  if (!nested_succeeded(apply_nested_command(w, c), answer)) return false;
   *c.mutable_vm_create() = create;
-  if (went_well(answer_to(w, c), answer)) return true;
+  if (nested_succeeded(apply_nested_command(w, c), answer)) return true;
   images.erase(image.name());
   return false;
 }
 
 }  // namespace
 
-void needs_to_return(const machine::tables& t, const pb::Command& c, judge& j) {
+void authorize_backup_restore(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& create = c.backup_return().create();
   if (create.restored().has_test())
-    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(create.spec().tenant()), "`backup test`");
-  pb::Command as_typed;
-  *as_typed.mutable_vm_create() = create;
-  needs::vm_create(t, as_typed, j);
+    return j.require(pb::ROLE_OPERATOR, tenant_or_default(create.spec().tenant()), "`backup test`");
+  pb::Command as_vm_create;
+  *as_vm_create.mutable_vm_create() = create;
+  needs::vm_create(t, as_vm_create, j);
 }
 
-void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer& answer) {
+void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& request,
+                          pb::Answer& answer) {
   pb::VmCreate create = request.create();
   const bool is_test = create.restored().has_test();
   const std::string tenant{tenant_or_default(create.spec().tenant())};
@@ -184,13 +186,13 @@ void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer
     return refuse(answer, errc::invalid_argument, "no task is restoring this backup");
   const pb::Task task = *row;
   if (is_test && !make_test(w, task, image, create, answer)) return;
-  const auto checked = check_with(w, create, image);
-  if (!went_well(checked, answer)) return;
+  const auto checked = check_vm_with_image(w, create, image);
+  if (!nested_succeeded(checked, answer)) return;
   if (request.only_check()) {
     *answer.mutable_vm() = checked.vm();
     return;
   }
-  if (!store_both(w, task, image, create, answer)) return;
+  if (!store_image_and_vm(w, task, image, create, answer)) return;
   pb::Vm vm = *w.vms_and_nodes.vm(tenant, name);
   note(vm, w.now(),
        make_reason(reason::CAME_FROM_BACKUP, {static_cast<std::uint64_t>(request.taken_ms())},
@@ -201,21 +203,23 @@ void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer
 }
 
 /// Ignores a report for a task that has already ended. A cancelled task gets no result.
-void hear_of_test(const at_work& w, const pb::BackupTested& updates, pb::Answer& answer) {
+void apply_test_report(const command_context& w, const pb::BackupTested& report,
+                       pb::Answer& answer) {
   answer.mutable_done();
-  const auto* row = task_row(w, updates.task());
+  const auto* row = task_row(w, report.task());
   if (row == nullptr || row->kind() != pb::Task::BACKUP_TEST) return;
-  if (!may_finish(w, updates.task(), answer)) return;
+  if (!may_finish(w, report.task(), answer)) return;
   const pb::Task task = *row;
-  pb::BackupTest test = updates.test();
+  pb::BackupTest test = report.test();
   test.set_time_ms(w.time_ms);
   test.clear_reason();
   note(w, {"vm", task.tenant(), task.vm(), task.node()}, describe::reason_of(test));
-  note_test(w, task.tenant(), task.vm(), test);
+  record_test_result(w, task.tenant(), task.vm(), test);
   finish_task(w, task.id());
 }
 
-bool is_of_running_test(const at_work& w, const pb::VmCreate& create, pb::Answer& answer) {
+bool check_test_is_running(const command_context& w, const pb::VmCreate& create,
+                           pb::Answer& answer) {
   const auto* row = task_row(w, create.restored().test().task());
   if (row != nullptr && row->kind() == pb::Task::BACKUP_TEST &&
       row->tenant() == create.spec().tenant() && create.spec().name() == vm_of_test(row->id()))
@@ -224,7 +228,7 @@ bool is_of_running_test(const at_work& w, const pb::VmCreate& create, pb::Answer
   return false;
 }
 
-bool is_no_test(const pb::Vm& vm, pb::Answer& answer) {
+bool check_not_test_vm(const pb::Vm& vm, pb::Answer& answer) {
   if (!vm.has_test()) return true;
   const auto& of = vm.test().of();
   refuse(answer, errc::invalid_state,
@@ -233,7 +237,7 @@ bool is_no_test(const pb::Vm& vm, pb::Answer& answer) {
   return false;
 }
 
-void clear_test(const at_work& w, const pb::Task& task) {
+void clear_test(const command_context& w, const pb::Task& task) {
   const auto vm = w.vms_and_nodes.vm(task.tenant(), vm_of_test(task.id()));
   if (vm && vm->has_test()) {
     pb::Command c;
@@ -242,7 +246,7 @@ void clear_test(const at_work& w, const pb::Task& task) {
     remove.set_name(vm->spec().name());
     remove.set_action(pb::VM_DELETE);
     remove.set_force(true);
-    (void)answer_to(w, c);
+    (void)apply_nested_command(w, c);
   }
   auto& images = std::get<image_table>(w.tables.all);
   const auto name = image_of_task(task.id());

@@ -22,17 +22,19 @@ namespace blixard::state {
 
 inline constexpr std::uint32_t restores_level = 2;
 
-void needs_to_return(const machine::tables& t, const pb::Command& c, judge& j);
-void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer& answer);
-void hear_of_test(const at_work& w, const pb::BackupTested& updates, pb::Answer& answer);
+void authorize_backup_restore(const machine::tables& t, const pb::Command& c, permission_check& j);
+void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& request,
+                          pb::Answer& answer);
+void apply_test_report(const command_context& w, const pb::BackupTested& report,
+                       pb::Answer& answer);
 
 /// Returns true if `create` is for the VM of a restore test that is in progress. Otherwise sets the
 /// error in `answer`.
-[[nodiscard]] bool is_of_running_test(const at_work& w, const pb::VmCreate& create,
-                                      pb::Answer& answer);
+[[nodiscard]] bool check_test_is_running(const command_context& w, const pb::VmCreate& create,
+                                         pb::Answer& answer);
 /// Returns false and sets the error in `answer` if the VM is a test VM, which cannot be changed.
-[[nodiscard]] bool is_no_test(const pb::Vm& vm, pb::Answer& answer);
+[[nodiscard]] bool check_not_test_vm(const pb::Vm& vm, pb::Answer& answer);
 /// Deletes the test VM and the image of a task that has ended.
-void clear_test(const at_work& w, const pb::Task& task);
+void clear_test(const command_context& w, const pb::Task& task);
 
 }  // namespace blixard::state

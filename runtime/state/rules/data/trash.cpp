@@ -22,14 +22,14 @@
 namespace blixard::state {
 namespace {
 
-constexpr std::string_view with_disks = "1-";  // key prefix of VMs that have disks
+constexpr std::string_view disk_key_prefix = "1-";  // key prefix of VMs that have disks
 
-trash_table& trash_of(const at_work& w) { return std::get<trash_table>(w.tables.all); }
+trash_table& trash_of(const command_context& w) { return std::get<trash_table>(w.tables.all); }
 const trash_table& trash_of(const machine::tables& t) { return std::get<trash_table>(t.all); }
 
 std::uint32_t keep_deleted_seconds(const machine::tables& t) {
   const auto& all = settings_of(t);
-  return all.has_keep_deleted_seconds() ? all.keep_deleted_seconds() : usual_keep_deleted_seconds;
+  return all.has_keep_deleted_seconds() ? all.keep_deleted_seconds() : default_keep_deleted_seconds;
 }
 
 std::string twenty_digits(std::uint64_t n) {
@@ -39,19 +39,19 @@ std::string twenty_digits(std::uint64_t n) {
 
 /// Keys sort VMs without a disk first, and then the oldest first.
 std::string trash_key(const pb::Vm& vm, log_index at) {
-  return std::string{vm.disks().empty() ? "0-" : with_disks} + twenty_digits(at.value()) + "-" +
-         twenty_digits(vm.id());
+  return std::string{vm.disks().empty() ? "0-" : disk_key_prefix} + twenty_digits(at.value()) +
+         "-" + twenty_digits(vm.id());
 }
 
-std::vector<node_id> nodes_with_copies(const pb::Vm& vm) {
+std::vector<node_id> nodes_with_replicas(const pb::Vm& vm) {
   std::vector<node_id> out;
   if (vm.disks().empty()) return out;
-  for (const auto& copy : vm.disks(0).copies()) out.emplace_back(copy.node());
+  for (const auto& replica : vm.disks(0).copies()) out.emplace_back(replica.node());
   return out;
 }
 
 /// Builds the trash entry: the VM without its secrets and without the disks that outlive it.
-pb::DeletedVm record_of(const at_work& w, const pb::Vm& deleted) {
+pb::DeletedVm record_of(const command_context& w, const pb::Vm& deleted) {
   pb::DeletedVm out;
   auto& vm = *out.mutable_vm();
   vm = deleted;
@@ -96,12 +96,13 @@ pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
 
 /// Removes a VM from the trash permanently. If `deletes_files` is false, its files stay on the
 /// nodes as set-aside files.
-void discard(const at_work& w, const std::string& key, reason why, bool for_good = true) {
+void discard(const command_context& w, const std::string& key, reason why,
+             bool deletes_files = true) {
   const pb::DeletedVm deleted = *trash_of(w).find(key);
   const auto& vm = deleted.vm();
   if (!injected(bug::trash_outlives_files)) take_from_trash(w, deleted.key());
   note(w, {"vm", vm.spec().tenant(), vm.spec().name()}, std::move(why));
-  if (!for_good) return;
+  if (!deletes_files) return;
   auto ids = file_ids(vm);
   // The work directory was deleted with the VM, and a VM restored from a backup may now have its
   // id.
@@ -112,26 +113,26 @@ void discard(const at_work& w, const std::string& key, reason why, bool for_good
 }
 
 /// Discards the entry `key`, because the cluster's or a node's trash is full.
-void make_place(const at_work& w, const std::string& key) {
+void evict_from_trash(const command_context& w, const std::string& key) {
   const auto* oldest = trash_of(w).find(key);
   if (oldest != nullptr)
     discard(w, key, make_reason(reason::TRASH_MADE_ROOM), !oldest->vm().trashing().held());
 }
 
-void list_on(const at_work& w, node_id id, pb::TrashedFiles files) {
+void add_to_node_trash(const command_context& w, node_id id, pb::TrashedFiles files) {
   auto& all = w.vms_and_nodes;
   if (const auto full = all.node(id); full->trash_size() >= node_trash_max)
-    make_place(w, full->trash(0).key());
+    evict_from_trash(w, full->trash(0).key());
   pb::Node node = *all.node(id);
   // A node that is up had the VM's files a moment ago, so assume that they exist.
-  if (all.is_there(id)) files.set_seen(pb::TrashedFiles::THERE);
+  if (all.is_present(id)) files.set_seen(pb::TrashedFiles::THERE);
   *node.add_trash() = std::move(files);
   all.put_node(std::move(node));
 }
 
 // ---------------------------------------------------------------- commands, queries
 
-void remove_by_hand(const at_work& w, const pb::TrashRef& which, pb::Answer& answer) {
+void delete_from_trash(const command_context& w, const pb::TrashRef& which, pb::Answer& answer) {
   const auto* deleted = find_deleted(w.tables, which, answer);
   if (deleted == nullptr) return;
   discard(w, deleted->key(), make_reason(reason::TRASH_DELETED));
@@ -139,7 +140,7 @@ void remove_by_hand(const at_work& w, const pb::TrashRef& which, pb::Answer& ans
 }
 
 /// The key identifies one deletion, so a delayed entry cannot expire a later one.
-void expire(const at_work& w, const pb::TrashExpire& request, pb::Answer& answer) {
+void expire(const command_context& w, const pb::TrashExpire& request, pb::Answer& answer) {
   const auto* deleted = trash_of(w).find(request.key());
   if (deleted == nullptr) return refuse(answer, errc::not_found, "the VM is not in the trash");
   const auto until_ms = kept_until_ms(*deleted);
@@ -157,7 +158,8 @@ std::unique_ptr<listing> list_deleted(const machine::tables& t, const pb::Query&
   return std::make_unique<named_listing<trash_table, pb::TrashItems>>(
       pb::Answer::kTrashFieldNumber, trash_of(t), query.trash_list().limit(),
       query.trash_list().after(),
-      [caller = options.of_caller, nodes = t.vms_and_nodes.publish()](const trash_table::item& i) {
+      [caller = options.caller_permissions,
+       nodes = t.vms_and_nodes.publish()](const trash_table::item& i) {
         if (!caller.sees(i.message->vm().spec().tenant())) return std::string{};
         pb::DeletedVm shown = *i.message;
         shown.mutable_vm()->clear_events();
@@ -168,7 +170,7 @@ std::unique_ptr<listing> list_deleted(const machine::tables& t, const pb::Query&
 
 }  // namespace
 
-void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm) {
+void decide_trashing(const command_context& w, const pb::VmAction& how, pb::Vm& vm) {
   const auto seconds = keep_deleted_seconds(w.tables);
   // With --keep-disk no data is lost, and the VM could not be undeleted with its disks.
   if (w.level() < trash_level || how.now() || how.keep_disks() || seconds == 0) return;
@@ -182,11 +184,11 @@ void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm) {
   trashing.set_folder(!is_qemu ? has_own_disk(vm) : !vm.spec().qemu().disk_image().empty());
 }
 
-void supersede(const at_work& w, const pb::Vm& vm) {
+void supersede(const command_context& w, const pb::Vm& vm) {
   auto& trash = trash_of(w);
   std::vector<pb::DeletedVm> earlier;
   // If neither VM has a disk, confusing them cannot restore the wrong data.
-  const auto from = has_any_disk(vm) ? std::string_view{} : with_disks;
+  const auto from = has_any_disk(vm) ? std::string_view{} : disk_key_prefix;
   trash.items().for_each_from(from, [&](const trash_table::item& i) {
     const auto& spec = i.message->vm().spec();
     if (spec.name() == vm.spec().name() && spec.tenant() == vm.spec().tenant() &&
@@ -200,7 +202,8 @@ void supersede(const at_work& w, const pb::Vm& vm) {
   }
 }
 
-void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals) {
+void put_into_trash(const command_context& w, const pb::Vm& vm, node_id clean,
+                    removal_lists& removals) {
   auto& trash = trash_of(w);
   if (trash.items().size() >= trash_max) {
     std::string first;
@@ -211,21 +214,21 @@ void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_l
     // A VM without a disk never displaces one that has a disk.
     if (!has_any_disk(vm) && !trash.find(first)->vm().disks().empty())
       return add_removals(vm, clean, removals);
-    make_place(w, first);
+    evict_from_trash(w, first);
   }
   auto deleted = record_of(w, vm);
   const auto files = trashed_files(deleted);
   const auto directory = file_ids(vm).front();
   for (const auto node : nodes_with_files(vm, clean))
-    if (!vm.trashing().folder() || copy_on(deleted.vm(), node) == nullptr)
+    if (!vm.trashing().folder() || replica_on(deleted.vm(), node) == nullptr)
       removals[node].push_back(directory);
   if (injected(bug::trash_keeps_nothing)) add_removals(vm, {}, removals);
-  for (const auto node : nodes_with_copies(deleted.vm())) list_on(w, node, files);
+  for (const auto node : nodes_with_replicas(deleted.vm())) add_to_node_trash(w, node, files);
   trash.put(std::move(deleted));
 }
 
-void take_from_trash(const at_work& w, const std::string& key) {
-  for (const auto id : nodes_with_copies(trash_of(w).find(key)->vm())) {
+void take_from_trash(const command_context& w, const std::string& key) {
+  for (const auto id : nodes_with_replicas(trash_of(w).find(key)->vm())) {
     const auto old = w.vms_and_nodes.node(id);
     if (!old) continue;
     pb::Node node = *old;
@@ -241,13 +244,13 @@ void take_from_trash(const at_work& w, const std::string& key) {
 const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& which,
                                   pb::Answer& answer) {
   const auto tenant = tenant_or_default(which.tenant());
-  const auto is_meant = [&](const pb::Vm& vm) {
+  const auto matches = [&](const pb::Vm& vm) {
     return vm.spec().name() == which.name() && vm.spec().tenant() == tenant &&
            (which.vm() == 0 || which.vm() == vm.id());
   };
   // A VM that is still being deleted is the most recent one. Do not pick an older VM instead.
-  const auto going = t.vms_and_nodes.vm(tenant, which.name());
-  if (going && going->desired() == pb::DESIRED_DELETED && is_meant(*going)) {
+  const auto live_vm = t.vms_and_nodes.vm(tenant, which.name());
+  if (live_vm && live_vm->desired() == pb::DESIRED_DELETED && matches(*live_vm)) {
     refuse(answer, errc::invalid_state, "VM " + quote(which.name()) + " is still shutting down",
            "`wait vm " + which.name() + " --for deleted` first");
     return nullptr;
@@ -255,7 +258,7 @@ const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& 
   const pb::DeletedVm* last = nullptr;
   trash_of(t).items().for_each([&](const trash_table::item& i) {
     const bool is_later = last == nullptr || last->deleted_index() < i.message->deleted_index();
-    if (is_later && is_meant(i.message->vm())) last = i.message.get();
+    if (is_later && matches(i.message->vm())) last = i.message.get();
   });
   if (last != nullptr && last->superseded() && which.vm() == 0) {
     refuse(answer, errc::invalid_state,
@@ -277,8 +280,8 @@ const pb::DeletedVm* deleted_with_files(const machine::tables& t, std::string_vi
   const pb::DeletedVm* found = nullptr;
   trash_of(t).items().for_each([&](const trash_table::item& i) {
     const auto& vm = i.message->vm();
-    const auto is_it = [&](const pb::Disk& disk) { return disk.id() == id; };
-    if ((vm.trashing().folder() && vm.uuid() == id) || std::ranges::any_of(vm.disks(), is_it))
+    const auto has_id = [&](const pb::Disk& disk) { return disk.id() == id; };
+    if ((vm.trashing().folder() && vm.uuid() == id) || std::ranges::any_of(vm.disks(), has_id))
       found = i.message.get();
   });
   return found;
@@ -287,17 +290,17 @@ const pb::DeletedVm* deleted_with_files(const machine::tables& t, std::string_vi
 void list_trash(const machine::tables& t, pb::Node& node) {
   node.clear_trash();
   trash_of(t).items().for_each([&](const trash_table::item& i) {
-    if (copy_on(i.message->vm(), node_id{node.id()}) != nullptr)
+    if (replica_on(i.message->vm(), node_id{node.id()}) != nullptr)
       *node.add_trash() = trashed_files(*i.message);
   });
 }
 
-void note_trash(const pb::NodeFiles& told, pb::Node& node) {
-  std::map<std::string_view, const pb::TrashedFiles*> updates;
-  for (const auto& one : told.trash()) updates[one.key()] = &one;
+void note_trash(const pb::NodeFiles& report, pb::Node& node) {
+  std::map<std::string_view, const pb::TrashedFiles*> by_key;
+  for (const auto& one : report.trash()) by_key[one.key()] = &one;
   for (auto& files : *node.mutable_trash()) {
-    const auto it = updates.find(files.key());
-    if (it == updates.end() || !pb::TrashedFiles::Seen_IsValid(it->second->seen())) continue;
+    const auto it = by_key.find(files.key());
+    if (it == by_key.end() || !pb::TrashedFiles::Seen_IsValid(it->second->seen())) continue;
     files.set_seen(it->second->seen());
     files.set_bytes(std::min(it->second->bytes(), spec_limits::disk_max));
   }
@@ -313,8 +316,8 @@ pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted
 
 std::vector<std::uint64_t> ready_nodes(const inventory& in, const pb::DeletedVm& deleted) {
   auto out = locations_of(deleted.vm(), in.level);
-  std::erase_if(out, [&](std::uint64_t home) {
-    return seen_on(in, deleted, node_id{home}) != pb::TrashedFiles::THERE;
+  std::erase_if(out, [&](std::uint64_t location) {
+    return seen_on(in, deleted, node_id{location}) != pb::TrashedFiles::THERE;
   });
   return out;
 }
@@ -332,12 +335,13 @@ std::vector<std::shared_ptr<const pb::DeletedVm>> machine::trash_after(const std
 const rule_set& trash_rules() {
   using c = pb::Command;
   static const rule_set trash{
-      .commands = {{c::kVmUndeleteFieldNumber, trash_level, proposer::client, room::not_needed,
-                    needs::vm_undelete, run<&c::vm_undelete, undelete_vm>},
-                   {c::kTrashDeleteFieldNumber, trash_level, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::trash_delete, remove_by_hand>},
-                   {c::kTrashExpireFieldNumber, trash_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::trash_expire, expire>}},
+      .commands = {{c::kVmUndeleteFieldNumber, trash_level, proposer::client,
+                    size_check::not_needed, needs::vm_undelete, run<&c::vm_undelete, undelete_vm>},
+                   {c::kTrashDeleteFieldNumber, trash_level, proposer::client,
+                    size_check::not_needed, needs::tenant_operator,
+                    run<&c::trash_delete, delete_from_trash>},
+                   {c::kTrashExpireFieldNumber, trash_level, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::trash_expire, expire>}},
       .queries = {{.field = pb::Query::kTrashListFieldNumber,
                    .needs = needs::any_role,
                    .list = list_deleted}}};

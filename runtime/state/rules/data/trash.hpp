@@ -29,22 +29,23 @@ namespace blixard::state {
 
 /// From this feature level on, a deleted VM goes to the trash.
 inline constexpr std::uint32_t trash_level = 2;
-inline constexpr std::uint32_t usual_keep_deleted_seconds = 24 * 3600;
+inline constexpr std::uint32_t default_keep_deleted_seconds = 24 * 3600;
 /// Limits for the whole cluster and for one node. Beyond them the oldest VM is discarded; for the
 /// cluster's limit, VMs without a disk are discarded first.
 inline constexpr std::size_t trash_max = 10'000;
 inline constexpr int node_trash_max = 1'000;
 
 /// Decides whether the VM will go to the trash (pb::Vm.trashing). Called when its deletion starts.
-void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm);
+void decide_trashing(const command_context& w, const pb::VmAction& how, pb::Vm& vm);
 /// Marks earlier VMs with the same name in the trash as superseded, so that none of them is
 /// mistaken for `vm`. Called when `vm` is removed from the VM table.
-void supersede(const at_work& w, const pb::Vm& vm);
+void supersede(const command_context& w, const pb::Vm& vm);
 /// Stores a VM that was removed from the VM table in the trash. Adds the files that are not kept to
 /// `removals`, except for the node `clean`, which has already deleted them.
-void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals);
+void put_into_trash(const command_context& w, const pb::Vm& vm, node_id clean,
+                    removal_lists& removals);
 /// Removes the entry from the trash. The caller must reuse or delete its files.
-void take_from_trash(const at_work& w, const std::string& key);
+void take_from_trash(const command_context& w, const std::string& key);
 
 /// Returns null and sets the error in `answer` if no VM in the trash matches.
 [[nodiscard]] const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& which,
@@ -56,7 +57,7 @@ void take_from_trash(const at_work& w, const std::string& key);
 /// Fills in pb::Node.trash for a node that has just started, so that it checks for those files.
 void list_trash(const machine::tables& t, pb::Node& node);
 /// Records which of those files the node has found (pb::NodeFiles.trash).
-void note_trash(const pb::NodeFiles& told, pb::Node& node);
+void note_trash(const pb::NodeFiles& report, pb::Node& node);
 /// Returns whether the node has found the VM's files: UNSEEN if it is down or has not checked yet.
 [[nodiscard]] pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted,
                                              node_id node);
@@ -65,6 +66,6 @@ void note_trash(const pb::NodeFiles& told, pb::Node& node);
                                                      const pb::DeletedVm& deleted);
 
 /// Applies `vm undelete`. Defined in undelete.cpp.
-void undelete_vm(const at_work& w, const pb::VmUndelete& request, pb::Answer& answer);
+void undelete_vm(const command_context& w, const pb::VmUndelete& request, pb::Answer& answer);
 
 }  // namespace blixard::state

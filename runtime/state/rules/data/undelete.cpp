@@ -31,58 +31,66 @@ namespace blixard::state {
 namespace {
 
 /// One `vm undelete`. Stores nothing until every step has succeeded.
-class undeletion : at_work {
+class undeletion : command_context {
  public:
-  undeletion(const at_work& w, const pb::VmUndelete& request, const pb::DeletedVm& deleted,
+  undeletion(const command_context& w, const pb::VmUndelete& request, const pb::DeletedVm& deleted,
              pb::Answer& answer)
-      : at_work(w), request_(request), deleted_(deleted), vm_(deleted.vm()), answer_(answer) {}
+      : command_context(w),
+        request_(request),
+        deleted_(deleted),
+        vm_(deleted.vm()),
+        answer_(answer) {}
 
   void run() {
-    rest();
-    lift_job(vm_, now());
+    reset_to_stopped();
+    clear_job_settings(vm_, now());
     if (!claim_name() || !all_admit(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
-        !find_data() || !find_images() || !take_addresses())
+        !find_data() || !find_images() || !claim_addresses())
       return;
-    leave_out_circles(vms_and_nodes, *vm_.mutable_spec());
+    drop_start_order_cycles(vms_and_nodes, *vm_.mutable_spec());
     // Capacity is checked without the detached disks, which their nodes already count.
-    const pb::VmSpec alone = spec();
-    if (take_attached() && find_slot(alone)) store();
+    const pb::VmSpec without_attached = spec();
+    if (reattach_disks() && find_slot(without_attached)) store();
   }
 
  private:
   [[nodiscard]] const pb::VmSpec& spec() const { return vm_.spec(); }
   [[nodiscard]] std::string label() const { return "VM " + quote(deleted_.vm().spec().name()); }
   /// Formats the same command with other flags, for a hint.
-  [[nodiscard]] std::string again(const std::string& as, bool force) const {
+  [[nodiscard]] std::string command_hint(const std::string& as, bool force) const {
     const auto id = request_.which().vm();
     return "`vm undelete " + deleted_.vm().spec().name() +
            (id == 0 ? "" : " --id " + std::to_string(id)) + (as.empty() ? "" : " --as " + as) +
            (force ? " --force`" : "`");
   }
-  [[nodiscard]] std::string by_force() const { return again(request_.name(), true); }
+  [[nodiscard]] std::string forced_command_hint() const {
+    return command_hint(request_.name(), true);
+  }
   /// Checks that attaching a disk, which gives `with`, loses no data. Attaching marks the VM's
   /// replica as out of date on every node that lacks the attached disk. At least one replica that
   /// was found must stay in sync. If none was found, all must, because any of them may be the last
   /// one.
   [[nodiscard]] bool keeps_data(const pb::Vm& with) const {
-    const auto is_left = [&](std::uint64_t node) { return is_good_on(with, node_id{node}); };
-    return ready_.empty() ? std::ranges::all_of(locations_of(vm_, level()), is_left)
-                          : std::ranges::any_of(ready_, is_left);
+    const auto stays_in_sync = [&](std::uint64_t node) {
+      return is_in_sync_on(with, node_id{node});
+    };
+    return ready_.empty() ? std::ranges::all_of(locations_of(vm_, level()), stays_in_sync)
+                          : std::ranges::any_of(ready_, stays_in_sync);
   }
-  bool no(errc code, std::string why, std::string hint) {
+  bool reject(errc code, std::string why, std::string hint) {
     refuse(answer_, code, std::move(why), std::move(hint));
     return false;
   }
 
-  void rest();
+  void reset_to_stopped();
   [[nodiscard]] bool claim_name();
   [[nodiscard]] bool find_data();
-  [[nodiscard]] bool refuse_without_data(node_id home);
+  [[nodiscard]] bool refuse_without_data(node_id location);
   [[nodiscard]] bool find_images();
-  [[nodiscard]] bool take_addresses();
-  [[nodiscard]] bool take_attached();
-  [[nodiscard]] bool has_room_on(node_id node, const resources& needs);
-  [[nodiscard]] bool find_slot(const pb::VmSpec& alone);
+  [[nodiscard]] bool claim_addresses();
+  [[nodiscard]] bool reattach_disks();
+  [[nodiscard]] bool check_capacity_on(node_id node, const resources& needs);
+  [[nodiscard]] bool find_slot(const pb::VmSpec& without_attached);
   void store();
 
   const pb::VmUndelete& request_;
@@ -95,7 +103,7 @@ class undeletion : at_work {
 };
 
 /// Turns the VM into a stopped VM without a node, and clears all state from its last run.
-void undeletion::rest() {
+void undeletion::reset_to_stopped() {
   if (vm_.node() != 0) leave_files(vm_, false);
   vm_.set_generation(vm_.generation() + 1);
   vm_.set_desired(pb::DESIRED_STOPPED);
@@ -115,29 +123,30 @@ void undeletion::rest() {
   vm_.clear_health_why();
   vm_.clear_health_ms();
   clear_why(vm_);
-  forgive(vm_);
+  reset_give_ups(vm_);
   auto back = make_reason(reason::UNDELETED);
   if (!request_.name().empty() && request_.name() != spec().name()) back.add_names(spec().name());
   note(vm_, now(), std::move(back));
   // If a VM restored from a backup has taken the UUID, generate a new one.
   if (!vm_.uuid().empty() && vms_and_nodes.by<disk_index>().with_machine(vm_.uuid()))
-    vm_.set_uuid(made_disk_id(applied, time_ms, vm_.uuid()));
+    vm_.set_uuid(derive_disk_id(applied, time_ms, vm_.uuid()));
 }
 
 bool undeletion::claim_name() {
   if (!request_.name().empty()) vm_.mutable_spec()->set_name(request_.name());
   const auto& name = spec().name();
-  if (!is_dns_label(name)) return no(errc::invalid_argument, quote(name) + name_rule, {});
-  const auto hint = again(name + "-old", request_.force()) + " restores it under another name";
+  if (!is_dns_label(name)) return reject(errc::invalid_argument, quote(name) + name_rule, {});
+  const auto hint =
+      command_hint(name + "-old", request_.force()) + " restores it under another name";
   if (vms_and_nodes.vm(spec().tenant(), name))
-    return no(errc::already_exists, "another VM is called " + quote(name), hint);
+    return reject(errc::already_exists, "another VM is called " + quote(name), hint);
   if (vms_and_nodes.vms().size() >= limits::vms_max)
-    return no(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit", {});
+    return reject(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit", {});
   if (has_own_disk(vm_) && !is_disk_name_free(vms_and_nodes, spec().tenant(), name, answer_))
-    return no(errc::already_exists, "another disk is called " + quote(name), hint);
+    return reject(errc::already_exists, "another disk is called " + quote(name), hint);
   return std::ranges::all_of(vm_.disks(), [&](const pb::Disk& disk) {
     if (disk.name() == name && has_own_disk(vm_))
-      return no(errc::already_exists, "one of its disks is called " + quote(name), hint);
+      return reject(errc::already_exists, "one of its disks is called " + quote(name), hint);
     return disk.name().empty() ||
            is_disk_name_free(vms_and_nodes, spec().tenant(), disk.name(), answer_);
   });
@@ -150,14 +159,14 @@ bool undeletion::find_data() {
   if (locations.empty()) return true;  // the VM has no data on any node
   if (ready_.empty() && !request_.force()) {
     // Prefer to report a node that may still have the disk.
-    const auto unseen = std::ranges::find_if(locations, [&](std::uint64_t home) {
-      return seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::UNSEEN;
+    const auto unseen = std::ranges::find_if(locations, [&](std::uint64_t location) {
+      return seen_on(in, deleted_, node_id{location}) == pb::TrashedFiles::UNSEEN;
     });
     return refuse_without_data(node_id{unseen == locations.end() ? locations.front() : *unseen});
   }
-  for (const auto home : locations)
-    if (seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::MISSING)
-      take_copy_out(vm_, node_id{home}, time_ms);  // keeps the last in-sync replica
+  for (const auto location : locations)
+    if (seen_on(in, deleted_, node_id{location}) == pb::TrashedFiles::MISSING)
+      mark_replica_lost(vm_, node_id{location}, time_ms);  // keeps the last in-sync replica
   if (!ready_.empty()) return true;
   auto unseen = make_reason(reason::BACK_UNSEEN);
   unseen.mutable_n()->Add(locations.begin(), locations.end());
@@ -165,18 +174,19 @@ bool undeletion::find_data() {
   return true;
 }
 
-bool undeletion::refuse_without_data(node_id home) {
+bool undeletion::refuse_without_data(node_id location) {
   const auto disk = "the disk of " + label();
-  const auto node = "node " + to_string(home);
-  if (!vms_and_nodes.is_there(home))
-    return no(errc::invalid_state, disk + " is on " + node + ", which is not up",
-              by_force() + " restores the VM now; it can start when that node is back");
-  if (seen_on(vms_and_nodes.inventory(), deleted_, home) == pb::TrashedFiles::UNSEEN)
-    return no(errc::invalid_state, node + " has just started, and is still looking for " + disk,
-              "try again in a few seconds");
-  return no(errc::invalid_state, disk + " is not on " + node + " any more",
-            "put the disk files back; or " + by_force() +
-                " restores the VM without them, and it does not start automatically");
+  const auto node = "node " + to_string(location);
+  if (!vms_and_nodes.is_present(location))
+    return reject(
+        errc::invalid_state, disk + " is on " + node + ", which is not up",
+        forced_command_hint() + " restores the VM now; it can start when that node is back");
+  if (seen_on(vms_and_nodes.inventory(), deleted_, location) == pb::TrashedFiles::UNSEEN)
+    return reject(errc::invalid_state, node + " has just started, and is still looking for " + disk,
+                  "try again in a few seconds");
+  return reject(errc::invalid_state, disk + " is not on " + node + " any more",
+                "put the disk files back; or " + forced_command_hint() +
+                    " restores the VM without them, and it does not start automatically");
 }
 
 /// A disk that was never written to must still be created from its image, so the image must exist.
@@ -189,12 +199,13 @@ bool undeletion::find_images() {
     return gone;
   };
   if (std::ranges::none_of(vm_.disks(), is_gone)) return true;
-  return no(errc::invalid_state,
-            "the disk of " + label() + " has yet to be created from an image that has been deleted",
-            "add the same file again: see `help image add`");
+  return reject(
+      errc::invalid_state,
+      "the disk of " + label() + " has yet to be created from an image that has been deleted",
+      "add the same file again: see `help image add`");
 }
 
-bool undeletion::take_addresses() {
+bool undeletion::claim_addresses() {
   auto without = make_reason(reason::BACK_WITHOUT);
   *without.mutable_names() = deleted_.secrets();
   const pb::Vm before = vm_;
@@ -202,7 +213,7 @@ bool undeletion::take_addresses() {
     vm_.mutable_next()->clear_nic_specs();
     vm_.mutable_next()->clear_nics();
   }
-  if (!take_back_addresses(*this, vm_, answer_)) return false;
+  if (!reclaim_addresses(*this, vm_, answer_)) return false;
   if (spec().publish_size() != before.spec().publish_size()) without.add_names("--publish");
   const auto address = [](const pb::Nic& nic) { return nic.address(); };
   const bool same = std::ranges::equal(before.nics(), vm_.nics(), {}, address, address);
@@ -213,7 +224,7 @@ bool undeletion::take_addresses() {
   if (!has_macs) without.add_names("--mac");
   if (spec().uuid() != before.spec().uuid()) without.add_names("--uuid");
   if (same && has_macs) *vm_.mutable_spec()->mutable_nics() = before.spec().nics();
-  if (eject_deleted(*this, vm_)) without.add_names("--cdrom");
+  if (eject_deleted_cds(*this, vm_)) without.add_names("--cdrom");
   if (!same && !before.nics().empty()) without.add_names("--ip");
   if (!before.next().nics().empty()) without.add_names("--network");
   if (!without.names().empty()) note(vm_, now(), std::move(without));
@@ -221,31 +232,33 @@ bool undeletion::take_addresses() {
 }
 
 /// Reattaches the disks that outlived the VM, in their current state.
-bool undeletion::take_attached() {
+bool undeletion::reattach_disks() {
   for (const auto& was : deleted_.attached()) {
     const auto* disk = vms_and_nodes.detached_disk_of(was.id());
     const auto user = vms_and_nodes.owner_of(was.id());
-    const bool is_free = disk != nullptr && disk->waits_for().empty() &&
-                         (!disk->doubted() || is_unsure_of_copies(vm_) || vm_.disks().empty());
+    const bool is_free =
+        disk != nullptr && disk->waits_for().empty() &&
+        (!disk->doubted() || is_newest_replica_unknown(vm_) || vm_.disks().empty());
     if (pb::Vm with = vm_; is_free && join(with, *disk, time_ms) && keeps_data(with)) {
       vm_ = std::move(with);
       joined_.push_back(disk->key());
       continue;
     }
     if (!request_.force())
-      return no(errc::invalid_state,
-                label() + " had disk " + quote(was.name()) + ", which " +
-                    (user              ? "VM " + quote(user->spec().name()) + " has now"
-                     : disk == nullptr ? std::string{"has been deleted"}
-                     : is_free ? std::string{"is not on a node where the VM's own disk was found"}
-                               : std::string{"cannot be attached to the VM now"}),
-                by_force() + " restores the VM without that disk");
+      return reject(
+          errc::invalid_state,
+          label() + " had disk " + quote(was.name()) + ", which " +
+              (user              ? "VM " + quote(user->spec().name()) + " has now"
+               : disk == nullptr ? std::string{"has been deleted"}
+               : is_free         ? std::string{"is not on a node where the VM's own disk was found"}
+                                 : std::string{"cannot be attached to the VM now"}),
+          forced_command_hint() + " restores the VM without that disk");
     note(vm_, now(), make_reason(reason::BACK_WITHOUT_DISK, {}, {was.name()}));
   }
   return true;
 }
 
-bool undeletion::has_room_on(node_id node, const resources& needs) {
+bool undeletion::check_capacity_on(node_id node, const resources& needs) {
   const auto& n = *vms_and_nodes.inventory().find(node);
   const auto lacks = [](std::uint64_t more, std::uint64_t taken, std::uint64_t all) {
     return more != 0 && taken + more > all;
@@ -257,36 +270,36 @@ bool undeletion::has_room_on(node_id node, const resources& needs) {
       lacks(needs.disk_bytes, n.allocated.disk_bytes, n.capacity.disk_bytes))
     what = "disk space";
   return what == nullptr || n.info->state() == pb::NODE_LEFT ||
-         no(errc::unplaceable,
-            "node " + to_string(node) + " has the disk of " + label() + ", but too little " + what +
-                " left for it",
-            "migrate or delete another VM on that node: see `vm list --node " + to_string(node) +
-                "`");
+         reject(errc::unplaceable,
+                "node " + to_string(node) + " has the disk of " + label() + ", but too little " +
+                    what + " left for it",
+                "migrate or delete another VM on that node: see `vm list --node " +
+                    to_string(node) + "`");
 }
 
 /// Reserves capacity on a node with the VM's disk, which a VM holds even while it is stopped.
-bool undeletion::find_slot(const pb::VmSpec& alone) {
+bool undeletion::find_slot(const pb::VmSpec& without_attached) {
   auto locations = locations_of(vm_, level());
   if (locations.empty()) return true;
   const bool has_own_files = !locations_of(deleted_.vm(), level()).empty();
-  std::erase_if(locations, [&](std::uint64_t home) {
-    return has_own_files ? std::ranges::find(ready_, home) == ready_.end()
-                         : !vms_and_nodes.is_there(node_id{home});
+  std::erase_if(locations, [&](std::uint64_t location) {
+    return has_own_files ? std::ranges::find(ready_, location) == ready_.end()
+                         : !vms_and_nodes.is_present(node_id{location});
   });
-  if (!locations.empty() && !is_unsure_of_copies(vm_)) {
+  if (!locations.empty() && !is_newest_replica_unknown(vm_)) {
     auto verdict =
-        plan(vms_and_nodes.inventory(), alone,
+        plan(vms_and_nodes.inventory(), without_attached,
              {.locations = locations, .listed_max = 1, .rejected_max = locations.size()});
     slot_ = node_id{verdict.node()};
     if (!slot_) {
       unplaceable(spec().name(), in_level(std::move(verdict), level()), level(), answer_);
       return false;
     }
-  } else if (!has_room_on(slot_of(vm_), needs_of(alone))) {
+  } else if (!check_capacity_on(slot_of(vm_), needs_of(without_attached))) {
     return false;
   }
   return std::ranges::all_of(vm_.disks(0).copies(), [&](const pb::Disk::Copy& c) {
-    return has_room_on(node_id{c.node()}, {0, 0, disk_bytes_of(alone)});
+    return check_capacity_on(node_id{c.node()}, {0, 0, disk_bytes_of(without_attached)});
   });
 }
 
@@ -303,7 +316,7 @@ void undeletion::store() {
 
 }  // namespace
 
-void undelete_vm(const at_work& w, const pb::VmUndelete& request, pb::Answer& answer) {
+void undelete_vm(const command_context& w, const pb::VmUndelete& request, pb::Answer& answer) {
   if (const auto* deleted = find_deleted(w.tables, request.which(), answer))
     undeletion{w, request, *deleted, answer}.run();
 }

@@ -22,10 +22,10 @@ constexpr std::int64_t after_abort_ms = std::int64_t{24} * 3600 * 1000;
 
 std::uint32_t verify_every(const machine::tables& t) {
   const auto& all = settings_of(t);
-  return all.has_verify_every_seconds() ? all.verify_every_seconds() : usual_verify_every_seconds;
+  return all.has_verify_every_seconds() ? all.verify_every_seconds() : default_verify_every_seconds;
 }
 
-pb::Verifying& begin_verifying(const at_work& w, pb::Vm& vm) {
+pb::Verifying& begin_verifying(const command_context& w, pb::Vm& vm) {
   auto& out = *vm.mutable_verifying();
   out.Clear();
   out.set_id(w.applied.value());
@@ -35,7 +35,7 @@ pb::Verifying& begin_verifying(const at_work& w, pb::Vm& vm) {
 
 /// Returns the VM that has the named disk, or else the VM with that name. Returns null and sets the
 /// error in `answer` if there is none.
-vm_ptr vm_to_verify(const at_work& w, const pb::DiskVerify& request, pb::Answer& answer) {
+vm_ptr vm_to_verify(const command_context& w, const pb::DiskVerify& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto& name = request.name();
   auto vm = w.vms_and_nodes.vm(tenant, name);
@@ -58,29 +58,30 @@ vm_ptr vm_to_verify(const at_work& w, const pb::DiskVerify& request, pb::Answer&
 
 void refuse_to_verify(const pb::Vm& vm, pb::Answer& answer) {
   const auto& name = vm.spec().name();
-  const auto no = [&](const std::string& why, std::string hint) {
+  const auto reject = [&](const std::string& why, std::string hint) {
     refuse(answer, errc::invalid_state, "VM " + quote(name) + " " + why, std::move(hint));
   };
-  if (vm.desired() == pb::DESIRED_DELETED) return no("is being deleted", {});
-  if (!can_be_copied(vm))
-    return no("has a disk that can only be on one node, so there is nothing to compare", {});
+  if (vm.desired() == pb::DESIRED_DELETED) return reject("is being deleted", {});
+  if (!can_be_replicated(vm))
+    return reject("has a disk that can only be on one node, so there is nothing to compare", {});
   if (vm.spec().copies() <= 1 && vm.disks(0).copies_size() <= 1)
-    return no("has only one replica of its disk, so there is nothing to compare",
-              "`vm set " + name + " --replicas 2` adds another one");
+    return reject("has only one replica of its disk, so there is nothing to compare",
+                  "`vm set " + name + " --replicas 2` adds another one");
   if (vm.desired() == pb::DESIRED_STOPPED)
-    return no("is stopped, and replicas can only be compared while their VM runs",
-              "`vm start " + name + "` first");
-  no("has no second replica of its disk yet, so there is nothing to compare",
-     "`vm show " + name + "` shows where its disk is");
+    return reject("is stopped, and replicas can only be compared while their VM runs",
+                  "`vm start " + name + "` first");
+  reject("has no second replica of its disk yet, so there is nothing to compare",
+         "`vm show " + name + "` shows where its disk is");
 }
 
 /// Returns true if the last verification found that the replica on the VM's current node differs
 /// from all the others.
-bool has_outvoted_copy(const pb::Vm& vm) {
+bool has_outvoted_replica(const pb::Vm& vm) {
   return vm.verified().node() == vm.node() && is_outvoted(vm.verified()) && needs_attention(vm);
 }
 
-void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer& answer) {
+void verify_on_request(const command_context& w, const pb::DiskVerify& request,
+                       pb::Answer& answer) {
   const auto old = vm_to_verify(w, request, answer);
   if (!old) return;
   pb::Vm vm = *old;
@@ -94,7 +95,7 @@ void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer&
                   "VM " + quote(vm.spec().name()) +
                       " is changing nodes, so it is not clear which replica to repair from",
                   "`wait vm " + vm.spec().name() + "` first");
-  } else if (request.repair() && has_outvoted_copy(vm)) {
+  } else if (request.repair() && has_outvoted_replica(vm)) {
     const auto other = std::to_string(vm.verified().copies(0).node());
     return refuse(answer, errc::invalid_state,
                   "VM " + quote(vm.spec().name()) +
@@ -103,10 +104,10 @@ void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer&
                   "`vm migrate " + vm.spec().name() + " --to " + other + " --cold` first");
   } else if (!vm.has_verifying() ||
              (request.repair() && vm.verifying().repair_from() != repair_from)) {
-    auto& asked = begin_verifying(w, vm);
-    asked.set_repair_from(repair_from);
+    auto& verifying = begin_verifying(w, vm);
+    verifying.set_repair_from(repair_from);
     if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
-      asked.set_by(name_of(who));
+      verifying.set_by(name_of(who));
     note(vm, w.now(), make_reason(reason::TOLD_TO_VERIFY, {repair_from}));
   }
   *answer.mutable_disks()->add_items() =
@@ -115,17 +116,17 @@ void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer&
 }
 
 /// Starts a verification that is due, or aborts one that cannot continue.
-void verify_by_schedule(const at_work& w, const pb::Command& command, applied_result& out) {
+void verify_by_schedule(const command_context& w, const pb::Command& command, applied_result& out) {
   const auto old = w.vms_and_nodes.vm(vm_id{command.verify_due()});
-  const bool is_void = old && old->has_verifying() && !can_be_verified(*old);
-  if (!is_void && (!old || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms)))
+  const bool must_abort = old && old->has_verifying() && !can_be_verified(*old);
+  if (!must_abort && (!old || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms)))
     return refuse(*out.answer, errc::conflict, "no verification of the VM's replicas is due");
   pb::Vm vm = *old;
-  if (is_void)
+  if (must_abort)
     vm.clear_verifying();
   else
     begin_verifying(w, vm).set_scheduled(true);
-  note(vm, w.now(), is_void ? reason::VERIFY_ABORTED : reason::VERIFY_DUE);
+  note(vm, w.now(), must_abort ? reason::VERIFY_ABORTED : reason::VERIFY_DUE);
   w.vms_and_nodes.put_vm(std::move(vm));
   out.answer->mutable_done();
 }
@@ -139,16 +140,16 @@ bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_
   const auto last_ms = std::max(vm.created_ms(), vm.verified().time_ms());
   return now_ms - last_ms >= std::int64_t{every_seconds} * 1000 &&
          (vm.verify_aborted_ms() == 0 || now_ms - vm.verify_aborted_ms() >= after_abort_ms) &&
-         std::ranges::all_of(vm.disks(0).copies(), [](const auto& c) { return is_good(c); });
+         std::ranges::all_of(vm.disks(0).copies(), [](const auto& c) { return is_in_sync(c); });
 }
 
-void abort_verifying(const at_work& w, pb::Vm& vm) {
+void abort_verifying(const command_context& w, pb::Vm& vm) {
   vm.clear_verifying();
   vm.set_verify_aborted_ms(w.time_ms);
   note(vm, w.now(), reason::VERIFY_ABORTED);
 }
 
-void note_verified(const at_work& w, pb::Vm& vm) {
+void note_verified(const command_context& w, pb::Vm& vm) {
   const pb::Verified found = vm.verified();
   auto equal = make_reason(reason::COPIES_EQUAL, {found.node()});
   if (found.unreadable() != 0)
@@ -172,10 +173,11 @@ std::uint32_t machine::verify_every_seconds() const { return verify_every(*t_); 
 const rule_set& verify_rules() {
   using c = pb::Command;
   static const rule_set all{
-      .commands = {{c::kDiskVerifyFieldNumber, verify_level, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::disk_verify, verify_by_hand>},
-                   {c::kVerifyDueFieldNumber, verify_level, proposer::node, room::not_needed,
-                    needs::a_node, verify_by_schedule}}};
+      .commands = {
+          {c::kDiskVerifyFieldNumber, verify_level, proposer::client, size_check::not_needed,
+           needs::tenant_operator, run<&c::disk_verify, verify_on_request>},
+          {c::kVerifyDueFieldNumber, verify_level, proposer::node, size_check::not_needed,
+           needs::nodes_only, verify_by_schedule}}};
   return all;
 }
 

@@ -17,7 +17,7 @@ namespace blixard::state {
 
 /// From this feature level on, replicas can be verified.
 inline constexpr std::uint32_t verify_level = 2;
-inline constexpr std::uint32_t usual_verify_every_seconds = 30 * 24 * 3600;
+inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
 
 /// Returns true if a scheduled verification is due: the VM is running, all of its replicas are in
 /// sync, and the last verification was at least `every_seconds` ago (0 means never verify). After
@@ -25,8 +25,8 @@ inline constexpr std::uint32_t usual_verify_every_seconds = 30 * 24 * 3600;
 [[nodiscard]] bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds,
                                     std::int64_t now_ms) noexcept;
 /// Ends the verification in progress without a result. The caller stores the VM.
-void abort_verifying(const at_work& w, pb::Vm& vm);
+void abort_verifying(const command_context& w, pb::Vm& vm);
 /// Adds the result in pb::Vm.verified to the VM's history.
-void note_verified(const at_work& w, pb::Vm& vm);
+void note_verified(const command_context& w, pb::Vm& vm);
 
 }  // namespace blixard::state

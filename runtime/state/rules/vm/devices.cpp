@@ -22,52 +22,54 @@
 namespace blixard::state {
 namespace {
 
-tl::unexpected<error> wrong_devices(std::string message, std::string hint = {}) {
+tl::unexpected<error> invalid_devices(std::string message, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
 /// Formats a command for a hint, such as "`vm stop web`".
-std::string typed_about(const pb::VmSpec& vm, std::string_view verb, std::string_view flag = {}) {
+std::string device_hint_command(const pb::VmSpec& vm, std::string_view verb,
+                                std::string_view flag = {}) {
   return "`vm " + std::string{verb} + " " + vm.name() +
          (vm.tenant() == default_tenant ? "" : " --tenant " + vm.tenant()) +
          (flag.empty() ? "" : " " + std::string{flag}) + "`";
 }
 
 /// Returns null if the image does not exist or the caller may not see it.
-const pb::Image* image_called(const at_work& w, const std::string& name) {
+const pb::Image* find_visible_cd(const command_context& w, const std::string& name) {
   const auto* image = std::get<image_table>(w.tables.all).find(name);
-  return image != nullptr && sees(w.tables.of_caller, *image) ? image : nullptr;
+  return image != nullptr && sees(w.tables.caller_permissions, *image) ? image : nullptr;
 }
 
 /// Returns why node `n` cannot provide the device, or an empty reason if it can. `holder` is the VM
 /// as the inventory currently counts it (its own reservation is not a conflict), or null.
-reason against_device(const inventory& in, const node_usage& n, const std::string& device,
-                      const pb::Vm* holder) {
+reason device_obstacle(const inventory& in, const node_usage& n, const std::string& device,
+                       const pb::Vm* holder) {
   const auto& offered = n.info->devices();
   if (std::ranges::find(offered, device, &pb::HostDevice::name) == offered.end())
     return make_reason(reason::LACKS_DEVICE, {}, {device});
-  const bool is_its_own = holder != nullptr && slot_of(*holder) == n.id &&
-                          std::ranges::count(holder->spec().devices(), device) != 0;
-  const bool is_free = in.group_count(device_name(device), n.id) <= (is_its_own ? 1U : 0U);
+  const bool is_held_by_vm = holder != nullptr && slot_of(*holder) == n.id &&
+                             std::ranges::count(holder->spec().devices(), device) != 0;
+  const bool is_free = in.group_count(device_name(device), n.id) <= (is_held_by_vm ? 1U : 0U);
   return is_free ? reason{} : make_reason(reason::DEVICE_TAKEN, {}, {device});
 }
 
-reason against_devices(const inventory& in, const node_usage& n, const pb::VmSpec& spec,
-                       const pb::Vm* holder) {
+reason first_device_obstacle(const inventory& in, const node_usage& n, const pb::VmSpec& spec,
+                             const pb::Vm* holder) {
   for (const auto& device : spec.devices())
-    if (auto why = against_device(in, n, device, holder); why.code() != reason::NOTHING) return why;
+    if (auto why = device_obstacle(in, n, device, holder); why.code() != reason::NOTHING)
+      return why;
   return {};
 }
 
 /// Searches the nodes in `locations`, or all nodes if `locations` is empty.
-template <class Homes>
-bool some_node_has_devices(const inventory& in, const Homes& locations, const pb::VmSpec& spec,
+template <class Locations>
+bool some_node_has_devices(const inventory& in, const Locations& locations, const pb::VmSpec& spec,
                            const pb::Vm* holder) {
   bool found = false;
   in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
     found = !n.info->removed() &&
             (locations.empty() || std::ranges::count(locations, n.id.value()) != 0) &&
-            against_devices(in, n, spec, holder).code() == reason::NOTHING;
+            first_device_obstacle(in, n, spec, holder).code() == reason::NOTHING;
     return !found;
   });
   return found;
@@ -75,10 +77,11 @@ bool some_node_has_devices(const inventory& in, const Homes& locations, const pb
 
 /// Handles a change to the host devices of a stopped VM. Refuses the change if no eligible node has
 /// the devices free, and unassigns the VM if its current node cannot provide them.
-bool follow_devices(const at_work& w, const pb::Vm& old, pb::Vm& next, pb::Answer& answer) {
+bool check_node_for_devices(const command_context& w, const pb::Vm& old, pb::Vm& next,
+                            pb::Answer& answer) {
   const auto& in = w.vms_and_nodes.inventory();
   const auto* node = in.find(node_id{old.node()});
-  const auto why = node == nullptr ? reason{} : against_devices(in, *node, next.spec(), &old);
+  const auto why = node == nullptr ? reason{} : first_device_obstacle(in, *node, next.spec(), &old);
   if (next.spec().devices().empty() || (node != nullptr && why.code() == reason::NOTHING))
     return true;
   const auto locations = locations_of(next, in);
@@ -93,18 +96,18 @@ bool follow_devices(const at_work& w, const pb::Vm& old, pb::Vm& next, pb::Answe
     return false;
   }
   if (node != nullptr)
-    leave_oversized_node(w, next, because(make_reason(reason::MAY_NOT_STAY, {old.node()}), why));
+    leave_unsuitable_node(w, next, because(make_reason(reason::MAY_NOT_STAY, {old.node()}), why));
   return true;
 }
 
 /// Makes a VM without an operating system boot from its first bootable CD. Prefers UEFI if the CD
 /// supports both kinds of firmware, so that the installed system uses UEFI too.
-bool decide_cd_boot(const at_work& w, pb::VmSpec& spec, pb::Answer& answer) {
+bool decide_cd_boot(const command_context& w, pb::VmSpec& spec, pb::Answer& answer) {
   spec.clear_boots_from_cd();
   if (spec.boots_own_disk()) return true;
-  const pb::Image* unfit = nullptr;
+  const pb::Image* incompatible = nullptr;
   for (const auto& name : spec.cdroms()) {
-    const auto* image = image_called(w, name);
+    const auto* image = find_visible_cd(w, name);
     if (image == nullptr || !(image->cd().bios() || image->cd().uefi())) continue;
     if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image->cd().uefi())
       spec.set_firmware(pb::FIRMWARE_UEFI);
@@ -113,31 +116,31 @@ bool decide_cd_boot(const at_work& w, pb::VmSpec& spec, pb::Answer& answer) {
       spec.set_boots_own_disk(true);
       return true;
     }
-    unfit = image;
+    incompatible = image;
   }
-  if (unfit == nullptr) return true;
-  refuse(
-      answer, errc::unsupported,
-      "image " + quote(unfit->name()) + " boots only with " + (is_uefi(spec) ? "a BIOS" : "UEFI"),
-      is_uefi(spec) ? "use --firmware bios" : "use --firmware uefi");
+  if (incompatible == nullptr) return true;
+  refuse(answer, errc::unsupported,
+         "image " + quote(incompatible->name()) + " boots only with " +
+             (is_uefi(spec) ? "a BIOS" : "UEFI"),
+         is_uefi(spec) ? "use --firmware bios" : "use --firmware uefi");
   return false;
 }
 
 /// If a VM that has booted its node's Linux kernel is set to boot from a CD, marks it as having its
 /// own operating system. The system that the CD installs then still boots after the CD is ejected.
-void follow_cd_boot(const at_work& w, pb::VmSpec& spec) {
+void update_cd_boot(const command_context& w, pb::VmSpec& spec) {
   if (spec.boots_own_disk() || !may_boot_cd(spec)) return;
   for (const auto& name : spec.cdroms())
-    if (const auto* image = image_called(w, name);
+    if (const auto* image = find_visible_cd(w, name);
         image != nullptr && (is_uefi(spec) ? image->cd().uefi() : image->cd().bios())) {
       spec.set_boots_from_cd(true);
       spec.set_boots_own_disk(true);
     }
 }
 
-void leave_out_lost_devices(const at_work& w, pb::VmSpec& spec) {
+void drop_unavailable_devices(const command_context& w, pb::VmSpec& spec) {
   for (auto& name : *spec.mutable_cdroms())
-    if (const auto* image = image_called(w, name); image == nullptr || !image->has_cd())
+    if (const auto* image = find_visible_cd(w, name); image == nullptr || !image->has_cd())
       name.clear();
   if (!spec.devices().empty() &&
       !some_node_has_devices(w.vms_and_nodes.inventory(), std::set<std::uint64_t>{}, spec, nullptr))
@@ -146,7 +149,7 @@ void leave_out_lost_devices(const at_work& w, pb::VmSpec& spec) {
 
 /// Fills in Vm.media with the files of the images in the VM's drives. Returns false and sets the
 /// error in `answer` if an image does not exist or is not a CD.
-bool load_drives(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
+bool load_drives(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
   google::protobuf::RepeatedPtrField<pb::Medium> had;
   had.Swap(vm.mutable_media());
   for (const auto& name : vm.spec().cdroms()) {
@@ -157,7 +160,7 @@ bool load_drives(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
       *vm.add_media() = *kept;
       continue;
     }
-    const auto* image = image_called(w, name);
+    const auto* image = find_visible_cd(w, name);
     if (image == nullptr) {
       refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
       return false;
@@ -178,15 +181,15 @@ bool load_drives(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
 
 tl::expected<void, error> check_limits(const pb::IoLimits& io) {
   if (io.iops() > device_limits::iops)
-    return wrong_devices("--iops is " + std::to_string(io.iops()) + ", at most " +
-                         std::to_string(device_limits::iops));
+    return invalid_devices("--iops is " + std::to_string(io.iops()) + ", at most " +
+                           std::to_string(device_limits::iops));
   if (io.bandwidth() == 0 || (io.bandwidth() >= device_limits::bandwidth_min &&
                               io.bandwidth() <= device_limits::bandwidth_max))
     return {};
-  return wrong_devices("--bandwidth is " + size_text(io.bandwidth()) + ", must be " +
-                           size_text(device_limits::bandwidth_min) + " to " +
-                           size_text(device_limits::bandwidth_max),
-                       "the value is in bytes per second, such as 100M; 0 removes the limit");
+  return invalid_devices("--bandwidth is " + size_text(io.bandwidth()) + ", must be " +
+                             size_text(device_limits::bandwidth_min) + " to " +
+                             size_text(device_limits::bandwidth_max),
+                         "the value is in bytes per second, such as 100M; 0 removes the limit");
 }
 
 bool has_devices(const pb::VmSpec& spec) {
@@ -196,36 +199,37 @@ bool has_devices(const pb::VmSpec& spec) {
 
 tl::expected<void, error> check_devices(const pb::VmSpec& spec) {
   if (spec.backend() == pb::BACKEND_PROCESS && has_devices(spec))
-    return wrong_devices("a process has no drives, disks or other devices",
-                         "these flags require the qemu backend");
+    return invalid_devices("a process has no drives, disks or other devices",
+                           "these flags require the qemu backend");
   if (spec.cdroms_size() > device_limits::drives)
-    return wrong_devices("a VM can have at most " + std::to_string(device_limits::drives) +
-                         " CD drives");
+    return invalid_devices("a VM can have at most " + std::to_string(device_limits::drives) +
+                           " CD drives");
   if (spec.devices_size() > device_limits::of_host)
-    return wrong_devices("a VM can have at most " + std::to_string(device_limits::of_host) +
-                         " host devices");
+    return invalid_devices("a VM can have at most " + std::to_string(device_limits::of_host) +
+                           " host devices");
   std::set<std::string_view> named;
   for (const auto& device : spec.devices()) {
-    if (!is_dns_label(device)) return wrong_devices("device " + quote(device) + name_rule);
+    if (!is_dns_label(device)) return invalid_devices("device " + quote(device) + name_rule);
     if (!named.insert(device).second)
-      return wrong_devices("device " + quote(device) + " is given twice");
+      return invalid_devices("device " + quote(device) + " is given twice");
   }
   if (!spec.devices().empty() && spec.on_host_stop() == pb::HOST_STOP_SUSPEND)
-    return wrong_devices("a VM with a host device cannot be suspended",
-                         "use --on-host-stop migrate or --on-host-stop shutdown");
+    return invalid_devices("a VM with a host device cannot be suspended",
+                           "use --on-host-stop migrate or --on-host-stop shutdown");
   return check_limits(spec.io());
 }
 
 // ---------------------------------------------------------------- new and undeleted VMs
 
-bool set_up_vm_devices(const at_work& w, const pb::Image& image, pb::Vm& vm, pb::Answer& answer) {
+bool set_up_vm_devices(const command_context& w, const pb::Image& image, pb::Vm& vm,
+                       pb::Answer& answer) {
   if (w.level() < devices_level) return true;
-  if (image.passing()) leave_out_lost_devices(w, *vm.mutable_spec());
+  if (image.passing()) drop_unavailable_devices(w, *vm.mutable_spec());
   return load_drives(w, vm, answer) &&
          (image.passing() || decide_cd_boot(w, *vm.mutable_spec(), answer));
 }
 
-bool eject_deleted(const at_work& w, pb::Vm& vm) {
+bool eject_deleted_cds(const command_context& w, pb::Vm& vm) {
   auto& media = *vm.mutable_media();
   const int had = media.size();
   for (int i = had; i-- > 0;) {
@@ -241,16 +245,16 @@ bool eject_deleted(const at_work& w, pb::Vm& vm) {
   return media.size() != had;
 }
 
-bool is_in_no_drive(const at_work& w, const pb::Image& image, pb::Answer& answer) {
+bool check_not_in_drive(const command_context& w, const pb::Image& image, pb::Answer& answer) {
   const auto& users = w.vms_and_nodes.by<image_index>().in_drive(image.name());
   if (users.empty()) return true;
   const auto user = w.vms_and_nodes.vm(*users.begin());
   const auto in_use = "image " + quote(image.name()) + " is in use: ";
   const auto more = users.size() == 1 ? "" : " and " + std::to_string(users.size() - 1) + " more";
-  if (w.tables.of_caller.sees(user->spec().tenant()))
+  if (w.tables.caller_permissions.sees(user->spec().tenant()))
     refuse(answer, errc::invalid_state,
            in_use + "it is in a drive of VM " + quote(user->spec().name()) + more,
-           typed_about(user->spec(), "set", "--eject") + " ejects it");
+           device_hint_command(user->spec(), "set", "--eject") + " ejects it");
   else
     refuse(answer, errc::invalid_state, in_use + "it is in a drive of another tenant's VM");
   return false;
@@ -267,71 +271,74 @@ void change_limits(pb::IoLimits& to, const pb::IoLimits& given) {
 void change_devices(pb::VmSpec& to, const pb::VmSet& request) {
   using s = pb::VmSpec;
   const auto& from = request.spec();
-  const auto again = [&](int field) {
+  const auto is_given = [&](int field) {
     return std::ranges::count(request.fields(), static_cast<std::uint32_t>(field)) != 0;
   };
   if (!request.without().cdroms().empty())  // --eject empties every drive
     for (auto& name : *to.mutable_cdroms()) name.clear();
-  if (again(s::kCdromsFieldNumber)) *to.mutable_cdroms() = from.cdroms();
-  if (again(s::kDevicesFieldNumber)) *to.mutable_devices() = from.devices();
-  if (again(s::kWatchdogFieldNumber)) to.set_watchdog(from.watchdog());
-  if (again(s::kCdromFirstFieldNumber)) to.set_cdrom_first(from.cdrom_first());
-  if (again(s::kReturnsMemoryFieldNumber)) to.set_returns_memory(from.returns_memory());
+  if (is_given(s::kCdromsFieldNumber)) *to.mutable_cdroms() = from.cdroms();
+  if (is_given(s::kDevicesFieldNumber)) *to.mutable_devices() = from.devices();
+  if (is_given(s::kWatchdogFieldNumber)) to.set_watchdog(from.watchdog());
+  if (is_given(s::kCdromFirstFieldNumber)) to.set_cdrom_first(from.cdrom_first());
+  if (is_given(s::kReturnsMemoryFieldNumber)) to.set_returns_memory(from.returns_memory());
   if (from.has_io() && (to.has_io() || is_limited(from.io())))
     change_limits(*to.mutable_io(), from.io());
 }
 
-bool apply_device_changes(const at_work& w, const pb::Vm& old, const pb::VmSpec& before,
+bool apply_device_changes(const command_context& w, const pb::Vm& old, const pb::VmSpec& before,
                           bool is_at_rest, pb::Vm& next, pb::Answer& answer) {
-  const auto no = [&](const std::string& why, std::string hint) {
+  const auto reject = [&](const std::string& why, std::string hint) {
     refuse(answer, errc::invalid_state, "VM " + quote(before.name()) + " " + why, std::move(hint));
     return false;
   };
   // A guest that resumes from saved or migrated memory would not notice that the CD has changed.
   if (!std::ranges::equal(before.cdroms(), next.spec().cdroms())) {
     if (old.has_suspension())
-      return no("is suspended: its CDs cannot be changed until it is resumed",
-                typed_about(before, "resume") + " first");
+      return reject("is suspended: its CDs cannot be changed until it is resumed",
+                    device_hint_command(before, "resume") + " first");
     if (old.move_to() != 0 && old.moving().live())
-      return no("is migrating: its CDs cannot be changed now", "try again after the migration");
+      return reject("is migrating: its CDs cannot be changed now", "try again after the migration");
   }
   if (!load_drives(w, next, answer)) return false;
-  follow_cd_boot(w, *next.mutable_spec());
+  update_cd_boot(w, *next.mutable_spec());
   if (std::ranges::equal(before.devices(), next.spec().devices())) return true;
   if (!is_at_rest)
-    return no("is not stopped: host devices can only be added to or removed from a stopped VM",
-              typed_about(before, "stop") + " first");
-  return follow_devices(w, old, next, answer);
+    return reject("is not stopped: host devices can only be added to or removed from a stopped VM",
+                  device_hint_command(before, "stop") + " first");
+  return check_node_for_devices(w, old, next, answer);
 }
 
-void let_devices_wait(const pb::VmSpec& has, pb::VmSpec& gets, pb::VmNext& later) {
-  if (has.cdroms_size() == gets.cdroms_size() && has.watchdog() == gets.watchdog() &&
-      has.cdrom_first() == gets.cdrom_first() && has.returns_memory() == gets.returns_memory())
+void defer_device_changes(const pb::VmSpec& current, pb::VmSpec& requested, pb::VmNext& later) {
+  if (current.cdroms_size() == requested.cdroms_size() &&
+      current.watchdog() == requested.watchdog() &&
+      current.cdrom_first() == requested.cdrom_first() &&
+      current.returns_memory() == requested.returns_memory())
     return;
-  auto& then = *later.mutable_devices();
-  *then.mutable_cdroms() = gets.cdroms();
-  then.set_watchdog(gets.watchdog());
-  then.set_cdrom_first(gets.cdrom_first());
-  then.set_returns_memory(gets.returns_memory());
-  while (gets.cdroms_size() > has.cdroms_size()) gets.mutable_cdroms()->RemoveLast();
-  while (gets.cdroms_size() < has.cdroms_size()) gets.add_cdroms();
-  gets.set_watchdog(has.watchdog());
-  gets.set_cdrom_first(has.cdrom_first());
-  gets.set_returns_memory(has.returns_memory());
+  auto& deferred = *later.mutable_devices();
+  *deferred.mutable_cdroms() = requested.cdroms();
+  deferred.set_watchdog(requested.watchdog());
+  deferred.set_cdrom_first(requested.cdrom_first());
+  deferred.set_returns_memory(requested.returns_memory());
+  while (requested.cdroms_size() > current.cdroms_size()) requested.mutable_cdroms()->RemoveLast();
+  while (requested.cdroms_size() < current.cdroms_size()) requested.add_cdroms();
+  requested.set_watchdog(current.watchdog());
+  requested.set_cdrom_first(current.cdrom_first());
+  requested.set_returns_memory(current.returns_memory());
 }
 
 // ---------------------------------------------------------------- reports
 
-bool hear_of_devices(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& said) {
+bool apply_device_report(const command_context& w, const pb::Vm& vm,
+                         const pb::VmReport::One& report) {
   if (w.level() < devices_level) return false;
-  const bool has_fired = said.watchdog_ms() != 0 && said.watchdog_ms() != vm.watchdog_ms();
-  auto why = bounded(said.devices_reason(), limits::reason_max_bytes);
+  const bool has_fired = report.watchdog_ms() != 0 && report.watchdog_ms() != vm.watchdog_ms();
+  auto why = bounded(report.devices_reason(), limits::reason_max_bytes);
   if (!has_fired && why == vm.devices_reason()) return false;
   pb::Vm next = vm;
   next.set_devices_reason(std::move(why));
   if (has_fired) {
-    next.set_watchdog_ms(said.watchdog_ms());
-    note_seen(next, w.now(), make_reason(reason::WATCHDOG_FIRED));
+    next.set_watchdog_ms(report.watchdog_ms());
+    note_observation(next, w.now(), make_reason(reason::WATCHDOG_FIRED));
   }
   w.vms_and_nodes.put_vm(std::move(next));
   return true;

@@ -28,13 +28,14 @@ namespace blixard::state {
 /// system, it boots from its first bootable CD and gets the firmware that this CD needs. A VM
 /// restored from a backup drops CDs that were deleted, and drops its host devices if no node has
 /// them free. Returns false and sets the error in `answer` if a CD is missing or unusable.
-[[nodiscard]] bool set_up_vm_devices(const at_work& w, const pb::Image& image, pb::Vm& vm,
+[[nodiscard]] bool set_up_vm_devices(const command_context& w, const pb::Image& image, pb::Vm& vm,
                                      pb::Answer& answer);
 /// Ejects the CDs whose images were deleted while the VM was in the trash. Returns true if it
 /// ejected any.
-bool eject_deleted(const at_work& w, pb::Vm& vm);
+bool eject_deleted_cds(const command_context& w, pb::Vm& vm);
 /// Returns false and sets the error in `answer` if a VM has the image in a CD drive.
-[[nodiscard]] bool is_in_no_drive(const at_work& w, const pb::Image& image, pb::Answer& answer);
+[[nodiscard]] bool check_not_in_drive(const command_context& w, const pb::Image& image,
+                                      pb::Answer& answer);
 
 // ---------------------------------------------------------------- vm set, disk set
 
@@ -46,17 +47,18 @@ void change_devices(pb::VmSpec& to, const pb::VmSet& request);
 /// spec without this change. Updates Vm.media, and unassigns the VM from a node that cannot provide
 /// a requested host device. Returns false and sets the error in `answer` if the change is not
 /// possible.
-[[nodiscard]] bool apply_device_changes(const at_work& w, const pb::Vm& old,
+[[nodiscard]] bool apply_device_changes(const command_context& w, const pb::Vm& old,
                                         const pb::VmSpec& before, bool is_at_rest, pb::Vm& next,
                                         pb::Answer& answer);
 /// Defers the device changes that cannot be made while the VM runs: stores them in `later`, and
 /// resets those fields of `requested` to their values in `current`.
-void let_devices_wait(const pb::VmSpec& current, pb::VmSpec& requested, pb::VmNext& later);
+void defer_device_changes(const pb::VmSpec& current, pb::VmSpec& requested, pb::VmNext& later);
 
 // ---------------------------------------------------------------- reports
 
 /// Stores the watchdog time and the device error from a node's report. Returns false, and stores
 /// nothing, if neither has changed.
-bool hear_of_devices(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& said);
+bool apply_device_report(const command_context& w, const pb::Vm& vm,
+                         const pb::VmReport::One& report);
 
 }  // namespace blixard::state

@@ -25,7 +25,7 @@ namespace {
 /// With less memory, OVMF stops before it prints anything.
 constexpr std::uint64_t uefi_memory_min_bytes = 128 * limits::MiB;
 
-bool no(pb::Answer& answer, errc code, std::string why, std::string hint = {}) {
+bool refuse_firmware(pb::Answer& answer, errc code, std::string why, std::string hint = {}) {
   refuse(answer, code, std::move(why), std::move(hint));
   return false;
 }
@@ -38,13 +38,13 @@ std::string image_label(const pb::Image& image) {
 /// is always accepted with the kind of firmware that its source VM had.
 bool is_for_other_firmware(const pb::Image& image, const pb::VmSpec& spec) {
   if (!spec.boots_own_disk() || !spec.qemu().kernel().empty() || spec.cdrom_first()) return false;
-  pb::VmSpec had;
-  had.set_firmware(image.source().firmware());
-  if (image.has_source() && is_uefi(had) == is_uefi(spec)) return false;
+  pb::VmSpec source_spec;
+  source_spec.set_firmware(image.source().firmware());
+  if (image.has_source() && is_uefi(source_spec) == is_uefi(spec)) return false;
   return image.firmware() == (is_uefi(spec) ? pb::FIRMWARE_BIOS : pb::FIRMWARE_UEFI);
 }
 
-std::string needs_text(const pb::Image& image) {
+std::string required_firmware_text(const pb::Image& image) {
   return image_label(image) + (image.firmware() == pb::FIRMWARE_UEFI
                                    ? " boots only with UEFI"
                                    : " boots only with a BIOS: it has no EFI partition");
@@ -52,42 +52,46 @@ std::string needs_text(const pb::Image& image) {
 
 /// Checks that the firmware can be changed now. The VM must be stopped, because the firmware reads
 /// its keys and variables only at startup.
-bool can_change_now(const at_work& w, const pb::Vm& old, const pb::Vm& next, pb::Answer& answer) {
-  const auto who = "VM " + quote(old.spec().name());
+bool can_change_now(const command_context& w, const pb::Vm& old, const pb::Vm& next,
+                    pb::Answer& answer) {
+  const auto vm_text = "VM " + quote(old.spec().name());
   if (old.backend() == pb::BACKEND_PROCESS)
-    return no(answer, errc::invalid_state, who + " is a process, which has no firmware");
-  if (!has_no_saved_memory(old, answer)) return false;
+    return refuse_firmware(answer, errc::invalid_state,
+                           vm_text + " is a process, which has no firmware");
+  if (!check_no_saved_memory(old, answer)) return false;
   if (!is_fully_stopped(old))
-    return no(answer, errc::invalid_state,
-              who + " is " + std::string{phase_name(old.phase())} +
-                  ": its firmware can only be changed while it is stopped",
-              "`vm stop " + old.spec().name() + "` first");
-  if (is_unsure_of_copies(old))
-    return no(answer, errc::invalid_state,
-              "the newest replica of the disks of " + who + " is not known until the VM starts",
-              "`vm start " + old.spec().name() + "` first");
+    return refuse_firmware(answer, errc::invalid_state,
+                           vm_text + " is " + std::string{phase_name(old.phase())} +
+                               ": its firmware can only be changed while it is stopped",
+                           "`vm stop " + old.spec().name() + "` first");
+  if (is_newest_replica_unknown(old))
+    return refuse_firmware(
+        answer, errc::invalid_state,
+        "the newest replica of the disks of " + vm_text + " is not known until the VM starts",
+        "`vm start " + old.spec().name() + "` first");
   if (firmware_disk_of(old) == nullptr && old.disks_size() >= vm_disks_max)
-    return no(answer, errc::invalid_state,
-              who + " has " + std::to_string(vm_disks_max) +
-                  " disks, the maximum, and its firmware needs another one",
-              "see `help disk detach`");
+    return refuse_firmware(answer, errc::invalid_state,
+                           vm_text + " has " + std::to_string(vm_disks_max) +
+                               " disks, the maximum, and its firmware needs another one",
+                           "see `help disk detach`");
   const auto node = w.vms_and_nodes.node(node_id{old.node()});
   if (!node || has_firmware(*node, next.spec())) return true;
   const bool is_secure = next.spec().firmware() == pb::FIRMWARE_SECURE;
-  return no(answer, errc::unplaceable,
-            "node " + std::to_string(node->id()) + " " +
-                describe::say(make_reason(reason::LACKS_FIRMWARE, {is_secure ? 1U : 0U})),
-            "install the ovmf package on that host, and restart Blixard");
+  return refuse_firmware(
+      answer, errc::unplaceable,
+      "node " + std::to_string(node->id()) + " " +
+          describe::sentence_for(make_reason(reason::LACKS_FIRMWARE, {is_secure ? 1U : 0U})),
+      "install the ovmf package on that host, and restart Blixard");
 }
 
 /// Checks that the VM's current node has swtpm, because the VM stays on that node when it starts.
-bool can_get_tpm(const at_work& w, const pb::Vm& vm, pb::Answer& answer) {
+bool can_get_tpm(const command_context& w, const pb::Vm& vm, pb::Answer& answer) {
   const auto node = w.vms_and_nodes.node(node_id{vm.node()});
   if (!node || node->qemu().swtpm()) return true;
-  return no(
-      answer, errc::unplaceable,
-      "node " + std::to_string(node->id()) + " " + describe::say(make_reason(reason::LACKS_SWTPM)),
-      "install the swtpm package on that host, and restart Blixard");
+  return refuse_firmware(answer, errc::unplaceable,
+                         "node " + std::to_string(node->id()) + " " +
+                             describe::sentence_for(make_reason(reason::LACKS_SWTPM)),
+                         "install the swtpm package on that host, and restart Blixard");
 }
 
 }  // namespace
@@ -114,7 +118,7 @@ tl::expected<void, error> check_firmware(const pb::VmSpec& spec) {
   return {};
 }
 
-bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
+bool decide_firmware(const command_context& w, pb::VmSpec& spec, const pb::Image& image,
                      pb::Answer& answer) {
   if (w.level() < firmware_level) return true;
   if (!spec.image().empty() && !image.passing()) {  // a restored VM keeps its firmware
@@ -127,65 +131,69 @@ bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
     // finds nothing to boot.
     if (is_uefi(spec) && (needs_uefi || !image.has_source())) spec.set_boots_own_disk(true);
     if (is_for_other_firmware(image, spec))
-      return no(answer, errc::unsupported, needs_text(image),
-                needs_uefi ? "use --firmware uefi" : "use --firmware bios");
+      return refuse_firmware(answer, errc::unsupported, required_firmware_text(image),
+                             needs_uefi ? "use --firmware uefi" : "use --firmware bios");
   }
-  const auto its = std::ranges::find(image.files(), firmware_disk_name, &pb::ImageFile::disk);
-  if (its != image.files().end() && its->disk_bytes() > firmware_disk_bytes)
-    return no(answer, errc::invalid_argument,
-              "the firmware disk of " + image_label(image) + " is larger than " +
-                  size_text(firmware_disk_bytes));
-  if (its == image.files().end() && wants_firmware_disk(spec) && image.files_size() >= vm_disks_max)
-    return no(answer, errc::invalid_argument,
-              image_label(image) + " has " + std::to_string(vm_disks_max) +
-                  " disks, the maximum, and the VM's firmware needs another one");
+  const auto firmware_file =
+      std::ranges::find(image.files(), firmware_disk_name, &pb::ImageFile::disk);
+  if (firmware_file != image.files().end() && firmware_file->disk_bytes() > firmware_disk_bytes)
+    return refuse_firmware(answer, errc::invalid_argument,
+                           "the firmware disk of " + image_label(image) + " is larger than " +
+                               size_text(firmware_disk_bytes));
+  if (firmware_file == image.files().end() && wants_firmware_disk(spec) &&
+      image.files_size() >= vm_disks_max)
+    return refuse_firmware(answer, errc::invalid_argument,
+                           image_label(image) + " has " + std::to_string(vm_disks_max) +
+                               " disks, the maximum, and the VM's firmware needs another one");
   return true;
 }
 
-bool may_go_back_to(const at_work& w, const pb::Vm& vm, const pb::Image& image,
-                    pb::Answer& answer) {
+bool check_firmware_for_restore(const command_context& w, const pb::Vm& vm, const pb::Image& image,
+                                pb::Answer& answer) {
   if (w.level() < firmware_level || !is_for_other_firmware(image, vm.spec())) return true;
   const auto& name = vm.spec().name();
-  return no(answer, errc::unsupported, needs_text(image),
-            is_uefi(vm.spec()) ? "`vm set " + name + " --firmware bios` first"
-                               : "`vm set " + name + " --firmware uefi` first");
+  return refuse_firmware(answer, errc::unsupported, required_firmware_text(image),
+                         is_uefi(vm.spec()) ? "`vm set " + name + " --firmware bios` first"
+                                            : "`vm set " + name + " --firmware uefi` first");
 }
 
-void give_firmware_disk(const at_work& w, pb::Vm& vm) {
+void add_firmware_disk(const command_context& w, pb::Vm& vm) {
   if (w.level() < firmware_level || !wants_firmware_disk(vm.spec()) ||
       firmware_disk_of(vm) != nullptr)
     return;
   pb::Disk disk;
   disk.set_name(std::string{firmware_disk_name});
   disk.set_bytes(firmware_disk_bytes);
-  disk.set_id(made_disk_id(w.applied, w.time_ms, firmware_disk_name));
+  disk.set_id(derive_disk_id(w.applied, w.time_ms, firmware_disk_name));
   // All disks of a VM have their replicas on the same nodes. The new disk is empty on all of them.
   if (!vm.disks().empty()) *disk.mutable_copies() = vm.disks(0).copies();
-  for (auto& copy : *disk.mutable_copies()) copy.clear_stamp();
+  for (auto& replica : *disk.mutable_copies()) replica.clear_stamp();
   *vm.add_disks() = std::move(disk);
 }
 
-bool change_firmware(const at_work& w, const pb::VmSet& request, const pb::Vm& old, pb::Vm& next,
-                     pb::Answer& answer) {
+bool change_firmware(const command_context& w, const pb::VmSet& request, const pb::Vm& old,
+                     pb::Vm& next, pb::Answer& answer) {
   if (w.level() < firmware_level) return true;
   const auto& spec = next.spec();
   if (request.renew_keys() && spec.firmware() != pb::FIRMWARE_SECURE)
-    return no(answer, errc::invalid_state,
-              "VM " + quote(spec.name()) + " does not use secure boot, so it has no keys",
-              "`vm set " + spec.name() + " --firmware secure` enables secure boot");
+    return refuse_firmware(
+        answer, errc::invalid_state,
+        "VM " + quote(spec.name()) + " does not use secure boot, so it has no keys",
+        "`vm set " + spec.name() + " --firmware secure` enables secure boot");
   if (request.reset_variables() && !is_uefi(spec))
-    return no(answer, errc::invalid_state,
-              "VM " + quote(spec.name()) + " uses a BIOS, so it has no UEFI variables");
+    return refuse_firmware(
+        answer, errc::invalid_state,
+        "VM " + quote(spec.name()) + " uses a BIOS, so it has no UEFI variables");
   if (spec.tpm() && !old.spec().tpm() && !can_get_tpm(w, old, answer)) return false;
   const bool gets_disk = wants_firmware_disk(spec) && firmware_disk_of(old) == nullptr;
   if (!request.renew_keys() && !request.reset_variables() && !gets_disk &&
       firmware_name(spec) == firmware_name(old.spec()))
     return true;
   if (!can_change_now(w, old, next, answer)) return false;
-  give_firmware_disk(w, next);
+  add_firmware_disk(w, next);
   next.set_generation(old.generation() + 1);
   next.set_copies_generation(old.copies_generation() + 1);
-  if (is_uefi(spec) && can_be_copied(next) && next.disks(0).copies_size() > 1) {
+  if (is_uefi(spec) && can_be_replicated(next) && next.disks(0).copies_size() > 1) {
     next.set_disks_open(true);
     next.clear_disks_opener();
   }

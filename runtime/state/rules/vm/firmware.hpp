@@ -17,7 +17,7 @@
 
 namespace blixard::state {
 
-struct at_work;
+struct command_context;
 
 [[nodiscard]] bool wants_firmware_disk(const pb::VmSpec& spec) noexcept;
 /// Also true if the only disk is the firmware disk, which does not appear in the spec.
@@ -27,19 +27,19 @@ struct at_work;
 /// Chooses the firmware of a new VM whose spec names none: the firmware that its image needs, or
 /// for a snapshot the firmware of the source VM. Call it after decide_boot(). Returns false and
 /// sets the error in `answer` if the VM could not boot.
-[[nodiscard]] bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
-                                   pb::Answer& answer);
+[[nodiscard]] bool decide_firmware(const command_context& w, pb::VmSpec& spec,
+                                   const pb::Image& image, pb::Answer& answer);
 /// Checks that the VM's firmware can boot `image` after a snapshot restore. Returns false and sets
 /// the error in `answer` if it cannot.
-[[nodiscard]] bool may_go_back_to(const at_work& w, const pb::Vm& vm, const pb::Image& image,
-                                  pb::Answer& answer);
+[[nodiscard]] bool check_firmware_for_restore(const command_context& w, const pb::Vm& vm,
+                                              const pb::Image& image, pb::Answer& answer);
 
 /// Adds an empty firmware disk if the VM needs one and has none.
-void give_firmware_disk(const at_work& w, pb::Vm& vm);
+void add_firmware_disk(const command_context& w, pb::Vm& vm);
 
 /// Applies the firmware changes of `vm set` to `next`, which already has its new spec. Returns
 /// false and sets the error in `answer` if the change is not possible now.
-[[nodiscard]] bool change_firmware(const at_work& w, const pb::VmSet& request, const pb::Vm& old,
-                                   pb::Vm& next, pb::Answer& answer);
+[[nodiscard]] bool change_firmware(const command_context& w, const pb::VmSet& request,
+                                   const pb::Vm& old, pb::Vm& next, pb::Answer& answer);
 
 }  // namespace blixard::state

@@ -15,26 +15,26 @@
 namespace blixard::state {
 namespace {
 
-std::string_view network_of_card(const pb::NicSpec& card) {
-  return card.network().empty() ? default_network : std::string_view{card.network()};
+std::string_view network_of_nic_spec(const pb::NicSpec& nic_spec) {
+  return nic_spec.network().empty() ? default_network : std::string_view{nic_spec.network()};
 }
 
-vm_id who_shows(const fleet& all, const std::string& uuid) {
+vm_id owner_of_uuid(const fleet& all, const std::string& uuid) {
   if (const auto given = all.by<address_book>().with_given_uuid(uuid)) return given;
   const auto made = all.by<disk_index>().with_machine(uuid);
   return made && all.vm(made)->spec().uuid().empty() ? made : vm_id{};
 }
 
 /// Returns false and sets the error in `answer` if `what` belongs to a VM other than `vm`.
-bool is_nobody_elses(const at_work& w, const pb::Vm& vm, vm_id owner, const std::string& what,
-                     pb::Answer& answer) {
+bool check_identity_is_free(const command_context& w, const pb::Vm& vm, vm_id owner,
+                            const std::string& what, pb::Answer& answer) {
   if (!owner || owner.value() == vm.id()) return true;
   const auto other = w.vms_and_nodes.vm(owner);
-  const bool is_seen = w.tables.of_caller.sees(other->spec().tenant());
-  refuse(
-      answer, errc::already_exists,
-      (is_seen ? "VM " + quote(other->spec().name()) : "a VM of another tenant") + " has " + what,
-      "choose a different one, or omit it");
+  const bool is_visible = w.tables.caller_permissions.sees(other->spec().tenant());
+  refuse(answer, errc::already_exists,
+         (is_visible ? "VM " + quote(other->spec().name()) : "a VM of another tenant") + " has " +
+             what,
+         "choose a different one, or omit it");
   return false;
 }
 
@@ -43,69 +43,69 @@ bool refuse_identity(pb::Answer& answer, std::string why) {
   return false;
 }
 
-bool give_macs(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
-  for (const auto& card : vm.spec().nics()) {
-    if (card.mac().empty()) continue;
-    const auto text = hex_of(card.mac().substr(0, 2 * mac_bytes), ":");
-    if (const auto why = why_no_mac(card.mac()); !why.empty())
+bool assign_macs(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
+  for (const auto& nic_spec : vm.spec().nics()) {
+    if (nic_spec.mac().empty()) continue;
+    const auto text = hex_encode(nic_spec.mac().substr(0, 2 * mac_bytes), ":");
+    if (const auto why = mac_problem(nic_spec.mac()); !why.empty())
       return refuse_identity(answer, text + " " + std::string{why});
-    const auto owner = w.vms_and_nodes.by<address_book>().with_mac(card.mac());
-    if (!is_nobody_elses(w, vm, owner, "the MAC address " + text, answer)) return false;
+    const auto owner = w.vms_and_nodes.by<address_book>().with_mac(nic_spec.mac());
+    if (!check_identity_is_free(w, vm, owner, "the MAC address " + text, answer)) return false;
     for (auto& nic : *vm.mutable_nics()) {
-      if (nic.network() != network_of_card(card)) continue;
+      if (nic.network() != network_of_nic_spec(nic_spec)) continue;
       if (nic.made_mac().empty()) nic.set_made_mac(nic.mac());
-      nic.set_mac(card.mac());
+      nic.set_mac(nic_spec.mac());
     }
   }
   std::set<std::string_view> seen;
   for (const auto& nic : vm.nics())
     if (!seen.insert(nic.mac()).second)
       return refuse_identity(
-          answer, "two NICs of the VM would have the MAC address " + hex_of(nic.mac(), ":"));
+          answer, "two NICs of the VM would have the MAC address " + hex_encode(nic.mac(), ":"));
   return true;
 }
 
 }  // namespace
 
-bool give_identity(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
+bool assign_identity(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
   if (w.level() < identity_level) return true;
-  if (!give_macs(w, vm, answer)) return false;
+  if (!assign_macs(w, vm, answer)) return false;
   const auto& uuid = vm.spec().uuid();
   if (uuid.empty()) return true;
   if (vm.spec().backend() == pb::BACKEND_PROCESS)
     return refuse_identity(answer, "a process cannot have a machine UUID");
   if (!is_machine_uuid(uuid))
     return refuse_identity(answer, "the UUID is not a valid machine UUID");
-  return is_nobody_elses(w, vm, who_shows(w.vms_and_nodes, uuid), "the UUID " + uuid_text(uuid),
-                         answer);
+  return check_identity_is_free(w, vm, owner_of_uuid(w.vms_and_nodes, uuid),
+                                "the UUID " + uuid_text(uuid), answer);
 }
 
-void leave_identity_to_others(const at_work& w, pb::VmSpec& spec) {
+void drop_taken_identity(const command_context& w, pb::VmSpec& spec) {
   if (w.level() < identity_level) return;
-  for (auto& card : *spec.mutable_nics())
-    if (w.vms_and_nodes.by<address_book>().with_mac(card.mac())) card.clear_mac();
-  if (!spec.uuid().empty() && who_shows(w.vms_and_nodes, spec.uuid())) spec.clear_uuid();
+  for (auto& nic_spec : *spec.mutable_nics())
+    if (w.vms_and_nodes.by<address_book>().with_mac(nic_spec.mac())) nic_spec.clear_mac();
+  if (!spec.uuid().empty() && owner_of_uuid(w.vms_and_nodes, spec.uuid())) spec.clear_uuid();
 }
 
-void carry_macs(const pb::VmSpec& before, pb::VmSpec& to) {
-  const auto on_same = [](const pb::VmSpec& among, const pb::NicSpec& card) {
-    return std::ranges::find(among.nics(), network_of_card(card), network_of_card);
+void preserve_macs(const pb::VmSpec& before, pb::VmSpec& to) {
+  const auto find_on_same_network = [](const pb::VmSpec& among, const pb::NicSpec& nic_spec) {
+    return std::ranges::find(among.nics(), network_of_nic_spec(nic_spec), network_of_nic_spec);
   };
-  const auto is_placed = [&](const std::string& mac) {
+  const auto is_assigned = [&](const std::string& mac) {
     return !mac.empty() && std::ranges::find(to.nics(), mac, &pb::NicSpec::mac) != to.nics().end();
   };
-  std::deque<std::string> moving;
-  for (const auto& card : before.nics())
-    if (on_same(to, card) == to.nics().end()) moving.push_back(card.mac());
-  for (auto& card : *to.mutable_nics()) {
+  std::deque<std::string> freed_macs;
+  for (const auto& nic_spec : before.nics())
+    if (find_on_same_network(to, nic_spec) == to.nics().end()) freed_macs.push_back(nic_spec.mac());
+  for (auto& nic_spec : *to.mutable_nics()) {
     std::string mac;
-    if (const auto was = on_same(before, card); was != before.nics().end()) {
+    if (const auto was = find_on_same_network(before, nic_spec); was != before.nics().end()) {
       mac = was->mac();
-    } else if (!moving.empty()) {
-      mac = std::move(moving.front());
-      moving.pop_front();
+    } else if (!freed_macs.empty()) {
+      mac = std::move(freed_macs.front());
+      freed_macs.pop_front();
     }
-    if (card.mac().empty() && !is_placed(mac)) card.set_mac(mac);
+    if (nic_spec.mac().empty() && !is_assigned(mac)) nic_spec.set_mac(mac);
   }
 }
 

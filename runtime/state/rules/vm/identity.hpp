@@ -17,13 +17,13 @@ inline constexpr std::uint32_t identity_level = 2;
 /// Gives the VM's NICs the MAC addresses from its spec. Runs after give_addresses() has created the
 /// NICs. Returns false and sets the error in `answer` if a MAC address or the UUID is invalid or in
 /// use.
-[[nodiscard]] bool give_identity(const at_work& w, pb::Vm& vm, pb::Answer& answer);
+[[nodiscard]] bool assign_identity(const command_context& w, pb::Vm& vm, pb::Answer& answer);
 
 /// Removes from the spec the MAC addresses and the UUID that another VM uses.
-void leave_identity_to_others(const at_work& w, pb::VmSpec& spec);
+void drop_taken_identity(const command_context& w, pb::VmSpec& spec);
 
 /// Preserves MAC addresses across `vm set --network`. A NIC that stays on its network keeps its
 /// address. NICs on new networks take over the addresses of the removed NICs, in order.
-void carry_macs(const pb::VmSpec& before, pb::VmSpec& to);
+void preserve_macs(const pb::VmSpec& before, pb::VmSpec& to);
 
 }  // namespace blixard::state

@@ -35,19 +35,20 @@ void begin_job(const pb::VmCreate& create, const moment& now, pb::Vm& vm);
 /// The two steps of `vm set`: change_job() updates the spec, and update_job_lifetime() then updates
 /// Vm.lifetime from the new spec.
 void change_job(pb::VmSpec& to, const pb::VmSet& request);
-void follow_job_change(const pb::VmSet& request, const moment& now, pb::Vm& vm);
+void update_job_lifetime(const pb::VmSet& request, const moment& now, pb::Vm& vm);
 /// Removes the job settings from a restored VM, so that it is not deleted automatically.
-void lift_job(pb::Vm& vm, const moment& now);
+void clear_job_settings(pb::Vm& vm, const moment& now);
 
 /// Records the end of a job's run, and deletes the VM if it has --on-exit delete. Call it before
 /// the rest of the report is applied. Returns true if the stored VM was changed or deleted.
-[[nodiscard]] bool hear_of_job(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& one);
+[[nodiscard]] bool apply_job_report(const command_context& w, const pb::Vm& vm,
+                                    const pb::VmReport::One& report);
 /// Records JOB_ENDED for a job that is being removed from the VM table, unless its node has already
 /// reported the end of the run.
-void note_job_is_gone(const at_work& w, const pb::Vm& vm);
+void note_job_deleted(const command_context& w, const pb::Vm& vm);
 
 /// Deletes the VM as `vm delete` does, and records `why` in its history. Defined in vms.cpp.
-void remove_for(const at_work& w, const pb::Vm& vm, const pb::VmAction& how,
-                describe::reason::Code why);
+void delete_vm_with_reason(const command_context& w, const pb::Vm& vm, const pb::VmAction& how,
+                           describe::reason::Code why);
 
 }  // namespace blixard::state

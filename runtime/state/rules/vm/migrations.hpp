@@ -19,23 +19,25 @@ namespace blixard::state {
 
 /// Returns the inventory without the capacity that a migration target has reserved for this VM, so
 /// that the VM's own reservation does not count against it.
-[[nodiscard]] inventory without_room_for(const inventory& in, const pb::Vm& vm);
+[[nodiscard]] inventory without_reservation_for(const inventory& in, const pb::Vm& vm);
 
 /// Dry run of move_vm(): answers with the plan, or with the error that the command would return.
-void plan_move(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer);
+void plan_migration(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer);
 
 /// Restarts the VM on the best other node, as a cold migration.
-void start_elsewhere(const at_work& w, const pb::Vm& vm, pb::Answer& answer);
+void restart_on_other_node(const command_context& w, const pb::Vm& vm, pb::Answer& answer);
 
 /// Applies CopiesChange.HAND_OVER: assigns the VM to the target node, or fails the migration if the
 /// target is down or cannot take the VM.
-void hand_vm_over(const at_work& w, const pb::Vm& vm, const pb::CopiesChange& change,
-                  pb::Answer& answer);
+void apply_handover(const command_context& w, const pb::Vm& vm, const pb::CopiesChange& change,
+                    pb::Answer& answer);
 
 // The next two functions handle a report whose node and generation match the VM's.
 /// Applies the first report after a handover, and records the outcome and the downtime.
-void hear_of_arrival(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& one);
+void apply_arrival_report(const command_context& w, const pb::Vm& vm,
+                          const pb::VmReport::One& report);
 /// Records the progress or the failure of a live migration attempt.
-void hear_of_try(const at_work& w, const pb::Vm& vm, const pb::MoveProgress& updates);
+void apply_attempt_report(const command_context& w, const pb::Vm& vm,
+                          const pb::MoveProgress& reported_progress);
 
 }  // namespace blixard::state

@@ -125,8 +125,8 @@ checked check_command(const pb::ProcessImage& p) {
                                          std::to_string(bytes) + " bytes, and Linux allows 131071",
                                      "put it into a file"));
   };
-  for (const auto& word : p.argv())
-    if (auto ok = check("argument", word, word.size()); !ok) return ok;
+  for (const auto& argument : p.argv())
+    if (auto ok = check("argument", argument, argument.size()); !ok) return ok;
   for (const auto& v : p.env()) {
     if (v.key().empty() || v.key().find('=') != std::string::npos)
       return invalid("an environment variable cannot be named " + quote(v.key()));
@@ -146,10 +146,11 @@ checked check_command(const pb::ProcessImage& p) {
 }
 
 checked check_times(const pb::VmSpec& s) {
-  constexpr auto most = decltype(limits::vm_stop_timeout){limits::vm_stop_timeout_max}.count();
-  if (s.stop_timeout_seconds() > most)
+  constexpr auto max_seconds =
+      decltype(limits::vm_stop_timeout){limits::vm_stop_timeout_max}.count();
+  if (s.stop_timeout_seconds() > max_seconds)
     return invalid("the stop timeout is " + std::to_string(s.stop_timeout_seconds()) +
-                   " s, at most " + std::to_string(most));
+                   " s, at most " + std::to_string(max_seconds));
   if (!pb::RestartWhen_IsValid(s.restart().when()))
     return invalid("unknown restart policy", "always, on-failure or never");
   return {};
@@ -157,11 +158,11 @@ checked check_times(const pb::VmSpec& s) {
 
 /// A process writes into its work directory, and a --disk-image is the user's own file. Neither can
 /// be replicated.
-bool spec_allows_copies(const pb::VmSpec& s) noexcept {
+bool spec_allows_replicas(const pb::VmSpec& s) noexcept {
   return s.backend() != pb::BACKEND_PROCESS && s.qemu().disk_image().empty();
 }
 
-checked check_copies(const pb::VmSpec& s, std::uint32_t level) {
+checked check_replica_settings(const pb::VmSpec& s, std::uint32_t level) {
   constexpr std::uint32_t lag_max = 300;
   if (s.copy_lag_seconds() > lag_max)
     return invalid(spec_wording(level, "--replica-lag is ", "copies may be ") +
@@ -173,16 +174,16 @@ checked check_copies(const pb::VmSpec& s, std::uint32_t level) {
                                 "there is no other copy that could be behind"),
                    spec_wording(level, "omit --replica-lag", "leave --copy-lag out"));
   if (s.copies() <= 1) return {};
-  if (s.copies() > copies_max)
+  if (s.copies() > replicas_max)
     return invalid(spec_wording(level, "--replicas is ", "copies is ") +
-                   std::to_string(s.copies()) + ", at most " + std::to_string(copies_max));
+                   std::to_string(s.copies()) + ", at most " + std::to_string(replicas_max));
   if (s.disk_bytes() == 0 && s.image().empty() &&
       !(level >= firmware_level && wants_firmware_disk(s)))
     return invalid(
         spec_wording(level, "there is no disk to replicate", "there is no disk to be copied"),
         spec_wording(level, "add --disk SIZE, or omit --replicas",
                      "give --disk SIZE, or leave --copies out"));
-  if (spec_allows_copies(s)) return {};
+  if (spec_allows_replicas(s)) return {};
   return invalid(s.backend() == pb::BACKEND_PROCESS
                      ? spec_wording(level, "the data of a process cannot be replicated",
                                     "what a process writes is on its node alone")
@@ -216,12 +217,12 @@ checked check_cpu(const pb::VmSpec& s) {
                  "`node show NODE` lists a node's CPU models");
 }
 
-checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
+checked check_rules_above_level_0(const pb::VmSpec& s, std::uint32_t level) {
   if (level == 0) return {};
   return check_images(s.qemu())
       .and_then([&] { return check_command(s.process()); })
       .and_then([&] { return check_times(s); })
-      .and_then([&] { return check_copies(s, level); })
+      .and_then([&] { return check_replica_settings(s, level); })
       .and_then([&] { return level < firmware_level ? checked{} : check_firmware(s); })
       .and_then([&] { return level < devices_level ? checked{} : check_devices(s); })
       .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
@@ -239,8 +240,8 @@ std::string spec_wording(std::uint32_t level, const char* today, const char* rel
   return level < describe::codes_level ? released : today;
 }
 
-std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept {
-  return spec_allows_copies(spec) ? 2 : 1;
+std::uint32_t default_replica_count(const pb::VmSpec& spec) noexcept {
+  return spec_allows_replicas(spec) ? 2 : 1;
 }
 
 void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
@@ -269,7 +270,7 @@ void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
   const bool has_firmware_disk = level >= firmware_level && wants_firmware_disk(s);
   if (has_firmware_disk && s.backend() == pb::BACKEND_AUTO) s.set_backend(pb::BACKEND_QEMU);
   if (level != 0 && s.copies() == 0 && (s.disk_bytes() != 0 || has_firmware_disk))
-    s.set_copies(usual_copies(s));
+    s.set_copies(default_replica_count(s));
 }
 
 tl::expected<void, error> validate(const pb::VmSpec& s, std::uint32_t level) {
@@ -281,7 +282,7 @@ tl::expected<void, error> validate(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return check_spec_labels(s); })
       .and_then([&] { return check_backend(s); })
       .and_then([&] { return check_placement(s.placement()); })
-      .and_then([&] { return check_newer_rules(s, level); });
+      .and_then([&] { return check_rules_above_level_0(s, level); });
 }
 
 }  // namespace blixard::state

@@ -21,7 +21,7 @@ namespace blixard::state {
                                        const char* released);
 
 /// Returns the default number of replicas for the VM's disks.
-[[nodiscard]] std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept;
+[[nodiscard]] std::uint32_t default_replica_count(const pb::VmSpec& spec) noexcept;
 
 /// Checks that cloud-init and the guest can accept the first-boot settings (first_boot.cpp).
 [[nodiscard]] tl::expected<void, error> check_first_boot(const pb::VmSpec& spec,

@@ -14,7 +14,7 @@ namespace blixard::state {
 namespace {
 
 /// Returns why `vm` cannot start after `first`, or an empty string if it can.
-std::string against_order(const fleet& all, const pb::VmSpec& vm, std::string_view first) {
+std::string start_order_problem(const fleet& all, const pb::VmSpec& vm, std::string_view first) {
   // The views point to names in the state, which does not change while this function runs.
   std::map<std::string_view, std::string_view> awaited_by{{first, {}}};
   std::vector<std::string_view> to_visit{first};
@@ -28,10 +28,10 @@ std::string against_order(const fleet& all, const pb::VmSpec& vm, std::string_vi
         if (awaited_by.try_emplace(earlier, name).second) to_visit.emplace_back(earlier);
   }
   if (!awaited_by.contains(vm.name())) return {};
-  std::string circle;
+  std::string cycle;
   for (std::string_view name = vm.name(); !name.empty(); name = awaited_by.at(name))
-    circle.insert(0, " after " + std::string{name});
-  return "would wait for itself: " + vm.name() + circle;
+    cycle.insert(0, " after " + std::string{name});
+  return "would wait for itself: " + vm.name() + cycle;
 }
 
 }  // namespace
@@ -39,7 +39,7 @@ std::string against_order(const fleet& all, const pb::VmSpec& vm, std::string_vi
 bool may_start_after(const fleet& all, const pb::VmSpec& before, const pb::VmSpec& next,
                      pb::Answer& answer) {
   for (const auto& name : next.after()) {
-    if (const auto why = against_order(all, next, name); !why.empty()) {
+    if (const auto why = start_order_problem(all, next, name); !why.empty()) {
       refuse(answer, errc::invalid_argument, "VM " + quote(next.name()) + " " + why);
       return false;
     }
@@ -54,10 +54,10 @@ bool may_start_after(const fleet& all, const pb::VmSpec& before, const pb::VmSpe
   return true;
 }
 
-void leave_out_circles(const fleet& all, pb::VmSpec& spec) {
+void drop_start_order_cycles(const fleet& all, pb::VmSpec& spec) {
   google::protobuf::RepeatedPtrField<std::string> kept;
   for (const auto& name : spec.after())
-    if (against_order(all, spec, name).empty()) *kept.Add() = name;
+    if (start_order_problem(all, spec, name).empty()) *kept.Add() = name;
   spec.mutable_after()->Swap(&kept);
 }
 

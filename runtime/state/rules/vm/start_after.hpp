@@ -24,6 +24,6 @@ inline constexpr std::size_t after_max_vms = 1000;
 
 /// Removes the names that would make the VM wait for itself. Used for VMs from a backup or the
 /// trash, which can be restored in any order and under any name.
-void leave_out_circles(const fleet& all, pb::VmSpec& spec);
+void drop_start_order_cycles(const fleet& all, pb::VmSpec& spec);
 
 }  // namespace blixard::state

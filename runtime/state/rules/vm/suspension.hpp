@@ -26,28 +26,28 @@ inline constexpr std::uint32_t suspension_level = 2;
 /// Executes `vm suspend`, and handles the other actions for a VM with saved memory. Returns null if
 /// the action is fully handled and `answer` is set. Otherwise returns the VM on which the caller
 /// continues the action; if its memory was discarded, that change is not stored yet.
-[[nodiscard]] vm_ptr act_on_memory(const at_work& w, const vm_ptr& vm, const pb::VmAction& action,
-                                   pb::Answer& answer);
+[[nodiscard]] vm_ptr apply_action_to_saved_memory(const command_context& w, const vm_ptr& vm,
+                                                  const pb::VmAction& action, pb::Answer& answer);
 
 /// Returns the VM updated with the node's report about its saved memory, or `vm` itself if nothing
 /// changed. The result is not stored yet. If it has a new generation, its desired state has changed
 /// and the rest of the report is stale.
-[[nodiscard]] vm_ptr with_memory_report(const at_work& w, const vm_ptr& vm,
-                                        const pb::VmReport::One& one);
+[[nodiscard]] vm_ptr with_memory_report(const command_context& w, const vm_ptr& vm,
+                                        const pb::VmReport::One& report);
 
 /// Returns the updated record of a VM with saved memory whose node was declared down. The VM stays
 /// assigned to that node.
-[[nodiscard]] pb::Vm waiting_with_memory(const at_work& w, pb::Vm vm);
+[[nodiscard]] pb::Vm waiting_with_memory(const command_context& w, pb::Vm vm);
 
 /// Drops the VM's saved memory, if it has any, and records the loss in its history.
 void lose_memory(pb::Vm& vm, const moment& now, const describe::reason& cause = {});
 
 /// Returns false and sets the error in `answer` if the VM has saved memory, which is valid only as
 /// long as the disks do not change.
-[[nodiscard]] bool has_no_saved_memory(const pb::Vm& vm, pb::Answer& answer);
+[[nodiscard]] bool check_no_saved_memory(const pb::Vm& vm, pb::Answer& answer);
 
 /// Describes the saving or loading of a VM's memory as a task. The task has an id only if a command
 /// started it.
-[[nodiscard]] pb::Task suspension_of(const pb::Vm& vm);
+[[nodiscard]] pb::Task suspension_task_of(const pb::Vm& vm);
 
 }  // namespace blixard::state

@@ -14,18 +14,18 @@ namespace {
 /// Default stop timeout for Windows, which may not boot again if it is killed during an update.
 constexpr std::uint32_t windows_stop_seconds = 600;
 
-tl::unexpected<error> cannot_be(std::string message, std::string hint = {}) {
+tl::unexpected<error> invalid_tpm_or_os(std::string message, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
 tl::expected<void, error> check_windows(const pb::VmSpec& s) {
   if (!s.qemu().disk_image().empty())
-    return cannot_be("Windows must boot from the VM's own disk, not from a --disk-image",
-                     "add the file as an image: see `help image add`");
+    return invalid_tpm_or_os("Windows must boot from the VM's own disk, not from a --disk-image",
+                             "add the file as an image: see `help image add`");
   if (s.disk_bytes() == 0 && s.image().empty())
-    return cannot_be("Windows needs a disk", "add --disk SIZE or --image IMAGE");
+    return invalid_tpm_or_os("Windows needs a disk", "add --disk SIZE or --image IMAGE");
   if (!s.first_boot().password_hash().empty() || !s.first_boot().user().empty())
-    return cannot_be(
+    return invalid_tpm_or_os(
         "cloudbase-init, which configures Windows, does not support --user or --password-hash",
         "use --ssh-key FILE or --user-data FILE");
   return {};
@@ -42,19 +42,20 @@ void fill_tpm_and_windows(pb::VmSpec& s) {
 
 tl::expected<void, error> check_tpm_and_windows(const pb::VmSpec& s) {
   if (!pb::GuestOs_IsValid(s.os()) || !pb::Hardware_IsValid(s.hardware()))
-    return cannot_be("unknown --os or --hardware");
+    return invalid_tpm_or_os("unknown --os or --hardware");
   const bool is_windows = s.os() == pb::OS_WINDOWS;
   if (s.backend() == pb::BACKEND_PROCESS && (s.tpm() || is_windows))
-    return cannot_be("a process has no TPM and no guest operating system",
-                     "--tpm and --os require the qemu backend");
-  if (s.new_tpm() && !s.tpm()) return cannot_be("--new-tpm requires a VM with a TPM", "add --tpm");
+    return invalid_tpm_or_os("a process has no TPM and no guest operating system",
+                             "--tpm and --os require the qemu backend");
+  if (s.new_tpm() && !s.tpm())
+    return invalid_tpm_or_os("--new-tpm requires a VM with a TPM", "add --tpm");
   if (s.hardware() != pb::HARDWARE_AUTO && !is_windows)
-    return cannot_be("--hardware applies only to Windows: other guests always use virtio",
-                     "add --os windows, or omit --hardware");
+    return invalid_tpm_or_os("--hardware applies only to Windows: other guests always use virtio",
+                             "add --os windows, or omit --hardware");
   return is_windows ? check_windows(s) : tl::expected<void, error>{};
 }
 
-void take_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source) {
+void inherit_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source) {
   if (source.tpm()) spec.set_tpm(true);
   if (source.os() != pb::OS_WINDOWS) return;
   spec.set_os(pb::OS_WINDOWS);
@@ -63,17 +64,17 @@ void take_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source) {
 
 void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request) {
   const auto& from = request.spec();
-  const auto again = [&](std::uint32_t field) {
+  const auto is_given = [&](std::uint32_t field) {
     return std::ranges::find(request.fields(), field) != request.fields().end();
   };
-  if (again(pb::VmSpec::kTpmFieldNumber)) {
+  if (is_given(pb::VmSpec::kTpmFieldNumber)) {
     to.set_tpm(from.tpm());
     to.clear_new_tpm();
   }
   if (from.new_tpm()) to.set_new_tpm(true);
-  if (again(pb::VmSpec::kOsFieldNumber)) to.set_os(from.os());
+  if (is_given(pb::VmSpec::kOsFieldNumber)) to.set_os(from.os());
   if (to.os() != pb::OS_WINDOWS) to.clear_hardware();
-  if (again(pb::VmSpec::kHardwareFieldNumber)) to.set_hardware(from.hardware());
+  if (is_given(pb::VmSpec::kHardwareFieldNumber)) to.set_hardware(from.hardware());
 }
 
 bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next) {
@@ -81,14 +82,14 @@ bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next) {
          before.os() != next.os();
 }
 
-void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& said) {
-  if (said.tpm_kept() && vm.spec().tpm()) {
+void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& report) {
+  if (report.tpm_kept() && vm.spec().tpm()) {
     if (const auto* disk = firmware_disk_of(vm)) vm.set_tpm_disk(disk->id());
     if (vm.spec().new_tpm()) note(vm, now, describe::reason::GOT_NEW_TPM);
     vm.mutable_spec()->clear_new_tpm();
   }
-  if (!said.has_windows() || vm.spec().os() != pb::OS_WINDOWS) return;
-  const auto& run = said.windows();
+  if (!report.has_windows() || vm.spec().os() != pb::OS_WINDOWS) return;
+  const auto& run = report.windows();
   auto& last = *vm.mutable_windows()->mutable_last();
   if (run.has_clock_offset_seconds()) last.set_clock_offset_seconds(run.clock_offset_seconds());
   last.set_emulated_disk(run.emulated_disk());

@@ -19,7 +19,7 @@ void fill_tpm_and_windows(pb::VmSpec& spec);
 [[nodiscard]] tl::expected<void, error> check_tpm_and_windows(const pb::VmSpec& spec);
 
 /// Copies the TPM, OS and hardware settings of a snapshot's source VM to the spec of a new VM.
-void take_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source);
+void inherit_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source);
 
 /// Applies the TPM, OS and hardware settings of `vm set` to the spec.
 void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request);
@@ -27,7 +27,7 @@ void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request);
 [[nodiscard]] bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next);
 
 /// Records the TPM and Windows details from a node's report.
-void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& said);
+void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& report);
 [[nodiscard]] bool same_tpm_and_windows(const pb::Vm& a, const pb::Vm& b);
 
 }  // namespace blixard::state

@@ -23,17 +23,17 @@ constexpr std::array<std::uint32_t, 8> changeable{
     spec::kNotPreemptibleFieldNumber, spec::kStopTimeoutSecondsFieldNumber};
 
 /// Fields that can also be changed from set_all_level on.
-constexpr std::array<std::uint32_t, 10> changeable_too{
+constexpr std::array<std::uint32_t, 10> changeable_from_set_all{
     spec::kFirmwareFieldNumber,  spec::kCpuFieldNumber,     spec::kAfterFieldNumber,
     spec::kQemuFieldNumber,      spec::kCopiesFieldNumber,  spec::kCopyLagSecondsFieldNumber,
     spec::kNicsFieldNumber,      spec::kPublishFieldNumber, spec::kHealthFieldNumber,
     spec::kOnHostStopFieldNumber};
 
-constexpr std::array<std::uint32_t, 3> of_tpm_and_windows{
+constexpr std::array<std::uint32_t, 3> tpm_and_windows_fields{
     spec::kTpmFieldNumber, spec::kOsFieldNumber, spec::kHardwareFieldNumber};
-constexpr std::array<std::uint32_t, 2> of_jobs{spec::kTtlSecondsFieldNumber,
-                                               spec::kOnExitFieldNumber};
-constexpr std::array<std::uint32_t, 5> of_devices{
+constexpr std::array<std::uint32_t, 2> job_spec_fields{spec::kTtlSecondsFieldNumber,
+                                                       spec::kOnExitFieldNumber};
+constexpr std::array<std::uint32_t, 5> device_spec_fields{
     spec::kCdromsFieldNumber, spec::kCdromFirstFieldNumber, spec::kWatchdogFieldNumber,
     spec::kDevicesFieldNumber, spec::kReturnsMemoryFieldNumber};
 
@@ -53,23 +53,23 @@ constexpr auto same_port = [](const auto& a, const auto& b) {
 template <class Items, class Same>
 void put(Items& to, const Items& items, Same same) {
   for (const auto& item : items) {
-    const auto it =
-        std::find_if(to.begin(), to.end(), [&](const auto& have) { return same(have, item); });
+    const auto it = std::find_if(to.begin(), to.end(),
+                                 [&](const auto& existing) { return same(existing, item); });
     (it == to.end() ? *to.Add() : *it) = item;
   }
 }
 
 template <class Items, class Same>
 void drop(Items& from, const Items& items, Same same) {
-  const auto goes = [&](const auto& have) {
+  const auto is_dropped = [&](const auto& existing) {
     return std::any_of(items.begin(), items.end(),
-                       [&](const auto& item) { return same(have, item); });
+                       [&](const auto& item) { return same(existing, item); });
   };
-  from.erase(std::remove_if(from.begin(), from.end(), goes), from.end());
+  from.erase(std::remove_if(from.begin(), from.end(), is_dropped), from.end());
 }
 
-void merge_restart(pb::RestartPolicy& to, const pb::RestartPolicy& from, bool again) {
-  if (again || from.when() != pb::RESTART_ON_FAILURE) to.set_when(from.when());
+void merge_restart(pb::RestartPolicy& to, const pb::RestartPolicy& from, bool is_given) {
+  if (is_given || from.when() != pb::RESTART_ON_FAILURE) to.set_when(from.when());
   if (from.has_max_restarts()) to.set_max_restarts(from.max_restarts());
   if (from.backoff_seconds() != 0) to.set_backoff_seconds(from.backoff_seconds());
   if (from.backoff_max_seconds() != 0) to.set_backoff_max_seconds(from.backoff_max_seconds());
@@ -77,13 +77,13 @@ void merge_restart(pb::RestartPolicy& to, const pb::RestartPolicy& from, bool ag
 
 /// Constraints are appended instead of replaced by key, because one label can have several (for
 /// example, two excluded zones).
-void change_placement(spec& of, const pb::VmSet& request) {
+void change_placement(spec& vm_spec, const pb::VmSet& request) {
   using p = pb::Placement;
   const auto& from = request.spec().placement();
   if (request.placement().empty() && from.constraints().empty() &&
       !request.without().has_placement())
     return;
-  auto& to = *of.mutable_placement();
+  auto& to = *vm_spec.mutable_placement();
   const auto given = [&](int field) { return has_field(request.placement(), field); };
   if (given(p::kStrategyFieldNumber)) to.set_strategy(from.strategy());
   if (given(p::kNodeFieldNumber)) to.set_node(from.node());
@@ -97,10 +97,10 @@ void change_placement(spec& of, const pb::VmSet& request) {
   to.mutable_constraints()->MergeFrom(from.constraints());
 }
 
-void change_first_boot(spec& of, const pb::VmSet& request) {
+void change_first_boot(spec& vm_spec, const pb::VmSet& request) {
   using f = pb::FirstBoot;
   if (request.first_boot().empty()) return;
-  auto& to = *of.mutable_first_boot();
+  auto& to = *vm_spec.mutable_first_boot();
   const auto& from = request.spec().first_boot();
   for (const auto field : request.first_boot()) switch (static_cast<int>(field)) {
       case f::kHostnameFieldNumber:
@@ -129,47 +129,47 @@ void change_first_boot(spec& of, const pb::VmSet& request) {
 /// Changes the kernel and its arguments. The initrd is always replaced or removed with the kernel.
 void change_boot(spec& to, const pb::VmSet& request) {
   const auto& from = request.spec().qemu();
-  const auto& gone = request.without().qemu();
-  if (to.has_qemu() && !gone.kernel().empty()) {
+  const auto& removed = request.without().qemu();
+  if (to.has_qemu() && !removed.kernel().empty()) {
     to.mutable_qemu()->clear_kernel();
     to.mutable_qemu()->clear_initrd();
   }
-  if (to.has_qemu() && !gone.append().empty()) to.mutable_qemu()->clear_append();
-  const bool again = has_field(request.fields(), spec::kQemuFieldNumber);
-  if (again || !from.kernel().empty()) {
+  if (to.has_qemu() && !removed.append().empty()) to.mutable_qemu()->clear_append();
+  const bool is_given = has_field(request.fields(), spec::kQemuFieldNumber);
+  if (is_given || !from.kernel().empty()) {
     to.mutable_qemu()->set_kernel(from.kernel());
     to.mutable_qemu()->set_initrd(from.initrd());
   }
-  if (again || !from.append().empty()) to.mutable_qemu()->set_append(from.append());
+  if (is_given || !from.append().empty()) to.mutable_qemu()->set_append(from.append());
 }
 
 void change_command(spec& to, const pb::VmSet& request) {
   const auto& from = request.spec().process();
-  const auto& gone = request.without().process().env();
-  if (from.argv().empty() && from.env().empty() && gone.empty()) return;
+  const auto& removed = request.without().process().env();
+  if (from.argv().empty() && from.env().empty() && removed.empty()) return;
   auto& process = *to.mutable_process();
   if (!from.argv().empty()) *process.mutable_argv() = from.argv();
-  drop(*process.mutable_env(), gone, same_key);
+  drop(*process.mutable_env(), removed, same_key);
   put(*process.mutable_env(), from.env(), same_key);
 }
 
-void change_the_rest(spec& to, const pb::VmSet& request) {
+void change_set_all_fields(spec& to, const pb::VmSet& request) {
   const auto& from = request.spec();
-  const auto again = [&](int field) { return has_field(request.fields(), field); };
-  if (again(spec::kCopiesFieldNumber)) to.set_copies(from.copies());
-  if (again(spec::kCopyLagSecondsFieldNumber)) to.set_copy_lag_seconds(from.copy_lag_seconds());
-  if (again(spec::kFirmwareFieldNumber)) {
+  const auto is_given = [&](int field) { return has_field(request.fields(), field); };
+  if (is_given(spec::kCopiesFieldNumber)) to.set_copies(from.copies());
+  if (is_given(spec::kCopyLagSecondsFieldNumber)) to.set_copy_lag_seconds(from.copy_lag_seconds());
+  if (is_given(spec::kFirmwareFieldNumber)) {
     to.set_firmware(from.firmware());
     // If the firmware disk was the only disk, the replica count no longer applies.
     if (disk_bytes_of(to) == 0 && !wants_firmware_disk(to) && from.copies() == 0) to.clear_copies();
   }
   // A replica lag has no meaning with a single replica.
   if (to.copies() <= 1 && from.copy_lag_seconds() == 0) to.clear_copy_lag_seconds();
-  if (again(spec::kCpuFieldNumber)) to.set_cpu(from.cpu());
-  if (again(spec::kOnHostStopFieldNumber)) to.set_on_host_stop(from.on_host_stop());
-  if (again(spec::kAfterFieldNumber)) *to.mutable_after() = from.after();
-  if (again(spec::kNicsFieldNumber)) *to.mutable_nics() = from.nics();
-  if (again(spec::kPublishFieldNumber)) to.clear_publish();
+  if (is_given(spec::kCpuFieldNumber)) to.set_cpu(from.cpu());
+  if (is_given(spec::kOnHostStopFieldNumber)) to.set_on_host_stop(from.on_host_stop());
+  if (is_given(spec::kAfterFieldNumber)) *to.mutable_after() = from.after();
+  if (is_given(spec::kNicsFieldNumber)) *to.mutable_nics() = from.nics();
+  if (is_given(spec::kPublishFieldNumber)) to.clear_publish();
   drop(*to.mutable_publish(), request.without().publish(), same_port);
   put(*to.mutable_publish(), from.publish(), same_port);
   if (from.has_screen()) to.set_screen(from.screen());
@@ -184,14 +184,14 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
 
 }  // namespace
 
-std::optional<std::uint32_t> fixed_field(const pb::VmSet& request, std::uint32_t level) {
+std::optional<std::uint32_t> first_immutable_field(const pb::VmSet& request, std::uint32_t level) {
   for (const auto field : request.fields()) {
     const bool changes =
         has_field(changeable, static_cast<int>(field)) ||
-        (level >= tpm_level && has_field(of_tpm_and_windows, static_cast<int>(field))) ||
-        (level >= devices_level && has_field(of_devices, static_cast<int>(field))) ||
-        (level >= jobs_level && has_field(of_jobs, static_cast<int>(field))) ||
-        (level >= set_all_level && has_field(changeable_too, static_cast<int>(field)));
+        (level >= tpm_level && has_field(tpm_and_windows_fields, static_cast<int>(field))) ||
+        (level >= devices_level && has_field(device_spec_fields, static_cast<int>(field))) ||
+        (level >= jobs_level && has_field(job_spec_fields, static_cast<int>(field))) ||
+        (level >= set_all_level && has_field(changeable_from_set_all, static_cast<int>(field)));
     if (!changes) return field;
   }
   return std::nullopt;
@@ -199,27 +199,27 @@ std::optional<std::uint32_t> fixed_field(const pb::VmSet& request, std::uint32_t
 
 spec changed_spec(const spec& before, const pb::VmSet& request, std::uint32_t level) {
   const auto& from = request.spec();
-  const auto again = [&](int field) { return has_field(request.fields(), field); };
+  const auto is_given = [&](int field) { return has_field(request.fields(), field); };
   spec to = before;
   if (from.vcpus() != 0) to.set_vcpus(from.vcpus());
   if (from.memory_bytes() != 0) to.set_memory_bytes(from.memory_bytes());
   if (from.has_priority()) to.set_priority(from.priority());
-  if (from.not_preemptible() || again(spec::kNotPreemptibleFieldNumber))
+  if (from.not_preemptible() || is_given(spec::kNotPreemptibleFieldNumber))
     to.set_not_preemptible(from.not_preemptible());
   if (from.stop_timeout_seconds() != 0) to.set_stop_timeout_seconds(from.stop_timeout_seconds());
   if (from.has_restart())
-    merge_restart(*to.mutable_restart(), from.restart(), again(spec::kRestartFieldNumber));
-  if (again(spec::kLabelsFieldNumber)) to.clear_labels();
-  if (again(spec::kPortsFieldNumber)) to.clear_ports();
+    merge_restart(*to.mutable_restart(), from.restart(), is_given(spec::kRestartFieldNumber));
+  if (is_given(spec::kLabelsFieldNumber)) to.clear_labels();
+  if (is_given(spec::kPortsFieldNumber)) to.clear_ports();
   if (level >= set_all_level) {
     drop(*to.mutable_labels(), request.without().labels(), same_key);
     drop(*to.mutable_ports(), request.without().ports(), same_host);
   }
   put(*to.mutable_labels(), from.labels(), same_key);
   put(*to.mutable_ports(), from.ports(), same_host);
-  if (level >= set_all_level) change_the_rest(to, request);
+  if (level >= set_all_level) change_set_all_fields(to, request);
   if (level >= jobs_level) change_job(to, request);
-  if (level >= identity_level && again(spec::kNicsFieldNumber)) carry_macs(before, to);
+  if (level >= identity_level && is_given(spec::kNicsFieldNumber)) preserve_macs(before, to);
   return to;
 }
 

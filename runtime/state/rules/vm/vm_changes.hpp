@@ -16,8 +16,8 @@ namespace blixard::state {
 
 /// Returns the number of the first field in VmSet.fields that cannot be changed at this feature
 /// level, or nullopt if all of them can.
-[[nodiscard]] std::optional<std::uint32_t> fixed_field(const pb::VmSet& request,
-                                                       std::uint32_t level);
+[[nodiscard]] std::optional<std::uint32_t> first_immutable_field(const pb::VmSet& request,
+                                                                 std::uint32_t level);
 
 /// Returns the new spec. Addresses that the request gives without a network are not applied here;
 /// see place_addresses() in networks.hpp.

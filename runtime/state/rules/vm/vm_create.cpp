@@ -32,30 +32,31 @@ namespace {
 // ---------------------------------------------------------------- restored VMs
 
 /// Resolves conflicts between a restored VM and the existing VMs.
-class returning_vm : at_work {
+class restored_vm_resolver : command_context {
  public:
-  returning_vm(const at_work& w, const pb::Restored& had) : at_work(w), had_(had) {}
+  restored_vm_resolver(const command_context& w, const pb::Restored& previous)
+      : command_context(w), previous_(previous) {}
 
   /// Removes from the spec what other VMs use, and requests the former addresses that are still
   /// free.
-  void leave_to_others(pb::VmSpec& spec) const;
+  void drop_conflicts(pb::VmSpec& spec) const;
   /// Call it after the VM has been given its addresses.
-  void take_hardware_addresses(pb::Vm& vm) const;
-  [[nodiscard]] bool is_same_machine(std::string_view tenant) const;
+  void restore_macs(pb::Vm& vm) const;
+  [[nodiscard]] bool can_reuse_uuid(std::string_view tenant) const;
 
  private:
-  [[nodiscard]] bool insists_on(int field) const {
-    return std::ranges::find(had_.insists(), field) != had_.insists().end();
+  [[nodiscard]] bool is_required(int field) const {
+    return std::ranges::find(previous_.insists(), field) != previous_.insists().end();
   }
   [[nodiscard]] bool is_forwarded(const pb::PortForward& port) const;
   [[nodiscard]] bool is_free(const std::string& network, std::string_view address) const;
   [[nodiscard]] const pb::Nic* nic_on(std::string_view network) const;
 
-  const pb::Restored& had_;
+  const pb::Restored& previous_;
 };
 
 /// Returns true if a VM on any node forwards the port, since the restored VM may be placed there.
-bool returning_vm::is_forwarded(const pb::PortForward& port) const {
+bool restored_vm_resolver::is_forwarded(const pb::PortForward& port) const {
   const auto name = port_name(port.host());
   bool found = false;
   vms_and_nodes.inventory().groups.for_each_from(group_probe{name, node_id{}},
@@ -67,7 +68,7 @@ bool returning_vm::is_forwarded(const pb::PortForward& port) const {
   return found;
 }
 
-bool returning_vm::is_free(const std::string& network, std::string_view address) const {
+bool restored_vm_resolver::is_free(const std::string& network, std::string_view address) const {
   const auto known = network_of(tables, network);
   const auto plan = known ? address_plan::of(*known) : std::nullopt;
   const auto number = parse_ipv4(address);
@@ -75,81 +76,83 @@ bool returning_vm::is_free(const std::string& network, std::string_view address)
          !vms_and_nodes.by<address_book>().addresses(known->name()).contains(*number);
 }
 
-const pb::Nic* returning_vm::nic_on(std::string_view network) const {
+const pb::Nic* restored_vm_resolver::nic_on(std::string_view network) const {
   const auto it =
-      std::ranges::find(had_.nics(), network.empty() ? default_network : network,
+      std::ranges::find(previous_.nics(), network.empty() ? default_network : network,
                         [](const pb::Nic& nic) { return std::string_view{nic.network()}; });
-  return it == had_.nics().end() ? nullptr : &*it;
+  return it == previous_.nics().end() ? nullptr : &*it;
 }
 
-void returning_vm::leave_to_others(pb::VmSpec& spec) const {
+void restored_vm_resolver::drop_conflicts(pb::VmSpec& spec) const {
   const auto drop = [](auto& list, auto&& is_taken) {
     list.erase(std::remove_if(list.begin(), list.end(), is_taken), list.end());
   };
-  leave_identity_to_others(*this, spec);
-  if (!insists_on(pb::VmSpec::kPublishFieldNumber))
+  drop_taken_identity(*this, spec);
+  if (!is_required(pb::VmSpec::kPublishFieldNumber))
     drop(*spec.mutable_publish(), [&](const pb::PublishedPort& port) {
       return static_cast<bool>(vms_and_nodes.by<address_book>().publisher_of(port));
     });
-  if (!insists_on(pb::VmSpec::kPortsFieldNumber))
+  if (!is_required(pb::VmSpec::kPortsFieldNumber))
     drop(*spec.mutable_ports(), [&](const pb::PortForward& port) { return is_forwarded(port); });
-  if (insists_on(pb::VmSpec::kNicsFieldNumber) || spec.backend() == pb::BACKEND_PROCESS) return;
+  if (is_required(pb::VmSpec::kNicsFieldNumber) || spec.backend() == pb::BACKEND_PROCESS) return;
   if (spec.nics().empty()) spec.add_nics();
   for (auto& nic : *spec.mutable_nics()) {
-    const auto* had = nic_on(nic.network());
+    const auto* previous = nic_on(nic.network());
     // Backups from earlier releases contain only the addresses that were explicitly requested.
-    const std::string was = had != nullptr ? had->address() : nic.address();
+    const std::string was = previous != nullptr ? previous->address() : nic.address();
     nic.set_address(is_free(nic.network(), was) ? was : "");
   }
 }
 
 /// Restores the MAC addresses of NICs on a LAN, where the MAC address identifies the VM. On cluster
 /// networks, the MAC address is derived from the IP address.
-void returning_vm::take_hardware_addresses(pb::Vm& vm) const {
+void restored_vm_resolver::restore_macs(pb::Vm& vm) const {
   for (auto& nic : *vm.mutable_nics()) {
-    const auto* had = nic_on(nic.network());
-    const bool is_lan = nic.address().empty() && had != nullptr && had->address().empty();
-    if (is_lan && nic.made_mac().empty() && had->mac().size() == nic.mac().size() &&
-        !vms_and_nodes.by<address_book>().has_mac(had->mac()))
-      nic.set_mac(had->mac());
+    const auto* previous = nic_on(nic.network());
+    const bool is_lan = nic.address().empty() && previous != nullptr && previous->address().empty();
+    if (is_lan && nic.made_mac().empty() && previous->mac().size() == nic.mac().size() &&
+        !vms_and_nodes.by<address_book>().has_mac(previous->mac()))
+      nic.set_mac(previous->mac());
   }
 }
 
 /// Returns true if the VM can have its former UUID. The client supplies the UUID, and nodes
 /// identify files by it, so it must not match another owner's VM, disk or files.
-bool returning_vm::is_same_machine(std::string_view tenant) const {
-  const auto& id = had_.uuid();
+bool restored_vm_resolver::can_reuse_uuid(std::string_view tenant) const {
+  const auto& id = previous_.uuid();
   if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_machine(id) ||
       vms_and_nodes.by<address_book>().with_given_uuid(id) || vms_and_nodes.owner_of(id) ||
       vms_and_nodes.detached_disk_of(id) != nullptr || deleted_with_files(tables, id) != nullptr)
     return false;
-  bool is_anothers = false;
+  bool has_other_owner = false;
   vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
     for (const auto& files : n.info->kept())
-      is_anothers = is_anothers || (files.id() == id &&
-                                    (files.disk() || (tenant_or_default(files.tenant()) != tenant &&
-                                                      !tables.of_caller.changes(everywhere))));
+      has_other_owner =
+          has_other_owner ||
+          (files.id() == id && (files.disk() || (tenant_or_default(files.tenant()) != tenant &&
+                                                 !tables.caller_permissions.changes(everywhere))));
   });
-  return !is_anothers;
+  return !has_other_owner;
 }
 
 // ---------------------------------------------------------------- all VMs
 
 /// Sets the ids of the VM's files. The leader draws them at random, so they are already in use only
 /// if the entry was forged. In that case they are ignored: an id must belong to one VM.
-void name_files_of(const at_work& w, const pb::VmCreate& create, pb::Vm& vm) {
-  const bool drawn = create.uuid().size() == uuid_bytes &&
-                     !w.vms_and_nodes.owner_of(create.uuid()) &&
-                     !w.vms_and_nodes.owner_of(create.disk_id());
-  if (drawn) vm.set_uuid(create.uuid());
-  make_disks(vm, drawn ? create.disk_id() : std::string{});
+void set_new_vm_file_ids(const command_context& w, const pb::VmCreate& create, pb::Vm& vm) {
+  const bool has_fresh_ids = create.uuid().size() == uuid_bytes &&
+                             !w.vms_and_nodes.owner_of(create.uuid()) &&
+                             !w.vms_and_nodes.owner_of(create.disk_id());
+  if (has_fresh_ids) vm.set_uuid(create.uuid());
+  make_disks(vm, has_fresh_ids ? create.disk_id() : std::string{});
 }
 
 /// Gives a VM restored from a backup as much of its former identity as no other VM uses.
-void take_identity(const returning_vm& former, const pb::Restored& had, pb::Vm& vm) {
-  former.take_hardware_addresses(vm);
-  if (former.is_same_machine(vm.spec().tenant())) {
-    vm.set_uuid(had.uuid());
+void restore_former_identity(const restored_vm_resolver& resolver, const pb::Restored& previous,
+                             pb::Vm& vm) {
+  resolver.restore_macs(vm);
+  if (resolver.can_reuse_uuid(vm.spec().tenant())) {
+    vm.set_uuid(previous.uuid());
     vm.set_booted(true);
   } else if (vm.spec().has_first_boot()) {  // on a new machine the guest would rerun it
     vm.mutable_spec()->mutable_first_boot()->clear_user_data();
@@ -158,20 +161,20 @@ void take_identity(const returning_vm& former, const pb::Restored& had, pb::Vm& 
 
 }  // namespace
 
-bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* coming, pb::Vm& vm,
-             pb::Answer& answer) {
+bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Image* pending_image,
+             pb::Vm& vm, pb::Answer& answer) {
   const bool is_test = w.level() >= restores_level && create.restored().has_test();
-  if (is_test && !is_of_running_test(w, create, answer)) return false;
+  if (is_test && !check_test_is_running(w, create, answer)) return false;
   if (is_test) *vm.mutable_test() = create.restored().test();
-  const bool returns = w.level() >= restored_level && create.has_restored() && !is_test;
-  const returning_vm former{w, create.restored()};
+  const bool is_restored = w.level() >= restored_level && create.has_restored() && !is_test;
+  const restored_vm_resolver resolver{w, create.restored()};
   pb::VmSpec& spec = *vm.mutable_spec();
   spec = create.spec();
   if (w.level() != 0) spec.clear_attached_bytes();
   pb::Image image;
-  if (w.level() != 0 && !resolve_image(w, spec, coming, image, answer)) return false;
+  if (w.level() != 0 && !resolve_image(w, spec, pending_image, image, answer)) return false;
   decide_boot(w, spec, image);
-  if (coming == nullptr) take_template(w, spec, image);
+  if (pending_image == nullptr) inherit_from_saved_memory(w, spec, image);
   if (!set_up_vm_devices(w, image, vm, answer)) return false;
   if (!decide_firmware(w, spec, image, answer)) return false;
   // A VM restored from a backup has already had its first boot.
@@ -181,37 +184,38 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   // A VM restored from a backup keeps the devices that it had.
   if (w.level() >= screens_level && !create.has_restored() && !decide_screen(spec, answer))
     return false;
-  if (returns) former.leave_to_others(spec);
-  const auto no = [&](errc code, std::string why, std::string hint = {}) {
+  if (is_restored) resolver.drop_conflicts(spec);
+  const auto reject = [&](errc code, std::string why, std::string hint = {}) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
   };
   if (const auto ok = validate(spec, w.level()); !ok)
-    return no(ok.error().code, ok.error().message, ok.error().hint);
+    return reject(ok.error().code, ok.error().message, ok.error().hint);
   if (const auto old = w.vms_and_nodes.vm(spec.tenant(), spec.name())) {
-    const bool goes = old->desired() == pb::DESIRED_DELETED;
-    return no(
+    const bool is_being_deleted = old->desired() == pb::DESIRED_DELETED;
+    return reject(
         errc::already_exists,
-        "VM " + quote(spec.name()) + (goes ? " is still being deleted" : " exists"),
-        goes ? w.worded("`wait vm " + spec.name() + " --for deleted` waits until it is deleted",
-                        "wait until it is gone")
-             : advise(w, spec,
-                      {"show", " shows the existing VM; choose another name, or delete that VM",
-                       "choose another name, or see `vm show`"}));
+        "VM " + quote(spec.name()) + (is_being_deleted ? " is still being deleted" : " exists"),
+        is_being_deleted
+            ? w.worded("`wait vm " + spec.name() + " --for deleted` waits until it is deleted",
+                       "wait until it is gone")
+            : advise(w, spec,
+                     {"show", " shows the existing VM; choose another name, or delete that VM",
+                      "choose another name, or see `vm show`"}));
   }
-  if (returns)
-    leave_out_circles(w.vms_and_nodes, spec);
+  if (is_restored)
+    drop_start_order_cycles(w.vms_and_nodes, spec);
   else if (w.level() >= start_order_level && !may_start_after(w.vms_and_nodes, {}, spec, answer))
     return false;
   if (w.vms_and_nodes.vms().size() >= limits::vms_max)
-    return no(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit");
+    return reject(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit");
   if (w.level() != 0 && spec.disk_bytes() != 0 &&
       !is_disk_name_free(w.vms_and_nodes, spec.tenant(), spec.name(), answer))
     return false;
-  if (!w.tables.has_room(spec.ByteSizeLong(), answer) ||
+  if (!w.tables.has_capacity(spec.ByteSizeLong(), answer) ||
       !all_admit(w, {spec.tenant(), 1, needs_of(spec)}, answer))
     return false;
-  if (w.level() != 0 && !is_test && !give_addresses(w, vm, answer)) return false;
+  if (w.level() != 0 && !is_test && !assign_addresses(w, vm, answer)) return false;
   vm.set_desired(spec.desired());
   vm.set_generation(1);
   vm.set_created_index(w.applied.value());
@@ -219,32 +223,32 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   note(vm, w.now(), reason::CREATED);
   begin_job(create, w.now(), vm);
   if (w.level() == 0) return true;
-  name_files_of(w, create, vm);
+  set_new_vm_file_ids(w, create, vm);
   if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
-  if (!spec.image().empty()) begin_as(w, vm, image);
-  give_firmware_disk(w, vm);
-  if (!returns)
-    return coming != nullptr || plan_warm_start(w, vm, image, warmth{create.cold()}, answer);
-  take_identity(former, create.restored(), vm);
+  if (!spec.image().empty()) set_base_image(w, vm, image);
+  add_firmware_disk(w, vm);
+  if (!is_restored)
+    return pending_image != nullptr || plan_warm_start(w, vm, image, warmth{create.cold()}, answer);
+  restore_former_identity(resolver, create.restored(), vm);
   return true;
 }
 
-bool take_back_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
-  pb::Restored had;
-  had.mutable_nics()->Swap(vm.mutable_nics());
+bool reclaim_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
+  pb::Restored previous;
+  previous.mutable_nics()->Swap(vm.mutable_nics());
   // Keep the forwarded ports: placement accepts only a node on which they are free.
-  had.add_insists(pb::VmSpec::kPortsFieldNumber);
-  const returning_vm former{w, had};
-  former.leave_to_others(*vm.mutable_spec());
-  if (!give_addresses(w, vm, answer)) return false;
-  former.take_hardware_addresses(vm);
+  previous.add_insists(pb::VmSpec::kPortsFieldNumber);
+  const restored_vm_resolver resolver{w, previous};
+  resolver.drop_conflicts(*vm.mutable_spec());
+  if (!assign_addresses(w, vm, answer)) return false;
+  resolver.restore_macs(vm);
   return true;
 }
 
-void check_vm(const at_work& w, const pb::VmCheck& request, pb::Answer& answer) {
+void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& answer) {
   pb::Vm vm;
-  const auto* coming = request.has_image() ? &request.image() : nullptr;
-  if (!make_vm(w, request.create(), coming, vm, answer)) return;
+  const auto* pending_image = request.has_image() ? &request.image() : nullptr;
+  if (!make_vm(w, request.create(), pending_image, vm, answer)) return;
   if (vm.desired() == pb::DESIRED_RUNNING) {
     auto verdict = plan(w.vms_and_nodes.inventory(), vm.spec(),
                         {.listed_max = 1, .rejected_max = limits::reasons_max_nodes});
@@ -258,7 +262,7 @@ void check_vm(const at_work& w, const pb::VmCheck& request, pb::Answer& answer) 
 void unplaceable(const std::string& name, pb::Decision verdict, std::uint32_t level,
                  pb::Answer& answer) {
   std::string fix =
-      verdict.fixes().empty() ? verdict.fix() : describe::say_fixes(verdict.fixes(), level);
+      verdict.fixes().empty() ? verdict.fix() : describe::fixes_sentence(verdict.fixes(), level);
   refuse(answer, errc::unplaceable, "no node can take VM " + quote(name), std::move(fix));
   *answer.mutable_decision() = std::move(verdict);
 }

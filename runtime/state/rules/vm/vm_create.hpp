@@ -17,15 +17,15 @@ namespace blixard::state {
 /// Fills in everything except the VM's id and node, and stores nothing. `pending_image` is an image
 /// that is treated as existing although it is not stored yet, or null. Returns false and sets the
 /// error in `answer` if the VM cannot be created.
-[[nodiscard]] bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* coming,
-                           pb::Vm& vm, pb::Answer& answer);
+[[nodiscard]] bool make_vm(const command_context& w, const pb::VmCreate& create,
+                           const pb::Image* pending_image, pb::Vm& vm, pb::Answer& answer);
 
 /// Gives a VM from the trash its former addresses and published ports, unless another VM uses them.
 /// Returns false and sets the error in `answer` if the VM cannot get any addresses.
-[[nodiscard]] bool take_back_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer);
+[[nodiscard]] bool reclaim_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer);
 
 /// Applies pb::VmCheck, a dry run of `vm create`.
-void check_vm(const at_work& w, const pb::VmCheck& request, pb::Answer& answer);
+void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& answer);
 
 /// Sets the error "no node can take VM ..." in `answer`. `verdict` must already have been converted
 /// with in_level().

@@ -27,31 +27,31 @@ bool should_be_up(const pb::Vm& vm) noexcept {
          vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
 }
 
-class vm_listing final : public pieces {
+class vm_listing final : public chunked_listing {
  public:
   vm_listing(const fleet& all, pb::VmList q, const list_options& options)
-      : pieces(pb::Answer::kVmsFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kVmsFieldNumber, items_of(q.limit())),
         names_(all.names()),
         nodes_(names_of(all.inventory())),
         q_(std::move(q)),
         options_(options) {
     tenant_ = q_.tenant();
-    if (!q_.after().empty()) go_behind(q_.after());
+    if (!q_.after().empty()) seek_after(q_.after());
   }
 
-  bool go_on() override {
+  bool proceed() override {
     begin_step();
     bool more = false;
     names_.for_each_from(vm_name{tenant_, name_}, [&](const vm_ptr& vm) {
       const auto& spec = vm->spec();
       if (!q_.tenant().empty() && spec.tenant() != q_.tenant()) return false;
-      if (!may_look()) {
+      if (!may_visit()) {
         tenant_ = spec.tenant();
         name_ = spec.name();
         more = true;
         return false;
       }
-      return !options_.of_caller.sees(spec.tenant()) || add(vm);
+      return !options_.caller_permissions.sees(spec.tenant()) || add(vm);
     });
     return more;
   }
@@ -59,13 +59,13 @@ class vm_listing final : public pieces {
  private:
   /// Positions the listing after `last`, which is "tenant/name", or a bare name in the query's
   /// tenant.
-  void go_behind(std::string_view last) {
+  void seek_after(std::string_view last) {
     const auto slash = last.find('/');
-    const bool alone = slash == std::string_view::npos;
-    const auto tenant = alone ? tenant_or_default(q_.tenant()) : last.substr(0, slash);
+    const bool is_bare_name = slash == std::string_view::npos;
+    const auto tenant = is_bare_name ? tenant_or_default(q_.tenant()) : last.substr(0, slash);
     if (tenant < q_.tenant()) return;
     tenant_ = tenant;
-    name_ = alone ? last : last.substr(slash + 1);
+    name_ = is_bare_name ? last : last.substr(slash + 1);
     name_ += '\0';  // the smallest name that sorts after it
   }
   /// Returns false if the answer is full.
@@ -76,14 +76,14 @@ class vm_listing final : public pieces {
       corrected_ = *vm;
       show_without_lease(corrected_, options_.since_ms);
       shown = &corrected_;
-    } else if (is_silent(*vm)) {
+    } else if (is_on_unresponsive_node(*vm)) {
       corrected_ = *vm;
-      show_silent(corrected_, nodes_);
+      show_unreachable(corrected_, nodes_);
       shown = &corrected_;
     }
-    if (!is_wanted(*shown)) return true;
+    if (!matches_query(*shown)) return true;
     encode(*shown);
-    if (!has_room(encoded_.size())) {
+    if (!has_capacity(encoded_.size())) {
       out().add_varint(pb::VmItems::kTruncatedFieldNumber, 1);
       out().add(pb::VmItems::kNextFieldNumber, last_);
       return false;
@@ -92,11 +92,11 @@ class vm_listing final : public pieces {
     last_ = vm->spec().tenant() + "/" + vm->spec().name();
     return true;
   }
-  [[nodiscard]] bool is_silent(const pb::Vm& vm) const {
+  [[nodiscard]] bool is_on_unresponsive_node(const pb::Vm& vm) const {
     return options_.see && vm.node() != 0 && should_be_up(vm) &&
            !options_.see(node_id{vm.node()}).answers;
   }
-  [[nodiscard]] bool is_wanted(const pb::Vm& vm) const {
+  [[nodiscard]] bool matches_query(const pb::Vm& vm) const {
     if (q_.node() != 0 && vm.node() != q_.node()) return false;
     return is_in_phases(vm, q_) && satisfies(vm.spec().labels(), q_.labels());
   }
@@ -104,27 +104,28 @@ class vm_listing final : public pieces {
   /// has a reason to turn into text, or secrets that the caller may not see.
   void encode(const pb::Vm& vm) {
     encoded_.clear();
-    const bool shows_less = has_secrets(vm) && !options_.of_caller.changes(vm.spec().tenant());
-    if (shows_less || describe::has_reasons(vm)) {
-      worded_ = vm;
-      if (shows_less) leave_out_secrets(worded_);
-      worded_.clear_events();
-      describe::put_words(worded_, nodes_);
-      worded_.AppendToString(&encoded_);
+    const bool hides_secrets =
+        has_secrets(vm) && !options_.caller_permissions.changes(vm.spec().tenant());
+    if (hides_secrets || describe::has_reasons(vm)) {
+      described_ = vm;
+      if (hides_secrets) leave_out_secrets(described_);
+      described_.clear_events();
+      describe::annotate(described_, nodes_);
+      described_.AppendToString(&encoded_);
       return;
     }
     if (vm.events().empty()) {
       vm.AppendToString(&encoded_);
       return;
     }
-    whole_.clear();
-    vm.AppendToString(&whole_);
-    CodedInputStream in{reinterpret_cast<const std::uint8_t*>(whole_.data()),
-                        static_cast<int>(whole_.size())};
+    serialized_.clear();
+    vm.AppendToString(&serialized_);
+    CodedInputStream in{reinterpret_cast<const std::uint8_t*>(serialized_.data()),
+                        static_cast<int>(serialized_.size())};
     for (int from = 0; const auto tag = in.ReadTag(); from = in.CurrentPosition()) {
       CHECK(WireFormatLite::SkipField(&in, tag));
       if (WireFormatLite::GetTagFieldNumber(tag) == pb::Vm::kEventsFieldNumber) continue;
-      encoded_.append(whole_, static_cast<std::size_t>(from),
+      encoded_.append(serialized_, static_cast<std::size_t>(from),
                       static_cast<std::size_t>(in.CurrentPosition() - from));
     }
   }
@@ -135,8 +136,8 @@ class vm_listing final : public pieces {
   const list_options options_;
   std::string tenant_, name_;  // where the next step begins
   std::string last_;           // "tenant/name" of the last VM in the answer
-  pb::Vm corrected_, worded_;
-  std::string whole_, encoded_;  // scratch buffers
+  pb::Vm corrected_, described_;
+  std::string serialized_, encoded_;  // scratch buffers
 };
 
 /// Lists the VM names that start with a prefix, scanning that range in one tenant after another.
@@ -145,13 +146,13 @@ class vm_names final : public name_listing {
   vm_names(const vm_name_tree& names, const std::string& prefix, permissions caller)
       : name_listing(prefix), names_(names), caller_(std::move(caller)) {}
 
-  bool go_on() override {
+  bool proceed() override {
     begin_step();
     for (;;) {
       const pb::VmSpec* next = nullptr;  // the VM at which the scan stopped, if it must continue
       names_.for_each_from(vm_name{tenant_, name_}, [&](const vm_ptr& vm) {
         next = &vm->spec();
-        if (!is_in_range(*next) || !may_look()) return false;
+        if (!is_in_range(*next) || !may_visit()) return false;
         next = nullptr;
         return !caller_.sees(vm->spec().tenant()) || offer(vm->spec().name());
       });
@@ -166,7 +167,7 @@ class vm_names final : public name_listing {
         tenant_ = next->tenant();
         name_ = prefix_;
       }
-      if (in_range || !may_look()) return true;
+      if (in_range || !may_visit()) return true;
     }
   }
 
@@ -202,13 +203,13 @@ void show_without_lease(pb::Vm& vm, std::int64_t since_ms) {
     vm.set_pid(0);
     *vm.mutable_why() = make_reason(reason::NO_LEASE_HERE);
   }
-  vm.set_reason(describe::say(vm.why()));
+  vm.set_reason(describe::sentence_for(vm.why()));
 }
 
-void show_silent(pb::Vm& vm, const describe::namer& names) {
+void show_unreachable(pb::Vm& vm, const describe::namer& names) {
   if (!should_be_up(vm)) return;
   *vm.mutable_why() = make_reason(reason::NODE_SILENT, {vm.node()});
-  vm.set_reason(describe::say(vm.why(), limits::level, names));
+  vm.set_reason(describe::sentence_for(vm.why(), limits::level, names));
 }
 
 }  // namespace blixard::state

@@ -56,7 +56,7 @@ bool is_wanted(const pb::Vm& vm) noexcept {
 
 /// Returns true if a VM that its node gave up on is retried: on another node or, if its disk binds
 /// it to this node, here after its back-off.
-bool is_tried_again(const pb::Vm& vm, std::uint32_t level) noexcept {
+bool is_retried_after_give_up(const pb::Vm& vm, std::uint32_t level) noexcept {
   const bool pinned = vm.spec().placement().node() != 0;
   if (level == 0) return is_wanted(vm) && !pinned;
   return is_wanted(vm) && vm.spec().restart().when() != pb::RESTART_NEVER &&
@@ -69,9 +69,9 @@ bool failed(const pb::VmReport::One& one) noexcept {
 
 /// Returns true if the VM has run for at least the longest back-off, so that earlier failures no
 /// longer count. A run of unknown length, during which the node's clock went back, also qualifies.
-bool ran_well(const pb::Vm& vm, const moment& now) noexcept {
+bool ran_long_enough(const pb::Vm& vm, const moment& now) noexcept {
   const auto since_ms =
-      now.level >= health_level ? well_since_ms(vm) : std::optional{vm.phase_ms()};
+      now.level >= health_level ? healthy_since_ms(vm) : std::optional{vm.phase_ms()};
   if (vm.phase() != pb::PHASE_RUNNING || !since_ms) return false;
   const auto ran_ms = now.time_ms - *since_ms;
   return ran_ms < 0 || ran_ms >= std::int64_t{vm.spec().restart().backoff_max_seconds()} * 1000;
@@ -111,25 +111,25 @@ bool keep_first_line(reason& why) {
   return end != std::string::npos || inside;
 }
 
-class report_taker : at_work {
+class vm_report_applier : command_context {
  public:
-  explicit report_taker(const at_work& w) : at_work(w) {}
+  explicit vm_report_applier(const command_context& w) : command_context(w) {}
 
   void apply_all(const pb::VmReport& report, pb::Answer& answer);
 
  private:
-  [[nodiscard]] std::string take_one(node_id from, const pb::VmReport::One& one);
+  [[nodiscard]] std::string apply_one(node_id from, const pb::VmReport::One& one);
   [[nodiscard]] pb::Vm given_up(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm finished(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
-  void free_target(const pb::Vm& vm);
+  void release_target_reservation(const pb::Vm& vm);
   [[nodiscard]] pb::Vm migrated(const pb::Vm& vm) const;
 };
 
 /// Makes the VM pending again. The node that gave up on it is retried only after a back-off.
-pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) const {
+pb::Vm vm_report_applier::given_up(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
-  if (ran_well(vm, now())) forgive(out);
+  if (ran_long_enough(vm, now())) reset_give_ups(out);
   if (vm.phase() != pb::PHASE_FAILED) out.set_crashes(vm.crashes() + 1);
   count_give_up(out, now());
   lose_memory(out, now());
@@ -141,7 +141,7 @@ pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) co
   out.set_generation(vm.generation() + 1);
   out.set_node(0);
   enter(out, now(), pb::PHASE_PENDING);
-  note_health(out, now(), one);
+  apply_health_report(out, now(), one);
   out.set_pid(0);
   out.clear_accelerator();
   const auto why = because(make_reason(reason::NODE_GAVE_UP, {vm.node()}), reported(one, level()));
@@ -157,9 +157,9 @@ pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) co
 }
 
 /// Marks a VM that exited cleanly as stopped, so that it is not restarted.
-pb::Vm report_taker::finished(const pb::Vm& vm, const pb::VmReport::One& one) const {
+pb::Vm vm_report_applier::finished(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
-  forgive(out);
+  reset_give_ups(out);
   out.set_generation(vm.generation() + 1);
   out.set_desired(pb::DESIRED_STOPPED);
   out.set_force_stop(false);
@@ -175,17 +175,17 @@ pb::Vm report_taker::finished(const pb::Vm& vm, const pb::VmReport::One& one) co
     note(out, now(), std::move(why));
   } else {
     set_why(out, now(), why);
-    note(out, now(), said(finished_text(out.reason())));
+    note(out, now(), verbatim_reason(finished_text(out.reason())));
   }
-  if (out.outgrown()) leave_oversized_node(*this, out);
+  if (out.outgrown()) leave_unsuitable_node(*this, out);
   return out;
 }
 
-pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) const {
+pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
   const bool deleting = vm.desired() == pb::DESIRED_DELETED;
   const auto phase = deleting ? pb::PHASE_DELETING : failed(one) ? pb::PHASE_FAILED : one.phase();
-  if (phase != pb::PHASE_RUNNING && ran_well(vm, now())) forgive(out);
+  if (phase != pb::PHASE_RUNNING && ran_long_enough(vm, now())) reset_give_ups(out);
   if (phase == pb::PHASE_FAILED && vm.phase() != phase) out.set_crashes(vm.crashes() + 1);
   enter(out, now(), phase);
   out.set_backend(one.backend());
@@ -202,7 +202,7 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
     out.set_missing_addresses(one.missing_addresses());
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
     out.set_booted(true);
-  if (level() >= live_moves_level) {
+  if (level() >= live_migration_level) {
     out.set_live(one.live());
     out.clear_not_live();
     if (one.has_not_live()) *out.mutable_not_live() = as_reported(one.not_live());
@@ -218,38 +218,38 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   }
   set_why(out, now(), std::move(why));
   // Record events in causal order: "running" before "healthy", and "unhealthy" before "stopped".
-  if (phase != pb::PHASE_RUNNING) note_health(out, now(), one);
-  if (auto updates = state::observed(vm, out);
-      updates.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
-    note_seen(out, now(), std::move(updates));
-  if (phase == pb::PHASE_RUNNING) note_health(out, now(), one);
+  if (phase != pb::PHASE_RUNNING) apply_health_report(out, now(), one);
+  if (auto event = state::observed(vm, out);
+      event.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
+    note_observation(out, now(), std::move(event));
+  if (phase == pb::PHASE_RUNNING) apply_health_report(out, now(), one);
   if (level() != 0) out.set_disks_reason(bounded(one.disks_reason(), limits::reason_max_bytes));
-  const bool is_new_rest = !is_saved && phase == pb::PHASE_STOPPED && vm.phase() != phase &&
-                           vm.desired() == pb::DESIRED_STOPPED;
-  if (level() != 0 && is_new_rest) refit(*this, out);
-  if (is_new_rest && out.outgrown()) leave_oversized_node(*this, out);
+  const bool has_just_stopped = !is_saved && phase == pb::PHASE_STOPPED && vm.phase() != phase &&
+                                vm.desired() == pb::DESIRED_STOPPED;
+  if (level() != 0 && has_just_stopped) refit(*this, out);
+  if (has_just_stopped && out.outgrown()) leave_unsuitable_node(*this, out);
   return out;
 }
 
 /// Releases the capacity reserved on the migration target, so that the VM itself can use it.
-void report_taker::free_target(const pb::Vm& vm) {
+void vm_report_applier::release_target_reservation(const pb::Vm& vm) {
   if (!vm.has_move()) return;
-  pb::Vm unawaited = vm;
-  unawaited.clear_move();
-  vms_and_nodes.put_vm(std::move(unawaited));
+  pb::Vm unreserved = vm;
+  unreserved.clear_move();
+  vms_and_nodes.put_vm(std::move(unreserved));
 }
 
 /// Completes a cold migration: the VM has stopped on the source node and is assigned to the target.
-pb::Vm report_taker::migrated(const pb::Vm& vm) const {
+pb::Vm vm_report_applier::migrated(const pb::Vm& vm) const {
   pb::Vm out = vm;
   // The disks are closed only when all replicas have every write. With replica lag, disks that are
   // still open may have writes only on this node, so the VM stays unless its owner has given up
   // this replica.
-  const bool has_disk_here = copy_on(vm, node_id{vm.node()}) != nullptr;
+  const bool has_disk_here = replica_on(vm, node_id{vm.node()}) != nullptr;
   if (vm.disks_open() && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
     out.set_generation(vm.generation() + 1);
     note(out, now(), make_reason(reason::STAYS, {vm.node()}));
-    assign_as_it_fits(*this, out, node_id{vm.node()}, {.resident = node_id{vm.node()}});
+    assign_with_fitting_spec(*this, out, node_id{vm.node()}, {.resident = node_id{vm.node()}});
     if (!is_wanted(vm)) enter(out, now(), pb::PHASE_STOPPED);
     return out;
   }
@@ -263,7 +263,7 @@ pb::Vm report_taker::migrated(const pb::Vm& vm) const {
   const bool wanted = is_wanted(vm);
   const auto& in = vms_and_nodes.inventory();
   if (wanted && !fits(in, vm.spec(), to, options) &&
-      !(vm.outgrown() && fits(in, as_it_runs_here(vm).spec(), to, options))) {
+      !(vm.outgrown() && fits(in, with_effective_spec(vm).spec(), to, options))) {
     out.set_node(0);
     out.set_pid(0);
     enter(out, now(), pb::PHASE_PENDING);
@@ -273,13 +273,13 @@ pb::Vm report_taker::migrated(const pb::Vm& vm) const {
     return out;
   }
   note(out, now(), make_reason(reason::MOVED, {vm.node(), to.value()}));
-  assign_as_it_fits(*this, out, to, options);
+  assign_with_fitting_spec(*this, out, to, options);
   if (vm.desired() == pb::DESIRED_STOPPED) enter(out, now(), pb::PHASE_STOPPED);
   return out;
 }
 
 /// Applies the report about one VM. Returns why it is refused, or an empty string.
-std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
+std::string vm_report_applier::apply_one(node_id from, const pb::VmReport::One& one) {
   const vm_id id{one.vm()};
   const std::string label = "vm " + to_string(id) + ": ";
   auto vm = vms_and_nodes.vm(id);
@@ -291,16 +291,16 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
   if (!is_observable(one.phase()) || !pb::Backend_IsValid(one.backend()))
     return label + "no phase or backend that a node can report";
   // Ignore the last report of a failed resume: the VM stays suspended and keeps its reason.
-  if (is_suspended(*vm) && is_to_be_suspended(*vm) && one.phase() == pb::PHASE_STARTING &&
+  if (is_suspended(*vm) && should_be_suspended(*vm) && one.phase() == pb::PHASE_STARTING &&
       one.memory().step() == pb::MemoryReport::SAVED)
     return {};
   if (vm->has_arrival()) {
-    hear_of_arrival(*this, *vm, one);
+    apply_arrival_report(*this, *vm, one);
     vm = vms_and_nodes.vm(id);
   }
-  if (hear_of_warm_start(*this, *vm, one)) vm = vms_and_nodes.vm(id);
-  if (hear_of_devices(*this, *vm, one)) vm = vms_and_nodes.vm(id);
-  if (hear_of_job(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (apply_warm_start_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (apply_device_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (apply_job_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   // The job has ended and is being deleted.
   if (!vm || vm->generation() != one.generation()) return {};
   const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
@@ -310,26 +310,27 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
   } else if (vm->desired() == pb::DESIRED_DELETED && one.gone()) {
     delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
-    free_target(*vm);
+    release_target_reservation(*vm);
     vms_and_nodes.put_vm(migrated(*vm));
   } else if (level() != 0 && one.finished() && is_wanted(*vm)) {
     vms_and_nodes.put_vm(finished(*vm, one));
-  } else if (one.gave_up() && is_tried_again(*vm, level())) {
+  } else if (one.gave_up() && is_retried_after_give_up(*vm, level())) {
     vms_and_nodes.put_vm(given_up(*vm, one));
   } else if (pb::Vm now = observed(*vm, one); vm != stored || !same_observation(now, *vm)) {
     vms_and_nodes.put_vm(std::move(now));
   }
-  if (vm = one.has_move() ? vms_and_nodes.vm(id) : nullptr; vm) hear_of_try(*this, *vm, one.move());
+  if (vm = one.has_move() ? vms_and_nodes.vm(id) : nullptr; vm)
+    apply_attempt_report(*this, *vm, one.move());
   return {};
 }
 
-void report_taker::apply_all(const pb::VmReport& report, pb::Answer& answer) {
+void vm_report_applier::apply_all(const pb::VmReport& report, pb::Answer& answer) {
   const node_id from{report.node()};
   if (!vms_and_nodes.node(from))
     return refuse(answer, errc::not_found, "there is no node " + to_string(from));
   auto* refused = answer.mutable_lines();
   for (const auto& one : report.vms())
-    if (std::string why = take_one(from, one); !why.empty()) refused->add_lines(std::move(why));
+    if (std::string why = apply_one(from, one); !why.empty()) refused->add_lines(std::move(why));
 }
 
 }  // namespace
@@ -337,8 +338,8 @@ void report_taker::apply_all(const pb::VmReport& report, pb::Answer& answer) {
 const rule_set& report_rules() {
   using c = pb::Command;
   static const rule_set reports{
-      .commands = {{c::kVmReportFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::vm_report, &report_taker::apply_all>}}};
+      .commands = {{c::kVmReportFieldNumber, 0, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::vm_report, &vm_report_applier::apply_all>}}};
   return reports;
 }
 

@@ -82,40 +82,40 @@ bool are_same(const Items& a, const Items& b) {
 
 /// Moves the changes that a running guest cannot get from `next`'s spec to Vm.next, and restores
 /// the old values in the spec.
-void wait_for_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
-  const auto& has = old.spec();
-  auto& gets = *next.mutable_spec();
+void defer_until_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
+  const auto& current = old.spec();
+  auto& requested = *next.mutable_spec();
   pb::VmNext later;
   // A VM that runs without replication gets more replicas only at its next start.
-  if (gets.copies() > 1 && gets.copies() != has.copies() && !is_copied(old)) {
-    later.set_copies(gets.copies());
-    gets.set_copies(has.copies());
+  if (requested.copies() > 1 && requested.copies() != current.copies() && !is_replicated(old)) {
+    later.set_copies(requested.copies());
+    requested.set_copies(current.copies());
   }
-  if (gets.copy_lag_seconds() != has.copy_lag_seconds()) {
-    later.set_copy_lag_seconds(gets.copy_lag_seconds());
-    gets.set_copy_lag_seconds(has.copy_lag_seconds());
+  if (requested.copy_lag_seconds() != current.copy_lag_seconds()) {
+    later.set_copy_lag_seconds(requested.copy_lag_seconds());
+    requested.set_copy_lag_seconds(current.copy_lag_seconds());
   }
-  if (gets.screen() != has.screen()) {
-    later.set_screen(gets.screen());
-    gets.clear_screen();
-    if (has.has_screen()) gets.set_screen(has.screen());
+  if (requested.screen() != current.screen()) {
+    later.set_screen(requested.screen());
+    requested.clear_screen();
+    if (current.has_screen()) requested.set_screen(current.screen());
   }
   if (!are_same(next.nics(), old.nics())) {
     later.mutable_nics()->Swap(next.mutable_nics());
-    later.mutable_nic_specs()->Swap(gets.mutable_nics());
+    later.mutable_nic_specs()->Swap(requested.mutable_nics());
     *next.mutable_nics() = old.nics();
-    *gets.mutable_nics() = has.nics();
+    *requested.mutable_nics() = current.nics();
   }
-  let_devices_wait(has, gets, later);
-  if (!same_bytes(gets.qemu(), has.qemu())) {
-    *later.mutable_qemu() = gets.qemu();
-    gets.clear_qemu();
-    if (has.has_qemu()) *gets.mutable_qemu() = has.qemu();
+  defer_device_changes(current, requested, later);
+  if (!same_bytes(requested.qemu(), current.qemu())) {
+    *later.mutable_qemu() = requested.qemu();
+    requested.clear_qemu();
+    if (current.has_qemu()) *requested.mutable_qemu() = current.qemu();
   }
-  if (!same_bytes(gets.process(), has.process())) {
-    *later.mutable_process() = gets.process();
-    gets.clear_process();
-    if (has.has_process()) *gets.mutable_process() = has.process();
+  if (!same_bytes(requested.process(), current.process())) {
+    *later.mutable_process() = requested.process();
+    requested.clear_process();
+    if (current.has_process()) *requested.mutable_process() = current.process();
   }
   if (later.ByteSizeLong() == 0) return;
   later.set_set_index(old.next().set_index());
@@ -135,8 +135,8 @@ std::uint64_t number_in(const spec& s, const google::protobuf::FieldDescriptor* 
 /// differs. Only numeric values are recorded, because environment variables, command lines and
 /// first-boot settings may contain secrets.
 reason change_between(pb::Vm old, pb::Vm next) {
-  take_next(old);
-  take_next(next);
+  apply_pending_settings(old);
+  apply_pending_settings(next);
   std::vector<const google::protobuf::FieldDescriptor*> differing;
   google::protobuf::util::MessageDifferencer compare;
   for (int i = 0; i < spec::descriptor()->field_count(); ++i)
@@ -154,7 +154,7 @@ reason change_between(pb::Vm old, pb::Vm next) {
 }
 
 /// Returns true if the objection applies regardless of which other VMs are on the node.
-bool is_of_placement(const objection& o) noexcept {
+bool is_static_objection(const objection& o) noexcept {
   if (o.kind == objection_kind::tpm) return true;
   return o.kind == objection_kind::pinned || o.kind == objection_kind::unnamed ||
          o.kind == objection_kind::label || o.kind == objection_kind::backend ||
@@ -163,7 +163,7 @@ bool is_of_placement(const objection& o) noexcept {
 
 /// Returns false and sets the error in `answer` if the change would give a process a kernel, or a
 /// virtual machine a command.
-bool stays_what_it_is(const spec& before, const spec& next, pb::Answer& answer) {
+bool check_same_backend(const spec& before, const spec& next, pb::Answer& answer) {
   const bool is_process = before.backend() == pb::BACKEND_PROCESS;
   const bool is_other = is_process ? next.has_qemu() && !before.has_qemu()
                                    : next.has_process() && !before.has_process();
@@ -176,9 +176,9 @@ bool stays_what_it_is(const spec& before, const spec& next, pb::Answer& answer) 
   return false;
 }
 
-class vm_setter : at_work {
+class vm_setter : command_context {
  public:
-  explicit vm_setter(const at_work& w) : at_work(w) {}
+  explicit vm_setter(const command_context& w) : command_context(w) {}
 
   void set(const pb::VmSet& request, pb::Answer& answer);
 
@@ -187,21 +187,25 @@ class vm_setter : at_work {
                                 pb::Answer& answer) const;
   [[nodiscard]] bool change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next,
                             pb::Answer& answer) const;
-  [[nodiscard]] reason lacks(const node_usage& node, const pb::Vm& old, const spec& next) const;
-  [[nodiscard]] reason keeps_off(const node_usage& node, const pb::Vm& old, const spec& next) const;
+  [[nodiscard]] reason missing_capacity(const node_usage& node, const pb::Vm& old,
+                                        const spec& next) const;
+  [[nodiscard]] reason placement_conflict(const node_usage& node, const pb::Vm& old,
+                                          const spec& next) const;
   [[nodiscard]] bool can_start(const pb::Vm& next, pb::Answer& answer) const;
   [[nodiscard]] bool keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const;
   [[nodiscard]] bool choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& answer) const;
-  void note_what_waits(const pb::Vm& old, pb::Vm& next) const;
+  void note_pending_changes(const pb::Vm& old, pb::Vm& next) const;
 };
 
 /// Returns what the node lacks for the new spec, or an empty reason if the VM still fits.
-reason vm_setter::lacks(const node_usage& node, const pb::Vm& old, const spec& next) const {
+reason vm_setter::missing_capacity(const node_usage& node, const pb::Vm& old,
+                                   const spec& next) const {
   // Match how fleet.cpp counts the VM against its node.
-  const auto& has = old.has_runs_as() ? old.runs_as() : old.spec();
-  const auto& due = old.outgrown() ? has : old.spec();
-  const auto vcpus = growth(std::max(has.vcpus(), due.vcpus()), next.vcpus());
-  const auto bytes = growth(std::max(has.memory_bytes(), due.memory_bytes()), next.memory_bytes());
+  const auto& current = old.has_runs_as() ? old.runs_as() : old.spec();
+  const auto& reserved = old.outgrown() ? current : old.spec();
+  const auto vcpus = growth(std::max(current.vcpus(), reserved.vcpus()), next.vcpus());
+  const auto bytes =
+      growth(std::max(current.memory_bytes(), reserved.memory_bytes()), next.memory_bytes());
   const auto free_vcpus = growth(node.allocated.vcpus, node.capacity.vcpus);
   const auto free_bytes = growth(node.allocated.memory_bytes, node.capacity.memory_bytes);
   if (vcpus > free_vcpus) return make_reason(reason::MORE_VCPUS, {vcpus, free_vcpus});
@@ -210,7 +214,7 @@ reason vm_setter::lacks(const node_usage& node, const pb::Vm& old, const spec& n
     return std::ranges::find(ports, host, &pb::PortForward::host) != ports.end();
   };
   for (const auto& p : next.ports())
-    if (!listens(due.ports(), p.host()) && !listens(has.ports(), p.host()) &&
+    if (!listens(reserved.ports(), p.host()) && !listens(current.ports(), p.host()) &&
         vms_and_nodes.inventory().group_count(port_name(p.host()), node.id) != 0)
       return make_reason(reason::PORT_TAKEN, {p.host()});
   return {};
@@ -218,20 +222,21 @@ reason vm_setter::lacks(const node_usage& node, const pb::Vm& old, const spec& n
 
 /// Returns why the VM's new placement settings exclude its current node, or an empty reason if the
 /// VM may stay. Unchanged placement settings are not checked again.
-reason vm_setter::keeps_off(const node_usage& node, const pb::Vm& old, const spec& next) const {
+reason vm_setter::placement_conflict(const node_usage& node, const pb::Vm& old,
+                                     const spec& next) const {
   if (level() < set_all_level) return {};
   const auto& before = old.spec().placement();
   if (same_bytes(before, next.placement()) && !old.runs_as().has_placement()) return {};
   const bool is_counted = before.anti_affinity_group() == next.placement().anti_affinity_group();
-  const auto asks =
+  const auto demands =
       make_request(vms_and_nodes.inventory(), next, {.resident = is_counted ? node.id : node_id{}});
-  std::vector<objection> against;
-  if (find_objections(asks, node, &against)) return {};
-  std::erase_if(against, [](const objection& o) {
-    return !is_of_placement(o) && o.kind != objection_kind::group;
+  std::vector<objection> objections;
+  if (find_objections(demands, node, &objections)) return {};
+  std::erase_if(objections, [](const objection& o) {
+    return !is_static_objection(o) && o.kind != objection_kind::group;
   });
   pb::NodeReason out;
-  describe(asks, node, against, out);
+  describe(demands, node, objections, out);
   return out.why().empty() ? reason{} : out.why(0);
 }
 
@@ -240,17 +245,18 @@ reason vm_setter::keeps_off(const node_usage& node, const pb::Vm& old, const spe
 bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
   const auto& in = vms_and_nodes.inventory();
   const auto locations = locations_of(next, in);
-  const auto asks = make_request(in, next.spec(), {.locations = locations});
+  const auto demands = make_request(in, next.spec(), {.locations = locations});
   bool found = false;
-  const auto look = [&](const node_usage& n) {
-    std::vector<objection> against;
-    found = n.info->state() != pb::NODE_LEFT &&
-            (find_objections(asks, n, &against) || std::ranges::none_of(against, is_of_placement));
+  const auto check_node = [&](const node_usage& n) {
+    std::vector<objection> objections;
+    found =
+        n.info->state() != pb::NODE_LEFT && (find_objections(demands, n, &objections) ||
+                                             std::ranges::none_of(objections, is_static_objection));
     return !found;  // true continues the search
   };
-  if (locations.empty()) in.nodes.for_each_from(node_id{}, look);
-  for (const auto home : locations)
-    if (const auto* n = in.find(node_id{home}); n != nullptr && !found) look(*n);
+  if (locations.empty()) in.nodes.for_each_from(node_id{}, check_node);
+  for (const auto location : locations)
+    if (const auto* n = in.find(node_id{location}); n != nullptr && !found) check_node(*n);
   if (found) return true;
   if (locations.empty())
     refuse(answer, errc::unplaceable, "no node could run " + vm_label(next), "see `node list`");
@@ -269,31 +275,32 @@ bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
 bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const {
   next.clear_outgrown();
   const auto& in = vms_and_nodes.inventory();
-  const bool is_placed_again =
+  const bool placement_changed =
       level() >= set_all_level && !same_bytes(old.spec().placement(), next.spec().placement());
-  if (is_placed_again && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
+  if (placement_changed && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
     return false;
   const auto* node = in.find(node_id{next.node()});
   if (node == nullptr) return true;  // the VM is placed when it starts
-  const auto lack = lacks(*node, old, next.spec());
-  const auto off = keeps_off(*node, old, next.spec());
+  const auto lack = missing_capacity(*node, old, next.spec());
+  const auto conflict = placement_conflict(*node, old, next.spec());
   const bool has_capacity = lack.code() == reason::NOTHING;
-  if (has_capacity && off.code() == reason::NOTHING) return true;
-  if (old.outgrown() && !is_placed_again &&
-      same_bytes(started_with(next.spec()), started_with(old.spec()))) {
+  if (has_capacity && conflict.code() == reason::NOTHING) return true;
+  if (old.outgrown() && !placement_changed &&
+      same_bytes(start_settings_of(next.spec()), start_settings_of(old.spec()))) {
     next.set_outgrown(true);  // it was already outgrown, for the same settings
     return true;
   }
-  const auto why = has_capacity ? because(make_reason(reason::MAY_NOT_STAY, {old.node()}), off)
+  const auto why = has_capacity ? because(make_reason(reason::MAY_NOT_STAY, {old.node()}), conflict)
                                 : because(make_reason(reason::WOULD_NEED, {old.node()}), lack);
   if (!is_up(old) && old.desired() == pb::DESIRED_STOPPED) {
-    leave_oversized_node(*this, next, has_capacity ? why : reason{});
+    leave_unsuitable_node(*this, next, has_capacity ? why : reason{});
     return true;
   }
-  if (!what_binds(next).empty() ||
-      plan_of_move(without_room_for(in, old), next, {.listed_max = 1, .rejected_max = 0}).node() ==
-          0) {
-    refuse(answer, errc::unplaceable, vm_label(old) + " " + describe::say(why, level()),
+  if (!node_binding_text(next).empty() ||
+      choose_migration_target(without_reservation_for(in, old), next,
+                              {.listed_max = 1, .rejected_max = 0})
+              .node() == 0) {
+    refuse(answer, errc::unplaceable, vm_label(old) + " " + describe::sentence_for(why, level()),
            has_capacity ? "no other node can take it either: see `node list`"
                         : "no other node can take it: `vm explain " + old.spec().name() +
                               worded("` shows what each node lacks", "` says what each lacks"));
@@ -307,13 +314,13 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
 /// Checks that the request is allowed in the VM's current state. First-boot settings can change
 /// only before the guest has read them.
 bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answer& answer) const {
-  const auto no = [&](std::string why, std::string hint) {
+  const auto reject = [&](std::string why, std::string hint) {
     refuse(answer, errc::invalid_state, vm_label(old) + " " + std::move(why), std::move(hint));
     return false;
   };
-  if (old.desired() == pb::DESIRED_DELETED) return no("is being deleted", {});
-  if (!is_no_test(old, answer)) return false;
-  if (const auto field = fixed_field(request, level())) {
+  if (old.desired() == pb::DESIRED_DELETED) return reject("is being deleted", {});
+  if (!check_not_test_vm(old, answer)) return false;
+  if (const auto field = first_immutable_field(request, level())) {
     refuse(answer, errc::invalid_argument,
            "field " + std::to_string(*field) +
                worded(" of a VM's spec cannot be changed", " of a VM's spec stays as it is"));
@@ -324,11 +331,11 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
       old.disks(), [](const pb::Disk& d) { return d.name().empty() && !d.format().empty(); });
   // A guest that never had a seed treats the first boot with one as its first boot.
   if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty())))
-    return no("has already booted: first-boot settings are not read again",
-              "change the setting in the guest: `vm console " + old.spec().name() + "`");
+    return reject("has already booted: first-boot settings are not read again",
+                  "change the setting in the guest: `vm console " + old.spec().name() + "`");
   if (!is_at_rest(old))
-    return no("is not stopped: its guest may already have read its first-boot settings",
-              "`vm stop " + old.spec().name() + "` first");
+    return reject("is not stopped: its guest may already have read its first-boot settings",
+                  "`vm stop " + old.spec().name() + "` first");
   return true;
 }
 
@@ -336,12 +343,12 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
 bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next,
                        pb::Answer& answer) const {
   const bool sets_all = level() >= set_all_level;
-  if (sets_all) take_next(next);
+  if (sets_all) apply_pending_settings(next);
   auto& to = *next.mutable_spec();
   const spec before = to;
   to = changed_spec(before, request, level());
-  if (sets_all &&
-      (!stays_what_it_is(before, to, answer) || !place_addresses(*this, request, to, answer)))
+  if (sets_all && (!check_same_backend(before, to, answer) ||
+                   !match_addresses_to_nics(*this, request, to, answer)))
     return false;
   if (changes_tpm_or_os(before, to) && !is_at_rest(old)) {
     refuse(answer, errc::invalid_state,
@@ -366,13 +373,13 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
       !may_start_after(vms_and_nodes, before, to, answer))
     return false;
   if (!apply_device_changes(*this, old, before, is_at_rest(old), next, answer)) return false;
-  const bool is_connected_again =
+  const bool network_changed =
       !are_same(before.nics(), to.nics()) || !are_same(before.publish(), to.publish());
   // Offer the current NICs again, so that undoing a pending change restores the running VM's
   // address.
-  if (is_connected_again) next.mutable_nics()->MergeFrom(old.nics());
-  if (is_connected_again && !give_addresses(*this, next, answer)) return false;
-  if (!is_at_rest(old)) wait_for_start(old, next, applied);
+  if (network_changed) next.mutable_nics()->MergeFrom(old.nics());
+  if (network_changed && !assign_addresses(*this, next, answer)) return false;
+  if (!is_at_rest(old)) defer_until_start(old, next, applied);
   return true;
 }
 
@@ -387,7 +394,7 @@ bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& a
       node && !has_cpu(*node, next.spec().cpu())) {
     const auto id = std::to_string(node->id());
     refuse(answer, errc::unplaceable,
-           "node " + id + " " + describe::say(lacks_cpu(*node, next.spec().cpu())),
+           "node " + id + " " + describe::sentence_for(lacks_cpu(*node, next.spec().cpu())),
            "`node show " + id + "` lists its CPU models");
     return false;
   }
@@ -399,26 +406,26 @@ bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& a
 
 /// Records in Vm.runs_as the settings that the VM keeps until its next start, if they differ from
 /// its new spec.
-void vm_setter::note_what_waits(const pb::Vm& old, pb::Vm& next) const {
-  const auto starts = started_with(next.spec());
-  const bool is_as_before = same_bytes(starts, started_with(old.spec())) &&
+void vm_setter::note_pending_changes(const pb::Vm& old, pb::Vm& next) const {
+  const auto starts = start_settings_of(next.spec());
+  const bool is_unchanged = same_bytes(starts, start_settings_of(old.spec())) &&
                             next.outgrown() == old.outgrown() &&
                             same_bytes(next.next(), old.next());
-  if (!is_as_before) {
+  if (!is_unchanged) {
     next.set_set_index(applied.value());
     if ((is_up(old) || next.outgrown()) && !old.has_runs_as())
-      *next.mutable_runs_as() = started_with(old.spec());
+      *next.mutable_runs_as() = start_settings_of(old.spec());
     if (!is_up(old) && !next.outgrown()) next.clear_runs_as();
   }
   const auto* node = vms_and_nodes.inventory().find(node_id{old.node()});
   if (next.outgrown() && node != nullptr &&
-      keeps_off(*node, old, next.spec()).code() != reason::NOTHING)
+      placement_conflict(*node, old, next.spec()).code() != reason::NOTHING)
     *next.mutable_runs_as()->mutable_placement() =
         old.runs_as().has_placement() ? old.runs_as().placement() : old.spec().placement();
   else if (next.has_runs_as())
     next.mutable_runs_as()->clear_placement();
   // The change was undone.
-  if (!is_as_before && same_bytes(next.runs_as(), starts)) next.clear_runs_as();
+  if (!is_unchanged && same_bytes(next.runs_as(), starts)) next.clear_runs_as();
 }
 
 void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
@@ -436,14 +443,14 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
                      growth(std::max(old->spec().memory_bytes(), old->runs_as().memory_bytes()),
                             to.memory_bytes()),
                      0}};
-  if (!tables.has_room(growth(old->spec().ByteSizeLong() + old->next().ByteSizeLong(),
-                              to.ByteSizeLong() + next.next().ByteSizeLong()),
-                       answer) ||
+  if (!tables.has_capacity(growth(old->spec().ByteSizeLong() + old->next().ByteSizeLong(),
+                                  to.ByteSizeLong() + next.next().ByteSizeLong()),
+                           answer) ||
       !all_admit(*this, more, answer) || !keep_or_leave_node(*old, next, answer))
     return;
-  note_what_waits(*old, next);
-  follow_job_change(request, now(), next);
-  forget_other_health(*old, next, now());
+  note_pending_changes(*old, next);
+  update_job_lifetime(request, now(), next);
+  reset_health_if_check_changed(*old, next, now());
   if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next()))
     note(next, now(),
          level() < events_level ? make_reason(reason::CHANGED) : change_between(*old, next));
@@ -453,7 +460,7 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
 
 }  // namespace
 
-spec started_with(const spec& s) {
+spec start_settings_of(const spec& s) {
   spec out;
   out.set_vcpus(s.vcpus());
   out.set_memory_bytes(s.memory_bytes());
@@ -461,17 +468,17 @@ spec started_with(const spec& s) {
   return out;
 }
 
-void note_runs_as(pb::Vm& vm, const pb::VmReport::One& said, bool is_down) {
-  if (is_down || said.started_index() >= vm.next().set_index()) take_next(vm);
+void note_runs_as(pb::Vm& vm, const pb::VmReport::One& report, bool is_down) {
+  if (is_down || report.started_index() >= vm.next().set_index()) apply_pending_settings(vm);
   if (vm.outgrown()) return;  // it keeps its old settings, even after a crash
-  if (said.set_index() >= vm.set_index()) vm.set_taken_index(vm.set_index());
-  if (is_down || (said.set_index() >= vm.set_index() && !said.has_runs_as()))
+  if (report.set_index() >= vm.set_index()) vm.set_taken_index(vm.set_index());
+  if (is_down || (report.set_index() >= vm.set_index() && !report.has_runs_as()))
     vm.clear_runs_as();
-  else if (said.has_runs_as() && said.set_index() >= vm.set_index())
-    *vm.mutable_runs_as() = started_with(said.runs_as());
+  else if (report.has_runs_as() && report.set_index() >= vm.set_index())
+    *vm.mutable_runs_as() = start_settings_of(report.runs_as());
 }
 
-void leave_oversized_node(const at_work& w, pb::Vm& vm, reason why) {
+void leave_unsuitable_node(const command_context& w, pb::Vm& vm, reason why) {
   note(vm, w.now(),
        why.code() == reason::NOTHING ? make_reason(reason::HAS_NO_ROOM, {vm.node()})
                                      : std::move(why));
@@ -480,7 +487,8 @@ void leave_oversized_node(const at_work& w, pb::Vm& vm, reason why) {
   vm.set_generation(vm.generation() + 1);
 }
 
-void assign_as_it_fits(const at_work& w, pb::Vm& vm, node_id node, const plan_options& options) {
+void assign_with_fitting_spec(const command_context& w, pb::Vm& vm, node_id node,
+                              const plan_options& options) {
   const bool has_capacity =
       !vm.outgrown() || fits(w.vms_and_nodes.inventory(), vm.spec(), node, options);
   const auto runs_as = vm.runs_as();
@@ -493,7 +501,7 @@ void assign_as_it_fits(const at_work& w, pb::Vm& vm, node_id node, const plan_op
 const rule_set& vm_set_rules() {
   using c = pb::Command;
   static const rule_set setting{
-      .commands = {{c::kVmSetFieldNumber, 1, proposer::client, room::asked, needs::vm_set,
+      .commands = {{c::kVmSetFieldNumber, 1, proposer::client, size_check::asked, needs::vm_set,
                     run<&c::vm_set, &vm_setter::set>}}};
   return setting;
 }

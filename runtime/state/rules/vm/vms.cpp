@@ -43,25 +43,26 @@ namespace {
 
 bool is_deleting(const pb::Vm& vm) noexcept { return vm.desired() == pb::DESIRED_DELETED; }
 
-void cannot(const pb::Vm& vm, std::string_view why, pb::Answer& answer, std::string hint = {}) {
+void refuse_in_vm_state(const pb::Vm& vm, std::string_view why, pb::Answer& answer,
+                        std::string hint = {}) {
   refuse(answer, errc::invalid_state, vm_label(vm) + " " + std::string{why}, std::move(hint));
 }
 
 /// Returns true if the disk was never written to, so that it holds nothing but its base image.
-bool is_still_an_image(const pb::Disk& d) { return !d.base().empty() && d.format().empty(); }
+bool is_unwritten_image_disk(const pb::Disk& d) { return !d.base().empty() && d.format().empty(); }
 
 void show_vm(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
 
 /// Returns true if the spec asks for a virtual machine but the node has no QEMU backend, so that a
 /// placeholder process runs instead.
-bool is_stand_in(const pb::VmSpec& spec, const pb::Node& node) {
+bool runs_as_placeholder(const pb::VmSpec& spec, const pb::Node& node) {
   return spec.backend() == pb::BACKEND_AUTO && spec.process().argv().empty() &&
          std::ranges::find(node.backends(), pb::BACKEND_QEMU) == node.backends().end();
 }
 
-class vm_commands : at_work {
+class vm_commands : command_context {
  public:
-  explicit vm_commands(const at_work& w) : at_work(w) {}
+  explicit vm_commands(const command_context& w) : command_context(w) {}
 
   void create(const pb::VmCreate& create, pb::Answer& answer);
   void act(const pb::VmAction& action, pb::Answer& answer);
@@ -71,18 +72,18 @@ class vm_commands : at_work {
 
  private:
   void store(pb::Vm vm, pb::Answer& answer);
-  [[nodiscard]] pb::Vm told(const pb::Vm& vm, reason::Code what) const;
+  [[nodiscard]] pb::Vm with_next_generation(const pb::Vm& vm, reason::Code what) const;
   [[nodiscard]] bool find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict);
-  [[nodiscard]] bool find_node_as_it_was(pb::Vm& vm, const plan_options& options);
+  [[nodiscard]] bool find_node_for_old_spec(pb::Vm& vm, const plan_options& options);
   [[nodiscard]] pb::Vm without_lost_disks(const pb::Vm& vm, node_id failed_on) const;
-  [[nodiscard]] bool trust_copies(pb::Vm& vm) const;
-  [[nodiscard]] std::vector<std::uint64_t> unseen_copies(const pb::Vm& vm) const;
-  [[nodiscard]] bool skip_unseen_copies(pb::Vm& vm) const;
-  [[nodiscard]] reason why_it_waits(const pb::Vm& vm, const pb::Decision& verdict) const;
+  [[nodiscard]] bool trust_replicas(pb::Vm& vm) const;
+  [[nodiscard]] std::vector<std::uint64_t> unreachable_replica_nodes(const pb::Vm& vm) const;
+  [[nodiscard]] bool skip_unreachable_replicas(pb::Vm& vm) const;
+  [[nodiscard]] reason pending_reason(const pb::Vm& vm, const pb::Decision& verdict) const;
   [[nodiscard]] bool may_still_run(const pb::Vm& vm) const;
   void start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer);
   void stop(const vm_ptr& vm, bool force, pb::Answer& answer);
-  [[nodiscard]] bool is_wanted_elsewhere(const pb::Vm& vm) const;
+  [[nodiscard]] bool fits_only_elsewhere(const pb::Vm& vm) const;
   void restart(const vm_ptr& vm, pb::Answer& answer);
   void pause(const vm_ptr& vm, pb::Answer& answer);
   void resume(const vm_ptr& vm, pb::Answer& answer);
@@ -95,7 +96,7 @@ void vm_commands::store(pb::Vm vm, pb::Answer& answer) {
 
 /// Returns a copy of the VM with the next generation and the event `what`. Reports about the
 /// previous generation become stale.
-pb::Vm vm_commands::told(const pb::Vm& vm, reason::Code what) const {
+pb::Vm vm_commands::with_next_generation(const pb::Vm& vm, reason::Code what) const {
   pb::Vm out = vm;
   out.set_generation(vm.generation() + 1);
   note(out, now(), what);
@@ -119,21 +120,22 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
   options.listed_max = options.rejected_max = limits::reasons_max_nodes;
   // Do not list every node that lacks the disk: the VM's reason states that once.
   if (!locations.empty()) options.rejected_max = locations.size();
-  const bool alone = proposed.candidates_size() < 2;
-  const bool holds = proposed.node() != 0 &&
-                     (alone || proposed.inventory_version() == in.version.value()) &&
-                     fits(in, spec, node_id{proposed.node()}, options);
+  const bool is_only_candidate = proposed.candidates_size() < 2;
+  const bool is_still_valid =
+      proposed.node() != 0 &&
+      (is_only_candidate || proposed.inventory_version() == in.version.value()) &&
+      fits(in, spec, node_id{proposed.node()}, options);
   // In a burst of placements, all candidates may be in the zone that the first VM has just gone to.
   const bool spreads = level() >= start_order_level && !spec.placement().spread().empty();
-  if (!holds && !spreads) verdict = choose_again(in, spec, proposed, options);
-  if (!holds && verdict.node() == 0) verdict = plan(in, spec, options);
-  const auto& decision = holds ? proposed : verdict;
-  if (decision.node() == 0 && vm.outgrown() && find_node_as_it_was(vm, options)) return true;
+  if (!is_still_valid && !spreads) verdict = choose_again(in, spec, proposed, options);
+  if (!is_still_valid && verdict.node() == 0) verdict = plan(in, spec, options);
+  const auto& decision = is_still_valid ? proposed : verdict;
+  if (decision.node() == 0 && vm.outgrown() && find_node_for_old_spec(vm, options)) return true;
   if (decision.node() == 0) {
     if (level() != 0 && vm.id() != 0) fix_as_pinned(in, vm, options.resident, verdict);
     return false;
   }
-  const auto chosen = with_image(*this, vm, decision, options);
+  const auto chosen = node_preferring_image(*this, vm, decision, options);
   if (spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN)
     vms_and_nodes.note_round_robin(chosen);
   note(vm, now(), placed(spec, decision, chosen));
@@ -143,11 +145,11 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
 
 /// Places the VM with its previous configuration. Used when `vm set` has made it too large for
 /// every eligible node: running with the old configuration is better than not running.
-bool vm_commands::find_node_as_it_was(pb::Vm& vm, const plan_options& options) {
-  const auto decision = plan(vms_and_nodes.inventory(), as_it_runs_here(vm).spec(), options);
+bool vm_commands::find_node_for_old_spec(pb::Vm& vm, const plan_options& options) {
+  const auto decision = plan(vms_and_nodes.inventory(), with_effective_spec(vm).spec(), options);
   if (decision.node() == 0) return false;
   note(vm, now(), reason::GOES_ON_AS_IT_WAS);
-  assign_as_it_fits(*this, vm, node_id{decision.node()}, options);
+  assign_with_fitting_spec(*this, vm, node_id{decision.node()}, options);
   return true;
 }
 
@@ -167,8 +169,8 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   auto vm = vms_and_nodes.vm(tenant, action.name());
   if (!vm) return no_such_vm(answer, tenant, action.name());
   if (is_deleting(*vm) && action.action() != pb::VM_DELETE)
-    return cannot(*vm, "is being deleted", answer);
-  if (vm = act_on_memory(*this, vm, action, answer); !vm) return;
+    return refuse_in_vm_state(*vm, "is being deleted", answer);
+  if (vm = apply_action_to_saved_memory(*this, vm, action, answer); !vm) return;
   switch (action.action()) {
     case pb::VM_START:
       return start(vm, action.accept_loss(), answer);
@@ -193,15 +195,15 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
 /// For --accept-loss: accepts the in-sync replicas on nodes that are up, whatever stamps their
 /// files have. The usual cause of a wrong stamp is a data directory that was moved. Returns false
 /// if there are no such replicas, or if they were already accepted once and did not help.
-bool vm_commands::trust_copies(pb::Vm& vm) const {
+bool vm_commands::trust_replicas(pb::Vm& vm) const {
   bool any = false;
-  if (!is_copied(vm)) return any;
+  if (!is_replicated(vm)) return any;
   for (auto& disk : *vm.mutable_disks())
-    for (auto& copy : *disk.mutable_copies()) {
-      if (copy.state() != pb::Disk::COPY_IN_SYNC || copy.stamp() == 0 ||
-          !vms_and_nodes.is_there(node_id{copy.node()}))
+    for (auto& replica : *disk.mutable_copies()) {
+      if (replica.state() != pb::Disk::COPY_IN_SYNC || replica.stamp() == 0 ||
+          !vms_and_nodes.is_present(node_id{replica.node()}))
         continue;
-      copy.set_stamp(0);
+      replica.set_stamp(0);
       any = true;
     }
   if (any) vm.set_disks_open(true);  // the replicas may differ
@@ -210,23 +212,25 @@ bool vm_commands::trust_copies(pb::Vm& vm) const {
 
 /// If it is unknown which replica is the newest, returns the replica nodes that are down or
 /// removed.
-std::vector<std::uint64_t> vm_commands::unseen_copies(const pb::Vm& vm) const {
-  if (!is_unsure_of_copies(vm)) return {};
+std::vector<std::uint64_t> vm_commands::unreachable_replica_nodes(const pb::Vm& vm) const {
+  if (!is_newest_replica_unknown(vm)) return {};
   auto out = locations_of(vm, vms_and_nodes.inventory());
-  std::erase_if(out, [&](std::uint64_t home) {
-    return vms_and_nodes.is_there(node_id{home}) && !vms_and_nodes.node(node_id{home})->removed();
+  std::erase_if(out, [&](std::uint64_t location) {
+    return vms_and_nodes.is_present(node_id{location}) &&
+           !vms_and_nodes.node(node_id{location})->removed();
   });
   return out;
 }
 
 /// Gives up the replicas that unreachable_replica_nodes() lists, so that the newest replica is
 /// chosen among the others. Returns false if there are none to give up.
-bool vm_commands::skip_unseen_copies(pb::Vm& vm) const {
-  const auto unseen = unseen_copies(vm);
-  if (unseen.empty()) return false;
-  if (give_up_copies(vm, unseen, applied).disk != given_up::result::nothing) renew_bases(*this, vm);
+bool vm_commands::skip_unreachable_replicas(pb::Vm& vm) const {
+  const auto unreachable = unreachable_replica_nodes(vm);
+  if (unreachable.empty()) return false;
+  if (give_up_replicas(vm, unreachable, applied).disk != given_up::result::nothing)
+    replace_missing_bases(*this, vm);
   auto skipped = make_reason(reason::COPY_SKIPPED);
-  skipped.mutable_n()->Add(unseen.begin(), unseen.end());
+  skipped.mutable_n()->Add(unreachable.begin(), unreachable.end());
   note(vm, now(), std::move(skipped));
   return true;
 }
@@ -237,17 +241,18 @@ pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) cons
   pb::Vm out = vm;
   std::vector<std::uint64_t> lost;
   const auto tried = gave_up(vm);
-  for (const auto home : locations_of(vm, vms_and_nodes.inventory()))
-    if (!vms_and_nodes.is_there(node_id{home}) || node_id{home} == failed_on ||
-        std::ranges::find(tried, home) != tried.end())
-      lost.push_back(home);
+  for (const auto location : locations_of(vm, vms_and_nodes.inventory()))
+    if (!vms_and_nodes.is_present(node_id{location}) || node_id{location} == failed_on ||
+        std::ranges::find(tried, location) != tried.end())
+      lost.push_back(location);
   if (!vm.disks().empty())  // an out-of-date replica on a down node is useless too
-    for (const auto& copy : vm.disks(0).copies())
-      if (copy.state() != pb::Disk::COPY_IN_SYNC && !vms_and_nodes.is_there(node_id{copy.node()}))
-        lost.push_back(copy.node());
-  const auto given_up = give_up_copies(out, lost, applied);
+    for (const auto& replica : vm.disks(0).copies())
+      if (replica.state() != pb::Disk::COPY_IN_SYNC &&
+          !vms_and_nodes.is_present(node_id{replica.node()}))
+        lost.push_back(replica.node());
+  const auto given_up = give_up_replicas(out, lost, applied);
   if (given_up.disk == given_up::result::nothing) return vm;
-  renew_bases(*this, out);
+  replace_missing_bases(*this, out);
   auto event = make_reason(reason::DISK_GIVEN_UP, {given_up.node.value()});
   event.mutable_n()->Add(lost.begin(), lost.end());
   note(out, now(), std::move(event));
@@ -258,13 +263,13 @@ pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) cons
 /// by itself, and may not have received this command yet.
 bool vm_commands::may_still_run(const pb::Vm& vm) const {
   const bool ended = vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED;
-  return level() >= give_back_level && !ended && vms_and_nodes.is_there(node_id{vm.node()});
+  return level() >= give_back_level && !ended && vms_and_nodes.is_present(node_id{vm.node()});
 }
 
 void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_PAUSED)
-    return cannot(*vm, "is paused, not stopped", answer,
-                  advise(*this, vm->spec(), {"resume", " resumes it", "resume it"}));
+    return refuse_in_vm_state(*vm, "is paused, not stopped", answer,
+                              advise(*this, vm->spec(), {"resume", " resumes it", "resume it"}));
   // A VM that should be running but has failed or exited is started again. A pending VM is placed
   // immediately, whatever it was waiting for, or the caller gets the reason why it cannot be
   // placed.
@@ -272,7 +277,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   const bool ended = vm->phase() == pb::PHASE_FAILED || vm->phase() == pb::PHASE_STOPPED;
   const bool hangs = accept_loss && vm->phase() == pb::PHASE_STARTING;
   if (wanted && !ended && !hangs && !is_pending(*vm)) return show_vm(*vm, answer);
-  pb::Vm next = told(*vm, reason::TOLD_TO_START);
+  pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_START);
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_force_stop(false);
   // The node already has "running" as the desired state, so only a new restart count triggers a
@@ -280,13 +285,14 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   if ((wanted && ended) || hangs || vm->phase() == pb::PHASE_FAILED)
     next.set_restarts(vm->restarts() + 1);
   const auto locations = locations_of(*vm, vms_and_nodes.inventory());
-  const bool trusts = accept_loss && (skip_unseen_copies(next) || trust_copies(next));
+  const bool trusts = accept_loss && (skip_unreachable_replicas(next) || trust_replicas(next));
   const bool failed = vm->phase() == pb::PHASE_FAILED && !locations.empty() && !trusts;
   const node_id failed_on{accept_loss && failed ? vm->node() : 0};
-  const bool is_home =
+  const bool is_on_disk_node =
       locations.empty() || std::ranges::find(locations, vm->node()) != locations.end();
   if (level() != 0 && vm->node() != 0 &&
-      (failed_on || !is_home || vm->outgrown() || !vms_and_nodes.is_there(node_id{vm->node()}))) {
+      (failed_on || !is_on_disk_node || vm->outgrown() ||
+       !vms_and_nodes.is_present(node_id{vm->node()}))) {
     leave_files(next, false);
     next.set_node(0);
   }
@@ -295,25 +301,25 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
     assign(*this, next, node_id{next.node()});
   else if (!find_node(next, {}, verdict))
     return unplaceable(vm->spec().name(), in_level(std::move(verdict), level()), level(), answer);
-  forgive(next);
+  reset_give_ups(next);
   if (next.node() != vm->node() && may_still_run(*vm)) {
     // The VM goes there once its old node reports that it has stopped (vm_reports.cpp).
     next.set_move_to(next.node());
     next.set_node(vm->node());
-    begin_move(*this, next);
+    begin_migration_task(*this, next);
     enter(next, now(), pb::PHASE_STOPPING);
   }
   if (accept_loss && next.spec().os() == pb::OS_WINDOWS)
     next.mutable_windows()->set_losses(next.windows().losses() + 1);
-  if (accept_loss) list_given_up(vms_and_nodes, *vm, next);
+  if (accept_loss) list_abandoned_disks(vms_and_nodes, *vm, next);
   store(std::move(next), answer);
 }
 
 void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
   const bool stopped = vm->desired() == pb::DESIRED_STOPPED;
-  const bool harder = force && !vm->force_stop() && vm->phase() == pb::PHASE_STOPPING;
-  if (stopped && !harder) return show_vm(*vm, answer);
-  pb::Vm next = told(*vm, force ? reason::TOLD_TO_STOP_NOW : reason::TOLD_TO_STOP);
+  const bool escalates = force && !vm->force_stop() && vm->phase() == pb::PHASE_STOPPING;
+  if (stopped && !escalates) return show_vm(*vm, answer);
+  pb::Vm next = with_next_generation(*vm, force ? reason::TOLD_TO_STOP_NOW : reason::TOLD_TO_STOP);
   next.set_desired(pb::DESIRED_STOPPED);
   next.set_force_stop(force);
   enter(next, now(), vm->node() == 0 ? pb::PHASE_STOPPED : pb::PHASE_STOPPING);
@@ -323,35 +329,37 @@ void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
 }
 
 /// Returns true if the VM's node lacks the capacity for its new spec and another node has it.
-bool vm_commands::is_wanted_elsewhere(const pb::Vm& vm) const {
+bool vm_commands::fits_only_elsewhere(const pb::Vm& vm) const {
   const node_id here{vm.node()};
-  const auto in = without_room_for(vms_and_nodes.inventory(), vm);
-  if (!here || !what_binds(vm).empty() || fits(in, vm.spec(), here, {.resident = here}))
+  const auto in = without_reservation_for(vms_and_nodes.inventory(), vm);
+  if (!here || !node_binding_text(vm).empty() || fits(in, vm.spec(), here, {.resident = here}))
     return false;
-  pb::Vm whole = vm;
-  whole.clear_outgrown();
-  return plan_of_move(in, whole, {.listed_max = 1, .rejected_max = 0}).node() != 0;
+  pb::Vm with_new_spec = vm;
+  with_new_spec.clear_outgrown();
+  return choose_migration_target(in, with_new_spec, {.listed_max = 1, .rejected_max = 0}).node() !=
+         0;
 }
 
 void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_STOPPED)
-    return cannot(*vm, "is stopped", answer,
-                  advise(*this, vm->spec(), {"start", " starts it", "start it"}));
-  if (vm->outgrown() && is_wanted_elsewhere(*vm)) return start_elsewhere(*this, *vm, answer);
-  pb::Vm next = told(*vm, reason::TOLD_TO_RESTART);
+    return refuse_in_vm_state(*vm, "is stopped", answer,
+                              advise(*this, vm->spec(), {"start", " starts it", "start it"}));
+  if (vm->outgrown() && fits_only_elsewhere(*vm)) return restart_on_other_node(*this, *vm, answer);
+  pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_RESTART);
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_restarts(vm->restarts() + 1);
-  forgive(next);
+  reset_give_ups(next);
   if (vm->node() != 0)  // otherwise the VM stays pending
-    assign_as_it_fits(*this, next, node_id{vm->node()}, {.resident = node_id{vm->node()}});
+    assign_with_fitting_spec(*this, next, node_id{vm->node()}, {.resident = node_id{vm->node()}});
   store(std::move(next), answer);
 }
 
 void vm_commands::pause(const vm_ptr& vm, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_PAUSED) return show_vm(*vm, answer);
   if (vm->desired() != pb::DESIRED_RUNNING || vm->phase() != pb::PHASE_RUNNING)
-    return cannot(*vm, "is " + std::string{phase_name(vm->phase())} + ", not running", answer);
-  pb::Vm next = told(*vm, reason::TOLD_TO_PAUSE);
+    return refuse_in_vm_state(*vm, "is " + std::string{phase_name(vm->phase())} + ", not running",
+                              answer);
+  pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_PAUSE);
   next.set_desired(pb::DESIRED_PAUSED);
   store(std::move(next), answer);
 }
@@ -359,9 +367,9 @@ void vm_commands::pause(const vm_ptr& vm, pb::Answer& answer) {
 void vm_commands::resume(const vm_ptr& vm, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_RUNNING) return show_vm(*vm, answer);
   if (vm->desired() != pb::DESIRED_PAUSED)
-    return cannot(*vm, "is stopped, not paused", answer,
-                  advise(*this, vm->spec(), {"start", " starts it", "start it"}));
-  pb::Vm next = told(*vm, reason::TOLD_TO_RESUME);
+    return refuse_in_vm_state(*vm, "is stopped, not paused", answer,
+                              advise(*this, vm->spec(), {"start", " starts it", "start it"}));
+  pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_RESUME);
   next.set_desired(pb::DESIRED_RUNNING);
   store(std::move(next), answer);
 }
@@ -369,29 +377,31 @@ void vm_commands::resume(const vm_ptr& vm, pb::Answer& answer) {
 void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer,
                          reason::Code why) {
   const bool force = how.force() || (is_deleting(*vm) && vm->force_stop());
-  const bool harder = force != vm->force_stop() || (how.now() && vm->has_trashing());
+  const bool escalates = force != vm->force_stop() || (how.now() && vm->has_trashing());
   if (is_deleting(*vm) && how.keep_disks() && !vm->keep_disks())
-    return cannot(*vm, "is being deleted with its disks", answer);
+    return refuse_in_vm_state(*vm, "is being deleted with its disks", answer);
   if (how.keep_disks() && !vm->disks().empty() && !has_real_disks(*vm, answer)) return;
-  if (is_deleting(*vm) && !harder) return show_vm(*vm, answer);
-  const bool attached_stay = level() >= attached_stay_level;
+  if (is_deleting(*vm) && !escalates) return show_vm(*vm, answer);
+  const bool attached_stay = level() >= keep_attached_disks_level;
   for (const auto& disk : vm->disks())
     if (disk.leaving() && !is_deleting(*vm) && !how.keep_disks() && !attached_stay)
-      return cannot(*vm, "has yet to give away disk " + quote(disk.name()), answer,
-                    "`vm stop " + vm->spec().name() + "` takes it from it; --keep-disk keeps all");
-  pb::Vm next = told(*vm, why);
+      return refuse_in_vm_state(
+          *vm, "has yet to give away disk " + quote(disk.name()), answer,
+          "`vm stop " + vm->spec().name() + "` takes it from it; --keep-disk keeps all");
+  pb::Vm next = with_next_generation(*vm, why);
   next.set_desired(pb::DESIRED_DELETED);
   next.set_force_stop(force);
   if (level() != 0 && !is_deleting(*vm)) next.set_keep_disks(how.keep_disks());
   if (attached_stay && !vm->has_test())
     for (auto& disk : *next.mutable_disks())
-      disk.set_leaving(!disk.name().empty() && !is_firmware(disk) && !is_still_an_image(disk));
+      disk.set_leaving(!disk.name().empty() && !is_firmware(disk) &&
+                       !is_unwritten_image_disk(disk));
   if (how.now()) next.clear_trashing();
   if (!is_deleting(*vm) && !vm->has_test()) decide_trashing(*this, how, next);
   enter(next, now(), pb::PHASE_DELETING);
   clear_verdict(next);
   if (level() != 0) clear_why(next);
-  const bool waits = level() == 0 ? vm->node() != 0 : vms_and_nodes.is_there(node_id{vm->node()});
+  const bool waits = level() == 0 ? vm->node() != 0 : vms_and_nodes.is_present(node_id{vm->node()});
   if (waits) return store(std::move(next), answer);
   show_vm(next, answer);  // no node is running the VM, so it is deleted immediately
   delete_vm(*this, next, {});
@@ -399,13 +409,14 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
 
 /// Returns why a pending VM is waiting: a node that may have the newest replica is down, or a node
 /// with its disk is up but cannot take it. Otherwise the current reason stays.
-reason vm_commands::why_it_waits(const pb::Vm& vm, const pb::Decision& verdict) const {
-  if (const auto unseen = unseen_copies(vm); !unseen.empty())
-    return make_reason(reason::COPY_UNSEEN, {unseen.front()});
-  for (const auto home : locations_of(vm, vms_and_nodes.inventory()))
+reason vm_commands::pending_reason(const pb::Vm& vm, const pb::Decision& verdict) const {
+  if (const auto unreachable = unreachable_replica_nodes(vm); !unreachable.empty())
+    return make_reason(reason::COPY_UNSEEN, {unreachable.front()});
+  for (const auto location : locations_of(vm, vms_and_nodes.inventory()))
     for (const auto& node : verdict.rejected())
-      if (node.node() == home && vms_and_nodes.is_there(node_id{home}) && !node.why().empty())
-        return because(make_reason(reason::HOME_CANNOT, {home}), node.why(0));
+      if (node.node() == location && vms_and_nodes.is_present(node_id{location}) &&
+          !node.why().empty())
+        return because(make_reason(reason::HOME_CANNOT, {location}), node.why(0));
   return why_of(vm);
 }
 
@@ -416,14 +427,14 @@ void vm_commands::place(const pb::VmPlace& request, pb::Answer& answer) {
     return refuse(answer, errc::conflict,
                   vm_label(*vm) + " has generation " + std::to_string(vm->generation()) + ", not " +
                       std::to_string(request.generation()));
-  if (!is_pending(*vm)) return cannot(*vm, "does not wait for a node", answer);
+  if (!is_pending(*vm)) return refuse_in_vm_state(*vm, "does not wait for a node", answer);
   pb::Decision verdict;
   pb::Vm next = *vm;
   if (find_node(next, request.decision(), verdict)) {
     next.set_generation(vm->generation() + 1);
     return store(std::move(next), answer);
   }
-  if (level() != 0) set_why(next, now(), why_it_waits(*vm, verdict));
+  if (level() != 0) set_why(next, now(), pending_reason(*vm, verdict));
   verdict = in_level(std::move(verdict), level());
   set_verdict(next, verdict);
   vms_and_nodes.put_vm(std::move(next));
@@ -439,19 +450,19 @@ void query_vm(const machine::tables& t, const pb::VmRef& q, const permissions& c
   if (!vm) return no_such_vm(out, tenant, q.name());
   *out.mutable_vm() = *vm;
   if (!caller.changes(tenant)) leave_out_secrets(*out.mutable_vm());
-  show_covers(t, caller, *out.mutable_vm());
+  show_coverage(t, caller, *out.mutable_vm());
 }
 
 void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
   if (!vm) return no_such_vm(out, tenant, q.name());
-  const auto in = without_room_for(t.vms_and_nodes.inventory(), *vm);
+  const auto in = without_reservation_for(t.vms_and_nodes.inventory(), *vm);
   auto& decision = *out.mutable_decision();
-  if (is_about_leaving(in, *vm, q)) {
-    decision = plan_of_move(in, *vm, {});
+  if (explains_migration(in, *vm, q)) {
+    decision = choose_migration_target(in, *vm, {});
     decision.set_node(vm->node());
-    if (is_copied(*vm)) decision.set_copy(node_for_copy(in, *vm).value());
+    if (is_replicated(*vm)) decision.set_copy(node_for_replica(in, *vm).value());
     return;
   }
   const auto locations = locations_of(*vm, in);
@@ -466,7 +477,7 @@ void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& ou
 
 }  // namespace
 
-void assign(const at_work& w, pb::Vm& vm, node_id node) {
+void assign(const command_context& w, pb::Vm& vm, node_id node) {
   check_warm_start(w, vm, node);
   if (w.level() != 0) adopt_disks(vm);
   vm.set_node(node.value());
@@ -481,19 +492,21 @@ void assign(const at_work& w, pb::Vm& vm, node_id node) {
   settle(vm);
   fit_machine(w.vms_and_nodes.inventory(), vm, w.now());
   adopt_addresses(w, vm);
-  add_copies(w.vms_and_nodes.inventory(), vm, w.time_ms);
+  add_replicas(w.vms_and_nodes.inventory(), vm, w.time_ms);
   withdraw_removals(w.vms_and_nodes, vm, node);
-  if (is_stand_in(vm.spec(), *w.vms_and_nodes.inventory().find(node)->info))
+  if (runs_as_placeholder(vm.spec(), *w.vms_and_nodes.inventory().find(node)->info))
     set_why(vm, w.now(), make_reason(reason::WILL_BE_PROCESS, {node.value()}));
 }
 
-void remove_for(const at_work& w, const pb::Vm& vm, const pb::VmAction& how, reason::Code why) {
-  pb::Answer unheard;
-  const auto without_memory = act_on_memory(w, std::make_shared<const pb::Vm>(vm), how, unheard);
-  vm_commands{w}.remove(without_memory, how, unheard, why);
+void delete_vm_with_reason(const command_context& w, const pb::Vm& vm, const pb::VmAction& how,
+                           reason::Code why) {
+  pb::Answer ignored_answer;
+  const auto without_memory =
+      apply_action_to_saved_memory(w, std::make_shared<const pb::Vm>(vm), how, ignored_answer);
+  vm_commands{w}.remove(without_memory, how, ignored_answer, why);
 }
 
-std::string advise(const at_work& w, const pb::VmSpec& vm, const advice& what) {
+std::string advise(const command_context& w, const pb::VmSpec& vm, const advice& what) {
   if (w.level() < codes_level) return std::string{what.former};
   std::string command = "vm ";
   command += what.verb;
@@ -510,14 +523,14 @@ const rule_set& vm_rules() {
   using c = pb::Command;
   using q = pb::Query;
   static const rule_set vms{
-      .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, room::asked, needs::vm_create,
-                    run<&c::vm_create, &vm_commands::create>},
-                   {c::kVmCheckFieldNumber, restored_level, proposer::client, room::not_needed,
-                    needs::vm_create, run<&c::vm_check, check_vm>},
-                   {c::kVmActionFieldNumber, 0, proposer::client, room::not_needed,
-                    needs::its_operator, run<&c::vm_action, &vm_commands::act>},
-                   {c::kVmPlaceFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
-                    run<&c::vm_place, &vm_commands::place>}},
+      .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, size_check::asked,
+                    needs::vm_create, run<&c::vm_create, &vm_commands::create>},
+                   {c::kVmCheckFieldNumber, restored_level, proposer::client,
+                    size_check::not_needed, needs::vm_create, run<&c::vm_check, check_vm>},
+                   {c::kVmActionFieldNumber, 0, proposer::client, size_check::not_needed,
+                    needs::tenant_operator, run<&c::vm_action, &vm_commands::act>},
+                   {c::kVmPlaceFieldNumber, 0, proposer::node, size_check::not_needed,
+                    needs::nodes_only, run<&c::vm_place, &vm_commands::place>}},
       .queries = {{.field = q::kVmShowFieldNumber,
                    .needs = needs::sees_vm,
                    .answer = reply_as_seen<&q::vm_show, query_vm>},

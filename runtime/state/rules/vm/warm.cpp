@@ -25,9 +25,9 @@ namespace {
 
 /// How much lower a node's score (its free share) may be if it already has the memory files. This
 /// is more than for disk images, because fetching the memory takes as long as many warm starts.
-constexpr double worth_the_files = 0.25;
+constexpr double memory_locality_margin = 0.25;
 
-const pb::Image* snapshot_called(const at_work& w, const std::string& name) {
+const pb::Image* find_memory_snapshot(const command_context& w, const std::string& name) {
   const auto* image = std::get<image_table>(w.tables.all).find(name);
   return image != nullptr && has_saved_memory(*image) ? image : nullptr;
 }
@@ -66,49 +66,49 @@ std::uint32_t firmware_number(const pb::VmSpec& spec) {
 reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself) {
   const auto& spec = vm.spec();
   auto out = make_reason(reason::WARM_SPEC_DIFFERS);
-  const auto unless = [&](bool same, const char* flag) {
+  const auto require_same = [&](bool same, const char* flag) {
     if (!same) out.add_names(flag);
   };
-  unless(spec.vcpus() == memory.vcpus(), "--vcpus");
-  unless(spec.memory_bytes() == memory.memory_bytes(), "--memory");
-  unless(spec.cpu() == memory.cpu(), "--cpu");
+  require_same(spec.vcpus() == memory.vcpus(), "--vcpus");
+  require_same(spec.memory_bytes() == memory.memory_bytes(), "--memory");
+  require_same(spec.cpu() == memory.cpu(), "--cpu");
   const auto sizes = disk_sizes_of(vm);
-  unless(std::ranges::equal(sizes, memory.disk_bytes()),
-         std::cmp_equal(sizes.size(), memory.disk_bytes_size()) ? "--disk" : "its disks");
-  unless(spec.qemu().kernel() == memory.kernel(), "--kernel");
-  unless(spec.qemu().initrd() == memory.initrd(), "--initrd");
-  unless(spec.qemu().append() == memory.append(), "--append");
-  unless(firmware_number(spec) == memory.firmware(), "--firmware");
-  unless(has_screen(spec) == memory.screen(), "--screen");
-  unless(spec.watchdog() == memory.watchdog(), "--watchdog");
-  unless(spec.returns_memory() == memory.returns_memory(), "--return-memory");
-  unless(std::ranges::equal(spec.cdroms(), memory.cdroms()), "--cdrom");
-  unless(spec.devices().empty(), "--device");
-  unless(!spec.tpm(), "--tpm");
+  require_same(std::ranges::equal(sizes, memory.disk_bytes()),
+               std::cmp_equal(sizes.size(), memory.disk_bytes_size()) ? "--disk" : "its disks");
+  require_same(spec.qemu().kernel() == memory.kernel(), "--kernel");
+  require_same(spec.qemu().initrd() == memory.initrd(), "--initrd");
+  require_same(spec.qemu().append() == memory.append(), "--append");
+  require_same(firmware_number(spec) == memory.firmware(), "--firmware");
+  require_same(has_screen(spec) == memory.screen(), "--screen");
+  require_same(spec.watchdog() == memory.watchdog(), "--watchdog");
+  require_same(spec.returns_memory() == memory.returns_memory(), "--return-memory");
+  require_same(std::ranges::equal(spec.cdroms(), memory.cdroms()), "--cdrom");
+  require_same(spec.devices().empty(), "--device");
+  require_same(!spec.tpm(), "--tpm");
   // A bridged NIC, which has no cluster address, is configured without an MTU, so it is not the
   // same device as a NIC on a cluster network.
-  unless(std::ranges::equal(vm.nics(), memory.addresses(),
-                            [](const pb::Nic& nic, const std::string& saved) {
-                              return nic.address().empty() == saved.empty();
-                            }),
-         "--network");
+  require_same(std::ranges::equal(vm.nics(), memory.addresses(),
+                                  [](const pb::Nic& nic, const std::string& saved) {
+                                    return nic.address().empty() == saved.empty();
+                                  }),
+               "--network");
   if (itself && vm.nics_size() == memory.networks_size()) {  // the guest keeps its old addresses
-    unless(std::ranges::equal(vm.nics(), memory.addresses(), {}, &pb::Nic::address), "--ip");
-    unless(std::ranges::equal(vm.nics(), memory.macs(), {}, &pb::Nic::mac), "--mac");
+    require_same(std::ranges::equal(vm.nics(), memory.addresses(), {}, &pb::Nic::address), "--ip");
+    require_same(std::ranges::equal(vm.nics(), memory.macs(), {}, &pb::Nic::mac), "--mac");
   }
   // A guest receives these settings only when it boots.
   const auto& boot = spec.first_boot();
   const auto logins = logins_of(boot);
-  unless(itself || logins == 0 || logins == memory.logins(), "--user or --ssh-key");
-  unless(itself || boot.password_hash().empty(), "--password-hash");
-  unless(itself || boot.user_data().empty(), "--user-data");
-  unless(memory.first_boot() || boot.hostname().empty(), "--hostname");
+  require_same(itself || logins == 0 || logins == memory.logins(), "--user or --ssh-key");
+  require_same(itself || boot.password_hash().empty(), "--password-hash");
+  require_same(itself || boot.user_data().empty(), "--user-data");
+  require_same(memory.first_boot() || boot.hostname().empty(), "--hostname");
   return out.names().empty() ? reason{} : out;
 }
 
 /// Returns why the node cannot resume the saved memory, or an empty reason if it can.
-reason why_not_on(const pb::Node& node, const pb::SavedMemory& memory) {
-  const auto has = [](const auto& names, const std::string& name) {
+reason warm_node_mismatch(const pb::Node& node, const pb::SavedMemory& memory) {
+  const auto contains_name = [](const auto& names, const std::string& name) {
     return std::ranges::find(names, name) != names.end();
   };
   const auto other = [&](std::string_view what, std::string_view saved, std::string_view here) {
@@ -120,11 +120,11 @@ reason why_not_on(const pb::Node& node, const pb::SavedMemory& memory) {
     return other("accelerator", memory.accelerator(), node.accelerator());
   if (!memory.qemu().empty() && offer.version() != memory.qemu())
     return other("QEMU", memory.qemu(), offer.version());
-  if (!machine.cpu().empty() &&
-      (!has(offer.cpus(), machine.cpu()) || offer.address_bits() < machine.address_bits()))
+  if (!machine.cpu().empty() && (!contains_name(offer.cpus(), machine.cpu()) ||
+                                 offer.address_bits() < machine.address_bits()))
     return other("processor", machine.cpu(), {});
   const bool has_version = !machine.type().empty() && machine.type() != microvm_type;
-  if (has_version && !has(offer.types(), machine.type()))
+  if (has_version && !contains_name(offer.types(), machine.type()))
     return other("machine", machine.type(), {});
   return {};
 }
@@ -140,21 +140,21 @@ void end_plan(pb::WarmStart& start, pb::WarmStart::Step step) {
   start.clear_bases();
 }
 
-void go_cold(pb::Vm& vm, const moment& now, const reason& why) {
+void fall_back_to_cold(pb::Vm& vm, const moment& now, const reason& why) {
   auto& start = *vm.mutable_warm();
   end_plan(start, pb::WarmStart::COLD);
   *start.mutable_why() = why;
   note(vm, now, because(make_reason(reason::BEGINS_COLD, {}, {start.image()}), why));
 }
 
-reason not_copied(const pb::SavedMemory& memory) {
+reason not_cloneable_reason(const pb::SavedMemory& memory) {
   return because(make_reason(reason::WARM_NOT_COPIED), memory.unprepared());
 }
 
-void refuse_copy(const at_work& w, const pb::Image& image, pb::Answer& answer) {
+void refuse_warm_clone(const command_context& w, const pb::Image& image, pb::Answer& answer) {
   refuse(answer, errc::unsupported,
          "snapshot " + quote(image.name()) + ": " +
-             describe::say(not_copied(image.memory()), w.level()),
+             describe::sentence_for(not_cloneable_reason(image.memory()), w.level()),
          "--cold boots a clone of its disks; or start qemu-guest-agent in VM " +
              image.source().vm() + ", and take the snapshot again");
 }
@@ -169,21 +169,21 @@ bool has_fresh_disks(const pb::Vm& vm, node_id node) {
          std::ranges::equal(vm.disks(), vm.warm().bases(), {}, &pb::Disk::base);
 }
 
-reason why_not_now(const at_work& w, const pb::Vm& vm, node_id node) {
+reason warm_start_obstacle(const command_context& w, const pb::Vm& vm, node_id node) {
   const auto& start = vm.warm();
-  const auto* image = snapshot_called(w, start.image());
+  const auto* image = find_memory_snapshot(w, start.image());
   if (image == nullptr || image->memory_files(ram_file).hash() != start.ram())
     return make_reason(reason::WARM_IS_GONE);
-  if (auto why = differences(as_it_starts(vm), start.memory(), start.itself());
+  if (auto why = differences(with_start_spec(vm), start.memory(), start.itself());
       why.code() != reason::NOTHING)
     return why;
   if (!has_fresh_disks(vm, node)) return make_reason(reason::WARM_DISK_USED);
-  return why_not_on(*w.vms_and_nodes.inventory().find(node)->info, start.memory());
+  return warm_node_mismatch(*w.vms_and_nodes.inventory().find(node)->info, start.memory());
 }
 
 }  // namespace
 
-bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer) {
+bool describe_memory(const command_context& w, pb::Image& image, pb::Answer& answer) {
   if (w.level() < warm_level || (!image.has_memory() && image.memory_files().empty())) return true;
   const auto is_file = [](const pb::ImageFile& f) {
     return f.hash().size() == sha256::bytes && f.bytes() != 0;
@@ -231,21 +231,22 @@ bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer) {
   return true;
 }
 
-std::vector<pb::NicSpec> cards_of(const pb::VmSpec& spec, const pb::Image* image) {
-  std::vector<pb::NicSpec> cards(spec.nics().begin(), spec.nics().end());
+std::vector<pb::NicSpec> nic_specs_of(const pb::VmSpec& spec, const pb::Image* image) {
+  std::vector<pb::NicSpec> nic_specs(spec.nics().begin(), spec.nics().end());
   if (image == nullptr || !has_saved_memory(*image) || !is_of_same_tenant(spec, *image) ||
-      std::ranges::any_of(cards, [](const pb::NicSpec& card) { return !card.network().empty(); }))
-    return cards;
+      std::ranges::any_of(nic_specs,
+                          [](const pb::NicSpec& nic_spec) { return !nic_spec.network().empty(); }))
+    return nic_specs;
   const auto& networks = image->memory().networks();
-  if (networks.size() == 1 && networks[0] == default_network) return cards;
+  if (networks.size() == 1 && networks[0] == default_network) return nic_specs;
   for (std::size_t n = 0; const auto& network : networks) {
-    if (n == cards.size()) cards.emplace_back();
-    cards[n++].set_network(network);
+    if (n == nic_specs.size()) nic_specs.emplace_back();
+    nic_specs[n++].set_network(network);
   }
-  return cards;
+  return nic_specs;
 }
 
-void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
+void inherit_from_saved_memory(const command_context& w, pb::VmSpec& spec, const pb::Image& image) {
   if (w.level() < warm_level || !has_saved_memory(image)) return;
   const auto& memory = image.memory();
   if (spec.vcpus() == 0) spec.set_vcpus(memory.vcpus());
@@ -257,11 +258,11 @@ void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
   if (memory.returns_memory()) spec.set_returns_memory(true);
   if (spec.cdroms().empty() && is_of_same_tenant(spec, image))
     *spec.mutable_cdroms() = memory.cdroms();
-  const auto cards = cards_of(spec, &image);
-  spec.mutable_nics()->Assign(cards.begin(), cards.end());
+  const auto nic_specs = nic_specs_of(spec, &image);
+  spec.mutable_nics()->Assign(nic_specs.begin(), nic_specs.end());
 }
 
-bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image, warmth wanted,
+bool plan_warm_start(const command_context& w, pb::Vm& vm, const pb::Image& image, warmth wanted,
                      pb::Answer& answer) {
   if (w.level() < warm_level) return true;
   vm.clear_warm();
@@ -276,13 +277,13 @@ bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image, warmt
                                                     : differences(vm, memory, start.itself());
   if (why.code() == reason::NOTHING && !start.itself() && !memory.prepared()) {
     if (vm.id() == 0) {
-      refuse_copy(w, image, answer);
+      refuse_warm_clone(w, image, answer);
       return false;
     }
-    why = not_copied(memory);
+    why = not_cloneable_reason(memory);
   }
   if (why.code() != reason::NOTHING) {
-    go_cold(vm, w.now(), why);
+    fall_back_to_cold(vm, w.now(), why);
     return true;
   }
   *start.mutable_memory() = memory;
@@ -301,19 +302,19 @@ bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image, warmt
   return true;
 }
 
-void check_warm_start(const at_work& w, pb::Vm& vm, node_id node) {
-  if (w.level() < warm_level || !is_to_start_warm(vm)) return;
-  const auto why = why_not_now(w, vm, node);
+void check_warm_start(const command_context& w, pb::Vm& vm, node_id node) {
+  if (w.level() < warm_level || !should_start_warm(vm)) return;
+  const auto why = warm_start_obstacle(w, vm, node);
   if (why.code() == reason::NOTHING) return;
   // Like every clone that boots, the VM needs a seed to get its own identity.
   if (!vm.warm().itself()) vm.mutable_spec()->mutable_first_boot();
-  go_cold(vm, w.now(), why);
+  fall_back_to_cold(vm, w.now(), why);
 }
 
-node_id node_for_warm_start(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
-                            const plan_options& options) {
+node_id node_for_warm_start(const command_context& w, const pb::Vm& vm,
+                            const pb::Decision& decision, const plan_options& options) {
   const auto strategy = vm.spec().placement().strategy();
-  const auto* image = is_to_start_warm(vm) ? snapshot_called(w, vm.warm().image()) : nullptr;
+  const auto* image = should_start_warm(vm) ? find_memory_snapshot(w, vm.warm().image()) : nullptr;
   if (image == nullptr || !options.locations.empty() || decision.candidates().empty() ||
       strategy == pb::STRATEGY_ROUND_ROBIN || strategy == pb::STRATEGY_MANUAL)
     return {};
@@ -321,14 +322,15 @@ node_id node_for_warm_start(const at_work& w, const pb::Vm& vm, const pb::Decisi
   const auto& holders = image->memory_files(ram_file).nodes();
   // A score below 0 marks a node that the VM should avoid.
   const auto top = decision.candidates(0).score();
-  const auto wanted = top >= 0 ? 0.0 : top - worth_the_files;
+  const auto wanted = top >= 0 ? 0.0 : top - memory_locality_margin;
   const pb::NodeScore* best = nullptr;
   for (const auto& c : decision.candidates()) {
     const node_id node{c.node()};
-    if (c.score() < wanted || (best != nullptr && c.score() < best->score() - worth_the_files))
+    if (c.score() < wanted ||
+        (best != nullptr && c.score() < best->score() - memory_locality_margin))
       break;
     if (!fits(in, vm.spec(), node, options) ||
-        why_not_on(*in.find(node)->info, vm.warm().memory()).code() != reason::NOTHING)
+        warm_node_mismatch(*in.find(node)->info, vm.warm().memory()).code() != reason::NOTHING)
       continue;
     if (std::ranges::find(holders, c.node()) != holders.end()) return node;
     if (best == nullptr) best = &c;
@@ -336,25 +338,27 @@ node_id node_for_warm_start(const at_work& w, const pb::Vm& vm, const pb::Decisi
   return best == nullptr ? node_id{} : node_id{best->node()};
 }
 
-bool hear_of_warm_start(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& one) {
-  if (w.level() < warm_level || !is_to_start_warm(vm)) return false;
-  const bool is_about_it =
-      one.has_warm() && one.warm().planned_index() == vm.warm().planned_index();
-  const bool has_run =
-      one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED || one.finished();
-  const bool is_cold = is_about_it && !one.warm().warm();
+bool apply_warm_start_report(const command_context& w, const pb::Vm& vm,
+                             const pb::VmReport::One& report) {
+  if (w.level() < warm_level || !should_start_warm(vm)) return false;
+  const bool is_about_plan =
+      report.has_warm() && report.warm().planned_index() == vm.warm().planned_index();
+  const bool has_run = report.phase() == pb::PHASE_RUNNING || report.phase() == pb::PHASE_PAUSED ||
+                       report.finished();
+  const bool is_cold = is_about_plan && !report.warm().warm();
   // Wait until the guest runs: a clone whose memory is loaded can still fail to get its own
   // identity.
   if (!is_cold && !has_run) return false;
   pb::Vm next = vm;
-  if (is_about_it && !is_cold) {
+  if (is_about_plan && !is_cold) {
     end_plan(*next.mutable_warm(), pb::WarmStart::WARM);
     note(next, w.now(),
          make_reason(reason::BEGAN_WARM, {vm.warm().itself() ? 1U : 0U}, {vm.warm().image()}));
   } else {
-    const bool has_why = is_cold && one.warm().why().code() != reason::NOTHING;
-    go_cold(next, w.now(),
-            has_why ? as_reported(one.warm().why()) : make_reason(reason::WARM_NOT_TRIED));
+    const bool has_why = is_cold && report.warm().why().code() != reason::NOTHING;
+    fall_back_to_cold(
+        next, w.now(),
+        has_why ? as_reported(report.warm().why()) : make_reason(reason::WARM_NOT_TRIED));
   }
   w.vms_and_nodes.put_vm(std::move(next));
   return true;

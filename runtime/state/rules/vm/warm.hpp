@@ -27,35 +27,35 @@ inline constexpr std::uint32_t warm_level = 2;
 /// If a new snapshot includes memory, records the configuration of its source VM in Image.memory.
 /// Returns false and sets the error in `answer` if the memory files are invalid or the VM is
 /// deleted.
-[[nodiscard]] bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer);
+[[nodiscard]] bool describe_memory(const command_context& w, pb::Image& image, pb::Answer& answer);
 
 /// Returns the NICs of a new VM with this spec. If the spec names no network and the image has
 /// saved memory, the NICs use the networks of the image's source VM.
-[[nodiscard]] std::vector<pb::NicSpec> cards_of(const pb::VmSpec& spec, const pb::Image* image);
+[[nodiscard]] std::vector<pb::NicSpec> nic_specs_of(const pb::VmSpec& spec, const pb::Image* image);
 /// If the image has saved memory, fills the unset fields of the spec from the image's source VM.
-void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image);
+void inherit_from_saved_memory(const command_context& w, pb::VmSpec& spec, const pb::Image& image);
 
 enum class warmth : bool { if_it_fits, cold };
 
 /// Decides whether the next start is warm or cold. Call it right after the VM's disks were set to
 /// be created from `image`. Returns false and sets the error in `answer` if the VM is new and the
 /// saved memory was not prepared for cloning.
-[[nodiscard]] bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image,
+[[nodiscard]] bool plan_warm_start(const command_context& w, pb::Vm& vm, const pb::Image& image,
                                    warmth wanted, pb::Answer& answer);
 /// Call it before the VM is assigned to `node`. Turns a planned warm start into a cold one if the
 /// snapshot, the spec, the disks or the node no longer match.
-void check_warm_start(const at_work& w, pb::Vm& vm, node_id node);
+void check_warm_start(const command_context& w, pb::Vm& vm, node_id node);
 
 /// Returns the best candidate that can resume the saved memory, but prefers one that already has
 /// the memory files and is not much fuller. Returns no node if no candidate qualifies or no warm
 /// start is planned.
-[[nodiscard]] node_id node_for_warm_start(const at_work& w, const pb::Vm& vm,
+[[nodiscard]] node_id node_for_warm_start(const command_context& w, const pb::Vm& vm,
                                           const pb::Decision& decision,
                                           const plan_options& options);
 
 /// Records from a node's report whether the start was warm or cold. Returns true if the stored VM
 /// was changed.
-[[nodiscard]] bool hear_of_warm_start(const at_work& w, const pb::Vm& vm,
-                                      const pb::VmReport::One& one);
+[[nodiscard]] bool apply_warm_start_report(const command_context& w, const pb::Vm& vm,
+                                           const pb::VmReport::One& report);
 
 }  // namespace blixard::state

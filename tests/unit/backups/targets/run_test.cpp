@@ -94,7 +94,7 @@ esac
   }
 
   [[nodiscard]] pb::RunEnd run() const {
-    return carry_out(
+    return execute_run(
         work, here, [](auto...) { return true; }, [] { return true; });
   }
   [[nodiscard]] std::string calls() const { return read_file(directory / "calls").value_or(""); }
@@ -108,7 +108,7 @@ esac
 
   test::temporary_directory directory;
   assignment work;
-  workplace here;
+  run_environment here;
 
  private:
   std::string path_;
@@ -226,16 +226,16 @@ TEST_F(runs, keep_restic_running_while_the_lease_is_renewed) {
 
 TEST_F(runs, restic_is_killed_at_lease_expiry_even_if_the_node_is_frozen) {
   restic("*) hang ;;");
-  bool is_told = false;  // set once the lease is about to expire
+  bool is_expiring = false;  // set once the lease is about to expire
   bool has_died = false;
   restic_options options;
   options.lease_left = [&] {
-    is_told = hangs();
-    return std::chrono::milliseconds{is_told ? 100 : 600'000};
+    is_expiring = hangs();
+    return std::chrono::milliseconds{is_expiring ? 100 : 600'000};
   };
-  options.goes_on = [&] {  // Blocking in this callback simulates a frozen node.
-    if (is_told) has_died = eventually([this] { return !hangs(); });
-    return !is_told;
+  options.should_continue = [&] {  // Blocking in this callback simulates a frozen node.
+    if (is_expiring) has_died = eventually([this] { return !hangs(); });
+    return !is_expiring;
   };
   EXPECT_FALSE(run_restic(target(), "s", {{"prune"}}, options));
   EXPECT_TRUE(has_died);
@@ -261,53 +261,53 @@ TEST_F(runs, deleting_the_only_backup_prunes_the_repository_only_if_the_vm_is_de
       directory / "catalog",
       "[" + entry(R"("since=1","used")") + "," + entry(R"("since=2","emptied")") + "]", false));
   ASSERT_TRUE(write_file(directory / "listed", R"([{"id":"a1","tags":["taken=3"]}])", false));
-  pb::StoreErrand errand;
-  errand.mutable_remove()->set_vm("web");
-  errand.mutable_remove()->set_all(true);
+  pb::StoreErrand request;
+  request.mutable_remove()->set_vm("web");
+  request.mutable_remove()->set_all(true);
   std::size_t deleted = 0;
-  errand_info info;
+  target_request_info info;
   info.targets = {work.target};
   info.vm_id = 7;
   info.on_deleted = [&](const auto& backups) { deleted += backups.size(); };
   // Finds the backup although the catalog marks the repository as emptied.
-  ASSERT_TRUE(do_errand(errand, info, {}));
+  ASSERT_TRUE(execute_target_request(request, info, {}));
   EXPECT_EQ(deleted, 1U);
   EXPECT_THAT(calls(), testing::EndsWith(" forget a1\n"));
 
   info.vm_id = 0;  // the VM is deleted, so no later run will prune
-  ASSERT_TRUE(do_errand(errand, info, {}));
+  ASSERT_TRUE(execute_target_request(request, info, {}));
   EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" prune\n"), testing::EndsWith("--tag emptied\n")));
 }
 
 TEST_F(runs, target_requests_are_limited_and_private_to_their_caller) {
   restic("*) hang ;;");
-  errands all;
-  pb::StoreErrand errand;
-  *errand.mutable_target() = work.target;
-  errand.mutable_list();
-  for (std::uint64_t id = 1; id <= errands::at_once; ++id) {
-    errand.set_id(id);
-    EXPECT_FALSE(all.ask(errand, "alice", {}).value().ended());
+  target_requests all;
+  pb::StoreErrand request;
+  *request.mutable_target() = work.target;
+  request.mutable_list();
+  for (std::uint64_t id = 1; id <= target_requests::running_max; ++id) {
+    request.set_id(id);
+    EXPECT_FALSE(all.ask(request, "alice", {}).value().ended());
   }
-  EXPECT_EQ(all.ask(errand, "bob", {}).error().code, errc::overloaded);
-  errand.set_again(true);
-  EXPECT_TRUE(all.ask(errand, "alice", {}));
-  EXPECT_EQ(all.ask(errand, "bob", {}).error().code, errc::invalid_state);
+  EXPECT_EQ(all.ask(request, "bob", {}).error().code, errc::overloaded);
+  request.set_again(true);
+  EXPECT_TRUE(all.ask(request, "alice", {}));
+  EXPECT_EQ(all.ask(request, "bob", {}).error().code, errc::invalid_state);
 }
 
 TEST_F(runs, finished_target_requests_are_evicted_oldest_first) {
-  errands all;
-  pb::StoreErrand errand;
-  errand.mutable_list();
-  for (std::uint64_t id = 0; id <= errands::known_max; ++id) {
-    errand.set_id(id);
-    ASSERT_TRUE(eventually([&] { return all.ask(errand, "alice", {}).value().ended(); }));
+  target_requests all;
+  pb::StoreErrand request;
+  request.mutable_list();
+  for (std::uint64_t id = 0; id <= target_requests::known_max; ++id) {
+    request.set_id(id);
+    ASSERT_TRUE(eventually([&] { return all.ask(request, "alice", {}).value().ended(); }));
   }
-  errand.set_again(true);
-  errand.set_id(1);
-  EXPECT_TRUE(all.ask(errand, "alice", {}));
-  errand.set_id(0);
-  EXPECT_FALSE(all.ask(errand, "alice", {}));
+  request.set_again(true);
+  request.set_id(1);
+  EXPECT_TRUE(all.ask(request, "alice", {}));
+  request.set_id(0);
+  EXPECT_FALSE(all.ask(request, "alice", {}));
 }
 
 // ---------------------------------------------------------------- unchanged disks
@@ -339,7 +339,7 @@ class vm_runs : public runs {
     if (find_program("qemu-img").empty()) GTEST_SKIP() << "qemu-img is not installed";
     work.run.set_vm_id(7);
     here.path_of = [this](const pb::ImageFile&) { return directory / "snapshot"; };
-    here.has_room_for = [](const std::string&) { return checked{}; };
+    here.check_space_for_copy = [](const std::string&) { return checked{}; };
     here.do_job = [this](const auto&...) {
       EXPECT_TRUE(write_file(directory / "snapshot", disk, false));
       pb::Image image;
@@ -348,16 +348,17 @@ class vm_runs : public runs {
       return image;
     };
     ASSERT_TRUE(write_file(directory / "snapshot", disk, false));
-    has_disk = "disk=:" + hex_of(fingerprint_of(directory / "snapshot", {}).value()) + ":4096:2";
+    disk_tag =
+        "disk=:" + hex_encode(fingerprint_of(directory / "snapshot", {}).value()) + ":4096:2";
     lists(R"("good","taken=3")");
   }
   void lists(const std::string& tags) const {
     ASSERT_TRUE(write_file(directory / "listed",
-                           R"([{"id":"a2","tags":[")" + has_disk + "\"," + tags + "]}]", false));
+                           R"([{"id":"a2","tags":[")" + disk_tag + "\"," + tags + "]}]", false));
   }
   /// Installs the fake restic. `with_parent` is the shell code for `restic backup --parent`; `more`
   /// adds other `case` branches.
-  void restic_that(const std::string& with_parent, const std::string& more = "") const {
+  void restic_with(const std::string& with_parent, const std::string& more = "") const {
     const std::string note =
         R"(echo $store $(head -c3 work/files/disk.qcow2 | tr '\0' 0) >>stored;)";
     restic(R"(*"-2 snapshots"*) fail "config: no such file or directory" ;; "catalog "*) ;;
@@ -374,21 +375,21 @@ class vm_runs : public runs {
   [[nodiscard]] std::string stored() const { return read_file(directory / "stored").value_or(""); }
 
   std::string disk = "same";
-  std::string has_disk;  // the restic tag that describes the disk
+  std::string disk_tag;  // the restic tag that describes the disk
 };
 
 TEST_F(vm_runs, skip_a_disk_that_is_unchanged_since_the_last_good_backup) {
-  restic_that(summary("ee", 1));
+  restic_with(summary("ee", 1));
   EXPECT_EQ(run().said(), "");
   EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n"));
-  EXPECT_THAT(calls(), HasSubstr(has_disk + " .\n")) << "the disk tag is needed by the next run";
+  EXPECT_THAT(calls(), HasSubstr(disk_tag + " .\n")) << "the disk tag is needed by the next run";
 }
 
 TEST_F(vm_runs, read_a_disk_that_changed_or_whose_backup_is_unchecked_or_future_dated) {
   for (const std::string tags : {R"("taken=3")", R"("good","taken=99999999999999")", ""}) {
     lists(tags.empty() ? R"("good","taken=3")" : tags);
     if (tags.empty()) disk = "samf";
-    restic_that(summary("ee", 1));
+    restic_with(summary("ee", 1));
     EXPECT_EQ(run().said(), "");
     EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* QFI\n")) << tags;
     EXPECT_THAT(calls(), Not(HasSubstr("--parent"))) << tags;
@@ -396,10 +397,10 @@ TEST_F(vm_runs, read_a_disk_that_changed_or_whose_backup_is_unchecked_or_future_
 }
 
 TEST_F(vm_runs, need_space_for_a_temporary_copy_only_if_the_disk_changed) {
-  here.has_room_for = [](const std::string&) -> checked {
+  here.check_space_for_copy = [](const std::string&) -> checked {
     return tl::unexpected(make_error(errc::disk_full, "no space"));
   };
-  restic_that(summary("ee", 1));
+  restic_with(summary("ee", 1));
   EXPECT_EQ(run().said(), "");
   disk = "other";
   EXPECT_EQ(run().said(), "no space");
@@ -407,30 +408,30 @@ TEST_F(vm_runs, need_space_for_a_temporary_copy_only_if_the_disk_changed) {
 }
 
 TEST_F(vm_runs, store_everything_again_if_restic_may_have_read_a_placeholder) {
-  const auto its_store = path_of_vm(0, "", "", 7).substr(1);
+  const auto vm_store = path_of_vm(0, "", "", 7).substr(1);
   for (const auto& does : {std::string{"fail 'a file could not be read' 3"}, summary("dd", 0)}) {
     lists(R"("good","taken=3")");
-    restic_that(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
+    restic_with(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
     EXPECT_EQ(run().said(), "");
     EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]* QFI\n"));
-    EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n" + its_store + " forget dd\n"));
+    EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n" + vm_store + " forget dd\n"));
   }
 }
 
 TEST_F(vm_runs, write_the_full_disk_to_a_new_repository) {
-  restic_that(summary("dd", 1),
+  restic_with(summary("dd", 1),
               R"(*"-2 check"*) ;; *" check"*) fail "repository contains errors" ;;)");
   EXPECT_EQ(run().said(), "");
   EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]*-2 QFI\n"));
 }
 
 /// Fixture with a backup service whose restic hangs in the middle of a run.
-class served : public runs {
+class backup_service : public runs {
  protected:
   void SetUp() override {
     restic(R"(" check"*) hang ;;)");
     node.start(0);
-    ASSERT_TRUE(node.hear(5, false));
+    ASSERT_TRUE(node.set_current_run(5, false));
     node.begin(work);
     ASSERT_TRUE(eventually([this] { return hangs(); }));
   }
@@ -445,7 +446,7 @@ class served : public runs {
     };
     s.here.lease_left = [this] { return std::chrono::minutes{has_lease ? 10 : 0}; };
     s.log = [](const char*, const std::string&) {};
-    s.say_again = std::chrono::milliseconds{5};
+    s.report_interval = std::chrono::milliseconds{5};
     return s;
   }
 
@@ -456,32 +457,33 @@ class served : public runs {
   service node{settings()};
 };
 
-TEST_F(served, restic_is_killed_when_the_lease_expires_and_the_failure_is_reported_repeatedly) {
+TEST_F(backup_service,
+       restic_is_killed_when_the_lease_expires_and_the_failure_is_reported_repeatedly) {
   has_lease = false;
   ASSERT_TRUE(eventually([this] { return ends >= 3; }));
   EXPECT_EQ(code, errc::unavailable);
   EXPECT_FALSE(hangs());
 }
 
-TEST_F(served, a_cancelled_run_finishes_only_after_restic_has_exited) {
-  EXPECT_FALSE(node.hear(5, true));
+TEST_F(backup_service, a_cancelled_run_finishes_only_after_restic_has_exited) {
+  EXPECT_FALSE(node.set_current_run(5, true));
   ASSERT_TRUE(eventually([this] { return ends > 0; }));
   EXPECT_EQ(code, errc::cancelled);
   EXPECT_FALSE(is_overdue);
   EXPECT_FALSE(hangs());
 }
 
-TEST_F(served, a_run_is_stopped_at_its_time_limit) {
+TEST_F(backup_service, a_run_is_stopped_at_its_time_limit) {
   work.run.set_id(6);
   work.run.set_limit_seconds(1);
-  ASSERT_TRUE(node.hear(6, false));
+  ASSERT_TRUE(node.set_current_run(6, false));
   node.begin(work);
   ASSERT_TRUE(eventually([this] { return ends > 0; }));
   EXPECT_TRUE(is_overdue);
 }
 
-TEST_F(served, a_run_missing_from_the_cluster_state_is_killed_without_a_report) {
-  EXPECT_FALSE(node.hear(0, false));
+TEST_F(backup_service, a_run_missing_from_the_cluster_state_is_killed_without_a_report) {
+  EXPECT_FALSE(node.set_current_run(0, false));
   EXPECT_TRUE(eventually([this] { return !hangs(); }));
   node.stop();
   EXPECT_EQ(ends, 0);

@@ -17,7 +17,7 @@ namespace {
 using testing::HasSubstr;
 using testing::Not;
 
-std::string refusal(std::string_view url, const std::string& secrets) {
+std::string error_of(std::string_view url, const std::string& secrets) {
   const auto target = parse_target(url, secrets);
   return target ? "taken" : target.error().message + "; " + target.error().hint;
 }
@@ -63,27 +63,27 @@ TEST(target, a_comment_or_the_next_line_never_becomes_part_of_the_passphrase) {
 TEST(target, reports_which_secret_is_missing_without_revealing_any) {
   const std::string pass = "RESTIC_PASSWORD=hush\n";
   const std::string key = "-----BEGIN PRIVATE KEY-----\nhush\n";
-  for (const auto& [said, cause] : std::vector<std::pair<std::string, const char*>>{
-           {refusal("/b", ""), "no passphrase"},
-           {refusal("/b", "#\nhush\n"), "line 2 of the secrets"},
-           {refusal("/b", pass + std::string(target_secrets_max_bytes, '\n')), "more than 16K"},
-           {refusal("s3://me:hush@host/b", pass), "has a password"},
-           {refusal("s3://host/b", pass + "AWS_ACCESS_KEY_ID=hush"), "no keys for S3"},
-           {refusal("s3://host/b", pass + "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=`hush"),
+  for (const auto& [text, cause] : std::vector<std::pair<std::string, const char*>>{
+           {error_of("/b", ""), "no passphrase"},
+           {error_of("/b", "#\nhush\n"), "line 2 of the secrets"},
+           {error_of("/b", pass + std::string(target_secrets_max_bytes, '\n')), "more than 16K"},
+           {error_of("s3://me:hush@host/b", pass), "has a password"},
+           {error_of("s3://host/b", pass + "AWS_ACCESS_KEY_ID=hush"), "no keys for S3"},
+           {error_of("s3://host/b", pass + "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=`hush"),
             "cannot be passed on"},
-           {refusal("sftp://me@nas/b", pass), "no private key"},
-           {refusal("sftp://me@nas/b", pass + key), "no END line"},
-           {refusal("sftp://me@nas:23/b", pass + key + "-----END PRIVATE KEY-----"),
+           {error_of("sftp://me@nas/b", pass), "no private key"},
+           {error_of("sftp://me@nas/b", pass + key), "no END line"},
+           {error_of("sftp://me@nas:23/b", pass + key + "-----END PRIVATE KEY-----"),
             "ssh-keyscan -p 23 nas >> FILE"}}) {
-    EXPECT_THAT(said, HasSubstr(cause));
-    EXPECT_THAT(said, Not(HasSubstr("hush")));
+    EXPECT_THAT(text, HasSubstr(cause));
+    EXPECT_THAT(text, Not(HasSubstr("hush")));
   }
 }
 
 TEST(problem, is_the_root_cause_rather_than_restics_guess) {
   const std::string opens = "Fatal: unable to open config file: ";
   const std::string guess = "\nIs there a repository at the following location?\n/b\n";
-  for (const auto& [said, cause] : std::vector<std::pair<std::string, problem>>{
+  for (const auto& [text, cause] : std::vector<std::pair<std::string, problem>>{
            {opens + "stat /b/config: no such file or directory" + guess, problem::no_store},
            {opens + "stat /b/config: permission denied" + guess, problem::denied},
            {opens + "stat /b/config: input/output error" + guess, problem::other},
@@ -93,7 +93,7 @@ TEST(problem, is_the_root_cause_rather_than_restics_guess) {
            {"pack 12: does not exist\nFatal: repository contains errors\n", problem::damaged},
            {"write /tmp/restic-temp-pack-1: no space left on device", problem::other},
            {"", problem::other}})
-    EXPECT_EQ(diagnose(said).cause, cause) << said;
+    EXPECT_EQ(diagnose(text).cause, cause) << text;
 }
 
 TEST(problem, unknown_output_is_quoted_without_secrets_or_escape_sequences) {
@@ -106,8 +106,8 @@ TEST(problem, unknown_output_is_quoted_without_secrets_or_escape_sequences) {
 
 TEST(problem, blames_a_backup_only_for_damaged_or_missing_data) {
   const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
-  const auto blames = [&](std::string_view said) {
-    return blames_backup(failure_of(diagnose(said), target, "s"));
+  const auto blames = [&](std::string_view text) {
+    return blames_backup(failure_of(diagnose(text), target, "s"));
   };
   EXPECT_TRUE(blames("Fatal: ciphertext verification failed"));
   EXPECT_TRUE(blames("cannot dump file: path \"/disk.qcow2\" not found in snapshot"));

@@ -153,7 +153,7 @@ TEST(config, every_flag_is_parsed) {
   EXPECT_TRUE(c->repl);
   EXPECT_EQ(c->log_level, "debug");
   EXPECT_EQ(to_string(c->dial.at(node_id{3})), "127.0.0.1:8");
-  EXPECT_EQ(c->copies_after_ms, 30'000u);
+  EXPECT_EQ(c->replicas_after_ms, 30'000u);
   EXPECT_EQ(c->tick_ms, 5u);
   EXPECT_EQ(c->heartbeat_ms, 20u);
   EXPECT_EQ(c->election_min_ms, 60u);
@@ -282,8 +282,8 @@ TEST(home, only_a_leading_tilde_is_expanded) {
   EXPECT_EQ(expand_home("~", "/root"), "/root");
   EXPECT_EQ(expand_home("~/a", "/root"), "/root/a");
   EXPECT_EQ(expand_home("~/a", "/"), "/a");
-  for (const std::string as_it_is : {"", "/a/~", "~me/a", "a~", "./~"})
-    EXPECT_EQ(expand_home(as_it_is, "/root"), as_it_is);
+  for (const std::string unchanged : {"", "/a/~", "~me/a", "a~", "./~"})
+    EXPECT_EQ(expand_home(unchanged, "/root"), unchanged);
 }
 
 TEST(home, falls_back_to_the_users_home_when_the_variable_is_unset) {
@@ -531,7 +531,7 @@ TEST(config, an_alias_works_as_a_flag_a_variable_and_a_key) {
         parse(with_required({"--copies-after", "3m"})), parse(with_required({}), in_variable),
         parse(with_required({"--config", "f"}), in_file)}) {
     ASSERT_TRUE(c) << c.error().message;
-    EXPECT_EQ(c->copies_after_ms, 180'000U);
+    EXPECT_EQ(c->replicas_after_ms, 180'000U);
   }
   EXPECT_THAT(parse_node_config(with_required({}), in_variable)->warnings, testing::IsEmpty());
   EXPECT_THAT(node_usage(), testing::HasSubstr("--copies-after"));

@@ -30,15 +30,15 @@ struct sample {
   static inline std::atomic<int> alive{0};
 };
 
-TEST(atomic_value, is_null_before_the_first_store) {
-  const replaced<sample> none;
+TEST(atomic_values, is_null_before_the_first_store) {
+  const atomic_value<sample> none;
   EXPECT_EQ(none.load(), nullptr);
   EXPECT_EQ(none.load(), nullptr);
 }
 
-TEST(atomic_value, returns_the_last_stored_value_and_frees_older_ones) {
+TEST(atomic_values, returns_the_last_stored_value_and_frees_older_ones) {
   {
-    replaced<sample> members;
+    atomic_value<sample> members;
     members.store(std::make_shared<sample>(1));
     EXPECT_EQ(members.load()->words[0], 1U);
     const auto taken = members.load();
@@ -53,14 +53,14 @@ TEST(atomic_value, returns_the_last_stored_value_and_frees_older_ones) {
   EXPECT_EQ(sample::alive, 0);
 }
 
-TEST(atomic_value, concurrent_reads_are_consistent_and_monotonic_and_nothing_leaks) {
+TEST(atomic_values, concurrent_reads_are_consistent_and_monotonic_and_nothing_leaks) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
   constexpr std::uint64_t stores = 20'000;
 #else
   constexpr std::uint64_t stores = 300'000;
 #endif
   {
-    replaced<sample> members;
+    atomic_value<sample> members;
     members.store(std::make_shared<sample>(1));
     std::atomic<bool> done{false};
     std::vector<std::thread> readers;

@@ -12,13 +12,13 @@ namespace blixard {
 namespace {
 
 TEST(descriptors, clients_get_half_of_the_descriptors_that_the_node_does_not_reserve) {
-  EXPECT_EQ(clients_for(0), 16u);
-  EXPECT_EQ(clients_for(descriptors_of_the_node), 16u);
-  EXPECT_EQ(clients_for(1'024), (1'024u - 128 - 64) / 2)
+  EXPECT_EQ(max_clients_for(0), 16u);
+  EXPECT_EQ(max_clients_for(reserved_descriptors), 16u);
+  EXPECT_EQ(max_clients_for(1'024), (1'024u - 128 - 64) / 2)
       << "some are reserved for DNS queries from VMs";
-  EXPECT_EQ(clients_for(descriptors_for_all_clients() - 2), limits::connections_max - 1);
-  EXPECT_EQ(clients_for(descriptors_for_all_clients()), limits::connections_max);
-  EXPECT_EQ(clients_for(descriptors_max), limits::connections_max);
+  EXPECT_EQ(max_clients_for(descriptors_for_all_clients() - 2), limits::connections_max - 1);
+  EXPECT_EQ(max_clients_for(descriptors_for_all_clients()), limits::connections_max);
+  EXPECT_EQ(max_clients_for(descriptors_max), limits::connections_max);
 }
 
 // Must run in a child process, because a lowered hard limit cannot be raised again.

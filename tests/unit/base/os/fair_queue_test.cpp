@@ -11,16 +11,16 @@ namespace {
 TEST(fair_queue, limits_each_owner_and_serves_owners_in_turn) {
   fair_queue<char> queue(3, 5);
   for (const char item : {'1', '2', '3'}) queue.push("ann", item);
-  EXPECT_FALSE(queue.has_room("ann"));
+  EXPECT_FALSE(queue.has_capacity("ann"));
   for (const char item : {'x', 'y'}) {
-    ASSERT_TRUE(queue.has_room("bob"));
+    ASSERT_TRUE(queue.has_capacity("bob"));
     queue.push("bob", item);
   }
-  EXPECT_FALSE(queue.has_room("eve"));
+  EXPECT_FALSE(queue.has_capacity("eve"));
   std::string order;
   while (!queue.empty()) order += queue.pop();
   EXPECT_EQ(order, "1x2y3");
-  EXPECT_TRUE(queue.has_room("ann"));
+  EXPECT_TRUE(queue.has_capacity("ann"));
 }
 
 }  // namespace

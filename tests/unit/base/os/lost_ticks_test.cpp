@@ -10,7 +10,7 @@ namespace {
 
 struct sequence {
   const char* what;
-  std::vector<std::uint64_t> come;  // milliseconds; a tick is due every 10 ms
+  std::vector<std::uint64_t> arrivals;  // milliseconds; a tick is due every 10 ms
   std::vector<std::uint64_t> lost;
 };
 
@@ -25,7 +25,7 @@ TEST(lost_ticks, counts_the_ticks_that_a_late_timer_skipped) {
   for (const auto& t : table) {
     lost_ticks ticks(10);
     std::vector<std::uint64_t> lost;
-    for (const auto at : t.come) lost.push_back(ticks.before(at));
+    for (const auto at : t.arrivals) lost.push_back(ticks.before(at));
     EXPECT_EQ(lost, t.lost) << t.what;
   }
 }

@@ -30,8 +30,8 @@ TEST(program, returns_the_output_and_exit_code) {
 }
 
 TEST(program, receives_its_input_on_stdin) {
-  const std::string much(1'000'000, 'x');
-  EXPECT_EQ(run_program({"/usr/bin/env", "cat"}, {.input = much}).output, much);
+  const std::string large_input(1'000'000, 'x');
+  EXPECT_EQ(run_program({"/usr/bin/env", "cat"}, {.input = large_input}).output, large_input);
   EXPECT_EQ(shell("cat").output, "") << "without input, stdin is at end of file";
 }
 
@@ -89,7 +89,7 @@ TEST(program, gets_sigterm_on_cancellation_and_can_clean_up) {
   const auto ready = dir / "ready";
   const auto r =
       shell("trap 'echo told; exit 4' TERM; : >" + ready + "; while :; do sleep 0.05; done",
-            {.limit = 0ms, .goes_on = [&] { return !std::filesystem::exists(ready); }});
+            {.limit = 0ms, .should_continue = [&] { return !std::filesystem::exists(ready); }});
   EXPECT_EQ(r.output, "told\n");
   EXPECT_EQ(r.exit_code, 4);
 }

@@ -35,27 +35,27 @@ constexpr std::uint64_t writes = 5'000'000;
 #endif
 
 /// Returns a value with every field derived from `n`, so that torn reads can be detected.
-published_raft raft_of(std::uint64_t n) {
-  published_raft out;
+raft_status raft_of(std::uint64_t n) {
+  raft_status out;
   out.term = term{n};
   out.leader = node_id{n};
   out.commit = log_index{n};
   out.last = log_index{n};
-  out.role = static_cast<published_role>(n % 4);
+  out.role = static_cast<status_role>(n % 4);
   out.cluster_size = n;
   out.leader_contact_ns = n;
   return out;
 }
-published_state state_of(std::uint64_t n) {
-  published_state out;
+state_status state_of(std::uint64_t n) {
+  state_status out;
   out.applied = log_index{n};
   out.keys = n;
   out.vms.fill(static_cast<std::uint32_t>(n));
   out.initialized = n > 0 ? 1 : 0;
   return out;
 }
-bool is_whole(const published_raft& v) { return v == raft_of(v.commit.value()); }
-bool is_whole(const published_state& v) { return v == state_of(v.applied.value()); }
+bool is_consistent(const raft_status& v) { return v == raft_of(v.commit.value()); }
+bool is_consistent(const state_status& v) { return v == state_of(v.applied.value()); }
 
 /// Runs `child` in a new process, which exits with its return value. Returns the PID. Call this
 /// only while the test process is single-threaded.
@@ -83,17 +83,17 @@ struct published_file : ::testing::Test {
   ~published_file() override { std::filesystem::remove_all(directory); }
 };
 
-TEST(published, starts_with_default_values) {
-  const published page;
-  EXPECT_EQ(page.raft(), published_raft{});
-  EXPECT_EQ(page.state(), published_state{});
+TEST(status_page, starts_with_default_values) {
+  const status_page page;
+  EXPECT_EQ(page.raft(), raft_status{});
+  EXPECT_EQ(page.state(), state_status{});
   EXPECT_FALSE(page.is_leader());
   EXPECT_FALSE(page.initialized());
   EXPECT_EQ(page.leader(), node_id{0});
 }
 
-TEST(published, groups_are_read_as_written) {
-  published page;
+TEST(status_page, groups_are_read_as_written) {
+  status_page page;
   page.set_raft(raft_of(7));
   page.set_state(state_of(6));
   const auto all = page.read();
@@ -101,8 +101,8 @@ TEST(published, groups_are_read_as_written) {
   EXPECT_EQ(all.state, state_of(6));
 }
 
-TEST(published, counts_the_groups_it_wrote) {
-  published page;
+TEST(status_page, counts_the_groups_it_wrote) {
+  status_page page;
   EXPECT_EQ(page.writes(), 0U);
   page.set_raft(raft_of(7));
   page.set_state(state_of(6));
@@ -111,10 +111,10 @@ TEST(published, counts_the_groups_it_wrote) {
   EXPECT_EQ(page.rereads(), 0U) << "no read overlapped a write";
 }
 
-TEST(published, flags_follow_the_groups) {
-  published page;
-  published_raft raft;
-  raft.role = published_role::leader;
+TEST(status_page, flags_follow_the_groups) {
+  status_page page;
+  raft_status raft;
+  raft.role = status_role::leader;
   raft.leader = node_id{3};
   raft.term = term{9};
   raft.cluster_size = 5;
@@ -126,13 +126,13 @@ TEST(published, flags_follow_the_groups) {
   EXPECT_FALSE(page.initialized());
   page.set_state(state_of(1));
   EXPECT_TRUE(page.initialized());
-  raft.role = published_role::follower;
+  raft.role = status_role::follower;
   page.set_raft(raft);
   EXPECT_FALSE(page.is_leader());
 }
 
-TEST(published, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
-  published page;
+TEST(status_page, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
+  status_page page;
   std::atomic<bool> done{false};
   std::atomic<std::uint64_t> committed{0};
   std::thread raft([&] {
@@ -153,8 +153,8 @@ TEST(published, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
       std::uint64_t last_applied = 0;
       while (!done) {
         const auto all = page.read();
-        ASSERT_TRUE(is_whole(all.raft));
-        ASSERT_TRUE(is_whole(all.state));
+        ASSERT_TRUE(is_consistent(all.raft));
+        ASSERT_TRUE(is_consistent(all.state));
         ASSERT_LE(all.state.applied, all.raft.commit);
         ASSERT_GE(all.raft.commit.value(), last_commit) << "read an older value";
         ASSERT_GE(all.state.applied.value(), last_applied) << "read an older value";
@@ -169,9 +169,9 @@ TEST(published, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
   EXPECT_EQ(page.raft(), raft_of(writes));
 }
 
-TEST(published, a_group_is_consistent_again_after_a_writer_died_during_a_write) {
+TEST(status_page, a_group_is_consistent_again_after_a_writer_died_during_a_write) {
   // Simulate a writer killed during a write: an odd sequence number and half-written data.
-  detail::published_page page;
+  detail::status_page_layout page;
   auto* words = reinterpret_cast<std::atomic<std::uint64_t>*>(&page.raft);
   words[0] = 41;
   words[3] = 999;
@@ -183,15 +183,15 @@ TEST(published, a_group_is_consistent_again_after_a_writer_died_during_a_write) 
 }
 
 TEST_F(published_file, another_process_reads_while_the_writers_only_thread_is_blocked) {
-  const auto page = published::create(path, node_id{3}, cluster_id{77});
+  const auto page = status_page::create(path, node_id{3}, cluster_id{77});
   ASSERT_TRUE(page) << page.error().message;
-  published_raft raft = raft_of(12);
-  raft.role = published_role::leader;
+  raft_status raft = raft_of(12);
+  raft.role = status_role::leader;
   (*page)->set_raft(raft);
   (*page)->set_state(state_of(11));
   const auto writer = static_cast<std::uint32_t>(::getpid());
   const pid_t monitor = fork_running([&] {
-    const auto reader = published_reader::open(path);
+    const auto reader = status_page_reader::open(path);
     if (!reader) return 1;
     const auto all = reader->read();
     if (!all || all->raft != raft || all->state != state_of(11)) return 2;
@@ -204,18 +204,18 @@ TEST_F(published_file, another_process_reads_while_the_writers_only_thread_is_bl
 }
 
 TEST_F(published_file, another_process_never_sees_a_torn_group) {
-  const auto page = published::create(path, node_id{1}, cluster_id{1});
+  const auto page = status_page::create(path, node_id{1}, cluster_id{1});
   ASSERT_TRUE(page);
   (*page)->set_raft(raft_of(1));
   (*page)->set_state(state_of(1));
   const pid_t monitor = fork_running([&] {
-    const auto reader = published_reader::open(path);
+    const auto reader = status_page_reader::open(path);
     if (!reader) return 1;
     std::uint64_t last = 0;
     while (last < writes) {
       const auto all = reader->read();
       if (!all) continue;  // the writer was preempted in the middle of a write
-      if (!is_whole(all->raft) || !is_whole(all->state)) return 2;
+      if (!is_consistent(all->raft) || !is_consistent(all->state)) return 2;
       if (all->raft.commit.value() < last) return 3;
       last = all->raft.commit.value();
     }
@@ -236,17 +236,17 @@ TEST_F(published_file, another_process_never_sees_a_torn_group) {
 }
 
 TEST_F(published_file, a_reader_stays_mapped_across_a_node_restart) {
-  auto page = published::create(path, node_id{1}, cluster_id{1});
+  auto page = status_page::create(path, node_id{1}, cluster_id{1});
   ASSERT_TRUE(page);
   (*page)->set_raft(raft_of(50));
   EXPECT_EQ((*page)->writes(), 3U) << "both groups are cleared at the start";
-  const auto reader = published_reader::open(path);
+  const auto reader = status_page_reader::open(path);
   ASSERT_TRUE(reader);
   page->reset();
   EXPECT_EQ(reader->read()->raft, raft_of(50)) << "the stopped node's last value stays readable";
-  auto again = published::create(path, node_id{1}, cluster_id{1});
+  auto again = status_page::create(path, node_id{1}, cluster_id{1});
   ASSERT_TRUE(again);
-  EXPECT_EQ(reader->read()->raft, published_raft{}) << "a restart clears the page";
+  EXPECT_EQ(reader->read()->raft, raft_status{}) << "a restart clears the page";
   EXPECT_FALSE(reader->is_leader());
   (*again)->set_raft(raft_of(51));
   EXPECT_EQ((*again)->writes(), 3U) << "only writes since the restart count";
@@ -255,13 +255,13 @@ TEST_F(published_file, a_reader_stays_mapped_across_a_node_restart) {
 
 TEST_F(published_file, a_reader_detects_that_the_writer_has_exited) {
   const pid_t node = fork_running([&] {
-    const auto page = published::create(path, node_id{1}, cluster_id{1});
+    const auto page = status_page::create(path, node_id{1}, cluster_id{1});
     if (!page) return 1;
     (*page)->set_raft(raft_of(4));
     return 0;
   });
   ASSERT_EQ(exit_code_of(node), 0);
-  const auto reader = published_reader::open(path);
+  const auto reader = status_page_reader::open(path);
   ASSERT_TRUE(reader);
   EXPECT_EQ(reader->pid(), static_cast<std::uint32_t>(node));
   EXPECT_FALSE(reader->is_writer_alive());
@@ -269,25 +269,25 @@ TEST_F(published_file, a_reader_detects_that_the_writer_has_exited) {
 }
 
 TEST_F(published_file, an_invalid_file_is_rejected) {
-  EXPECT_EQ(published_reader::open(path).error().code, errc::not_found);
+  EXPECT_EQ(status_page_reader::open(path).error().code, errc::not_found);
   { const std::ofstream empty(path); }
-  EXPECT_EQ(published_reader::open(path).error().code, errc::invalid_argument);
+  EXPECT_EQ(status_page_reader::open(path).error().code, errc::invalid_argument);
   { std::ofstream(path) << std::string(4096, 'x'); }
-  EXPECT_EQ(published_reader::open(path).error().code, errc::invalid_argument);
-  EXPECT_EQ(published_reader::open(directory).error().code, errc::invalid_argument);
+  EXPECT_EQ(status_page_reader::open(path).error().code, errc::invalid_argument);
+  EXPECT_EQ(status_page_reader::open(directory).error().code, errc::invalid_argument);
   // If the file does not hold a valid page, create() reinitialises it.
-  ASSERT_TRUE(published::create(path, node_id{1}, cluster_id{1}));
-  EXPECT_TRUE(published_reader::open(path));
+  ASSERT_TRUE(status_page::create(path, node_id{1}, cluster_id{1}));
+  EXPECT_TRUE(status_page_reader::open(path));
   {
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
     file.seekp(8);
     file.put(99);  // the version
   }
-  EXPECT_EQ(published_reader::open(path).error().code, errc::unsupported);
+  EXPECT_EQ(status_page_reader::open(path).error().code, errc::unsupported);
 }
 
 TEST_F(published_file, the_error_for_a_missing_directory_includes_the_path) {
-  const auto page = published::create(directory + "/no/status", node_id{1}, cluster_id{1});
+  const auto page = status_page::create(directory + "/no/status", node_id{1}, cluster_id{1});
   ASSERT_FALSE(page);
   EXPECT_NE(page.error().message.find(directory + "/no/status"), std::string::npos);
 }

@@ -13,64 +13,65 @@ namespace {
 
 using namespace std::chrono_literals;
 
-void say(const char* why) { std::fprintf(stderr, "%s\n", why); }
+void print_reason(const char* why) { std::fprintf(stderr, "%s\n", why); }
 
 /// Never returns; something else must terminate the process.
 [[noreturn]] void hang() {
   while (true) ::pause();
 }
 
-[[noreturn]] void starts_and_gets(int signal) {
-  const stop_signals s(1h, say);
+[[noreturn]] void signal_during_start(int signal) {
+  const stop_signals s(1h, print_reason);
   ::kill(::getpid(), signal);
   hang();
 }
 
 TEST(stop_signals, a_node_that_is_not_ready_exits_immediately) {
   for (const int signal : {SIGTERM, SIGINT})
-    EXPECT_EXIT(starts_and_gets(signal), testing::ExitedWithCode(0), "stopped before it was ready");
+    EXPECT_EXIT(signal_during_start(signal), testing::ExitedWithCode(0),
+                "stopped before it was ready");
 }
 
-[[noreturn]] void serves_and_is_told() {
-  stop_signals s(1h, say);
+[[noreturn]] void signal_while_serving() {
+  stop_signals s(1h, print_reason);
   s.serving();
   pollfd fd{s.fd(), POLLIN, 0};
-  const bool early = s.told() || ::poll(&fd, 1, 0) != 0;
+  const bool early = s.stop_requested() || ::poll(&fd, 1, 0) != 0;
   ::kill(::getpid(), SIGINT);
   s.wait();
-  ::_exit(!early && s.told() && ::poll(&fd, 1, -1) == 1 ? 42 : 1);
+  ::_exit(!early && s.stop_requested() && ::poll(&fd, 1, -1) == 1 ? 42 : 1);
 }
 
 TEST(stop_signals, a_serving_node_is_notified_and_stops_itself) {
-  EXPECT_EXIT(serves_and_is_told(), testing::ExitedWithCode(42), "");
+  EXPECT_EXIT(signal_while_serving(), testing::ExitedWithCode(42), "");
 }
 
-[[noreturn]] void is_told_twice() {
-  stop_signals s(1h, say);
+[[noreturn]] void request_stop_twice() {
+  stop_signals s(1h, print_reason);
   s.serving();
-  s.tell();
+  s.request_stop();
   s.wait();
   ::kill(::getpid(), SIGTERM);
   hang();
 }
 
 TEST(stop_signals, a_second_signal_forces_an_immediate_exit) {
-  EXPECT_EXIT(is_told_twice(), testing::ExitedWithCode(0), "asked again");
+  EXPECT_EXIT(request_stop_twice(), testing::ExitedWithCode(0), "asked again");
 }
 
-[[noreturn]] void stops_for_ever() {
-  stop_signals s(1ms, say);
+[[noreturn]] void hang_while_stopping() {
+  stop_signals s(1ms, print_reason);
   s.serving();
-  s.tell();
+  s.request_stop();
   hang();
 }
 
 TEST(stop_signals, a_hanging_stop_exits_at_the_deadline) {
-  EXPECT_EXIT(stops_for_ever(), testing::ExitedWithCode(0), "takes too long");
+  EXPECT_EXIT(hang_while_stopping(), testing::ExitedWithCode(0), "takes too long");
 }
 
-[[noreturn]] void is_allowed_more_time() {
-  stop_signals s(100ms, say);
+[[noreturn]] void extend_deadline() {
+  stop_signals s(100ms, print_reason);
   s.serving();
   ::kill(::getpid(), SIGTERM);
   s.wait();
@@ -80,55 +81,55 @@ TEST(stop_signals, a_hanging_stop_exits_at_the_deadline) {
 }
 
 TEST(stop_signals, the_deadline_can_be_extended) {
-  EXPECT_EXIT(is_allowed_more_time(), testing::ExitedWithCode(42), "");
+  EXPECT_EXIT(extend_deadline(), testing::ExitedWithCode(42), "");
 }
 
 /// Simulates a closed terminal (SIGHUP) for a node with or without a shell on that terminal.
-[[noreturn]] void is_hung_up(bool on_terminal, bool under_nohup, bool heard) {
+[[noreturn]] void hang_up(bool on_terminal, bool under_nohup, bool expects_stop) {
   if (under_nohup) ::signal(SIGHUP, SIG_IGN);
-  stop_signals s(1h, say, on_terminal);
+  stop_signals s(1h, print_reason, on_terminal);
   s.serving();
   ::kill(::getpid(), SIGHUP);
-  if (!heard) ::kill(::getpid(), SIGTERM);
+  if (!expects_stop) ::kill(::getpid(), SIGTERM);
   s.wait();
   ::_exit(s.signal());
 }
 
 TEST(stop_signals, sighup_stops_only_a_node_with_a_shell_on_the_terminal) {
-  EXPECT_EXIT(is_hung_up(true, false, true), testing::ExitedWithCode(SIGHUP), "");
-  EXPECT_EXIT(is_hung_up(false, false, false), testing::ExitedWithCode(SIGTERM), "");
-  EXPECT_EXIT(is_hung_up(true, true, false), testing::ExitedWithCode(SIGTERM), "");
+  EXPECT_EXIT(hang_up(true, false, true), testing::ExitedWithCode(SIGHUP), "");
+  EXPECT_EXIT(hang_up(false, false, false), testing::ExitedWithCode(SIGTERM), "");
+  EXPECT_EXIT(hang_up(true, true, false), testing::ExitedWithCode(SIGTERM), "");
 }
 
 /// Both the kernel and sshd send SIGHUP for the closed terminal, and then the shell exits.
-[[noreturn]] void is_hung_up_twice() {
-  stop_signals s(1h, say, true);
+[[noreturn]] void hang_up_twice() {
+  stop_signals s(1h, print_reason, true);
   s.serving();
   ::kill(::getpid(), SIGHUP);
   s.wait();
   ::kill(::getpid(), SIGHUP);
-  s.tell();
+  s.request_stop();
   ::poll(nullptr, 0, 300);  // a longer wait would not prove more
   ::_exit(42);
 }
 
 TEST(stop_signals, repeated_sighup_does_not_count_as_a_second_signal) {
-  EXPECT_EXIT(is_hung_up_twice(), testing::ExitedWithCode(42), "");
+  EXPECT_EXIT(hang_up_twice(), testing::ExitedWithCode(42), "");
 }
 
-[[noreturn]] void ends_in_order() {
-  { const stop_signals never_told(1h, say); }
+[[noreturn]] void destroy_normally() {
+  { const stop_signals never_signalled(1h, print_reason); }
   {
-    stop_signals s(1h, say);
+    stop_signals s(1h, print_reason);
     s.serving();
-    s.tell();
+    s.request_stop();
     s.wait();
   }
   ::_exit(42);
 }
 
 TEST(stop_signals, can_be_destroyed_with_or_without_a_stop_request) {
-  EXPECT_EXIT(ends_in_order(), testing::ExitedWithCode(42), "");
+  EXPECT_EXIT(destroy_normally(), testing::ExitedWithCode(42), "");
 }
 
 }  // namespace

@@ -19,7 +19,8 @@ TEST(system_error, includes_the_operation_and_the_reason) {
 
 TEST(system_error, maps_errno_values_that_callers_handle) {
   for (const int full : {ENOSPC, EDQUOT}) EXPECT_EQ(errc_of_system(full), errc::disk_full);
-  for (const int mine : {EACCES, EPERM}) EXPECT_EQ(errc_of_system(mine), errc::permission_denied);
+  for (const int denied : {EACCES, EPERM})
+    EXPECT_EQ(errc_of_system(denied), errc::permission_denied);
   for (const int other : {EIO, EMFILE, EISDIR}) EXPECT_EQ(errc_of_system(other), errc::internal);
 }
 

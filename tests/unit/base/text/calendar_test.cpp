@@ -40,14 +40,14 @@ TEST(calendar, each_date_of_a_year_occurs_once_from_any_starting_instant) {
     for (const std::uint32_t minute : {0U, 30U, 135U, 1439U}) {
       const schedule when{minute, 0, zone};
       ASSERT_TRUE(is_known_zone(zone));
-      auto one = last_until(when, new_year_2027 + 48 * hour_ms);
+      auto one = last_at_or_before(when, new_year_2027 + 48 * hour_ms);
       const auto first = one.date;
       for (int day = 0; day < 365; ++day) {
         const auto next = next_after(when, one.at_ms);
         ASSERT_GT(next.date, one.date) << zone << " " << minute;
         ASSERT_EQ(next_after(when, next.at_ms - 1), next);
-        ASSERT_EQ(last_until(when, next.at_ms - 1), one);
-        ASSERT_EQ(last_until(when, next.at_ms + hour_ms), next);
+        ASSERT_EQ(last_at_or_before(when, next.at_ms - 1), one);
+        ASSERT_EQ(last_at_or_before(when, next.at_ms + hour_ms), next);
         one = next;
       }
       EXPECT_EQ(one.date, first + 10000) << zone << " " << minute;
@@ -60,7 +60,7 @@ TEST(calendar, weekdays_are_evaluated_in_the_time_zone) {
   EXPECT_EQ(monday.date, 20270104U);
   EXPECT_EQ(format_utc(monday.at_ms), "2027-01-03 19:00:00Z");
   EXPECT_EQ(local_text("Pacific/Auckland", monday.at_ms), "Mon 2027-01-04 08:00");
-  EXPECT_EQ(last_until(working_days, monday.at_ms - 1).date, 20270101U);
+  EXPECT_EQ(last_at_or_before(working_days, monday.at_ms - 1).date, 20270101U);
   EXPECT_EQ(date_at("America/New_York", new_year_2027), 20261231U);
 }
 
@@ -74,9 +74,9 @@ TEST(calendar, an_unknown_zone_is_utc_and_an_extreme_clock_still_gives_a_date) {
 
 TEST(calendar, the_local_zone_comes_from_the_environment) {
   ::setenv("TZ", ":Asia/Tokyo", 1);
-  EXPECT_EQ(own_zone(), "Asia/Tokyo");
+  EXPECT_EQ(local_zone_name(), "Asia/Tokyo");
   ::unsetenv("TZ");
-  EXPECT_TRUE(is_known_zone(own_zone()));
+  EXPECT_TRUE(is_known_zone(local_zone_name()));
 }
 
 }  // namespace

@@ -7,12 +7,12 @@ namespace blixard {
 namespace {
 
 TEST(ipv6, an_address_is_derived_from_each_ipv4_address) {
-  const auto range = unique_range(0xc253d65d45);
+  const auto range = unique_local_range(0xc253d65d45);
   EXPECT_EQ(range, "fdc2:53d6:5d45::/48");
-  EXPECT_EQ(beside(range, 0x0a4d0005), "fdc2:53d6:5d45::a4d:5");
-  EXPECT_EQ(beside(range, *parse_subnet("10.77.0.0/16")), "fdc2:53d6:5d45::a4d:0/112");
-  EXPECT_EQ(beside("", 0x0a4d0005), "");
-  EXPECT_EQ(unique_range(0x12), "fd00:0:12::/48");
+  EXPECT_EQ(ipv6_for(range, 0x0a4d0005), "fdc2:53d6:5d45::a4d:5");
+  EXPECT_EQ(ipv6_for(range, *parse_subnet("10.77.0.0/16")), "fdc2:53d6:5d45::a4d:0/112");
+  EXPECT_EQ(ipv6_for("", 0x0a4d0005), "");
+  EXPECT_EQ(unique_local_range(0x12), "fd00:0:12::/48");
 }
 
 TEST(ipv6, is_formatted_as_the_kernel_does) {

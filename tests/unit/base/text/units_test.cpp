@@ -64,15 +64,15 @@ TEST(size, invalid_input_is_rejected_with_an_example) {
 }
 
 TEST(size, a_small_amount_without_a_unit_gets_a_suggestion) {
-  EXPECT_EQ(parse_amount("8192").error().message, "\"8192\" without a unit is bytes");
-  EXPECT_EQ(parse_amount("8192").error().hint, "did you mean 8192M?");
-  EXPECT_EQ(parse_amount("8").error().hint, "did you mean 8G?");
-  EXPECT_EQ(parse_amount("1048575").error().hint, "did you mean 1048575M?");
-  EXPECT_EQ(parse_amount("1048576"), 1U << 20);
-  EXPECT_EQ(parse_amount("0"), 0U);
-  EXPECT_EQ(parse_amount("512K"), 512U << 10);
-  EXPECT_EQ(parse_amount("8192B"), 8192U);
-  EXPECT_EQ(parse_amount("12X").error().message, parse_size("12X").error().message);
+  EXPECT_EQ(parse_memory_or_disk_size("8192").error().message, "\"8192\" without a unit is bytes");
+  EXPECT_EQ(parse_memory_or_disk_size("8192").error().hint, "did you mean 8192M?");
+  EXPECT_EQ(parse_memory_or_disk_size("8").error().hint, "did you mean 8G?");
+  EXPECT_EQ(parse_memory_or_disk_size("1048575").error().hint, "did you mean 1048575M?");
+  EXPECT_EQ(parse_memory_or_disk_size("1048576"), 1U << 20);
+  EXPECT_EQ(parse_memory_or_disk_size("0"), 0U);
+  EXPECT_EQ(parse_memory_or_disk_size("512K"), 512U << 10);
+  EXPECT_EQ(parse_memory_or_disk_size("8192B"), 8192U);
+  EXPECT_EQ(parse_memory_or_disk_size("12X").error().message, parse_size("12X").error().message);
 }
 
 TEST(size, is_formatted_compactly_and_round_trips_if_exact) {

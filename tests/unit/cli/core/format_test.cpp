@@ -293,7 +293,7 @@ TEST(text, text_shows_non_default_placement_and_json_shows_all_of_it) {
   EXPECT_EQ(vm["preemptible"], false);
 }
 
-pb::Vm vm_with_a_past() {
+pb::Vm vm_with_history() {
   auto vm = sample_vm();
   vm.set_phase_ms(1'795'485'423'609);
   vm.set_restarts(1);
@@ -310,7 +310,7 @@ pb::Vm vm_with_a_past() {
 
 TEST(text, a_vm_shows_its_history_and_retry_time) {
   auto a = good();
-  *a.mutable_vm() = vm_with_a_past();
+  *a.mutable_vm() = vm_with_history();
   const auto text = text_of(a, "vm show web");
   EXPECT_THAT(text, HasSubstr("phase        running since 2026-11-24 01:57:03Z\n"));
   EXPECT_THAT(text, HasSubstr("restarts     1 asked for; failed 2 times\n"));
@@ -322,7 +322,7 @@ TEST(text, a_vm_shows_its_history_and_retry_time) {
 
 TEST(json_shape, a_vms_history) {
   auto a = good();
-  *a.mutable_vm() = vm_with_a_past();
+  *a.mutable_vm() = vm_with_history();
   const auto vm = shown(a, "vm show web")["result"];
   EXPECT_EQ(vm["crashes"], 2);
   EXPECT_EQ(vm["phase_ms"], 1'795'485'423'609);

@@ -34,7 +34,7 @@ class literals {
     while (skip_to_literal()) {
       const auto line = std::count(code_.begin(), code_.begin() + at(), '\n') + 1;
       auto text = literal();
-      while (const auto between = goes_on()) text += *between + literal();
+      while (const auto between = should_continue()) text += *between + literal();
       out.push_back({std::move(text), line});
     }
     return out;
@@ -65,7 +65,7 @@ class literals {
   }
   /// If the text continues in another literal, moves at_ there and returns a placeholder for the
   /// code in between. Returns nullopt if the text ends here.
-  std::optional<std::string> goes_on() {
+  std::optional<std::string> should_continue() {
     const auto next = code_.find('"', at_);
     if (next == std::string_view::npos) return std::nullopt;
     std::string between;
@@ -87,7 +87,7 @@ bool is_resource(const std::string& word) {
 
 /// Returns the parse error of a quoted command. The result is empty if the command is valid or the
 /// text is not a command.
-std::string fault_of(const std::string& quoted) {
+std::string parse_error_of(const std::string& quoted) {
   const auto words = split_words(quoted);
   if (!words || words->size() < 2 || !is_resource((*words)[0])) return {};
   const auto parsed = parse_command(*words);
@@ -114,15 +114,15 @@ strings quoted_in(const std::string& text, char quote) {
 
 /// This hint is exempt. The state machine stores its answers for retried commands, and they must be
 /// identical on all nodes, so the first release's wording cannot change.
-constexpr std::string_view for_ever = "choose another name, or see `vm show`";
+constexpr std::string_view frozen_hint = "choose another name, or see `vm show`";
 
 /// Returns true for permission errors such as "`vm delete` requires the operator role". They name a
 /// command without suggesting it, so the command must exist but may lack its arguments.
-bool names_what_is_refused(const std::filesystem::path& file, const std::string& text) {
-  const strings judges{"required_permissions.cpp", "access.cpp", "policies.cpp", "restores.cpp",
-                       "tokens.cpp"};
+bool is_permission_error(const std::filesystem::path& file, const std::string& text) {
+  const strings permission_files{"required_permissions.cpp", "access.cpp", "policies.cpp",
+                                 "restores.cpp", "tokens.cpp"};
   return file.parent_path().filename() == "state" && text.starts_with('`') &&
-         std::ranges::find(judges, file.filename().string()) != judges.end();
+         std::ranges::find(permission_files, file.filename().string()) != permission_files.end();
 }
 
 TEST(hints, mention_only_valid_commands) {
@@ -135,11 +135,11 @@ TEST(hints, mention_only_valid_commands) {
       const std::string code{std::istreambuf_iterator<char>(in), {}};
       for (const auto& [text, line] : literals(code).all())
         for (const char quote : {'`', '\''})
-          for (const auto& command : quoted_in(text == for_ever ? "" : text, quote)) {
-            const auto fault = fault_of(command);
-            if (names_what_is_refused(file.path(), text) && fault.find(" needs ") != fault.npos)
+          for (const auto& command : quoted_in(text == frozen_hint ? "" : text, quote)) {
+            const auto problem = parse_error_of(command);
+            if (is_permission_error(file.path(), text) && problem.find(" needs ") != problem.npos)
               continue;
-            EXPECT_EQ(fault, "") << file.path() << ":" << line << ": " << text;
+            EXPECT_EQ(problem, "") << file.path() << ":" << line << ": " << text;
             seen += command.find(' ') != std::string::npos ? 1 : 0;
           }
     }
@@ -158,11 +158,11 @@ TEST(hints, an_invalid_command_is_detected) {
   EXPECT_EQ(texts[0].line, 3);
   EXPECT_EQ(quoted_in(texts[0].text, '`'), strings{"vm fly x"});
   EXPECT_EQ(quoted_in("the node's disk; 'vm list' isn't", '\''), strings{"vm list"});
-  EXPECT_EQ(fault_of("vm fly"), "unknown command vm fly");
-  EXPECT_EQ(fault_of("vm stop web --hard"), "unknown flag --hard of vm stop");
-  EXPECT_EQ(fault_of("node show"), "node show needs NODE");
-  EXPECT_EQ(fault_of("vm stop web --force"), "");
-  EXPECT_EQ(fault_of("anything else"), "");
+  EXPECT_EQ(parse_error_of("vm fly"), "unknown command vm fly");
+  EXPECT_EQ(parse_error_of("vm stop web --hard"), "unknown flag --hard of vm stop");
+  EXPECT_EQ(parse_error_of("node show"), "node show needs NODE");
+  EXPECT_EQ(parse_error_of("vm stop web --force"), "");
+  EXPECT_EQ(parse_error_of("anything else"), "");
 }
 
 // ---------------------------------------------------------------- documents
@@ -192,12 +192,12 @@ strings code_in(const std::string& page) {
 
 /// Like parse_error_of, but also accepts a leading program name. A document may omit arguments, as
 /// in `vm create`.
-std::string fault_in_document(std::string code) {
+std::string parse_error_in_document(std::string code) {
   for (const std::string program : {"blixard ", "ctl "})
     if (code.starts_with(program)) code.erase(0, program.size());
   if (code.starts_with("node --") || code.find("...") != std::string::npos) return {};
-  const auto fault = fault_of(code);
-  return fault.find(" needs ") == std::string::npos ? fault : "";
+  const auto problem = parse_error_of(code);
+  return problem.find(" needs ") == std::string::npos ? problem : "";
 }
 
 TEST(documents, mention_only_valid_commands) {
@@ -211,13 +211,13 @@ TEST(documents, mention_only_valid_commands) {
   int commands = 0;
   for (const auto& page : pages)
     for (const auto& code : code_in(text_of_file(page))) {
-      EXPECT_EQ(fault_in_document(code), "") << page << ": " << code;
+      EXPECT_EQ(parse_error_in_document(code), "") << page << ": " << code;
       commands +=
           code.find(' ') != std::string::npos && is_resource(code.substr(0, code.find(' ')));
     }
   EXPECT_GT(commands, 200);
-  EXPECT_EQ(fault_in_document("blixard ctl vm fly"), "unknown command vm fly");
-  EXPECT_EQ(fault_in_document("vm create"), "");
+  EXPECT_EQ(parse_error_in_document("blixard ctl vm fly"), "unknown command vm fly");
+  EXPECT_EQ(parse_error_in_document("vm create"), "");
 }
 
 /// Returns all string literals of the program, one per line.
@@ -236,7 +236,7 @@ std::string program_texts() {
 /// values.
 TEST(documents, troubleshooting_quotes_real_messages) {
   const auto page = text_of_file(BLIXARD_SOURCES "/apps/manual/how-to/troubleshooting.md");
-  const auto said = program_texts();
+  const auto messages = program_texts();
   const std::regex symptom{R"(\*\*`([^`]+)`\*\*)"};
   const std::regex filled_in{R"((node )?\bN\b( s\b| ms\b| MiB\b)?|\bNAME\b|\bFILE\b|\.\.\.)"};
   int seen = 0;
@@ -244,7 +244,7 @@ TEST(documents, troubleshooting_quotes_real_messages) {
     const auto words = (*it)[1].str();
     for (std::sregex_token_iterator part{words.begin(), words.end(), filled_in, -1}, last;
          part != last; ++part)
-      EXPECT_NE(said.find(part->str()), std::string::npos)
+      EXPECT_NE(messages.find(part->str()), std::string::npos)
           << "no message of the program contains \"" << *part << "\": " << words;
   }
   EXPECT_GT(seen, 40);

@@ -11,7 +11,7 @@ namespace {
 using test::command;
 using ::testing::HasSubstr;
 
-node_names some() {
+node_names sample_names() {
   node_names out;
   out.add(1, "node-1");
   out.add(2, "rack-7");
@@ -21,28 +21,28 @@ node_names some() {
 }
 
 TEST(node_names, an_unnamed_node_is_shown_by_its_id) {
-  EXPECT_EQ(some().of(1), "1");
-  EXPECT_EQ(some().of(2), "rack-7");
-  EXPECT_EQ(some().of(9), "9");
+  EXPECT_EQ(sample_names().of(1), "1");
+  EXPECT_EQ(sample_names().of(2), "rack-7");
+  EXPECT_EQ(sample_names().of(9), "9");
 }
 
 TEST(node_names, are_accepted_wherever_a_node_id_is) {
   for (const std::string line : {"node drain rack-7", "vm move web --to rack-7", "node show Rack-7",
                                  "vm list --node rack-7", "disk list --node=rack-7"}) {
     auto inv = command(line);
-    EXPECT_TRUE(names_a_node(inv)) << line;
-    ASSERT_TRUE(put_numbers(some(), inv)) << line;
-    EXPECT_FALSE(names_a_node(inv)) << line;
+    EXPECT_TRUE(has_node_names(inv)) << line;
+    ASSERT_TRUE(resolve_node_names(sample_names(), inv)) << line;
+    EXPECT_FALSE(has_node_names(inv)) << line;
     EXPECT_TRUE(inv.arg(0) == "2" || inv.value("--to") == "2" || inv.value("--node") == "2")
         << line;
   }
   auto usual = command("node show node-5");
-  ASSERT_TRUE(put_numbers(some(), usual));
+  ASSERT_TRUE(resolve_node_names(sample_names(), usual));
   EXPECT_EQ(usual.arg(0), "5");
-  EXPECT_FALSE(names_a_node(command("node show 2")));
-  EXPECT_FALSE(names_a_node(command("vm show rack-7"))) << "the argument is a VM name";
-  EXPECT_FALSE(names_a_node(command("vm set web --node any"))) << "'any' is not a node name";
-  EXPECT_TRUE(names_a_node(command("watch vm list --node rack-7")));
+  EXPECT_FALSE(has_node_names(command("node show 2")));
+  EXPECT_FALSE(has_node_names(command("vm show rack-7"))) << "the argument is a VM name";
+  EXPECT_FALSE(has_node_names(command("vm set web --node any"))) << "'any' is not a node name";
+  EXPECT_TRUE(has_node_names(command("watch vm list --node rack-7")));
 }
 
 TEST(node_names, a_name_that_looks_like_another_nodes_id_is_ignored) {
@@ -56,31 +56,31 @@ TEST(node_names, a_name_that_looks_like_another_nodes_id_is_ignored) {
 
 TEST(node_names, are_fetched_first_by_commands_that_print_while_running) {
   for (const char* line : {"watch vm list", "vm logs web --follow", "node drain 1"})
-    EXPECT_TRUE(tells_of_nodes_meanwhile(command(line))) << line;
-  EXPECT_FALSE(tells_of_nodes_meanwhile(command("kv get k")));
+    EXPECT_TRUE(prints_nodes_while_running(command(line))) << line;
+  EXPECT_FALSE(prints_nodes_while_running(command("kv get k")));
 }
 
 TEST(node_names, unknown_or_ambiguous_names_are_rejected) {
   auto none = command("node drain rack-8");
-  EXPECT_EQ(put_numbers(some(), none).error().code, errc::not_found);
+  EXPECT_EQ(resolve_node_names(sample_names(), none).error().code, errc::not_found);
   auto two = command("node drain twin");
-  const auto both = put_numbers(some(), two);
+  const auto both = resolve_node_names(sample_names(), two);
   ASSERT_FALSE(both);
   EXPECT_EQ(both.error().code, errc::conflict);
   EXPECT_THAT(both.error().message, HasSubstr("nodes 3 and 4"));
 }
 
 TEST(node_names, replace_ids_in_messages_from_nodes) {
-  EXPECT_EQ(some().in("node 2 is full, node 1 is not; see `node list`"),
+  EXPECT_EQ(sample_names().in("node 2 is full, node 1 is not; see `node list`"),
             "node rack-7 is full, node 1 is not; see `node list`");
-  EXPECT_EQ(some().in("on node 2"), "on node rack-7");
-  EXPECT_EQ(some().in(""), "");
+  EXPECT_EQ(sample_names().in("on node 2"), "on node rack-7");
+  EXPECT_EQ(sample_names().in(""), "");
   auto a = test::failed(errc::invalid_state);
   a.set_message("VM 'web' is pinned to node 2");
   const auto r = test::result_from(a);
-  EXPECT_TRUE(tells_of_nodes(r));
+  EXPECT_TRUE(mentions_nodes(r));
   auto inv = command("vm move web");
-  inv.nodes = std::make_shared<const node_names>(some());
+  inv.nodes = std::make_shared<const node_names>(sample_names());
   EXPECT_THAT(render_failure(r, &inv), HasSubstr("is pinned to node rack-7"));
 }
 
@@ -89,8 +89,8 @@ TEST(node_names, text_output_uses_names_and_json_keeps_ids) {
   *a.mutable_vm() = test::sample_vm();
   auto inv = command("vm show web");
   const auto r = test::result_from(a);
-  ASSERT_TRUE(tells_of_nodes(r));
-  inv.nodes = std::make_shared<const node_names>(some());
+  ASSERT_TRUE(mentions_nodes(r));
+  inv.nodes = std::make_shared<const node_names>(sample_names());
   EXPECT_THAT(render_text(r, inv), HasSubstr("rack-7"));
   EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["node"], 2);
 }

@@ -24,7 +24,7 @@ pb::VmAction action_of(const request& r) {
 }
 
 /// A fake node that fails for the VM "gone" and reports every other VM as stopped.
-pb::Answer obey(const request& r) {
+pb::Answer stop_vm(const request& r) {
   pb::Answer a;
   const auto action = action_of(r);
   if (action.name() == "gone") {
@@ -39,7 +39,7 @@ pb::Answer obey(const request& r) {
 }
 
 TEST_F(procedure_test, every_vm_is_tried_and_the_first_failure_is_the_overall_result) {
-  const auto r = run("vm stop a gone b a", obey);
+  const auto r = run("vm stop a gone b a", stop_vm);
   EXPECT_EQ(r.failure.code, errc::not_found);
   ASSERT_EQ(r.each->size(), 3u) << "a name that is given twice is one VM";
   EXPECT_EQ(render_text(r, inv), "a: stopped\nb: stopped\n");
@@ -53,7 +53,7 @@ TEST_F(procedure_test, every_vm_is_tried_and_the_first_failure_is_the_overall_re
 }
 
 TEST_F(procedure_test, a_single_name_gives_a_single_result) {
-  const auto r = run("vm stop a", obey);
+  const auto r = run("vm stop a", stop_vm);
   EXPECT_FALSE(r.each);
   EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["name"], "a");
 }
@@ -61,7 +61,7 @@ TEST_F(procedure_test, a_single_name_gives_a_single_result) {
 TEST_F(procedure_test, at_most_32_commands_are_in_flight) {
   std::string line = "vm stop";
   for (int i = 0; i < 100; ++i) line += " v" + std::to_string(i);
-  EXPECT_EQ(run(line, obey).each->size(), 100u);
+  EXPECT_EQ(run(line, stop_vm).each->size(), 100u);
   EXPECT_EQ(most_open, 32u);
 }
 
@@ -77,7 +77,7 @@ TEST_F(procedure_test, a_label_selects_matching_vms_even_if_the_leader_ignores_t
       return a;
     }
     stopped.push_back(action_of(q).name());
-    return obey(q);
+    return stop_vm(q);
   });
   EXPECT_TRUE(r.ok());
   EXPECT_EQ(stopped, (std::vector<std::string>{"a", "b"}));
@@ -86,7 +86,7 @@ TEST_F(procedure_test, a_label_selects_matching_vms_even_if_the_leader_ignores_t
 
 TEST_F(procedure_test, a_label_selects_vms_beyond_the_first_page) {
   const auto r = run("vm start --label tier", [&](const request& q) {
-    if (q.kind != frame_kind::query) return obey(q);
+    if (q.kind != frame_kind::query) return stop_vm(q);
     pb::Answer a;
     const bool first = query_of(q).vm_list().after().empty();
     add_vm(a, first ? "a" : "b");
@@ -109,13 +109,13 @@ TEST_F(procedure_test, no_vm_is_changed_if_the_list_is_incomplete) {
 }
 
 TEST_F(procedure_test, deleting_several_vms_needs_confirmation) {
-  EXPECT_EQ(run("vm delete a b", obey, false).failure.code, errc::cancelled);
+  EXPECT_EQ(run("vm delete a b", stop_vm, false).failure.code, errc::cancelled);
   EXPECT_THAT(questions.at(0), HasSubstr("Delete a, b, with their disks?"));
-  EXPECT_TRUE(run("vm delete a b", obey, true).ok());
+  EXPECT_TRUE(run("vm delete a b", stop_vm, true).ok());
   questions.clear();
-  EXPECT_TRUE(run("vm delete a b --yes", obey, false).ok());
-  EXPECT_TRUE(run("vm delete a", obey, false).ok()) << "a single named VM needs no confirmation";
-  EXPECT_TRUE(run("vm delete a b", obey, false, caller::program).ok());
+  EXPECT_TRUE(run("vm delete a b --yes", stop_vm, false).ok());
+  EXPECT_TRUE(run("vm delete a", stop_vm, false).ok()) << "a single named VM needs no confirmation";
+  EXPECT_TRUE(run("vm delete a b", stop_vm, false, caller::program).ok());
   EXPECT_TRUE(questions.empty());
 }
 
@@ -155,7 +155,7 @@ TEST_F(procedure_test, deleting_a_vm_with_a_disk_needs_confirmation) {
 
 TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
   std::uint32_t level = 2;
-  bool has_own = true;
+  bool has_main_disk = true;
   const auto node = [&](const request& q) {
     pb::Answer a;
     if (q.kind == frame_kind::local) {
@@ -165,13 +165,13 @@ TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
     pb::Answer list;
     add_vm(list, "db");
     *a.mutable_vm() = list.vms().vms(0);
-    if (has_own) a.mutable_vm()->add_disks()->set_bytes(1);
+    if (has_main_disk) a.mutable_vm()->add_disks()->set_bytes(1);
     a.mutable_vm()->add_disks()->set_name("payroll");
     return a;
   };
   EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::cancelled);
   EXPECT_THAT(questions.at(0), HasSubstr("Delete db, with its disk? Kept: disk payroll"));
-  has_own = false;
+  has_main_disk = false;
   EXPECT_TRUE(run("vm delete db", node, false).ok()) << "nothing is lost";
   EXPECT_EQ(questions.size(), 1U);
   level = 1;  // a member runs the previous release, which deletes attached disks too
@@ -180,10 +180,10 @@ TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
 }
 
 TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {
-  thinks_ms = 3'600'000;
+  prompt_delay_ms = 3'600'000;
   std::string line = "vm delete";
   for (int i = 0; i < 100; ++i) line += " v" + std::to_string(i);
-  EXPECT_TRUE(run(line, obey).ok());
+  EXPECT_TRUE(run(line, stop_vm).ok());
   std::uint32_t left_ms = 0;
   const auto node = [&](const request& q) {
     pb::Answer a;
@@ -196,29 +196,29 @@ TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {
 }
 
 TEST_F(procedure_test, names_and_labels_are_mutually_exclusive) {
-  const auto nobody = [](const request&) -> pb::Answer {
+  const auto unused_node = [](const request&) -> pb::Answer {
     throw std::logic_error("unexpected request");
   };
-  EXPECT_EQ(run("vm stop a --label x", nobody).failure.code, errc::invalid_argument);
+  EXPECT_EQ(run("vm stop a --label x", unused_node).failure.code, errc::invalid_argument);
 }
 
 TEST_F(procedure_test, pause_waits_for_the_vm_unless_the_caller_is_a_program) {
-  int looks = 0;
+  int polls = 0;
   const auto node = [&](const request& q) {
     pb::Answer a;
     a.set_index(q.kind == frame_kind::command ? 7 : 9);
     a.mutable_vm()->mutable_spec()->set_name("web");
-    a.mutable_vm()->set_phase(q.kind == frame_kind::query && ++looks == 3 ? pb::PHASE_PAUSED
+    a.mutable_vm()->set_phase(q.kind == frame_kind::query && ++polls == 3 ? pb::PHASE_PAUSED
                                                                           : pb::PHASE_RUNNING);
     return a;
   };
   const auto r = run("vm pause web", node);
   EXPECT_EQ(phase_of(r), "paused");
   EXPECT_EQ(r.index, log_index{7}) << "the index is the command's, not the poll's";
-  EXPECT_EQ(looks, 3);
-  looks = 0;
+  EXPECT_EQ(polls, 3);
+  polls = 0;
   EXPECT_EQ(phase_of(run("vm pause web", node, true, caller::program)), "running");
-  EXPECT_EQ(looks, 0);
+  EXPECT_EQ(polls, 0);
 }
 
 TEST_F(procedure_test, pause_times_out_if_the_vm_keeps_running) {
@@ -284,14 +284,14 @@ TEST_F(procedure_test, a_sorted_list_is_paginated_in_sort_order) {
 }
 
 TEST_F(procedure_test, invalid_list_arguments_are_rejected_before_any_request) {
-  const auto nobody = [](const request&) -> pb::Answer {
+  const auto unused_node = [](const request&) -> pb::Answer {
     throw std::logic_error("unexpected request");
   };
   for (const std::string line :
        {"vm list --sort node --after default/web", "vm list --sort node --limit x",
         "vm list --sort node --after x/default/web", "disk list --after web",
         "disk list --after a/b/c/d", "disk list --limit 0"})
-    EXPECT_EQ(run(line, nobody).failure.code, errc::invalid_argument) << line;
+    EXPECT_EQ(run(line, unused_node).failure.code, errc::invalid_argument) << line;
 }
 
 TEST_F(procedure_test, a_label_that_matches_too_many_vms_is_rejected) {
@@ -452,11 +452,11 @@ TEST_F(procedure_test, removing_a_node_warns_about_its_saved_memory) {
 }
 
 TEST_F(procedure_test, an_invalid_node_argument_is_rejected) {
-  const auto nobody = [](const request&) -> pb::Answer {
+  const auto unused_node = [](const request&) -> pb::Answer {
     throw std::logic_error("unexpected request");
   };
   for (const std::string node : {"\xff", "x", "0", "'\n'", "3\xc3"})
-    EXPECT_EQ(run("cluster remove " + node, nobody).failure.code, errc::invalid_argument);
+    EXPECT_EQ(run("cluster remove " + node, unused_node).failure.code, errc::invalid_argument);
 }
 
 }  // namespace

@@ -105,16 +105,16 @@ TEST(wait_vm, keeps_waiting_after_transient_errors) {
 }
 
 TEST(wait_vm, a_missing_vm_is_an_error_unless_waiting_for_deletion) {
-  pb::Answer gone;
-  gone.set_error(static_cast<std::uint32_t>(errc::not_found));
+  pb::Answer missing;
+  missing.set_error(static_cast<std::uint32_t>(errc::not_found));
   auto t = make("wait vm web");
   (void)t.start(at(0));
-  ASSERT_EQ(answer(t, gone, at(1)).what, kind::send)
+  ASSERT_EQ(answer(t, missing, at(1)).what, kind::send)
       << "the event log may record it as a finished job";
-  EXPECT_EQ(answer(t, gone, at(1)).result->failure.code, errc::not_found);
+  EXPECT_EQ(answer(t, missing, at(1)).result->failure.code, errc::not_found);
   auto u = make("wait vm web --for=deleted");
   (void)u.start(at(0));
-  const auto s = answer(u, gone, at(1));
+  const auto s = answer(u, missing, at(1));
   ASSERT_EQ(s.what, kind::finish);
   EXPECT_TRUE(s.result->ok());
 }

@@ -167,16 +167,17 @@ TEST_F(jsonl_test, input_may_be_split_anywhere) {
 }
 
 TEST_F(jsonl_test, at_most_256_lines_are_pending) {
-  for (const int whole : {255, 256, 257, 300}) {
+  for (const int complete_lines : {255, 256, 257, 300}) {
     test::scripted_port port;
     std::vector<std::string> lines;
     jsonl_session s(port, {}, [&](const std::string& l) { lines.push_back(l); });
     std::string text;
-    for (int i = 0; i < whole; ++i)
+    for (int i = 0; i < complete_lines; ++i)
       text += "{\"id\":" + std::to_string(i) + ",\"cmd\":\"kv get a\"}\n";
     s.feed(text + R"({"id":"last","cmd":"kv get a"})", now_);  // no trailing newline
-    EXPECT_EQ(port.calls.size(), std::min<std::size_t>(static_cast<std::size_t>(whole), 256));
-    EXPECT_EQ(s.wants_input(), whole < 256);
+    EXPECT_EQ(port.calls.size(),
+              std::min<std::size_t>(static_cast<std::size_t>(complete_lines), 256));
+    EXPECT_EQ(s.wants_input(), complete_lines < 256);
     s.end_of_input(now_);
     EXPECT_LE(port.calls.size(), 256u);
     EXPECT_FALSE(s.finished());
@@ -185,7 +186,7 @@ TEST_F(jsonl_test, at_most_256_lines_are_pending) {
       s.turn(now_);
       EXPECT_LE(port.calls.size(), 256u);
     }
-    EXPECT_EQ(lines.size(), static_cast<std::size_t>(whole) + 1);
+    EXPECT_EQ(lines.size(), static_cast<std::size_t>(complete_lines) + 1);
     EXPECT_TRUE(s.finished());
   }
 }

@@ -10,12 +10,12 @@
 namespace blixard::shell {
 namespace {
 
-struct way_to_screen : ::testing::Test {
+struct screen_link_test : ::testing::Test {
   test::scripted_port node;
-  screen_link way{node, {}};
+  screen_link link{node, {}};
   std::uint64_t now_ms = 1;
 
-  [[nodiscard]] pb::ScreenCall asked(std::size_t index) const {
+  [[nodiscard]] pb::ScreenCall sent_call(std::size_t index) const {
     const auto& body = node.calls.at(index).what.body;
     pb::Query q;
     EXPECT_TRUE(q.ParseFromArray(body.data(), static_cast<int>(body.size())));
@@ -28,59 +28,59 @@ struct way_to_screen : ::testing::Test {
     node.answer(index, a);
   }
   void open() {
-    way.go_on(now_ms, true);
+    link.proceed(now_ms, true);
     answer(0, "");
   }
-  void wait_for_next_try(bool has_space) {
-    way.go_on(now_ms, has_space);
+  void wait_for_retry(bool has_space) {
+    link.proceed(now_ms, has_space);
     ASSERT_TRUE(node.calls.empty());
-    way.go_on(now_ms = way.due_ms(now_ms), has_space);
+    link.proceed(now_ms = link.due_ms(now_ms), has_space);
   }
 };
 
-TEST_F(way_to_screen, requests_more_output_only_when_the_consumer_has_space) {
+TEST_F(screen_link_test, requests_more_output_only_when_the_consumer_has_space) {
   open();
-  way.go_on(now_ms, true);
+  link.proceed(now_ms, true);
   answer(0, "RFB");
-  EXPECT_EQ(way.take_output(), "RFB");
-  way.go_on(now_ms, false);
+  EXPECT_EQ(link.take_output(), "RFB");
+  link.proceed(now_ms, false);
   EXPECT_TRUE(node.calls.empty());
-  way.go_on(now_ms, true);
-  EXPECT_EQ(asked(0).offset(), 3U);
+  link.proceed(now_ms, true);
+  EXPECT_EQ(sent_call(0).offset(), 3U);
 }
 
-TEST_F(way_to_screen, resends_input_from_the_last_acknowledged_offset) {
+TEST_F(screen_link_test, resends_input_from_the_last_acknowledged_offset) {
   open();
-  way.add_input("abc");
-  way.go_on(now_ms, false);
+  link.add_input("abc");
+  link.proceed(now_ms, false);
   node.fail(0, errc::connection_lost);
-  wait_for_next_try(false);
-  EXPECT_EQ(asked(0).data(), "abc");
+  wait_for_retry(false);
+  EXPECT_EQ(sent_call(0).data(), "abc");
   answer(0, "", 2);
-  way.go_on(now_ms, false);
-  EXPECT_EQ(asked(0).offset(), 2U);
-  EXPECT_EQ(asked(0).data(), "c");
+  link.proceed(now_ms, false);
+  EXPECT_EQ(sent_call(0).offset(), 2U);
+  EXPECT_EQ(sent_call(0).data(), "c");
 }
 
-TEST_F(way_to_screen, fails_if_no_answer_arrives_within_the_timeout) {
+TEST_F(screen_link_test, fails_if_no_answer_arrives_within_the_timeout) {
   open();
-  way.go_on(now_ms, true);
+  link.proceed(now_ms, true);
   node.fail(0, errc::timeout);
-  wait_for_next_try(true);
+  wait_for_retry(true);
   node.fail(0, errc::timeout);
-  way.go_on(now_ms + screen_link::timeout_ms, true);
-  ASSERT_TRUE(way.end());
-  EXPECT_EQ(way.end()->code, errc::timeout);
+  link.proceed(now_ms + screen_link::timeout_ms, true);
+  ASSERT_TRUE(link.end());
+  EXPECT_EQ(link.end()->code, errc::timeout);
 }
 
-TEST_F(way_to_screen, confirms_with_the_leader_that_the_vm_does_not_exist) {
+TEST_F(screen_link_test, confirms_with_the_leader_that_the_vm_does_not_exist) {
   for (const auto kind : {frame_kind::local, frame_kind::query}) {
-    EXPECT_FALSE(way.end());
-    way.go_on(now_ms, true);
+    EXPECT_FALSE(link.end());
+    link.proceed(now_ms, true);
     EXPECT_EQ(node.calls.at(0).what.kind, kind);
     node.fail(0, errc::not_found);
   }
-  EXPECT_TRUE(way.end());
+  EXPECT_TRUE(link.end());
 }
 
 }  // namespace

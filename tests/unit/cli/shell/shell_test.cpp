@@ -34,7 +34,7 @@ class shell_test : public testing::Test {
  protected:
   shell_test()
       : port_([this](const request& r, const mailbox_port::answer_fn& done) {
-          ++asked_;
+          ++request_count_;
           pb::Answer a;
           a.set_index(5);
           pb::Query q;
@@ -80,7 +80,7 @@ class shell_test : public testing::Test {
 
   std::filesystem::path dir_;
   bool json_ = false;
-  std::atomic<int> asked_{0};
+  std::atomic<int> request_count_{0};
   mailbox_port port_;
 };
 
@@ -95,7 +95,7 @@ TEST_F(shell_test, a_script_stops_at_the_first_error_with_its_exit_code) {
   EXPECT_EQ(read("out"), "value of a\n");
   EXPECT_EQ(read("err"), "error: no key missing (not_found)\nnote: in line 2 of the input\n");
   EXPECT_EQ(run("kv gte a\nkv get b\n"), 2);
-  EXPECT_EQ(asked_, 2) << "a line after the error was run";
+  EXPECT_EQ(request_count_, 2) << "a line after the error was run";
 }
 
 TEST_F(shell_test, quit_and_exit_end_a_script) {
@@ -283,7 +283,7 @@ TEST(history, has_a_default_file_when_home_is_unset) {
 }
 
 TEST(driver, retries_if_the_node_gives_a_retry_delay_within_the_timeout) {
-  const auto asked = [](std::uint32_t retry_after_ms, errc ends_as) {
+  const auto attempts = [](std::uint32_t retry_after_ms, errc expected_code) {
     int times = 0;
     mailbox_port port([&](const request&, const mailbox_port::answer_fn& done) {
       pb::Answer a;
@@ -292,12 +292,12 @@ TEST(driver, retries_if_the_node_gives_a_retry_delay_within_the_timeout) {
       done(encoded(a));
     });
     task t(*parse_command(*split_words("quota delete shop")), {}, 60'000);
-    EXPECT_EQ(run_task(port, std::move(t), {}).failure.code, ends_as);
+    EXPECT_EQ(run_task(port, std::move(t), {}).failure.code, expected_code);
     return times;
   };
-  EXPECT_EQ(asked(1, errc::ok), 3);
-  EXPECT_EQ(asked(0, errc::overloaded), 1);
-  EXPECT_EQ(asked(60'000, errc::overloaded), 1);
+  EXPECT_EQ(attempts(1, errc::ok), 3);
+  EXPECT_EQ(attempts(0, errc::overloaded), 1);
+  EXPECT_EQ(attempts(60'000, errc::overloaded), 1);
 }
 
 }  // namespace

@@ -39,7 +39,7 @@ TEST(device_addresses, are_parsed_in_the_formats_of_lsusb_and_lspci) {
   EXPECT_FALSE(overlap(*parse_device_address("usb:1-2"), *parse_device_address("usb:1-3")));
 }
 
-struct made_up_files : ::testing::Test {
+struct fake_host_files : ::testing::Test {
   const fs::path root = fs::temp_directory_path() / ("devices-" + std::to_string(::getpid()));
   void TearDown() override { fs::remove_all(root); }
 
@@ -53,7 +53,7 @@ struct made_up_files : ::testing::Test {
   }
 };
 
-TEST_F(made_up_files, a_pci_device_is_rejected_with_its_first_missing_prerequisite) {
+TEST_F(fake_host_files, a_pci_device_is_rejected_with_its_first_missing_prerequisite) {
   const std::string card = "sys/bus/pci/devices/0000:03:00.0";
   EXPECT_THAT(problem("pci:03:00.0"), HasSubstr("has no PCI device 0000:03:00.0"));
   write(card + "/vendor", "");
@@ -69,7 +69,7 @@ TEST_F(made_up_files, a_pci_device_is_rejected_with_its_first_missing_prerequisi
   EXPECT_THAT(problem("pci:03:00.0+03:00.1"), HasSubstr("0000:03:00.1"));
 }
 
-TEST_F(made_up_files, a_usb_device_may_be_absent_but_must_be_accessible_if_present) {
+TEST_F(fake_host_files, a_usb_device_may_be_absent_but_must_be_accessible_if_present) {
   EXPECT_EQ(problem("usb:0529:0001"), "");
   for (const auto& [file, text] : {std::pair{"idVendor", "0529\n"},
                                    {"idProduct", "0001\n"},
@@ -82,7 +82,7 @@ TEST_F(made_up_files, a_usb_device_may_be_absent_but_must_be_accessible_if_prese
   EXPECT_EQ(problem("usb:0529:0001"), "");
 }
 
-TEST_F(made_up_files, detects_which_firmware_can_boot_a_cd_image) {
+TEST_F(fake_host_files, detects_which_firmware_can_boot_a_cd_image) {
   using namespace std::string_literals;
   constexpr std::size_t sector = 2048;
   std::string cd(20 * sector, '\0');
@@ -140,19 +140,20 @@ TEST(qemu_devices, a_running_qemu_receives_only_the_necessary_changes) {
       {"qdev": "disk-d1", "inserted": {"iops": 10, "bps": 0, "group": "shared"}},
       {"qdev": "/machine/peripheral/disk-seed/virtio-backend", "inserted": {"iops": 0, "bps": 0}},
       {"qdev": "cd0", "inserted": {"file": "/a"}}, {"qdev": "cd1"}, {"qdev": 1}, 7])";
-  const auto told = [&](const block_wishes& wishes) {
+  const auto commands_for = [&](const desired_block_state& desired) {
     std::vector<std::string> out;
-    for (const auto& step : steps_to(wishes, blocks))
+    for (const auto& step : steps_to(desired, blocks))
       out.push_back(step.command + (" " + step.arguments));
     return out;
   };
-  block_wishes wishes{.drives = {"/a", "", "/not-yet"}, .shared = {.iops = 10}, .own = {}};
-  EXPECT_THAT(told(wishes), ElementsAre());
-  wishes.own["disk-d1"] = {.iops = 10};
-  wishes.drives = {"", "/b"};
-  EXPECT_THAT(told(wishes), ElementsAre(HasSubstr(R"("group":"disk-d1")"), HasSubstr("eject"),
-                                        HasSubstr(R"("filename":"/b")")));
-  EXPECT_THAT(told({.drives = {std::nullopt}, .shared = {}, .own = {}}),
+  desired_block_state desired{.drives = {"/a", "", "/not-yet"}, .shared = {.iops = 10}, .own = {}};
+  EXPECT_THAT(commands_for(desired), ElementsAre());
+  desired.own["disk-d1"] = {.iops = 10};
+  desired.drives = {"", "/b"};
+  EXPECT_THAT(commands_for(desired),
+              ElementsAre(HasSubstr(R"("group":"disk-d1")"), HasSubstr("eject"),
+                          HasSubstr(R"("filename":"/b")")));
+  EXPECT_THAT(commands_for({.drives = {std::nullopt}, .shared = {}, .own = {}}),
               ElementsAre(HasSubstr(R"("iops":0)"), HasSubstr(R"("iops":0)")));
 }
 

@@ -27,28 +27,29 @@ struct vm_devices : ::testing::Test {
       if (id != 1) node.add_devices()->set_name("dongle");
       ASSERT_EQ(f.register_node(node).message(), "");
     }
-    ASSERT_EQ(says("cluster_level { level: " + std::to_string(limits::level) + " }"), "");
+    ASSERT_EQ(error_of("cluster_level { level: " + std::to_string(limits::level) + " }"), "");
     add("old", 'o', "cd { bios: true }");
     add("both", 'b', "cd { bios: true uefi: true }");
     add("data", 'd', "cd {}");
     add("disk", 'k', "firmware: FIRMWARE_BIOS");
   }
 
-  pb::Answer give(const std::string& text) {
+  pb::Answer run_text(const std::string& text) {
     pb::Command c;
     EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &c)) << text;
     return f.run(c);
   }
-  std::string says(const std::string& text) { return give(text).message(); }
+  std::string error_of(const std::string& text) { return run_text(text).message(); }
   void add(const std::string& name, char content, const std::string& more) {
-    ASSERT_EQ(says("image_add { node: 1 image { name: '" + name + "' " + more + " files { hash: '" +
-                   std::string(32, content) + "' disk_bytes: 1048576 format: 'raw' } } }"),
-              "");
+    ASSERT_EQ(
+        error_of("image_add { node: 1 image { name: '" + name + "' " + more + " files { hash: '" +
+                 std::string(32, content) + "' disk_bytes: 1048576 format: 'raw' } } }"),
+        "");
   }
   pb::Answer create(const std::string& name, const std::string& spec) {
-    return give("vm_create { spec { name: '" + name + "' " + spec + " } }");
+    return run_text("vm_create { spec { name: '" + name + "' " + spec + " } }");
   }
-  pb::Answer set(const std::string& rest) { return give("vm_set { name: 'pc' " + rest + " }"); }
+  pb::Answer set(const std::string& rest) { return run_text("vm_set { name: 'pc' " + rest + " }"); }
   void stop() {
     f.act("pc", pb::VM_STOP);
     f.observe("pc", pb::PHASE_STOPPED);
@@ -94,11 +95,11 @@ TEST_F(vm_devices, a_cd_is_changed_immediately_but_a_drive_is_added_at_the_next_
   auto vm = set("spec { cdroms: ['data', 'both'] } fields: 43").vm();
   EXPECT_THAT(vm.spec().cdroms(), ElementsAre("data"));
   EXPECT_THAT(vm.next().devices().cdroms(), ElementsAre("data", "both"));
-  EXPECT_EQ(says("image_delete: 'old'"), "");
-  EXPECT_THAT(says("image_delete: 'both'"), HasSubstr("is in a drive of VM 'pc'"));
+  EXPECT_EQ(error_of("image_delete: 'old'"), "");
+  EXPECT_THAT(error_of("image_delete: 'both'"), HasSubstr("is in a drive of VM 'pc'"));
   vm = set("fields: 43").vm();
   EXPECT_THAT(vm.spec().cdroms(), ElementsAre(""));
-  EXPECT_EQ(says("image_delete: 'both'"), "");
+  EXPECT_EQ(error_of("image_delete: 'both'"), "");
   stop();
   EXPECT_TRUE(f.vm("pc").spec().cdroms().empty());
 }
@@ -106,11 +107,11 @@ TEST_F(vm_devices, a_cd_is_changed_immediately_but_a_drive_is_added_at_the_next_
 TEST_F(vm_devices, an_undeleted_vm_omits_a_cd_that_was_deleted_in_the_meantime) {
   create("pc", "cdroms: ['old', 'data']");
   f.act("pc", pb::VM_DELETE);
-  auto gone = f.one_of("pc", pb::PHASE_STOPPED);
+  auto gone = f.vm_report_for("pc", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(f.vm("pc").node(), gone);
-  ASSERT_EQ(says("image_delete: 'old'"), "");
-  ASSERT_EQ(says("vm_undelete { which { name: 'pc' } }"), "");
+  ASSERT_EQ(error_of("image_delete: 'old'"), "");
+  ASSERT_EQ(error_of("vm_undelete { which { name: 'pc' } }"), "");
   EXPECT_THAT(f.vm("pc").spec().cdroms(), ElementsAre("", "data"));
   EXPECT_EQ(f.vm("pc").media_size(), 1);
 }
@@ -119,7 +120,8 @@ TEST_F(vm_devices, a_host_device_belongs_to_one_vm_even_while_that_vm_is_stopped
   const auto first = create("pc", "devices: 'dongle'").vm().node();
   EXPECT_EQ(first + create("second", "devices: 'dongle'").vm().node(), 2U + 3U);
   f.observe("pc", pb::PHASE_RUNNING);
-  EXPECT_EQ(describe::say(why_not_live(f.vm("pc"), f.node(first), f.node(1), limits::level)),
+  EXPECT_EQ(describe::sentence_for(
+                cold_migration_reason(f.vm("pc"), f.node(first), f.node(1), limits::level)),
             "it has device 'dongle' of its host");
   EXPECT_THAT(set("fields: 45").message(), HasSubstr("while it is stopped"));
   stop();
@@ -144,17 +146,17 @@ TEST_F(vm_devices, io_limits_change_individually_and_a_disk_keeps_its_limits_whe
   EXPECT_EQ(set("spec { io { iops: 0 } }").vm().spec().io().ShortDebugString(),
             "bandwidth: 1048576");
   stop();
-  give("disk_create { name: 'logs' bytes: 1048576 }");
-  EXPECT_EQ(says("disk_set { name: 'logs' io { iops: 5 } }"), "");
-  EXPECT_EQ(give("disk_attach { name: 'logs' vm: 'pc' }").vm().disks(0).io().iops(), 5U);
-  give("disk_set { name: 'logs' io { bandwidth: 65536 } }");
-  EXPECT_EQ(describe::say(f.vm("pc").events().rbegin()->why()),
+  run_text("disk_create { name: 'logs' bytes: 1048576 }");
+  EXPECT_EQ(error_of("disk_set { name: 'logs' io { iops: 5 } }"), "");
+  EXPECT_EQ(run_text("disk_attach { name: 'logs' vm: 'pc' }").vm().disks(0).io().iops(), 5U);
+  run_text("disk_set { name: 'logs' io { bandwidth: 65536 } }");
+  EXPECT_EQ(describe::sentence_for(f.vm("pc").events().rbegin()->why()),
             "disk 'logs' is limited to 5 operations and 64 KiB a second");
 }
 
 TEST_F(vm_devices, a_watchdog_reset_is_recorded_once_however_often_it_is_reported) {
   create("pc", "watchdog: true");
-  auto one = f.one_of("pc", pb::PHASE_RUNNING);
+  auto one = f.vm_report_for("pc", pb::PHASE_RUNNING);
   for (const std::uint64_t when : {0U, 7U, 7U, 9U, 0U}) {
     one.set_watchdog_ms(when);
     f.report(f.vm("pc").node(), one);

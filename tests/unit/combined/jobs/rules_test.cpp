@@ -18,7 +18,7 @@ using testing::from_text;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-constexpr const char* goes_at_exit = "on_exit: ON_EXIT_DELETE restart { when: RESTART_NEVER }";
+constexpr const char* delete_on_exit = "on_exit: ON_EXIT_DELETE restart { when: RESTART_NEVER }";
 constexpr const char* exits_with_3 =
     "why { code: SAID said: 'exited' then { code: STAYS_FAILED } } "
     "end { exit_code: 3 output: ['a', 'b'] }";
@@ -27,26 +27,26 @@ struct jobs : testing::named_disks {
   consensus::expiry_controller leader;
   std::uint64_t now_s = 1000;
   // How far the leader's wall clock is ahead of the commands' timestamps.
-  std::int64_t calendar_ahead_s = 0;
+  std::int64_t wall_clock_ahead_s = 0;
 
-  pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
+  pb::Answer run_text(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
   /// Creates and runs the VM "job", which has a disk with two in-sync replicas.
   void create(const std::string& spec) {
-    const auto a = does(
+    const auto a = run_text(
         "vm_create { uuid: 'aaaaaaaaaaaaaaaa' disk_id: 'bbbbbbbbbbbbbbbb' spec { name: 'job' "
         "backend: BACKEND_QEMU desired: DESIRED_STOPPED disk_bytes: 1073741824 " +
         spec + " } }");
     ASSERT_EQ(a.message(), "");
     run_in_sync("job");
-    pass(0);
+    advance_time(0);
   }
   errc set(const std::string& what) {
-    const auto code = code_of(does("vm_set { name: 'job' " + what + " }"));
-    pass(0);
+    const auto code = code_of(run_text("vm_set { name: 'job' " + what + " }"));
+    advance_time(0);
     return code;
   }
-  void node_says(pb::Phase phase, const std::string& more) {
-    auto one = f.one_of("job", phase);
+  void report_phase(pb::Phase phase, const std::string& more) {
+    auto one = f.vm_report_for("job", phase);
     one.MergeFrom(from_text<pb::VmReport::One>(more));
     EXPECT_THAT(f.report(f.vm("job").node(), one).lines().lines(), IsEmpty());
   }
@@ -54,29 +54,29 @@ struct jobs : testing::named_disks {
   std::vector<slice> due_after(std::uint64_t seconds) {
     now_s += seconds;
     f.clock_ms += static_cast<std::int64_t>(seconds) * 1000;
-    const consensus::expiry_controller::moment at{f.clock_ms + calendar_ahead_s * 1000,
+    const consensus::expiry_controller::moment at{f.clock_ms + wall_clock_ahead_s * 1000,
                                                   now_s * 1'000'000'000};
     if (const auto vm = f.sm.vm("default", "job")) leader.changed(vm_id{vm->id()});
     leader.follow(f.sm, true, at);
     return leader.due(f.sm, at);
   }
-  void pass(std::uint64_t seconds) {
+  void advance_time(std::uint64_t seconds) {
     for (const auto& c : due_after(seconds)) f.apply_bytes(c.text());
   }
   void SetUp() override {
     named_disks::SetUp();
-    pass(0);
-    pass(10);  // lets the new leader catch up
+    advance_time(0);
+    advance_time(10);  // lets the new leader catch up
   }
 
-  [[nodiscard]] bool is_there() const { return f.sm.vm("default", "job") != nullptr; }
-  [[nodiscard]] bool stays() const {
-    return is_there() && f.vm("job").desired() != pb::DESIRED_DELETED;
+  [[nodiscard]] bool job_exists() const { return f.sm.vm("default", "job") != nullptr; }
+  [[nodiscard]] bool is_kept() const {
+    return job_exists() && f.vm("job").desired() != pb::DESIRED_DELETED;
   }
   [[nodiscard]] int in_trash() const {
     return f.ask(from_text<pb::Query>("trash_list {}")).trash().items_size();
   }
-  [[nodiscard]] std::vector<pb::Event> ends() const {
+  [[nodiscard]] std::vector<pb::Event> end_events() const {
     const auto a = f.ask(from_text<pb::Query>("event_list { kinds: 'vm.job_ended' }"));
     return {a.events().items().begin(), a.events().items().end()};
   }
@@ -87,55 +87,55 @@ TEST_F(jobs, are_deleted_permanently_when_their_ttl_expires_and_attached_disks_a
   stop("job");
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "job")), errc::ok);
-  pass(599);
-  EXPECT_TRUE(stays());
-  pass(1);
-  EXPECT_FALSE(stays());
-  node_says(pb::PHASE_DELETING, "gone: true end { output: 'half way' }");
-  EXPECT_FALSE(is_there());
+  advance_time(599);
+  EXPECT_TRUE(is_kept());
+  advance_time(1);
+  EXPECT_FALSE(is_kept());
+  report_phase(pb::PHASE_DELETING, "gone: true end { output: 'half way' }");
+  EXPECT_FALSE(job_exists());
   EXPECT_EQ(in_trash(), 0);
   EXPECT_NE(removals(), 0U) << "the other replica is removed too";
   EXPECT_EQ(code_of(show("data")), errc::ok);
-  ASSERT_EQ(ends().size(), 1U);
-  EXPECT_EQ(ends()[0].text(), "job: had not ended when its time was up");
-  EXPECT_THAT(ends()[0].why().names(), ElementsAre("half way"));
+  ASSERT_EQ(end_events().size(), 1U);
+  EXPECT_EQ(end_events()[0].text(), "job: had not ended when its time was up");
+  EXPECT_THAT(end_events()[0].why().names(), ElementsAre("half way"));
 }
 
 TEST_F(jobs, expire_even_if_their_nodes_are_down) {
   create("ttl_seconds: 600");
   for (const std::uint64_t id : {1, 2, 3}) f.node_down(id, id * 100);
-  pass(600);
-  EXPECT_FALSE(is_there());
+  advance_time(600);
+  EXPECT_FALSE(job_exists());
   EXPECT_EQ(allocated(), 0U);
   EXPECT_NE(removals(), 0U);
-  EXPECT_EQ(ends().size(), 1U);
+  EXPECT_EQ(end_events().size(), 1U);
 }
 
 TEST_F(jobs, a_leader_that_saw_a_job_created_ignores_its_wall_clock) {
   for (const std::int64_t ahead_s : {86'400, -86'400}) {
-    calendar_ahead_s = ahead_s;
+    wall_clock_ahead_s = ahead_s;
     create("ttl_seconds: 600");
-    pass(599);
-    EXPECT_TRUE(stays());
-    pass(1);
-    EXPECT_FALSE(stays());
+    advance_time(599);
+    EXPECT_TRUE(is_kept());
+    advance_time(1);
+    EXPECT_FALSE(is_kept());
     report_gone("job");
   }
 }
 
 TEST_F(jobs, a_new_leader_uses_its_wall_clock_after_allowing_time_to_correct_it) {
   create("ttl_seconds: 3600");
-  pass(1000);
+  advance_time(1000);
   leader = {};
-  calendar_ahead_s = 86'400;
-  pass(0);
-  pass(119);
-  EXPECT_TRUE(stays());
-  calendar_ahead_s = 0;
-  pass(2480);
-  EXPECT_TRUE(stays());
-  pass(1);
-  EXPECT_FALSE(stays());
+  wall_clock_ahead_s = 86'400;
+  advance_time(0);
+  advance_time(119);
+  EXPECT_TRUE(is_kept());
+  wall_clock_ahead_s = 0;
+  advance_time(2480);
+  EXPECT_TRUE(is_kept());
+  advance_time(1);
+  EXPECT_FALSE(is_kept());
 }
 
 TEST_F(jobs, expiry_is_retried_and_a_stale_expiry_is_rejected_after_the_ttl_changed) {
@@ -147,72 +147,72 @@ TEST_F(jobs, expiry_is_retried_and_a_stale_expiry_is_rejected_after_the_ttl_chan
   ASSERT_EQ(set("fields: 63 spec { ttl_seconds: 600 }"), errc::ok);
   EXPECT_EQ(code_of(*f.apply_bytes(late[0].text()).answer), errc::conflict);
   EXPECT_EQ(f.vm("job").lifetime().ends_ms(), f.clock_ms + 600'000);
-  pass(599);
+  advance_time(599);
   ASSERT_EQ(set("fields: 63"), errc::ok);
-  pass(100'000);
-  EXPECT_TRUE(stays());
+  advance_time(100'000);
+  EXPECT_TRUE(is_kept());
   EXPECT_FALSE(f.vm("job").has_lifetime());
 }
 
 TEST_F(jobs, are_deleted_on_exit_and_record_one_event) {
-  create(goes_at_exit);
-  node_says(pb::PHASE_FAILED, exits_with_3);
-  EXPECT_FALSE(stays());
-  node_says(pb::PHASE_DELETING, "gone: true end { exit_code: 3 }");
+  create(delete_on_exit);
+  report_phase(pb::PHASE_FAILED, exits_with_3);
+  EXPECT_FALSE(is_kept());
+  report_phase(pb::PHASE_DELETING, "gone: true end { exit_code: 3 }");
   EXPECT_EQ(allocated(), 0U);
   EXPECT_EQ(in_trash(), 0);
-  ASSERT_EQ(ends().size(), 1U);
-  EXPECT_EQ(ends()[0].text(), "job: ended with exit code 3");
-  EXPECT_THAT(ends()[0].why().names(), ElementsAre("a", "b"));
+  ASSERT_EQ(end_events().size(), 1U);
+  EXPECT_EQ(end_events()[0].text(), "job: ended with exit code 3");
+  EXPECT_THAT(end_events()[0].why().names(), ElementsAre("a", "b"));
 }
 
 TEST_F(jobs, are_not_deleted_when_stopped_or_about_to_be_restarted) {
   create("on_exit: ON_EXIT_DELETE");
-  node_says(pb::PHASE_FAILED, "why { code: SAID said: 'exited' then { code: RESTARTS } }");
-  EXPECT_TRUE(stays());
+  report_phase(pb::PHASE_FAILED, "why { code: SAID said: 'exited' then { code: RESTARTS } }");
+  EXPECT_TRUE(is_kept());
   ASSERT_EQ(code_of(act("job", pb::VM_STOP)), errc::ok);
-  node_says(pb::PHASE_STOPPED, "finished: true end { exit_code: 0 }");
-  EXPECT_TRUE(stays());
+  report_phase(pb::PHASE_STOPPED, "finished: true end { exit_code: 0 }");
+  EXPECT_TRUE(is_kept());
   ASSERT_EQ(code_of(act("job", pb::VM_START)), errc::ok);
-  node_says(pb::PHASE_FAILED, "gave_up: true end { exit_code: 1 }");
-  EXPECT_FALSE(stays()) << "the job is not retried on another node";
+  report_phase(pb::PHASE_FAILED, "gave_up: true end { exit_code: 1 }");
+  EXPECT_FALSE(is_kept()) << "the job is not retried on another node";
 }
 
 TEST_F(jobs, a_job_with_only_a_ttl_is_kept_after_each_exit) {
   create("ttl_seconds: 600 restart { when: RESTART_NEVER }");
   for (int run = 0; run < 2; ++run) {
-    node_says(pb::PHASE_FAILED, exits_with_3);
-    node_says(pb::PHASE_FAILED, exits_with_3);
+    report_phase(pb::PHASE_FAILED, exits_with_3);
+    report_phase(pb::PHASE_FAILED, exits_with_3);
     EXPECT_EQ(job_exit_code(f.vm("job").lifetime().end()), 3U);
     ASSERT_EQ(code_of(act("job", pb::VM_START)), errc::ok);
     EXPECT_FALSE(f.vm("job").lifetime().has_end());
   }
-  EXPECT_EQ(ends().size(), 2U);
+  EXPECT_EQ(end_events().size(), 2U);
 }
 
 TEST_F(jobs, are_not_deleted_for_an_exit_that_preceded_on_exit_delete) {
   create("restart { when: RESTART_NEVER }");
-  node_says(pb::PHASE_FAILED, exits_with_3);
-  EXPECT_THAT(ends(), IsEmpty());
+  report_phase(pb::PHASE_FAILED, exits_with_3);
+  EXPECT_THAT(end_events(), IsEmpty());
   ASSERT_EQ(set("fields: 64 spec { on_exit: ON_EXIT_DELETE }"), errc::ok);
-  node_says(pb::PHASE_FAILED, exits_with_3);
-  EXPECT_TRUE(stays());
+  report_phase(pb::PHASE_FAILED, exits_with_3);
+  EXPECT_TRUE(is_kept());
 }
 
 TEST_F(jobs, a_vm_turned_into_a_job_goes_to_the_trash_and_is_undeleted_as_an_ordinary_vm) {
   create("");
   ASSERT_EQ(set("fields: 63 spec { ttl_seconds: 10 }"), errc::ok);
-  pass(10);
+  advance_time(10);
   report_gone("job");
   EXPECT_EQ(in_trash(), 1);
-  ASSERT_EQ(does("vm_undelete { which { name: 'job' } }").message(), "");
-  pass(100'000);
-  EXPECT_TRUE(stays());
+  ASSERT_EQ(run_text("vm_undelete { which { name: 'job' } }").message(), "");
+  advance_time(100'000);
+  EXPECT_TRUE(is_kept());
   EXPECT_FALSE(is_job(f.vm("job").spec()));
 }
 
 TEST_F(jobs, become_ordinary_vms_when_restored_from_a_backup_or_a_former_cluster) {
-  const auto back = does(
+  const auto back = run_text(
       "vm_create { restored {} spec { name: 'back' ttl_seconds: 1 on_exit: ON_EXIT_DELETE } }");
   ASSERT_EQ(back.message(), "");
   EXPECT_FALSE(is_job(back.vm().spec()) || back.vm().has_lifetime());
@@ -223,20 +223,20 @@ TEST_F(jobs, become_ordinary_vms_when_restored_from_a_backup_or_a_former_cluster
 }
 
 TEST_F(jobs, output_too_long_for_an_event_keeps_its_last_lines) {
-  create(goes_at_exit);
+  create(delete_on_exit);
   std::string lines;
   for (int i = 0; i < 50; ++i) lines += "output: '" + std::string(200, 'x') + "' ";
-  node_says(pb::PHASE_FAILED, "why { code: SAID said: '" + std::string(4000, 'y') + "' } end { " +
-                                  lines + "output: 'last' }");
-  ASSERT_EQ(ends().size(), 1U);
-  const auto why = ends()[0].why();
+  report_phase(pb::PHASE_FAILED, "why { code: SAID said: '" + std::string(4000, 'y') +
+                                     "' } end { " + lines + "output: 'last' }");
+  ASSERT_EQ(end_events().size(), 1U);
+  const auto why = end_events()[0].why();
   ASSERT_EQ(why.names_size(), 9);
   EXPECT_EQ(why.names(8), "last");
-  EXPECT_THAT(ends()[0].text(), HasSubstr("without an exit code: yyy"));
+  EXPECT_THAT(end_events()[0].text(), HasSubstr("without an exit code: yyy"));
 }
 
 TEST_F(jobs, settings_with_which_a_job_would_never_end_are_rejected) {
-  create(goes_at_exit);
+  create(delete_on_exit);
   EXPECT_EQ(set("fields: 14 spec { restart { when: RESTART_ALWAYS } }"), errc::invalid_argument);
   EXPECT_EQ(set("fields: 63 spec { ttl_seconds: 40000000 }"), errc::invalid_argument);
 }

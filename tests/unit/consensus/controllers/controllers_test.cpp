@@ -23,7 +23,7 @@ struct leader : ::testing::Test {
   fixture f;
   std::uint64_t now_ns = 5000 * ms;
 
-  void come(std::uint64_t id) {
+  void add_node(std::uint64_t id) {
     auto n = fixture::node_of(id);
     n.set_level(1);
     n.set_disk(id * 100);
@@ -36,30 +36,30 @@ struct leader : ::testing::Test {
   }
 };
 
-struct places : leader {
-  placement_controller asked;
+struct vm_placement : leader {
+  placement_controller controller;
 
   std::vector<std::string> due(std::int64_t wall_ms = 1234) {
     std::vector<std::string> out;
-    for (const auto& p : asked.due(f.sm, wall_ms, now_ns)) out.push_back(p.vm->spec().name());
+    for (const auto& p : controller.due(f.sm, wall_ms, now_ns)) out.push_back(p.vm->spec().name());
     return out;
   }
 };
 
-TEST_F(places, is_requested_once_until_something_changes) {
-  come(1);
+TEST_F(vm_placement, is_requested_once_until_something_changes) {
+  add_node(1);
   create("web", 1);
   f.node_down(1);
   EXPECT_THAT(due(), ElementsAre("web"));
   EXPECT_THAT(due(), IsEmpty());
-  come(2);  // the VM may fit on the new node
+  add_node(2);  // the VM may fit on the new node
   EXPECT_THAT(due(), ElementsAre("web"));
   EXPECT_THAT(due(), IsEmpty());
-  asked.ask_again();  // as if the placement proposal had been lost
+  controller.ask_again();  // as if the placement proposal had been lost
   EXPECT_THAT(due(), ElementsAre("web"));
 }
 
-TEST_F(places, of_many_vms_is_spread_over_several_ticks) {
+TEST_F(vm_placement, of_many_vms_is_spread_over_several_ticks) {
   auto big = fixture::node_of(1, 10'000, 10'000 * state::testing::GiB);
   ASSERT_EQ(code_of(f.register_node(big)), errc::ok);
   const auto many = placement_controller::per_tick + 10;
@@ -70,20 +70,20 @@ TEST_F(places, of_many_vms_is_spread_over_several_ticks) {
 }
 
 struct drain : leader {
-  replica_controller asked{600'000};
+  replica_controller controller{600'000};
 
   void SetUp() override {
-    come(1);
-    come(2);
+    add_node(1);
+    add_node(2);
     pb::Command level;
     level.mutable_cluster_level()->set_level(1);
     ASSERT_EQ(code_of(f.run(level)), errc::ok);
     create("low", 1, 100);
     create("high", 1, 900);
     create("usual", 1, 500);
-    drain_first(true);
+    set_node_1_draining(true);
   }
-  void drain_first(bool on) {
+  void set_node_1_draining(bool on) {
     pb::Command c;
     c.mutable_node_drain()->set_node(1);
     c.mutable_node_drain()->set_drain(on);
@@ -91,7 +91,7 @@ struct drain : leader {
   }
   std::vector<pb::Command> due() {
     std::vector<pb::Command> out;
-    for (const auto& bytes : asked.due(f.sm, 1234, now_ns))
+    for (const auto& bytes : controller.due(f.sm, 1234, now_ns))
       EXPECT_TRUE(parse(out.emplace_back(), bytes));
     return out;
   }
@@ -121,8 +121,8 @@ TEST_F(drain, migrates_the_highest_priority_vms_first_and_a_few_at_a_time) {
 }
 
 TEST_F(drain, never_stops_two_vms_of_an_anti_affinity_group_together) {
-  drain_first(false);
-  come(3);
+  set_node_1_draining(false);
+  add_node(3);
   for (const std::uint64_t node : {1, 2}) {
     auto spec = fixture::spec_of("replica" + std::to_string(node));
     spec.set_priority(1000);
@@ -134,7 +134,7 @@ TEST_F(drain, never_stops_two_vms_of_an_anti_affinity_group_together) {
   second.mutable_node_drain()->set_node(2);
   second.mutable_node_drain()->set_drain(true);
   ASSERT_EQ(code_of(f.run(second)), errc::ok);
-  drain_first(true);
+  set_node_1_draining(true);
   const auto first = due();
   ASSERT_THAT(names(first), ::testing::Contains("replica1"));
   EXPECT_THAT(names(first), ::testing::Not(::testing::Contains("replica2")));
@@ -144,7 +144,7 @@ TEST_F(drain, never_stops_two_vms_of_an_anti_affinity_group_together) {
   now_ns += 3000 * ms;
   EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2")))
       << "replica1 is still starting";
-  come(4);
+  add_node(4);
   f.observe("replica1", pb::PHASE_FAILED);
   now_ns += 3000 * ms;
   EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2")))
@@ -155,19 +155,19 @@ TEST_F(drain, never_stops_two_vms_of_an_anti_affinity_group_together) {
 }
 
 TEST_F(drain, vms_that_fit_on_no_other_node_do_not_block_the_rest) {
-  drain_first(false);
+  set_node_1_draining(false);
   auto large = fixture::node_of(1, 100);
   large.set_level(1);
   large.set_disk(100);
   large.set_incarnation(2);
   ASSERT_EQ(code_of(f.register_node(large)), errc::ok);
-  for (std::size_t i = 0; i < 2 * state::usual_moves_at_once; ++i) {
+  for (std::size_t i = 0; i < 2 * state::default_max_migrations; ++i) {
     auto spec = fixture::spec_of("wide" + std::to_string(i));
     spec.set_priority(1000);
     spec.set_vcpus(fixture::node_of(2).capacity().vcpus() + 1);
     ASSERT_EQ(code_of(f.create(spec, 1)), errc::ok);
   }
-  drain_first(true);
+  set_node_1_draining(true);
   EXPECT_THAT(names(due()), ElementsAre("high", "usual"));
 }
 

@@ -22,7 +22,7 @@ struct a_drained_node : live_cluster {
   std::uint64_t now_ns = 0;
 
   void SetUp() override {
-    for (const std::uint64_t id : {1, 2, 3}) come(id);
+    for (const std::uint64_t id : {1, 2, 3}) join_node(id);
   }
   /// Runs the leader's next tick and returns the names of the VMs that it migrates.
   std::vector<std::string> tick() {
@@ -35,18 +35,18 @@ struct a_drained_node : live_cluster {
     }
     return out;
   }
-  void all_move() {
+  void finish_all_migrations() {
     for (auto moving = tick(); !moving.empty(); moving = tick())
       for (const auto& name : moving) {
-        leaves(name);
-        arrives(name);
+        hand_over(name);
+        report_arrival(name);
       }
   }
-  std::uint64_t drain() { return give("node_drain { node: 1 drain: true }").index(); }
-  std::uint64_t bring_back() { return give("node_drain { node: 1 back: true }").index(); }
+  std::uint64_t drain() { return run_text("node_drain { node: 1 drain: true }").index(); }
+  std::uint64_t bring_back() { return run_text("node_drain { node: 1 back: true }").index(); }
   void host_stops(bool evacuate) {
-    ASSERT_EQ(give("node_lease { node: 1 incarnation: 1 lease_seconds: 100 evacuate: " +
-                   std::to_string(static_cast<int>(evacuate)) + " }")
+    ASSERT_EQ(run_text("node_lease { node: 1 incarnation: 1 lease_seconds: 100 evacuate: " +
+                       std::to_string(static_cast<int>(evacuate)) + " }")
                   .message(),
               "");
   }
@@ -55,7 +55,7 @@ struct a_drained_node : live_cluster {
     const auto a = f.ask(from_text<pb::Query>("task_show: " + std::to_string(id)));
     return a.tasks().items().empty() ? pb::Task{} : a.tasks().items(0);
   }
-  std::string end_of(std::uint64_t id) const {
+  std::string last_event_of(std::uint64_t id) const {
     const auto all = f.ask(from_text<pb::Query>("event_list {}"));
     std::string out;
     for (const auto& e : all.events().items())
@@ -65,50 +65,50 @@ struct a_drained_node : live_cluster {
 };
 
 TEST_F(a_drained_node, is_done_when_the_migrated_vms_are_running) {
-  runs("live", 1, "priority: 900");
-  runs("cold", 1, "cpu: 'host'");
+  create_running("live", 1, "priority: 900");
+  create_running("cold", 1, "cpu: 'host'");
   const auto id = drain();
   ASSERT_THAT(tick(), ElementsAre("live", "cold"));
   EXPECT_TRUE(f.vm("live").moving().live());
   EXPECT_TRUE(f.vm("live").moving().else_cold());
   EXPECT_FALSE(f.vm("cold").moving().live());
-  for (const auto* name : {"live", "cold"}) leaves(name);
+  for (const auto* name : {"live", "cold"}) hand_over(name);
   EXPECT_THAT(task(id).waiting(),
               ElementsAre("live does not run yet on node 2", "cold does not run yet on node 3"));
-  arrives("live");
+  report_arrival("live");
   f.observe("cold", pb::PHASE_FAILED);
   EXPECT_THAT(task(id).waiting(), ElementsAre("cold has failed on node 3"));
   EXPECT_EQ(task(id).vms_done(), 1U);
-  arrives("cold");
-  EXPECT_EQ(end_of(id), "drain node 1 is done");
+  report_arrival("cold");
+  EXPECT_EQ(last_event_of(id), "drain node 1 is done");
 }
 
 TEST_F(a_drained_node, does_not_wait_for_a_vm_that_had_failed_before) {
-  runs("broken", 1);
+  create_running("broken", 1);
   f.observe("broken", pb::PHASE_FAILED);
   const auto id = drain();
   tick();
-  leaves("broken");
+  hand_over("broken");
   f.observe("broken", pb::PHASE_FAILED);
-  EXPECT_EQ(end_of(id), "drain node 1 is done");
+  EXPECT_EQ(last_event_of(id), "drain node 1 is done");
 }
 
 TEST_F(a_drained_node, keeps_the_migration_limit_across_a_leader_change) {
-  for (const auto* name : {"a", "b", "c", "d", "e"}) runs(name, 1);
-  EXPECT_EQ(code_of(give("cluster_set { moves_at_once: 33 }")), errc::invalid_argument);
-  EXPECT_EQ(code_of(give("cluster_set { moves_at_once: 0 }")), errc::invalid_argument);
-  give("cluster_set { moves_at_once: 3 }");
+  for (const auto* name : {"a", "b", "c", "d", "e"}) create_running(name, 1);
+  EXPECT_EQ(code_of(run_text("cluster_set { moves_at_once: 33 }")), errc::invalid_argument);
+  EXPECT_EQ(code_of(run_text("cluster_set { moves_at_once: 0 }")), errc::invalid_argument);
+  run_text("cluster_set { moves_at_once: 3 }");
   drain();
   ASSERT_THAT(tick(), ElementsAre("a", "b", "c"));
-  for (const auto* name : {"a", "b"}) leaves(name);
+  for (const auto* name : {"a", "b"}) hand_over(name);
   leader = {};
   EXPECT_THAT(tick(), IsEmpty());
-  arrives("b");
+  report_arrival("b");
   EXPECT_THAT(tick(), ElementsAre("d"));
 }
 
 TEST_F(a_drained_node, keeps_the_migration_limit_when_commits_are_slow) {
-  for (const auto* name : {"a", "b", "c", "d"}) runs(name, 1);
+  for (const auto* name : {"a", "b", "c", "d"}) create_running(name, 1);
   drain();
   std::vector<pb::Command> asked;
   for (const std::uint64_t at_ns : {1'000'000'000, 1'500'000'000})
@@ -118,58 +118,60 @@ TEST_F(a_drained_node, keeps_the_migration_limit_when_commits_are_slow) {
   answers.reserve(asked.size());
   for (const auto& c : asked) answers.push_back(code_of(f.run(c)));
   ASSERT_THAT(answers, ElementsAre(errc::ok, errc::ok, errc::conflict, errc::conflict));
-  give("node_drain { node: 1 }");
+  run_text("node_drain { node: 1 }");
   EXPECT_EQ(code_of(f.run(asked.back())), errc::conflict) << "the drain is over";
   EXPECT_EQ(f.vm("d").move_to(), 0U);
 }
 
 TEST_F(a_drained_node, reports_a_plan_of_how_its_vms_would_return) {
-  runs("live", 1, "priority: 900");
-  runs("cold", 1, "priority: 800 cpu: 'host'");
-  runs("wide", 1, "vcpus: 5");
-  runs("other", 2);
+  create_running("live", 1, "priority: 900");
+  create_running("cold", 1, "priority: 800 cpu: 'host'");
+  create_running("wide", 1, "vcpus: 5");
+  create_running("other", 2);
   drain();
-  all_move();
-  give("node_drain { node: 1 }");
-  runs("newcomer", 1, "vcpus: 2");
-  give("node_cordon { node: 1 cordon: true }");
-  std::vector<std::string> said;
+  finish_all_migrations();
+  run_text("node_drain { node: 1 }");
+  create_running("newcomer", 1, "vcpus: 2");
+  run_text("node_cordon { node: 1 cordon: true }");
+  std::vector<std::string> reported;
   const auto plan = f.ask(from_text<pb::Query>("cluster_plan { back: 1 }"));
   for (const auto& outcome : plan.forecast().vms())
-    said.push_back(outcome.name() + (outcome.live() ? " live" : ": " + outcome.note()));
-  EXPECT_THAT(said, ElementsAre("wide: it does not fit on node 1", "live live",
-                                "cold: it has the CPU of its host"));
+    reported.push_back(outcome.name() + (outcome.live() ? " live" : ": " + outcome.note()));
+  EXPECT_THAT(reported, ElementsAre("wide: it does not fit on node 1", "live live",
+                                    "cold: it has the CPU of its host"));
   EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 9 }"))), errc::not_found);
   EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 1 fail: 2 }"))),
             errc::invalid_argument);
 }
 
 TEST_F(a_drained_node, does_not_count_a_vms_own_reservation_against_it) {
-  runs("web", 1, "vcpus: 5");
-  runs("neighbour", 1, "vcpus: 3");
-  give("node_cordon { node: 3 cordon: true }");
-  ASSERT_EQ(give("vm_move { name: 'web' to: 2 }").message(), "");
+  create_running("web", 1, "vcpus: 5");
+  create_running("neighbour", 1, "vcpus: 3");
+  run_text("node_cordon { node: 3 cordon: true }");
+  ASSERT_EQ(run_text("vm_move { name: 'web' to: 2 }").message(), "");
   for (const auto* more : {"", "elsewhere: true"}) {
-    const auto said =
+    const auto reported =
         f.ask(from_text<pb::Query>(std::string{"vm_explain { name: 'web' "} + more + " }"));
-    std::vector<std::uint64_t> can;
-    for (const auto& candidate : said.decision().candidates()) can.push_back(candidate.node());
-    EXPECT_THAT(can, ::testing::Contains(2U)) << more;
+    std::vector<std::uint64_t> candidate_nodes;
+    for (const auto& candidate : reported.decision().candidates())
+      candidate_nodes.push_back(candidate.node());
+    EXPECT_THAT(candidate_nodes, ::testing::Contains(2U)) << more;
   }
-  EXPECT_EQ(give("vm_set { name: 'web' spec { vcpus: 6 } }").message(), "");
+  EXPECT_EQ(run_text("vm_set { name: 'web' spec { vcpus: 6 } }").message(), "");
   EXPECT_EQ(f.vm("web").spec().vcpus(), 6U);
 }
 
 TEST_F(a_drained_node, migrates_its_vms_as_planned) {
   for (int i = 0; i < 7; ++i)
-    runs("vm" + std::to_string(i), 1,
-         "priority: " + std::to_string(i * 370 % 1000) + " memory_bytes: " +
-             std::to_string((1 + i % 3) * 400 * MiB) + (i % 3 == 0 ? " cpu: 'host'" : ""));
-  come(4, old_host);
+    create_running("vm" + std::to_string(i), 1,
+                   "priority: " + std::to_string(i * 370 % 1000) +
+                       " memory_bytes: " + std::to_string((1 + i % 3) * 400 * MiB) +
+                       (i % 3 == 0 ? " cpu: 'host'" : ""));
+  join_node(4, old_host);
   const auto plan = f.ask(from_text<pb::Query>("cluster_plan { drain: 1 }")).forecast();
   ASSERT_EQ(plan.vms_size(), 7);
   drain();
-  all_move();
+  finish_all_migrations();
   for (const auto& outcome : plan.vms()) {
     const auto vm = f.vm(outcome.name());
     EXPECT_EQ(vm.node(), outcome.to()) << outcome.name();
@@ -179,44 +181,44 @@ TEST_F(a_drained_node, migrates_its_vms_as_planned) {
 }
 
 TEST_F(a_drained_node, gets_its_vms_back_even_after_a_reboot) {
-  runs("low", 1, "priority: 1");
-  runs("high", 1, "priority: 900");
-  runs("deleted", 1);
-  runs("other", 2);
+  create_running("low", 1, "priority: 1");
+  create_running("high", 1, "priority: 900");
+  create_running("deleted", 1);
+  create_running("other", 2);
   drain();
-  all_move();
+  finish_all_migrations();
   f.delete_now("deleted");
   f.node_down(1);
   const auto id = bring_back();
   EXPECT_EQ(task(id).what(), "bring VMs back to node 1");
   EXPECT_THAT(task(id).waiting(), ::testing::Contains("node 1 is down"));
   EXPECT_THAT(tick(), IsEmpty());
-  come(1);
+  join_node(1);
   ASSERT_THAT(tick(), ElementsAre("high", "low"));
   EXPECT_EQ(f.vm("high").move().part_of(), id);
-  for (const auto* name : {"high", "low"}) leaves(name);
-  arrives("high");
+  for (const auto* name : {"high", "low"}) hand_over(name);
+  report_arrival("high");
   EXPECT_THAT(task(id).waiting(), ElementsAre("low does not run yet on node 1"));
-  arrives("low");
-  EXPECT_EQ(end_of(id), "bring VMs back to node 1 is done");
+  report_arrival("low");
+  EXPECT_EQ(last_event_of(id), "bring VMs back to node 1 is done");
   EXPECT_EQ(f.vm("other").node(), 2U);
   EXPECT_THAT(f.node(1).drained(), IsEmpty());
 }
 
 TEST_F(a_drained_node, reports_vms_that_cannot_return_and_does_not_retry_them) {
-  runs("wide", 1, "vcpus: 5");
-  runs("narrow", 1);
+  create_running("wide", 1, "vcpus: 5");
+  create_running("narrow", 1);
   drain();
-  all_move();
-  give("node_drain { node: 1 }");
-  runs("newcomer", 1, "vcpus: 4");
+  finish_all_migrations();
+  run_text("node_drain { node: 1 }");
+  create_running("newcomer", 1, "vcpus: 4");
   const auto id = bring_back();
-  all_move();
+  finish_all_migrations();
   EXPECT_EQ(f.vm("narrow").node(), 1U);
-  EXPECT_EQ(end_of(id), "bring VMs back to node 1 has failed: wide does not fit on node 1");
-  give("vm_set { name: 'wide' spec { priority: 7 } }");
+  EXPECT_EQ(last_event_of(id), "bring VMs back to node 1 has failed: wide does not fit on node 1");
+  run_text("vm_set { name: 'wide' spec { priority: 7 } }");
   f.delete_now("newcomer");
-  auto gone = f.one_of("newcomer", pb::PHASE_DELETING);
+  auto gone = f.vm_report_for("newcomer", pb::PHASE_DELETING);
   gone.set_gone(true);
   f.report(1, gone);
   EXPECT_THAT(tick(), IsEmpty());
@@ -225,17 +227,17 @@ TEST_F(a_drained_node, reports_vms_that_cannot_return_and_does_not_retry_them) {
 }
 
 TEST_F(a_drained_node, stops_returning_vms_after_one_has_failed_for_good) {
-  runs("web", 1, "cpu: 'host' priority: 900");
-  runs("db", 1);
+  create_running("web", 1, "cpu: 'host' priority: 900");
+  create_running("db", 1);
   drain();
-  all_move();
+  finish_all_migrations();
   const auto id = bring_back();
   ASSERT_THAT(tick(), ElementsAre("web", "db"));
-  leaves("web");
-  auto last = f.one_of("web", pb::PHASE_FAILED);
+  hand_over("web");
+  auto last = f.vm_report_for("web", pb::PHASE_FAILED);
   last.set_gave_up(true);
   f.report(1, last);
-  EXPECT_EQ(end_of(id), "bring VMs back to node 1 has failed: web has failed on node 1");
+  EXPECT_EQ(last_event_of(id), "bring VMs back to node 1 has failed: web has failed on node 1");
   EXPECT_EQ(f.vm("db").move_to(), 0U);
   EXPECT_THAT(tick(), IsEmpty());
   bring_back();
@@ -243,30 +245,30 @@ TEST_F(a_drained_node, stops_returning_vms_after_one_has_failed_for_good) {
 }
 
 TEST_F(a_drained_node, leaves_vms_where_they_are_when_their_return_is_cancelled) {
-  runs("web", 1);
+  create_running("web", 1);
   drain();
-  all_move();
+  finish_all_migrations();
   const auto id = bring_back();
   tick();
-  give("task_cancel: " + std::to_string(id));
-  EXPECT_EQ(end_of(id), "bring VMs back to node 1 was cancelled");
+  run_text("task_cancel: " + std::to_string(id));
+  EXPECT_EQ(last_event_of(id), "bring VMs back to node 1 was cancelled");
   EXPECT_EQ(f.vm("web").move_to(), 0U);
   EXPECT_THAT(tick(), IsEmpty());
 }
 
 TEST_F(a_drained_node, migrates_only_live_when_its_host_shuts_down) {
-  runs("web", 1);
-  runs("bare", 1, "cpu: 'host'");
-  runs("sleeper", 1, "on_host_stop: HOST_STOP_SUSPEND");
-  runs("pinned", 1, "placement { node: 1 }");
+  create_running("web", 1);
+  create_running("bare", 1, "cpu: 'host'");
+  create_running("sleeper", 1, "on_host_stop: HOST_STOP_SUSPEND");
+  create_running("pinned", 1, "placement { node: 1 }");
   host_stops(true);
   ASSERT_THAT(tick(), ElementsAre("web"));
-  leaves("web");
+  hand_over("web");
   EXPECT_TRUE(can_evacuate(f.sm, node_id{1})) << "the guest has not resumed on the target node yet";
-  arrives("web");
+  report_arrival("web");
   EXPECT_FALSE(can_evacuate(f.sm, node_id{1}));
   EXPECT_THAT(tick(), IsEmpty());
-  come(1);
+  join_node(1);
   EXPECT_EQ(f.node(1).state(), pb::NODE_READY);
   EXPECT_THAT(tick(), IsEmpty());
   bring_back();
@@ -274,7 +276,7 @@ TEST_F(a_drained_node, migrates_only_live_when_its_host_shuts_down) {
 }
 
 TEST_F(a_drained_node, keeps_the_remaining_vms_when_evacuation_times_out) {
-  for (const auto* name : {"a", "b", "c"}) runs(name, 1);
+  for (const auto* name : {"a", "b", "c"}) create_running(name, 1);
   host_stops(true);
   ASSERT_THAT(tick(), ElementsAre("a", "b"));
   host_stops(false);
@@ -283,9 +285,9 @@ TEST_F(a_drained_node, keeps_the_remaining_vms_when_evacuation_times_out) {
 }
 
 TEST_F(a_drained_node, does_not_migrate_to_a_host_that_is_also_shutting_down) {
-  runs("web", 1);
+  create_running("web", 1);
   for (const auto* id : {"2", "3"})
-    give(std::string{"node_lease { incarnation: 1 lease_seconds: 100 node: "} + id + " }");
+    run_text(std::string{"node_lease { incarnation: 1 lease_seconds: 100 node: "} + id + " }");
   EXPECT_FALSE(can_evacuate(f.sm, node_id{1}));
 }
 

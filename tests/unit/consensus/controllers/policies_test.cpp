@@ -55,9 +55,9 @@ struct policies : ::testing::Test {
 
   void SetUp() override {
     f.clock_ms = new_year + 12 * hour;
-    come(1);
+    add_node(1);
     ASSERT_EQ(execute("cluster_level { level: 2 }").message(), "");
-    come(2);
+    add_node(2);
   }
   void TearDown() override {
     EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
@@ -67,7 +67,7 @@ struct policies : ::testing::Test {
         << "loading a snapshot rebuilds the derived data";
   }
 
-  void come(std::uint64_t id, std::uint64_t incarnation = 1) {
+  void add_node(std::uint64_t id, std::uint64_t incarnation = 1) {
     auto n = fixture::node_of(id, 4096, 4096 * state::testing::GiB);
     n.set_level(limits::level);
     n.set_incarnation(incarnation);
@@ -83,7 +83,7 @@ struct policies : ::testing::Test {
               "");
   }
   /// Creates a VM that runs on node 1 and has an in-sync replica on node 2.
-  void copied_vm(const std::string& name) {
+  void replicated_vm(const std::string& name) {
     vm(name, 1, "copies: 2");
     for (const std::string what : {"OPEN", "IN_SYNC copy: 2 stamped: 2"})
       ASSERT_EQ(execute("copies_change { node: 1 stamped: 1 what: " + what +
@@ -188,7 +188,7 @@ TEST_F(policies, each_labelled_vm_gets_one_backup_a_night_starting_the_next_nigh
 }
 
 TEST_F(policies, allows_one_run_per_node_and_four_per_target_oldest_backup_first) {
-  for (std::uint64_t node = 3; node <= 6; ++node) come(node);
+  for (std::uint64_t node = 3; node <= 6; ++node) add_node(node);
   for (std::uint64_t node = 1; node <= 6; ++node) vm("a" + std::to_string(node), node);
   nightly();
   at(day + 2 * hour);
@@ -239,11 +239,11 @@ TEST_F(policies, a_failed_backup_is_retried_after_5_15_and_45_minutes_and_is_lat
 }
 
 TEST_F(policies, a_run_ends_when_its_node_is_lost_and_its_late_report_is_rejected) {
-  copied_vm("db");
+  replicated_vm("db");
   nightly();
   at(day + 2 * hour);
   const auto first = run_on(1);
-  come(1, 2);
+  add_node(1, 2);
   run_controller();
   const auto second = run_on(1);
   EXPECT_EQ(second.attempt(), 2U);
@@ -256,7 +256,7 @@ TEST_F(policies, a_run_ends_when_its_node_is_lost_and_its_late_report_is_rejecte
   f.node_down(2);
   run_controller();
   EXPECT_EQ(cover("db").trouble(), "no node with a good copy of its disk is up");
-  come(2, 2);
+  add_node(2, 2);
   run_controller();
   EXPECT_THAT(finish_runs(), ElementsAre("db"));
 }
@@ -342,7 +342,7 @@ TEST_F(policies, a_run_finishes_but_none_follows_when_its_vm_is_deleted_or_unlab
 }
 
 TEST_F(policies, two_policies_never_run_on_a_vm_in_parallel_even_during_a_migration) {
-  copied_vm("db");
+  replicated_vm("db");
   nightly();
   create("offsite", "minute: 120 keep { last: 1 } url: '/u'", "s");
   at(day + 2 * hour);
@@ -356,7 +356,7 @@ TEST_F(policies, two_policies_never_run_on_a_vm_in_parallel_even_during_a_migrat
 }
 
 TEST_F(policies, a_run_that_fails_after_a_migration_is_retried_at_once_on_the_new_node) {
-  copied_vm("db");
+  replicated_vm("db");
   nightly();
   at(day + 2 * hour);
   ASSERT_EQ(execute("vm_move { name: 'db' to: 2 }").message(), "");
@@ -388,11 +388,11 @@ TEST_F(policies, a_manual_run_is_restarted_once_when_its_node_is_lost) {
   nightly();
   const auto asked = execute("policy_run { vm: 'db' }").index();
   run_controller();
-  come(1, 2);
+  add_node(1, 2);
   run_controller();
   EXPECT_GT(run_on(1).id(), cover("db").ended_id());
   EXPECT_EQ(cover("db").asked(), asked) << "`backup run` uses this field to keep waiting";
-  come(1, 3);
+  add_node(1, 3);
   run_controller();
   EXPECT_EQ(run_on(1).id(), 0U);
   EXPECT_EQ(cover("db").asked(), 0U);
@@ -443,7 +443,7 @@ TEST_F(policies, secrets_are_in_no_answer_event_or_backup_and_a_restored_policy_
 
   ASSERT_TRUE(f.sm.load(backup.bytes()));
   f.sm.begin_cluster({.member = node_id{1}, .unix_ms = f.clock_ms, .others_are_off = true});
-  come(1, 2);
+  add_node(1, 2);
   run_controller();
   EXPECT_THAT(finish_runs(), IsEmpty());
   EXPECT_TRUE(listed().items(0).lacks_secrets());
@@ -486,7 +486,7 @@ TEST_F(policies, a_test_that_passes_on_one_target_hides_no_failure_on_another) {
   vm("db", 1);
   nightly("tests: true");
   create("offsite", "minute: 180 keep { last: 1 } url: '/u' tests: true", "s");
-  const auto test_says = [&](const std::string& what) {
+  const auto report_test = [&](const std::string& what) {
     const auto task = execute(
         "task_begin { task { node: 1 incarnation: 1 tenant: 'default' vm: 'db' "
         "kind: BACKUP_TEST } }");
@@ -495,16 +495,16 @@ TEST_F(policies, a_test_that_passes_on_one_target_hides_no_failure_on_another) {
   for (const std::string verdict : {"FAILED", "PASSED"}) {
     at(day + (verdict == "FAILED" ? 2 : 3) * hour);
     end(run_on(1));
-    test_says("verdict: " + verdict);
+    report_test("verdict: " + verdict);
     EXPECT_THAT(finish_runs(), ElementsAre("test db"));
   }
   const auto failed = [&](int policy) { return listed().items(policy).counts().failed_tests(); };
   EXPECT_EQ(failed(0), 1U);
   EXPECT_EQ(failed(1), 0U);
   // A manual restore test counts for the target that holds the tested backup.
-  test_says("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 3 * hour));
+  report_test("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 3 * hour));
   EXPECT_EQ(failed(0), 1U);
-  test_says("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 2 * hour));
+  report_test("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 2 * hour));
   EXPECT_EQ(failed(0), 0U);
 }
 
@@ -558,7 +558,7 @@ TEST_F(policies, old_snapshots_expire_except_those_created_by_users_or_in_use) {
     if (night == 1)
       execute(
           "vm_create { spec { name: 'c' desired: DESIRED_STOPPED image: 'db@daily-20270102' } }");
-    if (night == 3) come(1, 2);  // the node restarts after taking the snapshot
+    if (night == 3) add_node(1, 2);  // the node restarts after taking the snapshot
     end(run_on(1));
     EXPECT_EQ(run_on(1).id(), 0U);
   }
@@ -600,7 +600,7 @@ TEST_F(policies, a_vm_suspended_by_its_host_stays_suspended_overnight) {
   vm("desk", 1);
   create("morning", "action: START minute: 480");
   create("evening", "action: STOP minute: 1080");
-  auto saved = f.one_of("desk", pb::PHASE_STOPPED);
+  auto saved = f.vm_report_for("desk", pb::PHASE_STOPPED);
   saved.mutable_memory()->set_step(pb::MemoryReport::SAVED);
   f.report(1, saved);
   at(18 * hour);
@@ -652,10 +652,11 @@ TEST_F(policies, rejects_invalid_policies_and_too_many_policies) {
 
 TEST_F(policies, quotas_reserve_policies_for_other_tenants_and_for_admins) {
   execute("access_set { name: 'ann' tenant: '*' role: ROLE_OPERATOR }");
-  std::size_t made = 0;
+  std::size_t created = 0;
   const auto adds = [&](std::size_t tenant, const std::string& who) {
-    return execute("policy_create { policy { name: 'p" + std::to_string(made++) + "' tenant: 't" +
-                   std::to_string(tenant) + "' zone: 'UTC' action: STOP } } " + who)
+    return execute("policy_create { policy { name: 'p" + std::to_string(created++) +
+                   "' tenant: 't" + std::to_string(tenant) + "' zone: 'UTC' action: STOP } } " +
+                   who)
         .message();
   };
   const std::string ann = "who { name: 'ann' }";

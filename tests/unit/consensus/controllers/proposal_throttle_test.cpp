@@ -30,48 +30,49 @@ pb::Command verdict(std::uint64_t vm) {
 }
 
 TEST(proposal_throttle, a_repeated_proposal_is_admitted_less_and_less_often) {
-  proposal_throttle pace;
+  proposal_throttle throttle;
   const auto written = [&](const auto& what, std::uint64_t from, std::uint64_t seconds) {
     int out = 0;
-    for (auto now = from; now < from + seconds * second; now += tick) out += pace.admits(what, now);
+    for (auto now = from; now < from + seconds * second; now += tick)
+      out += throttle.admits(what, now);
     return out;
   };
-  EXPECT_LE(written(verdict(1), 100 * second, 60), int{proposal_throttle::at_once} + 6);
+  EXPECT_LE(written(verdict(1), 100 * second, 60), int{proposal_throttle::burst_max} + 6);
   EXPECT_LE(written(verdict(1), 160 * second, 3600), 61) << "one a minute";
   EXPECT_EQ(written(verdict(2), 3760 * second, 5), 20) << "another VM has a separate limit";
   pb::VmReport::One crash;
   crash.set_vm(1);
-  EXPECT_LE(written(crash, 100 * second, 3600), int{proposal_throttle::at_once} + 363)
+  EXPECT_LE(written(crash, 100 * second, 3600), int{proposal_throttle::burst_max} + 363)
       << "one in 10 s";
   crash.set_generation(2);
   EXPECT_EQ(written(crash, 3700 * second, 5), 20) << "a new generation of the VM resets the limit";
 }
 
 TEST(proposal_throttle, forgets_a_subject_that_has_not_been_proposed_for_a_while) {
-  proposal_throttle pace;
+  proposal_throttle throttle;
   auto now = 100 * second;
-  while (pace.admits(verdict(1), now)) now += tick;
+  while (throttle.admits(verdict(1), now)) now += tick;
   now += 3 * proposal_throttle::verdict_ns;
-  EXPECT_TRUE(pace.admits(verdict(1), now));
-  EXPECT_TRUE(pace.admits(verdict(1), now + 1));
+  EXPECT_TRUE(throttle.admits(verdict(1), now));
+  EXPECT_TRUE(throttle.admits(verdict(1), now + 1));
 }
 
 TEST(proposal_throttle, a_proposal_that_was_not_written_does_not_count) {
-  proposal_throttle pace;
+  proposal_throttle throttle;
   for (int i = 0; i < 1000; ++i) {
-    ASSERT_TRUE(pace.admits(verdict(1), 100 * second + i));
-    pace.take_back(subject_of(verdict(1)));
+    ASSERT_TRUE(throttle.admits(verdict(1), 100 * second + i));
+    throttle.take_back(subject_of(verdict(1)));
   }
 }
 
 TEST(proposal_throttle, holds_for_any_number_of_subjects) {
-  proposal_throttle pace;
+  proposal_throttle throttle;
   for (std::uint64_t vm = 1; vm <= proposal_throttle::subjects_max; ++vm)
-    ASSERT_TRUE(pace.admits(verdict(vm), 100 * second));
+    ASSERT_TRUE(throttle.admits(verdict(vm), 100 * second));
   std::size_t more = 0;
   for (std::uint64_t vm = 1; vm <= 1000; ++vm)
-    more += pace.admits(verdict(proposal_throttle::subjects_max + vm), 100 * second) ? 1 : 0;
-  EXPECT_LE(more, proposal_throttle::at_once);
+    more += throttle.admits(verdict(proposal_throttle::subjects_max + vm), 100 * second) ? 1 : 0;
+  EXPECT_LE(more, proposal_throttle::burst_max);
 }
 
 // ---------------------------------------------------------------- pending VMs
@@ -91,7 +92,7 @@ pb::Node known_node(std::uint64_t id) {
   return n;
 }
 
-void cannot_be_written(fixture& f, std::uint64_t node) {
+void make_read_only(fixture& f, std::uint64_t node) {
   pb::Command c;
   c.mutable_node_disk()->set_node(node);
   c.mutable_node_disk()->set_incarnation(1);
@@ -100,7 +101,7 @@ void cannot_be_written(fixture& f, std::uint64_t node) {
   f.run(c);
 }
 
-void stops(fixture& f, std::uint64_t node) {
+void announce_stop(fixture& f, std::uint64_t node) {
   pb::Command c;
   c.mutable_node_lease()->set_node(node);
   c.mutable_node_lease()->set_incarnation(1);
@@ -108,7 +109,7 @@ void stops(fixture& f, std::uint64_t node) {
   f.run(c);
 }
 
-void is_removed(fixture& f, std::uint64_t node) {
+void remove_member(fixture& f, std::uint64_t node) {
   pb::ConfChange change;
   change.add_changes()->set_op(pb::CONF_REMOVE);
   change.mutable_changes(0)->set_node(node);
@@ -116,7 +117,7 @@ void is_removed(fixture& f, std::uint64_t node) {
 }
 
 /// Creates a VM on `node` with the same spec as `like` but a different name.
-void has_another(fixture& f, std::uint64_t node, pb::VmSpec like) {
+void create_similar_vm(fixture& f, std::uint64_t node, pb::VmSpec like) {
   like.set_name("other" + std::to_string(node));
   EXPECT_EQ(code_of(f.create(like, node)), errc::ok);
 }
@@ -141,9 +142,9 @@ const std::vector<obstacle>& obstacles() {
   static const std::vector<obstacle> all{
       {.code = reason::PINNED, .wants = [](auto& v) { v.mutable_placement()->set_node(3); }},
       {.code = reason::NODE_STATE, .then = [](auto& f, auto node) { f.cordon(node); }},
-      {.code = reason::NODE_LEAVES, .then = is_removed},
-      {.code = reason::NODE_STOPS, .then = stops},
-      {.code = reason::READ_ONLY, .then = cannot_be_written},
+      {.code = reason::NODE_LEAVES, .then = remove_member},
+      {.code = reason::NODE_STOPS, .then = announce_stop},
+      {.code = reason::READ_ONLY, .then = make_read_only},
       {.code = reason::LACKS_BACKEND,
        .wants = [](auto& v) { v.set_backend(pb::BACKEND_QEMU); },
        .lacks =
@@ -179,10 +180,10 @@ const std::vector<obstacle>& obstacles() {
            }},
       {.code = reason::GROUP_FULL,
        .wants = wants_group,
-       .then = [](auto& f, auto node) { has_another(f, node, spec_that(wants_group)); }},
+       .then = [](auto& f, auto node) { create_similar_vm(f, node, spec_that(wants_group)); }},
       {.code = reason::PORT_TAKEN,
        .wants = wants_port,
-       .then = [](auto& f, auto node) { has_another(f, node, spec_that(wants_port)); }},
+       .then = [](auto& f, auto node) { create_similar_vm(f, node, spec_that(wants_port)); }},
       {.code = reason::DISK_ELSEWHERE, .wants = wants_disk},
   };
   return all;
@@ -190,8 +191,8 @@ const std::vector<obstacle>& obstacles() {
 
 struct waiting {
   fixture f;
-  placement_controller places;
-  proposal_throttle pace;
+  placement_controller controller;
+  proposal_throttle throttle;
   std::uint64_t now_ns = 1000 * second;
 
   explicit waiting(const obstacle& o) {
@@ -200,9 +201,9 @@ struct waiting {
       if (id != 3) o.lacks(node);
       EXPECT_EQ(code_of(f.register_node(node)), errc::ok);
     }
-    pb::Command all_know;
-    all_know.mutable_cluster_level()->set_level(limits::level);
-    EXPECT_EQ(code_of(f.run(all_know)), errc::ok);
+    pb::Command raise_level;
+    raise_level.mutable_cluster_level()->set_level(limits::level);
+    EXPECT_EQ(code_of(f.run(raise_level)), errc::ok);
     auto spec = fixture::spec_of("web");
     o.wants(spec);
     EXPECT_EQ(code_of(f.create(spec, 3)), errc::ok);
@@ -211,44 +212,44 @@ struct waiting {
     for (const std::uint64_t id : {1, 2}) o.then(f, id);
   }
   /// Runs the leader's placement loop for `seconds` and returns the number of entries written.
-  int lead(std::uint64_t seconds) {
+  int run_leader(std::uint64_t seconds) {
     int out = 0;
     for (std::uint64_t i = 1; i <= seconds * second / tick; ++i, now_ns += tick) {
-      if (i % 20 == 0) places.ask_again();
-      for (const auto& wanted : places.due(f.sm, f.clock_ms, now_ns)) {
+      if (i % 20 == 0) controller.ask_again();
+      for (const auto& wanted : controller.due(f.sm, f.clock_ms, now_ns)) {
         const auto in = f.sm.inventory();
         const auto& vm = *wanted.vm;
         const auto locations = state::locations_of(vm, *in);
-        const auto found =
-            state::plan(*in, vm.spec(), as_kept(state::gave_up(vm), locations, state::slot_of(vm)));
+        const auto found = state::plan(
+            *in, vm.spec(), logged_plan_options(state::gave_up(vm), locations, state::slot_of(vm)));
         const auto command = place_command(*in, wanted, found);
-        if (!command || !pace.admits(*command, now_ns)) continue;
+        if (!command || !throttle.admits(*command, now_ns)) continue;
         ++out;
         f.apply(*command);
-        places.changed(vm_id{vm.id()});
+        controller.changed(vm_id{vm.id()});
       }
     }
     return out;
   }
 };
 
-TEST(a_vm_that_waits, is_logged_once_whatever_the_reason) {
+TEST(a_pending_vm, is_logged_once_whatever_the_reason) {
   for (const auto& o : obstacles()) {
     SCOPED_TRACE(reason::Code_Name(o.code));
     waiting w(o);
-    EXPECT_LE(w.lead(600), 2);
+    EXPECT_LE(w.run_leader(600), 2);
     const auto vm = w.f.sm.vm("default", "web");
     ASSERT_TRUE(vm);
     EXPECT_EQ(vm->phase(), pb::PHASE_PENDING);
-    std::set<int> told;
+    std::set<int> reported;
     for (const auto& node : vm->rejected())
-      for (const auto& why : node.why()) told.insert(why.code());
-    EXPECT_TRUE(told.contains(o.code) || o.code == reason::DISK_ELSEWHERE)
+      for (const auto& why : node.why()) reported.insert(why.code());
+    EXPECT_TRUE(reported.contains(o.code) || o.code == reason::DISK_ELSEWHERE)
         << "the VM is pending for a different reason";
   }
 }
 
-TEST(a_vm_that_waits, is_tested_with_every_reason_to_reject_a_node) {
+TEST(a_pending_vm, is_tested_with_every_reason_to_reject_a_node) {
   std::set<int> known{reason::NAMES_NO_NODE,                    // such a VM cannot be created
                       reason::MORE_VCPUS, reason::MORE_MEMORY,  // only for running VMs
                       reason::NODE_SILENT};                     // appears only in answers

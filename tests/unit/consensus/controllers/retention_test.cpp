@@ -20,12 +20,12 @@ using ::testing::ElementsAre;
 constexpr std::int64_t day_ms = 86'400'000;
 constexpr std::int64_t first_ms = 1'798'761'600'000;  // Friday, 2027-01-01 00:00 UTC
 
-std::vector<std::uint32_t> kept_of(const std::vector<dated>& all, const std::string& rules,
-                                   std::uint32_t today) {
-  const auto gone = to_forget(all, from_text<pb::KeepRules>(rules), today);
+std::vector<std::uint32_t> kept_dates(const std::vector<dated>& all, const std::string& rules,
+                                      std::uint32_t today) {
+  const auto expired = to_forget(all, from_text<pb::KeepRules>(rules), today);
   std::vector<std::uint32_t> out;
   for (std::size_t i = 0; i < all.size(); ++i)
-    if (std::ranges::count(gone, i) == 0) out.push_back(all[i].date);
+    if (std::ranges::count(expired, i) == 0) out.push_back(all[i].date);
   return out;
 }
 
@@ -34,37 +34,37 @@ TEST(retention, a_year_of_nights_leaves_the_last_of_each_day_week_and_month) {
   std::vector<dated> all;
   for (int night = 0; night < 365; ++night) {
     all.push_back({calendar::date_at("UTC", first_ms + night * day_ms), night});
-    auto gone = to_forget(all, rules, all.back().date);
-    for (auto at = gone.rbegin(); at != gone.rend(); ++at)
+    auto expired = to_forget(all, rules, all.back().date);
+    for (auto at = expired.rbegin(); at != expired.rend(); ++at)
       all.erase(all.begin() + static_cast<std::ptrdiff_t>(*at));
   }
-  EXPECT_THAT(kept_of(all, "", 0),  // the 19th and the 26th are Sundays
+  EXPECT_THAT(kept_dates(all, "", 0),  // the 19th and the 26th are Sundays
               ElementsAre(20271031, 20271130, 20271219, 20271226, 20271229, 20271230, 20271231));
 }
 
 TEST(retention, a_period_without_backups_does_not_count_against_a_rule) {
   const std::vector<dated> all{{20250101, 1}, {20250102, 2}, {20250102, 3}, {20270101, 4}};
   EXPECT_THAT(to_forget(all, from_text<pb::KeepRules>("days: 3"), 20280101), ElementsAre(1));
-  EXPECT_THAT(kept_of(all, "last: 2", 20280101), ElementsAre(20250102, 20270101));
-  EXPECT_THAT(kept_of(all, "years: 5", 20280101), ElementsAre(20250102, 20270101));
+  EXPECT_THAT(kept_dates(all, "last: 2", 20280101), ElementsAre(20250102, 20270101));
+  EXPECT_THAT(kept_dates(all, "years: 5", 20280101), ElementsAre(20250102, 20270101));
 }
 
 TEST(retention, a_backup_with_a_wrong_date_is_kept_and_displaces_no_other) {
   const std::vector<dated> all{{20370101, 9}, {0, 1}, {20270101, 2}, {20270102, 3}};
-  EXPECT_THAT(kept_of(all, "last: 1", 20270102), ElementsAre(20370101, 0, 20270102));
+  EXPECT_THAT(kept_dates(all, "last: 1", 20270102), ElementsAre(20370101, 0, 20270102));
 }
 
 TEST(retention, manual_backups_displace_only_each_other_and_expire_eventually) {
   std::vector<dated> all{{20270101, 1}, {20270102, 2}};
   for (int i = 3; i <= 6; ++i) all.push_back({20270102, i, true});
-  const auto gone = [&](const char* rules) {
+  const auto expired = [&](const char* rules) {
     return to_forget(all, from_text<pb::KeepRules>(rules), 20270104);
   };
-  EXPECT_THAT(gone("last: 2"), ElementsAre(2, 3));
-  EXPECT_THAT(gone("days: 2"), ElementsAre(2, 3, 4))
+  EXPECT_THAT(expired("last: 2"), ElementsAre(2, 3));
+  EXPECT_THAT(expired("days: 2"), ElementsAre(2, 3, 4))
       << "manual backups do not displace the preceding nightly backup";
   all.insert(all.end(), {{20270103, 7}, {20270104, 8}});
-  EXPECT_THAT(gone("days: 2"), ElementsAre(0, 1, 2, 3, 4, 5));
+  EXPECT_THAT(expired("days: 2"), ElementsAre(0, 1, 2, 3, 4, 5));
 }
 
 }  // namespace

@@ -36,7 +36,7 @@ TEST(local_lease, accepts_only_a_grant_that_matches_the_leader_request_and_incar
 TEST(local_lease, is_not_requested_while_vms_run_that_may_have_failed_over) {
   leaseholder n(false);
   EXPECT_FALSE(n.lease.asks(leader_id, 10 * s));
-  n.lease.strangers_are_gone();
+  n.lease.stale_vms_stopped();
   EXPECT_TRUE(n.lease.asks(leader_id, 10 * s));
 }
 

@@ -40,7 +40,7 @@ struct node_1 {
   void apply(const slice& bytes) {
     machine.apply(entry{.term = term{1}, .index = log_index{++index}, .data = bytes});
   }
-  void later(std::uint64_t seconds) {
+  void advance(std::uint64_t seconds) {
     at.now_ns += seconds * second_ns;
     at.boottime_ns += seconds * second_ns;
   }
@@ -55,25 +55,25 @@ TEST(registration, a_node_registers_once_and_retries_if_the_proposal_is_lost) {
   const auto first = n.self.register_node(n.machine, n.at);
   EXPECT_EQ(node_1::command(first).node_register().node().incarnation(), 5000u);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
-  n.later(2);
+  n.advance(2);
   const auto again = n.self.register_node(n.machine, n.at);
   ASSERT_FALSE(again.empty());
   n.apply(again);
   EXPECT_TRUE(n.self.follow(n.machine));
   EXPECT_FALSE(n.self.follow(n.machine)) << "the registration is signalled only once";
-  n.later(10);
+  n.advance(10);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
 }
 
 TEST(registration, a_network_problem_is_reported_when_it_appears_and_when_it_clears) {
   node_1 n;
   n.join();
-  for (const std::string said : {"a VPN has its addresses", ""}) {
-    n.later(5);
+  for (const std::string reported : {"a VPN has its addresses", ""}) {
+    n.advance(5);
     EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
-    n.at.network_reason = said;
+    n.at.network_reason = reported;
     n.apply(n.self.register_node(n.machine, n.at));
-    EXPECT_EQ(n.machine.node(node_id{1})->network_reason(), said);
+    EXPECT_EQ(n.machine.node(node_id{1})->network_reason(), reported);
     EXPECT_TRUE(n.self.follow(n.machine));
   }
 }
@@ -83,7 +83,7 @@ TEST(registration, a_new_certificate_is_reported) {
   n.at.certificate_ends = 1000;
   n.join();
   EXPECT_EQ(n.machine.node(node_id{1})->certificate_ends(), 1000);
-  n.later(5);
+  n.advance(5);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
   n.at.certificate_ends = 2000;
   n.apply(n.self.register_node(n.machine, n.at));
@@ -95,19 +95,19 @@ TEST(registration, network_problems_are_reported_in_the_format_of_the_cluster_fe
   n.join();
   n.at.network_reason = "by VXLAN";
   n.at.network_problems = {"a VPN has its addresses"};
-  const auto told = [&] {
-    n.later(5);
+  const auto report = [&] {
+    n.advance(5);
     n.apply(n.self.register_node(n.machine, n.at));
     EXPECT_TRUE(n.self.follow(n.machine));
-    n.later(5);
+    n.advance(5);
     EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
     return *n.machine.node(node_id{1});
   };
-  EXPECT_EQ(told().network_reason(), "by VXLAN; but a VPN has its addresses");
-  pb::Command all_know;
-  all_know.mutable_cluster_level()->set_level(limits::level);
-  n.apply(to_slice(all_know));
-  const auto now = told();
+  EXPECT_EQ(report().network_reason(), "by VXLAN; but a VPN has its addresses");
+  pb::Command raise_level;
+  raise_level.mutable_cluster_level()->set_level(limits::level);
+  n.apply(to_slice(raise_level));
+  const auto now = report();
   EXPECT_EQ(now.network_reason(), "by VXLAN");
   ASSERT_EQ(now.troubles_size(), 1);
   EXPECT_EQ(now.troubles(0), "a VPN has its addresses");
@@ -119,31 +119,31 @@ TEST(registration, a_full_disk_is_reported_once_and_only_after_registration) {
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty()) << "the node is not registered yet";
   n.at.disk_full = false;
   n.join();
-  n.later(5);
+  n.advance(5);
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
   n.at.disk_full = true;
-  const auto told = n.self.disk_report(n.machine, n.at);
-  EXPECT_TRUE(node_1::command(told).node_disk().full());
-  n.apply(told);
-  n.later(5);
+  const auto report = n.self.disk_report(n.machine, n.at);
+  EXPECT_TRUE(node_1::command(report).node_disk().full());
+  n.apply(report);
+  n.advance(5);
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
 }
 
 TEST(registration, a_read_only_disk_is_reported_as_such_once_the_feature_level_allows) {
   node_1 n;
   n.join();
-  n.later(5);
+  n.advance(5);
   n.at.disk_full = n.at.read_only = true;
   n.apply(n.self.disk_report(n.machine, n.at));
   EXPECT_TRUE(n.machine.node(node_id{1})->disk_full());
   EXPECT_FALSE(n.machine.node(node_id{1})->read_only());
-  pb::Command all_know;
-  all_know.mutable_cluster_level()->set_level(limits::level);
-  n.apply(to_slice(all_know));
-  n.later(5);
+  pb::Command raise_level;
+  raise_level.mutable_cluster_level()->set_level(limits::level);
+  n.apply(to_slice(raise_level));
+  n.advance(5);
   n.apply(n.self.disk_report(n.machine, n.at));
   EXPECT_TRUE(n.machine.node(node_id{1})->read_only());
-  n.later(5);
+  n.advance(5);
   EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
 }
 
@@ -153,7 +153,7 @@ TEST(registration, a_node_that_requested_a_longer_lease_does_not_register_again)
   n.join();
   EXPECT_EQ(node_1::command(n.self.longer_lease(60, n.at)).node_lease().lease_seconds(), 60u);
   n.self.forget();
-  n.later(60);
+  n.advance(60);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
 }
 
@@ -164,9 +164,9 @@ TEST(registration, the_next_incarnation_reports_the_remainder_of_the_previous_le
   EXPECT_EQ(node_1::command(first).node_register().node().lease_seconds(), 31u);
   n.apply(first);
   ASSERT_TRUE(n.self.follow(n.machine));
-  n.later(10);
+  n.advance(10);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
-  n.later(18);
+  n.advance(18);
   const auto over = n.self.register_node(n.machine, n.at);
   EXPECT_EQ(node_1::command(over).node_register().node().lease_seconds(), 0u);
 }
@@ -180,13 +180,13 @@ TEST(registration, a_node_that_missed_a_lease_reduction_reports_its_longest_poss
   n.apply(to_slice(set));
   n.at.lease_ends_ns = n.at.boottime_ns + 400 * second_ns;
   registration next{node_1::describe(), {.usual_lease_ns = 6 * second_ns}};
-  const auto said = next.register_node(n.machine, n.at);
+  const auto reported = next.register_node(n.machine, n.at);
   set.mutable_cluster_set()->set_failover_after_seconds(8);
   n.apply(to_slice(set));
-  n.apply(said);
+  n.apply(reported);
   ASSERT_TRUE(next.follow(n.machine));
   EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 450u);
-  n.later(395);
+  n.advance(395);
   n.apply(next.register_node(n.machine, n.at));
   EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 0u) << "the previous lease has expired";
 }

@@ -17,14 +17,14 @@ using ::testing::UnorderedElementsAre;
 
 /// A cluster led by node 1, with the zone and host of each member.
 struct cluster {
-  voter_set who{.wanted = 5, .slots = {}};
+  voter_set desired{.wanted = 5, .slots = {}};
   conf_state conf;
   std::map<node_id, peer_status> peers;
 
   void add(std::uint64_t id, bool votes, std::uint64_t zone = 0, std::uint64_t host = 0) {
     const node_id n{id};
     (votes ? conf.voters : conf.learners).push_back(n);
-    who.slots.push_back({n, zone, host});
+    desired.slots.push_back({n, zone, host});
     peer_status p;
     p.id = n;
     p.state = raft::progress_state::replicate;
@@ -39,7 +39,7 @@ struct cluster {
     std::vector<peer_status> seen;
     for (const auto& [id, p] : peers) seen.push_back(p);
     std::vector<std::string> out;
-    for (const auto& c : next_change(who, conf, seen, node_id{1}, log_index{90}).changes)
+    for (const auto& c : next_change(desired, conf, seen, node_id{1}, log_index{90}).changes)
       out.push_back((c.op == conf_op::voter ? "+" : "-") + to_string(c.node));
     return out;
   }
@@ -61,7 +61,7 @@ TEST(voter_set, in_a_large_cluster_only_the_configured_number_vote) {
   c.add(1, true);
   for (std::uint64_t id = 2; id <= 9; ++id) c.add(id, false);
   EXPECT_THAT(c.change(), UnorderedElementsAre("+2", "+3", "+4", "+5"));
-  c.who.wanted = 3;
+  c.desired.wanted = 3;
   EXPECT_THAT(c.change(), UnorderedElementsAre("+2", "+3"));
 }
 
@@ -71,7 +71,7 @@ TEST(voter_set, surplus_voters_are_demoted_but_never_the_leader) {
   c.at(3).recent_active = false;
   EXPECT_THAT(c.change(), UnorderedElementsAre("-3", "-7"))
       << "the unresponsive voter is demoted first";
-  c.who.wanted = 1;
+  c.desired.wanted = 1;
   EXPECT_THAT(c.change(), UnorderedElementsAre("-2", "-3", "-4", "-5", "-6", "-7"));
 }
 
@@ -86,7 +86,7 @@ TEST(voter_set, an_unresponsive_voter_is_replaced_if_a_learner_is_ready) {
 
 TEST(voter_set, is_spread_over_zones_and_then_over_hosts) {
   cluster c;
-  c.who.wanted = 3;
+  c.desired.wanted = 3;
   c.add(1, true, 1, 10);
   c.add(2, false, 1, 20);
   c.add(3, false, 2, 30);
@@ -95,7 +95,7 @@ TEST(voter_set, is_spread_over_zones_and_then_over_hosts) {
   EXPECT_THAT(c.change(), UnorderedElementsAre("+3", "+5"));
 
   cluster hosts;
-  hosts.who.wanted = 3;
+  hosts.desired.wanted = 3;
   hosts.add(1, true, 0, 10);
   hosts.add(2, true, 0, 10);
   hosts.add(3, true, 0, 30);
@@ -108,7 +108,7 @@ TEST(voter_set, is_spread_over_zones_and_then_over_hosts) {
 
 TEST(voter_set, a_witness_stays_a_voter) {
   cluster c;
-  c.who.wanted = 3;
+  c.desired.wanted = 3;
   for (std::uint64_t id = 1; id <= 5; ++id) c.add(id, true);
   c.at(5).witness = c.at(4).witness = true;
   EXPECT_THAT(c.change(), UnorderedElementsAre("-2", "-3"));

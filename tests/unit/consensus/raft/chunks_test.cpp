@@ -28,15 +28,15 @@ std::shared_ptr<const snapshot> make_snapshot(std::size_t bytes, std::uint64_t i
 }
 
 /// A sender, a receiver and the connection between them. The test decides which chunks arrive.
-struct trip {
-  std::shared_ptr<const snapshot> what;
+struct transfer {
+  std::shared_ptr<const snapshot> original;
   snapshot_sender sender;
   snapshot_receiver receiver;
   std::deque<snapshot_chunk> wire;
   std::uint64_t now = 0;
   std::uint64_t bytes_sent = 0;
 
-  explicit trip(std::size_t bytes) : what(make_snapshot(bytes)), sender(what, 0) {}
+  explicit transfer(std::size_t bytes) : original(make_snapshot(bytes)), sender(original, 0) {}
 
   std::size_t send() {
     std::size_t n = 0;
@@ -62,25 +62,25 @@ struct trip {
       deliver_all();
     }
   }
-  void expect_whole() {
+  void expect_intact() {
     ASSERT_TRUE(sender.complete());
     ASSERT_TRUE(receiver.complete());
-    EXPECT_EQ(receiver.finish(), what->data);
+    EXPECT_EQ(receiver.finish(), original->data);
   }
 };
 
 TEST(chunks, a_snapshot_of_any_size_arrives_intact_and_each_byte_is_sent_once) {
   for (const std::size_t bytes : {std::size_t{0}, std::size_t{1}, chunk_bytes - 1, chunk_bytes,
                                   chunk_bytes + 1, 40 * chunk_bytes + 5}) {
-    trip t(bytes);
+    transfer t(bytes);
     t.run();
-    t.expect_whole();
+    t.expect_intact();
     EXPECT_EQ(t.bytes_sent, bytes);
   }
 }
 
 TEST(chunks, the_sender_sends_one_chunk_until_the_first_answer_and_then_a_window) {
-  trip t(100 * chunk_bytes);
+  transfer t(100 * chunk_bytes);
   EXPECT_EQ(t.send(), 1u);
   t.deliver_all();
   EXPECT_EQ(t.send(), chunk_window_bytes / chunk_bytes);
@@ -90,39 +90,39 @@ TEST(chunks, the_sender_sends_one_chunk_until_the_first_answer_and_then_a_window
 }
 
 TEST(chunks, a_transfer_resumes_at_the_received_offset_after_a_disconnect) {
-  trip t(100 * chunk_bytes);
+  transfer t(100 * chunk_bytes);
   for (int i = 0; i < 5; ++i) {
     t.send();
     t.deliver_all();
   }
-  const auto there = t.sender.received();
-  ASSERT_GT(there, 50 * chunk_bytes);
+  const auto received_offset = t.sender.received();
+  ASSERT_GT(received_offset, 50 * chunk_bytes);
   t.send();
   const auto lost = t.wire.size() * chunk_bytes;
   t.wire.clear();
   EXPECT_EQ(t.send(), 0u) << "the chunks in flight may still arrive";
   t.now += chunk_repeat_ns + ms;
   EXPECT_EQ(t.send(), 1u) << "a single chunk probes the receiver";
-  EXPECT_EQ(t.wire.front().offset, there);
+  EXPECT_EQ(t.wire.front().offset, received_offset);
   t.run();
-  t.expect_whole();
-  EXPECT_EQ(t.bytes_sent, t.what->data.size() + lost);
+  t.expect_intact();
+  EXPECT_EQ(t.bytes_sent, t.original->data.size() + lost);
 }
 
 TEST(chunks, a_lost_chunk_in_the_middle_is_requested_once) {
-  trip t(100 * chunk_bytes);
+  transfer t(100 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
   t.wire.pop_front();  // the remaining chunks arrive after a gap
   t.deliver_all();
   t.run();
-  t.expect_whole();
-  EXPECT_LE(t.bytes_sent, t.what->data.size() + chunk_window_bytes);
+  t.expect_intact();
+  EXPECT_LE(t.bytes_sent, t.original->data.size() + chunk_window_bytes);
 }
 
 TEST(chunks, lost_answers_cost_one_extra_chunk) {
-  trip t(10 * chunk_bytes);
+  transfer t(10 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
@@ -132,12 +132,12 @@ TEST(chunks, lost_answers_cost_one_extra_chunk) {
   }
   t.now += chunk_repeat_ns + ms;
   t.run();
-  t.expect_whole();
-  EXPECT_EQ(t.bytes_sent, t.what->data.size() + chunk_bytes);
+  t.expect_intact();
+  EXPECT_EQ(t.bytes_sent, t.original->data.size() + chunk_bytes);
 }
 
 TEST(chunks, a_restarted_sender_resumes_at_the_receivers_offset) {
-  trip t(20 * chunk_bytes);
+  transfer t(20 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
@@ -145,36 +145,36 @@ TEST(chunks, a_restarted_sender_resumes_at_the_receivers_offset) {
   t.wire.clear();
   t.sender = snapshot_sender(make_snapshot(20 * chunk_bytes), t.now);  // the same bytes, reloaded
   t.run();
-  t.expect_whole();
+  t.expect_intact();
   EXPECT_EQ(t.bytes_sent, (1 + 16 + 1 + 9) * chunk_bytes) << "only the first chunk is sent twice";
 }
 
 TEST(chunks, a_restarted_receiver_resumes_from_its_stored_data) {
-  trip t(20 * chunk_bytes);
+  transfer t(20 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
   for (int i = 0; i < 10; ++i) t.deliver_one();
   auto data = buffer::make(20 * chunk_bytes);
   const auto kept = 8 * chunk_bytes + 17;  // less than the receiver had acknowledged
-  std::memcpy(data->data(), t.what->data.data(), kept);
+  std::memcpy(data->data(), t.original->data.data(), kept);
   t.receiver = snapshot_receiver();
   t.receiver.resume(t.sender.name(), std::move(data), kept);
   t.wire.clear();
   t.now += chunk_repeat_ns + ms;
   t.run();
-  t.expect_whole();
+  t.expect_intact();
 }
 
 TEST(chunks, a_receiver_that_lost_everything_gets_everything) {
-  trip t(20 * chunk_bytes);
+  transfer t(20 * chunk_bytes);
   t.send();
   t.deliver_all();
   t.send();
   t.deliver_one();
   t.receiver = snapshot_receiver();
   t.run();
-  t.expect_whole();
+  t.expect_intact();
 }
 
 TEST(chunks, partial_data_of_a_different_snapshot_is_not_resumed) {
@@ -202,7 +202,7 @@ TEST(chunks, the_name_of_a_large_snapshot_is_stable_and_depends_on_its_last_byte
 }
 
 TEST(chunks, a_transfer_stalls_only_after_a_long_time_without_progress) {
-  trip t(2000 * chunk_bytes);
+  transfer t(2000 * chunk_bytes);
   t.send();
   t.deliver_all();
   for (int i = 0; i < 30; ++i) {
@@ -216,11 +216,11 @@ TEST(chunks, a_transfer_stalls_only_after_a_long_time_without_progress) {
 }
 
 TEST(chunks, an_answer_beyond_the_end_is_ignored) {
-  trip t(chunk_bytes);
+  transfer t(chunk_bytes);
   t.sender.answered(5 * chunk_bytes, false, 0);
   EXPECT_FALSE(t.sender.complete());
   t.run();
-  t.expect_whole();
+  t.expect_intact();
 }
 
 // ---------------------------------------------------------------- rate limit
@@ -262,12 +262,12 @@ TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot)
   snapshots_out out(chunk_bytes);  // one chunk a second
   std::uint64_t now = 0;
   std::uint64_t index = 7;
-  const auto wants_one = [&](node_id follower) {
+  const auto start_transfer = [&](node_id follower) {
     message m{message_type::snapshot, node_id{1}, follower};
     m.snapshot = make_snapshot(3 * chunk_bytes, ++index, 'a');
     EXPECT_TRUE(out.start(std::move(m), now));
   };
-  for (const std::uint64_t id : {2, 3, 4}) wants_one(node_id{id});
+  for (const std::uint64_t id : {2, 3, 4}) start_transfer(node_id{id});
   std::string order;
   for (; order.size() < 12 && now < 30'000 * ms; now += 100 * ms) {
     std::vector<decoded_message> answers;
@@ -286,7 +286,7 @@ TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot)
       EXPECT_EQ(kind, report_kind::snapshot_ok);
       done = follower;
     });
-    if (done) wants_one(done);
+    if (done) start_transfer(done);
   }
   EXPECT_EQ(order, "222333444222");
 }

@@ -47,9 +47,9 @@ cluster::cluster(cluster_options o) : options(std::move(o)) {
   for (const auto id : options.voters) boot->conf.voters.emplace_back(id);
   for (const auto id : options.learners) boot->conf.learners.emplace_back(id);
   for (const auto id : options.witnesses) boot->conf.witnesses.emplace_back(id);
-  auto everybody = options.voters;
-  everybody.insert(everybody.end(), options.learners.begin(), options.learners.end());
-  for (const auto id : everybody) {
+  auto members = options.voters;
+  members.insert(members.end(), options.learners.begin(), options.learners.end());
+  for (const auto id : members) {
     node& n = nodes[id];
     n.stored.snap = boot;
     n.stored.hard.commit = log_index{1};
@@ -130,7 +130,7 @@ void cluster::apply(std::uint64_t id, const output& out) {
   for (const entry& e : out.committed) {
     if (e.index != index.next()) throw std::logic_error("committed entries are not contiguous");
     index = e.index;
-    entry whole = e;
+    entry with_payload = e;
     // A witness stores no payloads, so compare its entry using the payload that other nodes
     // applied.
     if (e.kind == entry_kind::normal && e.data.empty() && is_witness(id)) {
@@ -139,10 +139,10 @@ void cluster::apply(std::uint64_t id, const output& out) {
         n.applied.push_back(e);
         continue;
       }
-      whole.data = at->second.data;
+      with_payload.data = at->second.data;
     }
-    const auto [known, is_new] = committed_.try_emplace(e.index.value(), whole);
-    if (!is_new && !(known->second == whole))
+    const auto [known, is_new] = committed_.try_emplace(e.index.value(), with_payload);
+    if (!is_new && !(known->second == with_payload))
       throw std::logic_error("State Machine Safety: index " + to_string(e.index) + " differs on " +
                              std::to_string(id));
     n.applied.push_back(e);

@@ -11,9 +11,9 @@
 namespace blixard::raft {
 namespace {
 
-class codec_dice {
+class codec_rng {
  public:
-  explicit codec_dice(std::uint64_t seed) : state_(seed) {}
+  explicit codec_rng(std::uint64_t seed) : state_(seed) {}
   std::uint64_t next() {
     state_ = state_ * 6364136223846793005ULL + 1442695040888963407ULL;
     return state_ >> 16;
@@ -26,19 +26,19 @@ class codec_dice {
   std::uint64_t state_;
 };
 
-slice bytes_of(codec_dice& d, std::size_t size) {
+slice bytes_of(codec_rng& d, std::size_t size) {
   std::string s(size, '\0');
   for (char& c : s) c = static_cast<char>(d.next());
   return slice::copy_of(std::string_view{s});
 }
 
-std::vector<node_id> random_ids(codec_dice& d) {
+std::vector<node_id> random_ids(codec_rng& d) {
   std::vector<node_id> out;
   for (std::uint64_t n = d.below(4); n > 0; --n) out.emplace_back(d.number());
   return out;
 }
 
-message random_message(codec_dice& d) {
+message random_message(codec_rng& d) {
   message m;
   m.type = static_cast<message_type>(d.below(message_type_count));
   m.from = node_id{d.number()};
@@ -79,16 +79,16 @@ message random_message(codec_dice& d) {
   return m;
 }
 
-slice joined(const std::vector<slice>& pieces) {
+slice joined(const std::vector<slice>& slices) {
   std::string all;
-  for (const slice& p : pieces) all += p.text();
+  for (const slice& p : slices) all += p.text();
   return slice::copy_of(std::string_view{all});
 }
 
 slice encoded(const message& m) {
-  std::vector<slice> pieces;
-  const std::size_t size = encode(m, pieces);
-  slice all = joined(pieces);
+  std::vector<slice> slices;
+  const std::size_t size = encode(m, slices);
+  slice all = joined(slices);
   EXPECT_EQ(all.size(), size);
   return all;
 }
@@ -161,7 +161,7 @@ void expect_same(const message& a, const message& b) {
 }
 
 TEST(codec, protobuf_reads_what_the_codec_encodes) {
-  codec_dice d(1);
+  codec_rng d(1);
   for (int i = 0; i < 3000; ++i) {
     const message m = random_message(d);
     const slice body = encoded(m);
@@ -173,7 +173,7 @@ TEST(codec, protobuf_reads_what_the_codec_encodes) {
 }
 
 TEST(codec, the_codec_decodes_what_protobuf_writes) {
-  codec_dice d(2);
+  codec_rng d(2);
   for (int i = 0; i < 3000; ++i) {
     const message m = random_message(d);
     const slice body = encoded(m);
@@ -194,34 +194,34 @@ TEST(codec, large_payloads_are_not_copied_when_encoding_or_decoding) {
   m.type = message_type::append;
   m.log_index = log_index{7};
   const slice small = slice::copy_of(std::string_view{"small"});
-  codec_dice d(3);
+  codec_rng d(3);
   const slice large = bytes_of(d, codec_inline_max_bytes + 1);
   m.entries = {{term{1}, log_index{8}, entry_kind::normal, small},
                {term{1}, log_index{9}, entry_kind::normal, large},
                {term{1}, log_index{10}, entry_kind::normal, small}};
-  std::vector<slice> pieces;
-  encode(m, pieces);
-  ASSERT_EQ(pieces.size(), 3u);
-  EXPECT_EQ(pieces[1].data(), large.data());
-  EXPECT_EQ(pieces[0].owner(), pieces[2].owner()) << "all headers share one buffer";
-  const slice body = joined(pieces);
+  std::vector<slice> slices;
+  encode(m, slices);
+  ASSERT_EQ(slices.size(), 3u);
+  EXPECT_EQ(slices[1].data(), large.data());
+  EXPECT_EQ(slices[0].owner(), slices[2].owner()) << "all headers share one buffer";
+  const slice body = joined(slices);
   const auto back = decode(body);
   ASSERT_TRUE(back);
   for (const entry& e : back->msg.entries) EXPECT_EQ(e.data.owner(), body.owner());
 }
 
 TEST(codec, encodes_into_a_buffer_supplied_by_the_caller) {
-  codec_dice d(4);
+  codec_rng d(4);
   const message m = random_message(d);
   auto head = buffer::make(head_size(m));
-  std::vector<slice> pieces;
-  encode(m, pieces, head);
-  EXPECT_EQ(pieces[0].owner(), head);
+  std::vector<slice> slices;
+  encode(m, slices, head);
+  EXPECT_EQ(slices[0].owner(), head);
 }
 
 // A leader's output contains several messages, and some of them carry the same entries.
 TEST(codec, entries_that_several_followers_need_are_assembled_once) {
-  codec_dice d(5);
+  codec_rng d(5);
   message m;
   m.type = message_type::append;
   m.term = term{3};
@@ -254,7 +254,7 @@ TEST(codec, entries_that_several_followers_need_are_assembled_once) {
 }
 
 TEST(codec, an_encoder_produces_the_same_messages_as_encode) {
-  codec_dice d(6);
+  codec_rng d(6);
   encoder e;
   for (int moment = 0; moment < 300; ++moment) {
     message m = random_message(d);
@@ -271,9 +271,9 @@ TEST(codec, an_encoder_produces_the_same_messages_as_encode) {
         sent.log_index = sent.entries.front().index;
         sent.entries.erase(sent.entries.begin());
       }
-      std::vector<slice> pieces;
-      EXPECT_EQ(e.encode(sent, pieces), encoded(sent).size());
-      const auto back = decode(joined(pieces));
+      std::vector<slice> slices;
+      EXPECT_EQ(e.encode(sent, slices), encoded(sent).size());
+      const auto back = decode(joined(slices));
       const auto plain = decode(encoded(sent));
       ASSERT_EQ(back.has_value(), plain.has_value());
       if (!back) continue;
@@ -289,9 +289,9 @@ TEST(codec, snapshot_chunks_carry_their_offset_and_the_total_size) {
   auto s = std::make_shared<snapshot>();
   s->index = log_index{5};
   m.snapshot = s;
-  std::vector<slice> pieces;
-  encode_chunk(m, {10, 30, slice::copy_of(std::string_view{"0123456789"})}, pieces);
-  const auto back = decode(joined(pieces));
+  std::vector<slice> slices;
+  encode_chunk(m, {10, 30, slice::copy_of(std::string_view{"0123456789"})}, slices);
+  const auto back = decode(joined(slices));
   ASSERT_TRUE(back);
   EXPECT_EQ(back->chunk.offset, 10u);
   EXPECT_EQ(back->chunk.total, 30u);
@@ -347,7 +347,7 @@ TEST(codec, unknown_fields_are_skipped) {
 // No input may cause a crash or a read outside the body (checked by AddressSanitizer). Any input
 // that the codec accepts must be accepted by Protobuf with the same content.
 TEST(codec, damaged_messages_are_rejected_or_decoded_as_protobuf_does) {
-  codec_dice d(5);
+  codec_rng d(5);
   int accepted = 0;
   for (int i = 0; i < 40'000; ++i) {
     std::string s(encoded(random_message(d)).text());
@@ -380,7 +380,7 @@ TEST(codec, damaged_messages_are_rejected_or_decoded_as_protobuf_does) {
 }
 
 TEST(codec, every_truncation_of_a_message_is_handled) {
-  codec_dice d(6);
+  codec_rng d(6);
   for (int i = 0; i < 50; ++i) {
     const slice body = encoded(random_message(d));
     for (std::size_t n = 0; n < body.size(); ++n) {

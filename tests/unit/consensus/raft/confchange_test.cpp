@@ -122,23 +122,23 @@ TEST(change, chooses_simple_joint_or_leave) {
 }
 
 TEST(witness, is_a_voter_and_its_id_never_becomes_a_member_with_data) {
-  conf_state with = voters({1, 2, 3});
-  with.witnesses = {node_id{3}};
-  conf_state was = voters({1, 2});
-  was.witnesses = {node_id{3}};
+  conf_state with_witness = voters({1, 2, 3});
+  with_witness.witnesses = {node_id{3}};
+  conf_state witness_removed = voters({1, 2});
+  witness_removed.witnesses = {node_id{3}};
   const struct {
     conf_state from;
     std::string changes;
     std::string expected;
   } cases[] = {
       {voters({1, 2}), "w3", "voters=123 witnesses=3"},
-      {with, "w3", "voters=123 witnesses=3"},
-      {with, "u3", "voters=123 witnesses=3"},
-      {with, "r3", "voters=12 witnesses=3"},
-      {was, "w3", "voters=123 witnesses=3"},
-      {was, "v3", "error: a witness has no data: add it with another id"},
-      {was, "l3", "error: a witness has no data: add it with another id"},
-      {with, "v3", "error: a witness has no data: add it with another id"},
+      {with_witness, "w3", "voters=123 witnesses=3"},
+      {with_witness, "u3", "voters=123 witnesses=3"},
+      {with_witness, "r3", "voters=12 witnesses=3"},
+      {witness_removed, "w3", "voters=123 witnesses=3"},
+      {witness_removed, "v3", "error: a witness has no data: add it with another id"},
+      {witness_removed, "l3", "error: a witness has no data: add it with another id"},
+      {with_witness, "v3", "error: a witness has no data: add it with another id"},
       {voters({1, 2}), "w2", "error: a member with data cannot become a witness: remove it first"},
       {voters({1}, {2}), "w2",
        "error: a member with data cannot become a witness: remove it first"},
@@ -155,9 +155,9 @@ TEST(witness, is_a_voter_and_its_id_never_becomes_a_member_with_data) {
 }
 
 TEST(check, rejects_inconsistent_member_lists) {
-  const auto bad = [](auto spoil) {
+  const auto bad = [](auto corrupt) {
     conf_state c = voters({1, 2}, {3});
-    spoil(c);
+    corrupt(c);
     return !check_conf(c).has_value();
   };
   EXPECT_FALSE(bad([](conf_state&) {}));

@@ -43,21 +43,21 @@ TEST(log_retention, keeps_entries_only_for_followers_that_are_catching_up_or_rec
 TEST(log_growth, a_snapshot_is_due_when_the_log_since_the_last_one_is_as_large_as_the_state) {
   log_growth g{100, 0};
   g.add(99);
-  EXPECT_FALSE(g.is_too_much());
+  EXPECT_FALSE(g.is_snapshot_due());
   g.add(1);
-  EXPECT_TRUE(g.is_too_much());
+  EXPECT_TRUE(g.is_snapshot_due());
   g.snapshot_begins();
   g.add(60);  // appended while the snapshot is being written
   g.snapshot_ends(300);
   g.add(239);
-  EXPECT_FALSE(g.is_too_much());
+  EXPECT_FALSE(g.is_snapshot_due());
   g.add(1);
-  EXPECT_TRUE(g.is_too_much());
+  EXPECT_TRUE(g.is_snapshot_due());
   g.snapshot_begins();
   g.snapshot_failed();
-  EXPECT_FALSE(g.is_too_much()) << "the retry waits until the log has grown by the same amount";
+  EXPECT_FALSE(g.is_snapshot_due()) << "the retry waits until the log has grown by the same amount";
   g.add(300);
-  EXPECT_TRUE(g.is_too_much());
+  EXPECT_TRUE(g.is_snapshot_due());
 }
 
 TEST(log_meter, finds_the_index_from_which_the_log_fits_in_a_byte_limit) {
@@ -83,7 +83,7 @@ TEST(log_meter, stays_ordered_when_entries_are_overwritten) {
   EXPECT_LE(from, 1501u + 512);
 }
 
-slice part(const ref<buffer>& b, std::size_t from, std::size_t size) {
+slice slice_of(const ref<buffer>& b, std::size_t from, std::size_t size) {
   return {b, b->data() + from, size};
 }
 
@@ -91,11 +91,11 @@ TEST(payload_meter, a_shared_buffer_is_counted_in_full_with_its_first_payload_on
   payload_meter m;
   const auto a = buffer::make(1000);
   const auto b = buffer::make(5000);
-  EXPECT_EQ(m.added_by(part(a, 0, 10)), 1000u);
-  EXPECT_EQ(m.added_by(part(a, 10, 10)), 0u);
-  EXPECT_EQ(m.added_by(part(a, 900, 100)), 0u) << "gaps between payloads do not matter";
-  EXPECT_EQ(m.added_by(part(b, 4000, 1)), 5000u);
-  EXPECT_EQ(m.added_by(part(b, 4001, 1)), 0u);
+  EXPECT_EQ(m.added_by(slice_of(a, 0, 10)), 1000u);
+  EXPECT_EQ(m.added_by(slice_of(a, 10, 10)), 0u);
+  EXPECT_EQ(m.added_by(slice_of(a, 900, 100)), 0u) << "gaps between payloads do not matter";
+  EXPECT_EQ(m.added_by(slice_of(b, 4000, 1)), 5000u);
+  EXPECT_EQ(m.added_by(slice_of(b, 4001, 1)), 0u);
 }
 
 TEST(payload_meter, a_payload_with_a_dedicated_buffer_counts_its_own_size) {
@@ -110,16 +110,16 @@ TEST(payload_meter, a_payload_with_a_dedicated_buffer_counts_its_own_size) {
 TEST(payload_meter, a_shared_buffer_is_not_counted_again_after_a_dedicated_one) {
   payload_meter m;
   const auto a = buffer::make(1000);
-  EXPECT_EQ(m.added_by(part(a, 0, 10)), 1000u);
+  EXPECT_EQ(m.added_by(slice_of(a, 0, 10)), 1000u);
   EXPECT_EQ(m.added_by(slice::copy_of("twelve bytes")), 12u);
-  EXPECT_EQ(m.added_by(part(a, 10, 10)), 0u);
+  EXPECT_EQ(m.added_by(slice_of(a, 10, 10)), 0u);
 }
 
 TEST(payload_meter, a_reused_buffer_is_counted_again) {
   payload_meter m;
   const auto a = buffer::make(1000);
-  EXPECT_EQ(m.added_by(part(a, 500, 10)), 1000u);
-  EXPECT_EQ(m.added_by(part(a, 0, 10)), 1000u);
+  EXPECT_EQ(m.added_by(slice_of(a, 500, 10)), 1000u);
+  EXPECT_EQ(m.added_by(slice_of(a, 0, 10)), 1000u);
 }
 
 }  // namespace

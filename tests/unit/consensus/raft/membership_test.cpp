@@ -251,12 +251,12 @@ TEST(membership,
                      last, commit);
   };
   core late = start(4, 4, 2);
-  core knows = start(2, 3, 3);
+  core informed = start(2, 3, 3);
   ASSERT_TRUE(late.configuration().joint());
   ASSERT_TRUE(late.campaign());
-  for (auto& asked : messages_of(late))
-    if (asked.to == node_id{2}) (void)knows.step(std::move(asked));
-  for (auto& answer : messages_of(knows)) {
+  for (auto& request : messages_of(late))
+    if (request.to == node_id{2}) (void)informed.step(std::move(request));
+  for (auto& answer : messages_of(informed)) {
     EXPECT_FALSE(answer.reject);
     (void)late.step(std::move(answer));
   }
@@ -274,18 +274,18 @@ TEST(membership, a_new_voter_learns_that_its_promotion_committed_from_a_candidat
                       {term{3}, log_index{3}, entry_kind::normal, text("longer")}},
                      last, commit);
   };
-  core knows = start(3, 2, 2);
+  core informed = start(3, 2, 2);
   core late = start(5, 3, 1);
   ASSERT_FALSE(late.campaign());
-  ASSERT_TRUE(knows.campaign());
-  for (auto& asked : messages_of(knows))
-    if (asked.to == node_id{5}) (void)late.step(std::move(asked));
+  ASSERT_TRUE(informed.campaign());
+  for (auto& request : messages_of(informed))
+    if (request.to == node_id{5}) (void)late.step(std::move(request));
   for (auto& answer : messages_of(late)) {
     EXPECT_TRUE(answer.reject);
-    (void)knows.step(std::move(answer));
+    (void)informed.step(std::move(answer));
   }
-  for (auto& told : messages_of(knows))
-    if (told.to == node_id{5}) (void)late.step(std::move(told));
+  for (auto& follow_up : messages_of(informed))
+    if (follow_up.to == node_id{5}) (void)late.step(std::move(follow_up));
   EXPECT_EQ(late.commit(), log_index{2});
   (void)messages_of(late);
   late.applied(log_index{2});

@@ -20,9 +20,9 @@
 namespace blixard::raft::test {
 namespace {
 
-class dice {
+class rng {
  public:
-  explicit dice(std::uint64_t seed) : state_(seed * 0x9E3779B97F4A7C15ULL + 1) {}
+  explicit rng(std::uint64_t seed) : state_(seed * 0x9E3779B97F4A7C15ULL + 1) {}
   std::uint64_t next() {
     state_ ^= state_ << 13;
     state_ ^= state_ >> 7;
@@ -39,7 +39,7 @@ class dice {
 class history {
  public:
   explicit history(std::uint64_t seed)
-      : d_(seed), c_(options(seed)), rots_(seed % 4 == 3 && c_.options.witnesses.empty()) {
+      : d_(seed), c_(options(seed)), damages_disks_(seed % 4 == 3 && c_.options.witnesses.empty()) {
     for (std::uint64_t id = 4; id <= 5; ++id)
       if (!c_.nodes.contains(id)) c_.add_blank(id);
   }
@@ -74,14 +74,14 @@ class history {
     return o;
   }
 
-  std::uint64_t anybody() {
+  std::uint64_t random_node() {
     auto it = c_.nodes.begin();
     std::advance(it, static_cast<std::ptrdiff_t>(d_.below(c_.nodes.size())));
     return it->first;
   }
 
   void step() {
-    const std::uint64_t id = anybody();
+    const std::uint64_t id = random_node();
     const std::uint64_t what = d_.below(100);
     if (!c_.up(id)) {
       if (d_.one_in(20)) c_.restart(id);
@@ -92,11 +92,11 @@ class history {
     if (what < 60) return sync_some(id);
     if (what < 85) return disturb_and_deliver();
     if (what < 93) return propose(id);
-    if (what < 95) return rare(id);
+    if (what < 95) return rare_action(id);
     if (what < 97) return (void)c_.at(id).read_index(++context_);
     if (!d_.one_in(4)) return;
     c_.crash(id, d_.below(6));
-    if (rots_) damage(id);
+    if (damages_disks_) damage(id);
   }
 
   // Damages at most one log at a time. More could leave the cluster without a leader permanently,
@@ -118,7 +118,7 @@ class history {
 
   void sync_some(std::uint64_t id) {
     const node& n = c_.nodes.at(id);
-    if (rots_ && d_.one_in(100)) older_[id] = n.stored.entries;
+    if (damages_disks_ && d_.one_in(100)) older_[id] = n.stored.entries;
     if (n.writing.empty()) return c_.sync(id);
     const auto& w = n.writing[d_.below(n.writing.size())];
     c_.sync_through(id, w.seq);
@@ -139,30 +139,30 @@ class history {
     (void)c_.at(id).propose(blixard::raft::test::text(text));
   }
 
-  void rare(std::uint64_t id) {
+  void rare_action(std::uint64_t id) {
     core& r = c_.at(id);
     switch (d_.below(9)) {
       case 0:
-        return (void)r.transfer(node_id{anybody()});
+        return (void)r.transfer(node_id{random_node()});
       case 1:
         return c_.snapshot_and_compact(id);
       case 2:
         return r.forget_leader();
       case 3:
-        return c_.cut(id, anybody());
+        return c_.cut(id, random_node());
       case 4:
         return c_.heal();
       case 5:
         return (void)r.campaign();
       case 6:
-        return (void)r.report(node_id{anybody()}, report_kind::unreachable);
+        return (void)r.report(node_id{random_node()}, report_kind::unreachable);
       default:
         return change_conf(r);
     }
   }
 
   void change_conf(core& r) {
-    if (rots_) return;  // with two voters, even one damaged log is fatal
+    if (damages_disks_) return;  // with two voters, even one damaged log is fatal
     conf_change change;
     const auto singles = 1 + d_.below(3);
     for (std::uint64_t i = 0; i < singles; ++i)
@@ -240,9 +240,9 @@ class history {
     return c_.up(*leader) && c_.at(*leader).commit() >= *index;
   }
 
-  dice d_;
+  rng d_;
   cluster c_;
-  bool rots_;  // whether disks lose durable entries
+  bool damages_disks_;  // whether disks lose durable entries
   std::map<std::uint64_t, std::vector<entry>> older_;
   std::uint64_t proposed_ = 0;
   std::uint64_t context_ = 0;

@@ -192,16 +192,16 @@ TEST(lease_reads, expire_when_the_leader_skips_ticks) {
   cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
-  const auto asked = [&](std::uint64_t context) {
+  const auto read = [&](std::uint64_t context) {
     c.nodes.at(1).reads.clear();
     EXPECT_TRUE(c.at(1).read_index(context));
     c.take(1);
     return c.nodes.at(1).reads;
   };
-  ASSERT_EQ(asked(1).size(), 1u);
-  EXPECT_TRUE(asked(2).at(0).by_lease);
+  ASSERT_EQ(read(1).size(), 1u);
+  EXPECT_TRUE(read(2).at(0).by_lease);
   c.at(1).skip(10);  // as if the process had been suspended
-  EXPECT_TRUE(asked(3).empty());
+  EXPECT_TRUE(read(3).empty());
   EXPECT_TRUE(c.at(1).is_leader()) << "skipped ticks do not fire timers";
   c.settle();
   ASSERT_EQ(c.nodes.at(1).reads.size(), 1u);

@@ -31,7 +31,7 @@ class damaged_follower : public testing::Test {
     c.restart(id);
   }
   /// Elects `id` after letting the other followers' election timeouts elapse.
-  void succeed(std::uint64_t id) {
+  void elect_successor(std::uint64_t id) {
     for (const auto& [other, n] : c.nodes)
       if (other != id && n.raft && !n.raft->is_leader()) c.tick(other, 10);
     c.network.clear();
@@ -58,7 +58,7 @@ TEST_F(damaged_follower, gets_everything_back_from_its_leader_and_is_a_full_memb
   EXPECT_FALSE(peer(1, 3).recovering);
   // Node 3 votes again and can become leader.
   c.crash(1);
-  succeed(3);
+  elect_successor(3);
   EXPECT_EQ(c.texts(3), (texts{"a", "b", "c"}));
 }
 
@@ -117,17 +117,17 @@ TEST_F(damaged_follower, does_not_count_towards_a_commit_until_it_is_repaired) {
   // During the repair, node 3's acknowledgements advance its match index but commit nothing.
   const log_index d = c.propose(1, "d");
   c.drop = [&](const message& m) {
-    const bool tells_last = m.to == node_id{3} && m.repair != 0;
-    return tells_last && m.type == message_type::heartbeat;
+    const bool carries_last_index = m.to == node_id{3} && m.repair != 0;
+    return carries_last_index && m.type == message_type::heartbeat;
   };
-  const auto target_is_hidden = [&](message& m) {
+  const auto hide_repair_target = [&](message& m) {
     if (m.to == node_id{3} && m.repair != 0 && m.type == message_type::append)
       m.match = log_index{1000};
   };
   for (int i = 0; i < 40; ++i) {
     if (i % 4 == 0) c.tick(1);
     for (const std::uint64_t id : {1, 2, 3}) c.drain(id);
-    std::ranges::for_each(c.network, target_is_hidden);
+    std::ranges::for_each(c.network, hide_repair_target);
     while (c.deliver_one()) {
     }
   }
@@ -194,14 +194,14 @@ TEST_F(damaged_follower, is_repaired_only_once_the_entries_are_durable) {
 // version. The node's previous commit index does not apply to those entries.
 TEST_F(damaged_follower, does_not_treat_replaced_entries_as_committed) {
   c.crash(1);
-  succeed(3);
+  elect_successor(3);
   c.restart(1);
   c.isolate(3);
   for (int i = 0; i < 6; ++i) c.propose(3, "never committed");
   c.drain(3);
   const std::vector<entry> older = c.nodes.at(3).stored.entries;
   c.network.clear();
-  succeed(2);
+  elect_successor(2);
   for (const char* s : {"d", "e", "f"}) c.propose(2, s);
   c.heal();
   c.tick_all(5);
@@ -227,7 +227,7 @@ TEST_F(damaged_follower, is_repaired_by_a_log_that_is_shorter_than_the_one_it_lo
   c.damage(1, a);
   c.heal();
   c.network.clear();
-  succeed(2);
+  elect_successor(2);
   c.restart(1);
   c.tick_all(5);
   EXPECT_FALSE(c.at(1).recovering());

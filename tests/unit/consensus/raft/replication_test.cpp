@@ -485,10 +485,10 @@ TEST(replication, impossibly_large_indexes_and_terms_are_refused) {
   cluster c(tuned_options());
   c.elect(1);
   const std::uint64_t most = ~std::uint64_t{0};
-  const auto refused = [&](message_type type, const std::function<void(message&)>& spoil) {
+  const auto refused = [&](message_type type, const std::function<void(message&)>& corrupt) {
     message m{type, node_id{2}, node_id{1}};
     m.term = c.at(1).current_term();
-    spoil(m);
+    corrupt(m);
     const auto r = c.at(1).step(std::move(m));
     return !r && r.error() == refusal::invalid;
   };

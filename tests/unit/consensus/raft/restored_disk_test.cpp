@@ -17,29 +17,29 @@ using ids_of = std::initializer_list<std::uint64_t>;
 constexpr int timeout = 10 * 19;  // in ticks: ten times the longest election timeout
 
 /// A cluster (three voters by default) that has committed "a", with a backup of each node's disk.
-struct story {
-  explicit story(cluster_options o = {{1, 2, 3}, {}, {}}) : c(std::move(o)) {
+struct scenario {
+  explicit scenario(cluster_options o = {{1, 2, 3}, {}, {}}) : c(std::move(o)) {
     c.elect(1);
     write(1, "a");
-    for (const auto& [id, n] : c.nodes) copy(id);
+    for (const auto& [id, n] : c.nodes) back_up(id);
   }
   void write(std::uint64_t leader, const std::string& what) {
     c.propose(leader, what);
     c.settle();
     c.tick_all(2);
   }
-  void copy(std::uint64_t id) { copies[id] = c.nodes.at(id).stored; }
-  void put_back(ids_of who) {
-    for (const auto id : who) c.crash(id);
+  void back_up(std::uint64_t id) { backups[id] = c.nodes.at(id).stored; }
+  void restore(ids_of members) {
+    for (const auto id : members) c.crash(id);
     c.network.clear();
-    for (const auto id : who) c.restore_from_backup(id, copies.at(id));
+    for (const auto id : members) c.restore_from_backup(id, backups.at(id));
   }
-  void start(ids_of who) {
-    for (const auto id : who) c.restart(id);
+  void start(ids_of members) {
+    for (const auto id : members) c.restart(id);
   }
   /// Expects that a leader is elected soon, and that every running node is fully repaired and has
   /// `log` followed by one more write.
-  void expect_whole_again(texts log) {
+  void expect_repaired(texts log) {
     c.tick_all(timeout + 100);
     ASSERT_TRUE(c.leader());
     write(*c.leader(), "next");
@@ -53,13 +53,13 @@ struct story {
   }
 
   cluster c;
-  std::map<std::uint64_t, disk> copies;
+  std::map<std::uint64_t, disk> backups;
 };
 
 TEST(restored_nodes, one_of_three_is_repaired_by_the_others) {
-  story s;
+  scenario s;
   s.write(1, "b");
-  s.put_back({3});
+  s.restore({3});
   s.start({3});
   EXPECT_TRUE(s.c.at(3).recovering());
   s.c.tick_all(5);
@@ -70,27 +70,27 @@ TEST(restored_nodes, one_of_three_is_repaired_by_the_others) {
 // Nodes 1 and 3 commit "b", and node 2 never receives it. If node 3 voted based on its older log,
 // node 2 would become leader.
 TEST(restored_nodes, do_not_vote_for_a_node_that_lacks_an_entry_they_helped_commit) {
-  story s;
+  scenario s;
   s.c.isolate(2);
   s.write(1, "b");
   s.c.crash(1);
-  s.put_back({3});
+  s.restore({3});
   s.c.heal();
   s.start({3});
   s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   EXPECT_FALSE(s.c.at(3).beyond_repair()) << "node 1 may come back";
   s.start({1});
-  s.expect_whole_again({"a", "b"});
+  s.expect_repaired({"a", "b"});
 }
 
 // Shows that the previous test can fail.
 TEST(restored_nodes, an_undetected_restore_loses_a_committed_entry) {
-  story s;
+  scenario s;
   s.c.isolate(2);
   s.write(1, "b");
   s.c.crash(1);
-  s.put_back({3});
+  s.restore({3});
   s.c.nodes.at(3).damaged = false;
   s.c.heal();
   s.start({3});
@@ -98,45 +98,45 @@ TEST(restored_nodes, an_undetected_restore_loses_a_committed_entry) {
 }
 
 TEST(restored_nodes, if_all_three_are_restored_the_newest_log_wins_the_election) {
-  story s;
+  scenario s;
   s.write(1, "b");
-  s.copy(2);
+  s.back_up(2);
   s.write(1, "lost");
-  s.put_back({1, 2, 3});
+  s.restore({1, 2, 3});
   s.c.forget_lost_commits();
   s.start({1, 2, 3});
-  s.expect_whole_again({"a", "b"});
+  s.expect_repaired({"a", "b"});
   EXPECT_EQ(s.c.leader(), 2u);
   EXPECT_GT(s.c.at(2).current_term(), term{1'000'000})
       << "a term from after the backup could be reused";
 }
 
 TEST(restored_nodes, a_learner_with_entries_newer_than_the_backups_reports_that_it_cannot_follow) {
-  story s{{{1, 2, 3}, {4}, {}}};
+  scenario s{{{1, 2, 3}, {4}, {}}};
   for (const char* what : {"b", "c"}) s.write(1, what);
-  s.put_back({1, 2, 3});
+  s.restore({1, 2, 3});
   s.c.forget_lost_commits();
   s.start({1, 2, 3});
   s.c.tick_all(timeout + 100);
   ASSERT_TRUE(s.c.leader());
   for (const char* what : {"x", "y", "z"}) s.write(*s.c.leader(), what);
-  EXPECT_TRUE(s.c.at(4).is_left_over());
+  EXPECT_TRUE(s.c.at(4).has_diverged());
   EXPECT_EQ(s.c.texts(4), (texts{"a", "b", "c"})) << "the two histories must not be mixed";
-  for (const std::uint64_t id : {1, 2, 3}) EXPECT_FALSE(s.c.at(id).is_left_over());
+  for (const std::uint64_t id : {1, 2, 3}) EXPECT_FALSE(s.c.at(id).has_diverged());
 }
 
 TEST(restored_nodes, a_lone_voter_leads_again_by_itself) {
-  story s{{{1}, {}, {}}};
+  scenario s{{{1}, {}, {}}};
   s.write(1, "lost");
-  s.put_back({1});
+  s.restore({1});
   s.c.forget_lost_commits();
   s.start({1});
-  s.expect_whole_again({"a"});
+  s.expect_repaired({"a"});
 }
 
 // The backup dates from when node 1 was the only member.
 TEST(restored_nodes, a_lone_voter_detects_members_added_after_the_backup) {
-  story s{{{1}, {}, {}}};
+  scenario s{{{1}, {}, {}}};
   for (const std::uint64_t id : {2, 3}) {
     s.c.add_blank(id);
     ASSERT_TRUE(s.c.at(1).propose_conf(change(conf_op::voter, id)));
@@ -144,29 +144,29 @@ TEST(restored_nodes, a_lone_voter_detects_members_added_after_the_backup) {
     s.c.tick_all(3);
   }
   s.write(1, "b");
-  s.put_back({1});
+  s.restore({1});
   s.c.tick_all(60);
   ASSERT_TRUE(s.c.leader());
   s.start({1});
-  s.expect_whole_again({"a", "b"});
+  s.expect_repaired({"a", "b"});
   EXPECT_NE(s.c.leader(), 1u);
 }
 
 TEST(restored_nodes, two_of_three_wait_for_the_third) {
-  story s;
-  s.put_back({1, 2, 3});
+  scenario s;
+  s.restore({1, 2, 3});
   s.start({1, 2});
   s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   EXPECT_FALSE(s.c.at(1).beyond_repair() || s.c.at(2).beyond_repair());
   s.start({3});
-  s.expect_whole_again({"a"});
+  s.expect_repaired({"a"});
 }
 
 // Entries that only the two restored nodes acknowledged after the backup would be lost.
 TEST(restored_nodes, two_restored_nodes_and_one_original_elect_no_leader) {
-  story s;
-  s.put_back({1, 2});
+  scenario s;
+  s.restore({1, 2});
   s.start({1, 2});
   s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
@@ -175,8 +175,8 @@ TEST(restored_nodes, two_restored_nodes_and_one_original_elect_no_leader) {
 }
 
 TEST(restored_nodes, elect_no_leader_if_one_also_has_a_damaged_log) {
-  story s;
-  s.put_back({1, 2, 3});
+  scenario s;
+  s.restore({1, 2, 3});
   s.c.damage(3, log_index{3});
   s.c.nodes.at(3).stored.hard.floor = {};
   s.start({1, 2, 3});
@@ -187,28 +187,28 @@ TEST(restored_nodes, elect_no_leader_if_one_also_has_a_damaged_log) {
 
 // The backups predate the addition of node 4, which has the later entries.
 TEST(restored_nodes, wait_while_an_intact_candidate_has_a_newer_log) {
-  story s;
+  scenario s;
   s.c.add_blank(4);
   ASSERT_TRUE(s.c.at(1).propose_conf(change(conf_op::voter, 4)));
   s.c.settle();
   s.write(1, "b");
-  s.put_back({1, 2, 3});
+  s.restore({1, 2, 3});
   s.start({1, 2, 3});
   s.c.tick_all(3 * timeout);
   EXPECT_FALSE(s.c.leader());
   s.c.nodes.erase(4);
   s.c.forget_lost_commits();
-  s.expect_whole_again({"a"});
+  s.expect_repaired({"a"});
 }
 
 // At the time of the crash, some nodes are already repaired and some are not.
 TEST(restored_nodes, elect_a_leader_again_after_crashing_during_the_repair) {
   int elected = 0;
   for (int delivered = 0; delivered < 40; ++delivered) {
-    story s;
+    scenario s;
     s.write(1, "b");
-    s.copy(2);
-    s.put_back({1, 2, 3});
+    s.back_up(2);
+    s.restore({1, 2, 3});
     s.start({1, 2, 3});
     for (const std::uint64_t id : {1, 2, 3}) {
       s.c.tick(id, timeout);
@@ -227,7 +227,7 @@ TEST(restored_nodes, elect_a_leader_again_after_crashing_during_the_repair) {
     for (const std::uint64_t id : {1, 2, 3}) s.c.crash(id);
     s.c.network.clear();
     s.start({1, 2, 3});
-    s.expect_whole_again({"a", "b"});
+    s.expect_repaired({"a", "b"});
     ASSERT_FALSE(HasFailure()) << "crashed after " << delivered << " messages";
   }
   EXPECT_GT(elected, 20);
@@ -235,20 +235,20 @@ TEST(restored_nodes, elect_a_leader_again_after_crashing_during_the_repair) {
 
 /// Restores all nodes from backups of different ages, then loses and reorders messages and crashes
 /// nodes while the cluster re-forms.
-class random_return {
+class random_restore {
  public:
-  explicit random_return(std::uint64_t seed)
-      : dice_(seed),
+  explicit random_restore(std::uint64_t seed)
+      : random_(seed),
         s_({seed % 2 == 0 ? std::vector<std::uint64_t>{1, 2, 3}
                           : std::vector<std::uint64_t>{1, 2, 3, 4, 5}}) {}
 
   void run() {
     for (int i = 0; i < 400; ++i) {
       step();
-      const auto id = anybody();
-      if (below(40) == 0) s_.copy(id);
+      const auto id = random_node();
+      if (below(40) == 0) s_.back_up(id);
     }
-    for (const auto& [id, n] : s_.c.nodes) s_.put_back({id});
+    for (const auto& [id, n] : s_.c.nodes) s_.restore({id});
     s_.c.forget_lost_commits();
     for (const auto& [id, n] : s_.c.nodes) s_.start({id});
     for (int i = 0; i < 3000; ++i) step();
@@ -266,12 +266,12 @@ class random_return {
   }
 
  private:
-  std::uint64_t below(std::uint64_t n) { return dice_() % n; }
-  std::uint64_t anybody() { return 1 + below(s_.c.nodes.size()); }
+  std::uint64_t below(std::uint64_t n) { return random_() % n; }
+  std::uint64_t random_node() { return 1 + below(s_.c.nodes.size()); }
 
   void step() {
     auto& c = s_.c;
-    const auto id = anybody();
+    const auto id = random_node();
     const auto what = below(100);
     if (!c.up(id)) {
       if (what < 10) c.restart(id);
@@ -294,15 +294,15 @@ class random_return {
     }
   }
 
-  std::mt19937_64 dice_;
-  story s_;
+  std::mt19937_64 random_;
+  scenario s_;
   int proposed_ = 0;
 };
 
 TEST(restored_nodes, of_different_ages_form_a_cluster_despite_random_faults) {
   for (std::uint64_t seed = 1; seed <= 200; ++seed) {
     SCOPED_TRACE(seed);
-    ASSERT_NO_THROW(random_return{seed}.run());
+    ASSERT_NO_THROW(random_restore{seed}.run());
     ASSERT_FALSE(testing::Test::HasFailure());
   }
 }

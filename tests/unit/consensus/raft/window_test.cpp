@@ -35,7 +35,7 @@ struct outcome {
 
 class link {
  public:
-  link(flight_window& window, bool shows_clock) : window_(window), shows_clock_(shows_clock) {}
+  link(flight_window& window, bool has_clock) : window_(window), has_clock_(has_clock) {}
 
   outcome saturate(const follower& f, std::uint64_t duration_us) {
     outcome out;
@@ -67,18 +67,18 @@ class link {
       ++in_flight_;
       busy_until_ = std::max(busy_until_, now_ + f.round_trip_us / 2) + f.message_us;
       const auto mark =
-          window_.sent({in_flight_, in_flight_ * f.message_bytes}, shows_clock_ ? now_ : 0);
-      going_.push_back({busy_until_, mark});
+          window_.sent({in_flight_, in_flight_ * f.message_bytes}, has_clock_ ? now_ : 0);
+      outbound_.push_back({busy_until_, mark});
     }
   }
   void write(const follower& f) {
     if (!writing_.empty() && writing_.front().due_us <= now_) {
-      for (auto& a : writing_) coming_.push_back({now_ + f.round_trip_us / 2, a.mark});
+      for (auto& a : writing_) inbound_.push_back({now_ + f.round_trip_us / 2, a.mark});
       writing_.clear();
     }
     if (!writing_.empty()) return;
-    for (; !going_.empty() && going_.front().due_us <= now_; going_.pop_front())
-      writing_.push_back(going_.front());
+    for (; !outbound_.empty() && outbound_.front().due_us <= now_; outbound_.pop_front())
+      writing_.push_back(outbound_.front());
     const auto bytes = writing_.size() * f.message_bytes;
     const auto took = f.sync_us + (f.bytes_per_us == 0 ? 0 : bytes / f.bytes_per_us);
     for (auto& a : writing_) a.due_us = now_ + took;
@@ -86,24 +86,24 @@ class link {
   std::uint64_t acknowledge(const follower& f) {
     std::uint64_t got = 0;
     flight_window::mark newest;
-    for (; !coming_.empty() && coming_.front().due_us <= now_; coming_.pop_front(), ++got)
-      newest = coming_.front().mark;
+    for (; !inbound_.empty() && inbound_.front().due_us <= now_; inbound_.pop_front(), ++got)
+      newest = inbound_.front().mark;
     in_flight_ -= got;
     if (got != 0) window_.acknowledged({got, got * f.message_bytes}, newest, now_);
     return got;
   }
 
   flight_window& window_;
-  bool shows_clock_;
+  bool has_clock_;
   std::uint64_t now_ = 1;
   std::uint64_t in_flight_ = 0;
   std::uint64_t busy_until_ = 0;
-  std::deque<append> going_, writing_, coming_;
+  std::deque<append> outbound_, writing_, inbound_;
 };
 
 struct comparison {
-  outcome deep;   // with a window fixed at the limits
-  outcome right;  // with the adaptive window
+  outcome deep;      // with a window fixed at the limits
+  outcome adaptive;  // with the adaptive window
 };
 
 comparison compare(const follower& f, std::uint64_t duration_us) {
@@ -114,7 +114,7 @@ comparison compare(const follower& f, std::uint64_t duration_us) {
 }
 
 void expect_no_loss(const comparison& c) {
-  EXPECT_GE(c.right.acknowledged * 100, c.deep.acknowledged * 95);
+  EXPECT_GE(c.adaptive.acknowledged * 100, c.deep.acknowledged * 95);
 }
 
 TEST(window, stays_at_its_limits_without_a_clock) {
@@ -136,13 +136,13 @@ TEST(window, is_unbounded_if_no_limits_are_configured) {
 TEST(window, shrinks_to_the_throughput_of_a_slow_disk) {
   const auto c = compare({.sync_us = 20, .bytes_per_us = 20}, 4'000'000);
   expect_no_loss(c);
-  EXPECT_LT(c.right.mean_queue, c.deep.mean_queue / 8);
+  EXPECT_LT(c.adaptive.mean_queue, c.deep.mean_queue / 8);
 }
 
 TEST(window, shrinks_to_the_throughput_of_a_slow_cpu) {
   const auto c = compare({.message_us = 20}, 2'000'000);
   expect_no_loss(c);
-  EXPECT_LT(c.right.mean_queue, c.deep.mean_queue / 4);
+  EXPECT_LT(c.adaptive.mean_queue, c.deep.mean_queue / 4);
 }
 
 // Each sync is expensive but covers all waiting messages, so a larger window always increases
@@ -156,7 +156,7 @@ TEST(window, does_not_limit_throughput_where_a_larger_window_helps) {
 TEST(window, is_bounded_by_bytes_for_large_messages) {
   const auto c = compare({.bytes_per_us = 50, .message_bytes = 1 << 20}, 20'000'000);
   expect_no_loss(c);
-  EXPECT_LT(c.right.mean_queue, c.deep.mean_queue / 2);
+  EXPECT_LT(c.adaptive.mean_queue, c.deep.mean_queue / 2);
 }
 
 TEST(window, follows_a_disk_that_becomes_slow_and_fast_again) {

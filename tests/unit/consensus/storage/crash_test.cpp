@@ -64,14 +64,14 @@ class model {
   [[nodiscard]] const state& now() const { return now_; }
 
   /// Returns an empty string if `found` is a valid state, or else a description of the problem.
-  [[nodiscard]] std::string judge(const recovery& found) const {
+  [[nodiscard]] std::string validate(const recovery& found) const {
     if (found.corrupt) return "reported as damage: " + found.corrupt->what;
     bool term_seen = false;
     for (const state& s : possible_) {
       term_seen |= s.hard.term == found.hard.term && s.hard.vote == found.hard.vote;
       if (s.snap_index != found.snap.index || s.snap_term != found.snap.term) continue;
-      if (s.entries != found.entries && !is_refused_behind(s.entries, found.entries)) continue;
-      if (judge_hard(s, found)) return {};
+      if (s.entries != found.entries && !is_followed_by_refused(s.entries, found.entries)) continue;
+      if (is_valid_hard_state(s, found)) return {};
     }
     return "found snapshot " + to_string(found.snap.index) + ", " +
            std::to_string(found.entries.size()) + " entries up to " + to_string(found.last_index) +
@@ -81,8 +81,8 @@ class model {
  private:
   /// Returns true if `found` is `written` followed by a prefix of a refused write. If a snapshot
   /// within the refused range left `written` empty, `found` may start in the middle of that write.
-  [[nodiscard]] bool is_refused_behind(const std::vector<entry>& written,
-                                       const std::vector<entry>& found) const {
+  [[nodiscard]] bool is_followed_by_refused(const std::vector<entry>& written,
+                                            const std::vector<entry>& found) const {
     const auto [end, behind] = std::ranges::mismatch(written, found);
     if (end != written.end()) return false;
     return std::ranges::any_of(refused_, [&, behind = behind](const std::vector<entry>& r) {
@@ -93,7 +93,7 @@ class model {
   }
   /// Term and vote must be those of `s` or of an earlier state, because they are written last. The
   /// term is raised to that of the last entry.
-  [[nodiscard]] bool judge_hard(const state& s, const recovery& found) const {
+  [[nodiscard]] bool is_valid_hard_state(const state& s, const recovery& found) const {
     if (found.hard.commit > found.last_index) return false;
     for (const state& h : possible_) {
       hard_state expected = h.hard;
@@ -197,8 +197,8 @@ TEST(crash, recovers_from_every_prefix_of_unsynced_sectors_at_every_sync) {
       after.crash_keeping_first(n);
       auto opened = store::open(after, dir, options(4096));
       ASSERT_TRUE(opened) << "sync " << stop << ", prefix " << n << ": " << opened.error().message;
-      const auto wrong = expected.judge(opened->found);
-      ASSERT_EQ(wrong, "") << "sync " << stop << ", prefix " << n << " of " << pending;
+      const auto problem = expected.validate(opened->found);
+      ASSERT_EQ(problem, "") << "sync " << stop << ", prefix " << n << " of " << pending;
     }
   }
   EXPECT_GT(crashes, 400U);
@@ -225,21 +225,21 @@ TEST(crash, a_crash_right_after_recovery_recovers_the_same_state) {
 
 /// Runs a store through a series of incarnations. Each makes random writes, some of which run out
 /// of space, and ends with a crash at a random point.
-class random_lives {
+class random_incarnations {
  public:
-  explicit random_lives(std::uint64_t seed) : disk_(seed), random_(seed * 77 + 1) {}
+  explicit random_incarnations(std::uint64_t seed) : disk_(seed), random_(seed * 77 + 1) {}
 
-  std::string run(int lives) {
+  std::string run(int incarnations) {
     state known;
-    for (int incarnation = 0; incarnation < lives; ++incarnation) {
+    for (int incarnation = 0; incarnation < incarnations; ++incarnation) {
       auto opened = store::open(disk_, dir, options(4096));
       if (!opened) return "open: " + opened.error().message;
-      const auto wrong = expected_.judge(opened->found);
-      if (!wrong.empty()) return "incarnation " + std::to_string(incarnation) + ": " + wrong;
+      const auto problem = expected_.validate(opened->found);
+      if (!problem.empty()) return "incarnation " + std::to_string(incarnation) + ": " + problem;
       known = {opened->found.snap.index, opened->found.snap.term, opened->found.entries,
                opened->found.hard};
       expected_ = model{known};
-      live(*opened->disk);
+      write_until_failure(*opened->disk);
       opened->disk.reset();
       cut_power();
     }
@@ -252,16 +252,17 @@ class random_lives {
     return (random_ >> 33) % n;
   }
 
-  void live(store& store) {
+  void write_until_failure(store& store) {
     disk_.fail_sync(1 + below(25), EIO);
-    while ((below(4) != 0 || is_refused(store)) && test::run(store, next_step(), expected_)) {
+    while ((below(4) != 0 || write_on_full_disk(store)) &&
+           test::run(store, next_step(), expected_)) {
     }
     disk_.fail_sync(0, 0);
   }
 
   /// Writes entries while the disk is nearly full; later writes overwrite them. Returns false if
   /// the disk failed because of an injected fault.
-  bool is_refused(store& store) {
+  bool write_on_full_disk(store& store) {
     const state& now = expected_.now();
     const std::uint64_t first =
         1 + (now.entries.empty() ? now.snap_index.value() : now.entries.back().index.value());
@@ -275,7 +276,7 @@ class random_lives {
     disk_.set_faults({});
     if (written) expected_.note(batch);
     if (!written) expected_.note_refused(entries);
-    return written || may_be_repeated(written.error().code);
+    return written || is_retryable(written.error().code);
   }
 
   step next_step() {
@@ -325,8 +326,8 @@ class random_lives {
 
 TEST(crash, random_crashes_keep_everything_that_was_synced) {
   for (std::uint64_t seed = 1; seed <= (is_quick_tier() ? 100 : 1000); ++seed) {
-    const auto wrong = random_lives{seed}.run(12);
-    ASSERT_EQ(wrong, "") << "seed " << seed;
+    const auto problem = random_incarnations{seed}.run(12);
+    ASSERT_EQ(problem, "") << "seed " << seed;
   }
 }
 

@@ -22,7 +22,7 @@ class damage : public testing::Test {
  protected:
   damage() {
     entries_ = make_entries(1, 260, 1, 260);
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     for (std::size_t i = 0; i < entries_.size(); i += 4) {
       persist(*store, {entries_.begin() + static_cast<std::ptrdiff_t>(i),
                        entries_.begin() + static_cast<std::ptrdiff_t>(i + 4)});
@@ -36,16 +36,16 @@ class damage : public testing::Test {
   }
 
   /// Returns true if `found` is exactly what was written.
-  [[nodiscard]] bool is_whole(const recovery& found) const {
+  [[nodiscard]] bool is_intact(const recovery& found) const {
     return !found.corrupt && found.entries == entries_ && found.hard == hard(5, 3, 255) &&
            found.truncated_bytes == 0;
   }
   /// Returns an empty string if the log is intact, or if it is reported as damaged and holds a
   /// prefix of the written entries. Otherwise returns a description of the problem.
-  [[nodiscard]] std::string judge(file_system& fs) const {
+  [[nodiscard]] std::string validate(file_system& fs) const {
     const auto found = store::examine(fs, dir);
     if (!found) return "error: " + found.error().message;
-    if (is_whole(*found)) return {};
+    if (is_intact(*found)) return {};
     if (!found->corrupt) return "silently accepted";
     if (found->entries.size() > entries_.size()) return "more entries than were written";
     if (!std::equal(found->entries.begin(), found->entries.end(), entries_.begin()))
@@ -65,7 +65,7 @@ class damage : public testing::Test {
   }
 
   const std::string wal_ = std::string{dir} + "/wal";
-  const store_options with_ = options(32 * 1024);
+  const store_options options_ = options(32 * 1024);
   sim_disk disk_;
   std::vector<entry> entries_;
   std::vector<std::string> files_;
@@ -76,7 +76,7 @@ TEST_F(damage, the_log_under_test_is_large_enough) {
   for (const auto& file : files_) total += used(file);
   EXPECT_GE(total, 64U * 1024);
   EXPECT_GE(files_.size(), 3U);
-  EXPECT_TRUE(is_whole(*store::examine(disk_, dir)));
+  EXPECT_TRUE(is_intact(*store::examine(disk_, dir)));
 }
 
 TEST_F(damage, every_flipped_bit_of_the_log_is_reported) {
@@ -99,7 +99,7 @@ TEST_F(damage, a_flipped_bit_after_the_end_of_the_log_changes_nothing) {
   const auto& file = files_.back();
   for (std::uint64_t at = used(file); at < disk_.content(file).size(); at += 61) {
     disk_.flip_bit(file, at, at % 8);
-    ASSERT_TRUE(is_whole(*store::examine(disk_, dir))) << at;
+    ASSERT_TRUE(is_intact(*store::examine(disk_, dir))) << at;
     disk_.flip_bit(file, at, at % 8);
   }
 }
@@ -144,7 +144,7 @@ TEST_F(damage, swapped_sectors_are_reported) {
       sim_disk damaged = disk_;
       damaged.overwrite(file_a, a, disk_.content(file_b).subspan(b, sector));
       damaged.overwrite(file_b, b, disk_.content(file_a).subspan(a, sector));
-      ASSERT_EQ(judge(damaged), "") << file_a << " at " << a << ", " << file_b << " at " << b;
+      ASSERT_EQ(validate(damaged), "") << file_a << " at " << a << ", " << file_b << " at " << b;
       ASSERT_TRUE(is_reported(damaged)) << file_a << " at " << a << ", " << file_b << " at " << b;
     }
 }
@@ -163,7 +163,7 @@ TEST_F(damage, a_sector_that_reverted_to_older_contents_is_reported) {
   const std::uint64_t end = used(file);
   const std::vector<std::byte> before(disk_.content(file).begin(), disk_.content(file).end());
   {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     const auto more = make_entries(261, 300, 5, 200);
     persist(*store, more, hard(5, 3, 300));
     ASSERT_TRUE(store->prepare());  // records how far the log is durable
@@ -181,21 +181,21 @@ TEST_F(damage, lost_sectors_of_acknowledged_writes_are_reported) {
   // The disk acknowledges some writes without performing them, which a power cut reveals.
   std::size_t lost = 0;
   for (std::uint64_t seed = 1; seed <= 200; ++seed) {
-    sim_disk liar{seed};
-    auto [store, found] = open(liar, with_);
+    sim_disk faulty{seed};
+    auto [store, found] = open(faulty, options_);
     ASSERT_TRUE(store->flush_hint());
     disk_faults faults;
     faults.lost_write_ppm = 20'000;
     faults.misdirected_write_ppm = seed % 2 == 0 ? 20'000 : 0;
     const auto all = make_entries(1, 60, 1, 260);
     for (std::size_t i = 0; i < all.size(); i += 4) {
-      liar.set_faults(i + 4 < all.size() ? faults : disk_faults{});
+      faulty.set_faults(i + 4 < all.size() ? faults : disk_faults{});
       persist(*store, {all.begin() + static_cast<std::ptrdiff_t>(i),
                        all.begin() + static_cast<std::ptrdiff_t>(i + 4)});
     }
     persist(*store, {}, hard(2, 1, 60));
-    liar.crash_keeping_first(0);
-    const auto after = store::examine(liar, dir);
+    faulty.crash_keeping_first(0);
+    const auto after = store::examine(faulty, dir);
     ASSERT_TRUE(after) << after.error().message;
     if (after->corrupt) {
       ++lost;
@@ -209,7 +209,7 @@ TEST_F(damage, lost_sectors_of_acknowledged_writes_are_reported) {
 
 TEST_F(damage, a_bit_flip_in_the_last_record_is_reported_even_right_after_a_power_cut) {
   {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     ASSERT_TRUE(store->flush_hint());
   }
   disk_.crash_keeping_first(0);
@@ -223,7 +223,7 @@ class damage_without_mark : public damage {
   damage_without_mark() {
     sim_disk disk;
     {
-      auto [store, found] = open(disk, with_);
+      auto [store, found] = open(disk, options_);
       for (std::size_t i = 0; i < entries_.size(); i += 4) {
         persist(*store, {entries_.begin() + static_cast<std::ptrdiff_t>(i),
                          entries_.begin() + static_cast<std::ptrdiff_t>(i + 4)});
@@ -332,7 +332,7 @@ TEST_F(damage, a_torn_unsynced_tail_is_truncated_and_counted) {
   const auto& file = files_.back();
   const std::uint64_t durable = used(file);
   sim_disk disk = disk_;
-  auto [store, found] = open(disk, with_);
+  auto [store, found] = open(disk, options_);
   const auto more = make_entries(261, 264, 5, 200);
   const persist_batch batch{persist_seq{9}, nullptr, more, {}, true};
   ASSERT_TRUE(store->write({&batch, 1}));
@@ -341,7 +341,7 @@ TEST_F(damage, a_torn_unsynced_tail_is_truncated_and_counted) {
   for (std::uint64_t size = durable + 4 * record; size-- > durable;) {
     sim_disk torn = disk;
     torn.cut(file, size);
-    const auto after = store::open(torn, dir, with_);
+    const auto after = store::open(torn, dir, options_);
     ASSERT_TRUE(after);
     ASSERT_FALSE(after->found.corrupt) << size << ": " << after->found.corrupt->what;
     const std::uint64_t kept = (size - durable) / record;
@@ -367,13 +367,13 @@ TEST_F(damage, no_single_bad_sector_loses_the_term_or_vote) {
     const auto found = store::examine(disk_, dir);
     disk_.flip_bit(meta, bit / 8, bit % 8);
     ASSERT_TRUE(found);
-    ASSERT_TRUE(is_whole(*found)) << bit;
+    ASSERT_TRUE(is_intact(*found)) << bit;
     ASSERT_EQ(found->warnings.size(), 1U) << bit;
   }
   for (std::uint64_t at = 0; at < bits / 8; at += sector) {
     sim_disk damaged = disk_;
     damaged.zero(meta, at, sector);
-    ASSERT_TRUE(is_whole(*store::examine(damaged, dir))) << at;
+    ASSERT_TRUE(is_intact(*store::examine(damaged, dir))) << at;
   }
 }
 
@@ -382,7 +382,7 @@ TEST_F(damage, a_lost_slot_of_term_and_vote_is_reported_and_not_repairable) {
   const auto check = [&](const std::function<void(sim_disk&)>& break_it, const char* what) {
     sim_disk damaged = disk_;
     break_it(damaged);
-    auto opened = store::open(damaged, dir, with_);
+    auto opened = store::open(damaged, dir, options_);
     ASSERT_TRUE(opened) << what;
     ASSERT_TRUE(opened->found.corrupt) << what;
     EXPECT_FALSE(opened->found.corrupt->repairable) << what;
@@ -411,7 +411,7 @@ TEST_F(damage, an_older_copy_of_term_and_vote_does_not_win) {
   const std::string meta = std::string{dir} + "/meta";
   const std::vector<std::byte> old(disk_.content(meta).begin(), disk_.content(meta).end());
   {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     persist(*store, {}, hard(8, 2, 255));
   }
   for (std::uint64_t at = 0; at < old.size(); at += 4096) {
@@ -425,7 +425,7 @@ TEST_F(damage, an_older_copy_of_term_and_vote_does_not_win) {
 
 TEST_F(damage, any_bit_flip_or_truncation_of_the_newest_snapshot_falls_back_to_the_older) {
   {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     ASSERT_TRUE(store->save_snapshot(make_snapshot(100, 1, 300)));
     ASSERT_TRUE(store->save_snapshot(make_snapshot(200, 1, 700)));
     ASSERT_TRUE(store->compact(log_index{201}));
@@ -454,13 +454,13 @@ TEST_F(damage, any_bit_flip_or_truncation_of_the_newest_snapshot_falls_back_to_t
 
 TEST_F(damage, a_damaged_snapshot_without_a_fallback_is_reported) {
   {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     const auto snap = make_snapshot(1000, 5);
     persist(*store, make_entries(1001, 1003, 5), hard(5, 3, 1000), &snap);
   }
   const std::string file = std::string{dir} + "/snap/00000000000003e8-0000000000000005.snap";
   disk_.flip_bit(file, 70, 1);
-  auto opened = open(disk_, with_);
+  auto opened = open(disk_, options_);
   ASSERT_TRUE(opened.found.corrupt);
   EXPECT_TRUE(opened.found.corrupt->repairable);
   EXPECT_TRUE(opened.found.entries.empty());
@@ -470,7 +470,7 @@ TEST_F(damage, accepted_damage_is_remembered_until_it_is_repaired) {
   disk_.flip_bit(files_[1], 5000, 2);
   std::size_t kept = 0;
   {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     ASSERT_TRUE(found.corrupt);
     EXPECT_EQ(found.corrupt->file, files_[1].substr(5));
     kept = found.entries.size();
@@ -482,7 +482,7 @@ TEST_F(damage, accepted_damage_is_remembered_until_it_is_repaired) {
   }
   disk_.crash_keeping_first(0);
   {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     ASSERT_FALSE(found.corrupt) << found.corrupt->what;
     EXPECT_EQ(found.repair_to, log_index{260});
     EXPECT_EQ(found.entries.size(), kept + 5);
@@ -490,7 +490,7 @@ TEST_F(damage, accepted_damage_is_remembered_until_it_is_repaired) {
     ASSERT_TRUE(store->repaired());
   }
   disk_.crash_keeping_first(0);
-  const auto [store, found] = open(disk_, with_);
+  const auto [store, found] = open(disk_, options_);
   EXPECT_EQ(found.repair_to, log_index{});
   EXPECT_EQ(found.last_index, log_index{270});
 }

@@ -222,7 +222,7 @@ class wal_tool : public real_disk {
     persist(*opened->disk, make_entries(1, 3, 7), hard(7, 1, 2));
   }
   /// Changes one byte of the log file.
-  void spoil(std::uint64_t offset) {
+  void corrupt_byte(std::uint64_t offset) {
     std::fstream f{path_ / "wal" / "0000000000000001.wal",
                    std::ios::in | std::ios::out | std::ios::binary};
     f.seekp(static_cast<std::streamoff>(offset));
@@ -252,7 +252,7 @@ TEST_F(wal_tool, verify_succeeds_on_an_intact_log) {
 
 TEST_F(wal_tool, verify_reports_the_location_of_the_damage) {
   make_log();
-  spoil(600);
+  corrupt_byte(600);
   const auto a = run(true, true);
   EXPECT_EQ(a.code, 1);
   EXPECT_NE(a.out.find(R"("file":"wal/0000000000000001.wal","offset":584,)"), std::string::npos)
@@ -317,14 +317,14 @@ TEST_F(wal_tool, a_segment_removed_during_the_read_is_not_reported_as_damage) {
       for (std::uint64_t i = 1; i <= 60; ++i)
         persist(*opened->disk, {make_entry(i, 7, 500)}, hard(7, 1, i));
     }
-    removing_file_system beside{fs_, "0000000000000001.wal", before_open};
+    removing_file_system removing{fs_, "0000000000000001.wal", before_open};
     std::vector<std::uint64_t> indexes;
-    const auto found = inspect(beside, path_.string(), [&](const record_info& r) {
+    const auto found = inspect(removing, path_.string(), [&](const record_info& r) {
       EXPECT_TRUE(r.ok) << r.file << " " << r.offset << " " << r.note;
       if (r.type == "normal") indexes.push_back(r.index.value());
     });
     ASSERT_TRUE(found) << found.error().message;
-    EXPECT_TRUE(beside.removed());
+    EXPECT_TRUE(removing.removed());
     EXPECT_EQ(found->damaged, 0U);
     EXPECT_TRUE(std::ranges::is_sorted(indexes));
     EXPECT_EQ(std::ranges::adjacent_find(indexes), indexes.end()) << "a record was reported twice";
@@ -343,10 +343,10 @@ TEST_F(wal_tool, real_damage_is_still_reported_when_a_segment_is_removed) {
   f.seekp(1500);
   f.put('!');
   f.close();
-  removing_file_system beside{fs_, "0000000000000001.wal", false};
-  const auto found = inspect(beside, path_.string(), {});
+  removing_file_system removing{fs_, "0000000000000001.wal", false};
+  const auto found = inspect(removing, path_.string(), {});
   ASSERT_TRUE(found);
-  EXPECT_TRUE(beside.removed());
+  EXPECT_TRUE(removing.removed());
   EXPECT_EQ(found->damaged, 1U);
 }
 

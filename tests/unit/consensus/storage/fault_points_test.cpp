@@ -45,7 +45,7 @@ class fault_points : public testing::Test {
     persist(*opened.disk, make_entries(1, 10, 1, 300), hard(1, 1, 8));
   }
   /// Expects everything that seed() synced, and nothing else but data written by run_workload().
-  void expect_sound(const std::string& after) {
+  void expect_intact(const std::string& after) {
     (void)fault::arm("", 0);
     const auto opened = start();
     ASSERT_FALSE(opened.found.corrupt) << after << ": " << opened.found.corrupt->what;
@@ -79,7 +79,7 @@ TEST_F(fault_points, a_crash_at_each_point_loses_nothing_that_was_acknowledged) 
         },
         testing::ExitedWithCode(137), "")
         << point;
-    expect_sound(point);
+    expect_intact(point);
   }
 }
 
@@ -94,7 +94,7 @@ TEST_F(fault_points, an_error_at_each_point_is_reported_and_loses_nothing) {
       ASSERT_TRUE(fault::arm(point + "=error:EIO", 1));
       EXPECT_FALSE(run_workload(*opened.disk)) << point;
     }
-    expect_sound(point);
+    expect_intact(point);
   }
 }
 
@@ -107,7 +107,7 @@ TEST_F(fault_points, a_short_write_of_any_length_is_a_torn_tail) {
       ASSERT_TRUE(fault::arm("wal.before_write=short:" + std::to_string(bytes), 1));
       EXPECT_FALSE(run_workload(*opened.disk));
     }
-    expect_sound(std::to_string(bytes) + " bytes");
+    expect_intact(std::to_string(bytes) + " bytes");
   }
 }
 

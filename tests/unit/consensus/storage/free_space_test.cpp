@@ -11,18 +11,18 @@ namespace {
 using enum free_space;
 
 TEST(free_space, keeps_its_state_between_the_two_thresholds) {
-  EXPECT_EQ(room_with(full_below_bytes, enough), enough);
-  EXPECT_EQ(room_with(full_below_bytes - 1, enough), full);
-  EXPECT_EQ(room_with(full_below_bytes, full), full);
-  EXPECT_EQ(room_with(enough_from_bytes - 1, full), full);
-  EXPECT_EQ(room_with(enough_from_bytes, full), enough);
-  EXPECT_EQ(room_with(full_below_bytes, read_only), enough);
+  EXPECT_EQ(classify_free_space(full_below_bytes, enough), enough);
+  EXPECT_EQ(classify_free_space(full_below_bytes - 1, enough), full);
+  EXPECT_EQ(classify_free_space(full_below_bytes, full), full);
+  EXPECT_EQ(classify_free_space(enough_from_bytes - 1, full), full);
+  EXPECT_EQ(classify_free_space(enough_from_bytes, full), enough);
+  EXPECT_EQ(classify_free_space(full_below_bytes, read_only), enough);
 }
 
 TEST(free_space, of_a_directory_is_that_of_its_file_system) {
   const blixard::test::temporary_directory here;
-  EXPECT_EQ(look_at_room(here.path(), full), enough);
-  EXPECT_EQ(look_at_room(here / "nothing", enough), read_only);
+  EXPECT_EQ(check_free_space(here.path(), full), enough);
+  EXPECT_EQ(check_free_space(here / "nothing", enough), read_only);
 }
 
 }  // namespace

@@ -126,17 +126,17 @@ TEST(incoming, is_discarded_on_a_full_disk_and_the_store_keeps_working) {
 
 // ---------------------------------------------------------------- packing
 
-slice packed(const slice& raw, std::size_t piece) {
+slice packed(const slice& raw, std::size_t chunk_size) {
   packer p;
-  for (std::size_t at = 0; at < raw.size(); at += piece)
-    p.add(raw.bytes().subspan(at, std::min(piece, raw.size() - at)));
+  for (std::size_t at = 0; at < raw.size(); at += chunk_size)
+    p.add(raw.bytes().subspan(at, std::min(chunk_size, raw.size() - at)));
   return p.finish();
 }
 
 TEST(packing, compresses_and_round_trips_with_any_chunk_size) {
   const auto raw = make_entry(1, 1, 300'000).data;
-  for (const std::size_t piece : {std::size_t{7}, std::size_t{64'000}, raw.size()}) {
-    const auto small = packed(raw, piece);
+  for (const std::size_t chunk_size : {std::size_t{7}, std::size_t{64'000}, raw.size()}) {
+    const auto small = packed(raw, chunk_size);
     EXPECT_LT(small.size(), raw.size() / 4);
     const auto back = unpack(small);
     ASSERT_TRUE(back) << back.error().message;

@@ -204,21 +204,21 @@ TEST(log, recycling_is_skipped_without_file_descriptors_and_later_writes_are_dur
 
 TEST(log, a_refused_write_with_a_snapshot_can_be_repeated_with_more_batches) {
   // The batches before the snapshot reach the disk before the snapshot runs out of space.
-  for (const std::uint64_t room : {0U, 2500U, 6000U}) {
+  for (const std::uint64_t free_bytes : {0U, 2500U, 6000U}) {
     sim_disk disk;
     auto [store, found] = open(disk, options(4096));
     persist(*store, make_entries(1, 5, 1, 100), hard(1, 2, 3));
     const auto before = make_entries(6, 8, 4, 100);
     const auto snap = make_snapshot(20, 6);
-    const auto behind = make_entries(21, 24, 6, 1500);
+    const auto following = make_entries(21, 24, 6, 1500);
     const auto last = make_entries(25, 25, 7, 100);
     const std::vector<persist_batch> batches{
         {.seq = persist_seq{2}, .entries = before, .hard = hard(4, 0, 5)},
         {.seq = persist_seq{3}, .hard = hard(5, 3, 5)},
-        {.seq = persist_seq{4}, .snap = &snap, .entries = behind, .hard = hard(6, 0, 20)},
+        {.seq = persist_seq{4}, .snap = &snap, .entries = following, .hard = hard(6, 0, 20)},
         {.seq = persist_seq{5}, .entries = last, .hard = hard(7, 0, 20)}};
     disk_faults full;
-    full.capacity_bytes = disk.used() + room;
+    full.capacity_bytes = disk.used() + free_bytes;
     disk.set_faults(full);
     for (int n = 0; n < 3; ++n) {
       const auto refused = store->write(std::span{batches}.first(3));

@@ -22,7 +22,7 @@ class repair : public testing::Test {
  protected:
   repair() {
     entries_ = make_entries(1, 100, 1, 260);
-    auto [store, found] = open(disk_, with);
+    auto [store, found] = open(disk_, store_config);
     for (std::size_t i = 0; i < entries_.size(); i += 4) {
       persist(*store, {entries_.begin() + static_cast<std::ptrdiff_t>(i),
                        entries_.begin() + static_cast<std::ptrdiff_t>(i + 4)});
@@ -38,7 +38,7 @@ class repair : public testing::Test {
 
   /// Opens a damaged disk and accepts the damage. Returns the index of the last surviving entry.
   static std::uint64_t accept(sim_disk& disk) {
-    auto [store, found] = open(disk, with);
+    auto [store, found] = open(disk, store_config);
     EXPECT_TRUE(found.corrupt);
     EXPECT_EQ(found.hard.commit, found.snap.index)
         << "the surviving entries may have been replaced";
@@ -47,7 +47,7 @@ class repair : public testing::Test {
     return found.last_index.value();
   }
   /// Writes the entries from `first` to `last` in a higher term, as a leader would.
-  static void bring_back(store& disk, std::uint64_t first, std::uint64_t last) {
+  static void replicate(store& disk, std::uint64_t first, std::uint64_t last) {
     persist(disk, make_entries(first, last, 6, 100), hard(6, 0, first - 1));
   }
   /// Takes the store from damaged to fully repaired, with two power cuts along the way.
@@ -55,17 +55,17 @@ class repair : public testing::Test {
     const std::uint64_t left = accept(disk);
     disk.crash_keeping_first(0);
     {
-      auto [store, found] = open(disk, with);
+      auto [store, found] = open(disk, store_config);
       ASSERT_FALSE(found.corrupt) << where << ": " << found.corrupt->what;
       ASSERT_GE(found.repair_to, log_index{90}) << where;
       ASSERT_EQ(found.last_index.value(), left) << where;
       ASSERT_EQ(found.hard.term, voted.term) << where;
       ASSERT_EQ(found.hard.vote, voted.vote) << where;
-      bring_back(*store, left + 1, 105);
+      replicate(*store, left + 1, 105);
       ASSERT_TRUE(store->repaired());
     }
     disk.crash_keeping_first(0);
-    const auto found = open(disk, with).found;
+    const auto found = open(disk, store_config).found;
     ASSERT_FALSE(found.corrupt) << where << ": " << found.corrupt->what;
     ASSERT_EQ(found.repair_to, log_index{}) << where;
     ASSERT_EQ(found.last_index, log_index{105}) << where;
@@ -80,7 +80,7 @@ class repair : public testing::Test {
     return end;
   }
 
-  static inline const store_options with = options(8 * 1024);
+  static inline const store_options store_config = options(8 * 1024);
   sim_disk disk_;
   std::vector<entry> entries_;
   std::vector<std::string> files_;
@@ -122,7 +122,7 @@ TEST_F(repair, removed_truncated_or_swapped_segments_leave_a_repairable_prefix) 
 TEST_F(repair, a_segment_of_another_history_is_set_aside) {
   sim_disk other;
   {
-    auto [store, found] = open(other, with);
+    auto [store, found] = open(other, store_config);
     for (std::uint64_t i = 1; i <= 100; i += 2) {
       persist(*store, make_entries(i, i + 1, 2, 400));
       while (*store->prepare()) {
@@ -150,13 +150,13 @@ TEST_F(repair, damage_stays_detected_after_a_crash_while_accepting_it) {
       for (std::uint64_t n = 1; !done; ++n) {
         sim_disk disk = damaged;
         {
-          auto [store, found] = open(disk, with);
+          auto [store, found] = open(disk, store_config);
           ASSERT_TRUE(found.corrupt);
           disk.lose_power_in(n);
           done = store->accept_damage().has_value();
         }
         disk.crash_keeping_first(n % 3);
-        const auto again = open(disk, with).found;
+        const auto again = open(disk, store_config).found;
         ASSERT_TRUE(again.corrupt || again.repair_to) << "segment " << segment << " step " << n;
         if (again.corrupt) {
           ASSERT_TRUE(again.corrupt->repairable) << n;
@@ -172,11 +172,11 @@ TEST_F(repair, only_a_commit_index_stored_during_the_repair_is_trusted) {
   disk_.flip_bit(files_[2], 2000, 3);
   const std::uint64_t left = accept(disk_);
   {
-    auto [store, found] = open(disk_, with);
+    auto [store, found] = open(disk_, store_config);
     persist(*store, make_entries(left + 1, left + 8, 6), hard(6, 0, left + 3));
   }
   disk_.kill_process();
-  const auto found = open(disk_, with).found;
+  const auto found = open(disk_, store_config).found;
   EXPECT_EQ(found.hard, hard(6, 0, left + 3));
   EXPECT_TRUE(found.repair_to);
 }
@@ -185,22 +185,22 @@ TEST_F(repair, further_damage_during_a_repair_extends_that_repair) {
   disk_.flip_bit(files_[3], 2000, 3);
   const std::uint64_t left = accept(disk_);
   {
-    auto [store, found] = open(disk_, with);
-    bring_back(*store, left + 1, left + 20);
+    auto [store, found] = open(disk_, store_config);
+    replicate(*store, left + 1, left + 20);
     ASSERT_TRUE(store->flush_hint());
   }
   disk_.kill_process();
   disk_.flip_bit(files_[1], 2000, 3);
   const std::uint64_t less = accept(disk_);
   EXPECT_LT(less, left);
-  const auto found = open(disk_, with).found;
+  const auto found = open(disk_, store_config).found;
   EXPECT_GE(found.repair_to, log_index{left + 20});
   EXPECT_EQ(found.hard.term, blixard::term{6});
 }
 
 TEST_F(repair, without_a_readable_snapshot_only_the_term_and_vote_survive) {
   {
-    auto [store, found] = open(disk_, with);
+    auto [store, found] = open(disk_, store_config);
     for (const std::uint64_t at : {40, 80}) ASSERT_TRUE(store->save_snapshot(make_snapshot(at, 1)));
     ASSERT_TRUE(store->compact(log_index{81}));
   }
@@ -208,7 +208,7 @@ TEST_F(repair, without_a_readable_snapshot_only_the_term_and_vote_survive) {
   EXPECT_EQ(accept(disk_), 0U);
   disk_.crash_keeping_first(0);
   {
-    auto [store, found] = open(disk_, with);
+    auto [store, found] = open(disk_, store_config);
     EXPECT_EQ(found.hard.term, voted.term);
     EXPECT_EQ(found.hard.vote, voted.vote);
     EXPECT_TRUE(found.snap.empty());
@@ -220,7 +220,7 @@ TEST_F(repair, without_a_readable_snapshot_only_the_term_and_vote_survive) {
     ASSERT_TRUE(store->repaired());
   }
   disk_.crash_keeping_first(0);
-  const auto found = open(disk_, with).found;
+  const auto found = open(disk_, store_config).found;
   ASSERT_FALSE(found.corrupt) << found.corrupt->what;
   EXPECT_EQ(found.snap, make_snapshot(200, 6));
   EXPECT_EQ(found.last_index, log_index{205});
@@ -234,7 +234,7 @@ TEST_F(repair, the_damaged_files_are_kept_aside_and_never_read_again) {
   EXPECT_NE(std::ranges::find(kept, files_[2] + ".bad"), kept.end());
   for (const auto& file : files_in(disk_, "/wal/"))
     if (file.ends_with(".bad")) disk_.zero(file, 0, disk_.content(file).size());
-  EXPECT_FALSE(open(disk_, with).found.corrupt);
+  EXPECT_FALSE(open(disk_, store_config).found.corrupt);
 }
 
 TEST(start_over, an_empty_disk_of_a_known_node_stores_the_term_and_is_marked_for_repair) {

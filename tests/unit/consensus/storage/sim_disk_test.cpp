@@ -161,7 +161,7 @@ TEST(sim_disk, lost_and_misdirected_writes_become_visible_after_a_power_cut) {
   ASSERT_TRUE(lost.sync_dir("d"));
   ASSERT_TRUE(f->pwrite(bytes_of(std::string(1024, 'a')), 0));
   ASSERT_TRUE(f->sync());
-  sim_disk astray = lost;
+  sim_disk misdirected = lost;
   lost.lose_write(2);
   ASSERT_TRUE(f->pwrite(bytes_of(std::string(1024, 'b')), 0));
   ASSERT_TRUE(f->sync());
@@ -170,13 +170,13 @@ TEST(sim_disk, lost_and_misdirected_writes_become_visible_after_a_power_cut) {
   lost.crash();
   EXPECT_EQ(text_of(lost, "d/f"), std::string(512, 'b') + std::string(512, 'a'));
 
-  auto g = *astray.open("d/f", open_mode::write);
-  astray.misdirect_write(1);
+  auto g = *misdirected.open("d/f", open_mode::write);
+  misdirected.misdirect_write(1);
   ASSERT_TRUE(g->pwrite(bytes_of(std::string(512, 'c')), 0));
   ASSERT_TRUE(g->sync());
-  EXPECT_EQ(astray.lies(), 1U);
-  astray.crash();
-  EXPECT_EQ(text_of(astray, "d/f").find('c') % 512, 0U)
+  EXPECT_EQ(misdirected.lies(), 1U);
+  misdirected.crash();
+  EXPECT_EQ(text_of(misdirected, "d/f").find('c') % 512, 0U)
       << "the misdirected write is sector-aligned";
 }
 

@@ -15,7 +15,7 @@
 namespace blixard::storage::test {
 namespace {
 
-const hard_state truth = hard(7, 3, 20);
+const hard_state written = hard(7, 3, 20);
 
 /// Returns a snapshot of several sectors whose data is incompressible.
 blixard::snapshot noise(std::uint64_t index) {
@@ -52,19 +52,20 @@ class small_files : public testing::Test {
     persist(*store, make_entries(1, 30, 1), hard(6, 2, 10));
     EXPECT_TRUE(store->save_snapshot(noise(5)));
     EXPECT_TRUE(store->save_snapshot(noise(15)));
-    persist(*store, {}, truth);
+    persist(*store, {}, written);
     EXPECT_TRUE(store->flush_hint());
     const auto names = disk_.list(directory_);
     older_ = directory_ + "/" + names->front();
     newest_ = directory_ + "/" + names->back();
   }
   /// Returns an empty string if the term and vote are correct or their loss is reported.
-  [[nodiscard]] static std::string judge_vote(file_system& fs) {
+  [[nodiscard]] static std::string validate_vote(file_system& fs) {
     const auto found = store::examine(fs, dir);
     if (!found) return "error: " + found.error().message;
     if (found->corrupt) return found->corrupt->repairable ? "wrongly reported as repairable" : "";
-    return found->hard.term == truth.term && found->hard.vote == truth.vote ? ""
-                                                                            : "wrong term or vote";
+    return found->hard.term == written.term && found->hard.vote == written.vote
+               ? ""
+               : "wrong term or vote";
   }
   [[nodiscard]] bool falls_back(file_system& fs) const {
     const auto found = store::examine(fs, dir);
@@ -86,7 +87,7 @@ TEST_F(small_files, every_truncation_of_term_and_vote_is_harmless_or_detected) {
   std::size_t lost = 0;
   for (std::uint64_t left = size; left-- > 0;) {
     cut.cut(meta_, left);
-    ASSERT_EQ(judge_vote(cut), "") << left;
+    ASSERT_EQ(validate_vote(cut), "") << left;
     lost += store::examine(cut, dir)->corrupt ? 1 : 0;
   }
   EXPECT_EQ(lost, 4096U + sector) << "damage is reported once neither copy of a slot is intact";
@@ -100,11 +101,11 @@ TEST_F(small_files, swapped_or_zeroed_pairs_of_sectors_never_change_the_term_or_
       const auto bytes = disk_.content(meta_);
       swapped.overwrite(meta_, a, bytes.subspan(b, sector));
       swapped.overwrite(meta_, b, bytes.subspan(a, sector));
-      ASSERT_EQ(judge_vote(swapped), "") << a << " and " << b;
+      ASSERT_EQ(validate_vote(swapped), "") << a << " and " << b;
       sim_disk zeroed = disk_;
       zeroed.zero(meta_, a, sector);
       zeroed.zero(meta_, b, sector);
-      ASSERT_EQ(judge_vote(zeroed), "") << a << " and " << b;
+      ASSERT_EQ(validate_vote(zeroed), "") << a << " and " << b;
     }
 }
 
@@ -142,7 +143,7 @@ TEST(snapshot_file, reports_how_it_is_damaged) {
                           return result<void>{};
                         }};
   ASSERT_TRUE(file.start(state) && file.append(state.data.bytes()) && file.finish());
-  const auto why = [&](std::size_t kept, std::size_t flipped) {
+  const auto read_error = [&](std::size_t kept, std::size_t flipped) {
     auto changed = content;
     changed.resize(kept);
     if (flipped < kept) changed[flipped] ^= std::byte{4};
@@ -152,13 +153,13 @@ TEST(snapshot_file, reports_how_it_is_damaged) {
     return read ? std::string{} : read.error().message;
   };
   const auto all = content.size();
-  EXPECT_EQ(why(all, all), "");
-  EXPECT_EQ(why(all / 2, all), "away/bad is damaged: it ends too early");
-  EXPECT_EQ(why(all - 1, all), "away/bad is damaged: it ends too early");
-  EXPECT_EQ(why(all, all / 2), "away/bad is damaged: its content is not what was written");
-  EXPECT_EQ(why(all, 30), "away/bad is damaged: its header is incomplete or damaged");
-  EXPECT_EQ(why(all, 0), "away/bad is damaged: it does not start with a snapshot header");
-  EXPECT_EQ(why(0, 0), "away/bad is damaged: it does not start with a snapshot header");
+  EXPECT_EQ(read_error(all, all), "");
+  EXPECT_EQ(read_error(all / 2, all), "away/bad is damaged: it ends too early");
+  EXPECT_EQ(read_error(all - 1, all), "away/bad is damaged: it ends too early");
+  EXPECT_EQ(read_error(all, all / 2), "away/bad is damaged: its content is not what was written");
+  EXPECT_EQ(read_error(all, 30), "away/bad is damaged: its header is incomplete or damaged");
+  EXPECT_EQ(read_error(all, 0), "away/bad is damaged: it does not start with a snapshot header");
+  EXPECT_EQ(read_error(0, 0), "away/bad is damaged: it does not start with a snapshot header");
 }
 
 TEST_F(small_files, an_older_snapshot_under_the_name_of_a_newer_one_is_detected) {

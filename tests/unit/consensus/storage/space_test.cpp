@@ -40,14 +40,14 @@ TEST(space, timely_snapshots_keep_the_log_from_filling_the_disk) {
   std::size_t snapshots = 0;
   for (std::uint64_t i = 1; i <= 5000; ++i) {
     ASSERT_TRUE(write(*store, i)) << i;
-    ASSERT_FALSE(store->room().full);
-    if (!store->room().wants_snapshot) continue;
+    ASSERT_FALSE(store->space_state().full);
+    if (!store->space_state().wants_snapshot) continue;
     ++snapshots;
     ASSERT_TRUE(store->save_snapshot(make_snapshot(i, 1, 1000)));
     ASSERT_TRUE(store->compact(log_index{1}))
         << "on a nearly full disk, compaction ignores the request to keep more";
     ASSERT_TRUE(write(*store, ++i));
-    ASSERT_FALSE(store->room().wants_snapshot);
+    ASSERT_FALSE(store->space_state().wants_snapshot);
   }
   EXPECT_LT(snapshots, 20U);
   disk.crash_keeping_first(0);
@@ -61,16 +61,16 @@ TEST(space, a_log_that_filled_the_disk_resumes_after_a_snapshot_in_the_reserve) 
   auto [store, found] = open(disk, with_reserve());
   std::uint64_t next = 1;
   while (write(*store, next)) ++next;
-  EXPECT_TRUE(store->room().full);
-  EXPECT_TRUE(store->room().wants_snapshot);
+  EXPECT_TRUE(store->space_state().full);
+  EXPECT_TRUE(store->space_state().wants_snapshot);
   EXPECT_FALSE(write(*store, next)) << "the reserve is for the snapshot only";
   const auto own = make_snapshot(next, 1, 1000);
-  const std::vector<entry> behind = make_entries(next + 1, next + 3, 1, 500);
-  const persist_batch batch{persist_seq{next}, &own, behind, {}, true};
+  const std::vector<entry> following = make_entries(next + 1, next + 3, 1, 500);
+  const persist_batch batch{persist_seq{next}, &own, following, {}, true};
   ASSERT_TRUE(store->write({&batch, 1}));
   ASSERT_TRUE(store->sync());
   ASSERT_TRUE(write(*store, next + 4));
-  EXPECT_FALSE(store->room().full);
+  EXPECT_FALSE(store->space_state().full);
   EXPECT_GT(disk.content(std::string{dir} + "/reserve").size(), 10'000U)
       << "the reserve is restored";
   disk.crash_keeping_first(0);
@@ -85,7 +85,7 @@ TEST(space, a_snapshot_may_use_the_reserve_before_the_log_runs_out_of_space) {
   auto [store, found] = open(disk, with_reserve());
   ASSERT_TRUE(write(*store, 1));
   disk.set_faults({.capacity_bytes = disk.used()});
-  EXPECT_FALSE(store->room().full);
+  EXPECT_FALSE(store->space_state().full);
   const auto own = make_snapshot(1, 1, 1000);
   EXPECT_FALSE(store->save_snapshot(own));
   EXPECT_TRUE(store->free_reserve_for(own));
@@ -155,7 +155,7 @@ TEST(space, pending_writes_keep_only_the_entries_after_a_snapshot) {
       {{{make_entries(5, 9, 1)}, {make_entries(6, 6, 2)}}, 6, "| | "},
   };
   for (auto& row : rows) {
-    leave_out(row.writes, log_index{row.covered});
+    drop_covered_entries(row.writes, log_index{row.covered});
     EXPECT_EQ(indexes(row.writes), row.left);
   }
 }
@@ -180,7 +180,7 @@ TEST(space, entries_omitted_for_a_peers_snapshot_commit_nothing_until_it_is_stor
     persist(*store, {}, hard(2, 2, 4));
     disk.set_faults({.capacity_bytes = disk.used()});
     ASSERT_FALSE(write_all(*store));
-    leave_out_before_snapshot(writes);
+    drop_entries_before_snapshot(writes);
     EXPECT_EQ(writes[0].entries.size() + writes[1].entries.size(), 0U);
     ASSERT_FALSE(write_all(*store));
     ASSERT_TRUE(store->flush_hint());
@@ -269,22 +269,22 @@ TEST(space, a_stored_snapshot_needs_no_space_when_its_write_is_retried) {
   int without_a_mark = 0;
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
     sim_disk disk{seed};
-    const auto others_take = [&disk](std::uint64_t bytes) {
+    const auto set_used_by_others = [&disk](std::uint64_t bytes) {
       disk.set_faults({.capacity_bytes = capacity, .taken_bytes = bytes});
     };
-    others_take(0);
+    set_used_by_others(0);
     auto [store, found] = open(disk, with_reserve());
     ASSERT_TRUE(write(*store, 1));
-    others_take(capacity - disk.used());
+    set_used_by_others(capacity - disk.used());
     const auto many = make_entries(2, 9, 1, 500);  // more than fits in this segment
     const persist_batch refused{persist_seq{2}, nullptr, many, {}, true};
     ASSERT_FALSE(store->write({&refused, 1}));
     const auto reserved = disk.content("data/reserve").size();
-    others_take(capacity - disk.used() + reserved - noise.size() - 200);
+    set_used_by_others(capacity - disk.used() + reserved - noise.size() - 200);
     if (store->write(both)) continue;  // the refused write had allocated enough space
     ++without_a_mark;
     ASSERT_EQ(store->latest_snapshot()->index, log_index{9});
-    others_take(capacity - disk.used() - 20'000);
+    set_used_by_others(capacity - disk.used() - 20'000);
     EXPECT_TRUE(store->write(both)) << "seed " << seed;
   }
   EXPECT_GT(without_a_mark, 5);

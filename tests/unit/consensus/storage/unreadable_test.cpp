@@ -13,7 +13,7 @@ namespace {
 class bad_disk final : public file_system {
  public:
   explicit bad_disk(file_system& below) : below_(below) {}
-  void spoil(const std::string& path, std::uint64_t offset, std::uint64_t size) {
+  void make_unreadable(const std::string& path, std::uint64_t offset, std::uint64_t size) {
     path_ = path;
     from_ = offset;
     to_ = offset + size;
@@ -50,8 +50,8 @@ class bad_disk final : public file_system {
         return tl::unexpected(system_error(EIO, "read", "a bad sector"));
       return below_->pread(into, offset);
     }
-    result<void> pwritev(std::span<const iovec> pieces, std::uint64_t offset) override {
-      return below_->pwritev(pieces, offset);
+    result<void> pwritev(std::span<const iovec> buffers, std::uint64_t offset) override {
+      return below_->pwritev(buffers, offset);
     }
     result<void> sync() override { return below_->sync(); }
     result<void> truncate(std::uint64_t size) override { return below_->truncate(size); }
@@ -76,7 +76,7 @@ class bad_disk final : public file_system {
 class unreadable : public testing::Test {
  protected:
   unreadable() {
-    auto [store, found] = open(disk_, with_);
+    auto [store, found] = open(disk_, options_);
     for (std::uint64_t i = 1; i <= 100; i += 4) {
       persist(*store, make_entries(i, i + 3, 1, 260), hard(1, 2, i));
       while (*store->prepare()) {
@@ -87,7 +87,7 @@ class unreadable : public testing::Test {
         }
     }
   }
-  const store_options with_ = options(8 * 1024);
+  const store_options options_ = options(8 * 1024);
   sim_disk disk_;
 };
 
@@ -99,7 +99,7 @@ TEST_F(unreadable, a_bad_sector_anywhere_in_the_log_is_damage_and_earlier_entrie
     const std::uint64_t size = disk_.content(wal + name).size();
     for (std::uint64_t at = 0; at < size; at += sector) {
       bad_disk bad{disk_};
-      bad.spoil(wal + name, at, sector);
+      bad.make_unreadable(wal + name, at, sector);
       const auto found = store::examine(bad, dir);
       ASSERT_TRUE(found) << name << " at " << at << ": " << found.error().message;
       ASSERT_TRUE(found->corrupt) << name << " at " << at;
@@ -117,10 +117,10 @@ TEST_F(unreadable, the_log_continues_without_writing_to_the_bad_sector_again) {
   for (const std::uint64_t at : {0U, 2048U, 5120U}) {
     sim_disk disk = disk_;
     bad_disk bad{disk};
-    bad.spoil(wal + (*names)[1], at, sector);
+    bad.make_unreadable(wal + (*names)[1], at, sector);
     std::uint64_t left = 0;
     {
-      auto [store, found] = open(bad, with_);
+      auto [store, found] = open(bad, options_);
       ASSERT_TRUE(found.corrupt);
       left = found.last_index.value();
       ASSERT_TRUE(store->accept_damage());
@@ -128,7 +128,7 @@ TEST_F(unreadable, the_log_continues_without_writing_to_the_bad_sector_again) {
       ASSERT_TRUE(store->repaired());
     }
     disk.crash_keeping_first(0);
-    const auto found = open(bad, with_).found;
+    const auto found = open(bad, options_).found;
     ASSERT_FALSE(found.corrupt) << at << ": " << found.corrupt->what;
     EXPECT_EQ(found.last_index, log_index{120}) << at;
   }
@@ -138,7 +138,7 @@ TEST_F(unreadable, one_bad_sector_of_term_and_vote_loses_only_a_redundant_copy) 
   const std::string meta = std::string{dir} + "/meta";
   for (std::uint64_t at = 0; at < disk_.content(meta).size(); at += sector) {
     bad_disk bad{disk_};
-    bad.spoil(meta, at, sector);
+    bad.make_unreadable(meta, at, sector);
     const auto found = store::examine(bad, dir);
     ASSERT_TRUE(found) << found.error().message;
     ASSERT_FALSE(found->corrupt) << at;
@@ -147,7 +147,7 @@ TEST_F(unreadable, one_bad_sector_of_term_and_vote_loses_only_a_redundant_copy) 
     EXPECT_EQ(found->warnings.size(), at % 4096 == 0 ? 1U : 0U) << at;
   }
   bad_disk bad{disk_};
-  bad.spoil(meta, 0, disk_.content(meta).size());
+  bad.make_unreadable(meta, 0, disk_.content(meta).size());
   const auto found = store::examine(bad, dir);
   ASSERT_TRUE(found && found->corrupt);
   EXPECT_FALSE(found->corrupt->repairable);
@@ -159,7 +159,7 @@ TEST_F(unreadable, a_bad_sector_of_the_newest_snapshot_falls_back_to_the_older) 
   ASSERT_EQ(names->size(), 2U);
   const std::string newest = directory + "/" + names->back();
   bad_disk bad{disk_};
-  bad.spoil(newest, 0, disk_.content(newest).size());
+  bad.make_unreadable(newest, 0, disk_.content(newest).size());
   const auto found = store::examine(bad, dir);
   ASSERT_TRUE(found && !found->corrupt);
   EXPECT_EQ(found->snap.index, log_index{40});

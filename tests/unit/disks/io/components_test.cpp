@@ -34,10 +34,10 @@ TEST(wire, a_message_survives_a_round_trip_and_corruption_is_detected) {
 
 /// Replays a sequence of writes ('w') and flushes ('F'). Returns the sequence with 'S' in place of
 /// each write that starts an early sync.
-std::string syncs(std::string_view story) {
+std::string syncs(std::string_view sequence) {
   flush_predictor r;
   std::string out;
-  for (const char c : story) {
+  for (const char c : sequence) {
     if (c == 'F') r.flushed();
     out += c == 'w' && r.wrote() ? 'S' : c;
   }
@@ -63,9 +63,9 @@ TEST(layout, disks_are_laid_out_consecutively_and_each_starts_at_a_range_boundar
   l.add(range_bytes);
   l.add(5 * range_bytes);
   EXPECT_EQ(l.ranges(), 10U);
-  EXPECT_EQ(l.ranges_of({0, 0, 1}), (replication::stretch{0, 1}));
-  EXPECT_EQ(l.ranges_of({0, range_bytes - 1, 2}), (replication::stretch{0, 2}));
-  EXPECT_EQ(l.ranges_of({2, range_bytes, range_bytes}), (replication::stretch{6, 1}));
+  EXPECT_EQ(l.ranges_of({0, 0, 1}), (replication::range_run{0, 1}));
+  EXPECT_EQ(l.ranges_of({0, range_bytes - 1, 2}), (replication::range_run{0, 2}));
+  EXPECT_EQ(l.ranges_of({2, range_bytes, range_bytes}), (replication::range_run{6, 1}));
   std::vector<std::pair<place, std::uint32_t>> seen;
   l.for_each_place({2, 5},
                    [&](const place& p, std::uint32_t first) { seen.emplace_back(p, first); });

@@ -16,7 +16,7 @@ namespace {
 
 using namespace test;
 using namespace std::chrono_literals;
-using word = replication::stamp::word;
+using condition = replication::stamp::condition;
 
 constexpr std::uint64_t detached_bytes = 4 * limits::MiB;
 constexpr std::uint64_t generation = 7;
@@ -24,22 +24,22 @@ constexpr std::uint64_t generation = 7;
 struct detached : ::testing::Test {
   enum class outcome : std::uint8_t { none, done, unfit };
 
-  const directory here;
-  const directory there;
-  far_node node{node_id{2}, there.path()};
+  const directory local;
+  const directory remote;
+  remote_node node{node_id{2}, remote.path()};
   detached_replicator::task task{"default/old", disk_uuid, generation, node_id{2}, node.address()};
 
   /// Creates the local replica with the given content and stamp.
   void write(std::string_view text, const replication::stamp& mark) const {
-    const auto file = replica_file::open(here.path(), disk_uuid, detached_bytes, "{}");
+    const auto file = replica_file::open(local.path(), disk_uuid, detached_bytes, "{}");
     ASSERT_TRUE(file) << file.error().message;
     ASSERT_TRUE(file->write(0, std::as_bytes(std::span{text})));
-    if (mark.is == word::none) return;
+    if (mark.is == condition::none) return;
     ASSERT_TRUE(write_stamp(file->directory(), mark));
   }
   /// Replaces the data file with a copy of itself, as restoring a backup with `cp` and `mv` does.
-  void put_back() const {
-    const auto path = data_in(here);
+  void restore_from_backup() const {
+    const auto path = data_in(local);
     std::filesystem::copy_file(path, path + ".backup");
     std::filesystem::rename(path + ".backup", path);
   }
@@ -48,16 +48,16 @@ struct detached : ::testing::Test {
     std::mutex mutex;
     std::condition_variable changed;
     auto seen = outcome::none;
-    const auto tell = [&](outcome what) {
+    const auto record = [&](outcome what) {
       const std::scoped_lock lock{mutex};
       if (seen == outcome::none) seen = what;
       changed.notify_all();
     };
-    detached_replicator all{{.data_dir = here.path(),
+    detached_replicator all{{.data_dir = local.path(),
                              .self = node_id{1},
                              .tls = {},
-                             .done = [&](const auto&) { tell(outcome::done); },
-                             .unfit = [&](const auto&) { tell(outcome::unfit); },
+                             .done = [&](const auto&) { record(outcome::done); },
+                             .unfit = [&](const auto&) { record(outcome::unfit); },
                              .note = [](const std::string&) {},
                              .again = 10ms}};
     all.set(cluster, {task});
@@ -67,63 +67,65 @@ struct detached : ::testing::Test {
     all.stop();
     return seen;
   }
-  replication::stamp mark_here() const { return read_stamp(directory_of(here.path(), disk_uuid)); }
-  replication::stamp mark_there() const {
-    return read_stamp(directory_of(there.path(), disk_uuid));
+  replication::stamp local_stamp() const {
+    return read_stamp(directory_of(local.path(), disk_uuid));
+  }
+  replication::stamp remote_stamp() const {
+    return read_stamp(directory_of(remote.path(), disk_uuid));
   }
 };
 
 TEST_F(detached, the_new_replica_has_the_same_data_and_stamp) {
-  const replication::stamp mark{5, word::whole};
+  const replication::stamp mark{5, condition::complete};
   write("all of it", mark);
   task.stamp = 5;
   ASSERT_EQ(replicate(), outcome::done);
-  EXPECT_TRUE(content(data_in(there)) == content(data_in(here)));
-  EXPECT_EQ(mark_there(), mark);
+  EXPECT_TRUE(content(data_in(remote)) == content(data_in(local)));
+  EXPECT_EQ(remote_stamp(), mark);
 }
 
 TEST_F(detached, a_disk_that_never_had_a_stamp_counts_as_in_sync) {
   write("all of it", {});
   ASSERT_EQ(replicate(), outcome::done);
-  EXPECT_EQ(mark_there(), (replication::stamp{generation, word::whole}));
-  EXPECT_EQ(mark_here(), mark_there());
+  EXPECT_EQ(remote_stamp(), (replication::stamp{generation, condition::complete}));
+  EXPECT_EQ(local_stamp(), remote_stamp());
 }
 
 TEST_F(detached, a_disk_restored_from_a_backup_is_neither_replicated_nor_marked_in_sync) {
-  write("of yesterday", {5, word::whole});
-  put_back();
+  write("of yesterday", {5, condition::complete});
+  restore_from_backup();
   task.stamp = 5;
   EXPECT_EQ(replicate(), outcome::unfit);
-  EXPECT_EQ(mark_here(), (replication::stamp{5, word::returned}));
-  EXPECT_FALSE(std::filesystem::exists(data_in(there)));
+  EXPECT_EQ(local_stamp(), (replication::stamp{5, condition::restored}));
+  EXPECT_FALSE(std::filesystem::exists(data_in(remote)));
 }
 
 TEST_F(detached, an_outdated_inconsistent_or_missing_disk_is_not_replicated) {
   task.stamp = 5;
   EXPECT_EQ(replicate(), outcome::unfit) << "missing";
-  write("older", {4, word::whole});
+  write("older", {4, condition::complete});
   EXPECT_EQ(replicate(), outcome::unfit) << "outdated";
-  write("both", {6, word::mixture});
+  write("both", {6, condition::inconsistent});
   EXPECT_EQ(replicate(), outcome::unfit) << "inconsistent";
-  EXPECT_FALSE(std::filesystem::exists(data_in(there)));
+  EXPECT_FALSE(std::filesystem::exists(data_in(remote)));
 }
 
 TEST_F(detached, a_task_without_a_target_only_checks_the_local_disk) {
-  write("of today", {5, word::whole});
+  write("of today", {5, condition::complete});
   task.to = {};
   task.stamp = 5;
   EXPECT_EQ(replicate(), outcome::done);
-  put_back();
+  restore_from_backup();
   EXPECT_EQ(replicate(), outcome::unfit);
-  EXPECT_FALSE(std::filesystem::exists(data_in(there)));
+  EXPECT_FALSE(std::filesystem::exists(data_in(remote)));
 }
 
 TEST_F(detached, a_disk_that_was_never_used_is_created_and_replicated) {
   task.fresh_bytes = detached_bytes;
   ASSERT_EQ(replicate(), outcome::done);
-  for (const auto* at : {&here, &there})
+  for (const auto* at : {&local, &remote})
     EXPECT_EQ(std::filesystem::file_size(data_in(*at)), detached_bytes);
-  EXPECT_EQ(mark_there().is, word::whole);
+  EXPECT_EQ(remote_stamp().is, condition::complete);
 }
 
 }  // namespace

@@ -57,7 +57,7 @@ class qemu {
   }
   /// Simulate QMP "stop" and "cont".
   void stop() { gate_.close(); }
-  void go_on() { gate_.open(); }
+  void resume_guest() { gate_.open(); }
   [[nodiscard]] bool await_more(std::uint32_t batches = 3) const {
     const auto goal = done_ + batches;
     for (int i = 0; i < 2'000 && done_ < goal; ++i)
@@ -67,7 +67,7 @@ class qemu {
   void end() {
     ending_ = true;
     thread_.join();
-    process_.say("quit\n");
+    process_.write_input("quit\n");
     process_.end();
   }
   [[nodiscard]] const std::string& problem() const { return problem_; }
@@ -75,9 +75,9 @@ class qemu {
  private:
   static constexpr const char* prompt = "qemu-io> ";
 
-  void tell(const std::string& command) {
-    process_.say(command + "\n");
-    if (const auto said = process_.await(prompt); !said.empty()) problem_ = said;
+  void run_command(const std::string& command) {
+    process_.write_input(command + "\n");
+    if (const auto output = process_.await(prompt); !output.empty()) problem_ = output;
   }
   void run() {
     for (std::uint32_t i = 1; !ending_; ++i) {
@@ -86,11 +86,11 @@ class qemu {
         const auto place =
             // Each write of a batch goes to a different chunk.
             (i * 16 + k) * 7 % (qemu_disk_bytes / chunk_bytes);
-        tell("aio_write -q -P " + std::to_string((i + k) % 255 + 1) + " " +
-             std::to_string(place * chunk_bytes) + (k % 4 == 0 ? " 256k" : " 4k"));
+        run_command("aio_write -q -P " + std::to_string((i + k) % 255 + 1) + " " +
+                    std::to_string(place * chunk_bytes) + (k % 4 == 0 ? " 256k" : " 4k"));
       }
-      tell("aio_flush");
-      tell("flush");
+      run_command("aio_flush");
+      run_command("flush");
       done_ = i;
     }
   }
@@ -105,16 +105,16 @@ class qemu {
 
 TEST(qemu, writes_continue_and_both_replicas_end_up_equal_after_any_remote_failure) {
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
-  directory here, there;
-  other_node other{there};
-  cable between{other.port()};
-  small_cluster known{qemu_disk_bytes};
-  known.add_copy(2, between.address());
-  guarded_vm vm{known, here.path(), qemu_disk_bytes};
+  directory local, remote;
+  other_node other{remote};
+  cable network{other.port()};
+  small_cluster cluster_state{qemu_disk_bytes};
+  cluster_state.add_copy(2, network.address());
+  guarded_vm vm{cluster_state, local.path(), qemu_disk_bytes};
   qemu q{vm};
   q.stop();
-  vm.start([&] { q.stop(); }, [&] { q.go_on(); });
-  ASSERT_TRUE(vm.await_begin() && known.is_in_sync(2)) << vm.why(2);
+  vm.start([&] { q.stop(); }, [&] { q.resume_guest(); });
+  ASSERT_TRUE(vm.await_begin() && cluster_state.is_in_sync(2)) << vm.why(2);
   q.begin();
 
   const auto survives = [&](const char* what, const auto& fault, const auto& healing) {
@@ -122,7 +122,7 @@ TEST(qemu, writes_continue_and_both_replicas_end_up_equal_after_any_remote_failu
     ASSERT_TRUE(q.await_more());
     fault();
     ASSERT_TRUE(q.await_more()) << "QEMU's writes must continue";
-    EXPECT_FALSE(known.is_in_sync(2));
+    EXPECT_FALSE(cluster_state.is_in_sync(2));
     healing();
     ASSERT_TRUE(vm.await_in_sync(2)) << vm.why(2);
   };
@@ -132,22 +132,22 @@ TEST(qemu, writes_continue_and_both_replicas_end_up_equal_after_any_remote_failu
       "suspended", [&] { other.process().signal(SIGSTOP); },
       [&] { other.process().signal(SIGCONT); });
   survives(
-      "cut off", [&] { between.cut(); }, [&] { between.mend(); });
+      "cut off", [&] { network.cut(); }, [&] { network.restore(); });
   EXPECT_TRUE(q.await_more());
   q.end();
   EXPECT_EQ(q.problem(), "");
-  EXPECT_TRUE(content(data_in(here)) == content(data_in(there)));
+  EXPECT_TRUE(content(data_in(local)) == content(data_in(remote)));
 }
 
 TEST(qemu, unreadable_local_data_is_read_from_the_replica_and_the_bad_disk_is_reported) {
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
-  directory here, there;
-  const other_node other{there};
-  small_cluster known{qemu_disk_bytes};
-  known.add_copy(2, "127.0.0.1:" + std::to_string(other.port()));
-  guarded_vm vm{known, here.path(), qemu_disk_bytes};
+  directory local, remote;
+  const other_node other{remote};
+  small_cluster cluster_state{qemu_disk_bytes};
+  cluster_state.add_copy(2, "127.0.0.1:" + std::to_string(other.port()));
+  guarded_vm vm{cluster_state, local.path(), qemu_disk_bytes};
   vm.start();
-  ASSERT_TRUE(vm.await_begin() && known.is_in_sync(2)) << vm.why(2);
+  ASSERT_TRUE(vm.await_begin() && cluster_state.is_in_sync(2)) << vm.why(2);
   child q{
       {"qemu-io", "--image-opts",
        "driver=quorum,vote-threshold=2,read-pattern=fifo,children.0.driver=blkdebug,"
@@ -156,8 +156,8 @@ TEST(qemu, unreadable_local_data_is_read_from_the_replica_and_the_bad_disk_is_re
            vm.path() + ",children.1.driver=nbd,children.1.server.type=fd,children.1.server.str=3",
        "-c", "write -P 7 64k 4k", "-c", "read -P 7 64k 4k", "-c", "read -P 8 64k 4k"},
       vm.take_qemu_end()};
-  const auto named = "QEMU cannot read byte 65536 of " + vm.path() + ": read from node 2";
-  EXPECT_TRUE(vm.await([&](const auto& n) { return n.unreadable == named; }));
+  const auto expected = "QEMU cannot read byte 65536 of " + vm.path() + ": read from node 2";
+  EXPECT_TRUE(vm.await([&](const auto& n) { return n.unreadable == expected; }));
   EXPECT_NE(q.await("Pattern verification failed").find("read 4096/4096"), std::string::npos)
       << "only the second pattern is wrong";
 }

@@ -23,7 +23,7 @@ bool same_content(const std::string& a, const std::string& b) {
   return !one.empty() && one == content(b);
 }
 
-std::uint64_t held_bytes(const std::string& path) {
+std::uint64_t allocated_bytes(const std::string& path) {
   struct stat info {};
   EXPECT_EQ(::stat(path.c_str(), &info), 0);
   return static_cast<std::uint64_t>(info.st_blocks) * 512;
@@ -31,10 +31,10 @@ std::uint64_t held_bytes(const std::string& path) {
 
 /// A VM on node 1. Its guest runs once begin() has returned.
 struct one_vm {
-  explicit one_vm(small_cluster& known, const directory& here, const tls_files& tls = {})
-      : vm(known, here.path(), disk_bytes, tls), inside(vm.path(), vm.take_qemu_end()) {
+  explicit one_vm(small_cluster& cluster_state, const directory& local, const tls_files& tls = {})
+      : vm(cluster_state, local.path(), disk_bytes, tls), inside(vm.path(), vm.take_qemu_end()) {
     inside.stop();
-    vm.start([this] { inside.stop(); }, [this] { inside.go_on(); });
+    vm.start([this] { inside.stop(); }, [this] { inside.resume_guest(); });
   }
   [[nodiscard]] bool begin() { return vm.await_begin(); }
   guarded_vm vm;
@@ -44,21 +44,21 @@ struct one_vm {
 /// A VM on node 1 whose disk has a replica on node 2.
 struct two_nodes {
   two_nodes() {
-    known.add_copy(2, other->address());
+    cluster_state.add_copy(2, other->address());
     // Created after the replica is added, because the guard reads the cluster's state immediately.
-    one = std::make_unique<one_vm>(known, here);
+    one = std::make_unique<one_vm>(cluster_state, local);
   }
-  directory here, there;
-  std::optional<far_node> other{std::in_place, node_id{2}, there.path()};
-  small_cluster known{disk_bytes};
+  directory local, remote;
+  std::optional<remote_node> other{std::in_place, node_id{2}, remote.path()};
+  small_cluster cluster_state{disk_bytes};
   std::unique_ptr<one_vm> one;
 
-  [[nodiscard]] bool begin() { return one->begin() && known.is_in_sync(2); }
-  [[nodiscard]] bool is_equal() const { return same_content(data_in(here), data_in(there)); }
+  [[nodiscard]] bool begin() { return one->begin() && cluster_state.is_in_sync(2); }
+  [[nodiscard]] bool is_equal() const { return same_content(data_in(local), data_in(remote)); }
   void restart_other() {
     const auto port = other->port();
     other.reset();
-    other.emplace(node_id{2}, there.path(), port);
+    other.emplace(node_id{2}, remote.path(), port);
   }
 };
 
@@ -108,8 +108,8 @@ TEST(relay, an_acknowledged_write_is_on_both_nodes) {
   g.write(5 * limits::MiB - 512, std::string(70'000 / 512 * 512, 'c'));
   EXPECT_TRUE(t.is_equal());
   EXPECT_EQ(g.other().write(0, std::string(512, 'd'), true), 0) << "a durable (FUA) write";
-  EXPECT_EQ(content(data_in(t.there)).substr(0, 512), std::string(512, 'd'));
-  EXPECT_EQ(content(directory_of(t.there.path(), disk_uuid) + "/vm.json"), "{}");
+  EXPECT_EQ(content(data_in(t.remote)).substr(0, 512), std::string(512, 'd'));
+  EXPECT_EQ(content(directory_of(t.remote.path(), disk_uuid) + "/vm.json"), "{}");
 }
 
 TEST(relay, zeroes_use_no_space_on_the_replica) {
@@ -118,22 +118,22 @@ TEST(relay, zeroes_use_no_space_on_the_replica) {
   auto& g = t.one->inside;
   g.write(0, std::string(limits::MiB, 'a'));
   g.flush();
-  EXPECT_GE(held_bytes(data_in(t.there)), limits::MiB);
+  EXPECT_GE(allocated_bytes(data_in(t.remote)), limits::MiB);
   EXPECT_EQ(g.other().zeroes(0, 8 * limits::MiB), 0);
-  EXPECT_EQ(held_bytes(data_in(t.there)), 0U);
-  EXPECT_EQ(content(data_in(t.there)), std::string(disk_bytes, '\0'));
+  EXPECT_EQ(allocated_bytes(data_in(t.remote)), 0U);
+  EXPECT_EQ(content(data_in(t.remote)), std::string(disk_bytes, '\0'));
 }
 
 TEST(relay, data_that_is_unreadable_locally_is_read_from_the_replica) {
   two_nodes t;
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   t.one->inside.write(65'536, std::string(4096, 'a'));
-  std::string heard;
-  EXPECT_EQ(t.one->inside.other().read(65'536, 8192, heard), 0);
-  EXPECT_TRUE(heard == std::string(4096, 'a') + std::string(4096, '\0'));
+  std::string data;
+  EXPECT_EQ(t.one->inside.other().read(65'536, 8192, data), 0);
+  EXPECT_TRUE(data == std::string(4096, 'a') + std::string(4096, '\0'));
   ASSERT_TRUE(t.one->vm.await([](const auto&) { return true; }));
   t.other.reset();
-  EXPECT_EQ(t.one->inside.other().read(65'536, 8192, heard), EIO);
+  EXPECT_EQ(t.one->inside.other().read(65'536, 8192, data), EIO);
   EXPECT_TRUE(t.one->vm.await_note("cannot read byte 65536"));
 }
 
@@ -157,32 +157,32 @@ TEST(relay, a_write_waits_until_the_cluster_has_marked_a_lost_replica_out_of_dat
   ASSERT_TRUE(t.begin()) << t.one->vm.why(2);
   writer w{t.one->inside};
   ASSERT_TRUE(w.await_more());
-  t.known.set_majority(false);
+  t.cluster_state.set_majority(false);
   t.other.reset();
   ASSERT_TRUE(t.one->vm.await(
-      [](const auto& n) { return n.wish && n.wish->what == replication::change::out; }));
+      [](const auto& n) { return n.proposal && n.proposal->what == replication::change::out; }));
   const auto before = w.done();
   std::this_thread::sleep_for(std::chrono::milliseconds{300});
   EXPECT_LE(w.done(), before + 1);
-  t.known.set_majority(true);
+  t.cluster_state.set_majority(true);
   EXPECT_TRUE(w.await_more());
-  EXPECT_FALSE(t.known.is_in_sync(2));
+  EXPECT_FALSE(t.cluster_state.is_in_sync(2));
 }
 
 TEST(relay, a_new_replica_receives_all_data_and_stays_sparse) {
-  directory here, there;
-  small_cluster known{disk_bytes};
-  one_vm one{known, here};
+  directory local, remote;
+  small_cluster cluster_state{disk_bytes};
+  one_vm one{cluster_state, local};
   ASSERT_TRUE(one.begin());
   one.inside.write(disk_bytes / 2, std::string(limits::MiB, 'a'));
   writer w{one.inside, 4 * limits::MiB};
-  far_node other{node_id{2}, there.path()};
-  known.add_copy(2, other.address(), true);
+  remote_node other{node_id{2}, remote.path()};
+  cluster_state.add_copy(2, other.address(), true);
   ASSERT_TRUE(one.vm.await_in_sync(2)) << one.vm.why(2);
   ASSERT_TRUE(w.await_more());
   w.stop();
-  EXPECT_TRUE(same_content(data_in(here), data_in(there)));
-  EXPECT_LE(held_bytes(data_in(there)), 6 * limits::MiB);
+  EXPECT_TRUE(same_content(data_in(local), data_in(remote)));
+  EXPECT_LE(allocated_bytes(data_in(remote)), 6 * limits::MiB);
 }
 
 TEST(relay, after_a_clean_stop_both_replicas_are_in_sync_and_have_matching_stamps) {
@@ -193,16 +193,16 @@ TEST(relay, after_a_clean_stop_both_replicas_are_in_sync_and_have_matching_stamp
   t.one->inside.other().disconnect();
   t.one->vm.relay().qemu_ended();
   ASSERT_TRUE(t.one->vm.await([](const auto& n) { return n.finished; }));
-  EXPECT_FALSE(t.known.decided().open);
-  EXPECT_TRUE(t.known.is_in_sync(2));
-  const auto there = read_stamp(directory_of(t.there.path(), disk_uuid));
-  const auto here = read_stamp(directory_of(t.here.path(), disk_uuid));
-  EXPECT_EQ(there.generation, here.generation);
-  EXPECT_EQ(there.is, here.is);
-  EXPECT_LT(there.member_context, here.member_context) << "the stamps show which node wrote last";
+  EXPECT_FALSE(t.cluster_state.decided().open);
+  EXPECT_TRUE(t.cluster_state.is_in_sync(2));
+  const auto remote = read_stamp(directory_of(t.remote.path(), disk_uuid));
+  const auto local = read_stamp(directory_of(t.local.path(), disk_uuid));
+  EXPECT_EQ(remote.generation, local.generation);
+  EXPECT_EQ(remote.is, local.is);
+  EXPECT_LT(remote.basis, local.basis) << "the stamps show which node wrote last";
 
   t.one.reset();
-  t.one = std::make_unique<one_vm>(t.known, t.here);
+  t.one = std::make_unique<one_vm>(t.cluster_state, t.local);
   EXPECT_TRUE(t.begin()) << "the VM must start with both replicas in sync: " << t.one->vm.why(2);
 }
 
@@ -217,7 +217,7 @@ TEST(relay, after_a_guard_was_killed_the_replicas_are_compared) {
     last.seekp(7 * limits::MiB);
     last << "here only";
   }
-  t.one = std::make_unique<one_vm>(t.known, t.here);
+  t.one = std::make_unique<one_vm>(t.cluster_state, t.local);
   ASSERT_TRUE(t.one->begin());
   ASSERT_TRUE(t.one->vm.await_in_sync(2)) << t.one->vm.why(2);
   EXPECT_TRUE(t.is_equal());
@@ -226,43 +226,43 @@ TEST(relay, after_a_guard_was_killed_the_replicas_are_compared) {
 TEST(relay, all_disks_of_a_vm_are_replicated_together) {
   const std::vector<std::string> uuids{disk_uuid, "00112233-4455-6677-8899-aabbccddee01",
                                        "00112233-4455-6677-8899-aabbccddee02"};
-  directory here, there;
-  far_node other{node_id{2}, there.path()};
-  small_cluster known{disk_bytes, uuids};
-  guarded_vm vm{known, here.path(), disk_bytes, {}, uuids};
+  directory local, remote;
+  remote_node other{node_id{2}, remote.path()};
+  small_cluster cluster_state{disk_bytes, uuids};
+  guarded_vm vm{cluster_state, local.path(), disk_bytes, {}, uuids};
   std::vector<std::unique_ptr<guest>> disks;
   for (std::size_t i = 0; i < uuids.size(); ++i)
     disks.push_back(std::make_unique<guest>(vm.path(i), vm.take_qemu_end(i)));
   const auto each = [&](void (guest::*what)()) {
     for (const auto& disk : disks) (*disk.*what)();
   };
-  vm.start([&] { each(&guest::stop); }, [&] { each(&guest::go_on); });
+  vm.start([&] { each(&guest::stop); }, [&] { each(&guest::resume_guest); });
   ASSERT_TRUE(vm.await_begin());
   for (std::size_t i = 0; i < uuids.size(); ++i)
     disks[i]->write(i * limits::MiB, std::string(limits::MiB, static_cast<char>('a' + i)));
-  known.add_copy(2, other.address(), true);
+  cluster_state.add_copy(2, other.address(), true);
   ASSERT_TRUE(vm.await_in_sync(2)) << vm.why(2);
   for (std::size_t i = 0; i < uuids.size(); ++i) {
     disks[i]->write(disk_bytes - 512, std::string(512, static_cast<char>('x' + i)));
     disks[i]->flush();
-    EXPECT_TRUE(same_content(vm.path(i), directory_of(there.path(), uuids[i]) + "/data")) << i;
+    EXPECT_TRUE(same_content(vm.path(i), directory_of(remote.path(), uuids[i]) + "/data")) << i;
   }
 }
 
 TEST(relay, a_replica_without_free_space_is_marked_out_with_the_reason) {
-  const directory here;
-  const small_disk there{limits::MiB};
-  if (!there.is_mounted()) GTEST_SKIP() << "needs a file system of its own, as root";
-  far_node other{node_id{2}, there.path()};
-  small_cluster known{disk_bytes};
-  known.add_copy(2, other.address());
-  one_vm one{known, here};
-  ASSERT_TRUE(one.begin() && known.is_in_sync(2)) << one.vm.why(2);
+  const directory local;
+  const small_disk remote{limits::MiB};
+  if (!remote.is_mounted()) GTEST_SKIP() << "needs a file system of its own, as root";
+  remote_node other{node_id{2}, remote.path()};
+  small_cluster cluster_state{disk_bytes};
+  cluster_state.add_copy(2, other.address());
+  one_vm one{cluster_state, local};
+  ASSERT_TRUE(one.begin() && cluster_state.is_in_sync(2)) << one.vm.why(2);
   for (std::uint64_t i = 0; i < 4; ++i)
     one.inside.write(i * limits::MiB, std::string(limits::MiB, 'a'));
-  EXPECT_FALSE(known.is_in_sync(2));
+  EXPECT_FALSE(cluster_state.is_in_sync(2));
   EXPECT_TRUE(one.vm.await([](const auto& n) {
-    return n.copies.back().why.find("No space left") != std::string::npos;
+    return n.replicas.back().why.find("No space left") != std::string::npos;
   })) << one.vm.why(2);
 }
 
@@ -270,46 +270,46 @@ TEST(relay, replicates_over_tls_and_rejects_the_wrong_nodes_certificate) {
   const net::test::test_authority ca;
   const net::test::files files;
   const auto ours = files.put(ca, ca.node(1));
-  directory here, there;
-  std::optional<far_node> other;
-  other.emplace(node_id{2}, there.path(), 0, net::test::credentials_of(ca, ca.node(2)));
-  small_cluster known{disk_bytes};
-  known.add_copy(2, other->address());
-  one_vm one{known, here, ours};
-  ASSERT_TRUE(one.begin() && known.is_in_sync(2)) << one.vm.why(2);
+  directory local, remote;
+  std::optional<remote_node> other;
+  other.emplace(node_id{2}, remote.path(), 0, net::test::credentials_of(ca, ca.node(2)));
+  small_cluster cluster_state{disk_bytes};
+  cluster_state.add_copy(2, other->address());
+  one_vm one{cluster_state, local, ours};
+  ASSERT_TRUE(one.begin() && cluster_state.is_in_sync(2)) << one.vm.why(2);
   for (std::uint64_t i = 0; i < 10; ++i)
     one.inside.write(i * limits::MiB, std::string(limits::MiB, static_cast<char>('a' + i)));
   one.inside.flush();
-  EXPECT_TRUE(same_content(data_in(here), data_in(there)));
+  EXPECT_TRUE(same_content(data_in(local), data_in(remote)));
 
   const auto port = other->port();
   other.reset();
-  other.emplace(node_id{2}, there.path(), port, net::test::credentials_of(ca, ca.node(3)));
+  other.emplace(node_id{2}, remote.path(), port, net::test::credentials_of(ca, ca.node(3)));
   one.inside.write(0, std::string(4096, 'z'));
-  EXPECT_FALSE(known.is_in_sync(2));
+  EXPECT_FALSE(cluster_state.is_in_sync(2));
   EXPECT_TRUE(one.vm.await([](const auto& n) {
-    return n.copies.back().why.find("certificate") != std::string::npos;
+    return n.replicas.back().why.find("certificate") != std::string::npos;
   })) << one.vm.why(2);
 }
 
 TEST(relay, a_network_partition_is_detected_and_the_old_connection_is_replaced) {
-  directory here, there;
-  far_node other{node_id{2}, there.path()};
-  cable between{other.port()};
-  small_cluster known{disk_bytes};
-  known.add_copy(2, between.address());
-  one_vm one{known, here};
-  ASSERT_TRUE(one.begin() && known.is_in_sync(2)) << one.vm.why(2);
+  directory local, remote;
+  remote_node other{node_id{2}, remote.path()};
+  cable network{other.port()};
+  small_cluster cluster_state{disk_bytes};
+  cluster_state.add_copy(2, network.address());
+  one_vm one{cluster_state, local};
+  ASSERT_TRUE(one.begin() && cluster_state.is_in_sync(2)) << one.vm.why(2);
   writer w{one.inside};
   ASSERT_TRUE(w.await_more());
-  between.cut();
+  network.cut();
   ASSERT_TRUE(w.await_more()) << "the guest's writes must continue";
-  EXPECT_FALSE(known.is_in_sync(2));
-  between.mend();
+  EXPECT_FALSE(cluster_state.is_in_sync(2));
+  network.restore();
   ASSERT_TRUE(one.vm.await_in_sync(2)) << one.vm.why(2);
   EXPECT_EQ(other.server().connections(), 1U);
   w.stop();
-  EXPECT_TRUE(same_content(data_in(here), data_in(there)));
+  EXPECT_TRUE(same_content(data_in(local), data_in(remote)));
 }
 
 }  // namespace

@@ -25,38 +25,38 @@ constexpr std::uint64_t kept_disk_bytes = 4 * limits::MiB;
 /// A client that acts as the writing node and sends one request at a time.
 class caller {
  public:
-  struct heard {
+  struct reply {
     message head;
     std::string body;
     error failure{.code = errc::ok, .message = {}, .hint = {}};  // set if the connection was lost
   };
 
-  explicit caller(const far_node& to, std::uint64_t generation = 1,
+  explicit caller(const remote_node& to, std::uint64_t generation = 1,
                   const std::string& uuid = disk_uuid, std::uint64_t bytes = kept_disk_bytes) {
-    who_.self = node_id{1};
-    who_.cluster = cluster;
-    who_.owner = R"({"vm":5})";
-    who_.disks.push_back({uuid_of(uuid), bytes});
+    writer_.self = node_id{1};
+    writer_.cluster = cluster;
+    writer_.owner = R"({"vm":5})";
+    writer_.disks.push_back({uuid_of(uuid), bytes});
     auto ok = link_.dial(node_id{2}, to.address(), generation);
     while (ok && link_.now() != link::state::ready) ok = turn();
     if (!ok) failure_ = ok.error();
   }
   /// Returns the error if the connection failed or was rejected.
   [[nodiscard]] const std::optional<error>& failure() const { return failure_; }
-  [[nodiscard]] replication::stamp server_stamp() const { return link_.told(); }
+  [[nodiscard]] replication::stamp server_stamp() const { return link_.remote_stamp(); }
 
-  heard ask(message m, std::string_view body = {}) {
+  reply request(message m, std::string_view body = {}) {
     m.op = ++op_;
     link_.send(m, slice::copy_of(body));
     return listen();
   }
-  heard listen() {
+  reply listen() {
     for (auto ok = link_.flush(); ok; ok = turn()) {
       const auto next = link_.next();
       if (!next) return {{}, {}, next.error()};
       if (!*next || (*next)->head.what == verb::alive) continue;
-      const auto& said = (*next)->body;
-      return {(*next)->head, {reinterpret_cast<const char*>(said.data()), said.size()}};
+      const auto& payload = (*next)->body;
+      return {(*next)->head, {reinterpret_cast<const char*>(payload.data()), payload.size()}};
     }
     return {{}, {}, make_error(errc::unavailable, "gone")};
   }
@@ -69,9 +69,9 @@ class caller {
     return link_.turn();
   }
 
-  writer_info who_;
+  writer_info writer_;
   net::tls_scratch scratch_;
-  link link_{who_, scratch_};
+  link link_{writer_, scratch_};
   std::optional<error> failure_;
   std::uint64_t op_ = 0;
 };
@@ -86,7 +86,7 @@ bool is_closed(const unique_fd& socket) {
 }
 
 /// Returns a connection that has completed the handshake and sent nothing else.
-unique_fd greeted(const far_node& to) {
+unique_fd connect_with_handshake(const remote_node& to) {
   auto socket = net::start_connect(net::address::loopback(to.port()));
   CHECK(socket.has_value());
   net::hello h;
@@ -110,7 +110,7 @@ message write_at(std::uint64_t offset) { return {.what = verb::write, .offset = 
 
 TEST(replica_server, creates_a_sparse_file_and_records_its_owner) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   caller a{node};
   ASSERT_FALSE(a.failure()) << a.failure()->message;
   EXPECT_EQ(a.server_stamp(), replication::stamp{}) << "a new file has no stamp";
@@ -123,58 +123,58 @@ TEST(replica_server, creates_a_sparse_file_and_records_its_owner) {
 
 TEST(replica_server, writes_reads_and_compares) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   caller a{node};
   const std::string text(range_bytes, 'x');
-  EXPECT_EQ(a.ask(write_at(range_bytes), text).head.result, errc::ok);
-  EXPECT_EQ(a.ask({.what = verb::flush}).head.result, errc::ok);
-  EXPECT_TRUE(a.ask({.what = verb::read, .offset = range_bytes, .length = range_bytes}).body ==
+  EXPECT_EQ(a.request(write_at(range_bytes), text).head.result, errc::ok);
+  EXPECT_EQ(a.request({.what = verb::flush}).head.result, errc::ok);
+  EXPECT_TRUE(a.request({.what = verb::read, .offset = range_bytes, .length = range_bytes}).body ==
               text);
-  const auto sums = a.ask({.what = verb::checksums, .length = 4 * range_bytes}).body;
+  const auto sums = a.request({.what = verb::checksums, .length = 4 * range_bytes}).body;
   ASSERT_EQ(sums.size(), 4 * checksum_bytes);
   const auto sum = [&](std::size_t i) { return sums.substr(i * checksum_bytes, checksum_bytes); };
   EXPECT_NE(sum(1), sum(0));
   EXPECT_EQ(sum(2), sum(0));
-  EXPECT_EQ(a.ask(write_at(0), std::string(range_bytes, '\0')).head.result, errc::ok);
-  EXPECT_EQ(a.ask({.what = verb::checksums, .length = range_bytes}).body, sum(2))
+  EXPECT_EQ(a.request(write_at(0), std::string(range_bytes, '\0')).head.result, errc::ok);
+  EXPECT_EQ(a.request({.what = verb::checksums, .length = range_bytes}).body, sum(2))
       << "zeroes have the same checksum as a hole";
 }
 
 TEST(replica_server, a_stamp_is_valid_only_for_the_file_that_it_was_written_for) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
-  const replication::stamp whole{7, replication::stamp::word::whole};
-  EXPECT_EQ(caller{node}.ask({.what = verb::stamp, .offset = 7, .length = 1}).head.result,
+  remote_node node{node_id{2}, data.path()};
+  const replication::stamp complete{7, replication::stamp::condition::complete};
+  EXPECT_EQ(caller{node}.request({.what = verb::stamp, .offset = 7, .length = 1}).head.result,
             errc::ok);
-  EXPECT_EQ(caller{node}.server_stamp(), whole);
+  EXPECT_EQ(caller{node}.server_stamp(), complete);
   const auto path = data_in(data);
   std::filesystem::copy_file(path, path + ".backup");
   std::filesystem::rename(path + ".backup", path);
   EXPECT_EQ(caller{node}.server_stamp(),
-            (replication::stamp{7, replication::stamp::word::returned}));
+            (replication::stamp{7, replication::stamp::condition::restored}));
 }
 
 TEST(replica_server, a_newer_connection_closes_the_older_one) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   caller older{node, 3};
   caller newer{node, 3};
   ASSERT_FALSE(newer.failure()) << newer.failure()->message;
-  EXPECT_EQ(older.ask(write_at(0), "x").failure.code, errc::unavailable);
-  EXPECT_EQ(newer.ask(write_at(0), "y").head.result, errc::ok);
+  EXPECT_EQ(older.request(write_at(0), "x").failure.code, errc::unavailable);
+  EXPECT_EQ(newer.request(write_at(0), "y").head.result, errc::ok);
   const caller too_old{node, 2};
   ASSERT_TRUE(too_old.failure());
   EXPECT_EQ(too_old.failure()->code, errc::conflict);
-  EXPECT_EQ(newer.ask(write_at(0), "z").head.result, errc::ok);
+  EXPECT_EQ(newer.request(write_at(0), "z").head.result, errc::ok);
 }
 
 TEST(replica_server, a_released_replica_accepts_no_writer_until_its_lock_is_dropped) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   caller writer{node};
   auto lock = node.server().release(disk_uuid);
   ASSERT_TRUE(lock) << lock.error().message;
-  EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::unavailable);
+  EXPECT_EQ(writer.request(write_at(0), "x").failure.code, errc::unavailable);
   const caller refused{node, 99};
   ASSERT_TRUE(refused.failure());
   EXPECT_EQ(refused.failure()->code, errc::conflict);
@@ -185,20 +185,20 @@ TEST(replica_server, a_released_replica_accepts_no_writer_until_its_lock_is_drop
 
 TEST(replica_server, the_connections_from_one_node_can_be_closed) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   caller writer{node};
-  node.server().end_those_of(node_id{3});
-  EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::ok);
-  node.server().end_those_of(node_id{1});
+  node.server().close_connections_of(node_id{3});
+  EXPECT_EQ(writer.request(write_at(0), "x").failure.code, errc::ok);
+  node.server().close_connections_of(node_id{1});
   EXPECT_EQ(writer.listen().failure.code, errc::unavailable);
 }
 
 TEST(replica_server, invalid_requests_are_rejected_and_the_connection_stays_usable) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   caller a{node};
   const auto code = [&](const message& m, std::string_view body = {}) {
-    return a.ask(m, body).head.result;
+    return a.request(m, body).head.result;
   };
   EXPECT_EQ(code(write_at(kept_disk_bytes - 1), "xy"), errc::invalid_argument);
   EXPECT_EQ(code(write_at(UINT64_MAX), "xy"), errc::invalid_argument);
@@ -214,7 +214,7 @@ TEST(replica_server, invalid_requests_are_rejected_and_the_connection_stays_usab
 
 TEST(replica_server, a_file_can_grow_but_never_shrinks) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   EXPECT_FALSE(caller(node, 1, disk_uuid, 2 * kept_disk_bytes).failure());
   EXPECT_FALSE(caller(node, 1, disk_uuid, kept_disk_bytes).failure());
   EXPECT_EQ(std::filesystem::file_size(data_in(data)), 2 * kept_disk_bytes);
@@ -222,7 +222,7 @@ TEST(replica_server, a_file_can_grow_but_never_shrinks) {
 
 TEST(replica_server, reports_an_error_if_the_disk_does_not_fit) {
   const directory data;
-  far_node node{node_id{2}, data.path()};
+  remote_node node{node_id{2}, data.path()};
   const caller a{node, 1, disk_uuid, std::uint64_t{1} << 62};
   ASSERT_TRUE(a.failure());
   EXPECT_NE(a.failure()->message.find("cannot size"), std::string::npos) << a.failure()->message;
@@ -231,22 +231,22 @@ TEST(replica_server, reports_an_error_if_the_disk_does_not_fit) {
 TEST(receiver, connections_are_limited_and_further_clients_get_an_error) {
   const directory data;
   const receiver::settings one_only{.data_dir = data.path(), .connections_max = 1};
-  far_node node{node_id{2}, one_only};
+  remote_node node{node_id{2}, one_only};
   caller first{node};
   ASSERT_FALSE(first.failure());
   const caller second{node, 1, "00112233-4455-6677-8899-aabbccddeef0"};
   ASSERT_TRUE(second.failure());
   EXPECT_EQ(second.failure()->code, errc::overloaded) << second.failure()->message;
-  EXPECT_EQ(first.ask(write_at(0), "x").head.result, errc::ok);
+  EXPECT_EQ(first.request(write_at(0), "x").head.result, errc::ok);
 }
 
 TEST(receiver, closes_a_connection_that_sends_a_partial_or_invalid_message) {
   const directory data;
-  const receiver::settings impatient{.data_dir = data.path(),
-                                     .each = {.open_within = 60s, .whole_within = 50ms}};
-  far_node node{node_id{2}, impatient};
+  const receiver::settings short_timeout{.data_dir = data.path(),
+                                         .each = {.open_within = 60s, .message_within = 50ms}};
+  remote_node node{node_id{2}, short_timeout};
   for (const auto size : {header_bytes - 1, header_bytes}) {
-    const auto socket = greeted(node);
+    const auto socket = connect_with_handshake(node);
     ASSERT_EQ(::send(socket.get(), std::string(size, 'x').data(), size, MSG_NOSIGNAL),
               static_cast<ssize_t>(size));
     EXPECT_TRUE(is_closed(socket)) << size;
@@ -256,9 +256,9 @@ TEST(receiver, closes_a_connection_that_sends_a_partial_or_invalid_message) {
 
 TEST(receiver, closes_a_connection_that_opens_no_disk) {
   const directory data;
-  const receiver::settings impatient{.data_dir = data.path(), .each = {.open_within = 50ms}};
-  far_node node{node_id{2}, impatient};
-  EXPECT_TRUE(is_closed(greeted(node)));
+  const receiver::settings short_timeout{.data_dir = data.path(), .each = {.open_within = 50ms}};
+  remote_node node{node_id{2}, short_timeout};
+  EXPECT_TRUE(is_closed(connect_with_handshake(node)));
 }
 
 }  // namespace

@@ -14,7 +14,7 @@ TEST(relay, allocates_nothing_for_a_write) {
   const auto before = bench::allocations();
   for (int i = 0; i < 5'000; ++i) relay.write();
   EXPECT_EQ(bench::allocations(), before);
-  EXPECT_TRUE(relay.is_copied());
+  EXPECT_TRUE(relay.is_replicated());
 }
 
 }  // namespace

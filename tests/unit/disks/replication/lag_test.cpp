@@ -18,7 +18,7 @@ struct lag : ::testing::Test {
   /// Returns the job numbers of the writes that were forwarded to the replica.
   std::vector<std::uint32_t> sent() {
     std::vector<std::uint32_t> numbers;
-    for (const auto& a : r.look(kind::forward)) {
+    for (const auto& a : r.take_actions(kind::forward)) {
       EXPECT_TRUE(a.late);
       numbers.push_back(a.job);
     }
@@ -37,14 +37,14 @@ TEST_F(lag, the_guest_waits_when_the_oldest_write_nears_the_lag_limit_until_it_a
   r->write(0, {1, 1}, r.now());
   r.answers();
   for (int n = 0; n < 8; ++n) {  // the replica's node stays responsive
-    r.pass(1'000);
-    r->heard(there, r.now());
+    r.advance(1'000);
+    r->keepalive(remote_id, r.now());
   }
   r->write(1, {2, 1}, r.now());
   EXPECT_THAT(r.answers(), IsEmpty());
   const auto numbers = sent();
   ASSERT_EQ(numbers.size(), 2U);
-  r->arrived(there, numbers[0], r.now());
+  r->arrived(remote_id, numbers[0], r.now());
   EXPECT_THAT(r.answers(), ElementsAre(1));
 }
 
@@ -54,15 +54,15 @@ TEST_F(lag, a_replica_that_exceeds_the_lag_limit_is_marked_out) {
   r->write(0, {1, 1}, r.now());
   ASSERT_THAT(r.answers(), ElementsAre(0));
   for (std::uint64_t passed = 0; passed < lag_ms; passed += 1'000) {
-    EXPECT_EQ(r.mode_of(there), mode::in_step);
-    r.pass(1'000);
-    r->heard(there, r.now());  // the replica's node stays responsive
+    EXPECT_EQ(r.mode_of(remote_id), mode::mirroring);
+    r.advance(1'000);
+    r->keepalive(remote_id, r.now());  // the replica's node stays responsive
     r.finish_jobs();
   }
   r->tick(r.now());
-  EXPECT_EQ(r.mode_of(there), mode::held);
+  EXPECT_EQ(r.mode_of(remote_id), mode::held);
   r.finish_jobs();
-  EXPECT_TRUE(r.wants(change::out, there));
+  EXPECT_TRUE(r.proposes(change::out, remote_id));
 }
 
 TEST_F(lag, writes_in_flight_are_limited) {
@@ -78,16 +78,16 @@ TEST_F(lag, writes_in_flight_are_limited) {
 TEST_F(lag, all_writes_that_a_lost_replica_missed_are_resynchronised) {
   r->write(0, {1, 1}, r.now());
   r->write(1, {5, 1}, r.now());
-  r.look();
-  r->lost(there, "gone", r.now());
+  r.take_actions();
+  r->lost(remote_id, "gone", r.now());
   r->write(2, {9, 1}, r.now());
   EXPECT_THAT(r.answers(), IsEmpty()) << "the cluster still considers the replica in sync";
   r.finish_jobs();
-  ASSERT_TRUE(r.wants(change::out, there));
-  r.decide_state(there, copy_state::out);
+  ASSERT_TRUE(r.proposes(change::out, remote_id));
+  r.decide_state(remote_id, replica_state::out);
   EXPECT_THAT(r.answers(), ElementsAre(2));
-  r.pass(1'000);
-  r.connect(there, complete_stamp(6));
+  r.advance(1'000);
+  r.connect(remote_id, complete_stamp(6));
   std::uint64_t copied = 0;
   for (const auto& s : r.catch_up()) copied += s.count;
   EXPECT_GE(copied, 3U);
@@ -100,16 +100,16 @@ TEST_F(lag, a_stop_is_clean_only_once_the_replica_has_synced_all_writes) {
   r.finish_jobs();
   EXPECT_FALSE(r->wanted());
   EXPECT_FALSE(r->is_finished());
-  r->arrived(there, numbers[0], r.now());
+  r->arrived(remote_id, numbers[0], r.now());
   const auto done = r.finish_jobs();
   EXPECT_EQ(std::ranges::count(done, kind::sync, &action::what), 1);
-  EXPECT_TRUE(r.wants(change::close));
+  EXPECT_TRUE(r.proposes(change::close));
 }
 
 TEST_F(lag, nothing_is_read_from_a_replica_that_lags) {
-  EXPECT_TRUE(r->is_in_step(there));
+  EXPECT_TRUE(r->is_mirroring(remote_id));
   r->write(0, {1, 1}, r.now());
-  EXPECT_FALSE(r->is_in_step(there));
+  EXPECT_FALSE(r->is_mirroring(remote_id));
 }
 
 TEST(send_order, requests_after_a_flush_are_sent_only_once_the_flush_is_acknowledged) {

@@ -10,70 +10,72 @@ namespace {
 
 using ::testing::ElementsAre;
 using ::testing::IsEmpty;
-using step = move_step;
-using cause = move_failure::cause;
+using step = migration_step;
+using cause = migration_failure::cause;
 
 constexpr node_id source{1};
 constexpr node_id target{2};
-constexpr vm_location in_try{.generation = 7, .node = source, .placed = 30, .to = target};
+constexpr vm_location in_attempt{.generation = 7, .node = source, .placed = 30, .to = target};
 constexpr vm_location stayed{.generation = 8, .node = source, .placed = 30};
-constexpr vm_location handed{.generation = 8, .node = target, .placed = 40, .came_with = 7};
+constexpr vm_location handed_over{
+    .generation = 8, .node = target, .placed = 40, .arrived_attempt = 7};
 
-move_source sending(disks_are disks = disks_are::open, bool verify = false) {
-  move_source s{source, false};
-  auto vm = in_try;
+migration_source sending(disk_status disks = disk_status::open, bool verify = false) {
+  migration_source s{source, false};
+  auto vm = in_attempt;
   vm.verify = verify;
   s.decide(vm, 0);
   s.disks(disks, 0);
   EXPECT_TRUE(s.begin(7, 0));
-  EXPECT_THAT(s.take(), ElementsAre(step::spare_guest, step::send));
+  EXPECT_THAT(s.take(), ElementsAre(step::suppress_pauses, step::send));
   return s;
 }
 
-move_source handing_over() {
+migration_source handing_over() {
   auto s = sending();
   s.stopped(100);
   s.completed(130);
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::close_disks));
   EXPECT_FALSE(s.wanted());
-  s.disks(disks_are::closed, 140);
+  s.disks(disk_status::closed, 140);
   EXPECT_THAT(s.take(), ElementsAre(step::release_locks));
   return s;
 }
 
-TEST(migration_source, proposes_the_handover_once_the_memory_is_sent_and_the_disks_are_closed) {
+TEST(source_of_migration, proposes_the_handover_once_the_memory_is_sent_and_the_disks_are_closed) {
   auto s = handing_over();
-  EXPECT_EQ(s.wanted(),
-            (wish{.what = change::hand_over, .copy = target, .vm_generation = 7, .still_ms = 30}));
-  s.decide(handed, 150);
+  EXPECT_EQ(
+      s.wanted(),
+      (proposal{.what = change::hand_over, .replica = target, .vm_generation = 7, .still_ms = 30}));
+  s.decide(handed_over, 150);
   EXPECT_THAT(s.take(), ElementsAre(step::end));
   EXPECT_FALSE(s.wanted());
 }
 
-TEST(migration_source, without_disks_has_nothing_to_close) {
-  auto s = sending(disks_are::none);
+TEST(source_of_migration, without_disks_has_nothing_to_close) {
+  auto s = sending(disk_status::none);
   s.completed(1);
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest));
   EXPECT_TRUE(s.wanted());
 }
 
-TEST(migration_source, waits_for_busy_disks_and_pauses_an_emulated_guest_before_sending) {
-  move_source s{source, true};
-  s.decide(in_try, 0);
-  s.disks(disks_are::busy, 0);
+TEST(source_of_migration, waits_for_busy_disks_and_pauses_an_emulated_guest_before_sending) {
+  migration_source s{source, true};
+  s.decide(in_attempt, 0);
+  s.disks(disk_status::busy, 0);
   ASSERT_TRUE(s.begin(7, 0));
-  EXPECT_THAT(s.take(), ElementsAre(step::spare_guest));
-  s.disks(disks_are::open, 5);
+  EXPECT_THAT(s.take(), ElementsAre(step::suppress_pauses));
+  s.disks(disk_status::open, 5);
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::send));
 }
 
-TEST(migration_source, makes_each_attempt_only_once) {
+TEST(source_of_migration, makes_each_attempt_only_once) {
   auto s = sending();
   s.failed("broken pipe", 1);
-  EXPECT_THAT(s.take(), ElementsAre(step::let_go));
-  EXPECT_EQ(s.failure(), (move_failure{7, cause::said, target, "broken pipe"}));
+  EXPECT_THAT(s.take(), ElementsAre(step::release_guest));
+  EXPECT_EQ(s.failure(), (migration_failure{7, cause::message, target, "broken pipe"}));
   EXPECT_FALSE(s.begin(7, 2));
-  auto next = in_try;
+  auto next = in_attempt;
   ++next.generation;
   s.decide(next, 3);
   EXPECT_FALSE(s.failure());
@@ -81,46 +83,46 @@ TEST(migration_source, makes_each_attempt_only_once) {
   EXPECT_TRUE(s.begin(8, 4));
 }
 
-TEST(migration_source, waits_for_qemus_final_status_after_the_migration_is_cancelled) {
+TEST(source_of_migration, waits_for_qemus_final_status_after_the_migration_is_cancelled) {
   auto s = sending();
   s.decide(stayed, 1);
   EXPECT_THAT(s.take(), ElementsAre(step::cancel));
   s.completed(2);
-  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::let_go));
+  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::release_guest));
   EXPECT_FALSE(s.failure());
 }
 
-TEST(migration_source, resumes_after_proposing_the_handover_only_on_a_new_cluster_decision) {
+TEST(source_of_migration, resumes_after_proposing_the_handover_only_on_a_new_cluster_decision) {
   auto s = handing_over();
   s.lost("it is gone", 150);
-  s.tick(10 * move_timeout_ms);
+  s.tick(10 * migration_timeout_ms);
   EXPECT_THAT(s.take(), IsEmpty());
   EXPECT_TRUE(s.failure());
   EXPECT_FALSE(s.wanted());
-  s.decide(stayed, 10 * move_timeout_ms);
-  EXPECT_THAT(s.take(), ElementsAre(step::open_disks, step::let_go));
+  s.decide(stayed, 10 * migration_timeout_ms);
+  EXPECT_THAT(s.take(), ElementsAre(step::open_disks, step::release_guest));
 }
 
-TEST(migration_source, stops_the_guest_if_the_vm_has_run_on_another_node_and_returned) {
+TEST(source_of_migration, stops_the_guest_if_the_vm_has_run_on_another_node_and_returned) {
   auto s = handing_over();
   s.decide({.generation = 12, .node = source, .placed = 50}, 150);
   EXPECT_THAT(s.take(), ElementsAre(step::end));
 }
 
-TEST(migration_source, aborts_when_the_targets_replica_is_marked_out) {
+TEST(source_of_migration, aborts_when_the_targets_replica_is_marked_out) {
   auto s = sending();
-  auto out = in_try;
+  auto out = in_attempt;
   out.to = {};
   s.decide(out, 1);
   EXPECT_THAT(s.take(), ElementsAre(step::cancel));
-  EXPECT_EQ(s.failure()->why, cause::copy_out);
+  EXPECT_EQ(s.failure()->why, cause::replica_out);
 }
 
-TEST(migration_source, aborts_when_the_transfer_stalls) {
+TEST(source_of_migration, aborts_when_the_transfer_stalls) {
   auto s = sending();
   s.sent(10, 100, 1'000);
   s.sent(10, 100, 2'000);
-  ASSERT_EQ(s.wake_ms(), 1'000 + move_timeout_ms);
+  ASSERT_EQ(s.wake_ms(), 1'000 + migration_timeout_ms);
   s.tick(*s.wake_ms() - 1);
   EXPECT_THAT(s.take(), IsEmpty());
   s.tick(*s.wake_ms());
@@ -128,7 +130,7 @@ TEST(migration_source, aborts_when_the_transfer_stalls) {
   EXPECT_EQ(s.failure()->why, cause::stalled);
 }
 
-TEST(migration_source, pauses_a_guest_that_dirties_memory_faster_than_it_is_sent) {
+TEST(source_of_migration, pauses_a_guest_that_dirties_memory_faster_than_it_is_sent) {
   auto s = sending();
   s.sent(sent_times_max * 100 - 1, 100, 1);
   EXPECT_THAT(s.take(), IsEmpty());
@@ -136,31 +138,31 @@ TEST(migration_source, pauses_a_guest_that_dirties_memory_faster_than_it_is_sent
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest));
 }
 
-TEST(migration_source, does_not_hand_over_if_the_memory_differs) {
-  auto s = sending(disks_are::open, true);
+TEST(source_of_migration, does_not_hand_over_if_the_memory_differs) {
+  auto s = sending(disk_status::open, true);
   s.completed(1);
   EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::compare));
   s.compared("in 2 pages", 2);
-  EXPECT_THAT(s.take(), ElementsAre(step::let_go));
-  EXPECT_EQ(s.failure(), (move_failure{7, cause::differs, target, "in 2 pages"}));
+  EXPECT_THAT(s.take(), ElementsAre(step::release_guest));
+  EXPECT_EQ(s.failure(), (migration_failure{7, cause::differs, target, "in 2 pages"}));
 }
 
-TEST(migration_target, resumes_the_guest_once_it_has_the_memory_the_handover_and_open_disks) {
-  move_target t{target, 7, true};
-  t.decide(in_try, 0);
+TEST(target_of_migration, resumes_the_guest_once_it_has_the_memory_the_handover_and_open_disks) {
+  migration_target t{target, 7, true};
+  t.decide(in_attempt, 0);
   t.loaded(100);
   EXPECT_THAT(t.take(), IsEmpty());
-  t.decide(handed, 110);
+  t.decide(handed_over, 110);
   EXPECT_THAT(t.take(), ElementsAre(step::open_disks));
   EXPECT_FALSE(t.still_ms());
-  t.disks(disks_are::open, 125);
-  EXPECT_THAT(t.take(), ElementsAre(step::let_go));
+  t.disks(disk_status::open, 125);
+  EXPECT_THAT(t.take(), ElementsAre(step::release_guest));
   EXPECT_EQ(t.still_ms(), 25U);
 }
 
-TEST(migration_target, stops_if_the_vm_stays_on_the_source_or_arrives_by_another_decision) {
+TEST(target_of_migration, stops_if_the_vm_stays_on_the_source_or_arrives_by_another_decision) {
   for (const auto& vm : {stayed, vm_location{.generation = 9, .node = target, .placed = 41}}) {
-    move_target t{target, 7, false};
+    migration_target t{target, 7, false};
     t.loaded(1);
     t.decide(vm, 2);
     EXPECT_THAT(t.take(), ElementsAre(step::end));

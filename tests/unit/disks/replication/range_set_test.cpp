@@ -15,10 +15,10 @@ std::uint64_t next(std::uint64_t& state) {
   return state >> 33;
 }
 
-std::set<std::uint64_t> emptied(range_set& s, std::uint32_t at_once) {
+std::set<std::uint64_t> take_all(range_set& s, std::uint32_t batch_size) {
   std::set<std::uint64_t> all;
-  for (auto taken = s.take_first(at_once); taken.count != 0; taken = s.take_first(at_once)) {
-    EXPECT_LE(taken.count, at_once);
+  for (auto taken = s.take_first(batch_size); taken.count != 0; taken = s.take_first(batch_size)) {
+    EXPECT_LE(taken.count, batch_size);
     for (auto r = taken.first; r < taken.end(); ++r) EXPECT_TRUE(all.insert(r).second);
   }
   EXPECT_TRUE(s.empty());
@@ -34,7 +34,7 @@ TEST(range_set, behaves_like_std_set) {
     std::set<std::uint64_t> in_b;
     for (int n = 0; n < 500; ++n) {
       const auto first = next(seed) % size;
-      const stretch s{first, static_cast<std::uint32_t>(std::min(size - first, next(seed) % 70))};
+      const range_run s{first, static_cast<std::uint32_t>(std::min(size - first, next(seed) % 70))};
       auto& model = n % 3 == 0 ? in_b : in_a;
       std::uint32_t lacks = 0;
       for (auto r = s.first; r < s.end(); ++r) lacks += model.insert(r).second ? 1 : 0;
@@ -44,9 +44,9 @@ TEST(range_set, behaves_like_std_set) {
     a.insert(b);
     in_a.insert(in_b.begin(), in_b.end());
     EXPECT_EQ(a.count(), in_a.size());
-    EXPECT_EQ(emptied(a, 16), in_a);
+    EXPECT_EQ(take_all(a, 16), in_a);
     b.clear();
-    EXPECT_EQ(emptied(b, 1), std::set<std::uint64_t>{});
+    EXPECT_EQ(take_all(b, 1), std::set<std::uint64_t>{});
   }
 }
 
@@ -55,7 +55,7 @@ TEST(range_set, insert_all_stops_at_the_end_of_the_disk) {
     range_set s(size);
     s.insert_all();
     EXPECT_EQ(s.count(), size);
-    EXPECT_EQ(emptied(s, 1'000).size(), size);
+    EXPECT_EQ(take_all(s, 1'000).size(), size);
   }
 }
 

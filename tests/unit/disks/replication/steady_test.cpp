@@ -16,8 +16,8 @@ TEST(replica_write, allocates_nothing_while_all_replicas_are_in_sync) {
       r->flush(op, r.now());
     else
       r->write(op, {n * 7919ULL % 299'000, 3}, r.now());
-    r->answered(there, op, r.now());
-    r->answered(third, op, r.now());
+    r->answered(remote_id, op, r.now());
+    r->answered(third_id, op, r.now());
     r->take(actions);
     ASSERT_EQ(actions.size(), 3U);
   }

@@ -13,18 +13,18 @@ namespace blixard::vm {
 namespace {
 
 using test::eventually;
-using test::made_up_host;
+using test::fake_host;
 using test::temp_dir;
 
 constexpr std::uint64_t MiB = 1U << 20U;
 constexpr std::uint64_t GiB = 1U << 30U;
 
-cgroup_limits limits_of(const made_up_host& h) { return limits_of_own_cgroup(h.root.path()); }
+cgroup_limits limits_of(const fake_host& h) { return limits_of_own_cgroup(h.root.path()); }
 
 constexpr const char* unified = "30 22 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n";
 
 TEST(cgroup, the_lowest_limit_among_the_ancestors_applies) {
-  const made_up_host h;
+  const fake_host h;
   h.runs_in("0::/system.slice/blixard.service\n", unified);
   EXPECT_EQ(limits_of(h).memory_bytes, 0U);
   EXPECT_EQ(limits_of(h).vcpus, 0U);
@@ -39,7 +39,7 @@ TEST(cgroup, the_lowest_limit_among_the_ancestors_applies) {
 }
 
 TEST(cgroup, version_1_is_read_where_each_controller_is_mounted) {
-  const made_up_host h;
+  const fake_host h;
   h.runs_in("4:memory:/a/b\n3:cpu,cpuacct:/a\n1:name=systemd:/a\n0::/\n",
             "31 22 0:1 / /cg/memory rw - cgroup cgroup rw,memory\n"
             "32 22 0:2 / /cg/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct\n");
@@ -54,7 +54,7 @@ TEST(cgroup, version_1_is_read_where_each_controller_is_mounted) {
 }
 
 TEST(cgroup, a_containers_cgroup_is_the_root_of_its_mount) {
-  const made_up_host h;
+  const fake_host h;
   h.runs_in("4:memory:/docker/12\n",
             "31 22 0:1 /docker/12 /cg/memory ro - cgroup cgroup rw,memory\n");
   h.write("/cg/memory/memory.limit_in_bytes", "1073741824\n");
@@ -75,7 +75,7 @@ void take_controllers(const std::string& root) {
 }
 
 TEST(cgroup, a_service_has_controllers_enabled_only_while_its_daemon_runs) {
-  const made_up_host h;
+  const fake_host h;
   const std::string group = "/sys/fs/cgroup/system.slice/blixard.service";
   h.runs_in("0::/system.slice/blixard.service\n", unified);
   h.write(group + "/cgroup.procs", "17\n");
@@ -93,7 +93,7 @@ TEST(cgroup, a_service_has_controllers_enabled_only_while_its_daemon_runs) {
 /// to it.
 TEST(cgroup, a_cgroup_that_systemd_has_not_delegated_is_left_alone) {
   for (const std::string own : {"/user.slice/session-3.scope", "/system.slice/cron.service"}) {
-    const made_up_host h;
+    const fake_host h;
     const std::string group = "/sys/fs/cgroup" + own;
     h.runs_in("0::" + own + "\n", unified);
     h.write(group + "/cgroup.procs", "17\n");
@@ -105,7 +105,7 @@ TEST(cgroup, a_cgroup_that_systemd_has_not_delegated_is_left_alone) {
 }
 
 TEST(cgroup, the_next_daemon_restores_the_limits_of_a_vm) {
-  const made_up_host h;
+  const fake_host h;
   launch_plan plan;
   plan.vm = 7;
   plan.argv = {"qemu"};

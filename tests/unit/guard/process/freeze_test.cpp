@@ -20,9 +20,10 @@ namespace {
 using namespace test;
 
 constexpr std::uint64_t ms = 1'000'000;
-constexpr std::uint64_t for_long = 3'600'000 * ms;
+constexpr std::uint64_t one_hour = 3'600'000 * ms;
 /// A script with a child in a separate session, which a signal to the process group does not reach.
-constexpr const char* family = "setsid sleep 1000 & echo child $!; echo up; exec sleep 1000";
+constexpr const char* script_with_detached_child =
+    "setsid sleep 1000 & echo child $!; echo up; exec sleep 1000";
 
 /// A child of this process that runs `script`.
 class running_child {
@@ -46,37 +47,37 @@ class running_child {
 TEST(freezer, stops_all_descendants_even_without_a_cgroup) {
   const running_child child{"sleep 1000 & setsid sleep 1000 & sleep 0.1; kill -STOP $!; wait"};
   ASSERT_TRUE(eventually([] { return descendants_of(::getpid()).size() == 3; }));
-  const auto still = [] {
-    return std::ranges::count(descendants_of(::getpid()), true, &descendant::is_still);
+  const auto stopped_count = [] {
+    return std::ranges::count(descendants_of(::getpid()), true, &descendant::is_stopped_or_frozen);
   };
-  ASSERT_TRUE(eventually([&] { return still() == 1; }));
+  ASSERT_TRUE(eventually([&] { return stopped_count() == 1; }));
   freezer f;
   ASSERT_TRUE(f.freeze());
-  EXPECT_EQ(still(), 3);
+  EXPECT_EQ(stopped_count(), 3);
   f.thaw();
-  EXPECT_TRUE(eventually([&] { return still() == 1; }))
+  EXPECT_TRUE(eventually([&] { return stopped_count() == 1; }))
       << "a process that was already stopped stays stopped";
 }
 
 TEST(freezer, a_process_blocked_in_the_kernel_counts_as_stopped_and_stops_when_it_returns) {
-  const pid_t waits = ::fork();
-  if (waits == 0) {
+  const pid_t blocked = ::fork();
+  if (blocked == 0) {
     // Block in the kernel until the child exits, as a process does while it waits for a disk.
     if (::syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0, 0, 0, 0) == 0) ::pause();
     for (;;) ::pause();
   }
   EXPECT_TRUE(eventually([&] {  // a sanitizer may have added a thread to the process
-    return std::ranges::any_of(awake_threads_of(waits), &awake_thread::is_in_kernel) &&
-           children_of(waits).size() == 1;
+    return std::ranges::any_of(awake_threads_of(blocked), &awake_thread::is_in_kernel) &&
+           children_of(blocked).size() == 1;
   }));
   freezer f;
   EXPECT_TRUE(f.freeze());
-  for (const pid_t child : children_of(waits)) ::kill(child, SIGKILL);
-  EXPECT_TRUE(eventually([&] { return awake_threads_of(waits).empty(); }));
+  for (const pid_t child : children_of(blocked)) ::kill(child, SIGKILL);
+  EXPECT_TRUE(eventually([&] { return awake_threads_of(blocked).empty(); }));
   f.thaw();
-  EXPECT_TRUE(eventually([&] { return !awake_threads_of(waits).empty(); }));
-  ::kill(waits, SIGKILL);
-  ::waitpid(waits, nullptr, 0);
+  EXPECT_TRUE(eventually([&] { return !awake_threads_of(blocked).empty(); }));
+  ::kill(blocked, SIGKILL);
+  ::waitpid(blocked, nullptr, 0);
 }
 
 class guard_with_lease : public ::testing::Test {
@@ -107,7 +108,7 @@ class guard_with_lease : public ::testing::Test {
 TEST_F(guard_with_lease, all_vm_processes_are_frozen_without_a_lease_and_resume_with_the_next) {
   extend(1500 * ms);
   const auto where = directory();
-  lone_guard guard{where, plan(family)};
+  lone_guard guard{where, plan(script_with_detached_child)};
   ASSERT_TRUE(guard.prints("up"));
   const auto vm = guard.state().pid;
   const auto child = child_of(where);
@@ -115,10 +116,10 @@ TEST_F(guard_with_lease, all_vm_processes_are_frozen_without_a_lease_and_resume_
   ASSERT_TRUE(eventually([&] { return is_paused(vm) && is_paused(child); }));
   EXPECT_TRUE(guard.state().frozen);
   EXPECT_TRUE(guard.prints("frozen: this host is cut off from the cluster"));
-  extend(for_long);
+  extend(one_hour);
   ASSERT_TRUE(eventually([&] { return !is_paused(vm) && !is_paused(child); }));
   EXPECT_TRUE(eventually([&] { return !guard.state().frozen; }));
-  guard.say("kill");
+  guard.send_command("kill");
   EXPECT_EQ(guard.end().by, ended_by::command);
   EXPECT_FALSE(is_alive(child));
 }
@@ -129,18 +130,18 @@ TEST_F(guard_with_lease, a_vm_paused_by_the_user_stays_paused_and_a_stop_waits_f
                                      "while :; do sleep 0.05; done")};
   ASSERT_TRUE(guard.prints("up"));
   const auto vm = guard.state().pid;
-  guard.say("stop");
+  guard.send_command("stop");
   ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::paused; }));
   ASSERT_TRUE(guard.prints("frozen: "));
   extend(1500 * ms);
   ASSERT_TRUE(eventually([&] { return !guard.state().frozen; }));
   EXPECT_TRUE(is_paused(vm));
   ASSERT_TRUE(eventually([&] { return !page_->valid_at(boottime_ns()); }));
-  guard.say("term");
-  guard.say("cont");
+  guard.send_command("term");
+  guard.send_command("cont");
   ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::running; }));
   EXPECT_TRUE(is_paused(vm)) << "no command resumes the VM without a lease";
-  extend(for_long);
+  extend(one_hour);
   EXPECT_EQ(guard.end().exit_code, 0);
   EXPECT_TRUE(guard.prints("bye"));
 }
@@ -152,13 +153,13 @@ TEST_F(guard_with_lease, a_frozen_vm_is_killed_if_it_can_never_resume) {
       {"its-files-are-deleted", [this](lone_guard&) {
          std::filesystem::remove((dir_ / "its-files-are-deleted") + "/" + name_of::spec);
        }}};
-  for (const auto& [what, happens] : rows) {
+  for (const auto& [what, trigger] : rows) {
     page_ = lease_page::open(lease());
     extend(800 * ms);
     std::filesystem::create_directories(dir_ / what);
     lone_guard guard{dir_ / what, plan("exec sleep 1000")};
     ASSERT_TRUE(guard.prints("frozen: ")) << what;
-    happens(guard);
+    trigger(guard);
     const auto end = guard.end();
     EXPECT_EQ(end.by, ended_by::lease) << what;
     EXPECT_EQ(end.signal, SIGKILL) << what;

@@ -8,7 +8,7 @@ namespace {
 
 using namespace test;
 
-constexpr const char* polite =
+constexpr const char* exits_on_sigterm =
     "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 1000 & wait $!; done";
 
 TEST(lone_guard, only_exit_code_0_counts_as_finished) {
@@ -55,7 +55,7 @@ guard_state signal_one_after_the_other(const std::string& script) {
 }
 
 TEST(lone_guard, a_vm_that_receives_sigterm_before_its_guard_does_not_count_as_finished) {
-  for (const char* script : {polite, "echo up; exec sleep 1000"}) {
+  for (const char* script : {exits_on_sigterm, "echo up; exec sleep 1000"}) {
     auto end = signal_one_after_the_other(script);
     // On a busy machine the second signal may come too late.
     for (int tries = 1; !end.stopping && tries < 10; ++tries)
@@ -68,9 +68,9 @@ TEST(lone_guard, a_vm_that_receives_sigterm_before_its_guard_does_not_count_as_f
 
 TEST(lone_guard, a_paused_vm_is_also_stopped_gracefully) {
   const temp_dir dir;
-  lone_guard guard{dir.path(), shell_plan(polite)};
+  lone_guard guard{dir.path(), shell_plan(exits_on_sigterm)};
   ASSERT_TRUE(guard.prints("up"));
-  guard.say("stop");
+  guard.send_command("stop");
   ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::paused; }));
   guard.signal(SIGTERM);
   EXPECT_EQ(guard.end().exit_code, 0);
@@ -97,9 +97,9 @@ TEST(lone_guard, a_vm_that_ignores_sigterm_is_killed_at_the_timeout_despite_repe
 
 TEST(lone_guard, a_requested_stop_does_not_count_as_finished) {
   const temp_dir dir;
-  lone_guard guard{dir.path(), shell_plan(polite)};
+  lone_guard guard{dir.path(), shell_plan(exits_on_sigterm)};
   ASSERT_TRUE(guard.prints("up"));
-  guard.say("term");
+  guard.send_command("term");
   const auto end = guard.end();
   EXPECT_EQ(end.by, ended_by::command);
   EXPECT_FALSE(end.finished || end.stopping);
@@ -115,7 +115,7 @@ TEST(lone_guard, a_full_disk_neither_stops_a_vm_nor_loses_its_exit_status) {
                    shell_plan("yes 0123456789 | head -c 3000000; : > done; read -r _; exit 0")};
   EXPECT_TRUE(eventually([&] { return std::filesystem::exists(dir / "work/done"); }));
   EXPECT_EQ(guard.state().phase, guard_phase::running);
-  guard.say("stop");
+  guard.send_command("stop");
   EXPECT_TRUE(eventually([&] { return guard.state().phase == guard_phase::paused; }));
   guard.signal(SIGTERM);
   EXPECT_EQ(guard.end().signal, SIGTERM);

@@ -33,10 +33,10 @@ std::string dump_of(const std::string& memory, const std::string& notes = "regis
          std::string{reinterpret_cast<const char*>(&first), sizeof first} + notes + memory;
 }
 
-std::string digest_of(std::string_view dump, std::size_t piece = 1000) {
+std::string digest_of(std::string_view dump, std::size_t chunk_bytes = 1000) {
   memory_digest digest;
-  for (; !dump.empty(); dump.remove_prefix(std::min(piece, dump.size())))
-    digest.feed(dump.substr(0, piece));
+  for (; !dump.empty(); dump.remove_prefix(std::min(chunk_bytes, dump.size())))
+    digest.feed(dump.substr(0, chunk_bytes));
   return digest.text();
 }
 
@@ -64,9 +64,9 @@ TEST(memory_digest, counts_pages_that_differ_or_were_swapped) {
 
 /// Sets up the migration logic of a guard on node 1, for a VM without disks, and a fake QEMU that
 /// accepts every command.
-class moving_guard : public ::testing::Test {
+class migrating_guard : public ::testing::Test {
  protected:
-  static constexpr std::uint64_t the_try = 7;
+  static constexpr std::uint64_t attempt_generation = 7;
 
   void start(const std::string& accelerator, std::uint64_t arrives_as = 0) {
     launch_plan plan;
@@ -74,10 +74,10 @@ class moving_guard : public ::testing::Test {
     plan.node = 1;
     plan.arrives_as = arrives_as;
     memory_.emplace(qemu_, state_.memory, arrives_as != 0);
-    move_.emplace(plan, qemu_, *memory_, disks_, state_);
+    migration_.emplace(plan, qemu_, *memory_, disks_, state_);
     (void)commands();
   }
-  void decide(const replication::vm_location& vm) { move_->decide(vm, now_ms_); }
+  void decide(const replication::vm_location& vm) { migration_->decide(vm, now_ms_); }
   unique_fd new_stream() {
     std::array<int, 2> ends{};
     EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()), 0);
@@ -85,37 +85,40 @@ class moving_guard : public ::testing::Test {
     return unique_fd{ends[1]};
   }
   std::vector<std::string> leave(bool verify = false) {
-    decide({.generation = the_try, .node = node_id{1}, .to = node_id{2}, .verify = verify});
-    move_->leave(the_try, new_stream(), now_ms_);
+    decide(
+        {.generation = attempt_generation, .node = node_id{1}, .to = node_id{2}, .verify = verify});
+    migration_->leave(attempt_generation, new_stream(), now_ms_);
     return commands();
   }
-  std::vector<std::string> qemu_says(const std::string& status) {
-    say({{"event", "MIGRATION"}, {"data", {{"status", status}}}});
+  std::vector<std::string> qemu_reports(const std::string& status) {
+    send_to_guard({{"event", "MIGRATION"}, {"data", {{"status", status}}}});
     return commands();
   }
   /// Runs the guard's loop until it sends QEMU nothing more. Returns the names of the commands
   /// sent, except for queries.
   std::vector<std::string> commands() {
-    std::vector<std::string> heard;
+    std::vector<std::string> received;
     for (bool more = true; more;) {
-      memory_->hear(qemu_.read());
+      memory_->handle(qemu_.read());
       (void)memory_->tick(now_ms_);
-      lives_ = move_->work(now_ms_);
+      keeps_running_ = migration_->work(now_ms_);
       std::string text(65'536, '\0');
       const auto n = ::recv(qemu_.remote.get(), text.data(), text.size(), MSG_DONTWAIT);
       more = n > 0;
       std::istringstream lines{text.substr(0, more ? static_cast<std::size_t>(n) : 0)};
-      for (std::string line; std::getline(lines, line);) answer(nlohmann::json::parse(line), heard);
+      for (std::string line; std::getline(lines, line);)
+        answer(nlohmann::json::parse(line), received);
     }
-    return heard;
+    return received;
   }
-  void answer(const nlohmann::json& command, std::vector<std::string>& heard) {
+  void answer(const nlohmann::json& command, std::vector<std::string>& received) {
     const auto name = command.at("execute").get<std::string>();
-    if (!name.starts_with("query-")) heard.push_back(name);
+    if (!name.starts_with("query-")) received.push_back(name);
     arguments_[name] = command.value("arguments", nlohmann::json{});
-    say({{"id", command.at("id")}, {"return", {{"ram", stats_}, {"status", "postmigrate"}}}});
+    send_to_guard(
+        {{"id", command.at("id")}, {"return", {{"ram", stats_}, {"status", "postmigrate"}}}});
   }
-  void say(const nlohmann::json& message) {
+  void send_to_guard(const nlohmann::json& message) {
     const auto line = message.dump() + "\n";
     ASSERT_GT(::send(qemu_.remote.get(), line.data(), line.size(), 0), 0);
   }
@@ -123,7 +126,7 @@ class moving_guard : public ::testing::Test {
     now_ms_ += ms;
     return commands();
   }
-  [[nodiscard]] bool is_cut() const {
+  [[nodiscard]] bool stream_is_closed() const {
     char byte = 0;
     return ::recv(far_end_.get(), &byte, 1, MSG_DONTWAIT) == 0;
   }
@@ -132,122 +135,125 @@ class moving_guard : public ::testing::Test {
   guard_state state_;
   std::unique_ptr<guard_disks> disks_;
   std::optional<memory_stream> memory_;
-  std::optional<guard_move> move_;
+  std::optional<guard_migration> migration_;
   unique_fd far_end_;
   std::uint64_t now_ms_ = 1000;
-  bool lives_ = true;
+  bool keeps_running_ = true;
   nlohmann::json stats_ = nlohmann::json::object();
   std::map<std::string, nlohmann::json> arguments_;  // the latest arguments of each command
 };
 
-TEST_F(moving_guard, an_emulated_guest_is_paused_first_and_resumes_if_the_transfer_fails) {
+TEST_F(migrating_guard, an_emulated_guest_is_paused_first_and_resumes_if_the_transfer_fails) {
   start("tcg");
   EXPECT_THAT(leave(), ElementsAre("stop", "migrate-set-capabilities", "migrate-set-parameters",
                                    "getfd", "migrate"));
   EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
               Contains(nlohmann::json{{"capability", "return-path"}, {"state", true}}));
-  EXPECT_THAT(qemu_says("failed"), ElementsAre("closefd", "cont"));
-  EXPECT_TRUE(state_.move_failure);
+  EXPECT_THAT(qemu_reports("failed"), ElementsAre("closefd", "cont"));
+  EXPECT_TRUE(state_.migration_failure);
   EXPECT_FALSE(state_.is_leaving);
   EXPECT_THAT(leave(), IsEmpty()) << "an attempt uses only one stream";
 }
 
-TEST_F(moving_guard, only_a_cluster_decision_resumes_a_guest_whose_memory_was_sent) {
+TEST_F(migrating_guard, only_a_cluster_decision_resumes_a_guest_whose_memory_was_sent) {
   start("kvm");
   EXPECT_EQ(leave().front(), "migrate-set-capabilities")
       << "the guest keeps running during the transfer";
   // QEMU may have completed the migration by the time it would receive this resume.
-  qemu_.let_go(guard_monitor::cause::person);
-  EXPECT_THAT(qemu_says("completed"), IsEmpty());
-  EXPECT_EQ(decode_wish(state_.wish).value().what, replication::change::hand_over);
+  qemu_.release_guest(guard_monitor::cause::user);
+  EXPECT_THAT(qemu_reports("completed"), IsEmpty());
+  EXPECT_EQ(decode_proposal(state_.proposal).value().what, replication::change::hand_over);
   qemu_.hold(guard_monitor::cause::lease);
-  qemu_.let_go(guard_monitor::cause::lease);
-  move_->give_up("its host shuts down", now_ms_);
+  qemu_.release_guest(guard_monitor::cause::lease);
+  migration_->give_up("its host shuts down", now_ms_);
   EXPECT_THAT(after(3'600'000), IsEmpty());
-  decide({.generation = the_try + 1, .node = node_id{1}, .to = {}});
+  decide({.generation = attempt_generation + 1, .node = node_id{1}, .to = {}});
   EXPECT_THAT(commands(), ElementsAre("cont"));
-  EXPECT_EQ(state_.wish, "");
+  EXPECT_EQ(state_.proposal, "");
 }
 
-TEST_F(moving_guard, a_paused_guest_can_be_migrated_again_after_an_aborted_attempt) {
+TEST_F(migrating_guard, a_paused_guest_can_be_migrated_again_after_an_aborted_attempt) {
   start("tcg");
-  qemu_.hold(guard_monitor::cause::person);
+  qemu_.hold(guard_monitor::cause::user);
   (void)leave();
-  (void)qemu_says("completed");
-  decide({.generation = the_try + 1, .node = node_id{1}, .to = {}});
+  (void)qemu_reports("completed");
+  decide({.generation = attempt_generation + 1, .node = node_id{1}, .to = {}});
   EXPECT_THAT(commands(), ElementsAre("cont", "stop"));
 }
 
-TEST_F(moving_guard, a_suspend_waits_for_the_migration_to_end) {
+TEST_F(migrating_guard, a_suspend_waits_for_the_migration_to_end) {
   start("tcg");
   (void)leave();
-  memory_saver keeper{qemu_, *memory_, state_, false};
-  keeper.save(0, now_ms_);
-  (void)keeper.tick(now_ms_ + memory_saver::disks_wait_ms - 1, true);
+  memory_saver saver{qemu_, *memory_, state_, false};
+  saver.save(0, now_ms_);
+  (void)saver.tick(now_ms_ + memory_saver::disks_wait_ms - 1, true);
   EXPECT_EQ(state_.kept.is, kept_memory::step::saving);
-  (void)keeper.tick(now_ms_ + memory_saver::disks_wait_ms, true);
+  (void)saver.tick(now_ms_ + memory_saver::disks_wait_ms, true);
   EXPECT_EQ(state_.kept.why, "its guest has waited for the end of its move for 30 s");
 }
 
-TEST_F(moving_guard, a_busy_guest_gets_a_higher_downtime_limit_and_is_finally_paused) {
+TEST_F(migrating_guard, a_busy_guest_gets_a_higher_downtime_limit_and_is_finally_paused) {
   start("kvm");
   (void)leave();
   EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
               Contains(nlohmann::json{{"capability", "auto-converge"}, {"state", true}}));
   EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 50);
   stats_ = {{"transferred", 299U}, {"total", 100U}, {"dirty-sync-count", 5U}};
-  EXPECT_THAT(after(memory_stream::look_every_ms), ElementsAre("migrate-set-parameters"));
+  EXPECT_THAT(after(memory_stream::poll_interval_ms), ElementsAre("migrate-set-parameters"));
   EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 300);
   stats_["transferred"] = 100 * replication::sent_times_max;
-  EXPECT_THAT(after(memory_stream::look_every_ms), ElementsAre("stop"));
+  EXPECT_THAT(after(memory_stream::poll_interval_ms), ElementsAre("stop"));
 }
 
-TEST_F(moving_guard, a_stalled_stream_is_closed) {
+TEST_F(migrating_guard, a_stalled_stream_is_closed) {
   start("tcg");
   (void)leave();
-  (void)after(memory_stream::silence_ms - memory_stream::look_every_ms);
-  EXPECT_FALSE(is_cut());
-  (void)after(memory_stream::look_every_ms);
-  EXPECT_TRUE(is_cut());
-  EXPECT_THAT(qemu_says("failed"), Contains("cont"));
-  EXPECT_EQ(state_.move_said, "nothing could be sent for 10 s");
+  (void)after(memory_stream::silence_ms - memory_stream::poll_interval_ms);
+  EXPECT_FALSE(stream_is_closed());
+  (void)after(memory_stream::poll_interval_ms);
+  EXPECT_TRUE(stream_is_closed());
+  EXPECT_THAT(qemu_reports("failed"), Contains("cont"));
+  EXPECT_EQ(state_.migration_error, "nothing could be sent for 10 s");
 }
 
-TEST_F(moving_guard, the_guest_stays_on_the_source_if_the_targets_memory_differs) {
+TEST_F(migrating_guard, the_guest_stays_on_the_source_if_the_targets_memory_differs) {
   start("tcg");
   (void)leave(true);
-  EXPECT_THAT(qemu_says("completed"), ElementsAre("getfd", "dump-guest-memory"));
+  EXPECT_THAT(qemu_reports("completed"), ElementsAre("getfd", "dump-guest-memory"));
   EXPECT_TRUE(state_.wants_digest);
   std::string memory(2 * memory_digest::page_bytes, 'm');
   state_.memory.digest = digest_of(dump_of(memory));
   memory.back() = 'x';
-  move_->set_target_digest(the_try, digest_of(dump_of(memory)));
+  migration_->set_target_digest(attempt_generation, digest_of(dump_of(memory)));
   EXPECT_THAT(commands(), ElementsAre("cont"));
-  EXPECT_EQ(state_.move_said, "at least 1 page");
-  EXPECT_EQ(state_.wish, "");
+  EXPECT_EQ(state_.migration_error, "at least 1 page");
+  EXPECT_EQ(state_.proposal, "");
 }
 
-TEST_F(moving_guard, an_arrived_guest_resumes_after_the_handover_of_its_own_attempt) {
-  start("tcg", the_try);
-  move_->arrive(new_stream());
+TEST_F(migrating_guard, an_arrived_guest_resumes_after_the_handover_of_its_own_attempt) {
+  start("tcg", attempt_generation);
+  migration_->arrive(new_stream());
   EXPECT_THAT(commands(), Contains("migrate-incoming"));
-  qemu_.let_go(guard_monitor::cause::person);
-  EXPECT_THAT(qemu_says("completed"), IsEmpty());
+  qemu_.release_guest(guard_monitor::cause::user);
+  EXPECT_THAT(qemu_reports("completed"), IsEmpty());
   EXPECT_THAT(after(30), IsEmpty());
-  decide({.generation = the_try + 1, .node = node_id{1}, .to = {}, .came_with = the_try});
+  decide({.generation = attempt_generation + 1,
+          .node = node_id{1},
+          .to = {},
+          .arrived_attempt = attempt_generation});
   EXPECT_THAT(commands(), ElementsAre("cont"));
   EXPECT_EQ(state_.still_ms, 30U);
   EXPECT_FALSE(state_.is_arriving);
 }
 
-TEST_F(moving_guard, an_arrived_guest_is_killed_if_the_vm_reached_the_node_another_way) {
-  start("tcg", the_try);
-  move_->arrive(new_stream());
+TEST_F(migrating_guard, an_arrived_guest_is_killed_if_the_vm_reached_the_node_another_way) {
+  start("tcg", attempt_generation);
+  migration_->arrive(new_stream());
   (void)commands();
-  (void)qemu_says("completed");
-  decide({.generation = the_try + 2, .node = node_id{1}, .to = {}});
+  (void)qemu_reports("completed");
+  decide({.generation = attempt_generation + 2, .node = node_id{1}, .to = {}});
   EXPECT_THAT(commands(), IsEmpty());
-  EXPECT_FALSE(lives_);
+  EXPECT_FALSE(keeps_running_);
 }
 
 }  // namespace

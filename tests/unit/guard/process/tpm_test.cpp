@@ -70,7 +70,9 @@ class areas {
     const auto [it, is_new] = numbers_.try_emplace(used, static_cast<int>(all_.size()));
     if (!is_new) return it->second;
     const auto kept = read_tpm(bytes);
-    const int n = kept.is == kind::whole ? kept.state[0] - '0' : kept.is == kind::nothing ? 0 : -1;
+    const int n = kept.is == kind::complete  ? kept.state[0] - '0'
+                  : kept.is == kind::nothing ? 0
+                                             : -1;
     EXPECT_TRUE(n <= 0 || kept.state == state_number(n)) << "a mixture of states";
     all_.push_back({std::move(used), n});
     return it->second;
@@ -114,14 +116,14 @@ TEST(tpm_slots, no_sequence_of_torn_writes_crashes_and_failovers_loses_a_durable
     if (w.made < states_max && (w.tpm != 0 || found == 0))
       reach({w.area, w.made + 1, w.made + 1, w.durable, w.failures});
     if (w.tpm == 0) continue;
-    const int whole = disks.written(w.area, w.tpm, w.area, all_blocks);
-    if (whole >= 0) reach({whole, w.tpm, w.made, w.tpm, w.failures});
-    ASSERT_TRUE(whole >= 0 || found == w.tpm);
+    const int complete = disks.written(w.area, w.tpm, w.area, all_blocks);
+    if (complete >= 0) reach({complete, w.tpm, w.made, w.tpm, w.failures});
+    ASSERT_TRUE(complete >= 0 || found == w.tpm);
     if (w.failures == failures_max) continue;
     reach({w.area, 0, w.made, w.durable, w.failures + 1});
     // Any subset of the write's blocks may reach the surviving replica. Alternatively, the write
     // fails and the guest continues.
-    for (unsigned blocks = 1; whole >= 0 && blocks <= all_blocks; ++blocks)
+    for (unsigned blocks = 1; complete >= 0 && blocks <= all_blocks; ++blocks)
       for (const int tpm : {0, w.tpm})
         reach(
             {disks.written(w.area, w.tpm, w.area, blocks), tpm, w.made, w.durable, w.failures + 1});
@@ -160,17 +162,17 @@ TEST(tpm_start, creates_a_tpm_only_if_there_was_none_or_on_request) {
   const auto start = [](kind is, bool was_kept, bool is_new) {
     launch_plan plan;
     plan.tpm = {.was_kept = was_kept, .is_new = is_new};
-    const auto state = tpm_to_start_with({is, is == kind::whole ? "its own" : ""}, plan);
+    const auto state = tpm_to_start_with({is, is == kind::complete ? "its own" : ""}, plan);
     return state ? *state : state.error().message;
   };
   using testing::StartsWith;
   EXPECT_EQ(start(kind::nothing, false, false), "");
   EXPECT_THAT(start(kind::nothing, true, false), StartsWith("the state of its TPM is missing; "));
   for (const bool was_kept : {false, true}) {
-    EXPECT_EQ(start(kind::whole, was_kept, false), "its own");
+    EXPECT_EQ(start(kind::complete, was_kept, false), "its own");
     EXPECT_THAT(start(kind::damaged, was_kept, false),
                 StartsWith("the state of its TPM is damaged; "));
-    for (const auto is : {kind::nothing, kind::whole, kind::damaged})
+    for (const auto is : {kind::nothing, kind::complete, kind::damaged})
       EXPECT_EQ(start(is, was_kept, true), "");
   }
 }

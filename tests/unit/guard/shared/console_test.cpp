@@ -137,7 +137,7 @@ class follower {
  public:
   explicit follower(std::string path, console_limits limits = {})
       : path_(std::move(path)), limits_(limits), next_(read_last(path_, 0, limits_).next) {}
-  console_part ask() {
+  console_batch read_next() {
     auto part = read_since(path_, next_, limits_);
     next_ = part.next;
     return part;
@@ -167,9 +167,9 @@ TEST(console_since, returns_the_last_lines_first_and_then_each_new_line_once) {
 TEST(console_since, a_console_that_does_not_exist_yet_is_followed_from_its_first_line) {
   const temp_dir dir;
   follower f{dir / "c"};
-  EXPECT_EQ(f.ask().lines, lines{});
+  EXPECT_EQ(f.read_next().lines, lines{});
   console_writer::open(dir / "c", {})->append("one\n");
-  const auto part = f.ask();
+  const auto part = f.read_next();
   EXPECT_EQ(part.lines, lines{"one"});
   EXPECT_FALSE(part.skipped);
 }
@@ -185,7 +185,7 @@ TEST(console_since, returns_every_line_once_across_any_number_of_rotations) {
     written.push_back("line " + std::to_string(i));
     writer->append(written.back() + "\n");
     if (i % 90 != 0 && i != 2999) continue;  // 90 lines fit in one file
-    auto part = f.ask();
+    auto part = f.read_next();
     EXPECT_FALSE(part.skipped || part.partial) << i;
     std::ranges::move(part.lines, std::back_inserter(seen));
   }
@@ -198,16 +198,16 @@ TEST(console_since, lines_that_were_rotated_away_are_reported_as_skipped) {
   auto writer = console_writer::open(dir / "c", small);
   follower f{dir / "c", small};
   // A new file that reuses an inode must not be mistaken for the old file.
-  for (const int much : {50, 400, 600, 800}) {
+  for (const int line_count : {50, 400, 600, 800}) {
     writer->append("seen\n");
-    while (!f.ask().lines.empty()) continue;
-    for (int i = 0; i < much; ++i) writer->append("line " + std::to_string(i) + "\n");
-    const auto part = f.ask();
-    EXPECT_EQ(part.skipped, much > 50) << much;
-    EXPECT_EQ(part.lines.back(), "line " + std::to_string(much - 1));
+    while (!f.read_next().lines.empty()) continue;
+    for (int i = 0; i < line_count; ++i) writer->append("line " + std::to_string(i) + "\n");
+    const auto part = f.read_next();
+    EXPECT_EQ(part.skipped, line_count > 50) << line_count;
+    EXPECT_EQ(part.lines.back(), "line " + std::to_string(line_count - 1));
     EXPECT_EQ(part.lines.front().rfind("line ", 0), 0U)
         << "the first line must be complete: " << part.lines.front();
-    EXPECT_FALSE(f.ask().skipped);
+    EXPECT_FALSE(f.read_next().skipped);
   }
 }
 
@@ -229,15 +229,15 @@ TEST(console_since, an_unfinished_line_is_returned_once_it_stops_growing_and_is_
   auto writer = console_writer::open(dir / "c", {});
   follower f{dir / "c"};
   writer->append("up\nlog");
-  EXPECT_EQ(f.ask().lines, lines{"up"});
+  EXPECT_EQ(f.read_next().lines, lines{"up"});
   writer->append("in: ");
-  EXPECT_EQ(f.ask().lines, lines{}) << "the line is still being written";
-  const auto prompt = f.ask();
+  EXPECT_EQ(f.read_next().lines, lines{}) << "the line is still being written";
+  const auto prompt = f.read_next();
   EXPECT_TRUE(prompt.partial);
   EXPECT_EQ(prompt.lines, lines{"login: "});
-  EXPECT_FALSE(f.ask().partial) << "the unfinished line is returned only once";
+  EXPECT_FALSE(f.read_next().partial) << "the unfinished line is returned only once";
   writer->append("root\nhello\n");
-  const auto rest = f.ask();
+  const auto rest = f.read_next();
   EXPECT_EQ(rest.lines, (lines{"root", "hello"}));
   EXPECT_FALSE(rest.partial);
   writer->append("# ");
@@ -254,7 +254,7 @@ TEST(console_since, output_over_the_reply_size_limit_is_returned_in_several_repl
   writer->append(bulk);
   std::size_t got = 0;
   int answers = 0;
-  for (auto part = f.ask(); !part.lines.empty(); part = f.ask(), ++answers) {
+  for (auto part = f.read_next(); !part.lines.empty(); part = f.read_next(), ++answers) {
     EXPECT_LE(part.lines.size() * 33, limits::list_max_bytes);
     EXPECT_FALSE(part.skipped || part.partial);
     got += part.lines.size();
@@ -262,7 +262,7 @@ TEST(console_since, output_over_the_reply_size_limit_is_returned_in_several_repl
   EXPECT_EQ(got, count);
   EXPECT_GT(answers, 1);
   writer->append(std::string(limits::console_max_bytes + 10, 'y'));
-  EXPECT_TRUE(f.ask().partial) << "an endless line does not block the output";
+  EXPECT_TRUE(f.read_next().partial) << "an endless line does not block the output";
 }
 
 TEST(console, terminal_control_sequences_are_removed) {

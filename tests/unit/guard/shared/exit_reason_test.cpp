@@ -16,7 +16,7 @@ constexpr const char* panic =
     "[    3.9] CPU: 0 PID: 1 Comm: swapper/0\n"
     "[    3.9] Rebooting in 1 seconds..\n";
 
-ending of_qemu(const char* shutdown, const char* console) {
+exit_info qemu_exit(const char* shutdown, const char* console) {
   return {.exit_code = 0,
           .qemu = true,
           .shutdown = shutdown,
@@ -24,10 +24,10 @@ ending of_qemu(const char* shutdown, const char* console) {
           .memory_bytes = 64 * limits::MiB};
 }
 
-TEST(ending, each_exit_has_a_description_and_only_some_are_clean) {
+TEST(exit_info, each_exit_has_a_description_and_only_some_are_clean) {
   struct row {
-    ending e;
-    bool good;
+    exit_info e;
+    bool clean;
     std::string text;
   };
   const std::vector<row> rows{
@@ -41,22 +41,23 @@ TEST(ending, each_exit_has_a_description_and_only_some_are_clean) {
        false,
        "killed by the host's kernel, which had no memory left"},
       {{.exit_code = 0, .out_of_memory = true}, true, "exited with code 0"},
-      {of_qemu("guest-shutdown", "login: "), true, "the guest powered off"},
-      {of_qemu("guest-reset", "login: "), false, "the guest reset itself"},
-      {of_qemu("guest-reset", ""), false,
+      {qemu_exit("guest-shutdown", "login: "), true, "the guest powered off"},
+      {qemu_exit("guest-reset", "login: "), false, "the guest reset itself"},
+      {qemu_exit("guest-reset", ""), false,
        "the guest reset itself before it printed anything; it has 64 MiB of memory, which may be "
        "too little"},
-      {of_qemu("guest-reset", panic), false, "the guest's kernel panicked: No working init found."},
-      {of_qemu("guest-panic", ""), false, "the guest's kernel panicked"},
-      {of_qemu("host-signal", "up"), false, "QEMU was shut down from outside (host-signal)"},
-      {of_qemu("host-qmp-quit", "up"), false, "QEMU was shut down from outside (host-qmp-quit)"},
+      {qemu_exit("guest-reset", panic), false,
+       "the guest's kernel panicked: No working init found."},
+      {qemu_exit("guest-panic", ""), false, "the guest's kernel panicked"},
+      {qemu_exit("host-signal", "up"), false, "QEMU was shut down from outside (host-signal)"},
+      {qemu_exit("host-qmp-quit", "up"), false, "QEMU was shut down from outside (host-qmp-quit)"},
       // Without a QEMU monitor, as with guards of the first release, the cause is unknown.
-      {of_qemu("", "up"), false, "exited with code 0"},
+      {qemu_exit("", "up"), false, "exited with code 0"},
       {{.exit_code = 1, .qemu = true}, false, "exited with code 1"},
   };
   for (const auto& row : rows) {
     EXPECT_EQ(describe(row.e), row.text);
-    EXPECT_EQ(in_good_order(row.e), row.good) << row.text;
+    EXPECT_EQ(is_clean_exit(row.e), row.clean) << row.text;
   }
 }
 

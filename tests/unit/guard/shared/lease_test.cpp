@@ -42,12 +42,12 @@ TEST(lease, a_new_page_grants_nothing) {
 
 TEST(lease, each_page_has_a_unique_and_stable_disk_id) {
   const temp_dir dir;
-  const auto drawn = lease_page::open(dir / "lease")->disk();
-  EXPECT_NE(drawn, 0);
-  EXPECT_EQ(lease_page::open(dir / "lease")->disk(), drawn);
-  EXPECT_NE(lease_page::open(dir / "other")->disk(), drawn);
+  const auto disk_id = lease_page::open(dir / "lease")->disk();
+  EXPECT_NE(disk_id, 0);
+  EXPECT_EQ(lease_page::open(dir / "lease")->disk(), disk_id);
+  EXPECT_NE(lease_page::open(dir / "other")->disk(), disk_id);
   flip(dir / "lease", 0);  // a wrong magic number invalidates the entire page
-  EXPECT_NE(lease_page::open(dir / "lease")->disk(), drawn);
+  EXPECT_NE(lease_page::open(dir / "lease")->disk(), disk_id);
 }
 
 TEST(lease, a_page_without_a_recorded_origin_keeps_its_lease) {
@@ -190,7 +190,7 @@ void* mapping_of(const std::string& path) {
 
 /// Raises the SIGBUS that the kernel sends when a write to a mapped page finds no space on a
 /// copy-on-write file system.
-void refuse_store(void* page) {
+void raise_sigbus(void* page) {
   siginfo_t info{};
   info.si_signo = SIGBUS;
   info.si_code = BUS_ADRERR;
@@ -216,7 +216,7 @@ TEST(lease, is_renewed_even_on_a_full_copy_on_write_file_system) {
     void* const page = mapping_of(dir / "lease");
     ASSERT_NE(page, nullptr);
     const auto reader = lease_page::open_readonly(dir / "lease");
-    refuse_store(page);
+    raise_sigbus(page);
     for (const auto deadline : {soon, soon + 1}) {
       writer->extend(7, deadline);
       EXPECT_EQ(reader->current(), (lease_value{7, deadline}));

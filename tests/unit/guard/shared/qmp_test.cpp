@@ -114,21 +114,21 @@ class qmp_connection : public ::testing::Test {
     ASSERT_TRUE(server_);
   }
   /// Sends `text` from the server and lets the client read all of it.
-  bool say(const std::string& text) {
+  bool server_sends(const std::string& text) {
     EXPECT_EQ(::send(server_.get(), text.data(), text.size(), 0),
               static_cast<ssize_t>(text.size()));
     return client_->on_readable();
   }
   /// Returns what the client has sent since the last call.
-  std::string heard() {
+  std::string received() {
     std::array<char, 4096> block{};
     const ssize_t n = ::recv(server_.get(), block.data(), block.size(), MSG_DONTWAIT);
     return n > 0 ? std::string{block.data(), static_cast<std::size_t>(n)} : std::string{};
   }
   void shake_hands() {
-    ASSERT_TRUE(say("{\"QMP\": {}}\r\n"));
-    ASSERT_EQ(parse_id(heard()), 0xC0FFEEU);
-    ASSERT_TRUE(say("{\"return\": {}, \"id\": 12648430}\r\n"));
+    ASSERT_TRUE(server_sends("{\"QMP\": {}}\r\n"));
+    ASSERT_EQ(parse_id(received()), 0xC0FFEEU);
+    ASSERT_TRUE(server_sends("{\"return\": {}, \"id\": 12648430}\r\n"));
     ASSERT_TRUE(client_->ready());
   }
   static std::uint64_t parse_id(const std::string& line) {
@@ -149,16 +149,17 @@ class qmp_connection : public ::testing::Test {
 
 TEST_F(qmp_connection, commands_wait_for_the_handshake_and_are_answered_by_id) {
   execute("query-status", 0);
-  EXPECT_EQ(heard(), "");
+  EXPECT_EQ(received(), "");
   shake_hands();
-  const auto first = heard();
+  const auto first = received();
   EXPECT_NE(first.find("query-status"), std::string::npos);
   execute("stop", 0);
-  const auto second = heard();
+  const auto second = received();
   // The replies arrive out of order, with an event in between.
-  say("{\"return\": {}, \"id\": " + std::to_string(parse_id(second)) + "}\n{\"event\":\"STOP\"}\n");
-  say("{\"error\": {\"class\": \"X\", \"desc\": \"bad\"}, \"id\": " +
-      std::to_string(parse_id(first)) + "}\n");
+  server_sends("{\"return\": {}, \"id\": " + std::to_string(parse_id(second)) +
+               "}\n{\"event\":\"STOP\"}\n");
+  server_sends("{\"error\": {\"class\": \"X\", \"desc\": \"bad\"}, \"id\": " +
+               std::to_string(parse_id(first)) + "}\n");
   ASSERT_EQ(answers_.size(), 2U);
   EXPECT_EQ(answers_[0].value(), "{}");
   EXPECT_EQ(answers_[1].error().code, errc::invalid_argument);
@@ -178,15 +179,15 @@ TEST_F(qmp_connection, the_connection_times_out_if_the_server_sends_no_greeting)
 TEST_F(qmp_connection, only_the_hung_command_times_out_and_its_late_reply_is_ignored) {
   shake_hands();
   execute("stop", 100);
-  const auto id = parse_id(heard());
+  const auto id = parse_id(received());
   execute("query-status", 900);
   EXPECT_EQ(client_->deadline(), 1100U);
   EXPECT_TRUE(client_->tick(1100));
   ASSERT_EQ(answers_.size(), 1U);
   EXPECT_EQ(answers_[0].error().code, errc::timeout);
-  say("{\"return\": {}, \"id\": " + std::to_string(id) + "}\n");
+  server_sends("{\"return\": {}, \"id\": " + std::to_string(id) + "}\n");
   EXPECT_EQ(answers_.size(), 1U);
-  say("{\"return\": {}, \"id\": " + std::to_string(parse_id(heard())) + "}\n");
+  server_sends("{\"return\": {}, \"id\": " + std::to_string(parse_id(received())) + "}\n");
   ASSERT_EQ(answers_.size(), 2U);
   EXPECT_TRUE(answers_[1]);
   EXPECT_EQ(client_->deadline(), std::nullopt);
@@ -195,10 +196,10 @@ TEST_F(qmp_connection, only_the_hung_command_times_out_and_its_late_reply_is_ign
 TEST_F(qmp_connection, garbage_between_replies_is_ignored) {
   shake_hands();
   execute("cont", 0);
-  const auto id = parse_id(heard());
-  EXPECT_TRUE(say("garbage\n{{{\n[]\n\"x\"\n{\"return\": {}, \"id\": 999}\n"));
+  const auto id = parse_id(received());
+  EXPECT_TRUE(server_sends("garbage\n{{{\n[]\n\"x\"\n{\"return\": {}, \"id\": 999}\n"));
   EXPECT_TRUE(answers_.empty());
-  say("{\"return\": {}, \"id\": " + std::to_string(id) + "}\n");
+  server_sends("{\"return\": {}, \"id\": " + std::to_string(id) + "}\n");
   EXPECT_EQ(answers_.size(), 1U);
 }
 

@@ -14,7 +14,7 @@ namespace {
 
 using namespace test;
 
-constexpr std::size_t least = 64 * limits::KiB;
+constexpr std::size_t threshold = 64 * limits::KiB;
 constexpr std::size_t bound = limits::frame_max_bytes;
 
 std::string text(std::size_t size) {
@@ -34,20 +34,20 @@ std::string noise(std::size_t size, unsigned seed = 1) {
 struct packing_rig {
   routing::buffer_pool pool;
   transport_counters counters;
-  packing p{pool, counters};
+  frame_compressor p{pool, counters};
 
   frame_ptr pack(std::string_view body, priority cls = priority::normal) {
-    return p.pack(make_frame(frame_kind::command, cls, body, request_id{7}), least);
+    return p.pack(make_frame(frame_kind::command, cls, body, request_id{7}), threshold);
   }
   /// Returns `f` as it would be read from the wire.
   static frame_ptr received(const frame_ptr& f) {
     std::string all;
-    for (const auto& piece : f->pieces()) all += piece.text();
+    for (const auto& chunk : f->pieces()) all += chunk.text();
     return frame::make(f->header(), slice::copy_of(all));
   }
   /// Returns a frame that is flagged as compressed, with the given declared sizes and bytes.
   static frame_ptr claimed(std::uint32_t raw, std::uint32_t packed, std::string_view bytes) {
-    std::string body(packing::header_bytes, '\0');
+    std::string body(frame_compressor::header_bytes, '\0');
     std::memcpy(body.data(), &raw, 4);
     std::memcpy(body.data() + 4, &packed, 4);
     body += bytes;
@@ -65,9 +65,9 @@ std::string zstd(std::string_view raw) {
   return out;
 }
 
-TEST(packing, a_large_body_is_compressed_and_round_trips) {
+TEST(frame_compressor, a_large_body_is_compressed_and_round_trips) {
   packing_rig r;
-  for (const std::size_t size : {least, least + 1, limits::MiB, limits::MiB + 77}) {
+  for (const std::size_t size : {threshold, threshold + 1, limits::MiB, limits::MiB + 77}) {
     const auto body = text(size);
     const auto f = r.pack(body);
     ASSERT_TRUE(is_packed(f));
@@ -85,7 +85,7 @@ TEST(packing, a_large_body_is_compressed_and_round_trips) {
   EXPECT_GT(r.counters.packed_saved_bytes.get(), limits::MiB);
 }
 
-TEST(packing, a_body_of_many_slices_is_compressed_as_one) {
+TEST(frame_compressor, a_body_of_many_slices_is_compressed_as_one) {
   packing_rig r;
   const auto whole = text(300'000);
   std::vector<slice> pieces;
@@ -93,14 +93,14 @@ TEST(packing, a_body_of_many_slices_is_compressed_as_one) {
     pieces.push_back(slice::copy_of(std::string_view{whole}.substr(at, 1000)));
   pieces.push_back(slice{});
   const auto f =
-      r.p.pack(frame::make({.kind = frame_kind::raft, .cls = priority::low}, pieces), least);
+      r.p.pack(frame::make({.kind = frame_kind::raft, .cls = priority::low}, pieces), threshold);
   ASSERT_TRUE(is_packed(f));
   EXPECT_EQ(r.p.unpack(*packing_rig::received(f), bound)->body().text(), whole);
 }
 
-TEST(packing, small_and_urgent_bodies_are_not_compressed) {
+TEST(frame_compressor, small_and_urgent_bodies_are_not_compressed) {
   packing_rig r;
-  EXPECT_FALSE(is_packed(r.pack(text(least - 1))));
+  EXPECT_FALSE(is_packed(r.pack(text(threshold - 1))));
   EXPECT_FALSE(is_packed(r.pack(text(limits::MiB), priority::high)));
   EXPECT_FALSE(is_packed(r.pack(text(limits::MiB), priority::critical)));
   EXPECT_FALSE(
@@ -108,7 +108,7 @@ TEST(packing, small_and_urgent_bodies_are_not_compressed) {
   EXPECT_TRUE(is_packed(r.pack(text(limits::MiB), priority::low)));
 }
 
-TEST(packing, incompressible_bodies_are_sent_unchanged_and_attempts_back_off) {
+TEST(frame_compressor, incompressible_bodies_are_sent_unchanged_and_attempts_back_off) {
   packing_rig r;
   const auto body = noise(100'000);
   for (int i = 0; i < 1000; ++i) {
@@ -123,16 +123,16 @@ TEST(packing, incompressible_bodies_are_sent_unchanged_and_attempts_back_off) {
   EXPECT_TRUE(is_packed(r.pack(text(100'000))));
 }
 
-TEST(packing, zeros_are_padded_so_that_a_body_grows_no_more_than_64_fold) {
+TEST(frame_compressor, zeros_are_padded_so_that_a_body_grows_no_more_than_64_fold) {
   packing_rig r;
   const std::string zeros(limits::MiB, '\0');
   const auto f = r.pack(zeros);
   ASSERT_TRUE(is_packed(f));
-  EXPECT_GE(f->header().length, zeros.size() / packing::growth_max);
+  EXPECT_GE(f->header().length, zeros.size() / frame_compressor::growth_max);
   EXPECT_EQ(r.p.unpack(*packing_rig::received(f), bound)->body().text(), zeros);
 }
 
-TEST(packing, a_decompression_bomb_is_refused_before_memory_is_allocated) {
+TEST(frame_compressor, a_decompression_bomb_is_refused_before_memory_is_allocated) {
   packing_rig r;
   const auto bomb = zstd(std::string(64 * limits::MiB, '\0'));
   const auto size = static_cast<std::uint32_t>(bomb.size());
@@ -150,7 +150,7 @@ TEST(packing, a_decompression_bomb_is_refused_before_memory_is_allocated) {
   EXPECT_EQ(stats.oversized, 0u);
 }
 
-TEST(packing, wrong_sizes_and_anything_but_one_complete_zstd_frame_are_refused) {
+TEST(frame_compressor, wrong_sizes_and_anything_but_one_complete_zstd_frame_are_refused) {
   packing_rig r;
   const auto raw = text(200'000);
   const auto good = zstd(raw);
@@ -167,11 +167,11 @@ TEST(packing, wrong_sizes_and_anything_but_one_complete_zstd_frame_are_refused) 
   EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, 0, ""), bound));
   EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, p, good), n - 1)) << "above the bound";
   auto h = packing_rig::claimed(n, p, good)->header();
-  for (std::size_t size = 0; size < packing::header_bytes; ++size)
+  for (std::size_t size = 0; size < frame_compressor::header_bytes; ++size)
     EXPECT_FALSE(r.p.unpack(*frame::make(h, slice::copy_of(std::string(size, '\1'))), bound));
 }
 
-TEST(packing, survives_randomly_corrupted_input) {
+TEST(frame_compressor, survives_randomly_corrupted_input) {
   packing_rig r;
   std::mt19937_64 random{7};
   const auto good = zstd(text(200'000));
@@ -187,11 +187,11 @@ TEST(packing, survives_randomly_corrupted_input) {
     }
   }
   // The decompressor still works afterwards.
-  EXPECT_EQ(r.p.unpack(*packing_rig::received(r.pack(text(least))), bound)->body().text(),
-            text(least));
+  EXPECT_EQ(r.p.unpack(*packing_rig::received(r.pack(text(threshold))), bound)->body().text(),
+            text(threshold));
 }
 
-TEST(packing, peers_that_both_support_compression_use_it) {
+TEST(frame_compressor, peers_that_both_support_compression_use_it) {
   loop l;
   node a{l, 1}, b{l, 2};
   a.net.set_peer(node_id{2}, b.where);
@@ -207,7 +207,7 @@ TEST(packing, peers_that_both_support_compression_use_it) {
   EXPECT_LT(a.net.counters().of(priority::normal).sent_bytes.get(), body.size() / 2);
 }
 
-TEST(packing, a_peer_that_sends_an_invalid_compressed_body_is_disconnected) {
+TEST(frame_compressor, a_peer_that_sends_an_invalid_compressed_body_is_disconnected) {
   loop l;
   node a{l, 1};
   hello h;
@@ -221,7 +221,7 @@ TEST(packing, a_peer_that_sends_an_invalid_compressed_body_is_disconnected) {
   EXPECT_TRUE(a.seen.got.empty());
 }
 
-TEST(packing, a_client_that_did_not_offer_compression_neither_receives_nor_may_send_it) {
+TEST(frame_compressor, a_client_that_did_not_offer_compression_neither_receives_nor_may_send_it) {
   loop l;
   node a{l, 1};
   const auto body = text(limits::MiB);
@@ -230,9 +230,9 @@ TEST(packing, a_client_that_did_not_offer_compression_neither_receives_nor_may_s
   ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 1; }));
   ASSERT_TRUE(a.net.send(a.seen.connected.front().id,
                          make_frame(frame_kind::answer, priority::normal, body)));
-  std::vector<frame_ptr> heard;
-  ASSERT_TRUE(run_until(l, [&] { return (heard = plain.frames()).size() == 2; }));
-  EXPECT_EQ(heard.back()->body().text(), body);
+  std::vector<frame_ptr> replies;
+  ASSERT_TRUE(run_until(l, [&] { return (replies = plain.frames()).size() == 2; }));
+  EXPECT_EQ(replies.back()->body().text(), body);
   const auto good = zstd(text(200'000));
   plain.send_bytes(
       wire(*packing_rig::claimed(200'000, static_cast<std::uint32_t>(good.size()), good)));

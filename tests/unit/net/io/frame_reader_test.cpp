@@ -207,9 +207,9 @@ TEST(frame_reader, survives_randomly_corrupted_input) {
 
 struct budgeted : reader_rig {
   routing::inbound_budget budget{100'000};  // partial frames may use half of this
-  frame_reader of_client{arena, counters, wide, &budget};
+  frame_reader client_reader{arena, counters, wide, &budget};
   budgeted() {
-    EXPECT_FALSE(feed(of_client, client_hello(), 1000, out));
+    EXPECT_FALSE(feed(client_reader, client_hello(), 1000, out));
     out.clear();
   }
   [[nodiscard]] std::uint64_t charged() const {
@@ -224,9 +224,9 @@ std::string request(std::size_t size, std::uint64_t id) {
 TEST(frame_reader, a_partial_body_is_charged_in_full_until_it_is_complete) {
   budgeted r;
   const auto bytes = request(40'000, 1);
-  ASSERT_FALSE(feed(r.of_client, std::string_view{bytes}.substr(0, 100), 100, r.out));
+  ASSERT_FALSE(feed(r.client_reader, std::string_view{bytes}.substr(0, 100), 100, r.out));
   EXPECT_EQ(r.charged(), 40'000u);
-  ASSERT_FALSE(feed(r.of_client, std::string_view{bytes}.substr(100), 4096, r.out));
+  ASSERT_FALSE(feed(r.client_reader, std::string_view{bytes}.substr(100), 4096, r.out));
   EXPECT_EQ(r.charged(), 0u);
   ASSERT_EQ(r.out.size(), 1u);
   EXPECT_EQ(r.out[0]->body().text(), pattern(40'000));
@@ -250,7 +250,7 @@ TEST(frame_reader, a_clients_partial_body_does_not_pin_the_chunks_of_earlier_fra
 TEST(frame_reader, a_frame_that_arrives_in_one_read_is_not_charged) {
   budgeted r;
   ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
-  ASSERT_FALSE(feed(r.of_client, request(60'000, 1), 100'000, r.out));
+  ASSERT_FALSE(feed(r.client_reader, request(60'000, 1), 100'000, r.out));
   EXPECT_EQ(r.out.size(), 1u);
   EXPECT_EQ(r.charged(), 50'000u);
 }
@@ -260,9 +260,9 @@ TEST(frame_reader, a_body_over_the_budget_is_discarded_and_the_stream_continues)
     budgeted r;
     ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
     const auto bytes = request(10, 1) + request(60'000, 2) + request(0, 3) + request(5, 4);
-    ASSERT_FALSE(feed(r.of_client, std::string_view{bytes}.substr(0, 200), most, r.out));
-    EXPECT_EQ(r.of_client.half_frame(), 3u);
-    ASSERT_FALSE(feed(r.of_client, std::string_view{bytes}.substr(200), most, r.out));
+    ASSERT_FALSE(feed(r.client_reader, std::string_view{bytes}.substr(0, 200), most, r.out));
+    EXPECT_EQ(r.client_reader.partial_frame(), 3u);
+    ASSERT_FALSE(feed(r.client_reader, std::string_view{bytes}.substr(200), most, r.out));
     ASSERT_EQ(r.out.size(), 4u) << most;
     EXPECT_EQ(r.out[1]->header().flags, frame_shed);
     EXPECT_EQ(r.out[1]->header().request, request_id{2});
@@ -271,7 +271,7 @@ TEST(frame_reader, a_body_over_the_budget_is_discarded_and_the_stream_continues)
     if (most >= 70'000) {
       EXPECT_EQ(r.out[3]->body().text(), pattern(5));
     }
-    EXPECT_EQ(r.of_client.half_frame(), 0u);
+    EXPECT_EQ(r.client_reader.partial_frame(), 0u);
     EXPECT_EQ(r.charged(), 50'000u);
   }
 }
@@ -285,13 +285,14 @@ TEST(frame_reader, the_budget_is_returned_on_destruction_or_when_charging_stops)
     EXPECT_EQ(r.charged(), 30'000u);
   }
   EXPECT_EQ(r.charged(), 0u);
-  ASSERT_FALSE(feed(r.of_client, std::string_view{request(30'000, 1)}.substr(0, 100), 100, r.out));
-  r.of_client.stop_charging();
+  ASSERT_FALSE(
+      feed(r.client_reader, std::string_view{request(30'000, 1)}.substr(0, 100), 100, r.out));
+  r.client_reader.stop_charging();
   EXPECT_EQ(r.charged(), 0u);
   ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
   r.out.clear();
   const auto rest = request(30'000, 1).substr(100) + request(90'000, 2);
-  ASSERT_FALSE(feed(r.of_client, rest, 5'000, r.out));
+  ASSERT_FALSE(feed(r.client_reader, rest, 5'000, r.out));
   EXPECT_EQ(r.out.size(), 2u);
 }
 

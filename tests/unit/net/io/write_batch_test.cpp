@@ -43,11 +43,11 @@ TEST(write_batch, slices_up_to_512_bytes_are_copied_and_larger_ones_referenced) 
 }
 
 TEST(write_batch, a_frame_can_be_added_from_any_offset) {
-  std::vector<slice> pieces = {slice::copy_of(pattern(10, 1)), slice::copy_of(pattern(700, 2)),
+  std::vector<slice> slices = {slice::copy_of(pattern(10, 1)), slice::copy_of(pattern(700, 2)),
                                slice::copy_of(pattern(3, 3)), slice::copy_of(pattern(600, 4))};
   frame_header h;
   h.kind = frame_kind::raft;
-  const auto f = frame::make(h, pieces);
+  const auto f = frame::make(h, slices);
   const auto whole = wire(*f);
   write_batch b;
   for (std::size_t skip = 0; skip < whole.size(); ++skip) {
@@ -58,12 +58,12 @@ TEST(write_batch, a_frame_can_be_added_from_any_offset) {
 }
 
 TEST(write_batch, returns_the_number_of_bytes_that_fit_when_it_is_full) {
-  std::vector<slice> pieces;
+  std::vector<slice> slices;
   for (unsigned i = 0; i < write_batch::regions_max + 10; ++i)
-    pieces.push_back(slice::copy_of(pattern(513, i)));
+    slices.push_back(slice::copy_of(pattern(513, i)));
   frame_header h;
   h.kind = frame_kind::raft;
-  const auto f = frame::make(h, pieces);
+  const auto f = frame::make(h, slices);
   write_batch b;
   const auto added = b.add(*f, 0);
   EXPECT_TRUE(b.full());

@@ -31,7 +31,8 @@ TEST(buffer_pool, gives_the_smallest_class_that_fits) {
   buffer_pool pool{tiny()};
   const std::pair<std::size_t, std::size_t> table[] = {
       {0, 64}, {1, 64}, {64, 64}, {65, 256}, {256, 256}, {257, 1024}, {1024, 1024}, {1025, 1025}};
-  for (const auto& [asked, capacity] : table) EXPECT_EQ(pool.acquire(asked)->capacity(), capacity);
+  for (const auto& [requested, capacity] : table)
+    EXPECT_EQ(pool.acquire(requested)->capacity(), capacity);
   EXPECT_EQ(pool.stats().oversized, 1u);
 }
 
@@ -156,11 +157,11 @@ TEST(buffer_pool, random_use_conserves_buffers) {
     std::mt19937 random{seed};
     buffer_pool pool{{{{64, 2, 8}, {256, 1, 4}, {1024, 0, 2}}}};
     std::vector<ref<buffer>> out;
-    std::uint64_t asked = 0;
+    std::uint64_t requested = 0;
     for (int i = 0; i < 1'000; ++i) {
       if (random() % 2 == 0 || out.empty()) {
         out.push_back(pool.acquire(random() % 1025));
-        ++asked;
+        ++requested;
       } else {
         out.erase(out.begin() + random() % static_cast<long>(out.size()));
       }
@@ -171,7 +172,7 @@ TEST(buffer_pool, random_use_conserves_buffers) {
         in_use += c.in_use;
         ASSERT_LE(c.in_use, c.owned) << "seed " << seed;
       }
-      ASSERT_EQ(served, asked) << "seed " << seed;
+      ASSERT_EQ(served, requested) << "seed " << seed;
       ASSERT_LE(in_use, out.size()) << "seed " << seed;
     }
     out.clear();

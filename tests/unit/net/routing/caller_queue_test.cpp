@@ -15,7 +15,7 @@ using turns = caller_queue<char, int>;
 /// accept answers.
 std::vector<int> served(turns& t, const std::string& ready, std::size_t most = 100) {
   std::vector<int> out;
-  t.serve([&](char who) { return ready.find(who) != std::string::npos; },
+  t.serve([&](char caller) { return ready.find(caller) != std::string::npos; },
           [&](int request) {
             out.push_back(request);
             return out.size() < most;

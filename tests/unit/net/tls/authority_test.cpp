@@ -18,12 +18,12 @@ namespace {
 
 constexpr node_id two{2};
 
-class own_authority : public ::testing::Test {
+class cluster_ca : public ::testing::Test {
  protected:
   void SetUp() override { ASSERT_TRUE(directory.found(two)); }
   void TearDown() override { std::filesystem::remove_all(dir); }
 
-  static std::string made_directory() {
+  static std::string make_temporary_directory() {
     auto path = (std::filesystem::temp_directory_path() / "blixard-authority.XXXXXX").string();
     return ::mkdtemp(path.data());
   }
@@ -37,11 +37,11 @@ class own_authority : public ::testing::Test {
     return write_file(files.ca, trusted, false) && tls_credentials::load(files, two);
   }
 
-  const std::string dir = made_directory();
+  const std::string dir = make_temporary_directory();
   const tls_directory directory{dir};
 };
 
-TEST_F(own_authority, signs_a_non_expiring_certificate_for_the_nodes_key) {
+TEST_F(cluster_ca, signs_a_non_expiring_certificate_for_the_nodes_key) {
   const auto tls = tls_credentials::load(directory.files(), two);
   ASSERT_TRUE(tls) << tls.error().message;
   EXPECT_EQ((*tls)->not_after(), 253'402'300'799);  // 9999-12-31 23:59:59
@@ -51,14 +51,14 @@ TEST_F(own_authority, signs_a_non_expiring_certificate_for_the_nodes_key) {
     EXPECT_EQ(static_cast<unsigned>(file.status().permissions()), 0600U) << file.path();
 }
 
-TEST_F(own_authority, creating_it_again_changes_nothing) {
+TEST_F(cluster_ca, creating_it_again_changes_nothing) {
   const auto before = text_of("authority.pem") + text_of("node.key") + text_of("node.pem");
   ASSERT_TRUE(directory.found(two));
   EXPECT_EQ(text_of("authority.pem") + text_of("node.key") + text_of("node.pem"), before);
   EXPECT_FALSE(directory.is_due(two));
 }
 
-TEST_F(own_authority, a_missing_truncated_or_foreign_certificate_is_reissued) {
+TEST_F(cluster_ca, a_missing_truncated_or_foreign_certificate_is_reissued) {
   const auto other = *directory.signer()->certify(node_id{3}, *directory.public_key());
   for (const auto& bad : {std::string{}, text_of("node.pem").substr(0, 700), other}) {
     ASSERT_TRUE(write_file(directory.files().cert, bad, false));
@@ -68,7 +68,7 @@ TEST_F(own_authority, a_missing_truncated_or_foreign_certificate_is_reissued) {
   }
 }
 
-TEST_F(own_authority, a_chain_of_32_cas_fits_and_each_of_them_validates_the_node) {
+TEST_F(cluster_ca, a_chain_of_32_cas_fits_and_each_of_them_validates_the_node) {
   auto newest = *directory.signer();
   for (int i = 1; i < 32; ++i) newest = *newest.next(new_key());
   ASSERT_TRUE(directory.adopt(newest, two));
@@ -78,13 +78,13 @@ TEST_F(own_authority, a_chain_of_32_cas_fits_and_each_of_them_validates_the_node
   for (const auto& one : all) EXPECT_TRUE(is_accepted_by(one));
 }
 
-TEST_F(own_authority, trusting_only_the_new_ca_rejects_certificates_of_the_old_one) {
+TEST_F(cluster_ca, trusting_only_the_new_ca_rejects_certificates_of_the_old_one) {
   const auto next = *directory.signer()->next(new_key());
   EXPECT_TRUE(is_accepted_by(next.chain));
   EXPECT_FALSE(is_accepted_by(certificates_in(next.chain).front()));
 }
 
-TEST_F(own_authority, an_invalid_public_key_gets_no_certificate) {
+TEST_F(cluster_ca, an_invalid_public_key_gets_no_certificate) {
   const auto good = *directory.public_key();
   for (const auto& bad : {std::string{}, good.substr(1), good + "x", new_key()})
     EXPECT_FALSE(directory.signer()->certify(two, bad));

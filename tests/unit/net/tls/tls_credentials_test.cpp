@@ -110,8 +110,8 @@ TEST(tls_credentials, errors_name_the_bad_file_and_give_a_hint) {
       ca.issue({.uris = {"blixard://node/2"}, .from_s = -3 * day_s, .to_s = -day_s});
   const auto early = ca.issue({.uris = {"blixard://node/2"}, .from_s = day_s, .to_s = 2 * day_s});
   const auto for_clients = ca.issue({.uris = {"blixard://node/2"}, .use = "clientAuth"});
-  const test_authority dead{{.uris = {}, .from_s = -3 * day_s, .to_s = -day_s}};
-  const auto of_dead = dead.node(2);
+  const test_authority expired_ca{{.uris = {}, .from_s = -3 * day_s, .to_s = -day_s}};
+  const auto of_expired_ca = expired_ca.node(2);
   const auto ca_pem = ca.pem();
   struct row {
     const char* what;
@@ -140,8 +140,8 @@ TEST(tls_credentials, errors_name_the_bad_file_and_give_a_hint) {
       {"too early", ca_pem, cert_of(early), early.key_pem(), unfit, "valid from 20", "clock"},
       {"other authority", other.pem(), cert_of(good), good.key_pem(), unfit,
        "not a valid certificate from the authority", "the same authority"},
-      {"expired authority", dead.pem(), cert_of(of_dead), of_dead.key_pem(), unfit, "authority in",
-       "make a new one"},
+      {"expired authority", expired_ca.pem(), cert_of(of_expired_ca), of_expired_ca.key_pem(),
+       unfit, "authority in", "make a new one"},
       {"not for servers", ca_pem, cert_of(for_clients), for_clients.key_pem(), unfit,
        "for this use", "the same authority"},
   };
@@ -188,8 +188,8 @@ struct events {
 TEST(tls_credentials, new_files_are_loaded_at_the_next_check_at_most_once_a_second) {
   const test_authority ca;
   const files f;
-  events told;
-  auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, told.fn());
+  events reported;
+  auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, reported.fn());
   const auto first = got->context(1 * s);
   EXPECT_EQ(got->context(3 * s), first);
   f.put(ca, ca.node(2));
@@ -198,27 +198,27 @@ TEST(tls_credentials, new_files_are_loaded_at_the_next_check_at_most_once_a_seco
   const auto second = got->context(4 * s);
   EXPECT_NE(second, first);
   EXPECT_EQ(got->context(6 * s), second);
-  ASSERT_EQ(told.lines.size(), 1u);
-  EXPECT_TRUE(told.lines[0].first) << told.lines[0].second;
+  ASSERT_EQ(reported.lines.size(), 1u);
+  EXPECT_TRUE(reported.lines[0].first) << reported.lines[0].second;
 }
 
 TEST(tls_credentials, invalid_new_files_are_reported_once_and_the_old_ones_stay_in_use) {
   const test_authority ca;
   const files f;
-  events told;
-  auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, told.fn());
+  events reported;
+  auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, reported.fn());
   const auto first = got->context(1 * s);
   f.write("own.pem", "nonsense");
   EXPECT_EQ(got->context(3 * s), first);
   EXPECT_EQ(got->context(5 * s), first);
-  ASSERT_EQ(told.lines.size(), 1u);
-  EXPECT_FALSE(told.lines[0].first);
-  EXPECT_NE(told.lines[0].second.find("own.pem holds no certificate"), std::string::npos);
+  ASSERT_EQ(reported.lines.size(), 1u);
+  EXPECT_FALSE(reported.lines[0].first);
+  EXPECT_NE(reported.lines[0].second.find("own.pem holds no certificate"), std::string::npos);
   f.put(ca, ca.node(3));  // valid files, but for another node
   EXPECT_EQ(got->context(7 * s), first);
-  ASSERT_EQ(told.lines.size(), 2u);
-  EXPECT_NE(told.lines[1].second.find("certificate of node 3"), std::string::npos)
-      << told.lines[1].second;
+  ASSERT_EQ(reported.lines.size(), 2u);
+  EXPECT_NE(reported.lines[1].second.find("certificate of node 3"), std::string::npos)
+      << reported.lines[1].second;
   f.put(ca, ca.node(2));
   EXPECT_NE(got->context(9 * s), first) << "valid files are loaded after invalid ones";
 }
@@ -226,8 +226,8 @@ TEST(tls_credentials, invalid_new_files_are_reported_once_and_the_old_ones_stay_
 TEST(tls_credentials, rejected_files_are_retried_but_reported_only_once) {
   const test_authority ca;
   const files f;
-  events told;
-  auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, told.fn());
+  events reported;
+  auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, reported.fn());
   const auto first = got->context(1 * s);
   const auto next = ca.node(2);
   f.put(ca, next);
@@ -236,15 +236,15 @@ TEST(tls_credentials, rejected_files_are_retried_but_reported_only_once) {
   const auto stamp = std::filesystem::last_write_time(cert);
   EXPECT_EQ(got->context(3 * s), first);
   EXPECT_EQ(got->context(40 * s), first);
-  EXPECT_EQ(told.lines.size(), 1u) << "the same error is reported only once";
+  EXPECT_EQ(reported.lines.size(), 1u) << "the same error is reported only once";
   // The files become valid while their size and timestamp stay the same, as when a certificate's
   // validity period begins.
   std::ofstream{cert, std::ios::binary} << good;
   std::filesystem::last_write_time(cert, stamp);
   EXPECT_EQ(got->context(50 * s), first);
   EXPECT_NE(got->context(71 * s), first);
-  ASSERT_EQ(told.lines.size(), 2u);
-  EXPECT_TRUE(told.lines[1].first) << told.lines[1].second;
+  ASSERT_EQ(reported.lines.size(), 2u);
+  EXPECT_TRUE(reported.lines[1].first) << reported.lines[1].second;
 }
 
 }  // namespace

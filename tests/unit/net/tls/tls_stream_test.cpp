@@ -30,9 +30,9 @@ struct end {
   }
   /// Reads once and appends the plaintext to `received`.
   io_result receive() {
-    const iovec region{room.data(), room.size()};
+    const iovec region{read_buffer.data(), read_buffer.size()};
     const auto got = stream->read({&region, 1});
-    if (got.status == io_status::ok) received.append(room.data(), got.bytes);
+    if (got.status == io_status::ok) received.append(read_buffer.data(), got.bytes);
     return got;
   }
 
@@ -40,42 +40,46 @@ struct end {
   std::shared_ptr<tls_outcome> outcome = std::make_shared<tls_outcome>();
   std::unique_ptr<tls_stream> stream;
   unique_fd wire;  // the test's end of the stream's socket pair
-  std::vector<char> room = std::vector<char>(256 * 1024);
+  std::vector<char> read_buffer = std::vector<char>(256 * 1024);
   std::string received;
 };
 
-struct pair_of {
-  pair_of(std::shared_ptr<SSL_CTX> dialler, std::shared_ptr<SSL_CTX> listener,
-          std::optional<node_id> meant = std::nullopt, std::uint32_t records_per_key = 1000)
-      : scratch(made()),
+struct stream_pair {
+  stream_pair(std::shared_ptr<SSL_CTX> dialler, std::shared_ptr<SSL_CTX> listener,
+              std::optional<node_id> expected_node = std::nullopt,
+              std::uint32_t records_per_key = 1000)
+      : scratch(make_scratch()),
         a(std::move(dialler),
-          {.dials = true, .meant = meant, .plain_answer = {}, .records_per_key = records_per_key},
+          {.dials = true,
+           .expected_node = expected_node,
+           .plain_answer = {},
+           .records_per_key = records_per_key},
           scratch),
-        b(std::move(listener), {.dials = false, .meant = {}, .plain_answer = "plain answer"},
-          scratch) {}
-  static tls_scratch made() {
+        b(std::move(listener),
+          {.dials = false, .expected_node = {}, .plain_answer = "plain answer"}, scratch) {}
+  static tls_scratch make_scratch() {
     tls_scratch s;
     s.make();
     return s;
   }
   /// Forwards at most `most` bytes from one end to the other, and returns their number.
-  std::size_t carry(end& from, end& to, std::size_t most = SIZE_MAX) {
+  std::size_t forward(end& from, end& to, std::size_t most = SIZE_MAX) {
     std::string bytes(std::min<std::size_t>(most, 1 << 20), '\0');
     const auto n = ::read(from.wire.get(), bytes.data(), bytes.size());
     if (n <= 0) return 0;
     bytes.resize(static_cast<std::size_t>(n));
     if (damage && bytes.size() > 10) bytes[10] = static_cast<char>(bytes[10] ^ 1);
-    carried += bytes.size();
+    forwarded += bytes.size();
     EXPECT_EQ(::write(to.wire.get(), bytes.data(), bytes.size()), n);
     return bytes.size();
   }
   /// Runs the handshake as far as it gets, forwarding `chop` bytes at a time.
-  void shake(std::size_t chop = SIZE_MAX) {
+  void handshake(std::size_t chop = SIZE_MAX) {
     (void)a.send("!");  // starts the handshake; the byte itself is not accepted yet
     for (bool moved = true; moved;) {
-      moved = carry(a, b, chop) > 0;
+      moved = forward(a, b, chop) > 0;
       (void)b.receive();
-      moved = carry(b, a, chop) > 0 || moved;
+      moved = forward(b, a, chop) > 0 || moved;
       (void)a.receive();
       if (!a.outcome->problem && a.outcome->other && a.received.empty() && !begun) {
         begun = true;
@@ -87,7 +91,7 @@ struct pair_of {
 
   tls_scratch scratch;
   end a, b;
-  std::size_t carried = 0;
+  std::size_t forwarded = 0;
   bool begun = false;
   bool damage = false;
 };
@@ -95,9 +99,9 @@ struct pair_of {
 struct cluster_files {
   test_authority ca;
   issued one = ca.node(1), two = ca.node(2), ops = ca.client("ops");
-  [[nodiscard]] pair_of connected(std::size_t chop = SIZE_MAX) const {
-    pair_of p(context_of(ca, &one), context_of(ca, &two), node_id{2});
-    p.shake(chop);
+  [[nodiscard]] stream_pair connected(std::size_t chop = SIZE_MAX) const {
+    stream_pair p(context_of(ca, &one), context_of(ca, &two), node_id{2});
+    p.handshake(chop);
     EXPECT_EQ(p.b.received, "hello");
     p.b.received.clear();
     return p;
@@ -120,15 +124,15 @@ TEST(tls_stream, the_handshake_succeeds_when_delivered_byte_by_byte) {
 
 TEST(tls_stream, no_data_is_accepted_or_delivered_before_the_handshake_completes) {
   const cluster_files c;
-  pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
+  stream_pair p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const auto first = p.a.send("secret");
   EXPECT_EQ(first.status, io_status::needs_read);
   EXPECT_EQ(first.bytes, 0u);
   EXPECT_EQ(p.a.send("secret").status, io_status::needs_read)
       << "a second write does not restart the handshake";
-  EXPECT_GT(p.carry(p.a, p.b), 0u);
+  EXPECT_GT(p.forward(p.a, p.b), 0u);
   EXPECT_EQ(p.b.receive().status, io_status::would_block);
-  EXPECT_EQ(p.carry(p.a, p.b), 0u);
+  EXPECT_EQ(p.forward(p.a, p.b), 0u);
   EXPECT_EQ(p.b.send("secret").status, io_status::needs_read);
 }
 
@@ -138,10 +142,10 @@ TEST(tls_stream, small_writes_are_gathered_into_full_records) {
   std::string text = pattern(100 * 300);
   std::vector<iovec> regions;
   for (std::size_t at = 0; at < text.size(); at += 100) regions.push_back({text.data() + at, 100});
-  p.carried = 0;
+  p.forwarded = 0;
   EXPECT_EQ(p.a.stream->write(regions).bytes, text.size());
-  p.carry(p.a, p.b);
-  EXPECT_LE(p.carried, text.size() + 2 * 64) << "30,000 bytes are two records";
+  p.forward(p.a, p.b);
+  EXPECT_LE(p.forwarded, text.size() + 2 * 64) << "30,000 bytes are two records";
   EXPECT_EQ(p.b.receive().status, io_status::ok);
   EXPECT_TRUE(p.b.received == text);
 }
@@ -150,16 +154,16 @@ TEST(tls_stream, megabytes_arrive_intact_however_they_are_split) {
   const cluster_files c;
   auto p = c.connected();
   const auto text = pattern(3 << 20);
-  std::size_t said = 0, turns = 0;
+  std::size_t sent = 0, turns = 0;
   unsigned chop = 1;
   while (p.b.received.size() < text.size() && ++turns < 100'000) {
-    const auto some = std::min<std::size_t>(text.size() - said, 200'000);
-    const auto done = p.a.send(std::string_view(text).substr(said, some));
+    const auto some = std::min<std::size_t>(text.size() - sent, 200'000);
+    const auto done = p.a.send(std::string_view(text).substr(sent, some));
     ASSERT_TRUE(done.status == io_status::ok || done.status == io_status::would_block);
     EXPECT_LE(done.held, tls_stream::sealed_max_bytes + 1024);
-    said += done.bytes;
+    sent += done.bytes;
     chop = chop * 7 % 100'003;
-    p.carry(p.a, p.b, chop + 1000);
+    p.forward(p.a, p.b, chop + 1000);
     ASSERT_NE(p.b.receive().status, io_status::refused);
   }
   EXPECT_TRUE(p.b.received == text);
@@ -167,25 +171,25 @@ TEST(tls_stream, megabytes_arrive_intact_however_they_are_split) {
 
 TEST(tls_stream, key_updates_do_not_disturb_the_data) {
   const cluster_files c;
-  pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two), node_id{2}, 3);
-  p.shake();
+  stream_pair p(context_of(c.ca, &c.one), context_of(c.ca, &c.two), node_id{2}, 3);
+  p.handshake();
   std::string all = "hello";
-  p.carried = 0;
+  p.forwarded = 0;
   for (int i = 0; i < 30; ++i) {
     const auto text = pattern(100, static_cast<unsigned>(i));
     ASSERT_EQ(p.a.send(text).bytes, 100u);
     all += text;
-    p.carry(p.a, p.b);
+    p.forward(p.a, p.b);
     ASSERT_EQ(p.b.receive().status, io_status::ok);
   }
   EXPECT_TRUE(p.b.received == all);
   // Each 100-byte record has 22 bytes of overhead. The rest is one key update per three records.
-  EXPECT_GE(p.carried, 30U * 122 + 9 * 20);
+  EXPECT_GE(p.forwarded, 30U * 122 + 9 * 20);
 }
 
 /// A client with a valid certificate that uses OpenSSL directly, so that it can misbehave.
 struct raw_end {
-  raw_end(const std::shared_ptr<SSL_CTX>& context, pair_of& p)
+  raw_end(const std::shared_ptr<SSL_CTX>& context, stream_pair& p)
       : ssl(SSL_new(context.get())), other(p.b) {
     SSL_set_fd(ssl, p.b.wire.get());
     SSL_set_connect_state(ssl);
@@ -209,7 +213,7 @@ struct raw_end {
 
 TEST(tls_stream, a_peer_that_floods_key_updates_without_data_is_refused) {
   const cluster_files c;
-  pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
+  stream_pair p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const raw_end client(context_of(c.ca, &c.ops), p);
   ASSERT_EQ(p.b.outcome->other, parse_identity("blixard://client/ops"));
   for (int i = 0; i < 5; ++i) {  // key updates between data records are allowed
@@ -238,13 +242,13 @@ TEST(tls_stream, unsent_records_are_buffered_within_a_limit_and_sent_first) {
   EXPECT_EQ(again.status, io_status::would_block)
       << "nothing more is encrypted while records are buffered";
   EXPECT_EQ(again.held, first.held);
-  while (p.carry(p.a, p.b, 50'000) > 0) {
+  while (p.forward(p.a, p.b, 50'000) > 0) {
     (void)p.a.send("");
     while (p.b.receive().status == io_status::ok) {
     }
   }
   EXPECT_EQ(p.a.send("urgent").bytes, 6u);
-  p.carry(p.a, p.b);
+  p.forward(p.a, p.b);
   (void)p.b.receive();
   EXPECT_TRUE(p.b.received == text.substr(0, first.bytes) + "urgent") << p.b.received.size();
 }
@@ -254,16 +258,16 @@ TEST(tls_stream, each_direction_closes_cleanly_and_independently) {
   auto p = c.connected();
   EXPECT_EQ(p.a.send("last words").bytes, 10u);
   EXPECT_EQ(p.a.stream->finish_writing(), 0u);
-  p.carry(p.a, p.b);
+  p.forward(p.a, p.b);
   EXPECT_EQ(p.b.receive().status, io_status::ok);
   EXPECT_EQ(p.b.receive().status, io_status::end);
   EXPECT_EQ(p.b.received, "last words");
   EXPECT_EQ(p.b.send("an answer").bytes, 9u) << "the other direction is open";
-  p.carry(p.b, p.a);
+  p.forward(p.b, p.a);
   EXPECT_EQ(p.a.receive().status, io_status::ok);
   EXPECT_EQ(p.a.received, "an answer");
   p.b.stream->finish_writing();
-  p.carry(p.b, p.a);
+  p.forward(p.b, p.a);
   EXPECT_EQ(p.a.receive().status, io_status::end);
   EXPECT_FALSE(p.a.outcome->problem || p.b.outcome->problem);
 }
@@ -272,7 +276,7 @@ TEST(tls_stream, destroying_a_stream_closes_it_cleanly) {
   const cluster_files c;
   auto p = c.connected();
   p.a.stream.reset();
-  p.carry(p.a, p.b);
+  p.forward(p.a, p.b);
   p.b.wire.reset();
   EXPECT_EQ(p.b.receive().status, io_status::end);
 }
@@ -281,7 +285,7 @@ TEST(tls_stream, eof_without_close_notify_is_reported_as_truncation) {
   const cluster_files c;
   auto p = c.connected();
   EXPECT_EQ(p.a.send("whole").bytes, 5u);
-  p.carry(p.a, p.b);
+  p.forward(p.a, p.b);
   p.b.wire.reset();
   EXPECT_EQ(p.b.receive().status, io_status::ok);
   EXPECT_EQ(p.b.received, "whole");
@@ -292,7 +296,7 @@ TEST(tls_stream, eof_inside_a_record_is_reported_as_truncation) {
   const cluster_files c;
   auto p = c.connected();
   (void)p.a.send(pattern(5000));
-  p.carry(p.a, p.b, 3000);
+  p.forward(p.a, p.b, 3000);
   EXPECT_EQ(p.b.receive().status, io_status::would_block);
   p.b.wire.reset();
   EXPECT_EQ(p.b.receive().status, io_status::cut);
@@ -304,7 +308,7 @@ TEST(tls_stream, bytes_corrupted_in_transit_end_the_stream) {
   auto p = c.connected();
   p.damage = true;
   (void)p.a.send(pattern(5000));
-  p.carry(p.a, p.b);
+  p.forward(p.a, p.b);
   EXPECT_EQ(p.b.receive().status, io_status::refused);
   EXPECT_EQ(p.b.received, "");
   ASSERT_TRUE(p.b.outcome->problem);
@@ -314,7 +318,7 @@ TEST(tls_stream, bytes_corrupted_in_transit_end_the_stream) {
 
 TEST(tls_stream, eof_during_the_handshake_is_reported_as_closed) {
   const cluster_files c;
-  pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
+  stream_pair p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   (void)p.a.send("!");
   p.a.wire.reset();
   EXPECT_EQ(p.a.receive().status, io_status::refused);
@@ -326,18 +330,18 @@ TEST(tls_stream, eof_during_the_handshake_is_reported_as_closed) {
 struct refusal {
   const char* what;
   std::shared_ptr<SSL_CTX> dialler, listener;
-  std::optional<node_id> meant;
+  std::optional<node_id> expected_node;
   std::optional<tls_failure> at_dialler;
-  const char* dialler_says;
+  const char* dialler_message;
   std::optional<tls_failure> at_listener;
-  const char* listener_says;
+  const char* listener_message;
 };
 
 std::vector<refusal> refusals() {
   const test_authority ca, other;
   const auto one = ca.node(1), two = ca.node(2), three = ca.node(3), ops = ca.client("ops");
   const auto outsider = other.node(1);
-  const auto nobody = ca.issue({});
+  const auto anonymous = ca.issue({});
   const auto both = ca.issue({.uris = {"blixard://node/1", "blixard://client/ops"}});
   const auto old = ca.issue({.uris = {"blixard://node/1"}, .from_s = -3 * day_s, .to_s = -day_s});
   const auto early = ca.issue({.uris = {"blixard://node/1"}, .from_s = day_s, .to_s = 2 * day_s});
@@ -350,13 +354,13 @@ std::vector<refusal> refusals() {
       {"listener is another node", of(one), of(three), second, wrong,
        "node 3 where node 2 was expected", fine, ""},
       {"listener is a client", of(one), of(ops), any, wrong, "client ops, not of a node", fine, ""},
-      {"listener has no identity", of(one), of(nobody), any, wrong, "does not name a node", fine,
+      {"listener has no identity", of(one), of(anonymous), any, wrong, "does not name a node", fine,
        ""},
       {"listener has two identities", of(one), of(both), any, wrong, "does not name a node", fine,
        ""},
       {"listener has clientAuth only", of(one), of(for_clients), second, tls_failure::untrusted,
        "not accepted", tls_failure::refused, "ended"},
-      {"dialler has no identity", of(nobody), of(two), second, fine, "", wrong,
+      {"dialler has no identity", of(anonymous), of(two), second, fine, "", wrong,
        "does not name a node"},
       {"dialler expired", of(old), of(two), second, tls_failure::refused, "has expired",
        tls_failure::expired, "its certificate has expired"},
@@ -375,52 +379,52 @@ std::vector<refusal> refusals() {
   };
 }
 
-void expect_problem(const end& at, const std::optional<tls_failure>& what, const char* says,
-                    const std::string& who) {
+void expect_problem(const end& at, const std::optional<tls_failure>& what,
+                    const char* expected_text, const std::string& who) {
   ASSERT_EQ(at.outcome->problem.has_value(), what.has_value()) << who;
   if (!what) return;
   EXPECT_EQ(at.outcome->problem->what, *what) << who << ": " << at.outcome->problem->message;
-  EXPECT_NE(at.outcome->problem->message.find(says), std::string::npos)
+  EXPECT_NE(at.outcome->problem->message.find(expected_text), std::string::npos)
       << who << ": " << at.outcome->problem->message;
   EXPECT_FALSE(at.outcome->other) << who << ": refused, but its identity is still set";
 }
 
 TEST(tls_stream, a_rejected_peer_exchanges_no_data_and_both_sides_report_why) {
   for (const auto& r : refusals()) {
-    pair_of p(r.dialler, r.listener, r.meant);
-    p.shake();
+    stream_pair p(r.dialler, r.listener, r.expected_node);
+    p.handshake();
     EXPECT_EQ(p.b.received, "") << r.what;
     // The dialler may finish its handshake before it is rejected, because TLS 1.3 verifies the
     // client certificate last.
     if (r.at_dialler == tls_failure::refused) p.a.outcome->other.reset();
-    expect_problem(p.a, r.at_dialler, r.dialler_says, std::string(r.what) + ", dialler");
-    expect_problem(p.b, r.at_listener, r.listener_says, std::string(r.what) + ", listener");
+    expect_problem(p.a, r.at_dialler, r.dialler_message, std::string(r.what) + ", dialler");
+    expect_problem(p.b, r.at_listener, r.listener_message, std::string(r.what) + ", listener");
   }
 }
 
 // ---------------------------------------------------------------- tokens and the cluster CA
 
-std::shared_ptr<SSL_CTX> with_word_of(const test_authority& ca) {
-  return tls_credentials::trusting(ca.in_a_word())->context(1);
+std::shared_ptr<SSL_CTX> with_token_for(const test_authority& ca) {
+  return tls_credentials::trusting(ca.token_fingerprint())->context(1);
 }
 
 /// Returns a context that sends `chain` after its own certificate, whether or not those
 /// certificates signed it.
-std::shared_ptr<SSL_CTX> showing(const test_authority& ca, const issued& own,
-                                 const std::vector<X509*>& behind) {
+std::shared_ptr<SSL_CTX> with_chain(const test_authority& ca, const issued& own,
+                                    const std::vector<X509*>& chain) {
   auto out = context_of(ca, &own);
   SSL_CTX_set_verify(out.get(), SSL_VERIFY_PEER, nullptr);
-  for (auto* one : behind) SSL_CTX_add1_chain_cert(out.get(), one);
+  for (auto* one : chain) SSL_CTX_add1_chain_cert(out.get(), one);
   return out;
 }
 
 TEST(tls_stream, a_client_with_a_token_needs_no_certificate_and_learns_the_nodes_ca) {
   const cluster_files c;
-  pair_of p(with_word_of(c.ca), credentials_of(c.ca, c.two)->context(1));
-  p.shake();
+  stream_pair p(with_token_for(c.ca), credentials_of(c.ca, c.two)->context(1));
+  p.handshake();
   EXPECT_EQ(p.b.received, "hello");
   EXPECT_EQ(p.a.outcome->other, parse_identity("blixard://node/2"));
-  EXPECT_EQ(p.a.outcome->authority, c.ca.in_a_word());
+  EXPECT_EQ(p.a.outcome->authority, c.ca.token_fingerprint());
   EXPECT_FALSE(p.b.outcome->other || p.b.outcome->problem);
 }
 
@@ -431,12 +435,12 @@ TEST(tls_stream, a_token_for_any_ca_in_the_chain_works_and_learns_the_newest_ca)
   auto where = f.put(first, own);
   f.write("own.pem", own.certificate_pem() + second.pem());
   const auto node = tls_credentials::load(where, node_id{2}).value();
-  EXPECT_EQ(node->authority(), second.in_a_word());
+  EXPECT_EQ(node->authority(), second.token_fingerprint());
   for (const auto* named : {&first, &second}) {
-    pair_of p(with_word_of(*named), node->context(1));
-    p.shake();
+    stream_pair p(with_token_for(*named), node->context(1));
+    p.handshake();
     EXPECT_EQ(p.b.received, "hello");
-    EXPECT_EQ(p.a.outcome->authority, second.in_a_word());
+    EXPECT_EQ(p.a.outcome->authority, second.token_fingerprint());
   }
 }
 
@@ -446,25 +450,28 @@ TEST(tls_stream, a_client_with_a_token_sends_nothing_to_a_node_that_its_ca_did_n
   const auto old = ca.issue({.uris = {"blixard://node/2"}, .from_s = -3 * day_s, .to_s = -day_s});
   const char* foreign = "not a node of the cluster that this word is for";
   const auto refuses = [](const std::string& named, const std::shared_ptr<SSL_CTX>& node,
-                          tls_failure what, const char* says) {
-    pair_of p(tls_credentials::trusting(named)->context(1), node);
-    p.shake();
+                          tls_failure what, const char* expected_text) {
+    stream_pair p(tls_credentials::trusting(named)->context(1), node);
+    p.handshake();
     EXPECT_EQ(p.b.received, "");
-    expect_problem(p.a, what, says, says);
+    expect_problem(p.a, what, expected_text, expected_text);
   };
   const auto untrusted = tls_failure::untrusted;
-  refuses(ca.in_a_word(), showing(other, outsider, {other.certificate()}), untrusted, foreign);
-  refuses(ca.in_a_word(), showing(other, outsider, {ca.certificate()}), untrusted, foreign);
-  refuses(ca.in_a_word(), showing(other, outsider, {other.certificate(), ca.certificate()}),
-          untrusted, foreign);
-  refuses(later.in_a_word(), showing(ca, ours, {ca.certificate(), later.certificate()}), untrusted,
+  refuses(ca.token_fingerprint(), with_chain(other, outsider, {other.certificate()}), untrusted,
           foreign);
-  refuses(key_of(ours.certificate.get()).substr(0, 16), showing(ca, ours, {ours.certificate.get()}),
+  refuses(ca.token_fingerprint(), with_chain(other, outsider, {ca.certificate()}), untrusted,
+          foreign);
+  refuses(ca.token_fingerprint(),
+          with_chain(other, outsider, {other.certificate(), ca.certificate()}), untrusted, foreign);
+  refuses(later.token_fingerprint(), with_chain(ca, ours, {ca.certificate(), later.certificate()}),
           untrusted, foreign);
-  refuses("", showing(ca, ours, {ca.certificate()}), untrusted, foreign);
-  refuses(ca.in_a_word(), showing(ca, client, {ca.certificate()}), tls_failure::wrong_identity,
-          "not of a node");
-  refuses(ca.in_a_word(), showing(ca, old, {ca.certificate()}), tls_failure::expired, "expired");
+  refuses(key_of(ours.certificate.get()).substr(0, 16),
+          with_chain(ca, ours, {ours.certificate.get()}), untrusted, foreign);
+  refuses("", with_chain(ca, ours, {ca.certificate()}), untrusted, foreign);
+  refuses(ca.token_fingerprint(), with_chain(ca, client, {ca.certificate()}),
+          tls_failure::wrong_identity, "not of a node");
+  refuses(ca.token_fingerprint(), with_chain(ca, old, {ca.certificate()}), tls_failure::expired,
+          "expired");
 }
 
 TEST(tls_stream, the_cluster_ca_certifies_only_nodes_and_the_client_ca_only_clients) {
@@ -475,31 +482,31 @@ TEST(tls_stream, the_cluster_ca_certifies_only_nodes_and_the_client_ca_only_clie
   const auto without = tls_credentials::load(where, node_id{2}).value();
   where.clients_ca = f.write("users.pem", users.pem());
   const auto node = tls_credentials::load(where, node_id{2}).value();
-  const auto gets_in = [&](const issued& who, const std::shared_ptr<SSL_CTX>& at) {
-    pair_of p(context_of(own, &who), at);
-    p.shake();
+  const auto is_accepted = [&](const issued& who, const std::shared_ptr<SSL_CTX>& at) {
+    stream_pair p(context_of(own, &who), at);
+    p.handshake();
     return p.b.received == "hello";
   };
-  EXPECT_TRUE(gets_in(own.node(1), node->context(1)));
-  EXPECT_TRUE(gets_in(users.client("ops"), node->context(1)));
-  EXPECT_FALSE(gets_in(own.client("ops"), node->context(1)));
-  EXPECT_FALSE(gets_in(users.node(1), node->context(1)));
-  EXPECT_FALSE(gets_in(own.client("ops"), without->context(1)));
-  EXPECT_FALSE(gets_in(users.client("ops"), without->context(1)));
+  EXPECT_TRUE(is_accepted(own.node(1), node->context(1)));
+  EXPECT_TRUE(is_accepted(users.client("ops"), node->context(1)));
+  EXPECT_FALSE(is_accepted(own.client("ops"), node->context(1)));
+  EXPECT_FALSE(is_accepted(users.node(1), node->context(1)));
+  EXPECT_FALSE(is_accepted(own.client("ops"), without->context(1)));
+  EXPECT_FALSE(is_accepted(users.client("ops"), without->context(1)));
 
-  pair_of person(credentials_of(own, users.client("ops"))->context(1), node->context(1));
-  person.shake();
+  stream_pair person(credentials_of(own, users.client("ops"))->context(1), node->context(1));
+  person.handshake();
   EXPECT_EQ(person.b.outcome->other, parse_identity("blixard://client/ops"));
 
   f.write("users.pem", next_users.pem());
   const auto renewed = node->context(2'000'000'000);
-  EXPECT_TRUE(gets_in(next_users.client("ops"), renewed));
-  EXPECT_FALSE(gets_in(users.client("ops"), renewed));
+  EXPECT_TRUE(is_accepted(next_users.client("ops"), renewed));
+  EXPECT_FALSE(is_accepted(users.client("ops"), renewed));
 }
 
 TEST(tls_stream, a_plaintext_client_gets_a_plaintext_refusal) {
   const cluster_files c;
-  pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
+  stream_pair p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const auto hello = client_hello();
   ASSERT_EQ(::write(p.b.wire.get(), hello.data(), hello.size()),
             static_cast<ssize_t>(hello.size()));
@@ -512,7 +519,7 @@ TEST(tls_stream, a_plaintext_client_gets_a_plaintext_refusal) {
 
 TEST(tls_stream, input_that_is_neither_tls_nor_frames_is_refused_without_an_answer) {
   const cluster_files c;
-  pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
+  stream_pair p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   ASSERT_EQ(::write(p.b.wire.get(), "GET / HTTP/1.1\r\n\r\n", 18), 18);
   EXPECT_EQ(p.b.receive().status, io_status::refused);
   EXPECT_EQ(p.b.outcome->problem->what, tls_failure::plaintext);
@@ -522,7 +529,7 @@ TEST(tls_stream, input_that_is_neither_tls_nor_frames_is_refused_without_an_answ
 
 TEST(tls_stream, a_dialler_detects_a_listener_without_tls) {
   const cluster_files c;
-  pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
+  stream_pair p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   (void)p.a.send("!");
   const auto hello = client_hello();
   ASSERT_GT(::write(p.a.wire.get(), hello.data(), hello.size()), 0);

@@ -89,7 +89,7 @@ TEST(handshake, the_listener_validates_the_dialler) {
     h.cluster = cluster_id{v.theirs};
     h.node = node_id{v.sender};
     h.expected_node = node_id{v.meant};
-    const auto e = judge_dialler(h, {node_id{1}, cluster_id{v.ours}});
+    const auto e = check_dialler(h, {node_id{1}, cluster_id{v.ours}});
     EXPECT_EQ(e ? e->code : errc::ok, v.expected) << v.what;
   }
 }
@@ -100,17 +100,17 @@ TEST(handshake, only_main_channel_dials_show_that_another_cluster_expects_this_n
   h.cluster = cluster_id{std::uint64_t{78} << 40U};
   h.expected_node = node_id{1};
   const local_identity us{node_id{1}, cluster_id{std::uint64_t{77} << 40U}};
-  EXPECT_TRUE(misses_us(h, us));
+  EXPECT_TRUE(expects_us_as_member(h, us));
   for (const auto chan : {channel::bulk, channel::disk}) {
     h.chan = chan;
-    EXPECT_FALSE(misses_us(h, us));
+    EXPECT_FALSE(expects_us_as_member(h, us));
   }
 }
 
 TEST(handshake, errors_print_cluster_ids_in_the_usual_format) {
   hello h;
   h.cluster = cluster_id{0xfeedfacecafebeef};
-  const auto e = judge_dialler(h, {node_id{1}, cluster_id{7}});
+  const auto e = check_dialler(h, {node_id{1}, cluster_id{7}});
   ASSERT_TRUE(e);
   EXPECT_NE(e->message.find("cluster 0000000000000007 "), std::string::npos) << e->message;
   EXPECT_NE(e->message.find("cluster feedfacecafebeef"), std::string::npos) << e->message;
@@ -119,7 +119,7 @@ TEST(handshake, errors_print_cluster_ids_in_the_usual_format) {
 TEST(handshake, a_node_from_before_a_recovery_is_told_how_to_rejoin) {
   hello h;
   h.cluster = cluster_id{0xfeedfacecafebeef};
-  const auto e = judge_dialler(h, {node_id{1}, next_generation(h.cluster, 1)});
+  const auto e = check_dialler(h, {node_id{1}, next_generation(h.cluster, 1)});
   ASSERT_TRUE(e);
   EXPECT_EQ(e->code, errc::permission_denied);
   EXPECT_NE(e->message.find("--join"), std::string::npos)
@@ -136,17 +136,17 @@ TEST(handshake, a_member_of_a_cluster_replaced_by_a_recovery_gets_a_conflict_err
   h.cluster = old;
   h.node = node_id{2};
   const local_identity recovered{node_id{1}, next_generation(old, 1), 0, ended};
-  EXPECT_EQ(judge_dialler(h, recovered)->code, errc::conflict);
+  EXPECT_EQ(check_dialler(h, recovered)->code, errc::conflict);
   h.role = peer_role::client;
-  EXPECT_EQ(judge_dialler(h, recovered)->code, errc::permission_denied)
+  EXPECT_EQ(check_dialler(h, recovered)->code, errc::permission_denied)
       << "a client is not a member";
   h.role = peer_role::peer;
   h.cluster = next_generation(old, 2);
-  EXPECT_EQ(judge_dialler(h, recovered)->code, errc::permission_denied)
+  EXPECT_EQ(check_dialler(h, recovered)->code, errc::permission_denied)
       << "another recovery of the same cluster";
   h.cluster = old;
   const local_identity restored{node_id{1}, next_generation(old, 1)};
-  EXPECT_EQ(judge_dialler(h, restored)->code, errc::permission_denied)
+  EXPECT_EQ(check_dialler(h, restored)->code, errc::permission_denied)
       << "restoring a backup does not end the old cluster";
 }
 
@@ -157,12 +157,12 @@ TEST(handshake, only_the_dialled_member_can_report_that_the_cluster_was_replaced
   h.refusal = errc::conflict;
   h.node = node_id{1};
   h.cluster = next_generation(old, 1);
-  EXPECT_EQ(judge_listener(h, us, node_id{1})->code, errc::conflict);
-  EXPECT_EQ(judge_listener(h, us, node_id{3})->code, errc::permission_denied);
-  EXPECT_EQ(judge_listener(h, us, node_id{})->code, errc::permission_denied);
+  EXPECT_EQ(check_listener(h, us, node_id{1})->code, errc::conflict);
+  EXPECT_EQ(check_listener(h, us, node_id{3})->code, errc::permission_denied);
+  EXPECT_EQ(check_listener(h, us, node_id{})->code, errc::permission_denied);
   for (const cluster_id other : {old, cluster_id{}, cluster_id{8}}) {
     h.cluster = other;
-    EXPECT_EQ(judge_listener(h, us, node_id{1})->code, errc::permission_denied);
+    EXPECT_EQ(check_listener(h, us, node_id{1})->code, errc::permission_denied);
   }
 }
 
@@ -171,14 +171,14 @@ TEST(handshake, the_dialler_validates_the_listener) {
   hello h;
   h.node = node_id{2};
   h.cluster = cluster_id{7};
-  EXPECT_FALSE(judge_listener(h, us, node_id{2}));
-  EXPECT_FALSE(judge_listener(h, us, node_id{}));
-  EXPECT_EQ(judge_listener(h, us, node_id{3})->code, errc::not_found);
+  EXPECT_FALSE(check_listener(h, us, node_id{2}));
+  EXPECT_FALSE(check_listener(h, us, node_id{}));
+  EXPECT_EQ(check_listener(h, us, node_id{3})->code, errc::not_found);
   h.cluster = cluster_id{8};
-  EXPECT_EQ(judge_listener(h, us, node_id{2})->code, errc::permission_denied);
+  EXPECT_EQ(check_listener(h, us, node_id{2})->code, errc::permission_denied);
   h.refusal = errc::overloaded;
   h.refusal_message = "full";
-  const auto e = judge_listener(h, us, node_id{2});
+  const auto e = check_listener(h, us, node_id{2});
   EXPECT_EQ(e->code, errc::overloaded);
   EXPECT_EQ(e->message, "full");
 }

@@ -29,7 +29,7 @@ struct cluster {
   node one{io, with_tls(1, credentials_of(ca, ca.node(1)))};
   node two{io, with_tls(2, credentials_of(ca, ca.node(2)))};
 
-  void meet() {
+  void connect_peers() {
     one.net.set_peer(node_id{2}, two.where);
     two.net.set_peer(node_id{1}, one.where);
     ASSERT_TRUE(run_until(
@@ -39,7 +39,7 @@ struct cluster {
 
 TEST(tls_transport, two_nodes_connect_and_frames_pass_both_ways) {
   cluster c;
-  c.meet();
+  c.connect_peers();
   const auto body = pattern(100);
   ASSERT_TRUE(c.one.net.send_to(node_id{2}, channel::main,
                                 make_frame(frame_kind::raft, priority::critical, body)));
@@ -54,7 +54,7 @@ TEST(tls_transport, two_nodes_connect_and_frames_pass_both_ways) {
 
 TEST(tls_transport, large_frames_on_both_channels_arrive_intact) {
   cluster c;
-  c.meet();
+  c.connect_peers();
   std::vector<std::string> bodies;
   for (const std::size_t size : {70'000U, 16'384U, 1'048'577U, 4'000'000U, 513U})
     bodies.push_back(pattern(size, static_cast<unsigned>(size)));
@@ -70,14 +70,14 @@ TEST(tls_transport, large_frames_on_both_channels_arrive_intact) {
 
 TEST(tls_transport, a_critical_frame_overtakes_frames_not_yet_passed_to_tls) {
   cluster c;
-  c.meet();
+  c.connect_peers();
   const auto body = pattern(100'000);
   for (int i = 0; i < 200; ++i)
     ASSERT_TRUE(c.one.net.send_to(node_id{2}, channel::main,
                                   make_frame(frame_kind::raft, priority::high, body)));
-  bool asked = false;
+  bool urgent_sent = false;
   c.two.seen.on_each = [&](const connection_info&, const frame_ptr&) {
-    if (std::exchange(asked, true)) return;
+    if (std::exchange(urgent_sent, true)) return;
     ASSERT_TRUE(c.one.net.send_to(node_id{2}, channel::main,
                                   make_frame(frame_kind::raft, priority::critical, "urgent")));
   };
@@ -91,7 +91,7 @@ TEST(tls_transport, a_critical_frame_overtakes_frames_not_yet_passed_to_tls) {
 
 TEST(tls_transport, an_orderly_shutdown_is_distinguished_from_a_lost_peer) {
   cluster c;
-  c.meet();
+  c.connect_peers();
   bool ended = false;
   c.one.net.shutdown(1000, [&] { ended = true; });
   ASSERT_TRUE(run_until(c.io, [&] { return ended && !c.two.seen.disconnected.empty(); }));
@@ -102,9 +102,9 @@ TEST(tls_transport, an_orderly_shutdown_is_distinguished_from_a_lost_peer) {
 // ---------------------------------------------------------------- rejected peers
 
 /// A dialler and a listener that must not connect. After construction, both have reported why.
-struct quarrel {
-  quarrel(std::shared_ptr<tls_credentials> dialler_has,
-          std::shared_ptr<tls_credentials> listener_has)
+struct rejected_pair {
+  rejected_pair(std::shared_ptr<tls_credentials> dialler_has,
+                std::shared_ptr<tls_credentials> listener_has)
       : dialler(io, with_tls(1, std::move(dialler_has))),
         listener(io, with_tls(2, std::move(listener_has))) {
     dialler.net.set_peer(node_id{2}, listener.where);
@@ -113,8 +113,8 @@ struct quarrel {
     EXPECT_TRUE(dialler.seen.connected.empty());
     EXPECT_TRUE(listener.seen.connected.empty());
   }
-  [[nodiscard]] std::string dialler_hears() const { return dialler.seen.refusals[0].message; }
-  [[nodiscard]] std::string listener_tells() const {
+  [[nodiscard]] std::string dialler_error() const { return dialler.seen.refusals[0].message; }
+  [[nodiscard]] std::string listener_error() const {
     return listener.seen.incoming_refusals.empty() ? ""
                                                    : listener.seen.incoming_refusals[0].message;
   }
@@ -128,55 +128,56 @@ void expect_in(const std::string& text, const char* part) {
 
 TEST(tls_transport, the_node_that_answers_must_be_the_one_that_was_dialled) {
   const test_authority ca;
-  const quarrel q(credentials_of(ca, ca.node(1)), credentials_of(ca, ca.node(3)));
-  expect_in(q.dialler_hears(), "certificate of node 3 where node 2 was expected");
+  const rejected_pair q(credentials_of(ca, ca.node(1)), credentials_of(ca, ca.node(3)));
+  expect_in(q.dialler_error(), "certificate of node 3 where node 2 was expected");
   EXPECT_GT(tls_failures(q.dialler, tls_failure::wrong_identity), 0u);
 }
 
 TEST(tls_transport, a_client_certificate_is_never_valid_for_a_node) {
   const test_authority ca;
-  const quarrel q(credentials_of(ca, ca.client("ops")), credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_hears(), "certificate of client ops is not valid for node 1");
-  expect_in(q.listener_tells(), "certificate of client ops is not valid for node 1");
+  const rejected_pair q(credentials_of(ca, ca.client("ops")), credentials_of(ca, ca.node(2)));
+  expect_in(q.dialler_error(), "certificate of client ops is not valid for node 1");
+  expect_in(q.listener_error(), "certificate of client ops is not valid for node 1");
   EXPECT_GT(tls_failures(q.listener, tls_failure::wrong_identity), 0u);
 }
 
 TEST(tls_transport, a_peer_must_present_a_certificate) {
   const test_authority ca;
-  const quarrel q(tls_credentials::trusting(ca.in_a_word()), credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_hears(), "it requires a certificate");
-  expect_in(q.listener_tells(), "it has no certificate");
+  const rejected_pair q(tls_credentials::trusting(ca.token_fingerprint()),
+                        credentials_of(ca, ca.node(2)));
+  expect_in(q.dialler_error(), "it requires a certificate");
+  expect_in(q.listener_error(), "it has no certificate");
   EXPECT_GT(tls_failures(q.listener, tls_failure::no_certificate), 0u);
 }
 
 TEST(tls_transport, a_node_certificate_is_valid_only_for_its_own_id) {
   const test_authority ca;
-  const quarrel q(credentials_of(ca, ca.node(3)), credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_hears(), "certificate of node 3 is not valid for node 1");
+  const rejected_pair q(credentials_of(ca, ca.node(3)), credentials_of(ca, ca.node(2)));
+  expect_in(q.dialler_error(), "certificate of node 3 is not valid for node 1");
 }
 
 TEST(tls_transport, nodes_with_different_cas_do_not_connect) {
   const test_authority ca, other;
-  const quarrel q(credentials_of(other, other.node(1)), credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_hears(), "another authority");
-  expect_in(q.listener_tells(), "another authority");
+  const rejected_pair q(credentials_of(other, other.node(1)), credentials_of(ca, ca.node(2)));
+  expect_in(q.dialler_error(), "another authority");
+  expect_in(q.listener_error(), "another authority");
   EXPECT_GT(tls_failures(q.dialler, tls_failure::untrusted), 0u);
 }
 
 TEST(tls_transport, tls_on_only_one_side_is_reported_by_both) {
   const test_authority ca;
-  const quarrel out(nullptr, credentials_of(ca, ca.node(2)));
-  expect_in(out.dialler_hears(), "node 2 speaks TLS only");
-  expect_in(out.listener_tells(), "it does not use TLS");
-  const quarrel in(credentials_of(ca, ca.node(1)), nullptr);
-  expect_in(in.dialler_hears(), "it does not use TLS");
-  expect_in(in.listener_tells(), "it uses TLS, but this node does not");
+  const rejected_pair out(nullptr, credentials_of(ca, ca.node(2)));
+  expect_in(out.dialler_error(), "node 2 speaks TLS only");
+  expect_in(out.listener_error(), "it does not use TLS");
+  const rejected_pair in(credentials_of(ca, ca.node(1)), nullptr);
+  expect_in(in.dialler_error(), "it does not use TLS");
+  expect_in(in.listener_error(), "it uses TLS, but this node does not");
   EXPECT_GT(tls_failures(in.listener, tls_failure::plaintext), 0u);
 }
 
 TEST(tls_transport, a_repeated_failure_is_reported_once) {
   const test_authority ca, other;
-  const quarrel q(credentials_of(ca, ca.node(1)), credentials_of(other, other.node(2)));
+  const rejected_pair q(credentials_of(ca, ca.node(1)), credentials_of(other, other.node(2)));
   auto& io = const_cast<loop&>(q.io);
   ASSERT_TRUE(run_until(io, [&q] { return tls_failures(q.dialler, tls_failure::untrusted) > 8; }));
   EXPECT_EQ(q.dialler.seen.refusals.size(), 1u);
@@ -200,16 +201,16 @@ TEST(tls_transport, a_silent_connection_is_closed_after_the_handshake_timeout) {
 /// Node 1 knows node 2 by its key. An impostor also has a valid certificate for node 2.
 struct with_impostor {
   with_impostor() {
-    one.net.judge_peers_by([this](node_id, const std::string& key) {
-      return key == noted ? routing::peer_standing::member : others;
+    one.net.set_peer_check([this](node_id, const std::string& key) {
+      return key == recorded_key ? routing::peer_trust::member : others;
     });
   }
   test_authority ca;
   loop io;
   std::shared_ptr<tls_credentials> real = credentials_of(ca, ca.node(2));
   std::shared_ptr<tls_credentials> forged = credentials_of(ca, ca.node(2));
-  std::string noted = real->key();
-  routing::peer_standing others = routing::peer_standing::stranger;
+  std::string recorded_key = real->key();
+  routing::peer_trust others = routing::peer_trust::unknown_peer;
   node one{io, with_tls(1, credentials_of(ca, ca.node(1)))};
 };
 
@@ -246,8 +247,8 @@ TEST(tls_transport, a_dialled_peer_with_another_key_is_sent_nothing) {
 }
 
 TEST(tls_transport, only_a_member_can_report_that_the_cluster_was_replaced) {
-  using routing::peer_standing;
-  for (const auto is : {peer_standing::stranger, peer_standing::removed, peer_standing::member}) {
+  using routing::peer_trust;
+  for (const auto is : {peer_trust::unknown_peer, peer_trust::removed, peer_trust::member}) {
     with_impostor c;
     c.others = is;
     auto next = with_tls(2, c.forged);
@@ -255,7 +256,7 @@ TEST(tls_transport, only_a_member_can_report_that_the_cluster_was_replaced) {
     node two{c.io, next};
     c.one.net.set_peer(node_id{2}, two.where);
     ASSERT_TRUE(run_until(c.io, [&] { return !c.one.seen.refusals.empty(); }));
-    EXPECT_EQ(c.one.seen.refusals[0].code == errc::conflict, is == peer_standing::member);
+    EXPECT_EQ(c.one.seen.refusals[0].code == errc::conflict, is == peer_trust::member);
   }
 }
 
@@ -266,7 +267,7 @@ TEST(tls_transport, an_unknown_peer_cannot_claim_a_lone_node_for_another_cluster
   node impostor{c.io, other};
   impostor.net.set_peer(node_id{1}, c.one.where);
   ASSERT_TRUE(run_until(c.io, [&] { return !impostor.seen.refusals.empty(); }));
-  EXPECT_FALSE(c.one.net.missed_by());
+  EXPECT_FALSE(c.one.net.expected_by_cluster());
 }
 
 TEST(tls_transport, connections_end_when_their_key_is_replaced) {
@@ -275,7 +276,7 @@ TEST(tls_transport, connections_end_when_their_key_is_replaced) {
   c.one.net.set_peer(node_id{2}, two.where);
   two.net.set_peer(node_id{1}, c.one.where);
   ASSERT_TRUE(run_until(c.io, [&] { return c.one.seen.connected.size() == 2; }));
-  c.noted = c.forged->key();
+  c.recorded_key = c.forged->key();
   c.one.net.key_replaced(node_id{2});
   ASSERT_TRUE(
       run_until(c.io, [&] { return !c.one.seen.refusals.empty() && !two.seen.refusals.empty(); }));

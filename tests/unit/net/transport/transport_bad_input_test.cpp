@@ -25,9 +25,9 @@ struct bad_bytes {
   close_reason reason;
 };
 
-class stream_of : public ::testing::TestWithParam<bad_bytes> {};
+class bad_stream : public ::testing::TestWithParam<bad_bytes> {};
 
-TEST_P(stream_of, closes_the_connection_with_the_reason_counted) {
+TEST_P(bad_stream, closes_the_connection_with_the_reason_counted) {
   loop l;
   node a{l, 1};
   raw_socket s{a.where};
@@ -41,7 +41,7 @@ TEST_P(stream_of, closes_the_connection_with_the_reason_counted) {
 }
 
 INSTANTIATE_TEST_SUITE_P(
-    transport, stream_of,
+    transport, bad_stream,
     ::testing::Values(
         bad_bytes{"garbage", std::string(64, 'G'), false, close_reason::bad_frame},
         bad_bytes{"http", "GET / HTTP/1.1\r\nHost: localhost:7001\r\n\r\n", false,
@@ -76,18 +76,18 @@ struct refused_hello {
   errc expected;
 };
 
-class hello_of : public ::testing::TestWithParam<refused_hello> {};
+class bad_hello : public ::testing::TestWithParam<refused_hello> {};
 
-TEST_P(hello_of, is_answered_with_the_error_and_closed) {
+TEST_P(bad_hello, is_answered_with_the_error_and_closed) {
   loop l;
   node a{l, 1};
   raw_socket s{a.where};
   s.send_bytes(wire(*encode_hello(GetParam().sent)));
   s.send_bytes(wire(*make_frame(frame_kind::query, priority::normal, "not read")));
   ASSERT_TRUE(run_until(l, [&] { return s.ended(); }));
-  const auto heard = s.frames();
-  ASSERT_EQ(heard.size(), 1u);
-  const auto answer = decode_hello(heard[0]->body().bytes());
+  const auto replies = s.frames();
+  ASSERT_EQ(replies.size(), 1u);
+  const auto answer = decode_hello(replies[0]->body().bytes());
   ASSERT_TRUE(answer);
   EXPECT_EQ(answer->refusal, GetParam().expected);
   EXPECT_FALSE(answer->refusal_message.empty());
@@ -112,7 +112,7 @@ hello client_of(std::uint64_t cluster, std::uint64_t expected) {
 }
 
 INSTANTIATE_TEST_SUITE_P(
-    transport, hello_of,
+    transport, bad_hello,
     ::testing::Values(
         refused_hello{"a_peer_of_another_cluster", peer_hello(2, 78, 1), errc::permission_denied},
         refused_hello{"a_client_of_another_cluster", client_of(78, 0), errc::permission_denied},

@@ -37,28 +37,28 @@ struct small_node : node {
     c.clients_max = 2;
     return c;
   }
-  raw_socket& comes(const std::string& greeting) {
-    guests.push_back(std::make_unique<raw_socket>(where));
-    guests.back()->send_bytes(greeting);
-    return *guests.back();
+  raw_socket& connect(const std::string& greeting) {
+    sockets.push_back(std::make_unique<raw_socket>(where));
+    sockets.back()->send_bytes(greeting);
+    return *sockets.back();
   }
   /// Connects, sends `greeting`, and waits until the node answers or closes the connection.
-  errc comes_and_hears(const std::string& greeting) {
-    auto& s = comes(greeting);
+  errc connect_and_wait(const std::string& greeting) {
+    auto& s = connect(greeting);
     EXPECT_TRUE(run_until(io, [&] { return answer_to(s) != errc::not_found || s.ended(); }));
     return answer_to(s);
   }
-  std::vector<std::unique_ptr<raw_socket>> guests;
+  std::vector<std::unique_ptr<raw_socket>> sockets;
 };
 
 TEST(transport_bounds, reaching_the_client_limit_does_not_block_members) {
   loop l;
   small_node a{l};
-  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(2, channel::bulk)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(9)), errc::ok)
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.connect_and_wait(client_hello()), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(client_hello()), errc::overloaded);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(2)), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(2, channel::bulk)), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(9)), errc::ok)
       << "a joining node is accepted before it is a member";
   EXPECT_EQ(a.net.counters().clients.get(), 2u);
 }
@@ -66,60 +66,61 @@ TEST(transport_bounds, reaching_the_client_limit_does_not_block_members) {
 TEST(transport_bounds, peers_do_not_count_towards_the_client_limit) {
   loop l;
   small_node a{l};
-  for (std::uint64_t id = 2; id < 12; ++id) EXPECT_EQ(a.comes_and_hears(hello_bytes(id)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
+  for (std::uint64_t id = 2; id < 12; ++id)
+    EXPECT_EQ(a.connect_and_wait(hello_bytes(id)), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(client_hello()), errc::ok);
 }
 
 TEST(transport_bounds, silent_connections_are_evicted_oldest_first) {
   loop l;
   small_node a{l};
-  for (int i = 0; i < 16; ++i) a.comes("");
+  for (int i = 0; i < 16; ++i) a.connect("");
   ASSERT_TRUE(run_until(l, [&] { return a.net.counters().accepted.get() == 16; }));
   EXPECT_EQ(a.closed(close_reason::crowded_out), 0u);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.closed(close_reason::crowded_out), 1u);
-  ASSERT_TRUE(run_until(l, [&] { return a.guests[0]->ended(); }));
-  EXPECT_FALSE(a.guests[1]->ended());
-  a.guests[1]->send_bytes(client_hello());
-  EXPECT_TRUE(run_until(l, [&] { return answer_to(*a.guests[1]) == errc::ok; }));
+  ASSERT_TRUE(run_until(l, [&] { return a.sockets[0]->ended(); }));
+  EXPECT_FALSE(a.sockets[1]->ended());
+  a.sockets[1]->send_bytes(client_hello());
+  EXPECT_TRUE(run_until(l, [&] { return answer_to(*a.sockets[1]) == errc::ok; }));
 }
 
 TEST(transport_bounds, refused_connections_that_stay_open_do_not_accumulate) {
   loop l;
   small_node a{l};
-  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
-  for (int i = 0; i < 16; ++i) EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
-  auto& s = a.comes(client_hello());
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.connect_and_wait(client_hello()), errc::ok);
+  for (int i = 0; i < 16; ++i) EXPECT_EQ(a.connect_and_wait(client_hello()), errc::overloaded);
+  auto& s = a.connect(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return s.ended(); }));
   EXPECT_TRUE(s.frames().empty()) << "the connection is closed without an answer";
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
-  a.guests[2]->disconnect();
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(2)), errc::ok);
+  a.sockets[2]->disconnect();
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::refused) == 2; }));
-  EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
+  EXPECT_EQ(a.connect_and_wait(client_hello()), errc::overloaded);
 }
 
 TEST(transport_bounds, a_member_has_two_connections_per_channel_and_a_third_closes_the_oldest) {
   loop l;
   small_node a{l};
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(2, channel::bulk)), errc::ok);
-  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(2, channel::bulk)), errc::ok);
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.connect_and_wait(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.closed(close_reason::replaced), 0u);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.closed(close_reason::replaced), 1u);
-  EXPECT_FALSE(a.guests[0]->ended()) << "the bulk channel is not affected";
-  EXPECT_TRUE(a.guests[1]->ended());
-  EXPECT_FALSE(a.guests[2]->ended());
+  EXPECT_FALSE(a.sockets[0]->ended()) << "the bulk channel is not affected";
+  EXPECT_TRUE(a.sockets[1]->ended());
+  EXPECT_FALSE(a.sockets[2]->ended());
 }
 
 TEST(transport_bounds, non_member_peers_are_limited_and_do_not_block_members) {
   loop l;
   small_node a{l};
   for (std::uint64_t i = 0; i < 64; ++i)
-    EXPECT_EQ(a.comes_and_hears(hello_bytes(100 + i)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(200)), errc::overloaded);
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
+    EXPECT_EQ(a.connect_and_wait(hello_bytes(100 + i)), errc::ok);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(200)), errc::overloaded);
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(2)), errc::ok);
   a.net.set_peer(node_id{100}, address::loopback(1));
-  EXPECT_EQ(a.comes_and_hears(hello_bytes(200)), errc::ok)
+  EXPECT_EQ(a.connect_and_wait(hello_bytes(200)), errc::ok)
       << "node 100 became a member and freed a slot";
 }
 
@@ -205,10 +206,10 @@ TEST(transport_bounds, with_the_budget_exhausted_partial_frames_are_shed_for_cli
     for (auto* s : {&client, &peer}) s->send_bytes(bytes.substr(1000));
     ASSERT_TRUE(run_until(l, [&] { return a.seen.got.size() == 2; }));
     for (const auto& r : a.seen.got) {
-      const bool of_client = r.from.role == peer_role::client;
-      EXPECT_EQ(r.f->header().flags, of_client ? frame_shed : 0);
+      const bool from_client = r.from.role == peer_role::client;
+      EXPECT_EQ(r.f->header().flags, from_client ? frame_shed : 0);
       EXPECT_EQ(r.f->header().request, request_id{7});
-      EXPECT_EQ(r.f->body().size(), of_client ? 0u : 3000u);
+      EXPECT_EQ(r.f->body().size(), from_client ? 0u : 3000u);
     }
     EXPECT_EQ(budget.refused(routing::inbound_use::half_frames).get(), 1u);
     budget.give_back(routing::inbound_use::half_frames, limits::MiB / 2);
@@ -262,7 +263,7 @@ TEST(transport_bounds, clients_that_do_not_read_get_few_answers_and_do_not_block
   const auto waiting = [&] { return a.net.counters().of(priority::normal).queued_bytes.get(); };
   for (int round = 0; round < 100; ++round)
     for (const auto& client : a.seen.connected)
-      if (client.id != reader && a.net.takes_answers(client.id)) {
+      if (client.id != reader && a.net.accepts_answers(client.id)) {
         ASSERT_TRUE(a.net.send(client.id, answer));
       }
   EXPECT_GT(waiting(), 3 * limits::MiB);
@@ -270,13 +271,13 @@ TEST(transport_bounds, clients_that_do_not_read_get_few_answers_and_do_not_block
   for (int i = 0; i < 200; ++i) {
     ASSERT_TRUE(run_until(l, [&] {
       reads.receive();
-      return a.net.takes_answers(reader);
+      return a.net.accepts_answers(reader);
     }));
     ASSERT_TRUE(a.net.send(reader, answer));
   }
   EXPECT_LT(waiting(), 8 * limits::MiB);
-  EXPECT_FALSE(a.net.takes_answers(connection_id{12345})) << "there is no such connection";
-  EXPECT_FALSE(a.net.takes_answers(node_id{2}));
+  EXPECT_FALSE(a.net.accepts_answers(connection_id{12345})) << "there is no such connection";
+  EXPECT_FALSE(a.net.accepts_answers(node_id{2}));
 }
 
 }  // namespace

@@ -18,7 +18,7 @@ struct two_nodes {
     c.ping_interval_ms = ping_interval_ms;
     return c;
   }
-  void meet() {
+  void connect_peers() {
     a.net.set_peer(node_id{2}, b.where);
     b.net.set_peer(node_id{1}, a.where);
     ASSERT_TRUE(
@@ -28,7 +28,7 @@ struct two_nodes {
 
 TEST(transport, peers_find_each_other_and_exchange_frames) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   ASSERT_TRUE(t.a.net.send_to(node_id{2}, channel::main,
                               make_frame(frame_kind::raft, priority::critical, "vote")));
   ASSERT_TRUE(t.b.net.send_to(node_id{1}, channel::main,
@@ -43,7 +43,7 @@ TEST(transport, peers_find_each_other_and_exchange_frames) {
 
 /// Connects a client and returns the node's refusal message, which is empty if the client is
 /// accepted.
-std::string said_to_client(loop& l, const node& n) {
+std::string refusal_for_client(loop& l, const node& n) {
   raw_socket client{n.where};
   client.send_bytes(client_hello());
   if (!run_until(l, [&] { return !client.frames().empty(); })) return "nothing";
@@ -57,15 +57,16 @@ TEST(transport, a_lone_node_that_another_cluster_expects_as_a_member_refuses_cli
   other.cluster = cluster_id{std::uint64_t{78} << 40U};
   node alone{l, 1};
   node member{l, other};
-  EXPECT_EQ(said_to_client(l, alone), "");
+  EXPECT_EQ(refusal_for_client(l, alone), "");
   member.net.set_peer(node_id{1}, alone.where);
-  ASSERT_TRUE(run_until(l, [&] { return static_cast<bool>(alone.net.missed_by()); }));
-  EXPECT_EQ(alone.net.missed_by(), other.cluster);
-  EXPECT_NE(said_to_client(l, alone).find("only member of a different cluster"), std::string::npos);
+  ASSERT_TRUE(run_until(l, [&] { return static_cast<bool>(alone.net.expected_by_cluster()); }));
+  EXPECT_EQ(alone.net.expected_by_cluster(), other.cluster);
+  EXPECT_NE(refusal_for_client(l, alone).find("only member of a different cluster"),
+            std::string::npos);
   EXPECT_EQ(alone.seen.incoming_refusals.size(), 1U) << "the mismatch is reported once";
-  EXPECT_EQ(said_to_client(l, member), "") << "the other cluster keeps serving clients";
+  EXPECT_EQ(refusal_for_client(l, member), "") << "the other cluster keeps serving clients";
   alone.net.set_peer(node_id{3}, member.where);
-  EXPECT_EQ(said_to_client(l, alone), "") << "a node with a peer serves clients again";
+  EXPECT_EQ(refusal_for_client(l, alone), "") << "a node with a peer serves clients again";
 }
 
 TEST(transport, an_answer_goes_back_to_the_client_that_asked) {
@@ -80,20 +81,20 @@ TEST(transport, an_answer_goes_back_to_the_client_that_asked) {
   client.send_bytes(
       wire(*make_frame(frame_kind::query, priority::normal, "ping?", request_id{41})));
   ASSERT_TRUE(run_until(l, [&] { return client.frames().size() == 2; }));
-  const auto heard = client.frames();
-  EXPECT_EQ(heard[0]->header().kind, frame_kind::hello);
-  const auto theirs = decode_hello(heard[0]->body().bytes());
+  const auto received = client.frames();
+  EXPECT_EQ(received[0]->header().kind, frame_kind::hello);
+  const auto theirs = decode_hello(received[0]->body().bytes());
   ASSERT_TRUE(theirs);
   EXPECT_EQ(theirs->node, node_id{1});
   EXPECT_EQ(theirs->cluster, cluster_id{77});
   EXPECT_EQ(theirs->refusal, errc::ok);
-  EXPECT_EQ(heard[1]->header().request, request_id{41});
-  EXPECT_EQ(heard[1]->body().text(), "ping?");
+  EXPECT_EQ(received[1]->header().request, request_id{41});
+  EXPECT_EQ(received[1]->body().text(), "ping?");
 }
 
 TEST(transport, all_frames_of_one_read_come_in_one_call) {
   two_nodes t{.ping_interval_ms = 60'000};
-  t.meet();
+  t.connect_peers();
   for (int i = 0; i < 50; ++i)
     ASSERT_TRUE(t.a.net.send_to(node_id{2}, channel::main,
                                 make_frame(frame_kind::raft, priority::high, pattern(100))));
@@ -105,7 +106,7 @@ TEST(transport, all_frames_of_one_read_come_in_one_call) {
 
 TEST(transport, bulk_has_its_own_connection_dialled_by_the_first_frame) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   const auto dialled = t.a.net.counters().dialled.get();
   ASSERT_TRUE(t.a.net.send_to(node_id{2}, channel::bulk,
                               make_frame(frame_kind::raft, priority::low, pattern(300'000))));
@@ -133,7 +134,7 @@ TEST(transport, an_idle_bulk_connection_is_closed_and_comes_back_when_needed) {
 
 TEST(transport, a_lost_connection_is_dialled_again) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   t.b.net.close(t.b.seen.connected.back().id);
   for (const auto& c : t.b.seen.connected) t.b.net.close(c.id);
   ASSERT_TRUE(run_until(t.l, [&] { return !t.a.net.connected(node_id{2}); }));
@@ -163,7 +164,7 @@ TEST(transport, a_peer_that_starts_later_is_found) {
 
 TEST(transport, a_moved_peer_is_dialled_at_its_new_address) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   node moved{t.l, 2};
   t.a.net.set_peer(node_id{2}, moved.where);
   ASSERT_TRUE(run_until(t.l, [&] { return t.a.net.connected(node_id{2}); }));
@@ -174,19 +175,19 @@ TEST(transport, a_moved_peer_is_dialled_at_its_new_address) {
 }
 
 /// Returns an address on which nothing listens.
-address nobody_at(loop& l) { return node{l, 9}.where; }
+address unused_address(loop& l) { return node{l, 9}.where; }
 
 TEST(transport, a_peer_that_connects_with_a_new_address_is_dialled_there) {
   loop l;
   node a{l, 1};
-  a.net.set_peer(node_id{2}, nobody_at(l));  // an outdated address
+  a.net.set_peer(node_id{2}, unused_address(l));  // an outdated address
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::connect_failed) >= 1; }));
   node moved{l, 2};
   moved.net.set_peer(node_id{1}, a.where);
   ASSERT_TRUE(run_until(l, [&] { return a.net.connected(node_id{2}); }));
   EXPECT_EQ(a.net.status(node_id{2})->where, moved.where);
   // An outdated address from the log does not break the connection.
-  a.net.set_peer(node_id{2}, nobody_at(l));
+  a.net.set_peer(node_id{2}, unused_address(l));
   EXPECT_TRUE(a.net.connected(node_id{2}));
 }
 
@@ -194,10 +195,10 @@ TEST(transport, a_peer_is_dialled_at_an_address_discovered_elsewhere) {
   loop l;
   node a{l, 1};
   node b{l, 2};
-  a.net.hear_of(node_id{2}, b.where);
+  a.net.add_address_hint(node_id{2}, b.where);
   EXPECT_FALSE(a.net.status(node_id{2})) << "addresses of non-members are ignored";
-  a.net.set_peer(node_id{2}, nobody_at(l));
-  a.net.hear_of(node_id{2}, b.where);
+  a.net.set_peer(node_id{2}, unused_address(l));
+  a.net.add_address_hint(node_id{2}, b.where);
   ASSERT_TRUE(run_until(l, [&] { return a.net.connected(node_id{2}); }));
 }
 
@@ -208,7 +209,7 @@ TEST(transport, a_peer_that_advertises_a_wrong_address_is_reached_at_the_right_o
   auto c = quick_config(node_id{2});
   c.advertise = other.where.to_string();
   node b{l, c};
-  a.net.set_peer(node_id{2}, nobody_at(l));
+  a.net.set_peer(node_id{2}, unused_address(l));
   b.net.set_peer(node_id{1}, a.where);
   ASSERT_TRUE(run_until(l, [&] { return !a.seen.refusals.empty(); }))
       << "node 3 listens at the advertised address";
@@ -237,7 +238,7 @@ TEST(transport, a_dial_override_beats_the_known_address_and_survives_removal) {
 
 TEST(transport, a_removed_peer_takes_no_frames_and_is_not_dialled_again) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   t.a.net.remove_peer(node_id{2});
   const auto dialled = t.a.net.counters().dialled.get();
   EXPECT_FALSE(t.a.net.send_to(node_id{2}, channel::main,
@@ -251,7 +252,7 @@ TEST(transport, a_removed_peer_takes_no_frames_and_is_not_dialled_again) {
 
 TEST(transport, pings_measure_the_round_trip_and_are_not_passed_to_the_handler) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   const auto before = t.a.net.counters().of(priority::critical).received_frames.get();
   ASSERT_TRUE(run_until(t.l, [&] {
     return t.a.net.counters().of(priority::critical).received_frames.get() >= before + 4;
@@ -303,10 +304,10 @@ TEST(transport, a_disk_connection_is_accepted_at_any_feature_level_and_handed_ov
       << "the transport does not own a stream that it handed over";
 
   two.send_bytes("no frame");
-  std::string heard(byte_stream::read_min_bytes, '\0');
-  const iovec region{heard.data(), heard.size()};
+  std::string received(byte_stream::read_min_bytes, '\0');
+  const iovec region{received.data(), received.size()};
   ASSERT_TRUE(run_until(l, [&] { return stream->read({&region, 1}).bytes == 8; }));
-  EXPECT_EQ(heard.substr(0, 8), "no frame");
+  EXPECT_EQ(received.substr(0, 8), "no frame");
   stream.reset();
   EXPECT_TRUE(run_until(l, [&] { return two.ended(); }));
 }
@@ -322,7 +323,7 @@ TEST(transport, a_disk_connection_that_sends_data_before_the_hello_is_answered_i
 
 TEST(transport, older_peers_are_disconnected_when_the_feature_level_rises) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   hello older;
   older.role = peer_role::peer;
   older.node = node_id{3};
@@ -339,7 +340,7 @@ TEST(transport, older_peers_are_disconnected_when_the_feature_level_rises) {
 
 TEST(transport, shutdown_sends_queued_frames_and_reports_completion) {
   two_nodes t;
-  t.meet();
+  t.connect_peers();
   const auto body = pattern(3'000'000);
   ASSERT_TRUE(t.a.net.send_to(node_id{2}, channel::main,
                               make_frame(frame_kind::raft, priority::high, body)));

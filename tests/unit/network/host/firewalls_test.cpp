@@ -25,9 +25,9 @@ std::string firewall_table(const std::string& name, const std::vector<std::strin
   return out + "}\n";
 }
 
-std::vector<std::string> said_of(const std::string& text) {
-  const auto w = wall_in(text);
-  return w ? error_reports_about(*w, {}) : std::vector<std::string>{};
+std::vector<std::string> problems_in(const std::string& text) {
+  const auto w = parse_blocking_table(text);
+  return w ? describe_blocking(*w, {}) : std::vector<std::string>{};
 }
 
 const std::string input = "INPUT type filter hook input priority filter; policy ";
@@ -41,16 +41,16 @@ TEST(firewalls, a_final_reject_rule_blocks_like_a_drop_policy) {
     return firewall_table("inet firewalld", {input + zones + reject, forward + zones + reject,
                                              "ZONES " + in_zone + "goto public", "public accept"});
   };
-  EXPECT_THAT(said_of(like_firewalld("")), IsEmpty()) << "the zone accepts all traffic";
-  auto shut = like_firewalld("");
-  shut.replace(shut.find("\t\taccept"), 8, "\t\tjump none");
-  EXPECT_THAT(said_of(shut),
+  EXPECT_THAT(problems_in(like_firewalld("")), IsEmpty()) << "the zone accepts all traffic";
+  auto closed = like_firewalld("");
+  closed.replace(closed.find("\t\taccept"), 8, "\t\tjump none");
+  EXPECT_THAT(problems_in(closed),
               ElementsAre(AllOf(HasSubstr("(firewalld)"), HasSubstr("no DNS answers"),
                                 HasSubstr("--add-interface=bx+"), HasSubstr("--add-port=4789/udp")),
                           AllOf(HasSubstr("drops forwarded packets"), HasSubstr("bx+"))));
   auto open = like_firewalld("iifname \"bx*\" goto trusted|udp dport 4789 accept|");
   open.replace(open.find("\t\taccept"), 8, "\t\tjump none");
-  EXPECT_THAT(said_of(open), IsEmpty());
+  EXPECT_THAT(problems_in(open), IsEmpty());
 }
 
 TEST(firewalls, the_suggested_fix_for_ufw_uses_ufw_commands) {
@@ -63,12 +63,13 @@ TEST(firewalls, the_suggested_fix_for_ufw_uses_ufw_commands) {
                        "ufw-user-input udp sport 67 udp dport 68 counter packets 0 bytes 0 accept" +
                            user});
   };
-  EXPECT_THAT(said_of(of("")), ElementsAre(AllOf(HasSubstr("`ufw allow in on bxt+`"),
-                                                 HasSubstr("`ufw allow 4789/udp`")),
-                                           HasSubstr("`ufw route allow in on bx+`")));
-  EXPECT_THAT(said_of(of("|iifname \"bxt*\" counter packets 0 bytes 0 accept|udp dport 4789 accept|"
-                         "oifname \"bx*\" accept")),
-              IsEmpty());
+  EXPECT_THAT(problems_in(of("")), ElementsAre(AllOf(HasSubstr("`ufw allow in on bxt+`"),
+                                                     HasSubstr("`ufw allow 4789/udp`")),
+                                               HasSubstr("`ufw route allow in on bx+`")));
+  EXPECT_THAT(
+      problems_in(of("|iifname \"bxt*\" counter packets 0 bytes 0 accept|udp dport 4789 accept|"
+                     "oifname \"bx*\" accept")),
+      IsEmpty());
 }
 
 TEST(firewalls, a_firewall_that_filters_bridged_traffic_gets_a_fix_for_the_bridge) {
@@ -76,32 +77,36 @@ TEST(firewalls, a_firewall_that_filters_bridged_traffic_gets_a_fix_for_the_bridg
     const std::vector chains{forward + "drop;|oifname \"bx*\" accept" + rules};
     return firewall_table("ip filter", chains);
   };
-  const auto said = [&](const std::string& rules) {
-    return error_reports_about(wall_in(of(rules)).value(), {}, {"br0"});
+  const auto problems_with = [&](const std::string& rules) {
+    return describe_blocking(parse_blocking_table(of(rules)).value(), {}, {"br0"});
   };
-  EXPECT_THAT(said(""), ElementsAre(HasSubstr("`nft insert rule ip filter FORWARD iifname \"br0\" "
-                                              "oifname \"br0\" accept`")));
-  EXPECT_THAT(said("|iifname \"br0\" oifname \"br0\" counter packets 0 bytes 0 accept"), IsEmpty());
-  EXPECT_THAT(said_of(of("")), IsEmpty())
+  EXPECT_THAT(problems_with(""),
+              ElementsAre(HasSubstr("`nft insert rule ip filter FORWARD iifname \"br0\" "
+                                    "oifname \"br0\" accept`")));
+  EXPECT_THAT(problems_with("|iifname \"br0\" oifname \"br0\" counter packets 0 bytes 0 accept"),
+              IsEmpty());
+  EXPECT_THAT(problems_in(of("")), IsEmpty())
       << "without br_netfilter the firewall does not see bridged traffic";
 }
 
 TEST(firewalls, only_a_reachable_unconditional_drop_counts_as_blocking) {
-  const auto outcome_of = [&](const std::string& rules) {
-    return wall_in(firewall_table("ip mine", {forward + "accept;|" + rules,
-                                              "logged log prefix \"a drop \" "
-                                              "level info|counter packets 1 bytes 2 drop",
-                                              "here fib daddr type local return|drop"}))
+  const auto blocks_traffic = [&](const std::string& rules) {
+    return parse_blocking_table(
+               firewall_table("ip mine", {forward + "accept;|" + rules,
+                                          "logged log prefix \"a drop \" "
+                                          "level info|counter packets 1 bytes 2 drop",
+                                          "here fib daddr type local return|drop"}))
         .has_value();
   };
-  EXPECT_FALSE(outcome_of("ip saddr 10.0.0.1 drop|counter packets 0 bytes 0"));
-  EXPECT_FALSE(outcome_of("accept|drop"));
-  EXPECT_FALSE(outcome_of("jump here"));
-  EXPECT_TRUE(outcome_of("tcp dport 22 accept|counter packets 0 bytes 0 jump logged"));
-  EXPECT_TRUE(outcome_of("log prefix \"end: \" drop"));
-  EXPECT_FALSE(wall_in("Error: No such file or directory\n"));
-  EXPECT_FALSE(wall_in(""));
-  EXPECT_FALSE(wall_in(firewall_table("ip loop", {forward + "accept;|jump a", "a jump a"})));
+  EXPECT_FALSE(blocks_traffic("ip saddr 10.0.0.1 drop|counter packets 0 bytes 0"));
+  EXPECT_FALSE(blocks_traffic("accept|drop"));
+  EXPECT_FALSE(blocks_traffic("jump here"));
+  EXPECT_TRUE(blocks_traffic("tcp dport 22 accept|counter packets 0 bytes 0 jump logged"));
+  EXPECT_TRUE(blocks_traffic("log prefix \"end: \" drop"));
+  EXPECT_FALSE(parse_blocking_table("Error: No such file or directory\n"));
+  EXPECT_FALSE(parse_blocking_table(""));
+  EXPECT_FALSE(
+      parse_blocking_table(firewall_table("ip loop", {forward + "accept;|jump a", "a jump a"})));
 }
 
 }  // namespace

@@ -49,11 +49,11 @@ std::string ip_checksum(const std::string& head) {
   return big_endian(~sum, 2);
 }
 
-class made_host : public ::testing::Test {
+class real_host : public ::testing::Test {
  protected:
   fixture f;
   std::string error_reports;
-  std::unique_ptr<host_network> kept;
+  std::unique_ptr<host_network> host_net;
 
   void SetUp() override {
     if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
@@ -73,24 +73,24 @@ class made_host : public ::testing::Test {
     // notification.
     begin(std::move(*taken), std::chrono::hours{1});
   }
-  void begin(reconciler by, std::chrono::milliseconds look_every) {
-    kept = std::make_unique<host_network>(
+  void begin(reconciler by, std::chrono::milliseconds poll_interval) {
+    host_net = std::make_unique<host_network>(
         std::move(by), host{.self = node_id{1}},
         [this](const std::string& level, const std::string& line) {
           if (level != "info") error_reports += line;
         },
-        nullptr, look_every);
+        nullptr, poll_interval);
   }
   /// Switches to a short polling interval, to quickly detect changes that the kernel sends no
   /// notification for.
-  void look_often() {
-    kept.reset();
+  void poll_frequently() {
+    host_net.reset();
     auto again = reconciler::take();
     ASSERT_TRUE(again) << again.error().message;
     begin(std::move(*again), std::chrono::milliseconds{300});
   }
   void TearDown() override {
-    kept.reset();
+    host_net.reset();
     EXPECT_EQ(error_reports, "");
   }
   /// Creates a VM on `network`, stops the host's network thread, and returns the reconciler for the
@@ -99,13 +99,13 @@ class made_host : public ::testing::Test {
     auto spec = fixture::spec_of("web");
     spec.add_nics()->set_network(network);
     f.create(spec, 1);
-    kept.reset();
+    host_net.reset();
     return reconciler::take();
   }
   static std::string tool(const std::string& line) {
     return run_tool({find_tool("sh"), "-c", line}).output;
   }
-  void tell() { kept->hear(f.sm.for_hosts(), true); }
+  void send_state() { host_net->update(f.sm.for_hosts(), true); }
   template <class Holds>
   static void eventually(const char* what, Holds holds) {
     const auto until = steady::now() + std::chrono::seconds{30};
@@ -114,7 +114,7 @@ class made_host : public ::testing::Test {
       ::poll(nullptr, 0, 10);
     }
   }
-  [[nodiscard]] picture all() const { return picture{f.sm.for_hosts()}; }
+  [[nodiscard]] desired_state all() const { return desired_state{f.sm.for_hosts()}; }
   static bool has_route(const std::string& to) {
     return tool("ip route show proto 77").find(to) != std::string::npos;
   }
@@ -142,27 +142,27 @@ std::string discover(const std::string& mac) {
          std::string(1, '\0') + ip + udp + dhcp;
 }
 
-TEST_F(made_host, applies_the_cluster_state_and_repairs_external_changes) {
+TEST_F(real_host, applies_the_cluster_state_and_repairs_external_changes) {
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   tool("nft flush ruleset; ip link del dev bxt0a4d0002");
   f.create("db", 1);
-  tell();
+  send_state();
   eventually("the routes and the table are restored", [] {
     return has_route("10.77.0.2 dev") && has_route("10.77.0.3 dev") &&
            tool("nft list tables").find("blixard") != std::string::npos;
   });
   f.node_down(1);
-  tell();
+  send_state();
   eventually("the departed VM's route is removed", [] { return !has_route("10.77.0.2 dev"); });
-  kept->leave();
+  host_net->leave();
   EXPECT_THAT(
       tool("ip link; ip route show proto 77; ip rule; nft list tables"),
       ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard")), Not(HasSubstr("77"))));
 }
 
-TEST_F(made_host, a_port_in_use_is_reported_with_the_process_that_owns_it) {
+TEST_F(real_host, a_port_in_use_is_reported_with_the_process_that_owns_it) {
   const unique_fd program{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   sockaddr_in where{};
   where.sin_family = AF_INET;
@@ -176,98 +176,99 @@ TEST_F(made_host, a_port_in_use_is_reported_with_the_process_that_owns_it) {
   EXPECT_THAT(taken.at(port), HasSubstr("(process " + std::to_string(::getpid()) + ")"));
 }
 
-TEST_F(made_host, a_firewall_that_blocks_vms_is_reported_with_a_fix) {
+TEST_F(real_host, a_firewall_that_blocks_vms_is_reported_with_a_fix) {
   tool(
       "nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0;"
       " policy drop; }'");
-  ASSERT_EQ(firewalls_in_the_way({}).size(), 1U);
-  EXPECT_THAT(firewalls_in_the_way({})[0], HasSubstr("nft insert rule ip filter FORWARD iifname"));
-  for (const std::string way : {"iifname", "oifname"})
-    tool("nft insert rule ip filter FORWARD " + way + " '\"bx*\"' accept");
-  EXPECT_THAT(firewalls_in_the_way({}), ::testing::IsEmpty());
+  ASSERT_EQ(firewall_conflicts({}).size(), 1U);
+  EXPECT_THAT(firewall_conflicts({})[0], HasSubstr("nft insert rule ip filter FORWARD iifname"));
+  for (const std::string direction : {"iifname", "oifname"})
+    tool("nft insert rule ip filter FORWARD " + direction + " '\"bx*\"' accept");
+  EXPECT_THAT(firewall_conflicts({}), ::testing::IsEmpty());
   tool(
       "nft 'add chain ip filter INPUT { type filter hook input priority 0; policy drop; };"
       " add table ip6 filter; add chain ip6 filter INPUT { type filter hook input priority 0;"
       " policy drop; }'");
-  ASSERT_EQ(firewalls_in_the_way({}).size(), 1U)
+  ASSERT_EQ(firewall_conflicts({}).size(), 1U)
       << "an IPv6 firewall does not affect VMs without IPv6";
-  EXPECT_EQ(firewalls_in_the_way({.has_ipv6 = true}).size(), 2U);
-  EXPECT_THAT(firewalls_in_the_way({})[0], HasSubstr("nft insert rule ip filter INPUT iifname"));
+  EXPECT_EQ(firewall_conflicts({.has_ipv6 = true}).size(), 2U);
+  EXPECT_THAT(firewall_conflicts({})[0], HasSubstr("nft insert rule ip filter INPUT iifname"));
   tool("nft insert rule ip filter INPUT iifname '\"bxt*\"' udp dport '{ 53, 67 }' accept");
   tool("nft insert rule ip filter INPUT udp dport 4789 accept");
-  EXPECT_THAT(firewalls_in_the_way({}), ::testing::IsEmpty());
+  EXPECT_THAT(firewall_conflicts({}), ::testing::IsEmpty());
 }
 
-TEST_F(made_host, ip_forwarding_is_enabled_for_the_first_vm_and_disabled_after_the_node_leaves) {
+TEST_F(real_host, ip_forwarding_is_enabled_for_the_first_vm_and_disabled_after_the_node_leaves) {
   const auto forwards = [] { return tool("cat /proc/sys/net/ipv4/ip_forward") == "1\n"; };
   tool("echo 0 >/proc/sys/net/ipv4/ip_forward");
-  tell();
+  send_state();
   eventually("the node has its address",
              [] { return tool("ip address").find("10.77.255.1") != std::string::npos; });
   EXPECT_FALSE(forwards());
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   EXPECT_TRUE(forwards());
-  kept.reset();  // the node then restarts without networking
-  EXPECT_FALSE(reconciler::clear_away(node_id{2})) << "the configuration belongs to another node";
-  EXPECT_TRUE(reconciler::clear_away(node_id{1}));
+  host_net.reset();  // the node then restarts without networking
+  EXPECT_FALSE(reconciler::remove_leftovers(node_id{2}))
+      << "the configuration belongs to another node";
+  EXPECT_TRUE(reconciler::remove_leftovers(node_id{1}));
   EXPECT_FALSE(forwards());
   EXPECT_THAT(tool("ip rule"), Not(HasSubstr("77")));
   EXPECT_THAT(tool("ip link; ip route show proto 77; nft list tables"),
               ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard"))));
 }
 
-TEST_F(made_host, a_conflicting_foreign_route_is_left_alone_and_reported) {
+TEST_F(real_host, a_conflicting_foreign_route_is_left_alone_and_reported) {
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   tool("ip route add 10.77.3.0/24 dev lo");
   eventually("our routes and addresses are removed", [] {
     return tool("ip route show proto 77; ip address").find("10.77.") == std::string::npos;
   });
-  EXPECT_THAT(kept->problems(), ::testing::Contains(HasSubstr("10.77.3.0/24 dev lo")));
+  EXPECT_THAT(host_net->problems(), ::testing::Contains(HasSubstr("10.77.3.0/24 dev lo")));
   tool("ip route del 10.77.3.0/24 dev lo");
   eventually("our route is restored", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
-  EXPECT_THAT(kept->problems(), ::testing::IsEmpty());
-  kept.reset();
+  EXPECT_THAT(host_net->problems(), ::testing::IsEmpty());
+  host_net.reset();
   EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("10.77.3.0/24 dev lo"));
 }
 
-TEST_F(made_host, a_wider_foreign_route_is_not_a_conflict) {
+TEST_F(real_host, a_wider_foreign_route_is_not_a_conflict) {
   f.create("web", 1);
-  tell();
-  const auto is_there = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
-  eventually("the VM has a route", is_there);
+  send_state();
+  const auto is_present = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
+  eventually("the VM has a route", is_present);
   tool("ip route add 10.0.0.0/8 dev lo");
   tool("ip link add other type dummy");  // this change is detected after the route
   for (int i = 0; i < 20; ++i) {
-    EXPECT_TRUE(is_there());
+    EXPECT_TRUE(is_present());
     ::poll(nullptr, 0, 50);
   }
-  EXPECT_THAT(kept->problems(), ::testing::IsEmpty());
+  EXPECT_THAT(host_net->problems(), ::testing::IsEmpty());
 }
 
-TEST_F(made_host, error_output_of_tools_appears_only_in_the_log) {
-  look_often();
+TEST_F(real_host, error_output_of_tools_appears_only_in_the_log) {
+  poll_frequently();
   tool("ip link add other type vxlan id 7700 dstport 4789");
   f.create("web", 1);
-  tell();
-  eventually("a problem is reported", [this] { return !kept->problems().empty(); });
+  send_state();
+  eventually("a problem is reported", [this] { return !host_net->problems().empty(); });
   EXPECT_THAT(
-      kept->problems(),
+      host_net->problems(),
       ::testing::ElementsAre("the host refuses part of the network setup: see the node's log"));
   ::poll(nullptr, 0, 2000);
-  EXPECT_THAT(kept->problems(), ::testing::SizeIs(1)) << "no external removal must be reported";
+  EXPECT_THAT(host_net->problems(), ::testing::SizeIs(1)) << "no external removal must be reported";
   tool("ip link del other");
-  eventually("the problem is cleared", [this] { return kept->problems().empty(); });
-  kept.reset();
+  eventually("the problem is cleared", [this] { return host_net->problems().empty(); });
+  host_net.reset();
   EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("link bx0: "));
 }
 
-TEST_F(made_host, another_user_cannot_open_a_vms_tap) {
+TEST_F(real_host, another_user_cannot_open_a_vms_tap) {
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   const auto opens = [](const std::string& link) {
     const auto child = ::fork();
@@ -292,26 +293,26 @@ TEST_F(made_host, another_user_cannot_open_a_vms_tap) {
   EXPECT_EQ(opens("anybody"), 1);
 }
 
-TEST_F(made_host, foreign_interfaces_with_the_same_name_prefix_are_kept) {
+TEST_F(real_host, foreign_interfaces_with_the_same_name_prefix_are_kept) {
   tool("for name in bxlan bx10 bxb1 bxl0123456z; do ip link add $name type bridge; done");
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
-  kept->leave();
+  host_net->leave();
   EXPECT_EQ(tool("ip -o link | grep -o ' bx[0-9a-z]*' | tr -d '\\n'"),
             " bxlan bx10 bxb1 bxl0123456z");
 }
 
-TEST_F(made_host, a_tap_created_first_by_a_guard_does_not_hide_that_forwarding_was_off) {
+TEST_F(real_host, a_tap_created_first_by_a_guard_does_not_hide_that_forwarding_was_off) {
   tool("echo 0 >/proc/sys/net/ipv4/ip_forward");
   ASSERT_TRUE(vm::open_tap("bxt0a4d0002"));
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   EXPECT_THAT(tool("ip link show bx0"), HasSubstr("ip_forward was 0"));
 }
 
-TEST_F(made_host, a_tap_without_an_owner_gets_one_after_its_vm_stops) {
+TEST_F(real_host, a_tap_without_an_owner_gets_one_after_its_vm_stops) {
   tool("ip tuntap add dev bxt0a4d0002 mode tap vnet_hdr");
   unique_fd qemu{::open("/dev/net/tun", O_RDWR | O_CLOEXEC)};
   ifreq request{};
@@ -319,7 +320,7 @@ TEST_F(made_host, a_tap_without_an_owner_gets_one_after_its_vm_stops) {
   request.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
   ASSERT_EQ(::ioctl(qemu.get(), TUNSETIFF, &request), 0);
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   const auto has_owner = [] {
     return tool("ip -d link show bxt0a4d0002").find(" user ") != std::string::npos;
@@ -329,7 +330,7 @@ TEST_F(made_host, a_tap_without_an_owner_gets_one_after_its_vm_stops) {
   eventually("the tap has an owner", has_owner);
 }
 
-TEST_F(made_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reused) {
+TEST_F(real_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reused) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}};
@@ -338,78 +339,78 @@ TEST_F(made_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reus
   auto without = with_vm;
   without.taps.clear();
   std::erase_if(without.steps, [&](const auto& step) { return step.second.link == tap; });
-  ASSERT_EQ(ours->carry_out(with_vm, here), "");
+  ASSERT_EQ(ours->apply(with_vm, here), "");
   const auto index = ::if_nametoindex(tap.c_str());
   const auto is_up = [&] { return !tool("ip link show up dev " + tap).empty(); };
 
   auto qemu = vm::open_tap(tap);
-  EXPECT_EQ(ours->carry_out(without, here), "");
+  EXPECT_EQ(ours->apply(without, here), "");
   EXPECT_EQ(::if_nametoindex(tap.c_str()), index);
   EXPECT_FALSE(is_up());
   EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
-  EXPECT_EQ(ours->carry_out(with_vm, here), "");
+  EXPECT_EQ(ours->apply(with_vm, here), "");
   EXPECT_EQ(::if_nametoindex(tap.c_str()), index);
   EXPECT_TRUE(is_up());
   EXPECT_TRUE(has_route("dev " + tap));
 
-  EXPECT_EQ(ours->carry_out(without, here), "");
+  EXPECT_EQ(ours->apply(without, here), "");
   qemu->reset();
   ours->own_taps();
   EXPECT_EQ(::if_nametoindex(tap.c_str()), 0U);
 }
 
-TEST_F(made_host, a_sysctl_setting_that_blocks_vms_is_reported) {
+TEST_F(real_host, a_sysctl_setting_that_blocks_vms_is_reported) {
   tool(
       "ip link add up0 type veth peer name other; ip link set up0 up; ip link set other up;"
       " ip route add default dev up0; echo 1 >/proc/sys/net/ipv4/ip_forward");
-  EXPECT_THAT(settings_in_the_way(routes_of_host()), ::testing::IsEmpty());
+  EXPECT_THAT(conflicting_settings(routes_of_host()), ::testing::IsEmpty());
   tool("cd /proc/sys/net/ipv4/conf; echo 0 >up0/forwarding; echo 8 >all/arp_ignore");
-  EXPECT_THAT(settings_in_the_way(routes_of_host()),
+  EXPECT_THAT(conflicting_settings(routes_of_host()),
               ::testing::ElementsAre(HasSubstr("`sysctl net/ipv4/conf/up0/forwarding=1`"),
                                      HasSubstr("arp_ignore")));
 }
 
-TEST_F(made_host, a_failed_step_does_not_hide_other_missing_configuration) {
+TEST_F(real_host, a_failed_step_does_not_hide_other_missing_configuration) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}};
   auto wanted = plan_for(all(), here);
   wanted.steps["1 none"] = {.make = "link set dev none up"};
-  EXPECT_THAT(ours->carry_out(wanted, here), HasSubstr("none"));
+  EXPECT_THAT(ours->apply(wanted, here), HasSubstr("none"));
   EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
   tool("ip route flush proto 77");
-  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::routes));
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(component::routes));
 }
 
-TEST_F(made_host, every_external_change_to_our_tables_is_detected_and_our_own_are_ignored) {
+TEST_F(real_host, every_external_change_to_our_tables_is_detected_and_our_own_are_ignored) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .has_ipv6 = true};
   const auto wanted = plan_for(all(), here);
-  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_EQ(ours->apply(wanted, here), "");
   const auto whole = tool("nft -s list ruleset");
-  for (const char* harm :
+  for (const char* damage :
        {"{ echo flush ruleset; nft list ruleset; } | nft -f -", "nft flush set ip blixard seats",
         "nft 'add table ip blixard { flags dormant; }'",
         "nft insert rule ip6 blixard through accept",
         "nft add element ip blixard nodes { 192.0.2.1 }", "nft add table bridge blixard"}) {
-    EXPECT_EQ(tool(harm), "");
-    EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table)) << harm;
-    EXPECT_EQ(ours->carry_out(wanted, here), "");
-    EXPECT_EQ(tool("nft -s list ruleset"), whole) << harm;
-    EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty()) << harm;
+    EXPECT_EQ(tool(damage), "");
+    EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(component::table)) << damage;
+    EXPECT_EQ(ours->apply(wanted, here), "");
+    EXPECT_EQ(tool("nft -s list ruleset"), whole) << damage;
+    EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty()) << damage;
   }
   tool("nft add table ip other");
   f.create("db", 1);
-  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
+  EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
   EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty());
   tool("nft insert rule ip blixard to_guest accept");
-  EXPECT_EQ(ours->carry_out(wanted, here), "");
-  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table))
+  EXPECT_EQ(ours->apply(wanted, here), "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(component::table))
       << "our own later change must not hide the external one";
 }
 
-TEST_F(made_host, lost_notifications_count_as_damage_unless_our_own_change_overflowed_the_buffer) {
+TEST_F(real_host, lost_notifications_count_as_damage_unless_our_own_change_overflowed_the_buffer) {
   auto ours = with_vm_on("default");
   ASSERT_TRUE(ours);
   const auto large_set = [](const std::string& table) {
@@ -420,59 +421,59 @@ TEST_F(made_host, lost_notifications_count_as_damage_unless_our_own_change_overf
   const host here{.self = node_id{1}};
   auto wanted = plan_for(all(), here);
   wanted.filter += large_set("blixard");
-  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_EQ(ours->apply(wanted, here), "");
   EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty());
   EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, large_set("other")).output, "");
-  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table));
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(component::table));
 }
 
-TEST_F(made_host, vms_are_reattached_to_a_recreated_bridge) {
+TEST_F(real_host, vms_are_reattached_to_a_recreated_bridge) {
   const auto make = "ip link add br0 type bridge; ip link set br0 up";
   tool(make);
   auto ours = with_vm_on("bridge:br0");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .bridges = {{"br0", 1500}}};
-  const auto is_on = [] {
+  const auto is_attached = [] {
     return tool("ip link show master br0").find("bxt") != std::string::npos;
   };
-  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
-  EXPECT_TRUE(is_on());
+  EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
+  EXPECT_TRUE(is_attached());
   EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
   tool(std::string{"ip link del br0; "} + make);
-  EXPECT_THAT(ours->find_missing(true), ::testing::ElementsAre(part::links));
-  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
-  EXPECT_TRUE(is_on());
+  EXPECT_THAT(ours->find_missing(true), ::testing::ElementsAre(component::links));
+  EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
+  EXPECT_TRUE(is_attached());
   EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
 }
 
-TEST_F(made_host, each_table_is_monitored_and_is_deleted_when_unused) {
+TEST_F(real_host, each_table_is_monitored_and_is_deleted_when_unused) {
   tool("ip link add br0 type bridge; ip link set br0 up");
   auto ours = with_vm_on("bridge:br0");
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .has_ipv6 = true, .bridges = {{"br0", 1500}}};
   const auto wanted = plan_for(all(), here);
   ASSERT_THAT(wanted.filter, HasSubstr("table ip6 blixard {"));
-  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_EQ(ours->apply(wanted, here), "");
   EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
-  for (const char* harm :
+  for (const char* damage :
        {"delete table ip6 blixard", "delete table bridge blixard", "delete table ip blixard",
         "flush chain ip blixard guests", "flush table ip6 blixard"}) {
-    EXPECT_EQ(tool(std::string{"nft "} + harm), "");
-    EXPECT_THAT(ours->find_missing(true), ::testing::ElementsAre(part::table)) << harm;
-    EXPECT_EQ(ours->carry_out(wanted, here), "");
-    EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty()) << harm;
+    EXPECT_EQ(tool(std::string{"nft "} + damage), "");
+    EXPECT_THAT(ours->find_missing(true), ::testing::ElementsAre(component::table)) << damage;
+    EXPECT_EQ(ours->apply(wanted, here), "");
+    EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty()) << damage;
   }
   f.node_down(1);  // the VM leaves while the daemon is down
   ours = tl::unexpected(make_error(errc::unsupported, ""));
   ours = reconciler::take();
   ASSERT_TRUE(ours);
   ASSERT_EQ(plan_for(all(), here).bridge_filter, "");
-  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
+  EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
   EXPECT_THAT(tool("nft list tables"), Not(HasSubstr("bridge blixard")));
 }
 
-TEST_F(made_host, any_removed_configuration_is_detected_and_restored) {
-  kept.reset();
+TEST_F(real_host, any_removed_configuration_is_detected_and_restored) {
+  host_net.reset();
   f.create("web", 1);
   auto second = fixture::node_of(2);
   second.set_level(1);
@@ -484,103 +485,104 @@ TEST_F(made_host, any_removed_configuration_is_detected_and_restored) {
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .address = "0.0.0.0", .has_ipv6 = true};
   const auto wanted = plan_for(all(), here);
-  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_EQ(ours->apply(wanted, here), "");
   const auto there = read_kernel_state();
   ASSERT_TRUE(there);
   for (const auto& [name, s] : wanted.steps)
     EXPECT_TRUE(there->has(s)) << s.make << "\n" << tool("ip a; ip r; ip -6 r; ip n; bridge fdb");
   EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
-  const std::pair<const char*, part> harms[] = {
-      {"ip route flush proto 77", part::routes},
-      {"ip -6 route flush proto 77", part::routes},
-      {"ip route del unreachable 10.77.0.0/16", part::routes},
-      {"ip rule del pref 77", part::routes},
-      {"ip -6 rule del pref 77", part::routes},
-      {"ip addr flush dev bxt0a4d0002", part::routes},
-      {"ip addr flush dev bx0", part::routes},
-      {"ip neigh flush nud permanent dev bx0", part::routes},
-      {"bridge fdb del 02:bb:0a:4d:ff:02 dev bx0 dst 10.99.0.2", part::routes},
-      {"ip link set bxt0a4d0002 down", part::links},
-      {"ip link set bx0 down", part::links},
-      {"ip link set bxt0a4d0002 mtu 1300", part::links},
-      {"ip link set bx0 alias nobody", part::links},
-      {"ip link del bxt0a4d0002", part::links},
-      {"ip link del bx0", part::links},
-      {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/proxy_arp", part::links},
-      {"echo 1 >/proc/sys/net/ipv6/conf/bxt0a4d0002/disable_ipv6", part::links},
-      {"echo 8 >/proc/sys/net/ipv4/conf/bxt0a4d0002/arp_ignore", part::links},
-      {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/forwarding", part::forwarding},
-      {"echo 0 >/proc/sys/net/ipv6/conf/bxt0a4d0002/forwarding", part::forwarding},
-      {"echo 0 >/proc/sys/net/ipv4/conf/bx0/forwarding", part::forwarding},
-      {"echo 0 >/proc/sys/net/ipv4/conf/default/forwarding; ip link del bxt0a4d0002", part::links},
-      {"echo 0 >/proc/sys/net/ipv4/ip_forward", part::forwarding},
-      {"echo 0 >/proc/sys/net/ipv6/conf/all/forwarding", part::forwarding}};
-  for (const auto& [harm, what] : harms) {
-    EXPECT_EQ(tool(harm), "") << harm;
-    EXPECT_THAT(ours->find_missing(false), ::testing::Contains(what)) << harm;
-    EXPECT_EQ(ours->carry_out(wanted, here), "") << harm;
-    EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty()) << harm;
+  const std::pair<const char*, component> damages[] = {
+      {"ip route flush proto 77", component::routes},
+      {"ip -6 route flush proto 77", component::routes},
+      {"ip route del unreachable 10.77.0.0/16", component::routes},
+      {"ip rule del pref 77", component::routes},
+      {"ip -6 rule del pref 77", component::routes},
+      {"ip addr flush dev bxt0a4d0002", component::routes},
+      {"ip addr flush dev bx0", component::routes},
+      {"ip neigh flush nud permanent dev bx0", component::routes},
+      {"bridge fdb del 02:bb:0a:4d:ff:02 dev bx0 dst 10.99.0.2", component::routes},
+      {"ip link set bxt0a4d0002 down", component::links},
+      {"ip link set bx0 down", component::links},
+      {"ip link set bxt0a4d0002 mtu 1300", component::links},
+      {"ip link set bx0 alias nobody", component::links},
+      {"ip link del bxt0a4d0002", component::links},
+      {"ip link del bx0", component::links},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/proxy_arp", component::links},
+      {"echo 1 >/proc/sys/net/ipv6/conf/bxt0a4d0002/disable_ipv6", component::links},
+      {"echo 8 >/proc/sys/net/ipv4/conf/bxt0a4d0002/arp_ignore", component::links},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/forwarding", component::forwarding},
+      {"echo 0 >/proc/sys/net/ipv6/conf/bxt0a4d0002/forwarding", component::forwarding},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bx0/forwarding", component::forwarding},
+      {"echo 0 >/proc/sys/net/ipv4/conf/default/forwarding; ip link del bxt0a4d0002",
+       component::links},
+      {"echo 0 >/proc/sys/net/ipv4/ip_forward", component::forwarding},
+      {"echo 0 >/proc/sys/net/ipv6/conf/all/forwarding", component::forwarding}};
+  for (const auto& [damage, what] : damages) {
+    EXPECT_EQ(tool(damage), "") << damage;
+    EXPECT_THAT(ours->find_missing(false), ::testing::Contains(what)) << damage;
+    EXPECT_EQ(ours->apply(wanted, here), "") << damage;
+    EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty()) << damage;
   }
 }
 
-TEST_F(made_host, a_program_that_repeatedly_removes_configuration_is_reported) {
+TEST_F(real_host, a_program_that_repeatedly_removes_configuration_is_reported) {
   f.create("web", 1);
-  tell();
-  const auto is_there = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
-  eventually("the VM has a route", is_there);
-  for (int i = 0; i < undone::often; ++i) {
-    EXPECT_THAT(kept->problems(), ::testing::IsEmpty()) << "time " << i;
+  send_state();
+  const auto is_present = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
+  eventually("the VM has a route", is_present);
+  for (int i = 0; i < interference_tracker::repeat_threshold; ++i) {
+    EXPECT_THAT(host_net->problems(), ::testing::IsEmpty()) << "time " << i;
     tool("nft flush ruleset");
     eventually("the table is back", [] {
       return tool("nft list table ip blixard").find("chain to_guest") != std::string::npos;
     });
   }
-  eventually("a problem is reported", [this] { return !kept->problems().empty(); });
-  EXPECT_THAT(kept->problems(),
+  eventually("a problem is reported", [this] { return !host_net->problems().empty(); });
+  EXPECT_THAT(host_net->problems(),
               ::testing::ElementsAre(::testing::AllOf(
                   HasSubstr("nft"), HasSubstr("keeps removing the node's nftables table"),
                   HasSubstr("`delete table`"))));
-  kept.reset();
+  host_net.reset();
   EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("keeps removing"));
 }
 
-TEST_F(made_host, no_interfaces_are_created_if_the_firewall_policy_fails_to_load) {
-  kept.reset();
+TEST_F(real_host, no_interfaces_are_created_if_the_firewall_policy_fails_to_load) {
+  host_net.reset();
   f.create("web", 1);
   auto ours = reconciler::take();
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .address = "0.0.0.0"};
   auto wanted = plan_for(all(), here);
   const auto good = std::exchange(wanted.filter, "no table");
-  EXPECT_THAT(ours->carry_out(wanted, here), HasSubstr("creates no links"));
+  EXPECT_THAT(ours->apply(wanted, here), HasSubstr("creates no links"));
   EXPECT_THAT(tool("ip link"), Not(HasSubstr("bx")));
   wanted.filter = good;
-  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_EQ(ours->apply(wanted, here), "");
   const auto link = tool("ip link show bx0");
-  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_EQ(ours->apply(wanted, here), "");
   EXPECT_EQ(tool("ip link show bx0"), link)
       << "an interface without its own address is not recreated";
 }
 
-TEST_F(made_host, a_guest_receives_its_address_by_dhcp) {
+TEST_F(real_host, a_guest_receives_its_address_by_dhcp) {
   f.create("web", 1);
-  tell();
+  send_state();
   eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   const auto guest = vm::open_tap("bxt0a4d0002");
   ASSERT_TRUE(guest) << guest.error().message;
-  const auto question = discover(f.vm("web").nics(0).mac());
-  std::string heard;
+  const auto dhcp_request = discover(f.vm("web").nics(0).mac());
+  std::string received;
   eventually("a DHCP offer arrives", [&] {
-    (void)!::write(guest->get(), question.data(), question.size());
+    (void)!::write(guest->get(), dhcp_request.data(), dhcp_request.size());
     std::array<char, 4096> frame{};
     for (pollfd p{guest->get(), POLLIN, 0}; ::poll(&p, 1, 100) == 1;) {
       const auto n = ::read(guest->get(), frame.data(), frame.size());
-      heard.assign(frame.data(), static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
-      if (heard.find(std::string{"abcd"}) != std::string::npos) return true;
+      received.assign(frame.data(), static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+      if (received.find(std::string{"abcd"}) != std::string::npos) return true;
     }
     return false;
   });
-  EXPECT_THAT(heard, HasSubstr(std::string("\x0a\x4d\x00\x02", 4)));
+  EXPECT_THAT(received, HasSubstr(std::string("\x0a\x4d\x00\x02", 4)));
 }
 
 }  // namespace

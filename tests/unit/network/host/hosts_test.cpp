@@ -26,13 +26,13 @@ using ::testing::Not;
 
 class hosts : public ::testing::Test {
  protected:
-  struct one {
+  struct test_host {
     net_namespace where;
-    std::unique_ptr<host_network> kept;
+    std::unique_ptr<host_network> host_net;
   };
   fixture f;
   std::unique_ptr<net_namespace> lan;
-  std::map<std::uint64_t, one> all;
+  std::map<std::uint64_t, test_host> all;
   std::map<std::string, net_namespace> guests;
 
   static std::string lan_address(std::uint64_t n) { return "10.99.0." + std::to_string(n); }
@@ -66,11 +66,11 @@ class hosts : public ::testing::Test {
     state::set_reach(n, {pb::Node::REACH_ALL, true});
     f.register_node(n);
   }
-  static void start(std::uint64_t id, one& h, bool has_ipv6 = true) {
+  static void start(std::uint64_t id, test_host& h, bool has_ipv6 = true) {
     h.where.in([&] {
       auto taken = reconciler::take();
       ASSERT_TRUE(taken) << taken.error().message;
-      h.kept =
+      h.host_net =
           std::make_unique<host_network>(std::move(*taken),
                                          host{.self = node_id{id},
                                               .address = lan_address(id),
@@ -82,9 +82,9 @@ class hosts : public ::testing::Test {
                                          });
     });
   }
-  void tell() {
+  void send_state() {
     for (auto& [id, h] : all)
-      if (h.kept) h.kept->hear(f.sm.for_hosts(), true);
+      if (h.host_net) h.host_net->update(f.sm.for_hosts(), true);
   }
   std::string address(const std::string& vm) { return f.vm(vm).nics(0).address(); }
 
@@ -96,8 +96,9 @@ class hosts : public ::testing::Test {
     const auto& guest = guests[name];
     all.at(vm.node()).where.tool("ip link add " + vm::tap_name(nic.mac()) +
                                  " type veth peer name eth0 netns " + guest.path());
-    guest.tool("ip link set eth0 address " + hex_of(nic.mac(), ":") + " mtu 1450 up; ip addr add " +
-               nic.address() + "/32 dev eth0; ip addr add " + nic.address6() +
+    guest.tool("ip link set eth0 address " + hex_encode(nic.mac(), ":") +
+               " mtu 1450 up; ip addr add " + nic.address() + "/32 dev eth0; ip addr add " +
+               nic.address6() +
                "/128 dev eth0 nodad; ip route add default via 10.77.0.1 dev eth0 onlink");
   }
   void create(const std::string& name, std::uint64_t node, const std::string& tenant = "default") {
@@ -115,7 +116,7 @@ class hosts : public ::testing::Test {
 TEST_F(hosts, vms_reach_each_other_after_a_partition_and_after_a_host_fails) {
   create("web", 1);
   create("db", 2);
-  tell();
+  send_state();
   const auto db = address("db");
   eventually("web reaches db", [&] { return reaches("web", db); });
   eventually("web reaches db over IPv6, using the advertised route",
@@ -125,13 +126,13 @@ TEST_F(hosts, vms_reach_each_other_after_a_partition_and_after_a_host_fails) {
   lan->tool("ip link set p2 up");
   eventually("web reaches db after the partition", [&] { return reaches("web", db); });
 
-  all.at(2).kept.reset();
+  all.at(2).host_net.reset();
   lan->tool("ip link set p2 down");
   f.node_down(2);
   const auto waiting = f.vm("db");
   f.place(waiting.id(), waiting.generation(), 3);
   boot("db");
-  tell();
+  send_state();
   EXPECT_EQ(address("db"), db);
   eventually("web reaches db on its new host", [&] { return reaches("web", db); });
 }
@@ -140,44 +141,46 @@ TEST_F(hosts, forged_packets_from_a_vm_or_an_unknown_machine_are_dropped) {
   create("web", 1);
   create("db", 2);
   create("evil", 1);
-  tell();
-  const mouth ear{guests.at("db"), "0.0.0.0", 5000};
-  const mouth good{guests.at("web")};
-  const auto control = [&](const mouth& to, const std::string& at, const mouth& by) {
+  send_state();
+  const udp_endpoint receiver{guests.at("db"), "0.0.0.0", 5000};
+  const udp_endpoint good{guests.at("web")};
+  const auto expect_only_legitimate = [&](const udp_endpoint& to, const std::string& at,
+                                          const udp_endpoint& by) {
     std::string packets;
     eventually("a legitimate packet arrives", [&] {
-      by.say("honest", at, 5000);
-      packets += to.heard();
+      by.send_to("honest", at, 5000);
+      packets += to.received();
       return packets.find("honest") != std::string::npos;
     });
     EXPECT_THAT(packets, Not(HasSubstr("forged")));
   };
-  control(ear, address("db"), good);
+  expect_only_legitimate(receiver, address("db"), good);
 
   // Proves that the firewall chain is what blocks the packet: without the chain, the same packet
   // arrives.
-  const auto arrives_without = [&](std::uint64_t host, const std::string& wall, const mouth& by) {
-    all.at(host).kept.reset();  // otherwise the node would restore the chain
-    all.at(host).where.tool("nft flush chain ip blixard " + wall);
+  const auto arrives_without = [&](std::uint64_t host, const std::string& blocking_table,
+                                   const udp_endpoint& by) {
+    all.at(host).host_net.reset();  // otherwise the node would restore the chain
+    all.at(host).where.tool("nft flush chain ip blixard " + blocking_table);
     std::string packets;
     eventually("the forged packet arrives without the firewall chain", [&] {
-      by.say("forged", address("db"), 5000);
-      packets += ear.heard();
+      by.send_to("forged", address("db"), 5000);
+      packets += receiver.received();
       return packets.find("forged") != std::string::npos;
     });
   };
 
   // A VM forges the source address of another VM.
   guests.at("evil").tool("ip addr add " + address("web") + "/32 dev eth0");
-  const mouth liar{guests.at("evil"), address("web")};
-  liar.say("forged", address("db"), 5000);
-  control(ear, address("db"), mouth{guests.at("evil"), address("evil")});
-  arrives_without(1, "guests", liar);
+  const udp_endpoint forger{guests.at("evil"), address("web")};
+  forger.send_to("forged", address("db"), 5000);
+  expect_only_legitimate(receiver, address("db"), udp_endpoint{guests.at("evil"), address("evil")});
+  arrives_without(1, "guests", forger);
 
   // An unknown machine on the LAN injects a packet into the overlay between the hosts.
-  const net_namespace stranger;
-  connect(stranger, 66);
-  stranger.tool(
+  const net_namespace unknown_peer;
+  connect(unknown_peer, 66);
+  unknown_peer.tool(
       "ip link add vx type vxlan id 7700 local 10.99.0.66 dstport 4789 nolearning;"
       "ip link set vx up; ip addr add " +
       address("web") +
@@ -188,62 +191,62 @@ TEST_F(hosts, forged_packets_from_a_vm_or_an_unknown_machine_are_dropped) {
       " lladdr 02:bb:0a:4d:ff:02 dev vx nud permanent;"
       "ip route add " +
       address("db") + " dev vx");
-  const mouth stranger_as_vm{stranger, address("web")};
-  stranger_as_vm.say("forged", address("db"), 5000);
-  control(ear, address("db"), good);
-  arrives_without(2, "here", stranger_as_vm);
+  const udp_endpoint outsider_as_vm{unknown_peer, address("web")};
+  outsider_as_vm.send_to("forged", address("db"), 5000);
+  expect_only_legitimate(receiver, address("db"), good);
+  arrives_without(2, "here", outsider_as_vm);
 }
 
 TEST_F(hosts, connections_opened_without_the_firewall_are_dropped_once_it_is_restored) {
   create("web", 1);
   create("spy", 1, "shop");
   boot("spy", "shop");
-  tell();
+  send_state();
   auto& host = all.at(1);
   host.where.tool("ip route add default via 10.99.0.254");
   const std::string outside = "10.99.0.254";
-  const std::string as_it_is = address("web");
-  const mouth ear{guests.at("web"), "0.0.0.0", 5000};
-  const mouth lan_ear{*lan, "0.0.0.0", 5000};
-  const mouth web{guests.at("web")};
-  const mouth spy{guests.at("spy")};
+  const std::string vm_address = address("web");
+  const udp_endpoint receiver{guests.at("web"), "0.0.0.0", 5000};
+  const udp_endpoint lan_receiver{*lan, "0.0.0.0", 5000};
+  const udp_endpoint web{guests.at("web")};
+  const udp_endpoint spy{guests.at("spy")};
   const auto source = [&] {
-    web.say("x", outside, 5000);
+    web.send_to("x", outside, 5000);
     ::poll(nullptr, 0, 20);
-    return lan_ear.next_from();
+    return lan_receiver.next_from();
   };
   eventually("the outside sees the host's address", [&] { return source() == lan_address(1); });
-  EXPECT_EQ(ear.heard(), "");
+  EXPECT_EQ(receiver.received(), "");
 
   // The host's firewall is reloaded while the node is down. Both VMs keep sending from the same
   // ports.
-  host.kept.reset();
+  host.host_net.reset();
   host.where.tool("nft flush ruleset; conntrack -F");
   // Another program on the host also uses connection tracking.
   host.where.tool(
       "nft 'add table ip other; add chain ip other in { type filter hook prerouting "
       "priority 0; }; add rule ip other in ct state established accept'");
   eventually("the other tenant's packet arrives without the firewall", [&] {
-    spy.say("spy", address("web"), 5000);
-    return ear.heard().find("spy") != std::string::npos;
+    spy.send_to("spy", address("web"), 5000);
+    return receiver.received().find("spy") != std::string::npos;
   });
-  eventually("the outside sees the VM's own address", [&] { return source() == as_it_is; });
+  eventually("the outside sees the VM's own address", [&] { return source() == vm_address; });
   start(1, host);
-  tell();
+  send_state();
   eventually("the firewall table is restored", [&] {
     return host.where.tool("nft list table ip blixard").find("to_guest") != std::string::npos;
   });
   eventually("the outside sees the host's address again", [&] {
-    while (!lan_ear.next_from().empty()) {
+    while (!lan_receiver.next_from().empty()) {
     }
     return source() == lan_address(1);
   });
-  (void)ear.heard();
+  (void)receiver.received();
   for (int i = 0; i < 20; ++i) {
-    spy.say("spy", address("web"), 5000);
+    spy.send_to("spy", address("web"), 5000);
     ::poll(nullptr, 0, 10);
   }
-  EXPECT_EQ(ear.heard(), "");
+  EXPECT_EQ(receiver.received(), "");
 }
 
 TEST_F(hosts, a_published_port_answers_on_every_address_of_every_host) {
@@ -254,17 +257,17 @@ TEST_F(hosts, a_published_port_answers_on_every_address_of_every_host) {
   port.set_udp(true);
   ASSERT_EQ(f.create(spec, 1).error(), 0U);
   boot("log");
-  tell();
-  const mouth ear{guests.at("log"), "0.0.0.0", 5514};
+  send_state();
+  const udp_endpoint receiver{guests.at("log"), "0.0.0.0", 5514};
   for (const std::uint64_t id : {1, 2}) {
     const std::vector<std::string> own{lan_address(id), "10.77.255." + std::to_string(id),
                                        "127.0.0.1", "127.0.1.1"};
     for (const auto& at : own) {
-      const mouth sender{all.at(id).where};
+      const udp_endpoint sender{all.at(id).where};
       eventually("on " + at + " of host " + std::to_string(id), [&] {
-        sender.say("a line", at, 514);
+        sender.send_to("a line", at, 514);
         ::poll(nullptr, 0, 5);
-        return ear.heard().find("a line") != std::string::npos;
+        return receiver.received().find("a line") != std::string::npos;
       });
     }
   }
@@ -273,31 +276,33 @@ TEST_F(hosts, a_published_port_answers_on_every_address_of_every_host) {
 TEST_F(hosts, one_vm_cannot_fill_the_connection_tracking_table) {
   create("web", 1);
   create("db", 1);
-  tell();
+  send_state();
   auto& host = all.at(1);
   host.where.tool("ip route add default via 10.99.0.254");
-  const mouth web{guests.at("web")};
-  const mouth db{guests.at("db")};
-  std::vector<mouth> ears;
-  for (std::uint16_t port = 6000; port < 6020; ++port) ears.emplace_back(*lan, "0.0.0.0", port);
+  const udp_endpoint web{guests.at("web")};
+  const udp_endpoint db{guests.at("db")};
+  std::vector<udp_endpoint> receivers;
+  for (std::uint16_t port = 6000; port < 6020; ++port)
+    receivers.emplace_back(*lan, "0.0.0.0", port);
   eventually("the guest's packet reaches the LAN", [&] {
-    web.say("x", "10.99.0.254", 6000);
-    return !ears[0].heard().empty();
+    web.send_to("x", "10.99.0.254", 6000);
+    return !receivers[0].received().empty();
   });
-  host.kept.reset();
-  constexpr std::size_t most = 5;
-  const struct host few { .self = node_id{1}, .address = lan_address(1), .connections_max = most };
-  const auto table = plan_for(picture{f.sm.for_hosts()}, few).filter;
+  host.host_net.reset();
+  constexpr std::size_t limit = 5;
+  const struct host few { .self = node_id{1}, .address = lan_address(1), .connections_max = limit };
+  const auto table = plan_for(desired_state{f.sm.for_hosts()}, few).filter;
   host.where.in([&] { EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, table).output, ""); });
   host.where.tool("conntrack -F");
-  const auto heard_of = [&](const mouth& by) {
-    for (std::uint16_t port = 6000; port < 6020; ++port) by.say("x", "10.99.0.254", port);
+  const auto delivered_from = [&](const udp_endpoint& by) {
+    for (std::uint16_t port = 6000; port < 6020; ++port) by.send_to("x", "10.99.0.254", port);
     ::poll(nullptr, 0, 200);
-    return std::ranges::count_if(ears, [](const mouth& ear) { return !ear.heard().empty(); });
+    return std::ranges::count_if(
+        receivers, [](const udp_endpoint& receiver) { return !receiver.received().empty(); });
   };
-  EXPECT_EQ(heard_of(web), static_cast<long>(most));
+  EXPECT_EQ(delivered_from(web), static_cast<long>(limit));
   EXPECT_THAT(host.where.tool("nft list counter ip blixard crowded"), HasSubstr("packets 15 "));
-  EXPECT_EQ(heard_of(db), static_cast<long>(most)) << "each VM has its own connection limit";
+  EXPECT_EQ(delivered_from(db), static_cast<long>(limit)) << "each VM has its own connection limit";
   EXPECT_EQ(host.where.in(refused_flows), 30U);
 }
 
@@ -330,7 +335,7 @@ TEST_F(hosts, vms_on_a_vlan_reach_only_that_vlan) {
                          "/24 dev eth0; ip addr add 10.99.0.7" + std::to_string(node) +
                          "/24 dev eth0");
   }
-  tell();
+  send_state();
   eventually("the VMs reach each other", [&] { return reaches("one", "10.20.0.2"); });
   eventually("a VM reaches another machine on the VLAN",
              [&] { return reaches("two", "10.20.0.254"); });
@@ -339,30 +344,30 @@ TEST_F(hosts, vms_on_a_vlan_reach_only_that_vlan) {
 
 TEST_F(hosts, guests_cannot_reach_cloud_metadata_services) {
   create("web", 1);
-  tell();
+  send_state();
   lan->tool(
       "ip addr add 169.254.169.254/16 dev lan; ip addr add 100.100.100.200/32 dev lan;"
       " ip addr add 168.63.129.16/32 dev lan");
   all.at(1).where.tool("ip route add default via 10.99.0.254");
-  const mouth ear{*lan, "0.0.0.0", 5000};
-  const mouth guest{guests.at("web")};
+  const udp_endpoint receiver{*lan, "0.0.0.0", 5000};
+  const udp_endpoint guest{guests.at("web")};
   std::string packets;
   eventually("the guest's packet reaches the LAN", [&] {
     for (const char* service : {"169.254.169.254", "100.100.100.200", "168.63.129.16"})
-      guest.say("forged", service, 5000);
-    guest.say("honest", "10.99.0.254", 5000);
-    packets += ear.heard();
+      guest.send_to("forged", service, 5000);
+    guest.send_to("honest", "10.99.0.254", 5000);
+    packets += receiver.received();
     return packets.find("honest") != std::string::npos;
   });
   EXPECT_THAT(packets, Not(HasSubstr("forged")));
-  mouth{all.at(1).where}.say("host", "169.254.169.254", 5000);
+  udp_endpoint{all.at(1).where}.send_to("host", "169.254.169.254", 5000);
   eventually("the host's packet reaches the metadata address",
-             [&] { return ear.heard().find("host") != std::string::npos; });
+             [&] { return receiver.received().find("host") != std::string::npos; });
 }
 
 TEST_F(hosts, a_node_can_probe_whether_its_vm_listens_on_a_port) {
   create("web", 1);
-  tell();
+  send_state();
   const auto address = *parse_ipv4(f.vm("web").nics(0).address());
   unique_fd listener;
   sockaddr_in own{};
@@ -375,7 +380,7 @@ TEST_F(hosts, a_node_can_probe_whether_its_vm_listens_on_a_port) {
     ::getsockname(listener.get(), reinterpret_cast<sockaddr*>(&own), &size);
   });
   const auto probe = [&](std::uint16_t port) {
-    return all.at(1).where.in([&] { return all.at(1).kept->probe_port(address, port); });
+    return all.at(1).where.in([&] { return all.at(1).host_net->probe_port(address, port); });
   };
   eventually("the probe reaches the VM", [&] {
     return probe(ntohs(own.sin_port)).find("something listens there") != std::string::npos;
@@ -386,7 +391,7 @@ TEST_F(hosts, a_node_can_probe_whether_its_vm_listens_on_a_port) {
 TEST_F(hosts, a_guest_that_floods_its_node_does_not_affect_other_guests) {
   create("web", 1);
   create("db", 1);
-  tell();
+  send_state();
   const auto db_is_found = [&] {
     return guests.at("web").tool("busybox nslookup db.vm.internal 10.77.0.1").find(address("db")) !=
            std::string::npos;
@@ -394,11 +399,11 @@ TEST_F(hosts, a_guest_that_floods_its_node_does_not_affect_other_guests) {
   eventually("DNS queries are answered", db_is_found);
   std::atomic<bool> over = false;
   std::thread flood{[&] {
-    const mouth loud{guests.at("db")};
+    const udp_endpoint flooder{guests.at("db")};
     std::string garbage(600, '\x01');
     for (std::uint32_t i = 0; i < 1'000'000 && !over; ++i) {
       garbage[i % garbage.size()] = static_cast<char>(i * 7);
-      loud.say(garbage, "10.77.0.1", i % 2 == 0 ? 53 : 67);
+      flooder.send_to(garbage, "10.77.0.1", i % 2 == 0 ? 53 : 67);
     }
   }};
   for (int i = 0; i < 10; ++i) EXPECT_TRUE(db_is_found()) << "query " << i;
@@ -414,29 +419,29 @@ TEST_F(hosts, a_continuous_udp_sender_reaches_a_vm_after_it_changes_nodes) {
   port.set_udp(true);
   ASSERT_EQ(f.create(spec, 1).error(), 0U);
   boot("log");
-  tell();
-  const mouth sender{*lan};
-  const auto arrives = [&](const mouth& ear) {
-    sender.say("a line", lan_address(1), 514);
-    return ear.heard().find("a line") != std::string::npos;
+  send_state();
+  const udp_endpoint sender{*lan};
+  const auto arrives = [&](const udp_endpoint& receiver) {
+    sender.send_to("a line", lan_address(1), 514);
+    return receiver.received().find("a line") != std::string::npos;
   };
   {
-    const mouth ear{guests.at("log"), "0.0.0.0", 514};
-    eventually("the packet arrives", [&] { return arrives(ear); });
+    const udp_endpoint receiver{guests.at("log"), "0.0.0.0", 514};
+    eventually("the packet arrives", [&] { return arrives(receiver); });
   }
   f.node_down(1);
   const auto waiting = f.vm("log");
   f.place(waiting.id(), waiting.generation(), 2);
   add_node(1, 2);
   boot("log");
-  tell();
-  const mouth ear{guests.at("log"), "0.0.0.0", 514};
-  eventually("the packet arrives on the new node", [&] { return arrives(ear); });
+  send_state();
+  const udp_endpoint receiver{guests.at("log"), "0.0.0.0", 514};
+  eventually("the packet arrives on the new node", [&] { return arrives(receiver); });
 }
 
 TEST_F(hosts, a_node_with_incomplete_state_keeps_the_interfaces_of_unknown_vms) {
   create("web", 1);
-  tell();
+  send_state();
   auto& host = all.at(1);
   const auto tap = vm::tap_name(f.vm("web").nics(0).mac());
   const auto link = [&] { return host.where.tool("cat /sys/class/net/" + tap + "/ifindex"); };
@@ -444,46 +449,46 @@ TEST_F(hosts, a_node_with_incomplete_state_keeps_the_interfaces_of_unknown_vms) 
     return host.where.tool("ip route show proto 77").find(address("web")) != std::string::npos;
   });
   const auto before = link();
-  host.kept.reset();
+  host.host_net.reset();
   start(1, host);
   state::machine partial;  // a restarted node that is still replaying its log
   partial.apply(entry{term{1}, log_index{1}, entry_kind::normal, {}});
-  host.kept->hear(partial.for_hosts(), false);
+  host.host_net->update(partial.for_hosts(), false);
   ::poll(nullptr, 0, 500);
   EXPECT_EQ(link(), before);
-  tell();
+  send_state();
   eventually("the VM has a route again", [&] {
     return host.where.tool("ip route show proto 77").find(address("web")) != std::string::npos;
   });
   EXPECT_EQ(link(), before);
-  host.kept.reset();
+  host.host_net.reset();
 }
 
 TEST_F(hosts, the_ipv6_table_is_removed_when_a_host_loses_ipv6) {
   auto& host = all.at(1);
   create("web", 1);
-  tell();
+  send_state();
   const auto has_firewall = [&](const char* family) {
     const auto all_tables = host.where.tool("nft list tables");
     return all_tables.find(std::string{"table "} + family + " blixard") != std::string::npos;
   };
   eventually("the host has the IPv4 and IPv6 tables",
              [&] { return has_firewall("ip") && has_firewall("ip6"); });
-  host.kept.reset();
+  host.host_net.reset();
   start(1, host, false);
-  tell();
+  send_state();
   eventually("the IPv6 table is removed", [&] { return !has_firewall("ip6"); });
   EXPECT_TRUE(has_firewall("ip"));
-  host.kept.reset();  // stop before the guest's interface is removed
+  host.host_net.reset();  // stop before the guest's interface is removed
 }
 
 TEST_F(hosts, two_hundred_vms_are_set_up_quickly_and_adding_one_does_not_touch_the_others) {
   const auto& host = all.at(1).where;
   const auto routes = [&] {
-    const auto said = host.tool("ip route show proto 77 | grep -c '^10.77.[0-9]'");
-    return std::stoi(said);
+    const auto count = host.tool("ip route show proto 77 | grep -c '^10.77.[0-9]'");
+    return std::stoi(count);
   };
-  tell();
+  send_state();
   eventually("nodes have routes", [&] { return routes() == 2; });
   const auto open_files = [] {
     namespace fs = std::filesystem;
@@ -492,7 +497,7 @@ TEST_F(hosts, two_hundred_vms_are_set_up_quickly_and_adding_one_does_not_touch_t
   const auto open_before = open_files();
   for (int i = 0; i < 200; ++i) f.create("vm" + std::to_string(i), 1 + i % 3);
   const auto begin = std::chrono::steady_clock::now();
-  tell();
+  send_state();
   eventually("all VMs have routes", [&] { return routes() == 202; });
   const auto took = std::chrono::steady_clock::now() - begin;
   RecordProperty("milliseconds", std::to_string(took / std::chrono::milliseconds{1}));
@@ -506,7 +511,7 @@ TEST_F(hosts, two_hundred_vms_are_set_up_quickly_and_adding_one_does_not_touch_t
   std::thread watch{[&] { seen = host.tool("timeout 3 ip monitor route | grep 'proto 77'"); }};
   std::thread watch_firewall{[&] { firewall_policy = host.tool("timeout 3 nft monitor"); }};
   ::poll(nullptr, 0, 500);
-  tell();
+  send_state();
   watch.join();
   watch_firewall.join();
   EXPECT_THAT(seen, HasSubstr(last + " via"));

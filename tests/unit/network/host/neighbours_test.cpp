@@ -23,7 +23,7 @@ class neighbours : public ::testing::Test {
  protected:
   state::testing::fixture f;
   std::map<std::string, net_namespace> at;  // the namespaces by name; the host is "host"
-  std::unique_ptr<host_network> kept;
+  std::unique_ptr<host_network> host_net;
   host here{.self = node_id{1}, .has_ipv6 = true};
 
   void SetUp() override {
@@ -48,21 +48,21 @@ class neighbours : public ::testing::Test {
     at["host"].in([&] {
       auto taken = reconciler::take();
       ASSERT_TRUE(taken) << taken.error().message;
-      kept = std::make_unique<host_network>(std::move(*taken), here,
-                                            [](const std::string& level, const std::string& line) {
-                                              if (level != "info") ADD_FAILURE() << line;
-                                            });
+      host_net = std::make_unique<host_network>(
+          std::move(*taken), here, [](const std::string& level, const std::string& line) {
+            if (level != "info") ADD_FAILURE() << line;
+          });
     });
-    kept->hear(f.sm.for_hosts(), true);
+    host_net->update(f.sm.for_hosts(), true);
   }
   /// Connects the machine `name` to the host's interface `link` with a veth pair.
-  void plug(const std::string& name, const std::string& link) {
+  void connect_machine(const std::string& name, const std::string& link) {
     on("host", "ip link add name " + link + " type veth peer name eth0 netns " + at[name].path() +
                    "; ip link set " + link + " up");
     on(name, "ip link set eth0 up");
   }
   /// Assigns 10.LAN.0.NUMBER and fd00:LAN::NUMBER to the interface `link` of the machine `name`.
-  void give(const std::string& name, const std::string& link, int lan, int number) {
+  void assign_addresses(const std::string& name, const std::string& link, int lan, int number) {
     const auto l = std::to_string(lan);
     const auto n = std::to_string(number);
     on(name, "ip addr add 10." + l + ".0." + n + "/24 dev " + link + "; ip addr add fd00:" + l +
@@ -78,7 +78,7 @@ class neighbours : public ::testing::Test {
     const auto nic = f.vm(name).nics(0);
     on("host", "ip link add " + vm::tap_name(nic.mac()) + " type veth peer name eth0 netns " +
                    at[name].path());
-    on(name, "ip link set eth0 address " + hex_of(nic.mac(), ":") + " up");
+    on(name, "ip link set eth0 address " + hex_encode(nic.mac(), ":") + " up");
     if (network != "default") return;
     on(name, "ip addr add " + nic.address() + "/16 dev eth0; ip addr add " + nic.address6() +
                  "/128 dev eth0 nodad; ip route add default via 10.77.0.1;"
@@ -87,21 +87,21 @@ class neighbours : public ::testing::Test {
   /// Expects packets from `from` to reach the machine `to` at the address `open`. If `shut` is
   /// given, also expects that packets sent earlier to that address do not reach the machine
   /// `shut_at`.
-  void hears(const std::string& from, const std::string& to, const std::string& open,
-             const std::string& shut_at = {}, const std::string& shut = {}) {
+  void expect_delivery(const std::string& from, const std::string& to, const std::string& open,
+                       const std::string& shut_at = {}, const std::string& shut = {}) {
     const std::string any = open.find(':') == std::string::npos ? "0.0.0.0" : "::";
-    const mouth ear{at[to], any, 5000};
-    const mouth other_ear{at[shut.empty() ? to : shut_at], any, 5001};
-    const mouth sender{at[from], any};
+    const udp_endpoint receiver{at[to], any, 5000};
+    const udp_endpoint blocked_receiver{at[shut.empty() ? to : shut_at], any, 5001};
+    const udp_endpoint sender{at[from], any};
     int arrivals = 0;
     // Require several packets, because the first ones may be queued while the next hop is resolved.
     eventually(from + " reaches " + open, [&] {
-      if (!shut.empty()) sender.say("wrong", shut, 5001);
-      sender.say("right", open, 5000);
-      return !ear.heard().empty() && ++arrivals == 5;
+      if (!shut.empty()) sender.send_to("wrong", shut, 5001);
+      sender.send_to("right", open, 5000);
+      return !receiver.received().empty() && ++arrivals == 5;
     });
     if (shut.empty()) return;
-    EXPECT_EQ(other_ear.heard(), "") << from << " to " << shut;
+    EXPECT_EQ(blocked_receiver.received(), "") << from << " to " << shut;
   }
 };
 
@@ -110,12 +110,12 @@ TEST_F(neighbours, a_host_that_was_not_a_router_does_not_route_between_its_lans)
   // Two LANs and a container. The second LAN is behind a bridge and has two subnets.
   const std::map<std::string, std::pair<std::string, int>> all{
       {"a", {"lan", 1}}, {"b", {"br0", 2}}, {"c", {"br0", 3}}, {"box", {"docker0", 4}}};
-  for (const auto& [name, its] : all) {
-    const auto& [link, lan] = its;
-    plug(name, link == "lan" ? link : "to" + name);
+  for (const auto& [name, attachment] : all) {
+    const auto& [link, lan] = attachment;
+    connect_machine(name, link == "lan" ? link : "to" + name);
     if (link != "lan") on("host", "ip link set to" + name + " master " + link);
-    give("host", link, lan, 1);
-    give(name, "eth0", lan, 2);
+    assign_addresses("host", link, lan, 1);
+    assign_addresses(name, "eth0", lan, 2);
   }
   on("host", "ip route add default via 10.2.0.2");
   on("c", "ip addr add 10.2.0.3/32 dev eth0; ip addr add fd00:2::3/128 dev eth0 nodad");
@@ -125,26 +125,26 @@ TEST_F(neighbours, a_host_that_was_not_a_router_does_not_route_between_its_lans)
     const auto address = [&](int lan, int n) {
       return begin + std::to_string(lan) + middle + std::to_string(n);
     };
-    hears("web", "a", address(1, 2));
-    hears("box", "b", address(2, 2));
-    hears("box", "c", address(3, 2));
-    hears("a", "box", address(4, 2), "b", address(2, 2));
-    hears("b", "c", address(2, 3), "c", address(3, 2));  // bridged, but not routed
+    expect_delivery("web", "a", address(1, 2));
+    expect_delivery("box", "b", address(2, 2));
+    expect_delivery("box", "c", address(3, 2));
+    expect_delivery("a", "box", address(4, 2), "b", address(2, 2));
+    expect_delivery("b", "c", address(2, 3), "c", address(3, 2));  // bridged, but not routed
   };
   check("10.", ".0.");
   check("fd00:", "::");
-  at["host"].in([this] { kept->leave(); });
-  kept.reset();
+  at["host"].in([this] { host_net->leave(); });
+  host_net.reset();
   on("host", "echo 1 >/proc/sys/net/ipv4/ip_forward");
   start();
   eventually("the firewall table exists", [&] {
     return at["host"].tool("nft list tables").find("blixard") != std::string::npos;
   });
-  hears("a", "b", "10.2.0.2");  // the host was already a router
+  expect_delivery("a", "b", "10.2.0.2");  // the host was already a router
 }
 
 TEST_F(neighbours, vms_stay_reachable_with_a_vpn_routing_table_and_strict_arp) {
-  plug("vpn", "tun0");
+  connect_machine("vpn", "tun0");
   on("host",
      "ip route add 10.0.0.0/8 dev tun0 table 52; ip rule add pref 5270 lookup 52;"
      " ip route add fc00::/7 dev tun0 table 52; ip -6 rule add pref 5270 lookup 52;"
@@ -152,17 +152,17 @@ TEST_F(neighbours, vms_stay_reachable_with_a_vpn_routing_table_and_strict_arp) {
   boot("web");
   boot("db");
   start();
-  hears("web", "db", f.vm("db").nics(0).address());
-  hears("web", "db", f.vm("db").nics(0).address6());
-  hears("web", "host", "10.77.0.1");
-  at["host"].in([this] { kept->leave(); });
+  expect_delivery("web", "db", f.vm("db").nics(0).address());
+  expect_delivery("web", "db", f.vm("db").nics(0).address6());
+  expect_delivery("web", "host", "10.77.0.1");
+  at["host"].in([this] { host_net->leave(); });
   EXPECT_THAT(at["host"].tool("ip rule; ip -6 rule"), ::testing::Not(::testing::HasSubstr("77")));
 }
 
 TEST_F(neighbours, the_nodes_dhcp_service_coexists_with_a_dhcp_server_on_the_host) {
-  plug("client", "lan");
-  give("host", "lan", 1, 1);
-  give("client", "eth0", 1, 2);
+  connect_machine("client", "lan");
+  assign_addresses("host", "lan", 1, 1);
+  assign_addresses("client", "eth0", 1, 2);
   boot("web");
   const auto nic = f.vm("web").nics(0);
   const auto octets = nic.mac().substr(2);  // the MAC address ends with the IPv4 address
@@ -170,41 +170,41 @@ TEST_F(neighbours, the_nodes_dhcp_service_coexists_with_a_dhcp_server_on_the_hos
                        std::string(12, '\0') + nic.mac() + std::string(202, '\0') +
                        "\x63\x82\x53\x63\x35\x01\x03\xff";
   const std::string information{"\x0bxyz", 4};
-  const mouth guest{at["web"], "0.0.0.0", 68};
-  const mouth guest6{at["web"], "::", 546};
+  const udp_endpoint guest{at["web"], "0.0.0.0", 68};
+  const udp_endpoint guest6{at["web"], "::", 546};
   const auto is_answered = [&] {
     eventually("a renewal is answered", [&] {
-      guest.say(renewal, "10.77.0.1", 67);
-      return guest.heard().find("abcd") != std::string::npos;
+      guest.send_to(renewal, "10.77.0.1", 67);
+      return guest.received().find("abcd") != std::string::npos;
     });
     eventually("DHCPv6 is answered", [&] {
-      guest6.say(information, "ff02::1:2", 547);
-      return guest6.heard().starts_with("\x07xyz");
+      guest6.send_to(information, "ff02::1:2", 547);
+      return guest6.received().starts_with("\x07xyz");
     });
   };
   for (const bool is_first : {true, false}) {
-    kept.reset();
+    host_net.reset();
     if (!is_first) start();
     if (!is_first) is_answered();
-    const mouth server{at["host"], "0.0.0.0", 67, true};
-    const mouth server6{at["host"], "::", 547};
+    const udp_endpoint server{at["host"], "0.0.0.0", 67, true};
+    const udp_endpoint server6{at["host"], "::", 547};
     if (is_first) start();
-    (void)guest.heard();
+    (void)guest.received();
     is_answered();
     eventually("the host's DHCP server receives its client's packet", [&] {
-      mouth{at["client"]}.say("mine", "10.1.0.1", 67);
-      return server.heard().find("mine") != std::string::npos;
+      udp_endpoint{at["client"]}.send_to("mine", "10.1.0.1", 67);
+      return server.received().find("mine") != std::string::npos;
     });
     eventually("the host's DHCPv6 server receives its client's packet", [&] {
-      mouth{at["client"], "::"}.say("mine", "fd00:1::1", 547);
-      return server6.heard().find("mine") != std::string::npos;
+      udp_endpoint{at["client"], "::"}.send_to("mine", "fd00:1::1", 547);
+      return server6.received().find("mine") != std::string::npos;
     });
   }
 }
 
 /// Returns a socket in `where` that is bound to port 53 of `address` if `serves` is true, and
 /// connected to it otherwise.
-unique_fd for_names(const net_namespace& where, int type, const char* address, bool serves) {
+unique_fd dns_socket(const net_namespace& where, int type, const char* address, bool serves) {
   auto fd = where.in([&] { return unique_fd{::socket(AF_INET, type | SOCK_CLOEXEC, 0)}; });
   const timeval timeout{30, 0};
   ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
@@ -224,9 +224,9 @@ TEST_F(neighbours, a_long_dns_answer_is_truncated_over_udp_and_complete_over_tcp
   c.mutable_network_create()->set_subnet("10.88.0.0/24");
   c.mutable_network_create()->add_dns("10.1.0.2");
   ASSERT_EQ(f.run(c).error(), 0U);
-  plug("server", "lan");
-  give("host", "lan", 1, 1);
-  give("server", "eth0", 1, 2);
+  connect_machine("server", "lan");
+  assign_addresses("host", "lan", 1, 1);
+  assign_addresses("server", "eth0", 1, 2);
   boot("web", "shop");
   on("web", "ip addr add " + f.vm("web").nics(0).address() + "/24 dev eth0");
   start();
@@ -244,21 +244,21 @@ TEST_F(neighbours, a_long_dns_answer_is_truncated_over_udp_and_complete_over_tcp
     const auto n = ::recv(from.get(), out.data(), size, MSG_WAITALL);
     return out.substr(0, n < 0 ? 0 : static_cast<std::size_t>(n));
   };
-  const auto server = for_names(at["server"], SOCK_DGRAM, "10.1.0.2", true);
-  const auto guest = for_names(at["web"], SOCK_DGRAM, "10.88.0.1", false);
+  const auto server = dns_socket(at["server"], SOCK_DGRAM, "10.1.0.2", true);
+  const auto guest = dns_socket(at["web"], SOCK_DGRAM, "10.88.0.1", false);
   send_bytes(guest, question);
   sockaddr node{};
   socklen_t size = sizeof node;
   ASSERT_EQ(::recvfrom(server.get(), nullptr, 0, MSG_PEEK, &node, &size), 0);
   ASSERT_EQ(::connect(server.get(), &node, size), 0);
   send_bytes(server, answer_to(receive_bytes(server, 512)));
-  const auto cut = receive_bytes(guest, 2000);
-  ASSERT_EQ(cut.size(), question.size());
-  EXPECT_NE(cut[2] & 2, 0) << "the truncation flag is set";
+  const auto truncated = receive_bytes(guest, 2000);
+  ASSERT_EQ(truncated.size(), question.size());
+  EXPECT_NE(truncated[2] & 2, 0) << "the truncation flag is set";
 
-  const auto listener = for_names(at["server"], SOCK_STREAM, "10.1.0.2", true);
+  const auto listener = dns_socket(at["server"], SOCK_STREAM, "10.1.0.2", true);
   std::array<unique_fd, 8> streams;
-  for (auto& one : streams) one = for_names(at["web"], SOCK_STREAM, "10.88.0.1", false);
+  for (auto& one : streams) one = dns_socket(at["web"], SOCK_STREAM, "10.88.0.1", false);
   send_bytes(streams.back(), big_endian(24, 2) + question);
   const unique_fd asked{::accept(listener.get(), nullptr, nullptr)};
   ASSERT_TRUE(asked);
@@ -273,52 +273,52 @@ TEST_F(neighbours, the_host_is_not_reachable_from_the_vlans_of_its_vms) {
   ASSERT_EQ(f.run(c).error(), 0U);
   const vlan dmz{"br0", 20};
   on("host", "ip link add br0 type bridge; ip link set br0 up; ip addr add 10.1.0.1/24 dev br0");
-  plug("other", dmz.link());  // a veth, because not every kernel has VLANs
+  connect_machine("other", dmz.link());  // a veth, because not every kernel has VLANs
   boot("web", "dmz");
   on("web", "ip addr add 10.20.0.2/24 dev eth0; ip route add 10.1.0.1 dev eth0");
   on("other", "ip addr add 10.20.0.3/24 dev eth0; ip route add 10.1.0.1 dev eth0");
   on("host",
      "ip route add default dev br0; echo 0 | tee /proc/sys/net/ipv4/conf/*/rp_filter >/dev/null");
   start();
-  hears("web", "other", "10.20.0.3", "host", "10.1.0.1");
-  hears("other", "web", "10.20.0.2", "host", "10.1.0.1");
-  kept.reset();
+  expect_delivery("web", "other", "10.20.0.3", "host", "10.1.0.1");
+  expect_delivery("other", "web", "10.20.0.2", "host", "10.1.0.1");
+  host_net.reset();
   on("host", "nft flush chain bridge blixard here");
-  hears("web", "host", "10.1.0.1");  // proves that this chain blocked the VM
+  expect_delivery("web", "host", "10.1.0.1");  // proves that this chain blocked the VM
 }
 
 TEST_F(neighbours, no_vm_reaches_cloud_metadata_services) {
   on("host", "ip link add br0 type bridge; ip link set br0 up");
-  plug("cloud", "up0");
+  connect_machine("cloud", "up0");
   on("host", "ip link set up0 master br0");
-  give("cloud", "eth0", 1, 1);
-  give("host", "br0", 1, 2);
+  assign_addresses("cloud", "eth0", 1, 1);
+  assign_addresses("host", "br0", 1, 2);
   on("host", "ip route add default via 10.1.0.1; ip route add default via fd00:1::1");
   on("cloud",
      "ip addr add 169.254.169.254/32 dev eth0; ip addr add fd00:ec2::254/128 dev eth0 nodad");
   boot("routed");
   boot("bridged", "bridge:br0");
-  give("bridged", "eth0", 1, 3);
+  assign_addresses("bridged", "eth0", 1, 3);
   start();
   for (const char* name : {"routed", "bridged"}) {
-    hears(name, "cloud", "10.1.0.1", "cloud", "169.254.169.254");
-    hears(name, "cloud", "fd00:1::1", "cloud", "fd00:ec2::254");
+    expect_delivery(name, "cloud", "10.1.0.1", "cloud", "169.254.169.254");
+    expect_delivery(name, "cloud", "fd00:1::1", "cloud", "fd00:ec2::254");
   }
-  hears("host", "cloud", "169.254.169.254");
-  hears("host", "cloud", "fd00:ec2::254");
+  expect_delivery("host", "cloud", "169.254.169.254");
+  expect_delivery("host", "cloud", "fd00:ec2::254");
 }
 
 TEST_F(neighbours, rejected_ipv6_connections_are_counted) {
   boot("web");
   start();
-  hears("web", "host", "fdc2:53d6:5d45::a4d:ff01");
-  kept.reset();
+  expect_delivery("web", "host", "fdc2:53d6:5d45::a4d:ff01");
+  host_net.reset();
   here.connections_max = 10;
-  const auto table = plan_for(picture{f.sm.for_hosts()}, here).filter;
+  const auto table = plan_for(desired_state{f.sm.for_hosts()}, here).filter;
   at["host"].in([&] { EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, table).output, ""); });
-  const mouth web{at["web"], "::"};
+  const udp_endpoint web{at["web"], "::"};
   for (std::uint16_t port = 6000; port < 6020; ++port)
-    web.say("x", "fdc2:53d6:5d45::a4d:ff01", port);
+    web.send_to("x", "fdc2:53d6:5d45::a4d:ff01", port);
   eventually("IPv6 gets half of the VM's connection limit",
              [&] { return at["host"].in(refused_flows) == 15; });
 }

@@ -32,7 +32,7 @@ TEST(private_namespace,
                                 [](int ready) { return ::write(ready, "1", 1) == 1; });
   ASSERT_TRUE(uplink.lives());
   uplink.keep(directory + "/network-uplink");
-  private_namespace::clear_away(directory);
+  private_namespace::remove_leftovers(directory);
   EXPECT_FALSE(uplink.lives()) << "a leftover uplink would keep its ports bound";
   uplink.end();
   EXPECT_EQ(::rmdir(directory.c_str()), 0) << "no files may remain";

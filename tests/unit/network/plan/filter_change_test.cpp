@@ -7,11 +7,11 @@
 namespace blixard::network {
 namespace {
 
-std::string table(const std::string& members, const std::string& ways = {}) {
+std::string table(const std::string& members, const std::string& verdicts = {}) {
   return "table ip blixard {}\ndelete table ip blixard\ntable ip blixard {\n"
          "  set inside { type ipv4_addr; flags interval; elements = { 10.77.0.0/16 } }\n"
          "  set g0 { type ipv4_addr; " +
-         members + "}\n  map arriving { type ipv4_addr : verdict; " + ways + "}\n}\n";
+         members + "}\n  map arriving { type ipv4_addr : verdict; " + verdicts + "}\n}\n";
 }
 const auto old_table = table("elements = { 10.77.0.2, 10.77.0.3 } ");
 

@@ -71,7 +71,7 @@ class host_plan : public ::testing::Test {
     spec.add_nics()->set_network("shop");
     f.create(spec, 1);
   }
-  [[nodiscard]] picture all() const { return picture{f.sm.for_hosts()}; }
+  [[nodiscard]] desired_state all() const { return desired_state{f.sm.for_hosts()}; }
   [[nodiscard]] plan on(std::uint64_t node) const {
     return plan_for(
         all(),
@@ -98,7 +98,7 @@ TEST_F(host_plan, each_vm_has_a_route_to_its_node) {
 
 TEST_F(host_plan, a_live_migration_creates_the_tap_first_and_changes_the_route_at_the_handover) {
   create("web", 1);
-  const auto changed = [](picture from, const auto& change) {
+  const auto changed = [](desired_state from, const auto& change) {
     auto item = *from.vms.find(vm_id{1});
     auto vm = std::make_shared<pb::Vm>(*item.vm);
     change(*vm);
@@ -106,19 +106,19 @@ TEST_F(host_plan, a_live_migration_creates_the_tap_first_and_changes_the_route_a
     from.vms.put(item);
     return from;
   };
-  const auto coming = changed(all(), [](pb::Vm& vm) {
+  const auto migrating = changed(all(), [](pb::Vm& vm) {
     vm.set_move_to(2);
     vm.mutable_moving()->set_live(true);
   });
-  const auto there = changed(all(), [](pb::Vm& vm) { vm.set_node(2); });
-  const auto before = plan_for(coming, {.self = node_id{2}, .address = "10.99.0.2"});
+  const auto migrated = changed(all(), [](pb::Vm& vm) { vm.set_node(2); });
+  const auto before = plan_for(migrating, {.self = node_id{2}, .address = "10.99.0.2"});
   EXPECT_THAT(before.taps, ::testing::ElementsAre("bxt0a4d0002"));
-  EXPECT_EQ(before.taps_ahead, before.taps);
+  EXPECT_EQ(before.incoming_taps, before.taps);
   EXPECT_EQ(before.steps.at("4 10.77.0.2").make, route_to(2, "10.77.0.2"));
-  EXPECT_FALSE(is_same_for_networks(all(), coming));
-  EXPECT_TRUE(has_hand_over(coming, there));
-  EXPECT_FALSE(has_hand_over(all(), coming));
-  EXPECT_FALSE(has_hand_over(all(), there)) << "a cold migration has no handover";
+  EXPECT_FALSE(is_same_for_networks(all(), migrating));
+  EXPECT_TRUE(has_handover(migrating, migrated));
+  EXPECT_FALSE(has_handover(all(), migrating));
+  EXPECT_FALSE(has_handover(all(), migrated)) << "a cold migration has no handover";
 }
 
 TEST_F(host_plan, a_host_forgets_the_connections_of_a_vm_that_has_left) {
@@ -127,10 +127,10 @@ TEST_F(host_plan, a_host_forgets_the_connections_of_a_vm_that_has_left) {
   create("far", 3);
   const auto plan = on(1);
   const std::string own{"\x0a\x4d\xff\x01"}, net{"\x0a\x4d\x00", 3};
-  const flow_judge judge{plan.sides[0], {own}};
+  const flow_checker evaluator{plan.policies[0], {own}};
   const auto has_left = [&](const std::string& from, const std::string& to, const std::string& by) {
-    return judge.has_left({.from = from, .to = to, .answers_from = by, .answers_to = from},
-                          {"10.77.0.2"});
+    return evaluator.has_left({.from = from, .to = to, .reply_from = by, .reply_to = from},
+                              {"10.77.0.2"});
   };
   const auto web = net + '\2', db = net + '\3', far = net + '\4';
   EXPECT_TRUE(has_left(web, far, far));
@@ -154,13 +154,13 @@ TEST_F(host_plan, traffic_to_a_node_with_a_tunnel_key_is_encrypted) {
   create("db", 2);
   const host here{.self = node_id{1}, .address = "10.99.0.1", .has_tunnel = true};
   const auto with = plan_for(all(), here);
-  EXPECT_EQ(with.far_ends.at(key),
-            (far_end{.at = "10.99.0.2:7700", .addresses = "10.77.255.2/32,10.77.0.3/32"}));
+  EXPECT_EQ(with.tunnel_peers.at(key),
+            (tunnel_peer{.at = "10.99.0.2:7700", .addresses = "10.77.255.2/32,10.77.0.3/32"}));
   EXPECT_EQ(with.steps.at("4 10.77.0.3").make,
             "route replace 10.77.0.3 dev bx1 src 10.77.255.1 proto 77");
   EXPECT_FALSE(with.has_overlay) << "any machine on the LAN could inject packets into the overlay";
   const auto without = on(1);
-  EXPECT_TRUE(without.far_ends.empty());
+  EXPECT_TRUE(without.tunnel_peers.empty());
   EXPECT_THAT(without.steps.at("4 10.77.0.3").make, HasSubstr("dev bx0 onlink"));
 
   second.set_id(3);  // a node without encryption support
@@ -169,7 +169,7 @@ TEST_F(host_plan, traffic_to_a_node_with_a_tunnel_key_is_encrypted) {
   f.register_node(second);
   const auto mixed = plan_for(all(), here);
   EXPECT_TRUE(mixed.has_overlay);
-  EXPECT_EQ(mixed.far_ends.size(), 1U);
+  EXPECT_EQ(mixed.tunnel_peers.size(), 1U);
   EXPECT_THAT(mixed.steps.at("4 10.77.255.3").make, HasSubstr(" dev bx0 "));
 }
 
@@ -187,7 +187,7 @@ TEST_F(host_plan, there_is_no_route_to_vms_on_a_node_with_only_local_reach) {
 }
 
 TEST_F(host_plan, traffic_to_a_relayed_node_needs_complete_checksums) {
-  EXPECT_FALSE(on(1).whole_checksums);
+  EXPECT_FALSE(on(1).software_checksums);
   auto second = fixture::node_of(2);
   second.set_level(1);
   second.set_incarnation(2);
@@ -195,14 +195,14 @@ TEST_F(host_plan, traffic_to_a_relayed_node_needs_complete_checksums) {
   state::set_reach(second, routed);
   second.set_relayed(true);
   f.register_node(second);
-  EXPECT_TRUE(on(1).whole_checksums);
-  EXPECT_FALSE(on(2).whole_checksums) << "the other nodes accept partial checksums";
+  EXPECT_TRUE(on(1).software_checksums);
+  EXPECT_FALSE(on(2).software_checksums) << "the other nodes accept partial checksums";
   second.set_incarnation(3);
   second.set_tunnel_key(std::string(32, 'k'));
   f.register_node(second);
-  EXPECT_TRUE(on(1).whole_checksums) << "node 1 has no tunnel to node 2";
+  EXPECT_TRUE(on(1).software_checksums) << "node 1 has no tunnel to node 2";
   const host with{.self = node_id{1}, .address = "10.99.0.1", .has_tunnel = true};
-  EXPECT_FALSE(plan_for(all(), with).whole_checksums);
+  EXPECT_FALSE(plan_for(all(), with).software_checksums);
 }
 
 TEST_F(host_plan, ipv6_uses_the_same_paths_if_both_hosts_have_it) {
@@ -236,7 +236,7 @@ TEST_F(host_plan, ipv6_uses_the_same_paths_if_both_hosts_have_it) {
   EXPECT_THAT(ruled, Not(ContainsRegex(begin + "accept")))
       << "an allow rule for an IPv4 address does not open IPv6";
   const directory d{all(), here};
-  EXPECT_EQ(d.beside({0x0a4d0003, 0x0a4d0004}),
+  EXPECT_EQ(d.ipv6_for({0x0a4d0003, 0x0a4d0004}),
             (std::vector<ipv6>{*parse_ipv6("fdc2:53d6:5d45::a4d:3")}));
 }
 
@@ -263,7 +263,7 @@ TEST_F(host_plan, a_vm_with_a_health_check_has_its_name_and_ports_only_while_it_
   c.mutable_vm_set()->mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
   ASSERT_EQ(f.run(c).message(), "");
   for (const auto health : {pb::HEALTH_STARTING, pb::HEALTH_WELL, pb::HEALTH_UNWELL}) {
-    auto one = f.one_of("web", pb::PHASE_RUNNING);
+    auto one = f.vm_report_for("web", pb::PHASE_RUNNING);
     one.set_health(health);
     f.report(1, one);
     const directory names{all(), {.self = node_id{1}}};
@@ -282,7 +282,7 @@ TEST_F(host_plan, in_a_private_namespace_a_published_port_takes_precedence_over_
   spec.add_ports()->set_host(8080);
   spec.mutable_ports(0)->set_guest(80);
   f.create(spec, 1);
-  const auto own = plan_for(all(), {.self = node_id{1}, .is_own_space = true}).filter;
+  const auto own = plan_for(all(), {.self = node_id{1}, .in_private_namespace = true}).filter;
   const auto chain = own.substr(own.find("chain ports_in "));
   const auto published = chain.find("map @published");
   const auto forwarded = chain.find("iifname \"tap0\" dnat ip to tcp dport map @forwarded");
@@ -331,7 +331,7 @@ TEST_F(host_plan, rules_share_their_sets_of_vms) {
   const auto without = on(1);
   for (int i = 0; i < 999; ++i) add_rule(i, i % 2 == 0);
   const auto with = on(1);
-  EXPECT_EQ(with.sides[0].sets.size(), without.sides[0].sets.size() + 1)
+  EXPECT_EQ(with.policies[0].sets.size(), without.policies[0].sets.size() + 1)
       << "one set for the tenant's VMs on one network, and one for all networks";
   EXPECT_LT(with.filter.size(), without.filter.size() + 999 * 120);
   add_rule(999, false);
@@ -359,17 +359,17 @@ TEST_F(host_plan, existing_connections_are_evaluated_as_the_firewall_table_would
     return out;
   };
   const auto plan = on(1);
-  const flow_judge judge{plan.sides[0], {bytes("10.99.0.1"), bytes("10.77.255.1")}};
+  const flow_checker evaluator{plan.policies[0], {bytes("10.99.0.1"), bytes("10.77.255.1")}};
   constexpr std::uint8_t tcp = 6, udp = 17, icmp = 1;
   struct {
     const char* what;
     std::uint8_t protocol;
     std::string from, to;
     std::uint16_t port;
-    std::string answers_from;
-    std::uint16_t answers_from_port;
-    std::string answers_to;
-    bool is_right;
+    std::string reply_from;
+    std::uint16_t reply_from_port;
+    std::string reply_to;
+    bool is_valid;
   } const all[] = {
       {"within a tenant", tcp, "10.77.0.2", "10.77.0.3", 5432, "10.77.0.3", 5432, "10.77.0.2",
        true},
@@ -396,28 +396,28 @@ TEST_F(host_plan, existing_connections_are_evaluated_as_the_firewall_table_would
       {"between unrelated addresses", tcp, "172.17.0.2", "9.9.9.9", 443, "9.9.9.9", 443,
        "172.17.0.2", true}};
   for (const auto& a : all)
-    EXPECT_EQ(judge.is_right({.protocol = a.protocol,
-                              .from = bytes(a.from),
-                              .to = bytes(a.to),
-                              .to_port = a.port,
-                              .answers_from = bytes(a.answers_from),
-                              .answers_to = bytes(a.answers_to),
-                              .answers_from_port = a.answers_from_port}),
-              a.is_right)
+    EXPECT_EQ(evaluator.is_valid({.protocol = a.protocol,
+                                  .from = bytes(a.from),
+                                  .to = bytes(a.to),
+                                  .to_port = a.port,
+                                  .reply_from = bytes(a.reply_from),
+                                  .reply_to = bytes(a.reply_to),
+                                  .reply_from_port = a.reply_from_port}),
+              a.is_valid)
         << a.what;
 }
 
 TEST_F(host_plan, detects_foreign_routes_that_conflict_with_a_vm_network) {
   EXPECT_EQ(on(1).steps.at("5 10.77.0.0/16").make,
             "route replace unreachable 10.77.0.0/16 metric 4294967295 proto 77");
-  const auto met_by = [&](const std::string& route) {
-    return networks_of_others(all().networks, route).size();
+  const auto conflicts_with = [&](const std::string& route) {
+    return conflicting_networks(all().networks, route).size();
   };
   for (const char* route :
        {"10.77.0.0/16 dev eth0 proto kernel scope link src 10.77.3.4",
         "default via 10.77.0.254 dev eth0", "10.0.0.0/8 via 10.77.3.9 dev eth0",
         "local 10.77.3.4 dev eth0 table local proto kernel", "10.77.3.0/24 dev wg0 table 52"})
-    EXPECT_EQ(met_by(route), 1U) << route;
+    EXPECT_EQ(conflicts_with(route), 1U) << route;
   for (const char* route :
        {"default via 10.99.0.254 dev eth0", "0.0.0.0/1 via 10.8.0.1 dev tun0",
         "10.0.0.0/8 via 10.99.0.9", "10.76.0.0/15 dev tun0", "10.99.0.0/24 dev eth0 proto kernel",
@@ -425,12 +425,12 @@ TEST_F(host_plan, detects_foreign_routes_that_conflict_with_a_vm_network) {
         "local 10.77.0.1 dev bxt0a4d0002 table local proto kernel",
         "local 10.77.255.1 dev bx1 table local proto kernel", "blackhole 10.0.0.0/8",
         "unreachable 10.77.0.0/16 proto 77 metric 4294967295"})
-    EXPECT_EQ(met_by(route), 0U) << route;
+    EXPECT_EQ(conflicts_with(route), 0U) << route;
 }
 
 TEST_F(host_plan, a_network_with_conflicting_addresses_is_not_configured) {
   create("web", 1);
-  const auto here = plan_for(all(), {.self = node_id{1}, .absent = {"default"}});
+  const auto here = plan_for(all(), {.self = node_id{1}, .unavailable_networks = {"default"}});
   EXPECT_THAT(here.taps, ::testing::ElementsAre("bxt0a4d0002")) << "the VM still has its tap open";
   for (const auto& [name, s] : here.steps) EXPECT_THAT(s.make, Not(HasSubstr("10.77."))) << name;
   EXPECT_THAT(here.filter, Not(HasSubstr("10.77.")));
@@ -445,7 +445,8 @@ TEST_F(host_plan, a_guest_reaches_neither_the_cluster_ports_nor_the_overlay_betw
                     HasSubstr("udp dport 4789 ip daddr @nodes drop"),
                     HasSubstr("udp dport 4789 fib daddr type local drop"),
                     HasSubstr("iifname != \"lo\" ip saddr @inside ip daddr @inside drop")));
-  const auto own = plan_for(all(), {.self = node_id{1}, .is_own_space = true, .own_ports = {7001}});
+  const auto own =
+      plan_for(all(), {.self = node_id{1}, .in_private_namespace = true, .own_ports = {7001}});
   EXPECT_THAT(own.filter, HasSubstr("oifname \"tap0\" tcp dport { 7001 } reject"));
 }
 
@@ -465,7 +466,7 @@ TEST_F(host_plan, cloud_metadata_services_are_blocked_for_guests) {
 
 TEST_F(host_plan, the_firewall_works_on_a_kernel_without_per_guest_limits) {
   create("web", 1);
-  const auto filter = plan_for(all(), {.self = node_id{1}, .counts_guests = false}).filter;
+  const auto filter = plan_for(all(), {.self = node_id{1}, .supports_guest_limits = false}).filter;
   for (const char* what : {"asking", "busy", "crowded"}) {
     EXPECT_THAT(filter, Not(HasSubstr(what)));
     EXPECT_THAT(on(1).filter, HasSubstr(what));
@@ -515,7 +516,7 @@ TEST_F(host_plan, a_bridge_of_the_host_keeps_its_mtu_and_hardware_address) {
   EXPECT_THAT(here.steps.at("1 " + *here.taps.begin()).make,
               AllOf(HasSubstr(" address fe:bb:"), HasSubstr(" mtu 9000 master br0 up")));
   EXPECT_THAT(here.bridge_filter, HasSubstr("\"" + *here.taps.begin() + "\" . " +
-                                            hex_of(f.vm("web").nics(0).mac(), ":")))
+                                            hex_encode(f.vm("web").nics(0).mac(), ":")))
       << "the VM may use only its own MAC address";
   EXPECT_EQ(on(2).bridge_filter, "");
 }

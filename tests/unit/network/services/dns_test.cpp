@@ -23,26 +23,28 @@ TEST(dns, a_query_name_is_converted_to_lower_case) {
 
 TEST(dns, an_answer_repeats_the_question_and_has_the_addresses) {
   const auto packet = dns_question({"db", "vm", "internal"});
-  const auto answer = dns_answer(packet, *parse_question(packet), dns_code::fine, {0x0a4d0005});
+  const auto answer = dns_answer(packet, *parse_question(packet), dns_code::no_error, {0x0a4d0005});
   EXPECT_EQ(answer.substr(0, 8), std::string("\x12\x34\x85\x80\x00\x01\x00\x01", 8));
   EXPECT_EQ(answer.substr(12, packet.size() - 12), packet.substr(12));
   EXPECT_EQ(answer.substr(answer.size() - 6), std::string("\x00\x04\x0a\x4d\x00\x05", 6));
-  const auto nobody = dns_answer(packet, *parse_question(packet), dns_code::no_such_name);
-  EXPECT_EQ(nobody[3] & 15, 3);
+  const auto no_such_name_answer =
+      dns_answer(packet, *parse_question(packet), dns_code::no_such_name);
+  EXPECT_EQ(no_such_name_answer[3] & 15, 3);
   const auto six = dns_question({"db", "vm", "internal"}, 28);
-  EXPECT_EQ(dns_answer(six, *parse_question(six), dns_code::fine, {1}).substr(6, 2),
+  EXPECT_EQ(dns_answer(six, *parse_question(six), dns_code::no_error, {1}).substr(6, 2),
             std::string(2, '\0'))
       << "the name exists but has no IPv6 address";
   const auto both =
-      dns_answer(six, *parse_question(six), dns_code::fine, {1}, {*parse_ipv6("fd12::a4d:5")});
+      dns_answer(six, *parse_question(six), dns_code::no_error, {1}, {*parse_ipv6("fd12::a4d:5")});
   EXPECT_EQ(both.substr(both.size() - 6), std::string("\x00\x00\x0a\x4d\x00\x05", 6));
   EXPECT_EQ(both.substr(6, 2), std::string("\0\x01", 2));
 }
 
 /// Appends an EDNS OPT record with the given maximum answer size, version and flags.
-std::string with_options(std::string packet, int room, char version = 0, char flags = 0) {
+std::string with_options(std::string packet, int size_max, char version = 0, char flags = 0) {
   packet[11] = 1;
-  packet += std::string{"\0\0\x29", 3} + static_cast<char>(room >> 8) + static_cast<char>(room);
+  packet +=
+      std::string{"\0\0\x29", 3} + static_cast<char>(size_max >> 8) + static_cast<char>(size_max);
   return packet + '\0' + version + flags + std::string(3, '\0');
 }
 
@@ -51,14 +53,14 @@ TEST(dns, an_edns_query_gets_an_edns_answer) {
   const auto q = parse_question(packet);
   ASSERT_TRUE(q);
   EXPECT_EQ(q->size_max, 4096U);
-  const auto answer = dns_answer(packet, *q, dns_code::fine, {0x0a4d0005});
+  const auto answer = dns_answer(packet, *q, dns_code::no_error, {0x0a4d0005});
   EXPECT_EQ(answer.substr(6, 6), std::string("\0\x01\0\0\0\x01", 6));
   EXPECT_EQ(answer.substr(answer.size() - 11), std::string("\0\0\x29\x04\xd0\0\0\x80\0\0\0", 11));
   const auto plain = dns_question({"db", "vm", "internal"});
-  EXPECT_EQ(dns_answer(plain, *parse_question(plain), dns_code::fine)[11], 0)
+  EXPECT_EQ(dns_answer(plain, *parse_question(plain), dns_code::no_error)[11], 0)
       << "no OPT record unless the query has one";
   const auto later = with_options(dns_question({"db", "vm", "internal"}), 4096, 1);
-  const auto refused = dns_answer(later, *parse_question(later), dns_code::fine, {1});
+  const auto refused = dns_answer(later, *parse_question(later), dns_code::no_error, {1});
   EXPECT_EQ(refused.substr(refused.size() - 6, 2), std::string("\x01\0", 2)) << "BADVERS";
   EXPECT_EQ(refused[7], 0);
 }
@@ -66,11 +68,13 @@ TEST(dns, an_edns_query_gets_an_edns_answer) {
 TEST(dns, an_oversized_answer_is_truncated_so_that_the_client_retries_over_tcp) {
   const auto packet = dns_question({"shop", "example"});
   const auto q = parse_question(packet);
-  EXPECT_EQ(fitted(std::string(512, 'x'), packet, *q), std::string(512, 'x'));
-  const auto cut = fitted(std::string(513, 'x'), packet, *q);
-  EXPECT_EQ(cut.substr(0, 8), std::string("\x12\x34\x83\x80\0\x01\0\0", 8));
-  const auto roomy = with_options(packet, 1232);
-  EXPECT_EQ(fitted(std::string(1232, 'x'), roomy, *parse_question(roomy)).size(), 1232U);
+  EXPECT_EQ(truncate_for_udp(std::string(512, 'x'), packet, *q), std::string(512, 'x'));
+  const auto truncated = truncate_for_udp(std::string(513, 'x'), packet, *q);
+  EXPECT_EQ(truncated.substr(0, 8), std::string("\x12\x34\x83\x80\0\x01\0\0", 8));
+  const auto large_query = with_options(packet, 1232);
+  EXPECT_EQ(
+      truncate_for_udp(std::string(1232, 'x'), large_query, *parse_question(large_query)).size(),
+      1232U);
 }
 
 TEST(dns, recognises_refusals_that_justify_trying_another_server) {
@@ -101,8 +105,8 @@ TEST(dns, garbage_is_not_parsed_as_a_query) {
       bad[random() % bad.size()] = static_cast<char>(random());
     if (const auto q = parse_question(bad)) {
       ASSERT_LE(q->end, bad.size());
-      (void)dns_answer(bad, *q, dns_code::fine, {1, 2});
-      (void)fitted(bad, bad, *q);
+      (void)dns_answer(bad, *q, dns_code::no_error, {1, 2});
+      (void)truncate_for_udp(bad, bad, *q);
       (void)is_refusal(bad);
     }
   }

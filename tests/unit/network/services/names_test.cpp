@@ -31,7 +31,7 @@ TEST(resolv_conf, is_parsed_as_the_hosts_resolver_does) {
       << "a keyword must start its line, and a fourth server is ignored";
   EXPECT_EQ(read.timeout, 3s);
   EXPECT_EQ(read.rounds, 5);
-  EXPECT_TRUE(read.takes_turns);
+  EXPECT_TRUE(read.rotates);
   EXPECT_TRUE(read.by_tcp);
   const auto nothing = read_resolv_conf("");
   EXPECT_THAT(nothing.at, ElementsAre("127.0.0.1"));
@@ -66,21 +66,21 @@ class name_server {
     thread_ = std::thread{[this, type] { type == SOCK_STREAM ? serve_streams() : serve(); }};
   }
   ~name_server() {
-    is_over_ = true;
+    stopping_ = true;
     thread_.join();
   }
   std::atomic<int> asked = 0;
 
  private:
-  bool hears(int fd) const {
+  bool wait_readable(int fd) const {
     pollfd p{fd, POLLIN, 0};
-    while (!is_over_)
+    while (!stopping_)
       if (::poll(&p, 1, 20) == 1) return true;
     return false;
   }
   void serve() {
     std::array<char, 600> packet{};
-    while (hears(fd_.get())) {
+    while (wait_readable(fd_.get())) {
       sockaddr_in from{};
       socklen_t size = sizeof from;
       const auto n = ::recvfrom(fd_.get(), packet.data(), packet.size(), 0,
@@ -93,9 +93,10 @@ class name_server {
   }
   void serve_streams() {
     std::array<char, 600> packet{};
-    while (hears(fd_.get())) {
+    while (wait_readable(fd_.get())) {
       const unique_fd guest{::accept(fd_.get(), nullptr, nullptr)};
-      const auto n = hears(guest.get()) ? ::recv(guest.get(), packet.data(), packet.size(), 0) : 0;
+      const auto n =
+          wait_readable(guest.get()) ? ::recv(guest.get(), packet.data(), packet.size(), 0) : 0;
       if (n < 2) continue;
       ++asked;
       const std::string whole{packet.data(), static_cast<std::size_t>(n)};
@@ -108,27 +109,27 @@ class name_server {
   }
   const int code_;
   unique_fd fd_;
-  std::atomic<bool> is_over_ = false;
+  std::atomic<bool> stopping_ = false;
   std::thread thread_;
 };
 
-class asking : public ::testing::Test {
+class dns_forwarding : public ::testing::Test {
  protected:
   dns_forwarder all{4};
-  std::map<std::string, std::string> heard;  // the last answer for each client
+  std::map<std::string, std::string> answers;  // the last answer for each client
 
   void SetUp() override {
     if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
       GTEST_SKIP() << "needs root, for a network namespace";
     shell("ip link set lo up");
   }
-  void ask(const std::string& whose, char number, std::vector<std::string> servers,
+  void ask(const std::string& client, char number, std::vector<std::string> servers,
            bool by_tcp = false) {
     name_servers at;
     at.at = std::move(servers);
     at.timeout = 1s;
-    all.ask(whose, question(number), at, by_tcp,
-            [this, whose](std::string_view answer) { heard[whose] = answer; });
+    all.ask(client, question(number), at, by_tcp,
+            [this, client](std::string_view answer) { answers[client] = answer; });
   }
   void run_until_answered() {
     eventually("all queries are answered", [this] {
@@ -141,54 +142,54 @@ class asking : public ::testing::Test {
   }
 };
 
-TEST_F(asking, tries_the_next_server_after_a_refusal_or_timeout) {
+TEST_F(dns_forwarding, tries_the_next_server_after_a_refusal_or_timeout) {
   const name_server refuses{"127.0.0.2", 5};
   const name_server fails{"127.0.0.3", 2};
   const name_server silent{"127.0.0.4", -1};
-  const name_server knows{"127.0.0.5", 0};
-  const name_server knows_none{"127.0.0.6", 3};
+  const name_server resolves{"127.0.0.5", 0};
+  const name_server no_such_name{"127.0.0.6", 3};
   ask("a", 'a', {"127.0.0.2", "no address", "127.0.0.3", "127.0.0.9", "127.0.0.4", "127.0.0.5"});
   ask("b", 'b', {"127.0.0.6", "127.0.0.5"});
   ask("c", 'c', {"127.0.0.2", "127.0.0.3"});
   run_until_answered();
-  EXPECT_EQ(heard["a"], answer_to(question('a'), 0));
-  EXPECT_EQ(heard["b"], answer_to(question('b'), 3)) << "NXDOMAIN is a final answer";
-  EXPECT_EQ(heard["c"], answer_to(question('c'), 5))
+  EXPECT_EQ(answers["a"], answer_to(question('a'), 0));
+  EXPECT_EQ(answers["b"], answer_to(question('b'), 3)) << "NXDOMAIN is a final answer";
+  EXPECT_EQ(answers["c"], answer_to(question('c'), 5))
       << "if all servers refuse, the refusal is returned immediately";
 }
 
-TEST_F(asking, a_tcp_query_is_forwarded_over_tcp) {
-  const name_server knows{"127.0.0.2", 0, SOCK_STREAM};
+TEST_F(dns_forwarding, a_tcp_query_is_forwarded_over_tcp) {
+  const name_server resolves{"127.0.0.2", 0, SOCK_STREAM};
   ask("a", 'a', {"127.0.0.9", "127.0.0.2"}, true);
   run_until_answered();
-  EXPECT_EQ(heard["a"], answer_to(question('a'), 0));
+  EXPECT_EQ(answers["a"], answer_to(question('a'), 0));
 }
 
-TEST_F(asking, returns_servfail_if_no_server_is_reachable) {
+TEST_F(dns_forwarding, returns_servfail_if_no_server_is_reachable) {
   ask("a", 'a', {"127.0.0.9"});
   run_until_answered();
-  ASSERT_GE(heard["a"].size(), 12U);
-  EXPECT_EQ(heard["a"][3] & 15, 2);
+  ASSERT_GE(answers["a"].size(), 12U);
+  EXPECT_EQ(answers["a"][3] & 15, 2);
 }
 
-TEST_F(asking, a_guest_that_floods_queries_loses_only_its_own_answers) {
+TEST_F(dns_forwarding, a_guest_that_floods_queries_loses_only_its_own_answers) {
   const name_server silent{"127.0.0.2", -1};
-  const name_server knows{"127.0.0.3", 0};
+  const name_server resolves{"127.0.0.3", 0};
   ask("modest", 'm', {"127.0.0.3"});
   for (int i = 0; i < 100; ++i) ask("greedy", 'g', {"127.0.0.2"});
   EXPECT_EQ(all.size(), 4U);
   run_until_answered();
-  EXPECT_EQ(heard["modest"], answer_to(question('m'), 0));
+  EXPECT_EQ(answers["modest"], answer_to(question('m'), 0));
 }
 
 TEST(guest_streams, a_new_connection_evicts_an_idle_one_of_the_guest_with_the_most) {
-  guest_streams all{guest_streams::of_a_guest + 1};
+  guest_streams all{guest_streams::per_guest_max + 1};
   std::vector<unique_fd> ends;
-  const auto add = [&](const std::string& whose) {
+  const auto add = [&](const std::string& client) {
     std::array<int, 2> pair{};
     ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair.data()), 0);
     ends.emplace_back(pair[0]);
-    all.add(unique_fd{pair[1]}, whose);
+    all.add(unique_fd{pair[1]}, client);
   };
   const auto closed = [&] {
     std::vector<std::size_t> out;
@@ -197,7 +198,7 @@ TEST(guest_streams, a_new_connection_evicts_an_idle_one_of_the_guest_with_the_mo
       if (::recv(ends[i].get(), &one, 1, MSG_PEEK) == 0) out.push_back(i);
     return out;
   };
-  for (std::size_t i = 0; i < guest_streams::of_a_guest; ++i) add("greedy");
+  for (std::size_t i = 0; i < guest_streams::per_guest_max; ++i) add("greedy");
   EXPECT_THAT(closed(), ::testing::IsEmpty());
   ASSERT_EQ(::write(ends[0].get(), "\0\1?", 3), 3);
   std::vector<pollfd> fds;
@@ -214,7 +215,7 @@ TEST(guest_streams, a_new_connection_evicts_an_idle_one_of_the_guest_with_the_mo
   EXPECT_THAT(closed(), ElementsAre(1, 2));
 }
 
-TEST_F(asking, few_sockets_hold_the_multicast_memberships_of_many_interfaces) {
+TEST_F(dns_forwarding, few_sockets_hold_the_multicast_memberships_of_many_interfaces) {
   shell(
       "for i in $(seq 125); do echo link add name d$i type veth peer name e$i;"
       " echo link set d$i up; done | ip -batch -");

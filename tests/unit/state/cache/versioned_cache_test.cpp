@@ -28,7 +28,7 @@ cache_limits small() {
 bool hit(const cache_type::result& r, int value) {
   return std::holds_alternative<int>(r) && std::get<int>(r) == value;
 }
-ticket of(const cache_type::result& r) { return std::get<miss>(r).ticket; }
+ticket ticket_of(const cache_type::result& r) { return std::get<miss>(r).ticket; }
 
 TEST(versioned_cache, limits_total_bytes_but_always_keeps_the_newest_value) {
   versioned_cache<std::string, int> c({.entries_max = 10, .bytes_max = 100});
@@ -108,7 +108,7 @@ TEST(versioned_cache, an_entry_renewed_to_the_requested_version_is_a_hit) {
 TEST(versioned_cache, an_entry_that_cannot_be_renewed_is_dropped) {
   cache_type c(small());
   c.put("k", v1, 11, 0);
-  EXPECT_NE(of(c.lookup("k", v2, 0, 1, [](int&) { return false; })), ticket{});
+  EXPECT_NE(ticket_of(c.lookup("k", v2, 0, 1, [](int&) { return false; })), ticket{});
   EXPECT_EQ(c.size(), 0);
   EXPECT_EQ(c.stats().hits.get() + c.stats().renewals.get(), 0);
   EXPECT_EQ(c.stats().invalidations.get(), 1);
@@ -158,7 +158,7 @@ TEST(versioned_cache, invalidate_drops_only_the_given_key) {
 TEST(single_flight, the_first_caller_computes_and_the_others_wait) {
   cache_type c(small());
   const auto first = c.lookup("k", v1, 0, 1);
-  const ticket t = of(first);
+  const ticket t = ticket_of(first);
   EXPECT_TRUE(t);
   for (waiter_id w : {2, 3}) {
     const auto r = c.lookup("k", v1, 0, w);
@@ -182,7 +182,7 @@ TEST(single_flight, a_thousand_concurrent_misses_compute_once) {
     const auto r = c.lookup("k", v1, 0, w);
     if (!std::holds_alternative<miss>(r)) continue;
     ++computed;
-    t = of(r);
+    t = ticket_of(r);
   }
   EXPECT_EQ(computed, 1);
   EXPECT_EQ(c.complete(t, 1, 0).size(), 999);
@@ -190,8 +190,8 @@ TEST(single_flight, a_thousand_concurrent_misses_compute_once) {
 
 TEST(single_flight, each_version_is_computed_separately) {
   cache_type c(small());
-  const ticket old = of(c.lookup("k", v1, 0, 1));
-  const ticket newer = of(c.lookup("k", v2, 0, 2));
+  const ticket old = ticket_of(c.lookup("k", v1, 0, 1));
+  const ticket newer = ticket_of(c.lookup("k", v2, 0, 2));
   EXPECT_TRUE(newer) << "the computation for the older version does not block it";
   EXPECT_NE(newer, old);
   EXPECT_EQ(std::get<join>(c.lookup("k", v1, 0, 3)).ticket, old);
@@ -203,19 +203,19 @@ TEST(single_flight, each_version_is_computed_separately) {
 
 TEST(single_flight, waiters_and_flights_are_bounded) {
   cache_type c(small());
-  const ticket t = of(c.lookup("k", v1, 0, 0));
+  const ticket t = ticket_of(c.lookup("k", v1, 0, 0));
   for (waiter_id w = 1; w <= 4; ++w) (void)c.lookup("k", v1, 0, w);
   const auto fifth = c.lookup("k", v1, 0, 5);
   ASSERT_TRUE(std::holds_alternative<miss>(fifth));
-  EXPECT_FALSE(of(fifth));
-  EXPECT_TRUE(of(c.lookup("l", v1, 0, 6)));
-  EXPECT_FALSE(of(c.lookup("m", v1, 0, 7))) << "two flights are the limit here";
+  EXPECT_FALSE(ticket_of(fifth));
+  EXPECT_TRUE(ticket_of(c.lookup("l", v1, 0, 6)));
+  EXPECT_FALSE(ticket_of(c.lookup("m", v1, 0, 7))) << "two flights are the limit here";
   EXPECT_EQ(c.complete(t, 1, 0).size(), 4);
 }
 
 TEST(single_flight, a_result_invalidated_in_flight_is_delivered_but_not_cached) {
   cache_type c(small());
-  const ticket t = of(c.lookup("k", v1, 0, 1));
+  const ticket t = ticket_of(c.lookup("k", v1, 0, 1));
   (void)c.lookup("k", v1, 0, 2);
   c.invalidate("k");
   EXPECT_THAT(c.complete(t, 1, 0), ElementsAre(2));
@@ -224,9 +224,9 @@ TEST(single_flight, a_result_invalidated_in_flight_is_delivered_but_not_cached) 
 
 TEST(single_flight, new_callers_do_not_join_an_invalidated_computation) {
   cache_type c(small());
-  const ticket first = of(c.lookup("k", v1, 0, 1));
+  const ticket first = ticket_of(c.lookup("k", v1, 0, 1));
   c.invalidate("k");
-  const ticket second = of(c.lookup("k", v1, 0, 2));
+  const ticket second = ticket_of(c.lookup("k", v1, 0, 2));
   EXPECT_TRUE(second) << "the next caller starts a new computation";
   EXPECT_THAT(c.complete(first, 1, 0), IsEmpty());
   EXPECT_EQ(c.get("k", v1, 0), nullptr);
@@ -245,20 +245,20 @@ TEST(single_flight, an_unknown_ticket_does_nothing) {
 
 TEST(versioned_cache, never_serves_a_wrong_version_or_an_expired_value_under_random_use) {
   // Each value records the key, version and time for which it was computed.
-  struct made {
+  struct stamped_value {
     int key;
     log_index version;
     std::uint64_t at;
   };
   for (unsigned seed = 0; seed < 20; ++seed) {
     std::mt19937 random(seed);
-    versioned_cache<int, made> c(
+    versioned_cache<int, stamped_value> c(
         {.entries_max = 5, .waiters_max = 3, .in_flight_max = 3, .ttl_ns = 50});
-    struct under_way {
+    struct pending_computation {
       ticket t;
-      made value;
+      stamped_value value;
     };
-    std::vector<under_way> flights;
+    std::vector<pending_computation> flights;
     std::uint64_t now = 0;
     log_index version{1};
     int hits = 0;
@@ -266,19 +266,19 @@ TEST(versioned_cache, never_serves_a_wrong_version_or_an_expired_value_under_ran
       now += random() % 5;
       if (random() % 20 == 0) version = version.next();
       const int key = static_cast<int>(random() % 8);
-      const log_index asked = random() % 4 == 0 ? version.prev() : version;
-      const auto r = c.lookup(key, asked, now, random());
-      if (const auto* v = std::get_if<made>(&r)) {
+      const log_index requested = random() % 4 == 0 ? version.prev() : version;
+      const auto r = c.lookup(key, requested, now, random());
+      if (const auto* v = std::get_if<stamped_value>(&r)) {
         ++hits;
         ASSERT_EQ(v->key, key);
-        ASSERT_EQ(v->version, asked);
+        ASSERT_EQ(v->version, requested);
         ASSERT_LT(now - v->at, 50);
       } else if (const auto* m = std::get_if<miss_compute>(&r)) {
-        const made value{key, asked, now};
+        const stamped_value value{key, requested, now};
         if (m->ticket)
           flights.push_back({m->ticket, value});
         else
-          c.put(key, asked, value, now);
+          c.put(key, requested, value, now);
       }
       if (!flights.empty() && random() % 2 == 0) {
         const auto f = flights.back();

@@ -36,11 +36,11 @@ pb::Node node_with(const info& f) {
 }
 
 TEST(condition, is_derived_from_the_state_and_from_observations) {
-  const node_sight fine;
-  const node_sight gone{.answers = false};
+  const node_observation fine;
+  const node_observation gone{.answers = false};
   const struct {
     info state;
-    node_sight seen;
+    node_observation seen;
     std::string_view is;
   } table[] = {
       {{}, fine, "ready"},
@@ -84,7 +84,9 @@ TEST(condition, metric_labels_match_the_condition_names) {
 TEST(condition, an_unreachable_node_is_not_healthy_and_adds_no_capacity) {
   fixture f;
   for (const std::uint64_t id : {1, 2, 3}) f.register_node(id);
-  const eyes see = [](node_id id) { return node_sight{.answers = id == node_id{1}}; };
+  const node_observer see = [](node_id id) {
+    return node_observation{.answers = id == node_id{1}};
+  };
   const auto seen = count_nodes(*f.sm.inventory(), see);
   EXPECT_EQ(seen.healthy, 1U);
   EXPECT_EQ(seen.capacity.vcpus, 8U);
@@ -97,7 +99,7 @@ TEST(condition, a_disk_that_cannot_be_written_has_no_free_space) {
   fixture f;
   f.register_node(1);
   ASSERT_EQ(count_nodes(*f.sm.inventory(), {}).capacity.disk_bytes, 100 * GiB);
-  const eyes see = [](node_id) { return node_sight{.disk_full = true}; };
+  const node_observer see = [](node_id) { return node_observation{.disk_full = true}; };
   const auto seen = count_nodes(*f.sm.inventory(), see);
   EXPECT_EQ(seen.capacity.disk_bytes, 0U);
   EXPECT_EQ(seen.capacity.vcpus, 8U);
@@ -107,11 +109,13 @@ TEST(condition, a_disk_that_cannot_be_written_has_no_free_space) {
 TEST(condition, node_list_and_node_show_report_the_same_condition) {
   fixture f;
   for (const std::uint64_t id : {1, 2}) f.register_node(id);
-  const eyes see = [](node_id id) { return node_sight{.answers = id == node_id{1}}; };
+  const node_observer see = [](node_id id) {
+    return node_observation{.answers = id == node_id{1}};
+  };
   pb::Query all;
   all.mutable_node_list();
   auto list = f.sm.list(all, {.without_lease = {}, .see = see});
-  while (list->go_on()) {
+  while (list->proceed()) {
   }
   std::string bytes;
   for (const auto& chunk : list->take({})) bytes += chunk.text();
@@ -132,9 +136,9 @@ TEST(condition, a_placement_refusal_names_the_condition_and_a_fix) {
   auto node = fixture::node_of(1);
   node.set_level(limits::level);
   f.register_node(node);
-  pb::Command all_know;
-  all_know.mutable_cluster_level()->set_level(limits::level);
-  f.run(all_know);
+  pb::Command raise_level;
+  raise_level.mutable_cluster_level()->set_level(limits::level);
+  f.run(raise_level);
   const auto refusal = [&] {
     const auto a = f.create("db");
     EXPECT_EQ(code_of(a), errc::unplaceable);

@@ -56,9 +56,9 @@ TEST(cow_tree, behaves_like_a_map) {
         model[key] = i;
       } else {
         item old;
-        const bool there = t.erase(key, &old);
-        EXPECT_EQ(there, model.contains(key));
-        if (there) {
+        const bool existing = t.erase(key, &old);
+        EXPECT_EQ(existing, model.contains(key));
+        if (existing) {
           EXPECT_EQ(old.value, model[key]);
         }
         model.erase(key);
@@ -124,9 +124,9 @@ std::string hard_key(std::mt19937& random) {
       "\0\x01"
       "a\x80\xff",
       5};
-  static const std::array<std::string, 4> beginnings{"", "k/", std::string(60, 'p'),
-                                                     std::string(60, 'p') + std::string(9, '\0')};
-  std::string out = beginnings[random() % beginnings.size()];
+  static const std::array<std::string, 4> prefixes{"", "k/", std::string(60, 'p'),
+                                                   std::string(60, 'p') + std::string(9, '\0')};
+  std::string out = prefixes[random() % prefixes.size()];
   for (auto n = random() % 11; n > 0; --n) out += bytes[random() % bytes.size()];
   return out;
 }
@@ -144,7 +144,7 @@ std::map<std::string, int> texts(const Tree& t) {
 /// Applies the same random changes to a tree and a map and compares them. Also checks that copies
 /// of the tree taken along the way do not change.
 template <class Order>
-void texts_as_in_a_map(unsigned seed) {
+void check_against_map(unsigned seed) {
   std::mt19937 random(seed);
   cow_tree<text_item, Order> t;
   std::map<std::string, int> model;
@@ -152,13 +152,13 @@ void texts_as_in_a_map(unsigned seed) {
   for (int i = 0; i < 6000; ++i) {
     const std::string key = hard_key(random);
     text_item old;
-    const auto there = model.find(key);
+    const auto existing = model.find(key);
     if (random() % 10 < (i < 4000 ? 8U : 1U)) {
-      ASSERT_EQ(t.put({key, i}, &old), there == model.end());
+      ASSERT_EQ(t.put({key, i}, &old), existing == model.end());
       model[key] = i;
     } else {
-      ASSERT_EQ(t.erase(key, &old), there != model.end());
-      if (there != model.end()) model.erase(there);
+      ASSERT_EQ(t.erase(key, &old), existing != model.end());
+      if (existing != model.end()) model.erase(existing);
     }
     ASSERT_EQ(t.size(), model.size());
     const std::string probe = hard_key(random);
@@ -182,13 +182,13 @@ void texts_as_in_a_map(unsigned seed) {
 }
 
 TEST(cow_tree, behaves_like_a_map_with_tags_and_key_heads) {
-  for (unsigned seed = 0; seed < 5; ++seed) texts_as_in_a_map<text_order<256>>(seed);
+  for (unsigned seed = 0; seed < 5; ++seed) check_against_map<text_order<256>>(seed);
 }
 
 TEST(cow_tree, colliding_tags_do_not_affect_results) {
   for (unsigned seed = 0; seed < 5; ++seed) {
-    texts_as_in_a_map<text_order<1>>(seed);
-    texts_as_in_a_map<text_order<2>>(seed);
+    check_against_map<text_order<1>>(seed);
+    check_against_map<text_order<2>>(seed);
   }
 }
 
@@ -201,10 +201,10 @@ TEST(cow_tree, descend_and_put_at_are_equivalent_to_put) {
     const auto where = t.descend(std::string_view{key});
     t.look(where);
     text_item old;
-    const auto there = model.find(key);
-    ASSERT_EQ(t.put_at(where, {key, i}, &old), there == model.end());
-    if (there != model.end()) {
-      ASSERT_EQ(old.value, there->second);
+    const auto existing = model.find(key);
+    ASSERT_EQ(t.put_at(where, {key, i}, &old), existing == model.end());
+    if (existing != model.end()) {
+      ASSERT_EQ(old.value, existing->second);
     }
     model[key] = i;
   }
@@ -216,7 +216,7 @@ TEST(cow_tree, overwriting_a_key_does_not_split_a_leaf) {
   for (int k = 0; k < 32; ++k) t.put({k, k});
   for (int k = 0; k < 32; ++k) t.put({k, -k});
   int leaves = 0;
-  t.let_go([&] { ++leaves; });
+  t.dispose([&] { ++leaves; });
   EXPECT_EQ(leaves, 1) << "the leaf is full, but no key was added";
 }
 
@@ -261,20 +261,20 @@ TEST(cow_tree, incremental_release_pauses_at_each_unshared_leaf_and_does_not_aff
   int pauses = 0;
   const auto count = [&] { ++pauses; };
   tree copy = t;
-  copy.let_go(count);
+  copy.dispose(count);
   EXPECT_EQ(pauses, 0) << "every leaf is shared with the other tree";
   EXPECT_TRUE(copy.empty());
 
   copy = t;
   for (int k = 0; k < 10'000; k += 100) t.put({k, -1});  // each copies a leaf
-  copy.let_go(count);
+  copy.dispose(count);
   EXPECT_EQ(pauses, 100);
   auto changed = expected;
   for (int k = 0; k < 10'000; k += 100) changed[k] = -1;
   EXPECT_EQ(content(t), changed);
 
   pauses = 0;
-  t.let_go(count);
+  t.dispose(count);
   EXPECT_GE(pauses, 10'000 / 32) << "every leaf";
   EXPECT_TRUE(t.empty());
   t.put({1, 1});
@@ -311,10 +311,10 @@ TEST(cow_tree, compare_visits_only_the_leaves_that_changed) {
     }
     EXPECT_EQ(before == t, changes == 0);
     std::map<int, int> now = content(before);
-    std::size_t told = 0;
+    std::size_t visited = 0;
     int last = -1;
     tree::compare(before, t, [&](const item* old, const item* is) {
-      ++told;
+      ++visited;
       const int key = is != nullptr ? is->key : old->key;
       EXPECT_LT(last, key) << "in order";
       last = key;
@@ -327,14 +327,14 @@ TEST(cow_tree, compare_visits_only_the_leaves_that_changed) {
       return true;
     });
     EXPECT_EQ(now, content(t)) << "after " << changes;
-    EXPECT_LE(told, static_cast<std::size_t>(changes) * 64);
+    EXPECT_LE(visited, static_cast<std::size_t>(changes) * 64);
   }
-  int told = 0;
+  int visited = 0;
   tree::compare(tree{}, t, [&](const item* old, const item* is) {
     EXPECT_TRUE(old == nullptr && is != nullptr);
-    return ++told < 3;
+    return ++visited < 3;
   });
-  EXPECT_EQ(told, 3) << "the comparison stops when the callback returns false";
+  EXPECT_EQ(visited, 3) << "the comparison stops when the callback returns false";
 }
 
 TEST(cow_tree, erasing_a_missing_key_copies_nothing) {

@@ -31,7 +31,7 @@ struct history : ::testing::Test {
     f.run(c);
   }
   void report(pb::Phase phase, const std::string& reason, std::uint64_t pid = 0) {
-    auto one = f.one_of("web", phase);
+    auto one = f.vm_report_for("web", phase);
     one.set_reason(reason);
     one.set_pid(pid);
     f.report(f.vm("web").node(), one);
@@ -150,7 +150,7 @@ TEST_F(history, tolerates_extreme_numbers_in_a_log_entry) {
   f.run(c);
   EXPECT_EQ(texts().back(), "placed on node 1: most_available");
   f.clock_ms = INT64_MAX;
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
   f.report(1, one);
   EXPECT_EQ(f.vm("web").phase(), pb::PHASE_PENDING);

@@ -13,8 +13,8 @@ constexpr node_id n1{1};
 
 constexpr log_index last{40};  // the leader's last log index at its election
 
-struct lease_table_of_one : ::testing::Test {
-  void knows(std::uint64_t incarnation, std::uint64_t now = 0, bool down = false) {
+struct single_node_lease_table : ::testing::Test {
+  void set_node(std::uint64_t incarnation, std::uint64_t now = 0, bool down = false) {
     table.set_nodes({{n1, incarnation, down}}, now);
   }
   /// Returns true if the table reports the node's lease as expired at `now`.
@@ -23,9 +23,9 @@ struct lease_table_of_one : ::testing::Test {
   lease_table table{duration, margin};
 };
 
-TEST_F(lease_table_of_one,
+TEST_F(single_node_lease_table,
        a_new_leader_assumes_that_every_lease_was_granted_just_before_its_election) {
-  knows(5);
+  set_node(5);
   table.lead(1000, last);
   EXPECT_FALSE(expires(1000 + duration + margin - 1));
   EXPECT_TRUE(expires(1000 + duration + margin));
@@ -34,15 +34,16 @@ TEST_F(lease_table_of_one,
   EXPECT_TRUE(expires(1000 + duration + margin)) << "retry() reports the expiry again";
 }
 
-TEST_F(lease_table_of_one, a_new_leader_expires_no_lease_until_it_has_applied_its_log) {
-  knows(5);
+TEST_F(single_node_lease_table, a_new_leader_expires_no_lease_until_it_has_applied_its_log) {
+  set_node(5);
   table.lead(1000, last);
   EXPECT_TRUE(table.take_expired(5000, log_index{last.value() - 1}).empty());
   EXPECT_FALSE(table.take_expired(5000, last).empty());
 }
 
-TEST_F(lease_table_of_one, only_the_registered_incarnation_gets_a_grant_which_extends_the_lease) {
-  knows(5);
+TEST_F(single_node_lease_table,
+       only_the_registered_incarnation_gets_a_grant_which_extends_the_lease) {
+  set_node(5);
   table.lead(1000, last);
   EXPECT_EQ(table.grant(n1, 4, 1500), 0U);
   EXPECT_EQ(table.grant(node_id{2}, 5, 1500), 0U);
@@ -51,16 +52,17 @@ TEST_F(lease_table_of_one, only_the_registered_incarnation_gets_a_grant_which_ex
   EXPECT_TRUE(expires(1500 + duration + margin));
 }
 
-TEST_F(lease_table_of_one, an_expired_incarnation_gets_no_further_grants) {
-  knows(5);
+TEST_F(single_node_lease_table, an_expired_incarnation_gets_no_further_grants) {
+  set_node(5);
   table.lead(1000, last);
   ASSERT_TRUE(expires(2000));
   EXPECT_EQ(table.grant(n1, 5, 2000), 0U);
-  knows(6, 2100);
+  set_node(6, 2100);
   EXPECT_EQ(table.grant(n1, 6, 2100), duration);
 }
 
-TEST_F(lease_table_of_one, no_lease_is_granted_while_nodes_of_a_former_cluster_may_still_hold_one) {
+TEST_F(single_node_lease_table,
+       no_lease_is_granted_while_nodes_of_a_former_cluster_may_still_hold_one) {
   table.set_nodes({{node_id{}, 1}, {n1, 5}}, 0);
   table.lead(1000, last);
   EXPECT_EQ(table.grant(n1, 5, 1500), 0U);
@@ -68,17 +70,17 @@ TEST_F(lease_table_of_one, no_lease_is_granted_while_nodes_of_a_former_cluster_m
   ASSERT_EQ(ended.size(), 1U) << "a node that requests a lease is alive and does not expire";
   EXPECT_EQ(ended.front().id, node_id{});
   EXPECT_EQ(table.grant(n1, 5, 1900), 0U) << "the expiry is not committed yet";
-  knows(5, 1900);
+  set_node(5, 1900);
   EXPECT_EQ(table.grant(n1, 5, 1900), duration);
 }
 
-TEST_F(lease_table_of_one, a_new_incarnation_gets_a_full_lease_period_for_its_first_renewal) {
-  knows(5);
+TEST_F(single_node_lease_table, a_new_incarnation_gets_a_full_lease_period_for_its_first_renewal) {
+  set_node(5);
   table.lead(1000, last);
   ASSERT_TRUE(expires(2000));
-  knows(5, 2100, true);
+  set_node(5, 2100, true);
   EXPECT_FALSE(expires(3000)) << "the node is already down";
-  knows(6, 3100);
+  set_node(6, 3100);
   EXPECT_FALSE(expires(3100));
   EXPECT_FALSE(expires(3100 + duration + margin - 1));
   EXPECT_TRUE(expires(3100 + duration + margin)) << "the node never requested a lease";
@@ -88,46 +90,45 @@ TEST_F(lease_table_of_one, a_new_incarnation_gets_a_full_lease_period_for_its_fi
 
 constexpr std::uint64_t planned_ns = 10 * duration;
 // a lease ten times as long needs ten times the margin for clock drift
-constexpr std::uint64_t planned_over = planned_ns + 10 * margin;
+constexpr std::uint64_t planned_expiry = planned_ns + 10 * margin;
 
-struct lease_of_a_node_that_restarts : lease_table_of_one {
-  void may_hold(std::uint64_t incarnation, std::uint64_t lease, std::uint64_t now = 0) {
+struct planned_restart_lease : single_node_lease_table {
+  void set_node_with_lease(std::uint64_t incarnation, std::uint64_t lease, std::uint64_t now = 0) {
     table.set_nodes({{n1, incarnation, false, lease}}, now);
   }
 };
 
-TEST_F(lease_of_a_node_that_restarts, lasts_as_long_as_the_replicated_state_specifies) {
-  may_hold(5, planned_ns);
+TEST_F(planned_restart_lease, lasts_as_long_as_the_replicated_state_specifies) {
+  set_node_with_lease(5, planned_ns);
   table.lead(1000, last);
   EXPECT_EQ(table.grant(n1, 5, 1500), planned_ns);
-  EXPECT_FALSE(expires(1500 + planned_over - 1));
-  EXPECT_TRUE(expires(1500 + planned_over));
+  EXPECT_FALSE(expires(1500 + planned_expiry - 1));
+  EXPECT_TRUE(expires(1500 + planned_expiry));
 }
 
-TEST_F(lease_of_a_node_that_restarts, is_counted_from_the_election_by_a_new_leader) {
-  may_hold(5, planned_ns);
+TEST_F(planned_restart_lease, is_counted_from_the_election_by_a_new_leader) {
+  set_node_with_lease(5, planned_ns);
   table.lead(1000, last);
-  EXPECT_FALSE(expires(1000 + planned_over - 1));
-  EXPECT_TRUE(expires(1000 + planned_over));
+  EXPECT_FALSE(expires(1000 + planned_expiry - 1));
+  EXPECT_TRUE(expires(1000 + planned_expiry));
 }
 
-TEST_F(lease_of_a_node_that_restarts, is_honoured_if_the_leader_applies_it_after_its_election) {
-  knows(5);
+TEST_F(planned_restart_lease, is_honoured_if_the_leader_applies_it_after_its_election) {
+  set_node(5);
   table.lead(1000, last);
-  may_hold(5, planned_ns, 1100);  // committed before the election, applied after it
-  EXPECT_FALSE(expires(1100 + planned_over - 1));
-  EXPECT_TRUE(expires(1100 + planned_over));
+  set_node_with_lease(5, planned_ns, 1100);  // committed before the election, applied after it
+  EXPECT_FALSE(expires(1100 + planned_expiry - 1));
+  EXPECT_TRUE(expires(1100 + planned_expiry));
 }
 
-TEST_F(lease_of_a_node_that_restarts,
-       is_honoured_even_if_the_next_incarnation_has_a_shorter_lease) {
-  may_hold(5, planned_ns);
+TEST_F(planned_restart_lease, is_honoured_even_if_the_next_incarnation_has_a_shorter_lease) {
+  set_node_with_lease(5, planned_ns);
   table.lead(1000, last);
   ASSERT_EQ(table.grant(n1, 5, 1500), planned_ns);
-  may_hold(6, 0, 1600);
+  set_node_with_lease(6, 0, 1600);
   EXPECT_EQ(table.grant(n1, 6, 1600), duration);
-  EXPECT_FALSE(expires(1500 + planned_over - 1));
-  EXPECT_TRUE(expires(1500 + planned_over));
+  EXPECT_FALSE(expires(1500 + planned_expiry - 1));
+  EXPECT_TRUE(expires(1500 + planned_expiry));
 }
 
 }  // namespace

@@ -65,18 +65,18 @@ TEST(level, from_level_1_a_replaced_data_directory_cannot_rejoin) {
     levels l;
     auto n = fixture::node_of(1);
     n.set_level(1);
-    const auto comes = [&](std::uint64_t incarnation, std::uint64_t disk) {
+    const auto register_with = [&](std::uint64_t incarnation, std::uint64_t disk) {
       n.set_incarnation(incarnation);
       n.set_disk(disk);
       const auto code = code_of(l.register_node(n));
       (void)l.node_down(1, incarnation);
       return code;
     };
-    EXPECT_EQ(comes(1, 7), errc::ok);
+    EXPECT_EQ(register_with(1, 7), errc::ok);
     if (raised) (void)l.raise(1);
-    EXPECT_EQ(comes(2, 8), errc::ok);
-    EXPECT_EQ(comes(3, 8), errc::ok);
-    EXPECT_EQ(comes(4, 7), raised ? errc::conflict : errc::ok);
+    EXPECT_EQ(register_with(2, 8), errc::ok);
+    EXPECT_EQ(register_with(3, 8), errc::ok);
+    EXPECT_EQ(register_with(4, 7), raised ? errc::conflict : errc::ok);
     EXPECT_EQ(l.node(1).disk(), raised ? 8U : 7U);
   }
 }
@@ -104,7 +104,7 @@ TEST(level, from_level_2_the_text_of_a_report_is_not_part_of_the_state) {
     l.add(1, level);
     EXPECT_EQ(code_of(l.raise(level)), errc::ok);
     l.create("web", 1);
-    auto one = l.one_of("web", pb::PHASE_FAILED);
+    auto one = l.vm_report_for("web", pb::PHASE_FAILED);
     one.set_reason(sentence);
     *one.mutable_why() = make_reason(reason::NOT_UP, {30'000});
     l.report(1, one);
@@ -119,7 +119,7 @@ TEST(level, a_deeply_nested_reason_does_not_make_the_snapshot_unreadable) {
   l.add(1, limits::level);
   ASSERT_EQ(code_of(l.raise(limits::level)), errc::ok);
   l.create("web", 1);
-  auto one = l.one_of("web", pb::PHASE_FAILED);
+  auto one = l.vm_report_for("web", pb::PHASE_FAILED);
   one.set_reason("in words");
   auto* why = one.mutable_why();
   for (int depth = 0; depth < 90; ++depth, why = why->mutable_because())

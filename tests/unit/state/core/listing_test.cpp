@@ -23,13 +23,13 @@ std::vector<std::string> names_in(const pb::Answer& a) {
 }
 
 /// Three nodes, and labelled VMs in two tenants.
-struct fleet_of_two : fixture {
-  fleet_of_two() {
+struct two_tenants : fixture {
+  two_tenants() {
     for (std::uint64_t id = 1; id <= 3; ++id) register_node(id);
-    for (const char* name : {"db-1", "db-2", "web-1", "web-2"}) make("default", name);
-    for (const char* name : {"db-1", "web-9"}) make("acme", name);
+    for (const char* name : {"db-1", "db-2", "web-1", "web-2"}) create_labelled("default", name);
+    for (const char* name : {"db-1", "web-9"}) create_labelled("acme", name);
   }
-  void make(const std::string& tenant, const std::string& name) {
+  void create_labelled(const std::string& tenant, const std::string& name) {
     auto s = spec_of(name);
     s.set_tenant(tenant);
     auto& l = *s.add_labels();
@@ -46,7 +46,7 @@ struct fleet_of_two : fixture {
 };
 
 TEST(listing, vms_are_sorted_by_tenant_and_name_and_paginated) {
-  fleet_of_two f;
+  two_tenants f;
   pb::Query q;
   q.mutable_vm_list()->set_limit(4);
   const auto first = f.ask(q);
@@ -61,18 +61,18 @@ TEST(listing, vms_are_sorted_by_tenant_and_name_and_paginated) {
 }
 
 TEST(listing, pagination_continues_after_the_last_listed_vm_was_deleted) {
-  fleet_of_two f;
+  two_tenants f;
   pb::Query q;
   q.mutable_vm_list()->set_tenant("default");
   q.mutable_vm_list()->set_limit(2);
   const auto first = f.ask(q);
   q.mutable_vm_list()->set_after(first.vms().next());
   f.act("db-2", pb::VM_DELETE);
-  auto gone = f.one_of("db-2", pb::PHASE_STOPPED);
+  auto gone = f.vm_report_for("db-2", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(f.vm("db-2").node(), gone);
   EXPECT_EQ(f.vm("db-2").id(), 0);
-  f.make("default", "db-3");
+  f.create_labelled("default", "db-3");
   EXPECT_THAT(names_in(f.ask(q)), ElementsAre("default/db-3", "default/web-1"));
   q.mutable_vm_list()->set_after("web-1");
   EXPECT_THAT(names_in(f.ask(q)), ElementsAre("default/web-2"))
@@ -80,7 +80,7 @@ TEST(listing, pagination_continues_after_the_last_listed_vm_was_deleted) {
 }
 
 TEST(listing, all_filters_must_match_and_truncated_means_that_more_vms_match) {
-  fleet_of_two f;
+  two_tenants f;
   pb::Query q;
   auto& list = *q.mutable_vm_list();
   auto& role = *list.add_labels();
@@ -100,7 +100,7 @@ TEST(listing, all_filters_must_match_and_truncated_means_that_more_vms_match) {
 }
 
 TEST(listing, listed_vms_have_all_fields_except_events) {
-  fleet_of_two f;
+  two_tenants f;
   pb::Query q;
   q.mutable_vm_list()->set_tenant("acme");
   auto expected = *f.sm.vm("acme", "db-1");
@@ -110,7 +110,7 @@ TEST(listing, listed_vms_have_all_fields_except_events) {
 }
 
 TEST(listing, completion_finds_names_by_prefix_in_every_tenant) {
-  fleet_of_two f;
+  two_tenants f;
   EXPECT_THAT(f.complete("web"), ElementsAre("web-9", "web-1", "web-2"));
   EXPECT_THAT(f.complete("db-2"), ElementsAre("db-2"));
   EXPECT_THAT(f.complete("x"), IsEmpty());
@@ -187,15 +187,15 @@ TEST(listing, work_per_chunk_is_bounded_and_later_changes_are_not_visible) {
   q.mutable_complete()->set_what(pb::Complete::KEYS);
   auto none = f.sm.list(q);
   int chunks = 1;
-  while (none->go_on()) ++chunks;
+  while (none->proceed()) ++chunks;
   EXPECT_GT(chunks, 20);
   EXPECT_EQ(none->bytes(), 0);
 
   q.mutable_kv_list();
   auto list = f.sm.list(q);
-  EXPECT_TRUE(list->go_on());
+  EXPECT_TRUE(list->proceed());
   for (int i = 0; i < 5000; ++i) f.del("\x01" + std::to_string(i));
-  while (list->go_on()) {
+  while (list->proceed()) {
   }
   std::string bytes;
   for (const auto& chunk : list->take({})) bytes += chunk.text();

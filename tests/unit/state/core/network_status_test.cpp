@@ -18,36 +18,36 @@ TEST(reach, is_also_stored_as_text_for_members_of_levels_0_and_1) {
                                                     {"local (IPv4)", {pb::Node::REACH_HERE, false}},
                                                     {"restricted", {pb::Node::REACH_NONE, false}},
                                                     {"", {pb::Node::REACH_NONE, false}}};
-  for (const auto& [word, reach] : all) {
+  for (const auto& [text, reach] : all) {
     pb::Node old;
-    old.set_network(word);
-    EXPECT_EQ(reach_of(old), reach) << word;
+    old.set_network(text);
+    EXPECT_EQ(reach_of(old), reach) << text;
     pb::Node now;
     set_reach(now, reach);
-    if (*word != '\0') {
-      EXPECT_EQ(now.network(), word) << "older members read this field";
+    if (*text != '\0') {
+      EXPECT_EQ(now.network(), text) << "older members read this field";
     }
     now.set_network("something else");
-    EXPECT_EQ(reach_of(now), reach) << word;
+    EXPECT_EQ(reach_of(now), reach) << text;
   }
 }
 
 TEST(reach, problems_are_stored_separately_from_level_2) {
   pb::Node n;
-  set_troubles(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 1);
+  set_network_problems(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 1);
   EXPECT_EQ(n.network_reason(), "by VXLAN; but a VPN is there; so is a firewall");
   EXPECT_THAT(n.troubles(), IsEmpty()) << "the state must match that of level 1 members";
   EXPECT_THAT(problems_of(n), ElementsAre("a VPN is there; so is a firewall"));
 
-  set_troubles(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 2);
+  set_network_problems(n, "by VXLAN", {"a VPN is there", "so is a firewall"}, 2);
   EXPECT_EQ(n.network_reason(), "by VXLAN");
   EXPECT_THAT(problems_of(n), ElementsAre("a VPN is there", "so is a firewall"));
-  name_problems(n);
+  append_problems_to_reason(n);
   EXPECT_EQ(n.network_reason(), "by VXLAN; but a VPN is there; so is a firewall")
       << "query results append the problems";
 
-  set_troubles(n, "by VXLAN", {}, 2);
-  name_problems(n);
+  set_network_problems(n, "by VXLAN", {}, 2);
+  append_problems_to_reason(n);
   EXPECT_EQ(n.network_reason(), "by VXLAN");
   EXPECT_THAT(problems_of(n), IsEmpty());
 }

@@ -27,13 +27,13 @@ using change = pb::CopiesChange;
 struct vm_replicas : ::testing::Test {
   fixture f;
   void SetUp() override {
-    for (const std::uint64_t id : {1, 2, 3}) come(id, 1);
+    for (const std::uint64_t id : {1, 2, 3}) join_node(id, 1);
     pb::Command c;
     c.mutable_cluster_level()->set_level(testing::tested_level());
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  void come(std::uint64_t id, std::uint64_t incarnation, std::uint64_t disk = 0,
-            const std::string& zone = {}) {
+  void join_node(std::uint64_t id, std::uint64_t incarnation, std::uint64_t disk = 0,
+                 const std::string& zone = {}) {
     auto n = fixture::node_of(id);
     n.set_incarnation(incarnation);
     n.set_level(limits::level);
@@ -59,27 +59,27 @@ struct vm_replicas : ::testing::Test {
     EXPECT_EQ(code_of(a), errc::ok) << a.message();
     return a.vm();
   }
-  errc say(change::What what, std::uint64_t copy = 0, int older = 0) {
+  errc change_replicas(change::What what, std::uint64_t copy = 0, int older = 0) {
     const auto vm = f.vm("db");
     pb::Command c;
-    auto& said = *c.mutable_copies_change();
-    said.set_vm(vm.id());
-    said.set_node(vm.node());
-    said.set_generation(vm.copies_generation() - static_cast<std::uint64_t>(older));
-    said.set_what(what);
-    said.set_copy(copy);
-    said.add_stamped(vm.node());
-    if (copy != 0) said.add_stamped(copy);
+    auto& update = *c.mutable_copies_change();
+    update.set_vm(vm.id());
+    update.set_node(vm.node());
+    update.set_generation(vm.copies_generation() - static_cast<std::uint64_t>(older));
+    update.set_what(what);
+    update.set_copy(copy);
+    update.add_stamped(vm.node());
+    if (copy != 0) update.add_stamped(copy);
     return code_of(f.run(c));
   }
-  std::vector<std::uint64_t> nodes_with_copies() {
+  std::vector<std::uint64_t> replica_nodes() {
     const auto vm = f.vm("db");
     std::vector<std::uint64_t> out;
     for (const auto& c : vm.disks(0).copies()) out.push_back(c.node());
     return out;
   }
   std::vector<std::uint64_t> locations() { return locations_of(f.vm("db"), 1); }
-  std::uint64_t other() { return nodes_with_copies().back(); }
+  std::uint64_t other() { return replica_nodes().back(); }
   errc place() {
     const auto vm = f.vm("db");
     pb::Command c;
@@ -98,11 +98,11 @@ struct vm_replicas : ::testing::Test {
     return a.vm();
   }
   /// Runs the VM on node 1, with an in-sync replica on another node.
-  void run_with_two() {
+  void run_with_two_replicas() {
     create(1);
-    ASSERT_EQ(say(change::OPEN), errc::ok);
+    ASSERT_EQ(change_replicas(change::OPEN), errc::ok);
     f.observe("db", pb::PHASE_RUNNING);
-    ASSERT_EQ(say(change::IN_SYNC, other()), errc::ok);
+    ASSERT_EQ(change_replicas(change::IN_SYNC, other()), errc::ok);
   }
 };
 
@@ -115,18 +115,18 @@ TEST_F(vm_replicas, a_new_disk_gets_a_second_replica_that_starts_out_of_sync) {
 
 TEST_F(vm_replicas, three_replicas_are_placed_on_three_nodes) {
   create(1, 3);
-  EXPECT_THAT(nodes_with_copies(), ::testing::UnorderedElementsAre(1, 2, 3));
+  EXPECT_THAT(replica_nodes(), ::testing::UnorderedElementsAre(1, 2, 3));
 }
 
 TEST_F(vm_replicas, a_disk_has_a_single_replica_if_requested) {
   create(1, 1);
-  EXPECT_THAT(nodes_with_copies(), ElementsAre(1));
+  EXPECT_THAT(replica_nodes(), ElementsAre(1));
 }
 
 TEST_F(vm_replicas, are_placed_in_another_zone_if_possible) {
-  come(1, 2, 0, "a");
-  come(2, 2, 0, "a");
-  come(3, 2, 0, "b");
+  join_node(1, 2, 0, "a");
+  join_node(2, 2, 0, "a");
+  join_node(3, 2, 0, "b");
   create(1);
   EXPECT_EQ(other(), 3u);
 }
@@ -156,72 +156,72 @@ TEST_F(vm_replicas, allocate_only_disk_space_on_their_node) {
 
 TEST_F(vm_replicas, a_change_with_a_stale_generation_is_rejected) {
   create(1);
-  ASSERT_EQ(say(change::OPEN), errc::ok);
-  EXPECT_EQ(say(change::IN_SYNC, other(), 1), errc::conflict);
+  ASSERT_EQ(change_replicas(change::OPEN), errc::ok);
+  EXPECT_EQ(change_replicas(change::IN_SYNC, other(), 1), errc::conflict);
   EXPECT_THAT(locations(), ElementsAre(1));
 }
 
 TEST_F(vm_replicas, the_last_in_sync_replica_cannot_be_marked_out_of_date) {
-  if (testing::tested_level() >= doubt_level)
+  if (testing::tested_level() >= restored_replicas_level)
     GTEST_SKIP() << "at this feature level the replicas are compared instead";
   create(1);
-  EXPECT_EQ(say(change::OUT, 1), errc::invalid_state);
+  EXPECT_EQ(change_replicas(change::OUT, 1), errc::invalid_state);
 }
 
 TEST_F(vm_replicas, if_all_were_restored_from_backups_each_is_checked_before_the_vm_starts) {
-  if (testing::tested_level() < doubt_level)
+  if (testing::tested_level() < restored_replicas_level)
     GTEST_SKIP() << "at this feature level the VM never starts again";
-  run_with_two();
-  const auto there = other();
-  ASSERT_EQ(say(change::OUT, there), errc::ok);
-  ASSERT_EQ(say(change::OUT, 1), errc::ok) << "the file on node 1 is out of date too";
+  run_with_two_replicas();
+  const auto replica_node = other();
+  ASSERT_EQ(change_replicas(change::OUT, replica_node), errc::ok);
+  ASSERT_EQ(change_replicas(change::OUT, 1), errc::ok) << "the file on node 1 is out of date too";
   auto vm = f.vm("db");
   EXPECT_EQ(vm.node(), 0U);
   EXPECT_THAT(vm.reason(),
               HasSubstr(testing::worded("restored from backups?", "put back from backups?")));
   EXPECT_EQ(locations().size(), 2U) << "any of them may be the newest";
-  f.node_down(there);
+  f.node_down(replica_node);
   EXPECT_EQ(place(), errc::unplaceable);
   vm = f.vm("db");
   EXPECT_THAT(vm.reason(),
               HasSubstr(testing::worded("must be checked first", "has to be seen first")));
   EXPECT_THAT(vm.fix(), HasSubstr("`vm start db --accept-loss`"));
-  come(there, 2);
+  join_node(replica_node, 2);
   ASSERT_EQ(place(), errc::ok);
   const auto node = f.vm("db").node();
-  ASSERT_EQ(say(change::OPEN), errc::ok);
+  ASSERT_EQ(change_replicas(change::OPEN), errc::ok);
   EXPECT_THAT(locations(), ElementsAre(node))
       << "the VM started on this node, and the other replica must be compared";
 }
 
 TEST_F(vm_replicas, after_an_unclean_shutdown_only_the_local_replica_is_in_sync) {
-  run_with_two();
+  run_with_two_replicas();
   ASSERT_EQ(locations().size(), 2u);
-  ASSERT_EQ(say(change::OPEN), errc::ok);  // a second start without a preceding CLOSE
+  ASSERT_EQ(change_replicas(change::OPEN), errc::ok);  // a second start without a preceding CLOSE
   EXPECT_THAT(locations(), ElementsAre(1));
 }
 
 TEST_F(vm_replicas, after_a_clean_shutdown_all_stay_in_sync) {
-  run_with_two();
-  ASSERT_EQ(say(change::CLOSE), errc::ok);
-  ASSERT_EQ(say(change::OPEN), errc::ok);
+  run_with_two_replicas();
+  ASSERT_EQ(change_replicas(change::CLOSE), errc::ok);
+  ASSERT_EQ(change_replicas(change::OPEN), errc::ok);
   EXPECT_EQ(locations().size(), 2u);
 }
 
 TEST_F(vm_replicas, a_vm_whose_node_is_down_is_placed_on_a_node_with_an_in_sync_replica) {
-  run_with_two();
-  const auto there = other();
+  run_with_two_replicas();
+  const auto replica_node = other();
   f.node_down(1);
   const auto vm = f.vm("db");
   EXPECT_EQ(vm.node(), 0u);
   EXPECT_THAT(vm.reason(), HasSubstr("waits for another node"));
   ASSERT_EQ(place(), errc::ok);
-  EXPECT_EQ(f.vm("db").node(), there);
+  EXPECT_EQ(f.vm("db").node(), replica_node);
 }
 
 TEST_F(vm_replicas, a_vm_waits_for_the_node_with_the_only_in_sync_replica) {
-  run_with_two();
-  ASSERT_EQ(say(change::OUT, other()), errc::ok);
+  run_with_two_replicas();
+  ASSERT_EQ(change_replicas(change::OUT, other()), errc::ok);
   f.node_down(1);
   const auto vm = f.vm("db");
   EXPECT_THAT(vm.reason(), HasSubstr("its disk is on node 1, which is down"));
@@ -229,50 +229,50 @@ TEST_F(vm_replicas, a_vm_waits_for_the_node_with_the_only_in_sync_replica) {
 }
 
 TEST_F(vm_replicas, accept_loss_starts_from_the_newest_out_of_date_replica) {
-  run_with_two();
-  const auto there = other();
-  ASSERT_EQ(say(change::OUT, there), errc::ok);
+  run_with_two_replicas();
+  const auto replica_node = other();
+  ASSERT_EQ(change_replicas(change::OUT, replica_node), errc::ok);
   f.node_down(1);
   const auto vm = start_with_loss();
-  EXPECT_EQ(vm.node(), there);
+  EXPECT_EQ(vm.node(), replica_node);
   EXPECT_EQ(vm.disks(0).id(), std::string(uuid_bytes, 'd')) << "the VM keeps its disk";
 }
 
 TEST_F(vm_replicas, a_vm_never_starts_from_a_partly_rewritten_replica) {
-  run_with_two();
-  const auto there = other();
-  ASSERT_EQ(say(change::OUT, there), errc::ok);
-  ASSERT_EQ(say(change::REWRITE, there), errc::ok);
+  run_with_two_replicas();
+  const auto replica_node = other();
+  ASSERT_EQ(change_replicas(change::OUT, replica_node), errc::ok);
+  ASSERT_EQ(change_replicas(change::REWRITE, replica_node), errc::ok);
   f.node_down(1);
   EXPECT_NE(start_with_loss().disks(0).id(), std::string(uuid_bytes, 'd'))
       << "the VM gets a new, empty disk";
 }
 
 TEST_F(vm_replicas, are_out_of_date_on_a_node_that_returns_with_another_data_directory) {
-  run_with_two();
-  const auto there = other();
-  f.node_down(there);
-  come(there, 2, 4711);
+  run_with_two_replicas();
+  const auto replica_node = other();
+  f.node_down(replica_node);
+  join_node(replica_node, 2, 4711);
   EXPECT_THAT(locations(), ElementsAre(1));
 }
 
 TEST_F(vm_replicas, the_leader_replaces_a_replica_whose_node_stays_down) {
-  run_with_two();
+  run_with_two_replicas();
   const auto lost = other();
-  ASSERT_EQ(say(change::OUT, lost), errc::ok);
+  ASSERT_EQ(change_replicas(change::OUT, lost), errc::ok);
   f.node_down(lost);
   const auto now = f.vm("db").disks(0).copies(1).since_ms();
-  EXPECT_FALSE(copies_wanted(*f.sm.inventory(), f.vm("db"), now + 999, 1000));
-  const auto request = copies_wanted(*f.sm.inventory(), f.vm("db"), now + 1000, 1000);
+  EXPECT_FALSE(replicas_wanted(*f.sm.inventory(), f.vm("db"), now + 999, 1000));
+  const auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), now + 1000, 1000);
   ASSERT_TRUE(request);
   pb::Command c;
   *c.mutable_copy_place() = *request;
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  EXPECT_THAT(nodes_with_copies(), ElementsAre(1, lost == 2 ? 3 : 2));
+  EXPECT_THAT(replica_nodes(), ElementsAre(1, lost == 2 ? 3 : 2));
 }
 
 TEST_F(vm_replicas, a_pending_removal_does_not_cover_a_newer_replica_on_the_same_node) {
-  run_with_two();
+  run_with_two_replicas();
   const auto node = other();
   const auto place = [&](std::uint64_t add, std::uint64_t drop) {
     pb::Command c;
@@ -285,17 +285,17 @@ TEST_F(vm_replicas, a_pending_removal_does_not_cover_a_newer_replica_on_the_same
   ASSERT_EQ(place(0, node), errc::ok);
   const auto removals = f.sm.node(node_id{node})->removals();
   ASSERT_EQ(removals.size(), 1);
-  EXPECT_EQ(files_of_removal(removals[0]), f.vm("db").disks(0).id());
-  const auto newest = newest_of_removal(removals[0]);
+  EXPECT_EQ(removal_file_id(removals[0]), f.vm("db").disks(0).id());
+  const auto newest = removal_max_stamp(removals[0]);
   EXPECT_EQ(newest, f.vm("db").copies_generation());
   ASSERT_EQ(place(node, 0), errc::ok);
   EXPECT_TRUE(f.sm.node(node_id{node})->removals().empty()) << "the node has a new replica";
-  ASSERT_EQ(say(change::IN_SYNC, node), errc::ok);
-  EXPECT_GT(copy_on(f.vm("db"), node_id{node})->stamp(), newest);
+  ASSERT_EQ(change_replicas(change::IN_SYNC, node), errc::ok);
+  EXPECT_GT(replica_on(f.vm("db"), node_id{node})->stamp(), newest);
 }
 
 TEST_F(vm_replicas, a_cold_migration_syncs_a_replica_stops_the_vm_and_starts_it_on_the_target) {
-  run_with_two();
+  run_with_two_replicas();
   const std::uint64_t to = other() == 2 ? 3 : 2;
   pb::Command c;
   c.mutable_vm_move()->set_name("db");
@@ -303,7 +303,7 @@ TEST_F(vm_replicas, a_cold_migration_syncs_a_replica_stops_the_vm_and_starts_it_
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   EXPECT_FALSE(is_leaving(f.vm("db")))
       << "the VM keeps running until the target's replica is in sync";
-  ASSERT_EQ(say(change::IN_SYNC, to), errc::ok);
+  ASSERT_EQ(change_replicas(change::IN_SYNC, to), errc::ok);
   ASSERT_TRUE(is_leaving(f.vm("db")));
   f.observe("db", pb::PHASE_STOPPED);
   const auto vm = f.vm("db");
@@ -311,7 +311,7 @@ TEST_F(vm_replicas, a_cold_migration_syncs_a_replica_stops_the_vm_and_starts_it_
   EXPECT_EQ(vm.phase(), pb::PHASE_SCHEDULED);
   EXPECT_EQ(vm.move_to(), 0u);
   f.observe("db", pb::PHASE_RUNNING);
-  const auto request = copies_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
+  const auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
   ASSERT_TRUE(request) << "three replicas are one too many";
   EXPECT_EQ(request->drop(), 1u) << "the replica on the source node";
 }
@@ -320,30 +320,30 @@ TEST_F(vm_replicas, a_vm_with_one_replica_is_restarted_to_migrate_and_ends_up_wi
   create(1, 1);
   f.observe("db", pb::PHASE_RUNNING);
   const auto before = f.vm("db");
-  EXPECT_FALSE(is_copied(before));
+  EXPECT_FALSE(is_replicated(before));
   pb::Command c;
   c.mutable_vm_move()->set_name("db");
   c.mutable_vm_move()->set_to(3);
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   EXPECT_EQ(f.vm("db").restarts(), before.restarts() + 1);
   EXPECT_GT(f.vm("db").generation(), before.generation());
-  EXPECT_TRUE(is_copied(f.vm("db")));
-  ASSERT_EQ(say(change::OPEN), errc::ok);
+  EXPECT_TRUE(is_replicated(f.vm("db")));
+  ASSERT_EQ(change_replicas(change::OPEN), errc::ok);
   f.observe("db", pb::PHASE_RUNNING);
-  ASSERT_EQ(say(change::IN_SYNC, 3), errc::ok);
-  ASSERT_EQ(say(change::CLOSE), errc::ok);
+  ASSERT_EQ(change_replicas(change::IN_SYNC, 3), errc::ok);
+  ASSERT_EQ(change_replicas(change::CLOSE), errc::ok);
   f.observe("db", pb::PHASE_STOPPED);
   ASSERT_EQ(f.vm("db").node(), 3u);
-  ASSERT_EQ(say(change::OPEN), errc::ok);
+  ASSERT_EQ(change_replicas(change::OPEN), errc::ok);
   f.observe("db", pb::PHASE_RUNNING);
-  auto request = copies_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
+  auto request = replicas_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
   ASSERT_TRUE(request);
   EXPECT_EQ(request->drop(), 1u);
   pb::Command drop;
   *drop.mutable_copy_place() = *request;
   ASSERT_EQ(code_of(f.run(drop)), errc::ok);
-  EXPECT_THAT(nodes_with_copies(), ElementsAre(3));
-  EXPECT_FALSE(is_copied(f.vm("db")));
+  EXPECT_THAT(replica_nodes(), ElementsAre(3));
+  EXPECT_FALSE(is_replicated(f.vm("db")));
 }
 
 TEST_F(vm_replicas, a_stopped_vm_whose_disk_is_on_one_node_cannot_be_migrated) {
@@ -365,16 +365,16 @@ TEST_F(vm_replicas, are_not_placed_on_a_node_that_may_have_set_an_older_replica_
   const auto third = 2 + 3 - other();
   vm.add_traces(third);
   pb::Command c;
-  auto& told = *c.mutable_node_files();
-  told.set_node(third);
-  told.set_incarnation(1);
+  auto& files = *c.mutable_node_files();
+  files.set_node(third);
+  files.set_incarnation(1);
   for (std::size_t i = 0; i + 1 < limits::kept_files_max; ++i)
-    told.add_kept()->set_id(std::string(uuid_bytes, 'k'));
+    files.add_kept()->set_id(std::string(uuid_bytes, 'k'));
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{third});
-  told.add_kept()->set_id(std::string(uuid_bytes, 'k'));
+  EXPECT_EQ(node_for_replica(*f.sm.inventory(), vm), node_id{third});
+  files.add_kept()->set_id(std::string(uuid_bytes, 'k'));
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{})
+  EXPECT_EQ(node_for_replica(*f.sm.inventory(), vm), node_id{})
       << "the node's list of kept files is full and may omit the old replica";
 }
 
@@ -386,7 +386,7 @@ TEST_F(vm_replicas, need_the_default_guest_on_their_node_only_if_the_vm_boots_it
     n.set_guest_missing("/g");
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
-  const auto has_place = [&] { return static_cast<bool>(node_for_copy(*f.sm.inventory(), vm)); };
+  const auto has_place = [&] { return static_cast<bool>(node_for_replica(*f.sm.inventory(), vm)); };
   EXPECT_FALSE(has_place());
   vm.mutable_spec()->set_image("debian");
   EXPECT_EQ(has_place(), testing::tested_level() >= 2);
@@ -405,9 +405,9 @@ TEST(replicas_in_doubt, any_may_be_the_newest_except_one_left_by_an_unfinished_m
       c.set_node(static_cast<std::uint64_t>(disk.copies_size()));
       c.set_state(state);
     }
-    doubt_copies(vm, 7);
-    EXPECT_TRUE(is_good_on(vm, node_id{1}));
-    EXPECT_EQ(is_good_on(vm, node_id{2}), wanted == 2);
+    mark_replicas_uncertain(vm, 7);
+    EXPECT_TRUE(is_in_sync_on(vm, node_id{1}));
+    EXPECT_EQ(is_in_sync_on(vm, node_id{2}), wanted == 2);
   }
 }
 

@@ -18,36 +18,36 @@ struct mixed_cluster : live_cluster {
     return m.cpu() + " " + std::to_string(m.address_bits()) + " " + m.type();
   }
   pb::Answer set_cpu(const std::string& name, const std::string& cpu) {
-    return give("vm_set { name: '" + name + "' spec { cpu: '" + cpu + "' } fields: 29 }");
+    return run_text("vm_set { name: '" + name + "' spec { cpu: '" + cpu + "' } fields: 29 }");
   }
   std::uint64_t target_of(const std::string& name) const {
-    return plan_of_move(*f.sm.inventory(), f.vm(name), {.listed_max = 1}).node();
+    return choose_migration_target(*f.sm.inventory(), f.vm(name), {.listed_max = 1}).node();
   }
 };
 
 TEST_F(mixed_cluster, a_vm_gets_the_best_cpu_and_machine_type_that_all_comparable_nodes_support) {
-  come(1);
-  come(2, old_host);
-  come(3, emulating_host);
-  come(4, new_host + " labels { key: 'age' value: 'new' }");
+  join_node(1);
+  join_node(2, old_host);
+  join_node(3, emulating_host);
+  join_node(4, new_host + " labels { key: 'age' value: 'new' }");
   f.node_down(2);
-  runs("web", 1);
+  create_running("web", 1);
   EXPECT_EQ(machine("web"), "Haswell 39 pc-q35-7.2") << "a node that is down counts too";
-  runs("slow", 3);
+  create_running("slow", 3);
   EXPECT_EQ(machine("slow"), "Nehalem 40 pc-q35-7.2");
-  runs("picky", 4, "placement { constraints { key: 'age' value: 'new' } }");
+  create_running("picky", 4, "placement { constraints { key: 'age' value: 'new' } }");
   EXPECT_EQ(machine("picky"), "Skylake 46 pc-q35-9.2") << "its constraint excludes the other nodes";
-  runs("bare", 1, "cpu: 'host'");
+  create_running("bare", 1, "cpu: 'host'");
   EXPECT_EQ(machine("bare"), " 0 pc-q35-7.2");
-  runs("named", 1, "cpu: 'Skylake'");
+  create_running("named", 1, "cpu: 'Skylake'");
   EXPECT_EQ(machine("named"), "Skylake 46 pc-q35-9.2");
 }
 
 TEST_F(mixed_cluster,
        a_vm_keeps_its_cpu_and_machine_type_until_it_starts_on_a_node_that_lacks_them) {
-  come(1);
-  runs("web", 1);
-  come(2, old_host);
+  join_node(1);
+  create_running("web", 1);
+  join_node(2, old_host);
   f.act("web", pb::VM_STOP);
   f.observe("web", pb::PHASE_STOPPED);
   f.act("web", pb::VM_START);
@@ -66,25 +66,26 @@ TEST_F(mixed_cluster, a_vm_from_an_earlier_release_keeps_its_cpu_until_vm_set_ch
   n.set_disk(1);
   f.register_node(n);
   f.create("old", 1);
-  come(1);
-  come(2);
+  join_node(1);
+  join_node(2);
   f.node_down(1, 2);
   f.place(f.vm("old").id(), f.vm("old").generation(), 2);
   ASSERT_EQ(f.vm("old").node(), 2U);
   EXPECT_FALSE(f.vm("old").has_machine());
-  comes_up("old");
+  report_running("old");
   ASSERT_EQ(set_cpu("old", "").message(), "");
   EXPECT_EQ(machine("old"), "Skylake 46 pc-q35-9.2");
-  EXPECT_EQ(describe::say(why_not_live(f.vm("old"), f.node(2), f.node(1), limits::level)),
+  EXPECT_EQ(describe::sentence_for(
+                cold_migration_reason(f.vm("old"), f.node(2), f.node(1), limits::level)),
             "it has the CPU of its host until its next start");
 }
 
 TEST_F(mixed_cluster, an_explicit_cpu_model_is_a_placement_requirement) {
-  come(1, old_host);
+  join_node(1, old_host);
   const auto refused = f.create(from_text<pb::VmSpec>("name: 'web' cpu: 'Skylake'"));
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_EQ(refused.hint(), "ask for --cpu Haswell instead, which node 1 has");
-  runs("web", 1);
+  create_running("web", 1);
   EXPECT_EQ(set_cpu("web", "Skylake").message(),
             "node 1 lacks CPU model Skylake (its best is Haswell)");
   EXPECT_EQ(set_cpu("web", "max,+x").message(), "'max,+x' is no CPU model");
@@ -95,13 +96,13 @@ TEST_F(mixed_cluster, an_explicit_cpu_model_is_a_placement_requirement) {
 }
 
 TEST_F(mixed_cluster, migration_prefers_a_node_that_allows_live_migration) {
-  come(1);
-  come(2);
-  runs("web", 1, "placement { anti_affinity_group: 'g' soft: true }");
-  runs("ballast", 2, "vcpus: 4");
-  come(3, old_host);
+  join_node(1);
+  join_node(2);
+  create_running("web", 1, "placement { anti_affinity_group: 'g' soft: true }");
+  create_running("ballast", 2, "vcpus: 4");
+  join_node(3, old_host);
   EXPECT_EQ(target_of("web"), 2U) << "although node 3 has more free capacity";
-  runs("twin", 2, "placement { anti_affinity_group: 'g' soft: true }");
+  create_running("twin", 2, "placement { anti_affinity_group: 'g' soft: true }");
   EXPECT_EQ(target_of("web"), 3U) << "anti-affinity takes precedence";
 }
 
@@ -109,9 +110,9 @@ TEST(live_migration_blocker, names_the_node_and_the_reason) {
   struct row {
     std::string vm;  // overrides for a VM that can be migrated live
     std::string to;
-    std::string says;
+    std::string expected;
   };
-  const std::string can =
+  const std::string migratable =
       "phase: PHASE_RUNNING live: true nics {} "
       "started_as { cpu: 'Haswell' address_bits: 39 type: 'pc-q35-7.2' }";
   const std::vector<row> rows{
@@ -140,16 +141,17 @@ TEST(live_migration_blocker, names_the_node_and_the_reason) {
   };
   const auto from = from_text<pb::Node>("id: 1 " + new_host);
   for (const auto& r : rows) {
-    auto vm = from_text<pb::Vm>(can);
+    auto vm = from_text<pb::Vm>(migratable);
     vm.MergeFrom(from_text<pb::Vm>(r.vm));
     const auto to = from_text<pb::Node>("id: 2 " + r.to);
-    EXPECT_EQ(describe::say(why_not_live(vm, from, to, limits::level)), r.says);
+    EXPECT_EQ(describe::sentence_for(cold_migration_reason(vm, from, to, limits::level)),
+              r.expected);
   }
-  auto vm = from_text<pb::Vm>(can);
-  EXPECT_EQ(describe::say(why_not_live(vm, from, from, 1)),
+  auto vm = from_text<pb::Vm>(migratable);
+  EXPECT_EQ(describe::sentence_for(cold_migration_reason(vm, from, from, 1)),
             "a member of the cluster has an older program");
   vm.mutable_started_as()->clear_cpu();
-  EXPECT_EQ(describe::say(why_not_live(vm, from, from, limits::level)),
+  EXPECT_EQ(describe::sentence_for(cold_migration_reason(vm, from, from, limits::level)),
             "it has the CPU of its host");
 }
 

@@ -192,10 +192,10 @@ TEST(plan, uses_ready_nodes_only) {
       {pb::NODE_DOWN, "is down: its lease expired"},
       {pb::NODE_DISK_FULL, "has a full disk"},
   };
-  for (const auto& [state, words] : rows) {
+  for (const auto& [state, expected] : rows) {
     world w;
     w.node(1).set_state(state);
-    EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1), words);
+    EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1), expected);
     EXPECT_FALSE(fits(w.in, sized_spec(), node_id{1}));
   }
   world w;
@@ -463,11 +463,11 @@ TEST(fix, does_not_suggest_changing_the_pin_of_an_existing_vm) {
   w.node(2).set_state(pb::NODE_CORDONED);
   pb::Vm vm;
   *vm.mutable_spec() = sized_spec();
-  EXPECT_EQ(describe::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level), "")
+  EXPECT_EQ(describe::fixes_sentence(fixes_where_pinned(w.in, vm, {}), w.in.level), "")
       << "the VM is not pinned";
   vm.mutable_spec()->mutable_placement()->set_node(2);
   vm.mutable_spec()->set_memory_bytes(1000 * GiB);
-  EXPECT_THAT(describe::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level),
+  EXPECT_THAT(describe::fixes_sentence(fixes_where_pinned(w.in, vm, {}), w.in.level),
               AllOf(HasSubstr("`node uncordon 2`"), HasSubstr("give node 2 at least 1000 GiB")));
 }
 

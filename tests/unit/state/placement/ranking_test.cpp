@@ -27,9 +27,9 @@ pb::VmSpec spec_with(pb::Strategy strategy) {
 
 /// An inventory that changes at random. The changes need not be realistic: placement only has to
 /// follow them.
-class fleet_of {
+class random_fleet {
  public:
-  fleet_of(std::size_t nodes, std::uint64_t seed) : nodes_(nodes), random_(seed) {
+  random_fleet(std::size_t nodes, std::uint64_t seed) : nodes_(nodes), random_(seed) {
     for (std::uint64_t id = 1; id <= nodes; ++id) change_node(id);
     next_version();
   }
@@ -113,7 +113,7 @@ class fleet_of {
 
 /// Repeats one placement request and reuses its ranking where possible, as the placement cache
 /// does.
-struct follower {
+struct repeated_request {
   pb::VmSpec spec;
   plan_options options;
   std::unique_ptr<ranking> known;
@@ -128,8 +128,8 @@ struct follower {
 };
 
 /// Returns requests that cover all strategies and options.
-std::vector<follower> all_kinds(const std::vector<std::uint64_t>& gave_up) {
-  std::vector<follower> out;
+std::vector<repeated_request> all_kinds(const std::vector<std::uint64_t>& gave_up) {
+  std::vector<repeated_request> out;
   const auto add = [&](pb::VmSpec spec, plan_options options) {
     out.push_back({std::move(spec), options, nullptr});
   };
@@ -173,9 +173,9 @@ TEST(ranking, matches_a_full_scan_after_random_changes) {
   for (const std::size_t nodes : {3, 40, 1500}) {
     if (is_quick_tier() && nodes > 100) break;
     for (std::uint64_t seed = 0; seed < (nodes < 100 && !is_quick_tier() ? 20U : 2U); ++seed) {
-      fleet_of fleet(nodes, seed);
+      random_fleet fleet(nodes, seed);
       auto all = all_kinds(gave_up);
-      int asked = 0;
+      int requests = 0;
       int scans = 0;
       for (int step = 0; step < 200; ++step) {
         fleet.change();
@@ -183,7 +183,7 @@ TEST(ranking, matches_a_full_scan_after_random_changes) {
         for (std::size_t i = 0; i < all.size(); ++i) {
           if (fleet.below(3) == 0) continue;  // this ranking skips some versions
           auto& one = all[i];
-          ++asked;
+          ++requests;
           ASSERT_EQ(one.ask(in).SerializeAsString(),
                     plan(*in, one.spec, one.options).SerializeAsString())
               << nodes << " nodes, seed " << seed << ", step " << step << ", request " << i << "\n"
@@ -191,8 +191,8 @@ TEST(ranking, matches_a_full_scan_after_random_changes) {
         }
       }
       for (const auto& one : all) scans += one.options.rejected_max == 0 ? one.scans : 0;
-      EXPECT_LT(scans, asked / 2) << "most requests must avoid a full scan: " << nodes
-                                  << " nodes, seed " << seed;
+      EXPECT_LT(scans, requests / 2)
+          << "most requests must avoid a full scan: " << nodes << " nodes, seed " << seed;
     }
   }
 }
@@ -202,8 +202,8 @@ TEST(ranking, a_burst_of_placements_of_one_shape_rarely_needs_a_full_scan) {
   for (const auto strategy :
        {pb::STRATEGY_MOST_AVAILABLE, pb::STRATEGY_LEAST_AVAILABLE, pb::STRATEGY_ROUND_ROBIN}) {
     for (const std::size_t nodes : {400, 2000}) {
-      fleet_of fleet(nodes, 1);
-      follower one{spec_with(strategy), without_reasons, nullptr};
+      random_fleet fleet(nodes, 1);
+      repeated_request one{spec_with(strategy), without_reasons, nullptr};
       for (int i = 0; i < placements; ++i) {
         const auto in = fleet.publish();
         const auto& decision = one.ask(in);
@@ -222,7 +222,7 @@ TEST(ranking, a_burst_of_placements_of_one_shape_rarely_needs_a_full_scan) {
 }
 
 TEST(ranking, does_not_advance_if_a_full_scan_is_cheaper) {
-  fleet_of fleet(rescored_max + 2, 1);
+  random_fleet fleet(rescored_max + 2, 1);
   const auto ask = [&](std::uint64_t changed) {
     ranking known(*fleet.publish(), spec_with(pb::STRATEGY_MOST_AVAILABLE), without_reasons);
     for (std::uint64_t id = 1; id <= changed; ++id) fleet.place(node_id{id});
@@ -233,7 +233,7 @@ TEST(ranking, does_not_advance_if_a_full_scan_is_cheaper) {
 }
 
 TEST(ranking, does_not_advance_backwards_or_beyond_the_retained_changes) {
-  fleet_of fleet(40, 1);
+  random_fleet fleet(40, 1);
   const auto old = fleet.publish();
   const auto spec = spec_with(pb::STRATEGY_MOST_AVAILABLE);
   ranking known(*old, spec, without_reasons);

@@ -199,13 +199,13 @@ TEST(determinism, a_reused_result_reports_only_the_changes_of_the_latest_entry) 
   random_log log(5001);
   machine sm;
   machine same;
-  applied_result used;  // reused for every entry, as on a real node
+  applied_result reused;  // reused for every entry, as on a real node
   std::size_t disks = 0;
   for (int i = 0; i < 2000; ++i) {
     const entry e = log.next(sm);
     const auto fresh = sm.apply(e);
-    same.apply(e, used);
-    ASSERT_EQ(used.changed, fresh.changed) << i;
+    same.apply(e, reused);
+    ASSERT_EQ(reused.changed, fresh.changed) << i;
     disks += fresh.changed.disks.size();
   }
   EXPECT_GT(disks, 0U);

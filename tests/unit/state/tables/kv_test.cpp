@@ -225,45 +225,45 @@ TEST(put_view, leaves_everything_unusual_to_protobuf) {
   for (const auto& row : rows) EXPECT_FALSE(view_kv_put(slice::copy_of(row.bytes))) << row.what;
 }
 
-TEST(clients_command, a_client_cannot_send_commands_reserved_for_nodes) {
+TEST(client_command_check, a_client_cannot_send_commands_reserved_for_nodes) {
   using enum frame_kind;
-  const auto judged = [](auto fill, frame_kind kind = command) {
+  const auto validated = [](auto fill, frame_kind kind = command) {
     pb::Command c;
     c.set_client("c1");
     c.set_seq(1);
     c.set_time_ms(5);
     fill(c);
-    return judge_client_command(kind, slice::copy_of(c.SerializeAsString()), limits::level);
+    return check_client_command(kind, slice::copy_of(c.SerializeAsString()), limits::level);
   };
-  EXPECT_EQ(judged([](auto& c) { c.mutable_kv_put(); }), errc::ok);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_kv_cas(); }), errc::ok);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_kv_delete(); }), errc::ok);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_vm_action(); }), errc::ok);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_node_cordon(); }), errc::ok);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_vm_create(); }, planned), errc::ok);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_kv_put(); }), errc::ok);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_kv_cas(); }), errc::ok);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_kv_delete(); }), errc::ok);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_vm_action(); }), errc::ok);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_node_cordon(); }), errc::ok);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_vm_create(); }, planned), errc::ok);
   const auto no = errc::permission_denied;
-  EXPECT_EQ(judged([](auto& c) { c.mutable_vm_create(); }), no)
+  EXPECT_EQ(validated([](auto& c) { c.mutable_vm_create(); }), no)
       << "only the leader may supply the placement decision";
-  EXPECT_EQ(judged([](auto& c) { c.mutable_vm_place(); }), no);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_vm_report(); }), no);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_node_register(); }), no);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_node_down(); }), no);
-  EXPECT_EQ(judged([](auto& c) { c.mutable_node_down(); }, planned), no);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_vm_place(); }), no);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_vm_report(); }), no);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_node_register(); }), no);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_node_down(); }), no);
+  EXPECT_EQ(validated([](auto& c) { c.mutable_node_down(); }, planned), no);
 }
 
-TEST(clients_command, a_reserved_command_cannot_be_hidden_behind_other_fields) {
-  const auto judged = [](const std::string& bytes) {
-    return judge_client_command(frame_kind::command, slice::copy_of(bytes), limits::level);
+TEST(client_command_check, a_reserved_command_cannot_be_hidden_behind_other_fields) {
+  const auto validated = [](const std::string& bytes) {
+    return check_client_command(frame_kind::command, slice::copy_of(bytes), limits::level);
   };
   const auto put = fixture::put_command("k", "v").SerializeAsString();
   pb::Command down;
   down.mutable_node_down()->set_node(2);
-  EXPECT_EQ(judged(put + down.SerializeAsString()), errc::permission_denied);
-  EXPECT_EQ(judged(std::string(64, '\x10') + down.SerializeAsString()), errc::invalid_argument)
+  EXPECT_EQ(validated(put + down.SerializeAsString()), errc::permission_denied);
+  EXPECT_EQ(validated(std::string(64, '\x10') + down.SerializeAsString()), errc::invalid_argument)
       << "many fields";
-  EXPECT_EQ(judged(""), errc::invalid_argument);
-  EXPECT_EQ(judged(put.substr(0, put.size() - 1)), errc::invalid_argument);
-  EXPECT_EQ(judged("\x0b" + down.SerializeAsString()), errc::invalid_argument)
+  EXPECT_EQ(validated(""), errc::invalid_argument);
+  EXPECT_EQ(validated(put.substr(0, put.size() - 1)), errc::invalid_argument);
+  EXPECT_EQ(validated("\x0b" + down.SerializeAsString()), errc::invalid_argument)
       << "a Protobuf group";
 }
 

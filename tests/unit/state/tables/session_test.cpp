@@ -13,7 +13,7 @@ using testing::code_of;
 using testing::fixture;
 using verdict = session_table::verdict;
 
-pb::Command of(pb::Command c, std::string client, std::uint64_t seq) {
+pb::Command in_session(pb::Command c, std::string client, std::uint64_t seq) {
   c.set_client(std::move(client));
   c.set_seq(seq);
   return c;
@@ -30,7 +30,7 @@ pb::Command cas_command(std::string from, std::string to) {
 TEST(session, a_repeated_command_is_not_executed_again) {
   fixture f;
   f.put("k", "a");
-  const auto command = of(cas_command("a", "b"), "c1", 1);
+  const auto command = in_session(cas_command("a", "b"), "c1", 1);
   const auto first = f.apply(command);
   EXPECT_FALSE(first.duplicate);
   f.put("k", "a");  // now the cas would succeed again
@@ -44,7 +44,7 @@ TEST(session, a_repeated_command_is_not_executed_again) {
 
 TEST(session, failures_are_remembered_too) {
   fixture f;
-  const auto command = of(cas_command("a", "b"), "c1", 1);
+  const auto command = in_session(cas_command("a", "b"), "c1", 1);
   EXPECT_EQ(code_of(f.run(command)), errc::not_found);
   f.put("k", "a");
   EXPECT_EQ(code_of(f.run(command)), errc::not_found);
@@ -53,7 +53,7 @@ TEST(session, failures_are_remembered_too) {
 
 TEST(session, the_fast_decoder_and_the_protobuf_parser_share_sessions) {
   fixture f;
-  const auto fast = of(fixture::put_command("k", "v1"), "c", 1);
+  const auto fast = in_session(fixture::put_command("k", "v1"), "c", 1);
   f.run(fast);
   // Append the unknown field 2000, which forces the command through the Protobuf parser.
   const auto slow = fast.SerializeAsString() + std::string{"\x82\x7d\x01x", 4};
@@ -62,8 +62,8 @@ TEST(session, the_fast_decoder_and_the_protobuf_parser_share_sessions) {
 
 TEST(session, clients_do_not_see_each_others_sequences) {
   fixture f;
-  f.run(of(fixture::put_command("a", "1"), "c1", 1));
-  EXPECT_FALSE(f.apply(of(fixture::put_command("b", "1"), "c2", 1)).duplicate);
+  f.run(in_session(fixture::put_command("a", "1"), "c1", 1));
+  EXPECT_FALSE(f.apply(in_session(fixture::put_command("b", "1"), "c2", 1)).duplicate);
   EXPECT_FALSE(f.apply(fixture::put_command("c", "1")).duplicate) << "no client, no session";
   EXPECT_EQ(f.sm.size().sessions, 2);
 }
@@ -71,27 +71,28 @@ TEST(session, clients_do_not_see_each_others_sequences) {
 TEST(session, commands_within_the_window_may_arrive_in_any_order_and_be_retried) {
   fixture f;
   for (const std::uint64_t seq : {3, 1, 2})
-    EXPECT_FALSE(f.apply(of(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
+    EXPECT_FALSE(f.apply(in_session(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
   for (const std::uint64_t seq : {1, 2, 3})
-    EXPECT_TRUE(f.apply(of(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
+    EXPECT_TRUE(f.apply(in_session(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
 }
 
 TEST(session, a_command_older_than_the_window_is_not_run_and_its_outcome_is_unknown) {
   fixture f;
   for (std::uint64_t seq = 1; seq <= limits::session_window + 1; ++seq)
-    f.run(of(fixture::put_command("k", std::to_string(seq)), "c", seq));
-  const auto old = f.apply(of(fixture::put_command("k", "1"), "c", 1));
+    f.run(in_session(fixture::put_command("k", std::to_string(seq)), "c", seq));
+  const auto old = f.apply(in_session(fixture::put_command("k", "1"), "c", 1));
   EXPECT_EQ(code_of(*old.answer), errc::internal)
       << "the error must not imply that the command was never applied";
   EXPECT_FALSE(old.duplicate);
   EXPECT_NE(f.get("k").kv().value(), "1");
-  EXPECT_TRUE(f.apply(of(fixture::put_command("k", "2"), "c", 2)).duplicate);
+  EXPECT_TRUE(f.apply(in_session(fixture::put_command("k", "2"), "c", 2)).duplicate);
 }
 
 TEST(session, sequence_numbers_start_at_one_and_client_names_are_limited) {
   fixture f;
-  EXPECT_EQ(code_of(f.run(of(fixture::put_command("k", "v"), "c", 0))), errc::invalid_argument);
-  EXPECT_EQ(code_of(f.run(of(fixture::put_command("k", "v"), std::string(256, 'c'), 1))),
+  EXPECT_EQ(code_of(f.run(in_session(fixture::put_command("k", "v"), "c", 0))),
+            errc::invalid_argument);
+  EXPECT_EQ(code_of(f.run(in_session(fixture::put_command("k", "v"), std::string(256, 'c'), 1))),
             errc::invalid_argument);
   EXPECT_EQ(f.sm.size().sessions, 0);
   EXPECT_EQ(f.sm.size().keys, 0);
@@ -99,8 +100,8 @@ TEST(session, sequence_numbers_start_at_one_and_client_names_are_limited) {
 
 /// A state machine at the tested feature level. Unlike level 0, it detects a different command that
 /// reuses a sequence number.
-struct newer : fixture {
-  newer() {
+struct raised_fixture : fixture {
+  raised_fixture() {
     auto n = node_of(1);
     n.set_level(limits::level);
     register_node(n);
@@ -111,20 +112,20 @@ struct newer : fixture {
 };
 
 TEST(session, a_different_command_with_the_same_sequence_number_is_rejected) {
-  newer f;
-  f.run(of(fixture::put_command("a", "1"), "c", 1));
-  const auto other = f.apply(of(fixture::put_command("a", "2"), "c", 1));
+  raised_fixture f;
+  f.run(in_session(fixture::put_command("a", "1"), "c", 1));
+  const auto other = f.apply(in_session(fixture::put_command("a", "2"), "c", 1));
   EXPECT_EQ(code_of(*other.answer), errc::conflict);
   EXPECT_FALSE(other.duplicate);
   EXPECT_EQ(f.get("a").kv().value(), "1");
-  auto again = of(fixture::put_command("a", "1"), "c", 1);
+  auto again = in_session(fixture::put_command("a", "1"), "c", 1);
   again.set_time_ms(99);  // a retry has a different timestamp
   EXPECT_TRUE(f.apply(again).duplicate);
 }
 
 TEST(session, a_retried_create_may_carry_a_different_placement_decision) {
-  newer f;
-  auto create = of(fixture::create_command(fixture::spec_of("web"), 1), "c", 1);
+  raised_fixture f;
+  auto create = in_session(fixture::create_command(fixture::spec_of("web"), 1), "c", 1);
   create.mutable_vm_create()->set_uuid("0123456789abcdef");
   EXPECT_EQ(code_of(f.run(create)), errc::ok);
   create.mutable_vm_create()->mutable_decision()->set_node(7);
@@ -136,9 +137,9 @@ TEST(session, a_retried_create_may_carry_a_different_placement_decision) {
 }
 
 TEST(session, a_retried_failure_returns_the_same_text_even_after_a_snapshot) {
-  newer f;
-  const auto twice = of(fixture::create_command(fixture::spec_of("web"), 1), "c", 2);
-  f.run(of(fixture::create_command(fixture::spec_of("web"), 1), "c", 1));
+  raised_fixture f;
+  const auto twice = in_session(fixture::create_command(fixture::spec_of("web"), 1), "c", 2);
+  f.run(in_session(fixture::create_command(fixture::spec_of("web"), 1), "c", 1));
   const auto first = f.run(twice);
   EXPECT_EQ(first.message(), "VM 'web' exists");
   const auto same = [&](const pb::Answer& again) {
@@ -163,22 +164,22 @@ TEST(session, the_text_of_an_answer_is_not_part_of_the_digest) {
   a.remember("c", 1, 7, "answer", 1, "no node can take it");
   b.remember("c", 1, 7, "answer", 1, "it fits nowhere");
   EXPECT_EQ(a.sum(), b.sum());
-  EXPECT_NE(*a.look_up("c", 1).words, *b.look_up("c", 1).words);
+  EXPECT_NE(*a.look_up("c", 1).texts, *b.look_up("c", 1).texts);
 }
 
 TEST(session, at_level_0_only_the_sequence_number_identifies_a_retry) {
   fixture f;
-  f.run(of(fixture::put_command("a", "1"), "c", 1));
-  EXPECT_TRUE(f.apply(of(fixture::put_command("a", "2"), "c", 1)).duplicate);
+  f.run(in_session(fixture::put_command("a", "1"), "c", 1));
+  EXPECT_TRUE(f.apply(in_session(fixture::put_command("a", "2"), "c", 1)).duplicate);
 }
 
 TEST(session, a_command_from_an_evicted_client_is_not_applied_twice) {
-  newer f;
-  f.run(of(fixture::put_command("a", "1"), "forgotten", 7));
+  raised_fixture f;
+  f.run(in_session(fixture::put_command("a", "1"), "forgotten", 7));
   for (std::size_t i = 0; i < limits::sessions_max; ++i)
-    f.run(of(fixture::put_command("b", "1"), "c" + std::to_string(i), 1 + i % 9));
+    f.run(in_session(fixture::put_command("b", "1"), "c" + std::to_string(i), 1 + i % 9));
   f.put("a", "2");
-  const auto again = f.apply(of(fixture::put_command("a", "1"), "forgotten", 7));
+  const auto again = f.apply(in_session(fixture::put_command("a", "1"), "forgotten", 7));
   EXPECT_EQ(code_of(*again.answer), errc::internal)
       << "the outcome is reported as unknown; the command was in fact applied";
   EXPECT_EQ(f.get("a").kv().value(), "2");
@@ -189,8 +190,9 @@ TEST(session, a_command_from_an_evicted_client_is_not_applied_twice) {
   ASSERT_TRUE(other.load(bytes.bytes()));
   EXPECT_EQ(other.digest(), f.sm.digest());
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
-  EXPECT_EQ(code_of(f.run(of(fixture::put_command("a", "3"), "forgotten", 8))), errc::ok);
-  EXPECT_EQ(code_of(f.run(of(fixture::put_command("a", "1"), "forgotten", 7))), errc::internal);
+  EXPECT_EQ(code_of(f.run(in_session(fixture::put_command("a", "3"), "forgotten", 8))), errc::ok);
+  EXPECT_EQ(code_of(f.run(in_session(fixture::put_command("a", "1"), "forgotten", 7))),
+            errc::internal);
   EXPECT_EQ(f.get("a").kv().value(), "3");
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }

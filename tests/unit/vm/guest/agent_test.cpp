@@ -23,23 +23,23 @@ using texts = std::vector<std::string>;
 
 TEST(agent_reader, truncates_a_long_string_and_keeps_the_fields_after_it) {
   agent_reader reader;
-  const auto said =
+  const auto parsed =
       reader.feed(R"({"return":{"a":")" + std::string(agent_reader::line_max_bytes, 'x') +
                   R"(\"","exitcode":7}})" + "\n");
-  ASSERT_EQ(said.size(), 1U);
-  const auto kept = nlohmann::json::parse(said[0].text);
+  ASSERT_EQ(parsed.size(), 1U);
+  const auto kept = nlohmann::json::parse(parsed[0].text);
   EXPECT_EQ(kept["a"].get<std::string>().size(), agent_reader::text_max_bytes);
   EXPECT_EQ(kept["exitcode"], 7);
 }
 
 TEST(agent_reader, recovers_after_garbage) {
   agent_reader reader;
-  const auto said =
+  const auto parsed =
       reader.feed(std::string(agent_reader::line_max_bytes, ' ') + "{\"return\":1}\n" +
                   "{\"half\n" + std::string(100'000, '[') + "\n{\"return\":2}\n");
-  ASSERT_EQ(said.size(), 4U);
-  for (std::size_t i = 0; i < 3; ++i) EXPECT_EQ(said[i].kind, qmp_kind::garbage);
-  EXPECT_EQ(said[3].text, "2");
+  ASSERT_EQ(parsed.size(), 4U);
+  for (std::size_t i = 0; i < 3; ++i) EXPECT_EQ(parsed[i].kind, qmp_kind::garbage);
+  EXPECT_EQ(parsed[3].text, "2");
 }
 
 TEST(agent_reader, rejects_a_line_with_too_many_values) {
@@ -63,11 +63,13 @@ struct agent_channel : ::testing::Test {
   void ask(const std::string& command) {
     channel.ask(
         {.command = command},
-        [this](const agent_answer& a) { answers.emplace_back(a ? *a : to_string(a.error().code)); },
+        [this](const agent_response& a) {
+          answers.emplace_back(a ? *a : to_string(a.error().code));
+        },
         now_ms);
   }
   /// Runs the channel and returns the bytes that the agent has received since the last call.
-  std::string heard() {
+  std::string received() {
     channel.work(now_ms);
     if (unique_fd next{::accept(listener.get(), nullptr, nullptr)}) line = std::move(next);
     std::string text(4096, '\0');
@@ -75,27 +77,27 @@ struct agent_channel : ::testing::Test {
     text.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
     return text;
   }
-  void say(const std::string& value) const {
+  void reply(const std::string& value) const {
     const auto text = "{\"return\":" + value + "}\n";
     ::send(line.get(), text.data(), text.size(), MSG_NOSIGNAL);
   }
-  void greet() {
-    const auto sync = nlohmann::json::parse(heard().substr(1));
-    say("\"left over\"");
-    EXPECT_EQ(heard(), "");
-    say(sync["arguments"]["id"].dump());
+  void complete_sync() {
+    const auto sync = nlohmann::json::parse(received().substr(1));
+    reply("\"left over\"");
+    EXPECT_EQ(received(), "");
+    reply(sync["arguments"]["id"].dump());
   }
   /// Simulates an agent that receives the freeze command and does not reply until the snapshot has
   /// stopped waiting for it.
-  void hangs_in_freeze() {
+  void hang_in_freeze() {
     channel.freeze(now_ms);
-    greet();
-    EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
+    complete_sync();
+    EXPECT_EQ(received(), request_line("guest-fsfreeze-freeze"));
     channel.work(now_ms = channel.deadline().value());
     channel.thaw(now_ms);
-    for (; channel.holds_guest(); (void)heard()) now_ms = channel.deadline().value();
+    for (; channel.holds_guest(); (void)received()) now_ms = channel.deadline().value();
   }
-  static std::string asked(const std::string& command) {
+  static std::string request_line(const std::string& command) {
     return "{\"execute\":\"" + command + "\"}\n";
   }
 };
@@ -103,12 +105,12 @@ struct agent_channel : ::testing::Test {
 TEST_F(agent_channel, sends_one_request_at_a_time_and_disconnects_when_idle) {
   ask("a");
   ask("b");
-  greet();
-  EXPECT_EQ(heard(), asked("a"));
-  say("1");
-  EXPECT_EQ(heard(), asked("b"));
-  say("2");
-  EXPECT_EQ(heard(), "");
+  complete_sync();
+  EXPECT_EQ(received(), request_line("a"));
+  reply("1");
+  EXPECT_EQ(received(), request_line("b"));
+  reply("2");
+  EXPECT_EQ(received(), "");
   EXPECT_EQ(answers, (texts{"1", "2"}));
   channel.work(channel.deadline().value());
   EXPECT_FALSE(channel.deadline());
@@ -117,22 +119,22 @@ TEST_F(agent_channel, sends_one_request_at_a_time_and_disconnects_when_idle) {
 TEST_F(agent_channel, sends_no_command_to_an_agent_that_does_not_respond) {
   ask("guest-exec");
   ask("behind-it");
-  EXPECT_EQ(heard().find("guest-exec"), std::string::npos);
+  EXPECT_EQ(received().find("guest-exec"), std::string::npos);
   now_ms = channel.deadline().value();
-  EXPECT_EQ(heard(), "");
+  EXPECT_EQ(received(), "");
   EXPECT_EQ(now_ms, 6000U);
   EXPECT_EQ(answers, (texts{"timeout", "unavailable"}));
 }
 
 TEST_F(agent_channel, does_not_mistake_a_late_reply_for_the_reply_to_the_next_request) {
   ask("slow");
-  greet();
-  EXPECT_EQ(heard(), asked("slow"));
+  complete_sync();
+  EXPECT_EQ(received(), request_line("slow"));
   channel.work(now_ms += 5000);
   ask("next");
-  greet();
-  EXPECT_EQ(heard(), asked("next"));
-  say("2");
+  complete_sync();
+  EXPECT_EQ(received(), request_line("next"));
+  reply("2");
   channel.work(now_ms);
   EXPECT_EQ(answers, (texts{"timeout", "2"}));
 }
@@ -140,29 +142,29 @@ TEST_F(agent_channel, does_not_mistake_a_late_reply_for_the_reply_to_the_next_re
 TEST_F(agent_channel, sends_a_freeze_ahead_of_queued_requests_and_holds_them_until_the_thaw) {
   ask("a");
   channel.freeze(now_ms);
-  greet();
-  EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
-  say("1");
-  EXPECT_EQ(heard(), "");
+  complete_sync();
+  EXPECT_EQ(received(), request_line("guest-fsfreeze-freeze"));
+  reply("1");
+  EXPECT_EQ(received(), "");
   EXPECT_EQ(channel.is_frozen(), true);
   channel.thaw(now_ms);
-  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
-  say("1");
-  EXPECT_EQ(heard(), asked("a"));
+  EXPECT_EQ(received(), request_line("guest-fsfreeze-thaw"));
+  reply("1");
+  EXPECT_EQ(received(), request_line("a"));
 }
 
 TEST_F(agent_channel, thaws_a_guest_no_matter_how_late_its_agent_responds) {
-  hangs_in_freeze();
-  for (const auto until_ms = now_ms + 600'000; now_ms < until_ms; (void)heard())
+  hang_in_freeze();
+  for (const auto until_ms = now_ms + 600'000; now_ms < until_ms; (void)received())
     now_ms = channel.deadline().value();
   while (channel.deadline().value() != now_ms + guest_agent::thaw_later_ms) {
     now_ms = *channel.deadline();
-    (void)heard();
+    (void)received();
   }
   now_ms += guest_agent::thaw_later_ms;
-  greet();
-  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
-  say("1");
+  complete_sync();
+  EXPECT_EQ(received(), request_line("guest-fsfreeze-thaw"));
+  reply("1");
   channel.work(now_ms);
   channel.work(now_ms + guest_agent::idle_ms);
   EXPECT_FALSE(channel.deadline());
@@ -174,33 +176,33 @@ TEST_F(agent_channel, thaws_a_guest_that_an_earlier_process_has_left_frozen) {
     while (unique_fd{::accept(listener.get(), nullptr, nullptr)}) continue;
     channel.resume(now_ms);
   };
-  hangs_in_freeze();
+  hang_in_freeze();
   restart();
-  greet();
-  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
-  say("1");
+  complete_sync();
+  EXPECT_EQ(received(), request_line("guest-fsfreeze-thaw"));
+  reply("1");
   channel.work(now_ms);
   restart();
   EXPECT_FALSE(channel.holds_guest()) << "the agent has confirmed the thaw";
-  hangs_in_freeze();
+  hang_in_freeze();
   channel.forget_thaw();
   restart();
   EXPECT_FALSE(channel.holds_guest()) << "the guest has rebooted since the freeze";
 }
 
 TEST_F(agent_channel, does_not_mistake_a_late_thaw_reply_for_the_thaw_of_the_next_freeze) {
-  hangs_in_freeze();
+  hang_in_freeze();
   now_ms = channel.deadline().value();
-  greet();
-  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  complete_sync();
+  EXPECT_EQ(received(), request_line("guest-fsfreeze-thaw"));
   channel.freeze(now_ms);
-  say("1");
-  EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
+  reply("1");
+  EXPECT_EQ(received(), request_line("guest-fsfreeze-freeze"));
   EXPECT_TRUE(channel.holds_guest());
 }
 
 TEST_F(agent_channel, does_not_thaw_a_guest_that_has_exited) {
-  hangs_in_freeze();
+  hang_in_freeze();
   channel.work(now_ms = channel.deadline().value());
   channel.reset();
   channel.work(now_ms);
@@ -210,11 +212,11 @@ TEST_F(agent_channel, does_not_thaw_a_guest_that_has_exited) {
 TEST_F(agent_channel, disconnects_from_an_agent_that_floods_the_channel) {
   for (const std::size_t more : {0U, 1U}) {
     ask("a");
-    greet();  // sends two lines; the reply below is the third
-    EXPECT_EQ(heard(), asked("a"));
+    complete_sync();  // sends two lines; the reply below is the third
+    EXPECT_EQ(received(), request_line("a"));
     const std::string noise(guest_agent::lines_max - 3 + more, '\n');
     ::send(line.get(), noise.data(), noise.size(), MSG_NOSIGNAL);
-    say("1");
+    reply("1");
     channel.work(now_ms);
     channel.work(now_ms = channel.deadline().value());
   }
@@ -230,16 +232,16 @@ TEST_F(agent_channel, limits_queued_requests_and_fails_them_when_the_guest_exits
 
 // ---------------------------------------------------------------- commands and files
 
-struct agent_work : ::testing::Test {
-  std::map<std::string, agent_answer> says{{"guest-exec", R"({"pid":42})"},
-                                           {"guest-exec-status", R"({"exited":false})"},
-                                           {"guest-file-open", "7"},
-                                           {"guest-file-seek", "{}"},
-                                           {"guest-file-close", "{}"}};
-  std::vector<agent_question> questions;
+struct agent_operations : ::testing::Test {
+  std::map<std::string, agent_response> replies{{"guest-exec", R"({"pid":42})"},
+                                                {"guest-exec-status", R"({"exited":false})"},
+                                                {"guest-file-open", "7"},
+                                                {"guest-file-seek", "{}"},
+                                                {"guest-file-close", "{}"}};
+  std::vector<agent_request> questions;
   std::uint64_t now_ms = 0;
-  const ask_agent agent = [this](agent_question q, const agent_handler& done) {
-    done(says.at(q.command));
+  const agent_sender agent = [this](agent_request q, const agent_handler& done) {
+    done(replies.at(q.command));
     questions.push_back(std::move(q));
   };
 
@@ -259,15 +261,16 @@ struct agent_work : ::testing::Test {
     order.set_offset(5);
     order.set_read_bytes(read_bytes);
     order.set_data(data);
-    file_chunk piece{agent, order};
-    while (piece.is_due()) piece.work();
-    return piece.end().value();
+    file_chunk chunk{agent, order};
+    while (chunk.is_due()) chunk.work();
+    return chunk.end().value();
   }
 };
 
-TEST_F(agent_work, a_command_returns_its_exit_code_and_bounded_output) {
-  says["guest-exec-status"] = R"({"exited":true,"exitcode":3,"err-data":"bm8=","out-data":")" +
-                              base64_of(std::string(guest_limits::output_bytes + 1, 'x')) + "\"}";
+TEST_F(agent_operations, a_command_returns_its_exit_code_and_bounded_output) {
+  replies["guest-exec-status"] = R"({"exited":true,"exitcode":3,"err-data":"bm8=","out-data":")" +
+                                 base64_encode(std::string(guest_limits::output_bytes + 1, 'x')) +
+                                 "\"}";
   const auto end = run().value();
   EXPECT_EQ(questions[0].arguments,
             R"({"arg":["-h"],"capture-output":true,"input-data":"aW4=","path":"df"})");
@@ -275,37 +278,37 @@ TEST_F(agent_work, a_command_returns_its_exit_code_and_bounded_output) {
   EXPECT_EQ(end.err(), "no");
   EXPECT_EQ(end.out().size(), guest_limits::output_bytes);
   EXPECT_TRUE(end.truncated());
-  says["guest-exec-status"] = R"({"exited":true,"signal":9})";
+  replies["guest-exec-status"] = R"({"exited":true,"signal":9})";
   EXPECT_EQ(run().value().exit_code(), 137U);
 }
 
-TEST_F(agent_work, a_command_is_killed_at_its_timeout) {
+TEST_F(agent_operations, a_command_is_killed_at_its_timeout) {
   EXPECT_EQ(run().error().code, errc::cancelled);
   EXPECT_EQ(now_ms, 3200U);
   EXPECT_NE(questions.at(questions.size() - 3).arguments.find("kill -KILL"), std::string::npos);
 }
 
-TEST_F(agent_work, a_command_fails_unless_the_agent_reports_a_valid_exit_code) {
+TEST_F(agent_operations, a_command_fails_unless_the_agent_reports_a_valid_exit_code) {
   for (const char* status : {R"({"exited":true})", R"({"exited":true,"exitcode":"0"})"}) {
-    says["guest-exec-status"] = status;
+    replies["guest-exec-status"] = status;
     EXPECT_EQ(run().error().code, errc::invalid_argument) << status;
   }
-  says["guest-exec-status"] = tl::unexpected(make_error(errc::invalid_argument, "no such pid"));
+  replies["guest-exec-status"] = tl::unexpected(make_error(errc::invalid_argument, "no such pid"));
   EXPECT_EQ(run().error().code, errc::connection_lost);
-  says["guest-exec"] = "[]";
+  replies["guest-exec"] = "[]";
   EXPECT_EQ(run().error().code, errc::invalid_argument);
 }
 
-TEST_F(agent_work, a_chunk_must_have_the_requested_length_and_the_file_is_always_closed) {
-  says["guest-file-read"] = R"({"count":2,"buf-b64":"bm8="})";
+TEST_F(agent_operations, a_chunk_must_have_the_requested_length_and_the_file_is_always_closed) {
+  replies["guest-file-read"] = R"({"count":2,"buf-b64":"bm8="})";
   EXPECT_EQ(transfer(2, "").value().data(), "no");
   EXPECT_EQ(questions[1].arguments, R"({"handle":7,"whence":0,"offset":5})");
   EXPECT_FALSE(transfer(1, ""));
-  says["guest-file-write"] = R"({"count":2})";
+  replies["guest-file-write"] = R"({"count":2})";
   EXPECT_EQ(transfer(0, "ab").value().bytes(), 2U);
   EXPECT_EQ(transfer(0, "abc").error().message, "not all was written: is its disk full?");
   EXPECT_EQ(questions.back().command, "guest-file-close");
-  says["guest-file-close"] = tl::unexpected(make_error(errc::invalid_argument, "no space"));
+  replies["guest-file-close"] = tl::unexpected(make_error(errc::invalid_argument, "no space"));
   EXPECT_EQ(transfer(0, "ab").error().message, "no space");
 }
 

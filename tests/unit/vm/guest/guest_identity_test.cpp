@@ -25,7 +25,7 @@ using nlohmann::json;
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-clone_tool::order order_in(const std::string& bytes) {
+clone_tool::order decode_order(const std::string& bytes) {
   clone_tool::order out;
   EXPECT_EQ(bytes.size(), sizeof out);
   if (bytes.size() == sizeof out) std::memcpy(&out, bytes.data(), sizeof out);
@@ -35,52 +35,53 @@ clone_tool::order order_in(const std::string& bytes) {
 /// Simulates the guest agent, the clone tool that runs in the guest, and a clock.
 class identity : public testing::Test {
  protected:
-  ask_agent agent() {
-    return [this](const agent_question& q, const agent_handler& done) {
+  agent_sender agent() {
+    return [this](const agent_request& q, const agent_handler& done) {
       if (q.command != unanswered)
         done(answer(q.command, json::parse(q.arguments, nullptr, false)));
     };
   }
 
   /// Runs `step` to completion. Returns its error message, or an empty string on success.
-  std::string end_of(identity_step step) {
+  std::string run_step(identity_step step) {
     for (int turns = 0; !step.end() && turns < 10'000; ++turns) {
       now_ms = std::max(now_ms, step.deadline().value());
       step.work(now_ms);
     }
     EXPECT_FALSE(step.deadline());
     const auto& end = step.end().value();
-    return end ? "" : describe::say(end.error());
+    return end ? "" : describe::sentence_for(end.error());
   }
 
-  std::string prepare() { return end_of(identity_step::prepare(agent(), who, now_ms)); }
-  std::string release() { return end_of(identity_step::release(agent(), now_ms)); }
-  std::string renew() { return end_of(identity_step::renew(agent(), who, fresh, now_ms)); }
+  std::string prepare() { return run_step(identity_step::prepare(agent(), who, now_ms)); }
+  std::string release() { return run_step(identity_step::release(agent(), now_ms)); }
+  std::string renew() { return run_step(identity_step::renew(agent(), who, fresh, now_ms)); }
 
   void refuse(const std::string& command, errc code, const std::string& text) {
     refusals.insert_or_assign(command, make_error(code, text));
   }
-  void command_ends(int code, const std::string& out, const std::string& err = "") {
+  void set_command_result(int code, const std::string& out, const std::string& err = "") {
     status = {{"exited", true},
               {"exitcode", code},
-              {"out-data", base64_of(out)},
-              {"err-data", base64_of(err)}};
+              {"out-data", base64_encode(out)},
+              {"err-data", base64_encode(err)}};
   }
 
   guest_identity who{.uuid = "the-uuid",
                      .hostname = "job-1",
                      .links = {{"\x02\xbb\x0a\x4d\x01\x05", "default", "10.77.1.5", "fd00::105"},
                                {"\x52\x54\x01\x02\x03\x04", "lan", "", ""}}};
-  fresh_start fresh{.random = std::string(32, 'e') + std::string(16, '\x1d'), .unix_ms = 5'000'000};
+  clone_entropy fresh{.random = std::string(32, 'e') + std::string(16, '\x1d'),
+                      .unix_ms = 5'000'000};
   std::uint64_t now_ms = 0;
 
-  std::uint64_t appears_ms = 0;
-  std::uint64_t keeper_answers_ms = 0;
-  std::string keeper_says = clone_tool::done;
+  std::uint64_t agent_starts_ms = 0;
+  std::uint64_t clone_tool_replies_ms = 0;
+  std::string clone_tool_reply = clone_tool::done;
   std::string unanswered;
   std::string disabled;
   std::map<std::string, error> refusals;
-  json status{{"exited", true}, {"exitcode", 0}, {"out-data", base64_of(clone_tool::done)}};
+  json status{{"exited", true}, {"exitcode", 0}, {"out-data", base64_encode(clone_tool::done)}};
 
   std::vector<json> commands;
   std::vector<clone_tool::order> orders;
@@ -88,8 +89,9 @@ class identity : public testing::Test {
   int reads = 0;
 
  private:
-  agent_answer answer(const std::string& command, const json& arguments) {
-    if (now_ms < appears_ms) return tl::unexpected(make_error(errc::unsupported, "no agent runs"));
+  agent_response answer(const std::string& command, const json& arguments) {
+    if (now_ms < agent_starts_ms)
+      return tl::unexpected(make_error(errc::unsupported, "no agent runs"));
     if (refusals.contains(command)) return tl::unexpected(refusals.at(command));
     if (command == "guest-info") return info().dump();
     if (command == "guest-exec-status") return status.dump();
@@ -105,16 +107,16 @@ class identity : public testing::Test {
     if (command == "guest-file-read") {
       EXPECT_EQ(open_files.at(handle), clone_tool::answer_path);
       ++reads;
-      const bool is_done = !orders.empty() && now_ms >= keeper_answers_ms;
-      return json{{"buf-b64", base64_of(is_done ? keeper_says : "")}}.dump();
+      const bool is_done = !orders.empty() && now_ms >= clone_tool_replies_ms;
+      return json{{"buf-b64", base64_encode(is_done ? clone_tool_reply : "")}}.dump();
     }
     if (command == "guest-file-write") {
       EXPECT_EQ(open_files.at(handle), clone_tool::orders_path);
-      unflushed_ = bytes_of_base64(arguments.at("buf-b64").get<std::string>()).value();
+      unflushed_ = base64_decode(arguments.at("buf-b64").get<std::string>()).value();
       return "{}";
     }
     if (open_files.at(handle) == clone_tool::orders_path && !unflushed_.empty())
-      orders.push_back(order_in(unflushed_));
+      orders.push_back(decode_order(unflushed_));
     open_files.erase(handle);
     return "{}";
   }
@@ -134,12 +136,12 @@ class identity : public testing::Test {
 TEST_F(identity, prepare_runs_one_command_that_installs_the_clone_tool_and_lists_the_nics) {
   EXPECT_EQ(prepare(), "");
   ASSERT_EQ(commands.size(), 1U);
-  const auto program = bytes_of_base64(commands[0].at("input-data").get<std::string>()).value();
+  const auto program = base64_decode(commands[0].at("input-data").get<std::string>()).value();
   EXPECT_TRUE(program.starts_with("\177ELF"));
   EXPECT_LT(program.size(), 32U * 1024) << "an agent under emulation reads large input slowly";
   const auto& words = commands[0].at("arg");
   EXPECT_EQ(words.back(), std::string{clone_tool::script()});
-  const auto order = order_in(bytes_of_hex(words.at(words.size() - 2).get<std::string>()));
+  const auto order = decode_order(hex_decode(words.at(words.size() - 2).get<std::string>()));
   EXPECT_EQ(order.what, clone_tool::verb::hold);
   EXPECT_EQ(order.hold_ms, identity_step::hold_ms);
   EXPECT_EQ(order.link_count, 2U);
@@ -150,13 +152,13 @@ TEST_F(identity, a_failed_prepare_reports_the_reason) {
   const std::string not_held = "the guest's programs could not be held still: ";
   const std::string not_linux =
       "only a copy of Linux on x86-64 gets its own identity, and the guest is none: ";
-  command_ends(0, "its Linux is too old");
+  set_command_result(0, "its Linux is too old");
   EXPECT_EQ(prepare(), not_held + "its Linux is too old");
-  command_ends(1, "", "cat: no space\xff\nmore");
+  set_command_result(1, "", "cat: no space\xff\nmore");
   EXPECT_EQ(prepare(), not_held + "cat: no space?");
-  command_ends(0, "");
+  set_command_result(0, "");
   EXPECT_EQ(prepare(), not_held + "what was to hold them has ended");
-  command_ends(64, "FreeBSD amd64\n");
+  set_command_result(64, "FreeBSD amd64\n");
   EXPECT_EQ(prepare(), not_linux + "FreeBSD amd64");
   status = {{"exited", false}};
   EXPECT_EQ(prepare(), not_held + "it has taken too long");
@@ -171,7 +173,7 @@ TEST_F(identity, nothing_is_frozen_if_the_agent_could_not_release_it) {
   EXPECT_EQ(prepare(),
             "the guest's agent forbids a command that gives a copy its own identity: "
             "guest-file-write");
-  appears_ms = UINT64_MAX;
+  agent_starts_ms = UINT64_MAX;
   EXPECT_EQ(prepare(),
             "no agent (qemu-guest-agent) ran in the guest, so its copies would share keys, random "
             "numbers and addresses (the default guest gets one by `blixard guest --agent`)");
@@ -179,8 +181,8 @@ TEST_F(identity, nothing_is_frozen_if_the_agent_could_not_release_it) {
 }
 
 TEST_F(identity, renew_sends_the_identity_and_current_time_without_starting_a_process) {
-  appears_ms = 100;
-  keeper_answers_ms = 400;
+  agent_starts_ms = 100;
+  clone_tool_replies_ms = 400;
   EXPECT_EQ(renew(), "");
   EXPECT_LT(now_ms, 460U);
   EXPECT_THAT(commands, IsEmpty());
@@ -188,7 +190,7 @@ TEST_F(identity, renew_sends_the_identity_and_current_time_without_starting_a_pr
   ASSERT_EQ(orders.size(), 1U);
   const auto& order = orders[0];
   EXPECT_EQ(order.what, clone_tool::verb::renew);
-  EXPECT_EQ(order.unix_ms, fresh.unix_ms + appears_ms);
+  EXPECT_EQ(order.unix_ms, fresh.unix_ms + agent_starts_ms);
   EXPECT_THAT(order.entropy, testing::Each('e'));
   EXPECT_STREQ(order.machine_id.data(), "1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d");
   EXPECT_STREQ(order.instance_id.data(), "the-uuid");
@@ -202,9 +204,9 @@ TEST_F(identity, renew_sends_the_identity_and_current_time_without_starting_a_pr
 
 TEST_F(identity, a_failed_renew_reports_the_reason_in_time_and_leaves_no_file_open) {
   const std::string not_renewed = "the copy did not get its own identity: ";
-  keeper_says = "/etc/blixard/renew.d/app has ended with 3";
-  EXPECT_EQ(renew(), not_renewed + keeper_says);
-  keeper_answers_ms = UINT64_MAX;
+  clone_tool_reply = "/etc/blixard/renew.d/app has ended with 3";
+  EXPECT_EQ(renew(), not_renewed + clone_tool_reply);
+  clone_tool_replies_ms = UINT64_MAX;
   const auto began_ms = now_ms;
   EXPECT_EQ(renew(), not_renewed + "it has taken too long");
   EXPECT_EQ(now_ms, began_ms + identity_step::within_ms);
@@ -214,7 +216,7 @@ TEST_F(identity, a_failed_renew_reports_the_reason_in_time_and_leaves_no_file_op
   EXPECT_THAT(open_files, IsEmpty());
   refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
   EXPECT_EQ(renew(), not_renewed + "its programs were not held when its memory was saved");
-  appears_ms = UINT64_MAX;
+  agent_starts_ms = UINT64_MAX;
   EXPECT_EQ(renew(), not_renewed + "no agent runs");
 }
 
@@ -227,7 +229,7 @@ TEST_F(identity, release_succeeds_if_nothing_is_frozen_and_keeps_trying_on_a_pau
   EXPECT_EQ(release(), "");
   refuse("guest-file-open", errc::unavailable, "the guest does not run");
   EXPECT_EQ(release(), "the guest's programs go on only within a minute: it has taken too long");
-  appears_ms = UINT64_MAX;
+  agent_starts_ms = UINT64_MAX;
   EXPECT_EQ(release(), "");
 }
 
@@ -240,7 +242,7 @@ TEST(identity_of_a_vm, contains_the_hostname_and_the_guests_nics) {
   EXPECT_TRUE(identity_of(vm, "u", false).links.empty());
   vm.mutable_spec()->mutable_first_boot()->set_hostname("www");
   EXPECT_EQ(identity_of(vm, "u", true).hostname, "www");
-  EXPECT_NE(fresh_start::now().random, fresh_start::now().random);
+  EXPECT_NE(clone_entropy::now().random, clone_entropy::now().random);
 }
 
 }  // namespace

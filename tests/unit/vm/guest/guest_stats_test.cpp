@@ -8,8 +8,8 @@
 namespace blixard::vm {
 namespace {
 
-std::string balloon_says(const std::string& total, const std::string& available,
-                         const std::string& at = "17") {
+std::string balloon_reply(const std::string& total, const std::string& available,
+                          const std::string& at = "17") {
   return R"({"stats":{"stat-free-memory":1,"stat-total-memory":)" + total +
          R"(,"stat-available-memory":)" + available + R"(},"last-update":)" + at + "}";
 }
@@ -28,14 +28,14 @@ std::vector<std::string> mounts_in(const std::string& items) {
 }
 
 TEST(guest_stats, used_memory_is_total_minus_available_and_invalid_reports_are_ignored) {
-  const auto said = guest_memory_in(balloon_says("1000", "300"));
-  ASSERT_TRUE(said);
-  EXPECT_EQ(said->used_bytes, 700U);
-  EXPECT_EQ(said->said_at, 17U);
-  for (const auto& text :
-       {balloon_says("18446744073709551615", "300"), balloon_says("1000", "-1"),
-        balloon_says("1000", "1001"), balloon_says("1000", "300", "0"), balloon_says("\"x\"", "1"),
-        std::string{"{}"}, std::string{R"({"stats":3})"}, std::string{"["}})
+  const auto memory = guest_memory_in(balloon_reply("1000", "300"));
+  ASSERT_TRUE(memory);
+  EXPECT_EQ(memory->used_bytes, 700U);
+  EXPECT_EQ(memory->reported_at, 17U);
+  for (const auto& text : {balloon_reply("18446744073709551615", "300"),
+                           balloon_reply("1000", "-1"), balloon_reply("1000", "1001"),
+                           balloon_reply("1000", "300", "0"), balloon_reply("\"x\"", "1"),
+                           std::string{"{}"}, std::string{R"({"stats":3})"}, std::string{"["}})
     EXPECT_FALSE(guest_memory_in(text)) << text;
 }
 

@@ -23,34 +23,36 @@ namespace {
 using test::temp_dir;
 
 /// A fake supervisor environment that only records the calls that it receives.
-class quiet_environment final : public vm_environment {
+class fake_environment final : public vm_environment {
  public:
-  explicit quiet_environment(const std::string& data_dir) : store_(data_dir) {
-    how.data_dir = data_dir;
-    how.backends = {backend_kind::process};
+  explicit fake_environment(const std::string& data_dir) : store_(data_dir) {
+    settings.data_dir = data_dir;
+    settings.backends = {backend_kind::process};
   }
   void watch(std::uint64_t /*vm*/, fd_role /*role*/, int /*fd*/) override {}
   void report(const pb::VmReport_One& report) override { reports.push_back(report); }
-  void propose(std::uint64_t /*vm*/, const replication::wish& w) override { wishes.push_back(w); }
+  void propose(std::uint64_t /*vm*/, const replication::proposal& w) override {
+    proposals.push_back(w);
+  }
   void claim_disks(std::uint64_t /*vm*/, std::vector<std::string> disks) override {
     claims.push_back(std::move(disks));
   }
   void make_disks(std::uint64_t /*vm*/, std::vector<disk_base> disks) override {
-    to_make = std::move(disks);
+    disks_to_create = std::move(disks);
   }
   void later(std::uint64_t /*vm*/, std::function<void()> work) override { work(); }
   void log(const char* /*level*/, const std::string& /*line*/) override {}
   bool lease_is_valid() override { return true; }
-  const supervisor_options& options() const override { return how; }
+  const supervisor_options& options() const override { return settings; }
   vm_store& store() override { return store_; }
   cluster_id cluster() const override { return cluster_id{1}; }
-  void count(happening /*h*/) override { ++counted; }
+  void count(counter /*h*/) override { ++counted; }
 
-  supervisor_options how;
+  supervisor_options settings;
   std::vector<pb::VmReport_One> reports;
-  std::vector<replication::wish> wishes;
+  std::vector<replication::proposal> proposals;
   std::vector<std::vector<std::string>> claims;
-  std::vector<disk_base> to_make;
+  std::vector<disk_base> disks_to_create;
   int counted = 0;
 
  private:
@@ -58,22 +60,22 @@ class quiet_environment final : public vm_environment {
 };
 
 /// Sets up a VM whose lifecycle state is running, and a fake guard that only receives commands.
-class parts : public ::testing::Test {
+class hook_fixture : public ::testing::Test {
  protected:
-  parts() {
+  hook_fixture() {
     std::filesystem::create_directory(vm_.directory);
     vm_.now_ms = 1'000'000;
     vm_.wanted = test::shell_vm(1, "x");
     vm_.lifecycle_state.adopt({condition::running, 0, 0}, vm_.now_ms);
-    vm_.lifecycle_state.desire(desired_of(*vm_.wanted), vm_.now_ms);
+    vm_.lifecycle_state.set_desired(desired_of(*vm_.wanted), vm_.now_ms);
     const auto listener = listen_unix(vm_.directory, name_of::socket);
     guard_.adopt();
-    heard_ = unique_fd{::accept(listener->get(), nullptr, nullptr)};
+    guard_socket_ = unique_fd{::accept(listener->get(), nullptr, nullptr)};
   }
   /// Returns the commands sent to the guard since the last call.
-  std::string told() {
+  std::string sent_to_guard() {
     std::string text(16'384, '\0');
-    const auto n = ::recv(heard_.get(), text.data(), text.size(), MSG_DONTWAIT);
+    const auto n = ::recv(guard_socket_.get(), text.data(), text.size(), MSG_DONTWAIT);
     text.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
     return text;
   }
@@ -85,207 +87,209 @@ class parts : public ::testing::Test {
   }
 
   temp_dir dir_;
-  quiet_environment around_{dir_.path()};
-  vm_common vm_{around_, 1, dir_ / "vm"};
+  fake_environment environment_{dir_.path()};
+  vm_common vm_{environment_, 1, dir_ / "vm"};
   guard_hook guard_{vm_};
   qemu_hook qemu_{vm_, guard_};
   agent_hook agent_{vm_, qemu_};
   memory_snapshot_hook memory_{vm_, guard_, qemu_, agent_};
   snapshots_hook snapshots_{vm_, qemu_, agent_, memory_};
   suspension_hook suspension_{vm_, guard_, [] { return false; }};
-  unique_fd heard_;
+  unique_fd guard_socket_;
 };
 
-TEST_F(parts, a_hook_receives_lifecycle_events_once_it_is_constructed) {
+TEST_F(hook_fixture, a_hook_receives_lifecycle_events_once_it_is_constructed) {
   struct counting final : vm_hook {
     using vm_hook::vm_hook;
     void on_exit() override { ++ends; }
     [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return 7; }
     int ends = 0;
   } own{vm_};
-  heard_.reset();
+  guard_socket_.reset();
   guard_.on_event(fd_role::control);  // the lock is free, so the guard has exited
   EXPECT_EQ(own.ends, 1);
   EXPECT_EQ(soonest({std::nullopt, 9, own.deadline()}), 7U);
   EXPECT_EQ(soonest({std::nullopt}), std::nullopt);
 }
 
-TEST_F(parts, only_changes_are_reported_and_a_report_over_the_budget_is_delayed) {
+TEST_F(hook_fixture, only_changes_are_reported_and_a_report_over_the_budget_is_delayed) {
   job_hook job{vm_};
   vm_reports reports{vm_, suspension_, job};
-  reports.settle();
-  reports.settle();
-  ASSERT_EQ(around_.reports.size(), 1U);
-  EXPECT_EQ(around_.reports[0].phase(), pb::PHASE_RUNNING);
+  reports.reconcile();
+  reports.reconcile();
+  ASSERT_EQ(environment_.reports.size(), 1U);
+  EXPECT_EQ(environment_.reports[0].phase(), pb::PHASE_RUNNING);
   bool paused = false;
   const auto turn = [&] {
     paused = !paused;
     paused ? vm_.lifecycle_state.paused(vm_.now_ms) : vm_.lifecycle_state.resumed(vm_.now_ms);
-    reports.settle();
+    reports.reconcile();
   };
   while (!reports.deadline()) turn();
-  EXPECT_EQ(around_.reports.size(), report_budget::at_once);
+  EXPECT_EQ(environment_.reports.size(), report_budget::burst);
   vm_.now_ms = *reports.deadline();
-  reports.settle();
-  EXPECT_EQ(around_.reports.size(), report_budget::at_once + 1);
-  EXPECT_EQ(around_.reports.back().phase(), paused ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
+  reports.reconcile();
+  EXPECT_EQ(environment_.reports.size(), report_budget::burst + 1);
+  EXPECT_EQ(environment_.reports.back().phase(), paused ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
   EXPECT_FALSE(reports.deadline());
 }
 
-TEST_F(parts, a_migration_attempt_waits_for_other_work_only_until_a_timeout) {
-  migration_source_hook departure{vm_, guard_, qemu_, [] { return true; }};
+TEST_F(hook_fixture, a_migration_attempt_waits_for_other_work_only_until_a_timeout) {
+  migration_source_hook source{vm_, guard_, qemu_, [] { return true; }};
   change().set_node(1);
   change().set_move_to(2);
   change().mutable_moving()->set_live(true);
   const auto failure_after = [&](std::uint64_t ms) {
     vm_.now_ms += ms;
-    departure.settle();
+    source.reconcile();
     pb::VmReport_One report;
-    departure.describe(report);
+    source.add_to_report(report);
     return report.move().failed().code();
   };
   EXPECT_EQ(failure_after(0), pb::Why::NOTHING);
-  EXPECT_EQ(departure.deadline(), vm_.now_ms + migration_source_hook::busy_for_ms);
+  EXPECT_EQ(source.deadline(), vm_.now_ms + migration_source_hook::busy_for_ms);
   EXPECT_EQ(failure_after(migration_source_hook::busy_for_ms - 1), pb::Why::NOTHING);
   EXPECT_EQ(failure_after(1), pb::Why::MEMORY_NOT_SENT);
-  EXPECT_EQ(told(), "");
+  EXPECT_EQ(sent_to_guard(), "");
 }
 
 /// Adds a fake guest agent that replies immediately.
-class guest_parts : public parts {
+class guest_hook_fixture : public hook_fixture {
  protected:
-  guest_parts() { vm_.plan.backend = backend_kind::qemu; }
-  void pass(vm_hook& part, std::uint64_t ms, std::uint64_t late_ms = 0) {
-    part.settle();
-    for (const auto until = vm_.now_ms + ms; part.deadline().value_or(until) < until;) {
-      vm_.now_ms = std::max(vm_.now_ms, *part.deadline()) + late_ms;
-      part.on_time();
-      part.settle();
+  guest_hook_fixture() { vm_.plan.backend = backend_kind::qemu; }
+  void advance(vm_hook& hook, std::uint64_t ms, std::uint64_t late_ms = 0) {
+    hook.reconcile();
+    for (const auto until = vm_.now_ms + ms; hook.deadline().value_or(until) < until;) {
+      vm_.now_ms = std::max(vm_.now_ms, *hook.deadline()) + late_ms;
+      hook.on_time();
+      hook.reconcile();
     }
   }
-  static pb::Health verdict_of(const vm_hook& part) {
+  static pb::Health health_of(const vm_hook& hook) {
     pb::VmReport_One report;
-    part.describe(report);
+    hook.add_to_report(report);
     return report.health();
   }
 
-  agent_answer says_{R"({"pid":1,"exited":false})"};
+  agent_response agent_reply_{R"({"pid":1,"exited":false})"};
   int commands_ = 0;
-  const ask_agent ask_ = [this](const agent_question& q, const agent_handler& done) {
+  const agent_sender ask_ = [this](const agent_request& q, const agent_handler& done) {
     commands_ += q.command == "guest-exec" ? 1 : 0;
-    done(says_);
+    done(agent_reply_);
   };
 };
 
-TEST_F(guest_parts, failed_checks_do_not_count_while_the_guest_or_its_node_is_paused) {
+TEST_F(guest_hook_fixture, failed_checks_do_not_count_while_the_guest_or_its_node_is_paused) {
   auto& check = *change().mutable_spec()->mutable_health();
   check.set_kind(pb::HealthCheck::EXEC);
   check.set_command("true");
   health_hook health{vm_, ask_, agent_.channel()};
-  says_ = R"({"pid":1,"exited":true,"exitcode":0})";
-  pass(health, 1000);
-  ASSERT_EQ(verdict_of(health), pb::HEALTH_WELL);
-  says_ = R"({"pid":1,"exited":true,"exitcode":1})";
-  pass(health, 600'000, health_hook::late_ms + 1);
+  agent_reply_ = R"({"pid":1,"exited":true,"exitcode":0})";
+  advance(health, 1000);
+  ASSERT_EQ(health_of(health), pb::HEALTH_WELL);
+  agent_reply_ = R"({"pid":1,"exited":true,"exitcode":1})";
+  advance(health, 600'000, health_hook::late_ms + 1);
   vm_.state.halted = true;
-  pass(health, 600'000);
+  advance(health, 600'000);
   vm_.state.halted = false;
   vm_.lifecycle_state.paused(vm_.now_ms);
-  health.settle();
+  health.reconcile();
   EXPECT_FALSE(health.deadline());
   vm_.lifecycle_state.resumed(vm_.now_ms += 600'000);
-  pass(health, 25'000);
-  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL) << "only two failures have been counted";
-  pass(health, 25'000);
-  EXPECT_EQ(verdict_of(health), pb::HEALTH_UNWELL);
+  advance(health, 25'000);
+  EXPECT_EQ(health_of(health), pb::HEALTH_WELL) << "only two failures have been counted";
+  advance(health, 25'000);
+  EXPECT_EQ(health_of(health), pb::HEALTH_UNWELL);
   EXPECT_EQ(vm_.lifecycle_state.now(), condition::stopping);
 }
 
-TEST_F(guest_parts, an_adopted_healthy_vm_gets_no_boot_grace_period_but_its_next_run_does) {
+TEST_F(guest_hook_fixture, an_adopted_healthy_vm_gets_no_boot_grace_period_but_its_next_run_does) {
   auto& vm = change();
   vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
   vm.set_health(pb::HEALTH_WELL);
   vm.set_pid(vm_.state.pid = 77);
   health_hook health{vm_, ask_, agent_.channel()};
-  health.settle();
-  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL);
+  health.reconcile();
+  EXPECT_EQ(health_of(health), pb::HEALTH_WELL);
   health.on_exit();
   vm_.state.pid = 78;
-  health.settle();
-  EXPECT_EQ(verdict_of(health), pb::HEALTH_STARTING);
+  health.reconcile();
+  EXPECT_EQ(health_of(health), pb::HEALTH_STARTING);
 }
 
-TEST_F(guest_parts, a_guest_command_never_starts_twice_and_running_commands_are_limited) {
+TEST_F(guest_hook_fixture, a_guest_command_never_starts_twice_and_running_commands_are_limited) {
   job_hook job{vm_};
-  guest_hook errands{vm_, ask_, job};
-  std::vector<errc> heard;
+  guest_hook guest_commands{vm_, ask_, job};
+  std::vector<errc> results;
   const auto start = [&](std::uint64_t id) {
     pb::Query q;
     q.mutable_guest_exec()->set_id(id);
     q.mutable_guest_exec()->add_argv("true");
     q.mutable_guest_exec()->set_timeout_ms(60'000);
-    errands.take({q, [&](const auto& a) { heard.push_back(a ? errc::ok : a.error().code); }});
-    pass(errands, 1);
-    return heard.back();
+    guest_commands.take(
+        {q, [&](const auto& a) { results.push_back(a ? errc::ok : a.error().code); }});
+    advance(guest_commands, 1);
+    return results.back();
   };
   for (std::uint64_t id = 1; id <= guest_hook::commands_max; ++id) start(id);
   EXPECT_EQ(start(1), errc::ok);
   EXPECT_EQ(start(99), errc::overloaded);
-  says_ = R"({"exited":true,"exitcode":0})";
-  pass(errands, 2 * guest_hook::kept_ms);
-  EXPECT_FALSE(errands.deadline());
+  agent_reply_ = R"({"exited":true,"exitcode":0})";
+  advance(guest_commands, 2 * guest_hook::kept_ms);
+  EXPECT_FALSE(guest_commands.deadline());
   EXPECT_EQ(start(1), errc::internal) << "the command's result has expired";
   EXPECT_EQ(commands_, 16);
-  EXPECT_EQ(heard.size(), 19U) << "each request gets exactly one reply";
+  EXPECT_EQ(results.size(), 19U) << "each request gets exactly one reply";
 }
 
-TEST_F(parts, a_disk_being_detached_is_released_by_the_guest_and_then_by_the_cluster) {
+TEST_F(hook_fixture, a_disk_being_detached_is_released_by_the_guest_and_then_by_the_cluster) {
   disks_hook disks{vm_, guard_, qemu_, snapshots_};
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
-  vm_.state.plugs = true;
+  vm_.state.can_hotplug = true;
   vm_.state.disks = {"a"};
   vm_.state.ports = {"a", ""};
   vm_.files.attached = {{.id = "a", .name = "data", .leaves = true}};
   auto& leaving = *change().add_disks();
   leaving.set_leaving(true);
-  disks.settle();
-  disks.settle();
-  EXPECT_EQ(told(), "unplug a\n") << "the command is sent only once";
+  disks.reconcile();
+  disks.reconcile();
+  EXPECT_EQ(sent_to_guard(), "unplug a\n") << "the command is sent only once";
   vm_.now_ms = disks.deadline().value();
-  disks.settle();
-  EXPECT_EQ(told(), "unplug a\n") << "the command is repeated after the timeout";
+  disks.reconcile();
+  EXPECT_EQ(sent_to_guard(), "unplug a\n") << "the command is repeated after the timeout";
   vm_.state.disks.clear();
-  disks.settle();
-  EXPECT_EQ(told(), "close\n");
-  EXPECT_TRUE(around_.wishes.empty()) << "no proposal before the guard has closed the disks";
+  disks.reconcile();
+  EXPECT_EQ(sent_to_guard(), "close\n");
+  EXPECT_TRUE(environment_.proposals.empty())
+      << "no proposal before the guard has closed the disks";
   vm_.state.closed = true;
-  disks.settle();
-  ASSERT_EQ(around_.wishes.size(), 1U);
-  EXPECT_EQ(around_.wishes[0].what, replication::change::refit);
+  disks.reconcile();
+  ASSERT_EQ(environment_.proposals.size(), 1U);
+  EXPECT_EQ(environment_.proposals[0].what, replication::change::refit);
 }
 
-TEST_F(parts, a_newly_attached_disk_is_claimed_and_its_lock_is_passed_to_the_guard) {
-  ASSERT_TRUE(around_.store().start());
-  around_.how.copied.node = 1;
+TEST_F(hook_fixture, a_newly_attached_disk_is_claimed_and_its_lock_is_passed_to_the_guard) {
+  ASSERT_TRUE(environment_.store().start());
+  environment_.settings.copied.node = 1;
   disks_hook disks{vm_, guard_, qemu_, snapshots_};
   vm_.plan.vm = 1;
   vm_.plan.argv = {"qemu"};
   vm_.plan.backend = backend_kind::qemu;
   vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
-  vm_.state.plugs = vm_.state.closed = true;
+  vm_.state.can_hotplug = vm_.state.closed = true;
   vm_.state.disks = {"a"};
   vm_.files.disks = {"a", "b"};
-  disks.settle();
-  ASSERT_EQ(around_.claims, (std::vector<std::vector<std::string>>{{"b"}}));
-  disks.claimed({"c"}, {});
-  EXPECT_EQ(told(), "") << "the result of a different claim is ignored";
+  disks.reconcile();
+  ASSERT_EQ(environment_.claims, (std::vector<std::vector<std::string>>{{"b"}}));
+  disks.on_disks_claimed({"c"}, {});
+  EXPECT_EQ(sent_to_guard(), "") << "the result of a different claim is ignored";
   claimed_disks locks;
   locks->push_back(take_lock(dir_ / "lock").value());
-  disks.claimed({"b"}, std::move(locks));
-  const auto words = told();
-  ASSERT_EQ(words.rfind("disks ", 0), 0U) << words;
-  const auto all = decode_disks(std::string_view{words}.substr(6, words.find('\n') - 6));
+  disks.on_disks_claimed({"b"}, std::move(locks));
+  const auto commands = sent_to_guard();
+  ASSERT_EQ(commands.rfind("disks ", 0), 0U) << commands;
+  const auto all = decode_disks(std::string_view{commands}.substr(6, commands.find('\n') - 6));
   ASSERT_TRUE(all) << all.error().message;
   ASSERT_EQ(all->disks.size(), 2U);
   EXPECT_FALSE(all->disks[0].lock) << "the guard already holds this lock";
@@ -295,7 +299,7 @@ TEST_F(parts, a_newly_attached_disk_is_claimed_and_its_lock_is_passed_to_the_gua
   EXPECT_EQ(kept->copied.directories.size(), 2U) << "the next supervisor reads the stored plan";
 }
 
-TEST_F(parts, a_process_vm_gets_new_limits_immediately_but_never_less_memory) {
+TEST_F(hook_fixture, a_process_vm_gets_new_limits_immediately_but_never_less_memory) {
   resize_hook size{vm_, qemu_, agent_};
   vm_.plan.argv = {"x"};
   vm_.plan.vm = 1;
@@ -305,14 +309,14 @@ TEST_F(parts, a_process_vm_gets_new_limits_immediately_but_never_less_memory) {
   wanted.set_set_index(5);
   wanted.mutable_spec()->set_vcpus(3);
   wanted.mutable_spec()->set_memory_bytes(32 * limits::MiB);
-  size.settle();
+  size.reconcile();
   const auto kept = decode_plan(read_file(vm_.path(name_of::spec)).value_or(""));
   ASSERT_TRUE(kept);
   EXPECT_EQ(kept->set_index, 5U);
   EXPECT_EQ(kept->vcpus, 3U);
   EXPECT_EQ(kept->memory_bytes, 64 * limits::MiB);
   pb::VmReport_One report;
-  size.describe(report);
+  size.add_to_report(report);
   EXPECT_EQ(report.runs_as().memory_bytes(), 64 * limits::MiB)
       << "memory shrinks at the next start";
 }
@@ -326,7 +330,7 @@ TEST(memory_block, has_the_size_that_linux_chooses_for_large_guests) {
   EXPECT_EQ(memory_block_of(64 * limits::GiB + 256 * limits::MiB), 256 * limits::MiB);
 }
 
-TEST_F(parts, saved_memory_is_used_only_with_disks_that_no_earlier_start_has_used) {
+TEST_F(hook_fixture, saved_memory_is_used_only_with_disks_that_no_earlier_start_has_used) {
   warm_hook warm{vm_, guard_, qemu_, agent_};
   change().mutable_warm()->set_planned_index(7);
   vm_.files.disks = {"a"};
@@ -338,19 +342,19 @@ TEST_F(parts, saved_memory_is_used_only_with_disks_that_no_earlier_start_has_use
   EXPECT_TRUE(warm.to_fetch().empty());
 }
 
-TEST_F(parts, a_start_cancelled_while_its_disks_are_being_created_does_not_continue) {
+TEST_F(hook_fixture, a_start_cancelled_while_its_disks_are_being_created_does_not_continue) {
   devices_hook devices{vm_, qemu_};
   warm_hook warm{vm_, guard_, qemu_, agent_};
   vm_start start{vm_, guard_, snapshots_, suspension_, devices, warm};
   vm_.files.bases = {{.disk = "a"}};
   start.begin();
-  ASSERT_EQ(around_.to_make.size(), 1U);
-  EXPECT_TRUE(start.is_under_way());
+  ASSERT_EQ(environment_.disks_to_create.size(), 1U);
+  EXPECT_TRUE(start.is_in_progress());
   EXPECT_TRUE(start.cancel());
   EXPECT_FALSE(start.cancel()) << "the start is already cancelled";
-  start.disks_are({.ended = true});
-  EXPECT_FALSE(start.is_under_way());
-  EXPECT_EQ(around_.counted, 0) << "no guard was started";
+  start.on_disk_progress({.ended = true});
+  EXPECT_FALSE(start.is_in_progress());
+  EXPECT_EQ(environment_.counted, 0) << "no guard was started";
 }
 
 }  // namespace

@@ -22,7 +22,7 @@ namespace {
 using namespace test;
 namespace fs = std::filesystem;
 
-constexpr cluster_id home{77};
+constexpr cluster_id test_cluster{77};
 
 pb::Vm vm_with_disk(std::uint64_t id, const std::string& name) {
   pb::Vm vm;
@@ -94,24 +94,24 @@ class vm_disks : public ::testing::Test {
 TEST_F(vm_disks, a_lost_disk_that_a_vm_has_written_to_is_never_recreated) {
   auto vm = vm_with_disk(1, "db");
   vm.add_disks()->set_format("raw");
-  const auto lock = store_->open_directory(files_of(vm, home));
+  const auto lock = store_->open_directory(files_of(vm, test_cluster));
   ASSERT_TRUE(lock) << "the console log and the records may be recreated";
   for (int i = 0; i < 2; ++i) {  // a retry must not recreate it either
-    const auto lost = store_->open_disk(files_of(vm, home), limits::MiB);
+    const auto lost = store_->open_disk(files_of(vm, test_cluster), limits::MiB);
     ASSERT_FALSE(lost);
     EXPECT_EQ(lost.error().code, errc::not_found);
   }
   vm.set_id(2);
   vm.set_backend(pb::BACKEND_PROCESS);  // a process VM writes into its directory
-  for (int i = 0; i < 2; ++i) EXPECT_FALSE(store_->open_directory(files_of(vm, home)));
+  for (int i = 0; i < 2; ++i) EXPECT_FALSE(store_->open_directory(files_of(vm, test_cluster)));
   vm.mutable_disks(0)->clear_format();
-  EXPECT_TRUE(store_->open_directory(files_of(vm, home)));
+  EXPECT_TRUE(store_->open_directory(files_of(vm, test_cluster)));
   vm.mutable_disks(0)->set_format("raw");
-  EXPECT_TRUE(store_->open_directory(files_of(vm, home)));
+  EXPECT_TRUE(store_->open_directory(files_of(vm, test_cluster)));
 }
 
 TEST_F(vm_disks, a_disk_is_sparse_private_and_hard_linked_for_the_first_release) {
-  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto path = open(files, limits::GiB);
   EXPECT_EQ(path, dir_ / ("disks/" + files.disks[0] + "/data"));
   struct stat disk {};
@@ -130,7 +130,7 @@ TEST_F(vm_disks, a_disk_is_sparse_private_and_hard_linked_for_the_first_release)
 
 TEST_F(vm_disks, a_disk_from_the_first_release_is_adopted_with_its_data) {
   const auto old = old_disk(5, "db", "rows of a database");
-  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto path = open(files);
   EXPECT_EQ(head(path, 18), "rows of a database");
   EXPECT_TRUE(fs::equivalent(path, old));
@@ -138,7 +138,7 @@ TEST_F(vm_disks, a_disk_from_the_first_release_is_adopted_with_its_data) {
 }
 
 TEST_F(vm_disks, data_written_during_a_downgrade_wins_and_the_older_disk_is_kept) {
-  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   store_->hold(files.vm, &files);
   write(open(files), "before");
   fs::remove_all(dir_ / "vms/5");
@@ -151,7 +151,7 @@ TEST_F(vm_disks, data_written_during_a_downgrade_wins_and_the_older_disk_is_kept
 }
 
 TEST_F(vm_disks, an_empty_disk_never_replaces_a_written_one) {
-  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   write(open(files), "before");
   fs::remove_all(dir_ / "vms/5");
   fs::resize_file(old_disk(5, "db", ""), limits::MiB);
@@ -159,7 +159,7 @@ TEST_F(vm_disks, an_empty_disk_never_replaces_a_written_one) {
 }
 
 TEST_F(vm_disks, an_abandoned_disk_is_never_mistaken_for_its_replacement_on_the_same_node) {
-  auto files = files_of(vm_with_disk(5, "db"), home);
+  auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto old = open(files);
   write(old, "rows");
   files.disks = {files.own_disk = random_uuid()};
@@ -173,7 +173,7 @@ TEST_F(vm_disks, an_abandoned_disk_is_never_mistaken_for_its_replacement_on_the_
 TEST_F(vm_disks, a_manually_restored_disk_is_used_and_the_file_it_replaced_is_kept) {
   auto vm = vm_with_disk(5, "db");
   vm.add_disks()->set_format("raw");
-  auto files = files_of(vm, home);
+  auto files = files_of(vm, test_cluster);
   files.written = vm_files::place::none;
   store_->hold(files.vm, &files);
   const auto path = open(files);
@@ -187,7 +187,7 @@ TEST_F(vm_disks, a_manually_restored_disk_is_used_and_the_file_it_replaced_is_ke
 }
 
 TEST_F(vm_disks, a_lost_hard_link_is_recreated_from_the_other_one) {
-  auto files = files_of(vm_with_disk(5, "db"), home);
+  auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   const auto path = open(files);
   write(path, "rows");
   fs::remove_all(fs::path{path}.parent_path());
@@ -197,7 +197,7 @@ TEST_F(vm_disks, a_lost_hard_link_is_recreated_from_the_other_one) {
 
 TEST_F(vm_disks, files_from_the_first_release_get_the_vms_ids_before_its_next_start) {
   old_disk(5, "db", "rows");
-  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   ASSERT_TRUE(store_->adopt(files));
   // The VM was deleted while its node was down.
   EXPECT_TRUE(removes({uuid_of(files.uuid)}));
@@ -210,7 +210,7 @@ TEST_F(vm_disks, files_are_reported_as_removed_only_after_the_store_has_scanned_
   for (std::uint64_t id = 1; id <= 8; ++id) {  // each round races with the initial scan
     begin();
     old_disk(id, "db", "rows");
-    const auto files = files_of(vm_with_disk(id, "db"), home);
+    const auto files = files_of(vm_with_disk(id, "db"), test_cluster);
     ASSERT_TRUE(store_->adopt(files));
     ASSERT_TRUE(removes({uuid_of(files.uuid)}));
     ASSERT_TRUE(fs::is_empty(dir_ / "vms")) << "VM " << id;
@@ -218,35 +218,35 @@ TEST_F(vm_disks, files_are_reported_as_removed_only_after_the_store_has_scanned_
 }
 
 TEST_F(vm_disks, ids_are_stable_and_differ_between_vms) {
-  const auto old = files_of(vm_with_disk(5, "db"), home);
-  EXPECT_EQ(old.uuid, files_of(vm_with_disk(5, "db"), home).uuid);
+  const auto old = files_of(vm_with_disk(5, "db"), test_cluster);
+  EXPECT_EQ(old.uuid, files_of(vm_with_disk(5, "db"), test_cluster).uuid);
   EXPECT_NE(old.uuid, old.disks[0]);
-  EXPECT_NE(old.uuid, files_of(vm_with_disk(6, "db"), home).uuid);
+  EXPECT_NE(old.uuid, files_of(vm_with_disk(6, "db"), test_cluster).uuid);
   EXPECT_NE(old.uuid, files_of(vm_with_disk(5, "db"), cluster_id{78}).uuid);
   auto again = vm_with_disk(5, "db");
   again.set_created_index(51);
-  EXPECT_NE(old.disks[0], files_of(again, home).disks[0]) << "a cluster that reuses VM IDs";
+  EXPECT_NE(old.disks[0], files_of(again, test_cluster).disks[0]) << "a cluster that reuses VM IDs";
   EXPECT_EQ(uuid_text(uuid_of(old.uuid)), old.uuid);
 
   auto vm = vm_with_disk(5, "db");
   vm.set_uuid(std::string(16, '\x01'));
   vm.add_disks()->set_image("/images/debian.raw");
   vm.add_disks()->set_id(std::string(16, '\xAB'));
-  const auto files = files_of(vm, home);
+  const auto files = files_of(vm, test_cluster);
   EXPECT_EQ(files.uuid, "01010101-0101-0101-0101-010101010101");
   EXPECT_EQ(files.disks, std::vector<std::string>{"abababab-abab-abab-abab-abababababab"});
 }
 
 TEST_F(vm_disks, files_without_a_vm_on_this_node_are_listed_and_removed_on_request) {
-  const auto db = files_of(vm_with_disk(5, "db"), home);
-  const auto web = files_of(vm_with_disk(6, "web"), home);
+  const auto db = files_of(vm_with_disk(5, "db"), test_cluster);
+  const auto web = files_of(vm_with_disk(6, "web"), test_cluster);
   store_->hold(db.vm, &db);
   store_->hold(web.vm, &web);
   write(open(db), std::string(100'000, 'x'));
   open(web);
   ASSERT_TRUE(eventually([&] { return store_->kept() != nullptr; }));
   EXPECT_TRUE(kept().empty()) << "both VMs are on this node";
-  store_->let_go(db.vm);
+  store_->release(db.vm);
   ASSERT_TRUE(eventually([&] { return kept().size() == 2; }));
   EXPECT_TRUE(kept()[0].disk());
   EXPECT_EQ(uuid_text(kept()[0].id()), db.disks[0]);
@@ -269,26 +269,26 @@ TEST_F(vm_disks, files_without_a_vm_on_this_node_are_listed_and_removed_on_reque
 }
 
 TEST_F(vm_disks, a_stale_removal_does_not_delete_a_replica_that_was_assigned_again) {
-  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   open(files);
-  store_->let_go(vm_id{5});
+  store_->release(vm_id{5});
   const auto directory = dir_ / ("disks/" + files.disks[0]);
-  ASSERT_TRUE(disks::write_stamp(directory, {8, replication::stamp::word::whole}));
+  ASSERT_TRUE(disks::write_stamp(directory, {8, replication::stamp::condition::complete}));
   const auto id = uuid_of(files.disks[0]);
   const auto work = uuid_of(files.uuid);
   // The removal was decided at index 7. The replica's stamp is from index 8, which this node has
   // not applied yet.
-  store_->remove_kept({removal_of_copy(id, 7), work});
+  store_->remove_kept({encode_replica_removal(id, 7), work});
   ASSERT_TRUE(eventually(
       [&] { return store_->kept() && store_->kept()->removed == std::vector<std::string>{work}; }));
   EXPECT_TRUE(fs::exists(directory + "/data"));
-  EXPECT_TRUE(removes({removal_of_copy(id, 8)}));
+  EXPECT_TRUE(removes({encode_replica_removal(id, 8)}));
   EXPECT_FALSE(fs::exists(directory));
 }
 
 TEST_F(vm_disks, deleting_a_vm_removes_its_files_but_not_those_of_an_earlier_vm) {
   old_disk(5, "older", "rows");
-  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto files = files_of(vm_with_disk(5, "db"), test_cluster);
   ASSERT_TRUE(store_->remove(files)) << "the VM was never on this node";
   EXPECT_TRUE(fs::exists(dir_ / "vms/5/disk.raw"));
   open(files);
@@ -304,13 +304,13 @@ TEST_F(vm_disks, deleting_a_vm_removes_its_files_but_not_those_of_an_earlier_vm)
 TEST_F(vm_disks, deleting_with_keep_disks_keeps_current_disks_and_removes_abandoned_ones) {
   auto vm = vm_with_disk(5, "db");
   vm.add_disks()->set_id(std::string(uuid_bytes, 'd'));
-  const auto before = files_of(vm, home);
+  const auto before = files_of(vm, test_cluster);
   open(before);
   // The VM was started with a new, empty disk.
   vm.mutable_disks(0)->set_id(std::string(uuid_bytes, 'e'));
   vm.add_given_up_files(std::string(uuid_bytes, 'd'));
   vm.set_keep_disks(true);
-  const auto files = files_of(vm, home);
+  const auto files = files_of(vm, test_cluster);
   open(files);
   ASSERT_TRUE(store_->remove(files));
   EXPECT_TRUE(eventually([&] { return !fs::exists(dir_ / ("disks/" + before.own_disk)); }));
@@ -319,10 +319,10 @@ TEST_F(vm_disks, deleting_with_keep_disks_keeps_current_disks_and_removes_abando
 
 TEST_F(vm_disks, a_detached_disk_from_the_first_release_survives_deletion_of_its_vm) {
   auto vm = vm_with_disk(5, "db");
-  const auto path = open(files_of(vm, home));
+  const auto path = open(files_of(vm, test_cluster));
   // The detached disk keeps the ID that was derived from this VM's ID.
   vm.mutable_spec()->clear_disk_bytes();
-  const auto files = files_of(vm, home);
+  const auto files = files_of(vm, test_cluster);
   EXPECT_TRUE(files.disks.empty());
   ASSERT_TRUE(store_->remove(files));
   EXPECT_TRUE(fs::exists(path));
@@ -334,7 +334,7 @@ TEST_F(vm_disks, a_disk_keeps_its_data_when_it_is_attached_to_another_vm) {
   disk.set_id(std::string(uuid_bytes, 'd'));
   disk.set_name("data");
   disk.set_bytes(limits::MiB);
-  const auto files = files_of(db, home);
+  const auto files = files_of(db, test_cluster);
   ASSERT_EQ(files.attached.size(), 1U);
   ASSERT_TRUE(store_->open_directory(files));
   const auto opened = store_->open_attached(files);
@@ -349,12 +349,12 @@ TEST_F(vm_disks, a_disk_keeps_its_data_when_it_is_attached_to_another_vm) {
   disk.set_format("raw");
   disk.set_bytes(2 * limits::MiB);
   *web.add_disks() = disk;
-  const auto next = files_of(web, home);
+  const auto next = files_of(web, test_cluster);
   store_->hold(next.vm, &next);  // held before any file is opened
   db.clear_disks();
-  const auto left = files_of(db, home);
+  const auto left = files_of(db, test_cluster);
   ASSERT_TRUE(store_->remove(left)) << "deletes the VM that the disk was attached to";
-  store_->let_go(left.vm);
+  store_->release(left.vm);
   ASSERT_TRUE(store_->open_directory(next));
   ASSERT_TRUE(store_->open_attached(next));
   EXPECT_EQ(head(path, 4), "rows");
@@ -376,7 +376,7 @@ TEST_F(vm_disks, a_removal_interrupted_by_a_crash_is_finished_at_the_next_start)
 TEST_F(vm_disks, the_list_of_kept_files_is_limited_but_a_removal_is_not) {
   std::vector<std::string> ids;
   for (std::uint64_t id = 1; id <= limits::kept_files_max + 5; ++id) {
-    const auto files = files_of(vm_with_disk(id, "vm"), home);
+    const auto files = files_of(vm_with_disk(id, "vm"), test_cluster);
     const std::string directory = dir_ / ("vms/" + std::to_string(id));
     const vm_record record{.vm = id, .name = files.name, .uuid = files.uuid};
     fs::create_directories(directory);
@@ -390,12 +390,12 @@ TEST_F(vm_disks, the_list_of_kept_files_is_limited_but_a_removal_is_not) {
 }
 
 TEST_F(vm_disks, a_replica_for_a_vm_on_another_node_is_not_listed_as_kept) {
-  const auto copy = files_of(vm_with_disk(5, "db"), home).own_disk;
-  const auto other = files_of(vm_with_disk(6, "old"), home).own_disk;
-  for (const auto& disk : {copy, other}) write_disk(dir_ / ("disks/" + disk), 0);
-  store_->copies_are(vm_id{5}, {copy});
+  const auto replica = files_of(vm_with_disk(5, "db"), test_cluster).own_disk;
+  const auto other = files_of(vm_with_disk(6, "old"), test_cluster).own_disk;
+  for (const auto& disk : {replica, other}) write_disk(dir_ / ("disks/" + disk), 0);
+  store_->set_replicas(vm_id{5}, {replica});
   EXPECT_TRUE(eventually([&] { return kept().size() == 1 && kept()[0].id() == uuid_of(other); }));
-  store_->copies_are(vm_id{5}, {});
+  store_->set_replicas(vm_id{5}, {});
   EXPECT_TRUE(eventually([&] { return kept().size() == 2; }))
       << "the replica is not assigned to this node";
 }
@@ -405,15 +405,15 @@ TEST_F(vm_disks, a_replica_for_a_vm_on_another_node_is_not_listed_as_kept) {
 TEST_F(vm_disks, usage_counts_allocated_bytes_of_disks_and_replicas_but_not_kept_files) {
   const auto mib = [&] { return charged_disk_bytes(dir_.path()) / limits::MiB; };
   EXPECT_EQ(mib(), 0U);
-  const auto here = files_of(vm_with_disk(5, "db"), home);
-  const auto copy = files_of(vm_with_disk(6, "web"), home).own_disk;
-  const auto old = files_of(vm_with_disk(7, "old"), home).own_disk;
+  const auto here = files_of(vm_with_disk(5, "db"), test_cluster);
+  const auto replica = files_of(vm_with_disk(6, "web"), test_cluster).own_disk;
+  const auto old = files_of(vm_with_disk(7, "old"), test_cluster).own_disk;
   open(here, limits::GiB);
   store_->hold(here.vm, &here);
-  store_->copies_are(vm_id{6}, {copy});
+  store_->set_replicas(vm_id{6}, {replica});
   write_disk(dir_ / ("disks/" + here.own_disk), 2);
   EXPECT_EQ(mib(), 2U) << "two hard links count as one file";
-  write_disk(dir_ / ("disks/" + copy), 4);
+  write_disk(dir_ / ("disks/" + replica), 4);
   EXPECT_TRUE(eventually([&] { return mib() == 6U; }));
   write_disk(dir_ / "vms/8", 8, "disk.raw");  // the first release stores disks only here
   EXPECT_TRUE(eventually([&] { return mib() == 14U; }));
@@ -425,10 +425,10 @@ TEST_F(vm_disks, usage_counts_allocated_bytes_of_disks_and_replicas_but_not_kept
 }
 
 TEST_F(vm_disks, nothing_is_listed_until_the_nodes_vms_are_known) {
-  open(files_of(vm_with_disk(5, "db"), home));
+  open(files_of(vm_with_disk(5, "db"), test_cluster));
   store_ = std::make_unique<vm_store>(dir_.path());
   ASSERT_TRUE(store_->start());
-  store_->let_go(vm_id{7});
+  store_->release(vm_id{7});
   EXPECT_EQ(store_->kept(), nullptr);
   store_->settled();
   EXPECT_TRUE(eventually([&] { return store_->kept() && store_->kept()->list.size() == 2; }));

@@ -7,12 +7,12 @@
 namespace blixard::vm {
 namespace {
 
-using test::made_up_host;
+using test::fake_host;
 
 constexpr std::uint64_t GiB = 1U << 30U;
 
 TEST(clock, detects_the_clock_source_of_a_virtual_machine) {
-  const made_up_host h;
+  const fake_host h;
   EXPECT_EQ(clock_that_may_stop(h.root.path()), "");
   const std::string file = "/sys/devices/system/clocksource/clocksource0/available_clocksource";
   h.write(file, "tsc hpet acpi_pm \n");

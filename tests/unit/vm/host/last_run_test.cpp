@@ -38,7 +38,7 @@ TEST(last_run, an_unrequested_exit_counts_unless_another_start_was_requested) {
     pb::Vm vm;
     vm.set_generation(r.wanted);
     vm.set_phase(r.phase);
-    EXPECT_EQ(end_counts(plan, &state, vm), r.counts) << r.what;
+    EXPECT_EQ(exit_applies(plan, &state, vm), r.counts) << r.what;
   }
 }
 
@@ -48,9 +48,9 @@ TEST(last_run, without_a_guard_record_the_clusters_phase_decides_whether_the_exi
   pb::Vm vm;
   vm.set_generation(1);
   vm.set_phase(pb::PHASE_RUNNING);
-  EXPECT_FALSE(end_counts(plan, nullptr, vm));
+  EXPECT_FALSE(exit_applies(plan, nullptr, vm));
   vm.set_phase(pb::PHASE_FAILED);
-  EXPECT_TRUE(end_counts(plan, nullptr, vm));
+  EXPECT_TRUE(exit_applies(plan, nullptr, vm));
   const test::temp_dir dir;
   ASSERT_TRUE(write_file(dir / "console.log", "[blixard] start of x\nlast words\n", false));
   const auto end = how_it_ended(dir.path(), backend_kind::process);

@@ -41,8 +41,8 @@ TEST(launch, the_backend_follows_the_spec_then_what_the_node_offers) {
   pb::Vm vm;
   EXPECT_EQ(backend_of(vm, both), backend_kind::qemu);
   EXPECT_EQ(backend_of(vm, one), backend_kind::process);
-  EXPECT_FALSE(is_stand_in(vm, both));
-  EXPECT_TRUE(is_stand_in(vm, one)) << "the spec needs a VM, but the node has no QEMU";
+  EXPECT_FALSE(is_placeholder(vm, both));
+  EXPECT_TRUE(is_placeholder(vm, one)) << "the spec needs a VM, but the node has no QEMU";
   both.guest_kernel.clear();
   EXPECT_EQ(backend_of(vm, both), backend_kind::qemu)
       << "the launch plan reports the missing kernel";
@@ -54,7 +54,7 @@ TEST(launch, the_backend_follows_the_spec_then_what_the_node_offers) {
   both = {.guest_kernel = "/boot/k", .backends = {backend_kind::qemu, backend_kind::process}};
   vm.mutable_spec()->mutable_process()->add_argv("true");
   EXPECT_EQ(backend_of(vm, both), backend_kind::process) << "only a command is given";
-  EXPECT_FALSE(is_stand_in(vm, one));
+  EXPECT_FALSE(is_placeholder(vm, one));
   vm.mutable_spec()->mutable_qemu();
   EXPECT_EQ(backend_of(vm, both), backend_kind::qemu);
   vm.mutable_spec()->set_backend(pb::BACKEND_PROCESS);

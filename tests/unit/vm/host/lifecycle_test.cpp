@@ -22,12 +22,12 @@ class vm_lifecycle : public ::testing::Test {
   }
   /// Starts the VM, so that it is running at time 100.
   void bring_up() {
-    lifecycle_.desire(next_desired(want::running), 0);
+    lifecycle_.set_desired(next_desired(want::running), 0);
     ASSERT_EQ(lifecycle_.take_actions(), actions{action::start});
     lifecycle_.started(100);
     ASSERT_EQ(lifecycle_.now(), condition::running);
   }
-  void drop() { static_cast<void>(lifecycle_.take_actions()); }
+  void drop_actions() { static_cast<void>(lifecycle_.take_actions()); }
 
   lifecycle lifecycle_{lifecycle_limits{30'000, 20'000, 5'000}};
   desired_state desired_;
@@ -45,10 +45,10 @@ TEST_F(vm_lifecycle, a_suspend_is_left_to_the_guard_and_is_not_a_failure) {
   bring_up();
   auto suspended = next_desired(want::stopped);
   suspended.suspends = true;
-  lifecycle_.desire(suspended, 200);
+  lifecycle_.set_desired(suspended, 200);
   lifecycle_.tick(1'000'000);
   EXPECT_TRUE(lifecycle_.take_actions().empty()) << "no power button, and no stop timeout";
-  lifecycle_.desire(next_desired(want::running), 1'000'001);  // too late to cancel the suspend
+  lifecycle_.set_desired(next_desired(want::running), 1'000'001);  // too late to cancel the suspend
   exit_info saved;
   saved.has_memory = true;
   lifecycle_.exited(saved, 1'000'002);
@@ -57,11 +57,11 @@ TEST_F(vm_lifecycle, a_suspend_is_left_to_the_guard_and_is_not_a_failure) {
 }
 
 TEST_F(vm_lifecycle, a_suspend_requested_during_a_resume_does_not_kill_the_vm) {
-  lifecycle_.desire(next_desired(want::running), 0);
-  drop();
+  lifecycle_.set_desired(next_desired(want::running), 0);
+  drop_actions();
   auto suspended = next_desired(want::stopped);
   suspended.suspends = true;
-  lifecycle_.desire(suspended, 10);
+  lifecycle_.set_desired(suspended, 10);
   lifecycle_.started(20);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
@@ -69,25 +69,25 @@ TEST_F(vm_lifecycle, a_suspend_requested_during_a_resume_does_not_kill_the_vm) {
 TEST_F(vm_lifecycle, a_start_waits_for_the_vm_that_it_depends_on) {
   auto wanted = next_desired(want::running);
   wanted.waits_for = "db";
-  lifecycle_.desire(wanted, 0);
+  lifecycle_.set_desired(wanted, 0);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   EXPECT_EQ(lifecycle_.reason(), "waiting until VM 'db' runs");
   wanted.waits_for.clear();
-  lifecycle_.desire(wanted, 50);
+  lifecycle_.set_desired(wanted, 50);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   EXPECT_EQ(lifecycle_.reason(), "");
   lifecycle_.started(100);
   wanted.waits_for = "db";
-  lifecycle_.desire(wanted, 200);
+  lifecycle_.set_desired(wanted, 200);
   EXPECT_EQ(lifecycle_.now(), condition::running) << "only starts wait";
 }
 
 TEST_F(vm_lifecycle, a_start_waits_at_most_five_minutes_and_a_stop_resets_the_timer) {
   desired_.waits_for = "db";
-  lifecycle_.desire(next_desired(want::running), 0);
-  lifecycle_.desire(next_desired(want::stopped), 500);
+  lifecycle_.set_desired(next_desired(want::running), 0);
+  lifecycle_.set_desired(next_desired(want::stopped), 500);
   EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
-  lifecycle_.desire(next_desired(want::running), 1000);
+  lifecycle_.set_desired(next_desired(want::running), 1000);
   lifecycle_.lease(false, 2000);
   EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
   lifecycle_.lease(true, 3000);
@@ -99,7 +99,7 @@ TEST_F(vm_lifecycle, a_start_waits_at_most_five_minutes_and_a_stop_resets_the_ti
 }
 
 TEST_F(vm_lifecycle, running_starts_once_and_has_a_deadline) {
-  lifecycle_.desire(next_desired(want::running), 1000);
+  lifecycle_.set_desired(next_desired(want::running), 1000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   EXPECT_EQ(lifecycle_.deadline(), 31'000U);
   lifecycle_.tick(30'999);
@@ -107,8 +107,8 @@ TEST_F(vm_lifecycle, running_starts_once_and_has_a_deadline) {
 }
 
 TEST_F(vm_lifecycle, a_start_that_takes_too_long_is_killed_and_counts_as_a_failure) {
-  lifecycle_.desire(next_desired(want::running), 0);
-  drop();
+  lifecycle_.set_desired(next_desired(want::running), 0);
+  drop_actions();
   lifecycle_.tick(30'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
   EXPECT_EQ(lifecycle_.now(), condition::stopping);
@@ -119,10 +119,10 @@ TEST_F(vm_lifecycle, a_start_that_takes_too_long_is_killed_and_counts_as_a_failu
 }
 
 TEST_F(vm_lifecycle, a_guest_that_hangs_during_boot_is_killed_and_counts_as_a_failure) {
-  lifecycle_.desire(next_desired(want::running), 0);
-  drop();
-  lifecycle_.boots(1'000);
-  lifecycle_.boots(50'000);  // a repeated call does not extend the deadline
+  lifecycle_.set_desired(next_desired(want::running), 0);
+  drop_actions();
+  lifecycle_.booting(1'000);
+  lifecycle_.booting(50'000);  // a repeated call does not extend the deadline
   EXPECT_EQ(lifecycle_.now(), condition::starting);
   EXPECT_EQ(lifecycle_.deadline(), 121'000U);
   lifecycle_.tick(120'999);
@@ -135,22 +135,22 @@ TEST_F(vm_lifecycle, a_guest_that_hangs_during_boot_is_killed_and_counts_as_a_fa
   lifecycle_.tick(126'010);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   EXPECT_EQ(lifecycle_.deadline(), 156'010U) << "the start deadline for QEMU applies again";
-  lifecycle_.boots(127'000);
+  lifecycle_.booting(127'000);
   lifecycle_.started(130'000);
   EXPECT_EQ(lifecycle_.now(), condition::running);
 }
 
 TEST_F(vm_lifecycle, a_stop_during_boot_kills_the_vm_immediately) {
-  lifecycle_.desire(next_desired(want::running), 0);
-  drop();
-  lifecycle_.boots(1'000);
-  lifecycle_.desire(next_desired(want::stopped), 2'000);
+  lifecycle_.set_desired(next_desired(want::running), 0);
+  drop_actions();
+  lifecycle_.booting(1'000);
+  lifecycle_.set_desired(next_desired(want::stopped), 2'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
 TEST_F(vm_lifecycle, the_back_off_doubles_up_to_its_maximum_and_restarts_are_limited) {
   desired_.policy = {5, 5'000, 15'000};
-  lifecycle_.desire(next_desired(want::running), 0);
+  lifecycle_.set_desired(next_desired(want::running), 0);
   std::uint64_t now = 0;
   for (const std::uint64_t wait : {5'000U, 10'000U, 15'000U, 15'000U, 15'000U}) {
     ASSERT_EQ(lifecycle_.take_actions(), actions{action::start});
@@ -172,12 +172,12 @@ TEST_F(vm_lifecycle, the_back_off_doubles_up_to_its_maximum_and_restarts_are_lim
 }
 
 TEST_F(vm_lifecycle, a_new_generation_starts_the_vm_again_after_giving_up) {
-  lifecycle_.desire(next_desired(want::running), 0);
+  lifecycle_.set_desired(next_desired(want::running), 0);
   lifecycle_.exited({ended_by::start, "no kernel", "", true}, 0);
   ASSERT_EQ(lifecycle_.now(), condition::gave_up);
   EXPECT_EQ(lifecycle_.reason(), "no kernel") << "a permanent error is not retried";
-  drop();
-  lifecycle_.desire(next_desired(want::running), 10);
+  drop_actions();
+  lifecycle_.set_desired(next_desired(want::running), 10);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   EXPECT_EQ(lifecycle_.failures(), 0U);
 }
@@ -186,12 +186,12 @@ TEST_F(vm_lifecycle, a_long_healthy_run_resets_the_failure_count) {
   bring_up();
   lifecycle_.exited(crash_, 200);
   lifecycle_.tick(5'200);
-  drop();
+  drop_actions();
   lifecycle_.started(6'000);
   lifecycle_.exited(crash_, 6'000 + 299'999);
   EXPECT_EQ(lifecycle_.failures(), 2U);
   lifecycle_.tick(1'000'000);
-  drop();
+  drop_actions();
   lifecycle_.started(1'000'000);
   lifecycle_.exited(crash_, 1'300'000);
   EXPECT_EQ(lifecycle_.failures(), 1U);
@@ -204,11 +204,11 @@ TEST_F(vm_lifecycle, a_finished_vm_starts_again_only_on_request) {
   EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0");
   EXPECT_EQ(lifecycle_.crashes(), 0U);
   EXPECT_EQ(lifecycle_.deadline(), std::nullopt);
-  lifecycle_.desire(next_desired(want::stopped), 300);
+  lifecycle_.set_desired(next_desired(want::stopped), 300);
   EXPECT_EQ(lifecycle_.now(), condition::finished)
       << "the cluster sets a finished VM's desired state to stopped";
   EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0");
-  lifecycle_.desire(next_desired(want::running), 400);
+  lifecycle_.set_desired(next_desired(want::running), 400);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
 }
 
@@ -217,19 +217,19 @@ TEST_F(vm_lifecycle, the_restart_policy_decides_which_exits_cause_a_restart) {
   bring_up();
   for (std::uint64_t now = 1'000; now < 100'000; now += 10'000) {
     lifecycle_.exited(finished_, now);
-    EXPECT_EQ(lifecycle_.now(), condition::detached);
+    EXPECT_EQ(lifecycle_.now(), condition::restart_pending);
     EXPECT_EQ(lifecycle_.reason(), "finished: exited with code 0 (starts again in 5 s)");
     lifecycle_.tick(now + 5'000);
     EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
     lifecycle_.started(now + 5'001);
   }
   desired_.policy.when = restart_when::never;
-  lifecycle_.desire(next_desired(want::running), 200'000);
+  lifecycle_.set_desired(next_desired(want::running), 200'000);
   lifecycle_.exited(crash_, 200'001);
   EXPECT_EQ(lifecycle_.now(), condition::failed);
   lifecycle_.tick(900'000);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
-  lifecycle_.desire(next_desired(want::running), 900'001);
+  lifecycle_.set_desired(next_desired(want::running), 900'001);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start})
       << "an explicit request starts the VM";
 }
@@ -262,9 +262,9 @@ TEST_F(vm_lifecycle, resuming_a_stalled_guest_is_retried_every_few_seconds) {
   lifecycle_.resumed(12'000);
   EXPECT_EQ(lifecycle_.reason(), "");
   lifecycle_.stalled("host disk full", 13'000);
-  lifecycle_.desire(next_desired(want::paused), 14'000);
+  lifecycle_.set_desired(next_desired(want::paused), 14'000);
   EXPECT_EQ(lifecycle_.now(), condition::paused);
-  lifecycle_.desire(next_desired(want::stopped), 15'000);
+  lifecycle_.set_desired(next_desired(want::stopped), 15'000);
   EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
 }
 
@@ -281,14 +281,14 @@ TEST_F(vm_lifecycle, stop_repeats_the_shutdown_request_until_the_stop_timeout) {
   bring_up();
   d = next_desired(want::stopped);
   d.stop_timeout_ms = 12'000;
-  lifecycle_.desire(d, 1'000);
+  lifecycle_.set_desired(d, 1'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
   EXPECT_EQ(lifecycle_.reason(), "asked to shut down; it has 12 s, then it is killed");
   for (const std::uint64_t at : {6'000U, 11'000U}) {
     lifecycle_.tick(at - 1);
     EXPECT_TRUE(lifecycle_.take_actions().empty());
     lifecycle_.tick(at);
-    EXPECT_EQ(lifecycle_.take_actions(), actions{action::ask_again});
+    EXPECT_EQ(lifecycle_.take_actions(), actions{action::repeat_power_down});
   }
   lifecycle_.tick(12'999);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
@@ -300,10 +300,10 @@ TEST_F(vm_lifecycle, stop_repeats_the_shutdown_request_until_the_stop_timeout) {
 
 TEST_F(vm_lifecycle, stop_requests_a_shutdown_then_kills_then_kills_again) {
   bring_up();
-  lifecycle_.desire(next_desired(want::stopped), 1000);
+  lifecycle_.set_desired(next_desired(want::stopped), 1000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
   lifecycle_.tick(20'999);
-  EXPECT_EQ(lifecycle_.take_actions(), actions{action::ask_again});
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::repeat_power_down});
   lifecycle_.tick(21'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
   lifecycle_.tick(26'000);
@@ -316,7 +316,7 @@ TEST_F(vm_lifecycle, stop_requests_a_shutdown_then_kills_then_kills_again) {
   lifecycle_.tick(30'000);
   EXPECT_EQ(lifecycle_.reason(), "did not shut down within 20 s and was killed")
       << "the reason stays visible after the stop";
-  lifecycle_.desire(next_desired(want::running), 40'000);
+  lifecycle_.set_desired(next_desired(want::running), 40'000);
   lifecycle_.started(41'000);
   EXPECT_EQ(lifecycle_.reason(), "");
 }
@@ -327,20 +327,20 @@ TEST_F(vm_lifecycle, a_forced_or_timely_stop_leaves_no_reason) {
     bring_up();
     auto d = next_desired(want::stopped);
     d.force = force;
-    lifecycle_.desire(d, 1000);
+    lifecycle_.set_desired(d, 1000);
     lifecycle_.exited({ended_by::command, "exited", "", false}, 1001);
     EXPECT_EQ(lifecycle_.reason(), "");
-    drop();
+    drop_actions();
   }
 }
 
 TEST_F(vm_lifecycle, force_while_stopping_kills_immediately) {
   bring_up();
-  lifecycle_.desire(next_desired(want::stopped), 1000);
-  drop();
+  lifecycle_.set_desired(next_desired(want::stopped), 1000);
+  drop_actions();
   auto d = next_desired(want::stopped);
   d.force = true;
-  lifecycle_.desire(d, 1001);
+  lifecycle_.set_desired(d, 1001);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
@@ -353,18 +353,18 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
   };
   const std::vector<row> rows{
       {"absent",
-       [](auto& t) { t.lifecycle_.desire(t.next_desired(want::stopped), 0); },
+       [](auto& t) { t.lifecycle_.set_desired(t.next_desired(want::stopped), 0); },
        {action::remove},
        false},
       {"starting",
-       [](auto& t) { t.lifecycle_.desire(t.next_desired(want::running), 0); },
+       [](auto& t) { t.lifecycle_.set_desired(t.next_desired(want::running), 0); },
        {action::kill},
        true},
       {"running", [](auto& t) { t.bring_up(); }, {action::kill}, true},
       {"paused",
        [](auto& t) {
          t.bring_up();
-         t.lifecycle_.desire(t.next_desired(want::paused), 150);
+         t.lifecycle_.set_desired(t.next_desired(want::paused), 150);
          t.lifecycle_.paused(160);
        },
        {action::kill},
@@ -372,7 +372,7 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
       {"stopping",
        [](auto& t) {
          t.bring_up();
-         t.lifecycle_.desire(t.next_desired(want::stopped), 150);
+         t.lifecycle_.set_desired(t.next_desired(want::stopped), 150);
        },
        {action::kill},
        true},
@@ -385,7 +385,7 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
        false},
       {"gave up",
        [](auto& t) {
-         t.lifecycle_.desire(t.next_desired(want::running), 0);
+         t.lifecycle_.set_desired(t.next_desired(want::running), 0);
          t.lifecycle_.exited({ended_by::start, "no", "", true}, 0);
        },
        {action::remove},
@@ -395,8 +395,8 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
     SCOPED_TRACE(r.name);
     lifecycle_ = lifecycle{lifecycle_limits{}};
     r.reach(*this);
-    drop();
-    lifecycle_.desire(next_desired(want::deleted), 200);
+    drop_actions();
+    lifecycle_.set_desired(next_desired(want::deleted), 200);
     EXPECT_EQ(lifecycle_.take_actions(), r.expected);
     if (r.runs) {
       EXPECT_EQ(lifecycle_.now(), condition::stopping);
@@ -409,7 +409,7 @@ TEST_F(vm_lifecycle, delete_in_every_condition_ends_in_gone) {
 
 TEST_F(vm_lifecycle, a_vm_placed_on_another_node_is_killed_immediately_and_keeps_its_files) {
   bring_up();
-  lifecycle_.desire(next_desired(want::elsewhere), 200);
+  lifecycle_.set_desired(next_desired(want::elsewhere), 200);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
   lifecycle_.exited({ended_by::command, "", "", false}, 210);
   EXPECT_TRUE(lifecycle_.take_actions().empty()) << "nothing is removed";
@@ -418,13 +418,13 @@ TEST_F(vm_lifecycle, a_vm_placed_on_another_node_is_killed_immediately_and_keeps
 
 TEST_F(vm_lifecycle, pause_and_resume_are_sent_once_and_wait_for_confirmation) {
   bring_up();
-  lifecycle_.desire(next_desired(want::paused), 200);
+  lifecycle_.set_desired(next_desired(want::paused), 200);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
   lifecycle_.tick(300);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   lifecycle_.paused(310);
   EXPECT_EQ(lifecycle_.now(), condition::paused);
-  lifecycle_.desire(next_desired(want::running), 400);
+  lifecycle_.set_desired(next_desired(want::running), 400);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::resume});
   lifecycle_.resumed(410);
   EXPECT_EQ(lifecycle_.now(), condition::running);
@@ -432,18 +432,18 @@ TEST_F(vm_lifecycle, pause_and_resume_are_sent_once_and_wait_for_confirmation) {
 
 TEST_F(vm_lifecycle, a_failed_pause_leaves_the_vm_running_and_sets_the_reason) {
   bring_up();
-  lifecycle_.desire(next_desired(want::paused), 200);
-  drop();
+  lifecycle_.set_desired(next_desired(want::paused), 200);
+  drop_actions();
   lifecycle_.remark("pause failed: QEMU did not answer in time", 5'200);
   EXPECT_EQ(lifecycle_.now(), condition::running);
   EXPECT_EQ(lifecycle_.reason(), "pause failed: QEMU did not answer in time");
   EXPECT_TRUE(lifecycle_.take_actions().empty()) << "not retried until the next generation";
-  lifecycle_.desire(next_desired(want::paused), 6'000);
+  lifecycle_.set_desired(next_desired(want::paused), 6'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
 }
 
 TEST_F(vm_lifecycle, a_vm_whose_desired_state_is_paused_is_started_first) {
-  lifecycle_.desire(next_desired(want::paused), 0);
+  lifecycle_.set_desired(next_desired(want::paused), 0);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   lifecycle_.started(100);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::pause});
@@ -451,10 +451,10 @@ TEST_F(vm_lifecycle, a_vm_whose_desired_state_is_paused_is_started_first) {
 
 TEST_F(vm_lifecycle, stopping_a_paused_guest_resumes_it_before_the_shutdown_request) {
   bring_up();
-  lifecycle_.desire(next_desired(want::paused), 200);
+  lifecycle_.set_desired(next_desired(want::paused), 200);
   lifecycle_.paused(210);
-  drop();
-  lifecycle_.desire(next_desired(want::stopped), 300);
+  drop_actions();
+  lifecycle_.set_desired(next_desired(want::stopped), 300);
   EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
 }
 
@@ -462,21 +462,21 @@ TEST_F(vm_lifecycle, restart_stops_and_starts_exactly_once) {
   bring_up();
   desired_.restarts = 1;
   const auto d = next_desired(want::running);
-  lifecycle_.desire(d, 200);
+  lifecycle_.set_desired(d, 200);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
   lifecycle_.exited({ended_by::command, "", "", false}, 300);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
   EXPECT_EQ(lifecycle_.honoured_restarts(), 1U);
   lifecycle_.started(400);
-  lifecycle_.desire(d, 500);
+  lifecycle_.set_desired(d, 500);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
 }
 
 TEST_F(vm_lifecycle, start_while_stopping_starts_after_the_stop) {
   bring_up();
-  lifecycle_.desire(next_desired(want::stopped), 200);
-  drop();
-  lifecycle_.desire(next_desired(want::running), 300);
+  lifecycle_.set_desired(next_desired(want::stopped), 200);
+  drop_actions();
+  lifecycle_.set_desired(next_desired(want::running), 300);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   lifecycle_.exited({ended_by::command, "", "", false}, 400);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::start});
@@ -487,14 +487,14 @@ TEST_F(vm_lifecycle, an_older_generation_is_ignored) {
   desired_state old;
   old.generation = 0;
   old.state = want::stopped;
-  lifecycle_.desire(old, 200);
+  lifecycle_.set_desired(old, 200);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
-  EXPECT_EQ(lifecycle_.wish().state, want::running);
+  EXPECT_EQ(lifecycle_.desired().state, want::running);
 }
 
 TEST_F(vm_lifecycle, a_start_requires_a_lease) {
   lifecycle_.lease(false, 0);
-  lifecycle_.desire(next_desired(want::running), 0);
+  lifecycle_.set_desired(next_desired(want::running), 0);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   EXPECT_TRUE(lifecycle_.waits_for_lease());
   lifecycle_.lease(true, 100);
@@ -523,18 +523,18 @@ TEST_F(vm_lifecycle, a_running_vm_is_left_to_its_guard_when_the_lease_is_lost) {
 
 TEST_F(vm_lifecycle, an_adopted_vm_gets_its_shutdown_request_once_it_is_reachable) {
   lifecycle_.adopt({condition::starting, 0, 0}, 0);
-  lifecycle_.desire(next_desired(want::stopped), 10);
+  lifecycle_.set_desired(next_desired(want::stopped), 10);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   lifecycle_.started(20);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
   lifecycle_ = lifecycle{lifecycle_limits{}};
   lifecycle_.adopt({condition::starting, 0, 0}, 0);
-  lifecycle_.desire(next_desired(want::stopped), 10);
+  lifecycle_.set_desired(next_desired(want::stopped), 10);
   lifecycle_.tick(30'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill}) << "the VM never became reachable";
   lifecycle_ = lifecycle{lifecycle_limits{}};
   lifecycle_.adopt({condition::starting, 0, 0}, 0);
-  lifecycle_.desire(next_desired(want::elsewhere), 10);
+  lifecycle_.set_desired(next_desired(want::elsewhere), 10);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
@@ -543,7 +543,7 @@ TEST_F(vm_lifecycle, an_adopted_vm_waits_for_its_desired_state_and_keeps_its_cou
   lifecycle_.started(10);
   EXPECT_TRUE(lifecycle_.take_actions().empty());
   desired_.restarts = 4;
-  lifecycle_.desire(next_desired(want::running), 20);
+  lifecycle_.set_desired(next_desired(want::running), 20);
   EXPECT_TRUE(lifecycle_.take_actions().empty()) << "that restart was already carried out";
   lifecycle_.exited(crash_, 30);
   EXPECT_EQ(lifecycle_.failures(), 3U);

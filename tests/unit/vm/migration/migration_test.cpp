@@ -19,7 +19,7 @@ using ::testing::Contains;
 using ::testing::HasSubstr;
 using ::testing::IsSupersetOf;
 
-qemu_request machine_here() {
+qemu_request target_request() {
   qemu_request r;
   r.binary = "qemu-system-x86_64";
   r.accelerator = "tcg";
@@ -32,8 +32,8 @@ qemu_request machine_here() {
   return r;
 }
 
-machine_shape machine_there() {
-  auto shape = shape_of(machine_here());
+machine_shape source_shape() {
+  auto shape = shape_of(target_request());
   shape.machine = "pc-q35-7.1";
   shape.cpu = "Nehalem,enforce";
   shape.vcpus_max = 4;
@@ -45,8 +45,8 @@ machine_shape machine_there() {
 }
 
 TEST(machine_shape, the_target_has_the_sources_machine_and_hot_plugged_devices_but_local_paths) {
-  auto r = machine_here();
-  ASSERT_TRUE(take_shape(r, decode_shape(encode(machine_there())).value()));
+  auto r = target_request();
+  ASSERT_TRUE(apply_shape(r, decode_shape(encode(source_shape())).value()));
   const auto argv = qemu_argv(r).value();
   EXPECT_THAT(argv, IsSupersetOf({"pc-q35-7.1", "Nehalem,enforce", "1,maxcpus=4", "-S", "-incoming",
                                   "size=256M,slots=16,maxmem=1024M", "/here/vmlinuz",
@@ -59,9 +59,9 @@ TEST(machine_shape, the_target_has_the_sources_machine_and_hot_plugged_devices_b
 
 TEST(machine_shape, mismatches_that_qemu_would_not_detect_are_rejected) {
   const auto refusal = [](const std::function<void(qemu_request&)>& change) {
-    auto r = machine_here();
+    auto r = target_request();
     change(r);
-    const auto taken = take_shape(r, machine_there());
+    const auto taken = apply_shape(r, source_shape());
     return taken ? std::string{} : taken.error().message;
   };
   EXPECT_THAT(refusal([](auto& r) { r.uuid.back() = '2'; }), HasSubstr("UUID"));
@@ -73,9 +73,9 @@ TEST(machine_shape, mismatches_that_qemu_would_not_detect_are_rejected) {
 }
 
 TEST(machine_shape, processors_are_compared_by_their_features_not_by_their_names) {
-  const auto with = [](const std::string& words) {
-    auto shape = machine_there();
-    shape.cpu_features = cpu_features_in("[" + words + "]");
+  const auto with = [](const std::string& registers) {
+    auto shape = source_shape();
+    shape.cpu_features = cpu_features_in("[" + registers + "]");
     return shape;
   };
   const std::string one = R"({"cpuid-input-eax": 1, "cpuid-register": "ECX", "features": 5})";
@@ -88,16 +88,16 @@ TEST(machine_shape, processors_are_compared_by_their_features_not_by_their_names
 }
 
 TEST(machine_shape, another_node_cannot_inject_qemu_options) {
-  const auto is_taken = [](const std::function<void(machine_shape&)>& change) {
-    auto shape = machine_there();
+  const auto is_accepted = [](const std::function<void(machine_shape&)>& change) {
+    auto shape = source_shape();
     change(shape);
     return decode_shape(encode(shape)).has_value();
   };
-  EXPECT_FALSE(is_taken([](auto& s) { s.machine = "pc-q35-7.2,dumpdtb=file"; }));
-  EXPECT_FALSE(is_taken([](auto& s) { s.machine = "none"; }));
-  EXPECT_FALSE(is_taken([](auto& s) { s.cpu = "max -device x"; }));
-  EXPECT_TRUE(is_taken([](auto& s) { s.disk_ports.resize(256); }));
-  EXPECT_FALSE(is_taken([](auto& s) { s.disk_ports.resize(257); }));
+  EXPECT_FALSE(is_accepted([](auto& s) { s.machine = "pc-q35-7.2,dumpdtb=file"; }));
+  EXPECT_FALSE(is_accepted([](auto& s) { s.machine = "none"; }));
+  EXPECT_FALSE(is_accepted([](auto& s) { s.cpu = "max -device x"; }));
+  EXPECT_TRUE(is_accepted([](auto& s) { s.disk_ports.resize(256); }));
+  EXPECT_FALSE(is_accepted([](auto& s) { s.disk_ports.resize(257); }));
   EXPECT_FALSE(decode_shape(R"({"vcpus": "many"})"));
 }
 
@@ -109,8 +109,8 @@ TEST(live_migration, accepts_requests_only_from_the_vms_node_and_for_the_current
   vm.mutable_moving()->set_live(true);
   const auto answer = [&](std::uint64_t from, std::uint64_t generation, const pb::Vm* known) {
     const migration_request asked{.vm = 5, .generation = generation, .shape = R"({"a": 1})"};
-    EXPECT_EQ(decode_question(encode(asked)).value(), asked);
-    const auto allowed = may_ask(node_id{from}, asked, known);
+    EXPECT_EQ(decode_migration_request(encode(asked)).value(), asked);
+    const auto allowed = authorize_migration_request(node_id{from}, asked, known);
     return allowed ? errc::ok : allowed.error().code;
   };
   EXPECT_EQ(answer(1, 7, &vm), errc::ok);
@@ -118,18 +118,18 @@ TEST(live_migration, accepts_requests_only_from_the_vms_node_and_for_the_current
   EXPECT_EQ(answer(1, 6, &vm), errc::conflict);
   EXPECT_EQ(answer(1, 8, &vm), errc::unavailable);
   EXPECT_EQ(answer(1, 7, nullptr), errc::unavailable);
-  EXPECT_FALSE(decode_question("boot 5 7"));
+  EXPECT_FALSE(decode_migration_request("boot 5 7"));
 }
 
 TEST(live_migration, reports_why_a_running_vm_cannot_be_migrated) {
   launch_plan plan;
   guard_state state;
-  const auto why = [&] { return why_run_stays(plan, state).code(); };
+  const auto why = [&] { return why_not_migratable(plan, state).code(); };
   EXPECT_EQ(why(), pb::Why::RUN_IS_PROCESS);
   plan.backend = backend_kind::qemu;
   EXPECT_EQ(why(), pb::Why::RUN_IS_OLD);
   plan.shape = "{}";
-  state.moves = true;
+  state.can_migrate = true;
   EXPECT_EQ(why(), pb::Why::NOTHING);
   state.disks = {"aa"};
   EXPECT_EQ(why(), pb::Why::RUN_NOT_COPIED);
@@ -142,17 +142,17 @@ TEST(live_migration, reports_why_a_running_vm_cannot_be_migrated) {
 /// "wait".
 class two_channels : public ::testing::Test {
  protected:
-  using result = std::pair<memory_answer, unique_fd>;
+  using result = std::pair<memory_response, unique_fd>;
 
   std::future<result> ask(std::string text, node_id to = node_id{2}) {
-    const auto said = std::make_shared<std::promise<result>>();
+    const auto reply = std::make_shared<std::promise<result>>();
     caller_.ask({disks::test::cluster, to, node_.address(), std::move(text), true},
-                [said](memory_answer a, unique_fd fd) {
-                  said->set_value({std::move(a), std::move(fd)});
+                [reply](memory_response a, unique_fd fd) {
+                  reply->set_value({std::move(a), std::move(fd)});
                 });
-    return said->get_future();
+    return reply->get_future();
   }
-  void answer(const memory_question& q) {
+  void answer(const memory_request& q) {
     if (q.text == "no") return q.answer(tl::unexpected(make_error(errc::conflict, "not now")), {});
     if (q.text == "wait") return;
     q.answer(to_string(q.from) + " asks " + std::to_string(q.text.size()),
@@ -160,15 +160,15 @@ class two_channels : public ::testing::Test {
   }
 
   std::promise<unique_fd> far_end_;
-  memory_channel caller_{{.self = node_id{1}, .tls = {}, .on_question = {}}};
-  memory_channel asked_{{node_id{2}, {}, [this](const memory_question& q) { answer(q); }}};
-  disks::test::far_node node_{
-      node_id{2}, [this](node_id from, auto stream) { asked_.serve(from, std::move(stream)); }};
+  memory_channel caller_{{.self = node_id{1}, .tls = {}, .on_request = {}}};
+  memory_channel server_{{node_id{2}, {}, [this](const memory_request& q) { answer(q); }}};
+  disks::test::remote_node node_{
+      node_id{2}, [this](node_id from, auto stream) { server_.serve(from, std::move(stream)); }};
 };
 
 TEST_F(two_channels, memory_can_be_sent_after_a_request_of_maximum_size) {
-  const auto [said, near_end] = ask(std::string(memory_channel::text_max_bytes, 'q')).get();
-  EXPECT_EQ(said.value(), "1 asks 65536");
+  const auto [reply, near_end] = ask(std::string(memory_channel::text_max_bytes, 'q')).get();
+  EXPECT_EQ(reply.value(), "1 asks 65536");
   const auto far_end = far_end_.get_future().get();
   ASSERT_EQ(::send(near_end.get(), "m", 1, 0), 1);
   pollfd readable{far_end.get(), POLLIN, 0};
@@ -190,7 +190,7 @@ TEST_F(two_channels, connections_are_limited_and_can_be_closed_per_peer) {
   std::vector<std::future<result>> waiting(memory_channel::connections_max);
   for (auto& one : waiting) one = ask("wait");
   EXPECT_THAT(ask("yes").get().first.error().message, HasSubstr("too many VMs at once"));
-  caller_.end_those_of(node_id{2});
+  caller_.close_connections_of(node_id{2});
   for (auto& one : waiting) EXPECT_EQ(one.get().first.error().code, errc::connection_lost);
 }
 

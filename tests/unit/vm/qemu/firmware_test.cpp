@@ -20,17 +20,17 @@ struct disk {
   std::string bytes = std::string(firmware_head_bytes, '\0');
 
   void put(std::size_t at, std::string_view what) { bytes.replace(at, what.size(), what); }
-  disk& with_mark() {
+  disk& with_boot_signature() {
     put(510, "\x55\xaa");
     return *this;
   }
   disk& with_code() {
     put(0, "\xeb\x63\x90");
-    return with_mark();
+    return with_boot_signature();
   }
   /// Adds a GPT with the given partition types and block size.
   disk& with_gpt(std::initializer_list<std::string_view> types, std::size_t block = 512) {
-    with_mark();
+    with_boot_signature();
     put(446 + 4, "\xee");
     put(block, "EFI PART");
     put(block + 72, "\x02\0\0\0\0\0\0\0"sv);
@@ -60,7 +60,7 @@ TEST(firmware, is_detected_from_boot_code_and_partitions) {
          return d.bytes;
        }(),
        pb::FIRMWARE_NONE},
-      {"only a partition table", disk{}.with_mark().bytes, pb::FIRMWARE_NONE},
+      {"only a partition table", disk{}.with_boot_signature().bytes, pb::FIRMWARE_NONE},
       {"an installed system with an MBR", disk{}.with_code().bytes, pb::FIRMWARE_BIOS},
       {"a cloud image", disk{}.with_code().with_gpt({grub, efi}).bytes, pb::FIRMWARE_BOTH},
       {"only a GPT", disk{}.with_gpt({}).bytes, pb::FIRMWARE_NONE},

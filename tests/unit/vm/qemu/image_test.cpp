@@ -19,8 +19,8 @@ class images : public ::testing::Test {
     return dir_ / name;
   }
   /// Runs qemu-img, so that the test images have real headers. Returns true on success.
-  bool make(const std::string& words) {
-    const auto command = "cd '" + dir_.path() + "' && qemu-img " + words + " >/dev/null 2>&1";
+  bool qemu_img(const std::string& arguments) {
+    const auto command = "cd '" + dir_.path() + "' && qemu-img " + arguments + " >/dev/null 2>&1";
     return std::system(command.c_str()) == 0;
   }
   temp_dir dir_;
@@ -99,12 +99,12 @@ TEST_F(images, the_command_in_a_hint_works_exactly_as_printed) {
         const auto command = hint.substr(0, hint.rfind(is_packed ? " unpacks" : " converts"));
         EXPECT_TRUE(run(command)) << command;
         int images = 0;
-        for (const auto& there : std::filesystem::directory_iterator{dir_.path()})
-          images += there.path() != dir_ / "disk" && find_image_format(there.path()) ? 1 : 0;
+        for (const auto& entry : std::filesystem::directory_iterator{dir_.path()})
+          images += entry.path() != dir_ / "disk" && find_image_format(entry.path()) ? 1 : 0;
         EXPECT_EQ(images, 1) << command;
         EXPECT_FALSE(find_image_format(odd)) << "the original file is unchanged";
-        for (const auto& there : std::filesystem::directory_iterator{dir_.path()})
-          std::filesystem::remove(there.path());
+        for (const auto& entry : std::filesystem::directory_iterator{dir_.path()})
+          std::filesystem::remove(entry.path());
         ++tried;
       }
     }
@@ -112,11 +112,11 @@ TEST_F(images, the_command_in_a_hint_works_exactly_as_printed) {
 }
 
 TEST_F(images, a_file_referenced_by_the_header_is_allowed_only_if_the_user_lists_it) {
-  if (!make("create -f raw base.raw 1M")) GTEST_SKIP() << "qemu-img is not installed";
-  ASSERT_TRUE(make("create -f qcow2 alone 1M"));
-  ASSERT_TRUE(make("create -f qcow2 -b base.raw -F raw middle"));
-  ASSERT_TRUE(make("create -f qcow2 -b middle -F qcow2 top"));
-  ASSERT_TRUE(make("create -f qcow2 -o data_file=outside,data_file_raw=on apart 1M"));
+  if (!qemu_img("create -f raw base.raw 1M")) GTEST_SKIP() << "qemu-img is not installed";
+  ASSERT_TRUE(qemu_img("create -f qcow2 alone 1M"));
+  ASSERT_TRUE(qemu_img("create -f qcow2 -b base.raw -F raw middle"));
+  ASSERT_TRUE(qemu_img("create -f qcow2 -b middle -F qcow2 top"));
+  ASSERT_TRUE(qemu_img("create -f qcow2 -o data_file=outside,data_file_raw=on apart 1M"));
   EXPECT_EQ(find_image_format(dir_ / "top").value_or("refused"), "qcow2");
   EXPECT_TRUE(check_named_files(dir_ / "alone", {}));
   const auto refused = check_named_files(dir_ / "top", {dir_ / "middle"});
@@ -126,8 +126,8 @@ TEST_F(images, a_file_referenced_by_the_header_is_allowed_only_if_the_user_lists
   EXPECT_TRUE(check_named_files(dir_ / "top", {dir_ / "base.raw", dir_ / "middle"}));
   EXPECT_FALSE(check_named_files(dir_ / "apart", {}));
   EXPECT_TRUE(check_named_files(dir_ / "apart", {dir_ / "outside"}));
-  ASSERT_TRUE(make("rebase -u -b top -F qcow2 alone"));
-  ASSERT_TRUE(make("rebase -u -b alone -F qcow2 top"));
+  ASSERT_TRUE(qemu_img("rebase -u -b top -F qcow2 alone"));
+  ASSERT_TRUE(qemu_img("rebase -u -b alone -F qcow2 top"));
   EXPECT_FALSE(check_named_files(dir_ / "top", {dir_ / "top", dir_ / "alone"}))
       << "a cycle is rejected";
 }

@@ -16,7 +16,7 @@ namespace {
 using ::testing::ElementsAre;
 
 TEST(qemu_capabilities, list_fully_supported_known_cpu_models_and_sorted_q35_versions) {
-  const auto offer = offer_in(
+  const auto offer = parse_capabilities(
       "qemu: a warning\n"
       R"({"return": {}})"
       "\r\n"
@@ -35,7 +35,7 @@ TEST(qemu_capabilities, list_fully_supported_known_cpu_models_and_sorted_q35_ver
 
 TEST(qemu_capabilities, of_a_real_qemu_include_a_cpu_model_and_a_machine_type) {
   if (detect_qemu().binary.empty()) GTEST_SKIP() << "there is no QEMU";
-  const auto offer = ask_for_offer(detect_qemu().binary, "tcg");
+  const auto offer = query_capabilities(detect_qemu().binary, "tcg");
   EXPECT_THAT(offer.cpus, ::testing::Contains("Westmere-v1"));
   EXPECT_THAT(offer.types, ::testing::Contains("pc-q35-6.0"));
 }

@@ -138,16 +138,16 @@ TEST(qemu_argv, user_input_cannot_inject_options) {
 TEST(qemu_argv, blocks_that_the_guest_discards_are_freed_where_possible) {
   auto r = request();
   r.disks.push_back({"/d/disks/1/data", {}});
-  const auto has_word = [&](const char* part) {
+  const auto has_argument = [&](const char* text) {
     return std::ranges::any_of(
-        *qemu_argv(r), [part](const auto& word) { return word.find(part) != std::string::npos; });
+        *qemu_argv(r), [text](const auto& word) { return word.find(text) != std::string::npos; });
   };
-  EXPECT_TRUE(has_word("filename=/d/disks/1/data,discard=unmap"));
-  EXPECT_FALSE(has_word("discard=off"));
+  EXPECT_TRUE(has_argument("filename=/d/disks/1/data,discard=unmap"));
+  EXPECT_FALSE(has_argument("discard=off"));
   r.copied = true;
-  EXPECT_TRUE(has_word("drive=scratch,id=disk-scratch,discard=off"))
+  EXPECT_TRUE(has_argument("drive=scratch,id=disk-scratch,discard=off"))
       << "QEMU would drop the discard request";
-  EXPECT_TRUE(has_word("filename=/d/disks/1/data,discard=unmap,detect-zeroes=unmap"));
+  EXPECT_TRUE(has_argument("filename=/d/disks/1/data,discard=unmap,detect-zeroes=unmap"));
 }
 
 TEST(qemu_argv, ports_are_forwarded_from_loopback_only_and_without_ports_there_is_no_network) {

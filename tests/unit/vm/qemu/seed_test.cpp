@@ -12,11 +12,11 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-pb::Vm guest(int links) {
+pb::Vm guest(int nic_count) {
   pb::Vm vm;
   vm.mutable_spec()->set_name("web");
   vm.mutable_spec()->set_boots_own_disk(true);
-  for (int i = 0; i < links; ++i) {
+  for (int i = 0; i < nic_count; ++i) {
     vm.add_nics()->set_mac(std::string(5, '\0') + char('a' + i));
     vm.mutable_nics(i)->set_address("10.77.0." + std::to_string(5 + i));
   }

@@ -60,9 +60,9 @@ TEST(uefi_variables, a_variable_being_replaced_keeps_its_old_value_until_the_new
   constexpr std::size_t name = 60;
   auto flash = with({variable(u"a", "old."), variable(u"b", "new.")}).bytes().value();
   flash[second + name] = 'a';
-  const auto values = [&](char of_old, char of_new) {
-    flash[first + state] = of_old;
-    flash[second + state] = of_new;
+  const auto values = [&](char old_state, char new_state) {
+    flash[first + state] = old_state;
+    flash[second + state] = new_state;
     const auto read = uefi_variables::read(flash).value();
     std::string out;
     for (const auto& v : read.all()) out += v.value;
@@ -77,8 +77,8 @@ TEST(uefi_variables, a_variable_being_replaced_keeps_its_old_value_until_the_new
 TEST(uefi_variables, a_new_boot_entry_comes_first_in_the_boot_order) {
   auto v = with({variable(u"Boot0000", "x"), variable(u"BootOrder", std::string(2, '\0'))});
   v.add_boot_entry({1, 2048, 4096, "abcd"}, "/a", "\xc3\xa4");
-  EXPECT_EQ(hex_of(v.find(uefi_guid(global), u"BootOrder")->value), "01000000");
-  EXPECT_EQ(hex_of(v.find(uefi_guid(global), u"Boot0001")->value),
+  EXPECT_EQ(hex_encode(v.find(uefi_guid(global), u"BootOrder")->value), "01000000");
+  EXPECT_EQ(hex_encode(v.find(uefi_guid(global), u"Boot0001")->value),
             "010000003800e4000000"                              // active flag, path length, title
             "04012a000100000000080000000000000010000000000000"  // the partition
             "616263640000000000000000000000000101"
@@ -115,7 +115,7 @@ TEST(keys_of_2023, match_the_fingerprints_in_the_manual) {
   for (const auto& key : keys_of_2023()) {
     sha256 sum;
     sum.add(key.certificate);
-    found.push_back((key.list == key_list::kek ? "KEK " : "db ") + hex_of(sum.end()));
+    found.push_back((key.list == key_list::kek ? "KEK " : "db ") + hex_encode(sum.end()));
   }
   EXPECT_THAT(found,
               ElementsAre("KEK 3cd3f0309edae228767a976dd40d9f4affc4fbd5218f2e8cc3c9dd97e8ac6f9d",
@@ -149,8 +149,8 @@ struct firmware_disk : ::testing::Test {
     v.set(one);
     put(0, v.bytes().value());
   }
-  uefi_variables start(const firmware_wish& wanted) const {
-    const auto done = fit_firmware_disk(dir / "disk", wanted, dir / "keys");
+  uefi_variables start(const firmware_settings& wanted) const {
+    const auto done = update_firmware_disk(dir / "disk", wanted, dir / "keys");
     EXPECT_TRUE(done) << done.error().message;
     return uefi_variables::read(bytes()).value();
   }
@@ -186,7 +186,7 @@ TEST_F(firmware_disk, a_damaged_disk_stays_unchanged_until_it_is_reset) {
   start({});
   put(40, "oops");
   const auto before = bytes();
-  const auto refused = fit_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
+  const auto refused = update_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
   ASSERT_FALSE(refused);
   EXPECT_EQ(
       refused.error().message,
@@ -200,7 +200,7 @@ TEST_F(firmware_disk, a_damaged_disk_stays_unchanged_until_it_is_reset) {
 
 TEST_F(firmware_disk, secure_boot_never_starts_without_keys) {
   ASSERT_TRUE(write_file(dir / "keys", uefi_variables{}.bytes().value(), false));
-  const auto refused = fit_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
+  const auto refused = update_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
   ASSERT_FALSE(refused);
   EXPECT_THAT(refused.error().message, HasSubstr("has no keys for secure boot"));
 }
@@ -259,10 +259,10 @@ TEST(uefi_watch, detects_boot_problems_however_ovmfs_output_is_split) {
       {"$ grep 'BdsDxe: No bootable option' log\n", boot_problem::none},
   };
   for (const auto& [printed, problem] : rows) {
-    EXPECT_EQ(uefi_watch{}.hear(printed), problem) << printed;
+    EXPECT_EQ(uefi_watch{}.handle(printed), problem) << printed;
     uefi_watch watch;
-    for (const char c : printed) watch.hear({&c, 1});
-    EXPECT_EQ(watch.hear({}), problem) << printed;
+    for (const char c : printed) watch.handle({&c, 1});
+    EXPECT_EQ(watch.handle({}), problem) << printed;
   }
 }
 

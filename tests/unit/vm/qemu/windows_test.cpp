@@ -94,9 +94,9 @@ TEST(windows, gets_a_new_generation_id_whenever_its_disk_may_have_been_rolled_ba
 
 TEST(windows, resumes_from_saved_memory_with_its_original_devices) {
   const auto shape = decode_shape(encode(shape_of(request_of(windows_vm())))).value();
-  auto there = request_of(windows_vm(pb::HARDWARE_VIRTIO));
-  ASSERT_TRUE(take_shape(there, shape));
-  EXPECT_EQ(there.windows, windows_machine_of(windows_vm()));
+  auto target = request_of(windows_vm(pb::HARDWARE_VIRTIO));
+  ASSERT_TRUE(apply_shape(target, shape));
+  EXPECT_EQ(target.windows, windows_machine_of(windows_vm()));
 }
 
 TEST(windows, keeps_its_clock_offset_across_starts) {

@@ -111,9 +111,9 @@ TEST_F(permissions_requests, retries_for_a_second_until_a_new_cluster_supports_p
 
 TEST_F(permissions_requests, prints_only_the_token_and_sends_only_its_hash) {
   const auto text = text_of("token create alice --days 0.5");
-  const auto token = net::word::parse(text).value();
+  const auto token = net::token::parse(text).value();
   EXPECT_EQ(text, token.text() + "\n");
-  EXPECT_EQ(token.is, net::word::kind::token);
+  EXPECT_EQ(token.is, net::token::kind::token);
   EXPECT_EQ(token.authority, caller.authority());
   EXPECT_EQ(token.addresses, (std::vector<endpoint>{{"10.0.0.1", 7001}, {"fd00::2", 7001}}));
   EXPECT_EQ(commands.at(0).token_create().hash(), net::hash_of_secret(token.secret));
@@ -128,8 +128,8 @@ TEST_F(permissions_requests, each_node_gets_a_separate_join_token) {
   ASSERT_EQ(made.size(), 2U);
   std::string lines;
   for (std::size_t i = 0; i < 2; ++i) {
-    const auto token = net::word::parse(made[i]["word"].get<std::string>()).value();
-    EXPECT_EQ(token.is, net::word::kind::invitation);
+    const auto token = net::token::parse(made[i]["word"].get<std::string>()).value();
+    EXPECT_EQ(token.is, net::token::kind::invitation);
     EXPECT_EQ(commands.at(i).token_create().hash(), net::hash_of_secret(token.secret));
     EXPECT_EQ(commands[i].token_create().lasts_seconds(), 3600U);
     lines += "sudo blixard join " + token.text() + "\n";

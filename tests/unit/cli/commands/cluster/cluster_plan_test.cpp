@@ -54,13 +54,13 @@ TEST(cluster_plan, explains_invalid_flags) {
     EXPECT_THAT(sent_by<pb::Query>("cluster plan " + flags), HasSubstr(why));
 }
 
-const std::string some_wait = R"(
+const std::string blocked_vms = R"(
     voters: 3 voters_left: 2 counts: [1, 0, 3, 1]
     vms { tenant: "shop" name: "web" priority: 100 what: NO_ROOM from: 2 note: "add a node"
           fixes { code: ADD_NODE } })";
 
 TEST(cluster_plan, shows_a_row_for_each_vm) {
-  const auto a = answer_of("forecast { off: 2 added: 4" + some_wait +
+  const auto a = answer_of("forecast { off: 2 added: 4" + blocked_vms +
                            R"( vms { tenant: "default" name: "db" priority: 900 from: 2 to: 4 }})");
   EXPECT_EQ(test::text_of(a, "cluster plan --fail 2"),
             "majority  yes: 2 of 3 voters are left\n"
@@ -83,7 +83,7 @@ TEST(cluster_status, reports_whether_one_node_may_fail) {
     return test::text_of(with("reserve { current: true " + nodes + "}"), "cluster status");
   };
   const std::string fine = "nodes { node: 1 voters: 3 voters_left: 2 counts: 5 }";
-  const std::string full = "nodes { node: 2" + some_wait + "}";
+  const std::string full = "nodes { node: 2" + blocked_vms + "}";
   EXPECT_THAT(line(fine), HasSubstr("one host  may fail\n"));
   EXPECT_THAT(line(fine + full), HasSubstr("may not fail: without node beta, 3 VMs find no room "
                                            "and 1 waits for its disk (shop/web, ...)\n"));

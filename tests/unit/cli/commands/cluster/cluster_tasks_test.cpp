@@ -18,7 +18,7 @@ namespace {
 invocation task_command(const std::string& line) { return *parse_command(*split_words(line)); }
 
 /// Returns the query that the command sends, or the error message if the command is rejected.
-std::string task_question(const std::string& line) {
+std::string task_query(const std::string& line) {
   const auto inv = task_command(line);
   const auto r = inv.spec->build(inv, {});
   if (!r) return r.error().message;
@@ -44,11 +44,11 @@ constexpr const char* a_drain = R"(items {
 
 TEST(cluster_tasks, builds_queries_from_the_arguments) {
   EXPECT_EQ(
-      task_question("task list --vm db --node 2 --kind copy --kind cluster-backup"),
+      task_query("task list --vm db --node 2 --kind copy --kind cluster-backup"),
       R"(task_list { tenant: "default" vm: "db" node: 2 kinds: COPY kinds: CLUSTER_BACKUP })");
-  EXPECT_EQ(task_question("task show 12"), "task_show: 12");
-  EXPECT_EQ(task_question("task cancel web"), R"("web" is not the id of a task)");
-  EXPECT_EQ(task_question("task show 0"), R"("0" is not the id of a task)");
+  EXPECT_EQ(task_query("task show 12"), "task_show: 12");
+  EXPECT_EQ(task_query("task cancel web"), R"("web" is not the id of a task)");
+  EXPECT_EQ(task_query("task show 0"), R"("0" is not the id of a task)");
 }
 
 TEST(cluster_tasks, list_prints_a_table) {

@@ -54,7 +54,7 @@ TEST(hotpaths, each_cache_has_a_separate_hit_rate) {
 // Otherwise, renaming a metric would leave a row that is always 0.
 TEST(hotpaths, every_row_uses_metrics_from_the_catalogue) {
   for (const auto& row : hotpath_rows())
-    for (const auto list : {row.above, row.below})
+    for (const auto list : {row.numerator, row.denominator})
       for (const auto series : list) {
         const auto name = series.substr(0, series.find('{'));
         EXPECT_TRUE(std::ranges::any_of(metrics::catalogue, [&](const auto& m) {

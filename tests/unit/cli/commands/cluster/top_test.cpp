@@ -19,7 +19,7 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 
 template <class Subject>
-pb::Figure& has_now(Subject& subject, pb::Figure::Kind k, double now) {
+pb::Figure& add_stat(Subject& subject, pb::Figure::Kind k, double now) {
   auto& one = *subject.add_figures();
   one.set_kind(k);
   one.set_now(now);
@@ -31,8 +31,8 @@ pb::Figure& has_now(Subject& subject, pb::Figure::Kind k, double now) {
 class top_test : public ::testing::Test {
  protected:
   pb::Answer listed = test::good();
-  std::map<std::uint64_t, pb::Answer> says;
-  std::vector<request> asked;  // requests addressed to a specific node
+  std::map<std::uint64_t, pb::Answer> node_answers;
+  std::vector<request> node_requests;  // requests addressed to a specific node
   std::size_t most_open = 0;
   invocation inv;
 
@@ -46,23 +46,23 @@ class top_test : public ::testing::Test {
   }
   pb::NodeFigures& add_host(std::uint64_t id) {
     add_node(id);
-    return *says[id].mutable_top()->add_nodes();
+    return *node_answers[id].mutable_top()->add_nodes();
   }
   pb::VmFigures& add_vm(std::uint64_t node, const std::string& name, double cpu) {
-    auto& vm = *says[node].mutable_top()->add_vms();
+    auto& vm = *node_answers[node].mutable_top()->add_vms();
     vm.set_tenant("default");
     vm.set_name(name);
     vm.set_node(node);
     vm.set_vcpus(2);
     vm.set_memory_bytes(512 << 20);
-    if (stats::is_known(cpu)) has_now(vm, pb::Figure::CPU, cpu);
+    if (stats::is_known(cpu)) add_stat(vm, pb::Figure::CPU, cpu);
     return vm;
   }
 
   /// Runs `line`, answering the most recent request first.
   command_result run(const std::string& line, caller who = caller::person) {
     inv = test::command(line);
-    asked.clear();
+    node_requests.clear();
     task t(inv, {}, 10'000, who);
     std::deque<std::pair<std::size_t, request>> open;
     std::size_t sent = 0;
@@ -72,11 +72,11 @@ class top_test : public ::testing::Test {
       most_open = std::max(most_open, open.size());
       const auto [which, r] = open.back();
       open.pop_back();
-      if (r.target) asked.push_back(r);
-      const auto known = says.find(r.target.value());
-      const auto bytes = (!r.target             ? listed
-                          : known != says.end() ? known->second
-                                                : test::failed(errc::timeout))
+      if (r.target) node_requests.push_back(r);
+      const auto known = node_answers.find(r.target.value());
+      const auto bytes = (!r.target                     ? listed
+                          : known != node_answers.end() ? known->second
+                                                        : test::failed(errc::timeout))
                              .SerializeAsString();
       s = t.on_reply(std::as_bytes(std::span(bytes)), {}, which);
     }
@@ -101,11 +101,11 @@ TEST_F(top_test, merges_vms_of_all_nodes_and_omits_unknown_values) {
   add_host(1);
   add_host(2);
   auto& web = add_vm(1, "web", 0.25);
-  has_now(web, pb::Figure::HOST_MEMORY, 600 << 20);
-  has_now(web, pb::Figure::GUEST_MEMORY, 212 << 20);
-  has_now(web, pb::Figure::NETWORK_IN, 1500);
+  add_stat(web, pb::Figure::HOST_MEMORY, 600 << 20);
+  add_stat(web, pb::Figure::GUEST_MEMORY, 212 << 20);
+  add_stat(web, pb::Figure::NETWORK_IN, 1500);
   add_vm(1, "new", stats::unknown);
-  has_now(add_vm(2, "db", 1.5), pb::Figure::HOST_MEMORY, 3 << 20);
+  add_stat(add_vm(2, "db", 1.5), pb::Figure::HOST_MEMORY, 3 << 20);
   EXPECT_EQ(text("vm top"),
             "NAME  NODE     CPU     MEMORY  DISK  FULL  READ/s  WRITE/s  IN/s  OUT/s\n"
             "db       2  1.50/2  3.0M/512M     -     -       -        -     -      -\n"
@@ -135,7 +135,7 @@ TEST_F(top_test, each_sort_order_uses_the_matching_statistic) {
                                                        {"io", pb::Figure::DISK_WRITE},
                                                        {"network", pb::Figure::NETWORK_OUT}};
   add_vm(1, "cpu", 1);
-  for (const auto& [by, k] : orders) has_now(add_vm(1, by, 0), k, 1);
+  for (const auto& [by, k] : orders) add_stat(add_vm(1, by, 0), k, 1);
   for (const auto& [by, k] : orders) EXPECT_EQ(names("vm top --sort " + by).at(0), by);
 }
 
@@ -143,11 +143,11 @@ TEST_F(top_test, reports_unresponsive_nodes_but_not_nodes_that_cannot_run_vms) {
   auto& host = add_host(1);
   host.set_cpus(8);
   host.set_vms(3);
-  has_now(host, pb::Figure::CPU, 2);
+  add_stat(host, pb::Figure::CPU, 2);
   add_node(2).set_name("rack-7");
   add_node(3, pb::NODE_DOWN);
   add_node(4);
-  says[4] = test::failed(errc::unsupported);
+  node_answers[4] = test::failed(errc::unsupported);
   add_node(5, pb::NODE_LEFT);
   add_node(6, pb::NODE_JOINING).set_incarnation(0);
   EXPECT_EQ(text("node top"),
@@ -156,12 +156,12 @@ TEST_F(top_test, reports_unresponsive_nodes_but_not_nodes_that_cannot_run_vms) {
             "node 4 runs an older version: it is not shown\n"
             "NODE  VMS     CPU  MEMORY  DISK  FULL  READ/s  WRITE/s  IN/s  OUT/s\n"
             "1       3  2.00/8       -     -     -       -        -     -      -\n");
-  ASSERT_EQ(asked.size(), 3U) << "a node that is down must not be queried";
-  EXPECT_EQ(asked[0].timeout_ms, 2000U);
+  ASSERT_EQ(node_requests.size(), 3U) << "a node that is down must not be queried";
+  EXPECT_EQ(node_requests[0].timeout_ms, 2000U);
   EXPECT_THAT(text("vm top"), Not(HasSubstr("no running VMs")));
   EXPECT_EQ(result("vm top --timeout 7")["missing"][0],
             (nlohmann::json{{"node", 2}, {"name", "rack-7"}, {"code", "timeout"}}));
-  EXPECT_EQ(asked[0].timeout_ms, 7000U);
+  EXPECT_EQ(node_requests[0].timeout_ms, 7000U);
 }
 
 TEST_F(top_test, queries_at_most_128_nodes_at_a_time) {
@@ -176,22 +176,22 @@ TEST_F(top_test, queries_at_most_128_nodes_at_a_time) {
 TEST_F(top_test, vm_show_prints_the_history_and_works_if_the_node_does_not_answer) {
   *listed.mutable_vm() = test::sample_vm();
   EXPECT_THAT(text("vm show web"), Not(HasSubstr("last day")));
-  ASSERT_EQ(asked.size(), 1U);
-  EXPECT_EQ(asked[0].target, node_id{2});
-  EXPECT_EQ(asked[0].timeout_ms, 1000U);
+  ASSERT_EQ(node_requests.size(), 1U);
+  EXPECT_EQ(node_requests[0].target, node_id{2});
+  EXPECT_EQ(node_requests[0].timeout_ms, 1000U);
 
-  auto& stored = has_now(*says[2].mutable_figures(), pb::Figure::DISK_STORED, 7 << 20);
+  auto& stored = add_stat(*node_answers[2].mutable_figures(), pb::Figure::DISK_STORED, 7 << 20);
   for (const double mebibytes : {stats::unknown, 1.0, 4.0, 7.0})
     stored.mutable_day()->add_values(static_cast<float>(mebibytes * (1 << 20)));
   stored.mutable_day()->set_step_seconds(600);
   EXPECT_THAT(text("vm show web"), HasSubstr("last day:       NOW  AVERAGE  PEAK  CHANGE  CURVE\n"
                                              "  disk stored  7.0M     4.0M  7.0M   +6.0M  ·▂▅█\n"));
   (void)run("vm show web -o json");
-  EXPECT_TRUE(asked.empty());
+  EXPECT_TRUE(node_requests.empty());
   (void)run("vm show web", caller::program);
-  EXPECT_TRUE(asked.empty());
+  EXPECT_TRUE(node_requests.empty());
 
-  const auto out = test::shown(says[2], "vm figures web")["result"];
+  const auto out = test::shown(node_answers[2], "vm figures web")["result"];
   EXPECT_EQ(out["day"]["figures"]["disk_stored_bytes"],
             (nlohmann::json{nullptr, 1 << 20, 4 << 20, 7 << 20}));
   EXPECT_EQ(out["day"]["step_seconds"], 600);
@@ -200,7 +200,7 @@ TEST_F(top_test, vm_show_prints_the_history_and_works_if_the_node_does_not_answe
 
 TEST(top, refreshes_only_on_a_terminal_and_with_valid_arguments) {
   const auto runs = [](const std::string& line, output to) {
-    const auto inv = as_run_for(to, test::command(line));
+    const auto inv = adapt_to_output(to, test::command(line));
     return inv.spec->act == action::watch ? inv.args : std::vector<std::string>{};
   };
   EXPECT_THAT(runs("vm top --sort io --stale", {.terminal = true}),

@@ -16,14 +16,14 @@ using ::testing::HasSubstr;
 
 constexpr auto cluster_bytes = archive::qcow2_file::cluster_bytes;
 
-std::string whole_head(archive::qcow2_layout& layout) {
+std::string full_header(archive::qcow2_layout& layout) {
   std::string out;
   for (std::string one; !(one = layout.next_of_head()).empty();) out += one;
   return out;
 }
 
 /// Looks up a guest cluster in the qcow2 tables and returns its file offset, or 0 for a hole.
-std::uint64_t place_in(const std::string& head, std::uint64_t cluster) {
+std::uint64_t file_offset_of(const std::string& head, std::uint64_t cluster) {
   const auto offset_at = [&](std::uint64_t at) {
     std::uint64_t value = 0;
     for (const char c : head.substr(at + 1, 7)) value = value << 8U | static_cast<unsigned char>(c);
@@ -40,13 +40,13 @@ TEST(qcow2_layout, tables_point_to_the_data_in_write_order) {
   layout.add_data(8191 * cluster_bytes, 8193 * cluster_bytes);
   layout.add_data(39'999 * cluster_bytes, 50'000 * cluster_bytes);
   layout.close();
-  const auto head = whole_head(layout);
+  const auto head = full_header(layout);
   auto next = head.size();
   for (const std::uint64_t cluster : {0, 1, 8191, 8192, 39'999})
-    EXPECT_EQ(place_in(head, cluster), std::exchange(next, next + cluster_bytes)) << cluster;
+    EXPECT_EQ(file_offset_of(head, cluster), std::exchange(next, next + cluster_bytes)) << cluster;
   EXPECT_EQ(layout.bytes(), next);
   for (const std::uint64_t cluster : {2, 8190, 8193, 20'000, 39'998})
-    EXPECT_EQ(place_in(head, cluster), 0U) << cluster;
+    EXPECT_EQ(file_offset_of(head, cluster), 0U) << cluster;
 }
 
 TEST(qcow2_layout, small_holes_are_filled_when_there_are_too_many_runs) {
@@ -62,22 +62,22 @@ TEST(qcow2_layout, small_holes_are_filled_when_there_are_too_many_runs) {
 }
 
 /// A stream that reports "no data yet" on every other read.
-struct halting_stream final : file_stream {
-  explicit halting_stream(std::string all) : left(std::move(all)) {}
+struct stalling_stream final : file_stream {
+  explicit stalling_stream(std::string all) : left(std::move(all)) {}
   [[nodiscard]] std::uint64_t unread() const override { return left.size(); }
   [[nodiscard]] std::optional<std::string> take(std::size_t bytes) override {
-    halts = !halts;
-    if (halts) return std::nullopt;
+    stalls = !stalls;
+    if (stalls) return std::nullopt;
     auto out = left.substr(0, bytes);
     left.erase(0, bytes);
     return out;
   }
   void open(std::string_view /*name*/, std::optional<std::uint64_t> /*bytes*/) override {}
-  [[nodiscard]] bool has_room() override { return false; }
+  [[nodiscard]] bool has_capacity() override { return false; }
   void write(std::string_view /*bytes*/) override {}
 
   std::string left;
-  bool halts = false;
+  bool stalls = false;
 };
 
 struct backup_archive : ::testing::Test {
@@ -90,7 +90,7 @@ struct backup_archive : ::testing::Test {
     for (const auto* name : {"", "data"}) {
       archive::qcow2_layout empty(cluster_bytes, disks.size() + 1);
       empty.close();
-      disks.push_back(whole_head(empty));
+      disks.push_back(full_header(empty));
       about.files.push_back({name, "file", cluster_bytes, disks.size(), disks.back().size()});
     }
   }
@@ -100,7 +100,7 @@ struct backup_archive : ::testing::Test {
   }
   /// Returns the concatenated disks, or the error message.
   std::string read_all(const std::string& archive) {
-    halting_stream stream(archive);
+    stalling_stream stream(archive);
     archive_reader reader(stream);
     auto begun = reader.begin();
     while (begun && !*begun) begun = reader.begin();
@@ -135,19 +135,19 @@ TEST_F(backup_archive, explains_why_an_archive_is_invalid) {
       {tar_end(), "no manifest"},
       {both + first, "no manifest"},
       {tar_member("m", std::string(100'000, '['), 0), "no manifest"},
-      {tar_head("m", std::uint64_t{9} << 30U, 0), "no manifest"},
+      {tar_header("m", std::uint64_t{9} << 30U, 0), "no manifest"},
       {first + disk_file(0), "ends before disk 'data' does"},
       {first + both, "no whole tar archive"},
       {first + disk_file(1) + disk_file(0) + tar_end(), "is not the VM's own disk of this backup"},
       {first + both + manifest_file(), "of different backups"}};
-  for (const auto& [archive, says] : cases)
-    EXPECT_THAT(read_all(archive).substr(0, 200), HasSubstr(says));
+  for (const auto& [archive, expected] : cases)
+    EXPECT_THAT(read_all(archive).substr(0, 200), HasSubstr(expected));
 }
 
 TEST_F(backup_archive, limits_the_number_of_headers_before_a_file) {
   const auto long_name = disk_file(0).substr(0, 1024);
   auto archive = manifest_file() + disk_file(0) + disk_file(1) + tar_end();
-  for (int i = 0; i < archive_reader::extra_heads_max; ++i) archive.insert(0, long_name);
+  for (int i = 0; i < archive_reader::extra_headers_max; ++i) archive.insert(0, long_name);
   EXPECT_TRUE(read_all(archive) == disks[0] + disks[1]);
   EXPECT_THAT(read_all(long_name + archive).substr(0, 200), HasSubstr("else than plain files"));
 }

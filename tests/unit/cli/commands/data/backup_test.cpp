@@ -51,7 +51,7 @@ class backup_test : public testing::Test {
     std::ifstream in(directory + "/" + name);
     return {std::istreambuf_iterator<char>(in), {}};
   }
-  static pb::Answer piece(std::uint64_t offset, std::string data, bool last) {
+  static pb::Answer chunk(std::uint64_t offset, std::string data, bool last) {
     pb::Answer a;
     a.set_node(3);
     a.set_index(42);
@@ -75,7 +75,7 @@ TEST_F(backup_test, reads_all_chunks_from_the_node_that_sent_the_first) {
     EXPECT_EQ(q.target, which == 0 ? node_id{} : node_id{3});
     EXPECT_THAT(files(), testing::ElementsAre("b.tmp"))
         << "b must not exist until the backup is complete";
-    return piece(which * 3, "abc", which == 2);
+    return chunk(which * 3, "abc", which == 2);
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
   EXPECT_THAT(files(), testing::ElementsAre("b"));
@@ -84,32 +84,32 @@ TEST_F(backup_test, reads_all_chunks_from_the_node_that_sent_the_first) {
 }
 
 TEST_F(backup_test, a_failure_leaves_no_new_file_and_keeps_the_previous_backup) {
-  const auto whole = [](const request&, std::size_t) { return piece(0, "former", true); };
+  const auto whole = [](const request&, std::size_t) { return chunk(0, "former", true); };
   ASSERT_TRUE(run(directory + "/b", whole).ok());
   const auto ends = [](const request&, std::size_t which) {
-    if (which == 0) return piece(0, "abc", false);
+    if (which == 0) return chunk(0, "abc", false);
     pb::Answer a;
     a.set_error(static_cast<std::uint32_t>(errc::not_found));
     a.set_message("this node does not have that backup any more");
     return a;
   };
   EXPECT_EQ(run(directory + "/b", ends).failure.code, errc::not_found);
-  const auto gap = [](const request&, std::size_t which) { return piece(4 * which, "abc", false); };
+  const auto gap = [](const request&, std::size_t which) { return chunk(4 * which, "abc", false); };
   EXPECT_THAT(run(directory + "/b", gap).failure.message, HasSubstr("piece"));
   EXPECT_THAT(files(), testing::ElementsAre("b"));
   EXPECT_EQ(content("b"), "former");
 }
 
 TEST_F(backup_test, sends_no_request_if_the_file_cannot_be_written) {
-  const auto nobody = [](const request&, std::size_t) -> pb::Answer {
+  const auto unused_node = [](const request&, std::size_t) -> pb::Answer {
     ADD_FAILURE() << "no request should be sent";
     return {};
   };
-  EXPECT_EQ(run(directory + "/none/b", nobody).failure.code, errc::not_found);
-  EXPECT_THAT(run(directory, nobody).failure.message, HasSubstr("is a folder"));
+  EXPECT_EQ(run(directory + "/none/b", unused_node).failure.code, errc::not_found);
+  EXPECT_THAT(run(directory, unused_node).failure.message, HasSubstr("is a folder"));
   EXPECT_THAT(files(), IsEmpty());
   ASSERT_EQ(::mkfifo((directory + "/device").c_str(), 0600), 0);
-  EXPECT_THAT(run(directory + "/device", nobody).failure.message,
+  EXPECT_THAT(run(directory + "/device", unused_node).failure.message,
               HasSubstr("is not a regular file"));
   EXPECT_THAT(files(), testing::ElementsAre("device"));
 }
@@ -126,9 +126,9 @@ TEST_F(backup_test, suggests_a_leadership_transfer_if_the_leader_runs_the_first_
 
 TEST_F(backup_test, concurrent_cluster_backups_cannot_write_the_same_file) {
   const auto r = run(directory + "/b", [&](const request&, std::size_t) {
-    const auto nobody = [](const request&, std::size_t) { return pb::Answer{}; };
-    EXPECT_EQ(run(directory + "/b", nobody).failure.code, errc::conflict);
-    return piece(0, "whole", true);
+    const auto unused_node = [](const request&, std::size_t) { return pb::Answer{}; };
+    EXPECT_EQ(run(directory + "/b", unused_node).failure.code, errc::conflict);
+    return chunk(0, "whole", true);
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
   EXPECT_THAT(files(), testing::ElementsAre("b"));
@@ -137,8 +137,8 @@ TEST_F(backup_test, concurrent_cluster_backups_cannot_write_the_same_file) {
 
 /// A fake node with a disk of `chunks` chunks, each filled with a different letter.
 struct disk_owner {
-  static constexpr std::size_t piece = 256 * 1024;
-  std::size_t pieces;
+  static constexpr std::size_t chunk = 256 * 1024;
+  std::size_t chunks;
   bool has_second = false;  // the VM has an attached disk named "data"
   bool lost = false;        // reading the attached disk fails with not_found
 
@@ -153,8 +153,8 @@ struct disk_owner {
       a.mutable_job()->set_ended(true);
       auto& file = *a.mutable_job()->mutable_image()->add_files();
       file.set_hash("h");
-      file.set_bytes(pieces * piece);
-      file.set_disk_bytes(pieces * piece);
+      file.set_bytes(chunks * chunk);
+      file.set_disk_bytes(chunks * chunk);
       if (!has_second) return a;
       auto& second = *a.mutable_job()->mutable_image()->add_files();
       second = file;
@@ -165,8 +165,8 @@ struct disk_owner {
     } else {
       const auto at = query.file_read().offset();
       a.mutable_piece()->set_offset(at);
-      a.mutable_piece()->set_total(pieces * piece);
-      if (at < pieces * piece) a.mutable_piece()->set_data(std::string(piece, letter(at / piece)));
+      a.mutable_piece()->set_total(chunks * chunk);
+      if (at < chunks * chunk) a.mutable_piece()->set_data(std::string(chunk, letter(at / chunk)));
     }
     return a;
   }
@@ -178,10 +178,10 @@ command_result back_up(const std::string& file,
                        const std::function<pb::Answer(const request&)>& node) {
   task t(*parse_command(std::vector<std::string>{"backup", "create", "web", file}), {}, 10'000);
   std::vector<std::pair<std::size_t, request>> waiting;
-  std::size_t given_out = 0;
+  std::size_t sent = 0;
   auto s = t.start({1, 0});
   while (s.what != kind::finish) {
-    for (auto& q : s.send) waiting.emplace_back(given_out++, std::move(q));
+    for (auto& q : s.send) waiting.emplace_back(sent++, std::move(q));
     if (waiting.empty()) {
       EXPECT_EQ(s.what, kind::wait);
       s = t.on_timer({1, 0});
@@ -208,39 +208,39 @@ TEST_F(backup_test, a_vm_backup_is_complete_after_an_overloaded_node_rejects_rea
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
   const auto file = content("b.qcow2");
-  for (std::size_t n = 0; n < node.pieces; ++n)
-    EXPECT_THAT(file, HasSubstr(std::string(disk_owner::piece, disk_owner::letter(n)))) << n;
+  for (std::size_t n = 0; n < node.chunks; ++n)
+    EXPECT_THAT(file, HasSubstr(std::string(disk_owner::chunk, disk_owner::letter(n)))) << n;
 }
 
 TEST_F(backup_test, a_failed_vm_backup_keeps_all_files_of_the_previous_backup) {
   const auto file = directory + "/b.qcow2";
-  ASSERT_TRUE(back_up(file, disk_owner{.pieces = 2, .has_second = true}).ok());
+  ASSERT_TRUE(back_up(file, disk_owner{.chunks = 2, .has_second = true}).ok());
   const auto names = files();
   EXPECT_THAT(names, testing::UnorderedElementsAre("b.qcow2", testing::StartsWith("b.data."),
                                                    "b.qcow2.json"));
   std::vector<std::string> before;
   before.reserve(names.size());
   for (const auto& name : names) before.push_back(content(name));
-  const disk_owner other{.pieces = 3, .has_second = true, .lost = true};
+  const disk_owner other{.chunks = 3, .has_second = true, .lost = true};
   EXPECT_EQ(back_up(file, other).failure.code, errc::not_found);
   EXPECT_THAT(files(), testing::UnorderedElementsAreArray(names));
   for (std::size_t i = 0; i < names.size(); ++i)
     EXPECT_EQ(content(names[i]), before[i]) << names[i];
-  ASSERT_TRUE(back_up(file, disk_owner{.pieces = 3, .has_second = true}).ok());
+  ASSERT_TRUE(back_up(file, disk_owner{.chunks = 3, .has_second = true}).ok());
   EXPECT_EQ(files().size(), 3U) << "the previous backup's attached disk should be deleted";
 }
 
 TEST_F(backup_test, a_vm_backup_never_overwrites_a_disk_of_another_backup) {
   const auto with_disk = directory + "/web.qcow2";
-  ASSERT_TRUE(back_up(with_disk, disk_owner{.pieces = 2, .has_second = true}).ok());
+  ASSERT_TRUE(back_up(with_disk, disk_owner{.chunks = 2, .has_second = true}).ok());
   const auto before = archive::read_manifest(with_disk);
   ASSERT_TRUE(before);
-  ASSERT_TRUE(back_up(directory + "/web-data.qcow2", disk_owner{.pieces = 1}).ok());
+  ASSERT_TRUE(back_up(directory + "/web-data.qcow2", disk_owner{.chunks = 1}).ok());
   EXPECT_TRUE(archive::check_files(*before))
       << "the backup of web should still have its disk 'data'";
   const auto& data = before->files.at(1);
   EXPECT_EQ(data.disk, "data");
-  const auto refused = back_up(data.path, disk_owner{.pieces = 1});
+  const auto refused = back_up(data.path, disk_owner{.chunks = 1});
   EXPECT_EQ(refused.failure.code, errc::conflict) << "even if the disk's path is given explicitly";
   EXPECT_TRUE(archive::check_files(*before));
 }
@@ -259,11 +259,11 @@ TEST_F(backup_test, a_cancelled_vm_backup_is_released_on_the_node) {
     EXPECT_TRUE(q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
     return q;
   };
-  ASSERT_EQ(t.last_words().size(), 1U);
-  EXPECT_EQ(asked(t.last_words().at(0)).job_end(), asked(job.send.at(0)).job_start().id());
+  ASSERT_EQ(t.cleanup_requests().size(), 1U);
+  EXPECT_EQ(asked(t.cleanup_requests().at(0)).job_end(), asked(job.send.at(0)).job_start().id());
   ASSERT_EQ(answer(job, 1).send.size(), 2U) << "both chunks should be requested";
-  ASSERT_EQ(t.last_words().size(), 1U);
-  EXPECT_EQ(asked(t.last_words().at(0)).file_read().offset(), 2 * disk_owner::piece)
+  ASSERT_EQ(t.cleanup_requests().size(), 1U);
+  EXPECT_EQ(asked(t.cleanup_requests().at(0)).file_read().offset(), 2 * disk_owner::chunk)
       << "a read past the end signals that the client has finished";
 }
 
@@ -277,7 +277,7 @@ TEST_F(backup_test, concurrent_vm_backups_cannot_write_the_same_file) {
     return node(q);
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
-  EXPECT_THAT(content("b.qcow2"), HasSubstr(std::string(disk_owner::piece, 'B')));
+  EXPECT_THAT(content("b.qcow2"), HasSubstr(std::string(disk_owner::chunk, 'B')));
 }
 
 }  // namespace

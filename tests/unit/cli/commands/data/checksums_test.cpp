@@ -16,8 +16,8 @@ const std::string b(64, 'b');
 const std::string c(128, 'c');
 
 std::string sum(std::string_view text, std::string_view name = "debian.qcow2") {
-  const auto found = sum_in(text, name);
-  return found ? hex_of(*found) : found.error().message;
+  const auto found = find_checksum(text, name);
+  return found ? hex_encode(*found) : found.error().message;
 }
 
 TEST(checksums, are_found_in_all_common_formats) {

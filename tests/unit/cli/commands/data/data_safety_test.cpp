@@ -13,10 +13,10 @@ namespace {
 using ::testing::HasSubstr;
 
 TEST(trash_delete, prompts_an_interactive_user_unless_yes_is_given) {
-  for (const bool is_wanted : {true, false}) {
+  for (const bool confirmed : {true, false}) {
     task asked(test::command("trash delete db"), {}, 1000);
     EXPECT_EQ(asked.start({}).question, "Delete db for good, with its disks?");
-    EXPECT_EQ(asked.on_choice(is_wanted, {}).send.size(), is_wanted ? 1U : 0U);
+    EXPECT_EQ(asked.on_confirmation(confirmed, {}).send.size(), confirmed ? 1U : 0U);
   }
   EXPECT_EQ(task(test::command("trash delete db --yes"), {}, 1000).start({}).send.size(), 1U);
   EXPECT_EQ(task(test::command("trash delete db"), {}, 1000, caller::program).start({}).send.size(),
@@ -26,11 +26,11 @@ TEST(trash_delete, prompts_an_interactive_user_unless_yes_is_given) {
 TEST(disk_verify, reports_the_date_of_a_difference_found_by_an_earlier_run) {
   pb::NamedDisk disk;
   disk.mutable_verified()->set_node(1);
-  auto& copy = *disk.mutable_verified()->add_copies();
-  copy.set_node(3);
-  copy.set_differing(1);
-  copy.set_earlier_node(2);
-  copy.set_earlier_ms(1000);
+  auto& replica = *disk.mutable_verified()->add_copies();
+  replica.set_node(3);
+  replica.set_differing(1);
+  replica.set_earlier_node(2);
+  replica.set_earlier_ms(1000);
   EXPECT_THAT(verify_text(disk, test::command("disk show db").names()),
               HasSubstr("node 3 differs from node 2 in 1 block of 64 KiB, as found 1970-01-01"));
 }

@@ -29,7 +29,7 @@ std::string sha256_of(const std::string& text) {
 }
 
 /// Returns a short label for the kind of request.
-std::string word_of(const request& r) {
+std::string label_of(const request& r) {
   if (r.kind == frame_kind::command || r.kind == frame_kind::planned) {
     pb::Command c;
     EXPECT_TRUE(c.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
@@ -93,7 +93,7 @@ class restore_test : public testing::Test {
 
   /// Overrides an answer by filling in `a` and returning true. By default, the fake node answers as
   /// if neither the VM nor the image exists.
-  using answer_fn = std::function<bool(const std::string& word, pb::Answer& a)>;
+  using answer_fn = std::function<bool(const std::string& label, pb::Answer& a)>;
   command_result run(std::vector<std::string> words, const answer_fn& other = {}) {
     words.insert(words.begin(), {"backup", "restore", file});
     task t(*parse_command(words), {}, 10'000);
@@ -107,23 +107,23 @@ class restore_test : public testing::Test {
         ADD_FAILURE() << "the command is waiting, but no request is pending";
         break;
       }
-      const auto word = word_of(waiting[which]);
-      if (asked.empty() || asked.back() != word) asked.push_back(word);
+      const auto label = label_of(waiting[which]);
+      if (requests.empty() || requests.back() != label) requests.push_back(label);
       last = waiting[which];
-      const auto bytes = answer(word, waiting[which], other).SerializeAsString();
-      if (word == "chunk") now_ms += 60'000;  // longer than the timeout of a single request
+      const auto bytes = answer(label, waiting[which], other).SerializeAsString();
+      if (label == "chunk") now_ms += 60'000;  // longer than the timeout of a single request
       s = t.on_reply(std::as_bytes(std::span(bytes)), {now_ms, 0}, which);
     }
     return s.result ? std::move(*s.result) : command_result{};
   }
-  pb::Answer answer(const std::string& word, const request& r, const answer_fn& other) {
+  pb::Answer answer(const std::string& label, const request& r, const answer_fn& other) {
     pb::Answer a;
     a.set_node(3);
     pb::Command c;
-    if (other && other(word, a)) return a;
-    if (word == "show" || word == "image") {
+    if (other && other(label, a)) return a;
+    if (label == "show" || label == "image") {
       a.set_error(static_cast<std::uint32_t>(errc::not_found));
-    } else if (word == "check" || word == "create") {
+    } else if (label == "check" || label == "create") {
       (void)c.ParseFromArray(r.body.data(), static_cast<int>(r.body.size()));
       const auto& vm = c.has_vm_check() ? c.vm_check().create() : c.vm_create();
       *a.mutable_vm()->mutable_spec() = vm.spec();
@@ -131,12 +131,12 @@ class restore_test : public testing::Test {
       *a.mutable_vm()->mutable_nics() = vm.restored().nics();
       for (const auto& f : c.vm_check().image().files())
         a.mutable_vm()->add_disks()->set_name(f.disk());
-    } else if (word == "progress" || word == "chunk") {
+    } else if (label == "progress" || label == "chunk") {
       pb::Query q;
       (void)q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size()));
-      there[q.upload().id()] += q.upload().data();
-      a.mutable_job()->set_done_bytes(there[q.upload().id()].size());
-    } else if (word == "job") {
+      uploads[q.upload().id()] += q.upload().data();
+      a.mutable_job()->set_done_bytes(uploads[q.upload().id()].size());
+    } else if (label == "job") {
       pb::Query q;
       (void)q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size()));
       import = q.job_start().image();
@@ -148,10 +148,10 @@ class restore_test : public testing::Test {
 
   std::string directory;
   std::string file;
-  std::vector<std::string> asked;  // request labels, without consecutive duplicates
+  std::vector<std::string> requests;  // request labels, without consecutive duplicates
   request last;
   std::string note;
-  std::map<std::uint64_t, std::string> there;  // uploaded data, by upload ID
+  std::map<std::uint64_t, std::string> uploads;  // uploaded data, by upload ID
   pb::ImageImport import;
 };
 
@@ -159,14 +159,14 @@ TEST_F(restore_test, uploads_each_disk_with_its_recorded_hash) {
   const auto m = back_up();
   const auto r = run({});
   ASSERT_TRUE(r.ok()) << r.failure.message;
-  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "progress", "chunk", "progress", "chunk",
-                                 "job", "create"));
-  EXPECT_EQ(there[import.upload()], content(m.files[0].path));
+  EXPECT_THAT(requests, ElementsAre("show", "check", "image", "progress", "chunk", "progress",
+                                    "chunk", "job", "create"));
+  EXPECT_EQ(uploads[import.upload()], content(m.files[0].path));
   EXPECT_EQ(import.hash(), m.files[0].sha256);
   ASSERT_EQ(import.more_size(), 1);
   EXPECT_EQ(import.more(0).disk(), "data");
   EXPECT_EQ(import.more(0).hash(), m.files[1].sha256);
-  EXPECT_EQ(there[import.more(0).upload()], content(m.files[1].path));
+  EXPECT_EQ(uploads[import.more(0).upload()], content(m.files[1].path));
   pb::Command c;
   ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
   EXPECT_EQ(c.vm_create().restored().uuid(), m.had.uuid());
@@ -179,20 +179,20 @@ TEST_F(restore_test, the_image_belongs_to_the_tenant_if_the_cluster_supports_tha
   ASSERT_TRUE(run({"--tenant", "shop"}).ok());
   EXPECT_EQ(import.tenant(), "shop");
   const auto denies = [](std::uint64_t index) {
-    return [index](const std::string& word, pb::Answer& a) {
-      if (word != "check") return false;
+    return [index](const std::string& label, pb::Answer& a) {
+      if (label != "check") return false;
       a.set_error(static_cast<std::uint32_t>(errc::permission_denied));
       a.set_index(index);
       return true;
     };
   };
-  there.clear();
+  uploads.clear();
   ASSERT_TRUE(run({"--tenant", "shop"}, denies(0)).ok())
       << "the first release denies the check without an index";
   EXPECT_EQ(import.tenant(), "");
-  asked.clear();
+  requests.clear();
   EXPECT_EQ(run({"--tenant", "shop"}, denies(7)).failure.code, errc::permission_denied);
-  EXPECT_THAT(asked, ElementsAre("show", "check"));
+  EXPECT_THAT(requests, ElementsAre("show", "check"));
 }
 
 TEST_F(restore_test, reports_a_lost_node_pin_and_a_lost_fixed_address) {
@@ -215,7 +215,7 @@ TEST_F(restore_test, stops_at_the_given_timeout_and_notifies_the_node) {
   back_up();
   const auto r = run({"--timeout", "30"});
   EXPECT_EQ(r.failure.code, errc::timeout);
-  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "progress", "chunk", "end"));
+  EXPECT_THAT(requests, ElementsAre("show", "check", "image", "progress", "chunk", "end"));
 }
 
 TEST_F(restore_test, backups_of_two_tenants_in_one_directory_get_different_names) {
@@ -247,7 +247,7 @@ TEST_F(restore_test, detects_a_file_from_a_different_backup) {
   const auto r = run({});
   EXPECT_EQ(r.failure.code, errc::conflict) << r.failure.message;
   EXPECT_THAT(r.failure.message, HasSubstr("different backups"));
-  EXPECT_THAT(asked, IsEmpty());
+  EXPECT_THAT(requests, IsEmpty());
 }
 
 TEST_F(restore_test, detects_a_truncated_file_and_a_file_that_is_not_a_backup) {
@@ -257,7 +257,7 @@ TEST_F(restore_test, detects_a_truncated_file_and_a_file_that_is_not_a_backup) {
   std::ofstream(file) << std::string(5000, 'x');
   std::filesystem::resize_file(file, 1ULL << 40U);  // a 1 TiB file, which must not be read in full
   EXPECT_THAT(run({}).failure.message, HasSubstr("is not a disk backup"));
-  EXPECT_THAT(asked, IsEmpty());
+  EXPECT_THAT(requests, IsEmpty());
 }
 
 TEST_F(restore_test, accepts_backups_from_the_first_releases) {
@@ -278,26 +278,26 @@ TEST_F(restore_test, accepts_backups_from_the_first_releases) {
       << R"("spec":{"name":"web","tenant":"default"}})";
   const auto r = run({});
   ASSERT_TRUE(r.ok()) << r.failure.message;
-  EXPECT_EQ(there[import.more(0).upload()], content(old));
+  EXPECT_EQ(uploads[import.more(0).upload()], content(old));
   std::ofstream(archive::manifest_of(old)) << "{}";
   EXPECT_THAT(run({}).failure.message, HasSubstr("of another VM has overwritten it"));
 }
 
 TEST_F(restore_test, reports_an_unplaceable_vm_before_uploading) {
   back_up();
-  const auto r = run({}, [](const std::string& word, pb::Answer& a) {
-    if (word != "check") return false;
+  const auto r = run({}, [](const std::string& label, pb::Answer& a) {
+    if (label != "check") return false;
     a.set_error(static_cast<std::uint32_t>(errc::unplaceable));
     return true;
   });
   EXPECT_EQ(r.failure.code, errc::unplaceable);
-  EXPECT_THAT(asked, ElementsAre("show", "check"));
+  EXPECT_THAT(requests, ElementsAre("show", "check"));
 }
 
 TEST_F(restore_test, reports_the_settings_that_the_vm_loses) {
   back_up();
-  const auto r = run({"copy"}, [](const std::string& word, pb::Answer& a) {
-    if (word != "check") return false;
+  const auto r = run({"copy"}, [](const std::string& label, pb::Answer& a) {
+    if (label != "check") return false;
     a.mutable_vm()->mutable_spec()->set_name("copy");
     a.mutable_vm()->add_nics()->set_address("10.77.0.9");
     return true;
@@ -324,13 +324,13 @@ TEST_F(restore_test, applies_its_flags_to_the_spec) {
 
 TEST_F(restore_test, deletes_the_image_if_the_vm_cannot_be_created) {
   back_up();
-  const auto r = run({}, [](const std::string& word, pb::Answer& a) {
-    if (word != "create") return false;
+  const auto r = run({}, [](const std::string& label, pb::Answer& a) {
+    if (label != "create") return false;
     a.set_error(static_cast<std::uint32_t>(errc::quota_exceeded));
     return true;
   });
   EXPECT_EQ(r.failure.code, errc::quota_exceeded);
-  EXPECT_EQ(asked.back(), "delete image");
+  EXPECT_EQ(requests.back(), "delete image");
 }
 
 TEST_F(restore_test, cancelling_discards_the_upload_on_the_node) {
@@ -338,14 +338,14 @@ TEST_F(restore_test, cancelling_discards_the_upload_on_the_node) {
   task t(*parse_command(std::vector<std::string>{"backup", "restore", file}), {}, 10'000);
   auto s = t.start({1, 0});
   std::size_t which = 0;
-  for (; word_of(s.send.at(0)) != "chunk"; ++which) {
-    const auto bytes = answer(word_of(s.send[0]), s.send[0], {}).SerializeAsString();
+  for (; label_of(s.send.at(0)) != "chunk"; ++which) {
+    const auto bytes = answer(label_of(s.send[0]), s.send[0], {}).SerializeAsString();
     s = t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
     ASSERT_FALSE(s.send.empty());
   }
-  const auto cleanup = t.last_words();
+  const auto cleanup = t.cleanup_requests();
   ASSERT_EQ(cleanup.size(), 1U);
-  EXPECT_EQ(word_of(cleanup[0]), "end");
+  EXPECT_EQ(label_of(cleanup[0]), "end");
   EXPECT_EQ(cleanup[0].target, node_id{3});
 }
 

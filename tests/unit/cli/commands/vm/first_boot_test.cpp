@@ -13,8 +13,8 @@ using ::testing::HasSubstr;
 const std::string key =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f";
 
-std::string why_not(const build::checked& c) { return c ? "" : c.error().message; }
-std::string why_no_key(std::string_view text) {
+std::string error_of(const build::checked& c) { return c ? "" : c.error().message; }
+std::string key_error_of(std::string_view text) {
   const auto keys = public_keys(text);
   return keys ? "" : keys.error().message;
 }
@@ -36,23 +36,25 @@ TEST(first_boot, keys_are_found_regardless_of_encoding_and_line_endings) {
 }
 
 TEST(first_boot, input_that_is_not_a_public_key_is_rejected_with_a_reason) {
-  EXPECT_THAT(why_no_key("-----BEGIN OPENSSH PRIVATE KEY-----\n"), HasSubstr("private key"));
-  EXPECT_THAT(why_no_key("PuTTY-User-Key-File-3: ssh-ed25519\n"), HasSubstr("private key"));
-  EXPECT_THAT(why_no_key("---- BEGIN SSH2 PUBLIC KEY ----\n"), HasSubstr("not in OpenSSH format"));
-  EXPECT_THAT(why_no_key("\n# none\n"), HasSubstr("has no public key"));
-  EXPECT_THAT(why_no_key("\n" + key.substr(0, key.size() - 8)), HasSubstr("line 2"));
+  EXPECT_THAT(key_error_of("-----BEGIN OPENSSH PRIVATE KEY-----\n"), HasSubstr("private key"));
+  EXPECT_THAT(key_error_of("PuTTY-User-Key-File-3: ssh-ed25519\n"), HasSubstr("private key"));
+  EXPECT_THAT(key_error_of("---- BEGIN SSH2 PUBLIC KEY ----\n"),
+              HasSubstr("not in OpenSSH format"));
+  EXPECT_THAT(key_error_of("\n# none\n"), HasSubstr("has no public key"));
+  EXPECT_THAT(key_error_of("\n" + key.substr(0, key.size() - 8)), HasSubstr("line 2"));
   EXPECT_FALSE(plain_text("caf\xE9"));
 }
 
 TEST(first_boot, user_data_that_the_guest_would_ignore_is_rejected) {
-  EXPECT_EQ(why_not(check_user_data("#cloud-config\n")), "");
-  EXPECT_EQ(why_not(check_user_data("#cloud-config\npackages: [vim]\nruncmd:\n - ls\n")), "");
-  EXPECT_EQ(why_not(check_user_data("#!/bin/sh\necho '\t'\n")), "");
-  EXPECT_EQ(why_not(check_user_data("Content-Type: multipart/mixed; boundary=x\n")), "");
-  EXPECT_THAT(why_not(check_user_data("#cloud-config\nusers:\n\t- me\n")), HasSubstr("line 3"));
-  EXPECT_THAT(why_not(check_user_data("#cloud-config\nusers: [me\n")), HasSubstr("not valid YAML"));
-  EXPECT_THAT(why_not(check_user_data("#cloud-config\n- a\n- b\n")), HasSubstr("no settings"));
-  EXPECT_THAT(why_not(check_user_data("packages: [vim]\n")),
+  EXPECT_EQ(error_of(check_user_data("#cloud-config\n")), "");
+  EXPECT_EQ(error_of(check_user_data("#cloud-config\npackages: [vim]\nruncmd:\n - ls\n")), "");
+  EXPECT_EQ(error_of(check_user_data("#!/bin/sh\necho '\t'\n")), "");
+  EXPECT_EQ(error_of(check_user_data("Content-Type: multipart/mixed; boundary=x\n")), "");
+  EXPECT_THAT(error_of(check_user_data("#cloud-config\nusers:\n\t- me\n")), HasSubstr("line 3"));
+  EXPECT_THAT(error_of(check_user_data("#cloud-config\nusers: [me\n")),
+              HasSubstr("not valid YAML"));
+  EXPECT_THAT(error_of(check_user_data("#cloud-config\n- a\n- b\n")), HasSubstr("no settings"));
+  EXPECT_THAT(error_of(check_user_data("packages: [vim]\n")),
               HasSubstr("does not start with a line"));
 }
 

@@ -28,8 +28,8 @@ std::string check_of(const std::string& flags) {
 }
 
 /// Runs `line` against a fake node, one request at a time. Each answer takes one second.
-command_result played(const std::string& line,
-                      const std::function<pb::Answer(const pb::Query&)>& node) {
+command_result run_with_node(const std::string& line,
+                             const std::function<pb::Answer(const pb::Query&)>& node) {
   task t(test::command(line), {}, 10'000);
   task_clock now;
   auto s = t.start(now);
@@ -42,7 +42,7 @@ command_result played(const std::string& line,
   return *s.result;
 }
 
-pb::Answer guest_says(bool ended, std::uint32_t code = 0, const std::string& out = {}) {
+pb::Answer guest_answer(bool ended, std::uint32_t code = 0, const std::string& out = {}) {
   auto a = test::good();
   a.mutable_guest_output()->set_ended(ended);
   a.mutable_guest_output()->set_exit_code(code);
@@ -71,14 +71,14 @@ TEST(vm_health, wait_blocks_until_healthy_and_list_shows_the_reason) {
   vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
   vm.set_health(pb::HEALTH_STARTING);
   vm.set_health_reason("no agent");
-  EXPECT_THAT(played("wait vm web", [&](const pb::Query&) { return a; }).failure.message,
+  EXPECT_THAT(run_with_node("wait vm web", [&](const pb::Query&) { return a; }).failure.message,
               testing::MatchesRegex("web is not well after .*, it is running: no agent"));
   auto list = test::good();
   *list.mutable_vms()->add_vms() = vm;
   EXPECT_THAT(test::text_of(list, "vm list"),
               testing::ContainsRegex("PHASE +HEALTH .*running +starting .*no agent"));
   vm.set_health(pb::HEALTH_WELL);
-  EXPECT_TRUE(played("wait vm web", [&](const pb::Query&) { return a; }).ok());
+  EXPECT_TRUE(run_with_node("wait vm web", [&](const pb::Query&) { return a; }).ok());
   EXPECT_EQ(test::shown(a, "vm show web")["result"]["health"]["state"], "well");
 }
 
@@ -89,10 +89,10 @@ TEST(vm_exec, parses_flags_only_before_the_guest_command) {
 }
 
 TEST(vm_exec, starts_once_survives_a_lost_connection_and_returns_the_exit_code) {
-  const std::vector answers{guest_says(false), test::failed(errc::connection_lost),
-                            guest_says(true, 256, "\xff")};
+  const std::vector answers{guest_answer(false), test::failed(errc::connection_lost),
+                            guest_answer(true, 256, "\xff")};
   std::vector<pb::GuestExec> asked;
-  const auto end = played("vm exec db --timeout 5 -- df", [&](const pb::Query& q) {
+  const auto end = run_with_node("vm exec db --timeout 5 -- df", [&](const pb::Query& q) {
     asked.push_back(q.guest_exec());
     return answers.at(asked.size() - 1);
   });
@@ -106,8 +106,8 @@ TEST(vm_exec, starts_once_survives_a_lost_connection_and_returns_the_exit_code) 
 
 TEST(vm_exec, reports_an_unknown_outcome_on_errors_after_the_start) {
   int asked = 0;
-  const auto end = played("vm exec db df", [&](const pb::Query&) {
-    return ++asked == 1 ? guest_says(false) : test::failed(errc::no_leader);
+  const auto end = run_with_node("vm exec db df", [&](const pb::Query&) {
+    return ++asked == 1 ? guest_answer(false) : test::failed(errc::no_leader);
   });
   EXPECT_EQ(exit_code_of(end), 7);
   EXPECT_EQ(asked, 17) << "should retry for 30 s";
@@ -115,15 +115,16 @@ TEST(vm_exec, reports_an_unknown_outcome_on_errors_after_the_start) {
 
 TEST(vm_copy, requires_exactly_one_side_in_a_vm_with_an_absolute_path) {
   for (const char* bad : {"a b", "db:/a web:/b", "a db:", "a db:tmp", "./db:/a b", "a d_b:/tmp"})
-    EXPECT_EQ(played(std::string{"vm copy "} + bad, nullptr).failure.code, errc::invalid_argument)
+    EXPECT_EQ(run_with_node(std::string{"vm copy "} + bad, nullptr).failure.code,
+              errc::invalid_argument)
         << bad;
 }
 
 TEST(vm_copy, removes_the_partial_file_if_a_chunk_fails) {
   std::vector<pb::Query> asked;
-  const auto end = played("vm copy /proc/self/exe db:/tmp/", [&](const pb::Query& q) {
+  const auto end = run_with_node("vm copy /proc/self/exe db:/tmp/", [&](const pb::Query& q) {
     asked.push_back(q);
-    return q.has_guest_exec() ? guest_says(true, 0, "/tmp/exe") : test::failed(errc::timeout);
+    return q.has_guest_exec() ? guest_answer(true, 0, "/tmp/exe") : test::failed(errc::timeout);
   });
   EXPECT_EQ(end.failure.code, errc::timeout);
   ASSERT_EQ(asked.size(), 7U) << "the chunk should be tried five times";

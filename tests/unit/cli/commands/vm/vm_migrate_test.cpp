@@ -14,7 +14,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-constexpr const char* moves_live_to_2 =
+constexpr const char* migrating_live_to_2 =
     "vm { node: 1 move_to: 2 move { index: 9 } moving { live: true "
     "progress { sent_bytes: 2048 left_bytes: 1024 total_bytes: 4096 } } }";
 
@@ -24,7 +24,7 @@ struct vm_migrate_test : testing::Test {
   std::size_t replies = 0;
 
   void type(const std::string& line, output to = {.terminal = true}) {
-    work.emplace(as_run_for(to, *parse_command(*split_words(line))), operation_id{}, 10'000);
+    work.emplace(adapt_to_output(to, *parse_command(*split_words(line))), operation_id{}, 10'000);
     last = work->start({1, 0});
     replies = 0;
   }
@@ -38,7 +38,7 @@ struct vm_migrate_test : testing::Test {
   void begin_live() {
     type("vm move web");
     answer("move_plan { from: 1 to: 2 live: true }");
-    answer(moves_live_to_2);
+    answer(migrating_live_to_2);
   }
   [[nodiscard]] std::string command() const {
     pb::Command c;
@@ -68,8 +68,8 @@ TEST_F(vm_migrate_test, prints_the_plan_first_and_requests_exactly_that_plan) {
 TEST_F(vm_migrate_test, shows_progress_and_finishes_when_the_guest_resumes) {
   begin_live();
   EXPECT_EQ(last.progress, "web moves live to node 2: sent 2K of memory, 1K left");
-  EXPECT_THAT(work->what_goes_on(), HasSubstr("`vm move web --abort` cancels it"));
-  EXPECT_TRUE(work->last_words().empty())
+  EXPECT_THAT(work->background_hint(), HasSubstr("`vm move web --abort` cancels it"));
+  EXPECT_TRUE(work->cleanup_requests().empty())
       << "Ctrl-C stops waiting but does not cancel the migration";
   answer("vm { node: 2 arrival { moved { index: 9 } } }");
   ASSERT_EQ(last.what, task::step::kind::wait);
@@ -88,14 +88,14 @@ TEST_F(vm_migrate_test, fails_with_the_reason_if_the_vm_stays_on_its_node) {
 }
 
 TEST_F(vm_migrate_test, wait_flags_override_the_default_for_the_output_type) {
-  const auto ends_at_once = [&](const std::string& line, output to) {
+  const auto returns_immediately = [&](const std::string& line, output to) {
     type(line, to);
     answer("move_plan { from: 1 to: 2 live: true }");
-    answer(moves_live_to_2);
+    answer(migrating_live_to_2);
     return last.what == task::step::kind::finish;
   };
-  EXPECT_FALSE(ends_at_once("vm move web --until-done", {.terminal = false}));
-  EXPECT_TRUE(ends_at_once("vm move web --no-wait", {.terminal = true}));
+  EXPECT_FALSE(returns_immediately("vm move web --until-done", {.terminal = false}));
+  EXPECT_TRUE(returns_immediately("vm move web --no-wait", {.terminal = true}));
 }
 
 TEST_F(vm_migrate_test, does_not_wait_for_the_disk_if_the_vm_is_stopped_during_migration) {
@@ -114,7 +114,7 @@ TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_earlier_releases)
   EXPECT_EQ(command(), as_released);
   type("vm move web", {.terminal = false});
   EXPECT_EQ(command(), as_released);
-  answer(moves_live_to_2);
+  answer(migrating_live_to_2);
   ASSERT_EQ(last.what, task::step::kind::finish);
   EXPECT_TRUE(last.result->ok());
   type("vm move web");

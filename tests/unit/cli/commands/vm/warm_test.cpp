@@ -42,11 +42,11 @@ TEST(braces, malformed_or_too_large_expansions_are_rejected) {
 class warm_commands : public procedure_test {
  protected:
   /// Runs `line` against a fake cluster that can hold `capacity` VMs.
-  command_result create(const std::string& line, std::size_t room = 100) {
+  command_result create(const std::string& line, std::size_t capacity = 100) {
     return run(line, [&](const request& r) {
       pb::Answer a;
       const auto wanted = body_of<pb::Command>(r).vm_create();
-      if (created.size() == room) {
+      if (created.size() == capacity) {
         a.set_error(static_cast<std::uint32_t>(errc::unplaceable));
         a.set_message("no node can take it");
         return a;
@@ -58,7 +58,7 @@ class warm_commands : public procedure_test {
     });
   }
   /// Takes a memory snapshot on a fake cluster at the given feature level.
-  command_result take(std::uint32_t level, bool prepared) {
+  command_result take_snapshot(std::uint32_t level, bool prepared) {
     return run("snapshot create base warm --memory", [&](const request& r) {
       pb::Answer a;
       const auto q = body_of<pb::Query>(r);
@@ -112,13 +112,13 @@ TEST_F(warm_commands, nothing_is_created_if_a_name_or_flag_is_invalid) {
 }
 
 TEST_F(warm_commands, a_memory_snapshot_warns_about_secrets) {
-  auto done = take(2, true);
+  auto done = take_snapshot(2, true);
   EXPECT_THAT(render_text(done, inv), HasSubstr("128M"));
   EXPECT_THAT(render_text(done, inv), HasSubstr("must not contain keys, tokens or open sessions"));
   EXPECT_THAT(render_json(done, &inv), HasSubstr("\"for_copies\":true"));
-  done = take(2, false);
+  done = take_snapshot(2, false);
   EXPECT_THAT(render_text(done, inv), HasSubstr("only VM base itself can continue"));
-  EXPECT_EQ(take(1, true).failure.code, errc::unsupported)
+  EXPECT_EQ(take_snapshot(1, true).failure.code, errc::unsupported)
       << "an older cluster would omit the memory";
 }
 

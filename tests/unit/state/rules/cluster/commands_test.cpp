@@ -35,10 +35,10 @@ TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(field.number()));
     ASSERT_NE(rule, nullptr) << field.name();
     ASSERT_NE(rule->run, nullptr) << field.name();
-    const auto knows_it = [&](const auto& numbers) {
+    const auto contains_field = [&](const auto& numbers) {
       return std::ranges::count(numbers, field.number()) == 1;
     };
-    EXPECT_EQ(rule->level, std::ranges::find_if(released, knows_it) - released.begin())
+    EXPECT_EQ(rule->level, std::ranges::find_if(released, contains_field) - released.begin())
         << field.name() << ": members of a lower feature level do not support it";
   }
 }
@@ -98,7 +98,8 @@ TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
     const auto& op = *all.field(i);
     EXPECT_EQ(samples.contains(op.number()),
               is_known(op.number()) &&
-                  rule_of_command(static_cast<std::uint32_t>(op.number()))->room == room::asked)
+                  rule_of_command(static_cast<std::uint32_t>(op.number()))->size_check ==
+                      size_check::asked)
         << op.name();
   }
 }
@@ -136,7 +137,7 @@ TEST(commands, client_data_cannot_grow_a_full_state) {
   for (int i = 0; i < all.field_count(); ++i) {
     const auto& op = *all.field(i);
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(op.number()));
-    const bool may_store = rule->from != proposer::node || rule->room == room::asked;
+    const bool may_store = rule->from != proposer::node || rule->size_check == size_check::asked;
     if (!may_store || op.cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) continue;
     for (int times = 0; times < 300; ++times) {
       pb::Command c;

@@ -15,7 +15,7 @@ namespace {
 
 using testing::code_of;
 
-class hosts : public ::testing::Test, public testing::fixture {
+class enrollment : public ::testing::Test, public testing::fixture {
  protected:
   static constexpr std::int64_t hour_ms = 3'600'000;
 
@@ -33,33 +33,33 @@ class hosts : public ::testing::Test, public testing::fixture {
   }
 
   static std::string key(char c) { return std::string(32, c); }
-  [[nodiscard]] std::string noted(std::uint64_t id) const {
-    return sm.for_doors().noted_key(node_id{id});
+  [[nodiscard]] std::string recorded_key(std::uint64_t id) const {
+    return sm.for_authenticator().noted_key(node_id{id});
   }
-  pb::Answer enroll(std::uint64_t id, const std::string& says_key = {}) {
+  pb::Answer enroll(std::uint64_t id, const std::string& claimed_key = {}) {
     auto n = node_of(id);
     n.set_level(limits::level);
-    n.set_key(says_key);
+    n.set_key(claimed_key);
     return register_node(n);
   }
-  [[nodiscard]] pb::Command authority(const std::string& called) const {
+  [[nodiscard]] pb::Command authority(const std::string& label) const {
     pb::Command c;
     auto& next = *c.mutable_authority_set()->mutable_authority();
-    next.set_name(next_authority(sm.for_doors().authorities));
-    next.set_certificate("certificate " + called);
-    next.set_key("secret " + called);
+    next.set_name(next_authority(sm.for_authenticator().authorities));
+    next.set_certificate("certificate " + label);
+    next.set_key("secret " + label);
     return c;
   }
   /// Creates a join token, or an access token if `name` is given. Returns the token's ID.
   std::string invite(std::uint64_t host = 0, const std::string& name = {}) {
     pb::Command c;
     c.mutable_who()->set_node(1);
-    c.mutable_token_create()->set_hash(key(++drawn_));
+    c.mutable_token_create()->set_hash(key(++last_hash_));
     c.mutable_token_create()->set_lasts_seconds(3600);
     c.mutable_token_create()->set_host(host);
     c.mutable_token_create()->set_name(name);
     EXPECT_EQ(run(c).message(), "");
-    return token_id(key(drawn_));
+    return token_id(key(last_hash_));
   }
   /// Claims a join token, and checks that validating the claim in advance gives the same result as
   /// applying it.
@@ -71,9 +71,9 @@ class hosts : public ::testing::Test, public testing::fixture {
     wanted.set_key(key(with));
     wanted.set_address(address);
     wanted.set_data_of(data_of);
-    const auto foreseen = why_not_claimed(sm.for_doors(), wanted, clock_ms);
+    const auto predicted = validate_claim(sm.for_authenticator(), wanted, clock_ms);
     auto answer = run(c);
-    EXPECT_EQ(foreseen ? foreseen->message : "", answer.message());
+    EXPECT_EQ(predicted ? predicted->message : "", answer.message());
     return answer;
   }
   static std::uint64_t id_of(const pb::Answer& a) {
@@ -92,46 +92,46 @@ class hosts : public ::testing::Test, public testing::fixture {
   }
   /// Adds node 2 as a member with the key '2'. Returns the ID of its join token.
   std::string add_second() {
-    auto word = invite();
-    EXPECT_EQ(id_of(claim(word, '2')), 2);
+    auto join_token = invite();
+    EXPECT_EQ(id_of(claim(join_token, '2')), 2);
     change(pb::CONF_LEARNER, 2);
     EXPECT_EQ(enroll(2).message(), "");
-    return word;
+    return join_token;
   }
 
  private:
-  char drawn_ = 'a';
+  char last_hash_ = 'a';
 };
 
-TEST_F(hosts, the_first_ca_records_its_nodes_key_and_gives_unknown_users_no_role) {
-  EXPECT_EQ(noted(1), key('1'));
-  pb::Who stranger;
-  stranger.set_name("mallory");
-  EXPECT_EQ(sm.permissions_of(stranger).somewhere(), pb::ROLE_NONE);
+TEST_F(enrollment, the_first_ca_records_its_nodes_key_and_gives_unknown_users_no_role) {
+  EXPECT_EQ(recorded_key(1), key('1'));
+  pb::Who unknown_user;
+  unknown_user.set_name("mallory");
+  EXPECT_EQ(sm.permissions_of(unknown_user).somewhere(), pb::ROLE_NONE);
 }
 
-TEST_F(hosts, repeating_a_claim_with_the_same_key_returns_the_same_id_even_after_expiry) {
-  const auto word = invite();
-  const auto first = claim(word, '2');
+TEST_F(enrollment, repeating_a_claim_with_the_same_key_returns_the_same_id_even_after_expiry) {
+  const auto join_token = invite();
+  const auto first = claim(join_token, '2');
   EXPECT_EQ(id_of(first), 2);
   EXPECT_EQ(first.tokens().items(0).hash(), "");
   clock_ms += 2 * hour_ms;
-  EXPECT_EQ(id_of(claim(word, '2')), 2);
+  EXPECT_EQ(id_of(claim(join_token, '2')), 2);
   EXPECT_EQ(id_of(claim(invite(), '3')), 3);
 }
 
-TEST_F(hosts, a_second_host_using_a_token_gets_the_time_and_address_of_its_first_use) {
-  const auto word = invite();
-  claim(word, '2');
-  const auto second = claim(word, 'x', 0, "10.0.0.8:7001");
+TEST_F(enrollment, a_second_host_using_a_token_gets_the_time_and_address_of_its_first_use) {
+  const auto join_token = invite();
+  claim(join_token, '2');
+  const auto second = claim(join_token, 'x', 0, "10.0.0.8:7001");
   EXPECT_EQ(code_of(second), errc::conflict);
   EXPECT_EQ(second.message(),
             "this invitation was used at 2027-01-15 08:00:00Z by the host at 10.0.0.9:7001, as "
             "node 2");
-  EXPECT_EQ(noted(2), key('2'));
+  EXPECT_EQ(recorded_key(2), key('2'));
 }
 
-TEST_F(hosts, token_expiry_is_decided_by_the_time_of_the_log_entry) {
+TEST_F(enrollment, token_expiry_is_decided_by_the_time_of_the_log_entry) {
   const auto early = invite();
   const auto late = invite();
   clock_ms += hour_ms - 1;
@@ -140,37 +140,37 @@ TEST_F(hosts, token_expiry_is_decided_by_the_time_of_the_log_entry) {
   EXPECT_EQ(claim(late, '3').message(), "this invitation expired at 2027-01-15 09:00:00Z");
 }
 
-TEST_F(hosts, an_access_token_or_an_unknown_token_cannot_be_claimed) {
+TEST_F(enrollment, an_access_token_or_an_unknown_token_cannot_be_claimed) {
   EXPECT_EQ(code_of(claim(invite(0, "alice"), '2')), errc::unauthenticated);
   EXPECT_EQ(code_of(claim("000000", '2')), errc::unauthenticated);
 }
 
-TEST_F(hosts, a_claim_whose_node_never_joins_expires_after_a_day_and_its_id_is_not_reused) {
-  const auto word = invite();
-  claim(word, '2');
+TEST_F(enrollment, a_claim_whose_node_never_joins_expires_after_a_day_and_its_id_is_not_reused) {
+  const auto join_token = invite();
+  claim(join_token, '2');
   EXPECT_EQ(sm.node(node_id{2}), nullptr);
-  EXPECT_TRUE(ended_claims(sm.for_doors(), clock_ms + claim_lasts_ms).empty());
-  clock_ms += claim_lasts_ms + 1;
-  EXPECT_EQ(ended_claims(sm.for_doors(), clock_ms), std::vector{word});
-  EXPECT_EQ(code_of(claim(word, '2')), errc::conflict);
+  EXPECT_TRUE(expired_claims(sm.for_authenticator(), clock_ms + claim_lifetime_ms).empty());
+  clock_ms += claim_lifetime_ms + 1;
+  EXPECT_EQ(expired_claims(sm.for_authenticator(), clock_ms), std::vector{join_token});
+  EXPECT_EQ(code_of(claim(join_token, '2')), errc::conflict);
   pb::Command revoke;
   revoke.mutable_who()->set_node(1);
-  revoke.set_token_revoke(word);
+  revoke.set_token_revoke(join_token);
   EXPECT_EQ(run(revoke).message(), "");
-  EXPECT_EQ(noted(2), "");
+  EXPECT_EQ(recorded_key(2), "");
   EXPECT_EQ(id_of(claim(invite(), '3')), 3);
 }
 
-TEST_F(hosts, a_new_id_is_above_all_node_ids_and_not_reserved_by_a_token) {
+TEST_F(enrollment, a_new_id_is_above_all_node_ids_and_not_reserved_by_a_token) {
   change(pb::CONF_LEARNER, 7);
   change(pb::CONF_REMOVE, 7);
-  const auto promised = invite(8);
+  const auto reserved = invite(8);
   invite(UINT64_MAX);
   EXPECT_EQ(id_of(claim(invite(), 'a')), 9);
-  EXPECT_EQ(id_of(claim(promised, 'b')), 8);
+  EXPECT_EQ(id_of(claim(reserved, 'b')), 8);
 }
 
-TEST_F(hosts, a_member_keeps_the_key_of_its_claim_whatever_key_it_registers_with) {
+TEST_F(enrollment, a_member_keeps_the_key_of_its_claim_whatever_key_it_registers_with) {
   add_second();
   EXPECT_EQ(node(2).key(), key('2'));
   EXPECT_EQ(enroll(2, key('x')).message(), "");
@@ -179,84 +179,85 @@ TEST_F(hosts, a_member_keeps_the_key_of_its_claim_whatever_key_it_registers_with
   EXPECT_EQ(node(5).key(), "");
 }
 
-TEST_F(hosts, a_removed_node_can_rejoin_only_with_a_token_created_after_its_removal) {
-  const auto word = add_second();
+TEST_F(enrollment, a_removed_node_can_rejoin_only_with_a_token_created_after_its_removal) {
+  const auto join_token = add_second();
   const auto unused = invite(2);
   change(pb::CONF_REMOVE, 2);
-  EXPECT_EQ(noted(2), "");
-  EXPECT_EQ(code_of(claim(word, '2')), errc::unauthenticated);
+  EXPECT_EQ(recorded_key(2), "");
+  EXPECT_EQ(code_of(claim(join_token, '2')), errc::unauthenticated);
   EXPECT_EQ(code_of(claim(unused, '2')), errc::unauthenticated);
   EXPECT_EQ(id_of(claim(invite(2), 'n')), 2);
-  EXPECT_EQ(noted(2), key('n'));
+  EXPECT_EQ(recorded_key(2), key('n'));
   change(pb::CONF_LEARNER, 2);
   EXPECT_EQ(node(2).key(), key('n'));
 }
 
-TEST_F(hosts, a_claim_for_a_member_replaces_its_key_immediately_and_permanently) {
+TEST_F(enrollment, a_claim_for_a_member_replaces_its_key_immediately_and_permanently) {
   const auto former = add_second();
-  const auto word = invite(2);
+  const auto join_token = invite(2);
   clock_ms -= 1000;  // another proposer, whose clock is behind
-  EXPECT_EQ(id_of(claim(word, 'n', 2, node_of(2).address())), 2);
-  EXPECT_EQ(noted(2), key('n'));
+  EXPECT_EQ(id_of(claim(join_token, 'n', 2, node_of(2).address())), 2);
+  EXPECT_EQ(recorded_key(2), key('n'));
   EXPECT_EQ(code_of(claim(former, '2')), errc::unauthenticated);
   change(pb::CONF_UPDATE, 2);
-  EXPECT_EQ(noted(2), key('n'));
+  EXPECT_EQ(recorded_key(2), key('n'));
 }
 
-TEST_F(hosts, reusing_the_data_or_address_of_a_node_requires_a_token_for_its_id) {
+TEST_F(enrollment, reusing_the_data_or_address_of_a_node_requires_a_token_for_its_id) {
   add_second();
-  const auto word = invite();
-  EXPECT_EQ(claim(word, 'n', 2).hint(), "an admin can: node invite --id 2");
-  EXPECT_EQ(claim(word, 'n', 0, "127.0.0.1:7002").message(),
+  const auto join_token = invite();
+  EXPECT_EQ(claim(join_token, 'n', 2).hint(), "an admin can: node invite --id 2");
+  EXPECT_EQ(claim(join_token, 'n', 0, "127.0.0.1:7002").message(),
             "127.0.0.1:7002 is the address of node 2");
-  EXPECT_EQ(id_of(claim(word, 'n')), 3);
+  EXPECT_EQ(id_of(claim(join_token, 'n')), 3);
 }
 
-TEST_F(hosts, only_one_of_two_concurrent_ca_rotations_succeeds_and_only_the_newest_ca_has_a_key) {
+TEST_F(enrollment,
+       only_one_of_two_concurrent_ca_rotations_succeeds_and_only_the_newest_ca_has_a_key) {
   const auto other = authority("other");
   EXPECT_EQ(run(authority("next")).message(), "");
   EXPECT_EQ(code_of(run(other)), errc::conflict);
   for (int i = 0; i < 40; ++i) EXPECT_EQ(run(authority(std::to_string(i))).message(), "");
   std::vector<std::string> certificates;
   std::string keys;
-  sm.for_doors().authorities.for_each([&](const authority_table::item& i) {
+  sm.for_authenticator().authorities.for_each([&](const authority_table::item& i) {
     certificates.push_back(i.message->certificate());
     keys += i.message->key();
   });
   EXPECT_EQ(certificates.size(), authorities_max);
   EXPECT_EQ(certificates.front(), "certificate 8");
   EXPECT_EQ(keys, "secret 39");
-  EXPECT_EQ(noted(1), key('1'));
+  EXPECT_EQ(recorded_key(1), key('1'));
 }
 
-TEST_F(hosts, a_backup_omits_the_ca_and_can_be_loaded) {
-  const auto whole = sm.view().encode({cluster_id{1}, {}});
+TEST_F(enrollment, a_backup_omits_the_ca_and_can_be_loaded) {
+  const auto snapshot = sm.view().encode({cluster_id{1}, {}});
   const auto backup = sm.view().encode({cluster_id{1}, {}, true});
-  EXPECT_NE(whole.text().find("secret first"), std::string::npos);
+  EXPECT_NE(snapshot.text().find("secret first"), std::string::npos);
   EXPECT_EQ(backup.text().find("secret first"), std::string::npos);
   machine loaded;
   ASSERT_TRUE(loaded.load({backup.data(), backup.size()}));
-  EXPECT_TRUE(loaded.for_doors().authorities.empty());
+  EXPECT_TRUE(loaded.for_authenticator().authorities.empty());
 }
 
-TEST_F(hosts, a_restored_cluster_keeps_its_users_but_no_ca_node_key_or_join_token) {
+TEST_F(enrollment, a_restored_cluster_keeps_its_users_but_no_ca_node_key_or_join_token) {
   add_second();
   invite();
   invite(0, "alice");
   sm.begin_cluster({.former = cluster_id{1}, .member = node_id{1}});
-  EXPECT_TRUE(sm.for_doors().authorities.empty());
-  EXPECT_EQ(sm.for_doors().tokens.size(), 1);
-  EXPECT_EQ(sm.for_doors().names.size(), 1);
+  EXPECT_TRUE(sm.for_authenticator().authorities.empty());
+  EXPECT_EQ(sm.for_authenticator().tokens.size(), 1);
+  EXPECT_EQ(sm.for_authenticator().names.size(), 1);
   EXPECT_EQ(node(1).key() + node(2).key(), "");
   EXPECT_EQ(sm.digest(), sm.digest_from_scratch());
 }
 
-TEST_F(hosts, a_recovered_cluster_keeps_its_ca_and_the_key_of_the_surviving_node) {
+TEST_F(enrollment, a_recovered_cluster_keeps_its_ca_and_the_key_of_the_surviving_node) {
   add_second();
   sm.begin_cluster({.former = cluster_id{1}, .member = node_id{1}, .keeps_directory = true});
-  EXPECT_EQ(sm.for_doors().authorities.size(), 1);
-  EXPECT_EQ(noted(1), key('1'));
-  EXPECT_EQ(noted(2), "");
+  EXPECT_EQ(sm.for_authenticator().authorities.size(), 1);
+  EXPECT_EQ(recorded_key(1), key('1'));
+  EXPECT_EQ(recorded_key(2), "");
 }
 
 }  // namespace

@@ -30,7 +30,7 @@ pb::Who caller(const std::string& name) {
 }
 
 /// Formats each event as one line, such as "alice vm.stop shop/web: told to stop".
-lines told(const pb::EventItems& all) {
+lines event_lines(const pb::EventItems& all) {
   lines out;
   for (const auto& e : all.items())
     out.push_back((e.has_who() ? name_of(e.who()) + " " : "") + e.kind() + " " + e.text());
@@ -44,7 +44,7 @@ struct events : ::testing::Test {
   void SetUp() override {
     enroll(1);
     enroll(2);
-    does("", "cluster_level { level: 2 }");
+    run_as("", "cluster_level { level: 2 }");
     seen = f.sm.applied_index().value();
   }
   void enroll(std::uint64_t id, std::uint64_t incarnation = 1) {
@@ -53,7 +53,7 @@ struct events : ::testing::Test {
     n.set_incarnation(incarnation);
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
-  pb::Answer does(const std::string& name, const std::string& text) {
+  pb::Answer run_as(const std::string& name, const std::string& text) {
     auto c = from_text<pb::Command>(text);
     if (!name.empty()) *c.mutable_who() = caller(name);
     return f.run(c);
@@ -73,14 +73,14 @@ struct events : ::testing::Test {
   lines updates() {
     const auto got = list("after: " + std::to_string(seen));
     seen = got.next();
-    return told(got);
+    return event_lines(got);
   }
   void lock() {
-    does("root", "access_set { name: '*' }");
-    does("root", "access_set { name: 'alice' tenant: 'shop' role: ROLE_OPERATOR }");
-    does("root", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
-    does("root", "access_set { name: 'carol' tenant: 'crm' role: ROLE_ADMIN }");
-    does("alice", "vm_create { spec { name: 'web' tenant: 'shop' } decision { node: 1 } }");
+    run_as("root", "access_set { name: '*' }");
+    run_as("root", "access_set { name: 'alice' tenant: 'shop' role: ROLE_OPERATOR }");
+    run_as("root", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
+    run_as("root", "access_set { name: 'carol' tenant: 'crm' role: ROLE_ADMIN }");
+    run_as("alice", "vm_create { spec { name: 'web' tenant: 'shop' } decision { node: 1 } }");
     (void)updates();
   }
   void flood(int commands, const std::string& text) {
@@ -92,9 +92,9 @@ struct events : ::testing::Test {
 };
 
 TEST_F(events, vm_events_match_its_history_name_the_caller_and_outlive_the_vm) {
-  does("alice", "vm_create { spec { name: 'web' } decision { node: 2 } }");
+  run_as("alice", "vm_create { spec { name: 'web' } decision { node: 2 } }");
   f.observe("web", pb::PHASE_RUNNING);
-  does("bob", "vm_action { name: 'web' action: VM_STOP }");
+  run_as("bob", "vm_action { name: 'web' action: VM_STOP }");
   f.observe("web", pb::PHASE_STOPPED);
   const auto vm = f.vm("web");
   const auto stream = list("name: 'web'");
@@ -108,8 +108,8 @@ TEST_F(events, vm_events_match_its_history_name_the_caller_and_outlive_the_vm) {
   }
   EXPECT_THAT(who, ElementsAre("alice", "", "", "bob", ""));
 
-  does("carol", "vm_action { name: 'web' action: VM_DELETE now: true }");
-  auto gone = f.one_of("web", pb::PHASE_STOPPED);
+  run_as("carol", "vm_action { name: 'web' action: VM_DELETE now: true }");
+  auto gone = f.vm_report_for("web", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(2, gone);
   EXPECT_THAT(updates(),
@@ -121,8 +121,8 @@ TEST_F(events, vm_events_match_its_history_name_the_caller_and_outlive_the_vm) {
 }
 
 TEST_F(events, an_immediate_deletion_names_the_caller) {
-  does("", "vm_create { spec { name: 'web' desired: DESIRED_STOPPED } }");
-  does("bob", "vm_action { name: 'web' action: VM_DELETE now: true }");
+  run_as("", "vm_create { spec { name: 'web' desired: DESIRED_STOPPED } }");
+  run_as("bob", "vm_action { name: 'web' action: VM_DELETE now: true }");
   EXPECT_THAT(updates(),
               ElementsAre("vm.create web: created", "bob vm.delete web: told to be deleted",
                           "bob vm.deleted web: deleted"));
@@ -159,21 +159,21 @@ TEST_F(events, describe_what_each_command_did) {
       {"token_revoke: '616263'", "token.revoke token 616263: revoked"},
       {"access_set { name: 'bob' }", "access.revoke access bob: lost all its roles"}};
   for (const auto& [command, event] : rows) {
-    EXPECT_EQ(does("alice", command).message(), "") << command;
+    EXPECT_EQ(run_as("alice", command).message(), "") << command;
     EXPECT_THAT(updates(), ElementsAre("alice " + event));
   }
-  EXPECT_THAT(told(list("tenant: 'shop' kinds: 'image.delete' kinds: 'rule.delete'")),
+  EXPECT_THAT(event_lines(list("tenant: 'shop' kinds: 'image.delete' kinds: 'rule.delete'")),
               ::testing::SizeIs(2))
       << "a delete event has the tenant of the deleted object";
 }
 
-TEST(events_of_commands, every_client_command_has_an_event_text) {
+TEST(command_events, every_client_command_has_an_event_text) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* field = all.field(i);
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(field->number()));
-    const bool is_of_keys = field->name().starts_with("kv_");
-    if (rule == nullptr || rule->from == proposer::node || is_of_keys) continue;
+    const bool is_key_value = field->name().starts_with("kv_");
+    if (rule == nullptr || rule->from == proposer::node || is_key_value) continue;
     EXPECT_TRUE(describe::has_sentence(field->number()) || field->name() == "vm_check")
         << field->name() << " needs a row in runtime/describe/events.cpp";
   }
@@ -181,11 +181,11 @@ TEST(events_of_commands, every_client_command_has_an_event_text) {
 
 TEST_F(events, rejected_and_failed_commands_record_the_reason) {
   lock();
-  does("bob", "vm_action { tenant: 'shop' name: 'web' action: VM_DELETE }");
-  does("alice", "vm_create { spec { tenant: 'shop' name: 'web' } }");
-  does("alice",
-       "vm_create { spec { tenant: 'shop' name: 'big' vcpus: 200 placement { node: 9 } } }");
-  does("alice", "vm_create { spec { tenant: 'shop' name: 'k' qemu { kernel: '/k' } } }");
+  run_as("bob", "vm_action { tenant: 'shop' name: 'web' action: VM_DELETE }");
+  run_as("alice", "vm_create { spec { tenant: 'shop' name: 'web' } }");
+  run_as("alice",
+         "vm_create { spec { tenant: 'shop' name: 'big' vcpus: 200 placement { node: 9 } } }");
+  run_as("alice", "vm_create { spec { tenant: 'shop' name: 'k' qemu { kernel: '/k' } } }");
   EXPECT_EQ(list("failed: true").items(0).error(), std::uint32_t{13});
   EXPECT_THAT(
       updates(),
@@ -198,9 +198,9 @@ TEST_F(events, rejected_and_failed_commands_record_the_reason) {
 }
 
 TEST_F(events, contain_no_secrets_or_raw_escape_sequences_from_a_command) {
-  does("alice",
-       "vm_create { spec { name: '\\033[2J" + std::string(500, 'x') +
-           "' process { env { key: 'A' value: 'hush' } } first_boot { user_data: 'hush' } } }");
+  run_as("alice",
+         "vm_create { spec { name: '\\033[2J" + std::string(500, 'x') +
+             "' process { env { key: 'A' value: 'hush' } } first_boot { user_data: 'hush' } } }");
   const auto got = list("limit: 1");
   EXPECT_THAT(got.items(0).text(), StartsWith("'\\x1b[2Jxxx"));
   EXPECT_EQ(got.items(0).name().size(), 128U);
@@ -208,13 +208,14 @@ TEST_F(events, contain_no_secrets_or_raw_escape_sequences_from_a_command) {
 }
 
 TEST_F(events, vm_set_records_what_changed_but_no_secrets) {
-  does("",
-       "vm_create { spec { name: 'web' backend: BACKEND_PROCESS vcpus: 1 memory_bytes: 1073741824 "
-       "process { argv: 'true' } } decision { node: 1 } }");
+  run_as(
+      "",
+      "vm_create { spec { name: 'web' backend: BACKEND_PROCESS vcpus: 1 memory_bytes: 1073741824 "
+      "process { argv: 'true' } } decision { node: 1 } }");
   f.observe("web", pb::PHASE_RUNNING);
   (void)updates();
   const auto set = [&](const std::string& text) {
-    EXPECT_EQ(does("alice", "vm_set { name: 'web' " + text + " }").message(), "");
+    EXPECT_EQ(run_as("alice", "vm_set { name: 'web' " + text + " }").message(), "");
     return updates();
   };
   EXPECT_THAT(
@@ -238,17 +239,17 @@ TEST_F(events, key_value_commands_create_no_events) {
 
 TEST_F(events, a_retried_command_creates_one_event) {
   for (int i = 0; i < 2; ++i)
-    does("bob", "client: 'c' seq: 1 node_cordon { node: 1 cordon: true }");
+    run_as("bob", "client: 'c' seq: 1 node_cordon { node: 1 cordon: true }");
   EXPECT_THAT(updates(), ElementsAre("bob node.cordon node 1: cordoned"));
 }
 
 TEST_F(events, a_repeated_report_is_recorded_the_1st_2nd_4th_and_8th_time) {
-  does("", "vm_create { spec { name: 'web' } decision { node: 1 } }");
+  run_as("", "vm_create { spec { name: 'web' } decision { node: 1 } }");
   for (int i = 0; i < 9; ++i) {
     f.observe("web", pb::PHASE_RUNNING);
     f.observe("web", pb::PHASE_FAILED);
   }
-  EXPECT_THAT(told(list("kinds: 'vm.failed'")),
+  EXPECT_THAT(event_lines(list("kinds: 'vm.failed'")),
               ElementsAre("vm.failed web: failed", "vm.failed web: failed [2 times]",
                           "vm.failed web: failed [4 times]", "vm.failed web: failed [8 times]"));
 }
@@ -277,10 +278,10 @@ TEST_F(events, record_who_added_and_removed_a_node_and_when) {
 }
 
 TEST_F(events, an_audit_note_from_a_node_records_who_accessed_what) {
-  does("alice",
-       "event_note { noun: 'vm' tenant: 'shop' name: 'db' why { code: RAN_IN_GUEST "
-       "names: '/bin/df' } }");
-  does("bob", "event_note { noun: 'cluster' error: 13 why { code: READ_BACKUP } }");
+  run_as("alice",
+         "event_note { noun: 'vm' tenant: 'shop' name: 'db' why { code: RAN_IN_GUEST "
+         "names: '/bin/df' } }");
+  run_as("bob", "event_note { noun: 'cluster' error: 13 why { code: READ_BACKUP } }");
   EXPECT_THAT(
       updates(),
       ElementsAre("alice vm.exec shop/db: asked to run '/bin/df'",
@@ -290,11 +291,11 @@ TEST_F(events, an_audit_note_from_a_node_records_who_accessed_what) {
 TEST_F(events, are_visible_to_viewers_of_their_tenant_and_to_the_user_who_caused_them) {
   lock();
   const auto from = "after: " + std::to_string(seen);
-  does("root", "rule_create { name: 'in' to_tenant: 'crm' }");
-  does("root", "node_cordon { node: 2 }");
-  does("alice", "vm_action { tenant: 'shop' name: 'web' action: VM_STOP }");
-  does("alice", "vm_action { tenant: 'crm' name: 'db' action: VM_STOP }");
-  does("alice", "rule_delete: 'in'");
+  run_as("root", "rule_create { name: 'in' to_tenant: 'crm' }");
+  run_as("root", "node_cordon { node: 2 }");
+  run_as("alice", "vm_action { tenant: 'shop' name: 'web' action: VM_STOP }");
+  run_as("alice", "vm_action { tenant: 'crm' name: 'db' action: VM_STOP }");
+  run_as("alice", "rule_delete: 'in'");
   const auto kinds = [&](const std::string& name) {
     lines out;
     const auto got = list(from, name);
@@ -309,7 +310,7 @@ TEST_F(events, are_visible_to_viewers_of_their_tenant_and_to_the_user_who_caused
   EXPECT_EQ(list(from, "bob").items(0).who().from(), "");
   EXPECT_EQ(list(from, "carol").items(1).who().from(), "10.0.0.9:5");
 
-  does("root", "access_set { name: 'bob' }");
+  run_as("root", "access_set { name: 'bob' }");
   auto q = from_text<pb::Query>("event_list {} who { name: 'bob' }");
   ASSERT_TRUE(f.sm.refusal_of(q));
   EXPECT_EQ(f.sm.refusal_of(q)->code, errc::permission_denied);
@@ -317,23 +318,23 @@ TEST_F(events, are_visible_to_viewers_of_their_tenant_and_to_the_user_who_caused
 
 TEST_F(events, side_effects_in_another_tenant_are_not_attributed_to_the_caller) {
   lock();
-  const auto begun = does("carol",
-                          "task_begin { task { kind: IMAGE tenant: 'crm' name: 'plans' node: 1 "
-                          "incarnation: 1 } }");
+  const auto begun = run_as("carol",
+                            "task_begin { task { kind: IMAGE tenant: 'crm' name: 'plans' node: 1 "
+                            "incarnation: 1 } }");
   ASSERT_EQ(begun.message(), "");
   const auto from = "after: " + std::to_string(f.sm.applied_index().value());
-  does("alice", "image_add { node: 1 task: " + std::to_string(begun.tasks().items(0).id()) +
-                    " image { name: 'i' tenant: 'shop' files { disk_bytes: 1 format: 'raw' "
-                    "hash: '0123456789abcdef0123456789abcdef' } } }");
-  EXPECT_THAT(told(list(from, "alice")), ElementsAre("alice image.add image i: added"));
-  EXPECT_THAT(told(list(from, "carol")), ElementsAre(StartsWith("task.done ")));
+  run_as("alice", "image_add { node: 1 task: " + std::to_string(begun.tasks().items(0).id()) +
+                      " image { name: 'i' tenant: 'shop' files { disk_bytes: 1 format: 'raw' "
+                      "hash: '0123456789abcdef0123456789abcdef' } } }");
+  EXPECT_THAT(event_lines(list(from, "alice")), ElementsAre("alice image.add image i: added"));
+  EXPECT_THAT(event_lines(list(from, "carol")), ElementsAre(StartsWith("task.done ")));
 }
 
 TEST_F(events, can_be_filtered) {
   lock();
   f.clock_ms = 7000;
-  does("bob", "disk_create { tenant: 'shop' name: 'web' }");
-  does("root", "node_cordon { node: 2 }");
+  run_as("bob", "disk_create { tenant: 'shop' name: 'web' }");
+  run_as("root", "node_cordon { node: 2 }");
   EXPECT_EQ(list("name: 'web'").items_size(), 3);
   EXPECT_EQ(list("name: 'web' noun: 'vm'").items_size(), 2);
   EXPECT_EQ(list("name: 'web' tenant: 'crm'").items_size(), 0);
@@ -357,23 +358,23 @@ TEST_F(events, a_mistyped_kind_is_refused) {
 
 TEST_F(events, pages_end_at_a_log_entry_boundary_and_skip_nothing) {
   for (int i = 0; i < 200; ++i) f.create("vm" + std::to_string(i), 1);
-  const auto all = told(list("after: 0"));
+  const auto all = event_lines(list("after: 0"));
   ASSERT_EQ(all.size(), 401U);
   lines paged;
   pb::EventItems page;
   do {
     page = list("limit: 33 after: " + std::to_string(page.next()));
-    for (const auto& line : told(page)) paged.push_back(line);
+    for (const auto& line : event_lines(page)) paged.push_back(line);
     EXPECT_THAT(paged.back(), StartsWith("vm.placed"));
   } while (page.truncated());
   EXPECT_EQ(paged, all);
-  EXPECT_EQ(told(list("limit: 301")), lines(all.end() - 301, all.end()));
+  EXPECT_EQ(event_lines(list("limit: 301")), lines(all.end() - 301, all.end()));
   EXPECT_EQ(list("after: 99999").next(), 99999U) << "a lagging node must not move the cursor back";
 }
 
 TEST_F(events, are_in_log_order_regardless_of_timestamps) {
-  does("alice", "time_ms: 9000 node_cordon { node: 1 }");
-  does("bob", "time_ms: 2000 node_cordon { node: 1 }");
+  run_as("alice", "time_ms: 9000 node_cordon { node: 1 }");
+  run_as("bob", "time_ms: 2000 node_cordon { node: 1 }");
   EXPECT_THAT(updates(), ElementsAre(StartsWith("alice"), StartsWith("bob")));
 }
 
@@ -429,7 +430,7 @@ TEST_F(events, one_log_entry_creates_at_most_1000_and_reports_how_many_were_omit
   EXPECT_EQ(all[0], "node.down node 2: is down");
   EXPECT_EQ(all[1], "vm.lost_node vm0: node 2 is down: waits for another node");
   EXPECT_EQ(all[999], "events.more and 2002 more at this index, which are not kept");
-  EXPECT_THAT(told(list(from + " name: 'vm2999'")), ElementsAre(all[999]));
+  EXPECT_THAT(event_lines(list(from + " name: 'vm2999'")), ElementsAre(all[999]));
   EXPECT_EQ(f.vm("vm2999").events().rbegin()->text(), "node 2 is down: waits for another node");
 }
 
@@ -444,19 +445,19 @@ TEST(events_and_levels, no_events_are_recorded_below_level_2) {
   EXPECT_EQ(f.sm.size().events, 0U);
   EXPECT_EQ(f.vm("web").events(0).who(), "");
   f.run(from_text<pb::Command>("cluster_level { level: 2 }"));
-  EXPECT_THAT(told(f.ask(from_text<pb::Query>("event_list {}")).events()),
+  EXPECT_THAT(event_lines(f.ask(from_text<pb::Query>("event_list {}")).events()),
               ElementsAre(StartsWith("cluster.level cluster: is at level 2: events are kept")));
 }
 
 TEST_F(events, survive_recover_and_restore_which_record_their_own_event_first) {
-  does("alice", "node_cordon { node: 1 }");
+  run_as("alice", "node_cordon { node: 1 }");
   const auto last = std::to_string(f.sm.applied_index().value());
   const auto before = f.sm.view().encode({.is_backup = true});
   for (const bool recovers : {true, false}) {
     ASSERT_TRUE(f.sm.load(before.bytes()));
     f.sm.begin_cluster({cluster_id{7}, node_id{1}, recovers, 8000});
     EXPECT_THAT(
-        told(list("after: " + std::to_string(seen))),
+        event_lines(list("after: " + std::to_string(seen))),
         ElementsAre("alice node.uncordon node 1: uncordoned",
                     std::string{recovers ? "cluster.recover cluster: recovered"
                                          : "cluster.restore cluster: restored from a backup"} +

@@ -33,13 +33,14 @@ using ::testing::IsEmpty;
 using ::testing::UnorderedElementsAre;
 
 /// A cluster at feature level 2 whose leader places pending VMs only when the test calls lead().
-struct led_cluster : fixture {
+struct planning_cluster : fixture {
   /// Creates one node for each element of `vcpus`. `zones` has one letter per node, which is the
   /// node's zone.
-  explicit led_cluster(const std::vector<std::uint64_t>& vcpus, const std::string& zones = {}) {
+  explicit planning_cluster(const std::vector<std::uint64_t>& vcpus,
+                            const std::string& zones = {}) {
     for (std::size_t i = 0; i < vcpus.size(); ++i)
       join(i + 1, vcpus[i], zones.empty() ? "" : zones.substr(i, 1));
-    EXPECT_EQ(code_of(does("cluster_level { level: 2 }")), errc::ok);
+    EXPECT_EQ(code_of(run_text("cluster_level { level: 2 }")), errc::ok);
   }
   void join(std::uint64_t id, std::uint64_t vcpus, const std::string& zone = {},
             std::uint64_t incarnation = 1) {
@@ -49,16 +50,16 @@ struct led_cluster : fixture {
     if (!zone.empty()) *n.add_labels() = from_text<pb::Label>("key: 'zone' value: '" + zone + "'");
     EXPECT_EQ(code_of(register_node(n)), errc::ok);
   }
-  pb::Answer does(const std::string& command) { return run(from_text<pb::Command>(command)); }
-  pb::Answer tries(const std::string& name, const std::string& spec, std::uint64_t node = 0) {
+  pb::Answer run_text(const std::string& command) { return run(from_text<pb::Command>(command)); }
+  pb::Answer try_create(const std::string& name, const std::string& spec, std::uint64_t node = 0) {
     return create(from_text<pb::VmSpec>("name: '" + name + "' " + spec), node);
   }
-  void has(const std::string& name, const std::string& spec, std::uint64_t node = 0) {
-    const auto a = tries(name, spec, node);
+  void must_create(const std::string& name, const std::string& spec, std::uint64_t node = 0) {
+    const auto a = try_create(name, spec, node);
     ASSERT_EQ(a.message(), "") << name;
   }
   /// Reports the VM as running and brings all replicas of its disk in sync.
-  void runs(const std::string& name) {
+  void run_in_sync(const std::string& name) {
     const auto change = [&](pb::CopiesChange::What what, std::uint64_t copy) {
       const auto now = vm(name);
       pb::Command c;
@@ -71,12 +72,12 @@ struct led_cluster : fixture {
       EXPECT_EQ(run(c).message(), "") << name;
     };
     const auto before = vm(name);
-    if (is_copied(before)) change(pb::CopiesChange::OPEN, 0);
+    if (is_replicated(before)) change(pb::CopiesChange::OPEN, 0);
     observe(name, pb::PHASE_RUNNING);
-    if (!is_copied(before)) return;
+    if (!is_replicated(before)) return;
     const auto opened = vm(name);
     for (const auto& copy : opened.disks(0).copies()) {
-      if (is_good(copy)) continue;
+      if (is_in_sync(copy)) continue;
       change(pb::CopiesChange::REWRITE, copy.node());
       change(pb::CopiesChange::IN_SYNC, copy.node());
     }
@@ -84,18 +85,19 @@ struct led_cluster : fixture {
   /// Runs the leader's placement controller for a few ticks. All placements of a tick are planned
   /// before any of them is applied.
   void lead() {
-    consensus::placement_controller asked;
+    consensus::placement_controller controller;
     for (int tick = 0; tick < 4; ++tick) {
-      const auto due = asked.due(sm, clock_ms, 1);
+      const auto due = controller.due(sm, clock_ms, 1);
       for (const auto& c : consensus::place_commands(*sm.inventory(), due)) apply(c);
     }
   }
-  [[nodiscard]] pb::Answer what_if(const std::string& question) const {
-    return ask(from_text<pb::Query>("cluster_plan { " + question + " }"));
+  [[nodiscard]] pb::Answer what_if(const std::string& scenario) const {
+    return ask(from_text<pb::Query>("cluster_plan { " + scenario + " }"));
   }
-  [[nodiscard]] pb::Reserve reserve(const eyes& see = {}, const permissions& caller = {}) const {
+  [[nodiscard]] pb::Reserve reserve(const node_observer& see = {},
+                                    const permissions& caller = {}) const {
     survey all{sm.for_hosts(), sm.applied_index()};
-    while (all.go_on()) {
+    while (all.proceed()) {
     }
     return all.shown(sm.for_hosts(), see, caller);
   }
@@ -118,12 +120,12 @@ const std::string a_disk = "disk_bytes: 1048576 ";
 
 // ---------------------------------------------------------------- failures
 
-TEST(a_failure, gives_free_capacity_to_the_highest_priority_and_evicts_no_vm) {
-  led_cluster c{{8, 8}};
-  c.has("lodger", "vcpus: 4 priority: 0", 1);
-  c.has("low", "vcpus: 3 priority: 100", 2);
-  c.has("high", "vcpus: 3 priority: 900", 2);
-  c.has("small", "vcpus: 1 priority: 50", 2);
+TEST(node_failure, gives_free_capacity_to_the_highest_priority_and_evicts_no_vm) {
+  planning_cluster c{{8, 8}};
+  c.must_create("lodger", "vcpus: 4 priority: 0", 1);
+  c.must_create("low", "vcpus: 3 priority: 100", 2);
+  c.must_create("high", "vcpus: 3 priority: 900", 2);
+  c.must_create("small", "vcpus: 1 priority: 50", 2);
   const auto digest = c.sm.digest();
   const auto plan = c.what_if("fail: 2");
   EXPECT_THAT(forecast_lines(plan), ElementsAre("low NO_ROOM", "high STARTS 1", "small STARTS 1"));
@@ -136,14 +138,14 @@ TEST(a_failure, gives_free_capacity_to_the_highest_priority_and_evicts_no_vm) {
   EXPECT_EQ(c.vm("low").phase(), pb::PHASE_PENDING);
 }
 
-TEST(a_failure, reports_vms_that_wait_for_their_disk_or_pinned_node_but_not_stopped_vms) {
-  led_cluster c{{8, 8}};
-  c.has("alone", a_disk + "copies: 1", 2);
-  c.has("behind", a_disk, 2);
-  c.has("copied", a_disk, 2);
-  c.has("pinned", "placement { node: 2 }");
-  c.has("off", "", 2);
-  c.runs("copied");
+TEST(node_failure, reports_vms_that_wait_for_their_disk_or_pinned_node_but_not_stopped_vms) {
+  planning_cluster c{{8, 8}};
+  c.must_create("alone", a_disk + "copies: 1", 2);
+  c.must_create("behind", a_disk, 2);
+  c.must_create("copied", a_disk, 2);
+  c.must_create("pinned", "placement { node: 2 }");
+  c.must_create("off", "", 2);
+  c.run_in_sync("copied");
   c.act("off", pb::VM_STOP);
   const auto plan = c.what_if("fail: 2");
   EXPECT_THAT(forecast_lines(plan), ElementsAre("alone WAITS_FOR_DISK", "behind WAITS_FOR_DISK",
@@ -153,36 +155,36 @@ TEST(a_failure, reports_vms_that_wait_for_their_disk_or_pinned_node_but_not_stop
       << "VMs that are pinned or configured with one replica do not count";
 }
 
-TEST(a_failure, vms_of_several_failed_nodes_share_one_priority_queue) {
-  led_cluster c{{4, 4, 4}};
-  c.has("low", "vcpus: 4 priority: 1", 1);
-  c.has("high", "vcpus: 4 priority: 2", 2);
+TEST(node_failure, vms_of_several_failed_nodes_share_one_priority_queue) {
+  planning_cluster c{{4, 4, 4}};
+  c.must_create("low", "vcpus: 4 priority: 1", 1);
+  c.must_create("high", "vcpus: 4 priority: 2", 2);
   EXPECT_THAT(forecast_lines(c.what_if("fail: 2 fail: 1 fail: 2")),
               ElementsAre("low NO_ROOM", "high STARTS 3"));
 }
 
-TEST(a_failure, vms_failing_back_to_their_original_node_do_not_block_each_other) {
-  led_cluster c{{8, 8}};
+TEST(node_failure, vms_failing_back_to_their_original_node_do_not_block_each_other) {
+  planning_cluster c{{8, 8}};
   for (const auto* name : {"first", "second"}) {
-    c.has(name, a_disk + "vcpus: 4", 1);
-    c.runs(name);
+    c.must_create(name, a_disk + "vcpus: 4", 1);
+    c.run_in_sync(name);
   }
   c.node_down(1);
   c.lead();
   c.join(1, 8, {}, 2);
-  for (const auto* name : {"first", "second"}) c.runs(name);
-  c.has("lodger", "vcpus: 4", 1);
+  for (const auto* name : {"first", "second"}) c.run_in_sync(name);
+  c.must_create("lodger", "vcpus: 4", 1);
   c.node_down(2);
   c.lead();
   EXPECT_EQ(c.vm("first").node(), 1U);
   EXPECT_EQ(c.vm("second").phase(), pb::PHASE_PENDING);
 }
 
-TEST(a_failure, priority_also_holds_for_more_vms_than_one_tick_places) {
+TEST(node_failure, priority_also_holds_for_more_vms_than_one_tick_places) {
   constexpr auto many = consensus::placement_controller::per_tick + 10;
-  led_cluster c{{1000, 5}};
+  planning_cluster c{{1000, 5}};
   for (std::size_t i = 0; i < many; ++i)
-    c.has("vm" + std::to_string(i), "priority: " + std::to_string(i), 1);
+    c.must_create("vm" + std::to_string(i), "priority: " + std::to_string(i), 1);
   c.node_down(1);
   c.lead();
   for (std::size_t i = 0; i < many; ++i)
@@ -190,8 +192,8 @@ TEST(a_failure, priority_also_holds_for_more_vms_than_one_tick_places) {
 }
 
 /// Fills a cluster with VMs that have random sizes, priorities, placement rules, disks and ports.
-void fill_at_random(led_cluster& c, std::mt19937& dice) {
-  const auto below = [&](unsigned n) { return dice() % n; };
+void fill_at_random(planning_cluster& c, std::mt19937& generator) {
+  const auto below = [&](unsigned n) { return generator() % n; };
   for (int i = 0; i < 30; ++i) {
     auto spec = fixture::spec_of("vm" + std::to_string(i));
     spec.set_vcpus(static_cast<std::uint32_t>(1 + below(6)));
@@ -207,19 +209,19 @@ void fill_at_random(led_cluster& c, std::mt19937& dice) {
     if (below(3) == 0) spec.set_disk_bytes(testing::GiB * (1 + below(30)));
     if (below(8) == 0) spec.add_ports()->CopyFrom(from_text<pb::PortForward>("host: 80 guest: 80"));
     if (code_of(c.create(spec)) != errc::ok) continue;
-    if (below(6) != 0) c.runs(spec.name());
+    if (below(6) != 0) c.run_in_sync(spec.name());
     if (below(8) == 0) c.act(spec.name(), pb::VM_STOP);
   }
 }
 
-TEST(a_failure, real_failovers_match_the_reserve_and_the_plan) {
+TEST(node_failure, real_failovers_match_the_reserve_and_the_plan) {
   std::size_t waited = 0;
   std::size_t started = 0;
   for (std::uint32_t seed = 1; seed <= 40; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
-    std::mt19937 dice{seed};
-    led_cluster c{{16, 24, 20, 28, 16}, "aabbc"};
-    fill_at_random(c, dice);
+    std::mt19937 generator{seed};
+    planning_cluster c{{16, 24, 20, 28, 16}, "aabbc"};
+    fill_at_random(c, generator);
     // The second failure also affects VMs that have already failed over once.
     for (const std::uint64_t node : {1 + seed % 5, 1 + (seed + 1 + seed / 5 % 4) % 5}) {
       std::map<std::string, std::uint64_t> places;
@@ -230,9 +232,9 @@ TEST(a_failure, real_failovers_match_the_reserve_and_the_plan) {
         if (outcome.to() != 0) places[outcome.name()] = outcome.to();
       started += plan.forecast().counts(pb::Fate::STARTS);
       const auto reserve = c.reserve();
-      const auto& said = *std::ranges::find(reserve.nodes(), node, &pb::Forecast::node);
-      for (const auto& outcome : said.vms()) places[outcome.name()] = 0;
-      waited += static_cast<std::size_t>(said.vms_size());
+      const auto& predicted = *std::ranges::find(reserve.nodes(), node, &pb::Forecast::node);
+      for (const auto& outcome : predicted.vms()) places[outcome.name()] = 0;
+      waited += static_cast<std::size_t>(predicted.vms_size());
       c.node_down(node);
       c.lead();
       for (const auto& [name, place] : places) EXPECT_EQ(c.vm(name).node(), place) << name;
@@ -244,12 +246,12 @@ TEST(a_failure, real_failovers_match_the_reserve_and_the_plan) {
 
 // ---------------------------------------------------------------- drains, new nodes
 
-TEST(a_drain, migrates_what_it_can_and_explains_why_the_rest_stays) {
-  led_cluster c{{4, 16}};
-  c.has("wide", "vcpus: 5", 2);
-  c.has("pinned", "placement { node: 2 }");
-  c.has("db", a_disk, 2);
-  c.runs("db");
+TEST(drain_plan, migrates_what_it_can_and_explains_why_the_rest_stays) {
+  planning_cluster c{{4, 16}};
+  c.must_create("wide", "vcpus: 5", 2);
+  c.must_create("pinned", "placement { node: 2 }");
+  c.must_create("db", a_disk, 2);
+  c.run_in_sync("db");
   const auto plan = c.what_if("drain: 2");
   EXPECT_THAT(forecast_lines(plan),
               ElementsAre("wide STAYS", "pinned STAYS", "db COPY_STAYS", "db MOVES 1"));
@@ -257,11 +259,11 @@ TEST(a_drain, migrates_what_it_can_and_explains_why_the_rest_stays) {
   EXPECT_EQ(plan.forecast().vms(2).note(), "no other node can have a copy");
 }
 
-TEST(a_plan, applies_additions_then_drains_then_failures) {
-  led_cluster c{{4, 8}};
-  c.has("db", a_disk + "vcpus: 2", 1);
-  c.has("wide", "vcpus: 5", 2);
-  c.runs("db");
+TEST(cluster_plan_query, applies_additions_then_drains_then_failures) {
+  planning_cluster c{{4, 8}};
+  c.must_create("db", a_disk + "vcpus: 2", 1);
+  c.must_create("wide", "vcpus: 5", 2);
+  c.run_in_sync("db");
   EXPECT_THAT(forecast_lines(c.what_if("drain: 2")), ElementsAre("wide STAYS", "db COPY_STAYS"));
   // `db` starts from the replica that the drain created on the new node.
   EXPECT_THAT(
@@ -269,18 +271,18 @@ TEST(a_plan, applies_additions_then_drains_then_failures) {
       ElementsAre("db STARTS 3", "wide MOVES 3"));
 }
 
-TEST(a_plan, starts_no_vm_on_a_node_that_was_drained_and_switched_off) {
-  led_cluster c{{4, 4}};
-  c.has("db", a_disk, 1);
-  c.runs("db");
+TEST(cluster_plan_query, starts_no_vm_on_a_node_that_was_drained_and_switched_off) {
+  planning_cluster c{{4, 4}};
+  c.must_create("db", a_disk, 1);
+  c.run_in_sync("db");
   EXPECT_THAT(forecast_lines(c.what_if("fail: 1")), ElementsAre("db STARTS 2"));
   EXPECT_THAT(forecast_lines(c.what_if("drain: 2 fail: 1")),
               ElementsAre("db WAITS_FOR_DISK", "db COPY_STAYS"));
 }
 
-TEST(a_new_node, receives_pending_vms_and_has_the_given_labels) {
-  led_cluster c{{4, 4}, "ab"};
-  c.has("picky", "placement { constraints { key: 'zone' value: 'b' } }");
+TEST(added_node, receives_pending_vms_and_has_the_given_labels) {
+  planning_cluster c{{4, 4}, "ab"};
+  c.must_create("picky", "placement { constraints { key: 'zone' value: 'b' } }");
   c.node_down(2);
   c.lead();
   const std::string node = "add { vcpus: 4 memory_bytes: 1073741824 ";
@@ -292,8 +294,8 @@ TEST(a_new_node, receives_pending_vms_and_has_the_given_labels) {
   EXPECT_THAT(plan.forecast().added(), ElementsAre(3, 4));
 }
 
-TEST(a_plan, an_invalid_scenario_is_rejected) {
-  led_cluster c{{4}};
+TEST(cluster_plan_query, an_invalid_scenario_is_rejected) {
+  planning_cluster c{{4}};
   EXPECT_EQ(c.what_if("fail: 9").message(), "there is no node 9");
   EXPECT_EQ(code_of(c.what_if("drain: 0")), errc::not_found);
   EXPECT_EQ(code_of(c.what_if("add { vcpus: 1 }")), errc::invalid_argument);
@@ -305,13 +307,13 @@ TEST(a_plan, an_invalid_scenario_is_rejected) {
   EXPECT_EQ(code_of(c.what_if(many + "drain: 1")), errc::too_large);
 }
 
-TEST(a_plan, is_computed_in_steps_from_the_state_at_its_start) {
-  led_cluster c{{1000, 1000}};
-  for (int i = 0; i < 300; ++i) c.has("vm" + std::to_string(i), "", 1);
+TEST(cluster_plan_query, is_computed_in_steps_from_the_state_at_its_start) {
+  planning_cluster c{{1000, 1000}};
+  for (int i = 0; i < 300; ++i) c.must_create("vm" + std::to_string(i), "", 1);
   const auto plan = c.sm.list(from_text<pb::Query>("cluster_plan { fail: 1 }"));
   c.node_down(2);
   int steps = 0;
-  while (plan->go_on()) ++steps;
+  while (plan->proceed()) ++steps;
   EXPECT_GT(steps, 300);
   pb::Answer a;
   ASSERT_TRUE(a.ParseFromString(std::string{plan->take({}).at(0).text()}));
@@ -320,10 +322,10 @@ TEST(a_plan, is_computed_in_steps_from_the_state_at_its_start) {
 
 // ---------------------------------------------------------------- the failover reserve
 
-TEST(the_survey, reports_for_each_node_how_many_voters_would_be_left) {
-  led_cluster c{{4, 4, 4, 4}};
-  const eyes see = [](node_id id) {
-    return node_sight{.answers = id != node_id{3}, .votes = id != node_id{4}};
+TEST(failover_reserve, reports_for_each_node_how_many_voters_would_be_left) {
+  planning_cluster c{{4, 4, 4, 4}};
+  const node_observer see = [](node_id id) {
+    return node_observation{.answers = id != node_id{3}, .votes = id != node_id{4}};
   };
   std::vector<std::uint32_t> left;
   const auto reserve = c.reserve(see);
@@ -334,11 +336,12 @@ TEST(the_survey, reports_for_each_node_how_many_voters_would_be_left) {
   EXPECT_THAT(left, ElementsAre(1, 1, 2, 2));
 }
 
-TEST(the_survey, reserve_and_plan_count_all_vms_but_name_only_those_the_caller_may_see) {
-  led_cluster c{{4}};
-  c.has("till", "tenant: 'shop'");
-  c.has("leads", "tenant: 'crm'");
-  ASSERT_EQ(c.does("access_set { name: 'ann' tenant: 'shop' role: ROLE_VIEWER }").message(), "");
+TEST(failover_reserve, reserve_and_plan_count_all_vms_but_name_only_those_the_caller_may_see) {
+  planning_cluster c{{4}};
+  c.must_create("till", "tenant: 'shop'");
+  c.must_create("leads", "tenant: 'crm'");
+  ASSERT_EQ(c.run_text("access_set { name: 'ann' tenant: 'shop' role: ROLE_VIEWER }").message(),
+            "");
   const auto query = from_text<pb::Query>("cluster_plan { fail: 1 } who { name: 'ann' }");
   for (const auto& seen : {c.reserve({}, c.sm.permissions_of(query.who())).nodes(0),
                            pb::Forecast{c.ask(query).forecast()}}) {
@@ -348,9 +351,9 @@ TEST(the_survey, reserve_and_plan_count_all_vms_but_name_only_those_the_caller_m
   }
 }
 
-TEST(a_forecast, failure_of_the_only_node_suggests_adding_another) {
-  led_cluster c{{4}};
-  c.has("web", "");
+TEST(failure_forecast, failure_of_the_only_node_suggests_adding_another) {
+  planning_cluster c{{4}};
+  c.must_create("web", "");
   const auto plan = c.ask(from_text<pb::Query>("cluster_plan { fail: 1 }")).forecast();
   EXPECT_EQ(plan.vms(0).note(), "add a node: no other one runs VMs");
 }
@@ -370,8 +373,8 @@ TEST_F(disks_in_a_plan, lists_unattached_disks_that_would_have_no_available_repl
   for (int i = 0; i < 40; ++i) create_disk("a" + std::to_string(i));
   const auto home = std::to_string(disk("data").copies(0).node());
   const auto other = std::to_string(disk("data").copies(0).node() % 3 + 1);
-  const auto lost_by = [&](const std::string& question) {
-    const auto plan = f.ask(from_text<pb::Query>("cluster_plan { " + question + " }")).forecast();
+  const auto lost_by = [&](const std::string& scenario) {
+    const auto plan = f.ask(from_text<pb::Query>("cluster_plan { " + scenario + " }")).forecast();
     std::string out;
     for (const auto& one : plan.disks()) out += one.name() + " " + pb::Fate::What_Name(one.what());
     EXPECT_EQ(plan.disk_count(), out.empty() ? 0U : 1U);
@@ -383,18 +386,18 @@ TEST_F(disks_in_a_plan, lists_unattached_disks_that_would_have_no_available_repl
   EXPECT_EQ(lost_by("drain: [1, 2, 3]"), "data STAYS");
 }
 
-TEST(the_survey, truncates_its_list_of_vms_and_detects_when_it_is_stale) {
-  led_cluster c{{100}};
-  for (int i = 0; i <= survey::named_max_per_node; ++i) c.has("vm" + std::to_string(i), "");
+TEST(failover_reserve, truncates_its_list_of_vms_and_detects_when_it_is_stale) {
+  planning_cluster c{{100}};
+  for (int i = 0; i <= survey::named_max_per_node; ++i) c.must_create("vm" + std::to_string(i), "");
   survey all{c.sm.for_hosts(), c.sm.applied_index()};
-  while (all.go_on()) {
+  while (all.proceed()) {
   }
   c.put("key", "value");
   const auto reserve = all.shown(c.sm.for_hosts(), {}, {});
   EXPECT_TRUE(reserve.current());
   EXPECT_EQ(reserve.nodes(0).vms_size(), survey::named_max_per_node);
   EXPECT_TRUE(reserve.nodes(0).truncated());
-  c.does("vm_set { name: 'vm0' spec { priority: 1 } }");
+  c.run_text("vm_set { name: 'vm0' spec { priority: 1 } }");
   EXPECT_FALSE(all.is_of(c.sm.for_hosts()));
 }
 
@@ -402,18 +405,18 @@ TEST(the_survey, truncates_its_list_of_vms_and_detects_when_it_is_stale) {
 
 const std::string spread = "placement { anti_affinity_group: 'web' spread: 'zone' }";
 
-TEST(a_group_that_is_spread, fills_zones_in_turn_regardless_of_free_capacity) {
-  led_cluster c{{64, 64, 64, 2, 2}, "aaabc"};
+TEST(zone_spread, fills_zones_in_turn_regardless_of_free_capacity) {
+  planning_cluster c{{64, 64, 64, 2, 2}, "aaabc"};
   std::vector<std::uint64_t> nodes;
   for (const auto* name : {"one", "two", "three", "four"}) {
-    c.has(name, spread);
+    c.must_create(name, spread);
     nodes.push_back(c.vm(name).node());
   }
   EXPECT_THAT(nodes, ElementsAre(1, 4, 5, 2));
 }
 
-TEST(a_group_that_is_spread, is_spread_even_if_all_vms_were_planned_from_the_same_state) {
-  led_cluster c{{64, 64, 2}, "aab"};
+TEST(zone_spread, is_spread_even_if_all_vms_were_planned_from_the_same_state) {
+  planning_cluster c{{64, 64, 2}, "aab"};
   auto create = fixture::create_command(from_text<pb::VmSpec>(spread));
   auto spec = create.vm_create().spec();
   fill_defaults(spec);
@@ -426,10 +429,10 @@ TEST(a_group_that_is_spread, is_spread_even_if_all_vms_were_planned_from_the_sam
   EXPECT_EQ(c.vm("two").node(), 3U);
 }
 
-TEST(a_group_that_is_spread, a_vm_fails_over_within_its_zone_and_vm_explain_shows_the_zones) {
-  led_cluster c{{64, 64, 4, 2}, "aabb"};
-  c.has("one", spread);
-  c.has("two", spread);
+TEST(zone_spread, a_vm_fails_over_within_its_zone_and_vm_explain_shows_the_zones) {
+  planning_cluster c{{64, 64, 4, 2}, "aabb"};
+  c.must_create("one", spread);
+  c.must_create("two", spread);
   EXPECT_THAT(forecast_lines(c.what_if("fail: 3")), ElementsAre("two STARTS 4"));
   auto why = c.ask(from_text<pb::Query>("vm_explain { name: 'two' }")).decision();
   explain_zones(*c.sm.inventory(), c.vm("two"), why);
@@ -438,68 +441,71 @@ TEST(a_group_that_is_spread, a_vm_fails_over_within_its_zone_and_vm_explain_show
   EXPECT_THAT(zones, ElementsAre("b0", "b0", "a1"));
 }
 
-TEST(a_group_that_is_spread, shares_a_zone_rather_than_a_node) {
-  led_cluster c{{8, 8, 8, 8, 8}, "aaaab"};
+TEST(zone_spread, shares_a_zone_rather_than_a_node) {
+  planning_cluster c{{8, 8, 8, 8, 8}, "aaaab"};
   const std::string soft = "placement { anti_affinity_group: 'web' soft: true spread: 'zone' }";
   std::vector<std::uint64_t> nodes;
   for (const auto* name : {"one", "two", "three", "four", "five"}) {
-    c.has(name, soft);
+    c.must_create(name, soft);
     nodes.push_back(c.vm(name).node());
   }
   EXPECT_THAT(nodes, UnorderedElementsAre(1, 2, 3, 4, 5));
-  EXPECT_EQ(code_of(c.tries("lone", "placement { spread: 'zone' }")), errc::invalid_argument);
+  EXPECT_EQ(code_of(c.try_create("lone", "placement { spread: 'zone' }")), errc::invalid_argument);
 }
 
 // ---------------------------------------------------------------- start order
 
-TEST(starting_after, a_missing_vm_or_a_cycle_is_rejected) {
-  led_cluster c{{8}};
-  EXPECT_EQ(c.tries("web", "after: 'db'").message(),
+TEST(start_dependencies, a_missing_vm_or_a_cycle_is_rejected) {
+  planning_cluster c{{8}};
+  EXPECT_EQ(c.try_create("web", "after: 'db'").message(),
             "there is no VM 'db' that 'web' could start after");
-  EXPECT_EQ(c.tries("db", "after: 'db'").message(), "VM 'db' would wait for itself: db after db");
-  c.has("db", "");
-  EXPECT_EQ(code_of(c.tries("web", "tenant: 'shop' after: 'db'")), errc::not_found);
-  c.has("app", "after: 'db'");
-  c.has("web", "after: 'app'");
-  EXPECT_EQ(c.does("vm_set { name: 'db' spec { after: 'web' } fields: 25 }").message(),
+  EXPECT_EQ(c.try_create("db", "after: 'db'").message(),
+            "VM 'db' would wait for itself: db after db");
+  c.must_create("db", "");
+  EXPECT_EQ(code_of(c.try_create("web", "tenant: 'shop' after: 'db'")), errc::not_found);
+  c.must_create("app", "after: 'db'");
+  c.must_create("web", "after: 'app'");
+  EXPECT_EQ(c.run_text("vm_set { name: 'db' spec { after: 'web' } fields: 25 }").message(),
             "VM 'db' would wait for itself: db after web after app after db");
-  EXPECT_THAT(c.does("vm_set { name: 'web' spec { after: 'db' } fields: 25 }").vm().spec().after(),
+  EXPECT_THAT(
+      c.run_text("vm_set { name: 'web' spec { after: 'db' } fields: 25 }").vm().spec().after(),
+      ElementsAre("db"));
+  EXPECT_THAT(c.run_text("vm_set { name: 'web' spec { priority: 1 } }").vm().spec().after(),
               ElementsAre("db"));
-  EXPECT_THAT(c.does("vm_set { name: 'web' spec { priority: 1 } }").vm().spec().after(),
-              ElementsAre("db"));
-  EXPECT_THAT(c.does("vm_set { name: 'web' fields: 25 }").vm().spec().after(), IsEmpty());
+  EXPECT_THAT(c.run_text("vm_set { name: 'web' fields: 25 }").vm().spec().after(), IsEmpty());
 }
 
-TEST(starting_after, limits_the_depth_and_number_of_dependencies) {
-  led_cluster c{{8}};
+TEST(start_dependencies, limits_the_depth_and_number_of_dependencies) {
+  planning_cluster c{{8}};
   const std::string stopped = "desired: DESIRED_STOPPED ";
   const auto after = [](std::size_t n) { return "after: 'vm" + std::to_string(n) + "' "; };
-  c.has("vm0", stopped);
+  c.must_create("vm0", stopped);
   for (std::size_t n = 1; n <= after_max_vms; ++n)
-    c.has("vm" + std::to_string(n), stopped + after(n - 1));
-  EXPECT_THAT(c.tries("last", after(after_max_vms)).message(), HasSubstr("more than 1000"));
+    c.must_create("vm" + std::to_string(n), stopped + after(n - 1));
+  EXPECT_THAT(c.try_create("last", after(after_max_vms)).message(), HasSubstr("more than 1000"));
   std::string names;
   for (std::size_t n = 0; n < after_max_names; ++n) names += after(n);
-  EXPECT_THAT(c.tries("wide", names + after(99)).message(), HasSubstr("16 others at most"));
-  c.has("wide", names);
+  EXPECT_THAT(c.try_create("wide", names + after(99)).message(), HasSubstr("16 others at most"));
+  c.must_create("wide", names);
 }
 
-TEST(starting_after, vms_can_be_restored_from_a_backup_in_any_order) {
-  led_cluster c{{8}};
-  const auto a = c.does("vm_create { spec { name: 'web' after: 'db' after: 'web' } restored {} }");
+TEST(start_dependencies, vms_can_be_restored_from_a_backup_in_any_order) {
+  planning_cluster c{{8}};
+  const auto a =
+      c.run_text("vm_create { spec { name: 'web' after: 'db' after: 'web' } restored {} }");
   EXPECT_THAT(a.vm().spec().after(), ElementsAre("db"));
 }
 
 /// The VM `web` on node 1 is configured to start after the VM `db` on node 2.
-struct the_order_of_starts : ::testing::Test {
-  led_cluster c{{8, 8}};
+struct start_ordering : ::testing::Test {
+  planning_cluster c{{8, 8}};
   consensus::start_order order{node_id{1}};
 
-  the_order_of_starts() {
-    c.has("db", "placement { node: 2 }");
-    c.has("web", "after: 'db'", 1);
+  start_ordering() {
+    c.must_create("db", "placement { node: 2 }");
+    c.must_create("web", "after: 'db'", 1);
   }
-  std::string at_the_beginning() { return order.begin(c.sm).at(0)->waits_for(); }
+  std::string initially_waits_for() { return order.begin(c.sm).at(0)->waits_for(); }
   /// Processes a change of VM `id` (0 means no change). Returns the name of the VM that the
   /// supervisor must wait for before starting `web`, or "-" if the supervisor receives no update
   /// for `web`.
@@ -508,8 +514,8 @@ struct the_order_of_starts : ::testing::Test {
     if (id != 0) changed.emplace_back(id);
     order.follow(c.sm, changed);
     const auto web = c.sm.vm("default", "web");
-    const bool is_told = std::ranges::find(changed, vm_id{web->id()}) != changed.end();
-    return is_told ? order.told(web)->waits_for() : "-";
+    const bool is_updated = std::ranges::find(changed, vm_id{web->id()}) != changed.end();
+    return is_updated ? order.with_waits_for(web)->waits_for() : "-";
   }
   std::string when_db_is(pb::Phase phase) {
     c.observe("db", phase);
@@ -517,8 +523,8 @@ struct the_order_of_starts : ::testing::Test {
   }
 };
 
-TEST_F(the_order_of_starts, holds_a_vm_back_while_its_dependency_is_starting) {
-  EXPECT_EQ(at_the_beginning(), "db");
+TEST_F(start_ordering, holds_a_vm_back_while_its_dependency_is_starting) {
+  EXPECT_EQ(initially_waits_for(), "db");
   EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
   EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
   EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "db");
@@ -526,10 +532,10 @@ TEST_F(the_order_of_starts, holds_a_vm_back_while_its_dependency_is_starting) {
   EXPECT_EQ(c.vm("web").waits_for(), "") << "the wait is not stored in the replicated state";
 }
 
-TEST_F(the_order_of_starts, releases_a_vm_if_its_dependency_cannot_be_placed_or_is_deleted) {
+TEST_F(start_ordering, releases_a_vm_if_its_dependency_cannot_be_placed_or_is_deleted) {
   const auto db = c.vm("db").id();
   c.node_down(2);
-  EXPECT_EQ(at_the_beginning(), "db");
+  EXPECT_EQ(initially_waits_for(), "db");
   c.lead();
   EXPECT_EQ(on_updates_of(db), "");
   c.join(2, 8, {}, 2);
@@ -540,33 +546,32 @@ TEST_F(the_order_of_starts, releases_a_vm_if_its_dependency_cannot_be_placed_or_
   EXPECT_EQ(on_updates_of(db), "");
 }
 
-TEST_F(the_order_of_starts, releases_a_vm_if_its_dependency_is_stopped) {
-  EXPECT_EQ(at_the_beginning(), "db");
+TEST_F(start_ordering, releases_a_vm_if_its_dependency_is_stopped) {
+  EXPECT_EQ(initially_waits_for(), "db");
   c.act("db", pb::VM_STOP);
   EXPECT_EQ(on_updates_of(c.vm("db").id()), "");
 }
 
-TEST_F(the_order_of_starts,
-       after_a_power_cut_waits_for_a_new_report_that_the_dependency_is_running) {
-  for (const auto* name : {"db", "web"}) c.runs(name);
-  EXPECT_EQ(at_the_beginning(), "db");
+TEST_F(start_ordering, after_a_power_cut_waits_for_a_new_report_that_the_dependency_is_running) {
+  for (const auto* name : {"db", "web"}) c.run_in_sync(name);
+  EXPECT_EQ(initially_waits_for(), "db");
   EXPECT_EQ(on_updates_of(c.vm("db").id()), "-")
       << "this update is not a new report from the dependency's node";
   EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
   EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
 }
 
-TEST_F(the_order_of_starts, trusts_the_state_once_a_dead_node_would_have_been_marked_down) {
-  for (const auto* name : {"db", "web"}) c.runs(name);
-  EXPECT_EQ(at_the_beginning(), "db");
+TEST_F(start_ordering, trusts_the_state_once_a_dead_node_would_have_been_marked_down) {
+  for (const auto* name : {"db", "web"}) c.run_in_sync(name);
+  EXPECT_EQ(initially_waits_for(), "db");
   std::uint64_t ticks = 1;
   while (!order.tick()) ASSERT_LT(++ticks, 1000U);
   EXPECT_EQ(ticks, (8 + 4) * consensus::start_order::ticks_per_second);
   EXPECT_EQ(on_updates_of(0), "");
 }
 
-TEST_F(the_order_of_starts, a_booting_node_starts_the_highest_priority_first) {
-  c.has("vital", "priority: 900", 1);
+TEST_F(start_ordering, a_booting_node_starts_the_highest_priority_first) {
+  c.must_create("vital", "priority: 900", 1);
   EXPECT_EQ(order.begin(c.sm).at(0)->spec().name(), "vital");
 }
 

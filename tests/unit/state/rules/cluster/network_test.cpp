@@ -37,7 +37,7 @@ class networks : public ::testing::Test {
     n.set_subnet(subnet);
     return n;
   }
-  pb::Answer make(const pb::Network& n) {
+  pb::Answer create_network(const pb::Network& n) {
     pb::Command c;
     *c.mutable_network_create() = n;
     return f.run(c);
@@ -102,7 +102,7 @@ TEST_F(networks, an_explicit_address_must_be_free_and_usable) {
 }
 
 TEST_F(networks, a_full_network_rejects_new_vms) {
-  ASSERT_EQ(code_of(make(network("small", "10.88.0.0/29"))), errc::ok);
+  ASSERT_EQ(code_of(create_network(network("small", "10.88.0.0/29"))), errc::ok);
   std::set<std::string> seen;
   for (int i = 0; i < 5; ++i) {
     create("vm" + std::to_string(i), "small");
@@ -115,7 +115,7 @@ TEST_F(networks, a_full_network_rejects_new_vms) {
   EXPECT_THAT(refused.message(), HasSubstr("network 'small' has no free address"));
   f.act("vm3", pb::VM_DELETE);
   EXPECT_EQ(code_of(f.observe("vm3", pb::PHASE_DELETING)), errc::ok);
-  auto gone = f.one_of("vm3", pb::PHASE_DELETING);
+  auto gone = f.vm_report_for("vm3", pb::PHASE_DELETING);
   gone.set_gone(true);
   f.report(1, gone);
   EXPECT_EQ(code_of(create("more", "small")), errc::ok) << "the released address is reused";
@@ -124,7 +124,7 @@ TEST_F(networks, a_full_network_rejects_new_vms) {
 TEST_F(networks, reserved_addresses_are_assigned_only_on_request) {
   auto n = network("small", "10.88.0.0/29");
   n.add_reserved("10.88.0.2-10.88.0.5");
-  make(n);
+  create_network(n);
   create("web", "small");
   EXPECT_EQ(address_of("web"), "10.88.0.6");
   EXPECT_EQ(code_of(create("db", "small")), errc::quota_exceeded);
@@ -132,7 +132,7 @@ TEST_F(networks, reserved_addresses_are_assigned_only_on_request) {
 }
 
 TEST_F(networks, a_network_in_use_cannot_be_deleted_or_change_its_subnet) {
-  make(network("shop", "10.88.0.0/24"));
+  create_network(network("shop", "10.88.0.0/24"));
   create("web", "shop");
   EXPECT_THAT(remove("shop").message(), HasSubstr("in use by 1 VM"));
   EXPECT_EQ(code_of(set(network("shop", "10.89.0.0/24"), pb::Network::kSubnetFieldNumber)),
@@ -148,9 +148,9 @@ TEST_F(networks, a_network_in_use_cannot_be_deleted_or_change_its_subnet) {
 TEST_F(networks, overlapping_and_unusable_subnets_are_rejected) {
   for (const char* subnet : {"10.77.8.0/24", "10.0.0.0/8", "127.0.0.0/24", "224.0.0.0/24",
                              "10.88.0.1/24", "10.88.0.0/30", "169.254.0.0/16", "x"})
-    EXPECT_NE(code_of(make(network("shop", subnet))), errc::ok) << subnet;
-  EXPECT_EQ(code_of(make(network("shop", "10.88.0.0/24"))), errc::ok);
-  EXPECT_EQ(code_of(make(network("shop", "10.89.0.0/24"))), errc::already_exists);
+    EXPECT_NE(code_of(create_network(network("shop", subnet))), errc::ok) << subnet;
+  EXPECT_EQ(code_of(create_network(network("shop", "10.88.0.0/24"))), errc::ok);
+  EXPECT_EQ(code_of(create_network(network("shop", "10.89.0.0/24"))), errc::already_exists);
 }
 
 TEST_F(networks, a_new_subnet_must_not_contain_the_address_of_a_node) {
@@ -162,8 +162,9 @@ TEST_F(networks, a_new_subnet_must_not_contain_the_address_of_a_node) {
   n.set_level(limits::level);
   n.set_address("10.88.0.9:7001");
   ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
-  EXPECT_THAT(make(network("shop", "10.88.0.0/24")).message(), HasSubstr("node 4 has 10.88.0.9"));
-  EXPECT_EQ(code_of(make(network("shop", "10.88.1.0/24"))), errc::ok);
+  EXPECT_THAT(create_network(network("shop", "10.88.0.0/24")).message(),
+              HasSubstr("node 4 has 10.88.0.9"));
+  EXPECT_EQ(code_of(create_network(network("shop", "10.88.1.0/24"))), errc::ok);
   auto usual = network("default", "");
   usual.add_dns("10.99.0.1");
   EXPECT_EQ(code_of(set(usual, pb::Network::kDnsFieldNumber)), errc::ok)
@@ -171,15 +172,15 @@ TEST_F(networks, a_new_subnet_must_not_contain_the_address_of_a_node) {
 }
 
 TEST_F(networks, a_vm_can_be_on_several_networks) {
-  make(network("shop", "10.88.0.0/24"));
+  create_network(network("shop", "10.88.0.0/24"));
   auto lan = network("lan", "");
   lan.set_bridge("br0");
-  ASSERT_EQ(code_of(make(lan)), errc::ok);
+  ASSERT_EQ(code_of(create_network(lan)), errc::ok);
   auto spec = fixture::spec_of("web");
   for (const char* name : {"default", "shop", "lan"}) spec.add_nics()->set_network(name);
   spec.mutable_nics(0)->set_address("10.88.0.9");
-  const auto made = f.create(spec, 1);
-  ASSERT_EQ(code_of(made), errc::ok) << made.message();
+  const auto created = f.create(spec, 1);
+  ASSERT_EQ(code_of(created), errc::ok) << created.message();
   const auto vm = f.vm("web");
   ASSERT_EQ(vm.nics_size(), 3);
   EXPECT_EQ(vm.nics(0).address().substr(0, 6), "10.77.");
@@ -197,19 +198,19 @@ TEST_F(networks, a_vm_can_be_on_several_networks) {
 TEST_F(networks, a_bridged_network_can_use_a_vlan_if_the_feature_level_supports_it) {
   auto lan = network("dmz", "");
   lan.set_bridge("br0/20");
-  const auto made = make(lan);
+  const auto created = create_network(lan);
   if (testing::tested_level() < vlan_level) {
-    EXPECT_EQ(code_of(made), errc::invalid_argument)
+    EXPECT_EQ(code_of(created), errc::invalid_argument)
         << "older members would put the VMs on the untagged network";
     return;
   }
-  ASSERT_EQ(code_of(made), errc::ok) << made.message();
-  EXPECT_EQ(made.networks().items(0).bridge(), "br0");
-  EXPECT_EQ(made.networks().items(0).vlan(), 20U);
+  ASSERT_EQ(code_of(created), errc::ok) << created.message();
+  EXPECT_EQ(created.networks().items(0).bridge(), "br0");
+  EXPECT_EQ(created.networks().items(0).vlan(), 20U);
   for (const char* other : {"br0/0", "br0/4095", "br0/", "br0/x", "br0/2/3", "/20"}) {
     auto wrong = network("wrong", "");
     wrong.set_bridge(other);
-    EXPECT_EQ(code_of(make(wrong)), errc::invalid_argument) << other;
+    EXPECT_EQ(code_of(create_network(wrong)), errc::invalid_argument) << other;
   }
 }
 
@@ -289,7 +290,7 @@ TEST_F(networks, rules_are_rejected_on_a_bridged_network) {
   pb::Network lan;
   lan.set_name("lan");
   lan.set_bridge("br0");
-  make(lan);
+  create_network(lan);
   for (const char* network : {"lan", "bridge:br0"}) {
     pb::Command c;
     c.mutable_rule_create()->set_name("in");
@@ -301,7 +302,7 @@ TEST_F(networks, rules_are_rejected_on_a_bridged_network) {
 
 TEST_F(networks, missing_guest_addresses_are_recorded_if_the_feature_level_supports_it) {
   create("web");
-  auto one = f.one_of("web", pb::PHASE_RUNNING);
+  auto one = f.vm_report_for("web", pb::PHASE_RUNNING);
   f.report(1, one);
   one.set_missing_addresses(pb::MISSING_ALL);
   f.report(1, one);
@@ -328,7 +329,7 @@ TEST_F(networks, vms_from_the_first_release_get_an_address_when_they_restart) {
 TEST(address_plan, node_addresses_are_derived_from_node_ids_and_are_unique) {
   fixture f;
   for (std::uint64_t id : {1, 3, 254, 255, 256, 5000, 9095}) f.register_node(id);
-  const auto plan = *address_plan::of(usual_network());
+  const auto plan = *address_plan::of(initial_default_network());
   const auto found = node_addresses(*f.sm.inventory(), plan);
   EXPECT_EQ(to_text(found.at(node_id{3})), "10.77.255.3");
   EXPECT_EQ(to_text(found.at(node_id{254})), "10.77.255.254");

@@ -165,7 +165,7 @@ TEST(node, a_report_from_before_the_node_went_down_is_stale) {
   fixture f;
   f.register_node(1);
   f.create("web", 1);
-  const auto report = f.one_of("web", pb::PHASE_RUNNING);
+  const auto report = f.vm_report_for("web", pb::PHASE_RUNNING);
   f.node_down(1);
   EXPECT_EQ(f.report(1, report).lines().lines_size(), 1);
   EXPECT_EQ(f.vm("web").phase(), pb::PHASE_PENDING);
@@ -400,7 +400,7 @@ TEST(conf_entry, records_the_former_data_directories_of_a_witness) {
 }
 
 /// Registers node 1 and raises the cluster to feature level `level`.
-void begin_at(fixture& f, std::uint32_t level) {
+void start_at_level(fixture& f, std::uint32_t level) {
   auto n = fixture::node_of(1);
   n.set_level(level);
   f.register_node(n);
@@ -412,7 +412,7 @@ void begin_at(fixture& f, std::uint32_t level) {
 TEST(conf_entry, stores_the_name_of_a_witness_from_level_2) {
   for (const std::uint32_t level : {1, 2}) {
     fixture f;
-    begin_at(f, level);
+    start_at_level(f, level);
     const auto name_after = [&](std::uint64_t disk, std::string name) {
       f.apply_bytes(joining(3, "10.0.0.3:1", disk, std::move(name)), entry_kind::conf);
       return f.node(3).name();
@@ -428,7 +428,7 @@ TEST(conf_entry, stores_the_name_of_a_witness_from_level_2) {
 TEST(conf_entry, a_witness_is_not_suggested_for_placement_from_level_2) {
   for (const std::uint32_t level : {1, 2}) {
     fixture f;
-    begin_at(f, level);
+    start_at_level(f, level);
     f.apply_bytes(joining(3, "10.0.0.3:1", 31), entry_kind::conf);
     f.node_down(1);
     const auto decision = f.create("web").decision();

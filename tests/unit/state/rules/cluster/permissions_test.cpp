@@ -26,7 +26,7 @@ using ::testing::IsEmpty;
 using ::testing::Not;
 
 /// Builds a caller identity. "root" is a cluster member, and an empty name is an anonymous caller.
-pb::Who called(const std::string& name) {
+pb::Who caller_named(const std::string& name) {
   pb::Who who;
   if (name == "root")
     who.set_node(1);
@@ -47,28 +47,31 @@ struct unlocked : ::testing::Test {
     auto n = fixture::node_of(1, 64, 64 * testing::GiB);
     n.set_level(limits::level);
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
-    ASSERT_EQ(may("", "cluster_level { level: 2 }"), errc::ok);
+    ASSERT_EQ(code_as("", "cluster_level { level: 2 }"), errc::ok);
   }
-  pb::Answer does(const pb::Who& who, const std::string& text) {
+  pb::Answer run_as(const pb::Who& who, const std::string& text) {
     auto c = from_text<pb::Command>(text);
     if (who.ByteSizeLong() != 0) *c.mutable_who() = who;
     return f.run(c);
   }
-  pb::Answer does(const std::string& name, const std::string& text) {
-    return does(called(name), text);
+  pb::Answer run_as(const std::string& name, const std::string& text) {
+    return run_as(caller_named(name), text);
   }
-  errc may(const std::string& name, const std::string& text) { return code_of(does(name, text)); }
-  void done(const std::string& text) {
-    const auto a = does("root", text);
+  errc code_as(const std::string& name, const std::string& text) {
+    return code_of(run_as(name, text));
+  }
+  void run_as_root(const std::string& text) {
+    const auto a = run_as("root", text);
     ASSERT_EQ(a.message(), "") << text;
   }
   void grant(const std::string& name, const std::string& role, const std::string& tenant) {
-    done("access_set { name: '" + name + "' tenant: '" + tenant + "' role: ROLE_" + role + " }");
+    run_as_root("access_set { name: '" + name + "' tenant: '" + tenant + "' role: ROLE_" + role +
+                " }");
   }
   /// Answers a query as a node would: checks the permissions first, then runs the query.
-  pb::Answer asks(const std::string& name, const std::string& text) {
+  pb::Answer query_as(const std::string& name, const std::string& text) {
     auto q = from_text<pb::Query>(text);
-    *q.mutable_who() = called(name);
+    *q.mutable_who() = caller_named(name);
     const auto why = f.sm.refusal_of(q);
     if (!why) return f.ask(q);
     pb::Answer a;
@@ -93,26 +96,26 @@ struct unlocked : ::testing::Test {
 struct locked : unlocked {
   void SetUp() override {
     unlocked::SetUp();
-    done("access_set { name: '*' }");
+    run_as_root("access_set { name: '*' }");
     for (const std::string t : {"shop", "crm"}) {
-      done("vm_create { spec { name: '" + t + "-db' tenant: '" + t +
-           "' first_boot { user_data: '#cloud-config' } } decision { node: 1 } }");
-      done("disk_create { name: '" + t + "-data' tenant: '" + t + "' bytes: 1048576 }");
-      done("quota_set { quota { tenant: '" + t + "' vms: 100 } }");
-      done("rule_create { name: '" + t + "-in' to_tenant: '" + t + "' }");
-      done("policy_create { secrets: 's' policy { name: '" + t + "-nightly' tenant: '" + t +
-           "' zone: 'UTC' url: '/t' keep { days: 1 } } }");
+      run_as_root("vm_create { spec { name: '" + t + "-db' tenant: '" + t +
+                  "' first_boot { user_data: '#cloud-config' } } decision { node: 1 } }");
+      run_as_root("disk_create { name: '" + t + "-data' tenant: '" + t + "' bytes: 1048576 }");
+      run_as_root("quota_set { quota { tenant: '" + t + "' vms: 100 } }");
+      run_as_root("rule_create { name: '" + t + "-in' to_tenant: '" + t + "' }");
+      run_as_root("policy_create { secrets: 's' policy { name: '" + t + "-nightly' tenant: '" + t +
+                  "' zone: 'UTC' url: '/t' keep { days: 1 } } }");
     }
-    done("image_add { node: 1 image { name: 'debian' " + a_file + " } }");
-    done("image_add { node: 1 image { name: 'crm-gold' tenant: 'crm' " + crm_file + " } }");
-    done("network_create { name: 'shop-net' subnet: '10.88.0.0/24' tenants: 'shop' }");
-    done("network_create { name: 'crm-net' subnet: '10.89.0.0/24' tenants: 'crm' }");
+    run_as_root("image_add { node: 1 image { name: 'debian' " + a_file + " } }");
+    run_as_root("image_add { node: 1 image { name: 'crm-gold' tenant: 'crm' " + crm_file + " } }");
+    run_as_root("network_create { name: 'shop-net' subnet: '10.88.0.0/24' tenants: 'shop' }");
+    run_as_root("network_create { name: 'crm-net' subnet: '10.89.0.0/24' tenants: 'crm' }");
     for (const std::string role : {"VIEWER", "OPERATOR", "ADMIN"}) {
-      grant(ladder_name(role, "shop"), role, "shop");
-      grant(ladder_name(role, "all"), role, "*");
+      grant(user_name(role, "shop"), role, "shop");
+      grant(user_name(role, "all"), role, "*");
     }
   }
-  static std::string ladder_name(const std::string& role, const std::string& where) {
+  static std::string user_name(const std::string& role, const std::string& where) {
     return (role == "VIEWER" ? "viewer-" : role == "OPERATOR" ? "operator-" : "admin-") + where;
   }
 };
@@ -122,7 +125,7 @@ const std::vector<std::string> operators_of_all{"operator-all", "admin-all"};
 const std::vector<std::string> admins_of_all{"admin-all"};
 const std::vector<std::string> admins_in_shop{"admin-shop", "admin-all"};
 
-struct judged {
+struct permission_case {
   std::string command;
   const std::vector<std::string>& allowed;
 };
@@ -134,7 +137,7 @@ std::string set_vm(const std::string& more) {
   return "vm_set { tenant: 'shop' name: 'shop-db' " + more + " }";
 }
 
-std::vector<judged> of_ways_back() {
+std::vector<permission_case> backup_and_restore_cases() {
   return {
       {"task_begin { task { kind: BACKUP tenant: 'shop' } }", in_shop},
       {"task_begin { task { kind: CLUSTER_BACKUP } }", admins_of_all},
@@ -161,8 +164,8 @@ std::vector<judged> of_ways_back() {
 
 /// The permission rules of feature level 2. Members of every version must enforce exactly these
 /// rules while the cluster is at that level, so a later level needs a separate table.
-std::vector<judged> level_2() {
-  std::vector<judged> rows{
+std::vector<permission_case> level_2() {
+  std::vector<permission_case> rows{
       {new_vm(""), in_shop},
       {new_vm("priority: 500 ports { host: 1024 guest: 22 } image: 'debian'"), in_shop},
       {new_vm("nics { network: 'shop-net' } qemu { append: 'quiet' }"), in_shop},
@@ -227,7 +230,7 @@ std::vector<judged> level_2() {
       {"token_create { name: 'nobody-yet' }", admins_of_all},
       {"token_create { }", admins_of_all},
   };
-  for (auto& row : of_ways_back()) rows.push_back(std::move(row));
+  for (auto& row : backup_and_restore_cases()) rows.push_back(std::move(row));
   return rows;
 }
 
@@ -242,8 +245,8 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
     for (const std::string name : {"", "stranger", "viewer-shop", "operator-shop", "admin-shop",
                                    "viewer-all", "operator-all", "admin-all", "root"}) {
       ASSERT_TRUE(f.sm.load(before.bytes()));
-      const bool is_for_it = name == "root" || std::ranges::count(row.allowed, name) == 1;
-      EXPECT_EQ(may(name, row.command) != errc::permission_denied, is_for_it)
+      const bool is_allowed = name == "root" || std::ranges::count(row.allowed, name) == 1;
+      EXPECT_EQ(code_as(name, row.command) != errc::permission_denied, is_allowed)
           << name << ": " << row.command;
     }
   }
@@ -257,9 +260,9 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
 }
 
 TEST_F(locked, viewers_list_backups_admins_delete_them_and_only_cluster_admins_choose_a_target) {
-  const auto may_ask = [this](const std::string& name, const std::string& errand) {
-    auto q = from_text<pb::Query>("store_errand { " + errand + " }");
-    *q.mutable_who() = called(name);
+  const auto may_ask = [this](const std::string& name, const std::string& request) {
+    auto q = from_text<pb::Query>("store_errand { " + request + " }");
+    *q.mutable_who() = caller_named(name);
     return !f.sm.refusal_of(q, needs::target_request);
   };
   EXPECT_TRUE(may_ask("viewer-shop", "list {}"));
@@ -275,60 +278,63 @@ TEST_F(locked, viewers_list_backups_admins_delete_them_and_only_cluster_admins_c
 
 TEST_F(locked, a_denial_names_the_missing_role_and_who_can_grant_it_and_changes_nothing) {
   grant("alice", "VIEWER", "crm");
-  const auto a = does("alice", "vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }");
+  const auto a = run_as("alice", "vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }");
   EXPECT_EQ(a.message(), "alice is viewer in crm, and `vm delete` takes an operator");
   EXPECT_EQ(a.hint(), "an admin of crm can: access grant alice operator --tenant crm");
   EXPECT_EQ(f.sm.vm("crm", "crm-db")->desired(), pb::DESIRED_RUNNING);
-  const auto b = does("operator-shop", new_vm("qemu { kernel: '/k' }"));
+  const auto b = run_as("operator-shop", new_vm("qemu { kernel: '/k' }"));
   EXPECT_EQ(b.message(),
             "operator-shop has no role in '*' (all tenants), and --kernel takes an admin there");
   EXPECT_EQ(b.hint(), "an admin of '*' can: access grant operator-shop admin --tenant '*'");
 }
 
 TEST_F(locked, the_trash_shows_and_restores_only_what_the_caller_may_see_and_create) {
-  done("vm_create { spec { name: 'own' tenant: 'shop' desired: DESIRED_STOPPED priority: 900 } }");
+  run_as_root(
+      "vm_create { spec { name: 'own' tenant: 'shop' desired: DESIRED_STOPPED priority: 900 } }");
   const std::string deletes = "vm_action { tenant: 'shop' name: 'own' action: VM_DELETE }";
   const std::string back = "vm_undelete { which { tenant: 'shop' name: 'own' } }";
-  EXPECT_EQ(code_of(does("operator-shop", deletes)), errc::ok);
-  EXPECT_EQ(does("operator-shop", back).message(), "") << "a user can undo their own deletion";
-  EXPECT_EQ(code_of(does("admin-all", deletes)), errc::ok);
-  EXPECT_THAT(does("operator-shop", back).message(), HasSubstr("--priority above 500"));
+  EXPECT_EQ(code_of(run_as("operator-shop", deletes)), errc::ok);
+  EXPECT_EQ(run_as("operator-shop", back).message(), "") << "a user can undo their own deletion";
+  EXPECT_EQ(code_of(run_as("admin-all", deletes)), errc::ok);
+  EXPECT_THAT(run_as("operator-shop", back).message(), HasSubstr("--priority above 500"));
   grant("alice", "ADMIN", "crm");
-  EXPECT_EQ(asks("viewer-shop", "trash_list {}").trash().items_size(), 1);
-  EXPECT_EQ(asks("alice", "trash_list {}").trash().items_size(), 0);
+  EXPECT_EQ(query_as("viewer-shop", "trash_list {}").trash().items_size(), 1);
+  EXPECT_EQ(query_as("alice", "trash_list {}").trash().items_size(), 0);
 }
 
 TEST_F(unlocked, everyone_is_admin_by_default_and_the_first_grant_locks_no_other_user_out) {
-  EXPECT_EQ(may("alice", "cluster_set { voters: 3 }"), errc::ok);
-  EXPECT_EQ(may("alice", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }"), errc::ok);
-  EXPECT_EQ(may("alice", "cluster_set { voters: 3 }"), errc::ok);
-  EXPECT_EQ(may("", "cluster_set { voters: 3 }"), errc::ok);
-  EXPECT_EQ(may("bob", "cluster_set { voters: 3 }"), errc::permission_denied);
-  EXPECT_EQ(may("alice", "access_set { name: 'bob' forget: true }"), errc::ok);
-  EXPECT_EQ(may("bob", "cluster_set { voters: 3 }"), errc::ok);
+  EXPECT_EQ(code_as("alice", "cluster_set { voters: 3 }"), errc::ok);
+  EXPECT_EQ(code_as("alice", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }"),
+            errc::ok);
+  EXPECT_EQ(code_as("alice", "cluster_set { voters: 3 }"), errc::ok);
+  EXPECT_EQ(code_as("", "cluster_set { voters: 3 }"), errc::ok);
+  EXPECT_EQ(code_as("bob", "cluster_set { voters: 3 }"), errc::permission_denied);
+  EXPECT_EQ(code_as("alice", "access_set { name: 'bob' forget: true }"), errc::ok);
+  EXPECT_EQ(code_as("bob", "cluster_set { voters: 3 }"), errc::ok);
 }
 
 TEST_F(unlocked, the_last_admin_can_revoke_their_own_role_and_root_can_grant_it_again) {
-  EXPECT_EQ(may("alice", "access_set { name: '*' }"), errc::ok);
+  EXPECT_EQ(code_as("alice", "access_set { name: '*' }"), errc::ok);
   const std::string back = "access_set { name: 'alice' tenant: '*' role: ROLE_ADMIN }";
-  EXPECT_EQ(may("alice", back), errc::permission_denied);
-  EXPECT_EQ(may("", back), errc::permission_denied);
-  EXPECT_EQ(may("root", back), errc::ok);
-  EXPECT_EQ(may("alice", back), errc::ok);
+  EXPECT_EQ(code_as("alice", back), errc::permission_denied);
+  EXPECT_EQ(code_as("", back), errc::permission_denied);
+  EXPECT_EQ(code_as("root", back), errc::ok);
+  EXPECT_EQ(code_as("alice", back), errc::ok);
 }
 
 TEST_F(locked, a_user_with_an_empty_entry_does_not_get_the_default_roles) {
   grant("*", "VIEWER", "*");
-  done("access_set { name: 'stolen' }");
-  EXPECT_EQ(asks("stranger", "vm_list {}").vms().vms_size(), 2);
-  EXPECT_EQ(code_of(asks("stolen", "vm_list {}")), errc::permission_denied);
+  run_as_root("access_set { name: 'stolen' }");
+  EXPECT_EQ(query_as("stranger", "vm_list {}").vms().vms_size(), 2);
+  EXPECT_EQ(code_of(query_as("stolen", "vm_list {}")), errc::permission_denied);
 }
 
 TEST_F(locked, a_tenant_admin_cannot_remove_a_users_default_roles_in_other_tenants) {
   grant("*", "VIEWER", "crm");
-  const auto a = does("admin-shop", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
+  const auto a =
+      run_as("admin-shop", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
   EXPECT_THAT(a.message(), HasSubstr("ends what it has as '*'"));
-  EXPECT_EQ(asks("bob", "vm_list {}").vms().vms_size(), 1);
+  EXPECT_EQ(query_as("bob", "vm_list {}").vms().vms_size(), 1);
 }
 
 TEST_F(locked, a_removed_node_has_no_permissions_even_if_it_is_authenticated) {
@@ -337,44 +343,45 @@ TEST_F(locked, a_removed_node_has_no_permissions_even_if_it_is_authenticated) {
   ASSERT_EQ(code_of(f.register_node(node)), errc::ok);
   pb::Who two;
   two.set_node(2);
-  EXPECT_EQ(code_of(does(two, "cluster_set { voters: 3 }")), errc::ok);
+  EXPECT_EQ(code_of(run_as(two, "cluster_set { voters: 3 }")), errc::ok);
   pb::ConfChange change;
   change.add_changes()->set_op(pb::CONF_REMOVE);
   change.mutable_changes(0)->set_node(2);
   f.apply_bytes(change.SerializeAsString(), entry_kind::conf);
-  EXPECT_EQ(code_of(does(two, "cluster_set { voters: 3 }")), errc::permission_denied);
+  EXPECT_EQ(code_of(run_as(two, "cluster_set { voters: 3 }")), errc::permission_denied);
 }
 
 // ---------------------------------------------------------------- visibility
 
 TEST_F(locked, lists_show_nothing_from_other_tenants_on_any_page) {
-  done(
+  run_as_root(
       "node_files { node: 1 incarnation: 1 kept { id: '0123456789abcdef' vm: 'crm-old' tenant: "
       "'crm' } }");
-  done("vm_create { spec { name: 'crm-web' tenant: 'crm' image: 'debian' } decision { node: 1 } }");
-  done("kv_put { key: 'crm-key' }");
+  run_as_root(
+      "vm_create { spec { name: 'crm-web' tenant: 'crm' image: 'debian' } decision { node: 1 } }");
+  run_as_root("kv_put { key: 'crm-key' }");
   grant("crm-boss", "ADMIN", "crm");
-  done(token_for("crm-boss", 1));
+  run_as_root(token_for("crm-boss", 1));
   for (const std::string q :
        {"vm_list {}", "vm_list { limit: 1 }", "vm_list { tenant: 'crm' }", "disk_list { limit: 1 }",
         "quota_list { limit: 1 }", "rule_list { limit: 1 }", "image_list { limit: 1 }",
         "policy_list {}", "image_show: 'debian'", "network_list { limit: 1 }", "node_list {}",
         "cluster_plan { fail: 1 }", "node_show { id: 1 }", "access_list {}", "token_list {}",
         "complete { what: VMS }", "complete { what: KEYS }"}) {
-    EXPECT_THAT(asks("admin-all", q).DebugString(), HasSubstr("crm")) << q;
-    const auto a = asks("admin-shop", q);
+    EXPECT_THAT(query_as("admin-all", q).DebugString(), HasSubstr("crm")) << q;
+    const auto a = query_as("admin-shop", q);
     EXPECT_EQ(code_of(a), errc::ok) << q;
     EXPECT_THAT(a.DebugString(), Not(HasSubstr("crm"))) << q;
-    EXPECT_EQ(code_of(asks("stranger", q)), errc::permission_denied) << q;
+    EXPECT_EQ(code_of(query_as("stranger", q)), errc::permission_denied) << q;
   }
-  const auto page = asks("viewer-shop", "vm_list { limit: 1 }").vms();
+  const auto page = query_as("viewer-shop", "vm_list { limit: 1 }").vms();
   ASSERT_EQ(page.vms_size(), 1);
   EXPECT_FALSE(page.truncated());
-  EXPECT_EQ(asks("viewer-shop", "network_list {}").networks().items_size(), 2);
+  EXPECT_EQ(query_as("viewer-shop", "network_list {}").networks().items_size(), 2);
 }
 
 TEST_F(locked, hidden_objects_give_the_same_errors_as_missing_ones) {
-  const std::vector<std::string> questions{
+  const std::vector<std::string> queries{
       "vm_show { tenant: 'crm' name: 'crm-db' }",
       "vm_explain { tenant: 'crm' name: 'crm-db' }",
       "move_plan { tenant: 'crm' name: 'crm-db' anywhere: true }",
@@ -390,135 +397,135 @@ TEST_F(locked, hidden_objects_give_the_same_errors_as_missing_ones) {
       new_vm("nics { network: 'crm-net' }"),
       "snapshot_restore { tenant: 'shop' vm: 'shop-db' image: 'crm-gold' }",
       "rule_create { name: 'x' to_tenant: 'shop' network: 'crm-net' }"};
-  const auto heard = [&] {
+  const auto collect_errors = [&] {
     std::vector<std::string> out;
     const auto add = [&](const pb::Answer& a) {
       EXPECT_NE(code_of(a), errc::ok);
       out.push_back(std::to_string(a.error()) + a.message() + a.hint());
     };
-    for (const auto& q : questions) add(asks("operator-shop", q));
-    for (const auto& c : commands) add(does("operator-shop", c));
+    for (const auto& q : queries) add(query_as("operator-shop", q));
+    for (const auto& c : commands) add(run_as("operator-shop", c));
     return out;
   };
-  const auto hidden = heard();
+  const auto hidden = collect_errors();
   for (const char* c :
        {"vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }",
         "disk_delete { tenant: 'crm' name: 'crm-data' }", "quota_delete: 'crm'",
         "image_delete: 'crm-gold'", "rule_delete: 'crm-in'", "network_delete: 'crm-net'"})
-    done(c);
+    run_as_root(c);
   f.node_down(1);  // completes the pending deletion of the VM
   ASSERT_EQ(f.sm.vm("crm", "crm-db"), nullptr);
-  EXPECT_EQ(hidden, heard());
+  EXPECT_EQ(hidden, collect_errors());
 }
 
 TEST_F(locked, a_viewer_of_an_images_tenant_can_use_the_image_but_not_delete_it) {
   grant("operator-shop", "VIEWER", "crm");
-  EXPECT_EQ(may("operator-shop", new_vm("image: 'crm-gold'")), errc::ok);
-  EXPECT_EQ(may("operator-shop", "image_delete: 'crm-gold'"), errc::permission_denied);
+  EXPECT_EQ(code_as("operator-shop", new_vm("image: 'crm-gold'")), errc::ok);
+  EXPECT_EQ(code_as("operator-shop", "image_delete: 'crm-gold'"), errc::permission_denied);
 }
 
 TEST_F(locked, adding_identical_files_under_the_name_of_another_tenants_image_is_rejected) {
   const auto a =
-      does("operator-shop",
-           "image_add { node: 1 image { name: 'crm-gold' tenant: 'shop' " + crm_file + " } }");
+      run_as("operator-shop",
+             "image_add { node: 1 image { name: 'crm-gold' tenant: 'shop' " + crm_file + " } }");
   EXPECT_EQ(code_of(a), errc::already_exists);
 }
 
 TEST_F(locked, viewers_see_no_user_data_and_no_variables) {
-  done(
+  run_as_root(
       "vm_create { spec { name: 'job' tenant: 'shop' process { argv: 'true' env { key: 'A' value: "
       "'hush' } } } decision { node: 1 } }");
   for (const std::string q : {"vm_list {}", "vm_show { tenant: 'shop' name: 'shop-db' }"}) {
-    EXPECT_THAT(asks("operator-shop", q).DebugString(), HasSubstr("#cloud-config"));
-    EXPECT_THAT(asks("viewer-shop", q).DebugString(), Not(HasSubstr("#cloud-config")));
+    EXPECT_THAT(query_as("operator-shop", q).DebugString(), HasSubstr("#cloud-config"));
+    EXPECT_THAT(query_as("viewer-shop", q).DebugString(), Not(HasSubstr("#cloud-config")));
   }
   for (const std::string q : {"vm_list {}", "vm_show { tenant: 'shop' name: 'job' }"}) {
-    EXPECT_THAT(asks("operator-shop", q).DebugString(), HasSubstr("hush"));
-    EXPECT_THAT(asks("viewer-all", q).DebugString(), Not(HasSubstr("hush")));
+    EXPECT_THAT(query_as("operator-shop", q).DebugString(), HasSubstr("hush"));
+    EXPECT_THAT(query_as("viewer-all", q).DebugString(), Not(HasSubstr("hush")));
   }
 }
 
 TEST_F(locked, vm_stats_require_permission_to_see_the_vm) {
-  const auto hears = [&](const std::string& name) {
+  const auto code_for = [&](const std::string& name) {
     auto q = from_text<pb::Query>("vm_figures { tenant: 'crm' name: 'crm-db' }");
-    *q.mutable_who() = called(name);
+    *q.mutable_who() = caller_named(name);
     return f.sm.refusal_of(q, needs::sees_vm).value_or(error{.code = errc::ok}).code;
   };
-  EXPECT_EQ(hears("viewer-all"), errc::ok);
-  EXPECT_EQ(hears("admin-shop"), errc::not_found);
-  EXPECT_EQ(hears("stranger"), errc::permission_denied);
+  EXPECT_EQ(code_for("viewer-all"), errc::ok);
+  EXPECT_EQ(code_for("admin-shop"), errc::not_found);
+  EXPECT_EQ(code_for("stranger"), errc::permission_denied);
 }
 
 TEST_F(locked, an_address_conflict_does_not_name_another_tenants_vm) {
   const auto taken = f.sm.vm("crm", "crm-db")->nics(0).address();
-  const auto wish = new_vm("nics { address: '" + taken + "' }");
-  EXPECT_EQ(does("operator-shop", wish).message(), "a VM of another tenant has " + taken);
-  EXPECT_EQ(does("operator-all", wish).message(), "VM 'crm-db' has " + taken);
+  const auto command = new_vm("nics { address: '" + taken + "' }");
+  EXPECT_EQ(run_as("operator-shop", command).message(), "a VM of another tenant has " + taken);
+  EXPECT_EQ(run_as("operator-all", command).message(), "VM 'crm-db' has " + taken);
 }
 
 // ---------------------------------------------------------------- tokens
 
 TEST_F(locked, a_revoked_token_is_rejected_even_if_the_authenticator_accepted_it) {
-  const auto made = does("admin-shop", token_for("operator-shop", 1)).tokens().items(0);
-  EXPECT_EQ(made.ends_ms(), f.clock_ms + 100'000);
-  EXPECT_EQ(made.by(), "admin-shop");
-  EXPECT_THAT(made.hash(), IsEmpty());
-  EXPECT_THAT(asks("root", "token_list {}").tokens().items(0).hash(), IsEmpty());
-  EXPECT_NE(f.sm.for_doors().token(hash_of_token(1)), nullptr);
-  EXPECT_EQ(f.sm.for_doors().token(hash_of_token(1).substr(0, 31) + "y"), nullptr);
-  auto who = called("operator-shop");
-  who.set_token(made.id());
+  const auto created = run_as("admin-shop", token_for("operator-shop", 1)).tokens().items(0);
+  EXPECT_EQ(created.ends_ms(), f.clock_ms + 100'000);
+  EXPECT_EQ(created.by(), "admin-shop");
+  EXPECT_THAT(created.hash(), IsEmpty());
+  EXPECT_THAT(query_as("root", "token_list {}").tokens().items(0).hash(), IsEmpty());
+  EXPECT_NE(f.sm.for_authenticator().token(hash_of_token(1)), nullptr);
+  EXPECT_EQ(f.sm.for_authenticator().token(hash_of_token(1).substr(0, 31) + "y"), nullptr);
+  auto who = caller_named("operator-shop");
+  who.set_token(created.id());
   const std::string stop = "vm_action { tenant: 'shop' name: 'shop-db' action: VM_STOP }";
-  EXPECT_EQ(code_of(does(who, stop)), errc::ok);
-  const auto revoke = "token_revoke: '" + made.id() + "'";
-  EXPECT_EQ(may("stranger", revoke), errc::permission_denied);
-  EXPECT_EQ(may("operator-all", revoke), errc::not_found);
-  EXPECT_EQ(may("admin-shop", revoke), errc::ok);
-  EXPECT_EQ(code_of(does(who, stop)), errc::permission_denied);
+  EXPECT_EQ(code_of(run_as(who, stop)), errc::ok);
+  const auto revoke = "token_revoke: '" + created.id() + "'";
+  EXPECT_EQ(code_as("stranger", revoke), errc::permission_denied);
+  EXPECT_EQ(code_as("operator-all", revoke), errc::not_found);
+  EXPECT_EQ(code_as("admin-shop", revoke), errc::ok);
+  EXPECT_EQ(code_of(run_as(who, stop)), errc::permission_denied);
 }
 
 TEST_F(locked, a_token_cannot_create_a_longer_lived_token_for_the_same_user) {
-  auto who = called("viewer-shop");
-  const auto first = does(who, token_for("viewer-shop", 1, 100)).tokens().items(0);
+  auto who = caller_named("viewer-shop");
+  const auto first = run_as(who, token_for("viewer-shop", 1, 100)).tokens().items(0);
   who.set_token(first.id());
-  EXPECT_EQ(does(who, token_for("viewer-shop", 2, 9999)).tokens().items(0).ends_ms(),
+  EXPECT_EQ(run_as(who, token_for("viewer-shop", 2, 9999)).tokens().items(0).ends_ms(),
             first.ends_ms());
 }
 
 TEST_F(locked, revoking_a_token_also_revokes_the_tokens_created_with_it) {
-  auto who = called("viewer-shop");
-  const auto first = does(who, token_for("viewer-shop", 1)).tokens().items(0);
-  const auto apart = does(who, token_for("viewer-shop", 2)).tokens().items(0);
+  auto who = caller_named("viewer-shop");
+  const auto first = run_as(who, token_for("viewer-shop", 1)).tokens().items(0);
+  const auto unrelated = run_as(who, token_for("viewer-shop", 2)).tokens().items(0);
   who.set_token(first.id());
-  const auto second = does(who, token_for("viewer-shop", 3)).tokens().items(0);
+  const auto second = run_as(who, token_for("viewer-shop", 3)).tokens().items(0);
   EXPECT_EQ(second.by(), "viewer-shop");
   EXPECT_EQ(second.parent(), first.id());
   who.set_token(second.id());
-  ASSERT_EQ(code_of(does(who, token_for("viewer-shop", 4))), errc::ok);
-  done("token_revoke: '" + first.id() + "'");
-  const auto left = asks("root", "token_list {}").tokens();
+  ASSERT_EQ(code_of(run_as(who, token_for("viewer-shop", 4))), errc::ok);
+  run_as_root("token_revoke: '" + first.id() + "'");
+  const auto left = query_as("root", "token_list {}").tokens();
   ASSERT_EQ(left.items_size(), 1);
-  EXPECT_EQ(left.items(0).id(), apart.id());
+  EXPECT_EQ(left.items(0).id(), unrelated.id());
 }
 
 TEST_F(locked, a_token_created_for_another_user_cannot_be_used_to_gain_a_role) {
-  const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
+  const auto id = run_as("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
   grant("viewer-shop", "OPERATOR", "shop");
   const std::string more = "access_set { name: 'viewer-shop' tenant: 'crm' role: ROLE_VIEWER }";
-  const auto a = does("root", more);
+  const auto a = run_as("root", more);
   EXPECT_EQ(code_of(a), errc::invalid_state);
   EXPECT_THAT(a.hint(), HasSubstr("token revoke " + id));
-  done("token_revoke: '" + id + "'");
-  done(more);
+  run_as_root("token_revoke: '" + id + "'");
+  run_as_root(more);
 }
 
 TEST_F(locked, the_creator_of_a_token_can_revoke_it_and_errors_do_not_reveal_other_tenants) {
   grant("admin-shop", "VIEWER", "bank");
-  const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
+  const auto id = run_as("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
   grant("viewer-shop", "VIEWER", "bank");
-  EXPECT_EQ(may("admin-shop", "token_revoke: '" + id + "'"), errc::ok);
-  done("access_set { name: 'admin-shop' tenant: 'bank' }");
-  const auto a = does("admin-shop", token_for("viewer-shop", 2));
+  EXPECT_EQ(code_as("admin-shop", "token_revoke: '" + id + "'"), errc::ok);
+  run_as_root("access_set { name: 'admin-shop' tenant: 'bank' }");
+  const auto a = run_as("admin-shop", token_for("viewer-shop", 2));
   EXPECT_EQ(code_of(a), errc::permission_denied);
   EXPECT_THAT(a.message() + a.hint(), Not(HasSubstr("bank")));
 }
@@ -527,16 +534,16 @@ TEST_F(locked, a_restored_vm_cannot_take_the_id_of_another_tenants_disk) {
   const auto id = f.sm.disk("crm/crm-data")->disk().id();
   auto c = from_text<pb::Command>(new_vm("desired: DESIRED_STOPPED"));
   c.mutable_vm_create()->mutable_restored()->set_uuid(id);
-  *c.mutable_who() = called("operator-shop");
+  *c.mutable_who() = caller_named("operator-shop");
   const auto a = f.run(c);
   ASSERT_EQ(a.message(), "");
   EXPECT_NE(a.vm().uuid(), id);
 }
 
 TEST_F(locked, a_tenant_operator_cannot_choose_a_mac_address_on_a_bridged_network) {
-  done("network_create { name: 'lan' bridge: 'br0' tenants: 'shop' }");
+  run_as_root("network_create { name: 'lan' bridge: 'br0' tenants: 'shop' }");
   const auto refused = [&](const std::string& text) {
-    return may("operator-shop", text) == errc::permission_denied;
+    return code_as("operator-shop", text) == errc::permission_denied;
   };
   const auto create = [](const std::string& nic, const std::string& more = {}) {
     return "vm_create { spec { name: 'n' tenant: 'shop' nics { " + nic + " } } " + more + " }";
@@ -545,50 +552,51 @@ TEST_F(locked, a_tenant_operator_cannot_choose_a_mac_address_on_a_bridged_networ
   EXPECT_TRUE(refused(create("network: 'lan' mac: 'RT1234'")));
   EXPECT_TRUE(
       refused(create("network: 'lan'", "restored { nics { network: 'lan' mac: 'RT1234' } }")));
-  EXPECT_EQ(may("operator-shop", create("network: 'shop-net' mac: 'RT1234'")), errc::ok);
+  EXPECT_EQ(code_as("operator-shop", create("network: 'shop-net' mac: 'RT1234'")), errc::ok);
   EXPECT_TRUE(refused(set + "network: 'lan' } } fields: 22 }"))
       << "the NIC would keep its chosen MAC address";
-  done(set + "network: 'lan' } } fields: 22 }");
+  run_as_root(set + "network: 'lan' } } fields: 22 }");
   EXPECT_TRUE(refused(set + "mac: 'RT5678' } } }"));
 }
 
 TEST_F(locked, a_custom_kernel_cannot_be_cloned_into_another_tenant) {
   const auto vm =
-      does("root", "vm_create { spec { name: 'k' tenant: 'crm' qemu { kernel: '/k' } } }").vm();
-  done("image_add { node: 1 image { name: 'snap' source { tenant: 'crm' vm: 'k' vm_id: " +
-       std::to_string(vm.id()) + " } " + crm_file + " } }");
+      run_as("root", "vm_create { spec { name: 'k' tenant: 'crm' qemu { kernel: '/k' } } }").vm();
+  run_as_root("image_add { node: 1 image { name: 'snap' source { tenant: 'crm' vm: 'k' vm_id: " +
+              std::to_string(vm.id()) + " } " + crm_file + " } }");
   grant("operator-shop", "OPERATOR", "crm");
-  EXPECT_EQ(may("operator-shop", new_vm("image: 'snap'")), errc::permission_denied);
-  EXPECT_EQ(may("operator-shop", "vm_create { spec { name: 'c' tenant: 'crm' image: 'snap' } }"),
-            errc::ok);
+  EXPECT_EQ(code_as("operator-shop", new_vm("image: 'snap'")), errc::permission_denied);
+  EXPECT_EQ(
+      code_as("operator-shop", "vm_create { spec { name: 'c' tenant: 'crm' image: 'snap' } }"),
+      errc::ok);
 }
 
 TEST_F(locked, tokens_per_user_are_limited_and_long_expired_ones_are_deleted) {
-  for (int i = 0; i < 100; ++i) done(token_for("viewer-shop", i));
-  EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 100)), errc::quota_exceeded);
+  for (int i = 0; i < 100; ++i) run_as_root(token_for("viewer-shop", i));
+  EXPECT_EQ(code_as("viewer-shop", token_for("viewer-shop", 100)), errc::quota_exceeded);
   f.clock_ms += std::int64_t{31} * 24 * 3'600'000;
-  EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 100)), errc::ok);
-  EXPECT_EQ(f.sm.for_doors().tokens.size(), 1U);
+  EXPECT_EQ(code_as("viewer-shop", token_for("viewer-shop", 100)), errc::ok);
+  EXPECT_EQ(f.sm.for_authenticator().tokens.size(), 1U);
 }
 
 TEST_F(locked, a_node_whose_clock_is_a_year_ahead_does_not_delete_other_users_tokens) {
-  done(token_for("admin-all", 1));
+  run_as_root(token_for("admin-all", 1));
   f.clock_ms += std::int64_t{365} * 24 * 3'600'000;
-  EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 2)), errc::ok);
-  EXPECT_NE(f.sm.for_doors().token(hash_of_token(1)), nullptr);
+  EXPECT_EQ(code_as("viewer-shop", token_for("viewer-shop", 2)), errc::ok);
+  EXPECT_NE(f.sm.for_authenticator().token(hash_of_token(1)), nullptr);
 }
 
 TEST_F(unlocked, the_number_of_users_and_of_roles_per_user_is_limited) {
   for (int i = 0; i < 256; ++i) grant("many", "VIEWER", "t" + std::to_string(i));
-  EXPECT_EQ(may("root", "access_set { name: 'many' tenant: 'more' role: ROLE_VIEWER }"),
+  EXPECT_EQ(code_as("root", "access_set { name: 'many' tenant: 'more' role: ROLE_VIEWER }"),
             errc::quota_exceeded);
   pb::Command c;
   for (int i = 1; i < 10'000; ++i) {
     c.mutable_access_set()->set_name("n" + std::to_string(i));
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  EXPECT_EQ(may("root", "access_set { name: 'more' }"), errc::quota_exceeded);
-  EXPECT_EQ(may("root", "access_set { name: '*' }"), errc::ok)
+  EXPECT_EQ(code_as("root", "access_set { name: 'more' }"), errc::quota_exceeded);
+  EXPECT_EQ(code_as("root", "access_set { name: '*' }"), errc::ok)
       << "the default user can still be restricted";
 }
 
@@ -599,35 +607,35 @@ TEST_F(unlocked, invalid_names_tenants_roles_and_tokens_are_rejected) {
                         "access_set { name: 'a' role: ROLE_VIEWER }",
                         "access_set { name: 'a' tenant: 'a' role: 4 }",
                         "token_create { name: 'a' hash: 'short' lasts_seconds: 1 }"})
-    EXPECT_EQ(may("root", c), errc::invalid_argument) << c;
-  EXPECT_EQ(may("root", token_for("*", 1)), errc::invalid_argument);
-  EXPECT_EQ(may("root", token_for("a", 1, 0)), errc::invalid_argument);
-  EXPECT_EQ(may("root", token_for("a", 1, 3651 * 86'400)), errc::invalid_argument);
-  EXPECT_FALSE(f.sm.for_doors().is_in_force());
+    EXPECT_EQ(code_as("root", c), errc::invalid_argument) << c;
+  EXPECT_EQ(code_as("root", token_for("*", 1)), errc::invalid_argument);
+  EXPECT_EQ(code_as("root", token_for("a", 1, 0)), errc::invalid_argument);
+  EXPECT_EQ(code_as("root", token_for("a", 1, 3651 * 86'400)), errc::invalid_argument);
+  EXPECT_FALSE(f.sm.for_authenticator().is_in_force());
 }
 
 // ---------------------------------------------------------------- retries, feature levels
 
 TEST_F(locked, a_retry_gets_the_first_result_through_any_node_even_if_permissions_changed) {
   const auto once = "client: 'c' seq: 1 " + new_vm("");
-  auto who = called("operator-shop");
+  auto who = caller_named("operator-shop");
   who.set_via(1);
-  const auto first = does(who, once);
+  const auto first = run_as(who, once);
   ASSERT_EQ(code_of(first), errc::ok);
-  done("access_set { name: 'operator-shop' }");
+  run_as_root("access_set { name: 'operator-shop' }");
   const auto saved = f.sm.view().encode({});
   ASSERT_TRUE(f.sm.load(saved.bytes()));
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
   who.set_via(2);
   who.set_from("10.0.0.9:4711");
-  EXPECT_EQ(does(who, once).index(), first.index());
-  EXPECT_EQ(may("admin-all", once), errc::conflict);
+  EXPECT_EQ(run_as(who, once).index(), first.index());
+  EXPECT_EQ(code_as("admin-all", once), errc::conflict);
 }
 
 TEST_F(unlocked, any_user_can_retry_a_command_that_was_sent_anonymously) {
   const auto once = "client: 'c' seq: 1 " + new_vm("");
-  const auto first = does("", once);
-  EXPECT_EQ(does("alice", once).index(), first.index());
+  const auto first = run_as("", once);
+  EXPECT_EQ(run_as("alice", once).index(), first.index());
 }
 
 TEST(subject_of, detects_a_forged_identity_anywhere_and_parses_requests_like_the_state_machine) {

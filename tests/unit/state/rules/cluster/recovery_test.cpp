@@ -21,16 +21,16 @@ constexpr cluster_id former{0xABCD};
 struct recovery_test : ::testing::Test {
   fixture f;
   void SetUp() override {
-    for (const std::uint64_t id : {1, 2, 3}) come(id, 1);
+    for (const std::uint64_t id : {1, 2, 3}) join_node(id, 1);
   }
-  void come(std::uint64_t id, std::uint64_t incarnation) {
+  void join_node(std::uint64_t id, std::uint64_t incarnation) {
     auto n = fixture::node_of(id);
     n.set_incarnation(incarnation);
     n.set_level(limits::level);
     n.set_disk(100 + id);
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
-  void raise() {
+  void raise_level() {
     pb::Command c;
     c.mutable_cluster_level()->set_level(testing::tested_level());
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
@@ -50,14 +50,14 @@ struct recovery_test : ::testing::Test {
     c.mutable_vm_action()->set_accept_loss(accept_loss);
     return f.run(c);
   }
-  void survive(std::uint64_t self, bool keeps_directory = true) {
+  void recover_on(std::uint64_t self, bool keeps_directory = true) {
     f.sm.begin_cluster(
         {.former = former, .member = node_id{self}, .keeps_directory = keeps_directory});
   }
 };
 
 TEST_F(recovery_test, keys_quotas_and_cached_results_are_kept) {
-  raise();
+  raise_level();
   auto put = fixture::put_command("k", "v");
   put.set_client("c");
   put.set_seq(7);
@@ -66,7 +66,7 @@ TEST_F(recovery_test, keys_quotas_and_cached_results_are_kept) {
   quota.mutable_quota_set()->mutable_quota()->set_tenant("acme");
   quota.mutable_quota_set()->mutable_quota()->set_vms(3);
   f.run(quota);
-  survive(1);
+  recover_on(1);
   EXPECT_EQ(f.get("k").kv().value(), "v");
   EXPECT_EQ(f.run(put).index(), first.index())
       << "a retry gets the first result and is not applied again";
@@ -79,7 +79,7 @@ TEST_F(recovery_test, indexes_terms_and_vm_ids_of_the_former_cluster_are_not_reu
   create("old", 1);
   const auto before = f.sm.applied_index();
   const auto term_before = f.sm.applied_term();
-  survive(1);
+  recover_on(1);
   EXPECT_GT(f.sm.applied_index(), before.plus(1'000'000'000));
   EXPECT_GT(f.sm.applied_term(), term_before);
   EXPECT_GT(f.put("k", "v").index(), before.value() + 1'000'000'000);
@@ -111,7 +111,7 @@ TEST(first_number, is_far_above_the_known_numbers_even_if_the_clock_is_wrong) {
 
 TEST_F(recovery_test, former_nodes_may_run_vms_until_their_leases_expire) {
   EXPECT_FALSE(f.sm.former_nodes_may_run());
-  survive(1);
+  recover_on(1);
   EXPECT_TRUE(f.sm.former_nodes_may_run());
   machine again;
   ASSERT_TRUE(again.load(f.sm.view().encode({cluster_id{5}, {}}).bytes()));
@@ -123,12 +123,12 @@ TEST_F(recovery_test, former_nodes_may_run_vms_until_their_leases_expire) {
 }
 
 TEST_F(recovery_test, other_nodes_leave_and_release_their_vms_when_their_leases_expire) {
-  raise();
+  raise_level();
   create("web", 2);
   create("db", 3, GiB);
   create("here", 1, GiB, 1);
   const auto generation = f.vm("here").generation();
-  survive(1);
+  recover_on(1);
   EXPECT_EQ(f.node(2).state(), pb::NODE_DRAINING) << "node 2 may still be running its VMs";
   EXPECT_EQ(f.vm("web").node(), 2);
   f.node_down(2);
@@ -142,7 +142,7 @@ TEST_F(recovery_test, other_nodes_leave_and_release_their_vms_when_their_leases_
 }
 
 TEST_F(recovery_test, a_node_that_had_left_can_start_the_new_cluster) {
-  raise();
+  raise_level();
   pb::ConfChange change;
   auto& one = *change.add_changes();
   one.set_op(pb::CONF_REMOVE);
@@ -150,8 +150,8 @@ TEST_F(recovery_test, a_node_that_had_left_can_start_the_new_cluster) {
   f.apply_bytes(change.SerializeAsString(), entry_kind::conf);
   f.node_down(3);
   ASSERT_EQ(f.node(3).state(), pb::NODE_LEFT);
-  survive(3, false);
-  come(3, 2);
+  recover_on(3, false);
+  join_node(3, 2);
   EXPECT_EQ(f.node(3).state(), pb::NODE_READY);
   EXPECT_EQ(code_of(f.create("web")), errc::ok);
   EXPECT_EQ(f.vm("web").node(), 3);
@@ -162,7 +162,7 @@ TEST_F(recovery_test, vm_generations_skip_past_any_that_other_nodes_may_have_see
   create("here", 1);
   const auto web = f.vm("web").generation();
   const auto here = f.vm("here").generation();
-  survive(1, false);
+  recover_on(1, false);
   EXPECT_GT(f.vm("web").generation(), web + 1'000'000'000);
   EXPECT_GT(f.vm("here").generation(), here + 1'000'000'000)
       << "this node's data directory is lost too";
@@ -173,12 +173,12 @@ TEST_F(recovery_test, a_vm_from_the_first_release_keeps_its_disk) {
   create("db", 1, GiB);
   ASSERT_TRUE(f.vm("db").uuid().empty());
   const auto vm = f.vm("db");
-  survive(1);
+  recover_on(1);
   EXPECT_EQ(f.vm("db").uuid(),
-            made_uuid(former, vm_id{vm.id()}, vm.created_index(), made_for::machine));
+            derived_uuid(former, vm_id{vm.id()}, vm.created_index(), uuid_kind::machine));
   ASSERT_EQ(f.vm("db").disks_size(), 1);
   EXPECT_EQ(f.vm("db").disks(0).id(),
-            made_uuid(former, vm_id{vm.id()}, vm.created_index(), made_for::disk));
+            derived_uuid(former, vm_id{vm.id()}, vm.created_index(), uuid_kind::disk));
   EXPECT_EQ(f.vm("db").disks(0).copies(0).node(), 1)
       << "the disk binds the VM to its node, as it does from level 1";
 }
@@ -186,43 +186,43 @@ TEST_F(recovery_test, a_vm_from_the_first_release_keeps_its_disk) {
 TEST_F(recovery_test, recover_records_the_former_cluster_as_ended_but_restore_does_not) {
   const auto ended = [&] { return ended_clusters(*f.sm.inventory()); };
   EXPECT_TRUE(ended().empty());
-  survive(1);
+  recover_on(1);
   EXPECT_EQ(ended(), std::vector{former});
-  come(4, 1);
+  join_node(4, 1);
   f.sm.begin_cluster({.former = cluster_id{7}, .member = node_id{1}, .keeps_directory = true});
   EXPECT_EQ(ended(), (std::vector{former, cluster_id{7}}))
       << "the former cluster of nodes 2 and 3, and that of node 4";
-  survive(1, false);
+  recover_on(1, false);
   EXPECT_TRUE(ended().empty());
 }
 
 TEST_F(recovery_test, a_vm_with_replicas_starts_only_when_all_can_be_compared_or_loss_is_accepted) {
-  raise();
+  raise_level();
   create("db", 1, GiB);
   ASSERT_EQ(f.vm("db").disks(0).copies_size(), 2);
   const auto other = f.vm("db").disks(0).copies(1).node();
   const auto known = f.vm("db").copies_generation();
-  survive(1);
+  recover_on(1);
   EXPECT_GT(f.vm("db").copies_generation(), known + 1'000'000'000);
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_PENDING);
   f.node_down(2);
   f.node_down(3);
   EXPECT_EQ(code_of(f.place(f.vm("db").id(), f.vm("db").generation(), 1)), errc::unplaceable);
-  const auto said = "the copy of its disk on node " + std::to_string(other) +
-                    " may be the newest and must be checked first";
-  EXPECT_EQ(f.vm("db").reason(), said);
+  const auto expected = "the copy of its disk on node " + std::to_string(other) +
+                        " may be the newest and must be checked first";
+  EXPECT_EQ(f.vm("db").reason(), expected);
   EXPECT_NE(f.vm("db").fix().find("--accept-loss"), std::string::npos) << f.vm("db").fix();
   EXPECT_EQ(code_of(start("db", false)), errc::unplaceable);
   EXPECT_EQ(code_of(start("db", true)), errc::ok);
   EXPECT_EQ(f.vm("db").node(), 1);
-  EXPECT_EQ(copy_on(f.vm("db"), node_id{other}), nullptr);
+  EXPECT_EQ(replica_on(f.vm("db"), node_id{other}), nullptr);
 }
 
 TEST_F(recovery_test, the_resulting_state_has_a_valid_digest_and_snapshot) {
   create("web", 2);
   create("db", 3, GiB);
   f.put("k", "v");
-  survive(1);
+  recover_on(1);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
   const snapshot_context context{cluster_id{5}, {}};
   machine again;

@@ -29,17 +29,17 @@ struct tasks : testing::named_disks {
   }
 
   template <class Message>
-  static Message typed(const std::string& text, const std::string& name) {
+  static Message parse_as(const std::string& text, const std::string& name) {
     auto out = from_text<Message>(text);
     if (!name.empty()) out.mutable_who()->set_name(name);
     return out;
   }
-  pb::Answer give(const std::string& text, const std::string& name = {}) {
-    return f.run(typed<pb::Command>(text, name));
+  pb::Answer run_as(const std::string& text, const std::string& name = {}) {
+    return f.run(parse_as<pb::Command>(text, name));
   }
   /// Answers a query as a node would: checks the permissions first, then runs the query.
-  pb::Answer look(const std::string& text, const std::string& name = {}) {
-    const auto q = typed<pb::Query>(text, name);
+  pb::Answer query_as(const std::string& text, const std::string& name = {}) {
+    const auto q = parse_as<pb::Query>(text, name);
     pb::Answer a;
     if (const auto why = f.sm.refusal_of(q))
       refuse(a, why->code, why->message, why->hint);
@@ -48,26 +48,26 @@ struct tasks : testing::named_disks {
     return a;
   }
   std::vector<std::string> listed(const std::string& filter = {}, const std::string& name = {}) {
-    const auto a = look("task_list { " + filter + " }", name);
+    const auto a = query_as("task_list { " + filter + " }", name);
     std::vector<std::string> out;
     for (const auto& t : a.tasks().items()) out.push_back(t.what());
     return out;
   }
   pb::Task shown(std::uint64_t id) {
-    const auto a = look("task_show: " + std::to_string(id));
+    const auto a = query_as("task_show: " + std::to_string(id));
     EXPECT_EQ(a.tasks().items_size(), 1) << a.message();
     return a.tasks().items().empty() ? pb::Task{} : a.tasks().items(0);
   }
   /// Returns the text of the task events, omitting events for commands that changed nothing.
-  std::vector<std::string> told() {
-    const auto a = look("event_list { noun: 'task' }");
+  std::vector<std::string> task_events() {
+    const auto a = query_as("event_list { noun: 'task' }");
     std::vector<std::string> out;
     for (const auto& e : a.events().items())
-      if (e.why().code() != pb::Why::COMMAND) out.push_back(describe::say(e.why()));
+      if (e.why().code() != pb::Why::COMMAND) out.push_back(describe::sentence_for(e.why()));
     return out;
   }
-  std::string last_told() {
-    const auto all = told();
+  std::string last_task_event() {
+    const auto all = task_events();
     return all.empty() ? std::string{} : all.back();
   }
 
@@ -76,42 +76,42 @@ struct tasks : testing::named_disks {
   }
   std::uint64_t begin(const std::string& more = "kind: IMAGE name: 'debian'",
                       const std::string& name = {}) {
-    const auto a = give(job(more), name);
+    const auto a = run_as(job(more), name);
     EXPECT_EQ(a.message(), "");
     return a.index();
   }
   pb::Answer add_image(std::uint64_t task, char content = 'a') {
-    return give("image_add { node: 1 task: " + std::to_string(task) +
-                " image { name: 'debian' files { hash: '" + std::string(32, content) +
-                "' disk_bytes: 1 format: 'raw' } } }");
+    return run_as("image_add { node: 1 task: " + std::to_string(task) +
+                  " image { name: 'debian' files { hash: '" + std::string(32, content) +
+                  "' disk_bytes: 1 format: 'raw' } } }");
   }
   pb::Answer cancel(std::uint64_t id, const std::string& name = {}) {
-    return give("task_cancel: " + std::to_string(id), name);
+    return run_as("task_cancel: " + std::to_string(id), name);
   }
-  void ends(std::uint64_t id, errc how, const std::string& message = {}) {
-    EXPECT_EQ(give("task_say { id: " + std::to_string(id) + " ended: true error: " +
-                   std::to_string(static_cast<int>(how)) + " message: '" + message + "' }")
+  void end_task(std::uint64_t id, errc how, const std::string& message = {}) {
+    EXPECT_EQ(run_as("task_say { id: " + std::to_string(id) + " ended: true error: " +
+                     std::to_string(static_cast<int>(how)) + " message: '" + message + "' }")
                   .message(),
               "");
   }
-  bool has_image() { return look("image_show: 'debian'").error() == 0; }
+  bool has_image() { return query_as("image_show: 'debian'").error() == 0; }
 
   /// Creates a VM without a disk on node 1 and reports it as running.
-  void runs(const std::string& name) {
+  void create_running(const std::string& name) {
     ASSERT_EQ(f.create(name, 1).vm().node(), 1U);
     f.observe(name, pb::PHASE_RUNNING);
   }
   /// Migrates the VM to any other node, as the leader does during a drain. Returns the task ID.
-  std::uint64_t send_away(const std::string& name) {
-    return give("vm_move { name: '" + name + "' anywhere: true }").index();
+  std::uint64_t migrate_anywhere(const std::string& name) {
+    return run_as("vm_move { name: '" + name + "' anywhere: true }").index();
   }
-  void has_left(const std::string& name) {
-    auto one = f.one_of(name, pb::PHASE_STOPPED);
+  void finish_cold_migration(const std::string& name) {
+    auto one = f.vm_report_for(name, pb::PHASE_STOPPED);
     f.report(1, one);
     ASSERT_NE(f.vm(name).node(), 1U);
   }
   std::uint64_t drain(std::uint64_t node = 1, const std::string& name = {}) {
-    return give("node_drain { node: " + std::to_string(node) + " drain: true }", name).index();
+    return run_as("node_drain { node: " + std::to_string(node) + " drain: true }", name).index();
   }
 };
 
@@ -120,8 +120,8 @@ struct tasks : testing::named_disks {
 TEST_F(tasks, a_job_shows_its_user_start_time_and_progress) {
   f.clock_ms = 5000;
   const auto id = begin("kind: IMAGE name: 'debian'", "alice");
-  give("task_say { id: " + std::to_string(id) +
-       " progress { step: COPYING done: 43 total: 100 } }");
+  run_as("task_say { id: " + std::to_string(id) +
+         " progress { step: COPYING done: 43 total: 100 } }");
   const auto t = shown(id);
   EXPECT_EQ(t.what(), "image add debian");
   EXPECT_EQ(t.by(), "alice");
@@ -135,9 +135,9 @@ TEST_F(tasks, image_add_ends_its_task_in_the_same_entry_and_can_be_retried) {
   EXPECT_EQ(code_of(add_image(id)), errc::ok);
   EXPECT_THAT(listed(), IsEmpty());
   EXPECT_EQ(code_of(add_image(id)), errc::ok) << "a retry after a lost response succeeds";
-  ends(id, errc::ok);
-  EXPECT_THAT(told(), ElementsAre("image add debian has begun", "image add debian is done"));
-  const auto gone = look("task_show: " + std::to_string(id));
+  end_task(id, errc::ok);
+  EXPECT_THAT(task_events(), ElementsAre("image add debian has begun", "image add debian is done"));
+  const auto gone = query_as("task_show: " + std::to_string(id));
   EXPECT_EQ(code_of(gone), errc::not_found);
   EXPECT_THAT(gone.hint(), HasSubstr("event list --from " + std::to_string(id)));
 }
@@ -151,25 +151,26 @@ TEST_F(tasks, a_job_fails_with_a_reason_when_its_node_goes_down_or_restarts) {
   EXPECT_EQ(code_of(add_image(first)), errc::invalid_state)
       << "a node that was only partitioned cannot finish the job later";
   EXPECT_FALSE(has_image());
-  EXPECT_EQ(code_of(give(job("kind: IMAGE"))), errc::conflict);
-  EXPECT_EQ(last_told(), "image add debian has failed: node 1 is down");
+  EXPECT_EQ(code_of(run_as(job("kind: IMAGE"))), errc::conflict);
+  EXPECT_EQ(last_task_event(), "image add debian has failed: node 1 is down");
 
-  give("task_begin { task { node: 2 incarnation: 200 kind: BACKUP vm: 'db' tenant: 'shop' } }");
+  run_as("task_begin { task { node: 2 incarnation: 200 kind: BACKUP vm: 'db' tenant: 'shop' } }");
   auto restarted = f.node(2);
   restarted.set_incarnation(201);
   f.register_node(restarted);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_EQ(last_told(), "backup of shop/db has failed: node 2 was started again");
+  EXPECT_EQ(last_task_event(), "backup of shop/db has failed: node 2 was started again");
 }
 
 TEST_F(tasks, a_retried_begin_creates_one_task_even_after_that_task_has_ended) {
-  const auto again = [&] { return give("client: 'n' seq: 1 " + job("kind: IMAGE name: 'a'")); };
+  const auto again = [&] { return run_as("client: 'n' seq: 1 " + job("kind: IMAGE name: 'a'")); };
   const auto id = again().tasks().items(0).id();
   EXPECT_EQ(again().tasks().items(0).id(), id);
-  ends(id, errc::disk_full, "no space");
+  end_task(id, errc::disk_full, "no space");
   EXPECT_EQ(again().tasks().items(0).id(), id);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_THAT(told(), ElementsAre("image add a has begun", "image add a has failed: no space"));
+  EXPECT_THAT(task_events(),
+              ElementsAre("image add a has begun", "image add a has failed: no space"));
 }
 
 TEST_F(tasks, if_cancel_and_completion_race_the_first_in_the_log_wins) {
@@ -177,15 +178,16 @@ TEST_F(tasks, if_cancel_and_completion_race_the_first_in_the_log_wins) {
   EXPECT_EQ(code_of(cancel(late)), errc::ok);
   EXPECT_EQ(code_of(add_image(late)), errc::cancelled);
   EXPECT_FALSE(has_image());
-  ends(late, errc::cancelled);
+  end_task(late, errc::cancelled);
 
   const auto early = begin();
   EXPECT_EQ(code_of(add_image(early)), errc::ok);
   EXPECT_EQ(code_of(cancel(early)), errc::not_found);
   EXPECT_TRUE(has_image());
-  EXPECT_THAT(told(), ElementsAre("image add debian has begun", "image add debian is told to stop",
-                                  "image add debian was cancelled", "image add debian has begun",
-                                  "image add debian is done"));
+  EXPECT_THAT(task_events(),
+              ElementsAre("image add debian has begun", "image add debian is told to stop",
+                          "image add debian was cancelled", "image add debian has begun",
+                          "image add debian is done"));
 }
 
 TEST_F(tasks, a_cancelled_job_on_an_unreachable_node_is_shown_until_the_node_is_down) {
@@ -194,8 +196,9 @@ TEST_F(tasks, a_cancelled_job_on_an_unreachable_node_is_shown_until_the_node_is_
   EXPECT_EQ(code_of(cancel(id)), errc::ok);
   EXPECT_TRUE(shown(id).cancelled());
   f.node_down(1, 100);
-  EXPECT_THAT(told(), ElementsAre("image add debian has begun", "image add debian is told to stop",
-                                  "image add debian was cancelled: node 1 is down"));
+  EXPECT_THAT(task_events(),
+              ElementsAre("image add debian has begun", "image add debian is told to stop",
+                          "image add debian was cancelled: node 1 is down"));
 }
 
 TEST_F(tasks, if_two_jobs_add_the_same_image_name_the_second_fails) {
@@ -204,26 +207,26 @@ TEST_F(tasks, if_two_jobs_add_the_same_image_name_the_second_fails) {
   EXPECT_EQ(code_of(add_image(first, 'a')), errc::ok);
   const auto refused = add_image(second, 'b');
   EXPECT_EQ(code_of(refused), errc::already_exists);
-  ends(second, code_of(refused), "there is an image");
+  end_task(second, code_of(refused), "there is an image");
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_EQ(last_told(), "image add debian has failed: there is an image");
+  EXPECT_EQ(last_task_event(), "image add debian has failed: there is an image");
 }
 
 TEST_F(tasks, jobs_survive_a_snapshot_but_not_a_cluster_restore) {
   const auto id = begin();
-  runs("web");
+  create_running("web");
   const auto drained = drain();
-  const auto moved = send_away("web");
+  const auto migration_id = migrate_anywhere("web");
   const auto digest = f.sm.digest();
   ASSERT_TRUE(f.sm.load(f.sm.view().encode({}).bytes()));
   EXPECT_EQ(f.sm.digest(), digest);
-  for (const auto each : {id, drained, moved}) EXPECT_EQ(shown(each).id(), each);
+  for (const auto each : {id, drained, migration_id}) EXPECT_EQ(shown(each).id(), each);
   f.sm.begin_cluster({.member = node_id{1}});
   EXPECT_THAT(listed("only_jobs: true"), IsEmpty());
 }
 
 TEST_F(tasks, the_number_of_jobs_is_limited) {
-  const auto c = typed<pb::Command>(job("kind: IMAGE"), {});
+  const auto c = parse_as<pb::Command>(job("kind: IMAGE"), {});
   for (std::size_t i = 0; i < task_rows_max; ++i) ASSERT_EQ(f.run(c).error(), 0U);
   EXPECT_EQ(code_of(f.run(c)), errc::quota_exceeded);
 }
@@ -231,42 +234,42 @@ TEST_F(tasks, the_number_of_jobs_is_limited) {
 // ---------------------------------------------------------------- drains, migrations, replicas
 
 TEST_F(tasks, a_drain_counts_its_vms_and_ends_when_the_last_one_runs_elsewhere) {
-  for (const auto* name : {"a", "b"}) runs(name);
+  for (const auto* name : {"a", "b"}) create_running(name);
   const auto id = drain(1, "bob");
   EXPECT_NE(drain(1, "alice"), id);
   EXPECT_THAT(listed(), ElementsAre("drain node 1"))
       << "repeating the command creates no second task";
-  const auto move = shown(send_away("a"));
-  EXPECT_EQ(move.part_of(), id);
-  EXPECT_EQ(move.by(), "bob");
-  EXPECT_THAT(move.waiting(), ElementsAre("shuts down on node 1"));
-  EXPECT_THAT(shown(id).waiting(),
-              ElementsAre("a moves to node " + std::to_string(move.to()), "b waits for its turn"));
-  has_left("a");
+  const auto migration = shown(migrate_anywhere("a"));
+  EXPECT_EQ(migration.part_of(), id);
+  EXPECT_EQ(migration.by(), "bob");
+  EXPECT_THAT(migration.waiting(), ElementsAre("shuts down on node 1"));
+  EXPECT_THAT(shown(id).waiting(), ElementsAre("a moves to node " + std::to_string(migration.to()),
+                                               "b waits for its turn"));
+  finish_cold_migration("a");
   f.observe("a", pb::PHASE_RUNNING);
   join_node(1, 100);
   const auto half = shown(id);
   EXPECT_EQ(half.by(), "bob");
   EXPECT_EQ(std::pair(half.vms_done(), half.vms()), std::pair(std::uint64_t{1}, std::uint64_t{2}));
   EXPECT_EQ(half.percent(), 50U);
-  send_away("b");
-  has_left("b");
+  migrate_anywhere("b");
+  finish_cold_migration("b");
   f.observe("b", pb::PHASE_RUNNING);
   EXPECT_THAT(listed(), IsEmpty());
   EXPECT_TRUE(f.node(1).draining()) << "the node still gets no new VMs";
-  EXPECT_THAT(told(), ElementsAre("drain node 1 has begun", "drain node 1 is done"));
+  EXPECT_THAT(task_events(), ElementsAre("drain node 1 has begun", "drain node 1 is done"));
 }
 
 TEST_F(tasks, cancelling_a_drain_leaves_no_vm_half_migrated) {
-  for (const auto* name : {"gone", "going", "here"}) runs(name);
+  for (const auto* name : {"gone", "going", "here"}) create_running(name);
   const auto id = drain();
-  send_away("gone");
-  has_left("gone");
+  migrate_anywhere("gone");
+  finish_cold_migration("gone");
   const auto where = f.vm("gone").node();
-  const auto part = cancel(send_away("going"));
-  EXPECT_EQ(code_of(part), errc::invalid_state);
-  EXPECT_EQ(part.hint(), "`task cancel " + std::to_string(id) + "` ends the drain");
-  const auto late = f.one_of("going", pb::PHASE_STOPPED);
+  const auto refused = cancel(migrate_anywhere("going"));
+  EXPECT_EQ(code_of(refused), errc::invalid_state);
+  EXPECT_EQ(refused.hint(), "`task cancel " + std::to_string(id) + "` ends the drain");
+  const auto late = f.vm_report_for("going", pb::PHASE_STOPPED);
 
   EXPECT_EQ(code_of(cancel(id)), errc::ok);
   f.report(1, late);
@@ -278,7 +281,7 @@ TEST_F(tasks, cancelling_a_drain_leaves_no_vm_half_migrated) {
   }
   EXPECT_EQ(f.node(1).state(), pb::NODE_READY);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_EQ(last_told(), "drain node 1 was cancelled");
+  EXPECT_EQ(last_task_event(), "drain node 1 was cancelled");
 }
 
 TEST_F(tasks, the_drain_of_a_dead_node_names_the_vms_that_wait_for_its_disks) {
@@ -295,7 +298,7 @@ TEST_F(tasks, the_drain_of_a_dead_node_names_the_vms_that_wait_for_its_disks) {
   EXPECT_EQ(shown(id).vms_done(), 1U);
   act("db", pb::VM_DELETE);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_THAT(last_told(), HasSubstr("is done"));
+  EXPECT_THAT(last_task_event(), HasSubstr("is done"));
 }
 
 TEST_F(tasks, a_drain_lists_stuck_vms_first_and_counts_those_it_omits) {
@@ -304,9 +307,9 @@ TEST_F(tasks, a_drain_lists_stuck_vms_first_and_counts_those_it_omits) {
   node.set_disk(100);
   node.set_level(limits::level);
   f.register_node(node);
-  for (int i = 0; i < 12; ++i) runs("vm" + std::to_string(i));
-  give("vm_create { spec { name: 'pinned' placement { node: 1 } } decision { node: 1 } }");
-  give("vm_create { spec { name: 'large' vcpus: 20 } decision { node: 1 } }");
+  for (int i = 0; i < 12; ++i) create_running("vm" + std::to_string(i));
+  run_as("vm_create { spec { name: 'pinned' placement { node: 1 } } decision { node: 1 } }");
+  run_as("vm_create { spec { name: 'large' vcpus: 20 } decision { node: 1 } }");
   const auto t = shown(drain());
   ASSERT_EQ(t.waiting_size(), 10);
   EXPECT_EQ(t.waiting(0), "pinned is pinned to the node");
@@ -319,9 +322,9 @@ TEST_F(tasks, a_migration_shows_the_progress_of_its_replica_and_can_be_cancelled
   run_in_sync("db");
   const auto from = f.vm("db").node();
   const auto to = std::to_string(from % 3 + 1);
-  const auto id = give("vm_move { name: 'db' to: " + to + " }", "alice").index();
-  give("copies_change { vm: 1 node: " + std::to_string(from) + " copy: " + to +
-       " percent: 80 generation: " + std::to_string(f.vm("db").copies_generation()) + " }");
+  const auto id = run_as("vm_move { name: 'db' to: " + to + " }", "alice").index();
+  run_as("copies_change { vm: 1 node: " + std::to_string(from) + " copy: " + to +
+         " percent: 80 generation: " + std::to_string(f.vm("db").copies_generation()) + " }");
   EXPECT_THAT(listed(), ElementsAre("move db to node " + to))
       << "the new replica is not listed as a separate task";
   EXPECT_EQ(shown(id).percent(), 80U);
@@ -340,7 +343,7 @@ TEST_F(tasks, an_out_of_date_replica_is_listed_with_the_node_it_waits_for) {
   const auto node = "node " + std::to_string(other);
   f.node_down(other, other * 100);
   ASSERT_EQ(change_replicas("db", change::OUT, other), errc::ok);
-  const auto t = look("task_list {}").tasks().items(0);
+  const auto t = query_as("task_list {}").tasks().items(0);
   EXPECT_EQ(t.what(), "copy of db for " + node);
   EXPECT_EQ(t.id(), 0U);
   EXPECT_THAT(t.waiting(), ElementsAre(node + " is down"));
@@ -351,7 +354,7 @@ TEST_F(tasks, an_out_of_date_replica_is_listed_with_the_node_it_waits_for) {
 TEST_F(tasks, disk_verify_is_a_task) {
   create_vm("db", GiB);
   run_in_sync("db");
-  const auto id = give("disk_verify { name: 'db' }", "alice").index();
+  const auto id = run_as("disk_verify { name: 'db' }", "alice").index();
   EXPECT_EQ(shown(id).what(), "disk verify db");
   EXPECT_EQ(shown(id).by(), "alice");
   EXPECT_EQ(code_of(cancel(id)), errc::ok);
@@ -369,7 +372,7 @@ TEST_F(tasks, lists_are_paginated_without_gaps_and_can_be_filtered) {
   act("db", pb::VM_START);
   std::vector<std::string> all;
   for (std::string after;;) {
-    const auto page = look("task_list { limit: 100 after: '" + after + "' }").tasks();
+    const auto page = query_as("task_list { limit: 100 after: '" + after + "' }").tasks();
     for (const auto& t : page.items()) all.push_back(t.what());
     after = page.next();
     if (!page.truncated()) break;
@@ -382,7 +385,7 @@ TEST_F(tasks, lists_are_paginated_without_gaps_and_can_be_filtered) {
 }
 
 TEST_F(tasks, viewers_see_their_tenants_tasks_and_cancelling_needs_the_same_role_as_starting) {
-  runs("web");
+  create_running("web");
   const auto own = begin("kind: SNAPSHOT name: 's' vm: 'db' tenant: 'shop'");
   const auto others = begin("kind: BACKUP vm: 'db' tenant: 'crm'");
   const auto url = begin("kind: IMAGE name: 'u' tenant: 'shop' source: FROM_URL");
@@ -392,12 +395,12 @@ TEST_F(tasks, viewers_see_their_tenants_tasks_and_cancelling_needs_the_same_role
   for (const auto* grant :
        {"'viewer' tenant: 'shop' role: ROLE_VIEWER", "'shop' tenant: 'shop' role: ROLE_ADMIN",
         "'all' tenant: '*' role: ROLE_OPERATOR"})
-    give("access_set { name: " + std::string{grant} + " }");
+    run_as("access_set { name: " + std::string{grant} + " }");
   EXPECT_THAT(listed({}, "viewer"),
               ElementsAre("snapshot s of shop/db", "image add u", "image add p"));
   EXPECT_EQ(listed({}, "all").size(), 6U);
   for (const auto hidden : {others, backup, drained}) {
-    EXPECT_EQ(code_of(look("task_show: " + std::to_string(hidden), "shop")), errc::not_found);
+    EXPECT_EQ(code_of(query_as("task_show: " + std::to_string(hidden), "shop")), errc::not_found);
     EXPECT_EQ(code_of(cancel(hidden, "shop")), errc::not_found);
   }
   EXPECT_EQ(code_of(cancel(own, "viewer")), errc::permission_denied);
@@ -409,7 +412,7 @@ TEST_F(tasks, viewers_see_their_tenants_tasks_and_cancelling_needs_the_same_role
     EXPECT_EQ(code_of(cancel(id, "admin")), errc::ok)
         << "unlisted users are admins while '*' has no entry";
   }
-  EXPECT_EQ(code_of(give(job("kind: BACKUP tenant: 'crm'"), "shop")), errc::permission_denied);
+  EXPECT_EQ(code_of(run_as(job("kind: BACKUP tenant: 'crm'"), "shop")), errc::permission_denied);
 }
 
 TEST(tasks_of_level_1, a_drain_is_listed_without_an_id_and_stores_no_task) {

@@ -26,7 +26,7 @@ using change = pb::CopiesChange;
 constexpr std::int64_t timeout_ms = 600'000;
 constexpr std::uint64_t second_ns = 1'000'000'000;
 
-struct fitting : testing::named_disks {
+struct disk_hotplug : testing::named_disks {
   consensus::disk_controller leader{timeout_ms};
   std::uint64_t now_ns = second_ns;
 
@@ -37,7 +37,7 @@ struct fitting : testing::named_disks {
   }
   /// Closes the VM's disks and applies the pending attachments and detachments, as the VM's node
   /// does between stopping one relay and starting the next.
-  errc refit(const std::string& name) {
+  errc apply_hotplug(const std::string& name) {
     const auto closed = change_replicas(name, change::CLOSE);
     const auto done = change_replicas(name, change::REFIT);
     return closed == errc::ok ? done : closed;
@@ -50,7 +50,7 @@ struct fitting : testing::named_disks {
   }
   /// Advances time, then applies and returns the commands that the leader's disk controller
   /// proposes.
-  std::vector<pb::Command> lead(std::uint64_t later_ns = 3 * second_ns) {
+  std::vector<pb::Command> run_leader(std::uint64_t later_ns = 3 * second_ns) {
     now_ns += later_ns;
     std::vector<pb::Command> out;
     for (const auto& bytes : leader.due(f.sm, 1234, now_ns)) {
@@ -61,33 +61,34 @@ struct fitting : testing::named_disks {
     }
     return out;
   }
-  errc copied(const std::string& name, std::uint64_t to) {
-    return say_of_detached(name, change::IN_SYNC, to);
+  errc report_in_sync(const std::string& name, std::uint64_t to) {
+    return change_detached_replicas(name, change::IN_SYNC, to);
   }
-  errc say_of_detached(const std::string& name, change::What what, std::uint64_t copy) {
-    return say_of_detached(*f.sm.disk(disk_key("default", name)), what, copy);
+  errc change_detached_replicas(const std::string& name, change::What what, std::uint64_t copy) {
+    return change_detached_replicas(*f.sm.disk(disk_key("default", name)), what, copy);
   }
-  errc say_of_detached(const pb::NamedDisk& detached, change::What what, std::uint64_t copy) {
+  errc change_detached_replicas(const pb::NamedDisk& detached, change::What what,
+                                std::uint64_t copy) {
     pb::Command c;
-    auto& said = *c.mutable_copies_change();
-    said.set_disk(detached.key());
+    auto& update = *c.mutable_copies_change();
+    update.set_disk(detached.key());
     if (const auto node = f.sm.node(node_id{detached.node()}))
-      said.set_incarnation(node->incarnation());
-    said.set_node(detached.node());
-    said.set_generation(detached.generation());
-    said.set_what(what);
-    said.set_copy(copy);
+      update.set_incarnation(node->incarnation());
+    update.set_node(detached.node());
+    update.set_generation(detached.generation());
+    update.set_what(what);
+    update.set_copy(copy);
     return code_of(f.run(c));
   }
   /// Runs the leader and completes the replicas it requests, until the disk is ready to be plugged
   /// into the VM.
-  void bring(const std::string& name, const std::string& vm) {
+  void replicate_for_attach(const std::string& name, const std::string& vm) {
     for (int turn = 0; turn < 20 && f.vm(vm).joining().empty(); ++turn) {
-      (void)lead();
+      (void)run_leader();
       const auto detached = f.sm.disk(disk_key("default", name));
       for (const auto& c : detached->disk().copies())
         if (c.state() != pb::Disk::COPY_IN_SYNC) {
-          EXPECT_EQ(copied(name, c.node()), errc::ok);
+          EXPECT_EQ(report_in_sync(name, c.node()), errc::ok);
         }
     }
     EXPECT_THAT(f.vm(vm).joining(), ElementsAre(name));
@@ -101,7 +102,7 @@ struct fitting : testing::named_disks {
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
   /// Creates an unattached disk that has data and replicas on two nodes.
-  void leave_disk(const std::string& name) {
+  void create_used_disk(const std::string& name) {
     ASSERT_EQ(code_of(create_vm(name, GiB, 'e')), errc::ok);
     run_in_sync(name);
     stop(name);
@@ -110,14 +111,14 @@ struct fitting : testing::named_disks {
   }
 };
 
-TEST_F(fitting, a_new_disk_is_attached_once_the_others_are_closed_and_uses_their_nodes) {
+TEST_F(disk_hotplug, a_new_disk_is_attached_once_the_others_are_closed_and_uses_their_nodes) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   EXPECT_THAT(f.vm("db").joining(), ElementsAre("data"));
   EXPECT_EQ(f.vm("db").disks_size(), 1) << "the VM does not have the disk yet";
   EXPECT_EQ(change_replicas("db", change::REFIT), errc::invalid_state)
       << "the VM's disks are still open";
-  ASSERT_EQ(refit("db"), errc::ok);
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   EXPECT_THAT(disks_of("db"), ElementsAre("", "data"));
   EXPECT_THAT(f.vm("db").joining(), IsEmpty());
   EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), in_sync_nodes(f.vm("db").disks(1)));
@@ -125,24 +126,25 @@ TEST_F(fitting, a_new_disk_is_attached_once_the_others_are_closed_and_uses_their
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, a_change_with_the_wrong_number_of_disks_is_rejected) {
+TEST_F(disk_hotplug, a_change_with_the_wrong_number_of_disks_is_rejected) {
   auto vm = f.vm("db");
   pb::Command c;
-  auto& said = *c.mutable_copies_change();
-  said.set_vm(vm.id());
-  said.set_node(vm.node());
-  said.set_generation(vm.copies_generation());
-  said.set_what(change::CLOSE);
-  said.set_disks(2);
+  auto& update = *c.mutable_copies_change();
+  update.set_vm(vm.id());
+  update.set_node(vm.node());
+  update.set_generation(vm.copies_generation());
+  update.set_what(change::CLOSE);
+  update.set_disks(2);
   EXPECT_EQ(code_of(f.run(c)), errc::conflict);
-  said.set_disks(1);
+  update.set_disks(1);
   EXPECT_EQ(code_of(f.run(c)), errc::ok);
 }
 
-TEST_F(fitting, a_disk_is_detached_once_the_guest_releases_it_and_can_be_reattached_until_then) {
+TEST_F(disk_hotplug,
+       a_disk_is_detached_once_the_guest_releases_it_and_can_be_reattached_until_then) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
-  ASSERT_EQ(refit("db"), errc::ok);
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   ASSERT_EQ(change_replicas("db", change::OPEN), errc::ok);
   const auto before = f.vm("db").copies_generation();
   ASSERT_EQ(code_of(detach("data")), errc::ok);
@@ -155,18 +157,18 @@ TEST_F(fitting, a_disk_is_detached_once_the_guest_releases_it_and_can_be_reattac
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   EXPECT_FALSE(f.vm("db").disks(1).leaving());
   ASSERT_EQ(code_of(detach("data")), errc::ok);
-  ASSERT_EQ(refit("db"), errc::ok);
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   EXPECT_THAT(disks_of("db"), ElementsAre(""));
   EXPECT_EQ(in_sync_nodes(disk("data")), in_sync_nodes(f.vm("db").disks(0)));
   EXPECT_EQ(code_of(detach("db")), errc::invalid_state) << "the VM's own disk is not hot-pluggable";
 }
 
-TEST_F(fitting, a_disk_being_detached_is_not_deleted_with_its_vm) {
+TEST_F(disk_hotplug, a_disk_being_detached_is_not_deleted_with_its_vm) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
-  ASSERT_EQ(refit("db"), errc::ok);
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   ASSERT_EQ(code_of(detach("data")), errc::ok);
-  if (testing::tested_level() < attached_stay_level) {
+  if (testing::tested_level() < keep_attached_disks_level) {
     EXPECT_EQ(code_of(act("db", pb::VM_DELETE)), errc::invalid_state)
         << "the guest still uses the disk";
     stop("db");
@@ -177,7 +179,7 @@ TEST_F(fitting, a_disk_being_detached_is_not_deleted_with_its_vm) {
   EXPECT_EQ(code_of(show("data")), errc::ok);
 }
 
-TEST_F(fitting, a_disk_not_yet_created_from_its_image_can_be_attached_only_to_a_stopped_vm) {
+TEST_F(disk_hotplug, a_disk_not_yet_created_from_its_image_can_be_attached_only_to_a_stopped_vm) {
   pb::Command add;
   add.mutable_image_add()->set_node(1);
   auto& image = *add.mutable_image_add()->mutable_image();
@@ -200,15 +202,15 @@ TEST_F(fitting, a_disk_not_yet_created_from_its_image_can_be_attached_only_to_a_
   EXPECT_EQ(code_of(attach("copy", "db")), errc::ok);
 }
 
-TEST_F(fitting, a_disk_cannot_be_detached_from_a_vm_that_is_being_deleted) {
+TEST_F(disk_hotplug, a_disk_cannot_be_detached_from_a_vm_that_is_being_deleted) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
-  ASSERT_EQ(refit("db"), errc::ok);
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   ASSERT_EQ(code_of(act("db", pb::VM_DELETE)), errc::ok);
   EXPECT_EQ(code_of(detach("data")), errc::invalid_state);
 }
 
-TEST_F(fitting, a_pending_attachment_reserves_the_disk_and_completes_when_the_vm_stops) {
+TEST_F(disk_hotplug, a_pending_attachment_reserves_the_disk_and_completes_when_the_vm_stops) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   ASSERT_EQ(code_of(create_vm("web", GiB, 'e')), errc::ok);
@@ -218,7 +220,7 @@ TEST_F(fitting, a_pending_attachment_reserves_the_disk_and_completes_when_the_vm
   EXPECT_THAT(disks_of("db"), ElementsAre("", "data"));
 }
 
-TEST_F(fitting, deleting_a_vm_cancels_its_pending_attachments) {
+TEST_F(disk_hotplug, deleting_a_vm_cancels_its_pending_attachments) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   ASSERT_EQ(code_of(act("db", pb::VM_DELETE)), errc::ok);
@@ -226,96 +228,96 @@ TEST_F(fitting, deleting_a_vm_cancels_its_pending_attachments) {
   EXPECT_EQ(f.sm.disk("default/data")->waits_for(), "");
 }
 
-TEST_F(fitting, an_existing_disk_is_replicated_to_the_vms_nodes_before_it_is_attached) {
+TEST_F(disk_hotplug, an_existing_disk_is_replicated_to_the_vms_nodes_before_it_is_attached) {
   const auto locations = in_sync_nodes(f.vm("db").disks(0));
-  leave_disk("old");
+  create_used_disk("old");
   // Ensure that at least one of the VM's nodes has no replica of the disk.
-  const auto there = in_sync_nodes(disk("old"));
-  const auto lacks = [&] {
+  const auto replica_nodes = in_sync_nodes(disk("old"));
+  const auto missing_nodes = [&] {
     std::vector<std::uint64_t> out;
     std::ranges::set_difference(locations, in_sync_nodes(disk("old")), std::back_inserter(out));
     return out;
   };
-  if (lacks().empty()) {
+  if (missing_nodes().empty()) {
     pb::Command drop;
     drop.mutable_copy_place()->set_disk("default/old");
     drop.mutable_copy_place()->set_generation(f.sm.disk("default/old")->generation());
-    drop.mutable_copy_place()->set_drop(there[0]);
+    drop.mutable_copy_place()->set_drop(replica_nodes[0]);
     ASSERT_EQ(code_of(f.run(drop)), errc::ok);
   }
   ASSERT_EQ(code_of(attach("old", "db")), errc::ok);
   EXPECT_THAT(f.vm("db").joining(), IsEmpty())
       << "attaching now would put another node's replicas of all disks out of sync";
-  while (!lacks().empty()) {
-    const auto node = lacks()[0];
-    const auto asked = lead();
-    ASSERT_EQ(asked.size(), 1u);
-    ASSERT_EQ(asked[0].copy_place().add(), node);
+  while (!missing_nodes().empty()) {
+    const auto node = missing_nodes()[0];
+    const auto proposed = run_leader();
+    ASSERT_EQ(proposed.size(), 1u);
+    ASSERT_EQ(proposed[0].copy_place().add(), node);
     EXPECT_EQ(f.sm.disk("default/old")->disk().copies().rbegin()->state(),
               pb::Disk::COPY_REWRITTEN);
-    ASSERT_EQ(copied("old", node), errc::ok);
+    ASSERT_EQ(report_in_sync("old", node), errc::ok);
   }
-  ASSERT_EQ(lead().size(), 1u);
+  ASSERT_EQ(run_leader().size(), 1u);
   ASSERT_THAT(f.vm("db").joining(), ElementsAre("old"));
-  ASSERT_EQ(refit("db"), errc::ok);
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), locations) << "all replicas stayed in sync";
-  EXPECT_THAT(lead(), IsEmpty());
+  EXPECT_THAT(run_leader(), IsEmpty());
 }
 
-TEST_F(fitting, an_unattached_disk_gets_a_new_replica_if_a_node_stays_down) {
-  leave_disk("old");
-  const auto there = in_sync_nodes(disk("old"));
-  ASSERT_EQ(there.size(), 2u);
-  EXPECT_THAT(lead(), IsEmpty());
-  f.node_down(there[1], there[1] * 100);
-  EXPECT_THAT(lead(), IsEmpty()) << "the node may still come back";
-  const auto asked = lead(timeout_ms * 1'000'000);
-  ASSERT_EQ(asked.size(), 1u);
-  const auto fresh = asked[0].copy_place().add();
-  EXPECT_EQ(fresh, 6 - there[0] - there[1]);
-  EXPECT_EQ(in_sync_nodes(disk("old")), there)
+TEST_F(disk_hotplug, an_unattached_disk_gets_a_new_replica_if_a_node_stays_down) {
+  create_used_disk("old");
+  const auto replica_nodes = in_sync_nodes(disk("old"));
+  ASSERT_EQ(replica_nodes.size(), 2u);
+  EXPECT_THAT(run_leader(), IsEmpty());
+  f.node_down(replica_nodes[1], replica_nodes[1] * 100);
+  EXPECT_THAT(run_leader(), IsEmpty()) << "the node may still come back";
+  const auto proposed = run_leader(timeout_ms * 1'000'000);
+  ASSERT_EQ(proposed.size(), 1u);
+  const auto fresh = proposed[0].copy_place().add();
+  EXPECT_EQ(fresh, 6 - replica_nodes[0] - replica_nodes[1]);
+  EXPECT_EQ(in_sync_nodes(disk("old")), replica_nodes)
       << "the replica on the node that is down is still in sync";
-  EXPECT_THAT(lead(), IsEmpty()) << "the new replica is being synchronised";
-  ASSERT_EQ(copied("old", fresh), errc::ok);
-  const auto dropped = lead();
+  EXPECT_THAT(run_leader(), IsEmpty()) << "the new replica is being synchronised";
+  ASSERT_EQ(report_in_sync("old", fresh), errc::ok);
+  const auto dropped = run_leader();
   ASSERT_EQ(dropped.size(), 1u);
-  EXPECT_EQ(dropped[0].copy_place().drop(), there[1]);
+  EXPECT_EQ(dropped[0].copy_place().drop(), replica_nodes[1]);
   EXPECT_EQ(in_sync_nodes(disk("old")).size(), 2u);
-  EXPECT_THAT(lead(), IsEmpty());
+  EXPECT_THAT(run_leader(), IsEmpty());
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, an_in_sync_report_with_a_stale_generation_is_rejected) {
-  leave_disk("old");
-  const auto there = in_sync_nodes(disk("old"));
-  const auto fresh = 6 - there[0] - there[1];
+TEST_F(disk_hotplug, an_in_sync_report_with_a_stale_generation_is_rejected) {
+  create_used_disk("old");
+  const auto replica_nodes = in_sync_nodes(disk("old"));
+  const auto fresh = 6 - replica_nodes[0] - replica_nodes[1];
   place("old", fresh, 0);
   const auto late = *f.sm.disk("default/old");
   place("old", 0, fresh);
-  EXPECT_EQ(say_of_detached(late, change::IN_SYNC, fresh), errc::conflict);
+  EXPECT_EQ(change_detached_replicas(late, change::IN_SYNC, fresh), errc::conflict);
 }
 
-TEST_F(fitting, a_source_replica_found_to_be_out_of_date_is_rebuilt_from_another) {
-  leave_disk("old");
-  const auto there = in_sync_nodes(disk("old"));
-  const auto fresh = 6 - there[0] - there[1];
+TEST_F(disk_hotplug, a_source_replica_found_to_be_out_of_date_is_rebuilt_from_another) {
+  create_used_disk("old");
+  const auto replica_nodes = in_sync_nodes(disk("old"));
+  const auto fresh = 6 - replica_nodes[0] - replica_nodes[1];
   place("old", fresh, 0);
   const auto source = f.sm.disk("default/old")->node();
-  const auto other = there[0] + there[1] - source;
-  EXPECT_EQ(say_of_detached("old", change::OUT, other), errc::conflict)
+  const auto other = replica_nodes[0] + replica_nodes[1] - source;
+  EXPECT_EQ(change_detached_replicas("old", change::OUT, other), errc::conflict)
       << "a node may mark only its own replica as out of date";
-  ASSERT_EQ(say_of_detached("old", change::OUT, source), errc::ok);
+  ASSERT_EQ(change_detached_replicas("old", change::OUT, source), errc::ok);
   EXPECT_EQ(f.sm.disk("default/old")->node(), other);
   EXPECT_THAT(in_sync_nodes(disk("old")), ElementsAre(other));
-  EXPECT_EQ(say_of_detached("old", change::OUT, other), errc::invalid_state)
+  EXPECT_EQ(change_detached_replicas("old", change::OUT, other), errc::invalid_state)
       << "no other replica is in sync";
-  ASSERT_EQ(copied("old", source), errc::ok);
-  ASSERT_EQ(copied("old", fresh), errc::ok);
+  ASSERT_EQ(report_in_sync("old", source), errc::ok);
+  ASSERT_EQ(report_in_sync("old", fresh), errc::ok);
   EXPECT_EQ(in_sync_nodes(disk("old")).size(), 3u);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, the_disk_of_a_killed_vm_can_be_attached_to_a_running_vm) {
+TEST_F(disk_hotplug, the_disk_of_a_killed_vm_can_be_attached_to_a_running_vm) {
   const auto locations = in_sync_nodes(f.vm("db").disks(0));
   ASSERT_EQ(code_of(create_vm("old", GiB, 'e')), errc::ok);
   run_in_sync("old");
@@ -323,35 +325,35 @@ TEST_F(fitting, the_disk_of_a_killed_vm_can_be_attached_to_a_running_vm) {
   ASSERT_EQ(code_of(report_gone("old")), errc::ok);
   ASSERT_TRUE(f.sm.disk("default/old")->open()) << "the replicas may differ";
   ASSERT_EQ(in_sync_nodes(disk("old")).size(), 2u);
-  EXPECT_THAT(lead(), IsEmpty()) << "no replica is chosen until the disk is needed";
+  EXPECT_THAT(run_leader(), IsEmpty()) << "no replica is chosen until the disk is needed";
   ASSERT_EQ(code_of(attach("old", "db")), errc::ok);
-  ASSERT_EQ(lead().size(), 1u);
+  ASSERT_EQ(run_leader().size(), 1u);
   EXPECT_EQ(in_sync_nodes(disk("old")).size(), 1u)
       << "the other replicas are rebuilt from the chosen one";
-  bring("old", "db");
-  ASSERT_EQ(refit("db"), errc::ok);
+  replicate_for_attach("old", "db");
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   EXPECT_THAT(disks_of("db"), ElementsAre("", "old"));
   EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), locations);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(fitting, a_disk_with_all_replicas_on_other_nodes_can_be_attached) {
+TEST_F(disk_hotplug, a_disk_with_all_replicas_on_other_nodes_can_be_attached) {
   for (const std::uint64_t id : {4, 5}) join_node(id, id * 100);
   const auto locations = in_sync_nodes(f.vm("db").disks(0));
-  leave_disk("old");
+  create_used_disk("old");
   for (const std::uint64_t id : {1, 2, 3, 4, 5}) {
-    const auto there = in_sync_nodes(disk("old"));
+    const auto replica_nodes = in_sync_nodes(disk("old"));
     if (std::ranges::find(locations, id) != locations.end() ||
-        std::ranges::find(there, id) != there.end())
+        std::ranges::find(replica_nodes, id) != replica_nodes.end())
       continue;
     place("old", id, 0);
-    ASSERT_EQ(copied("old", id), errc::ok);
+    ASSERT_EQ(report_in_sync("old", id), errc::ok);
   }
   for (const auto id : locations) place("old", 0, id);
-  ASSERT_EQ(in_sync_nodes(disk("old")).size(), copies_max);
+  ASSERT_EQ(in_sync_nodes(disk("old")).size(), replicas_max);
   ASSERT_EQ(code_of(attach("old", "db")), errc::ok);
-  bring("old", "db");
-  ASSERT_EQ(refit("db"), errc::ok);
+  replicate_for_attach("old", "db");
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
   EXPECT_EQ(in_sync_nodes(f.vm("db").disks(0)), locations);
 }
 

@@ -116,7 +116,7 @@ TEST_F(named_disks, attaching_a_disk_cancels_the_pending_removal_of_a_needed_rep
 }
 
 TEST_F(named_disks, an_attached_disk_survives_the_deletion_of_its_vm) {
-  if (testing::tested_level() < attached_stay_level)
+  if (testing::tested_level() < keep_attached_disks_level)
     GTEST_SKIP() << "at this feature level attached disks are deleted with the VM";
   for (const bool node_dies : {false, true}) {
     ASSERT_EQ(code_of(create_vm("db", GiB)), errc::ok);
@@ -197,7 +197,7 @@ TEST_F(named_disks, vm_delete_removes_the_vms_own_disk_by_default) {
   EXPECT_EQ(code_of(late), errc::invalid_state);
   EXPECT_THAT(late.message(), HasSubstr("being deleted with its disks"));
   ASSERT_EQ(code_of(report_gone("db")), errc::ok);
-  const bool stays = testing::tested_level() >= attached_stay_level;
+  const bool stays = testing::tested_level() >= keep_attached_disks_level;
   EXPECT_EQ(code_of(show("data")), stays ? errc::ok : errc::not_found);
   EXPECT_EQ(removals(), stays ? 2U : 3U)
       << "the VM's files and its deleted disks, on the other node";
@@ -317,7 +317,7 @@ TEST_F(named_disks, after_a_cluster_restore_any_replica_may_be_the_newest) {
               HasSubstr("not known until a VM starts with it as its only disk"));
   ASSERT_EQ(code_of(create_vm("without", 0, 'x')), errc::ok);
   ASSERT_EQ(code_of(attach("db", "without")), errc::ok);
-  EXPECT_TRUE(is_unsure_of_copies(f.vm("without")));
+  EXPECT_TRUE(is_newest_replica_unknown(f.vm("without")));
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 

@@ -71,12 +71,12 @@ struct images : ::testing::Test {
 };
 
 TEST_F(images, a_vm_gets_a_disk_based_on_its_image) {
-  const auto made = create("debian").vm();
-  EXPECT_EQ(made.spec().disk_bytes(), 2 * GiB) << "the disk size defaults to the image's";
-  EXPECT_EQ(made.spec().backend(), pb::BACKEND_QEMU);
-  ASSERT_EQ(made.disks_size(), 1);
-  EXPECT_EQ(made.disks(0).base(), std::string(32, 'a'));
-  EXPECT_EQ(made.disks(0).base_format(), "qcow2");
+  const auto created = create("debian").vm();
+  EXPECT_EQ(created.spec().disk_bytes(), 2 * GiB) << "the disk size defaults to the image's";
+  EXPECT_EQ(created.spec().backend(), pb::BACKEND_QEMU);
+  ASSERT_EQ(created.disks_size(), 1);
+  EXPECT_EQ(created.disks(0).base(), std::string(32, 'a'));
+  EXPECT_EQ(created.disks(0).base_format(), "qcow2");
 }
 
 TEST_F(images, a_snapshot_name_may_refer_only_to_its_source_vm) {
@@ -114,7 +114,7 @@ TEST_F(images, a_vm_from_an_image_gets_a_first_boot_seed_by_default) {
 }
 
 TEST_F(images, a_vm_boots_its_own_disk_unless_the_image_has_no_operating_system) {
-  if (testing::tested_level() < own_system_level)
+  if (testing::tested_level() < boot_own_image_level)
     GTEST_SKIP() << "at this feature level the default guest boots instead";
   const auto add_with = [&](const std::string& name, char hash, pb::Firmware firmware) {
     pb::Command c;
@@ -144,7 +144,7 @@ TEST_F(images, a_vm_boots_its_own_disk_unless_the_image_has_no_operating_system)
 }
 
 TEST_F(images, a_clone_inherits_the_kernel_of_the_source_vm) {
-  if (testing::tested_level() < own_system_level)
+  if (testing::tested_level() < boot_own_image_level)
     GTEST_SKIP() << "at this feature level the default guest boots instead";
   auto spec = fixture::spec_of("first");
   spec.set_disk_bytes(GiB);
@@ -168,7 +168,7 @@ TEST_F(images, a_clone_inherits_the_kernel_of_the_source_vm) {
 }
 
 TEST_F(images, can_be_deleted_once_the_disks_based_on_them_have_been_created) {
-  if (testing::tested_level() < own_copies_level)
+  if (testing::tested_level() < independent_disks_level)
     GTEST_SKIP() << "at this feature level the VM must be deleted first";
   ASSERT_EQ(code_of(create("debian")), errc::ok);
   const auto refused = remove("debian");
@@ -176,7 +176,7 @@ TEST_F(images, can_be_deleted_once_the_disks_based_on_them_have_been_created) {
   EXPECT_EQ(refused.hint(), "`vm start web` makes its disk");
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
   EXPECT_EQ(remove("debian").hint(), "`wait vm web` waits until it has its disk");
-  auto one = f.one_of("web", pb::PHASE_RUNNING);
+  auto one = f.vm_report_for("web", pb::PHASE_RUNNING);
   one.set_disks(1);
   f.report(f.vm("web").node(), one);
   ASSERT_FALSE(f.vm("web").disks(0).format().empty()) << "the disk has been written to";
@@ -191,7 +191,7 @@ TEST_F(images, can_be_deleted_if_another_image_has_the_same_file) {
   ASSERT_EQ(code_of(add("same", 'a')), errc::ok);
   ASSERT_EQ(code_of(create("same")), errc::ok);
   EXPECT_EQ(code_of(remove("debian")),
-            testing::tested_level() >= own_copies_level ? errc::ok : errc::invalid_state);
+            testing::tested_level() >= independent_disks_level ? errc::ok : errc::invalid_state);
   EXPECT_EQ(code_of(remove("same")), errc::invalid_state);
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
   EXPECT_EQ(f.vm("web").disks(0).base(), std::string(32, 'a'));
@@ -210,15 +210,15 @@ TEST_F(images, a_clone_gets_one_disk_per_disk_in_the_image) {
     file.set_format("raw");
   }
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  const auto made = create("both").vm();
-  EXPECT_EQ(made.spec().attached_bytes(), 2 * GiB)
+  const auto created = create("both").vm();
+  EXPECT_EQ(created.spec().attached_bytes(), 2 * GiB)
       << "the second disk counts for quotas and node capacity";
-  ASSERT_EQ(made.disks_size(), 2);
-  EXPECT_EQ(made.disks(1).name(), "data-web");
-  EXPECT_EQ(made.disks(1).base(), std::string(32, 'd'));
-  EXPECT_EQ(made.disks(1).bytes(), 2 * GiB);
-  EXPECT_EQ(made.disks(1).id().size(), 16U);
-  EXPECT_NE(made.disks(1).id(), made.disks(0).id());
+  ASSERT_EQ(created.disks_size(), 2);
+  EXPECT_EQ(created.disks(1).name(), "data-web");
+  EXPECT_EQ(created.disks(1).base(), std::string(32, 'd'));
+  EXPECT_EQ(created.disks(1).bytes(), 2 * GiB);
+  EXPECT_EQ(created.disks(1).id().size(), 16U);
+  EXPECT_NE(created.disks(1).id(), created.disks(0).id());
   ASSERT_EQ(code_of(restore("web", "both")), errc::ok)
       << "although the clone's disks have different names";
   EXPECT_EQ(f.sm.vm("default", "web")->disks(1).base(), std::string(32, 'd'));
@@ -235,7 +235,7 @@ TEST_F(images, a_clone_gets_one_disk_per_disk_in_the_image) {
 }
 
 /// Adds a temporary image, as used to restore a backup.
-struct passing_image : images {
+struct temporary_image : images {
   void SetUp() override {
     images::SetUp();
     add_passing();
@@ -254,7 +254,7 @@ struct passing_image : images {
   }
   /// Asks for the temporary images to be cleaned up, as a node does. Returns true if "backup-1"
   /// still exists afterwards.
-  bool is_there() {
+  bool survives_cleanup() {
     pb::Command c;
     c.mutable_image_files()->set_node(1);
     c.mutable_image_files()->set_incarnation(1);
@@ -268,32 +268,32 @@ struct passing_image : images {
   }
 };
 
-TEST_F(passing_image, is_deleted_once_its_disk_has_been_written_to) {
+TEST_F(temporary_image, is_deleted_once_its_disk_has_been_written_to) {
   ASSERT_EQ(code_of(create("backup-1")), errc::ok);
-  EXPECT_TRUE(is_there()) << "the disk has not been created yet";
+  EXPECT_TRUE(survives_cleanup()) << "the disk has not been created yet";
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
   f.observe("web", pb::PHASE_STARTING);
-  EXPECT_TRUE(is_there());
+  EXPECT_TRUE(survives_cleanup());
   f.observe("web", pb::PHASE_RUNNING);
-  EXPECT_FALSE(is_there()) << "although the VM's spec still names the image";
+  EXPECT_FALSE(survives_cleanup()) << "although the VM's spec still names the image";
   f.act("web", pb::VM_RESTART);
   f.observe("web", pb::PHASE_RUNNING);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
-TEST_F(passing_image, is_kept_for_a_second_restore_of_the_same_file) {
+TEST_F(temporary_image, is_kept_for_a_second_restore_of_the_same_file) {
   ASSERT_EQ(code_of(create("backup-1")), errc::ok);
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
   f.observe("web", pb::PHASE_RUNNING);
-  ASSERT_FALSE(is_there());
+  ASSERT_FALSE(survives_cleanup());
   add_passing();
-  EXPECT_TRUE(is_there()) << "although another VM was created from the same file";
+  EXPECT_TRUE(survives_cleanup()) << "although another VM was created from the same file";
 }
 
-TEST_F(passing_image, is_deleted_after_a_day_if_unused) {
-  EXPECT_TRUE(is_there()) << "other files of the backup may still be downloading";
+TEST_F(temporary_image, is_deleted_after_a_day_if_unused) {
+  EXPECT_TRUE(survives_cleanup()) << "other files of the backup may still be downloading";
   f.clock_ms += 25 * 3'600'000;
-  EXPECT_FALSE(is_there());
+  EXPECT_FALSE(survives_cleanup());
 }
 
 TEST_F(images, are_rejected_if_missing_too_large_or_used_for_a_process) {
@@ -357,9 +357,9 @@ TEST_F(images, restoring_a_snapshot_replaces_the_disk_of_a_stopped_vm) {
 
 TEST_F(images, placement_prefers_nodes_that_have_the_image) {
   pb::Command c;
-  auto& made = *c.mutable_image_add();
-  made.set_node(2);
-  auto& image = *made.mutable_image();
+  auto& created = *c.mutable_image_add();
+  created.set_node(2);
+  auto& image = *created.mutable_image();
   image.set_name("near");
   auto& file = *image.add_files();
   file.set_hash(std::string(32, 'n'));

@@ -66,37 +66,37 @@ struct restored_vm : ::testing::Test {
     return s;
   }
   /// Builds a create command as the leader does, with unique 16-byte IDs for each VM.
-  pb::VmCreate create(const std::string& name, const pb::Restored& had) {
+  pb::VmCreate create(const std::string& name, const pb::Restored& identity) {
     pb::VmCreate out;
     *out.mutable_spec() = spec();
     out.mutable_spec()->set_name(name);
-    *out.mutable_restored() = had;
-    out.set_uuid(std::string(uuid_bytes, static_cast<char>(++drawn_)));
-    out.set_disk_id(std::string(uuid_bytes, static_cast<char>(++drawn_)));
+    *out.mutable_restored() = identity;
+    out.set_uuid(std::string(uuid_bytes, static_cast<char>(++last_id_)));
+    out.set_disk_id(std::string(uuid_bytes, static_cast<char>(++last_id_)));
     return out;
   }
-  pb::Answer restore(const std::string& name, const pb::Restored& had) {
+  pb::Answer restore(const std::string& name, const pb::Restored& identity) {
     pb::Command c;
-    *c.mutable_vm_create() = create(name, had);
+    *c.mutable_vm_create() = create(name, identity);
     return f.run(c);
   }
   /// Deletes the VM and reports from its node that the deletion is complete.
   void lose(const std::string& name) {
     f.act(name, pb::VM_DELETE, true);
-    auto one = f.one_of(name, pb::PHASE_STOPPED);
+    auto one = f.vm_report_for(name, pb::PHASE_STOPPED);
     one.set_gone(true);
     f.report(f.vm(name).node(), one);
     ASSERT_EQ(f.vm(name).id(), 0U);
   }
-  static pb::Restored had_by(const pb::Vm& vm) {
-    pb::Restored had;
-    had.set_uuid(vm.uuid());
-    *had.mutable_nics() = vm.nics();
-    return had;
+  static pb::Restored identity_of(const pb::Vm& vm) {
+    pb::Restored identity;
+    identity.set_uuid(vm.uuid());
+    *identity.mutable_nics() = vm.nics();
+    return identity;
   }
 
  private:
-  int drawn_ = 0;
+  int last_id_ = 0;
 };
 
 TEST_F(restored_vm, a_lost_vm_gets_its_uuid_address_and_ports_back) {
@@ -109,7 +109,7 @@ TEST_F(restored_vm, a_lost_vm_gets_its_uuid_address_and_ports_back) {
     return c;
   }());
   ASSERT_EQ(code_of(f.create("next")), errc::ok);  // another VM takes the next address
-  const auto again = restore("web", had_by(before));
+  const auto again = restore("web", identity_of(before));
   ASSERT_EQ(code_of(again), errc::ok) << again.message();
   EXPECT_EQ(again.vm().uuid(), before.uuid());
   EXPECT_TRUE(again.vm().booted()) << "the guest does not repeat its first boot";
@@ -125,12 +125,12 @@ TEST_F(restored_vm, a_lost_vm_gets_its_uuid_address_and_ports_back) {
 }
 
 TEST_F(restored_vm, gets_a_new_identity_if_the_original_still_exists) {
-  const auto living = restore("web", {}).vm();
-  const auto copy = restore("web2", had_by(living));
+  const auto original = restore("web", {}).vm();
+  const auto copy = restore("web2", identity_of(original));
   ASSERT_EQ(code_of(copy), errc::ok) << copy.message();
-  EXPECT_NE(copy.vm().uuid(), living.uuid());
-  EXPECT_NE(copy.vm().nics(0).address(), living.nics(0).address());
-  EXPECT_NE(copy.vm().nics(0).mac(), living.nics(0).mac());
+  EXPECT_NE(copy.vm().uuid(), original.uuid());
+  EXPECT_NE(copy.vm().nics(0).address(), original.nics(0).address());
+  EXPECT_NE(copy.vm().nics(0).mac(), original.nics(0).mac());
   EXPECT_EQ(copy.vm().spec().publish_size(), 0);
   EXPECT_EQ(copy.vm().spec().ports_size(), 0);
   EXPECT_EQ(copy.vm().spec().first_boot().user_data(), "")
@@ -150,19 +150,19 @@ TEST_F(restored_vm, a_backup_from_an_earlier_release_keeps_its_requested_address
 }
 
 TEST_F(restored_vm, is_rejected_if_an_explicitly_requested_port_or_address_is_taken) {
-  const auto living = restore("web", {}).vm();
-  auto had = had_by(living);
-  had.add_insists(pb::VmSpec::kPublishFieldNumber);
-  EXPECT_THAT(restore("web2", had).message(), HasSubstr("'web' publishes port 80"));
-  had.clear_insists();
-  had.add_insists(pb::VmSpec::kPortsFieldNumber);
-  EXPECT_EQ(code_of(restore("web2", had)), errc::unplaceable);
-  had.clear_insists();
-  had.add_insists(pb::VmSpec::kNicsFieldNumber);
+  const auto original = restore("web", {}).vm();
+  auto identity = identity_of(original);
+  identity.add_insists(pb::VmSpec::kPublishFieldNumber);
+  EXPECT_THAT(restore("web2", identity).message(), HasSubstr("'web' publishes port 80"));
+  identity.clear_insists();
+  identity.add_insists(pb::VmSpec::kPortsFieldNumber);
+  EXPECT_EQ(code_of(restore("web2", identity)), errc::unplaceable);
+  identity.clear_insists();
+  identity.add_insists(pb::VmSpec::kNicsFieldNumber);
   pb::Command c;
-  *c.mutable_vm_create() = create("web2", had);
-  c.mutable_vm_create()->mutable_spec()->add_nics()->set_address(living.nics(0).address());
-  EXPECT_THAT(f.run(c).message(), HasSubstr("'web' has " + living.nics(0).address()));
+  *c.mutable_vm_create() = create("web2", identity);
+  c.mutable_vm_create()->mutable_spec()->add_nics()->set_address(original.nics(0).address());
+  EXPECT_THAT(f.run(c).message(), HasSubstr("'web' has " + original.nics(0).address()));
 }
 
 TEST_F(restored_vm, gets_its_mac_address_back_on_a_bridge_unless_it_is_taken) {
@@ -173,7 +173,7 @@ TEST_F(restored_vm, gets_its_mac_address_back_on_a_bridge_unless_it_is_taken) {
   c.mutable_vm_create()->mutable_spec()->add_nics()->set_network("bridge:br0");
   const auto before = f.run(c).vm();
   ASSERT_EQ(before.nics(0).mac().size(), 6U);
-  *c.mutable_vm_create()->mutable_restored() = had_by(before);
+  *c.mutable_vm_create()->mutable_restored() = identity_of(before);
   c.mutable_vm_create()->mutable_spec()->set_name("web2");
   EXPECT_NE(f.run(c).vm().nics(0).mac(), before.nics(0).mac())
       << "the original VM has this MAC address";
@@ -207,15 +207,15 @@ TEST_F(restored_vm, can_be_validated_before_its_image_exists) {
 }
 
 TEST_F(restored_vm, does_not_reuse_the_uuid_of_an_existing_vm_without_disks) {
-  const auto bare = [&](const std::string& name, const pb::Restored& had) {
+  const auto bare = [&](const std::string& name, const pb::Restored& identity) {
     pb::Command c;
-    *c.mutable_vm_create() = create(name, had);
+    *c.mutable_vm_create() = create(name, identity);
     *c.mutable_vm_create()->mutable_spec() = fixture::spec_of(name);
     return f.run(c).vm();
   };
-  const auto living = bare("bare", {});
-  ASSERT_EQ(living.uuid().size(), uuid_bytes);
-  EXPECT_NE(bare("copy", had_by(living)).uuid(), living.uuid());
+  const auto original = bare("bare", {});
+  ASSERT_EQ(original.uuid().size(), uuid_bytes);
+  EXPECT_NE(bare("copy", identity_of(original)).uuid(), original.uuid());
 }
 
 }  // namespace

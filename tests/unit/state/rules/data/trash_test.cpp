@@ -29,9 +29,9 @@ struct trash : testing::named_disks {
       GTEST_SKIP() << "the trash requires a higher feature level";
     named_disks::SetUp();
   }
-  pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
+  pb::Answer run_text(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
   pb::Answer undelete(const std::string& more = {}) {
-    return does("vm_undelete { which { name: 'db' } " + more + " }");
+    return run_text("vm_undelete { which { name: 'db' } " + more + " }");
   }
   /// Creates and runs the VM "db", so that its disk has data and in-sync replicas.
   pb::Vm use_db(std::uint32_t copies = 2, char ids = 'a', std::uint64_t bytes = GiB) {
@@ -40,7 +40,8 @@ struct trash : testing::named_disks {
     return f.vm("db");
   }
   void delete_db(const std::string& more = {}) {
-    ASSERT_EQ(code_of(does("vm_action { name: 'db' action: VM_DELETE " + more + " }")), errc::ok);
+    ASSERT_EQ(code_of(run_text("vm_action { name: 'db' action: VM_DELETE " + more + " }")),
+              errc::ok);
     if (f.sm.vm("default", "db")) report_gone("db");
   }
   [[nodiscard]] pb::TrashItems listed() const {
@@ -55,7 +56,7 @@ struct trash : testing::named_disks {
     return out;
   }
   /// Reports the status `seen` from `node` for all files in that node's trash.
-  void finds(std::uint64_t node, pb::TrashedFiles::Seen seen, std::uint64_t bytes = 0) {
+  void report_trash(std::uint64_t node, pb::TrashedFiles::Seen seen, std::uint64_t bytes = 0) {
     pb::Command c;
     const auto known = f.sm.node(node_id{node});
     c.mutable_node_files()->set_node(node);
@@ -67,12 +68,12 @@ struct trash : testing::named_disks {
     }
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  void come_back(std::uint64_t id) {
+  void restart_node(std::uint64_t id) {
     pb::Node n = *f.sm.node(node_id{id});
     n.set_incarnation(n.incarnation() + 1);
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
-  void lead() {
+  void run_leader() {
     for (const auto& c : leader.due(f.sm, f.clock_ms, now_ns += 1'000'000'000))
       f.apply_bytes(c.text());
   }
@@ -84,11 +85,11 @@ struct trash : testing::named_disks {
 TEST_F(trash, a_vm_undeleted_under_another_name_does_not_depend_on_itself) {
   use_db();
   for (const std::string name : {"cache", "web"})
-    ASSERT_EQ(does("vm_create { spec { name: '" + name + "' } }").message(), "");
-  ASSERT_EQ(does("vm_set { name: 'db' spec { after: ['cache', 'web'] } fields: 25 }").message(),
+    ASSERT_EQ(run_text("vm_create { spec { name: '" + name + "' } }").message(), "");
+  ASSERT_EQ(run_text("vm_set { name: 'db' spec { after: ['cache', 'web'] } fields: 25 }").message(),
             "");
   delete_db();
-  ASSERT_EQ(does("vm_action { name: 'web' action: VM_DELETE }").message(), "");
+  ASSERT_EQ(run_text("vm_action { name: 'web' action: VM_DELETE }").message(), "");
   report_gone("web");
   ASSERT_EQ(undelete("name: 'web'").message(), "");
   EXPECT_THAT(f.vm("web").spec().after(), ElementsAre("cache"));
@@ -124,9 +125,10 @@ TEST_F(trash, delete_now_is_permanent_even_while_the_vm_is_shutting_down) {
   const auto was = use_db();
   act("db", pb::VM_DELETE);
   EXPECT_THAT(undelete().message(), HasSubstr("still shutting down"));
-  const auto told_before = f.one_of("db", pb::PHASE_DELETING);
-  does("vm_action { name: 'db' action: VM_DELETE now: true }");
-  EXPECT_GT(f.vm("db").generation(), told_before.generation()) << "the VM's node must be notified";
+  const auto earlier_report = f.vm_report_for("db", pb::PHASE_DELETING);
+  run_text("vm_action { name: 'db' action: VM_DELETE now: true }");
+  EXPECT_GT(f.vm("db").generation(), earlier_report.generation())
+      << "the VM's node must be notified";
   delete_db();  // an ordinary delete does not undo the permanent one
   EXPECT_THAT(listed().items(), IsEmpty());
   EXPECT_EQ(to_remove(was.disks(0).id()).size(), 1U)
@@ -138,14 +140,14 @@ TEST_F(trash, keeps_nothing_with_keep_disk_or_when_it_is_switched_off) {
   delete_db("keep_disks: true");
   EXPECT_THAT(listed().items(), IsEmpty());
   delete_disk("db");
-  does("cluster_set { keep_deleted_seconds: 0 }");
+  run_text("cluster_set { keep_deleted_seconds: 0 }");
   use_db(2, 'c');
   delete_db();
   EXPECT_THAT(listed().items(), IsEmpty());
 }
 
 TEST_F(trash, stores_no_secrets_and_undelete_reports_their_loss) {
-  does(R"(vm_create { spec { name: 'db' desired: DESIRED_STOPPED
+  run_text(R"(vm_create { spec { name: 'db' desired: DESIRED_STOPPED
             first_boot { user_data: '#cloud-config\npassword: hunter2' } } })");
   ASSERT_EQ(f.vm("db").spec().name(), "db");
   delete_db();
@@ -155,7 +157,7 @@ TEST_F(trash, stores_no_secrets_and_undelete_reports_their_loss) {
 }
 
 TEST_F(trash, name_and_quota_are_released_on_delete_and_checked_again_on_undelete) {
-  does("quota_set { quota { tenant: 'default' vms: 1 } }");
+  run_text("quota_set { quota { tenant: 'default' vms: 1 } }");
   const auto was = use_db();
   delete_db();
   use_db(2, 'c');
@@ -163,7 +165,7 @@ TEST_F(trash, name_and_quota_are_released_on_delete_and_checked_again_on_undelet
   EXPECT_EQ(code_of(taken), errc::already_exists);
   EXPECT_THAT(taken.hint(), HasSubstr("`vm undelete db --as db-old`"));
   EXPECT_EQ(code_of(undelete("name: 'db-old'")), errc::quota_exceeded);
-  does("quota_delete: 'default'");
+  run_text("quota_delete: 'default'");
   ASSERT_EQ(undelete("name: 'db-old'").message(), "");
   EXPECT_EQ(disk("db-old").id(), was.disks(0).id());
 }
@@ -179,7 +181,7 @@ TEST_F(trash, an_earlier_vm_with_the_same_name_is_never_mistaken_for_the_latest)
   EXPECT_EQ(undelete().vm().id(), third.id());
   const auto by_id =
       "vm_undelete { name: 'old' which { name: 'db' vm: " + std::to_string(first.id());
-  EXPECT_EQ(does(by_id + " } }").vm().disks(0).id(), first.disks(0).id());
+  EXPECT_EQ(run_text(by_id + " } }").vm().disks(0).id(), first.disks(0).id());
 }
 
 TEST_F(trash, an_earlier_vm_without_a_disk_is_not_mistaken_for_one_that_had_data) {
@@ -195,11 +197,11 @@ TEST_F(trash, undelete_is_rejected_until_a_node_that_was_down_has_found_the_disk
   f.node_down(was.node(), was.node() * 100);
   delete_db();
   EXPECT_THAT(undelete().message(), HasSubstr("which is not up"));
-  come_back(was.node());
+  restart_node(was.node());
   EXPECT_THAT(undelete().message(), HasSubstr("still looking"));
-  finds(was.node(), pb::TrashedFiles::MISSING);
+  report_trash(was.node(), pb::TrashedFiles::MISSING);
   EXPECT_THAT(undelete().message(), HasSubstr("is not on node"));
-  finds(was.node(), pb::TrashedFiles::THERE);
+  report_trash(was.node(), pb::TrashedFiles::THERE);
   ASSERT_EQ(undelete().message(), "");
   EXPECT_EQ(f.vm("db").node(), was.node());
   EXPECT_EQ(f.vm("db").disks(0).format(), "raw") << "no node may create an empty disk instead";
@@ -228,7 +230,7 @@ TEST_F(trash, a_replica_whose_files_are_missing_is_marked_out_of_date) {
   const auto was = use_db();
   const auto other = was.disks(0).copies(1).node();
   delete_db();
-  finds(was.node(), pb::TrashedFiles::MISSING);
+  report_trash(was.node(), pb::TrashedFiles::MISSING);
   ASSERT_EQ(undelete().message(), "");
   EXPECT_THAT(in_sync_nodes(disk("db")), ElementsAre(other));
   EXPECT_EQ(f.vm("db").node(), other);
@@ -270,7 +272,7 @@ TEST_F(trash, reattaching_a_disk_never_invalidates_the_only_replica_that_was_fou
   ASSERT_EQ(change_replicas("web", change::OUT, older), errc::ok);
   stop("web");
   ASSERT_EQ(code_of(detach("data")), errc::ok);
-  come_back(newer);  // the node has not confirmed that it has db's disk
+  restart_node(newer);  // the node has not confirmed that it has db's disk
 
   EXPECT_THAT(undelete().message(), HasSubstr("not on a node where its own disk was found"));
   ASSERT_EQ(undelete("force: true").message(), "");
@@ -281,8 +283,8 @@ TEST_F(trash, reattaching_a_disk_never_invalidates_the_only_replica_that_was_fou
 TEST_F(trash, a_vm_stays_in_the_trash_if_its_node_has_no_capacity_for_it) {
   const auto was = use_db(1);
   delete_db();
-  does("vm_create { spec { name: 'big' vcpus: 8 placement { node: " + std::to_string(was.node()) +
-       " } } }");
+  run_text("vm_create { spec { name: 'big' vcpus: 8 placement { node: " +
+           std::to_string(was.node()) + " } } }");
   EXPECT_EQ(code_of(undelete()), errc::unplaceable);
   EXPECT_EQ(listed().items_size(), 1);
 }
@@ -293,13 +295,13 @@ TEST_F(trash, files_expire_after_a_day_and_a_stale_expiry_does_not_affect_a_late
   const auto late = "trash_expire { room: 1 key: '" + listed().items(0).key() + "' }";
   undelete();
   delete_db();
-  EXPECT_EQ(code_of(does(late)), errc::not_found);
+  EXPECT_EQ(code_of(run_text(late)), errc::not_found);
   f.clock_ms += day_ms - 1;
-  lead();
-  EXPECT_EQ(code_of(does("trash_expire { key: '" + listed().items(0).key() + "' }")),
+  run_leader();
+  EXPECT_EQ(code_of(run_text("trash_expire { key: '" + listed().items(0).key() + "' }")),
             errc::invalid_state);
   ++f.clock_ms;
-  lead();
+  run_leader();
   EXPECT_EQ(to_remove(was.disks(0).id()), in_sync_nodes(was.disks(0)));
   EXPECT_EQ(code_of(undelete("force: true")), errc::not_found);
 }
@@ -310,13 +312,13 @@ TEST_F(trash, the_oldest_item_is_deleted_when_its_space_is_allocated_to_another_
   delete_db();
   const auto newer = use_db(1, 'c', 40 * GiB);
   delete_db();
-  finds(1, pb::TrashedFiles::THERE, 30 * GiB);
+  report_trash(1, pb::TrashedFiles::THERE, 30 * GiB);
   use_db(1, 'e', 40 * GiB);
-  lead();
+  run_leader();
   EXPECT_EQ(listed().items_size(), 2) << "40 + 2 * 30 GiB fit on the node";
   grow("db", 41 * GiB);
-  lead();
-  lead();
+  run_leader();
+  run_leader();
   EXPECT_THAT(to_remove(oldest.disks(0).id()), ElementsAre(1));
   ASSERT_EQ(listed().items_size(), 1);
   EXPECT_EQ(listed().items(0).vm().id(), newer.id());
@@ -328,7 +330,7 @@ TEST_F(trash, files_are_deleted_by_vm_name_and_not_by_disk_id) {
   pb::Command c;
   c.mutable_disk_remove()->set_id(was.disks(0).id());
   EXPECT_THAT(f.run(c).hint(), HasSubstr("`trash delete db --id "));
-  ASSERT_EQ(code_of(does("trash_delete { name: 'db' }")), errc::ok);
+  ASSERT_EQ(code_of(run_text("trash_delete { name: 'db' }")), errc::ok);
   EXPECT_EQ(to_remove(was.disks(0).id()), in_sync_nodes(was.disks(0)));
 }
 
@@ -337,7 +339,7 @@ TEST_F(trash, nothing_expires_automatically_after_cluster_recover) {
   delete_db();
   f.sm.begin_cluster(
       {.former = cluster_id{7}, .member = node_id{was.node()}, .keeps_directory = true});
-  finds(was.node(), pb::TrashedFiles::THERE, 200 * GiB);
+  report_trash(was.node(), pb::TrashedFiles::THERE, 200 * GiB);
   EXPECT_THAT(leader.due(f.sm, 9 * day_ms, 1), IsEmpty());
 }
 
@@ -346,11 +348,11 @@ TEST_F(trash, exceeding_the_per_node_limit_deletes_the_oldest_item_and_its_files
   for (int i = 0; i <= node_trash_max; ++i) {
     auto ids = std::to_string(i);
     ids.resize(uuid_bytes - 1, '-');
-    const auto made = does(
+    const auto created = run_text(
         "vm_create { spec { name: 'db' backend: BACKEND_QEMU disk_bytes: 1048576 "
         "copies: 1 placement { node: 1 } } uuid: '" +
         ids + "u' disk_id: '" + ids + "d' }");
-    ASSERT_EQ(made.message(), "") << i;
+    ASSERT_EQ(created.message(), "") << i;
     if (i == 0) oldest = f.vm("db");
     if (i == node_trash_max) {
       EXPECT_EQ(f.sm.node(node_id{1})->trash(0).vm(), oldest.id());

@@ -38,20 +38,20 @@ struct verifying : testing::named_disks {
   errc report(const std::string& name, std::uint64_t id, std::uint64_t differing) {
     const auto vm = f.vm(name);
     pb::Command c;
-    auto& said = *c.mutable_copies_change();
-    said.set_vm(vm.id());
-    said.set_node(vm.node());
-    said.set_what(change::VERIFY);
-    said.mutable_verified()->set_id(id);
+    auto& update = *c.mutable_copies_change();
+    update.set_vm(vm.id());
+    update.set_node(vm.node());
+    update.set_what(change::VERIFY);
+    update.mutable_verified()->set_id(id);
     for (const auto& other : vm.disks(0).copies()) {
       if (other.node() == vm.node()) continue;
-      auto& copy = *said.mutable_verified()->add_copies();
+      auto& copy = *update.mutable_verified()->add_copies();
       copy.set_node(other.node());
       copy.set_differing(differing);
     }
     return code_of(f.run(c));
   }
-  void lead() {
+  void run_leader() {
     for (int turn = 0; turn < 3; ++turn)
       for (const auto& c : leader.due(f.sm, f.clock_ms, now_ns += 1'000'000'000))
         f.apply_bytes(c.text());
@@ -60,13 +60,13 @@ struct verifying : testing::named_disks {
 
 TEST_F(verifying, the_result_is_stored_with_the_disk_and_changes_no_replica) {
   const auto before = f.vm("db");
-  const auto asked = verify("db").disks().items(0).verifying();
-  EXPECT_EQ(asked.by(), "alice");
-  EXPECT_EQ(verify("db").disks().items(0).verifying().id(), asked.id())
+  const auto started = verify("db").disks().items(0).verifying();
+  EXPECT_EQ(started.by(), "alice");
+  EXPECT_EQ(verify("db").disks().items(0).verifying().id(), started.id())
       << "the verification is already running";
-  EXPECT_EQ(report("db", asked.id() - 1, 0), errc::conflict);
-  ASSERT_EQ(report("db", asked.id(), 3), errc::ok);
-  EXPECT_NE(report("db", asked.id(), 0), errc::ok) << "the verification has ended";
+  EXPECT_EQ(report("db", started.id() - 1, 0), errc::conflict);
+  ASSERT_EQ(report("db", started.id(), 3), errc::ok);
+  EXPECT_NE(report("db", started.id(), 0), errc::ok) << "the verification has ended";
   const auto shown = show("db").disks().items(0);
   EXPECT_FALSE(shown.has_verifying());
   EXPECT_EQ(shown.verified().copies(0).differing(), 3U);
@@ -125,25 +125,26 @@ TEST_F(verifying, a_difference_is_remembered_while_its_replica_is_not_compared) 
   const auto own = f.vm("three").node();
   const auto good = own % 3 + 1;
   const auto bad = good % 3 + 1;
-  const auto finds = [&](const std::string& copies) {
+  const auto verify_with_result = [&](const std::string& copies) {
     const auto id = verify("three").disks().items(0).verifying().id();
-    const auto said = "copies_change { what: VERIFY vm: " + std::to_string(f.vm("three").id()) +
-                      " node: " + std::to_string(own) + " verified { id: " + std::to_string(id) +
-                      " copies { node: " + std::to_string(good) + " } " + copies + " } }";
+    const auto update = "copies_change { what: VERIFY vm: " + std::to_string(f.vm("three").id()) +
+                        " node: " + std::to_string(own) + " verified { id: " + std::to_string(id) +
+                        " copies { node: " + std::to_string(good) + " } " + copies + " } }";
     f.clock_ms += 1000;
-    EXPECT_EQ(f.run(testing::from_text<pb::Command>(said)).message(), "");
+    EXPECT_EQ(f.run(testing::from_text<pb::Command>(update)).message(), "");
     return f.vm("three").verified();
   };
-  const auto first = finds("copies { node: " + std::to_string(bad) + " differing: 3 }");
+  const auto first =
+      verify_with_result("copies { node: " + std::to_string(bad) + " differing: 3 }");
   for (int again = 0; again < 2; ++again) {
-    const auto later = finds("");
+    const auto later = verify_with_result("");
     ASSERT_EQ(later.copies_size(), 2);
     EXPECT_EQ(later.copies(1).differing(), 3U);
     EXPECT_EQ(later.copies(1).earlier_ms(), first.time_ms());
     EXPECT_EQ(later.copies(1).earlier_node(), own);
     EXPECT_TRUE(needs_attention(f.vm("three")));
   }
-  EXPECT_EQ(finds("copies { node: " + std::to_string(bad) + " }").copies_size(), 2);
+  EXPECT_EQ(verify_with_result("copies { node: " + std::to_string(bad) + " }").copies_size(), 2);
   EXPECT_FALSE(needs_attention(f.vm("three")));
 }
 
@@ -170,30 +171,30 @@ TEST_F(verifying, starts_automatically_every_30_days_one_at_a_time_per_node) {
   create_vm("web", GiB, 'c', 3);
   run_in_sync("web");
   f.clock_ms += 30 * day_ms - 1;
-  lead();
+  run_leader();
   EXPECT_FALSE(f.vm("db").has_verifying());
   ++f.clock_ms;
-  lead();
+  run_leader();
   EXPECT_TRUE(f.vm("db").verifying().scheduled());
   EXPECT_EQ(f.vm("db").verifying().repair_from(), 0U);
   EXPECT_FALSE(f.vm("web").has_verifying()) << "web shares a node with db";
   ASSERT_EQ(report("db", f.vm("db").verifying().id(), 0), errc::ok);
-  lead();
+  run_leader();
   EXPECT_FALSE(f.vm("db").has_verifying());
   EXPECT_TRUE(f.vm("web").has_verifying());
 }
 
 TEST_F(verifying, the_schedule_waits_a_day_after_an_abort_and_stopping_the_vm_ends_a_verification) {
   f.clock_ms += 30 * day_ms;
-  lead();
+  run_leader();
   ASSERT_EQ(code_of(verify("db", false, true)), errc::ok);
-  lead();
+  run_leader();
   EXPECT_FALSE(f.vm("db").has_verifying());
   f.clock_ms += day_ms;
-  lead();
+  run_leader();
   EXPECT_TRUE(f.vm("db").has_verifying());
   stop("db");
-  lead();
+  run_leader();
   EXPECT_FALSE(f.vm("db").has_verifying());
 }
 

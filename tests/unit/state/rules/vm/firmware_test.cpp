@@ -31,29 +31,34 @@ struct firmware : ::testing::Test {
       n.mutable_qemu()->set_secure_boot(id != 3);
       ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
     }
-    ASSERT_EQ(code_of(does("cluster_level { level: 2 }")), errc::ok);
+    ASSERT_EQ(code_of(run_text("cluster_level { level: 2 }")), errc::ok);
     add("bios", "firmware: FIRMWARE_BIOS" + file('1'));
     add("uefi", "firmware: FIRMWARE_UEFI" + file('2'));
     add("both", "firmware: FIRMWARE_BOTH" + file('3'));
     add("none", "firmware: FIRMWARE_NONE" + file('4'));
   }
-  pb::Answer does(const std::string& text) { return f.run(testing::from_text<pb::Command>(text)); }
+  pb::Answer run_text(const std::string& text) {
+    return f.run(testing::from_text<pb::Command>(text));
+  }
   static std::string file(char hash, const std::string& disk = {}) {
     return " files { format: 'raw' disk_bytes: 1048576 disk: '" + disk + "' hash: '" +
            std::string(32, hash) + "' }";
   }
   void add(const std::string& name, const std::string& rest) {
-    ASSERT_EQ(code_of(does("image_add { node: 1 image { name: '" + name + "' " + rest + " } }")),
-              errc::ok);
+    ASSERT_EQ(
+        code_of(run_text("image_add { node: 1 image { name: '" + name + "' " + rest + " } }")),
+        errc::ok);
   }
   pb::Answer create(const std::string& name, const std::string& rest) {
     return f.create(testing::from_text<pb::VmSpec>("name: '" + name + "' " + rest));
   }
-  pb::Answer set(const std::string& rest) { return does("vm_set { name: 'web' " + rest + " }"); }
+  pb::Answer set(const std::string& rest) {
+    return run_text("vm_set { name: 'web' " + rest + " }");
+  }
   pb::Answer set_firmware(const std::string& kind) {
     return set("fields: 33 spec { firmware: FIRMWARE_" + kind + " }");
   }
-  void has_run_and_stopped() {
+  void run_and_stop() {
     f.observe("web", pb::PHASE_RUNNING);
     f.act("web", pb::VM_STOP);
     f.observe("web", pb::PHASE_STOPPED);
@@ -63,7 +68,7 @@ struct firmware : ::testing::Test {
 TEST_F(firmware, defaults_to_what_the_image_needs_and_unbootable_combinations_are_rejected) {
   const struct {
     const char* spec;
-    const char* gets;
+    const char* expected;
   } rows[] = {
       {"image: 'bios'", "bios"},
       {"image: 'both'", "bios"},
@@ -80,9 +85,10 @@ TEST_F(firmware, defaults_to_what_the_image_needs_and_unbootable_combinations_ar
   };
   int count = 0;
   for (const auto& row : rows) {
-    const auto made = create("vm" + std::to_string(++count), row.spec);
-    EXPECT_EQ(made.has_vm() ? firmware_name(made.vm().spec()) : made.message(), row.gets);
-    EXPECT_EQ(firmware_disk_of(made.vm()) != nullptr, is_uefi(made.vm().spec())) << row.spec;
+    const auto created = create("vm" + std::to_string(++count), row.spec);
+    EXPECT_EQ(created.has_vm() ? firmware_name(created.vm().spec()) : created.message(),
+              row.expected);
+    EXPECT_EQ(firmware_disk_of(created.vm()) != nullptr, is_uefi(created.vm().spec())) << row.spec;
   }
 }
 
@@ -90,25 +96,27 @@ TEST_F(firmware, a_uefi_vm_and_its_replicas_avoid_nodes_without_ovmf) {
   const auto refused = create("web", "firmware: FIRMWARE_SECURE placement { node: 3 }");
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_THAT(refused.DebugString(), HasSubstr("LACKS_FIRMWARE"));
-  const auto made = create("web", "firmware: FIRMWARE_UEFI copies: 3").vm();
-  ASSERT_EQ(made.disks_size(), 1) << "even a VM without a disk has replicas of its UEFI variables";
-  EXPECT_EQ(made.disks(0).copies_size(), 2);
-  EXPECT_EQ(copy_on(made, node_id{3}), nullptr);
-  has_run_and_stopped();
-  f.node_down(made.node());
-  EXPECT_EQ(f.vm("web").node(), made.node())
+  const auto created = create("web", "firmware: FIRMWARE_UEFI copies: 3").vm();
+  ASSERT_EQ(created.disks_size(), 1)
+      << "even a VM without a disk has replicas of its UEFI variables";
+  EXPECT_EQ(created.disks(0).copies_size(), 2);
+  EXPECT_EQ(replica_on(created, node_id{3}), nullptr);
+  run_and_stop();
+  f.node_down(created.node());
+  EXPECT_EQ(f.vm("web").node(), created.node())
       << "the firmware disk binds the VM to its node, like any disk";
 }
 
 TEST_F(firmware, the_firmware_disk_is_hidden_from_users_and_counts_against_no_quota) {
-  ASSERT_EQ(code_of(does("disk_create { name: 'firmware' bytes: 512 }")), errc::ok);
+  ASSERT_EQ(code_of(run_text("disk_create { name: 'firmware' bytes: 512 }")), errc::ok);
   for (const char* name : {"web", "db"})
     EXPECT_EQ(disk_bytes_of(create(name, "image: 'uefi'").vm().spec()), testing::MiB);
-  has_run_and_stopped();
+  run_and_stop();
   for (const char* verb : {"disk_detach", "disk_delete", "disk_set"})
-    EXPECT_EQ(code_of(does(std::string{verb} + " { name: '_firmware' }")), errc::not_found) << verb;
-  does("vm_action { name: 'web' action: VM_DELETE keep_disks: true }");
-  auto gone = f.one_of("web", pb::PHASE_DELETING);
+    EXPECT_EQ(code_of(run_text(std::string{verb} + " { name: '_firmware' }")), errc::not_found)
+        << verb;
+  run_text("vm_action { name: 'web' action: VM_DELETE keep_disks: true }");
+  auto gone = f.vm_report_for("web", pb::PHASE_DELETING);
   gone.set_gone(true);
   f.report(f.vm("web").node(), gone);
   const auto left = f.ask(testing::from_text<pb::Query>("disk_list {}")).disks();
@@ -118,12 +126,12 @@ TEST_F(firmware, the_firmware_disk_is_hidden_from_users_and_counts_against_no_qu
 
 TEST_F(firmware, the_firmware_disk_is_restored_from_the_trash) {
   const auto id = firmware_disk_of(create("web", "image: 'uefi'").vm())->id();
-  has_run_and_stopped();
+  run_and_stop();
   f.act("web", pb::VM_DELETE);
-  auto gone = f.one_of("web", pb::PHASE_DELETING);
+  auto gone = f.vm_report_for("web", pb::PHASE_DELETING);
   gone.set_gone(true);
   f.report(f.vm("web").node(), gone);
-  const auto back = does("vm_undelete { which { name: 'web' } force: true }").vm();
+  const auto back = run_text("vm_undelete { which { name: 'web' } force: true }").vm();
   ASSERT_NE(firmware_disk_of(back), nullptr);
   EXPECT_EQ(firmware_disk_of(back)->id(), id);
 }
@@ -132,7 +140,7 @@ TEST_F(firmware, can_be_changed_only_while_the_vm_is_stopped_and_forces_a_replic
   ASSERT_EQ(code_of(create("web", "image: 'both' placement { node: 1 }")), errc::ok);
   EXPECT_EQ(code_of(set_firmware("BIOS")), errc::ok) << "the VM already has a BIOS";
   EXPECT_EQ(set_firmware("UEFI").hint(), "`vm stop web` first");
-  has_run_and_stopped();
+  run_and_stop();
   EXPECT_THAT(set("renew_keys: true").message(), HasSubstr("has no secure boot"));
   EXPECT_THAT(set("reset_variables: true").message(), HasSubstr("has a BIOS"));
   const auto secure = set_firmware("SECURE").vm();
@@ -158,10 +166,10 @@ TEST_F(firmware, a_snapshot_keeps_the_firmware_and_the_uefi_variables_of_its_vm)
   EXPECT_EQ(firmware_disk_of(clone)->bytes(), firmware_disk_bytes);
   EXPECT_EQ(clone.spec().attached_bytes(), 0U);
 
-  has_run_and_stopped();
+  run_and_stop();
   ASSERT_EQ(code_of(set("renew_keys: true")), errc::ok);
   const auto restore = [&](const std::string& image) {
-    return does("snapshot_restore { vm: 'web' image: '" + image + "' }");
+    return run_text("snapshot_restore { vm: 'web' image: '" + image + "' }");
   };
   const auto back = restore("good").vm();
   EXPECT_EQ(back.disks(1).base(), std::string(32, 'b'));

@@ -17,12 +17,12 @@ struct outage : ::testing::Test {
 
   void SetUp() override {
     if (testing::tested_level() < 2) GTEST_SKIP() << "requires feature level 2";
-    for (const std::uint64_t id : {1, 2}) ASSERT_EQ(code_of(come(id)), errc::ok);
+    for (const std::uint64_t id : {1, 2}) ASSERT_EQ(code_of(join_node(id)), errc::ok);
     pb::Command c;
     c.mutable_cluster_level()->set_level(testing::tested_level());
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
   }
-  pb::Answer come(std::uint64_t id, std::uint64_t incarnation = 1, std::uint64_t disk = 7) {
+  pb::Answer join_node(std::uint64_t id, std::uint64_t incarnation = 1, std::uint64_t disk = 7) {
     auto n = fixture::node_of(id);
     n.set_level(limits::level);
     n.set_incarnation(incarnation);
@@ -48,7 +48,7 @@ TEST_F(outage, a_returning_node_resumes_the_vms_that_were_not_placed_elsewhere) 
   EXPECT_EQ(f.vm("web").node(), 0U);
   EXPECT_EQ(f.vm("web").placed_index(), 0U);
   const auto generation = f.vm("web").generation();
-  ASSERT_EQ(code_of(come(1, 2)), errc::ok);
+  ASSERT_EQ(code_of(join_node(1, 2)), errc::ok);
   const auto vm = f.vm("web");
   EXPECT_EQ(vm.node(), 1U);
   EXPECT_EQ(vm.placed_index(), placed) << "the guard identifies the run by this index";
@@ -62,7 +62,7 @@ TEST_F(outage, a_returning_node_resumes_the_vms_that_were_not_placed_elsewhere) 
 
 TEST_F(outage, a_vm_started_before_the_level_was_raised_is_resumed_too) {
   f = fixture{};
-  come(1);
+  join_node(1);
   pb::Command raise;
   raise.mutable_cluster_level()->set_level(1);
   f.run(raise);
@@ -73,7 +73,7 @@ TEST_F(outage, a_vm_started_before_the_level_was_raised_is_resumed_too) {
   const auto placed = f.vm("web").placed_index();
   EXPECT_NE(placed, 0U);
   f.node_down(1);
-  come(1, 2);
+  join_node(1, 2);
   EXPECT_EQ(f.vm("web").placed_index(), placed);
 }
 
@@ -85,7 +85,7 @@ TEST_F(outage, a_vm_changed_during_the_outage_resumes_with_its_old_spec) {
   c.mutable_vm_set()->set_name("web");
   c.mutable_vm_set()->mutable_spec()->add_nics()->set_address("10.77.0.50");
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  ASSERT_EQ(code_of(come(1, 2)), errc::ok);
+  ASSERT_EQ(code_of(join_node(1, 2)), errc::ok);
   const auto vm = f.vm("web");
   EXPECT_EQ(vm.node(), 1U);
   EXPECT_EQ(vm.nics(0).address(), address);
@@ -98,7 +98,7 @@ TEST_F(outage, if_placement_and_the_nodes_return_race_the_first_in_the_log_wins)
   const auto placed = f.vm("web").placed_index();
   f.node_down(1);
   ASSERT_EQ(code_of(f.place(f.vm("web").id(), f.vm("web").generation(), 2)), errc::ok);
-  ASSERT_EQ(code_of(come(1, 2)), errc::ok);
+  ASSERT_EQ(code_of(join_node(1, 2)), errc::ok);
   EXPECT_EQ(f.vm("web").node(), 2U);
   f.node_down(2);
   ASSERT_EQ(code_of(f.place(f.vm("web").id(), f.vm("web").generation(), 1)), errc::ok);
@@ -112,7 +112,7 @@ TEST_F(outage, a_vm_stopped_or_restarted_during_the_outage_is_not_resumed) {
   f.node_down(1);
   f.act("stopped", pb::VM_STOP);
   f.act("restarted", pb::VM_RESTART);
-  ASSERT_EQ(code_of(come(1, 2)), errc::ok);
+  ASSERT_EQ(code_of(join_node(1, 2)), errc::ok);
   EXPECT_EQ(f.vm("stopped").node(), 0U);
   EXPECT_EQ(f.vm("restarted").node(), 0U) << "the VM must boot again, so it is placed again";
   EXPECT_EQ(f.vm("as-it-was").node(), 1U);
@@ -121,22 +121,22 @@ TEST_F(outage, a_vm_stopped_or_restarted_during_the_outage_is_not_resumed) {
 TEST_F(outage, a_node_returning_with_another_data_directory_resumes_nothing) {
   run("web");
   f.node_down(1);
-  ASSERT_EQ(code_of(come(1, 2, 8)), errc::ok);
+  ASSERT_EQ(code_of(join_node(1, 2, 8)), errc::ok);
   EXPECT_EQ(f.vm("web").node(), 0U);
 }
 
 TEST_F(outage, a_start_elsewhere_waits_until_the_old_node_reports_the_vm_stopped) {
   run("db", GiB);
-  auto failed = f.one_of("db", pb::PHASE_FAILED);
+  auto failed = f.vm_report_for("db", pb::PHASE_FAILED);
   ASSERT_EQ(code_of(f.report(1, failed)), errc::ok);  // the node will restart the VM
   f.cordon(1);
   pb::Command start;
   start.mutable_vm_action()->set_name("db");
   start.mutable_vm_action()->set_accept_loss(true);
   ASSERT_EQ(code_of(f.run(start)), errc::ok);
-  const auto told = f.vm("db");
-  ASSERT_EQ(told.move_to(), 2U);
-  EXPECT_EQ(told.node(), 1U) << "node 1 may be partitioned and could restart the VM";
+  const auto after_start = f.vm("db");
+  ASSERT_EQ(after_start.move_to(), 2U);
+  EXPECT_EQ(after_start.node(), 1U) << "node 1 may be partitioned and could restart the VM";
   ASSERT_EQ(code_of(f.observe("db", pb::PHASE_STOPPED)), errc::ok);
   EXPECT_EQ(f.vm("db").node(), 2U);
   EXPECT_EQ(f.vm("db").move_to(), 0U);

@@ -33,17 +33,17 @@ struct suspension : testing::named_disks {
     run = {db().placed_index(), db().restarts()};
   }
   [[nodiscard]] pb::Vm db() const { return f.vm("db"); }
-  pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
-  void says(pb::Phase phase, memory::Step step, const std::string& why = {}) {
-    auto one = f.one_of("db", phase);
+  pb::Answer run_text(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
+  void report_memory(pb::Phase phase, memory::Step step, const std::string& why = {}) {
+    auto one = f.vm_report_for("db", phase);
     one.mutable_memory()->set_step(step);
     one.mutable_memory()->set_bytes(90 * MiB);
-    *one.mutable_memory()->mutable_why() = describe::said(why);
+    *one.mutable_memory()->mutable_why() = describe::verbatim_reason(why);
     ASSERT_EQ(f.report(home, one).lines().lines_size(), 0);
   }
   void suspend() {
     ASSERT_EQ(code_of(f.act("db", pb::VM_SUSPEND)), errc::ok);
-    says(pb::PHASE_STOPPED, memory::SAVED);
+    report_memory(pb::PHASE_STOPPED, memory::SAVED);
     ASSERT_TRUE(is_suspended(db()));
   }
   void host_goes_down() { ASSERT_EQ(code_of(*f.node_down(home, home * 100).answer), errc::ok); }
@@ -72,15 +72,15 @@ TEST_F(suspension, a_suspended_vm_keeps_its_allocation_and_resumes_the_same_run)
   EXPECT_EQ(f.act("db", pb::VM_SUSPEND).vm().generation(), db().generation());
 
   ASSERT_EQ(code_of(f.act("db", pb::VM_START)), errc::ok);
-  EXPECT_TRUE(goes_on_from(db(), run));
-  says(pb::PHASE_STARTING, memory::LOADING);
-  says(pb::PHASE_RUNNING, memory::RESUMED);
+  EXPECT_TRUE(can_resume_from(db(), run));
+  report_memory(pb::PHASE_STARTING, memory::LOADING);
+  report_memory(pb::PHASE_RUNNING, memory::RESUMED);
   EXPECT_FALSE(db().has_suspension());
   EXPECT_THAT(history(), Contains("resumed with its saved memory"));
 }
 
 TEST_F(suspension, only_a_running_qemu_vm_can_be_suspended) {
-  auto one = f.one_of("db", pb::PHASE_RUNNING);
+  auto one = f.vm_report_for("db", pb::PHASE_RUNNING);
   one.set_backend(pb::BACKEND_PROCESS);
   f.report(home, one);
   EXPECT_THAT(f.act("db", pb::VM_SUSPEND).message(), HasSubstr("is a process"));
@@ -92,7 +92,7 @@ TEST_F(suspension, a_vm_keeps_its_previous_state_if_its_memory_cannot_be_saved) 
   f.act("db", pb::VM_PAUSE);
   f.observe("db", pb::PHASE_PAUSED);
   f.act("db", pb::VM_SUSPEND);
-  says(pb::PHASE_PAUSED, memory::NOT_SAVED, "no room");
+  report_memory(pb::PHASE_PAUSED, memory::NOT_SAVED, "no room");
   EXPECT_EQ(db().desired(), pb::DESIRED_PAUSED);
   EXPECT_EQ(db().phase(), pb::PHASE_PAUSED);
   EXPECT_FALSE(db().has_suspension());
@@ -103,9 +103,9 @@ TEST_F(suspension, cancelling_the_suspend_task_keeps_the_vm_running) {
   f.act("db", pb::VM_SUSPEND);
   ASSERT_EQ(tasks().items_size(), 1);
   EXPECT_EQ(tasks().items(0).what(), "suspend db");
-  ASSERT_EQ(code_of(does("task_cancel: " + std::to_string(tasks().items(0).id()))), errc::ok);
+  ASSERT_EQ(code_of(run_text("task_cancel: " + std::to_string(tasks().items(0).id()))), errc::ok);
   EXPECT_EQ(db().desired(), pb::DESIRED_RUNNING);
-  says(pb::PHASE_RUNNING, memory::NONE);
+  report_memory(pb::PHASE_RUNNING, memory::NONE);
   EXPECT_EQ(tasks().items_size(), 0);
   EXPECT_THAT(history(), Not(Contains(HasSubstr("lost"))));
 }
@@ -113,15 +113,15 @@ TEST_F(suspension, cancelling_the_suspend_task_keeps_the_vm_running) {
 TEST_F(suspension, a_vm_suspended_by_a_user_stays_suspended_if_resuming_fails) {
   suspend();
   f.act("db", pb::VM_RESUME);
-  says(pb::PHASE_STARTING, memory::NOT_LOADED, "it is damaged");
-  says(pb::PHASE_STARTING, memory::SAVED);  // reported until the VM's guard has exited
+  report_memory(pb::PHASE_STARTING, memory::NOT_LOADED, "it is damaged");
+  report_memory(pb::PHASE_STARTING, memory::SAVED);  // reported until the VM's guard has exited
   EXPECT_TRUE(is_suspended(db()));
-  says(pb::PHASE_STOPPED, memory::SAVED);
-  EXPECT_TRUE(is_suspended(db()) && is_to_be_suspended(db()));
+  report_memory(pb::PHASE_STOPPED, memory::SAVED);
+  EXPECT_TRUE(is_suspended(db()) && should_be_suspended(db()));
   EXPECT_EQ(db().reason(), "it could not be resumed, and stays suspended: it is damaged");
 
   f.act("db", pb::VM_RESUME);
-  auto one = f.one_of("db", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("db", pb::PHASE_FAILED);
   one.set_gave_up(true);
   one.mutable_memory()->set_step(memory::SAVED);
   f.report(home, one);
@@ -135,22 +135,22 @@ TEST_F(suspension, commands_that_would_invalidate_the_saved_memory_are_rejected)
   for (const auto& refused :
        {attach("data", "db"), detach("db"), grow("db", 2 * GiB), f.act("db", pb::VM_STOP),
         f.act("db", pb::VM_RESTART), f.act("db", pb::VM_PAUSE),
-        does("vm_move { name: 'db' anywhere: true }")}) {
+        run_text("vm_move { name: 'db' anywhere: true }")}) {
     EXPECT_EQ(code_of(refused), errc::invalid_state);
     EXPECT_THAT(refused.message(), HasSubstr("is suspended"));
     EXPECT_THAT(refused.hint(), HasSubstr("`vm resume db` first"));
   }
-  EXPECT_TRUE(goes_on_from(db(), run));
+  EXPECT_TRUE(can_resume_from(db(), run));
 }
 
 TEST_F(suspension, changes_made_while_suspended_wait_for_the_next_boot) {
   suspend();
-  ASSERT_EQ(code_of(does("vm_set { name: 'db' spec { vcpus: 2 qemu { append: 'quiet' } } }")),
+  ASSERT_EQ(code_of(run_text("vm_set { name: 'db' spec { vcpus: 2 qemu { append: 'quiet' } } }")),
             errc::ok);
-  says(pb::PHASE_STOPPED, memory::SAVED);
+  report_memory(pb::PHASE_STOPPED, memory::SAVED);
   EXPECT_EQ(db().runs_as().vcpus(), 1U);
   EXPECT_EQ(db().spec().qemu().append(), "");
-  says(pb::PHASE_STOPPED, memory::NONE, "the file is gone");
+  report_memory(pb::PHASE_STOPPED, memory::NONE, "the file is gone");
   EXPECT_THAT(
       history(),
       Contains(
@@ -165,15 +165,16 @@ TEST_F(suspension, discarded_memory_is_never_used_again) {
     f.observe("db", pb::PHASE_RUNNING);
     run = {db().placed_index(), db().restarts()};
     suspend();
-    ASSERT_EQ(code_of(does(std::string{"vm_action { name: 'db' action: "} + how + " }")), errc::ok);
+    ASSERT_EQ(code_of(run_text(std::string{"vm_action { name: 'db' action: "} + how + " }")),
+              errc::ok);
     EXPECT_THAT(history(), Contains("its saved memory is discarded"));
     f.act("db", pb::VM_START);
-    EXPECT_FALSE(db().has_suspension() || goes_on_from(db(), run)) << how;
+    EXPECT_FALSE(db().has_suspension() || can_resume_from(db(), run)) << how;
   }
 }
 
 TEST_F(suspension, a_vm_suspended_by_a_host_shutdown_waits_for_that_node) {
-  says(pb::PHASE_STOPPING, memory::SAVING);
+  report_memory(pb::PHASE_STOPPING, memory::SAVING);
   host_goes_down();
   EXPECT_EQ(db().node(), home);
   EXPECT_TRUE(is_suspended(db()));
@@ -184,23 +185,23 @@ TEST_F(suspension, a_vm_suspended_by_a_host_shutdown_waits_for_that_node) {
   back.set_incarnation(back.incarnation() + 1);
   ASSERT_EQ(code_of(f.register_node(back)), errc::ok);
   EXPECT_EQ(db().desired(), pb::DESIRED_RUNNING);
-  EXPECT_TRUE(goes_on_from(db(), run));
-  says(pb::PHASE_RUNNING, memory::RESUMED);
+  EXPECT_TRUE(can_resume_from(db(), run));
+  report_memory(pb::PHASE_RUNNING, memory::RESUMED);
   EXPECT_EQ(db().reason(), "");
 }
 
 TEST_F(suspension, unreported_saved_memory_is_invalid_once_the_vm_has_left_the_node) {
-  ASSERT_TRUE(goes_on_from(db(), run));
+  ASSERT_TRUE(can_resume_from(db(), run));
   host_goes_down();
   ASSERT_NE(db().node(), home);
   ASSERT_EQ(db().restarts(), run.restarts) << "only the placement index distinguishes the two runs";
-  EXPECT_FALSE(goes_on_from(db(), run));
+  EXPECT_FALSE(can_resume_from(db(), run));
 }
 
 TEST_F(suspension, discard_memory_boots_the_vm_elsewhere_while_its_node_is_down) {
   suspend();
   host_goes_down();
-  ASSERT_EQ(code_of(does("vm_action { name: 'db' discard_memory: true }")), errc::ok);
+  ASSERT_EQ(code_of(run_text("vm_action { name: 'db' discard_memory: true }")), errc::ok);
   EXPECT_NE(db().node(), home);
   EXPECT_NE(db().placed_index(), run.placed);
 }
@@ -208,14 +209,14 @@ TEST_F(suspension, discard_memory_boots_the_vm_elsewhere_while_its_node_is_down)
 TEST_F(suspension, an_unplaceable_start_does_not_discard_the_memory) {
   suspend();
   for (const std::uint64_t node : {1, 2, 3}) f.node_down(node, node * 100);
-  EXPECT_EQ(code_of(does("vm_action { name: 'db' discard_memory: true }")), errc::unplaceable);
-  EXPECT_TRUE(is_suspended(db()) && goes_on_from(db(), run));
+  EXPECT_EQ(code_of(run_text("vm_action { name: 'db' discard_memory: true }")), errc::unplaceable);
+  EXPECT_TRUE(is_suspended(db()) && can_resume_from(db(), run));
 }
 
 TEST_F(suspension, on_host_stop_suspend_is_rejected_for_a_process) {
-  EXPECT_EQ(
-      code_of(does("vm_set { name: 'db' fields: 31 spec { on_host_stop: HOST_STOP_SUSPEND } }")),
-      errc::ok);
+  EXPECT_EQ(code_of(run_text(
+                "vm_set { name: 'db' fields: 31 spec { on_host_stop: HOST_STOP_SUSPEND } }")),
+            errc::ok);
   EXPECT_EQ(db().spec().on_host_stop(), pb::HOST_STOP_SUSPEND);
   const auto spec = "name: 'p' process { argv: 'true' } on_host_stop: HOST_STOP_SUSPEND";
   EXPECT_EQ(f.create(from_text<pb::VmSpec>(spec)).message(),

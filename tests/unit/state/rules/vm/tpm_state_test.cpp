@@ -14,16 +14,16 @@ using ::testing::HasSubstr;
 
 struct tpm_cluster : live_cluster {
   tpm_cluster() {
-    come(1);
-    come(2, "qemu { swtpm: true }");
+    join_node(1);
+    join_node(2, "qemu { swtpm: true }");
   }
   pb::Answer create(const std::string& spec) {
-    return give(
+    return run_text(
         "vm_create { uuid: 'uuuuuuuuuuuuuuuu' disk_id: 'dddddddddddddddd' spec { name: 'pc' " +
         spec + " } }");
   }
-  pb::Answer set(const std::string& what) { return give("vm_set { name: 'pc' " + what + " }"); }
-  void says(const std::string& what) {
+  pb::Answer set(const std::string& what) { return run_text("vm_set { name: 'pc' " + what + " }"); }
+  void report_with(const std::string& what) {
     auto one = running("pc");
     one.MergeFrom(from_text<pb::VmReport::One>(what));
     f.report(f.vm("pc").node(), one);
@@ -35,7 +35,7 @@ struct tpm_cluster : live_cluster {
   std::string history() const {
     std::string out;
     const auto pc = f.vm("pc");
-    for (const auto& event : pc.events()) out += describe::say(event.why()) + "\n";
+    for (const auto& event : pc.events()) out += describe::sentence_for(event.why()) + "\n";
     return out;
   }
 };
@@ -52,7 +52,7 @@ TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_replicas_are_placed_only_on_nodes_wi
 
 TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
   create("disk_bytes: 1048576 placement { node: 1 }");
-  says("");
+  report_with("");
   stop();
   const std::string tpm =
       "spec { tpm: true } fields: " + std::to_string(pb::VmSpec::kTpmFieldNumber);
@@ -62,9 +62,9 @@ TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
 
 TEST_F(tpm_cluster, a_new_tpm_can_be_requested_only_while_stopped_and_is_created_once) {
   create("tpm: true");
-  says("");
+  report_with("");
   EXPECT_EQ(f.vm("pc").tpm_disk(), "");
-  says("tpm_kept: true");
+  report_with("tpm_kept: true");
   const auto pc = f.vm("pc");
   ASSERT_NE(firmware_disk_of(pc), nullptr);
   EXPECT_EQ(pc.tpm_disk(), firmware_disk_of(pc)->id());
@@ -73,19 +73,20 @@ TEST_F(tpm_cluster, a_new_tpm_can_be_requested_only_while_stopped_and_is_created
   stop();
   ASSERT_EQ(set("spec { new_tpm: true }").message(), "");
   f.act("pc", pb::VM_START);
-  says("");
+  report_with("");
   EXPECT_TRUE(f.vm("pc").spec().new_tpm())
       << "the flag stays set until the TPM state is stored on the disk";
-  says("tpm_kept: true");
+  report_with("tpm_kept: true");
   EXPECT_FALSE(f.vm("pc").spec().new_tpm());
   EXPECT_THAT(history(), HasSubstr("got a new TPM"));
 }
 
 TEST_F(tpm_cluster, drivers_and_clock_offset_reported_for_windows_persist_after_a_stop) {
   EXPECT_EQ(create("os: OS_WINDOWS disk_bytes: 1048576").vm().spec().stop_timeout_seconds(), 600U);
-  says("windows { emulated_disk: true has_virtio_driver: true clock_offset_seconds: -3600 }");
+  report_with(
+      "windows { emulated_disk: true has_virtio_driver: true clock_offset_seconds: -3600 }");
   // The node has restarted and has not inspected the guest yet.
-  says("windows { emulated_disk: true }");
+  report_with("windows { emulated_disk: true }");
   stop();
   EXPECT_FALSE(starts_with_emulated_disk(f.vm("pc")));
   EXPECT_EQ(f.vm("pc").windows().last().clock_offset_seconds(), -3600);

@@ -29,16 +29,16 @@ using testing::set_report_reason;
 struct disks : ::testing::Test {
   fixture f;
   void SetUp() override {
-    for (const std::uint64_t id : {1, 2, 3}) come(id, 1);
-    raise();
+    for (const std::uint64_t id : {1, 2, 3}) join_node(id, 1);
+    raise_level();
   }
-  void come(std::uint64_t id, std::uint64_t incarnation) {
+  void join_node(std::uint64_t id, std::uint64_t incarnation) {
     auto n = fixture::node_of(id);
     n.set_incarnation(incarnation);
     n.set_level(limits::level);
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
-  void raise() {
+  void raise_level() {
     pb::Command c;
     c.mutable_cluster_level()->set_level(testing::tested_level());
     ASSERT_EQ(code_of(f.run(c)), errc::ok);
@@ -73,7 +73,7 @@ struct disks : ::testing::Test {
     return f.run(c);
   }
   pb::Answer give_up(const std::string& name, bool untouched) {
-    auto one = f.one_of(name, pb::PHASE_FAILED);
+    auto one = f.vm_report_for(name, pb::PHASE_FAILED);
     one.set_gave_up(true);
     one.set_untouched(untouched);
     one.set_reason("exited with code 1");
@@ -124,7 +124,7 @@ TEST_F(disks, a_vm_waits_for_the_node_with_its_disk_and_returns_there) {
   ASSERT_EQ(refused.decision().rejected_size(), 1) << "nodes without the disk are not listed";
   EXPECT_EQ(refused.decision().rejected(0).reasons(0), "is down: its lease expired");
   EXPECT_EQ(code_of(start("db", false)), errc::unplaceable) << "--accept-loss was not given";
-  come(1, 2);
+  join_node(1, 2);
   if (testing::tested_level() < 2) place("db", 2);  // from level 2, the registration does this
   EXPECT_EQ(f.vm("db").node(), 1U) << "regardless of the planner's choice";
 }
@@ -173,7 +173,7 @@ TEST_F(disks, accept_loss_starts_a_vm_with_a_new_disk_if_the_old_one_is_unreacha
 
 TEST_F(disks, accept_loss_gives_a_process_a_new_directory) {
   create(with_disk("job"), 1);
-  auto one = f.one_of("job", pb::PHASE_RUNNING);
+  auto one = f.vm_report_for("job", pb::PHASE_RUNNING);
   one.set_backend(pb::BACKEND_PROCESS);
   f.report(1, one);
   f.node_down(1);
@@ -219,7 +219,7 @@ TEST_F(disks, the_directory_of_a_process_always_binds_it) {
   auto spec = with_disk("job");
   spec.mutable_process()->add_argv("/bin/job");
   create(spec, 1);
-  auto one = f.one_of("job", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("job", pb::PHASE_FAILED);
   one.set_backend(pb::BACKEND_PROCESS);
   one.set_gave_up(true);
   one.set_untouched(true);  // it exited before it was reported as running
@@ -252,7 +252,7 @@ TEST_F(disks, a_stopped_vm_keeps_its_allocation_on_the_node_with_its_disk) {
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_THAT(refused.hint(), HasSubstr("--accept-loss"));
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_STOPPED);
-  come(1, 2);
+  join_node(1, 2);
   EXPECT_EQ(f.sm.inventory()->sums.allocated.vcpus, 1U);
   EXPECT_EQ(start("db", false).vm().node(), 1U);
 }
@@ -263,7 +263,7 @@ TEST_F(disks, a_vm_that_waits_for_its_node_keeps_its_capacity_there) {
   create(spec, 1);
   f.observe("db", pb::PHASE_RUNNING);
   f.node_down(1);
-  come(1, 2);
+  join_node(1, 2);
   auto other = fixture::spec_of("web");
   other.set_memory_bytes(5 * GiB);
   other.mutable_placement()->set_node(1);
@@ -308,7 +308,7 @@ TEST_F(disks, a_pending_removal_is_cancelled_if_the_vm_returns_to_the_node) {
   f.observe("web", pb::PHASE_RUNNING);
   f.node_down(1);
   ASSERT_EQ(place("web", 2).vm().node(), 2U);
-  come(1, 2);
+  join_node(1, 2);
   files(1, {kept(id('u'), "web")}, {}, 2);
   ASSERT_EQ(code_of(remove(id('u'))), errc::ok);
   ASSERT_THAT(removals(1), ElementsAre(id('u')));
@@ -341,7 +341,7 @@ TEST_F(disks, the_list_of_former_nodes_is_bounded) {
 /// Two nodes in a cluster at feature level 0, that of the first release.
 struct old_disks : disks {
   void SetUp() override {
-    for (const std::uint64_t id : {1, 2}) come(id, 1);
+    for (const std::uint64_t id : {1, 2}) join_node(id, 1);
   }
 };
 
@@ -350,21 +350,21 @@ TEST_F(old_disks, bind_their_vm_only_after_the_level_is_raised) {
   EXPECT_EQ(f.vm("moved").disks_size(), 0);
   f.node_down(1);
   EXPECT_EQ(place("moved", 1).vm().node(), 2U);
-  come(1, 2);
+  join_node(1, 2);
   const auto stays = create(with_disk("stays"), 1);
-  raise();
+  raise_level();
   f.node_down(1, 2);
   EXPECT_THAT(locations_of(f.vm("stays"), 1), ElementsAre(1));
   EXPECT_EQ(f.vm("stays").disks(0).format(), "") << "the VM never ran";
   EXPECT_EQ(code_of(place("stays", 2)), errc::unplaceable);
   f.delete_now("stays");
-  const auto asked = removals(1);
-  ASSERT_EQ(asked.size(), 2U);
-  const auto made = [&](made_for what) {
-    return made_uuid(cluster_id{7}, vm_id{stays.id()}, stays.created_index(), what);
+  const auto pending = removals(1);
+  ASSERT_EQ(pending.size(), 2U);
+  const auto derived_id = [&](uuid_kind what) {
+    return derived_uuid(cluster_id{7}, vm_id{stays.id()}, stays.created_index(), what);
   };
-  EXPECT_EQ(id_of_removal(asked[0], cluster_id{7}), made(made_for::machine));
-  EXPECT_EQ(id_of_removal(asked[1], cluster_id{7}), made(made_for::disk));
+  EXPECT_EQ(id_of_removal(pending[0], cluster_id{7}), derived_id(uuid_kind::machine));
+  EXPECT_EQ(id_of_removal(pending[1], cluster_id{7}), derived_id(uuid_kind::disk));
   EXPECT_EQ(id_of_removal(id('x'), cluster_id{7}), id('x'));
   EXPECT_EQ(id_of_removal("what?", cluster_id{7}), "");
 }
@@ -376,7 +376,7 @@ TEST_F(old_disks, are_never_recreated_once_written_to) {
   f.observe("rests", pb::PHASE_RUNNING);
   f.act("rests", pb::VM_STOP);
   f.observe("rests", pb::PHASE_STOPPED);
-  raise();
+  raise_level();
   EXPECT_EQ(start("rests", false).vm().disks(0).format(), "raw");
   f.node_down(1);
   EXPECT_EQ(f.vm("db").disks(0).format(), "raw");
@@ -384,9 +384,9 @@ TEST_F(old_disks, are_never_recreated_once_written_to) {
 
 TEST_F(old_disks, cannot_be_removed_while_a_vm_uses_them) {
   create(with_disk("db"), 1);
-  raise();
+  raise_level();
   f.node_down(1);
-  come(1, 2);
+  join_node(1, 2);
   files(1, {kept(id('?'), "db")}, {}, 2);  // only nodes can derive the real ID
   EXPECT_EQ(code_of(remove(id('?'))), errc::invalid_state);
 }
@@ -400,7 +400,7 @@ TEST_F(disks, a_vm_on_a_down_node_is_deleted_immediately_and_its_files_when_the_
   EXPECT_THAT(removals(1), ElementsAre(id('u'), id('d')));
   EXPECT_EQ(code_of(files(1, {}, {id('u')})), errc::conflict)
       << "a report from an earlier incarnation is rejected";
-  come(1, 2);
+  join_node(1, 2);
   EXPECT_EQ(removals(1).size(), 2U) << "pending removals survive a node restart";
   EXPECT_EQ(code_of(files(1, {kept(id('k'), "old")}, {id('u')}, 2)), errc::ok);
   EXPECT_THAT(removals(1), ElementsAre(id('d')));
@@ -421,7 +421,7 @@ TEST_F(disks, a_removal_is_queued_if_the_node_goes_down_during_a_deletion) {
 
 TEST_F(disks, a_vm_being_deleted_shows_only_what_delays_the_deletion) {
   create(fixture::spec_of("web"), 1);
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   one.set_reason("exited with code 1");
   f.report(1, one);
   EXPECT_EQ(f.act("web", pb::VM_DELETE).vm().reason(), "");
@@ -440,7 +440,7 @@ TEST_F(disks, deleting_a_vm_removes_its_files_from_former_nodes) {
   place("web", 2);
   f.act("web", pb::VM_DELETE);
   EXPECT_THAT(removals(1), IsEmpty()) << "nothing is removed until the VM has stopped";
-  auto gone = f.one_of("web", pb::PHASE_STOPPED);
+  auto gone = f.vm_report_for("web", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(2, gone);
   EXPECT_THAT(removals(1), ElementsAre(id('u')));
@@ -492,8 +492,8 @@ TEST_F(disks, leftover_files_can_be_removed_unless_a_vm_uses_them) {
   create(fixture::spec_of("web"), 2, 'w', 'x');
   f.node_down(2);
   place("web", 3);
-  come(1, 2);
-  come(2, 2);
+  join_node(1, 2);
+  join_node(2, 2);
   files(1, {kept(id('d'), "db"), kept(id('o'), "")}, {}, 2);
   files(2, {kept(id('w'), "web")}, {}, 2);
   const auto refused = remove(id('d'));
@@ -520,9 +520,9 @@ TEST_F(disks, an_unused_work_directory_can_be_removed_from_the_node_with_the_vms
   EXPECT_EQ(code_of(remove(id('u'))), errc::invalid_state) << "the VM runs on that node";
   f.node_down(1);
   ASSERT_EQ(f.vm("db").node(), 0U);
-  const bool can_go = testing::tested_level() >= left_directories_level;
-  EXPECT_EQ(code_of(remove(id('u'))), can_go ? errc::ok : errc::invalid_state);
-  EXPECT_EQ(removals(1).size(), can_go ? 1U : 0U);
+  const bool is_removable = testing::tested_level() >= left_directories_level;
+  EXPECT_EQ(code_of(remove(id('u'))), is_removable ? errc::ok : errc::invalid_state);
+  EXPECT_EQ(removals(1).size(), is_removable ? 1U : 0U);
   EXPECT_EQ(code_of(remove(id('d'))), errc::invalid_state) << "the disk still belongs to the VM";
 }
 
@@ -531,16 +531,18 @@ TEST_F(disks, an_unused_work_directory_can_be_removed_from_the_node_with_the_vms
 TEST_F(disks, a_vm_that_finished_stays_stopped) {
   create(fixture::spec_of("job"), 1);
   f.observe("job", pb::PHASE_RUNNING);
-  auto one = f.one_of("job", pb::PHASE_STOPPED);
+  auto one = f.vm_report_for("job", pb::PHASE_STOPPED);
   one.set_finished(true);
-  set_report_reason(one, because(make_reason(reason::FINISHED), said("exited with code 0")));
+  set_report_reason(one,
+                    because(make_reason(reason::FINISHED), verbatim_reason("exited with code 0")));
   f.report(1, one);
   auto vm = f.vm("job");
   EXPECT_EQ(vm.desired(), pb::DESIRED_STOPPED);
   EXPECT_EQ(vm.phase(), pb::PHASE_STOPPED);
   EXPECT_EQ(vm.crashes(), 0U);
   EXPECT_EQ(vm.events(vm.events_size() - 1).text(), "finished: exited with code 0");
-  f.report(1, f.one_of("job", pb::PHASE_STOPPED));  // the node confirms the new desired state
+  f.report(1,
+           f.vm_report_for("job", pb::PHASE_STOPPED));  // the node confirms the new desired state
   EXPECT_EQ(f.vm("job").reason(), "finished: exited with code 0");
   f.node_down(1);
   EXPECT_EQ(f.vm("job").phase(), pb::PHASE_STOPPED);
@@ -558,7 +560,7 @@ TEST_F(disks, a_vm_that_is_never_to_be_restarted_stays_where_it_failed) {
 
 TEST_F(disks, a_waiting_vm_shows_the_complete_first_line_of_its_failure) {
   create(fixture::spec_of("web"), 1);
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
   const std::string remedy = "`qemu-img convert -O qcow2 '" + std::string(200, 'd') + ".vmdk'`";
   one.set_reason(remedy + "\n" + std::string(3000, 'x'));
@@ -572,11 +574,11 @@ TEST_F(disks, a_waiting_vm_shows_the_complete_first_line_of_its_failure) {
 TEST_F(disks, a_crash_loop_does_not_push_other_events_out_of_the_history) {
   create(fixture::spec_of("web"), 1);
   for (int i = 1; i <= 20; ++i) {
-    auto up = f.one_of("web", pb::PHASE_RUNNING);
+    auto up = f.vm_report_for("web", pb::PHASE_RUNNING);
     up.set_pid(static_cast<std::uint64_t>(i));
     f.report(1, up);
-    auto down = f.one_of("web", pb::PHASE_FAILED);
-    auto why = said("exited with code 3");
+    auto down = f.vm_report_for("web", pb::PHASE_FAILED);
+    auto why = verbatim_reason("exited with code 3");
     *why.mutable_then() = make_reason(reason::RESTARTS, {static_cast<std::uint64_t>(i), 20, 5000});
     set_report_reason(down, std::move(why));
     f.report(1, down);

@@ -10,7 +10,7 @@ using testing::code_of;
 using testing::fixture;
 
 /// Two nodes with 8 vCPUs and 8 GiB each.
-struct places : ::testing::Test {
+struct vm_placement : ::testing::Test {
   fixture f;
   void SetUp() override {
     f.register_node(1);
@@ -18,13 +18,13 @@ struct places : ::testing::Test {
   }
 };
 
-TEST_F(places, starting_a_pending_vm_places_it_immediately_or_explains_why_not) {
+TEST_F(vm_placement, starting_a_pending_vm_places_it_immediately_or_explains_why_not) {
   auto spec = fixture::spec_of("web");
   spec.mutable_restart()->set_backoff_seconds(300);
   f.create(spec, 1);
   for (const std::uint64_t node : {1, 2}) {  // both give up, causing a 5-minute back-off
     if (node == 2) f.place(f.vm("web").id(), f.vm("web").generation(), node);
-    auto one = f.one_of("web", pb::PHASE_FAILED);
+    auto one = f.vm_report_for("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
     f.report(node, one);
   }
@@ -42,7 +42,7 @@ TEST_F(places, starting_a_pending_vm_places_it_immediately_or_explains_why_not) 
   EXPECT_EQ(f.vm("web").SerializeAsString(), before) << "the VM keeps waiting";
 }
 
-TEST_F(places, a_vm_forwards_a_bounded_number_of_ports) {
+TEST_F(vm_placement, a_vm_forwards_a_bounded_number_of_ports) {
   auto spec = fixture::spec_of("web");
   for (std::uint32_t i = 1; i <= 65; ++i) {
     auto& port = *spec.add_ports();
@@ -54,7 +54,7 @@ TEST_F(places, a_vm_forwards_a_bounded_number_of_ports) {
   EXPECT_EQ(code_of(f.create(spec, 1)), errc::ok);
 }
 
-TEST_F(places, vms_that_forward_the_same_host_port_never_share_a_node) {
+TEST_F(vm_placement, vms_that_forward_the_same_host_port_never_share_a_node) {
   const auto web = [](const std::string& name, std::uint32_t host) {
     auto spec = fixture::spec_of(name);
     auto& port = *spec.add_ports();
@@ -74,7 +74,7 @@ TEST_F(places, vms_that_forward_the_same_host_port_never_share_a_node) {
   EXPECT_EQ(code_of(f.create(web("d", 8080), 1)), errc::unplaceable)
       << "a stopped VM keeps its port";
   f.act("a", pb::VM_DELETE);
-  auto gone = f.one_of("a", pb::PHASE_STOPPED);
+  auto gone = f.vm_report_for("a", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(1, gone);
   EXPECT_EQ(f.create(web("d", 8080), 2).vm().node(), 1);

@@ -53,7 +53,7 @@ struct vm_set : ::testing::Test {
     return set([&](auto& s) { s.mutable_spec()->set_memory_bytes(bytes); });
   }
   /// Reports `phase` from the VM's node.
-  void becomes(pb::Phase phase, std::uint64_t set_index = 0, const pb::VmSpec& runs_as = {}) {
+  void report_phase(pb::Phase phase, std::uint64_t set_index = 0, const pb::VmSpec& runs_as = {}) {
     pb::Command c;
     c.mutable_vm_report()->set_node(vm().node());
     auto& one = *c.mutable_vm_report()->add_vms();
@@ -68,7 +68,7 @@ struct vm_set : ::testing::Test {
 };
 
 TEST_F(vm_set, changes_that_need_no_restart_apply_immediately) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   const auto generation = vm().generation();
   const auto answer = set([](auto& s) {
     auto& spec = *s.mutable_spec();
@@ -92,29 +92,29 @@ TEST_F(vm_set, changes_that_need_no_restart_apply_immediately) {
 }
 
 TEST_F(vm_set, a_running_vm_keeps_its_resources_until_its_next_start) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
   EXPECT_EQ(vm().runs_as().memory_bytes(), GiB);
   EXPECT_EQ(memory_on(1), 2 * GiB) << "the larger size is reserved";
   ASSERT_EQ(code_of(set_memory(GiB / 2)), errc::ok);
   EXPECT_EQ(memory_on(1), GiB) << "the running VM still uses its old size";
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   EXPECT_TRUE(vm().has_runs_as()) << "the node has not applied the change";
-  becomes(pb::PHASE_STARTING, vm().set_index());
+  report_phase(pb::PHASE_STARTING, vm().set_index());
   EXPECT_FALSE(vm().has_runs_as());
   EXPECT_EQ(memory_on(1), GiB / 2);
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
 TEST_F(vm_set, a_reverted_change_leaves_nothing_pending) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
   ASSERT_EQ(code_of(set_memory(GiB)), errc::ok);
   EXPECT_FALSE(vm().has_runs_as());
 }
 
 TEST_F(vm_set, a_node_applies_the_changes_it_can_while_the_vm_runs) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(set([](auto& s) {
               s.mutable_spec()->set_vcpus(4);
               s.mutable_spec()->set_memory_bytes(2 * GiB);
@@ -125,17 +125,17 @@ TEST_F(vm_set, a_node_applies_the_changes_it_can_while_the_vm_runs) {
   left.set_vcpus(4);
   left.set_memory_bytes(GiB);
   left.set_name("ignored");
-  becomes(pb::PHASE_RUNNING, vm().set_index(), left);
+  report_phase(pb::PHASE_RUNNING, vm().set_index(), left);
   EXPECT_EQ(vm().taken_index(), vm().set_index());
   EXPECT_EQ(vm().runs_as().vcpus(), 4u);
   EXPECT_EQ(vm().runs_as().memory_bytes(), GiB) << "the memory change waits for the next start";
   EXPECT_EQ(vm().runs_as().name(), "");
-  becomes(pb::PHASE_RUNNING, vm().set_index());
+  report_phase(pb::PHASE_RUNNING, vm().set_index());
   EXPECT_FALSE(vm().has_runs_as());
 }
 
 TEST_F(vm_set, growing_a_running_vm_beyond_every_nodes_capacity_is_rejected) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   const auto refused = set_memory(32 * GiB);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
   EXPECT_THAT(refused.message(),
@@ -144,13 +144,13 @@ TEST_F(vm_set, growing_a_running_vm_beyond_every_nodes_capacity_is_rejected) {
   EXPECT_EQ(vm().spec().memory_bytes(), GiB);
 }
 
-struct vm_outgrows_its_node : vm_set {
+struct oversized_vm : vm_set {
   void SetUp() override {
     vm_set::SetUp();
-    becomes(pb::PHASE_RUNNING);
+    report_phase(pb::PHASE_RUNNING);
     ASSERT_EQ(code_of(set_memory(8 * GiB)), errc::ok);
     ASSERT_TRUE(vm().outgrown());
-    becomes(pb::PHASE_RUNNING, vm().set_index());
+    report_phase(pb::PHASE_RUNNING, vm().set_index());
     ASSERT_EQ(vm().runs_as().memory_bytes(), GiB) << "regardless of the node's report";
     ASSERT_EQ(memory_on(1), GiB) << "the VM keeps running with its old size";
   }
@@ -161,9 +161,9 @@ struct vm_outgrows_its_node : vm_set {
   }
 };
 
-TEST_F(vm_outgrows_its_node, is_placed_again_after_a_stop) {
+TEST_F(oversized_vm, is_placed_again_after_a_stop) {
   f.act("db", pb::VM_STOP);
-  becomes(pb::PHASE_STOPPED);
+  report_phase(pb::PHASE_STOPPED);
   EXPECT_EQ(vm().node(), 0u);
   ASSERT_EQ(code_of(f.act("db", pb::VM_START)), errc::ok);
   EXPECT_EQ(vm().node(), 2u);
@@ -171,19 +171,19 @@ TEST_F(vm_outgrows_its_node, is_placed_again_after_a_stop) {
   EXPECT_EQ(memory_on(2), 8 * GiB);
 }
 
-TEST_F(vm_outgrows_its_node, migrates_to_another_node_on_restart) {
-  becomes(pb::PHASE_FAILED);
+TEST_F(oversized_vm, migrates_to_another_node_on_restart) {
+  report_phase(pb::PHASE_FAILED);
   EXPECT_EQ(vm().runs_as().memory_bytes(), GiB) << "the node restarts the VM with its old size";
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok);
   EXPECT_EQ(vm().move_to(), 2u);
-  becomes(pb::PHASE_STOPPED);
+  report_phase(pb::PHASE_STOPPED);
   EXPECT_EQ(vm().node(), 2u);
 }
 
-TEST_F(vm_outgrows_its_node, boots_elsewhere_only_after_its_node_reports_it_stopped) {
+TEST_F(oversized_vm, boots_elsewhere_only_after_its_node_reports_it_stopped) {
   const bool can_suspend = testing::tested_level() >= suspension_level;
-  auto saved = f.one_of("db", pb::PHASE_STOPPED);
+  auto saved = f.vm_report_for("db", pb::PHASE_STOPPED);
   saved.mutable_memory()->set_step(pb::MemoryReport::SAVED);
   if (can_suspend) f.report(1, saved);
   ASSERT_EQ(vm().has_suspension(), can_suspend);
@@ -193,13 +193,13 @@ TEST_F(vm_outgrows_its_node, boots_elsewhere_only_after_its_node_reports_it_stop
   boot.mutable_vm_action()->set_discard_memory(can_suspend);
   ASSERT_EQ(code_of(f.run(boot)), errc::ok);
   EXPECT_EQ(vm().node(), 1u);
-  becomes(pb::PHASE_STOPPED);
+  report_phase(pb::PHASE_STOPPED);
   EXPECT_EQ(vm().node(), 2u);
 }
 
-TEST_F(vm_outgrows_its_node, starts_with_its_old_size_if_no_node_has_the_capacity) {
+TEST_F(oversized_vm, starts_with_its_old_size_if_no_node_has_the_capacity) {
   f.act("db", pb::VM_STOP);
-  becomes(pb::PHASE_STOPPED);
+  report_phase(pb::PHASE_STOPPED);
   auto large = fixture::spec_of("large");
   large.set_memory_bytes(12 * GiB);
   ASSERT_EQ(code_of(f.create(large, 2)), errc::ok);
@@ -208,7 +208,7 @@ TEST_F(vm_outgrows_its_node, starts_with_its_old_size_if_no_node_has_the_capacit
   const auto on = vm().node();
   EXPECT_TRUE(vm().outgrown());
   EXPECT_EQ(memory_on(on), GiB + (on == 2 ? 12 * GiB : 0));
-  becomes(pb::PHASE_RUNNING, vm().set_index());
+  report_phase(pb::PHASE_RUNNING, vm().set_index());
   ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok)
       << "the VM restarts on its current node";
   EXPECT_EQ(vm().move_to(), 0u);
@@ -217,19 +217,19 @@ TEST_F(vm_outgrows_its_node, starts_with_its_old_size_if_no_node_has_the_capacit
   const auto waiting = vm();
   ASSERT_EQ(code_of(f.place(waiting.id(), waiting.generation(), 0)), errc::ok);
   EXPECT_TRUE(vm().outgrown()) << "the VM keeps its old size after a failover too";
-  becomes(pb::PHASE_RUNNING, vm().set_index());
+  report_phase(pb::PHASE_RUNNING, vm().set_index());
   ASSERT_EQ(code_of(set_memory(GiB)), errc::ok);
 }
 
-TEST_F(vm_outgrows_its_node, fits_again_after_being_shrunk) {
+TEST_F(oversized_vm, fits_again_after_being_shrunk) {
   ASSERT_EQ(code_of(set_memory(2 * GiB)), errc::ok);
   EXPECT_FALSE(vm().outgrown());
   EXPECT_EQ(memory_on(1), 2 * GiB);
-  becomes(pb::PHASE_RUNNING, vm().set_index());
+  report_phase(pb::PHASE_RUNNING, vm().set_index());
 }
 
 TEST_F(vm_set, a_removed_port_stays_reserved_until_the_node_releases_it) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   set([](auto& s) { s.add_fields(pb::VmSpec::kPortsFieldNumber); });
   EXPECT_EQ(vm().spec().ports_size(), 0);
   auto other = fixture::spec_of("other");
@@ -237,7 +237,7 @@ TEST_F(vm_set, a_removed_port_stays_reserved_until_the_node_releases_it) {
   other.add_ports()->set_host(8080);
   other.mutable_ports(0)->set_guest(80);
   EXPECT_EQ(code_of(f.create(other)), errc::unplaceable) << "the VM still listens on the port";
-  becomes(pb::PHASE_STARTING, vm().set_index());
+  report_phase(pb::PHASE_STARTING, vm().set_index());
   EXPECT_EQ(code_of(f.create(other)), errc::ok);
   set([](auto& s) {
     s.mutable_spec()->add_ports()->set_host(8080);
@@ -274,8 +274,8 @@ struct vm_set_all : vm_set {
   void TearDown() override { EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch()); }
 
   /// Reports that the node has restarted the VM with all changes made so far.
-  void begins_again() {
-    auto one = f.one_of("db", pb::PHASE_RUNNING);
+  void report_restarted() {
+    auto one = f.vm_report_for("db", pb::PHASE_RUNNING);
     one.set_set_index(vm().set_index());
     one.set_started_index(vm().set_index());
     ASSERT_EQ(code_of(f.report(vm().node(), one)), errc::ok);
@@ -327,7 +327,7 @@ TEST_F(vm_set_all, labels_ports_and_constraints_can_be_added_and_removed_individ
 }
 
 TEST_F(vm_set_all, a_port_is_published_immediately_and_belongs_to_one_vm) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(publish(443, 8443)), errc::ok);
   EXPECT_EQ(vm().spec().publish(0).guest(), 8443u);
   EXPECT_FALSE(vm().has_next());
@@ -342,7 +342,7 @@ TEST_F(vm_set_all, a_port_is_published_immediately_and_belongs_to_one_vm) {
 }
 
 TEST_F(vm_set_all, a_new_address_is_reserved_and_applies_at_the_next_start) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   const auto before = vm().nics(0);
   ASSERT_EQ(code_of(connect({}, "10.77.3.3")), errc::ok);
   EXPECT_EQ(vm().nics(0).address(), before.address()) << "the guest still uses the old address";
@@ -350,10 +350,10 @@ TEST_F(vm_set_all, a_new_address_is_reserved_and_applies_at_the_next_start) {
   auto other = fixture::spec_of("other");
   other.add_nics()->set_address("10.77.3.3");
   EXPECT_EQ(code_of(f.create(other)), errc::already_exists);
-  becomes(pb::PHASE_RUNNING, vm().set_index());
+  report_phase(pb::PHASE_RUNNING, vm().set_index());
   EXPECT_TRUE(vm().has_next())
       << "the node has seen the change but cannot apply it to a running VM";
-  begins_again();
+  report_restarted();
   EXPECT_FALSE(vm().has_next());
   EXPECT_EQ(vm().nics(0).address(), "10.77.3.3");
   EXPECT_NE(vm().nics(0).mac(), before.mac());
@@ -364,7 +364,7 @@ TEST_F(vm_set_all, a_new_address_is_reserved_and_applies_at_the_next_start) {
 TEST_F(vm_set_all, a_stopped_vm_changes_networks_immediately_and_keeps_its_unchanged_nics) {
   make_network("lab", "10.88.0.0/24");
   f.act("db", pb::VM_STOP);
-  becomes(pb::PHASE_STOPPED);
+  report_phase(pb::PHASE_STOPPED);
   const auto before = vm().nics(0);
   const auto answer = set([](auto& s) {
     s.add_fields(pb::VmSpec::kNicsFieldNumber);
@@ -387,7 +387,7 @@ TEST_F(vm_set_all, a_stopped_vm_changes_networks_immediately_and_keeps_its_uncha
 
 TEST_F(vm_set_all, a_network_used_by_a_pending_change_cannot_be_deleted) {
   make_network("lab", "10.88.0.0/24");
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(connect("lab")), errc::ok);
   pb::Command gone;
   gone.set_network_delete("lab");
@@ -398,7 +398,7 @@ TEST_F(vm_set_all, a_network_used_by_a_pending_change_cannot_be_deleted) {
 }
 
 TEST_F(vm_set_all, a_vm_pinned_to_another_node_migrates_there_on_restart) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(pin(2)), errc::ok);
   EXPECT_TRUE(vm().outgrown());
   EXPECT_EQ(vm().node(), 1u);
@@ -407,14 +407,14 @@ TEST_F(vm_set_all, a_vm_pinned_to_another_node_migrates_there_on_restart) {
               HasSubstr("may not stay on node 1: the VM is pinned to node 2"));
   ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok);
   EXPECT_EQ(vm().move_to(), 2u);
-  becomes(pb::PHASE_STOPPED);
+  report_phase(pb::PHASE_STOPPED);
   EXPECT_EQ(vm().node(), 2u);
   EXPECT_FALSE(vm().outgrown());
   EXPECT_FALSE(vm().has_runs_as());
 }
 
 TEST_F(vm_set_all, a_pin_to_another_node_can_be_reverted) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(pin(2)), errc::ok);
   ASSERT_EQ(code_of(pin(1)), errc::ok);
   EXPECT_FALSE(vm().outgrown());
@@ -426,7 +426,7 @@ TEST_F(vm_set_all, a_pin_to_another_node_can_be_reverted) {
 }
 
 TEST_F(vm_set_all, joining_an_anti_affinity_group_keeps_vms_apart) {
-  becomes(pb::PHASE_RUNNING);
+  report_phase(pb::PHASE_RUNNING);
   const auto join = [](auto& s) {
     s.mutable_spec()->mutable_placement()->set_anti_affinity_group("web");
     s.add_placement(pb::Placement::kAntiAffinityGroupFieldNumber);
@@ -445,7 +445,7 @@ TEST_F(vm_set_all, joining_an_anti_affinity_group_keeps_vms_apart) {
   EXPECT_EQ(code_of(set(join)), errc::unplaceable) << "each node already has a VM of the group";
 }
 
-struct vm_with_disk_is_set : vm_set_all {
+struct vm_set_with_disk : vm_set_all {
   void SetUp() override {
     if (testing::tested_level() < 2) GTEST_SKIP() << "requires feature level 2";
     vm_set::SetUp();
@@ -478,13 +478,13 @@ struct vm_with_disk_is_set : vm_set_all {
   }
 };
 
-TEST_F(vm_with_disk_is_set,
+TEST_F(vm_set_with_disk,
        enabling_replication_needs_a_restart_but_changing_the_replica_count_does_not) {
   ASSERT_EQ(code_of(f.observe("one", pb::PHASE_RUNNING)), errc::ok);
   ASSERT_EQ(code_of(set_copies(2)), errc::ok);
   EXPECT_EQ(one().spec().copies(), 1u) << "the running VM's writes are not tracked";
   EXPECT_EQ(one().next().copies(), 2u);
-  auto begun = f.one_of("one", pb::PHASE_RUNNING);
+  auto begun = f.vm_report_for("one", pb::PHASE_RUNNING);
   begun.set_started_index(one().set_index());
   f.report(1, begun);
   EXPECT_EQ(one().spec().copies(), 2u);
@@ -501,7 +501,7 @@ TEST_F(vm_with_disk_is_set,
       << "that VM has no disk";
 }
 
-TEST_F(vm_with_disk_is_set, first_boot_settings_can_be_changed_only_before_the_first_boot) {
+TEST_F(vm_set_with_disk, first_boot_settings_can_be_changed_only_before_the_first_boot) {
   EXPECT_EQ(code_of(set_hostname("beta")), errc::invalid_state) << "the VM is about to start";
   f.act("one", pb::VM_STOP);
   f.observe("one", pb::PHASE_STOPPED);
@@ -516,20 +516,20 @@ TEST_F(vm_with_disk_is_set, first_boot_settings_can_be_changed_only_before_the_f
   EXPECT_THAT(refused.message(), HasSubstr("has already booted"));
 }
 
-TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
+TEST_F(vm_set_with_disk, a_vm_that_has_run_without_a_seed_can_get_one) {
   auto spec = fixture::spec_of("old");
   spec.set_disk_bytes(GiB);
   ASSERT_EQ(code_of(f.create(spec, 1)), errc::ok);
   f.observe("old", pb::PHASE_RUNNING);
   f.act("old", pb::VM_STOP);
   f.observe("old", pb::PHASE_STOPPED);
-  const auto name_it = [](auto& s) {
+  const auto change_hostname = [](auto& s) {
     s.mutable_spec()->mutable_first_boot()->set_hostname("beta");
     s.add_first_boot(pb::FirstBoot::kHostnameFieldNumber);
   };
   EXPECT_EQ(code_of(set_one([&](auto& s) {
               s.set_name("old");
-              name_it(s);
+              change_hostname(s);
             })),
             errc::ok);
   // Attach the used disk to a VM that has never started.
@@ -538,7 +538,7 @@ TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
   c.mutable_vm_action()->set_action(pb::VM_DELETE);
   c.mutable_vm_action()->set_keep_disks(true);
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
-  auto gone = f.one_of("old", pb::PHASE_STOPPED);
+  auto gone = f.vm_report_for("old", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(1, gone);
   f.act("one", pb::VM_STOP);
@@ -548,10 +548,10 @@ TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
   ASSERT_EQ(code_of(f.run(c)), errc::ok);
   ASSERT_EQ(one().disks_size(), 2);
   ASSERT_NE(one().disks(1).format(), "");
-  EXPECT_EQ(code_of(set_one(name_it)), errc::ok);
+  EXPECT_EQ(code_of(set_one(change_hostname)), errc::ok);
 }
 
-TEST_F(vm_with_disk_is_set, the_kernel_and_its_arguments_can_be_removed_individually) {
+TEST_F(vm_set_with_disk, the_kernel_and_its_arguments_can_be_removed_individually) {
   set_one([](auto& s) {
     s.mutable_spec()->mutable_qemu()->set_kernel("/k");
     s.mutable_spec()->mutable_qemu()->set_append("quiet");
@@ -562,7 +562,7 @@ TEST_F(vm_with_disk_is_set, the_kernel_and_its_arguments_can_be_removed_individu
   EXPECT_EQ(one().next().qemu().kernel(), "");
 }
 
-TEST_F(vm_with_disk_is_set, a_stopped_vm_cannot_be_pinned_to_a_node_without_its_disk) {
+TEST_F(vm_set_with_disk, a_stopped_vm_cannot_be_pinned_to_a_node_without_its_disk) {
   f.observe("one", pb::PHASE_RUNNING);
   const auto pin_to_2 = [](auto& s) {
     s.mutable_spec()->mutable_placement()->set_node(2);

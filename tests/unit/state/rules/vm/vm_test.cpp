@@ -324,7 +324,7 @@ TEST_F(vms, deleting_a_vm_without_a_node_removes_it_immediately) {
 TEST_F(vms, a_name_is_taken_until_the_deleted_vm_is_gone) {
   vm_in("web", pb::DESIRED_DELETED, pb::PHASE_DELETING);
   EXPECT_EQ(code_of(f.create("web")), errc::already_exists);
-  auto gone = f.one_of("web", pb::PHASE_STOPPED);
+  auto gone = f.vm_report_for("web", pb::PHASE_STOPPED);
   gone.set_gone(true);
   f.report(1, gone);
   EXPECT_EQ(f.sm.size().vms, 0);
@@ -336,7 +336,7 @@ TEST_F(vms, a_name_is_taken_until_the_deleted_vm_is_gone) {
 
 TEST_F(vms, a_report_updates_the_observed_state) {
   f.create("web", 1);
-  auto one = f.one_of("web", pb::PHASE_RUNNING);
+  auto one = f.vm_report_for("web", pb::PHASE_RUNNING);
   one.set_accelerator("tcg");
   const auto a = f.report(1, one);
   EXPECT_EQ(code_of(a), errc::ok);
@@ -349,7 +349,7 @@ TEST_F(vms, a_report_updates_the_observed_state) {
 
 TEST_F(vms, a_long_reason_is_truncated_at_a_character_boundary) {
   f.create("web", 1);
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   std::string text = "x";
   while (text.size() < 2 * limits::reason_max_bytes) text += "\xc3\xa4";
   one.set_reason(text);
@@ -362,7 +362,7 @@ TEST_F(vms, the_same_report_again_changes_nothing) {
   f.observe("web", pb::PHASE_RUNNING);
   pb::Command c;
   c.mutable_vm_report()->set_node(1);
-  *c.mutable_vm_report()->add_vms() = f.one_of("web", pb::PHASE_RUNNING);
+  *c.mutable_vm_report()->add_vms() = f.vm_report_for("web", pb::PHASE_RUNNING);
   const auto again = f.apply(c);
   EXPECT_TRUE(again.changed.vms.empty());
   EXPECT_FALSE(again.changed.summary);
@@ -373,14 +373,14 @@ TEST_F(vms, stale_reports_in_a_batch_are_rejected_individually) {
   f.create("db", 1);
   pb::Command c;
   c.mutable_vm_report()->set_node(1);
-  auto stale = f.one_of("web", pb::PHASE_RUNNING);
+  auto stale = f.vm_report_for("web", pb::PHASE_RUNNING);
   stale.set_generation(stale.generation() + 1);
   *c.mutable_vm_report()->add_vms() = stale;
-  *c.mutable_vm_report()->add_vms() = f.one_of("db", pb::PHASE_RUNNING);
+  *c.mutable_vm_report()->add_vms() = f.vm_report_for("db", pb::PHASE_RUNNING);
   auto unknown = stale;
   unknown.set_vm(99);
   *c.mutable_vm_report()->add_vms() = unknown;
-  auto pending = f.one_of("web", pb::PHASE_PENDING);
+  auto pending = f.vm_report_for("web", pb::PHASE_PENDING);
   *c.mutable_vm_report()->add_vms() = pending;
   const auto a = f.run(c);
   EXPECT_EQ(code_of(a), errc::ok);
@@ -392,15 +392,15 @@ TEST_F(vms, stale_reports_in_a_batch_are_rejected_individually) {
 
 TEST_F(vms, only_the_assigned_node_may_report) {
   f.create("web", 1);
-  const auto a = f.report(2, f.one_of("web", pb::PHASE_RUNNING));
+  const auto a = f.report(2, f.vm_report_for("web", pb::PHASE_RUNNING));
   EXPECT_EQ(a.lines().lines_size(), 1);
   EXPECT_EQ(f.vm("web").phase(), pb::PHASE_SCHEDULED);
-  EXPECT_EQ(code_of(f.report(77, f.one_of("web", pb::PHASE_RUNNING))), errc::not_found);
+  EXPECT_EQ(code_of(f.report(77, f.vm_report_for("web", pb::PHASE_RUNNING))), errc::not_found);
 }
 
 TEST_F(vms, a_vm_waits_for_another_node_after_its_node_gives_up) {
   f.create("web", 1);
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
   one.set_reason("no kernel");
   f.report(1, one);
@@ -420,21 +420,21 @@ TEST_F(vms, a_vm_waits_for_another_node_after_its_node_gives_up) {
 TEST_F(vms, nodes_that_gave_up_are_retried_in_turn_with_exponential_back_off) {
   f.create("web", 1);
   struct {
-    std::uint64_t next;        // the node that gets the VM next
-    std::int64_t wait_second;  // the back-off, in seconds
-    bool at_once;
+    std::uint64_t next;         // the node that gets the VM next
+    std::int64_t wait_seconds;  // the back-off, in seconds
+    bool is_immediate;
   } const turns[] = {{2, 5, true},    {1, 5, false},   {2, 10, false},
                      {1, 20, false},  {2, 40, false},  {1, 80, false},
                      {2, 160, false}, {1, 300, false}, {2, 300, false}};
   for (const auto& t : turns) {
     f.clock_ms += 1'000'000;
-    auto one = f.one_of("web", pb::PHASE_FAILED);
+    auto one = f.vm_report_for("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
     f.report(f.vm("web").node(), one);
     const auto vm = f.vm("web");
-    ASSERT_EQ(vm.retry_ms() - f.clock_ms, t.wait_second * 1000);
+    ASSERT_EQ(vm.retry_ms() - f.clock_ms, t.wait_seconds * 1000);
     ASSERT_EQ(plan(*f.sm.inventory(), vm.spec(), {.avoid = gave_up(vm)}).node(), t.next);
-    EXPECT_EQ(may_place(vm, node_id{t.next}, vm.retry_ms() - 1), t.at_once);
+    EXPECT_EQ(may_place(vm, node_id{t.next}, vm.retry_ms() - 1), t.is_immediate);
     EXPECT_TRUE(may_place(vm, node_id{t.next}, vm.retry_ms()));
     EXPECT_TRUE(may_place(vm, node_id{3}, 0)) << "a node that has not tried it need not wait";
     f.place(vm.id(), vm.generation(), 0);
@@ -447,24 +447,24 @@ TEST_F(vms, nodes_that_gave_up_are_retried_in_turn_with_exponential_back_off) {
 TEST_F(vms, a_back_off_ends_even_if_the_leaders_clock_is_behind) {
   f.create("web", 1);
   for (int twice = 0; twice < 2; ++twice) {
-    auto one = f.one_of("web", pb::PHASE_FAILED);
+    auto one = f.vm_report_for("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
     f.report(f.vm("web").node(), one);
     if (twice == 0) f.place(1, f.vm("web").generation(), 0);
   }
   const auto vm = f.vm("web");
-  const auto may_go_on = [&](std::int64_t behind_ms, std::int64_t waited_ms) {
+  const auto may_retry = [&](std::int64_t behind_ms, std::int64_t waited_ms) {
     return may_place(vm, node_id{1}, time_of_back_off(vm, f.clock_ms - behind_ms, waited_ms));
   };
-  EXPECT_FALSE(may_go_on(0, 0));
-  EXPECT_TRUE(may_go_on(-5000, 0)) << "the back-off elapsed under an earlier leader";
-  EXPECT_FALSE(may_go_on(1000, 4999));
-  EXPECT_TRUE(may_go_on(1000, 5000));
+  EXPECT_FALSE(may_retry(0, 0));
+  EXPECT_TRUE(may_retry(-5000, 0)) << "the back-off elapsed under an earlier leader";
+  EXPECT_FALSE(may_retry(1000, 4999));
+  EXPECT_TRUE(may_retry(1000, 5000));
 }
 
 TEST_F(vms, a_run_during_which_the_clock_went_back_counts_as_successful) {
   f.create("web", 1);
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
   f.report(1, one);
   f.place(1, f.vm("web").generation(), 0);
@@ -478,7 +478,7 @@ TEST_F(vms, after_many_nodes_gave_up_the_back_off_applies_to_every_node) {
   for (std::uint64_t n = 1; n <= limits::gave_up_max_nodes + 4; ++n) f.register_node(n);
   f.create("web", 1);
   for (std::uint64_t n = 0; n < limits::gave_up_max_nodes + 2; ++n) {
-    auto one = f.one_of("web", pb::PHASE_FAILED);
+    auto one = f.vm_report_for("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
     f.report(f.vm("web").node(), one);
     const auto vm = f.vm("web");
@@ -491,7 +491,7 @@ TEST_F(vms, after_many_nodes_gave_up_the_back_off_applies_to_every_node) {
 
 TEST_F(vms, a_long_run_a_start_or_a_restart_clears_the_nodes_that_gave_up) {
   const auto give_up = [&] {
-    auto one = f.one_of("web", pb::PHASE_FAILED);
+    auto one = f.vm_report_for("web", pb::PHASE_FAILED);
     one.set_gave_up(true);
     f.report(f.vm("web").node(), one);
     ASSERT_EQ(f.vm("web").phase(), pb::PHASE_PENDING);
@@ -522,7 +522,7 @@ TEST_F(vms, a_pinned_vm_stays_failed_on_its_node_after_the_node_gives_up) {
   auto spec = fixture::spec_of("web");
   spec.mutable_placement()->set_node(1);
   f.create(spec);
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
   f.report(1, one);
   EXPECT_EQ(f.vm("web").node(), 1);
@@ -531,7 +531,7 @@ TEST_F(vms, a_pinned_vm_stays_failed_on_its_node_after_the_node_gives_up) {
 
 TEST_F(vms, a_stopping_vm_stays_on_a_node_that_gives_up) {
   vm_in("web", pb::DESIRED_STOPPED, pb::PHASE_STOPPING);
-  auto one = f.one_of("web", pb::PHASE_FAILED);
+  auto one = f.vm_report_for("web", pb::PHASE_FAILED);
   one.set_gave_up(true);
   f.report(1, one);
   EXPECT_EQ(f.vm("web").node(), 1);

@@ -1,0 +1,47 @@
+// Derives the list of a VM's files on this node from the VM's replicated state.
+#include <utility>
+
+#include "messages/schema/cluster.pb.h"
+#include "messages/uuid.hpp"
+#include "runtime/vm/host/disks.hpp"
+
+namespace blixard::vm {
+
+vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
+  const auto text = [&](const std::string& id, uuid_kind what) {
+    if (id.size() == uuid_bytes) return uuid_text(id);
+    return uuid_text(derived_uuid(cluster, vm_id{vm.id()}, vm.created_index(), what));
+  };
+  vm_files files{vm_id{vm.id()},
+                 vm.spec().name(),
+                 vm.spec().tenant(),
+                 text(vm.uuid(), uuid_kind::machine),
+                 {}};
+  const bool is_process = vm.backend() == pb::BACKEND_PROCESS;
+  files.own_disk = text({}, uuid_kind::disk);
+  for (const auto& disk : vm.disks()) {
+    if (!disk.image().empty()) continue;
+    files.disks.push_back(text(disk.id(), uuid_kind::disk));
+    const bool written = !disk.format().empty();
+    if (!disk.base().empty() && !written)
+      files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes()});
+    if (!disk.name().empty()) {
+      files.attached.push_back(
+          {files.disks.back(), disk.name(), disk.bytes(), written, disk.leaving()});
+      continue;
+    }
+    files.own_disk = files.disks.back();
+    if (written) files.written = is_process ? vm_files::place::directory : vm_files::place::disk;
+  }
+  // Until the feature level is raised, a VM has no list of disks. A VM without `disk_bytes` must
+  // not get this id: the disk may have been detached, or attached to another VM.
+  if (vm.disks().empty() && vm.spec().disk_bytes() != 0) files.disks.push_back(files.own_disk);
+  for (const auto& id : vm.given_up_files())
+    if (auto known = uuid_text(id); !known.empty()) files.given_up.push_back(std::move(known));
+  files.moves_to_trash = vm.has_trashing();
+  files.keeps_disks = vm.keep_disks() || files.moves_to_trash;
+  files.keeps_directory = vm.trashing().folder();
+  return files;
+}
+
+}  // namespace blixard::vm
