@@ -111,7 +111,7 @@ ssh_keys() {
     fail "cannot remove the SSH host keys of its source"
   # shellcheck disable=SC2086
   set -- $kinds
-  make_key "$1" || fail "cannot make an SSH host key"
+  make_key "$1" || fail "cannot create an SSH host key"
   shift
   kinds=$*
   reload_sshd
@@ -140,7 +140,7 @@ ssh_keys
 for hook in /etc/blixard/renew.d/*; do
   case "$hook" in *~ | *.dpkg-* | *.rpm*) continue ;; esac
   [ -f "$hook" ] && [ -x "$hook" ] || continue
-  said=$("$hook" 2>&1) || fail "$hook has ended with $?${said:+: ${said##*
+  said=$("$hook" 2>&1) || fail "$hook exited with code $?${said:+: ${said##*
 }}"
 done
 

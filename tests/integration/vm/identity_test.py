@@ -108,7 +108,7 @@ class Identity(Case):
 
         cluster.ok("vm", "create", "unfit", "--image", "base@warm")
         start = eventually("the warm start is abandoned", lambda: self.cold(cluster, "unfit"), BOOT_SECONDS)
-        self.assertIn("/etc/blixard/renew.d/look has ended with 3: no token for it", start["reason"])
+        self.assertIn("/etc/blixard/renew.d/look exited with code 3: no token for it", start["reason"])
 
     def cold(self, cluster, name):
         start = cluster.ok("vm", "show", name)["warm"]
