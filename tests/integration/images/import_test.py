@@ -129,12 +129,12 @@ class Import(SharedCluster):
         code, out, err = run("ctl", "--connect", self.nodes[0].address, "vm", "import", self.directory / "web.ova",
                              "--check")
         self.assertEqual(code, 1, err)
-        self.assertRegex(out, f"(?s)taken +MAC of card 1 +{MAC}.*lost +Sound.*problem: .* which network")
+        self.assertRegex(out, f"(?s)taken +MAC of NIC 1 +{MAC}.*lost +Sound.*problem: no network is specified")
         report = self.imported("web.ova", "--check", "--network", "default", "--memory", "64M")
         self.assertIn({"fate": "translated", "what": "memory", "was": "32M", "becomes": "64M"}, report["rows"])
         self.assertIn("no network 'lab'", self.refused("web.ova", "--network", "lab"))
         self.assertIn("no node can take", self.refused("web.ova", "--network", "default", "--memory", "1T"))
-        self.assertIn("system.vmdk does not have the checksum", self.refused("damaged.ova", "--network", "default"))
+        self.assertIn("system.vmdk does not match the checksum", self.refused("damaged.ova", "--network", "default"))
         self.assertEqual((self.nodes.ok("image", "list"), sorted((self.nodes[0].data / "images").glob("*-*"))), before)
 
         vm = self.imported("web.ova", "--network", "default")
@@ -159,7 +159,8 @@ class Import(SharedCluster):
         self.nodes.ok("vm", "set", "installed", "--reset-variables")
         self.nodes.ok("vm", "start", "installed")
         eventually("the VM's reason reports the missing loader",
-                   lambda: "UEFI finds no loader" in self.nodes.ok("vm", "show", "installed")["reason"], BOOT_SECONDS)
+                   lambda: "UEFI finds no boot loader" in self.nodes.ok("vm", "show", "installed")["reason"],
+                   BOOT_SECONDS)
 
     def test_variables_and_tpm_state_are_imported_from_proxmox(self):
         efi_guest.require()
@@ -173,8 +174,8 @@ class Import(SharedCluster):
             "name: mail\nbios: ovmf\nscsi0: lvm:vm-1-disk-0,iops=200\nusb0: host=0529:0001\n"
             "efidisk0: lvm:vm-1-disk-1,efitype=4m,pre-enrolled-keys=1\ntpmstate0: lvm:vm-1-disk-2,version=v2.0\n")
         volumes = ("--files", str(self.directory / "pve"))
-        self.assertIn("stays behind", self.refused("1.conf", *volumes))
-        self.assertIn("is not beside", self.refused("1.conf", "--accept-loss"))
+        self.assertIn("host device cannot be imported", self.refused("1.conf", *volumes))
+        self.assertIn("was not found next to", self.refused("1.conf", "--accept-loss"))
         _, firmware = self.files_of(self.imported("1.conf", *volumes, "--accept-loss"))
         self.assertIn(b"Microsoft Corporation UEFI CA 2011", firmware[:MIB])
         length = int.from_bytes(firmware[MIB + 16:MIB + 20], "little")

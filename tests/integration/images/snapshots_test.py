@@ -141,7 +141,7 @@ class Snapshots(Case):
 
         damaged = got.body.replace(counting_disk.image()[:64], bytes(64))
         self.assertIn("sha256", restore("damaged", damaged).body["error"]["message"])
-        self.assertIn("no whole tar archive", restore("cut", got.body[:-2048]).body["error"]["message"])
+        self.assertIn("not a complete tar archive", restore("cut", got.body[:-2048]).body["error"]["message"])
         eventually("no upload files remain",
                    lambda: not any(list((n.data / "images").glob("upload-*")) for n in cluster))
 

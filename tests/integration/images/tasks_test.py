@@ -78,7 +78,7 @@ class Tasks(SharedCluster):
         eventually(lambda: f"no tasks: {self.tasks()}", lambda: self.tasks() == [])
         events = self.nodes.ok("event", "list", "--from", str(task["id"]))["events"]
         texts = [e["text"] for e in events if task["what"] in e["text"]]
-        self.assertIn("has begun", texts[0])
+        self.assertIn("has started", texts[0])
         self.assertIn(how, texts[-1])
 
     def cancel_while_it_hangs(self, kind, *words):
@@ -157,8 +157,8 @@ class Tasks(SharedCluster):
             events = self.nodes.ok("event", "list", "--after", before, "--kind", "task")["events"]
             return [e["text"].partition(": ")[2] for e in events]
 
-        eventually(texts, lambda: texts() == ["image add uploaded has begun", "image add uploaded is done",
-                                              "cluster backup has begun", "cluster backup is done"])
+        eventually(texts, lambda: texts() == ["image add uploaded has started", "image add uploaded is done",
+                                              "cluster backup has started", "cluster backup is done"])
         former = (self.directory / "backup").read_bytes()
         self.cancel_while_it_hangs("cluster-backup", "cluster", "backup", str(self.directory / "backup"))
         self.assertEqual([f.read_bytes() == former for f in self.directory.glob("backup*")], [True])

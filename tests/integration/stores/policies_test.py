@@ -25,7 +25,7 @@ class Policies(BackedUp):
         cluster.wait_ready()
         eventually("the policy has stopped the VM", lambda: cluster.ok("vm", "show", "desk")["desired"] == "stopped")
         (due,) = cluster.ok("event", "list", "--kind", "policy.due")["events"]
-        self.assertIn("after it has missed 2 dates", due["text"])
+        self.assertIn("after missing 2 scheduled dates", due["text"])
         self.assertIn("policy evening", [e["who"] for e in cluster.ok("vm", "show", "desk")["events"]])
 
     def test_a_typed_passphrase_never_leaks_and_the_policies_take_backups_and_snapshots(self):
@@ -36,8 +36,8 @@ class Policies(BackedUp):
                               env=environment(BLIXARD_HISTORY=str(history), TERM="xterm"), dimensions=(24, 300))
         self.addCleanup(shell.close, force=True)
         seen = ""
-        for prompt, line in (("> ", " ".join(self.policy(secrets="-"))), ("not shown\\): ", PASSPHRASE),
-                             ("again: ", PASSPHRASE), ("keep it outside the cluster", "quit")):
+        for prompt, line in (("> ", " ".join(self.policy(secrets="-"))), ("\\(hidden\\): ", PASSPHRASE),
+                             ("repeat the passphrase: ", PASSPHRASE), ("keep a copy outside the cluster", "quit")):
             shell.expect(prompt)
             seen += shell.before
             shell.sendline(line)

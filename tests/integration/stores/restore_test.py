@@ -88,10 +88,10 @@ class Restore(BackedUp):
 
         # Restore through the API into a cluster that has never seen the VM.
         other = self.host("other")
-        self.assertIn("knows no target", self.refusal(other, "backup", "restore", "--vm", "web"))
+        self.assertIn("has no target", self.refusal(other, "backup", "restore", "--vm", "web"))
         wrong = self.directory / "wrong"
         wrong.write_text("RESTIC_PASSWORD=another\n")
-        self.assertIn("the passphrase does not open",
+        self.assertIn("wrong passphrase for",
                       self.refusal(other, "backup", "restore", "--vm", "web", *self.source[:3], str(wrong)))
         api = Api(other.url)
         self.addCleanup(api.close)
@@ -104,7 +104,7 @@ class Restore(BackedUp):
         # Restore the cluster itself, following apps/manual/how-to/backups.md.
         data = str(self.directory / "again" / "node1")
         code, _, err = run("restore", *self.source[:3], str(wrong), "--data-dir", data)
-        self.assertEqual((code, "the passphrase does not open" in err), (1, True), err)
+        self.assertEqual((code, "wrong passphrase for" in err), (1, True), err)
         (self.directory / "again").mkdir(exist_ok=True)
         code, out, err = run("restore", *self.source, "--data-dir", data, "--others-are-off")
         self.assertEqual((code, "1 keys and " in out), (0, True), out + err)
@@ -127,7 +127,7 @@ class Restore(BackedUp):
         node.ok("wait", "vm", "web", "--for", "stopped")
         node.ok(*self.policy())
         node.ok("backup", "run", "web")
-        self.assertIn("has failed its test: no agent answered and 'login:' did not appear on the console within 1 s",
+        self.assertIn("failed its test: no guest agent responded and 'login:' did not appear on the console within 1 s",
                       self.refusal(node, "backup", "test", "web", "--within", "1"))
         self.assert_only(node, "web")
 
@@ -171,7 +171,7 @@ class Restore(BackedUp):
         for pack in packs:
             pack.chmod(0o600)
             pack.write_bytes(bytes(b ^ 1 for b in pack.read_bytes()))
-        self.assertRegex(self.refusal(node, "backup", "test", "web"), "has failed its test: .* damaged")
+        self.assertRegex(self.refusal(node, "backup", "test", "web"), "failed its test: .* damaged")
         self.assert_only(node, "web")
 
         # Backups of an earlier VM with the same name do not count for the new VM.

@@ -71,7 +71,7 @@ class Servers(BackedUp):
         def secrets(key, host):
             return self.secrets(private[key], "127.0.0.1 " + public[host])
 
-        for key, host, cause in (("client", "other", "is not the expected one"), ("other", "host", "refuses the keys")):
+        for key, host, cause in (("client", "other", "is not the expected one"), ("other", "host", "rejects the keys")):
             self.assertIn(cause, self.refusal(cluster, *self.policy(to=url, secrets=secrets(key, host))))
         self.check_backup_restore_and_outage(cluster, server, url, secrets("client", "host"), self.target)
 
@@ -91,7 +91,7 @@ class Servers(BackedUp):
         cluster = self.stopped()
         keys, trusted = "AWS_ACCESS_KEY_ID=blixard-key\nAWS_SECRET_ACCESS_KEY=its/secret+key\n", certificate.read_text()
         for parts, cause in (([keys], "is not the expected one"),
-                             ([keys.replace("+", "-"), trusted], "refuses the keys")):
+                             ([keys.replace("+", "-"), trusted], "rejects the keys")):
             self.assertIn(cause, self.refusal(cluster, *self.policy(to=url, secrets=self.secrets(*parts))))
         self.check_backup_restore_and_outage(cluster, server, url, self.secrets(keys, trusted),
                                              self.target / "bucket/backups")

@@ -70,11 +70,11 @@ class Stores(BackedUp):
     @full
     def test_two_clusters_share_a_target_and_each_deletes_its_own(self):
         one, other = self.stopped(), self.stopped()
-        self.assertIn("is not there", self.refusal(one, *self.policy(to=self.target / "typo")))
+        self.assertIn("does not exist", self.refusal(one, *self.policy(to=self.target / "typo")))
         one.ok(*self.policy())
         wrong = self.directory / "wrong"
         wrong.write_text("RESTIC_PASSWORD=another\n")
-        self.assertIn("the passphrase does not open", self.refusal(other, *self.policy(secrets=wrong)))
+        self.assertIn("wrong passphrase for", self.refusal(other, *self.policy(secrets=wrong)))
         ours = self.back_up(one)
         named = ("--from", str(self.target), "--secrets", str(self.restic.secrets))
         self.assertEqual(self.listed(other, *named), [(ours["taken_ms"], True)])
@@ -83,7 +83,7 @@ class Stores(BackedUp):
         self.assertNotEqual(ours["path"], theirs["path"])
 
         delete = ("backup", "delete", "web", "--all", "--yes")
-        self.assertIn("the newest good backup stays", self.refusal(one, *delete))
+        self.assertIn("the newest good backup is kept", self.refusal(one, *delete))
         one.ok("vm", "delete", "web", "--now")
         one.ok("policy", "delete", "nightly")
         self.assertEqual(len(self.listed(one)), 2)
@@ -171,7 +171,7 @@ class Stores(BackedUp):
         cluster = self.stopped()
         cluster.ok(*self.policy("--time-limit", "1s"))
         self.restic.hold("snapshots")
-        self.assertIn("it was ended at its time limit of 1s", self.refusal(cluster))
+        self.assertIn("it was aborted at its time limit of 1s", self.refusal(cluster))
         self.restic.release()
         cluster.ok("policy", "set", "nightly", "--time-limit", "1h")
         self.assertEqual(cluster.ok("policy", "show", "nightly")["time_limit_seconds"], 3600)
@@ -194,7 +194,7 @@ class Stores(BackedUp):
             self.restic.hold(step)
             running = self.background.submit(self.refusal, cluster)
             os.kill(self.restic.held(), signal.SIGKILL)
-            self.assertIn("it was killed", running.result(), step)
+            self.assertIn("restic was killed", running.result(), step)
             self.restic.release()
         self.assertEqual([good for _, good in self.listed(cluster)], [False, False])
 

@@ -88,7 +88,7 @@ class ReplicaOutage(Case):
                 begin()
                 self.wait_for_writes()
                 self.wait_for_replicas("sync", "out")
-                self.wait_for_reason(f"the copy of its disk on node {replica_node}: ")
+                self.wait_for_reason(f"the replica on node {replica_node}: ")
                 self.wait_for_writes()
                 before = lan.bytes_sent_to(replica_node)
                 end()

@@ -40,7 +40,7 @@ class Change(Case):
         self.assertEqual((vm["command"], vm["env"], vm["next_start"]), (["sleep", "2000"], {}, None))
 
         text = run("ctl", "--connect", self.nodes[0].address, "vm", "set", "job", "--node", "2")[1]
-        self.assertIn("on another node: 'vm restart job' moves it there", text)
+        self.assertIn("on another node: 'vm restart job' migrates the VM", text)
         self.assertEqual(self.show("job")["node"], 1)
         self.nodes.ok("vm", "restart", "job")
         eventually("the VM is on node 2", lambda: self.show("job")["node"] == 2)
@@ -64,7 +64,7 @@ class Change(Case):
         self.nodes.ok("vm", "set", "web9", "--memory", "128M", "--tenant", "acme")
         code, answer = self.nodes.ctl(*again)
         self.assertEqual((code, answer["error"]["code"]), (6, "already_exists"))
-        self.assertEqual(answer["error"]["hint"], "`vm set web9 --tenant acme --memory 96M` changes it to match")
+        self.assertEqual(answer["error"]["hint"], "`vm set web9 --tenant acme --memory 96M` changes the VM to match")
 
     @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "QEMU is not installed")
     def test_a_new_network_and_kernel_arguments_take_effect_at_the_next_start(self):

@@ -79,7 +79,7 @@ class Devices(Case):
 
         self.vm("suspend")
         eventually("the VM is suspended", lambda: self.vm()["phase"] == "suspended")
-        self.refused("keeps its CDs", "vm", "set", "pc", "--eject")
+        self.refused("its CDs cannot be changed", "vm", "set", "pc", "--eject")
         self.vm("resume")
         eventually("the VM is running", lambda: self.vm()["phase"] == "running")
         self.nodes.ok("snapshot", "create", "pc@installed")
@@ -93,7 +93,7 @@ class Devices(Case):
         self.vm("restart")
         eventually(
             lambda: f"its watchdog fires: {self.vm()}",
-            lambda: any("watchdog has reset" in e["text"] for e in self.vm()["events"]),
+            lambda: any("reset by its watchdog" in e["text"] for e in self.vm()["events"]),
         )
         eventually("the installed system boots again", lambda: self.console().count("disk booted") > 2)
 
@@ -113,7 +113,7 @@ class Devices(Case):
         self.add("counter", counting_disk.image())
         self.vm("create", "--image", "counter", "--device", "dongle", *SMALL)
         self.refused(
-            "another VM has its device", "vm", "create", "other", "--image", "counter",
+            "another VM uses its device", "vm", "create", "other", "--image", "counter",
             "--device", "dongle",
         )  # fmt: skip
         eventually("the disk is not throttled", lambda: self.counts_per_second() > 4)

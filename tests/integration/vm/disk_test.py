@@ -76,7 +76,7 @@ class Disks(Case):
         with self.assertRaises(Exited) as refused:
             host.start()
         self.assertEqual(refused.exception.code, 13)
-        self.assertIn("in the folders disks and vms of its data directory", str(refused.exception))
+        self.assertIn("in the subdirectories disks and vms of its data directory", str(refused.exception))
         for path in host.data.iterdir():
             if path.name not in ("disks", "vms"):
                 shutil.rmtree(path) if path.is_dir() else path.unlink()

@@ -35,7 +35,7 @@ class Drain(Case):
         for name in ("a", "b"):
             self.create_on_first(cluster, name, "--command", "sleep 1000")
         plan = cluster.ok("cluster", "plan", "--drain", "1")["vms"]
-        self.assertIn("will be restarted elsewhere: a, b (it is a process",
+        self.assertIn("will restart on another node: a, b (it is a process",
                       self.stderr_of(cluster, "node", "drain", "1"))
         self.assertEqual(self.nodes_of(cluster), {vm["name"]: vm["to"] for vm in plan})
 
@@ -44,13 +44,13 @@ class Drain(Case):
         plan = cluster.ok("cluster", "plan", "--back", "1")["vms"]
         self.assertEqual({vm["name"]: vm["fate"] for vm in plan}, {"a": "moves", "b": "stays"})
         self.assertRegex(self.stderr_of(cluster, "node", "undrain", "1", "--back", code=6),
-                         r"(?s)will be restarted elsewhere: a \(it is a process.*not back on node 1: b")
+                         r"(?s)will restart on another node: a \(it is a process.*not returned to node 1: b")
         self.assertEqual(self.nodes_of(cluster), {"a": 1, "b": new_node})
 
         self.create_on_first(cluster, "old", "--disk", "1M", "--command", "sleep 1000")
         cluster.ok("vm", "delete", "old", "--yes")
         eventually("the VM is in the trash", lambda: cluster.ok("trash", "list")["vms"])
-        self.assertIn("node 1 still runs a, and has the only copy of the deleted old",
+        self.assertIn("node 1 still runs a, and has the only replica of the deleted old",
                       self.stderr_of(cluster, "cluster", "remove", "1", "--yes"))
         self.assertIn(cluster[1].ok("vm", "show", "a")["node"], (2, 3))
 
@@ -85,11 +85,11 @@ class Drain(Case):
             return vm["node"]
 
         cluster.ok("vm", "pause", "db")  # its replicas must leave the node even though it is paused
-        self.assertNotIn("restarted", self.stderr_of(cluster, "node", "drain", "1"))
+        self.assertNotIn("restart", self.stderr_of(cluster, "node", "drain", "1"))
         self.assertIn(migration_target("paused"), (2, 3))
         self.assertNotIn(1, [replica["node"] for replica in cluster.ok("vm", "show", "db")["disks"][0]["copies"]])
         cluster.ok("vm", "resume", "db")
-        self.assertNotIn("restarted", self.stderr_of(cluster, "node", "undrain", "1", "--back"))
+        self.assertNotIn("restart", self.stderr_of(cluster, "node", "undrain", "1", "--back"))
         self.assertEqual(migration_target(), 1)
         cluster[0].process.terminate()
         self.assertEqual(cluster[0].process.wait(TIMEOUT), 0)

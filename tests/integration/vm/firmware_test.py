@@ -62,14 +62,15 @@ class Firmware(Case):
     def test_variables_follow_the_vm_and_secure_boot_reports_a_rejected_loader(self):
         self.assertEqual(self.begin(2)["firmware"], "uefi")
         self.assertEqual(self.refused("vm", "create", "web", "--image", "system", "--firmware", "bios")["message"],
-                         "image 'system' starts only with UEFI")
+                         "image 'system' boots only with UEFI")
         tpm = "--tpm" if shutil.which("swtpm") else "--no-tpm"
         on_sata = ("--os", "windows", tpm, "--vcpus", "1", "--memory", "128M")
         self.assertEqual(self.nodes.ok("vm", "create", "web", "--image", "system", *on_sata)["firmware"], "uefi")
         self.assertEqual(self.wait_for_count("web")[0], 1)
         self.wait_until_in_sync("web")
         self.assertEqual([d["name"] for d in self.nodes.ok("disk", "list")["disks"]], ["web"])
-        self.assertIn("only while it is stopped", self.refused("vm", "set", "web", "--firmware", "secure")["message"])
+        self.assertIn("can only be changed while it is stopped",
+                      self.refused("vm", "set", "web", "--firmware", "secure")["message"])
 
         self.nodes.ok("vm", "migrate", "web", "--to", str(3 - self.vm("web")["node"]), "--live")
         migration = eventually("the migration ends", lambda: (vm := self.vm("web"))["move"] is None and vm["last_move"])
@@ -84,7 +85,7 @@ class Firmware(Case):
 
         self.nodes.ok("vm", "set", "web", "--firmware", "secure", "--no-tpm", "--hardware", "virtio")
         self.nodes.ok("vm", "start", "web")
-        self.wait_for_reason("web", "secure boot refuses its loader")
+        self.wait_for_reason("web", "secure boot rejects its boot loader")
         self.wait_until_in_sync("web")
         self.stop("web")
         here, there = (file.read_bytes() for file in self.firmware_disks())

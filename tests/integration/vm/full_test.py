@@ -80,7 +80,7 @@ class Full(Case):
         self.start(2, each=(("--disk", "1G"), ("--disk", "16M")))
         self.assertEqual(self.states(), ["sync"])
         _, text, _ = run("ctl", "--connect", self.nodes[0].address, "vm", "show", "db")
-        self.assertIn("1 of 2: no other node has room for one", text)
+        self.assertIn("1 of 2: no other node has capacity for a replica", text)
 
 
 if __name__ == "__main__":

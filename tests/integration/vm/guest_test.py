@@ -50,7 +50,7 @@ class Processes(Case):
         self.assertEqual(first["health"]["state"], "well")
 
         page.unlink()
-        self.assertIn(f"port {port} answers with status 404",
+        self.assertIn(f"port {port} responds with status 404",
                       wait_for_health(cluster, "web", "unwell")["health"]["reason"])
         eventually("the node's metrics count the unhealthy VM",
                    lambda: any("blixard_vm_local_unwell 1" in fetch(n.metrics, "/metrics")[1] for n in cluster))

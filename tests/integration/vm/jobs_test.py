@@ -52,7 +52,7 @@ class Processes(Jobs):
             self.assertEqual(self.run_cli("wait", "job", "build")[:2], (42, "".join(f"{n}\n" for n in range(81, 101))))
         code, _, err = self.run_cli("wait", "vm", "build")
         self.assertEqual(code, NOT_FOUND)
-        self.assertIn("build: ended with exit code 42; it is deleted", err)
+        self.assertIn("build: ended with exit code 42; the VM has been deleted", err)
         self.assertEqual(self.run_cli("wait", "vm", "build", "--for", "stopped")[0], 0)
         self.assertIn("| 100\n", self.run_cli("event", "list", "--vm", "build")[1])
         api = Api(self.nodes[0].url)
@@ -72,8 +72,8 @@ class Processes(Jobs):
         leader, other = self.nodes.leader(), self.nodes.followers()[0]
         ok("vm", "create", "slow", "--ttl", "1h", "--node", str(other.number),
            "--command", "sh -c 'echo half way; sleep 1000'")
-        self.assertIn("GOES", self.run_cli("vm", "list")[1])
-        self.assertRegex(self.run_cli("vm", "show", "slow")[1], r"is deleted:? +at 20.*, for good")
+        self.assertIn("EXPIRES", self.run_cli("vm", "list")[1])
+        self.assertRegex(self.run_cli("vm", "show", "slow")[1], r"auto-delete:? +at 20.*, permanently")
         self.assertIsNone(ok("vm", "create", "twin", "--like", "slow", "--stopped")["job"])
         self.assertTrue(ok("vm", "set", "twin", "--ttl", "1h", *DELETE_ON_EXIT)["job"]["to_trash"])
         self.assertIsNone(ok("vm", "set", "twin", "--ttl", "never", "--on-exit", "keep")["job"])
@@ -85,7 +85,7 @@ class Processes(Jobs):
         eventually("the VM is deleted", lambda: self.nodes.ctl("vm", "show", "slow")[0] == NOT_FOUND, 2 * TIMEOUT)
         self.assertGreaterEqual(time.monotonic() - started, 3)
         end = self.end_event("slow")
-        self.assertEqual((end["text"], end["exit_code"]), ("slow: had not ended when its time was up", None))
+        self.assertEqual((end["text"], end["exit_code"]), ("slow: was still running when its TTL expired", None))
         # On a busy machine, the job's node may have lost its lease when the leader died.
         if not ok("event", "list", "--vm", "slow", "--kind", "vm.lost_node")["events"]:
             self.assertEqual(end["output"], ["half way"])

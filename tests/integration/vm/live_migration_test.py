@@ -251,7 +251,7 @@ class Storm(MigrationCase):
                   f"{self.hits} faults at their step, {self.boots} boots, {max(self.done())} records; none missing",
                   file=sys.stderr, flush=True)
         self.assertTrue(self.hits or 0 < MIGRATIONS < 10, "no fault was injected at its intended step")
-        self.assertIn("[blixard] start of web (qemu), which comes from another node with its memory", self.consoles())
+        self.assertIn("[blixard] start of web (qemu), by live migration from another node", self.consoles())
 
 
 class Machines(MigrationCase):
@@ -303,7 +303,7 @@ class Machines(MigrationCase):
         eventually("its clock is set", lambda: abs(int(self.in_guest("date +%s")) - time.time()) < 3600)
         self.assertEqual(self.vm()["health"], health)
         lines = run("ctl", "--connect", self.nodes[0].address, "vm", "logs", "web")[1]
-        self.assertRegex(lines, rf"(?s)node {source}.*comes from another node with its memory")
+        self.assertRegex(lines, rf"(?s)node {source}.*by live migration from another node")
 
         self.nodes.ok("vm", "pause", "web")
         self.wait_for_phase("paused")

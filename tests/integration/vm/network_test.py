@@ -100,7 +100,7 @@ class Network(Case):
         cluster.ok("network", "set", "default", "--dns", TEST)
         shown = [first.ok("node", "show", str(n.number)) for n in cluster]
         self.assertEqual([n["network"] for n in shown], ["routed"] * 3)
-        self.assertIn("WireGuard, encrypted", shown[0]["network_reason"])
+        self.assertIn("WireGuard between hosts, encrypted", shown[0]["network_reason"])
         self.assertIn("not encrypted: wg is not installed", shown[2]["network_reason"])
         ports = ("--publish", "8080:80", "--port", "8081:80")
         web = self.create(cluster, "web", "--node", "1", *ports)["address"]
@@ -118,8 +118,8 @@ class Network(Case):
         with self.subTest("vm explain reports whether a port is reachable"):
             def explain_reach(target):
                 return "\n".join(cluster.ok("vm", "explain", "web", "--reach", target)["lines"])
-            self.assertIn("something listens there", explain_reach("db:80"))
-            self.assertIn("nothing listens there", explain_reach("db:81"))
+            self.assertIn("the port is open", explain_reach("db:80"))
+            self.assertIn("no program in the VM listens", explain_reach("db:81"))
             self.assertIn("no rule allows traffic", explain_reach("shop/db:80"))
         with self.subTest("IPv6 works too"):
             six = cluster.ok("vm", "show", "db")["nics"][0]["address6"]
@@ -172,7 +172,7 @@ class Network(Case):
             away = next(n for n in cluster if n.number == home)
             away.kill()
             self.assertIn("up", run_in_guest(first, db, "echo up"))
-            self.assertIn(f"node {home}, where the VM is, does not answer", explain_reach("db:80"))
+            self.assertIn(f"node {home}, which runs the VM, does not respond", explain_reach("db:80"))
             away.start()
             cluster.wait_ready()
             self.wait_for_ping(first, web, "db")

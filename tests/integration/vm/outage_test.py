@@ -112,7 +112,7 @@ class Outages(Case):
             in_sync = [self.nodes.node(c["node"]) for c in disk["copies"] if c["state"] == "sync"]
             return len(in_sync) == 2 and [node.data / "disks" / disk["id"] / "data" for node in in_sync]
 
-        return eventually("the disk has two good copies", files)
+        return eventually("the disk has two in-sync replicas", files)
 
     def console(self):
         vm = self.nodes.ok("vm", "show", "writer")

@@ -98,7 +98,7 @@ class Restart(Case):
         self.assertGreater(int(extension), 0, "the node must extend systemd's timeout")
         shown = cluster.ok("vm", "show", "slow")
         self.assertEqual((shown["phase"], shown["reason"]),
-                         ("stopping", "asked to stop, since its host shuts down"))
+                         ("stopping", "asked to stop, because its host is shutting down"))
         (node.data / "vms" / str(vm["id"]) / "work" / "over").touch()
         self.assertEqual(node.process.wait(60), 0)
 

@@ -70,7 +70,7 @@ class Rootless(Case):
         node, other = cluster
         shown = node.ok("node", "show", "1")
         self.assertEqual(shown["network"], "routed")
-        self.assertIn("in a namespace of the node's own", shown["network_reason"])
+        self.assertIn("in a private network namespace", shown["network_reason"])
         created = cluster.ok("vm", "create", "web", "--node", "1", "--memory", "128M", *self.guest(),
                              "--publish", "8080:80", "--port", "8081:80")
         address = created["nics"][0]["address"]

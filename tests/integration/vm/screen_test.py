@@ -135,7 +135,7 @@ class Screen(Case):
                        lambda: self.other.ctl("vm", "screen", name, str(self.directory))[0] == 0)
         viewers = [self.viewer(vm=name).greet() for name in full for _ in range(VIEWERS_MAX)]
         self.assertEqual(self.viewer().read_close_frame(),
-                         (1013, "the screens on this VM's node have 32 viewers, the most that a node takes"))
+                         (1013, "the screens on this VM's node have 32 viewers, which is the limit per node"))
         self.screenshot()
         viewers[0].close()
         eventually("a slot is free again", lambda: self.viewer().frame()[0] == Viewer.BINARY)
@@ -148,7 +148,8 @@ class Screen(Case):
         self.assertGreater(got["bytes"], 64 << 10, "the file must span several chunks")
         painted(file.read_bytes())
         self.assertIn("not a regular file", self.refusal("screen", "pc", "/dev/null"))
-        self.assertIn("there is no folder", self.refusal("screen", "pc", str(self.directory / "no" / "pc.png")))
+        self.assertIn(f"directory {self.directory / 'no'} does not exist",
+                      self.refusal("screen", "pc", str(self.directory / "no" / "pc.png")))
         self.assertIn("there is no VM", self.refusal("screen", "nobody", str(file)))
         self.assertEqual([path.name for path in self.directory.glob("pc.png*")], ["pc.png"])
 
@@ -157,7 +158,7 @@ class Screen(Case):
         viewers[0].press(BLUE)
         self.wait_for_output(BLUE)
         eventually("another viewer sees the change", lambda: viewers[1].painted() == BLUE)
-        self.assertEqual(self.viewer().read_close_frame(), (1013, "the screen has 8 viewers, the most it takes"))
+        self.assertEqual(self.viewer().read_close_frame(), (1013, "the screen has 8 viewers, which is the limit"))
         self.assertEqual(self.screenshot(), BLUE)
         viewers[-1].press(GREEN)  # sent just before disconnecting
         for viewer in viewers:
@@ -171,7 +172,7 @@ class Screen(Case):
         self.assertEqual(self.api("olga").raw("POST", "/v1/vm/screen", "{}").status, 405)
         refused = self.viewer("vic")
         self.assertEqual((refused.status, refused.body["error"]["message"]),
-                         (403, "vic is viewer in default, and a live screen takes an operator"))
+                         (403, "vic is viewer in default, and a live screen requires the operator role"))
 
         def screen_events():
             events = self.nodes.ok("event", "list", "--kind", "vm.screen")["events"]
@@ -189,7 +190,7 @@ class Screen(Case):
         self.assertEqual((stat.S_IMODE(int(mode)), pathlib.Path(socket).parent.exists()), (0o700, False))
         code, _, err = self.open_with("no-such-viewer")
         self.assertNotEqual(code, 0)
-        self.assertIn("no-such-viewer has failed", err)
+        self.assertIn("no-such-viewer failed", err)
 
     def check_web_ui_across_migration(self):
         b = Browser(self.directory)
@@ -248,7 +249,7 @@ class Screen(Case):
         self.assertEqual(self.vm("set", "--screen", "off")["next_start"], {"screen": False})
         self.vm("suspend")
         self.assertEqual(viewer.read_close_frame()[0], 1001)
-        self.assertIn("does not run", self.refusal("screen", "pc", str(self.directory)))
+        self.assertIn("is not running", self.refusal("screen", "pc", str(self.directory)))
         self.vm("resume")
         self.assertEqual(self.screenshot(), RED)
         self.vm("stop", "--force")

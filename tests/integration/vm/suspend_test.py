@@ -117,7 +117,7 @@ class Suspend(Case):
     def check_damaged_file_is_rejected(self):
         self.vm("suspend")
         self.flip(10 << 20)
-        self.assertIn("stays suspended: the file of its memory is damaged", self.refusal("resume")["message"])
+        self.assertIn("stays suspended: its memory file is damaged", self.refusal("resume")["message"])
         self.flip(10 << 20)
         os.utime(self.files / "disk.raw")
         refused = self.refusal("resume")

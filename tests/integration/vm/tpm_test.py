@@ -166,7 +166,7 @@ class Tpm(Guests):
         self.assert_count(1)
         self.wait_until_stored()
         self.nodes.ok("snapshot", "create", "pc", "one")
-        self.assertIn("is up", self.nodes.ctl("vm", "set", "pc", "--new-tpm")[1]["error"]["message"])
+        self.assertIn("is not stopped", self.nodes.ctl("vm", "set", "pc", "--new-tpm")[1]["error"]["message"])
         self.type("o")  # increments the counter and powers off
         self.assertIn("the guest powered off", self.wait_for_phase("stopped")["reason"])
         self.assertFalse(self.file("tpm").exists())
@@ -246,7 +246,7 @@ class Windows(Guests):
         self.wait_for_phase("running")
         eventually("Enter is pressed", lambda: f"\n{chr(0x1C + 0x30)}\n" in self.file("console.log").read_text())
         self.assertEqual(self.vm()["devices"]["reason"], "", "QEMU must accept the limit for a SATA disk")
-        self.assertIn("Windows 11 installs only with --memory 4G --disk 64G --firmware secure",
+        self.assertIn("installing Windows 11 requires --memory 4G --disk 64G --firmware secure",
                       run("ctl", "--connect", self.nodes[0].address, "vm", "show", "pc")[1])
         if os.path.exists("/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"):
             self.nodes.ok("vm", "create", "usual", "--os", "windows", "--cdrom", "setup", "--disk", "1M")

@@ -108,7 +108,7 @@ class Templates(Case):
     def check_damaged_file_is_never_used(self):
         self.damage(self.other, DEVICES)
         self.assertEqual(self.clone("mended")["state"], "warm")
-        eventually("the node logs the damaged file", lambda: "has the wrong sha256, and is deleted" in self.other.log())
+        eventually("the node logs the damaged file", lambda: "had the wrong sha256 and was deleted" in self.other.log())
         for node in self.nodes:
             self.damage(node, RAM)
         cold = self.clone("booted")

@@ -187,7 +187,7 @@ class Warm(Case):
     def check_unloadable_memory_boots_cold(self):
         self.node.ok("vm", "create", "unfit", "--image", "base@warm", "--restart", "never")
         plan = self.plan_of("unfit", lambda plan: not plan["incoming"])
-        self.assertIn(b"QEMU could not load it", bytes.fromhex(plan["warm"]["why_cold"]))
+        self.assertIn(b"QEMU could not load the saved memory", bytes.fromhex(plan["warm"]["why_cold"]))
 
     def check_node_crash_during_snapshot(self):
         self.node.ok("vm", "create", "late", "--image", "base@warm", "--stopped")
