@@ -193,7 +193,7 @@ constexpr std::array settings{
     setting{"bootstrap", "", toggle, "create a new cluster with this node as its first member",
             [](cfg& c, str v) { return store_bool(c.bootstrap, v); }},
     setting{"join", "HOST:PORT", list,
-            "members to join through, or to contact after addresses have changed",
+            "addresses of existing nodes, used to join or find the cluster",
             [](cfg& c, str v) { return append_endpoints(c.join, v); }},
     setting{"witness", "", toggle, "join as a witness: a voter that stores no data and runs no VMs",
             [](cfg& c, str v) { return store_bool(c.witness, v); }},
@@ -201,7 +201,7 @@ constexpr std::array settings{
             "listen address for Prometheus metrics [127.0.0.1:9464]",
             [](cfg& c, str v) { return store(c.metrics, parse_endpoint(v)); }},
     setting{"vm-metrics", "auto|on|off", single,
-            "serve per-VM metrics [auto: only on loopback and without TLS]",
+            "serve per-VM metrics [auto: on if --metrics is a loopback address and TLS is off]",
             [](cfg& c, str v) {
               return store_choice(c.vm_metrics, v, {"auto", "on", "off"});
             }},

@@ -228,7 +228,7 @@ const resource& access_resource() {
                    {"access", "list", no_args, access_list_flags, "list users and their roles",
                     "access list", action::request, list_access, make_access_list},
                    {"access", "delete", user_arg, no_flags,
-                    "delete a user's entry, so the roles of '*' apply again", "access delete alice",
+                    "remove a user's own roles, so the default roles apply", "access delete alice",
                     action::request, set_access, make_access_change},
                    {"", "whoami", no_args, stale_flag, "show your identity and roles", "whoami",
                     action::request, whoami}},

@@ -58,9 +58,10 @@ constexpr std::array shared_flags{
               .help = "time zone for --at, such as Europe/Berlin [your local time zone]"},
     flag_spec{.name = "--keep",
               .value = "RULES",
-              .help = "retention rules: 7d,4w,6m,1y keeps one backup or snapshot for each of the "
-                      "last 7 days, 4 weeks, 6 months and 1 year, and 3 keeps the last three "
-                      "[7d,4w,6m; for snapshots 7d]"},
+              .help =
+                  "retention rules: 7d,4w,6m,1y keeps one backup or snapshot for each of the "
+                  "last 7 days, 4 weeks, 6 months and 1 year; a plain number N keeps the newest N "
+                  "[7d,4w,6m; for snapshots 7d]"},
     flag_spec{.name = "--to",
               .value = "URL",
               .help = "backup target: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIRECTORY "
@@ -79,7 +80,7 @@ constexpr std::array shared_flags{
               .value = "TEXT",
               .help = "console text that shows that the tested VM has booted [login:]"},
     on_or_off("--cluster-state",
-              "also back up the cluster state [on for the tenants default and '*']")};
+              "also back up the cluster state [on if --tenant is default or '*']")};
 
 constexpr auto with_shared(flag_spec first, flag_spec last) {
   std::array<flag_spec, shared_flags.size() + 2> out{};
