@@ -18,7 +18,7 @@ namespace {
 using websocket::close_code;
 using websocket::opcode;
 
-// proxies close connections that are idle for a minute
+// Proxies close connections that are idle for a minute.
 constexpr std::uint64_t ping_every_ms = 20'000;
 
 class console_socket final : public exchange, shell::console_link::listener {

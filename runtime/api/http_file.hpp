@@ -35,7 +35,7 @@ class http_file final : public cli::file_stream {
   [[nodiscard]] bool has_capacity() override;
   void write(std::string_view bytes) override;
 
-  /// Returns true if take() or has_room() had to wait and can now make progress.
+  /// Returns true if take() or has_capacity() had to wait and can now make progress.
   [[nodiscard]] bool has_moved() const;
   /// Returns true if take() has received nothing for silence_max_ms.
   [[nodiscard]] bool is_silent() const;

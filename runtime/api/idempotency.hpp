@@ -19,7 +19,7 @@ namespace blixard::api {
 class idempotency_cache {
  public:
   static constexpr std::size_t answers_max = 1024;
-  /// the newest response is kept even if larger
+  /// The cache's size limit. The newest response is kept even if it is larger.
   static constexpr std::size_t bytes_max = std::size_t{16} << 20U;
 
   /// Returns the response to send instead of running the request, or nullopt if the key is new; the

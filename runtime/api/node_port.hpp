@@ -4,8 +4,8 @@
 //                 ◄── answer ───           inner_client::take
 //
 // The node sees an ordinary client connection with the caller's address and credentials. The same
-// permissions, credits and slow lane apply as for any client; the API never acts with the node's
-// identity.
+// permissions, flow control and throttling apply as for any client; the API never acts with the
+// node's identity.
 #pragma once
 
 #include <atomic>

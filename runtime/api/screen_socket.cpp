@@ -37,7 +37,7 @@ class screen_socket final : public exchange {
  private:
   using close_code = websocket::close_code;
   using opcode = websocket::opcode;
-  // proxies close connections that are idle for a minute
+  // Proxies close connections that are idle for a minute.
   static constexpr std::uint64_t ping_ms = 20'000;
 
   void forward_data(std::uint64_t now_ms) {

@@ -61,7 +61,7 @@ class server::listener final : net::io_handler {
 
  private:
   static constexpr std::uint64_t ms_ns = 1'000'000;
-  // so that new connections are read before more arrive
+  // Limited, so that accepted connections are read before more are accepted.
   static constexpr int accepts_per_turn = 16;
   static constexpr std::uint64_t accept_pause_ms = 100;
   static constexpr std::uint64_t renew_every_ms = 1000;

@@ -65,7 +65,7 @@ struct options {
   /// With `tls`: if a node on a loopback address does not use TLS, connect to it without TLS and
   /// without `token`.
   bool plain_on_loopback = false;
-  /// called for each node that accepts this client
+  /// Called for each node that accepts this client.
   std::function<void(const greeting&)> on_greeting;
   std::string hint_if_tls;        // error hint for when `tls` is null but the node requires TLS
   std::string hint_if_unreached;  // error hint if no node is reachable; empty for the default

@@ -42,9 +42,10 @@ class node_job {
   [[nodiscard]] task::step on_timer();
   /// Returns the requests that tell the node that the client has stopped waiting.
   [[nodiscard]] std::vector<request> cleanup_requests() const;
-  /// Returns the same request for a job whose files are still being uploaded to node `on`.
+  /// Returns the request that cancels a job whose files are still being uploaded to node `on`.
   [[nodiscard]] request cancel_upload_request(node_id on) const;
-  /// Like task::background_hint(), for a job that was started with pb::JobStart.lasts.
+  /// For a job that was started with pb::JobStart.lasts, returns a hint that the job continues as a
+  /// cluster task. Returns an empty string while the job has no task ID.
   [[nodiscard]] std::string background_hint() const;
   /// Returns the outcome: the new image in the form of `image show`, the job itself for a restore,
   /// or the error.

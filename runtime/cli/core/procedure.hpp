@@ -113,7 +113,8 @@ class detached_disks {
   /// Returns the current page.
   [[nodiscard]] const command_result& page() const noexcept { return page_; }
   /// Collects the disks on the current page whose only in-sync replica is on `node`. A disk goes
-  /// into `copied` if another replica exists but is not in sync yet, and into `alone` otherwise.
+  /// into `replicating` if another replica exists but is not in sync yet, and into `unreplicated`
+  /// otherwise.
   void collect_sole_replicas(std::uint64_t node, name_list& alone, name_list& copied) const;
 
  private:

@@ -34,7 +34,8 @@ namespace blixard::cli {
 /// adds the user's --tenant to each of them. `inv` may be null.
 [[nodiscard]] std::string hint_of(const error& e, const invocation* inv);
 
-/// One row of `disk list`: a disk or a leftover work directory, and the nodes that store it.
+/// One row of `disk list`, with the nodes that store it. A row is either a disk or a leftover:
+/// unused files (a disk or a work directory) of a VM that now runs on another node.
 struct disk_row {
   struct replica {
     std::uint64_t node = 0;

@@ -28,7 +28,9 @@ using cli::result_of;
 using cli::result_of_text;
 using client::port;
 
-constexpr std::uint64_t silence_ms = 1000;  // ends a scripted session
+// How long a scripted session stays open without console activity after its input has ended. Also
+// limits the wait for unsent input after the user detaches.
+constexpr std::uint64_t silence_ms = 1000;
 
 class session final : console_link::listener {
  public:
@@ -165,7 +167,7 @@ class session final : console_link::listener {
   const console_io& io_;
   const bool on_terminal_;
   const bool reads_only_;
-  bool has_terminal_ = true;  // the VM echoes and edits input itself
+  bool has_terminal_ = true;  // the guest echoes and edits input itself
   bool is_raw_ = false;
 
   std::optional<command_result> end_;

@@ -30,7 +30,7 @@ class console_link {
   /// The callbacks run when the port delivers a reply.
   class listener {
    public:
-    /// `is_earlier` is true for output that was printed before this link was created.
+    /// `is_replayed` is true for output that was printed before this link was created.
     virtual void on_output(std::string_view bytes, bool is_earlier) = 0;
     /// Reports a message for the user.
     virtual void on_note(const std::string& text, std::uint64_t skipped_bytes) = 0;
@@ -49,7 +49,8 @@ class console_link {
   console_link(const console_link&) = delete;
   console_link& operator=(const console_link&) = delete;
 
-  /// These send a read or write request if one is due. Call them after each reply and at due_ms().
+  /// The first function requests more output and the second sends pending input, each only if a
+  /// request is due. Call both after each reply and at due_ms().
   void ask(std::uint64_t now_ms);
   void type(std::uint64_t now_ms);
   /// Returns the next time after `now_ms` at which a retry is due, or UINT64_MAX if there is none.

@@ -45,8 +45,8 @@ void show_progress(const std::string& text);
 /// with a hint if requests that were already sent may still take effect.
 [[nodiscard]] cli::command_result run_task(client::port& p, cli::task t, const driver_hooks& hooks);
 
-/// Sends one request and waits for the reply, as completion and the prompt need. Errors are those
-/// of `reply`.
+/// Sends one request and blocks until the reply arrives or the request times out. Used for
+/// completion and the prompt. Errors: those of client::reply.
 [[nodiscard]] cli::command_result ask_once(client::port& p, const client::request& r);
 
 /// Replaces the node names in a command with IDs. Errors: those of cli::node_names::id_of, or the

@@ -1,5 +1,6 @@
-// An unknown value is shown as a dash in a table, a dot in a graph and null in a JSON series.
-// Elsewhere in JSON, its key is omitted.
+// Formats the statistics for `vm top`, `vm stats` and `node top`. An unknown value is shown as a
+// dash in a table, a dot in a graph and null in a JSON series. Elsewhere in JSON, its key is
+// omitted.
 #include "runtime/cli/commands/cluster/stats.hpp"
 
 #include <algorithm>

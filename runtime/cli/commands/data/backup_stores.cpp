@@ -1,9 +1,8 @@
 // `backup list`, `backup run` and `backup delete`: the commands for backups that policies store on
 // a target.
 //
-//   list, delete   a node accesses the target for the client (target_request.hpp)
-//   run            send PolicyRun ─► poll `vm show` until each of the VM's policies has finished a
-//   run
+//   list, delete:  a node accesses the target for the client (target_request.hpp)
+//   run:           send PolicyRun ─► poll `vm show` until each policy has finished its run
 #include <algorithm>
 #include <array>
 #include <memory>

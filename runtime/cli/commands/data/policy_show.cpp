@@ -1,4 +1,5 @@
-// Formats policies, and their status for each VM, as text and JSON. See policy.hpp.
+// Formats policies as text and JSON. A pb::Cover is the status of one policy for one VM, or for the
+// cluster state.
 #include <algorithm>
 #include <array>
 #include <set>

@@ -1,8 +1,8 @@
-// Waits for a job to end. The job may be deleted before the client sees it, so the result is read
-// from the events:
+// Waits for a job to end. The job may be deleted before the client sees it end, so the result is
+// read from the cluster's events:
 //
-//   wait job   poll `vm show` until the job ends or is deleted ─► event list ─► output and exit
-//   code wait vm    the VM is not found ─► event list ─► report how the job ended
+//   `wait job`: poll `vm show` until the job ends ─► event list ─► output and exit code
+//   `wait vm`:  the VM is not found ─► event list ─► report how the job ended
 #include "runtime/cli/commands/vm/vm_job.hpp"
 
 #include <algorithm>

@@ -241,7 +241,7 @@ build::result build::vm_migrate(const invocation& i, const request_context& c) {
 }
 
 /// Without --until-done or --no-wait, `vm migrate` is a single request, with the reply and exit
-/// code that scripts expect. On a terminal, as_run_for() adds --until-done.
+/// code that scripts expect. On a terminal, adapt_to_output() adds --until-done.
 std::unique_ptr<procedure> make_migration(const procedure_plan& plan) {
   const auto& inv = plan.inv;
   const bool is_human_output = plan.who == caller::person && inv.value("-o") != "json";
