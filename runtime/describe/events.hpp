@@ -19,7 +19,7 @@
 
 namespace blixard::describe {
 
-/// The values of the resource type in pb::Event that the code needs to distinguish.
+/// Values of the resource type in pb::Event that get special handling.
 inline constexpr std::string_view a_vm = "vm";
 inline constexpr std::string_view the_cluster = "cluster";
 

@@ -76,9 +76,9 @@ class placement_cache {
   /// against nodes is never updated, so any thread may read it.
   using value = std::shared_ptr<state::ranking>;
   using job = std::shared_ptr<const plan_job>;
-  /// The result of `ask`: a decision that is valid until the next `ask`, a job that the caller must
-  /// run and pass to `finish`, or `joined` if such a job is already running. In the last two cases
-  /// `finish` returns the waiter.
+  /// The result of `lookup_or_plan`: a decision that is valid until the next lookup, a job that the
+  /// caller must run and pass to `finish`, or `joined` if such a job is already running. In the
+  /// last two cases `finish` returns the waiter.
   using answer = std::variant<value, job, joined>;
 
   placement_cache();

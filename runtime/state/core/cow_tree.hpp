@@ -135,8 +135,8 @@ class cow_tree {
   }
 
   /// The position of a put that is done in steps, so that the caller can do other work while memory
-  /// is prefetched. descend() finds the leaf, look() prefetches the item that may have the key, and
-  /// put_at() stores the new item. The tree must not be used in between.
+  /// is prefetched. descend() finds the leaf, prefetch_match() prefetches the item that may have
+  /// the key, and put_at() stores the new item. The tree must not be used in between.
   class put_position {
     friend class cow_tree;
     leaf_node* leaf_ = nullptr;

@@ -158,7 +158,8 @@ struct totals {
   friend bool operator==(const totals&, const totals&) noexcept = default;
 };
 
-/// See the comment at the top of this file. The members are public for the state machine and tests.
+/// The nodes and their resource usage at one log index. The members are public for the state
+/// machine and tests.
 struct inventory {
   log_index version;
   log_index summary_version;

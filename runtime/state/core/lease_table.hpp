@@ -122,7 +122,7 @@ class lease_table {
  private:
   struct holder : leaseholder {
     std::uint64_t until_ns = 0;   // its lease has expired by then, on the leader's clock
-    std::uint64_t condemned = 0;  // the incarnation that was declared down
+    std::uint64_t condemned = 0;  // the incarnation that take_expired() has returned
   };
 
   [[nodiscard]] std::uint64_t lease_of(const leaseholder& n) const noexcept {
@@ -149,7 +149,8 @@ class lease_table {
   std::uint64_t duration_;
   std::uint64_t margin_;
   bool leading_ = false;
-  log_index known_from_;       // the state has all earlier lease lengths at this index
+  /// At this applied index, the state has the lengths of all leases that earlier leaders granted.
+  log_index known_from_;
   std::vector<holder> nodes_;  // ascending by id
 };
 

@@ -30,7 +30,8 @@ void clear_why(pb::Vm& vm);
 /// Returns the reason in a node's report. Falls back to the report's sentence below level 2, and if
 /// the code is larger or more deeply nested than any that a node produces.
 [[nodiscard]] reason reported(const pb::VmReport::One& one, std::uint32_t level);
-/// Applies the same limits to a reason without a sentence. Falls back to the bare code.
+/// Checks the size and nesting depth of a reported reason that has no sentence. Returns only its
+/// code if it exceeds the limits.
 [[nodiscard]] reason as_reported(const reason& why);
 
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level);

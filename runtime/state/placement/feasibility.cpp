@@ -30,7 +30,8 @@ bool has_backend(const pb::Node& n, pb::Backend wanted) {
   return std::find(has.begin(), has.end(), static_cast<int>(wanted)) != has.end();
 }
 
-/// Subtracts the VM itself from `all`, a count of VMs on the node.
+/// Returns `all`, a count of VMs on the node, minus the VM that is being placed if it is counted
+/// there.
 std::uint32_t without(const request& r, const node_usage& n, std::uint32_t all) {
   return n.id == r.resident && all > 0 ? all - 1 : all;
 }
@@ -287,7 +288,7 @@ bool matters(const node_usage& n, const objection& o) {
          o.kind == objection_kind::away;
 }
 
-/// O(nodes that have VMs of the group).
+/// Fills in `r.zones`, in O(nodes that have VMs of the group).
 void count_zones(request& r) {
   r.spread = r.spec.placement().spread();
   r.in.groups.for_each_from(group_probe{r.group, node_id{}}, [&](const group_usage& g) {

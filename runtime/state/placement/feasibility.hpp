@@ -134,7 +134,8 @@ class cheapest_fix {
 };
 
 /// Returns the fixes for an existing VM that is pinned: only those for the node that it is pinned
-/// to. Empty if the VM is not pinned or fits there. `resident` is as in plan_options.
+/// to. Empty if the VM is not pinned or fits there. `resident` is the node on which the VM is
+/// already counted, or 0.
 [[nodiscard]] describe::reasons fixes_where_pinned(const inventory& in, const pb::Vm& vm,
                                                    node_id resident);
 /// Replaces the decision's fixes by those of fixes_where_pinned(), if there are any.

@@ -132,7 +132,7 @@ class fleet {
   /// Replaces the allocations of `old` on the nodes by those of `now`.
   void count_as(const pb::Vm& old, const pb::Vm& now);
 
-  /// Returns the changes since the event recorder last cleared them (events.hpp).
+  /// Returns the changes since the event recorder last cleared them (event_record.hpp).
   [[nodiscard]] replacements& replaced() noexcept { return replaced_; }
   /// Attributes the following changes to the entry `index` and records them in `out`. Ids may
   /// repeat.

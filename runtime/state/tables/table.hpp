@@ -72,8 +72,8 @@ enum class proposer : std::uint8_t {
   node
 };
 
-/// Whether a command checks the state's size limit (machine::tables::has_room) before it stores a
-/// client's data.
+/// Whether a command checks the state's size limit (machine::tables::has_capacity) before it stores
+/// a client's data.
 enum class size_check : std::uint8_t {
   asked,
   not_needed  // it stores no client data, or so little that a limit on the count is enough
@@ -110,7 +110,7 @@ struct names_rule {
                                    const permissions& caller_permissions);
 };
 
-/// The additional resources that a tenant is about to get, for a VM or a disk.
+/// The additional resources that a command wants to charge to a tenant, for a VM or a disk.
 struct demand {
   std::string_view tenant;
   std::uint64_t vms = 0;
@@ -121,11 +121,13 @@ struct rule_set {
   std::vector<command_rule> commands;
   std::vector<query_rule> queries;
   std::vector<names_rule> names;
-  /// Returns true if the tenant may have these resources. Otherwise writes the error to the answer.
+  /// Optional quota check. Returns true if the tenant may have these resources. Otherwise writes
+  /// the error to the answer.
   bool (*admits)(const command_context&, const demand&, pb::Answer&) = nullptr;
 };
 
-/// Returns true if the `admits` function of every rule set accepts the demand.
+/// Runs the `check_quota` function of every rule set that has one (rules/cluster/quotas.cpp).
+/// Returns false and sets the error in `answer` if the tenant would exceed its quota.
 [[nodiscard]] bool all_admit(const command_context& w, const demand& more, pb::Answer& answer);
 
 /// These return null if this version has no such rule.

@@ -86,8 +86,9 @@ struct command_context {
 
   [[nodiscard]] std::uint32_t level() const noexcept { return tables.level(); }
   [[nodiscard]] moment now() const noexcept { return {applied, time_ms, level(), &tables.who}; }
-  /// Chooses the text of an error. Below codes_level the text is hashed with the client's session,
-  /// so it must match that of the released versions byte for byte.
+  /// Chooses the text of an error: `today` is the current wording, `released` that of feature
+  /// levels 0 and 1. At those levels the text is hashed with the client's session, so it must match
+  /// the released versions byte for byte.
   [[nodiscard]] std::string worded(std::string today, std::string released) const {
     return level() < describe::codes_level ? std::move(released) : std::move(today);
   }

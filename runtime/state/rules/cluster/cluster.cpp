@@ -49,9 +49,9 @@ void assign_all_file_ids(fleet& all, cluster_id cluster) {
   }
 }
 
-/// Rewrites every placed VM so that it gets a `placed_index` (fleet::number_stay). A VM that runs
-/// steadily would otherwise never be written again, and without the index the next outage would
-/// stop it.
+/// Rewrites every placed VM so that it gets a `placed_index` (fleet::set_placement_index). A VM
+/// that runs steadily would otherwise never be written again, and without the index the next outage
+/// would stop it.
 void assign_all_placement_indexes(fleet& all) {
   std::vector<vm_ptr> placed;
   all.vms().for_each([&](const vm_item& i) {

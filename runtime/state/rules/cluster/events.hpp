@@ -4,8 +4,8 @@
 //   source           events
 //   client commands  one each, even if the command is rejected or fails (command_events.hpp)
 //   nodes            changes to their records: joined, up, down, removed
-//   VMs              whatever `note` added to their history (history.hpp), and their deletion
-//   anything else    whatever a rule records with `note` below
+//   VMs              the events added to their history (history.hpp), and their deletion
+//   anything else    the events that a rule records with emit_event() below
 //
 // The first three kinds need no code in the rules. They are derived from the stored changes after
 // the entry has been applied, so a modified copy of a VM that a rule discards produces no event. A

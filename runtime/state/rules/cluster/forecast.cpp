@@ -199,7 +199,8 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
   return out;
 }
 
-/// Mirrors drain_requests in runtime/consensus.
+/// Predicts where a drain would migrate the VM. Must match the drain controller
+/// (runtime/consensus/controllers/drain_controller.cpp).
 void forecast::move(subject& vm) {
   const auto& now = vm.now();
   if (!is_among(query_.drain(), now.node())) return;

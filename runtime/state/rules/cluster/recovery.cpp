@@ -106,8 +106,8 @@ class recovery_builder : command_context {
     enter(vm, now(), pb::PHASE_PENDING);
   }
 
-  /// Marks it as unknown which replica is the newest. The replicas determine that themselves
-  /// (runtime/disks/replication) once all of their nodes are up.
+  /// Records that the newest replica is unknown. The nodes compare their replica files
+  /// (runtime/disks/replication) once all of them are up.
   void recheck_replicas(pb::Vm& vm) const {
     if (!is_replicated(vm)) return;
     mark_replicas_uncertain(vm, first_number(vm.copies_generation(), how_.unix_ms));
@@ -119,8 +119,8 @@ class recovery_builder : command_context {
     enter(vm, now(), pb::PHASE_PENDING);
   }
 
-  /// Does the same for disks that are not attached to a VM. The next VM to use such a disk
-  /// determines the newest replica.
+  /// Like recheck_replicas(), for detached disks. The newest replica is determined when a VM next
+  /// uses the disk.
   void mark_detached_disks_uncertain() const {
     std::vector<pb::NamedDisk> all;
     vms_and_nodes.detached_disks().items().for_each(

@@ -86,7 +86,7 @@ void simulated_nodes::fail(node_id node) {
   nodes_.put_node(std::move(next));
 }
 
-/// Mirrors node_commands::release_vms_of (nodes.cpp).
+/// Must match node_commands::release_vms_of() in nodes.cpp.
 void simulated_nodes::lose_node(pb::Vm& vm) {
   const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
   if (vm.has_suspension()) return;
@@ -100,7 +100,7 @@ void simulated_nodes::lose_node(pb::Vm& vm) {
   nodes_.count_as(old, vm);
 }
 
-/// Mirrors assign_as_it_fits (vm_set.cpp).
+/// Assigns the VM to the node. Must match assign_with_fitting_spec() in vm_set.cpp.
 void simulated_nodes::slot(pb::Vm& vm, node_id node) const {
   const auto locations = locations_of(vm, nodes());
   if (!vm.outgrown() ||

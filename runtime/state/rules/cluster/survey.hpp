@@ -1,5 +1,6 @@
-// Checks whether the cluster can tolerate the failure of any one node. For each node that has VMs,
-// it computes the forecast (forecast.hpp) for the failure of that node alone.
+// The failover survey: a simulation that checks whether the cluster has the spare capacity to
+// tolerate the failure of any one node. For each node that has VMs, it computes the forecast
+// (forecast.hpp) for the failure of that node alone. `cluster status` shows the result.
 //
 // Each VM is on one node and is therefore placed once. A survey costs one scan of the nodes per
 // diskless VM, and almost nothing per VM with a disk. It is computed in steps from copies of the
@@ -36,7 +37,8 @@ class survey {
 
   /// Returns true if a survey of `state` would have the same result. O(1).
   [[nodiscard]] bool is_of(const host_view& state) const noexcept;
-  /// See pb::Reserve.vms_without_reserve.
+  /// Returns the number of VMs that would be left waiting if their node failed, although they are
+  /// not pinned and are either diskless or configured with several replicas.
   [[nodiscard]] std::uint64_t vms_without_reserve() const noexcept { return without_reserve_; }
   /// Returns the result for each node that is up in `now`, with the current reachability of the
   /// voters. The survey must be complete.

@@ -84,7 +84,7 @@ class drain_survey {
   /// Adds a VM from pb::Node.drained.
   void had(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
     const bool is_here = slot_of(vm) == node_id{node.id()};
-    if (!task_.back() && is_here) return;  // has() reports this VM
+    if (!task_.back() && is_here) return;  // add_present() reports this VM
     const bool has_migrated = !task_.back() || is_here || vm.node() == 0;
     if (has_migrated && !is_awaited(node, vm)) return;
     ++not_done_;

@@ -1,12 +1,12 @@
 // Attaching disks to a VM and detaching them.
 //
-//   stopped VM   Takes effect immediately: join(), remove_disk_from_vm().
+//   stopped VM   Takes effect immediately: add_disk_to_vm(), remove_disk_from_vm().
 //   running VM   attach ─► The disk waits (NamedDisk.waits_for) until it is in sync on every node
 //                          where the VM's other disks are. Then the VM's node is notified
 //                          (Vm.joining).
 //                detach ─► The node asks the guest to release the disk (Disk.leaving).
 //                both   ─► The guest is paused briefly and its disks are closed, as between a stop
-//                          and a start. refit() then updates the VM's list of disks.
+//                          and a start. apply_disk_changes() then updates the VM's disks.
 #pragma once
 
 #include <cstdint>

@@ -7,7 +7,7 @@
 //
 // A disk is stored in exactly one place: in its VM (pb::Vm.disks), which uses it and keeps its
 // replicas in sync, or on its own (pb::NamedDisk). The disk that a VM was created with has the name
-// of the VM. From attached_stay_level on, `vm delete` deletes only that disk and detaches the
+// of the VM. From keep_attached_disks_level on, `vm delete` deletes only that disk and detaches the
 // others.
 #pragma once
 

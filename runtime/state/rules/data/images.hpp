@@ -5,7 +5,7 @@
 //
 // The state holds the names, the file hashes and the nodes that have each file. The nodes store the
 // files (runtime/images). An image cannot be deleted while a disk has yet to be created from it or,
-// below own_copies_level, while a VM's spec names it.
+// below independent_disks_level, while a VM's spec names it.
 #pragma once
 
 #include "messages/schema/cluster.pb.h"

@@ -14,9 +14,9 @@ namespace blixard::state {
 /// From this feature level on, a spec can set MAC addresses and a UUID.
 inline constexpr std::uint32_t identity_level = 2;
 
-/// Gives the VM's NICs the MAC addresses from its spec. Runs after give_addresses() has created the
-/// NICs. Returns false and sets the error in `answer` if a MAC address or the UUID is invalid or in
-/// use.
+/// Gives the VM's NICs the MAC addresses from its spec. Runs after assign_addresses() has created
+/// the NICs. Returns false and sets the error in `answer` if a MAC address or the UUID is invalid
+/// or in use.
 [[nodiscard]] bool assign_identity(const command_context& w, pb::Vm& vm, pb::Answer& answer);
 
 /// Removes from the spec the MAC addresses and the UUID that another VM uses.

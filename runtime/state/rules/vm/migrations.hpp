@@ -1,4 +1,5 @@
-// The commands that migrate VMs. move_vm() (tables.hpp) starts a migration, for a user or a drain.
+// The commands that migrate VMs. migrate_vm() (tables.hpp) starts a migration, for a user or a
+// drain.
 //
 // Applying one step triggers the next, so no coordinator has to drive a migration:
 //
@@ -21,7 +22,7 @@ namespace blixard::state {
 /// that the VM's own reservation does not count against it.
 [[nodiscard]] inventory without_reservation_for(const inventory& in, const pb::Vm& vm);
 
-/// Dry run of move_vm(): answers with the plan, or with the error that the command would return.
+/// Dry run of migrate_vm(): answers with the plan, or with the error that the command would return.
 void plan_migration(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer);
 
 /// Restarts the VM on the best other node, as a cold migration.

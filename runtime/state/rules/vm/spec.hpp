@@ -15,8 +15,8 @@ class VmSpec;
 
 namespace blixard::state {
 
-/// Like at_work::worded(), for code that has only the feature level: returns `released` at the
-/// levels that replicate error messages, and `today` above them.
+/// Like command_context::worded(), for code that has only the feature level: returns `released` at
+/// the levels that replicate error messages, and `today` above them.
 [[nodiscard]] std::string spec_wording(std::uint32_t level, const char* today,
                                        const char* released);
 

@@ -9,9 +9,9 @@
 // Vm.suspension binds the VM to its saved memory: the VM does not migrate, it waits if its node is
 // down, and its virtual hardware and disks cannot change. The field does not decide whether the
 // saved memory may be resumed. A host can save memory while there is no leader, so the node
-// validates the file itself (goes_on_from() in messages/domain/vm_suspension.hpp), and the cluster
-// discards saved memory by incrementing Vm.restarts. The node's reports are authoritative for the
-// file. Every loss of saved memory records an event.
+// validates the file itself (can_resume_from() in messages/domain/vm_suspension.hpp), and the
+// cluster discards saved memory by incrementing Vm.restarts. The node's reports are authoritative
+// for the file. Every loss of saved memory records an event.
 #pragma once
 
 #include <cstdint>
