@@ -31,7 +31,7 @@ constexpr int fetch_threads = 2;
 constexpr int disk_threads = 2;
 constexpr auto fetch_again = 3s;
 constexpr std::size_t doublings_max = 7;
-constexpr auto gone_after = 10s;  // then an order for an unknown image fails
+constexpr auto gone_after = 10s;  // after this, a request for an unknown image fails
 constexpr int recheck_factor = 10;
 constexpr std::int64_t temporary_s = 3600;
 /// The space for an unpacked image and one disk, as a multiple of the qcow2 size.

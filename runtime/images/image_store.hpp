@@ -50,10 +50,11 @@ class image_store {
     std::function<void(const char* level, const std::string&)> log;
     targets_fn targets = {};
     std::chrono::seconds forget_after{600};  // delay before deleting a file that no image uses
-    // Delay before the cluster is asked whether a temporary image (pb::Image.passing) is still
-    // needed.
+    // Delay before the node reports a temporary image (pb::Image.passing) to the cluster, which
+    // deletes the image if it is no longer needed.
     std::chrono::seconds temporary_check_delay{60};
-    std::chrono::milliseconds timeout{20'000};  // client timeout; see `jobs`
+    // A job that is not polled for this long is cancelled.
+    std::chrono::milliseconds timeout{20'000};
   };
   explicit image_store(settings s);
   ~image_store();
@@ -65,12 +66,12 @@ class image_store {
   /// Stops the threads. Unfinished work resumes after the next start.
   void stop();
 
-  /// See jobs::is_open_to.
+  /// Returns true if the caller may access the job, upload or backup file that the query refers to.
   [[nodiscard]] bool is_open_to(const pb::Query& q, const jobs::may_change& tenants) const {
     return jobs_.is_open_to(q, tenants);
   }
   [[nodiscard]] task_board& tasks() noexcept { return jobs_.board(); }
-  /// See jobs::do_job.
+  /// Runs a job for this node itself, in the calling thread. Thread-safe.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher) {
     return jobs_.do_job(wanted, std::move(watcher));
@@ -89,7 +90,7 @@ class image_store {
   /// up with the cluster since it started. No file is deleted before then.
   void refresh(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
                bool is_current);
-  /// Returns true if a pending disk order needs a call to refresh().
+  /// Returns true if a pending make_disks() request is waiting for a call to refresh().
   [[nodiscard]] bool needs_refresh() const;
   /// Returns a command that reports added and lost files, and the temporary images that the cluster
   /// should check for deletion. Returns nullopt if there is nothing to report.
@@ -97,7 +98,8 @@ class image_store {
   /// Reports progress and deletes unused files. Call it about once a second.
   void tick();
 
-  /// See vm::supervisor_options. Thread-safe.
+  /// Creates a VM's disks from their images, fetching the files first if necessary. `notify`
+  /// receives the progress and the result. Called by the VM's supervisor. Thread-safe.
   void make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::disk_progress)> notify);
 
  private:
@@ -121,7 +123,8 @@ class image_store {
     std::function<void(vm::disk_progress)> notify;
     clock::time_point since;
     bool running = false;
-    pb::Why memory_failure = {};  // If set, the order proceeds without its vm::memory_format files.
+    // If set, the request proceeds without its vm::memory_format files.
+    pb::Why memory_failure = {};
 
     [[nodiscard]] bool needs(const vm::disk_base& d) const {
       return d.format != vm::memory_format || memory_failure.code() == pb::Why::NOTHING;

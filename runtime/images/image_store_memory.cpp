@@ -1,6 +1,7 @@
-// The image store's share of a warm start. It ensures that the two files of a saved memory are
-// present and intact. Otherwise it reports the reason, and the VM boots normally. Unlike a disk, a
-// saved memory is never awaited from a node that is down.
+// The image store's role in a warm start, in which a VM resumes from a saved memory instead of
+// booting. The store ensures that the two files of the saved memory are present and intact.
+// Otherwise it reports the reason, and the VM boots normally. Unlike a disk, a saved memory is
+// never awaited from a node that is down.
 #include <algorithm>
 
 #include "runtime/describe/reasons.hpp"
@@ -12,7 +13,7 @@ namespace blixard::images {
 /// Returns nullopt if the file is present or may still arrive. The caller must hold the mutex.
 std::optional<pb::Why> image_store::memory_unavailable_reason(const order& o,
                                                               const std::string& hash) const {
-  // Wait for a view of the file's holders that is newer than the order.
+  // Wait for a view of the file's holders that is newer than the request.
   if (store_.has(hash) || refreshed_at_ <= o.since) return std::nullopt;
   const auto known = known_.find(hash);
   if (known == known_.end()) {
@@ -34,8 +35,8 @@ std::optional<pb::Why> image_store::memory_unavailable_reason(const order& o,
   return away;
 }
 
-/// Lets the order proceed without its saved memory if that is unavailable. The caller must hold the
-/// mutex.
+/// Lets the request proceed without its saved memory if that is unavailable. The caller must hold
+/// the mutex.
 void image_store::drop_unavailable_memory(order& o) const {
   for (const auto& d : o.disks) {
     auto why = d.format == vm::memory_format ? memory_unavailable_reason(o, d.hash) : std::nullopt;
@@ -63,7 +64,7 @@ verified_files::verdict image_store::check_memory(const std::string& hash) {
   return found;
 }
 
-/// Returns false if one of the files is no longer present, in which case the order waits again.
+/// Returns false if one of the files is no longer present, in which case the request waits again.
 bool image_store::verify_memory_files(order& o) {
   if (o.memory_failure.code() != pb::Why::NOTHING) return true;
   for (const auto& d : o.disks) {

@@ -31,7 +31,7 @@ namespace blixard::images {
 /// Proposes a command on behalf of this node. The callback may run on any thread.
 using propose_fn = std::function<void(pb::Command, std::function<void(const pb::Answer&)>)>;
 
-/// See vm::supervisor::take_snapshot.
+/// Asks a local VM's supervisor for a snapshot (vm::supervisor::take_snapshot).
 using snapshot_fn = std::function<void(vm::snapshot_request)>;
 
 /// Sends a query to the leader on behalf of this node. The callback may run on any thread.
@@ -62,7 +62,7 @@ class jobs {
     copy_fn copy_offline_disks;
     targets_fn targets = {};
     std::function<std::uint64_t()> cluster = {};                      // returns the cluster id
-    std::function<void(const std::string& hash)> mark_verified = {};  // see verified_files
+    std::function<void(const std::string& hash)> mark_verified = {};  // marks a file as just hashed
   };
   /// A client that has not polled for `timeout` is considered disconnected.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)

@@ -1,7 +1,8 @@
 // Reads the kernel's counters for a VM and for the host from /proc. QEMU is not queried: a query
 // costs ten times as much, and a hung QEMU is exactly when statistics are needed.
 //
-// Readings have the form that meter::take() expects. Values that cannot be read are unknown.
+// Readings hold current values for gauges and cumulative counters for rates, as a `meter` expects
+// them. Values that cannot be read are unknown.
 #pragma once
 
 #include <cstdint>

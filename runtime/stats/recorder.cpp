@@ -197,7 +197,7 @@ pb::TopItems recorder::top(const pb::Top& wanted, const std::function<bool(std::
     }
   }
   keep_top(out, wanted.order(), std::min<std::size_t>(wanted.limit(), limits::list_max_items));
-  // DISK_FULL already covers the fullest
+  // Omit the file systems, because DISK_FULL already reports the fullest one.
   for (auto& vm : *out.mutable_vms()) vm.clear_file_systems();
   return out;
 }

@@ -43,7 +43,8 @@ struct assignment {
 struct run_environment {
   std::uint64_t cluster = 0;
   std::string directory;  // a scratch directory for the run alone
-  /// Runs a job of runtime/images to completion. `should_continue` is as for the function below.
+  /// Runs an image job (runtime/images/jobs.hpp) to completion. The job polls `should_continue`,
+  /// and stops if it returns false.
   std::function<tl::expected<pb::Image, error>(const pb::JobStart&, const watcher& watch,
                                                const std::function<bool()>& should_continue)>
       do_job;

@@ -56,7 +56,8 @@ class service {
   /// Returns the cluster's targets, including their secrets.
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
 
-  /// See target_requests::ask. Fills in the cluster id and the targets of `info`.
+  /// Starts a client's request on a target, or returns its status (target_requests.hpp). Fills in
+  /// the cluster id and the targets of `info`.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
                                                          const std::string& caller,
                                                          target_request_info info);

@@ -48,8 +48,7 @@ class store {
   using done = tl::expected<void, failure>;
   /// Which existing locks a writer may remove.
   enum class locks : std::uint8_t {
-    remove_stale,      // Locks of dead processes on this host, and locks that are older than 30
-                       // minutes.
+    remove_stale,      // Locks of dead processes on this host, and locks older than 30 minutes.
     remove_all_locks,  // All locks. No other writer may be alive, or else `prune` could lose data.
   };
 
@@ -93,7 +92,7 @@ class store {
   /// Adds the tag `good`, which changes the backup's id.
   [[nodiscard]] done mark_good(const std::string& id) const;
   [[nodiscard]] done forget(const std::vector<std::string>& ids) const;
-  /// Frees data that no backup uses. If `has_room` is false, nothing is repacked.
+  /// Frees data that no backup uses. If `may_repack` is false, nothing is repacked.
   [[nodiscard]] done prune(bool may_repack = true) const;
 
  private:

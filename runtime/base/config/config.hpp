@@ -78,7 +78,7 @@ struct node_config {
   std::uint32_t vcpus = 0;         // capacity to offer; 0 derives it from the host
   std::uint64_t memory_bytes = 0;  // 0 derives it from the host
   std::uint64_t disk_bytes = 0;    // 0 derives it from the data directory's file system
-  std::string overcommit;          // conservative | moderate | aggressive; for empty, see host.hpp
+  std::string overcommit;  // conservative | moderate | aggressive; empty if no preset is used
   /// How long a node may be down before its disk replicas are recreated on other nodes.
   std::uint64_t replicas_after_ms = 600'000;
   std::map<std::string, std::string> labels;

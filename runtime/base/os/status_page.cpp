@@ -159,7 +159,7 @@ tl::expected<status_page_reader, error> status_page_reader::open(const std::stri
   if (fd.get() < 0) return tl::unexpected(system_error(path + ": open", errno));
   struct stat status {};
   if (::fstat(fd.get(), &status) != 0) return tl::unexpected(system_error(path + ": stat", errno));
-  // Mapping less than the file holds would make the first read a SIGBUS.
+  // If the file were shorter than the mapping, the first read would raise SIGBUS.
   if (!S_ISREG(status.st_mode) || static_cast<std::size_t>(status.st_size) < file_bytes)
     return tl::unexpected(make_error(errc::invalid_argument, path + ": not a status page"));
   void* memory = ::mmap(nullptr, file_bytes, PROT_READ, MAP_SHARED, fd.get(), 0);

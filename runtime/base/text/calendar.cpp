@@ -1,4 +1,3 @@
-// See calendar.hpp.
 #include "runtime/base/text/calendar.hpp"
 
 #include <date/tz.h>

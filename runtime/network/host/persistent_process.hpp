@@ -24,7 +24,7 @@ struct persistent_process {
                                                 const std::function<bool(int ready)>& first);
   /// Returns the process that is recorded in `file`, or pid 0 if it has exited.
   [[nodiscard]] static persistent_process find(const std::string& file);
-  void keep(const std::string& file) const;
+  void keep(const std::string& file) const;  // records the process in `file`, for find()
 
   [[nodiscard]] bool lives() const;
   /// Kills the process and waits until it has exited and released its resources.

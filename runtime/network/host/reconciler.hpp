@@ -36,16 +36,15 @@ class reconciler {
   static bool remove_leftovers(node_id self);
 
   /// Enables WireGuard for traffic to other nodes that support it, and returns the public key. Call
-  /// it before the first apply(). Errors: as take().
+  /// it before the first apply(). An error names the missing requirement.
   [[nodiscard]] tl::expected<std::string, error> encrypt();
 
   /// Makes the host match the plan. Steps that fail are retried by the next call. Returns the error
   /// output of the tools, or an empty string on success.
   [[nodiscard]] std::string apply(const plan& wanted, const host& here);
   /// Returns the kinds of objects that were removed or modified since they were created. The next
-  /// apply() restores them. Objects that could not be created in the first place are not
-  /// included. With `ask_tools`, also runs `nft` and `wg` to check the tables and the WireGuard
-  /// peers.
+  /// apply() restores them. Objects that could not be created in the first place are not included.
+  /// With `ask_tools`, also runs `nft` and `wg` to check the tables and the WireGuard peers.
   [[nodiscard]] std::set<component> find_missing(bool ask_tools);
   /// Call this whenever another program's tables change. Their notifications would otherwise fill
   /// the socket buffer and displace those about our tables.
