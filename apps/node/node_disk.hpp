@@ -116,8 +116,9 @@ struct admission_ticket {
 [[nodiscard]] start_result<void> check_certificate(const node_config& config, const tls_ptr& tls);
 
 /// Asks the members in `config.join` to admit this node. Retries for up to a minute, because the
-/// cluster may also be starting. `disk` is pb::Node.disk. Fails with exit code 3 and the last
-/// member's error, or immediately with exit code 14 if TLS authentication fails.
+/// cluster may also be starting; under systemd it retries indefinitely. `disk` is the id of this
+/// node's data directory (pb::Node.disk). Fails with exit code 3 and the last member's error, or
+/// immediately with exit code 14 if TLS authentication fails.
 [[nodiscard]] start_result<admission_ticket> ask_to_join(const node_config& config,
                                                          const tls_ptr& tls,
                                                          const std::string& advertise,

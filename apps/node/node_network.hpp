@@ -26,7 +26,7 @@ struct node_network {
   std::string reason;       // shown by `node show`
   std::string tunnel_key;   // WireGuard public key; empty if traffic is not encrypted
   bool is_alone = false;    // other hosts cannot reach this node's VMs
-  bool is_relayed = false;  // pb::Node.relayed
+  bool is_relayed = false;  // tunnel traffic passes through slirp4netns
 
   void describe(pb::Node& self) const;
 };

@@ -17,7 +17,8 @@ namespace blixard::apps {
 /// configured.
 [[nodiscard]] std::vector<vm::backend_kind> offered_backends(const node_config& config);
 
-/// `advertise` is host:port, and `disk` is vm::lease_page::disk().
+/// `advertise` is host:port, and `disk` is the id of this node's data directory, from its lease
+/// page.
 [[nodiscard]] std::shared_ptr<const pb::Node> describe_node(const node_config& config,
                                                             const std::string& advertise,
                                                             std::uint64_t disk,
