@@ -1,6 +1,8 @@
 // Caches the gauge handles for `peer`, the only label whose values are not known at startup. It
 // holds at most `peers_max` peers, and a lookup needs no string, lock or registry call.
 //
+// A round is one pass in which the leader updates the gauges of all of its peers:
+//
 //   round n:    of(2) of(3) of(5)        peers that are used in a round are kept
 //   end_round:  4 was not used: its series are removed and its slot is freed
 //
@@ -34,7 +36,7 @@ class peer_gauges {
   explicit peer_gauges(registry& owner) : registry_(&owner) { known_.reserve(peers_max); }
 
   /// Returns a peer's gauge, creating its series if necessary. The handle is valid through the next
-  /// round.
+  /// round, unless the peer is evicted or clear() is called.
   [[nodiscard]] gauge of(node_id peer, metric which = metric::raft_follower_lag) {
     return entry_of(peer).handles[peer_metric_index(which)];
   }
