@@ -189,8 +189,8 @@ struct local_query {
   origin from;
   frame_ptr query;
 };
-/// A `cluster status` query. It travels from the node-state actor to the Raft actor, which
-/// publishes its current view, and back.
+/// A `cluster status` query. It travels from the node-state actor to the Raft actor and back, so
+/// that the Raft actor updates shared_info::raft before the query is answered.
 struct status_query {
   origin from;
   frame_ptr query;

@@ -4,12 +4,13 @@
 //
 //   actor       runs on     purpose                             sends to
 //   router      I/O loop    lanes, forwarding, answers          raft, node-state, cache, vm
-//   raft        I/O loop    the consensus core                  wal, router, node-state
+//   raft        I/O loop    the consensus core                  wal, router, node-state, vm
 //   wal         own loop    writes and syncs the log            raft
-//   node-state  I/O loop    the replicated state machine        router, cache, vm, raft
+//   node-state  I/O loop    the replicated state machine        router, cache, vm, raft,
+//                                                               planner, images, enrollment
 //   cache       I/O loop    summaries, placement decisions      router, raft, planner
 //   planner     scheduler   full scans of the inventory         cache, raft
-//   vm          scheduler   drives this node's VM supervisor    router
+//   vm          scheduler   drives this node's VM supervisor    router, raft
 //   images      own thread  image files, disks made from them   router
 //   enrollment  own thread  admits new nodes, rotates the CA    router
 //   repl        scheduler   a shell on the node's terminal      router
@@ -28,8 +29,8 @@
 
 namespace blixard::actors {
 
-/// ROUTER: sorts incoming frames into four lanes, drains the lanes by priority, and forwards each
-/// frame according to its header.
+/// ROUTER: sorts incoming frames into four priority queues (lanes), drains them in order of
+/// priority, and forwards each frame according to its header.
 using router_actor = caf::typed_actor<
     // The frames from one socket read. If a lane is full or too many requests are outstanding, a
     // request is answered with `overloaded` and a retry delay; requests are never dropped silently.
@@ -43,7 +44,8 @@ using router_actor = caf::typed_actor<
     caf::reacts_to<local_request>,
     // INTERNAL: dispatches one bounded batch of frames from the lanes.
     caf::reacts_to<drain_atom>,
-    // HIGH, from the Raft actor: the leader has changed. Releases held requests.
+    // HIGH, from the Raft actor: the leader has changed. Dispatches the requests that were held
+    // while there was no leader.
     caf::reacts_to<leader_changed>,
     // From the node-state actor: a query that another node must answer.
     caf::reacts_to<reroute>,
@@ -52,7 +54,7 @@ using router_actor = caf::typed_actor<
     // From the transport: a connection has closed. The outcome of requests that were forwarded over
     // it is unknown.
     caf::reacts_to<connection_closed>,
-    // INTERNAL: expires requests, including forwarded and held ones.
+    // INTERNAL: expires requests, including those that were forwarded or are waiting for a leader.
     caf::reacts_to<tick_atom>,
     // The node is stopping: reject new requests with `unavailable`.
     caf::reacts_to<stop_atom>>;
@@ -91,7 +93,8 @@ using raft_actor = caf::typed_actor<
     caf::reacts_to<leaseholders>,
     // From the WAL actor: a snapshot is durable, so the log up to its index can be compacted.
     caf::reacts_to<snapshot_stored>,
-    // From the node-state actor: publish the current view, then send the query back.
+    // From the node-state actor: a `cluster status` query. Updates shared_info::raft with the
+    // current leader and each member's progress, then sends the query back.
     caf::reacts_to<status_query>,
     // The node is stopping: transfer leadership if this node is the leader, and accept no new
     // requests.
@@ -130,8 +133,8 @@ using state_actor =
                      // INTERNAL: registers this node and runs the leader's periodic work, such as
                      // placing pending VMs.
                      caf::reacts_to<tick_atom>,
-                     // From the Raft actor: a status query, returned after the Raft view was
-                     // published.
+                     // From the Raft actor: a `cluster status` query, returned after
+                     // shared_info::raft was updated.
                      caf::reacts_to<status_query>,
                      // The answer to one of this actor's own requests (registration, placement).
                      caf::reacts_to<local_answer>,
@@ -158,8 +161,9 @@ using planner_actor = caf::typed_actor<caf::reacts_to<plan_request>,
                                        // From the node-state actor: proposes a node for each VM, in
                                        // order.
                                        caf::reacts_to<placement_request>,
-                                       // From the node-state actor: VMs or nodes have changed since
-                                       // the last failover survey.
+                                       // From the node-state actor: VMs or nodes have changed, so
+                                       // check again whether all VMs could still run if any one
+                                       // node failed (the failover survey).
                                        caf::reacts_to<survey_request>,
                                        // INTERNAL: runs the next time slice of the failover survey.
                                        caf::reacts_to<poll_atom>,
@@ -178,8 +182,8 @@ using vm_actor =
                      caf::reacts_to<poll_atom>,
                      // The leader allows VMs to run until the granted lease expires.
                      caf::reacts_to<lease_granted>, caf::reacts_to<local_answer>,
-                     // From the node-state actor: the node is stopping and may request a longer
-                     // lease.
+                     // From the node-state actor: the node is stopping, and the cluster has
+                     // recorded its longer lease. Renews the lease and accepts the full duration.
                      caf::reacts_to<pause_atom>,
                      // INTERNAL: renews the lease and resends unacknowledged reports.
                      caf::reacts_to<tick_atom>,

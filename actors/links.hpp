@@ -60,7 +60,8 @@ struct links {
   enrollment_actor enrollment;
 };
 
-/// The Raft actor's view of the members. Immutable; each update replaces the whole value.
+/// The leader, the configuration and each member's progress, as published by the Raft actor.
+/// Immutable; each update replaces the whole value.
 struct raft_view {
   node_id leader;
   blixard::term term;
@@ -85,10 +86,12 @@ struct link_view {
     std::int64_t certificate_ends = 0;  // expiry in Unix seconds; valid while connected
   };
   std::vector<one> links;
-  cluster_id expected_by_cluster;  // see net::transport::expected_by_cluster(); 0 if there is none
+  /// A foreign cluster that expects this node to be its member; 0 if there is none.
+  cluster_id expected_by_cluster;
 };
 
-/// The state of the request for a longer lease, which a node makes before it stops.
+/// The state of a node's request for a longer lease, which keeps its VMs running while the node
+/// restarts.
 enum class stop_plan : std::uint8_t { none, asked, granted, refused };
 
 /// Data that any thread may read at any time without a lock, even if the actor system hangs. The

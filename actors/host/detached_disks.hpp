@@ -49,7 +49,7 @@ class detached_disks {
   std::vector<disks::detached_replicator::task> unfit_;  // at most one entry per disk
   std::set<std::string> checked_;  // keys in here_ whose files have been checked
   std::uint64_t incarnation_ = 0;  // of this process; 0 until it has registered
-  bool is_known_ = false;          // here_ is complete
+  bool is_known_ = false;          // all local disks have been received
   bool changed_ = false;
 };
 

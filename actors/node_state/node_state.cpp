@@ -27,7 +27,7 @@ namespace blixard::actors {
 namespace {
 
 // Request ids of this actor's own commands. A controller's request id is the value of its
-// consensus::duty.
+// consensus::proposal_purpose.
 constexpr request_id register_request{
     static_cast<std::uint64_t>(consensus::proposal_purpose::registers)};
 constexpr request_id lease_request{100};

@@ -1,6 +1,6 @@
 // The node-state actor owns this node's copy of the replicated state. It applies committed entries
-// through consensus::replica and answers queries through state_reader. It also notifies the other
-// actors of changes: the VM actor of this node's VMs, the cache actor of a new inventory, the
+// through consensus::state_replica and answers queries through state_reader. It also notifies the
+// other actors of changes: the VM actor of this node's VMs, the cache actor of a new inventory, the
 // router of the members' addresses, and the Raft actor of the nodes that can hold a lease.
 //
 // The actor runs on the I/O loop, so an entry is applied and its client answered in the loop
@@ -44,7 +44,7 @@ class node_state final : public hosted<state_actor::base>,
   behavior_type make_behavior() override;
 
  private:
-  // consensus::replica::listener
+  // consensus::state_replica::listener
   void entry_applied(const entry& e) override;
   void answer(const origin& to, const entry& e, pb::Answer& result) override;
   void refuse(const origin& to, const error& why) override;

@@ -1,6 +1,6 @@
 // The planner actor runs the work that scans all nodes, so that in a large cluster only the
 // requests that need a scan are delayed. It computes placements on cache misses, places pending
-// VMs, and runs the failover surveys (failover_reserve.hpp).
+// VMs, and checks whether all VMs could still run if any one node failed (failover_reserve.hpp).
 #pragma once
 
 #include "actors/links.hpp"

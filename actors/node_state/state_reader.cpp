@@ -369,8 +369,8 @@ void state_reader::complete_header(pb::Answer& a) const {
   a.set_term(info_.flags->term().value());
 }
 
-// The Raft actor has published its view for this query. The members' progress and the commit index
-// are therefore consistent, and no entry that was committed later has been applied yet.
+// The Raft actor has just updated shared_info::raft. The members' progress and the commit index are
+// therefore consistent, and no entry that was committed later has been applied yet.
 void state_reader::cluster_status(const status_query& question) {
   pb::Query q;
   CHECK(parse(q, question.query->body()));  // it was already parsed on arrival

@@ -51,7 +51,8 @@ class state_reader {
   void drop_lists() { reads_.drop_lists(); }
   /// Serves waiting reads at the end of a loop iteration, when sockets may accept data again.
   void end_turn();
-  /// Asks the planner for a new failover survey if VMs or nodes have changed.
+  /// If VMs or nodes have changed, asks the planner to check again whether the cluster can tolerate
+  /// a node failure (failover_reserve.hpp).
   void request_survey();
   /// Drops requests whose deadline has passed.
   void expire(std::uint64_t now_ns);

@@ -17,13 +17,14 @@ namespace blixard::actors {
 
 class bridge final : public net::transport_handler {
  public:
-  /// `on_disk` receives the connections on which other nodes write disk replicas or send a
+  /// `on_disk_stream` receives the connections on which other nodes write disk replicas or send a
   /// migrating VM's memory.
   using disk_writer = std::function<void(node_id, net::channel, std::unique_ptr<net::byte_stream>)>;
-  /// `on_end` is called, with the reason, when this node's cluster has been replaced by a recovered
-  /// one.
+  /// `on_replaced` is called, with the reason, when this node's cluster has been replaced by a
+  /// recovered one.
   using end_fn = std::function<void(const std::string&)>;
-  /// `on_void` must close all connections from that node that were passed to `on_disk`.
+  /// `on_revoke` is called when a node's key was replaced. It must close all connections from that
+  /// node that were passed to `on_disk_stream`.
   using void_fn = std::function<void(node_id)>;
   explicit bridge(const links& to, disk_writer on_disk = {}, end_fn on_end = {},
                   void_fn on_void = {})

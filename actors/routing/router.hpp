@@ -54,8 +54,8 @@ namespace blixard::actors {
 class router final : public hosted<router_actor::base> {
  public:
   /// `io` and `loop` may be null in tests; then nothing is sent, and ticks advance the time.
-  /// `remember` saves the members' addresses for the next start. `budget` limits the memory held by
-  /// client requests and is shared with the transport; null means unlimited.
+  /// `save_members` saves the members' addresses for the next start. `budget` limits the memory
+  /// held by client requests and is shared with the transport; null means unlimited.
   router(caf::actor_config& config, host* where, const links& to, shared_info& info,
          net::loop* loop, net::transport* io,
          std::function<void(const std::vector<member_address>&)> remember,
@@ -151,7 +151,8 @@ class router final : public hosted<router_actor::base> {
   void to_leader(const origin& from, frame_ptr frame, collected& out);
   [[nodiscard]] bool leader_is_reachable() const;
   [[nodiscard]] bool is_behind(const origin& from, const frame& f) const;
-  /// `place` is the original position of a request that is held again; 0 appends the request.
+  /// Queues a request until a leader is reachable. `sequence` is the original position of a request
+  /// that is held again; 0 appends the request.
   void hold(const origin& from, frame_ptr frame, request_id place = {});
   void release_held();
   void forward(const origin& from, const frame_ptr& frame, node_id to);
@@ -246,7 +247,7 @@ class router final : public hosted<router_actor::base> {
                      pooled_allocator<std::pair<const request_id, forwarded>>>
       forwarded_;
   std::unordered_map<connection_id, std::size_t> in_doubt_;  // commands in doubt, per connection
-  std::deque<held> held_;                                    // sorted by `place`
+  std::deque<held> held_;                                    // sorted by `sequence`
   bool can_release_held_ = false;  // some held requests can be sent once the leader is reachable
   std::unordered_map<node_id, std::string> members_;
   std::unordered_set<node_id> removed_;  // entries of members_ that have been removed
