@@ -50,7 +50,7 @@ class expiry_controller {
   void state_replaced();
   /// Updates the timers. Every member calls this on each tick.
   void follow(const state::machine& m, bool has_leader, moment at);
-  /// Returns the encoded commands to propose. Call after follow(), and only on the leader.
+  /// Returns the encoded commands to propose. Call after update_timers(), and only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, moment at);
 
  private:

@@ -1,6 +1,6 @@
 // The leader's controller for policies (runtime/state/rules/data/policies.hpp). It reports when a
-// scheduled date is due, advances each sweep, and assigns runs to nodes. VMs whose last successful
-// backup is oldest go first.
+// scheduled date is due, advances each policy's pass over the VMs (its sweep), and assigns backup
+// runs to nodes. VMs whose last successful backup is oldest go first.
 //
 // Its only state is its scan position. The state machine validates each proposal when it applies
 // it. The controller repeats a proposal until it takes effect.

@@ -19,7 +19,7 @@ namespace blixard::consensus {
 
 struct recovery_info {
   std::uint64_t random = 0;     // unpredictable bits for the new cluster's ID
-  std::uint64_t salt = 0;       // see storage::store_options
+  std::uint64_t salt = 0;       // secret salt for the new log's records
   std::int64_t unix_ms = 0;     // the current time
   bool others_are_off = false;  // see state::recovery
 };

@@ -56,7 +56,8 @@ class state_replica {
     ~listener() = default;
   };
 
-  /// For `self`, see the constructor of registration.
+  /// `self` is the record with which this node registers: ID, name, address, capacity, backends,
+  /// labels, version and disk.
   state_replica(listener& to, state::machine m, std::shared_ptr<const pb::Node> self,
                 registration::pace p);
   ~state_replica();

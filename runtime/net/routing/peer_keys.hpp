@@ -65,7 +65,8 @@ class peer_keys {
     node_id about;
   };
 
-  /// For `timeout_ns`, see follows().
+  /// `timeout_ns` is how long the cluster must be without a leader before
+  /// accepts_raft_messages_from() allows a removed peer.
   explicit peer_keys(std::uint64_t timeout_ns = default_timeout_ns) : timeout_ns_(timeout_ns) {}
 
   /// Applies the complete node list at log index `index`. The records' own `as_of` is ignored.

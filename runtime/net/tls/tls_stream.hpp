@@ -55,8 +55,8 @@ struct tls_outcome {
   // The remote identity, set when the handshake completes. On the accepting side it stays empty if
   // the client has no certificate; that client's hello must then contain a token.
   std::optional<certified> other;
-  std::string key;                    // set with `other`; see proof::key
-  std::int64_t certificate_ends = 0;  // set with `other`; see proof::certificate_ends
+  std::string key;                    // set with `other`; SHA-256 of the public key
+  std::int64_t certificate_ends = 0;  // set with `other`; expiry in Unix seconds
   std::string authority;  // set with `other`; the issuing CA's fingerprint, as in token::authority
   std::optional<tls_problem> problem;  // why the handshake failed or, later, the stream broke
 };

@@ -1,7 +1,7 @@
-// A token: everything that a host needs to join a cluster, or a user needs to log in to it.
+// A token: everything that a host needs to join a cluster, or a user needs to log in to it. Its
+// text is "blx1" followed by the base32 encoding of these fields:
 //
-//   blx1 + base32 of | kind | CA fingerprint, 16 bytes | secret, 16 | up to 4 addresses | checksum
-//   |
+//   kind | CA fingerprint (16 bytes) | secret (16 bytes) | up to 4 addresses | checksum
 //
 // The text has only lower-case letters and digits, so that a double click selects all of it. The CA
 // fingerprint authenticates the cluster to the token's holder, and the secret authenticates the

@@ -1,9 +1,9 @@
 // Limits the number of accepted connections and the size of their send queues.
 //
-//   accepted ─► greeting ─► client     at most clients_max
-//                  │    ├─► peer       two per channel for each member; 64 for all non-members
-//                  │    └─► refused    kept open to read the reason, unless there are too many
-//                  └─► closed          the oldest, if too many have not sent a hello
+//   accepted ─► awaiting hello ─┬─► client    at most clients_max
+//                               ├─► peer      two per channel and member; 64 for all non-members
+//                               ├─► refused   kept open to read the reason, unless too many are
+//                               └─► closed    the oldest, if too many have not sent a hello
 //
 // Each kind is counted separately, so neither clients nor silent connections can lock out a peer.
 //
@@ -39,7 +39,7 @@ class connection_limiter {
 
   /// Returns true if the send queues are too large in total and this client exceeds its share.
   [[nodiscard]] bool exceeds_queue_share(const session& s) const;
-  /// See transport::accepts_answers.
+  /// Returns true if the session's send queue has space for more answers.
   [[nodiscard]] bool accepts_answers(const session& s) const;
 
  private:

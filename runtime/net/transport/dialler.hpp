@@ -34,7 +34,7 @@ class dialler {
   dialler(connection_shared& shared, const transport_config& config, transport_handler& handler,
           opener open);
 
-  /// See transport.hpp.
+  /// The transport's functions for peer addresses delegate to these (transport.hpp).
   void set_peer(node_id id, const address& where);
   void add_address_hint(node_id id, const address& where);
   void remove_peer(node_id id);

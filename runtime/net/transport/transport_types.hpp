@@ -83,7 +83,7 @@ class inner_client {
  public:
   virtual ~inner_client() = default;
   virtual void take(frame_ptr answer) = 0;
-  /// See transport::accepts_answers.
+  /// Returns true if the client can accept more answers.
   [[nodiscard]] virtual bool accepts_answers() const = 0;
   /// The last call that the client receives.
   virtual void on_closed() = 0;
@@ -96,7 +96,7 @@ struct transport_config {
   std::string advertise;          // sent in the hello; defaults to the listen address
   std::string version;            // program version, sent in the hello
   std::uint32_t level = 0;        // the cluster's feature level; see set_level
-  std::vector<cluster_id> ended;  // see set_ended
+  std::vector<cluster_id> ended;  // clusters that this one has replaced; see set_ended
   std::uint64_t seed = 1;         // for the backoff jitter
 
   /// A frame with a larger body closes the connection.
@@ -134,7 +134,7 @@ struct peer_status {
   std::uint32_t rtt_us = 0;           // smoothed; 0 until measured
   std::uint64_t queued_bytes = 0;     // both channels
   std::uint32_t level = 0;            // highest supported feature level; set while connected
-  std::int64_t certificate_ends = 0;  // see proof::certificate_ends; set while connected
+  std::int64_t certificate_ends = 0;  // certificate expiry (Unix seconds); set while connected
 };
 
 }  // namespace blixard::net
