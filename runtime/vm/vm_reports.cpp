@@ -70,7 +70,7 @@ void vm_reports::reconcile() {
     vm_.adopting = false;
     if (vm_.is_up()) vm_.log("info", "adopted, process " + std::to_string(vm_.state.pid));
   }
-  // The cluster already has an adopted VM as running, so do not report it as starting.
+  // The cluster already records an adopted VM as running, so do not report it as starting.
   if (!vm_.lifecycle_state.has_desired_state() || vm_.adopting) return;
   const auto report = build_report();
   std::string encoded = report.SerializeAsString();

@@ -2,7 +2,9 @@
 //
 //   wait for snapshots ─► create disks from images ─► claim disks ─► plan, start the guard
 //
-// Steps that the VM's disks do not need are skipped. Failures are reported to the lifecycle.
+// Claiming a disk locks its local replica against writes from other nodes. Steps that the VM's
+// disks do not need are skipped. Failures are reported to the VM's start/stop state machine
+// (lifecycle.hpp).
 #pragma once
 
 #include <cstdint>

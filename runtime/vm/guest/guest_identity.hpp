@@ -36,12 +36,13 @@ struct guest_identity {
     std::string address;  // empty if the address is assigned by a LAN
     std::string address6;
   };
-  std::string uuid;  // the `instance_id` of make_seed()
+  std::string uuid;  // the machine's UUID, which is also cloud-init's instance id
   std::string hostname;
   std::vector<link> links;  // in NIC order; a clone has as many as its source
 };
 
-/// `has_links` is true if the guest has the NICs that the cluster assigned, as for make_seed().
+/// Returns the identity that a VM's guest should have. `has_links` is true if the guest has the
+/// NICs that the cluster assigned.
 [[nodiscard]] guest_identity identity_of(const pb::Vm& vm, std::string uuid, bool has_links);
 
 /// The entropy and the time that each clone receives.

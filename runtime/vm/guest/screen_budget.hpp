@@ -38,8 +38,8 @@ class screen_budget {
   [[nodiscard]] tl::expected<slot, error> admit_viewer() const;
   [[nodiscard]] tl::expected<slot, error> admit_screenshot(std::uint64_t now_ms);
 
-  /// Returns how many of the `wanted` bytes at `offset` of the viewer or screenshot `id` may be
-  /// sent now. The result is 0 only if `wanted` is 0.
+  /// Reserves budget for a request to send `wanted` bytes at `offset` of the viewer or screenshot
+  /// `id`. Returns how many of them may be sent now, which is 0 only if `wanted` is 0.
   [[nodiscard]] std::size_t take(std::uint64_t id, std::uint64_t offset, std::size_t wanted,
                                  std::uint64_t now_ms);
   /// Records that a client has received the chunk that ends at `offset`.

@@ -1,6 +1,6 @@
 // Runs the health checks of a running VM, one at a time, and passes the results to a health_tracker
-// (health.hpp). Only the resulting health is reported to the cluster. The lifecycle shuts down an
-// unhealthy VM, unless the restart policy is `never`.
+// (health.hpp). Only the resulting health is reported to the cluster. The VM's start/stop state
+// machine (lifecycle.hpp) shuts down an unhealthy VM, unless the restart policy is `never`.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,6 @@
-// Hooks do the work for one VM that the lifecycle does not cover. Each hook handles one concern and
-// owns the state for it.
+// Hooks do all the work for one VM other than deciding when to start and stop it, which is the task
+// of the `lifecycle` state machine (lifecycle.hpp). Each hook handles one concern and owns the
+// state for it.
 //
 //   vm_entry ── on_start, on_guard_state, reconcile, on_exit, ... ──► every hook, in order
 //                  vm_common: the state that all hooks share
@@ -85,7 +86,8 @@ struct vm_common {
   bool processes_frozen = false;  // the guest's processes are frozen for a memory snapshot
   /// An outgoing live migration is in progress, which blocks other changes to the machine.
   bool is_leaving = false;
-  /// An incoming live migration is in progress; the lifecycle is not involved yet.
+  /// An incoming live migration is in progress. `lifecycle_state` takes over when the guest
+  /// resumes.
   bool is_arriving = false;
 
   std::vector<vm_hook*> hooks;

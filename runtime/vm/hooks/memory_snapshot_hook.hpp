@@ -32,8 +32,8 @@ class memory_snapshot_hook final : public vm_hook {
 
   /// Checks that the VM's memory can be saved. Error messages are written to follow the VM's name.
   [[nodiscard]] outcome check() const;
-  /// Saves the memory. `target` is snapshot_order::target. `then` is called once. On success, the
-  /// guest stays paused until resume_guest() or give_up().
+  /// Saves the memory to new files whose paths start with `target`. `then` is called once. On
+  /// success, the guest stays paused until resume_guest() or abort_save().
   void save(const std::string& target, std::function<void(outcome)> then);
   /// Resumes the guest. `then` is called once QEMU has reactivated its disks, unless the vm_entry
   /// is destroyed first.
@@ -41,7 +41,7 @@ class memory_snapshot_hook final : public vm_hook {
   /// Resumes the guest and discards the memory. Does nothing unless resume_guest() is awaited.
   void give_up();
   /// While this is true, no command may be started in the guest: the command would not be frozen,
-  /// and would run in every clone before the renewal.
+  /// and would run in every clone before the clone has its own identity.
   [[nodiscard]] bool is_about_to_save() const noexcept {
     return stage_ == stage::preparing || stage_ == stage::describing || stage_ == stage::saving;
   }

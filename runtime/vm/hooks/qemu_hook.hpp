@@ -1,5 +1,5 @@
-// The QMP connection to a VM's QEMU. This hook turns the guest's run state into inputs for the
-// lifecycle, and the lifecycle's actions into QMP commands.
+// The QMP connection to a VM's QEMU. This hook turns the guest's run state into inputs for the VM's
+// start/stop state machine (lifecycle.hpp), and that state machine's actions into QMP commands.
 //
 // QMP events only signal that something has changed. The actual state is then read with
 // `query-status`, at a limited rate so that a guest cannot flood the supervisor. A guest that its

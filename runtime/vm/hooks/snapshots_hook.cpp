@@ -78,7 +78,7 @@ std::vector<snapshot_disk> snapshots_hook::disks_to_keep() const {
   };
   add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);
-  // The firmware disk goes last, because it has no device: see make().
+  // The firmware disk goes last, because it has no device: see make_snapshot().
   std::stable_partition(out.begin(), out.end(),
                         [](const auto& d) { return d.name != firmware_disk_name; });
   return out;

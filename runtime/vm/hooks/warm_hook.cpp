@@ -173,7 +173,8 @@ bool warm_hook::is_due() const {
 }
 
 void warm_hook::begin_step() {
-  // The cluster already has the VM as running, so the renewal succeeded but the plan was not saved.
+  // The cluster already records the VM as running, so the guest's identity was renewed but the plan
+  // was not saved.
   if (planned() != vm_.plan.warm.index) return finish_warm_start();
   // Bypass agent_hook::ask(), which rejects requests while the VM is still starting.
   const agent_sender ask = [this](agent_request request, agent_handler done) {

@@ -63,7 +63,7 @@ class warm_hook final : public vm_hook {
   std::uint64_t fetched_ = 0;
   std::uint64_t given_up_ = 0;
   describe::reason why_cold_;  // why given_up_ was set
-  bool is_untouched_ = false;  // no supervisor has started to renew this run's guest
+  bool is_untouched_ = false;  // no supervisor has started to renew this guest's identity
   std::optional<identity_step> step_;
   std::uint64_t until_ms_ = 0;  // deadline of step_
 };

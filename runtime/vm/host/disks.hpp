@@ -83,7 +83,7 @@ struct attached_disk {
   std::string id;  // as text
   std::string name;
   std::uint64_t bytes = 0;
-  bool written = false;  // see vm_files::written
+  bool written = false;  // a VM has written to it, so it is never silently recreated
   bool leaves = false;   // the disk is being detached; it is kept if the VM is deleted
 };
 
@@ -175,7 +175,8 @@ class vm_store {
   /// Permanently removes one file in a VM's directory, if it exists.
   [[nodiscard]] tl::expected<void, error> remove_file(const std::string& path);
 
-  /// See supervisor.hpp.
+  /// kept() returns the result of the last scan for set-aside files, or null before the first scan.
+  /// remove_set_aside() replaces the list of those that are to be removed.
   [[nodiscard]] std::shared_ptr<const kept_files> kept() const;
   void remove_kept(std::vector<std::string> ids);
 

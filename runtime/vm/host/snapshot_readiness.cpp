@@ -40,7 +40,7 @@ tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
   };
   if (stamp.is == replication::stamp::condition::inconsistent)
     return reject("was only partly resynchronized and is inconsistent");
-  // If this is the only replica, there is no better one.
+  // The only replica is accepted regardless of its stamp, because there is no better one.
   const auto all = replication::decision_of(vm, {}).replicas;
   const auto own = std::ranges::find(all, here, &replication::replica::node);
   if (all.size() > 1 && own != all.end() && !replication::proves(stamp, *own))

@@ -1,7 +1,7 @@
 // The two files that hold a snapshot's memory. The supervisor creates and uses them; the image
 // store keeps and distributes them.
 //
-//   snapshot_order.memory ─► snapshot_info.memory ─► files of an image
+//   snapshot_request.memory ─► snapshot_info.memory ─► files of an image
 //   pb::Vm.warm ─► make_disks(), with memory_format ─► DATA/images/SHA256 ─► a warm start
 //
 // A clone keeps the RAM file open and maps it privately. The file must therefore never be modified,
@@ -20,8 +20,8 @@ inline constexpr const char* memory_format = "memory";
 
 /// Newly written files, not yet synced. The receiver owns them, like the snapshot's disk files.
 struct saved_memory {
-  std::string ram;       // snapshot_order::target + "-ram": raw and sparse
-  std::string state;     // snapshot_order::target + "-state": the device state, about 1 MiB
+  std::string ram;       // snapshot_request::target + "-ram": raw and sparse
+  std::string state;     // snapshot_request::target + "-state": device state, about 1 MiB
   pb::SavedMemory info;  // the metadata that the node reports
 };
 

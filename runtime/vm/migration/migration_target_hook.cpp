@@ -121,8 +121,8 @@ void migration_target_hook::follow(bool is_ours) {
   } else if (!was_ours && !is_ending_) {
     until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
   }
-  // Save the handover before the guard gets it: the next supervisor must know that the guest may
-  // run.
+  // Record the handover in the plan before sending it to the guard, so that the next supervisor can
+  // tell that the guest may be running.
   if (is_ours && vm.arrival().generation() == vm_.plan.arrives_as &&
       vm_.plan.generation == vm_.plan.arrives_as) {
     vm_.plan.placed = vm.placed_index();

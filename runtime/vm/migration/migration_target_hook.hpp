@@ -2,10 +2,11 @@
 //
 //   offer ─► start guard and QEMU ─► compare CPUs ─► receive memory ─► handover ─► guest resumes
 //
-// Until the guest resumes (vm_common::is_arriving), the lifecycle is not involved: nothing is
-// reported, and an exit is not a failure. The guard decides whether the guest may resume
-// (guard_migration.hpp). If QEMU exits after the handover, the VM boots here as after a cold
-// migration.
+// Until the guest resumes (vm_common::is_migrating_in), this hook manages the new QEMU instead of
+// the VM's start/stop state machine (lifecycle.hpp). During that time the VM's state is not
+// reported to the cluster, and an exit of QEMU does not count as a failure of the VM. The guard
+// decides whether the guest may resume (guard_migration.hpp). If QEMU exits after the handover, the
+// VM boots here as after a cold migration.
 #pragma once
 
 #include <cstdint>
@@ -34,13 +35,14 @@ class migration_target_hook final : public vm_hook {
   migration_target_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu)
       : vm_hook(vm), guard_(guard), qemu_(qemu) {}
 
-  /// Handles a request; the result goes to `answer`. Precondition: authorize_migration_request()
-  /// passed, and vm_common::wanted is that VM.
+  /// Handles the source node's offer, or its request for the memory digest, and passes the result
+  /// to `answer`. Precondition: authorize_migration_request() has accepted the request, and
+  /// vm_common::wanted holds the cluster's record of the migrating VM.
   void take(const migration_request& request, responder answer);
-  /// Called when vm_common::wanted has changed. `is_ours` is true if the VM is assigned to this
-  /// node.
+  /// Called when the VM's desired state (vm_common::wanted) has changed. `is_assigned_here` is true
+  /// if the VM is assigned to this node.
   void follow(bool is_ours);
-  /// Aborts the migration unless follow() is called within confirmation_timeout_ms.
+  /// Aborts the migration unless on_assignment_changed() is called within confirmation_timeout_ms.
   void await_confirmation();
   /// Aborts the migration and kills the waiting QEMU.
   void give_up(const std::string& why);
@@ -65,7 +67,7 @@ class migration_target_hook final : public vm_hook {
   qemu_hook& qemu_;
   /// Reset when the migration ends, so that late callbacks are dropped.
   std::shared_ptr<const machine_shape> shape_;
-  responder offer_;  // the pending offer
+  responder offer_;  // set while the source waits for the response to its offer
   responder digest_;
   bool is_checking_ = false;
   bool is_ours_ = false;

@@ -25,10 +25,10 @@ struct firmware_settings {
   std::uint64_t variables_index = 0;
 };
 
-/// Applies `desired`, and writes nothing if it is already applied. `keys` is ovmf_files::keys.
-/// Precondition: nothing else has the disk open. Errors: errc::invalid_state if the variables are
-/// damaged or full (nothing is changed); errc::unsupported if `keys` is unusable; those of
-/// system_error.
+/// Applies `desired`, and writes nothing if it is already applied. `keys` is the path of OVMF's
+/// variable store with the secure boot keys. Precondition: nothing else has the disk open. Errors:
+/// errc::invalid_state if the variables are damaged or full (nothing is changed); errc::unsupported
+/// if `keys` is unusable; those of system_error.
 [[nodiscard]] tl::expected<void, error> update_firmware_disk(const std::string& path,
                                                              const firmware_settings& desired,
                                                              const std::string& keys);

@@ -1,4 +1,6 @@
-// Plans a VM's TPM for a start. The guard runs it (runtime/guard/process/guard_tpm.hpp).
+// Prepares a VM's emulated TPM for a start: collects the settings for swtpm, the TPM emulator, and
+// adds the TPM device to QEMU's command line. The guard starts swtpm with these settings
+// (runtime/guard/process/guard_tpm.hpp).
 #pragma once
 
 #include <string>
@@ -15,8 +17,10 @@ class Vm;
 
 namespace blixard::vm {
 
-/// Returns the TPM plan. The request must have `tpm` set and contain its disks. `swtpm` is
-/// qemu_info::swtpm. Pure. Errors: errc::unsupported.
+/// Returns the settings with which the guard starts swtpm. `swtpm` is the path of that program, or
+/// empty if it is not installed. Pure. Precondition: `r.tpm` is set and `r.disks` is filled in.
+/// Errors: errc::unsupported if swtpm is missing, or the VM has no firmware disk for the TPM's
+/// state.
 [[nodiscard]] tl::expected<tpm_plan, error> plan_tpm(const pb::Vm& vm, const qemu_request& r,
                                                      const std::string& swtpm);
 
