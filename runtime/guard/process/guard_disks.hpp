@@ -56,7 +56,7 @@ class guard_disks {
   [[nodiscard]] bool has_locks() const noexcept { return static_cast<bool>(locks_.front()); }
   /// Calls reopen() with the same disks. `locks` is empty if they are still locked.
   void open_again(std::vector<unique_fd> locks);
-  /// See relay_thread.
+  /// Keeps the relay from pausing the guest during a live migration.
   void suppress_pauses(bool suppressed) { relay_->suppress_pauses(suppressed); }
   /// Returns true if the relay allows the guest to run.
   [[nodiscard]] bool lets_run() const noexcept { return should_ == guest::runs; }
@@ -73,7 +73,7 @@ class guard_disks {
   /// monitor.
   void check_paused(guard_monitor& qemu);
   void qemu_ended() { relay_->qemu_ended(); }
-  /// See relay_thread.
+  /// Stops or resumes replication when the node loses or regains its lease.
   void freeze(bool frozen) { relay_->freeze(frozen); }
   /// After qemu_ended(): returns true when the relay has nothing left to wait for.
   [[nodiscard]] bool finished() const noexcept { return finished_; }

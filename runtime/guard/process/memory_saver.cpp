@@ -26,8 +26,9 @@ tl::expected<void, error> check_fit(const memory_header& saved, const memory_hea
   });
 }
 
-/// Returns true for the block node of a CD, whose file may be downloaded again without its contents
-/// changing. QEMU generates the names of CD nodes ("#..."), but also those of backing files.
+/// Returns true for the block node of a CD. A CD's file is not checked for changes, because it may
+/// be downloaded again with the same contents. A CD has a node name that QEMU generated ("#...").
+/// So does a backing file, which is recognized because another node refers to it.
 bool is_cd(const std::string& node, const nlohmann::json& all) {
   const auto is_backed_by_it = [&](const nlohmann::json& other) {
     return json_text(other.dump(), "backing_file") == json_text(node, "file");
@@ -220,7 +221,8 @@ void memory_saver::committed(const outcome& done) {
 
 bool memory_saver::tick(std::uint64_t now_ms, bool disks_ready) {
   now_ms_ = now_ms;
-  // A host shutdown aborts a running migration, but QEMU or the cluster still has to confirm that.
+  // A host shutdown aborts a live migration, but the migration holds the guest until QEMU or the
+  // cluster has confirmed the abort. Saving has to wait until then.
   const bool is_migrating = saves() && stream_.holds_guest();
   if (stage_ == stage::waits && disks_ready && !is_migrating)
     ask_qemu();

@@ -34,19 +34,21 @@ class memory_saver {
   static constexpr std::uint64_t report_interval_ms = 5000;
   static constexpr std::uint64_t disks_wait_ms = 30'000;  // timeout before saving can start
 
-  /// The references must outlive this object, which updates state.kept. `resumes` is as in
-  /// launch_plan. `warm` is warm_plan::state; that file is loaded in the same way, but not deleted.
+  /// The references must outlive this object, which reports its progress in `state.saver`. If
+  /// `resumes` is true, the memory file of a suspended guest is loaded. For a warm start, `warm` is
+  /// the path of the snapshot's device state, which is loaded in the same way but is not deleted.
   memory_saver(guard_monitor& qemu, memory_stream& stream, guard_state& state, bool resumes,
                std::string warm = {});
   ~memory_saver() { qemu_ended(); }
   memory_saver(const memory_saver&) = delete;
   memory_saver& operator=(const memory_saver&) = delete;
 
-  /// Starts saving. `order` is as in kept_memory. Does nothing while memory is being loaded.
+  /// Starts saving. `suspend_generation` is the VM's generation in the `suspend` command, or 0 for
+  /// a host shutdown. Does nothing while memory is being loaded.
   void save(std::uint64_t order, std::uint64_t now_ms);
   /// Cancels saving and resumes the guest, unless the file is already being renamed.
   void cancel();
-  /// Returns true while loading, as long as the file still exists, so that killing QEMU loses
+  /// Returns true if memory is being loaded and its file still exists, so that killing QEMU loses
   /// nothing.
   [[nodiscard]] bool may_be_ended() const noexcept;
   /// Waits for the running job and records the final outcome in the state.
@@ -87,7 +89,7 @@ class memory_saver {
   memory_header header_;        // describes the running QEMU
   std::vector<std::string> disk_files_;
 
-  // These belong to the job while one is running.
+  // While a job is running, only the job's thread may use these members.
   unique_fd socket_;
   std::unique_ptr<memory_writer> writer_;
   std::optional<memory_file> file_;

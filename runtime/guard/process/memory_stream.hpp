@@ -32,7 +32,8 @@ class memory_stream {
   /// Sending fails if it makes no progress for this long.
   static constexpr std::uint64_t silence_ms = 10'000;
 
-  /// `qemu` and `state` must outlive this object. `incoming` is as in launch_plan.
+  /// `qemu` and `state` must outlive this object. `incoming` is true if QEMU was started to receive
+  /// memory instead of booting.
   memory_stream(guard_monitor& qemu, memory_state& state, bool incoming);
   memory_stream(const memory_stream&) = delete;
   memory_stream& operator=(const memory_stream&) = delete;

@@ -33,7 +33,8 @@ class qemu_disk_hotplug {
  public:
   static constexpr std::uint64_t unplug_timeout_ms = 20'000;
 
-  /// `disks` and `ports` are as in launch_plan. `qemu` must outlive this object.
+  /// `disks` lists the ids of the disks that QEMU was started with. `ports` has the id of the disk
+  /// in each hot-plug port, or an empty string for a free port. `qemu` must outlive this object.
   qemu_disk_hotplug(guard_monitor& qemu, std::vector<std::string> disks,
                     std::vector<std::string> ports)
       : qemu_(qemu), disks_(std::move(disks)), ports_(std::move(ports)) {}

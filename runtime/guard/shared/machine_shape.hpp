@@ -59,7 +59,8 @@ struct windows_machine {
 };
 
 struct machine_shape {
-  // As in qemu_request.
+  // These members have the same meaning as in qemu_request. `copied` is true if the disks are
+  // replicated.
   std::string accelerator;
   std::string machine;
   std::string cpu;
@@ -79,14 +80,15 @@ struct machine_shape {
   windows_machine windows;
   std::vector<qemu_link> links;
   std::vector<std::string> detached_cards;
-  std::vector<std::string> forwards;  // as in launch_plan
+  std::vector<std::string> forwards;  // the ports that QEMU forwards
   std::vector<plugged_processor> more_processors;
   std::vector<plugged_memory> more_memory;
   std::vector<std::string> disk_ports;
   std::vector<std::string> attached;  // ids of the disks other than the VM's own
   /// The CPUID features that the guest sees (`cpu_features_in`).
   std::string cpu_features;
-  /// As in launch_plan. They are carried over, because a resumed guest continues the same run.
+  /// The values of the launch_plan members with the same names. They are carried over, because a
+  /// resumed guest continues the same run.
   struct of_run {
     std::uint64_t memory_bytes = 0;
     std::uint64_t restarts = 0;

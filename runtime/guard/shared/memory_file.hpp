@@ -43,7 +43,7 @@ struct disk_mark {
 struct memory_header {
   machine_shape machine;
   std::string qemu;          // the QEMU version that wrote the stream
-  std::uint64_t placed = 0;  // launch_plan::placed
+  std::uint64_t placed = 0;  // identifies the VM's placement on this node (pb::Vm.placed_index)
   std::vector<disk_mark> disks;
   std::uint64_t stream_bytes = 0;
   std::uint32_t stream_crc = 0;

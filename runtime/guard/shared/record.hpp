@@ -51,7 +51,7 @@ struct replicated_disks {
   std::uint64_t node = 0;                // the local node's id
   std::uint64_t cluster = 0;
   std::string owner;              // the contents of vm.json
-  std::uint32_t lag_seconds = 0;  // pb::VmSpec.copy_lag_seconds
+  std::uint32_t lag_seconds = 0;  // how far a replica may lag (--replica-lag); 0 means synchronous
   tls_files tls;
 };
 
@@ -157,7 +157,7 @@ struct kept_memory {
     warm,  // like resumed, but from the files in warm_plan
   };
   step is = step::none;
-  std::uint64_t order = 0;  // the argument of `suspend`; 0: saved for a host shutdown
+  std::uint64_t order = 0;  // the generation in the `suspend` command; 0 for a host shutdown
   std::uint64_t bytes = 0;  // bytes transferred so far
   std::string why;          // for not_saved and not_loaded: the reason, for the user
 };
@@ -230,8 +230,9 @@ struct guard_state {
   bool can_hotplug = false;        // the guard supports it
   bool closed = false;             // the guest is paused and its disks are closed for a change
   std::vector<std::string> disks;  // ids of the disks that are attached now
-  std::vector<std::string> ports;  // as in launch_plan
-  std::string disks_reason;        // why a disk could not be added or removed
+  /// The id of the disk in each hot-plug port; empty if the port is free.
+  std::vector<std::string> ports;
+  std::string disks_reason;  // why a disk could not be added or removed
   // qemu: live migration (guard_migration.hpp)
   bool can_migrate = false;  // the guard supports it
   memory_state memory;
@@ -253,7 +254,7 @@ struct disk_set {
     std::string name;
     std::string directory;   // DATA/disks/UUID
     bool lock = false;       // its lock is sent with the command; else already held or not needed
-    bool unstamped = false;  // see replicated_disks
+    bool unstamped = false;  // the disk has no stamp yet
     friend bool operator==(const disk&, const disk&) = default;
   };
   std::vector<disk> disks;
