@@ -28,7 +28,7 @@ struct writer_info {
   struct disk {
     std::string id;           // binary UUID, uuid_bytes long
     std::uint64_t bytes = 0;  // the size of the disk
-    bool unstamped = false;   // see relay_thread::disk
+    bool unstamped = false;   // true if the disk has no stamp yet, so its stamp is ignored
   };
   node_id self;
   cluster_id cluster;

@@ -47,7 +47,8 @@ class relay_shell {
   /// Blocks until a socket is ready, a timer expires or `wake` is signalled. Call turn() next.
   void wait();
   void turn(orders& o);
-  /// See relay_thread::freeze(). After a thaw, the next wait() returns immediately.
+  /// Stops all sending and the relay's clock while the node has no lease (relay_thread::freeze()).
+  /// After a thaw, the next wait() returns immediately.
   void freeze(bool frozen);
   [[nodiscard]] bool is_frozen() const noexcept { return frozen_ms_ != 0; }
   /// Returns true if updates() has changed since the last call.

@@ -42,7 +42,7 @@ class relay_thread {
     cluster_id cluster;
     tls_files tls;             // empty: no TLS
     std::string owner;         // the contents of vm.json for the replicas
-    std::uint64_t lag_ms = 0;  // see replication::relay::settings
+    std::uint64_t lag_ms = 0;  // how far a replica may lag; 0 means synchronous
     // Starts in the same state as after close(), for an incoming live migration. The NBD handshake
     // completes, but nothing is written or dialled, and the disks' locks are not needed until
     // reopen().
@@ -86,7 +86,7 @@ class relay_thread {
   /// disk that was open before, `qemu` may be empty; QEMU then keeps its existing socket. If a disk
   /// cannot be opened, the error is added to `notes` and `closed` stays true.
   void reopen(std::vector<disk> disks);
-  /// See replication::relay::suppress_pauses. reopen() also resets it.
+  /// Keeps the relay from pausing the guest during a live migration. reopen() resets this.
   void suppress_pauses(bool suppressed);
   /// Freezes the relay while the node has no lease, because another node may be writing to the
   /// replicas. While frozen, the relay sends nothing (queued data is discarded), writes no stamps,

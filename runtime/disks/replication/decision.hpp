@@ -11,7 +11,8 @@
 
 namespace blixard::replication {
 
-/// Matches pb::Disk.CopyState.
+/// The state of a replica, as in pb::Disk.CopyState. `out` means out of date, and `rewritten` means
+/// that a resynchronisation is overwriting the replica.
 enum class replica_state : std::uint8_t { in_sync, out, rewritten };
 
 struct replica {

@@ -1,6 +1,9 @@
-// The state machines for the two ends of a live migration. They decide when memory is sent, when
-// the disks are closed, and where the guest may run. Like the relay, they are pure: the owner
-// passes in events and takes the resulting steps after each one.
+// The state machines of a VM's live migration, one for the source node and one for the target. They
+// migrate the running VM, not a disk; they are in this directory because they must stay in step
+// with the relay, which replicates the VM's disks.
+//
+// They decide when memory is sent, when the disks are closed, and where the guest may run. Like the
+// relay, they are pure: the owner passes in events and calls take_steps() after each one.
 //
 //   source:  send ─► (compare) ─► close the disks ─► propose hand_over ──► killed by its node
 //                                                         │ the cluster

@@ -113,7 +113,7 @@ std::optional<proposal> relay::proposal_before_start(const replica& own, clock_m
         "it";
     return {};
   }
-  // A sole replica is used regardless, because there is no better one.
+  // The only replica is used even if its stamp is too old, because there is no better one.
   if (!proves(own_, own) && decision_.replicas.size() > 1 &&
       !injected(replication_bug::old_file_starts)) {
     own_why_ = "its disk is older than expected: was it restored from a backup?";
