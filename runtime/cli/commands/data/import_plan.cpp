@@ -74,7 +74,7 @@ class import_planner {
     import_disks();
     import_limits();
     for (const auto& r : source_vm_.remarks)
-      row(r.is_lost ? report_row::LOST : report_row::TRANSLATED, r.what, r.was, r.becomes);
+      add_row(r.is_lost ? report_row::LOST : report_row::TRANSLATED, r.what, r.was, r.becomes);
     for (const auto& p : source_vm_.problems) problem(p);
     auto& rows = *out_.report.mutable_rows();
     std::stable_sort(rows.pointer_begin(), rows.pointer_end(),
@@ -83,8 +83,8 @@ class import_planner {
   }
 
  private:
-  void row(report_row::Fate outcome, const std::string& what, const std::string& was,
-           const std::string& becomes) {
+  void add_row(report_row::Fate outcome, const std::string& what, const std::string& was,
+               const std::string& becomes) {
     auto& r = *out_.report.add_rows();
     r.set_fate(outcome);
     r.set_what(what);
@@ -93,13 +93,14 @@ class import_planner {
   }
   /// Adds a report row: TAKEN if the value is unchanged, otherwise TRANSLATED. `was` is empty if
   /// the source does not specify the value.
-  void compare(const std::string& what, const std::string& was, const std::string& becomes) {
-    row(was == becomes ? report_row::TAKEN : report_row::TRANSLATED, what,
-        was.empty() ? "not specified" : was, becomes);
+  void add_comparison_row(const std::string& what, const std::string& was,
+                          const std::string& becomes) {
+    add_row(was == becomes ? report_row::TAKEN : report_row::TRANSLATED, what,
+            was.empty() ? "not specified" : was, becomes);
   }
   void problem(const imports::problem& p) {
     if (p.is_acceptable && inv_.has("--accept-loss"))
-      return row(report_row::LOST, "accepted", p.message, "");
+      return add_row(report_row::LOST, "accepted", p.message, "");
     auto& added = *out_.report.add_problems();
     added.set_message(p.message);
     added.set_hint(p.hint);
@@ -127,32 +128,33 @@ class import_planner {
     notes.set_key("notes");
     notes.set_value(source_vm_.notes);
     std::ranges::replace(*notes.mutable_value(), '\n', ' ');
-    row(report_row::TAKEN, "notes", notes.value(), "label `notes`");
+    add_row(report_row::TAKEN, "notes", notes.value(), "label `notes`");
   }
 
   void report_machine(const pb::VmSpec& described) {
-    compare("name", source_vm_.name, spec_.name());
-    compare("processors", source_vm_.vcpus == 0 ? "" : std::to_string(source_vm_.vcpus),
-            std::to_string(spec_.vcpus()));
-    compare("memory", source_vm_.memory_bytes == 0 ? "" : format_size(source_vm_.memory_bytes),
-            format_size(spec_.memory_bytes()));
+    add_comparison_row("name", source_vm_.name, spec_.name());
+    add_comparison_row("processors", source_vm_.vcpus == 0 ? "" : std::to_string(source_vm_.vcpus),
+                       std::to_string(spec_.vcpus()));
+    add_comparison_row("memory",
+                       source_vm_.memory_bytes == 0 ? "" : format_size(source_vm_.memory_bytes),
+                       format_size(spec_.memory_bytes()));
     const auto name = [](const pb::VmSpec& s, const char* unspecified) {
       return std::string{s.firmware() == pb::FIRMWARE_UNKNOWN ? unspecified : firmware_name(s)};
     };
-    compare("firmware", name(described, ""), name(spec_, "detected from the disk"));
-    if (spec_.watchdog()) row(report_row::TAKEN, "watchdog", "", "resets a hung guest");
+    add_comparison_row("firmware", name(described, ""), name(spec_, "detected from the disk"));
+    if (spec_.watchdog()) add_row(report_row::TAKEN, "watchdog", "", "resets a hung guest");
     if (spec_.os() == pb::OS_WINDOWS)
-      row(report_row::TRANSLATED, "system", "Windows", "--os windows");
+      add_row(report_row::TRANSLATED, "system", "Windows", "--os windows");
     else
-      row(report_row::TRANSLATED, "drivers", "", "virtio, for disks and NICs");
+      add_row(report_row::TRANSLATED, "drivers", "", "virtio, for disks and NICs");
   }
 
   void import_identity() {
     const bool is_known = is_machine_uuid(source_vm_.uuid);
     if (spec_.uuid().empty() && is_known && !inv_.has("--new-identity"))
       spec_.set_uuid(source_vm_.uuid);
-    compare("UUID", is_known ? uuid_text(source_vm_.uuid) : "",
-            spec_.uuid().empty() ? "generated" : uuid_text(spec_.uuid()));
+    add_comparison_row("UUID", is_known ? uuid_text(source_vm_.uuid) : "",
+                       spec_.uuid().empty() ? "generated" : uuid_text(spec_.uuid()));
   }
 
   void import_nics() {
@@ -161,21 +163,22 @@ class import_planner {
                "add one --network for each NIC: bridge:NAME for a LAN of the hosts, where static "
                "addresses keep working, or default for the cluster's network"});
     if (source_vm_.cards.empty() && !inv_.has("--network"))
-      row(report_row::TRANSLATED, "network", "not specified", "default");
+      add_row(report_row::TRANSLATED, "network", "not specified", "default");
     for (int n = 0; const auto& card : source_vm_.cards) {
-      const auto what = "card " + std::to_string(++n);
+      const auto what = "NIC " + std::to_string(++n);
       const auto was = card.model + (card.model.empty() ? "on " : " on ") + card.network;
       if (inv_.has("--network") && n > spec_.nics_size()) {
-        row(report_row::LOST, what, was, "no --network for this NIC");
+        add_row(report_row::LOST, what, was, "no --network for this NIC");
         continue;
       }
       pb::NicSpec unplaced;
       auto& nic = n <= spec_.nics_size() ? *spec_.mutable_nics(n - 1) : unplaced;
       if (nic.mac().empty() && mac_problem(card.mac).empty() && !inv_.has("--new-identity"))
         nic.set_mac(card.mac);
-      row(report_row::TRANSLATED, what, was, nic.network().empty() ? "?" : "on " + nic.network());
-      compare("MAC of " + what, hex_encode(card.mac, ":"),
-              nic.mac().empty() ? "generated" : hex_encode(nic.mac(), ":"));
+      add_row(report_row::TRANSLATED, what, was,
+              nic.network().empty() ? "?" : "on " + nic.network());
+      add_comparison_row("MAC of " + what, hex_encode(card.mac, ":"),
+                         nic.mac().empty() ? "generated" : hex_encode(nic.mac(), ":"));
     }
   }
 
@@ -206,27 +209,27 @@ class import_planner {
       add_files(disk, to);
       const auto files = out_.files.size() - before;
       if (disk.extents.empty()) continue;
-      row(report_row::TAKEN, "disk " + std::to_string(n),
-          (files == 0 ? "empty" : disk.name) +
-              (files > 1 ? " in " + std::to_string(files) + " files" : ""),
-          format_size(disk.bytes()) + (n == 1 ? ", system disk" : ", " + to.name()));
+      add_row(report_row::TAKEN, "disk " + std::to_string(n),
+              (files == 0 ? "empty" : disk.name) +
+                  (files > 1 ? " in " + std::to_string(files) + " files" : ""),
+              format_size(disk.bytes()) + (n == 1 ? ", system disk" : ", " + to.name()));
       const auto& layers = disk.extents.front().layers;
       for (std::size_t below = 1; below < layers.size(); ++below)
-        row(report_row::TRANSLATED, "base of disk " + std::to_string(n), layers[below].file.name,
-            "merged into that disk");
+        add_row(report_row::TRANSLATED, "base of disk " + std::to_string(n),
+                layers[below].file.name, "merged into that disk");
     }
     if (out_.files.empty() && source_vm_.problems.empty())
       problem({"all of the VM's disks are empty", "see `help vm create`"});
     if (from_.variables && is_uefi(spec_)) {
       add_files(*from_.variables, *out_.disks.mutable_variables());
-      row(report_row::TAKEN, "UEFI variables", from_.variables->name, "including boot entries");
+      add_row(report_row::TAKEN, "UEFI variables", from_.variables->name, "including boot entries");
     }
     if (from_.tpm && spec_.tpm()) {
       add_files(*from_.tpm, *out_.disks.mutable_tpm());
-      row(report_row::TAKEN, "TPM", from_.tpm->name,
-          "including keys; BitLocker may still ask for its recovery key");
+      add_row(report_row::TAKEN, "TPM", from_.tpm->name,
+              "including keys; BitLocker may still ask for its recovery key");
     } else if (source_vm_.has_tpm) {
-      row(report_row::LOST, "TPM", "stored keys", spec_.tpm() ? "an empty TPM" : "none");
+      add_row(report_row::LOST, "TPM", "stored keys", spec_.tpm() ? "an empty TPM" : "none");
     }
   }
 
@@ -241,19 +244,19 @@ class import_planner {
         each = each && disk.*limit != 0;
       }
       if (all != 0 && !each)
-        row(report_row::LOST, what, "limit on some disks", "see `help disk set`");
+        add_row(report_row::LOST, what, "limit on some disks", "see `help disk set`");
       return each ? all : 0;
     };
     const auto outcome = source_vm_.disks.size() == 1 ? report_row::TAKEN : report_row::TRANSLATED;
     if (const auto all = sum(&imports::described_disk::iops, "IOPS");
         all != 0 && !spec_.io().has_iops()) {
       spec_.mutable_io()->set_iops(all);
-      row(outcome, "IOPS", std::to_string(all), "shared by all disks");
+      add_row(outcome, "IOPS", std::to_string(all), "shared by all disks");
     }
     if (const auto all = sum(&imports::described_disk::bandwidth, "bandwidth");
         all != 0 && !spec_.io().has_bandwidth()) {
       spec_.mutable_io()->set_bandwidth(all);
-      row(outcome, "bandwidth", format_size(all) + "/s", "shared by all disks");
+      add_row(outcome, "bandwidth", format_size(all) + "/s", "shared by all disks");
     }
   }
 
