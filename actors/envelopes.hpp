@@ -60,7 +60,7 @@ using consensus::admin_request;
 using consensus::committed;
 using consensus::disk_space;
 using consensus::entry_batch;
-using consensus::keep_chunk;
+using consensus::incoming_chunk;
 using consensus::origin;
 using consensus::peer_frame;
 using consensus::persist_request;
@@ -173,10 +173,10 @@ struct store_snapshot {
 };
 /// These two messages carry the snapshot file to `file_writer` and back to the WAL actor.
 struct write_snapshot_file {
-  std::shared_ptr<snapshot_write_job> filing;
+  std::shared_ptr<snapshot_write_job> write_job;
 };
 struct snapshot_file_written {
-  std::shared_ptr<snapshot_write_job> filing;
+  std::shared_ptr<snapshot_write_job> write_job;
 };
 struct snapshot_stored {
   snapshot snap;
@@ -314,7 +314,7 @@ using sync_atom = caf::atom_constant<caf::atom("sync")>;
 using drain_atom = caf::atom_constant<caf::atom("drain")>;
 using stop_atom = caf::atom_constant<caf::atom("stop")>;
 using leave_atom = caf::atom_constant<caf::atom("leave")>;
-using pause_atom = caf::atom_constant<caf::atom("pause")>;
+using longer_lease_atom = caf::atom_constant<caf::atom("pause")>;
 using repaired_atom = caf::atom_constant<caf::atom("repaired")>;
 using poll_atom = caf::atom_constant<caf::atom("poll")>;
 
@@ -346,7 +346,7 @@ BLIXARD_LOCAL_MESSAGE(store_snapshot)
 BLIXARD_LOCAL_MESSAGE(snapshot_stored)
 BLIXARD_LOCAL_MESSAGE(write_snapshot_file)
 BLIXARD_LOCAL_MESSAGE(snapshot_file_written)
-BLIXARD_LOCAL_MESSAGE(keep_chunk)
+BLIXARD_LOCAL_MESSAGE(incoming_chunk)
 BLIXARD_LOCAL_MESSAGE(committed)
 BLIXARD_LOCAL_MESSAGE(ready_reads)
 BLIXARD_LOCAL_MESSAGE(local_query)

@@ -114,7 +114,7 @@ using wal_actor = caf::typed_actor<
     caf::reacts_to<snapshot_file_written>,
     // From the Raft actor: a chunk of a peer's snapshot. It is stored so that the transfer can
     // resume after a restart, without any durability guarantee.
-    caf::reacts_to<keep_chunk>,
+    caf::reacts_to<incoming_chunk>,
     // Deletes the segments that a durable snapshot covers.
     caf::reacts_to<compact_request>,
     // From the Raft actor: the entries lost from a damaged log are restored and durable, so the
@@ -140,7 +140,7 @@ using state_actor =
                      caf::reacts_to<local_answer>,
                      // From the main thread: the node is about to restart and needs a longer lease,
                      // so that its VMs keep running. The outcome is stored in shared_info::plan.
-                     caf::reacts_to<pause_atom>,
+                     caf::reacts_to<longer_lease_atom>,
                      // From the main thread: the host is shutting down and all its VMs have
                      // stopped, so they may start on other nodes.
                      caf::reacts_to<leave_atom>>;
@@ -184,7 +184,7 @@ using vm_actor =
                      caf::reacts_to<lease_granted>, caf::reacts_to<local_answer>,
                      // From the node-state actor: the node is stopping, and the cluster has
                      // recorded its longer lease. Renews the lease and accepts the full duration.
-                     caf::reacts_to<pause_atom>,
+                     caf::reacts_to<longer_lease_atom>,
                      // INTERNAL: renews the lease and resends unacknowledged reports.
                      caf::reacts_to<tick_atom>,
                      // HIGH, from the node's timer: sent every second, for /livez.

@@ -92,7 +92,7 @@ struct link_view {
 
 /// The state of a node's request for a longer lease, which keeps its VMs running while the node
 /// restarts.
-enum class stop_plan : std::uint8_t { none, asked, granted, refused };
+enum class longer_lease_state : std::uint8_t { none, asked, granted, refused };
 
 /// Data that any thread may read at any time without a lock, even if the actor system hangs. The
 /// comment on each field names its writer.
@@ -134,7 +134,7 @@ struct shared_info {
   /// Whether the state lists this incarnation of the node as able to run VMs. Writer: node-state.
   std::atomic<bool> registered{false};
   /// The main thread sets `asked`; the node-state actor or the VM actor then sets the outcome.
-  std::atomic<stop_plan> plan{stop_plan::none};
+  std::atomic<longer_lease_state> plan{longer_lease_state::none};
   /// The duration of the longer lease. Writer: the main thread, before it requests the lease.
   std::atomic<std::chrono::seconds> planned_lease{limits::planned_lease};
   /// Whether VMs that support live migration should be migrated away during the longer lease.

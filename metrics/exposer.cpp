@@ -31,7 +31,7 @@ namespace {
 
 using clock = std::chrono::steady_clock;
 
-std::string reason_of(int error_number) {
+std::string errno_text(int error_number) {
   return std::error_code(error_number, std::generic_category()).message();
 }
 
@@ -39,7 +39,7 @@ struct host_port {
   std::string host;
   std::string port;
 };
-std::optional<host_port> split(const std::string& address) {
+std::optional<host_port> split_host_port(const std::string& address) {
   const auto colon = address.rfind(':');
   if (colon == std::string::npos || colon == 0) return std::nullopt;
   host_port out{address.substr(0, colon), address.substr(colon + 1)};
@@ -71,7 +71,7 @@ std::string bound_address(int fd) {
 }
 
 tl::expected<unique_fd, error> listen_on(const std::string& address) {
-  const auto parts = split(address);
+  const auto parts = split_host_port(address);
   if (!parts)
     return tl::unexpected(make_error(errc::invalid_argument,
                                      "metrics address '" + address + "' is not HOST:PORT",
@@ -87,18 +87,19 @@ tl::expected<unique_fd, error> listen_on(const std::string& address) {
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> release(found, ::freeaddrinfo);
 
   unique_fd fd(::socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (!fd) return tl::unexpected(make_error(errc::internal, "metrics socket: " + reason_of(errno)));
+  if (!fd)
+    return tl::unexpected(make_error(errc::internal, "metrics socket: " + errno_text(errno)));
   const int on = 1;
   ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (::bind(fd.get(), found->ai_addr, found->ai_addrlen) != 0 || ::listen(fd.get(), 64) != 0)
     return tl::unexpected(
-        make_error(errc::unavailable, "cannot listen on " + address + ": " + reason_of(errno),
+        make_error(errc::unavailable, "cannot listen on " + address + ": " + errno_text(errno),
                    "choose another address with --metrics, or port 0 for any free port"));
   return fd;
 }
 
 /// Returns the response for /livez or /readyz: 200 or 503, with the reasons.
-http_answer health_answer(const char* what, const std::function<readiness()>& source) {
+http_answer health_response(const char* what, const std::function<readiness()>& source) {
   const auto state = source ? source() : readiness{};
   http_answer out;
   out.status = state.reasons.empty() ? 200 : 503;
@@ -108,7 +109,7 @@ http_answer health_answer(const char* what, const std::function<readiness()>& so
   return out;
 }
 
-http_answer answer_to(const http_request& request, const exposer_sources& sources) try {
+http_answer handle_request(const http_request& request, const exposer_sources& sources) try {
   if (request.method != "GET" && request.method != "HEAD")
     return {.status = 405,
             .headers = "Allow: GET, HEAD\r\n",
@@ -120,8 +121,8 @@ http_answer answer_to(const http_request& request, const exposer_sources& source
     if (!page) return {.status = 403, .body = page.error() + "\n"};
     return {.content_type = samples, .body = std::move(*page)};
   }
-  if (request.path == "/livez") return health_answer("live", sources.live);
-  if (request.path == "/readyz") return health_answer("ready", sources.ready);
+  if (request.path == "/livez") return health_response("live", sources.live);
+  if (request.path == "/readyz") return health_response("ready", sources.ready);
   return {
       .status = 404,
       .body = "not found; the available paths are /metrics, /metrics/vms, /livez and /readyz\n"};
@@ -139,7 +140,7 @@ struct connection {
   bool is_draining = false;
   bool closed = false;
 
-  [[nodiscard]] bool is_answering() const noexcept { return sent < out.size(); }
+  [[nodiscard]] bool is_sending() const noexcept { return sent < out.size(); }
 };
 
 }  // namespace
@@ -170,10 +171,10 @@ class exposer::server {
   void evict_one();
   void serve(connection& c, short events, clock::time_point now);
   void receive(connection& c, clock::time_point now);
-  void answer_all(connection& c, clock::time_point now);
+  void handle_buffered_requests(connection& c, clock::time_point now);
   void refuse(connection& c, int status, clock::time_point now);
   void send(connection& c, clock::time_point now);
-  void expire(connection& c, clock::time_point now);
+  void close_if_expired(connection& c, clock::time_point now);
 
   unique_fd listener_;
   unique_fd wake_;
@@ -181,14 +182,14 @@ class exposer::server {
   exposer_limits limits_;
   std::string address_;
   std::vector<connection> connections_;
-  clock::time_point accept_again_{};  // accepting is paused until then (out of descriptors)
-  std::thread thread_;                // last, because it uses all other members
+  clock::time_point accept_paused_until_{};  // accepting is paused until then (out of descriptors)
+  std::thread thread_;                       // last, because it uses all other members
 };
 
 int exposer::server::wait_ms(clock::time_point now) const {
-  if (connections_.empty() && accept_again_ <= now) return -1;
+  if (connections_.empty() && accept_paused_until_ <= now) return -1;
   auto next = clock::time_point::max();
-  if (accept_again_ > now) next = accept_again_;
+  if (accept_paused_until_ > now) next = accept_paused_until_;
   for (const auto& c : connections_) next = std::min(next, c.deadline);
   const auto wait = std::chrono::ceil<std::chrono::milliseconds>(next - now).count();
   return static_cast<int>(std::clamp<long>(wait, 0, 60'000));
@@ -200,15 +201,16 @@ void exposer::server::run() {
     auto now = clock::now();
     polled.clear();
     polled.push_back({wake_.get(), POLLIN, 0});
-    polled.push_back({listener_.get(), static_cast<short>(accept_again_ > now ? 0 : POLLIN), 0});
+    polled.push_back(
+        {listener_.get(), static_cast<short>(accept_paused_until_ > now ? 0 : POLLIN), 0});
     for (const auto& c : connections_)
-      polled.push_back({c.fd.get(), static_cast<short>(c.is_answering() ? POLLOUT : POLLIN), 0});
+      polled.push_back({c.fd.get(), static_cast<short>(c.is_sending() ? POLLOUT : POLLIN), 0});
     if (::poll(polled.data(), polled.size(), wait_ms(now)) < 0 && errno != EINTR) return;
     if (polled[0].revents != 0) return;
     now = clock::now();
     for (std::size_t i = 0; i < connections_.size(); ++i) {
       serve(connections_[i], polled[i + 2].revents, now);
-      expire(connections_[i], now);
+      close_if_expired(connections_[i], now);
     }
     std::erase_if(connections_, [](const connection& c) { return c.closed; });
     if (polled[1].revents != 0) accept_some(now);
@@ -223,7 +225,7 @@ void exposer::server::accept_some(clock::time_point now) {
     if (!fd) {
       const bool exhausted =
           errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM;
-      if (exhausted) accept_again_ = now + std::chrono::milliseconds(100);
+      if (exhausted) accept_paused_until_ = now + std::chrono::milliseconds(100);
       return;
     }
     if (connections_.size() >= limits_.connections_max) evict_one();
@@ -236,7 +238,7 @@ void exposer::server::accept_some(clock::time_point now) {
 // Closes the oldest connection that is not sending a response: one that is idle or has a partial
 // request. A scraper simply reconnects.
 void exposer::server::evict_one() {
-  const auto idle = std::ranges::find_if_not(connections_, &connection::is_answering);
+  const auto idle = std::ranges::find_if_not(connections_, &connection::is_sending);
   connections_.erase(idle != connections_.end() ? idle : connections_.begin());
 }
 
@@ -248,7 +250,7 @@ void exposer::server::serve(connection& c, short events, clock::time_point now) 
     receive(c, now);
   else
     c.closed = true;  // POLLERR, POLLHUP
-  answer_all(c, now);
+  handle_buffered_requests(c, now);
 }
 
 void exposer::server::receive(connection& c, clock::time_point now) {
@@ -265,8 +267,8 @@ void exposer::server::receive(connection& c, clock::time_point now) {
 }
 
 /// Answers the buffered requests for as long as the client accepts the responses.
-void exposer::server::answer_all(connection& c, clock::time_point now) {
-  while (!c.closed && !c.is_draining && !c.is_answering() && !c.in.empty()) {
+void exposer::server::handle_buffered_requests(connection& c, clock::time_point now) {
+  while (!c.closed && !c.is_draining && !c.is_sending() && !c.in.empty()) {
     const auto parsed = parse_http_request(c.in);
     if (!parsed) {
       refuse(c, parsed.error(), now);
@@ -275,8 +277,8 @@ void exposer::server::answer_all(connection& c, clock::time_point now) {
     } else if (parsed->has_value()) {
       const auto& request = **parsed;
       c.keep_alive = request.keep_alive;
-      c.out =
-          encode_http_answer(answer_to(request, sources_), c.keep_alive, request.method == "HEAD");
+      c.out = encode_http_answer(handle_request(request, sources_), c.keep_alive,
+                                 request.method == "HEAD");
       c.in.erase(0, request.size);
       c.deadline = now + limits_.answer_timeout;
       send(c, now);
@@ -297,7 +299,7 @@ void exposer::server::refuse(connection& c, int status, clock::time_point now) {
 }
 
 void exposer::server::send(connection& c, clock::time_point now) {
-  while (c.is_answering()) {
+  while (c.is_sending()) {
     const auto put = ::send(c.fd.get(), c.out.data() + c.sent, c.out.size() - c.sent, MSG_NOSIGNAL);
     if (put < 0 && errno == EINTR) continue;
     if (put < 0 && errno == EAGAIN) return;
@@ -316,7 +318,7 @@ void exposer::server::send(connection& c, clock::time_point now) {
   c.is_draining = true;
 }
 
-void exposer::server::expire(connection& c, clock::time_point now) {
+void exposer::server::close_if_expired(connection& c, clock::time_point now) {
   if (!c.closed && c.deadline <= now) c.closed = true;
 }
 
@@ -331,7 +333,7 @@ tl::expected<std::unique_ptr<exposer>, error> exposer::start(const std::string& 
   auto listener = listen_on(address);
   if (!listener) return tl::unexpected(std::move(listener.error()));
   unique_fd wake(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
-  if (!wake) return tl::unexpected(make_error(errc::internal, "eventfd: " + reason_of(errno)));
+  if (!wake) return tl::unexpected(make_error(errc::internal, "eventfd: " + errno_text(errno)));
   auto s =
       std::make_unique<server>(std::move(*listener), std::move(wake), std::move(sources), limits);
   return std::unique_ptr<exposer>(new exposer(std::move(s)));

@@ -33,26 +33,26 @@ inline constexpr auto peer_metrics = [] {
 class peer_gauges {
  public:
   /// The registry must outlive this object, and nothing else may manage its peer series.
-  explicit peer_gauges(registry& owner) : registry_(&owner) { known_.reserve(peers_max); }
+  explicit peer_gauges(registry& owner) : registry_(&owner) { entries_.reserve(peers_max); }
 
   /// Returns a peer's gauge, creating its series if necessary. The handle is valid through the next
   /// round, unless the peer is evicted or clear() is called.
   [[nodiscard]] gauge of(node_id peer, metric which = metric::raft_follower_lag) {
-    return entry_of(peer).handles[peer_metric_index(which)];
+    return find_or_add(peer).handles[peer_metric_index(which)];
   }
   /// Removes the series of peers that were not used since the last call.
   void end_round() {
-    for (const auto& e : known_)
+    for (const auto& e : entries_)
       if (e.round != round_) registry_->remove_peer(e.peer);
-    std::erase_if(known_, [this](const entry& e) { return e.round != round_; });
+    std::erase_if(entries_, [this](const entry& e) { return e.round != round_; });
     ++round_;
   }
   /// Removes all series.
   void clear() {
     registry_->clear_peers();
-    known_.clear();
+    entries_.clear();
   }
-  [[nodiscard]] std::size_t size() const noexcept { return known_.size(); }
+  [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
 
  private:
   struct entry {
@@ -61,27 +61,27 @@ class peer_gauges {
     std::array<gauge, peer_metric_count> handles;
   };
 
-  const entry& entry_of(node_id peer) {
-    for (std::size_t looked = 0; looked < known_.size(); ++looked) {
-      auto& e = known_[next_ < known_.size() ? next_ : 0];
+  const entry& find_or_add(node_id peer) {
+    for (std::size_t checked = 0; checked < entries_.size(); ++checked) {
+      auto& e = entries_[search_start_ < entries_.size() ? search_start_ : 0];
       if (e.peer == peer) {
         e.round = round_;
         return e;
       }
-      next_ = next_ < known_.size() ? next_ + 1 : 1;
+      search_start_ = search_start_ < entries_.size() ? search_start_ + 1 : 1;
     }
-    return resolve(peer);
+    return add_entry(peer);
   }
-  const entry& resolve(node_id peer) {
-    if (known_.size() == peers_max) {
-      const auto oldest = std::ranges::min_element(known_, {}, &entry::round);
+  const entry& add_entry(node_id peer) {
+    if (entries_.size() == peers_max) {
+      const auto oldest = std::ranges::min_element(entries_, {}, &entry::round);
       registry_->remove_peer(oldest->peer);
-      known_.erase(oldest);
+      entries_.erase(oldest);
     }
-    known_.push_back({peer, round_, all_of(peer)});
-    return known_.back();
+    entries_.push_back({peer, round_, register_gauges(peer)});
+    return entries_.back();
   }
-  std::array<gauge, peer_metric_count> all_of(node_id peer) {
+  std::array<gauge, peer_metric_count> register_gauges(node_id peer) {
     return [&]<std::size_t... Metric>(std::index_sequence<Metric...>) {
       return std::array{registry_->add_peer(peer, peer_metrics[Metric])...};
     }
@@ -89,8 +89,8 @@ class peer_gauges {
   }
 
   registry* registry_;
-  std::vector<entry> known_;
-  std::size_t next_ = 0;  // where the next search begins
+  std::vector<entry> entries_;
+  std::size_t search_start_ = 0;  // where the next search begins
   std::uint64_t round_ = 1;
 };
 

@@ -187,7 +187,7 @@ struct registry::impl {
   process_stats process;  // read at the start of the current scrape
   std::atomic<std::uint64_t> scrapes{0};
   std::atomic<std::uint64_t> handles{0};  // handles resolved so far
-  void note_handle() noexcept { handles.fetch_add(1, std::memory_order_relaxed); }
+  void count_handle() noexcept { handles.fetch_add(1, std::memory_order_relaxed); }
   std::vector<binding> own_bindings;
 };
 
@@ -265,23 +265,23 @@ std::size_t registry::first_series(metric m) noexcept {
 }
 
 metrics::counter registry::make_counter(std::size_t series) noexcept {
-  impl_->note_handle();
+  impl_->count_handle();
   return {impl_->first_cell(place_of(series, metric_of(series))), slot_cells};
 }
 metrics::gauge registry::make_gauge(std::size_t series) noexcept {
-  impl_->note_handle();
+  impl_->count_handle();
   const auto place = place_of(series, metric_of(series));
   return metrics::gauge(&impl_->gauges[place / words_per_line].values[place % words_per_line]);
 }
 metrics::histogram registry::make_histogram(std::size_t series) noexcept {
-  impl_->note_handle();
+  impl_->count_handle();
   const auto m = metric_of(series);
   return {impl_->first_cell(place_of(series, m)), slot_cells, &buckets_of(catalogue[m].kind)};
 }
 
 metrics::gauge registry::add_peer(node_id peer, metric which) {
   CHECK(peer);
-  impl_->note_handle();
+  impl_->count_handle();
   const auto place = peer_metric_index(which);
   peer_slot* free = nullptr;
   for (auto& slot : impl_->peers) {

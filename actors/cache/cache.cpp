@@ -49,7 +49,8 @@ class explainer final : public caf::event_based_actor {
     auto& shown = *request_.partial->mutable_decision();
     shown = found_->decision();
     const auto& vm = *request_.explain;
-    if (shown.node() == 0) state::fix_as_pinned(*request_.inventory, vm, state::slot_of(vm), shown);
+    if (shown.node() == 0)
+      state::fix_as_pinned(*request_.inventory, vm, state::reserved_node_of(vm), shown);
     describe::annotate(shown, state::names_of(*request_.inventory));
     add_local_view(node_view_, *request_.inventory, vm, shown);
     // Report the VM's current node, if it has one. The candidates show where it would be placed
@@ -105,7 +106,7 @@ void cache::bind(metrics::registry& r, metrics::cache_name name,
 
 cache::behavior_type cache::make_behavior() {
   return {
-      [this](const plan_command& command) { plan(command); },
+      [this](const plan_command& command) { plan_create(command); },
       [this](const complete_answer& request) { complete(request); },
       [this](const inventory_changed& change) { inventory_ = change.inventory; },
       [this](const local_query& q) { stats(q); },
@@ -115,10 +116,10 @@ cache::behavior_type cache::make_behavior() {
 
 // ---------------------------------------------------------------- placement
 
-void cache::decide(const inventory_ptr& in, const pb::VmSpec& spec,
-                   const state::plan_options& options, continuation then) {
+void cache::request_placement(const inventory_ptr& in, const pb::VmSpec& spec,
+                              const state::plan_options& options, continuation then) {
   const auto waiter = ++last_waiter_;
-  auto answer = placements_.ask(in, spec, options, waiter, net::monotonic_ns());
+  auto answer = placements_.lookup_or_plan(in, spec, options, waiter, net::monotonic_ns());
   if (const auto* known = std::get_if<found_ptr>(&answer)) {
     std::visit([&](const auto& r) { resume_request(r, *known); }, then);
     return;
@@ -136,7 +137,7 @@ void cache::on_plan_result(const plan_result& found) {
   }
 }
 
-void cache::plan(const plan_command& command) {
+void cache::plan_create(const plan_command& command) {
   if (command.from.is_late(net::monotonic_ns())) return;
   auto c = std::make_shared<pb::Command>();
   if (!parse(*c, command.frame->body()) || c->op_case() != pb::Command::kVmCreate) {
@@ -162,14 +163,14 @@ void cache::plan(const plan_command& command) {
   // command, with the reason, when it applies it.
   pending_create wanted{command.from, command.frame, std::move(c)};
   if (!state::validate(spec, inventory_->level)) return resume_request(wanted, nullptr);
-  decide(inventory_, spec, consensus::logged_plan_options(), std::move(wanted));
+  request_placement(inventory_, spec, consensus::logged_plan_options(), std::move(wanted));
 }
 
 /// Always generates the ids here. A client that could choose the id of another tenant's disk would
 /// gain access to that disk's file.
 void cache::resume_request(const pending_create& r, const found_ptr& found) {
   auto& create = *r.command->mutable_vm_create();
-  if (found) *create.mutable_decision() = consensus::kept(found->decision());
+  if (found) *create.mutable_decision() = consensus::decision_for_log(found->decision());
   create.set_uuid(random_uuid());
   create.set_disk_id(random_uuid());
   proposals out;
@@ -184,9 +185,11 @@ void cache::complete(const complete_answer& request) {
   if (request.explain) {
     const auto& vm = *request.explain;
     const auto locations = state::locations_of(vm, *request.inventory);
-    decide(request.inventory, vm.spec(),
-           {.avoid = state::gave_up(vm), .locations = locations, .resident = state::slot_of(vm)},
-           request);
+    request_placement(request.inventory, vm.spec(),
+                      {.avoid = state::gave_up(vm),
+                       .locations = locations,
+                       .resident = state::reserved_node_of(vm)},
+                      request);
     return;
   }
   auto& a = *request.partial;

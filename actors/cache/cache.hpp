@@ -30,7 +30,7 @@ class cache final : public hosted<cache_actor::base> {
   behavior_type make_behavior() override;
 
  private:
-  void plan(const plan_command& command);
+  void plan_create(const plan_command& command);
   void complete(const complete_answer& request);
   void stats(const local_query& q);
   void fill_links(pb::ClusterStatus& status);
@@ -44,8 +44,8 @@ class cache final : public hosted<cache_actor::base> {
   /// The work that resumes once the placement decision is available.
   using continuation = std::variant<pending_create, complete_answer>;
 
-  void decide(const inventory_ptr& in, const pb::VmSpec& spec, const state::plan_options& options,
-              continuation then);
+  void request_placement(const inventory_ptr& in, const pb::VmSpec& spec,
+                         const state::plan_options& options, continuation then);
   void on_plan_result(const plan_result& found);
   using found_ptr = blixard::cache::placement_cache::value;
   void resume_request(const pending_create& r, const found_ptr& found);

@@ -20,7 +20,7 @@ constexpr std::uint32_t wait_max_ms = 30'000;
 
 }  // namespace
 
-std::string consoles::file_of(std::uint64_t vm, const char* name) const {
+std::string consoles::console_file_path(std::uint64_t vm, const char* name) const {
   return supervisor_.directory_of(vm_id{vm}) + "/" + name;
 }
 
@@ -39,7 +39,7 @@ void consoles::refuse(const console_request& r, const error& e) const {
 }
 
 /// The supervisor calls `done` on its own thread.
-void consoles::ask_guest(const console_request& r, pb::Query q) const {
+void consoles::handle_guest_request(const console_request& r, pb::Query q) const {
   const auto done = [router = to_.router, from = r.from, index = r.index,
                      in_term = info_.flags->term(),
                      self = info_.self](tl::expected<pb::Answer, error> result) {
@@ -57,20 +57,22 @@ void consoles::ask_guest(const console_request& r, pb::Query q) const {
     a.set_node(self.value());
     caf::anon_send(router, answers{{{from, answer_frame(from.request, a)}}});
   };
-  supervisor_.ask_guest(vm_id{r.vm}, {std::move(q), done});
+  supervisor_.handle_guest_request(vm_id{r.vm}, {std::move(q), done});
 }
 
 void consoles::handle(const console_request& r) {
   const auto now = net::monotonic_ns();
   pb::Query q;
   if (r.from.is_late(now) || !parse(q, r.query->body())) return;
-  if (q.has_guest_exec() || q.has_guest_file() || q.has_screen()) return ask_guest(r, std::move(q));
+  if (q.has_guest_exec() || q.has_guest_file() || q.has_screen())
+    return handle_guest_request(r, std::move(q));
   if (q.has_console_write()) {
-    const auto typed = vm::type_into(file_of(r.vm, vm::name_of::typed), q.console_write().data());
+    const auto typed = vm::write_console_input(console_file_path(r.vm, vm::name_of::typed),
+                                               q.console_write().data());
     return typed ? answer(r, {}) : refuse(r, typed.error());
   }
   const auto& wanted = q.console_read();
-  const auto file = file_of(r.vm, vm::name_of::console);
+  const auto file = console_file_path(r.vm, vm::name_of::console);
   // Take the mark before reading, so that output written in the meantime counts as new.
   const auto seen = vm::console_mark_of(file);
   auto chunk = wanted.back() != 0 ? vm::read_last_bytes(
@@ -86,7 +88,7 @@ void consoles::poll() {
   const auto now = net::monotonic_ns();
   std::erase_if(waiting_, [&](reader& w) {
     if (w.request.from.is_late(now)) return true;
-    const auto file = file_of(w.request.vm, vm::name_of::console);
+    const auto file = console_file_path(w.request.vm, vm::name_of::console);
     const auto seen = vm::console_mark_of(file);
     if (seen == w.seen && now < w.until_ns) return false;
     auto chunk = vm::read_bytes(file, w.offset, chunk_max_bytes);

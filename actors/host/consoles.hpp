@@ -42,8 +42,8 @@ class consoles {
     std::uint64_t until_ns = 0;
     vm::console_mark seen;  // state of the console file at the last check
   };
-  [[nodiscard]] std::string file_of(std::uint64_t vm, const char* name) const;
-  void ask_guest(const console_request& r, pb::Query q) const;
+  [[nodiscard]] std::string console_file_path(std::uint64_t vm, const char* name) const;
+  void handle_guest_request(const console_request& r, pb::Query q) const;
   void answer(const console_request& r, vm::console_bytes chunk) const;
   void refuse(const console_request& r, const error& e) const;
 

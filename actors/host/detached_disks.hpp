@@ -34,7 +34,7 @@ class detached_disks {
   [[nodiscard]] std::vector<pb::Command> tick();
 
  private:
-  [[nodiscard]] std::vector<disks::detached_replicator::task> due() const;
+  [[nodiscard]] std::vector<disks::detached_replicator::task> pending_tasks() const;
   void update_incarnation();
   void add_unchecked(std::vector<disks::detached_replicator::task>& to) const;
   [[nodiscard]] bool is_current(const disks::detached_replicator::task& t) const;
@@ -44,12 +44,12 @@ class detached_disks {
   const shared_info& info_;
   vm::supervisor& supervisor_;
   std::shared_ptr<const state::inventory> nodes_;
-  std::map<std::string, std::shared_ptr<const pb::NamedDisk>> here_;  // by key
+  std::map<std::string, std::shared_ptr<const pb::NamedDisk>> local_disks_;  // by key
   std::vector<disks::detached_replicator::task> replicated_;
   std::vector<disks::detached_replicator::task> unfit_;  // at most one entry per disk
   std::set<std::string> checked_;  // keys in here_ whose files have been checked
   std::uint64_t incarnation_ = 0;  // of this process; 0 until it has registered
-  bool is_known_ = false;          // all local disks have been received
+  bool has_all_disks_ = false;     // all local disks have been received
   bool changed_ = false;
 };
 

@@ -36,19 +36,20 @@ error error_in(const pb::Answer& a) {
   return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
 }
 
-net::authority newest_of(const state::permissions_view& known) {
+net::authority newest_authority(const state::permissions_view& permissions_state) {
   net::authority out;
-  known.authorities.for_each([&](const state::authority_table::item& i) {
+  permissions_state.authorities.for_each([&](const state::authority_table::item& i) {
     out.key = i.message->key();
     out.chain.insert(0, i.message->certificate());
   });
   return out;
 }
 
-pb::Command set_as_next(const state::permissions_view& known, const net::authority& next) {
+pb::Command authority_set_command(const state::permissions_view& permissions_state,
+                                  const net::authority& next) {
   pb::Command c;
   auto& row = *c.mutable_authority_set()->mutable_authority();
-  row.set_name(state::next_authority(known.authorities));
+  row.set_name(state::next_authority(permissions_state.authorities));
   row.set_certificate(net::certificates_in(next.chain).front());
   row.set_key(next.key);
   return c;
@@ -96,8 +97,9 @@ tl::expected<unique_fd, error> dial_back(const std::string& address, const pb::N
 
 /// Returns true if `id` is a running member. Claiming its id would disconnect it immediately, which
 /// could cost the cluster its majority.
-bool runs_as_member(const shared_info& info, const state::permissions_view& known, node_id id) {
-  const auto* row = known.nodes->find(id);
+bool runs_as_member(const shared_info& info, const state::permissions_view& permissions_state,
+                    node_id id) {
+  const auto* row = permissions_state.nodes->find(id);
   const auto links = info.links.load();
   if (row == nullptr || row->info->removed() || !links) return false;
   return id == info.self || std::ranges::any_of(links->links, [id](const auto& l) {
@@ -130,12 +132,13 @@ void enrollment::on_query(const local_query& l) {
   if (l.from.is_late(net::monotonic_ns())) return;
   pb::Query q;
   CHECK(parse(q, l.query->body()));  // it was already parsed on arrival
-  const auto known = info_.permissions.load();
+  const auto permissions_state = info_.permissions.load();
   std::optional<error> why;
   if (!has_own_ca_)
     why = make_error(errc::invalid_state, "this cluster has no built-in certificate authority",
                      "`blixard init` creates a cluster that has one");
-  else if (!known || known->authorities.empty() || known->nodes->find(info_.self) == nullptr)
+  else if (!permissions_state || permissions_state->authorities.empty() ||
+           permissions_state->nodes->find(info_.self) == nullptr)
     why = make_error(errc::unavailable, "this node has not caught up with the cluster",
                      "try again, or ask another node");
   else if (q.has_rekey())
@@ -143,7 +146,7 @@ void enrollment::on_query(const local_query& l) {
   else if (q.who().node() == 0)
     why = begin_join(l.from, q);
   else if (const auto& key = q.host_certificate().public_key();
-           known->noted_key(node_id{q.who().node()}) == net::hash_of_key(key))
+           permissions_state->recorded_key(node_id{q.who().node()}) == net::hash_of_key(key))
     admit(l.from, node_id{q.who().node()}, key);
   else
     why = make_error(errc::permission_denied,
@@ -165,31 +168,35 @@ void enrollment::tick() {
 
 std::optional<error> enrollment::begin_join(const origin& from, const pb::Query& q) {
   const auto& wanted = q.host_certificate();
-  const auto known = info_.permissions.load();
+  const auto permissions_state = info_.permissions.load();
   if (auto why = check_clock(wanted.now_ms(), info_.self)) return why;
   pb::HostClaim claim;
   claim.set_token(q.who().token());
   claim.set_key(net::hash_of_key(wanted.public_key()));
   claim.set_address(wanted.address());
   claim.set_data_of(wanted.data_of());
-  if (auto why = state::validate_claim(*known, claim, unix_time_ms())) return why;
-  const auto& invitation = *known->tokens.find(std::string_view{claim.token()})->message;
+  if (auto why = state::validate_claim(*permissions_state, claim, unix_time_ms())) return why;
+  const auto& invitation =
+      *permissions_state->tokens.find(std::string_view{claim.token()})->message;
   const bool is_repeated = !invitation.key().empty();
-  if (const node_id id{invitation.host()}; !is_repeated && runs_as_member(info_, *known, id))
+  if (const node_id id{invitation.host()};
+      !is_repeated && runs_as_member(info_, *permissions_state, id))
     return make_error(errc::conflict, "node " + to_string(id) + " is a member and is running",
                       "stop it first, or: cluster remove " + to_string(id));
   if (is_repeated || wanted.only_checks()) {
     admit(from, node_id{is_repeated ? invitation.host() : 0}, wanted.public_key());
     return std::nullopt;
   }
-  if (const auto dry_run = newest_of(*known).certify(info_.self, wanted.public_key()); !dry_run)
+  if (const auto dry_run =
+          newest_authority(*permissions_state).certify(info_.self, wanted.public_key());
+      !dry_run)
     return dry_run.error();
   if (pending_joins_.contains(claim.token()) || pending_joins_.size() >= pending_joins_max) {
     auto e = make_error(errc::overloaded, "this node is busy admitting another node", "try again");
     e.retry_after_ms = 200;
     return e;
   }
-  auto fd = dial_back(wanted.address(), *known->nodes->find(info_.self)->info);
+  auto fd = dial_back(wanted.address(), *permissions_state->nodes->find(info_.self)->info);
   if (!fd) return fd.error();
   pending_joins_.emplace(q.who().token(),
                          pending_join{from, std::move(claim), wanted.public_key(), std::move(*fd),
@@ -202,10 +209,11 @@ void enrollment::poll_pending_joins(int wait_ms) {
   for (auto it = pending_joins_.begin(); it != pending_joins_.end();) {
     auto& n = it->second;
     pollfd watched{.fd = n.probe.get(), .events = POLLOUT, .revents = 0};
-    const bool is_decided = n.probe && ::poll(&watched, 1, wait_ms) == 1;
-    if (!n.probe || (!is_decided && net::monotonic_ns() < n.until_ns)) {
+    const bool connect_finished = n.probe && ::poll(&watched, 1, wait_ms) == 1;
+    if (!n.probe || (!connect_finished && net::monotonic_ns() < n.until_ns)) {
       ++it;
-    } else if (const int why = is_decided ? net::connect_result(watched.fd) : ETIMEDOUT; why != 0) {
+    } else if (const int why = connect_finished ? net::connect_result(watched.fd) : ETIMEDOUT;
+               why != 0) {
       refuse(n.from, unreachable_error(info_.self, n.claim.address(), system_text(why)));
       it = pending_joins_.erase(it);
     } else {
@@ -232,19 +240,19 @@ void enrollment::claim(const pending_join& n) {
 
 /// Answers with a certificate for node `id`. If `id` is 0, the answer holds only the cluster id.
 void enrollment::admit(const origin& from, node_id id, const std::string& public_key) {
-  const auto known = info_.permissions.load();
+  const auto permissions_state = info_.permissions.load();
   pb::Answer a;
   auto& admission = *a.mutable_admission();
   admission.set_cluster_id(info_.cluster.value());
   if (!id) return answer(from, std::move(a));
-  const auto by = newest_of(*known);
+  const auto by = newest_authority(*permissions_state);
   const auto certificate = by.certify(id, public_key);
   if (!certificate) return refuse(from, certificate.error());
   admission.set_node(id.value());
   admission.set_certificate(*certificate);
   admission.set_authorities(by.chain);
-  admission.add_members(known->nodes->find(info_.self)->info->address());
-  known->nodes->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
+  admission.add_members(permissions_state->nodes->find(info_.self)->info->address());
+  permissions_state->nodes->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
     // Witnesses never register, so none is listed here.
     if (n.id != info_.self && n.id != id && state::is_healthy(*n.info) && !n.info->removed())
       admission.add_members(n.info->address());
@@ -259,11 +267,11 @@ std::optional<error> enrollment::rekey(const origin& from) {
   if (pending_rekey_)
     return make_error(errc::conflict, "this node is already creating a new certificate authority",
                       "try again");
-  const auto known = info_.permissions.load();
-  const auto next = newest_of(*known).next(net::new_key());
+  const auto permissions_state = info_.permissions.load();
+  const auto next = newest_authority(*permissions_state).next(net::new_key());
   if (!next) return next.error();
   pending_rekey_ = pending_rekey{from, net::authorities_in(next->chain).front(), 0};
-  propose(set_as_next(*known, *next), [this](const pb::Answer& a) {
+  propose(authority_set_command(*permissions_state, *next), [this](const pb::Answer& a) {
     if (a.error() != 0)
       return refuse(std::exchange(pending_rekey_, std::nullopt)->from, error_in(a));
     pending_rekey_->until_ns = net::monotonic_ns() + retry_delay_ns;
@@ -272,48 +280,53 @@ std::optional<error> enrollment::rekey(const origin& from) {
 }
 
 void enrollment::sync_with_state() {
-  const auto known = info_.permissions.load();
-  if (!known || known->nodes->level < state::permissions_level || !proposed_.empty()) return;
+  const auto permissions_state = info_.permissions.load();
+  if (!permissions_state || permissions_state->nodes->level < state::permissions_level ||
+      !proposed_.empty())
+    return;
   const auto raft = info_.raft.load();
   const bool is_alone = raft && raft->conf.voters == std::vector{info_.self} &&
                         raft->conf.learners.empty() && !raft->conf.joint();
-  if (known->authorities.empty() || (is_alone && known->noted_key(info_.self) != info_.tls->key()))
-    return propose_own_key(*known);
-  if (const auto after = state::next_authority(known->authorities); after != adopted_) {
-    if (const auto kept = directory_.adopt(newest_of(*known), info_.self); !kept)
+  if (permissions_state->authorities.empty() ||
+      (is_alone && permissions_state->recorded_key(info_.self) != info_.tls->key()))
+    return propose_own_key(*permissions_state);
+  if (const auto after = state::next_authority(permissions_state->authorities);
+      after != adopted_authority_) {
+    if (const auto saved = directory_.adopt(newest_authority(*permissions_state), info_.self);
+        !saved)
       return warn_and_back_off("cannot save the cluster's newest certificate authority: " +
-                               kept.error().message);
-    adopted_ = after;
+                               saved.error().message);
+    adopted_authority_ = after;
   }
   if (!first_join_token_.empty()) return propose_first_join_token();
   const auto now = net::monotonic_ns();
-  if (!info_.flags->is_leader() || now - swept_ns_ < sweep_every_ns) return;
-  const auto ended = state::expired_claims(*known, unix_time_ms());
-  if (ended.size() < 2) swept_ns_ = now;
-  if (ended.empty()) return;
+  if (!info_.flags->is_leader() || now - last_sweep_ns_ < sweep_every_ns) return;
+  const auto expired = state::expired_claims(*permissions_state, unix_time_ms());
+  if (expired.size() < 2) last_sweep_ns_ = now;
+  if (expired.empty()) return;
   pb::Command c;
-  c.set_token_revoke(ended.front());
+  c.set_token_revoke(expired.front());
   propose(std::move(c), [](const pb::Answer&) {});
 }
 
 /// Proposes the CA in DIR/tls after `init` or `restore`. This also covers a single-node cluster
 /// that has lost its TLS files and has no other member to invite it: `init` creates a new CA, and
 /// the CA in the state signs it.
-void enrollment::propose_own_key(const state::permissions_view& known) {
+void enrollment::propose_own_key(const state::permissions_view& permissions_state) {
   auto own = directory_.signer();
-  if (own && !known.authorities.empty()) {
-    const auto former = newest_of(known);
+  if (own && !permissions_state.authorities.empty()) {
+    const auto former = newest_authority(permissions_state);
     const bool is_known = has_authority(former.chain, net::authorities_in(own->chain).front());
     own = former.next(is_known ? net::new_key() : own->key);
   }
   if (!own)
     return warn_and_back_off("cannot prepare a certificate authority for the cluster: " +
                              own.error().message);
-  auto c = set_as_next(known, *own);
+  auto c = authority_set_command(permissions_state, *own);
   c.mutable_authority_set()->set_node(info_.self.value());
   c.mutable_authority_set()->set_key(info_.tls->key());
   // Keep roles that were restored from a backup.
-  c.mutable_authority_set()->set_locks(known.names.empty());
+  c.mutable_authority_set()->set_locks(permissions_state.names.empty());
   propose(std::move(c), [this](const pb::Answer& a) {
     if (a.error() != 0)
       return warn_and_back_off("the cluster did not accept the certificate authority: " +
@@ -344,7 +357,7 @@ void enrollment::fetch_witness_certificate() {
       members.push_back(*where);
   if (members.empty()) return;
   retry_at_ns_ = net::monotonic_ns() + retry_delay_ns;
-  client::client member{{.addresses = {members[members_asked_++ % members.size()]},
+  client::client member{{.addresses = {members[next_member_++ % members.size()]},
                          .cluster = info_.cluster,
                          .tls = info_.tls}};
   pb::Query q;
@@ -356,12 +369,12 @@ void enrollment::fetch_witness_certificate() {
                 });
   while (member.outstanding() > 0) member.poll(static_cast<int>(query_timeout_ms));
   // Only move to a newer CA: the member that answered may be behind.
-  const auto theirs = net::authorities_in(a.admission().authorities());
-  if (theirs.empty() || theirs.front() == info_.tls->authority() ||
+  const auto member_authorities = net::authorities_in(a.admission().authorities());
+  if (member_authorities.empty() || member_authorities.front() == info_.tls->authority() ||
       !has_authority(a.admission().authorities(), info_.tls->authority()))
     return;
-  if (const auto kept = directory_.take(a.admission().certificate()); !kept)
-    warn_and_back_off("cannot save this node's new certificate: " + kept.error().message);
+  if (const auto saved = directory_.store_certificate(a.admission().certificate()); !saved)
+    warn_and_back_off("cannot save this node's new certificate: " + saved.error().message);
 }
 
 /// Waits until this node uses a certificate from the new CA before it answers `cluster rekey`, so

@@ -63,7 +63,7 @@ class enrollment final : public enrollment_actor::base {
 
   [[nodiscard]] std::optional<error> rekey(const origin& from);
   void sync_with_state();
-  void propose_own_key(const state::permissions_view& known);
+  void propose_own_key(const state::permissions_view& permissions_state);
   void propose_first_join_token();
   void fetch_witness_certificate();
   void track_certificate();
@@ -83,12 +83,12 @@ class enrollment final : public enrollment_actor::base {
   std::map<std::string, pending_join> pending_joins_;  // by join token id
   std::optional<pending_rekey> pending_rekey_;
 
-  std::string first_join_token_;  // the first join token's secret, until the cluster has stored it
-  std::string adopted_;           // state::next_authority() when DIR/tls was last updated
-  std::string published_ca_;      // the CA in newest-ca.pem, in the form used in tokens
+  std::string first_join_token_;   // the first join token's secret, until the cluster has stored it
+  std::string adopted_authority_;  // state::next_authority() when DIR/tls was last updated
+  std::string published_ca_;       // the CA in newest-ca.pem, in the form used in tokens
   std::uint64_t retry_at_ns_ = 0;
-  std::uint64_t swept_ns_ = 0;
-  std::size_t members_asked_ = 0;
+  std::uint64_t last_sweep_ns_ = 0;
+  std::size_t next_member_ = 0;
   std::string last_warning_;  // the last warning that was logged
 };
 

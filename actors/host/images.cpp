@@ -25,7 +25,7 @@ constexpr routing::buffer_classes chunk_buffers{
      {images::chunk_head_max + images::fetch_chunk_bytes, 0, images::fetch_window},
      {images::chunk_head_max + images::chunk_bytes, 0, 2}}};
 
-pb::Answer answer_in(const local_answer& a) {
+pb::Answer parse_answer(const local_answer& a) {
   pb::Answer result;
   if (!parse(result, a.frame->body())) result.set_error(static_cast<std::uint32_t>(errc::internal));
   return result;
@@ -37,7 +37,7 @@ pb::Answer answer_in(const local_answer& a) {
 // releases it.
 void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done) {
   const auto receiver = to.router->home_system().spawn([done = std::move(done)]() -> caf::behavior {
-    return {[done](const local_answer& a) { done(answer_in(a)); }};
+    return {[done](const local_answer& a) { done(parse_answer(a)); }};
   });
   const frame_header header{
       .kind = frame_kind::query, .deadline_ms = deadline_ms, .request = request_id{1}};
@@ -96,7 +96,7 @@ void image_manager::answer(const local_query& q) {
   if (query.has_job_start()) report_tasks();  // a short job waits for this report's answer
 }
 
-request_id image_manager::ask(frame_kind kind, slice body) {
+request_id image_manager::send_request(frame_kind kind, slice body) {
   last_request_ = last_request_.next();
   send(to_.router,
        local_request{
@@ -117,11 +117,11 @@ void image_manager::propose(const image_command& c) {
   }
   pb::Command command = *c.command;
   command.set_time_ms(unix_time_ms());
-  proposed_[ask(frame_kind::command, encode_command(command, encodes_))] = c.done;
+  proposed_[send_request(frame_kind::command, encode_command(command, encodes_))] = c.done;
 }
 
 void image_manager::on_answer(const local_answer& a) {
-  const auto result = answer_in(a);
+  const auto result = parse_answer(a);
   if (a.request == page_request_) return on_page(result);
   const auto asked = proposed_.extract(a.request);
   if (!asked.empty() && asked.mapped()) asked.mapped()(result);
@@ -131,17 +131,17 @@ void image_manager::on_answer(const local_answer& a) {
 
 void image_manager::tick() {
   const auto now = net::monotonic_ns();
-  const bool due = now - refreshed_ns_ >= refresh_interval_ns;
-  if (!info_.witness && !page_request_ && (due || store_.needs_refresh())) refresh();
+  const bool due_proposals = now - refreshed_ns_ >= refresh_interval_ns;
+  if (!info_.witness && !page_request_ && (due_proposals || store_.needs_refresh())) refresh();
   const bool was_answered = proposed_.empty();
   open_tasks();
   report_tasks();
   refresh_tasks();
-  if (!due) return;
+  if (!due_proposals) return;
   refreshed_ns_ = now;
   store_.tick();
   if (!info_.registered.load(std::memory_order_acquire) || !was_answered) return;
-  if (auto updates = store_.updates(); updates && throttle_.admits(*updates, now))
+  if (auto updates = store_.updates(); updates && throttle_.try_acquire(*updates, now))
     propose({std::make_shared<const pb::Command>(std::move(*updates)), nullptr});
 }
 
@@ -152,14 +152,15 @@ void image_manager::open_tasks() {
 void image_manager::report_tasks() {
   auto& board = store_.tasks();
   if (incarnation_ == 0) return;
-  const auto due = [this](images::local_tasks& all) {
-    return all.due(incarnation_, net::monotonic_ns());
+  const auto due_proposals = [this](images::local_tasks& all) {
+    return all.due_proposals(incarnation_, net::monotonic_ns());
   };
-  for (const auto& report : board.with(due))
+  for (const auto& report : board.with(due_proposals))
     propose({std::make_shared<const pb::Command>(report.command),
              [&board, report](const pb::Answer& a) {
-               board.with(
-                   [&](images::local_tasks& all) { all.answered(report, a, net::monotonic_ns()); });
+               board.with([&](images::local_tasks& all) {
+                 all.on_answer(report, a, net::monotonic_ns());
+               });
              }});
 }
 
@@ -171,7 +172,7 @@ void image_manager::refresh_tasks() {
   q.set_stale(true);
   q.mutable_task_list()->set_node(info_.self.value());
   q.mutable_task_list()->set_only_jobs(true);
-  proposed_[ask(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
+  proposed_[send_request(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
     is_refreshing_tasks_ = false;
     if (a.error() != 0) return;
     store_.tasks().with(
@@ -182,22 +183,22 @@ void image_manager::refresh_tasks() {
 void image_manager::refresh() {
   const auto applied = info_.flags->state().applied;
   const bool registered = info_.registered.load(std::memory_order_acquire);
-  if (applied == seen_ && registered == was_registered_) return;
-  seen_ = applied;
+  if (applied == refreshed_index_ && registered == was_registered_) return;
+  refreshed_index_ = applied;
   was_registered_ = registered;
   images_.clear();
   nodes_.clear();
   pb::Query q;
   q.set_stale(true);
   q.mutable_image_list();
-  page_request_ = ask(frame_kind::local, to_slice(q));
+  page_request_ = send_request(frame_kind::local, to_slice(q));
 }
 
 /// Handles one page of a refresh, which reads all pages of images and then all pages of nodes.
 void image_manager::on_page(const pb::Answer& page) {
   page_request_ = {};
   if (page.error() != 0) {
-    seen_ = {};
+    refreshed_index_ = {};
     return;
   }
   pb::Query q;
@@ -215,7 +216,7 @@ void image_manager::on_page(const pb::Answer& page) {
     if (page.nodes().next() == 0) return store_.refresh(images_, nodes_, was_registered_);
     q.mutable_node_list()->set_after(page.nodes().next());
   }
-  page_request_ = ask(frame_kind::local, to_slice(q));
+  page_request_ = send_request(frame_kind::local, to_slice(q));
 }
 
 }  // namespace blixard::actors

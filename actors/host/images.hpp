@@ -43,7 +43,7 @@ class image_manager final : public images_actor::base {
   void refresh_tasks();
   void refresh();
   void on_page(const pb::Answer& page);
-  [[nodiscard]] request_id ask(frame_kind kind, slice body);
+  [[nodiscard]] request_id send_request(frame_kind kind, slice body);
 
   const links& to_;
   shared_info& info_;
@@ -56,7 +56,7 @@ class image_manager final : public images_actor::base {
 
   request_id page_request_;  // the pending page request; 0 if there is none
   std::uint64_t refreshed_ns_ = 0;
-  log_index seen_;  // applied index when the last refresh began
+  log_index refreshed_index_;  // applied index when the last refresh began
   /// Whether the node was registered when the last refresh began. If so, the state that was read is
   /// not from before this process started.
   bool was_registered_ = false;

@@ -16,7 +16,7 @@ std::vector<std::string> merge_previous_output(std::vector<std::string> own,
                                                std::size_t wanted) {
   if (former.empty()) return own;
   const auto last_start = std::find_if(own.rbegin(), own.rend(), [](const std::string& line) {
-    return line.starts_with(vm::start_note);
+    return line.starts_with(vm::start_line_prefix);
   });
   auto at = last_start == own.rend() ? own.begin() : std::prev(last_start.base());
   // The limit must allow for the separator and at least one more line.
@@ -37,14 +37,14 @@ remote_console::remote_console(caf::actor_config& config, const links& to, node_
     : caf::event_based_actor(config),
       to_(to),
       node_(node),
-      wanted_(std::move(wanted)),
-      then_(std::move(then)) {
+      request_(std::move(wanted)),
+      on_lines_(std::move(then)) {
   set_exception_handler(must_not_throw("remote console"));
 }
 
 caf::behavior remote_console::make_behavior() {
   pb::Query q;
-  *q.mutable_vm_left_logs() = wanted_;
+  *q.mutable_vm_left_logs() = request_;
   post(to_.router, local_request{frame::make({.kind = frame_kind::local,
                                               .deadline_ms = deadline_ms,
                                               .request = request_id{1},
@@ -53,13 +53,13 @@ caf::behavior remote_console::make_behavior() {
                                  caf::actor_cast<caf::strong_actor_ptr>(this)});
   return {[this](const local_answer& response) {
     pb::Answer a;
-    then_(parse(a, response.frame->body()) && a.error() == 0 ? last_of(a.lines())
-                                                             : std::vector<std::string>{});
+    on_lines_(parse(a, response.frame->body()) && a.error() == 0 ? tail_lines(a.lines())
+                                                                 : std::vector<std::string>{});
     quit();
   }};
 }
 
-std::vector<std::string> remote_console::last_of(const pb::TextLines& lines) {
+std::vector<std::string> remote_console::tail_lines(const pb::TextLines& lines) {
   std::vector<std::string> out;
   std::size_t bytes = 0;
   for (auto line = lines.lines().rbegin(); line != lines.lines().rend(); ++line) {

@@ -42,12 +42,12 @@ class remote_console final : public caf::event_based_actor {
   // current output.
   static constexpr std::size_t max_bytes = 64 * 1024;
 
-  [[nodiscard]] static std::vector<std::string> last_of(const pb::TextLines& lines);
+  [[nodiscard]] static std::vector<std::string> tail_lines(const pb::TextLines& lines);
 
   const links& to_;
   const node_id node_;
-  const pb::VmLogs wanted_;
-  const lines_fn then_;
+  const pb::VmLogs request_;
+  const lines_fn on_lines_;
 };
 
 }  // namespace blixard::actors

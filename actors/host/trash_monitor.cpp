@@ -43,13 +43,13 @@ void trash_monitor::update_node(const pb::Node& node) {
 
 /// A migration is counted by the node that has the VM when the migration finishes.
 void trash_monitor::count_migration(vm_id id, const pb::Vm* vm) {
-  const auto was = migrating_.extract(id);
+  const auto previous = migrating_.extract(id);
   if (vm == nullptr) return;
   if (vm->has_arrival())
     migrating_[id] = vm->arrival().moved().index();
   else if (vm->has_move())
     migrating_[id] = vm->move().index();
-  if (was.empty() || was.mapped() != vm->moved().index()) return;
+  if (previous.empty() || previous.mapped() != vm->moved().index()) return;
   if (vm->moved().outcome() != pb::Moved::ARRIVED) return migrations_failed_.add();
   migrations_completed_.add();
   downtime_.observe(vm->moved().still_ms() * 1'000'000);
@@ -57,8 +57,9 @@ void trash_monitor::count_migration(vm_id id, const pb::Vm* vm) {
 
 void trash_monitor::update_vm(vm_id id, const pb::Vm* vm) {
   count_migration(id, vm);
-  const auto was = verifying_.extract(id);
-  if (vm != nullptr && !was.empty() && was.mapped() == vm->verified().id()) verifications_.add();
+  const auto previous = verifying_.extract(id);
+  if (vm != nullptr && !previous.empty() && previous.mapped() == vm->verified().id())
+    verifications_.add();
   if (vm != nullptr && vm->has_verifying()) verifying_[id] = vm->verifying().id();
   if (vm != nullptr && needs_attention(*vm))
     differing_.insert(id);
@@ -74,9 +75,9 @@ void trash_monitor::forget_vms() {
   replicas_differing_.set(differing_.size());
 }
 
-void trash_monitor::add_updates(const vm::kept_files& found, const pb::Node& node,
+void trash_monitor::add_updates(const vm::set_aside_files& found, const pb::Node& node,
                                 pb::NodeFiles& to) {
-  std::map<std::string_view, const vm::trash_seen*> by_key;
+  std::map<std::string_view, const vm::trash_scan_result*> by_key;
   for (const auto& one : found.trash) by_key[one.key] = &one;
   for (const auto& known : node.trash()) {
     const auto it = by_key.find(known.key());
@@ -92,12 +93,12 @@ void trash_monitor::add_updates(const vm::kept_files& found, const pb::Node& nod
 
 /// Purges one VM at a time: the next one only after the previous one's files are deleted and space
 /// is still low.
-std::optional<pb::Command> trash_monitor::purge_command(const vm::kept_files& found,
+std::optional<pb::Command> trash_monitor::purge_command(const vm::set_aside_files& found,
                                                         const pb::Node& node) {
   if (!found.needs_space || !node.removals().empty()) return std::nullopt;
   const auto* oldest = first_to_evict(node);
-  const bool is_current = std::ranges::equal(found.trash, node.trash(), {}, &vm::trash_seen::key,
-                                             &pb::TrashedFiles::key);
+  const bool is_current = std::ranges::equal(found.trash, node.trash(), {},
+                                             &vm::trash_scan_result::key, &pb::TrashedFiles::key);
   if (oldest == nullptr || !is_current) return std::nullopt;
   pb::Command c;
   c.set_time_ms(unix_time_ms());

@@ -31,9 +31,10 @@ class trash_monitor {
   void forget_vms();
 
   /// Adds a report to `to` for each trash entry whose files differ from the record in `node`.
-  static void add_updates(const vm::kept_files& found, const pb::Node& node, pb::NodeFiles& to);
+  static void add_updates(const vm::set_aside_files& found, const pb::Node& node,
+                          pb::NodeFiles& to);
   /// Returns the command to propose to free disk space, if one is needed.
-  [[nodiscard]] static std::optional<pb::Command> purge_command(const vm::kept_files& found,
+  [[nodiscard]] static std::optional<pb::Command> purge_command(const vm::set_aside_files& found,
                                                                 const pb::Node& node);
 
  private:

@@ -93,8 +93,8 @@ vm_manager::behavior_type vm_manager::make_behavior() {
         poll_consoles();
       },
       [this](const lease_granted& g) { granted(g); },
-      [this](const local_answer& a) { acknowledged(a); },
-      [this](pause_atom) { hold_longer(); },
+      [this](const local_answer& a) { on_report_answer(a); },
+      [this](longer_lease_atom) { accept_longer_lease(); },
       [this](tick_atom) { tick(); },
       [](const heartbeat& h) { beat(h); },
   };
@@ -183,17 +183,18 @@ void vm_manager::sync(const vm_sync& all) {
   // reassigned.
   const bool same_incarnation =
       local_lease_.incarnation() == all.incarnation && !local_lease_.has_stale_vms();
-  const bool still_runs = same_incarnation || found.empty() || lease_.valid_at(vm::boottime_ns());
+  const bool old_lease_is_valid =
+      same_incarnation || found.empty() || lease_.valid_at(vm::boottime_ns());
   vm::supervisor::placements own;
   for (const auto& vm : all.list) own[vm_id{vm->id()}] = vm->placed_index();
-  supervisor_.retain(std::move(own), !still_runs);
+  supervisor_.retain(std::move(own), !old_lease_is_valid);
   for (const auto& vm : all.list) {
     operations_.wanted(*vm, found.contains(vm_id{vm->id()}), net::monotonic_ns());
     pass_to_supervisor(vm);
   }
   if (all.node) apply_removals(*(node_ = all.node));
   local_lease_.set_usual_duration(all.usual_lease_s * ns_per_s);
-  local_lease_.begin(all.incarnation, still_runs);
+  local_lease_.begin(all.incarnation, old_lease_is_valid);
   tick();
 }
 
@@ -226,7 +227,7 @@ void vm_manager::report() {
   for (auto it = unacknowledged_.begin();
        it != unacknowledged_.end() && in_flight_.size() < reports_per_command;) {
     const auto next = it++;
-    if (!throttle_.admits(*next->second, now)) continue;
+    if (!throttle_.try_acquire(*next->second, now)) continue;
     *list.add_vms() = *next->second;
     in_flight_.insert(unacknowledged_.extract(next));
   }
@@ -236,7 +237,7 @@ void vm_manager::report() {
 /// Drops the command if the throttle rejects it. The caller repeats it later, as it does for a lost
 /// command.
 void vm_manager::propose_throttled(const pb::Command& c) {
-  if (throttle_.admits(c, net::monotonic_ns())) propose(c);
+  if (throttle_.try_acquire(c, net::monotonic_ns())) propose(c);
 }
 
 request_id vm_manager::propose(const pb::Command& c) {
@@ -249,13 +250,13 @@ request_id vm_manager::propose(const pb::Command& c) {
   return last_request_;
 }
 
-void vm_manager::acknowledged(const local_answer& a) {
+void vm_manager::on_report_answer(const local_answer& a) {
   if (a.request != in_flight_request_) return;
   in_flight_request_ = {};
   pb::Answer result;
   const bool applied = parse(result, a.frame->body()) && result.error() == 0;
   if (!applied && result.index() == 0)
-    for (const auto& [id, one] : in_flight_) throttle_.take_back(consensus::subject_of(*one));
+    for (const auto& [id, one] : in_flight_) throttle_.undo_acquire(consensus::subject_of(*one));
   // Failed reports are resent on the next tick, unless newer ones have replaced them.
   if (!applied) unacknowledged_.merge(in_flight_);
   in_flight_.clear();
@@ -274,7 +275,7 @@ void vm_manager::apply_removals(const pb::Node& node) {
   std::vector<std::string> ids;
   ids.reserve(removals_.size());
   for (const auto& [id, removal] : removals_) ids.push_back(id);
-  supervisor_.remove_kept(std::move(ids));
+  supervisor_.remove_set_aside(std::move(ids));
 }
 
 /// Reports file changes that the cluster state does not reflect yet. A lost report is sent again.
@@ -399,12 +400,12 @@ void vm_manager::granted(const lease_granted& g) {
   if (!until) return;
   lease_.extend(local_lease_.incarnation(), *until);
   publish_lease();
-  if (local_lease_.holds_longer() && lease_ns > to_ns(limits::lease_duration))
-    info_.plan.store(stop_plan::granted, std::memory_order_release);
+  if (local_lease_.accepts_longer_lease() && lease_ns > to_ns(limits::lease_duration))
+    info_.plan.store(longer_lease_state::granted, std::memory_order_release);
 }
 
-void vm_manager::hold_longer() {
-  local_lease_.hold_longer();
+void vm_manager::accept_longer_lease() {
+  local_lease_.accept_longer_lease();
   tick();
 }
 
@@ -412,7 +413,7 @@ void vm_manager::tick() {
   if (local_lease_.has_stale_vms() && supervisor_.stale_vms_stopped())
     local_lease_.stale_vms_stopped();
   const auto leader = info_.flags->leader();
-  if (const auto now = vm::boottime_ns(); local_lease_.asks(leader, now))
+  if (const auto now = vm::boottime_ns(); local_lease_.should_request(leader, now))
     request_lease(leader, now);
   // Resend all reports when the feature level rises: a higher level records more of each report,
   // and the supervisor reports only changes.

@@ -52,8 +52,8 @@ class vm_manager final : public vm_actor::base {
   void logs(const logs_request& r);
   void poll_consoles();
   void granted(const lease_granted& g);
-  void hold_longer();
-  void acknowledged(const local_answer& a);
+  void accept_longer_lease();
+  void on_report_answer(const local_answer& a);
   void tick();
   void report();
   void apply_removals(const pb::Node& node);

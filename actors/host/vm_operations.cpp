@@ -85,8 +85,8 @@ void vm_operations::wanted(const pb::Vm& vm, bool found, std::uint64_t now_ns) {
   o.desired = vm.desired();
 }
 
-std::optional<vm_operations::ended> vm_operations::seen(const pb::VmReport_One& r,
-                                                        std::uint64_t now_ns) {
+std::optional<vm_operations::finished_operation> vm_operations::seen(const pb::VmReport_One& r,
+                                                                     std::uint64_t now_ns) {
   const auto it = vms_.find(vm_id{r.vm()});
   if (it == vms_.end()) return std::nullopt;
   auto& o = it->second;
@@ -96,11 +96,11 @@ std::optional<vm_operations::ended> vm_operations::seen(const pb::VmReport_One& 
     o.in_progress = vm_operation::start;
     o.since_ns = now_ns;
   }
-  std::optional<ended> out;
+  std::optional<finished_operation> out;
   if (o.in_progress && (r.generation() == o.generation || r.gone())) {
     const auto v = evaluate(*o.in_progress, r);
     if (v != verdict::open) {
-      out = ended{*o.in_progress, now_ns - o.since_ns, v == verdict::failed};
+      out = finished_operation{*o.in_progress, now_ns - o.since_ns, v == verdict::failed};
       o.in_progress.reset();
     }
   }

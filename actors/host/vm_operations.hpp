@@ -20,7 +20,7 @@ namespace blixard::actors {
 
 class vm_operations {
  public:
-  struct ended {
+  struct finished_operation {
     metrics::vm_operation what;
     std::uint64_t took_ns = 0;
     bool failed = false;
@@ -30,7 +30,8 @@ class vm_operations {
   /// when the process started.
   void wanted(const pb::Vm& vm, bool found, std::uint64_t now_ns);
   /// Records a report from the supervisor. Returns the operation that the report finishes, if any.
-  [[nodiscard]] std::optional<ended> seen(const pb::VmReport_One& r, std::uint64_t now_ns);
+  [[nodiscard]] std::optional<finished_operation> seen(const pb::VmReport_One& r,
+                                                       std::uint64_t now_ns);
 
  private:
   struct tracked_vm {

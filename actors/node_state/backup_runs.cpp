@@ -23,7 +23,7 @@
 namespace blixard::actors {
 namespace {
 
-/// Writes the state to `path`, in the same format as `cluster backup` (backup.hpp).
+/// Writes the state to `path`, in the same format as `cluster backup` (cluster_backup.hpp).
 blixard::backups::checked save_state(state::snapshot_view view, const shared_info& info,
                                      const std::string& path,
                                      const std::function<bool()>& should_continue) {
@@ -38,7 +38,7 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_inf
   const state::snapshot_context context{.cluster = info.cluster, .conf = {}, .is_backup = true};
   const bool complete = view.write(context, [&](std::span<const std::byte> bytes) {
     done = file.append(bytes);
-    pace.rest_when_due();
+    pace.sleep_if_slice_used();
     return out.good() && should_continue();
   });
   if (complete) done = file.finish();
@@ -108,7 +108,7 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
     return caller.sees(tenant.empty() ? state::everywhere : tenant);
   };
   known.on_deleted = [&to, who = q.who(), self = info.self](const auto& deleted) {
-    const frame_header header{.kind = frame_kind::local, .request = note_offered};
+    const frame_header header{.kind = frame_kind::local, .request = audit_note_request_id};
     post(to.router,
          local_request{frame::make(header, to_slice(deletion_note(deleted, who, self))), nullptr});
   };

@@ -39,7 +39,7 @@ state::reasons fixes_without_witnesses(const state::node_observer& node_view,
   const auto locations = state::locations_of(vm, nodes);
   state::plan_options options;
   options.locations = locations;
-  options.resident = state::slot_of(vm);
+  options.resident = state::reserved_node_of(vm);
   const auto wanted = state::make_request(nodes, vm.spec(), options);
   state::cheapest_fix fix;
   nodes.nodes.for_each([&](const state::node_usage& n) {

@@ -27,7 +27,7 @@ std::shared_ptr<const state::survey> survey_for_status(const survey_input& q) {
   auto latest = q.into->load();
   const bool is_small =
       q.of.vms.size() <= inline_survey_max && q.of.nodes->nodes.size() <= inline_survey_max;
-  if (!is_small || (latest && latest->is_of(q.of))) return latest;
+  if (!is_small || (latest && latest->is_current_for(q.of))) return latest;
   const auto made = std::make_shared<state::survey>(q.of, q.index);
   while (made->proceed()) {
   }
@@ -38,9 +38,9 @@ failover_reserve::failover_reserve(metrics::registry& registry)
     : without_reserve_(registry.gauge<metrics::metric::vms_without_reserve>()) {}
 
 void failover_reserve::request(const survey_input& q) {
-  if (is_surveying() || net::monotonic_ns() < due_ns_) return;
-  next_ = std::make_shared<state::survey>(q.of, q.index);
-  into_ = q.into;
+  if (is_surveying() || net::monotonic_ns() < next_survey_ns_) return;
+  current_survey_ = std::make_shared<state::survey>(q.of, q.index);
+  destination_ = q.into;
   spent_ns_ = 0;
 }
 
@@ -48,13 +48,13 @@ void failover_reserve::run_slice() {
   if (!is_surveying()) return;
   const auto used_ns = thread_cpu_ns();
   const auto until_ns = net::monotonic_ns() + survey_slice_ns;
-  bool more = next_->proceed();
-  while (more && net::monotonic_ns() < until_ns) more = next_->proceed();
+  bool more = current_survey_->proceed();
+  while (more && net::monotonic_ns() < until_ns) more = current_survey_->proceed();
   spent_ns_ += thread_cpu_ns() - used_ns;
   if (more) return;
-  without_reserve_.set(next_->vms_without_reserve());
-  into_->store(std::exchange(next_, nullptr));
-  due_ns_ = net::monotonic_ns() + pause_per_work * spent_ns_;
+  without_reserve_.set(current_survey_->vms_without_reserve());
+  destination_->store(std::exchange(current_survey_, nullptr));
+  next_survey_ns_ = net::monotonic_ns() + pause_per_work * spent_ns_;
 }
 
 }  // namespace blixard::actors

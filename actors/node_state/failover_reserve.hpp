@@ -42,15 +42,15 @@ class failover_reserve {
 
   /// Begins a survey, unless one is in progress or the pause after the last one has not elapsed.
   void request(const survey_input& q);
-  [[nodiscard]] bool is_surveying() const noexcept { return next_ != nullptr; }
+  [[nodiscard]] bool is_surveying() const noexcept { return current_survey_ != nullptr; }
   /// Continues the survey for one millisecond.
   void run_slice();
 
  private:
-  std::shared_ptr<state::survey> next_;
-  std::shared_ptr<latest_survey> into_;
+  std::shared_ptr<state::survey> current_survey_;
+  std::shared_ptr<latest_survey> destination_;
   std::uint64_t spent_ns_ = 0;  // CPU time spent on next_
-  std::uint64_t due_ns_ = 0;
+  std::uint64_t next_survey_ns_ = 0;
   metrics::gauge without_reserve_;
 };
 

@@ -11,8 +11,8 @@
 namespace blixard::actors {
 namespace {
 
-frame_ptr in_one_chunk(const frame_header& header, const std::vector<slice>& chunks,
-                       std::size_t size) {
+frame_ptr as_single_buffer(const frame_header& header, const std::vector<slice>& chunks,
+                           std::size_t size) {
   auto joined = buffer::make(size);
   auto* to = joined->data();
   for (const slice& p : chunks) to = std::ranges::copy(p.bytes(), to).out;
@@ -24,7 +24,7 @@ frame_ptr in_one_chunk(const frame_header& header, const std::vector<slice>& chu
 
 frame_ptr continue_list(list_read& r, std::size_t chunks) {
   const auto is_delegated = [&] {
-    return r.has_state && r.list->bytes() > sent_to_peers_max_bytes;
+    return r.forwarding_peer && r.list->bytes() > peer_answer_max_bytes;
   };
   bool more = true;
   for (; more && chunks > 0 && !is_delegated(); --chunks) more = r.list->proceed();
@@ -36,7 +36,7 @@ frame_ptr continue_list(list_read& r, std::size_t chunks) {
   frame_header header{
       .kind = frame_kind::answer, .cls = priority::normal, .request = r.asked.from.request};
   if (is_delegated()) {
-    header.target = r.has_state;
+    header.target = r.forwarding_peer;
     return frame::make(header, to_slice(head));
   }
   auto all = r.list->take(head);
@@ -44,8 +44,8 @@ frame_ptr continue_list(list_read& r, std::size_t chunks) {
   for (const slice& p : all) size += p.size();
   // Use a single buffer for local actors, which read the answer in place, and for short answers,
   // where a gathered write is not worthwhile.
-  const bool gathered = r.asked.from.where != origin::kind::local && size > sent_to_peers_max_bytes;
-  return gathered ? frame::make(header, std::move(all)) : in_one_chunk(header, all, size);
+  const bool gathered = r.asked.from.where != origin::kind::local && size > peer_answer_max_bytes;
+  return gathered ? frame::make(header, std::move(all)) : as_single_buffer(header, all, size);
 }
 
 list_worker::list_worker(caf::actor_config& config, const links& to,

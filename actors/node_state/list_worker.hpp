@@ -20,12 +20,13 @@ namespace blixard::actors {
 
 /// If the answer to a forwarded query is larger than this, the forwarding node builds the answer
 /// itself, provided that it has the state.
-inline constexpr std::size_t sent_to_peers_max_bytes = 16 * limits::KiB;
+inline constexpr std::size_t peer_answer_max_bytes = 16 * limits::KiB;
 
 struct list_read {
   read_request asked;
-  node_id has_state;  // the peer that forwarded the query, if it can build a long answer itself
-  log_index index;    // applied index of the listed state
+  node_id
+      forwarding_peer;  // the peer that forwarded the query, if it can build a long answer itself
+  log_index index;      // applied index of the listed state
   blixard::term term;
   node_id self;
   std::unique_ptr<state::listing> list;

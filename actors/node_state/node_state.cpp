@@ -77,7 +77,7 @@ node_state::behavior_type node_state::make_behavior() {
       [this](tick_atom) { tick(); },
       [this](const status_query& q) { reader_.cluster_status(q); },
       [this](const local_answer& a) { on_answer(a); },
-      [this](pause_atom) { request_longer_lease(); },
+      [this](longer_lease_atom) { request_longer_lease(); },
       [this](leave_atom) {
         send_command(replica_.registration().departure(moment()), down_request);
       },
@@ -140,20 +140,20 @@ void node_state::add_members(pb::Answer& answer) const {
     auto& m = *joined.add_members();
     m.set_node(n.id.value());
     m.set_address(n.info->address());
-    if (!n.info->removed()) m.set_key(known.noted_key(n.id));
+    if (!n.info->removed()) m.set_key(known.recorded_key(n.id));
   });
 }
 
 // ---------------------------------------------------------------- notifications
 
-void node_state::new_inventory() {
+void node_state::on_inventory_changed() {
   const auto inventory = machine_.inventory();
   send(to_.cache, inventory_changed{inventory});
   metrics_.set(*inventory);
 }
 
-void node_state::new_nodes(std::vector<state::leaseholder>&& holders,
-                           consensus::voter_set&& voters) {
+void node_state::on_nodes_changed(std::vector<state::leaseholder>&& holders,
+                                  consensus::voter_set&& voters) {
   update_level();
   publish_permissions();
   if (on_nodes_) on_nodes_(*machine_.inventory());
@@ -183,7 +183,7 @@ void node_state::state_applied(log_index index) {
   send(to_.raft, applied_up_to{index});
 }
 
-void node_state::ask_elsewhere(read_request& r) {
+void node_state::forward_read(read_request& r) {
   if (r.from.is_late(net::monotonic_ns())) return;
   const auto leader = info_.flags->leader();
   send(to_.router, reroute{r.from, std::move(r.query), leader == info_.self ? node_id{} : leader});
@@ -296,16 +296,16 @@ void node_state::update_level() {
 
 void node_state::request_longer_lease() {
   const auto vms = machine_.vms_on(info_.self);
-  const bool runs_any = std::ranges::any_of(vms, [](const auto& vm) {
+  const bool has_running_vms = std::ranges::any_of(vms, [](const auto& vm) {
     return vm->desired() == pb::DESIRED_RUNNING || vm->desired() == pb::DESIRED_PAUSED;
   });
   auto& registration = replica_.registration();
   const bool evacuates = info_.evacuates.load(std::memory_order_acquire);
   const std::chrono::seconds time{state::shutdown_drain_seconds(machine_.settings())};
   const bool is_needed =
-      evacuates ? time.count() != 0 && state::can_evacuate(machine_, info_.self) : runs_any;
+      evacuates ? time.count() != 0 && state::can_evacuate(machine_, info_.self) : has_running_vms;
   if (!registration.registered() || !is_needed || !info_.flags->leader())
-    return info_.plan.store(stop_plan::refused, std::memory_order_release);
+    return info_.plan.store(longer_lease_state::refused, std::memory_order_release);
   const auto seconds = info_.planned_lease.load(std::memory_order_acquire).count();
   info_.evacuation_time.store(time, std::memory_order_release);
   send_command(registration.longer_lease(static_cast<std::uint32_t>(seconds), moment(), evacuates),
@@ -328,9 +328,9 @@ void node_state::on_answer(const local_answer& a) {
   if (!parse(result, a.frame->body())) return;
   if (a.request == lease_request) {
     if (result.error() == 0)
-      send(to_.vm, pause_atom::value);
+      send(to_.vm, longer_lease_atom::value);
     else
-      info_.plan.store(stop_plan::refused, std::memory_order_release);
+      info_.plan.store(longer_lease_state::refused, std::memory_order_release);
   }
   if (a.request != register_request) return;
   if (result.error() != 0 && result.message() != refusal_)

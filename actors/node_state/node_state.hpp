@@ -49,14 +49,15 @@ class node_state final : public hosted<state_actor::base>,
   void answer(const origin& to, const entry& e, pb::Answer& result) override;
   void refuse(const origin& to, const error& why) override;
   void new_state() override;
-  void new_inventory() override;
-  void new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) override;
+  void on_inventory_changed() override;
+  void on_nodes_changed(std::vector<state::leaseholder>&& holders,
+                        consensus::voter_set&& voters) override;
   void all_vms(vm_sync&& all) override;
   void vms_changed(vm_update&& changed) override;
   void state_applied(log_index index) override;
   void load(const snapshot& s) override;
   void evaluate(const ready_reads& r) override { reader_.read(r); }
-  void ask_elsewhere(read_request& r) override;
+  void forward_read(read_request& r) override;
 
   // consensus::controllers::listener
   void propose(consensus::proposal_purpose why, slice command) override;

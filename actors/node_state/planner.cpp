@@ -41,7 +41,7 @@ planner::behavior_type planner::make_behavior() {
 void planner::place(const placement_request& wanted) {
   proposals out;
   for (auto& c : consensus::place_commands(*wanted.inventory, wanted.vms)) {
-    if (!throttle_.admits(c, net::monotonic_ns())) continue;
+    if (!throttle_.try_acquire(c, net::monotonic_ns())) continue;
     c.set_time_ms(unix_time_ms());
     out.list.push_back(
         {origin{}, frame::make({.kind = frame_kind::command}, encode_command(c, encodes_))});

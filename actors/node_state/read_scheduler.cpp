@@ -24,9 +24,9 @@ bool read_scheduler::is_due(const origin& from) const {
 }
 
 // Delaying a read is safe: it only sees a newer state than required.
-bool read_scheduler::wait(const origin& from, const frame_ptr& query, bool for_a_list) {
+bool read_scheduler::wait(const origin& from, const frame_ptr& query, bool is_list) {
   if (reads_.size() + lists_waiting_.size() >= limits::reads_max) return false;
-  (for_a_list ? lists_waiting_ : reads_).add(caller_of(from), {from, with_own_memory(query)});
+  (is_list ? lists_waiting_ : reads_).add(caller_of(from), {from, with_own_memory(query)});
   return true;
 }
 

@@ -45,7 +45,7 @@ class read_scheduler {
   /// the caller can accept the answer, and the turn has budget left.
   [[nodiscard]] bool is_due(const origin& from) const;
   /// Queues a read. Returns false if too many reads are already waiting.
-  [[nodiscard]] bool wait(const origin& from, const frame_ptr& query, bool for_a_list);
+  [[nodiscard]] bool wait(const origin& from, const frame_ptr& query, bool is_list);
   void spend(std::size_t bytes, std::uint64_t ns = 0) noexcept {
     bytes_ += bytes;
     ns_ += ns;

@@ -37,7 +37,7 @@ class encoder final : public caf::event_based_actor {
     set_down_handler([this](const caf::down_msg&) { quit(); });
     send(this, flush_atom::value);
     return {[this](flush_atom) { encode(); },
-            [this](const write_snapshot_file& f) { file(f.filing); }};
+            [this](const write_snapshot_file& f) { file(f.write_job); }};
   }
   void on_exit() override { to_ = nullptr; }
 
@@ -46,7 +46,7 @@ class encoder final : public caf::event_based_actor {
     storage::packer packed;
     view_->write(context_, [&](std::span<const std::byte> chunk) {
       packed.add(chunk);
-      pace_->rest_when_due();
+      pace_->sleep_if_slice_used();
       return !is_exiting(info_);
     });
     if (is_exiting(info_)) {
@@ -62,9 +62,9 @@ class encoder final : public caf::event_based_actor {
     release_view(*std::exchange(view_, std::nullopt), *pace_, info_);
     send(to_, store_snapshot{std::move(snap), caf::actor_cast<caf::actor>(this)});
   }
-  void file(const std::shared_ptr<snapshot_write_job>& filing) {
-    filing->fill();
-    send(to_, snapshot_file_written{filing});
+  void file(const std::shared_ptr<snapshot_write_job>& write_job) {
+    write_job->fill();
+    send(to_, snapshot_file_written{write_job});
     quit();
   }
 
@@ -121,7 +121,7 @@ class loader final : public caf::event_based_actor {
 void release_view(state::snapshot_view view, background& pace, const shared_info& info) {
   if (is_exiting(info)) return leak_at_exit(std::move(view));
   view.dispose([&] {
-    if (!is_exiting(info)) pace.rest_from_freeing();
+    if (!is_exiting(info)) pace.throttle_freeing();
   });
 }
 

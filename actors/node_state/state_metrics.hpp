@@ -41,7 +41,7 @@ struct state_metrics {
   void set(const state::inventory& in) const {
     for (std::size_t i = 0; i < vms_by_phase.size(); ++i) vms_by_phase[i].set(in.sums.vms[i]);
   }
-  void set(const state::census& seen) const {
+  void set(const state::node_counts& seen) const {
     for (std::size_t i = 0; i < nodes_by_condition.size(); ++i)
       nodes_by_condition[i].set(seen.nodes[i]);
     vcpus.set(seen.capacity.vcpus);
@@ -51,13 +51,13 @@ struct state_metrics {
     memory_used.set(seen.allocated.memory_bytes);
     disk_used.set(seen.allocated.disk_bytes);
   }
-  void set(const state::backup_census& seen) const {
+  void set(const state::backup_counts& seen) const {
     backups_by_status[pb::Cover::NEVER].set(seen.vms.never());
     backups_by_status[pb::Cover::GOOD].set(seen.vms.good());
     backups_by_status[pb::Cover::FAILING].set(seen.vms.failing());
     backups_by_status[pb::Cover::LATE].set(seen.vms.late());
     failed_tests.set(seen.vms.failed_tests());
-    policies_with_problems.set(seen.troubled_policies);
+    policies_with_problems.set(seen.policies_with_problems);
   }
 
   template <metric M, class Enum>

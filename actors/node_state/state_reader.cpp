@@ -126,8 +126,8 @@ void state_reader::serve(const origin& from, const frame_ptr& query, answers& ou
     wait(from, query, false);
 }
 
-void state_reader::wait(const origin& from, const frame_ptr& query, bool for_a_list) {
-  if (reads_.wait(from, query, for_a_list)) return;
+void state_reader::wait(const origin& from, const frame_ptr& query, bool is_list) {
+  if (reads_.wait(from, query, is_list)) return;
   auto e = make_error(errc::overloaded, "too many reads are waiting on this node",
                       "wait for the answers, or send fewer requests");
   e.retry_after_ms = 100;
@@ -170,16 +170,16 @@ void state_reader::begin_list(list_read r, answers& out) {
   system_.spawn<list_worker>(to_, reads_.lists(), std::make_shared<list_read>(std::move(r)));
 }
 
-const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
+const state_reader::rule* state_reader::find_rule(pb::Query::QCase what) {
   using q = pb::Query;
   namespace needs = state::needs;
   static constexpr std::array rules{
       rule{q::kClusterStatus, uses::nothing, needs::any_role_or_itself, &state_reader::ask_raft},
-      rule{q::kVmExplain, uses::nothing, needs::sees_vm, &state_reader::explain},
-      rule{q::kVmReach, uses::data, needs::sees_vm, &state_reader::reach},
-      rule{q::kVmLogs, uses::nothing, needs::sees_vm, &state_reader::logs},
-      rule{q::kVmLeftLogs, uses::nothing, needs::sees_vm, &state_reader::left_logs},
-      rule{q::kConsoleRead, uses::nothing, needs::sees_vm, &state_reader::console},
+      rule{q::kVmExplain, uses::nothing, needs::vm_viewer, &state_reader::explain},
+      rule{q::kVmReach, uses::data, needs::vm_viewer, &state_reader::explain_reach},
+      rule{q::kVmLogs, uses::nothing, needs::vm_viewer, &state_reader::logs},
+      rule{q::kVmLeftLogs, uses::nothing, needs::vm_viewer, &state_reader::leftover_logs},
+      rule{q::kConsoleRead, uses::nothing, needs::vm_viewer, &state_reader::console},
       rule{q::kConsoleWrite, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kGuestExec, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kGuestFile, uses::nothing, needs::console_write, &state_reader::console},
@@ -187,7 +187,7 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
       rule{q::kTop, uses::data, needs::any_role, &state_reader::answer_stats},
-      rule{q::kVmFigures, uses::data, needs::sees_vm, &state_reader::answer_stats},
+      rule{q::kVmFigures, uses::data, needs::vm_viewer, &state_reader::answer_stats},
       rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
       rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_enrollment},
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_enrollment},
@@ -211,9 +211,9 @@ std::optional<error> state_reader::refusal_of(const pb::Query& q, const rule* sp
 
 void state_reader::answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame,
                                 answers& out) {
-  const auto* special = rule_of(q.q_case());
+  const auto* special = find_rule(q.q_case());
   if (info_.witness && (special == nullptr || special->data_use == uses::data))
-    return refuse(from, no_data());
+    return refuse(from, witness_has_no_data());
   const auto why = refusal_of(q, special);
   if (!q.has_kv_get()) audit_read(from, q, frame, why ? why->code : errc::ok);
   if (why) {
@@ -226,7 +226,7 @@ void state_reader::answer_query(const origin& from, const pb::Query& q, const fr
     return;
   }
   if (special != nullptr) return (this->*special->answer)(from, q, frame);
-  if (q.has_event_list() && waits_for_events(from, q, frame)) return;
+  if (q.has_event_list() && queue_for_events(from, q, frame)) return;
   ask_state(from, q, frame, out);
 }
 
@@ -269,11 +269,11 @@ void state_reader::ask_cache(const origin& from, const pb::Query& /*q*/, const f
 /// Lets the state machine answer the query or reject it.
 void state_reader::ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame,
                              answers& out) {
-  const auto has_state = frame->header().target == from.peer ? from.peer : node_id{};
-  if (q.has_backup()) return backup(from, q, has_state, out);
-  if (auto list = machine_.list(q, options_for(q))) {
+  const auto forwarding_peer = frame->header().target == from.peer ? from.peer : node_id{};
+  if (q.has_backup()) return backup(from, q, forwarding_peer, out);
+  if (auto list = machine_.list(q, list_options_for(q))) {
     begin_list({.asked = {from, frame},
-                .has_state = has_state,
+                .forwarding_peer = forwarding_peer,
                 .index = machine_.applied_index(),
                 .term = info_.flags->term(),
                 .self = info_.self,
@@ -283,12 +283,12 @@ void state_reader::ask_state(const origin& from, const pb::Query& q, const frame
   }
   pb::Answer a;
   machine_.answer(q, a);
-  correct_vm(a, q.stale());
+  add_node_condition(a, q.stale());
   if (a.has_vm()) drop_stale_traces(*machine_.inventory(), *a.mutable_vm());
   if (a.has_nodes()) state::show_conditions(current_node_view(info_), a);
   complete_header(a);
-  const auto size = has_state ? a.ByteSizeLong() : 0;
-  if (size <= sent_to_peers_max_bytes) {
+  const auto size = forwarding_peer ? a.ByteSizeLong() : 0;
+  if (size <= peer_answer_max_bytes) {
     out.list.push_back({from, answer_frame(from.request, a)});
     return;
   }
@@ -306,9 +306,10 @@ frame_ptr state_reader::delegate_to_peer(const origin& from, const pb::Answer& h
   return confirmed->with_header(header);
 }
 
-void state_reader::backup(const origin& from, const pb::Query& q, node_id has_state, answers& out) {
+void state_reader::backup(const origin& from, const pb::Query& q, node_id forwarding_peer,
+                          answers& out) {
   const auto id = q.backup().id();
-  if (id == 0 && has_state) {
+  if (id == 0 && forwarding_peer) {
     pb::Answer a;
     a.set_index(machine_.applied_index().value());
     complete_header(a);
@@ -327,38 +328,38 @@ void state_reader::backup(const origin& from, const pb::Query& q, node_id has_st
 }
 
 /// If this node has no lease, the answer to a stale read shows its VMs as frozen.
-state::list_options state_reader::options_for(const pb::Query& q) const {
-  const auto ended = q.stale() ? lease_ended_ms() : std::nullopt;
+state::list_options state_reader::list_options_for(const pb::Query& q) const {
+  const auto ended = q.stale() ? lease_expired_at_ms() : std::nullopt;
   const bool names_nodes = q.has_node_list() || q.has_vm_list() || q.has_task_list() ||
                            q.has_task_show() || q.has_cluster_plan();
   return {.without_lease = ended ? info_.self : node_id{},
           .since_ms = ended.value_or(0),
-          .see = names_nodes ? current_node_view(info_) : state::node_observer{},
+          .observer = names_nodes ? current_node_view(info_) : state::node_observer{},
           .now_ms = unix_time_ms()};
 }
 
 /// Returns the wall-clock time at which the lease expired, 0 if the node has had no lease since the
 /// host booted, or nullopt if the lease is valid.
-std::optional<std::int64_t> state_reader::lease_ended_ms() const {
+std::optional<std::int64_t> state_reader::lease_expired_at_ms() const {
   const auto now = net::boottime_ns();
   const auto ends = info_.lease_ends_ns.load(std::memory_order_relaxed);
   if (now < ends) return std::nullopt;
   return ends == 0 ? 0 : unix_time_ms() - static_cast<std::int64_t>((now - ends) / 1'000'000);
 }
 
-void state_reader::correct_vm(pb::Answer& a, bool stale) const {
+void state_reader::add_node_condition(pb::Answer& a, bool stale) const {
   if (!a.has_vm() || a.vm().node() == 0) return;
   const node_id where{a.vm().node()};
-  const auto ended = lease_ended_ms();
+  const auto ended = lease_expired_at_ms();
   if (stale && where == info_.self && ended)
     return state::show_without_lease(*a.mutable_vm(), *ended);
-  const auto see = current_node_view(info_);
+  const auto observer = current_node_view(info_);
   const auto node = machine_.node(where);
-  if (see && node && !is_responsive(*node, see(where)))
+  if (observer && node && !is_responsive(*node, observer(where)))
     state::show_unreachable(*a.mutable_vm(), state::names_of(*machine_.inventory()));
 }
 
-error state_reader::no_data() const {
+error state_reader::witness_has_no_data() const {
   return make_error(errc::invalid_state,
                     "node " + to_string(info_.self) + " is a witness: it has no data",
                     "omit --stale, or ask another node");
@@ -398,12 +399,13 @@ void state_reader::cluster_status(const status_query& question) {
 
 void state_reader::request_survey() {
   survey_input now{machine_.for_hosts(), machine_.applied_index(), survey_};
-  if (const auto latest = survey_->load(); !latest || !latest->is_of(now.of))
+  if (const auto latest = survey_->load(); !latest || !latest->is_current_for(now.of))
     post(to_.planner, survey_request{std::make_shared<survey_input>(std::move(now))});
 }
 
 /// Returns the state machine's answer for a VM that does not exist, including the applied index.
-pb::Answer state_reader::no_vm(const std::string& tenant, const std::string& name) const {
+pb::Answer state_reader::vm_not_found_answer(const std::string& tenant,
+                                             const std::string& name) const {
   pb::Query q;
   q.mutable_vm_show()->set_tenant(tenant);
   q.mutable_vm_show()->set_name(name);
@@ -417,7 +419,7 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
   const auto& wanted = q.vm_explain();
   auto vm = machine_.vm(wanted.tenant(), wanted.name());
   if (!vm) {
-    answer(from, no_vm(wanted.tenant(), wanted.name()));
+    answer(from, vm_not_found_answer(wanted.tenant(), wanted.name()));
     return;
   }
   if (vm->has_move() || state::explains_migration(*machine_.inventory(), *vm, wanted)) {
@@ -442,7 +444,7 @@ vm_ptr state_reader::local_vm_or_forward(const origin& from, const pb::VmRef& wa
                                          const char* consequence, const frame_ptr& frame) {
   auto vm = machine_.vm(wanted.tenant(), wanted.name());
   if (!vm) {
-    answer(from, no_vm(wanted.tenant(), wanted.name()));
+    answer(from, vm_not_found_answer(wanted.tenant(), wanted.name()));
     return nullptr;
   }
   const node_id where{vm->node()};
@@ -485,7 +487,7 @@ bool state_reader::is_reachable(node_id node) const {
 
 /// Answers `vm explain --reach` from the state. If the connection is allowed, the destination VM's
 /// node also tests whether the port is open.
-void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+void state_reader::explain_reach(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   pb::Answer a;
   machine_.answer(q, a);
   complete_header(a);
@@ -534,10 +536,11 @@ void state_reader::logs(const origin& from, const pb::Query& q, const frame_ptr&
 }
 
 /// Answers with the output that remains on this node, wherever the VM runs now.
-void state_reader::left_logs(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+void state_reader::leftover_logs(const origin& from, const pb::Query& q,
+                                 const frame_ptr& /*frame*/) {
   const auto& wanted = q.vm_left_logs();
   const auto vm = machine_.vm(wanted.tenant(), wanted.name());
-  if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.name()));
+  if (!vm) return answer(from, vm_not_found_answer(wanted.tenant(), wanted.name()));
   post(to_.vm, logs_request{
                    from, vm->id(), lines_of(wanted), machine_.applied_index(), wanted.after(), {}});
 }
@@ -548,7 +551,7 @@ void state_reader::logs_of_unplaced_vm(const origin& from, const pb::Query& aske
   pb::Query q;
   if (asked.has_who()) *q.mutable_who() = asked.who();
   *q.mutable_vm_left_logs() = wanted;
-  if (last == info_.self) return left_logs(from, q, frame);
+  if (last == info_.self) return leftover_logs(from, q, frame);
   if (!is_reachable(last))
     return refuse(from, make_error(errc::unavailable,
                                    "VM '" + wanted.name() + "' is not on any node, and node " +
@@ -576,15 +579,15 @@ void state_reader::logs_with_previous_node(logs_request here, const pb::VmLogs& 
 
 void state_reader::console(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   pb::VmRef vm;
-  const auto is_about = [&vm](const auto& request) {
+  const auto set_vm_from = [&vm](const auto& request) {
     vm.set_tenant(request.tenant());
     vm.set_name(request.name());
   };
-  if (q.has_console_read()) is_about(q.console_read());
-  if (q.has_console_write()) is_about(q.console_write());
-  if (q.has_guest_exec()) is_about(q.guest_exec());
-  if (q.has_guest_file()) is_about(q.guest_file());
-  if (q.has_screen()) is_about(q.screen());
+  if (q.has_console_read()) set_vm_from(q.console_read());
+  if (q.has_console_write()) set_vm_from(q.console_write());
+  if (q.has_guest_exec()) set_vm_from(q.guest_exec());
+  if (q.has_guest_file()) set_vm_from(q.guest_file());
+  if (q.has_screen()) set_vm_from(q.screen());
   const bool for_agent = q.has_guest_exec() || q.has_guest_file();
   const bool is_forwarded = frame->header().kind == frame_kind::local && frame->header().target;
   if (for_agent && is_forwarded && !machine_.vm(vm.tenant(), vm.name())) {
@@ -605,7 +608,7 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
 void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
                             const frame_ptr& frame) {
   const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
-  if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.vm()));
+  if (!vm) return answer(from, vm_not_found_answer(wanted.tenant(), wanted.vm()));
   const auto take_on = [&](node_id node) {
     if (node != info_.self) return forward_to_node(from, *vm, frame, node);
     post(to_.images, local_query{from, with_own_memory(frame)});

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "actors/links.hpp"
-#include "actors/node_state/backup.hpp"
+#include "actors/node_state/cluster_backup.hpp"
 #include "actors/node_state/dry_runs.hpp"
 #include "actors/node_state/failover_reserve.hpp"
 #include "actors/node_state/read_scheduler.hpp"
@@ -74,7 +74,7 @@ class state_reader {
 
   // --- state_reader_events.cpp
   /// Returns true if the query was queued to wait for an event, or was rejected.
-  [[nodiscard]] bool waits_for_events(const origin& from, const pb::Query& q,
+  [[nodiscard]] bool queue_for_events(const origin& from, const pb::Query& q,
                                       const frame_ptr& frame);
   void serve_event_waiters(std::uint64_t now_ns);
   void audit_read(const origin& from, const pb::Query& q, const frame_ptr& frame, errc refusal);
@@ -82,16 +82,16 @@ class state_reader {
   void serve(const origin& from, const frame_ptr& query, answers& out);
   void evaluate(const origin& from, const frame_ptr& query, answers& out);
   void begin_list(list_read r, answers& out);
-  void wait(const origin& from, const frame_ptr& query, bool for_a_list);
+  void wait(const origin& from, const frame_ptr& query, bool is_list);
   /// The types below describe the queries that the state machine cannot answer alone.
   enum class uses : std::uint8_t { nothing, data };  // a witness has no data
   struct rule {
     pb::Query::QCase what;
     uses data_use;
-    state::query_needs needs;
+    state::query_authorizer needs;
     void (state_reader::*answer)(const origin&, const pb::Query&, const frame_ptr&);
   };
-  [[nodiscard]] static const rule* rule_of(pb::Query::QCase what);
+  [[nodiscard]] static const rule* find_rule(pb::Query::QCase what);
   [[nodiscard]] std::optional<error> refusal_of(const pb::Query& q, const rule* special) const;
   void answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
   void ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
@@ -101,21 +101,21 @@ class state_reader {
   void dry_run(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] static frame_ptr delegate_to_peer(const origin& from, const pb::Answer& head);
-  void backup(const origin& from, const pb::Query& q, node_id has_state, answers& out);
-  [[nodiscard]] state::list_options options_for(const pb::Query& q) const;
-  [[nodiscard]] std::optional<std::int64_t> lease_ended_ms() const;
+  void backup(const origin& from, const pb::Query& q, node_id forwarding_peer, answers& out);
+  [[nodiscard]] state::list_options list_options_for(const pb::Query& q) const;
+  [[nodiscard]] std::optional<std::int64_t> lease_expired_at_ms() const;
   /// Adds information that the VM's node could not report: that it is unreachable or has lost its
   /// lease.
-  void correct_vm(pb::Answer& a, bool stale) const;
-  [[nodiscard]] error no_data() const;
+  void add_node_condition(pb::Answer& a, bool stale) const;
+  [[nodiscard]] error witness_has_no_data() const;
   void complete_header(pb::Answer& a) const;
   void digest(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void send_digest(const origin& to);
   void explain(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] bool is_reachable(node_id node) const;
-  void reach(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void explain_reach(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void left_logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void leftover_logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void logs_of_unplaced_vm(const origin& from, const pb::Query& asked, const frame_ptr& frame,
                            node_id last);
   void logs_with_previous_node(logs_request here, const pb::VmLogs& wanted, node_id former);
@@ -130,7 +130,8 @@ class state_reader {
   void answer_stats(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer(const origin& to, const pb::Answer& a);
   void refuse(const origin& to, const error& e);
-  [[nodiscard]] pb::Answer no_vm(const std::string& tenant, const std::string& name) const;
+  [[nodiscard]] pb::Answer vm_not_found_answer(const std::string& tenant,
+                                               const std::string& name) const;
 
   caf::actor_system& system_;
   const links& to_;

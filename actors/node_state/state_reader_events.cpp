@@ -15,7 +15,7 @@
 
 namespace blixard::actors {
 
-bool state_reader::waits_for_events(const origin& from, const pb::Query& q,
+bool state_reader::queue_for_events(const origin& from, const pb::Query& q,
                                     const frame_ptr& frame) {
   constexpr std::uint64_t wait_max_ms = 5000;
   constexpr std::uint64_t answer_ms = 300;  // reserved for one tick and for sending the answer
@@ -61,16 +61,16 @@ void state_reader::audit_read(const origin& from, const pb::Query& q, const fram
   if (refusal == errc::ok) {
     if (note.why().code() == pb::Why::COMMAND) return;  // a job: its task records the events
     const auto vm =
-        note.noun() == describe::a_vm ? machine_.vm(note.tenant(), note.name()) : nullptr;
+        note.noun() == describe::vm_resource ? machine_.vm(note.tenant(), note.name()) : nullptr;
     const bool is_delegated = q.has_backup() && from.peer && frame->header().target == from.peer;
     if (is_delegated ||
-        (note.noun() == describe::a_vm && (!vm || node_id{vm->node()} != info_.self)))
+        (note.noun() == describe::vm_resource && (!vm || node_id{vm->node()} != info_.self)))
       return;
   } else if (refusal != errc::permission_denied) {
     return;
   }
   note.set_error(static_cast<std::uint32_t>(refusal));
-  const frame_header header{.kind = frame_kind::local, .request = note_offered};
+  const frame_header header{.kind = frame_kind::local, .request = audit_note_request_id};
   post(to_.router, local_request{frame::make(header, to_slice(note)), nullptr});
 }
 

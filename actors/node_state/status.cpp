@@ -76,7 +76,7 @@ void hide_distant_expiry(pb::MemberStatus& m) {
   if (m.certificate_ends() - unix_time_ms() / 1000 > soon_s) m.clear_certificate_ends();
 }
 
-void set_node_totals(const state::census& seen, pb::Summary& summary) {
+void set_node_totals(const state::node_counts& seen, pb::Summary& summary) {
   summary.set_nodes_healthy(seen.healthy);
   state::to_proto(seen.capacity, *summary.mutable_total());
   state::to_proto(seen.allocated, *summary.mutable_used());

@@ -86,7 +86,7 @@ raft_driver::behavior_type raft_driver::make_behavior() {
         member_.flush();
         publish();
       },
-      [this](reads& list) { member_.ask(list); },
+      [this](reads& list) { member_.submit(list); },
       [this](const applied_up_to& a) {
         metrics_.applied.set(a.index.value());
         member_.applied(a.index);
@@ -148,7 +148,7 @@ void raft_driver::renew_lease(const lease_frame& f) {
   pb::LeaseRenewal r;
   if (!parse(r, f.frame->body())) return;
   if (node_id{r.node()} != f.from) return metrics_.invalid.add();
-  member_.ask(consensus::lease_request{f.from, r.incarnation(), r.sent_ns()});
+  member_.submit(consensus::lease_request{f.from, r.incarnation(), r.sent_ns()});
 }
 
 void raft_driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns) {
@@ -259,18 +259,18 @@ void raft_driver::count(member_event what, std::uint64_t a) {
       return metrics_.snapshots_taken.add();
     case member_event::snapshot_installed:
       return metrics_.snapshots_installed.add();
-    case member_event::snapshot_begins:
+    case member_event::snapshot_started:
       return metrics_.snapshots_sent.add();
     case member_event::chunk_sent:
       return metrics_.snapshot_bytes.add(a);
     case member_event::node_down:
       return metrics_.command_encodes.add();
-    case member_event::round_begins:
-    case member_event::round_ends:
+    case member_event::read_round_started:
+    case member_event::read_round_finished:
     case member_event::leads:
     case member_event::beyond_repair:
     case member_event::snapshot_resumes:
-    case member_event::snapshot_ends:
+    case member_event::snapshot_finished:
     case member_event::votes:
     case member_event::demoted:
       return;
@@ -291,13 +291,13 @@ void raft_driver::log(member_event what, node_id who, std::uint64_t a, std::uint
                  b != 0 ? "the old copy of the log has caught up" : "the damaged log is repaired",
                  a);
   if (what == member_event::beyond_repair)
-    spdlog::error("too many members have logs that are {}: the other members cannot elect a leader",
-                  b != 0 ? "copies that may be outdated" : "damaged");
-  if (what == member_event::snapshot_begins)
+    spdlog::error("the logs of too many members are {}, so no leader can be elected",
+                  b != 0 ? "restored from possibly outdated copies" : "damaged");
+  if (what == member_event::snapshot_started)
     spdlog::info("sending snapshot {} ({} bytes) to node {}", a, b, who.value());
   if (what == member_event::snapshot_resumes)
     spdlog::info("resuming the snapshot transfer to node {} at {} of {} bytes", who.value(), a, b);
-  if (what == member_event::snapshot_ends && a == 0)
+  if (what == member_event::snapshot_finished && a == 0)
     spdlog::warn("the snapshot transfer to node {} did not complete", who.value());
   if (what == member_event::votes)
     spdlog::info("node {} has caught up: it becomes a voter", who.value());

@@ -51,8 +51,8 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   void flush_soon() override;
   void persist(persist_request&& request) override;
   void compact(log_index through) override { send(to_.wal, compact_request{through}); }
-  void keep(keep_chunk&& chunk) override { send(to_.wal, std::move(chunk)); }
-  void forget_damage() override { send(to_.wal, repaired_atom::value); }
+  void keep(incoming_chunk&& chunk) override { send(to_.wal, std::move(chunk)); }
+  void clear_damage_record() override { send(to_.wal, repaired_atom::value); }
   void apply(committed&& batch) override { send(to_.state, std::move(batch)); }
   void install(const snapshot& s) override { send(to_.state, install_snapshot{s}); }
   void read(ready_reads&& r) override { send(to_.state, std::move(r)); }

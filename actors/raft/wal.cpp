@@ -26,7 +26,7 @@ wal::wal(caf::actor_config& config, host* where, const links& to, shared_info& i
       bytes_(info.registry->counter<metric::wal_bytes>()),
       segments_(info.registry->gauge<metric::wal_segments>()),
       waited_binding_(info.registry->bind<metric::wal_sync_waits>([this] {
-        return static_cast<double>(waited_.load(std::memory_order_relaxed)) /
+        return static_cast<double>(total_waits_.load(std::memory_order_relaxed)) /
                static_cast<double>(storage::sync_waits::one);
       })) {
   set_exception_handler(must_not_throw("wal"));
@@ -34,16 +34,16 @@ wal::wal(caf::actor_config& config, host* where, const links& to, shared_info& i
 
 wal::behavior_type wal::make_behavior() {
   return {
-      [this](persist_request& request) { collect(request); },
+      [this](persist_request& request) { enqueue_write(request); },
       [this](sync_atom) { write_and_sync(); },
       [this](store_snapshot& request) {
         file_writer_ = std::move(request.file_writer);
         disk_.store(std::move(request.snap));
       },
-      [this](const snapshot_file_written& f) { disk_.place(*f.filing); },
-      [this](const keep_chunk& c) { keep(c); },
+      [this](const snapshot_file_written& f) { disk_.place(*f.write_job); },
+      [this](const incoming_chunk& c) { keep(c); },
       [this](const compact_request& request) { disk_.compact(request.through); },
-      [this](repaired_atom) { disk_.forget_damage(); },
+      [this](repaired_atom) { disk_.clear_damage_record(); },
   };
 }
 
@@ -52,7 +52,7 @@ void wal::on_exit() {
   file_writer_ = nullptr;
 }
 
-void wal::collect(persist_request& request) {
+void wal::enqueue_write(persist_request& request) {
   disk_.add(std::move(request));
   if (!std::exchange(sync_queued_, true)) send(this, sync_atom::value);
 }
@@ -68,7 +68,7 @@ void wal::write_and_sync() {
     delayed_send(this, pause, sync_atom::value);
 }
 
-void wal::keep(const keep_chunk& c) {
+void wal::keep(const incoming_chunk& c) {
   if (const auto kept = disk_.keep(c); !kept)
     spdlog::warn("cannot store a snapshot chunk: {}", kept.error().message);
 }
@@ -91,9 +91,9 @@ void wal::space_changed(const disk_space& now, const std::string& updates) {
   send<caf::message_priority::high>(to_.raft, disk_space{now});
 }
 
-void wal::file(snapshot_write_job&& filing) {
+void wal::file(snapshot_write_job&& write_job) {
   caf::anon_send(std::exchange(file_writer_, nullptr),
-                 write_snapshot_file{std::make_shared<snapshot_write_job>(std::move(filing))});
+                 write_snapshot_file{std::make_shared<snapshot_write_job>(std::move(write_job))});
 }
 
 void wal::stored(snapshot&& s) {
@@ -101,7 +101,7 @@ void wal::stored(snapshot&& s) {
   send(to_.raft, snapshot_stored{std::move(s)});
 }
 
-void wal::not_stored(log_index index, const storage::storage_error& why) {
+void wal::on_snapshot_not_stored(log_index index, const storage::storage_error& why) {
   file_writer_ = nullptr;
   spdlog::warn("snapshot at {} not stored: {}", index.value(), why.message);
   send(to_.raft, snapshot_stored{});
@@ -115,7 +115,7 @@ void wal::count_waits(const std::vector<persist_request>& what, std::uint64_t no
   std::uint64_t sum = 0;
   for (const auto& w : what)
     sum += w.entries.size() * (w.asked_ns == 0 ? storage::sync_waits::one : waits_.of(w.asked_ns));
-  waited_.fetch_add(sum, std::memory_order_relaxed);
+  total_waits_.fetch_add(sum, std::memory_order_relaxed);
   waits_.synced(started_ns_, now);
 }
 

@@ -32,18 +32,18 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   void on_exit() override;
 
  private:
-  void collect(persist_request& request);
+  void enqueue_write(persist_request& request);
   void write_and_sync();
-  void keep(const keep_chunk& c);
+  void keep(const incoming_chunk& c);
   void count_waits(const std::vector<persist_request>& what, std::uint64_t now);
   void update_metrics(std::uint64_t sync_ns, std::size_t entries);
 
   // consensus::disk_writer::listener
   void written(const std::vector<persist_request>& what, persist_seq last, bool synced) override;
   void space_changed(const disk_space& now, const std::string& updates) override;
-  void file(snapshot_write_job&& filing) override;
+  void file(snapshot_write_job&& write_job) override;
   void stored(snapshot&& s) override;
-  void not_stored(log_index index, const storage::storage_error& why) override;
+  void on_snapshot_not_stored(log_index index, const storage::storage_error& why) override;
   void failed(const storage::storage_error& why) override;
 
   const links& to_;
@@ -64,7 +64,7 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   storage::sync_waits waits_;
   /// Total sync waits, in units of sync_waits::one. Writer: this actor (relaxed, since it is only a
   /// metric).
-  std::atomic<std::uint64_t> waited_{0};
+  std::atomic<std::uint64_t> total_waits_{0};
   metrics::registry::binding waited_binding_;
 };
 

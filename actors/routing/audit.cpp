@@ -116,10 +116,11 @@ pb::Event note_of_keys(const pb::Who& who) {
 }
 
 bool audit_notes::offer(const pb::Event& note, std::uint64_t now_ns, std::int64_t unix_ms) {
-  while (!known_since_.empty() && (now_ns - known_since_.front().first >= repeat_after_ns ||
-                                   known_since_.size() > remembered_max)) {
-    known_.erase(known_since_.front().second);
-    known_since_.pop_front();
+  while (!recent_keys_by_time_.empty() &&
+         (now_ns - recent_keys_by_time_.front().first >= repeat_after_ns ||
+          recent_keys_by_time_.size() > remembered_max)) {
+    recent_keys_.erase(recent_keys_by_time_.front().second);
+    recent_keys_by_time_.pop_front();
   }
   pb::Event identity = note.error() == 0 ? note : pb::Event{};
   identity.clear_who();
@@ -127,10 +128,10 @@ bool audit_notes::offer(const pb::Event& note, std::uint64_t now_ns, std::int64_
   identity.mutable_who()->set_node(note.who().node());
   identity.mutable_why()->set_code(note.why().code());
   auto key = identity.SerializeAsString();
-  if (known_.contains(key)) return true;
+  if (recent_keys_.contains(key)) return true;
   if (waiting_.size() >= waiting_max) return false;
-  known_.insert(key);
-  known_since_.emplace_back(now_ns, std::move(key));
+  recent_keys_.insert(key);
+  recent_keys_by_time_.emplace_back(now_ns, std::move(key));
   pb::Command command;
   command.set_time_ms(unix_ms);
   *command.mutable_who() = note.who();

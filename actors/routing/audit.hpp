@@ -33,10 +33,11 @@ class Who;
 
 namespace blixard::actors {
 
-/// Request ids for local requests that have no reply address. `note_offered` passes a note (a
-/// pb::Event in the body) to the router, and `note_proposed` is the router's proposal of that note.
-inline constexpr request_id note_offered{1};
-inline constexpr request_id note_proposed{2};
+/// Request ids for local requests that have no reply address. `audit_note_request_id` passes a note
+/// (a pb::Event in the body) to the router, and `audit_proposal_request_id` is the router's
+/// proposal of that note.
+inline constexpr request_id audit_note_request_id{1};
+inline constexpr request_id audit_proposal_request_id{2};
 
 /// Returns true and fills `note` if the query must be audited. `node` is the node that executes the
 /// query.
@@ -62,9 +63,9 @@ class audit_notes {
   void answered(bool is_committed, std::uint64_t now_ns);
 
  private:
-  std::unordered_set<std::string> known_;
-  /// the keys in known_, oldest first
-  std::deque<std::pair<std::uint64_t, std::string>> known_since_;
+  std::unordered_set<std::string> recent_keys_;
+  /// the keys in recent_keys_, oldest first
+  std::deque<std::pair<std::uint64_t, std::string>> recent_keys_by_time_;
   std::deque<slice> waiting_;
   bool is_in_flight_ = false;
   std::uint64_t not_before_ns_ = 0;

@@ -15,7 +15,7 @@ namespace {
 
 using state::subject;
 
-const pb::Node* row_of(const authenticator_state& info, node_id id) {
+const pb::Node* node_record(const authenticator_state& info, node_id id) {
   const auto* found = info.known ? info.known->nodes->find(id) : nullptr;
   return found == nullptr ? nullptr : found->info.get();
 }
@@ -25,17 +25,17 @@ const pb::Node* row_of(const authenticator_state& info, node_id id) {
 bool has_registered_key(const authenticator_state& info, node_id id, const std::string& key) {
   if (id == info.self && key == info.own_key) return true;
   if (!info.known) return true;
-  const auto noted = info.known->noted_key(id);
+  const auto noted = info.known->recorded_key(id);
   return noted.empty() ? info.known->authorities.empty() : noted == key;
 }
 
 bool is_member(const authenticator_state& info, node_id id) {
-  const auto* row = row_of(info, id);
+  const auto* row = node_record(info, id);
   return row != nullptr ? state::is_member(*row) : id == info.self || info.conf.contains(id);
 }
 
-client_identity::kind by_token(const authenticator_state& info, std::int64_t now_ms,
-                               client_identity& v) {
+client_identity::kind identify_by_token(const authenticator_state& info, std::int64_t now_ms,
+                                        client_identity& v) {
   const auto* token = info.known ? info.known->token(v.credentials->token) : nullptr;
   if (token == nullptr) return client_identity::kind::unknown;
   v.who.set_token(token->id());
@@ -46,7 +46,7 @@ client_identity::kind by_token(const authenticator_state& info, std::int64_t now
   return now_ms < v.ends_ms ? client_identity::kind::named : client_identity::kind::expired;
 }
 
-client_identity::kind by_certificate(const authenticator_state& info, client_identity& v) {
+client_identity::kind identify_by_certificate(const authenticator_state& info, client_identity& v) {
   if (!v.credentials->holder) return client_identity::kind::unknown;
   const auto& holder = *v.credentials->holder;
   if (holder.as == net::certified::role::client) {
@@ -60,7 +60,7 @@ client_identity::kind by_certificate(const authenticator_state& info, client_ide
   // While permissions are not enforced, a certificate of a node that was never a member is accepted
   // like a client's.
   const bool was_never_member =
-      row_of(info, holder.node) == nullptr && !is_member(info, holder.node);
+      node_record(info, holder.node) == nullptr && !is_member(info, holder.node);
   if (was_never_member && !info.are_permissions_in_force()) return client_identity::kind::named;
   v.who.set_node(holder.node.value());
   v.who.set_outside(!is_member(info, holder.node) ||
@@ -77,7 +77,7 @@ std::optional<error> check_join(const authenticator_state& info, const client_id
     return make_error(errc::unauthenticated,
                       "the cluster has not invited node " + to_string(id) + " with this key", hint);
   if (!info.are_permissions_in_force() || !info.known->authorities.empty() ||
-      row_of(info, id) == nullptr)
+      node_record(info, id) == nullptr)
     return std::nullopt;
   bool is_invited = false;
   info.known->tokens.for_each([&](const state::token_table::item& i) {
@@ -132,7 +132,7 @@ std::optional<error> check_role(const authenticator_state& info, const client_id
 }  // namespace
 
 bool authenticator_state::are_permissions_in_force() const noexcept {
-  return known && known->is_in_force();
+  return known && known->is_enforced();
 }
 
 void identify(const authenticator_state& info, std::int64_t now_ms, client_identity& v) {
@@ -144,16 +144,18 @@ void identify(const authenticator_state& info, std::int64_t now_ms, client_ident
   v.ends_ms = 0;
   const bool supports_users = info.known && info.known->nodes->level >= state::permissions_level;
   if (!v.credentials) {
-    v.is = client_identity::kind::named;
+    v.category = client_identity::kind::named;
     v.global_role = pb::ROLE_ADMIN;
     v.who.set_node(info.self.value());
     v.sends_identity = supports_users && info.are_permissions_in_force();
     v.signature = v.who.SerializeAsString();
     return;
   }
-  v.is = v.credentials->token.empty() ? by_certificate(info, v) : by_token(info, now_ms, v);
+  v.category = v.credentials->token.empty() ? identify_by_certificate(info, v)
+                                            : identify_by_token(info, now_ms, v);
   const auto has = info.known ? info.known->of(v.who) : state::permissions{};
-  v.global_role = v.is == client_identity::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
+  v.global_role =
+      v.category == client_identity::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
   v.sends_identity = supports_users && !info.witness;
   v.signature = v.who.SerializeAsString();
 }
@@ -169,7 +171,7 @@ std::optional<error> check_access(const authenticator_state& info, const client_
                       "`blixard init` sets up a cluster with TLS");
   if (about == subject::unreadable && (v.credentials || v.sends_identity))
     return make_error(errc::invalid_argument, "not a command or a query");
-  switch (v.is) {
+  switch (v.category) {
     case client_identity::kind::named:
       return check_role(info, v, request.header().kind, about);
     case client_identity::kind::outside:

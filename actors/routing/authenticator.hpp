@@ -56,7 +56,7 @@ struct client_identity {
     expired   // an expired token
   };
   std::shared_ptr<const net::proof> credentials;  // null without TLS
-  kind is = kind::unknown;
+  kind category = kind::unknown;
   pb::Role global_role = pb::ROLE_NONE;
   pb::Who who;
   std::string signature;        // `who`, serialised
@@ -66,7 +66,7 @@ struct client_identity {
 
   /// Returns true if the credentials may be valid, but newer than this node's state.
   [[nodiscard]] bool may_be_too_new() const noexcept {
-    return is == kind::outside || is == kind::unknown;
+    return category == kind::outside || category == kind::unknown;
   }
 };
 

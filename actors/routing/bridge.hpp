@@ -19,49 +19,51 @@ class bridge final : public net::transport_handler {
  public:
   /// `on_disk_stream` receives the connections on which other nodes write disk replicas or send a
   /// migrating VM's memory.
-  using disk_writer = std::function<void(node_id, net::channel, std::unique_ptr<net::byte_stream>)>;
+  using stream_fn = std::function<void(node_id, net::channel, std::unique_ptr<net::byte_stream>)>;
   /// `on_replaced` is called, with the reason, when this node's cluster has been replaced by a
   /// recovered one.
-  using end_fn = std::function<void(const std::string&)>;
+  using replaced_fn = std::function<void(const std::string&)>;
   /// `on_revoke` is called when a node's key was replaced. It must close all connections from that
   /// node that were passed to `on_disk_stream`.
-  using void_fn = std::function<void(node_id)>;
-  explicit bridge(const links& to, disk_writer on_disk = {}, end_fn on_end = {},
-                  void_fn on_void = {})
+  using revoke_fn = std::function<void(node_id)>;
+  explicit bridge(const links& to, stream_fn on_disk_stream = {}, replaced_fn on_replaced = {},
+                  revoke_fn on_revoke = {})
       : to_(to),
-        on_disk_(std::move(on_disk)),
-        on_end_(std::move(on_end)),
-        on_void_(std::move(on_void)) {}
+        on_disk_stream_(std::move(on_disk_stream)),
+        on_replaced_(std::move(on_replaced)),
+        on_revoke_(std::move(on_revoke)) {}
 
   void on_frames(const net::connection_info& from, std::span<const frame_ptr> frames) override {
-    post(to_.router, inbound{from.id, from.node, {frames.begin(), frames.end()}, from.shown});
+    post(to_.router, inbound{from.id, from.node, {frames.begin(), frames.end()}, from.credentials});
   }
   void on_stream(const net::connection_info& c, std::unique_ptr<net::byte_stream> s) override {
-    if (on_disk_) on_disk_(c.node, c.chan, std::move(s));
+    if (on_disk_stream_) on_disk_stream_(c.node, c.chan, std::move(s));
   }
   void on_streams_revoked(node_id peer) override {
-    if (on_void_) on_void_(peer);
+    if (on_revoke_) on_revoke_(peer);
   }
   void on_connected(const net::connection_info& c) override {
     // Announce a client without a certificate right away. It may have no credentials at all, and
     // must not be able to occupy a connection slot by staying silent.
-    if (c.shown && !c.shown->holder) post(to_.router, inbound{c.id, c.node, {}, c.shown});
+    if (c.credentials && !c.credentials->holder)
+      post(to_.router, inbound{c.id, c.node, {}, c.credentials});
     if (c.node && c.outgoing)
       spdlog::log(level_of(c), "connected to node {}{}", c.node.value(), name_of(c.chan));
   }
   void on_disconnected(const net::connection_info& c, net::close_reason why) override {
     // A connection that this node closed is not logged as lost.
-    const bool ours = why == net::close_reason::idle || why == net::close_reason::local ||
-                      why == net::close_reason::replaced;
+    const bool closed_locally = why == net::close_reason::idle || why == net::close_reason::local ||
+                                why == net::close_reason::replaced;
     if (c.node && c.outgoing)
-      spdlog::log(ours ? spdlog::level::debug : level_of(c), "{} the connection to node {}{}: {}",
-                  ours ? "closed" : "lost", c.node.value(), name_of(c.chan), net::to_string(why));
+      spdlog::log(closed_locally ? spdlog::level::debug : level_of(c),
+                  "{} the connection to node {}{}: {}", closed_locally ? "closed" : "lost",
+                  c.node.value(), name_of(c.chan), net::to_string(why));
     if (!c.node || c.chan == net::channel::main) post(to_.router, connection_closed{c.id, c.node});
   }
   void on_refused(node_id peer, const error& e) override {
-    if (e.code == errc::conflict && on_end_)
-      return on_end_("this node's cluster has been replaced, according to node " + to_string(peer) +
-                     ": " + e.message);
+    if (e.code == errc::conflict && on_replaced_)
+      return on_replaced_("this node's cluster has been replaced, according to node " +
+                          to_string(peer) + ": " + e.message);
     if (e.code == errc::unauthenticated)  // either side may have rejected the other
       spdlog::warn("no connection to node {}: {}{}", peer.value(), e.message, hint_of(e));
     else
@@ -86,9 +88,9 @@ class bridge final : public net::transport_handler {
   static const char* name_of(net::channel c) { return c == net::channel::main ? "" : " (bulk)"; }
 
   const links& to_;
-  const disk_writer on_disk_;
-  const end_fn on_end_;
-  const void_fn on_void_;
+  const stream_fn on_disk_stream_;
+  const replaced_fn on_replaced_;
+  const revoke_fn on_revoke_;
 };
 
 }  // namespace blixard::actors

@@ -40,14 +40,14 @@ bool has_error(errc code, const frame& answer) noexcept {
 
 router::router(caf::actor_config& config, host* where, const links& to, shared_info& info,
                net::loop* loop, net::transport* io,
-               std::function<void(const std::vector<member_address>&)> remember,
+               std::function<void(const std::vector<member_address>&)> save_members,
                routing::inbound_budget* budget)
     : hosted(config, where),
       to_(to),
       info_(info),
       loop_(loop),
       io_(io),
-      remember_(std::move(remember)),
+      save_members_(std::move(save_members)),
       lanes_(lane_bounds()),
       budget_(budget),
       forwarded_count_(info.registry->counter<metric::router_forwarded>()),
@@ -85,7 +85,7 @@ router::behavior_type router::make_behavior() {
       [this](const leader_changed& change) { set_leader(change); },
       [this](reroute& r) { dispatch_again(r); },
       [this](const members_changed& change) { set_members(change); },
-      [this](const connection_closed& c) { closed(c); },
+      [this](const connection_closed& c) { on_connection_closed(c); },
       [this](tick_atom) { tick(); },
       [this](stop_atom) { stopping_ = true; },
   };
@@ -121,12 +121,12 @@ void router::receive(inbound& in) {
   auto* const client = in.peer ? nullptr : &session_of(in);
   for (auto& f : in.frames) {
     const auto deadline = deadline_of(f->header());
-    enter({in.connection, in.peer, std::move(f), {}, deadline}, client);
+    handle_frame({in.connection, in.peer, std::move(f), {}, deadline}, client);
   }
   schedule_drain();
 }
 
-void router::enter(arrival a, client_session* client) {
+void router::handle_frame(received_frame a, client_session* client) {
   const auto& h = a.frame->header();
   if (client != nullptr && !is_request(h.kind)) {
     invalid_count_.add();
@@ -139,13 +139,13 @@ void router::enter(arrival a, client_session* client) {
       (void)io_->send(a.connection, error_answer(h.request, make_overloaded(100), info_.self));
     return;
   }
-  if (client != nullptr) return enter_from_client(*client, std::move(a));
+  if (client != nullptr) return handle_client_frame(*client, std::move(a));
   // The router assigns the class of requests, so that a sender cannot raise its own priority.
   const auto cls = is_request(h.kind) ? priority::normal : h.cls;
   if (is_from_member(a)) queue(cls, std::move(a));
 }
 
-void router::queue(priority cls, arrival a) {
+void router::queue(priority cls, received_frame a) {
   const auto size = a.frame->wire_size();
   const auto waiting = is_request(a.frame->header().kind) ? origin_of(a) : origin{};
   const auto pushed = lanes_.push(cls, std::move(a), size);
@@ -155,7 +155,7 @@ void router::queue(priority cls, arrival a) {
   }
 }
 
-bool router::admit(arrival& a, priority cls) {
+bool router::admit(received_frame& a, priority cls) {
   const auto& h = a.frame->header();
   auto credit = admission_.admit(a.connection, cls, now());
   if (!credit.admitted && clients_.due(now())) {
@@ -196,7 +196,7 @@ void router::schedule_drain() {
 
 void router::drain() {
   drain_scheduled_ = false;
-  collected out;
+  dispatch_batch out;
   for (std::size_t n = 0; n < frames_per_drain; ++n) {
     auto item = lanes_.pop();
     if (!item) break;
@@ -207,7 +207,7 @@ void router::drain() {
   schedule_drain();
 }
 
-origin router::origin_of(const arrival& a) const {
+origin router::origin_of(const received_frame& a) const {
   const auto& h = a.frame->header();
   return {.where = a.peer ? origin::kind::peer : origin::kind::connection,
           .connection = a.connection,
@@ -217,7 +217,7 @@ origin router::origin_of(const arrival& a) const {
           .ticket = a.ticket};
 }
 
-void router::dispatch(arrival& a, collected& out) {
+void router::dispatch(received_frame& a, dispatch_batch& out) {
   const auto add_raft = [&](pooled_vector<raft_frames>& list) {
     if (list.empty() || list.back().from != a.peer) list.push_back({a.peer, {}});
     list.back().frames.push_back(std::move(a.frame));
@@ -254,7 +254,7 @@ void router::dispatch(arrival& a, collected& out) {
   }
 }
 
-void router::send_collected(collected& out) {
+void router::send_collected(dispatch_batch& out) {
   for (auto& m : out.critical) send<caf::message_priority::high>(to_.raft, std::move(m));
   for (auto& m : out.raft) send(to_.raft, std::move(m));
   if (!out.commands.list.empty()) send(to_.raft, std::move(out.commands));
@@ -263,7 +263,7 @@ void router::send_collected(collected& out) {
 
 // ---------------------------------------------------------------- requests
 
-void router::dispatch_request(const origin& from, frame_ptr frame, collected& out) {
+void router::dispatch_request(const origin& from, frame_ptr frame, dispatch_batch& out) {
   const auto& h = frame->header();
   if (stopping_) {
     // A peer that receives not_leader holds the request until there is a new leader.
@@ -273,7 +273,7 @@ void router::dispatch_request(const origin& from, frame_ptr frame, collected& ou
     return;
   }
   if (h.kind != frame_kind::local) {
-    to_leader(from, std::move(frame), out);
+    route_to_leader(from, std::move(frame), out);
     return;
   }
   if (h.target && h.target != info_.self)
@@ -282,8 +282,8 @@ void router::dispatch_request(const origin& from, frame_ptr frame, collected& ou
     send(to_.state, local_query{from, std::move(frame)});
 }
 
-void router::to_leader(const origin& from, frame_ptr frame, collected& out) {
-  if (!leader_is_reachable() || is_behind(from, *frame)) {
+void router::route_to_leader(const origin& from, frame_ptr frame, dispatch_batch& out) {
+  if (!leader_is_reachable() || must_wait_for_earlier_command(from, *frame)) {
     hold(from, std::move(frame));
     return;
   }
@@ -327,7 +327,7 @@ bool router::leader_is_reachable() const {
 
 /// Returns true if the request must wait for an earlier command from the same connection (see
 /// mark_commands_in_doubt).
-bool router::is_behind(const origin& from, const frame& f) const {
+bool router::must_wait_for_earlier_command(const origin& from, const frame& f) const {
   return !in_doubt_.empty() && f.header().kind == frame_kind::command &&
          from.where == origin::kind::connection && in_doubt_.contains(from.connection);
 }
@@ -341,7 +341,7 @@ std::uint64_t router::held_until(std::uint64_t deadline_ns) const noexcept {
   return std::min(t + hold_ns, deadline_ns - std::max(left / 8, std::min(left, answer_ns)));
 }
 
-void router::hold(const origin& from, frame_ptr frame, request_id place) {
+void router::hold(const origin& from, frame_ptr frame, request_id sequence) {
   // A client's request is already charged for as long as it is open.
   const auto charged = from.where == origin::kind::peer ? frame->wire_size() : 0;
   if (held_.size() >= held_max || (charged > 0 && !charge(routing::inbound_use::held, charged))) {
@@ -349,21 +349,21 @@ void router::hold(const origin& from, frame_ptr frame, request_id place) {
     refuse(from, make_overloaded(100));
     return;
   }
-  const bool behind = is_behind(from, *frame);
+  const bool behind = must_wait_for_earlier_command(from, *frame);
   frame = with_own_memory(frame);
   const auto until = held_until(from.deadline_ns);
-  if (!place) place = last_forward_ = last_forward_.next();
-  held_.insert(std::ranges::upper_bound(held_, place, {}, &held::place),
-               {from, std::move(frame), until, charged, place});
+  if (!sequence) sequence = last_forward_ = last_forward_.next();
+  held_.insert(std::ranges::upper_bound(held_, sequence, {}, &held::sequence),
+               {from, std::move(frame), until, charged, sequence});
   can_release_held_ = can_release_held_ || !behind;
 }
 
 void router::release_held() {
   if (!can_release_held_ || !leader_is_reachable()) return;
   can_release_held_ = false;
-  collected out;
+  dispatch_batch out;
   for (auto waiting = std::exchange(held_, {}); auto& h : waiting) {
-    if (is_behind(h.from, *h.frame)) {
+    if (must_wait_for_earlier_command(h.from, *h.frame)) {
       held_.push_back(std::move(h));
       continue;
     }
@@ -400,7 +400,7 @@ void router::forward(const origin& from, const frame_ptr& frame, node_id to) {
 
 void router::dispatch_again(reroute& r) {
   if (!r.target) {
-    collected out;
+    dispatch_batch out;
     dispatch_request(r.from, std::move(r.frame), out);
     send_collected(out);
     return;
@@ -412,7 +412,7 @@ void router::dispatch_again(reroute& r) {
 
 void router::start_local(local_request& request) {
   const auto& h = request.frame->header();
-  if (!request.reply_to && h.request == note_offered) return receive_note(*request.frame);
+  if (!request.reply_to && h.request == audit_note_request_id) return receive_note(*request.frame);
   if (local_.size() >= local_max) {
     overloaded_count_.add();
     reply_local({std::move(request.reply_to), h.request},
@@ -424,7 +424,7 @@ void router::start_local(local_request& request) {
                     .request = h.request,
                     .deadline_ns = deadline,
                     .ticket = local_.add({std::move(request.reply_to), h.request}, deadline)};
-  collected out;
+  dispatch_batch out;
   dispatch_request(from, with_node_identity(std::move(request.frame)), out);
   send_collected(out);
 }
@@ -441,23 +441,23 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
     leader_ = node_id{};
     mark_commands_in_doubt();
   }
-  const auto place = it->first;
+  const auto sequence = it->first;
   auto f = std::move(it->second);
   forwarded_.erase(it);
   // The node was not the leader after all. Dispatch the request again, or hold it until a leader is
   // known.
   if (was_not_leader) {
     if (f.in_doubt) {
-      hold(f.from, std::move(f.frame), place);
-      settle(f);
+      hold(f.from, std::move(f.frame), sequence);
+      resolve_in_doubt(f);
       return;
     }
-    collected out;
+    dispatch_batch out;
     dispatch_request(f.from, std::move(f.frame), out);
     send_collected(out);
     return;
   }
-  settle(f);
+  resolve_in_doubt(f);
   if (f.frame->header().kind == frame_kind::query && frame->header().target == info_.self) {
     send(to_.state, ready_reads{index_of(*frame), {{f.from, std::move(f.frame)}}});
     return;
@@ -497,7 +497,7 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
 }
 
 void router::reply_local(const local_caller& caller, const frame_ptr& answer) {
-  if (!caller.who && caller.request == note_proposed) return note_answered(*answer);
+  if (!caller.who && caller.request == audit_proposal_request_id) return note_answered(*answer);
   if (!caller.who) return on_read_barrier(*answer);
   caf::anon_send(caf::actor_cast<caf::actor>(caller.who), local_answer{caller.request, answer});
 }
@@ -513,7 +513,7 @@ void router::set_leader(const leader_changed& change) {
   leader_ = change.leader;
   mark_commands_in_doubt();
   release_held();
-  if (leader_) leave_former_leader();
+  if (leader_) redirect_from_former_leader();
 }
 
 // A command that was forwarded to the former leader may be returned unexecuted, and is then sent
@@ -531,7 +531,7 @@ void router::mark_commands_in_doubt() {
 
 /// Called when a forwarded command is decided or abandoned. Unblocks the commands that waited for
 /// it.
-void router::settle(const forwarded& f) {
+void router::resolve_in_doubt(const forwarded& f) {
   if (!f.in_doubt) return;
   const auto it = in_doubt_.find(f.from.connection);
   if (--it->second > 0) return;
@@ -547,7 +547,7 @@ std::vector<router::forwarded> router::take_forwarded(P predicate) {
       ++it;
       continue;
     }
-    settle(it->second);
+    resolve_in_doubt(it->second);
     out.push_back(std::move(it->second));
     it = forwarded_.erase(it);
   }
@@ -557,27 +557,28 @@ std::vector<router::forwarded> router::take_forwarded(P predicate) {
 // The former leader may hang with its connections still open. Queries that were forwarded to it are
 // sent to the new leader immediately. Commands are not, because the former leader may have executed
 // them; it gets a short time to report the outcome.
-void router::leave_former_leader() {
+void router::redirect_from_former_leader() {
   const auto t = now();
   auto reads = take_forwarded([&](forwarded& f) {
     const auto kind = f.frame->header().kind;
     if (f.via == leader_)
-      f.give_up_ns = 0;
-    else if (f.changes_state && f.give_up_ns == 0)
-      f.give_up_ns =
+      f.wait_until_ns = 0;
+    else if (f.changes_state && f.wait_until_ns == 0)
+      f.wait_until_ns =
           t + (kind == frame_kind::admin ? former_leader_admin_wait_ns : former_leader_wait_ns);
     return f.via != leader_ && kind == frame_kind::query;
   });
-  collected out;
+  dispatch_batch out;
   for (auto& f : reads)
     if (!f.from.is_late(t)) dispatch_request(f.from, std::move(f.frame), out);
   send_collected(out);
 }
 
-void router::give_up_former_leader() {
+void router::expire_former_leader_requests() {
   const auto t = now();
-  for (const auto& f : take_forwarded(
-           [t](const forwarded& each) { return each.give_up_ns != 0 && each.give_up_ns <= t; }))
+  for (const auto& f : take_forwarded([t](const forwarded& each) {
+         return each.wait_until_ns != 0 && each.wait_until_ns <= t;
+       }))
     refuse(f.from,
            make_error(errc::leadership_lost,
                       "node " + to_string(f.via) +
@@ -585,7 +586,7 @@ void router::give_up_former_leader() {
                       "it may or may not have been applied"));
 }
 
-void router::closed(const connection_closed& c) {
+void router::on_connection_closed(const connection_closed& c) {
   if (!c.peer) {
     if (admission_.outstanding(c.connection) > 0)
       clients_.drop_if([&](const client_request& r) {
@@ -628,7 +629,7 @@ void router::expire() {
     reply_local(caller, error_answer(caller.request, late, info_.self));
   });
   (void)take_forwarded([t](const forwarded& f) { return f.from.deadline_ns <= t; });
-  give_up_former_leader();
+  expire_former_leader_requests();
 }
 
 void router::tick() {

@@ -58,7 +58,7 @@ class router final : public hosted<router_actor::base> {
   /// held by client requests and is shared with the transport; null means unlimited.
   router(caf::actor_config& config, host* where, const links& to, shared_info& info,
          net::loop* loop, net::transport* io,
-         std::function<void(const std::vector<member_address>&)> remember,
+         std::function<void(const std::vector<member_address>&)> save_members,
          routing::inbound_budget* budget = nullptr);
 
   behavior_type make_behavior() override;
@@ -83,7 +83,7 @@ class router final : public hosted<router_actor::base> {
   static constexpr std::uint64_t timeout_ns = 60'000'000'000;
 
  private:
-  struct arrival {
+  struct received_frame {
     connection_id connection;
     node_id peer;
     frame_ptr frame;
@@ -101,7 +101,7 @@ class router final : public hosted<router_actor::base> {
     std::uint64_t last_valid_ns = 0;  // when it connected or last had valid credentials
   };
   struct queued_for_auth {
-    arrival what;
+    received_frame what;
     state::subject about;
     std::uint64_t until_ns = 0;
   };
@@ -122,7 +122,7 @@ class router final : public hosted<router_actor::base> {
     frame_ptr frame;  // as it was received
     node_id via;
     bool changes_state = false;
-    std::uint64_t give_up_ns = 0;  // when to stop waiting for `via`; 0 means at the deadline
+    std::uint64_t wait_until_ns = 0;  // when to stop waiting for `via`; 0 means at the deadline
     bool in_doubt = false;  // a client's command that was forwarded before the leader changed
   };
   struct held {
@@ -130,10 +130,10 @@ class router final : public hosted<router_actor::base> {
     frame_ptr frame;
     std::uint64_t until_ns = 0;
     std::size_t charged = 0;
-    request_id place;  // sort key that preserves the order of requests
+    request_id sequence;  // sort key that preserves the order of requests
   };
   /// The frames that one drain collected, so that each receiver gets one message per batch.
-  struct collected {
+  struct dispatch_batch {
     pooled_vector<raft_frames> critical;
     pooled_vector<raft_frames> raft;
     proposals commands;
@@ -141,19 +141,19 @@ class router final : public hosted<router_actor::base> {
   };
 
   void receive(inbound& in);
-  void enter(arrival a, client_session* client);
-  void queue(priority cls, arrival a);
+  void handle_frame(received_frame a, client_session* client);
+  void queue(priority cls, received_frame a);
   void schedule_drain();
   void drain();
-  void dispatch(arrival& a, collected& out);
-  void dispatch_request(const origin& from, frame_ptr frame, collected& out);
-  void send_collected(collected& out);
-  void to_leader(const origin& from, frame_ptr frame, collected& out);
+  void dispatch(received_frame& a, dispatch_batch& out);
+  void dispatch_request(const origin& from, frame_ptr frame, dispatch_batch& out);
+  void send_collected(dispatch_batch& out);
+  void route_to_leader(const origin& from, frame_ptr frame, dispatch_batch& out);
   [[nodiscard]] bool leader_is_reachable() const;
-  [[nodiscard]] bool is_behind(const origin& from, const frame& f) const;
+  [[nodiscard]] bool must_wait_for_earlier_command(const origin& from, const frame& f) const;
   /// Queues a request until a leader is reachable. `sequence` is the original position of a request
   /// that is held again; 0 appends the request.
-  void hold(const origin& from, frame_ptr frame, request_id place = {});
+  void hold(const origin& from, frame_ptr frame, request_id sequence = {});
   void release_held();
   void forward(const origin& from, const frame_ptr& frame, node_id to);
   void dispatch_again(reroute& r);
@@ -167,25 +167,25 @@ class router final : public hosted<router_actor::base> {
   void start_local(local_request& request);
   void set_leader(const leader_changed& change);
   void mark_commands_in_doubt();
-  void settle(const forwarded& f);
+  void resolve_in_doubt(const forwarded& f);
   /// Removes and returns the forwarded requests for which `predicate(forwarded&)` is true.
   template <class P>
   std::vector<forwarded> take_forwarded(P predicate);
-  void leave_former_leader();
-  void give_up_former_leader();
+  void redirect_from_former_leader();
+  void expire_former_leader_requests();
   void set_members(const members_changed& change);
-  void closed(const connection_closed& c);
+  void on_connection_closed(const connection_closed& c);
   void tick();
   void expire();
   [[nodiscard]] std::uint64_t held_until(std::uint64_t deadline_ns) const noexcept;
   [[nodiscard]] static error no_leader(frame_kind asked);
   [[nodiscard]] static error make_overloaded(std::uint32_t retry_after_ms);
-  [[nodiscard]] bool admit(arrival& a, priority cls);
+  [[nodiscard]] bool admit(received_frame& a, priority cls);
   [[nodiscard]] bool charge(routing::inbound_use use, std::size_t bytes) noexcept;
   void give_back(routing::inbound_use use, std::size_t bytes) noexcept;
   [[nodiscard]] std::uint64_t deadline_of(const frame_header& h) const noexcept;
   void publish_links();
-  [[nodiscard]] origin origin_of(const arrival& a) const;
+  [[nodiscard]] origin origin_of(const received_frame& a) const;
   [[nodiscard]] std::uint64_t now() const noexcept;
 
   // --- router_keys.cpp
@@ -208,17 +208,17 @@ class router final : public hosted<router_actor::base> {
   void note_answered(const frame& answer);
 
   // --- router_auth.cpp
-  [[nodiscard]] bool is_from_member(const arrival& a);
+  [[nodiscard]] bool is_from_member(const received_frame& a);
   void refresh_permissions();
   [[nodiscard]] client_session& session_of(const inbound& in);
-  client_session& refresh_session(client_session& g);
-  void enter_from_client(client_session& g, arrival a);
+  client_session& refresh_session(client_session& session);
+  void handle_client_frame(client_session& session, received_frame a);
   [[nodiscard]] std::optional<error> check_proposal(const frame& f, state::subject about) const;
-  [[nodiscard]] bool has_to_wait(client_session& g, frame_kind kind);
-  void accept_request(client_session& g, arrival a, state::subject about);
-  [[nodiscard]] std::optional<error> authorize(client_session& g, const frame& f,
+  [[nodiscard]] bool has_to_wait(client_session& session, frame_kind kind);
+  void accept_request(client_session& session, received_frame a, state::subject about);
+  [[nodiscard]] std::optional<error> authorize(client_session& session, const frame& f,
                                                state::subject about);
-  void reject_request(const arrival& a, const error& why);
+  void reject_request(const received_frame& a, const error& why);
   void record_denied_command(connection_id of);
   [[nodiscard]] frame_ptr with_node_identity(frame_ptr f);
   void begin_read_barrier();
@@ -230,8 +230,8 @@ class router final : public hosted<router_actor::base> {
   shared_info& info_;
   net::loop* loop_;
   net::transport* io_;
-  std::function<void(const std::vector<member_address>&)> remember_;
-  routing::lanes<arrival> lanes_;
+  std::function<void(const std::vector<member_address>&)> save_members_;
+  routing::lanes<received_frame> lanes_;
   routing::admission admission_;
   routing::inbound_budget* budget_;
   routing::open_requests<client_request> clients_;  // each holds one credit
@@ -267,7 +267,7 @@ class router final : public hosted<router_actor::base> {
   bool has_caught_up_ = false;              // at least once since the process started
   log_index lag_index_;                     // the commit index at lag_since_ns_
   std::uint64_t lag_since_ns_ = 0;
-  bool lags_ = false;
+  bool is_lagging_ = false;
   denial_limiter limiter_;
   audit_notes notes_;
   bool notes_have_space_ = true;

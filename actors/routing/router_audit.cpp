@@ -50,7 +50,7 @@ void router::propose_note() {
   auto command = notes_.next(now());
   if (!command) return;
   const frame_header header{
-      .kind = frame_kind::command, .deadline_ms = 5000, .request = note_proposed};
+      .kind = frame_kind::command, .deadline_ms = 5000, .request = audit_proposal_request_id};
   send(this, local_request{frame::make(header, std::move(*command)), nullptr});
 }
 

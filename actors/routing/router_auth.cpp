@@ -42,7 +42,7 @@ bool is_about_keys(subject about) {
 /// Rejects requests from peers that are not members. Such peers can still connect
 /// (router_keys.cpp), because a new member is not yet known on every node, and a removed one must
 /// learn of its removal.
-bool router::is_from_member(const arrival& a) {
+bool router::is_from_member(const received_frame& a) {
   if (!is_request(a.frame->header().kind)) return true;
   const bool is_known = io_ == nullptr || io_->is_member(a.peer);
   const auto* noted = keys_.find(a.peer);  // newer than the state during log replay
@@ -75,20 +75,21 @@ void router::refresh_permissions() {
 
 router::client_session& router::session_of(const inbound& in) {
   const auto [it, is_new] = sessions_.try_emplace(in.connection);
-  auto& g = it->second;
+  auto& session = it->second;
   if (is_new) {
-    g.connection = in.connection;
-    g.credentials = in.credentials;
-    g.last_valid_ns = now();
+    session.connection = in.connection;
+    session.credentials = in.credentials;
+    session.last_valid_ns = now();
     if (const auto about = io_ != nullptr ? io_->info(in.connection) : std::nullopt)
-      g.who.set_from(about->remote.to_string());
+      session.who.set_from(about->remote.to_string());
   }
-  return refresh_session(g);
+  return refresh_session(session);
 }
 
-router::client_session& router::refresh_session(client_session& g) {
-  if (std::exchange(g.version, auth_version_) != auth_version_) identify(auth_, unix_time_ms(), g);
-  return g;
+router::client_session& router::refresh_session(client_session& session) {
+  if (std::exchange(session.version, auth_version_) != auth_version_)
+    identify(auth_, unix_time_ms(), session);
+  return session;
 }
 
 // ---------------------------------------------------------------- clients
@@ -117,7 +118,7 @@ std::optional<error> router::check_proposal(const frame& f, subject about) const
   return make_error(verdict, "not a command");
 }
 
-void router::enter_from_client(client_session& g, arrival a) {
+void router::handle_client_frame(client_session& session, received_frame a) {
   const auto kind = a.frame->header().kind;
   const auto about =
       kind == frame_kind::admin ? subject::other : state::subject_of(kind, a.frame->body());
@@ -126,46 +127,49 @@ void router::enter_from_client(client_session& g, arrival a) {
       invalid_count_.add();
       return reject_request(a, *why);
     }
-  if (g.waiting == 0 && !has_to_wait(g, kind)) return accept_request(g, std::move(a), about);
+  if (session.waiting == 0 && !has_to_wait(session, kind))
+    return accept_request(session, std::move(a), about);
   if (auth_queue_.size() >= held_max ||
-      (g.may_be_too_new() && a.frame->body().size() > unauthenticated_request_max_bytes)) {
+      (session.may_be_too_new() && a.frame->body().size() > unauthenticated_request_max_bytes)) {
     overloaded_count_.add();
     return reject_request(a, make_overloaded(100));
   }
   if (!admit(a, priority::normal)) return;
-  ++g.waiting;
+  ++session.waiting;
   a.frame = with_own_memory(a.frame);
   const auto until = held_until(a.deadline_ns);
   auth_queue_.push_back({std::move(a), about, until});
 }
 
-bool router::has_to_wait(client_session& g, frame_kind kind) {
-  if (!g.credentials || info_.witness) return false;
+bool router::has_to_wait(client_session& session, frame_kind kind) {
+  if (!session.credentials || info_.witness) return false;
   has_caught_up_ = has_caught_up_ || info_.flags->state().initialized != 0;
   if (!has_caught_up_) {
     // Without a majority the node never catches up. It then serves local reads using the
     // permissions that it has.
     const bool may_catch_up = leader_ || ticks_ * tick_ns < hold_ns / 2;
-    const bool has_permissions_to_lose = g.who.node() == 0 && auth_.are_permissions_in_force();
+    const bool has_permissions_to_lose =
+        session.who.node() == 0 && auth_.are_permissions_in_force();
     if (kind != frame_kind::local || (may_catch_up && has_permissions_to_lose)) return true;
   }
-  if (!g.may_be_too_new() || (!leader_ && kind == frame_kind::local)) return false;
-  if (g.barrier == 0) g.barrier = barriers_begun_ + 1;
-  if (g.barrier <= barriers_done_) return false;
+  if (!session.may_be_too_new() || (!leader_ && kind == frame_kind::local)) return false;
+  if (session.barrier == 0) session.barrier = barriers_begun_ + 1;
+  if (session.barrier <= barriers_done_) return false;
   begin_read_barrier();
   return true;
 }
 
-void router::accept_request(client_session& g, arrival a, subject about) {
+void router::accept_request(client_session& session, received_frame a, subject about) {
   const auto kind = a.frame->header().kind;
   const auto least = about == subject::key_read ? pb::ROLE_VIEWER : pb::ROLE_OPERATOR;
-  if (!is_about_keys(about) || g.global_role < least || lags_) {
-    if (const auto why = authorize(g, *a.frame, about)) return reject_request(a, *why);
+  if (!is_about_keys(about) || session.global_role < least || is_lagging_) {
+    if (const auto why = authorize(session, *a.frame, about)) return reject_request(a, *why);
     if (kind == frame_kind::admin)
-      a.frame = admin_with_identity(g.sends_identity ? &g.who : nullptr, std::move(a.frame));
-    else if (g.sends_identity && !is_about_keys(about))
-      a.frame = with_identity(g.signature, unix_time_ms(), *a.frame);
-    else if (!g.credentials && is_command(kind) && about == subject::other &&
+      a.frame =
+          admin_with_identity(session.sends_identity ? &session.who : nullptr, std::move(a.frame));
+    else if (session.sends_identity && !is_about_keys(about))
+      a.frame = with_identity(session.signature, unix_time_ms(), *a.frame);
+    else if (!session.credentials && is_command(kind) && about == subject::other &&
              info_.level >= state::permissions_level)
       a.frame = with_identity({}, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
@@ -175,10 +179,10 @@ void router::accept_request(client_session& g, arrival a, subject about) {
   if (a.is_admitted || admit(a, priority::normal)) queue(priority::normal, std::move(a));
 }
 
-std::optional<error> router::authorize(client_session& g, const frame& f, subject about) {
+std::optional<error> router::authorize(client_session& session, const frame& f, subject about) {
   const auto kind = f.header().kind;
-  const bool is_unsure =
-      g.is == client_identity::kind::unknown && (g.barrier == 0 || g.barrier > barriers_done_);
+  const bool is_unsure = session.category == client_identity::kind::unknown &&
+                         (session.barrier == 0 || session.barrier > barriers_done_);
   if (is_unsure && !info_.witness)
     return make_error(errc::unavailable,
                       "this node does not know the token, and there is no leader to verify it",
@@ -186,31 +190,31 @@ std::optional<error> router::authorize(client_session& g, const frame& f, subjec
   // A lagging node still serves local reads to node certificates (root on the host), and to any
   // client if permissions are not enforced.
   const bool may_read_locally =
-      kind == frame_kind::local && (g.who.node() != 0 || !auth_.are_permissions_in_force());
-  if (lags_ && g.credentials && !may_read_locally)
+      kind == frame_kind::local && (session.who.node() != 0 || !auth_.are_permissions_in_force());
+  if (is_lagging_ && session.credentials && !may_read_locally)
     return make_error(errc::unavailable,
                       "this node is behind the cluster and cannot check permissions",
                       "ask another node");
-  if (auto why = check_access(auth_, g, f, about)) {
+  if (auto why = check_access(auth_, session, f, about)) {
     denied_count_.add();
-    if (g.is == client_identity::kind::named && why->code == errc::permission_denied)
-      note_denial(g, f, about);
+    if (session.category == client_identity::kind::named && why->code == errc::permission_denied)
+      note_denial(session, f, about);
     return why;
   }
   if (!is_command(kind) || is_about_keys(about) || limiter_.empty()) return std::nullopt;
-  const auto wait_ns = limiter_.wait_ns(g.connection, state::name_of(g.who), now());
+  const auto wait_ns = limiter_.wait_ns(session.connection, state::name_of(session.who), now());
   if (wait_ns == 0) return std::nullopt;
   overloaded_count_.add();
   auto e = make_error(
       errc::overloaded,
-      "commands from " + state::name_of(g.who) +
+      "commands from " + state::name_of(session.who) +
           " were denied for lack of permissions: only one command per second is accepted for 10 s",
       "see `whoami`");
   e.retry_after_ms = static_cast<std::uint32_t>(wait_ns / 1'000'000 + 1);
   return e;
 }
 
-void router::reject_request(const arrival& a, const error& why) {
+void router::reject_request(const received_frame& a, const error& why) {
   if (a.is_admitted) return refuse(origin_of(a), why);
   if (io_ != nullptr)
     (void)io_->send(a.connection, error_answer(a.frame->header().request, why, info_.self));
@@ -276,17 +280,17 @@ void router::process_auth_queue() {
   for (auto all = std::exchange(auth_queue_, {}); auto& w : all) {
     const auto it = sessions_.find(w.what.connection);
     if (it == sessions_.end()) continue;
-    auto& g = refresh_session(it->second);
+    auto& session = refresh_session(it->second);
     const bool waits =
-        blocked.contains(g.connection) || has_to_wait(g, w.what.frame->header().kind);
+        blocked.contains(session.connection) || has_to_wait(session, w.what.frame->header().kind);
     if (waits && t < w.until_ns) {
-      blocked.insert(g.connection);
+      blocked.insert(session.connection);
       auth_queue_.push_back(std::move(w));
       continue;
     }
-    --g.waiting;
+    --session.waiting;
     if (!waits)
-      accept_request(g, std::move(w.what), w.about);
+      accept_request(session, std::move(w.what), w.about);
     else if (leader_)
       reject_request(w.what,
                      make_error(errc::unavailable, "this node has not caught up with the cluster",
@@ -309,19 +313,21 @@ void router::tick_auth() {
       lag_index_ = log_index{info_.highest_commit_seen.load(std::memory_order_relaxed)};
       lag_since_ns_ = t;
     }
-    lags_ = t - lag_since_ns_ > lag_max_ns;
+    is_lagging_ = t - lag_since_ns_ > lag_max_ns;
   }
   limiter_.forget(t);
   process_auth_queue();
   const auto now_ms = unix_time_ms();
   std::vector<connection_id> unauthenticated;
-  for (auto& [connection, g] : sessions_) {
-    if (g.is == client_identity::kind::named && g.ends_ms != 0 && now_ms >= g.ends_ms)
-      g.version = 0;
-    const auto is = refresh_session(g).is;
-    if (is != client_identity::kind::unknown && is != client_identity::kind::expired)
-      g.last_valid_ns = t;
-    if (t - g.last_valid_ns > unauthenticated_timeout_ns) unauthenticated.push_back(connection);
+  for (auto& [connection, session] : sessions_) {
+    if (session.category == client_identity::kind::named && session.ends_ms != 0 &&
+        now_ms >= session.ends_ms)
+      session.version = 0;
+    const auto category = refresh_session(session).category;
+    if (category != client_identity::kind::unknown && category != client_identity::kind::expired)
+      session.last_valid_ns = t;
+    if (t - session.last_valid_ns > unauthenticated_timeout_ns)
+      unauthenticated.push_back(connection);
   }
   for (const auto connection : unauthenticated)
     if (io_ != nullptr) io_->close(connection);

@@ -55,7 +55,7 @@ void router::update_keys_from_state() {
   peer_keys::key_records all;
   auth_.known->nodes->nodes.for_each([&](const state::node_usage& n) {
     const bool removed = !state::is_member(*n.info);
-    all[n.id] = {removed ? n.info->key() : auth_.known->noted_key(n.id), removed};
+    all[n.id] = {removed ? n.info->key() : auth_.known->recorded_key(n.id), removed};
   });
   apply_key_changes(keys_.apply_node_list(auth_.known->index, std::move(all)));
 }
@@ -80,7 +80,7 @@ bool router::filter_peer_frames(inbound& in) {
     if (io_ != nullptr) io_->close(in.connection);
     return false;
   }
-  if (keys_.follows(in.peer, info_.flags->leader())) return true;
+  if (keys_.accepts_raft_messages_from(in.peer, info_.flags->leader())) return true;
   const auto dropped = std::erase_if(in.frames, requires_member);
   if (dropped == 0) return true;
   invalid_count_.add(dropped);
@@ -147,7 +147,7 @@ void router::tick_keys() {
     const auto* known = keys_.find(id);
     return known != nullptr && known->removed;
   });
-  for (const auto& [to, about] : keys_.ask(connected, now())) {
+  for (const auto& [to, about] : keys_.start_lookups(connected, now())) {
     pb::Query q;
     q.set_stale(true);
     q.mutable_node_show()->set_id(about.value());

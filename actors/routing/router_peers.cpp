@@ -50,7 +50,7 @@ void router::set_members(const members_changed& change) {
     if (!next.contains(id) && io_ != nullptr) io_->remove_peer(id);
   if (next == members_) return;
   members_ = std::move(next);
-  if (remember_) remember_(change.members);
+  if (save_members_) save_members_(change.members);
 }
 
 void router::publish_links() {

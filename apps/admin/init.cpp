@@ -36,7 +36,7 @@ class first_host {
   first_host(host_setup host, std::optional<storage::identity> data)
       : host_(std::move(host)),
         directory_(host_.data_dir),
-        data_(data),
+        data_owner_(data),
         has_cluster_(data && data->cluster) {}
 
   or_error<void> run();
@@ -44,20 +44,21 @@ class first_host {
  private:
   [[nodiscard]] or_error<void> choose_settings();
   [[nodiscard]] or_error<void> check_preconditions() const;
-  [[nodiscard]] bool is_alone() const;
+  [[nodiscard]] bool is_only_member() const;
   [[nodiscard]] or_error<void> make_files();
   [[nodiscard]] or_error<void> start(bool has_changed);
 
   host_setup host_;
   const net::tls_directory directory_;
-  const std::optional<storage::identity> data_;
+  const std::optional<storage::identity> data_owner_;
   const bool has_cluster_;
   node_config config_;
   std::string token_;  // empty if this run prints no token
 };
 
 or_error<void> first_host::choose_settings() {
-  if (!host_.settings.get("id")) host_.settings.set("id", {data_ ? to_string(data_->node) : "1"});
+  if (!host_.settings.get("id"))
+    host_.settings.set("id", {data_owner_ ? to_string(data_owner_->node) : "1"});
   if (!has_cluster_) {
     host_.settings.erase("join");
     host_.settings.set("bootstrap", {"true"});
@@ -67,7 +68,7 @@ or_error<void> first_host::choose_settings() {
       .map([&](node_config config) { config_ = std::move(config); });
 }
 
-bool first_host::is_alone() const {
+bool first_host::is_only_member() const {
   return std::ranges::all_of(load_peers(host_.data_dir),
                              [&](const auto& member) { return member.id == config_.id; });
 }
@@ -77,11 +78,11 @@ or_error<void> first_host::check_preconditions() const {
     return tl::unexpected(make_error(errc::invalid_state, std::move(why), std::move(hint)));
   };
   const auto id = to_string(config_.id);
-  if (data_ && data_->node != config_.id)
-    return fail(host_.data_dir + " holds the data of node " + to_string(data_->node) +
+  if (data_owner_ && data_owner_->node != config_.id)
+    return fail(host_.data_dir + " holds the data of node " + to_string(data_owner_->node) +
                     ", not of node " + id,
-                "run it with --id " + to_string(data_->node));
-  if (!is_alone() && (!host_.has_tls() || !directory_.public_key()))
+                "run it with --id " + to_string(data_owner_->node));
+  if (!is_only_member() && (!host_.has_tls() || !directory_.public_key()))
     return fail(
         "this host is node " + id +
             " of a cluster with other members, but has no key for that cluster",
@@ -101,18 +102,18 @@ or_error<void> first_host::check_preconditions() const {
 }
 
 or_error<void> first_host::make_files() {
-  if (!is_alone()) return {};
+  if (!is_only_member()) return {};
   // Only the first join token is created here; later ones come from `node invite`.
   const bool is_new = !has_cluster_ || !directory_.signer();
   auto secret = directory_.invitation();
   if (secret.empty() && is_new) secret = net::generate_secret();
-  if (auto made = directory_.found(config_.id); !made || secret.empty()) return made;
+  if (auto made = directory_.bootstrap(config_.id); !made || secret.empty()) return made;
   token_ = net::token{.is = net::token::kind::invitation,
                       .authority = net::authorities_in(directory_.trusted()).front(),
                       .secret = secret,
                       .addresses = {address_of(config_)}}
                .text();
-  return directory_.keep_invitation(secret);
+  return directory_.store_invitation(secret);
 }
 
 or_error<void> first_host::start(bool has_changed) {

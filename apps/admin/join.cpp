@@ -43,8 +43,8 @@ constexpr const char* join_usage =
     "\n"
     "  --witness                  join as a voter that has no data and runs no VMs\n";
 
-constexpr auto answer_max = 15s;  // the cluster may be electing a leader
-constexpr auto ready_max = 60s;
+constexpr auto answer_timeout = 15s;  // the cluster may be electing a leader
+constexpr auto ready_timeout = 60s;
 constexpr std::size_t token_max_bytes = 4096;
 
 tl::unexpected<error> state_error(std::string why, std::string hint) {
@@ -82,7 +82,7 @@ bool is_transient(errc code) {
 
 /// Asks the members in turn until one returns a success or a permanent error.
 or_error<pb::Answer> ask_members(client::options options, frame_kind kind, pb::Query q) {
-  const auto until = steady::now() + answer_max;
+  const auto until = steady::now() + answer_timeout;
   for (;;) {
     if (q.has_host_certificate()) q.mutable_host_certificate()->set_now_ms(unix_time_ms());
     auto got = ask_once(options, kind, q);
@@ -111,7 +111,7 @@ bool is_empty_cluster(const std::string& dir, node_id self) {
 
 /// Moves the log to a new directory former-N. VM disks stay in place, where the node finds them
 /// again. If the move is interrupted, former.tmp remains as a marker.
-or_error<void> set_log_aside(const std::string& dir) {
+or_error<void> move_log_aside(const std::string& dir) {
   const auto temporary = dir + "/former.tmp";
   if (auto made = make_directory(temporary); !made) return made;
   for (const std::string name :
@@ -132,17 +132,20 @@ or_error<void> set_log_aside(const std::string& dir) {
 class new_host {
  public:
   new_host(host_setup host, net::token token, std::optional<storage::identity> data)
-      : host_(std::move(host)), token_(std::move(token)), directory_(host_.data_dir), data_(data) {}
+      : host_(std::move(host)),
+        token_(std::move(token)),
+        directory_(host_.data_dir),
+        data_owner_(data) {}
 
   or_error<void> run();
 
  private:
-  [[nodiscard]] or_error<pb::HostAdmission> ask(bool only_checks) const;
+  [[nodiscard]] or_error<pb::HostAdmission> request_admission(bool only_checks) const;
   [[nodiscard]] or_error<void> choose_settings();
   [[nodiscard]] bool has_joined() const;
   [[nodiscard]] or_error<void> check_token();
-  [[nodiscard]] or_error<void> check_data(cluster_id theirs);
-  [[nodiscard]] or_error<void> claim();
+  [[nodiscard]] or_error<void> check_data(cluster_id token_cluster);
+  [[nodiscard]] or_error<void> redeem_token();
   [[nodiscard]] or_error<void> check_is_member();
   [[nodiscard]] or_error<void> install();
   [[nodiscard]] or_error<void> start();
@@ -151,7 +154,7 @@ class new_host {
   host_setup host_;
   const net::token token_;
   const net::tls_directory directory_;
-  const std::optional<storage::identity> data_;
+  const std::optional<storage::identity> data_owner_;
   const std::string key_path_ = host_.data_dir + "/join.key";
   node_config config_;
   std::string key_;
@@ -159,13 +162,13 @@ class new_host {
   pb::HostAdmission admission_;
 };
 
-or_error<pb::HostAdmission> new_host::ask(bool only_checks) const {
+or_error<pb::HostAdmission> new_host::request_admission(bool only_checks) const {
   pb::Query q;
   auto& wanted = *q.mutable_host_certificate();
   wanted.set_public_key(net::public_key_der(key_).value_or(""));
   wanted.set_only_checks(only_checks);
   if (!only_checks) wanted.set_address(to_string(address_of(config_)));
-  if (keeps_log_) wanted.set_data_of(data_->node.value());
+  if (keeps_log_) wanted.set_data_of(data_owner_->node.value());
   return ask_members({.addresses = token_.addresses,
                       .tls = net::tls_credentials::trusting(token_.authority),
                       .token = token_.secret},
@@ -196,35 +199,35 @@ or_error<void> new_host::check_token() {
   for (const auto& path : {key_path_, directory_.files().key}) {
     key_ = read_file(path).value_or("");
     if (!net::public_key_der(key_)) continue;
-    got = ask(true);
+    got = request_admission(true);
     if (got ? got->node() != 0 : got.error().code != errc::conflict) break;
   }
   if (got && got->node() == 0) {
     key_ = net::new_key();
-    got = ask(true);
+    got = request_admission(true);
   }
   if (!got) return tl::unexpected(got.error());
   return check_data(cluster_id{got->cluster_id()});
 }
 
-or_error<void> new_host::check_data(cluster_id theirs) {
-  if (!data_ || !data_->cluster) return {};
-  keeps_log_ = data_->cluster == theirs;
-  if (keeps_log_) return ask(true).map([](const auto&) {});
+or_error<void> new_host::check_data(cluster_id token_cluster) {
+  if (!data_owner_ || !data_owner_->cluster) return {};
+  keeps_log_ = data_owner_->cluster == token_cluster;
+  if (keeps_log_) return request_admission(true).map([](const auto&) {});
   const bool is_half_moved = ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
-  if (is_half_moved || is_empty_cluster(host_.data_dir, data_->node)) return {};
+  if (is_half_moved || is_empty_cluster(host_.data_dir, data_owner_->node)) return {};
   return state_error(
-      host_.data_dir + " holds the data of node " + to_string(data_->node) + " of cluster " +
-          hex_digits(data_->cluster.value()) + ", but the join token is for cluster " +
-          hex_digits(theirs.value()),
-      are_related_clusters(data_->cluster, theirs)
+      host_.data_dir + " holds the data of node " + to_string(data_owner_->node) + " of cluster " +
+          hex_digits(data_owner_->cluster.value()) + ", but the join token is for cluster " +
+          hex_digits(token_cluster.value()),
+      are_related_clusters(data_owner_->cluster, token_cluster)
           ? "one was recovered or restored from the other. Stop this node, delete everything "
             "except disks and vms from its data directory, and run this command again"
           : "stop that node and move its data away, or choose another directory with --data-dir. "
             "The join token was not used");
 }
 
-or_error<void> new_host::claim() {
+or_error<void> new_host::redeem_token() {
   const auto bind = net::address::parse(to_string(config_.bind));
   if (!bind) return tl::unexpected(bind.error());
   const auto port = net::listen_on(*bind);  // a member connects back to this port
@@ -234,7 +237,7 @@ or_error<void> new_host::claim() {
         "choose an address of this host and a free port with --address. The join token "
         "was not used");
   return host_.as_owner([&] { return write_file(key_path_, key_, true); })
-      .and_then([&] { return ask(false); })
+      .and_then([&] { return request_admission(false); })
       .map([&](pb::HostAdmission got) { admission_ = std::move(got); });
 }
 
@@ -242,7 +245,8 @@ or_error<void> new_host::claim() {
 /// only be rejected again.
 or_error<void> new_host::check_is_member() {
   if (!keeps_log_) return {};
-  auto done = host_.as_owner([&] { return directory_.enter(key_, admission_.certificate()); });
+  auto done = host_.as_owner(
+      [&] { return directory_.store_join_credentials(key_, admission_.certificate()); });
   if (!done) return done;
   const auto tls = net::tls_credentials::load(directory_.files(), std::nullopt);
   if (!tls) return tl::unexpected(tls.error());
@@ -260,13 +264,13 @@ or_error<void> new_host::install() {
   config_.id = node_id{admission_.node()};
   host_.settings.set("id", {to_string(config_.id)});
   host_.settings.set("join", {admission_.members().begin(), admission_.members().end()});
-  const bool is_own_data = data_ && !data_->cluster && data_->node == config_.id;
-  const bool must_move_log = (data_ && !keeps_log_ && !is_own_data) ||
+  const bool is_own_data = data_owner_ && !data_owner_->cluster && data_owner_->node == config_.id;
+  const bool must_move_log = (data_owner_ && !keeps_log_ && !is_own_data) ||
                              ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
   return host_
       .as_owner([&] {
-        return (must_move_log ? set_log_aside(host_.data_dir) : or_error<void>{}).and_then([&] {
-          return directory_.enter(key_, admission_.certificate());
+        return (must_move_log ? move_log_aside(host_.data_dir) : or_error<void>{}).and_then([&] {
+          return directory_.store_join_credentials(key_, admission_.certificate());
         });
       })
       .and_then([&] { return host_.save(); })
@@ -294,7 +298,7 @@ or_error<void> new_host::wait_and_report() const {
            (is_ready(m) || m.state() == "cordoned" || m.state() == "draining");
   };
   const auto id = to_string(config_.id);
-  for (const auto until = steady::now() + ready_max; steady::now() < until;
+  for (const auto until = steady::now() + ready_timeout; steady::now() < until;
        std::this_thread::sleep_for(200ms)) {
     const auto got = ask_once({.addresses = token_.addresses, .tls = *tls}, frame_kind::query, q);
     if (!got || std::ranges::none_of(got->status().members(), is_present)) continue;
@@ -321,7 +325,7 @@ or_error<void> new_host::run() {
     return state_error(
         "a node is running on " + host_.data_dir + " as process " + std::to_string(pid),
         "stop it, and run this command again. The join token was not used");
-  if (auto done = claim(); !done) {
+  if (auto done = redeem_token(); !done) {
     if (was_running && host_.has_service()) (void)host_setup::service("start");
     return done;
   }

@@ -92,11 +92,11 @@ std::string failure_reason(const std::string& text, const std::string& address) 
 
 /// A node that completes the handshake is alive even if the request fails, for example because it
 /// has too many clients.
-void record_reply(const client::reply& reply, const client::greeting& from, cluster_id ours,
+void record_reply(const client::reply& reply, const client::greeting& from, cluster_id lost_cluster,
                   probe_result& out) {
   const auto why =
       reply ? std::string{} : failure_reason(reply.error().message, out.node.address());
-  if (from.cluster && from.cluster != ours) {
+  if (from.cluster && from.cluster != lost_cluster) {
     out.description = "no: that address belongs to cluster " + hex_digits(from.cluster.value());
     return;
   }
@@ -109,7 +109,7 @@ void record_reply(const client::reply& reply, const client::greeting& from, clus
     out.description = "no: " + why;
 }
 
-probe_result probe_member(pb::Node node, cluster_id ours,
+probe_result probe_member(pb::Node node, cluster_id lost_cluster,
                           const std::shared_ptr<net::tls_credentials>& tls) {
   probe_result out{std::move(node), false, "no: its address is not known"};
   const auto where = parse_endpoint(out.node.address());
@@ -119,16 +119,17 @@ probe_result probe_member(pb::Node node, cluster_id ours,
   pb::Query who;
   who.set_stale(true);
   who.mutable_cluster_status();
-  client.submit(
-      {.kind = frame_kind::local, .body = to_slice(who), .timeout_ms = probe_timeout_ms},
-      [&](const client::reply& reply) { record_reply(reply, client.last_greeting(), ours, out); });
+  client.submit({.kind = frame_kind::local, .body = to_slice(who), .timeout_ms = probe_timeout_ms},
+                [&](const client::reply& reply) {
+                  record_reply(reply, client.last_greeting(), lost_cluster, out);
+                });
   while (client.outstanding() > 0) client.poll(static_cast<int>(probe_timeout_ms));
   return out;
 }
 
 std::vector<probe_result> probe_members(const surviving_state& r,
                                         const std::shared_ptr<net::tls_credentials>& tls) {
-  const auto others = consensus::others_in(r);
+  const auto others = consensus::other_nodes_in(r);
   std::vector<probe_result> out;
   for (std::size_t first = 0; first < others.size(); first += parallel_probes) {
     std::vector<std::future<probe_result>> some;
@@ -148,7 +149,7 @@ std::string age_text(std::int64_t then_ms) {
          format_duration_ns(static_cast<std::uint64_t>(age) * 1'000'000) + " ago";
 }
 
-std::string doubt_text(const surviving_state& r) {
+std::string uncommitted_entries_text(const surviving_state& r) {
   if (r.last <= r.commit) return {};
   const auto count = r.last.value() - r.commit.value();
   return std::to_string(count) + (count == 1 ? " entry" : " entries") + " after " +
@@ -163,7 +164,7 @@ void print_report(const surviving_state& r, const std::vector<probe_result>& oth
   head.add("node", to_string(r.owner.node));
   head.add("newest entry",
            to_string(r.last) + " of term " + to_string(r.last_term) + ", " + age_text(r.last_ms));
-  head.add("in doubt", doubt_text(r));
+  head.add("in doubt", uncommitted_entries_text(r));
   head.add("damage", r.damage);
   head.add("lost",
            "any writes that the other members acknowledged and this node never received; this node "
@@ -244,7 +245,7 @@ storage::result<storage::recovery> examine_directory(storage::file_system& fs,
   if (const auto owner = storage::stored_owner(fs, dir); !owner)
     return tl::unexpected(owner.error());
   std::unique_ptr<storage::file_lock> held;
-  if (const auto there = fs.exists(dir + "/LOCK"); there && *there) {
+  if (const auto has_lock_file = fs.exists(dir + "/LOCK"); has_lock_file && *has_lock_file) {
     auto lock = fs.lock(dir + "/LOCK");
     if (!lock) return tl::unexpected(lock.error());
     held = std::move(*lock);

@@ -102,7 +102,7 @@ std::string unexpected_entry(const std::string& dir) {
 }
 
 /// Cleans up after a failed restore, because the next attempt needs an empty directory.
-void clear(const std::string& dir) {
+void remove_restored_files(const std::string& dir) {
   std::error_code ignored;
   for (const char* made : {"node.json", "meta", "snap", "wal", "tls", "LOCK"})
     std::filesystem::remove_all(dir + "/" + made, ignored);
@@ -117,7 +117,7 @@ storage::result<cluster_id> restore(storage::file_system& fs, const restore_flag
   auto id = consensus::restore(
       *opened->disk, self, std::move(from),
       {.random = random_bits(), .unix_ms = unix_time_ms(), .others_are_off = flags.others_are_off});
-  if (!id) clear(flags.data_dir);
+  if (!id) remove_restored_files(flags.data_dir);
   return id;
 }
 
@@ -138,8 +138,8 @@ int create_cluster(const restore_flags& flags, storage::file_system& fs, consens
   const auto id = restore(fs, flags, std::move(from));
   if (!id) return report_error(ctl_exit::failed, id.error().message);
   if (signs)
-    if (const auto made = net::tls_directory{dir}.found(node_id{flags.id}); !made) {
-      clear(dir);
+    if (const auto made = net::tls_directory{dir}.bootstrap(node_id{flags.id}); !made) {
+      remove_restored_files(dir);
       return report_error(ctl_exit::failed, made.error().message);
     }
   std::printf(

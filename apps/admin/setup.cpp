@@ -59,11 +59,12 @@ struct typed_flags {
 };
 
 or_error<typed_flags> split_flags(const std::string& command, const strings& args,
-                                  const strings& own) {
+                                  const strings& excluded) {
   const auto help = "see blixard " + command + " --help";
   strings known{"--address", "--config"};
   for (const auto& s : setting_table())
-    if (std::ranges::find(own, s.name) == own.end()) known.push_back("--" + std::string(s.name));
+    if (std::ranges::find(excluded, s.name) == excluded.end())
+      known.push_back("--" + std::string(s.name));
   typed_flags out;
   for (auto at = args.begin(); at != args.end(); ++at) {
     if (!at->starts_with("-") || *at == "-") {
@@ -110,7 +111,7 @@ std::string default_route_interface(int family) {
   return {};
 }
 
-std::string host_in(const sockaddr* a) {
+std::string numeric_host(const sockaddr* a) {
   std::array<char, NI_MAXHOST> host{};
   const socklen_t size = a->sa_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
   return ::getnameinfo(a, size, host.data(), host.size(), nullptr, 0, NI_NUMERICHOST) == 0
@@ -126,14 +127,15 @@ std::string host_of_default_route() {
     const auto link = default_route_interface(family);
     for (const auto* a = all; a != nullptr && out.empty(); a = a->ifa_next)
       if (a->ifa_addr != nullptr && a->ifa_addr->sa_family == family && link == a->ifa_name)
-        if (auto host = host_in(a->ifa_addr); !host.starts_with("fe80:")) out = std::move(host);
+        if (auto host = numeric_host(a->ifa_addr); !host.starts_with("fe80:"))
+          out = std::move(host);
   }
   ::freeifaddrs(all);
   return out;
 }
 
 /// Returns the local address that the kernel chooses for a connection to `other`.
-std::string host_towards(const endpoint& other) {
+std::string local_address_for(const endpoint& other) {
   const auto where = net::address::parse(to_string(other));
   if (!where) return {};
   const auto fd = net::start_connect(*where);
@@ -141,7 +143,7 @@ std::string host_towards(const endpoint& other) {
   return parse_endpoint(net::local_endpoint(fd->get()).to_string()).value_or(endpoint{}).host;
 }
 
-or_error<endpoint> typed_address(const std::string& text, std::uint16_t port) {
+or_error<endpoint> parse_address_flag(const std::string& text, std::uint16_t port) {
   const auto own_port = ":" + std::to_string(port);
   for (const auto& whole : {text, text + own_port, "[" + text + "]" + own_port})
     if (const auto a = net::address::parse(whole); a && a->port() != 0)
@@ -190,8 +192,8 @@ or_error<void> make_writable(const std::string& directory, const char* flag) {
 }  // namespace
 
 or_error<host_setup> host_setup::of(const std::string& command, const strings& args,
-                                    const strings& own) {
-  auto flags = split_flags(command, args, own);
+                                    const strings& excluded) {
+  auto flags = split_flags(command, args, excluded);
   if (!flags) return tl::unexpected(flags.error());
   host_setup out;
   out.words = std::move(flags->words);
@@ -253,12 +255,12 @@ or_error<void> host_setup::choose_address(const std::optional<endpoint>& towards
   const auto before = parse_endpoint(settings.get("bind").value_or(""));
   const auto port = before && before->port != 0 ? before->port : node_config{}.bind.port;
   if (!address_ && before && before->port != 0 && (has_tls() || !is_loopback(*before))) return {};
-  auto host = address_.value_or(towards ? host_towards(*towards) : "");
+  auto host = address_.value_or(towards ? local_address_for(*towards) : "");
   if (host.empty()) host = host_of_default_route();
   if (host.empty())
     return usage_error("this host has no default route, so its address is not known",
                        "specify it with --address, such as --address 10.0.0.1");
-  const auto chosen = typed_address(host, port);
+  const auto chosen = parse_address_flag(host, port);
   if (!chosen) return tl::unexpected(chosen.error());
   const auto advertised = parse_endpoint(settings.get("advertise").value_or(""));
   if (advertised && is_loopback(*advertised) && !is_loopback(*chosen)) settings.erase("advertise");
@@ -331,8 +333,8 @@ std::string host_setup::how_to_start() const {
 
 endpoint address_of(const node_config& config) { return config.advertise.value_or(config.bind); }
 
-or_error<pb::Answer> ask_once(client::options whom, frame_kind kind, const pb::Query& q) {
-  client::client client{std::move(whom)};
+or_error<pb::Answer> ask_once(client::options options, frame_kind kind, const pb::Query& q) {
+  client::client client{std::move(options)};
   or_error<pb::Answer> out;
   client.submit({.kind = kind, .body = to_slice(q)}, [&](const client::reply& reply) {
     if (!reply)

@@ -34,11 +34,11 @@ inline constexpr const char* setup_usage =
 
 class host_setup {
  public:
-  /// Parses the flags of `command` and reads the existing settings file; changes nothing. `own`
-  /// lists the settings that the command does not accept. Errors: invalid_argument, and system
-  /// errors.
+  /// Parses the flags of `command` and reads the existing settings file; changes nothing.
+  /// `excluded` lists the settings that the command does not accept. Errors: invalid_argument, and
+  /// system errors.
   [[nodiscard]] static or_error<host_setup> of(const std::string& command, const strings& args,
-                                               const strings& own);
+                                               const strings& excluded);
 
   strings words;           // positional arguments
   settings_file settings;  // the settings that save() will write
@@ -89,7 +89,7 @@ class host_setup {
 /// Returns the address at which other nodes reach this node.
 [[nodiscard]] endpoint address_of(const node_config& config);
 /// Sends one query. An answer that holds an error is returned as that error.
-[[nodiscard]] or_error<pb::Answer> ask_once(client::options whom, frame_kind kind,
+[[nodiscard]] or_error<pb::Answer> ask_once(client::options options, frame_kind kind,
                                             const pb::Query& q);
 /// Prints the error and returns the exit code that `blixard ctl` would use for it.
 int report_error(const error& why);

@@ -104,25 +104,30 @@ tl::expected<load_options, std::string> options_of(const bench_flags& f,
   return o;
 }
 
-histogram all_of(const load_result& r) {
+histogram combined_latencies(const load_result& r) {
   histogram out = r.puts;
   out.merge(r.gets);
   return out;
 }
 
-double us(std::uint64_t ns) { return std::round(static_cast<double>(ns) / 100.0) / 10.0; }
+double to_microseconds(std::uint64_t ns) {
+  return std::round(static_cast<double>(ns) / 100.0) / 10.0;
+}
 
 nlohmann::ordered_json latencies_json(const histogram& h) {
-  return {{"operations", h.count()},        {"mean_us", us(static_cast<std::uint64_t>(h.mean()))},
-          {"p50_us", us(h.quantile(0.5))},  {"p90_us", us(h.quantile(0.9))},
-          {"p99_us", us(h.quantile(0.99))}, {"p999_us", us(h.quantile(0.999))},
-          {"max_us", us(h.max())}};
+  return {{"operations", h.count()},
+          {"mean_us", to_microseconds(static_cast<std::uint64_t>(h.mean()))},
+          {"p50_us", to_microseconds(h.quantile(0.5))},
+          {"p90_us", to_microseconds(h.quantile(0.9))},
+          {"p99_us", to_microseconds(h.quantile(0.99))},
+          {"p999_us", to_microseconds(h.quantile(0.999))},
+          {"max_us", to_microseconds(h.max())}};
 }
 
 void print_json(const load_options& o, const load_result& r) {
   nlohmann::ordered_json out;
   out["ops_per_second"] = std::round(static_cast<double>(r.operations()) / r.seconds * 10) / 10;
-  out.update(latencies_json(all_of(r)));
+  out.update(latencies_json(combined_latencies(r)));
   out["errors"] = r.errors;
   out["errors_by_code"] = nlohmann::ordered_json::object();
   for (const auto& [code, n] : r.errors_by_code)

@@ -50,7 +50,7 @@ constexpr const char* exit_codes =
     "8 no node can run the VM.\n"
     "\n";
 
-constexpr std::size_t lines_connections_max = 8;
+constexpr std::size_t jsonl_connections_max = 8;
 
 struct ctl_flags {
   std::optional<std::string> connect;
@@ -63,7 +63,7 @@ struct ctl_flags {
 };
 
 /// Extracts one of ctl's own flags from the command's words, where users often put it.
-void hoist(const std::string& flag, strings& words, std::optional<std::string>& to) {
+void extract_flag(const std::string& flag, strings& words, std::optional<std::string>& to) {
   for (std::size_t i = 0; i < words.size() && words[i] != "--"; ++i) {
     const bool separate = words[i] == flag && i + 1 < words.size();
     if (!separate && !words[i].starts_with(flag + "=")) continue;
@@ -97,14 +97,14 @@ void fill_screen(const cli::command_result& r, const cli::invocation& inv) {
 }
 
 /// Prints a result and returns its exit code.
-int show(const cli::command_result& r, const cli::invocation* inv, bool json) {
+int print_result(const cli::command_result& r, const cli::invocation* inv, bool json) {
   // Write errors are detected when the program exits.
   if (json)
     (void)write_out(cli::render_json(r, inv) + "\n");
   else if (inv != nullptr)
     (void)write_out(result_text(r, *inv));
   if (!json && !r.ok()) std::fputs(cli::render_failure(r, inv).c_str(), stderr);
-  if (auto errors = json ? std::string{} : cli::errors_of_guest(r); !errors.empty()) {
+  if (auto errors = json ? std::string{} : cli::guest_stderr_text(r); !errors.empty()) {
     if (::isatty(STDERR_FILENO) == 1) errors = for_terminal(errors);
     std::fwrite(errors.data(), 1, errors.size(), stderr);
   }
@@ -125,32 +125,33 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   using cli::action;
   const auto act = inv.spec->act;
   if (act == action::timing || act == action::source || act == action::quit)
-    return show(cli::result_of(make_error(errc::invalid_argument,
-                                          inv.spec->name() + " works only in the shell",
-                                          "start the shell with `blixard repl`")),
-                &inv, inv.value("-o").value_or(output) == "json");
+    return print_result(cli::result_of(make_error(errc::invalid_argument,
+                                                  inv.spec->name() + " works only in the shell",
+                                                  "start the shell with `blixard repl`")),
+                        &inv, inv.value("-o").value_or(output) == "json");
   if (act == action::console) {
     const auto end = shell::run_console(client, inv, {});
-    return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
+    return end.ok() ? 0 : print_result(end, &inv, inv.value("-o").value_or(output) == "json");
   }
   if (shell::wants_viewer(inv)) {
     const shell::interruption viewer_interrupted;
     const auto end = shell::run_viewer(client, inv, viewer_interrupted.fd(), stderr);
-    return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
+    return end.ok() ? 0 : print_result(end, &inv, inv.value("-o").value_or(output) == "json");
   }
   inv = cli::adapt_to_output({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
                              std::move(inv));
   const bool refreshes = inv.spec->act != act;
   const shell::interruption interrupted;
   if (const auto ok = shell::resolve_nodes(client, inv); !ok)
-    return show(cli::result_of(ok.error()), &inv, inv.value("-o").value_or(output) == "json");
+    return print_result(cli::result_of(ok.error()), &inv,
+                        inv.value("-o").value_or(output) == "json");
   cli::task task(inv, {}, 10'000);
   auto shown = task.shown();  // copied, because the task is moved into the driver
   const bool json = shown.value("-o").value_or(output) == "json";
   shell::driver_hooks hooks;
   hooks.stop_fd = interrupted.fd();
   hooks.partial = [&](const cli::command_result& r) {
-    refreshes ? fill_screen(r, shown) : (void)show(r, &shown, json);
+    refreshes ? fill_screen(r, shown) : (void)print_result(r, &shown, json);
   };
   hooks.note = [&](const std::string& text) {
     std::fputs(for_terminal("note: " + shown.names().in(text) + "\n").c_str(), stderr);
@@ -160,12 +161,12 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   const auto end = shell::run_task(client, std::move(task), hooks);
   if (!json) shell::fetch_node_names_for(client, end, shown);
   interrupted.reraise();
-  return show(end, &shown, json);
+  return print_result(end, &shown, json);
 }
 
 /// Runs --jsonl. Returns 0 once all lines are answered or, with `strict`, the exit code of the
 /// first failure.
-int run_lines(client::client& client, std::uint32_t timeout_ms, bool strict) {
+int run_jsonl(client::client& client, std::uint32_t timeout_ms, bool strict) {
   std::string out;
   shell::jsonl_options options;
   options.timeout_ms = timeout_ms;
@@ -215,10 +216,10 @@ int parse_ctl_flags(const strings& args, ctl_flags& flags, strings& words) {
   if (!words.empty() && words[0].starts_with("-") && words[0] != "--")
     return unknown_flag(words[0], parser.names(), "blixard ctl --help");
   if (!words.empty() && words[0] == "--") words.erase(words.begin());
-  hoist("--connect", words, flags.connect);
-  hoist("--tls-ca", words, flags.tls.ca);
-  hoist("--tls-cert", words, flags.tls.cert);
-  hoist("--tls-key", words, flags.tls.key);
+  extract_flag("--connect", words, flags.connect);
+  extract_flag("--tls-ca", words, flags.tls.ca);
+  extract_flag("--tls-cert", words, flags.tls.cert);
+  extract_flag("--tls-key", words, flags.tls.key);
   if (flags.output != "table" && flags.output != "json")
     return report_error(ctl_exit::usage, "-o: \"" + flags.output + "\" is neither table nor json");
   return 0;
@@ -233,7 +234,7 @@ tl::expected<cli::invocation, error> parse_words(const strings& words, const ctl
 }
 
 /// Returns the output format for a command that does not parse, so that `-o json` still gives JSON.
-std::string output_of(const strings& words, const ctl_flags& flags) {
+std::string fallback_output_format(const strings& words, const ctl_flags& flags) {
   const auto at = std::ranges::find(words, "-o");
   return at != words.end() && std::next(at) != words.end() ? *std::next(at) : flags.output;
 }
@@ -270,11 +271,11 @@ int run_ctl(const strings& args) {
   if (flags.jsonl) {
     if (!words.empty())
       return report_error(ctl_exit::usage, "--jsonl reads its commands from standard input");
-    if (!connection) return show(cli::result_of(connection.error()), nullptr, false);
+    if (!connection) return print_result(cli::result_of(connection.error()), nullptr, false);
     // Connect to several nodes, so that commands can go directly to the leader.
-    options.lanes = std::min(options.addresses.size(), lines_connections_max);
+    options.lanes = std::min(options.addresses.size(), jsonl_connections_max);
     client::client client(std::move(options));
-    return run_lines(client,
+    return run_jsonl(client,
                      static_cast<std::uint32_t>(std::min<std::uint64_t>(timeout_ms, UINT32_MAX)),
                      flags.strict);
   }
@@ -282,11 +283,11 @@ int run_ctl(const strings& args) {
   if (words.empty())
     return report_error(ctl_exit::usage, "no command given", "see blixard ctl --help");
   auto inv = parse_words(words, flags);
-  const bool json =
-      (inv ? inv->value("-o").value_or(flags.output) : output_of(words, flags)) == "json";
-  if (!inv) return show(cli::result_of(inv.error()), nullptr, json);
+  const bool json = (inv ? inv->value("-o").value_or(flags.output)
+                         : fallback_output_format(words, flags)) == "json";
+  if (!inv) return print_result(cli::result_of(inv.error()), nullptr, json);
   if (!connection && inv->spec->act != cli::action::help)
-    return show(cli::result_of(connection.error()), nullptr, json);
+    return print_result(cli::result_of(connection.error()), nullptr, json);
   client::client client(std::move(options));
   return run_one(client, std::move(*inv), flags.output);
 }

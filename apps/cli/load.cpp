@@ -43,7 +43,7 @@ class load {
 
   load_result run() {
     begin_ = monotonic_ns();
-    last_good_ = begin_;
+    last_success_ns_ = begin_;
     end_ = begin_ + options_.duration_ms * ns_per_ms;
     if (options_.rate > 0)
       run_open();
@@ -121,20 +121,20 @@ class load {
     while (true) {
       const auto now = monotonic_ns();
       if (now >= end_) return;
-      while (intended(n, interval) <= now && intended(n, interval) < end_) {
+      while (scheduled_ns(n, interval) <= now && scheduled_ns(n, interval) < end_) {
         if (client_.outstanding() < open_outstanding_max)
-          start(static_cast<std::uint32_t>(n % options_.clients), intended(n, interval));
+          start(static_cast<std::uint32_t>(n % options_.clients), scheduled_ns(n, interval));
         else
           ++result_.late_starts;
         ++n;
       }
       report(now);
-      const auto next = intended(n, interval);
+      const auto next = scheduled_ns(n, interval);
       client_.poll(next > now + ns_per_ms ? 1 : 0);
     }
   }
 
-  [[nodiscard]] std::uint64_t intended(std::uint64_t n, double interval) const {
+  [[nodiscard]] std::uint64_t scheduled_ns(std::uint64_t n, double interval) const {
     return begin_ + static_cast<std::uint64_t>(static_cast<double>(n) * interval);
   }
 
@@ -145,43 +145,43 @@ class load {
     while (client_.outstanding() > 0 && monotonic_ns() < until) client_.poll(10);
   }
 
-  void start(std::uint32_t client_index, std::uint64_t intended_ns) {
-    const bool read = options_.reads > 0 && coin_(random_) < options_.reads;
-    const auto slot = take_slot();
-    flights_[slot] = {intended_ns, client_index, read};
+  void start(std::uint32_t client_index, std::uint64_t scheduled_start_ns) {
+    const bool read = options_.reads > 0 && read_distribution_(random_) < options_.reads;
+    const auto slot = allocate_slot();
+    operations_[slot] = {scheduled_start_ns, client_index, read};
     // The capture is two machine words, so std::function stores it without allocating.
     client_.submit(make_request(read), client_index,
                    [this, slot](const client::reply& r) { finish(slot, r); });
   }
 
-  std::uint32_t take_slot() {
-    if (free_.empty()) {
-      flights_.emplace_back();
-      return static_cast<std::uint32_t>(flights_.size() - 1);
+  std::uint32_t allocate_slot() {
+    if (free_slots_.empty()) {
+      operations_.emplace_back();
+      return static_cast<std::uint32_t>(operations_.size() - 1);
     }
-    const auto slot = free_.back();
-    free_.pop_back();
+    const auto slot = free_slots_.back();
+    free_slots_.pop_back();
     return slot;
   }
 
   /// An operation in flight.
-  struct flight {
+  struct operation {
     std::uint64_t at_ns = 0;
     std::uint32_t client_index = 0;
     bool read = false;
   };
 
   void finish(std::uint32_t slot, const client::reply& r) {
-    const auto s = flights_[slot];
-    free_.push_back(slot);
+    const auto s = operations_[slot];
+    free_slots_.push_back(slot);
     auto code = code_of(r, scratch_);
     if (s.read && code == errc::not_found) code = errc::ok;  // the key has not been written yet
     const auto now = monotonic_ns();
     last_answer_ = now;
     if (code == errc::ok) {
       (s.read ? result_.gets : result_.puts).add(now - s.at_ns);
-      result_.longest_gap_ns = std::max(result_.longest_gap_ns, now - last_good_);
-      last_good_ = now;
+      result_.longest_gap_ns = std::max(result_.longest_gap_ns, now - last_success_ns_);
+      last_success_ns_ = now;
     } else {
       ++result_.errors;
       ++result_.errors_by_code[code];
@@ -211,20 +211,20 @@ class load {
   const load_progress& progress_;
   client::client client_;
   std::mt19937_64 random_;
-  std::uniform_real_distribution<double> coin_{0, 1};
+  std::uniform_real_distribution<double> read_distribution_{0, 1};
   pb::Command put_;
   pb::Query get_;
   std::uint64_t puts_ = 0;
   std::vector<std::pair<std::uint64_t, std::uint32_t>> paused_;  // resume time and client
-  std::vector<flight> flights_;
-  std::vector<std::uint32_t> free_;
+  std::vector<operation> operations_;
+  std::vector<std::uint32_t> free_slots_;
   pb::Answer scratch_;
   load_result result_;
   bool draining_ = false;
   std::uint64_t begin_ = 0;
   std::uint64_t end_ = 0;
   std::uint64_t last_answer_ = 0;
-  std::uint64_t last_good_ = 0;
+  std::uint64_t last_success_ns_ = 0;
   std::uint64_t last_report_ = 0;
 };
 

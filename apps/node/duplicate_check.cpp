@@ -24,12 +24,12 @@ slice node_query(node_id about) {
 /// Asks the members for the last address of `self`. Returns nullopt if none answers within two
 /// seconds.
 std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> members,
-                                        const probe_identity& as) {
+                                        const probe_identity& identity) {
   if (members.empty()) return std::nullopt;
   client::client client{{.addresses = std::move(members),
                          .connect_timeout_ms = lookup_timeout_ms / 4,
-                         .cluster = as.cluster,
-                         .tls = as.tls}};
+                         .cluster = identity.cluster,
+                         .tls = identity.tls}};
   std::optional<endpoint> found;
   client.submit(
       {.kind = frame_kind::local, .body = node_query(self), .timeout_ms = 2 * lookup_timeout_ms},
@@ -46,11 +46,11 @@ std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> memb
 
 }  // namespace
 
-node_id who_is_at(const endpoint& where, const probe_identity& as) {
+node_id probe_node_id(const endpoint& where, const probe_identity& identity) {
   client::client client{{.addresses = {where},
                          .connect_timeout_ms = lookup_timeout_ms,
-                         .cluster = as.cluster,
-                         .tls = as.tls}};
+                         .cluster = identity.cluster,
+                         .tls = identity.tls}};
   node_id found;
   client.submit(
       {.kind = frame_kind::local, .body = node_query(node_id{1}), .timeout_ms = lookup_timeout_ms},
@@ -61,7 +61,7 @@ node_id who_is_at(const endpoint& where, const probe_identity& as) {
   }
   // A node with no free client slots rejects the connection, but its greeting still holds its id.
   const auto greeted = client.last_greeting();
-  return found || greeted.cluster != as.cluster ? found : greeted.node;
+  return found || greeted.cluster != identity.cluster ? found : greeted.node;
 }
 
 namespace {
@@ -80,7 +80,7 @@ start_result<void> already_running_error(const node_config& config, const endpoi
 start_result<void> check_advertised_address(const node_config& config, const node_disk& disk,
                                             const tls_ptr& tls) {
   if (!disk.cluster || !config.advertise ||
-      who_is_at(*config.advertise, {disk.cluster, tls}) != config.id)
+      probe_node_id(*config.advertise, {disk.cluster, tls}) != config.id)
     return {};
   return already_running_error(config, *config.advertise);
 }
@@ -88,18 +88,18 @@ start_result<void> check_advertised_address(const node_config& config, const nod
 start_result<void> check_previous_addresses(const node_config& config, const node_disk& disk,
                                             const std::vector<actors::member_address>& members,
                                             const std::string& own, const tls_ptr& tls) {
-  const probe_identity as{disk.cluster, tls};
-  std::vector<endpoint> places;  // previous addresses of this id
+  const probe_identity identity{disk.cluster, tls};
+  std::vector<endpoint> previous_addresses;  // previous addresses of this id
   std::vector<endpoint> others = config.join;
   for (const auto& m : members)
     if (const auto where = parse_endpoint(m.address))
-      (m.id == config.id ? places : others).push_back(*where);
+      (m.id == config.id ? previous_addresses : others).push_back(*where);
   // The original may have changed its address since the copy was made.
   if (disk.copy)
-    if (const auto last = last_address_of(config.id, std::move(others), as))
-      places.push_back(*last);
-  for (const auto& place : places)
-    if (to_string(place) != own && who_is_at(place, as) == config.id)
+    if (const auto last = last_address_of(config.id, std::move(others), identity))
+      previous_addresses.push_back(*last);
+  for (const auto& place : previous_addresses)
+    if (to_string(place) != own && probe_node_id(place, identity) == config.id)
       return already_running_error(config, place);
   return {};
 }

@@ -19,7 +19,7 @@ struct probe_identity {
 };
 
 /// Returns the id of the node of this cluster that responds at `where` within a second, or 0.
-[[nodiscard]] node_id who_is_at(const endpoint& where, const probe_identity& as);
+[[nodiscard]] node_id probe_node_id(const endpoint& where, const probe_identity& identity);
 
 /// Checks that no process with this node's id runs at its advertised address. Call this before
 /// listening. Fails with exit code 6.

@@ -23,9 +23,9 @@ constexpr std::uint64_t advise_every_ns = 60'000'000'000;
 member_search::member_search(const actors::shared_info& info, std::vector<endpoint> places,
                              probe_identity as, found_fn found)
     : info_(info),
-      places_(std::move(places)),
-      as_(std::move(as)),
-      found_(std::move(found)),
+      candidates_(std::move(places)),
+      identity_(std::move(as)),
+      on_found_(std::move(found)),
       thread_([this] { run(); }) {}
 
 member_search::~member_search() {
@@ -43,7 +43,7 @@ void member_search::run() {
     const auto links = info_.links.load();
     if (!links) continue;
     search(*links);
-    advise(*links);
+    log_advice(*links);
   } while (wait());
 }
 
@@ -61,19 +61,19 @@ bool member_search::is_stopping() {
 void member_search::search(const actors::link_view& links) {
   const auto is_missing = [](const auto& l) { return !l.connected; };
   if (std::ranges::none_of(links.links, is_missing)) return;
-  for (const auto& place : places_) {
+  for (const auto& place : candidates_) {
     const auto where = net::address::parse(to_string(place));
     const auto is_present = [&](const auto& l) { return l.connected && l.where == *where; };
     if (!where || std::ranges::any_of(links.links, is_present)) continue;
     if (is_stopping()) return;
-    const node_id who = who_is_at(place, as_);
+    const node_id who = probe_node_id(place, identity_);
     if (std::ranges::any_of(links.links,
                             [&](const auto& l) { return l.node == who && !l.connected; }))
-      found_(who, *where);
+      on_found_(who, *where);
   }
 }
 
-void member_search::advise(const actors::link_view& links) {
+void member_search::log_advice(const actors::link_view& links) {
   const auto now = net::monotonic_ns();
   if (info_.flags->leader()) {
     leaderless_since_ns_ = 0;

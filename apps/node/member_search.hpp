@@ -37,12 +37,12 @@ class member_search {
   [[nodiscard]] bool wait();
   [[nodiscard]] bool is_stopping();
   void search(const actors::link_view& links);
-  void advise(const actors::link_view& links);
+  void log_advice(const actors::link_view& links);
 
   const actors::shared_info& info_;
-  const std::vector<endpoint> places_;
-  const probe_identity as_;
-  const found_fn found_;
+  const std::vector<endpoint> candidates_;
+  const probe_identity identity_;
+  const found_fn on_found_;
   std::uint64_t leaderless_since_ns_ = 0;  // 0 while there is a leader
   std::uint64_t advised_ns_ = 0;
   std::mutex lock_;

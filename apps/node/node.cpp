@@ -53,6 +53,7 @@
 #include "apps/node/node_tls.hpp"
 #include "apps/node/node_vms.hpp"
 #include "apps/node/replacement_check.hpp"
+#include "apps/node/system_config.hpp"
 #include "apps/version.hpp"
 #include "messages/byte_limits.hpp"
 #include "messages/check.hpp"
@@ -107,20 +108,6 @@ start_result<net::address> to_address(const endpoint& e) {
       start_error{static_cast<int>(exit_code::configuration), parsed.error().message});
 }
 
-/// The CAF settings that performed best (tests/bench/README.md). Work stealing wastes CPU time when
-/// idle, one core is left for the I/O loop, and the throughput limit keeps a flooded actor from
-/// monopolising its worker.
-class system_config : public caf::actor_system_config {
- public:
-  system_config() {
-    const auto cores = std::max(2U, std::thread::hardware_concurrency());
-    set("scheduler.policy", caf::atom("sharing"));
-    set("scheduler.max-threads", std::size_t{cores - 1});
-    set("scheduler.max-throughput", std::size_t{64});
-    set("logger.verbosity", caf::atom("quiet"));
-  }
-};
-
 class node {
  public:
   node(const node_config& config, stop_signals& signals, network_space space)
@@ -139,8 +126,8 @@ class node {
   void spawn();
   void await_former_members() const;
   void start_timers();
-  void start_pulses();
-  void announce();
+  void start_heartbeats();
+  void report_ready();
   int wait_for_stop();
   void stop();
   [[nodiscard]] metrics::readiness liveness() const;
@@ -157,7 +144,7 @@ class node {
 
   // Members are destroyed in reverse order, so everything that the actors refer to comes first.
   metrics::registry registry_{version};
-  std::unique_ptr<status_page> flags_;
+  std::unique_ptr<status_page> status_page_;
   actors::shared_info info_;
   actors::links links_;
   routing::buffer_pool pool_;
@@ -166,15 +153,16 @@ class node {
   std::unique_ptr<net::loop> loop_;
   std::unique_ptr<net::loop> wal_loop_;  // its thread may block on disk I/O
   /// The time of a component's last heartbeat; 0 if the component has not started.
-  struct pulse {
+  struct heartbeat_time {
     const char* component;
     std::atomic<std::uint64_t> last_ns{0};
   };
-  pulse main_pulse_{"main loop"};  // router, raft, node-state, cache
-  pulse log_pulse_{"WAL loop"};
-  pulse planner_pulse_{"planner actor"};
-  pulse vm_pulse_{"vm actor"};
-  const std::array<pulse*, 4> pulses_{&main_pulse_, &log_pulse_, &planner_pulse_, &vm_pulse_};
+  heartbeat_time main_heartbeat_{"main loop"};  // router, raft, node-state, cache
+  heartbeat_time wal_heartbeat_{"WAL loop"};
+  heartbeat_time planner_heartbeat_{"planner actor"};
+  heartbeat_time vm_heartbeat_{"vm actor"};
+  const std::array<heartbeat_time*, 4> heartbeats_{&main_heartbeat_, &wal_heartbeat_,
+                                                   &planner_heartbeat_, &vm_heartbeat_};
   disks::receiver receiver_{
       disks::receiver::settings{.data_dir = config_.data_dir,
                                 .note = [](const std::string& line) { spdlog::info("{}", line); }}};
@@ -247,7 +235,7 @@ start_result<void> node::open() {
                             .advertise = config_.advertise ? to_string(*config_.advertise) : "",
                             .version = version,
                             .level = disk_.machine.inventory()->level,
-                            .ended = state::ended_clusters(*disk_.machine.inventory()),
+                            .ended = state::replaced_clusters(*disk_.machine.inventory()),
                             .seed = seed_of(config_),
                             .frame_max_bytes = config_.max_frame_bytes,
                             .send_total_max_bytes = config_.memory_cap_bytes / 2,
@@ -299,7 +287,7 @@ start_result<void> node::join_if_needed() {
     disk_.cluster = ticket->cluster;
     peers = std::move(ticket->members);
     save_peers(config_.data_dir, peers);
-    flags_->set_cluster(disk_.cluster);
+    status_page_->set_cluster(disk_.cluster);
     spdlog::info("admitted to cluster {:016x}", disk_.cluster.value());
   } else {
     if (auto ok = check_previous_addresses(config_, disk_, peers, advertise_, tls_); !ok) return ok;
@@ -366,12 +354,12 @@ start_result<void> node::start_vms() {
 metrics::readiness node::liveness() const {
   metrics::readiness r;
   const auto now = net::monotonic_ns();
-  for (const auto* p : pulses_) {
+  for (const auto* p : heartbeats_) {
     const auto last = p->last_ns.load(std::memory_order_relaxed);
     if (last == 0 || now <= last + hung_after_ns) continue;
     r.reasons.push_back(
         fmt::format("the {} has been stuck for {} s", p->component, (now - last) / s_ns));
-    if (p == &main_pulse_) break;  // the main loop sends the others' heartbeats
+    if (p == &main_heartbeat_) break;  // the main loop sends the others' heartbeats
   }
   return r;
 }
@@ -380,21 +368,21 @@ start_result<void> node::start_metrics() {
   auto page = status_page::create(config_.data_dir + "/status", config_.id, disk_.cluster);
   if (!page)
     return tl::unexpected(start_error{static_cast<int>(exit_code::no_space), page.error().message});
-  flags_ = std::move(*page);
+  status_page_ = std::move(*page);
   info_.self = config_.id;
   info_.witness = disk_.witness;
   info_.data_dir = config_.data_dir;
   info_.replica_timeout_ms = static_cast<std::int64_t>(config_.replicas_after_ms);
-  info_.flags = flags_.get();
+  info_.flags = status_page_.get();
   info_.registry = &registry_;
   bindings_.push_back(registry_.bind<metrics::metric::net_tls_expires>(
       [this] { return tls_ ? static_cast<double>(tls_->not_after()) : 0.0; }));
   for (auto& b : bind_disk(registry_, config_.data_dir)) bindings_.push_back(std::move(b));
   const auto as_double = [](std::uint64_t n) { return static_cast<double>(n); };
   bindings_.push_back(registry_.bind<metrics::metric::status_writes>(
-      [this, as_double] { return as_double(flags_->writes()); }));
+      [this, as_double] { return as_double(status_page_->writes()); }));
   bindings_.push_back(registry_.bind<metrics::metric::status_rereads>(
-      [this, as_double] { return as_double(flags_->rereads()); }));
+      [this, as_double] { return as_double(status_page_->rereads()); }));
   registry_.gauge<metrics::metric::wal_truncated>().set(disk_.truncated_bytes);
   auto started = metrics::exposer::start(
       to_string(config_.metrics),
@@ -410,7 +398,7 @@ start_result<void> node::start_metrics() {
 
 start_result<void> node::listen_for_http() {
   auto opened = open_http(
-      config_, tls_, [this] { return flags_->leader(); }, *loop_, *io_);
+      config_, tls_, [this] { return status_page_->leader(); }, *loop_, *io_);
   if (!opened) return tl::unexpected(opened.error());
   http_ = std::move(*opened);
   for (auto& b : bind_http(registry_, http_.get())) bindings_.push_back(std::move(b));
@@ -467,7 +455,9 @@ void node::spawn() {
         // Never wait for a closed connection; the router drops the answer.
         return io->accepts_answers(who.connection) || !io->info(who.connection);
       },
-      [io = io_.get()](const state::inventory& now) { io->set_ended(state::ended_clusters(now)); });
+      [io = io_.get()](const state::inventory& now) {
+        io->set_ended(state::replaced_clusters(now));
+      });
   disk_.raft.entries.clear();
   disk_.raft.snapshot.reset();
 }
@@ -498,21 +488,21 @@ void node::start_timers() {
   });
 }
 
-void node::start_pulses() {
-  for (auto* p : pulses_) actors::beat({&p->last_ns});
-  const auto ask = [](const auto& actor, pulse& p) {
+void node::start_heartbeats() {
+  for (auto* p : heartbeats_) actors::beat({&p->last_ns});
+  const auto request_heartbeat = [](const auto& actor, heartbeat_time& p) {
     caf::anon_send<caf::message_priority::high>(actor, actors::heartbeat{&p.last_ns});
   };
-  loop_->every(s_ns, [this, ask] {
-    actors::beat({&main_pulse_.last_ns});
+  loop_->every(s_ns, [this, request_heartbeat] {
+    actors::beat({&main_heartbeat_.last_ns});
     if (tls_) info_.certificate_ends = tls_->not_after();  // it may have been renewed
-    ask(links_.planner, planner_pulse_);
-    ask(links_.vm, vm_pulse_);
+    request_heartbeat(links_.planner, planner_heartbeat_);
+    request_heartbeat(links_.vm, vm_heartbeat_);
   });
-  wal_loop_->every(s_ns, [this] { actors::beat({&log_pulse_.last_ns}); });
+  wal_loop_->every(s_ns, [this] { actors::beat({&wal_heartbeat_.last_ns}); });
 }
 
-void node::announce() {
+void node::report_ready() {
   print_event({{"event", "ready"},
                {"id", config_.id.value()},
                {"pid", getpid()},
@@ -565,7 +555,7 @@ void node::stop() {
   search_.reset();
   const auto& unanswered = inbound_->bytes(routing::inbound_use::requests);
   const auto has_pending_work = [&] {
-    return (flags_->is_leader() && flags_->cluster_size() > 1) || unanswered.get() > 0;
+    return (status_page_->is_leader() && status_page_->cluster_size() > 1) || unanswered.get() > 0;
   };
   for (int i = 0; i < 100 && has_pending_work(); ++i) std::this_thread::sleep_for(10ms);
   if (http_) http_->stop();
@@ -578,22 +568,22 @@ void node::stop() {
   loop_thread_.join();
   info_.is_exiting.store(true, std::memory_order_relaxed);
   // Hosted actors exit on the loop, so keep running it until they have handled their last message.
-  const auto end = [](const auto& actor) {
+  const auto send_exit = [](const auto& actor) {
     if (actor)
       caf::anon_send<caf::message_priority::high>(
           caf::actor_cast<caf::actor>(actor),
           caf::exit_msg{actor->address(), caf::exit_reason::user_shutdown});
   };
-  end(repl_);
-  end(links_.vm);
-  end(links_.images);
-  end(links_.enrollment);
-  end(links_.cache);
-  end(links_.planner);
-  end(links_.state);
-  end(links_.raft);
-  end(links_.router);
-  end(links_.wal);
+  send_exit(repl_);
+  send_exit(links_.vm);
+  send_exit(links_.images);
+  send_exit(links_.enrollment);
+  send_exit(links_.cache);
+  send_exit(links_.planner);
+  send_exit(links_.state);
+  send_exit(links_.raft);
+  send_exit(links_.router);
+  send_exit(links_.wal);
   while (system_->registry().running() > 0) {
     loop_->stop();
     loop_->run();
@@ -642,7 +632,7 @@ int node::run() {
   backups_->start(disk_.cluster.value());
   await_former_members();
   start_timers();
-  start_pulses();
+  start_heartbeats();
   loop_thread_ = run_loop(*loop_, "blixard-io");
   wal_thread_ = run_loop(*wal_loop_, "blixard-wal");
   if (http_) http_->start();
@@ -658,7 +648,7 @@ int node::run() {
   });
   wait_for_authority(info_, signals_,
                      [this] { caf::anon_send(links_.enrollment, actors::tick_atom::value); });
-  announce();
+  report_ready();
   const auto code = wait_for_stop();
   notify_service_manager("STOPPING=1");
   stop();
@@ -683,7 +673,7 @@ int run_node(const node_config& config) {
     vm::restore_vm_limits(config.data_dir);
   }
   auto space = enter_network_space(config);
-  if (const auto clock = vm::clock_that_may_stop(); !clock.empty())
+  if (const auto clock = vm::virtual_clock_source(); !clock.empty())
     spdlog::warn(
         "this host is a virtual machine ({}): do not pause it, and do not take snapshots that "
         "pause it. Its clock would stop, and VMs would keep running here after other nodes have "

@@ -26,7 +26,7 @@ std::unique_ptr<backups::service> make_backup_service(
   };
   s.here.path_of = [files](const pb::ImageFile& file) { return files.path_of(file.hash()); };
   s.here.check_space_for_copy = [files](const std::string& path) {
-    return images::check_free_space(files.directory(), images::space_of(path));
+    return images::check_free_space(files.directory(), images::allocated_size_of(path));
   };
   s.propose = [&to](pb::Command c) {
     caf::anon_send(to.images, actors::image_command{

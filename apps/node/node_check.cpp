@@ -25,7 +25,7 @@ namespace {
 
 constexpr std::size_t written_bytes = 64 * limits::KiB;  // more than a start needs
 
-tl::unexpected<start_error> refused(exit_code code, std::string why) {
+tl::unexpected<start_error> check_error(exit_code code, std::string why) {
   return tl::unexpected(start_error{static_cast<int>(code), std::move(why)});
 }
 
@@ -46,7 +46,9 @@ std::string proc_text(const net::address& a) {
   return out;
 }
 
-bool is_any(const std::string& host) { return host.find_first_not_of('0') == std::string::npos; }
+bool is_wildcard(const std::string& host) {
+  return host.find_first_not_of('0') == std::string::npos;
+}
 
 /// Returns the listening sockets, by inode, that conflict with listening on `where`.
 std::set<std::string> listeners_at(const net::address& where) {
@@ -64,7 +66,7 @@ std::set<std::string> listeners_at(const net::address& where) {
       const auto colon = field[1].find(':');
       const auto host = field[1].substr(0, colon);
       const bool is_port = field[1].substr(colon + 1) == fmt::format("{:04X}", where.port());
-      if (field[3] == listens && is_port && (host == own || is_any(host) || is_any(own)))
+      if (field[3] == listens && is_port && (host == own || is_wildcard(host) || is_wildcard(own)))
         out.insert("socket:[" + field[9] + "]");
     }
   }
@@ -73,7 +75,7 @@ std::set<std::string> listeners_at(const net::address& where) {
 
 /// Returns true if the process has all of these sockets open. The descriptors of a more privileged
 /// process cannot be read; the sockets are then assumed to be its own.
-bool holds(pid_t pid, std::set<std::string> sockets) {
+bool owns_sockets(pid_t pid, std::set<std::string> sockets) {
   std::error_code listing;
   std::filesystem::directory_iterator at{"/proc/" + std::to_string(pid) + "/fd", listing};
   bool is_hidden = static_cast<bool>(listing);
@@ -90,14 +92,14 @@ start_result<void> check_port(const net::address& where, pid_t node) {
   const auto taken = net::listen_on(where);
   if (taken) return {};
   const auto conflicting = listeners_at(where);
-  if (node != 0 && !conflicting.empty() && holds(node, conflicting)) return {};
-  return refused(exit_code::bind, taken.error().message);
+  if (node != 0 && !conflicting.empty() && owns_sockets(node, conflicting)) return {};
+  return check_error(exit_code::bind, taken.error().message);
 }
 
 /// Returns true if listening on `a` prevents listening on `b`.
 bool overlap(const net::address& a, const net::address& b) {
   if (a.port() == 0 || a.port() != b.port() || a.kind() != b.kind()) return false;
-  return proc_text(a) == proc_text(b) || is_any(proc_text(a)) || is_any(proc_text(b));
+  return proc_text(a) == proc_text(b) || is_wildcard(proc_text(a)) || is_wildcard(proc_text(b));
 }
 
 /// Resolves a host name. Only the metrics address may contain one.
@@ -118,28 +120,29 @@ endpoint resolved(endpoint e) {
 start_result<void> check_ports(const node_config& config) {
   const auto node = running_node(config.data_dir);
   const auto bind = net::address::parse(to_string(config.bind));
-  if (!bind) return refused(exit_code::configuration, bind.error().message);
+  if (!bind) return check_error(exit_code::configuration, bind.error().message);
   if (auto ok = check_port(*bind, node); !ok) return ok;
   const auto metrics = net::address::parse(to_string(resolved(config.metrics)));
-  if (!metrics) return refused(exit_code::bind, "metrics: cannot resolve " + config.metrics.host);
+  if (!metrics)
+    return check_error(exit_code::bind, "metrics: cannot resolve " + config.metrics.host);
   if (overlap(*bind, *metrics))
-    return refused(exit_code::bind, "metrics: " + metrics->to_string() +
-                                        " is also used by bind. Each needs its own port");
+    return check_error(exit_code::bind, "metrics: " + metrics->to_string() +
+                                            " is also used by bind. Each needs its own port");
   if (auto ok = check_port(*metrics, node); !ok) return ok;
-  if (auto ok = check_http(config); !ok || !config.http.is_chosen || !config.http.address)
+  if (auto ok = check_http(config); !ok || !config.http.is_explicit || !config.http.address)
     return ok;
   const auto http = net::address::parse(to_string(*config.http.address)).value();
   if (overlap(http, *bind) || overlap(http, *metrics))
-    return refused(
+    return check_error(
         exit_code::bind,
         "http: " + http.to_string() + " is also used by bind or metrics. Each needs its own port");
   return check_port(http, node);
 }
 
-start_result<void> check_dialled(const node_config& config) {
+start_result<void> check_dial_overrides(const node_config& config) {
   for (const auto& [id, where] : config.dial)
     if (const auto parsed = net::address::parse(to_string(where)); !parsed)
-      return refused(exit_code::configuration, "dial: " + parsed.error().message);
+      return check_error(exit_code::configuration, "dial: " + parsed.error().message);
   return {};
 }
 
@@ -147,7 +150,8 @@ start_result<void> check_advertised(const node_config& config) {
   if (!config.advertise) return {};
   const auto advertised = net::address::parse(to_string(*config.advertise));
   if (advertised && net::can_be_dialled(*advertised)) return {};
-  return refused(exit_code::configuration, unusable_address_message(to_string(*config.advertise)));
+  return check_error(exit_code::configuration,
+                     unusable_address_message(to_string(*config.advertise)));
 }
 
 // ---------------------------------------------------------------- data directory
@@ -169,7 +173,7 @@ start_result<cluster_id> check_data(const node_config& config) {
         start_error{storage::exit_code(owner.error().code), owner.error().message});
   const bool has_cluster = owner->has_value() && (*owner)->cluster.value() != 0;
   if (!has_cluster && !config.bootstrap && config.join.empty())
-    return refused(exit_code::configuration, no_cluster_message(config));
+    return check_error(exit_code::configuration, no_cluster_message(config));
   if (has_cluster)
     if (auto ok = check_witness(config); !ok) return tl::unexpected(ok.error());
   const auto test_file = existing_ancestor(config.data_dir) + "/.blixard-check";
@@ -178,7 +182,8 @@ start_result<cluster_id> check_data(const node_config& config) {
   ::unlink(test_file.c_str());
   if (written) return has_cluster ? (*owner)->cluster : cluster_id{};
   const bool is_full = written.error().code == errc::disk_full;
-  return refused(is_full ? exit_code::no_space : exit_code::write_failed, written.error().message);
+  return check_error(is_full ? exit_code::no_space : exit_code::write_failed,
+                     written.error().message);
 }
 
 }  // namespace
@@ -189,7 +194,7 @@ start_result<void> check_start(const node_config& config) {
   if (!tls) return tl::unexpected(tls.error());
   const auto cluster = check_data(config);
   if (!cluster) return tl::unexpected(cluster.error());
-  for (const auto check : {check_ports, check_advertised, check_dialled})
+  for (const auto check : {check_ports, check_advertised, check_dial_overrides})
     if (auto ok = check(config); !ok) return ok;
   if (signs) return {};
   if (*cluster && !config.join.empty())

@@ -55,7 +55,7 @@ start_result<void> bootstrap(const node_config& config, node_disk& disk) {
 
 // Returns true if another node is or was a member, according to the saved addresses or the readable
 // part of the log.
-bool knows_others(const node_config& config, const storage::recovery& found) {
+bool has_other_members(const node_config& config, const storage::recovery& found) {
   const auto is_other = [&](node_id id) { return id != config.id; };
   if (std::ranges::any_of(load_peers(config.data_dir), is_other, &actors::member_address::id) ||
       std::ranges::any_of(found.snap.conf.voters, is_other))
@@ -79,7 +79,7 @@ start_result<void> accept_damage(const node_config& config, storage::store::open
                 what +
                     ". Remove this node from the cluster and let it join again with an empty "
                     "data directory");
-  if (found.owner.cluster.value() == 0 || !knows_others(config, found))
+  if (found.owner.cluster.value() == 0 || !has_other_members(config, found))
     return fail(exit_code::corruption,
                 what +
                     ". No other member is known that could repair it: restore the file from a "
@@ -115,7 +115,7 @@ start_result<bool> is_witness(const node_config& config, const storage::recovery
 
 // Warns because the original may have kept running after the copy was made.
 void warn_about_copy(const node_config& config, const storage::recovery& found) {
-  if (knows_others(config, found))
+  if (has_other_members(config, found))
     spdlog::warn(
         "{} is a copy of this node's data directory, maybe an old one: this node does not vote "
         "until the other members have brought it up to date. If all members start from copies, "
@@ -303,18 +303,19 @@ start_result<void> start_over(node_disk& disk, blixard::term known) {
   return {};
 }
 
-start_result<void> check_join(const node_config& config, const tls_ptr& tls, cluster_id ours) {
+start_result<void> check_join(const node_config& config, const tls_ptr& tls,
+                              cluster_id own_cluster) {
   pb::Query who;
   who.set_stale(true);
   who.mutable_cluster_status();
   const auto got = query_members({config.join, tls}, frame_kind::local, to_slice(who), 1000);
-  const auto theirs = got.answer ? got.answer->status().cluster_id() : 0;
-  if (theirs == 0 || cluster_id{theirs} == ours) return {};
+  const auto remote_cluster = got.answer ? got.answer->status().cluster_id() : 0;
+  if (remote_cluster == 0 || cluster_id{remote_cluster} == own_cluster) return {};
   return fail(exit_code::foreign_data,
               fmt::format("{} holds the data of cluster {:016x}, and --join names a member of "
                           "cluster {:016x}: {}",
-                          config.data_dir, ours.value(), theirs,
-                          are_related_clusters(ours, cluster_id{theirs})
+                          config.data_dir, own_cluster.value(), remote_cluster,
+                          are_related_clusters(own_cluster, cluster_id{remote_cluster})
                               ? related_clusters_advice
                               : "give this node an empty data directory"));
 }
@@ -372,7 +373,7 @@ start_result<admission_ticket> ask_to_join(const node_config& config, const tls_
   const bool is_service = ::getenv("NOTIFY_SOCKET") != nullptr;  // NOLINT(concurrency-mt-unsafe)
   const auto began = std::chrono::steady_clock::now();
   // start of the current run of conflicts
-  auto refused = std::chrono::steady_clock::time_point::max();
+  auto conflicts_since = std::chrono::steady_clock::time_point::max();
   bool has_notified = false;
   while (is_service || std::chrono::steady_clock::now() < began + 60s) {
     // Report readiness after a minute, so that `systemctl start` does not block forever.
@@ -395,9 +396,9 @@ start_result<admission_ticket> ask_to_join(const node_config& config, const tls_
     // Retry conflicts for a while: a host that crashed briefly appears to be still connected, and
     // nodes that join simultaneously block each other briefly.
     const auto now = std::chrono::steady_clock::now();
-    refused = got.code == errc::conflict ? std::min(refused, now)
-                                         : std::chrono::steady_clock::time_point::max();
-    const bool is_final = refused < now - (is_service ? 60s : 10s);
+    conflicts_since = got.code == errc::conflict ? std::min(conflicts_since, now)
+                                                 : std::chrono::steady_clock::time_point::max();
+    const bool is_final = conflicts_since < now - (is_service ? 60s : 10s);
     if (got.code == errc::invalid_argument || is_final) break;
     std::this_thread::sleep_for(200ms);
   }

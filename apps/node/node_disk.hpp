@@ -98,7 +98,7 @@ struct admission_ticket {
 /// Checks --join on a node that is already a member, which may keep the flag. Fails with exit code
 /// 6 if the node at that address belongs to a different cluster. No response is not an error.
 [[nodiscard]] start_result<void> check_join(const node_config& config, const tls_ptr& tls,
-                                            cluster_id ours);
+                                            cluster_id own_cluster);
 
 /// Fails with exit code 3 if --witness is given for a member that has data. Takes no lock and
 /// changes nothing.

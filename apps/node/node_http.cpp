@@ -47,7 +47,7 @@ tl::expected<std::string, error> text_of_setting(const char* name, const std::st
 tl::expected<api::certificate_texts, error> read_web_certificate(const node_config& config) {
   const auto& tls = config.tls;
   api::certificate_texts out;
-  out.of_clients = read_named_file(tls.clients_ca.empty() ? tls.ca : tls.clients_ca).value_or("");
+  out.client_cas = read_named_file(tls.clients_ca.empty() ? tls.ca : tls.clients_ca).value_or("");
   if (!config.http.cert.empty()) {
     auto chain = text_of_setting("http-cert", config.http.cert);
     auto key = text_of_setting("http-key", config.http.key);
@@ -108,7 +108,7 @@ start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
     spdlog::info("the API and the web UI are at {}", url_of(opened->get(), config));
     return std::move(*opened);
   }
-  if (config.http.is_chosen) return http_error(exit_code::bind, "http: ", opened.error());
+  if (config.http.is_explicit) return http_error(exit_code::bind, "http: ", opened.error());
   spdlog::warn(
       "the API and the web UI are unavailable on this node: {}. Choose another address with --http",
       opened.error().message);

@@ -33,7 +33,7 @@ constexpr std::uint32_t min_mtu = 1280;
 
 // For leave_network(), which runs on a fatal exit and has no access to the node object. Set once,
 // by the main thread, during startup.
-std::atomic<network::host_network*> opened{nullptr};
+std::atomic<network::host_network*> active_network{nullptr};
 
 std::string address_text(const sockaddr* address) {
   std::array<char, INET6_ADDRSTRLEN> text{};
@@ -159,11 +159,11 @@ void run_in_namespace(const std::shared_ptr<network::private_namespace>& space, 
   }}.join();
 }
 
-bool offers(const node_config& config, const char* backend) {
+bool offers_backend(const node_config& config, const char* backend) {
   return config.backends.empty() ||
          std::ranges::find(config.backends, backend) != config.backends.end();
 }
-bool offers_qemu(const node_config& config) { return offers(config, "qemu"); }
+bool offers_qemu(const node_config& config) { return offers_backend(config, "qemu"); }
 
 /// Returns true if the node needs no private namespace, even if an earlier run had one.
 bool needs_no_namespace(const node_config& config) {
@@ -172,10 +172,10 @@ bool needs_no_namespace(const node_config& config) {
 }
 
 /// Takes control of the host's VM network and detects the available features.
-tl::expected<network::reconciler, error> prepare(const node_config& config, bool alone,
-                                                 const std::string& advertise, network::host& here,
-                                                 node_network& out) {
-  auto reconciler = network::reconciler::take();
+tl::expected<network::reconciler, error> acquire_network(const node_config& config, bool alone,
+                                                         const std::string& advertise,
+                                                         network::host& here, node_network& out) {
+  auto reconciler = network::reconciler::acquire();
   if (!reconciler) return reconciler;
   if (alone)
     out.reason = "limited to this host: no other host can reach " + advertise;
@@ -193,7 +193,7 @@ network_space enter_network_space(const node_config& config) {
   if (!offers_qemu(config) || (is_loopback(where) && config.network != "routed")) return nullptr;
   // The node itself enters the namespace, so its process workloads would lose sudo and their
   // groups.
-  if (offers(config, "process") && config.network != "routed")
+  if (offers_backend(config, "process") && config.network != "routed")
     return tl::unexpected(
         make_error(errc::unsupported,
                    "its process workloads would lose sudo and groups in a user namespace; use "
@@ -234,7 +234,8 @@ node_network open_network(const node_config& config, const std::string& advertis
   node_network out;
   out.is_alone = alone;
   std::optional<tl::expected<network::reconciler, error>> made;
-  run_in_namespace(*space, [&] { made.emplace(prepare(config, alone, advertise, here, out)); });
+  run_in_namespace(*space,
+                   [&] { made.emplace(acquire_network(config, alone, advertise, here, out)); });
   auto& reconciler = *made;
   if (!reconciler) {
     spdlog::log(config.network == "routed" ? spdlog::level::warn : spdlog::level::info,
@@ -257,7 +258,7 @@ node_network open_network(const node_config& config, const std::string& advertis
         spdlog::log(spdlog::level::from_str(level), "{}", line);
       },
       *space);
-  opened = out.host.get();
+  active_network = out.host.get();
   return out;
 }
 
@@ -274,7 +275,7 @@ void node_network::describe(pb::Node& self) const {
 }
 
 void leave_network() {
-  if (auto* const ours = opened.exchange(nullptr)) ours->leave();
+  if (auto* const ours = active_network.exchange(nullptr)) ours->leave();
 }
 
 }  // namespace blixard::apps

@@ -31,14 +31,14 @@ bool has_current_level(const actors::shared_info& info) {
          info.level.load(std::memory_order_relaxed) >= limits::level;
 }
 
-bool can_take_vms(const actors::shared_info& info) {
+bool can_run_vms(const actors::shared_info& info) {
   return info.registered.load(std::memory_order_acquire) && has_lease(info) &&
          has_current_level(info);
 }
 
 /// Returns true if enough voters are connected to elect a leader. If no voters are known yet, any
 /// connected peer is enough.
-bool sees_a_majority(const actors::shared_info& info) {
+bool is_majority_connected(const actors::shared_info& info) {
   const auto raft = info.raft.load();
   const auto view = info.links.load();
   if (!raft || !view) return false;
@@ -62,7 +62,7 @@ bool is_worth_waiting(const actors::shared_info& info, clock::duration waited) {
   if (const auto raft = info.raft.load(); raft && raft->recovering) return false;
   if (lag_of(info) > lag_max) return false;
   if (info.flags->leader()) return waited < unregistered_max;
-  return waited < (sees_a_majority(info) ? leaderless_max : no_majority_max);
+  return waited < (is_majority_connected(info) ? leaderless_max : no_majority_max);
 }
 
 }  // namespace
@@ -100,7 +100,7 @@ void wait_until_ready(const actors::shared_info& info, const stop_signals& signa
                       const std::function<void()>& send_ticks) {
   const auto began = clock::now();
   const auto is_done = [&] {
-    return info.witness ? static_cast<bool>(info.flags->leader()) : can_take_vms(info);
+    return info.witness ? static_cast<bool>(info.flags->leader()) : can_run_vms(info);
   };
   while (!signals.stop_requested() && !is_done() && is_worth_waiting(info, clock::now() - began)) {
     send_ticks();

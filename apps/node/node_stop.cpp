@@ -18,21 +18,23 @@ namespace {
 
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
-constexpr auto plan_max = 2s;  // timeout for extending the lease, and for giving it up
+constexpr auto lease_request_timeout = 2s;  // timeout for extending the lease, and for giving it up
 
 std::atomic<const std::string*> lease_path{nullptr};
 
 /// Requests a final lease of the given duration. Returns false if no leader grants it in time; the
 /// normal lease then applies.
 bool request_final_lease(const stopping_node& node, std::chrono::seconds duration) {
-  using actors::stop_plan;
-  const auto has = [&](stop_plan p) { return node.info.plan.load(std::memory_order_acquire) == p; };
+  using actors::longer_lease_state;
+  const auto has = [&](longer_lease_state p) {
+    return node.info.plan.load(std::memory_order_acquire) == p;
+  };
   node.info.planned_lease.store(duration, std::memory_order_release);
-  node.info.plan.store(stop_plan::asked, std::memory_order_release);
-  caf::anon_send(node.links.state, actors::pause_atom::value);
-  const auto until = clock::now() + plan_max;
-  while (has(stop_plan::asked) && clock::now() < until) std::this_thread::sleep_for(5ms);
-  return has(stop_plan::granted);
+  node.info.plan.store(longer_lease_state::asked, std::memory_order_release);
+  caf::anon_send(node.links.state, actors::longer_lease_atom::value);
+  const auto until = clock::now() + lease_request_timeout;
+  while (has(longer_lease_state::asked) && clock::now() < until) std::this_thread::sleep_for(5ms);
+  return has(longer_lease_state::granted);
 }
 
 /// Live-migrates the VMs that support it, for as long as the cluster settings allow. The lease is
@@ -41,7 +43,8 @@ bool request_final_lease(const stopping_node& node, std::chrono::seconds duratio
 void migrate_vms_away(const stopping_node& node) {
   constexpr auto leaderless_max = 5s;
   auto& info = node.info;
-  const auto stop = std::chrono::ceil<std::chrono::seconds>(vm::longest_stop(node.data_dir));
+  const auto stop =
+      std::chrono::ceil<std::chrono::seconds>(vm::longest_stop_timeout(node.data_dir));
   info.evacuates.store(true, std::memory_order_release);
   if (request_final_lease(node, std::clamp<std::chrono::seconds>(stop + stop_max + leaderless_max,
                                                                  limits::planned_lease,
@@ -79,7 +82,7 @@ void shut_down_vms(const stopping_node& node) {
         "no leader has granted a longer lease: VMs are killed when the normal lease expires");
   if (!vms.wait()) return;
   caf::anon_send(node.links.state, actors::leave_atom::value);
-  const auto until = clock::now() + plan_max;
+  const auto until = clock::now() + lease_request_timeout;
   while (node.info.registered.load(std::memory_order_acquire) && node.info.flags->leader() &&
          clock::now() < until)
     std::this_thread::sleep_for(5ms);

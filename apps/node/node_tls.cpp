@@ -67,7 +67,7 @@ void wait_for_authority(const actors::shared_info& info, const stop_signals& sig
   const auto is_done = [&] {
     const auto known = info.permissions.load();
     return known && !known->authorities.empty() && directory.invitation().empty() &&
-           known->noted_key(info.self) == info.tls->key() && directory.signer() &&
+           known->recorded_key(info.self) == info.tls->key() && directory.signer() &&
            !directory.is_due(info.self);
   };
   const auto until = std::chrono::steady_clock::now() + std::chrono::seconds{10};

@@ -85,7 +85,7 @@ replacement_check::replacement_check(const actors::shared_info& info, std::uint6
       address_(std::move(address)),
       name_(std::move(name)),
       tls_(std::move(tls)),
-      found_(std::move(found)),
+      on_found_(std::move(found)),
       thread_([this] { run(); }) {}
 
 replacement_check::~replacement_check() {
@@ -106,7 +106,7 @@ void replacement_check::run() {
     const bool is_due = std::has_single_bit(round) || round % name_check_every == 0;
     if (!is_named && !isolated && is_due) is_named = update_name();
     if (!std::exchange(was_isolated, isolated) || !isolated) continue;
-    if (const auto why = ask_members(); !why.empty()) return found_(why);
+    if (const auto why = query_members(); !why.empty()) return on_found_(why);
   }
 }
 
@@ -129,7 +129,7 @@ bool replacement_check::is_isolated() const {
   return !belongs && info_.registered_disk.load(std::memory_order_acquire) == disk_;
 }
 
-std::string replacement_check::ask_members() {
+std::string replacement_check::query_members() {
   // Read this before querying any member: up to this index, the id was registered from this disk.
   const auto applied = info_.flags->state().applied;
   const auto links = info_.links.load();

@@ -86,7 +86,7 @@ class replacement_check {
   [[nodiscard]] bool wait();
   [[nodiscard]] bool is_isolated() const;
   /// Returns why this node is no longer a member, or an empty string if no member reports that.
-  [[nodiscard]] std::string ask_members();
+  [[nodiscard]] std::string query_members();
   void update_address(const endpoint& member, const slice& question) const;
   /// Returns false if the update must be retried.
   [[nodiscard]] bool update_name() const;
@@ -96,7 +96,7 @@ class replacement_check {
   const std::string address_;
   const std::string name_;
   const std::shared_ptr<net::tls_credentials> tls_;
-  const std::function<void(const std::string&)> found_;
+  const std::function<void(const std::string&)> on_found_;
   std::mutex lock_;
   std::condition_variable changed_;
   bool stopping_ = false;  // guarded by lock_

@@ -37,15 +37,17 @@ class call final : public exchange {
  public:
   call(call_plan plan, client::port& node, client_end& client)
       : plan_(std::move(plan)), node_(node), client_(client) {
-    const char* type = cli::is_vm_screen(*plan_.by->spec) ? "image/png" : http_file::any_type;
-    if (plan_.by->has_file()) command().stream = &file_.emplace(client, plan_.body, type);
+    const char* type =
+        cli::is_vm_screen(*plan_.matched_route->spec) ? "image/png" : http_file::any_type;
+    if (plan_.matched_route->has_file())
+      command().stream = &file_.emplace(client, plan_.body, type);
   }
 
   ~call() override {
     cancel_all();
     if (has_ended_) return;
-    if (work_ && !plan_.wanted.dry_run && work_->background_hint().empty())
-      for (const auto& r : work_->cleanup_requests()) node_.cancel(node_.submit(r, {}));
+    if (task_ && !plan_.parsed.dry_run && task_->background_hint().empty())
+      for (const auto& r : task_->cleanup_requests()) node_.cancel(node_.submit(r, {}));
     const auto lost = result_of(make_error(errc::connection_lost,
                                            "the client disconnected before this request completed",
                                            "the request may have been partly applied"));
@@ -58,15 +60,15 @@ class call final : public exchange {
     if (!std::exchange(has_begun_, true)) return plan_.claim || file_ ? authenticate() : begin();
     if (!timer_ms_) return;
     // The destructor cleans up the partial upload.
-    if (file_ && file_->is_silent())
+    if (file_ && file_->has_stalled())
       return client_.answer(body_timeout_response("nothing was changed"));
     if (client_.now().mono_ms < *timer_ms_ && !(file_ && file_->has_moved())) return;
     timer_ms_.reset();
-    take(work_->on_timer(client_.now()));
+    perform_step(task_->on_timer(client_.now()));
   }
 
  private:
-  [[nodiscard]] cli::invocation& command() { return plan_.wanted.command; }
+  [[nodiscard]] cli::invocation& command() { return plan_.parsed.command; }
 
   void authenticate() {
     if (!plan_.has_credentials) return claim();
@@ -88,8 +90,8 @@ class call final : public exchange {
   }
 
   void begin() {
-    const auto own_ms = parse_duration_ms(command().value("--timeout").value_or(""));
-    wait_until_ms_ = client_.now().mono_ms + own_ms.value_or(default_wait_ms);
+    const auto command_timeout_ms = parse_duration_ms(command().value("--timeout").value_or(""));
+    wait_until_ms_ = client_.now().mono_ms + command_timeout_ms.value_or(default_wait_ms);
     if (waits() && command().spec->group == "disk" && !command().has("--timeout"))
       command().flags["--timeout"] = {std::to_string(default_wait_ms) + "ms"};
     resolve_nodes(
@@ -105,51 +107,53 @@ class call final : public exchange {
         });
   }
 
-  [[nodiscard]] bool waits() const { return !plan_.wanted.wait.empty() && !plan_.wanted.dry_run; }
+  [[nodiscard]] bool waits() const { return !plan_.parsed.wait.empty() && !plan_.parsed.dry_run; }
 
   void run(task work) {
     if (work.endless())
       return end(
           result_of(make_error(errc::unsupported, "this command returns more than one answer",
                                "request one answer at a time")));
-    work_.emplace(std::move(work));
-    sent_ = 0;
-    take(work_->start(client_.now()));
+    task_.emplace(std::move(work));
+    requests_sent_ = 0;
+    perform_step(task_->start(client_.now()));
   }
 
-  void take(task::step s) {
+  void perform_step(task::step s) {
     if (s.wait_ms != 0 || s.what == task::step::kind::wait) {
       timer_ms_ = client_.now().mono_ms + s.wait_ms;
       client_.wake_at(*timer_ms_);
     }
     for (const auto& r : s.send) send(r);
-    if (s.what == task::step::kind::ask) take(work_->on_confirmation(true, client_.now()));
+    if (s.what == task::step::kind::ask) perform_step(task_->on_confirmation(true, client_.now()));
     if (s.what == task::step::kind::finish && s.result) task_ended(std::move(*s.result));
   }
 
   void send(const client::request& r) {
-    const bool is_dry_run = plan_.wanted.dry_run && appends_to_log(r);
+    const bool is_dry_run = plan_.parsed.dry_run && appends_to_log(r);
     ask(is_dry_run ? dry_run_of(r) : r,
-        [this, is_dry_run, which = sent_++](const client::reply& answer) {
+        [this, is_dry_run, which = requests_sent_++](const client::reply& answer) {
           // Stop after the dry-run entry: later steps would see a state in which nothing has
           // changed.
           if (is_dry_run && command().spec->act != cli::action::several &&
               !cli::creates_several(command()))
-            if (auto tried = result_of(answer); tried.ok()) return end(tried);
-          take(work_->on_reply(answer, client_.now(), which));
+            if (auto dry_run_result = result_of(answer); dry_run_result.ok())
+              return end(dry_run_result);
+          perform_step(task_->on_reply(answer, client_.now(), which));
         });
   }
 
   void ask(const client::request& r, client::reply_fn done) {
-    const auto number = ++asked_;
-    open_[number] = node_.submit(r, [this, number, then = std::move(done)](const client::reply& a) {
-      open_.erase(number);
-      then(a);
-    });
+    const auto number = ++last_call_number_;
+    pending_calls_[number] =
+        node_.submit(r, [this, number, then = std::move(done)](const client::reply& a) {
+          pending_calls_.erase(number);
+          then(a);
+        });
   }
 
   void cancel_all() {
-    for (const auto& [number, id] : std::exchange(open_, {})) node_.cancel(id);
+    for (const auto& [number, id] : std::exchange(pending_calls_, {})) node_.cancel(id);
     timer_ms_.reset();
   }
 
@@ -157,22 +161,22 @@ class call final : public exchange {
 
   void task_ended(command_result r) {
     cancel_all();
-    if (done_) {
-      take_phase(std::move(r));
+    if (command_result_) {
+      record_wait_result(std::move(r));
     } else if (r.ok() && waits() && command().spec->group == "vm") {
       vms_ = r.each ? *r.each : std::vector{r};
       if (!r.each)  // `vm undelete --as` renames the VM
         vms_.front().about = command().value("--as").value_or(std::string(command().arg(0)));
-      done_ = std::move(r);
+      command_result_ = std::move(r);
     } else {
       return end(r);
     }
     if (next_vm_ < vms_.size()) return wait_for(vms_[next_vm_].about);
-    if (!done_->each) return end(vms_.front());
+    if (!command_result_->each) return end(vms_.front());
     const auto failed = std::ranges::find_if_not(vms_, &command_result::ok);
-    if (failed != vms_.end()) done_->failure = failed->failure;
-    done_->each = std::make_shared<const std::vector<command_result>>(std::move(vms_));
-    end(*done_);
+    if (failed != vms_.end()) command_result_->failure = failed->failure;
+    command_result_->each = std::make_shared<const std::vector<command_result>>(std::move(vms_));
+    end(*command_result_);
   }
 
   /// Waits for one VM. Waiting in sequence costs no time, because the VMs progress in parallel.
@@ -181,13 +185,13 @@ class call final : public exchange {
     constexpr std::uint64_t min_wait_ms = 100;
     const auto left_ms = std::max(wait_until_ms_, now_ms + min_wait_ms) - now_ms;
     const auto wait = cli::parse_command(std::vector<std::string>{
-        "wait", "vm", "--for", plan_.wanted.wait, "--tenant", cli::build::tenant_of(command()),
+        "wait", "vm", "--for", plan_.parsed.wait, "--tenant", cli::build::tenant_of(command()),
         "--timeout", std::to_string(left_ms) + "ms", "--", vm});
     if (!wait) return end(result_of(wait.error()));
     run(task(*wait, {}, default_timeout_ms, cli::caller::program));
   }
 
-  void take_phase(command_result r) {
+  void record_wait_result(command_result r) {
     auto& vm = vms_[next_vm_++];
     vm.failure = std::move(r.failure);
     if (!vm.ok()) vm.failure.message = "the command was applied, but " + vm.failure.message;
@@ -210,7 +214,7 @@ class call final : public exchange {
   [[nodiscard]] http_answer answer_for(const command_result& r) const {
     const auto& session = plan_.op.client;
     if (session.empty() || r.failure.message.find(session) == std::string::npos)
-      return answer_to(*plan_.by, plan_.wanted, r);
+      return answer_to(*plan_.matched_route, plan_.parsed, r);
     if (r.failure.code == errc::conflict) return key_reused_response();
     return failure(make_error(r.failure.code,
                               "this Idempotency-Key has expired: its response is no longer stored",
@@ -223,12 +227,12 @@ class call final : public exchange {
   bool has_begun_ = false;
   bool has_ended_ = false;
   std::optional<http_file> file_;
-  std::optional<task> work_;
-  std::size_t sent_ = 0;  // requests sent by work_
+  std::optional<task> task_;
+  std::size_t requests_sent_ = 0;  // requests sent by work_
   std::optional<std::uint64_t> timer_ms_;
-  std::uint64_t asked_ = 0;
-  std::map<std::uint64_t, client::call_id> open_;
-  std::optional<command_result> done_;  // the command's result, while waiting for its VMs
+  std::uint64_t last_call_number_ = 0;
+  std::map<std::uint64_t, client::call_id> pending_calls_;
+  std::optional<command_result> command_result_;  // the command's result, while waiting for its VMs
   std::vector<command_result> vms_;
   std::size_t next_vm_ = 0;
   std::uint64_t wait_until_ms_ = 0;
@@ -244,7 +248,7 @@ void resolve_nodes(cli::invocation& command, const ask_fn& ask,
                    const std::function<void(tl::expected<void, error>)>& done,
                    cli::names_from source) {
   if (!cli::has_node_names(command)) return done({});
-  ask(cli::ask_for_names(default_timeout_ms, source),
+  ask(cli::node_names_request(default_timeout_ms, source),
       [&command, ask, done, source](const client::reply& r) {
         const auto known = result_of(r);
         if (source == cli::names_from::this_node && cli::is_from_a_witness(known))

@@ -23,8 +23,8 @@ struct call_plan {
   using end_fn = std::function<void(const cli::command_result&, http_answer&)>;
   using claimed = tl::expected<end_fn, http_answer>;
 
-  const route* by = nullptr;
-  parsed_request wanted;
+  const route* matched_route = nullptr;
+  parsed_request parsed;
   cli::operation_id op;  // derived from the idempotency key
   /// Optional hook that may change the response before it is sent. Called exactly once; if the
   /// client disconnects, it is called with an "outcome unknown" error.

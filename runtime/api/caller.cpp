@@ -23,7 +23,7 @@ tl::unexpected<error> no_credentials(std::string why) {
                  "send `Authorization: Bearer TOKEN`; create a token with `token create NAME`"));
 }
 
-std::optional<std::string_view> cookie_in(const http_request& request) {
+std::optional<std::string_view> login_cookie_value(const http_request& request) {
   for (const auto one : http_list(request.header("cookie").value_or(""), ';'))
     if (one.starts_with(cookie_prefix)) return one.substr(cookie_prefix.size());
   return std::nullopt;
@@ -62,19 +62,20 @@ tl::expected<net::token, error> parse_token(std::string_view text) {
   });
 }
 
-tl::expected<net::proof, error> proof_in(const http_request& request, net::proof of_connection) {
-  auto text = cookie_in(request);
+tl::expected<net::proof, error> request_credentials(const http_request& request,
+                                                    net::proof connection_credentials) {
+  auto text = login_cookie_value(request);
   if (const auto header = request.header("authorization")) {
     constexpr std::string_view scheme = "bearer ";
     if (!equal_ignoring_case(header->substr(0, scheme.size()), scheme))
       return no_credentials("the Authorization header has no Bearer token");
     text = header->substr(scheme.size());
   }
-  if (!text && of_connection.holder) return of_connection;
+  if (!text && connection_credentials.holder) return connection_credentials;
   if (!text) return no_credentials("the request has no token, cookie or client certificate");
   return parse_token(*text).map([&](const net::token& token) {
-    of_connection.token = net::hash_of_secret(token.secret);
-    return of_connection;
+    connection_credentials.token = net::hash_of_secret(token.secret);
+    return connection_credentials;
   });
 }
 

@@ -27,8 +27,8 @@ namespace blixard::api {
 /// Returns the connection's certificate, if any, together with the token from `Authorization` or,
 /// failing that, from the cookie. Fails with `unauthenticated` if there are no credentials or the
 /// token is malformed.
-[[nodiscard]] tl::expected<net::proof, error> proof_in(const http_request& request,
-                                                       net::proof of_connection);
+[[nodiscard]] tl::expected<net::proof, error> request_credentials(
+    const http_request& request, net::proof connection_credentials);
 /// Parses a token. Fails with `unauthenticated`.
 [[nodiscard]] tl::expected<net::token, error> parse_token(std::string_view text);
 

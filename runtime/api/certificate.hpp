@@ -19,7 +19,7 @@ namespace blixard::api {
 struct certificate_texts {
   std::string chain;  // if empty, the node certificate is used
   std::string key;
-  std::string of_clients;  // client CAs; a browser offers only certificates that they signed
+  std::string client_cas;  // client CAs; a browser offers only certificates that they signed
 
   friend bool operator==(const certificate_texts&, const certificate_texts&) = default;
 };

@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::uint64_t drain_ms = 2'000;
 /// Reading pauses while this much input is buffered after the current request.
-constexpr std::size_t ahead_max_bytes = websocket::frame_max_bytes;
+constexpr std::size_t read_ahead_max_bytes = websocket::frame_max_bytes;
 
 error bad_request(std::string message, std::string hint = {}) {
   return make_error(errc::invalid_argument, std::move(message), std::move(hint));
@@ -45,9 +45,9 @@ connection::connection(server_shared& shared, std::uint64_t id, const net::addre
       remote_(remote),
       stream_(std::move(stream)),
       tls_(std::move(tls)),
-      since_ms_(loop_.now_ns() / ns_per_ms),
-      watched_(EPOLLIN) {
-  if (loop_.watch(stream_->fd(), watched_, *this) != 0) enter(phase::closed);
+      phase_start_ms_(loop_.now_ns() / ns_per_ms),
+      epoll_events_(EPOLLIN) {
+  if (loop_.watch(stream_->fd(), epoll_events_, *this) != 0) enter(phase::closed);
 }
 
 connection::~connection() {
@@ -63,18 +63,18 @@ bool connection::is_exchanging() const noexcept {
 }
 
 std::optional<std::uint64_t> connection::idle_since_ms() const {
-  return is_exchanging() ? std::nullopt : std::optional{since_ms_};
+  return is_exchanging() ? std::nullopt : std::optional{phase_start_ms_};
 }
 
 void connection::enter(phase next) {
   if (phase_ == phase::closed) return;
   phase_ = next;
-  since_ms_ = now().mono_ms;
+  phase_start_ms_ = now().mono_ms;
   wake();
 }
 
 void connection::wake() {
-  if (!std::exchange(is_awake_, true)) shared_.wake(id_);
+  if (!std::exchange(wake_pending_, true)) shared_.wake(id_);
 }
 
 void connection::wake_at(std::uint64_t mono_ms) {
@@ -86,7 +86,7 @@ void connection::wake_at(std::uint64_t mono_ms) {
 bool connection::proceed() {
   do flush();
   while (advance());
-  is_awake_ = false;
+  wake_pending_ = false;
   if (phase_ == phase::closed) return false;
   release_if_empty(in_);
   watch();
@@ -120,7 +120,7 @@ bool connection::advance() {
     }
     case phase::closing:
       if (unsent() != 0) return false;
-      held_ = stream_->finish_writing();
+      tls_buffered_ = stream_->finish_writing();
       enter(phase::draining);
       break;
     case phase::draining:
@@ -146,14 +146,15 @@ void connection::on_io(std::uint32_t events) noexcept {
 void connection::read() {
   const iovec into{shared_.scratch.data(), shared_.scratch.size()};
   const auto got = stream_->read({&into, 1});
-  if (held_ == 0 && out_.empty()) unsent_since_ms_ = now().mono_ms;
-  held_ = got.held;
+  if (tls_buffered_ == 0 && out_.empty()) unsent_since_ms_ = now().mono_ms;
+  tls_buffered_ = got.held;
   if (got.status == net::io_status::ok) {
-    if (phase_ == phase::head && in_.empty() && !is_new_) since_ms_ = now().mono_ms;
+    if (phase_ == phase::head && in_.empty() && !awaits_first_request_)
+      phase_start_ms_ = now().mono_ms;
     in_.append(shared_.scratch.data(), got.bytes);
   } else if (got.status == net::io_status::end || got.status == net::io_status::cut) {
     input_ended_ = true;
-    if (phase_ == phase::exchange) since_ms_ = now().mono_ms;
+    if (phase_ == phase::exchange) phase_start_ms_ = now().mono_ms;
   } else if (got.status != net::io_status::would_block) {
     if (tls_ && tls_->problem && tls_->problem->what == net::tls_failure::plaintext) {
       const auto text =
@@ -175,35 +176,35 @@ void connection::write(std::string_view bytes) {
 
 void connection::flush() {
   while (unsent() != 0 && phase_ != phase::closed) {
-    const iovec from{out_.data() + sent_, out_.size() - sent_};
+    const iovec from{out_.data() + out_written_, out_.size() - out_written_};
     const auto put = stream_->write({&from, from.iov_len == 0 ? 0U : 1U});
-    held_ = put.held;
-    sent_ += put.bytes;
+    tls_buffered_ = put.held;
+    out_written_ += put.bytes;
     if (put.status == net::io_status::would_block) break;
     if (put.status != net::io_status::ok) enter(phase::closed);
-    if (held_ != 0) break;
+    if (tls_buffered_ != 0) break;
   }
-  if (sent_ != out_.size()) return;
+  if (out_written_ != out_.size()) return;
   shared_.gateway.waiting_bytes -= out_.size();
   out_.clear();
-  sent_ = 0;
+  out_written_ = 0;
   release_if_empty(out_);
 }
 
 void connection::watch() {
-  const bool reads = !input_ended_ && in_.size() < ahead_max_bytes;
+  const bool reads = !input_ended_ && in_.size() < read_ahead_max_bytes;
   const std::uint32_t events = (reads ? EPOLLIN : 0U) | (unsent() != 0 ? EPOLLOUT : 0U);
-  if (std::exchange(watched_, events) != events) loop_.change(stream_->fd(), events);
+  if (std::exchange(epoll_events_, events) != events) loop_.change(stream_->fd(), events);
 }
 
 void connection::tick() {
   if (port_) port_->process();
   const auto& most = shared_.limits;
   const auto now_ms = now().mono_ms;
-  const auto for_ms = now_ms - since_ms_;
+  const auto elapsed_ms = now_ms - phase_start_ms_;
   const bool has_partial_head = phase_ == phase::head && !in_.empty() && unsent() == 0;
-  if ((has_partial_head && for_ms > most.head_ms) ||
-      (phase_ == phase::body && for_ms > most.body_ms))
+  if ((has_partial_head && elapsed_ms > most.head_ms) ||
+      (phase_ == phase::body && elapsed_ms > most.body_ms))
     return drop(bad_request("the request did not arrive in time"), 408);
   if (unsent() != 0 && now_ms - unsent_since_ms_ > most.answer_ms) {
     ++shared_.counters.dropped;
@@ -211,9 +212,9 @@ void connection::tick() {
   }
   // A client that has half-closed still gets its response, but only within answer_ms.
   if ((phase_ == phase::head && !has_partial_head &&
-       for_ms > (is_new_ ? most.head_ms : most.idle_ms)) ||
-      (phase_ == phase::exchange && input_ended_ && for_ms > most.answer_ms) ||
-      (phase_ == phase::draining && for_ms > drain_ms))
+       elapsed_ms > (awaits_first_request_ ? most.head_ms : most.idle_ms)) ||
+      (phase_ == phase::exchange && input_ended_ && elapsed_ms > most.answer_ms) ||
+      (phase_ == phase::draining && elapsed_ms > drain_ms))
     enter(phase::closed);
 }
 
@@ -223,7 +224,7 @@ bool connection::read_head() {
   const auto most = shared_.limits.head_max_bytes;
   const auto end = std::string_view(in_).substr(0, most).find("\r\n\r\n");
   if (end == std::string_view::npos) {
-    if (is_new_ && !tls_ && in_.starts_with("\x16\x03"))
+    if (awaits_first_request_ && !tls_ && in_.starts_with("\x16\x03"))
       refuse(bad_request("this address serves HTTP without TLS",
                          "use a URL that starts with http://"));
     else if (in_.size() >= most)
@@ -231,17 +232,17 @@ bool connection::read_head() {
     return phase_ != phase::head;
   }
   ++shared_.counters.requests;
-  is_new_ = false;
-  arriving_ = std::make_unique<arriving>();
-  arriving_->head = in_.substr(0, end + 4);
+  awaits_first_request_ = false;
+  incoming_ = std::make_unique<incoming_request>();
+  incoming_->head = in_.substr(0, end + 4);
   in_.erase(0, end + 4);
-  auto parsed = parse_http_request(arriving_->head);
+  auto parsed = parse_http_request(incoming_->head);
   if (!parsed || !*parsed) {
     refuse(bad_request("the request is not valid HTTP/1.1, or uses an unsupported feature"),
            parsed ? 400 : parsed.error());
     return true;
   }
-  const auto& request = arriving_->request = std::move(**parsed);
+  const auto& request = incoming_->request = std::move(**parsed);
   wants_head_only_ = request.method == "HEAD";
   keeps_alive_ = request.keep_alive;
   auto admitted = shared_.requests.admit(request, certificate());
@@ -250,8 +251,8 @@ bool connection::read_head() {
     answer(admitted.error());
     return true;
   }
-  arriving_->admitted = std::move(*admitted);
-  if (arriving_->admitted.uploads()) {
+  incoming_->admitted = std::move(*admitted);
+  if (incoming_->admitted.uploads()) {
     keeps_alive_ = false;  // the response may be sent before the whole body is read
     begin_exchange();
     return true;
@@ -264,7 +265,7 @@ bool connection::read_head() {
 }
 
 bool connection::read_body() {
-  auto& a = *arriving_;
+  auto& a = *incoming_;
   const auto before = a.body.size();
   tl::expected<std::size_t, int> used =
       std::min<std::uint64_t>(a.request.body_bytes - before, in_.size());
@@ -281,20 +282,21 @@ bool connection::read_body() {
     refuse(make_error(errc::too_large, "the request body is larger than " + format_size(most)));
   else if (a.request.is_chunked ? a.chunks.is_complete() : a.body.size() == a.request.body_bytes)
     begin_exchange();
-  else if (shared_.body_bytes > shared_.limits.bodies_max_bytes && a.body.size() > ahead_max_bytes)
+  else if (shared_.body_bytes > shared_.limits.bodies_max_bytes &&
+           a.body.size() > read_ahead_max_bytes)
     drop(overloaded_error("this node is receiving too many large requests"));
   return phase_ != phase::body;
 }
 
 void connection::begin_exchange() {
-  auto& a = *arriving_;
+  auto& a = *incoming_;
   const bool streams = a.admitted.streams();
   if (streams && shared_.streams >= shared_.limits.streams_max())
     return refuse(overloaded_error(
         "this node has reached its limit of open streams, consoles and transfers"));
   auto begun = shared_.requests.begin(
       a.request, std::move(a.admitted), a.body,
-      [this](const auto& shown) -> client::port& { return port_for(shown); }, *this);
+      [this](const auto& credentials) -> client::port& { return port_for(credentials); }, *this);
   if (!begun) return answer(begun.error());
   release_request();
   exchange_ = std::move(*begun);
@@ -304,8 +306,8 @@ void connection::begin_exchange() {
 }
 
 void connection::release_request() {
-  if (arriving_) shared_.body_bytes -= arriving_->body.size();
-  arriving_.reset();
+  if (incoming_) shared_.body_bytes -= incoming_->body.size();
+  incoming_.reset();
   exchange_.reset();
   shared_.streams -= std::exchange(counts_as_stream_, false) ? 1 : 0;
   loop_.cancel(timer_);
@@ -318,20 +320,20 @@ std::optional<net::proof> connection::certificate() const {
 
 /// Returns the port for these credentials. A proxy may send several users' requests on one
 /// connection, so the port is reopened when the token changes.
-client::port& connection::port_for(const std::optional<net::proof>& shown) {
-  const auto token = shown ? shown->token : std::string{};
+client::port& connection::port_for(const std::optional<net::proof>& credentials) {
+  const auto token = credentials ? credentials->token : std::string{};
   if (!port_ || token != port_token_)
-    port_.emplace(shared_.gateway, remote_, shown, [this] { wake(); });
+    port_.emplace(shared_.gateway, remote_, credentials, [this] { wake(); });
   port_token_ = token;
   return *port_;
 }
 
 // ---------------------------------------------------------------- responses
 
-void connection::answer(const http_answer& whole) {
-  write(encode_http_answer(whole, keeps_alive_, std::exchange(wants_head_only_, false)));
+void connection::answer(const http_answer& response) {
+  write(encode_http_answer(response, keeps_alive_, std::exchange(wants_head_only_, false)));
   // An exchange may be the caller, so it is destroyed later, in advance().
-  if (arriving_) release_request();
+  if (incoming_) release_request();
   enter(keeps_alive_ ? phase::head : phase::closing);
 }
 

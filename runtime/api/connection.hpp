@@ -57,13 +57,15 @@ class connection final : net::io_handler, client_end {
 
   /// Returns when the connection became idle, or nullopt if the node is working on a request.
   [[nodiscard]] std::optional<std::uint64_t> idle_since_ms() const;
-  [[nodiscard]] std::size_t unsent() const override { return out_.size() - sent_ + held_; }
+  [[nodiscard]] std::size_t unsent() const override {
+    return out_.size() - out_written_ + tls_buffered_;
+  }
   [[nodiscard]] std::uint64_t unsent_since_ms() const noexcept { return unsent_since_ms_; }
 
  private:
   enum class phase : std::uint8_t { head, body, exchange, stream, closing, draining, closed };
   /// A request that is still being received.
-  struct arriving {
+  struct incoming_request {
     std::string head;  // `request` points into it
     http_request request;
     service::admitted admitted;
@@ -72,7 +74,7 @@ class connection final : net::io_handler, client_end {
   };
 
   void on_io(std::uint32_t events) noexcept override;
-  void answer(const http_answer& whole) override;
+  void answer(const http_answer& response) override;
   void open_stream(const http_answer& head) override;
   void write(std::string_view bytes) override;
   void end_stream() override { enter(phase::closing); }
@@ -94,7 +96,7 @@ class connection final : net::io_handler, client_end {
   void watch();
   [[nodiscard]] bool is_exchanging() const noexcept;
   [[nodiscard]] std::optional<net::proof> certificate() const;
-  [[nodiscard]] client::port& port_for(const std::optional<net::proof>& shown);
+  [[nodiscard]] client::port& port_for(const std::optional<net::proof>& credentials);
 
   server_shared& shared_;
   net::loop& loop_;
@@ -104,23 +106,23 @@ class connection final : net::io_handler, client_end {
   const std::shared_ptr<const net::tls_outcome> tls_;
   std::optional<node_port> port_;
   std::string port_token_;  // the token hash that port_ was opened with
-  std::unique_ptr<arriving> arriving_;
+  std::unique_ptr<incoming_request> incoming_;
   std::unique_ptr<exchange> exchange_;  // declared after port_, so destroyed first
   std::string in_;
   std::string out_;
-  std::size_t sent_ = 0;  // bytes of out_ already written
-  std::size_t held_ = 0;  // bytes buffered in TLS, not yet accepted by the socket
+  std::size_t out_written_ = 0;   // bytes of out_ already written
+  std::size_t tls_buffered_ = 0;  // bytes buffered in TLS, not yet accepted by the socket
   net::timer_id timer_;
-  std::uint64_t since_ms_ = 0;  // start of the phase; for a head, its first byte
+  std::uint64_t phase_start_ms_ = 0;  // start of the phase; for a head, its first byte
   std::uint64_t unsent_since_ms_ = 0;
-  std::uint32_t watched_ = 0;
+  std::uint32_t epoll_events_ = 0;
   phase phase_ = phase::head;
-  bool is_new_ = true;  // no request received yet
+  bool awaits_first_request_ = true;  // no request received yet
   bool keeps_alive_ = false;
   bool wants_head_only_ = false;
   bool counts_as_stream_ = false;
   bool input_ended_ = false;
-  bool is_awake_ = false;
+  bool wake_pending_ = false;
 };
 
 }  // namespace blixard::api

@@ -26,7 +26,7 @@ class console_socket final : public exchange, shell::console_link::listener {
   console_socket(cli::invocation console, http_answer accepted, client::port& node,
                  client_end& client)
       : console_(std::move(console)),
-        accepted_(std::move(accepted)),
+        handshake_response_(std::move(accepted)),
         node_(node),
         client_(client) {}
   ~console_socket() override {
@@ -42,20 +42,20 @@ class console_socket final : public exchange, shell::console_link::listener {
       send(opcode::ping, {});
       ping_at_ms_ = now_ms + ping_every_ms;
     }
-    if (client_.unsent() == 0) link_->ask(now_ms);
-    link_->type(now_ms);
+    if (client_.unsent() == 0) link_->request_output(now_ms);
+    link_->send_input(now_ms);
     client_.wake_at(std::min(ping_at_ms_, link_->due_ms(now_ms)));
   }
 
  private:
   void look_up_vm() {
     if (lookup_) return;
-    const auto question = cli::build::vm_show(console_, {});
-    if (!question) return client_.answer(failure(question.error()));
-    lookup_ = node_.submit(*question, [this](const client::reply& r) {
+    const auto show_request = cli::build::vm_show(console_, {});
+    if (!show_request) return client_.answer(failure(show_request.error()));
+    lookup_ = node_.submit(*show_request, [this](const client::reply& r) {
       const auto vm = cli::result_of(r);
       if (!vm.ok()) return client_.answer(failure(vm.failure));
-      client_.open_stream(accepted_);
+      client_.open_stream(handshake_response_);
       send_json({{"terminal", vm.answer->vm().backend() != pb::BACKEND_PROCESS}});
       ping_at_ms_ = client_.now().mono_ms + ping_every_ms;
       listener& self = *this;
@@ -73,18 +73,18 @@ class console_socket final : public exchange, shell::console_link::listener {
       if (!*next) break;
       const auto& f = **next;
       used += f.size;
-      if (f.is == opcode::close)
+      if (f.op_code == opcode::close)
         close(close_code::normal);
-      else if (f.is == opcode::ping)
+      else if (f.op_code == opcode::ping)
         send(opcode::pong, f.payload);
-      else if (f.is != opcode::pong && !console_.has("--read-only"))
+      else if (f.op_code != opcode::pong && !console_.has("--read-only"))
         link_->add_keys(f.payload);
     }
     bytes.erase(0, used);
   }
 
-  void on_output(std::string_view bytes, bool is_earlier) override {
-    send(opcode::binary, is_earlier ? shell::strip_terminal_queries(bytes) : std::string(bytes));
+  void on_output(std::string_view bytes, bool is_replayed) override {
+    send(opcode::binary, is_replayed ? shell::strip_terminal_queries(bytes) : std::string(bytes));
   }
   void on_note(const std::string& text, std::uint64_t skipped_bytes) override {
     nlohmann::ordered_json note{{"note", text}};
@@ -106,8 +106,8 @@ class console_socket final : public exchange, shell::console_link::listener {
   void send_json(const nlohmann::ordered_json& what) {
     send(opcode::text, what.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace));
   }
-  void send(opcode is, std::string_view payload) {
-    if (!has_ended_) client_.write(websocket::encode(is, payload));
+  void send(opcode op_code, std::string_view payload) {
+    if (!has_ended_) client_.write(websocket::encode(op_code, payload));
   }
   void close(close_code why) {
     if (std::exchange(has_ended_, true)) return;
@@ -116,7 +116,7 @@ class console_socket final : public exchange, shell::console_link::listener {
   }
 
   const cli::invocation console_;
-  const http_answer accepted_;
+  const http_answer handshake_response_;
   client::port& node_;
   client_end& client_;
   std::optional<client::call_id> lookup_;

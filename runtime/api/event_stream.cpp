@@ -13,9 +13,9 @@
 namespace blixard::api {
 namespace {
 
-constexpr std::uint32_t pulse_ms = 1'900;   // how long a query waits for events
-constexpr std::uint32_t gather_ms = 50;     // pause between queries, unless more events are ready
-constexpr std::uint32_t page_events = 256;  // a page also includes the rest of its last log entry
+constexpr std::uint32_t event_long_poll_ms = 1'900;  // how long a query waits for events
+constexpr std::uint32_t batch_pause_ms = 50;  // pause between queries, unless more events are ready
+constexpr std::uint32_t page_events = 256;    // a page also includes the rest of its last log entry
 
 class event_stream final : public exchange {
  public:
@@ -28,9 +28,11 @@ class event_stream final : public exchange {
   void turn() override {
     if (!std::exchange(has_begun_, true))
       return resolve_nodes(
-          plan_.list, [this](const auto& r, client::reply_fn done) { ask(r, std::move(done)); },
+          plan_.list,
+          [this](const auto& r, client::reply_fn done) { send_request(r, std::move(done)); },
           [this](const tl::expected<void, error>& ok) { ok ? begin() : fail(ok.error()); });
-    if (!pending_ && client_.unsent() == 0 && client_.now().mono_ms >= ask_at_ms_) ask_for_events();
+    if (!pending_ && client_.unsent() == 0 && client_.now().mono_ms >= next_request_ms_)
+      request_events();
   }
 
  private:
@@ -42,29 +44,29 @@ class event_stream final : public exchange {
     auto& wanted = *query_.mutable_event_list();
     if (plan_.resume) wanted.set_after(*plan_.resume);
     wanted.set_limit(wanted.has_after() ? page_events : 1);
-    ask_for_events();
+    request_events();
   }
 
-  void ask(const client::request& r, client::reply_fn done) {
+  void send_request(const client::request& r, client::reply_fn done) {
     pending_ = node_.submit(r, [this, then = std::move(done)](const client::reply& answer) {
       pending_.reset();
       then(answer);
     });
   }
 
-  void ask_for_events() {
-    ask(cli::build::make_request(query_.stale() ? frame_kind::local : frame_kind::query, query_,
-                                 {}),
-        [this](const client::reply& r) { take(cli::result_of(r)); });
+  void request_events() {
+    send_request(cli::build::make_request(query_.stale() ? frame_kind::local : frame_kind::query,
+                                          query_, {}),
+                 [this](const client::reply& r) { on_events(cli::result_of(r)); });
   }
 
-  void take(const cli::command_result& r) {
-    if (query_.stale()) self_ = r.node;  // otherwise the leader answered
+  void on_events(const cli::command_result& r) {
+    if (query_.stale()) local_node_ = r.node;  // otherwise the leader answered
     if (r.failure.code == errc::overloaded && is_open_)
-      return pause(std::max(gather_ms, r.failure.retry_after_ms));
+      return pause(std::max(batch_pause_ms, r.failure.retry_after_ms));
     if (r.failure.code == errc::invalid_state && query_.stale()) {  // a witness has no events
       query_.set_stale(false);
-      return ask_for_events();
+      return request_events();
     }
     if (!r.ok()) return fail(r.failure);
     const auto& got = r.answer->events();
@@ -83,16 +85,16 @@ class event_stream final : public exchange {
     if (wanted.has_after() && !got.items().empty()) write_events(r);
     wanted.set_after(std::max(wanted.after(), got.next()));
     wanted.set_limit(page_events);
-    wanted.set_wait_ms(pulse_ms);
+    wanted.set_wait_ms(event_long_poll_ms);
     write_pulse(wanted.after());
-    pause(has_more ? 0 : gather_ms);
+    pause(has_more ? 0 : batch_pause_ms);
   }
 
   /// Only the last event of a log entry gets an ID, so a client that resumes after an ID has the
   /// whole entry.
   void write_events(const cli::command_result& r) {
-    const auto whole = nlohmann::ordered_json::parse(cli::render_json(r, &plan_.list));
-    const auto& all = whole.at("result").at("events");
+    const auto rendered = nlohmann::ordered_json::parse(cli::render_json(r, &plan_.list));
+    const auto& all = rendered.at("result").at("events");
     for (std::size_t i = 0; i < all.size(); ++i) {
       const auto& index = all[i].at("index");
       const bool ends_entry = i + 1 == all.size() || all[i + 1].at("index") != index;
@@ -103,7 +105,7 @@ class event_stream final : public exchange {
 
   void write_pulse(std::uint64_t index) {
     const nlohmann::ordered_json pulse{{"index", index},
-                                       {"node", self_.value()},
+                                       {"node", local_node_.value()},
                                        {"leader", plan_.leader().value()},
                                        {"time_ms", client_.now().wall_ms}};
     client_.write("event: pulse\nid: " + std::to_string(index) + "\ndata: " + pulse.dump() +
@@ -111,8 +113,8 @@ class event_stream final : public exchange {
   }
 
   void pause(std::uint32_t ms) {
-    ask_at_ms_ = client_.now().mono_ms + ms;
-    client_.wake_at(ask_at_ms_);
+    next_request_ms_ = client_.now().mono_ms + ms;
+    client_.wake_at(next_request_ms_);
   }
 
   void fail(const error& why, int status = 0) {
@@ -125,9 +127,9 @@ class event_stream final : public exchange {
   client::port& node_;
   client_end& client_;
   pb::Query query_;
-  node_id self_;
+  node_id local_node_;
   std::optional<client::call_id> pending_;
-  std::uint64_t ask_at_ms_ = 0;
+  std::uint64_t next_request_ms_ = 0;
   bool has_begun_ = false;
   bool is_open_ = false;
 };

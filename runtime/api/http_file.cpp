@@ -26,14 +26,14 @@ std::string name_for_header(std::string_view name) {
 std::optional<std::string> http_file::take(std::size_t bytes) {
   if (std::exchange(body_.waits_to_continue, false)) client_.write("HTTP/1.1 100 Continue\r\n\r\n");
   auto& input = client_.received();
-  const auto more = std::min(bytes - gathered_.size(), input.size());
-  gathered_.append(input, 0, more);
+  const auto more = std::min(bytes - buffered_.size(), input.size());
+  buffered_.append(input, 0, more);
   input.erase(0, more);
-  if (more != 0 || awaits_ != awaits::bytes) received_ms_ = client_.now().mono_ms;
-  awaits_ = gathered_.size() < bytes ? awaits::bytes : awaits::nothing;
-  if (awaits_ == awaits::bytes) return std::nullopt;
+  if (more != 0 || waiting_for_ != wait_state::bytes) received_ms_ = client_.now().mono_ms;
+  waiting_for_ = buffered_.size() < bytes ? wait_state::bytes : wait_state::nothing;
+  if (waiting_for_ == wait_state::bytes) return std::nullopt;
   body_.bytes -= bytes;
-  return std::exchange(gathered_, {});
+  return std::exchange(buffered_, {});
 }
 
 void http_file::open(std::string_view name, std::optional<std::uint64_t> bytes) {
@@ -48,8 +48,8 @@ void http_file::open(std::string_view name, std::optional<std::uint64_t> bytes) 
 }
 
 bool http_file::has_capacity() {
-  awaits_ = client_.unsent() != 0 ? awaits::room : awaits::nothing;
-  return awaits_ == awaits::nothing;
+  waiting_for_ = client_.unsent() != 0 ? wait_state::capacity : wait_state::nothing;
+  return waiting_for_ == wait_state::nothing;
 }
 
 void http_file::write(std::string_view bytes) {
@@ -63,17 +63,18 @@ void http_file::write(std::string_view bytes) {
 }
 
 bool http_file::has_moved() const {
-  return awaits_ == awaits::bytes ? !client_.received().empty()
-                                  : awaits_ == awaits::room && client_.unsent() == 0;
+  return waiting_for_ == wait_state::bytes
+             ? !client_.received().empty()
+             : waiting_for_ == wait_state::capacity && client_.unsent() == 0;
 }
 
-bool http_file::is_silent() const {
-  return awaits_ == awaits::bytes && client_.received().empty() &&
+bool http_file::has_stalled() const {
+  return waiting_for_ == wait_state::bytes && client_.received().empty() &&
          client_.now().mono_ms >= received_ms_ + silence_max_ms;
 }
 
-void http_file::close(bool is_whole) {
-  if (is_whole && is_chunked_) client_.write("0\r\n\r\n");
+void http_file::close(bool is_complete) {
+  if (is_complete && is_chunked_) client_.write("0\r\n\r\n");
   client_.end_stream();
 }
 

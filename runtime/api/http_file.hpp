@@ -38,19 +38,19 @@ class http_file final : public cli::file_stream {
   /// Returns true if take() or has_capacity() had to wait and can now make progress.
   [[nodiscard]] bool has_moved() const;
   /// Returns true if take() has received nothing for silence_max_ms.
-  [[nodiscard]] bool is_silent() const;
+  [[nodiscard]] bool has_stalled() const;
   [[nodiscard]] bool is_open() const noexcept { return is_open_; }
   /// @pre is_open()
-  void close(bool is_whole);
+  void close(bool is_complete);
 
  private:
-  enum class awaits : std::uint8_t { nothing, bytes, room };
+  enum class wait_state : std::uint8_t { nothing, bytes, capacity };
 
   client_end& client_;
   announced_body body_;
   const char* type_;
-  std::string gathered_;  // collected for the next take()
-  awaits awaits_ = awaits::nothing;
+  std::string buffered_;  // collected for the next take()
+  wait_state waiting_for_ = wait_state::nothing;
   std::uint64_t received_ms_ = 0;
   bool is_open_ = false;
   bool is_chunked_ = false;

@@ -33,7 +33,7 @@ void idempotency_cache::end(const std::string& key, std::optional<http_answer> a
   answered_.push_back(key);
   while (answered_.size() > answers_max || (bytes_ > bytes_max && answered_.size() > 1)) {
     const auto oldest = by_key_.extract(answered_.front());
-    if (const auto& its = oldest.mapped().answer) bytes_ -= its->body.size();
+    if (const auto& evicted = oldest.mapped().answer) bytes_ -= evicted->body.size();
     answered_.pop_front();
   }
 }

@@ -24,17 +24,17 @@ struct node_port::calls {
   void take(const frame& answer) {
     const auto id = answer.header().request.value();
     if (answer.pieces().size() == 1) return end(id, answer.pieces().front().bytes());
-    std::string whole;
-    whole.reserve(answer.header().length);
-    for (const auto& chunk : answer.pieces()) whole += chunk.text();
-    end(id, std::as_bytes(std::span{whole}));
+    std::string joined;
+    joined.reserve(answer.header().length);
+    for (const auto& chunk : answer.pieces()) joined += chunk.text();
+    end(id, std::as_bytes(std::span{joined}));
   }
 
-  void end_all_until(std::uint64_t time_ns, const error& why) {
-    std::vector<client::call_id> late;
+  void fail_expired(std::uint64_t time_ns, const error& why) {
+    std::vector<client::call_id> expired;
     for (const auto& [id, one] : open)
-      if (one.deadline_ns <= time_ns) late.push_back(id);
-    for (const auto id : late) end(id, tl::unexpected(why));
+      if (one.deadline_ns <= time_ns) expired.push_back(id);
+    for (const auto id : expired) end(id, tl::unexpected(why));
   }
 
   std::function<void()> on_answered;
@@ -44,15 +44,19 @@ struct node_port::calls {
 
 /// The node's half of a port. I/O loop thread only. It connects on the first request, and again
 /// after the node has closed the connection.
-class node_port::link final : public net::inner_client, public std::enable_shared_from_this<link> {
+class node_port::link final : public net::in_process_client,
+                              public std::enable_shared_from_this<link> {
  public:
-  link(node_gateway& gateway, const net::address& remote, std::shared_ptr<const net::proof> shown,
-       std::weak_ptr<calls> caller)
-      : gateway_(gateway), remote_(remote), shown_(std::move(shown)), caller_(std::move(caller)) {}
+  link(node_gateway& gateway, const net::address& remote,
+       std::shared_ptr<const net::proof> credentials, std::weak_ptr<calls> caller)
+      : gateway_(gateway),
+        remote_(remote),
+        credentials_(std::move(credentials)),
+        caller_(std::move(caller)) {}
 
   void send(const frame_ptr& request) {
-    if (!id_) id_ = gateway_.io.open_inner(remote_, shown_, shared_from_this());
-    if (auto ok = gateway_.io.receive_inner(id_, request); !ok)
+    if (!id_) id_ = gateway_.io.open_in_process(remote_, credentials_, shared_from_this());
+    if (auto ok = gateway_.io.receive_in_process(id_, request); !ok)
       post_to_caller([id = request->header().request.value(), why = ok.error()](calls& to) {
         to.end(id, tl::unexpected(why));
       });
@@ -74,8 +78,8 @@ class node_port::link final : public net::inner_client, public std::enable_share
   void on_closed() override {
     id_ = {};
     post_to_caller([](calls& to) {
-      to.end_all_until(UINT64_MAX, make_error(errc::connection_lost,
-                                              "the node closed the connection before it answered"));
+      to.fail_expired(UINT64_MAX, make_error(errc::connection_lost,
+                                             "the node closed the connection before it answered"));
     });
   }
 
@@ -89,17 +93,19 @@ class node_port::link final : public net::inner_client, public std::enable_share
 
   node_gateway& gateway_;
   const net::address remote_;
-  const std::shared_ptr<const net::proof> shown_;
+  const std::shared_ptr<const net::proof> credentials_;
   const std::weak_ptr<calls> caller_;
   connection_id id_;
 };
 
 node_port::node_port(node_gateway& gateway, const net::address& remote,
-                     const std::optional<net::proof>& shown, std::function<void()> on_answered)
+                     const std::optional<net::proof>& credentials,
+                     std::function<void()> on_answered)
     : gateway_(gateway),
       calls_(std::make_shared<calls>()),
       link_(std::make_shared<link>(
-          gateway, remote, shown ? std::make_shared<const net::proof>(*shown) : nullptr, calls_)) {
+          gateway, remote, credentials ? std::make_shared<const net::proof>(*credentials) : nullptr,
+          calls_)) {
   calls_->on_answered = std::move(on_answered);
 }
 
@@ -122,8 +128,8 @@ void node_port::cancel(client::call_id id) { calls_->open.erase(id); }
 
 void node_port::process() {
   if (calls_->open.empty()) return;
-  calls_->end_all_until(gateway_.server_loop.now_ns(),
-                        make_error(errc::timeout, "the node did not answer in time"));
+  calls_->fail_expired(gateway_.server_loop.now_ns(),
+                       make_error(errc::timeout, "the node did not answer in time"));
 }
 
 }  // namespace blixard::api

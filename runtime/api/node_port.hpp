@@ -37,7 +37,7 @@ class node_port final : public client::port {
  public:
   /// `on_answered` is called after each `done`.
   node_port(node_gateway& gateway, const net::address& remote,
-            const std::optional<net::proof>& shown, std::function<void()> on_answered);
+            const std::optional<net::proof>& credentials, std::function<void()> on_answered);
   ~node_port() override;
   node_port(const node_port&) = delete;
   node_port& operator=(const node_port&) = delete;

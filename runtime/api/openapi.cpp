@@ -45,10 +45,10 @@ json file_content() {
 }
 
 json schema_of(const parameter& m) {
-  json one{{"type", m.is == parameter::value::toggle   ? "boolean"
-                    : m.is == parameter::value::number ? "integer"
-                                                       : "string"}};
-  if (m.is == parameter::value::number) one["format"] = "int64";
+  json one{{"type", m.type == parameter::value::toggle   ? "boolean"
+                    : m.type == parameter::value::number ? "integer"
+                                                         : "string"}};
+  if (m.type == parameter::value::number) one["format"] = "int64";
   if (!m.choices.empty()) one["enum"] = cli::split_choices(m.choices);
   return m.repeated ? json{{"type", "array"}, {"items", std::move(one)}} : one;
 }
@@ -60,7 +60,7 @@ json parameters_of(const route& r) {
     if (!m.help.empty()) one["description"] = m.help;
     out.push_back(std::move(one));
   }
-  if (r.is == route::kind::events) out.push_back(reference_to("parameters/LastEventId"));
+  if (r.type == route::kind::events) out.push_back(reference_to("parameters/LastEventId"));
   return out;
 }
 
@@ -91,15 +91,15 @@ json envelope_of(const json& result) {
           {"properties", std::move(all)}};
 }
 
-json responses_of(route::kind is, const json& result) {
+json responses_of(route::kind type, const json& result) {
   auto out = json::object();
-  if (is == route::kind::console)
+  if (type == route::kind::console)
     out["101"] = {
         {"description", "a WebSocket: binary frames carry console data, text frames carry JSON"}};
-  else if (is == route::kind::events)
+  else if (type == route::kind::events)
     out["200"] = {{"description", "server-sent events: event, pulse, failure"},
                   {"content", {{"text/event-stream", {{"schema", {{"type", "string"}}}}}}}};
-  else if (is == route::kind::download)
+  else if (type == route::kind::download)
     out["200"] = {{"description", "the file"}, {"content", file_content()}};
   else
     out["200"] = {{"description", "success"}, {"content", json_content(envelope_of(result))}};
@@ -110,8 +110,8 @@ json responses_of(route::kind is, const json& result) {
 json operation_of(const route& r, const result_schemas& results) {
   auto id = r.path.substr(std::string_view("/v1/").size());
   std::ranges::replace(id, '/', '_');
-  const bool follows = r.is == route::kind::events;
-  const bool uploads = r.is == route::kind::upload;
+  const bool follows = r.type == route::kind::events;
+  const bool uploads = r.type == route::kind::upload;
   if (uploads && r.spec->group == "image") id = "image";
   json out{{"operationId", uploads ? id + "_upload" : id},
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
@@ -123,7 +123,7 @@ json operation_of(const route& r, const result_schemas& results) {
   if (!r.reads)
     out["requestBody"] =
         uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.parameters);
-  out["responses"] = responses_of(r.is, results.of(*r.spec));
+  out["responses"] = responses_of(r.type, results.of(*r.spec));
   if (cli::is_vm_screen(*r.spec)) {
     auto& content = out["responses"]["200"]["content"];
     content = json{{"image/png", content.front()}};

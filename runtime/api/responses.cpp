@@ -20,20 +20,20 @@ void add_error_headers(const error& e, http_answer& to) {
 }
 
 /// Implements `fields`: removes unrequested keys from objects, and records all keys that it sees.
-class selection {
+class field_filter {
  public:
-  explicit selection(const std::vector<std::string>& fields)
+  explicit field_filter(const std::vector<std::string>& fields)
       : wanted_(fields.begin(), fields.end()) {}
 
   /// In a list result, the first value holds the items. For several VMs, each item has its own
   /// result.
-  void apply(json& result, bool is_of_several) {
-    if (result.empty() || !result.front().is_array()) return keep_wanted(result);
+  void apply(json& result, bool is_batch) {
+    if (result.empty() || !result.front().is_array()) return filter_keys(result);
     for (auto& item : result.front())
-      if (!is_of_several)
-        keep_wanted(item);
+      if (!is_batch)
+        filter_keys(item);
       else if (item.contains("result"))
-        keep_wanted(item["result"]);
+        filter_keys(item["result"]);
   }
 
   [[nodiscard]] std::optional<error> unknown_field() const {
@@ -47,7 +47,7 @@ class selection {
   }
 
  private:
-  void keep_wanted(json& object) {
+  void filter_keys(json& object) {
     if (!object.is_object()) return;
     auto kept = json::object();
     for (auto it = object.begin(); it != object.end(); ++it) {
@@ -124,11 +124,11 @@ http_answer failure(const error& e, int status) {
 http_answer answer_to(const route& r, const parsed_request& o, const cli::command_result& end) {
   auto text = cli::render_json(end, &o.command);
   if (!o.fields.empty() && (end.ok() || end.each)) {
-    auto whole = json::parse(text);
-    selection chosen(o.fields);
-    chosen.apply(whole["result"], end.each != nullptr);
+    auto document = json::parse(text);
+    field_filter chosen(o.fields);
+    chosen.apply(document["result"], end.each != nullptr);
     if (const auto why = chosen.unknown_field(); why && r.reads) return failure(*why);
-    text = whole.dump();
+    text = document.dump();
   }
   if (o.dry_run) text.insert(1, "\"dry_run\":true,");
   auto out = json_answer(status_of(end.failure.code), std::move(text));

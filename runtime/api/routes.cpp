@@ -37,12 +37,12 @@ constexpr auto paging_flags =
 constexpr auto file_source_flags =
     std::to_array<std::string_view>({"--on-node", "--from", "--taken"});
 
-struct with_file {
+struct file_command {
   std::string_view command;
-  route::kind is;
+  route::kind type;
   std::size_t argument;
 };
-constexpr auto commands_with_files = std::to_array<with_file>({
+constexpr auto commands_with_files = std::to_array<file_command>({
     {"cluster backup", route::kind::download, 0},
     {"backup create", route::kind::download, 1},
     {"vm copy", route::kind::download, 1},
@@ -73,7 +73,7 @@ parameter parameter_of(const cli::arg_spec& a) {
   const bool is_list = a.several && a.kind != completes::name;
   return {.name = takes_url(a) ? "url" : parameter_name(a.name),
           .to = parameter::target::argument,
-          .is = takes_url(a) ? parameter::value::url : parameter::value::text,
+          .type = takes_url(a) ? parameter::value::url : parameter::value::text,
           .choices = a.kind == completes::choice ? a.choices : "",
           .required = !a.optional && !is_list,
           .repeated = is_list || a.rest};
@@ -85,16 +85,16 @@ parameter parameter_of(const cli::flag_spec& f) {
                 .help = std::string(f.help),
                 .choices = f.kind == completes::choice ? f.choices : "",
                 .repeated = f.repeated};
-  if (f.value.empty()) out.is = parameter::value::toggle;
-  if (f.value == "N" || f.value == "INDEX") out.is = parameter::value::number;
+  if (f.value.empty()) out.type = parameter::value::toggle;
+  if (f.value == "N" || f.value == "INDEX") out.type = parameter::value::number;
   if (f.kind == completes::file) {
-    out.is = parameter::value::text_of_file;
+    out.type = parameter::value::text_of_file;
     out.help = "the text of a " + out.help;  // the web UI recognises this prefix
   }
   return out;
 }
 
-const command_spec& row_of(std::string_view name) {
+const command_spec& find_command_spec(std::string_view name) {
   const auto table = cli::command_table();
   const auto found = std::ranges::find(table, name, &command_spec::name);
   CHECK(found != table.end());
@@ -102,7 +102,7 @@ const command_spec& row_of(std::string_view name) {
 }
 
 /// Returns true if the command's example builds a single log entry and accepts an operation ID.
-bool is_one_entry(const command_spec& c) {
+bool is_single_log_entry(const command_spec& c) {
   auto example = cli::split_words(c.example).and_then(
       [](const auto& words) { return cli::parse_command(words); });
   if (!example || c.build == nullptr) return false;
@@ -137,10 +137,11 @@ void add_api_parameters(route& r) {
   add(r, {.name = "fields",
           .to = parameter::target::fields,
           .help = "comma-separated keys to return, of the result or of each list item"});
-  if (!r.is_one_entry) return;
+  if (!r.is_single_log_entry) return;
   if (c.group == "vm")
     wait("respond when the VM reaches this phase",
-         std::ranges::find(row_of("wait vm").flags, "--for", &cli::flag_spec::name)->choices);
+         std::ranges::find(find_command_spec("wait vm").flags, "--for", &cli::flag_spec::name)
+             ->choices);
   if (c.name() == "disk verify") wait("respond when the replicas have been compared", "compared");
   if (c.name() == "node drain") wait("respond when the node is empty", "empty");
   if (c.name() == "node undrain")
@@ -148,7 +149,7 @@ void add_api_parameters(route& r) {
   if (c.group != "kv")
     add(r, {.name = "dry_run",
             .to = parameter::target::dry_run,
-            .is = parameter::value::toggle,
+            .type = parameter::value::toggle,
             .help = "return the result that the command would have, without changing anything"});
 }
 
@@ -160,8 +161,8 @@ std::string path_of(std::string_view command) {
   return path;
 }
 
-route bare_route(const command_spec& c, route::kind is) {
-  return {.spec = &c, .path = path_of(c.name()), .is = is};
+route bare_route(const command_spec& c, route::kind type) {
+  return {.spec = &c, .path = path_of(c.name()), .type = type};
 }
 
 /// Builds the route without a file: it omits the first local file argument and all later arguments.
@@ -169,10 +170,12 @@ route route_of(const command_spec& c) {
   auto r = bare_route(c, c.act == action::console     ? route::kind::console
                          : c.name() == "event follow" ? route::kind::events
                                                       : route::kind::call);
-  const bool streams = r.is != route::kind::call;
+  const bool streams = r.type != route::kind::call;
   r.reads = streams || c.group == "wait" || is_among(read_only_verbs, c.verb);
-  r.is_one_entry = !r.reads && std::ranges::none_of(c.args, is_local_file) && is_one_entry(c);
-  if (r.is == route::kind::events) r.spec = &row_of("event list");  // polled repeatedly
+  r.is_single_log_entry =
+      !r.reads && std::ranges::none_of(c.args, is_local_file) && is_single_log_entry(c);
+  if (r.type == route::kind::events)
+    r.spec = &find_command_spec("event list");  // polled repeatedly
   for (const auto& a : r.spec->args) {
     if (is_local_file(a)) break;
     add(r, parameter_of(a));
@@ -187,9 +190,9 @@ route route_of(const command_spec& c) {
 
 /// Builds an upload or download route. It omits flags that name other files, and --timeout, because
 /// the caller determines how long a transfer takes.
-route route_of(const with_file& how) {
-  auto r = bare_route(row_of(how.command), how.is);
-  r.reads = how.is == route::kind::download;
+route route_of(const file_command& how) {
+  auto r = bare_route(find_command_spec(how.command), how.type);
+  r.reads = how.type == route::kind::download;
   r.file_at = how.argument;
   for (const auto& a : r.spec->args)
     if (&a != &r.spec->args[r.file_at]) add(r, parameter_of(a));
@@ -225,9 +228,9 @@ tl::expected<std::size_t, error> index_of(const route& r, const std::string& nam
   return refuse(r.path + " has no parameter " + cli::build::quoted(name), hint);
 }
 
-tl::expected<void, error> take_text(const parameter& m, std::string text,
-                                    std::vector<std::string>& values) {
-  if (m.is == parameter::value::toggle) {
+tl::expected<void, error> add_text_value(const parameter& m, std::string text,
+                                         std::vector<std::string>& values) {
+  if (m.type == parameter::value::toggle) {
     if (text == "false") return {};
     if (text != "true" && !text.empty()) return refuse(m.name + " must be true or false");
   }
@@ -237,29 +240,29 @@ tl::expected<void, error> take_text(const parameter& m, std::string text,
   return {};
 }
 
-tl::expected<void, error> take_json(const parameter& m, const nlohmann::json& value,
-                                    std::vector<std::string>& values) {
+tl::expected<void, error> add_json_value(const parameter& m, const nlohmann::json& value,
+                                         std::vector<std::string>& values) {
   if (value.is_null()) return {};
-  if (m.is == parameter::value::toggle)
-    return value.is_boolean() ? take_text(m, value.dump(), values)
+  if (m.type == parameter::value::toggle)
+    return value.is_boolean() ? add_text_value(m, value.dump(), values)
                               : refuse(m.name + " must be true or false");
-  const auto take_one = [&](const nlohmann::json& one) -> tl::expected<void, error> {
-    if (one.is_string()) return take_text(m, one.get<std::string>(), values);
-    if (one.is_number()) return take_text(m, one.dump(), values);
+  const auto add_scalar = [&](const nlohmann::json& one) -> tl::expected<void, error> {
+    if (one.is_string()) return add_text_value(m, one.get<std::string>(), values);
+    if (one.is_number()) return add_text_value(m, one.dump(), values);
     return refuse(
         m.name + (m.repeated ? " must be an array of strings" : " must be a string or a number"),
         m.help);
   };
-  if (!value.is_array()) return take_one(value);
+  if (!value.is_array()) return add_scalar(value);
   for (const auto& one : value)
-    if (auto ok = take_one(one); !ok) return ok;
+    if (auto ok = add_scalar(one); !ok) return ok;
   return {};
 }
 
 /// Builds a command line from the parameters, and collects the API's own parameters separately.
 class request_builder {
  public:
-  explicit request_builder(const route& r) : by_(r) {
+  explicit request_builder(const route& r) : route_(r) {
     if (!r.spec->group.empty()) words_.emplace_back(r.spec->group);
     words_.emplace_back(r.spec->verb);
   }
@@ -275,8 +278,8 @@ class request_builder {
   }
 
   tl::expected<parsed_request, error> finish() {
-    if (by_.has_file())
-      args_.emplace(args_.begin() + static_cast<std::ptrdiff_t>(by_.file_at), the_body);
+    if (route_.has_file())
+      args_.emplace(args_.begin() + static_cast<std::ptrdiff_t>(route_.file_at), body_placeholder);
     words_.emplace_back("--");
     words_.insert(words_.end(), std::move_iterator(args_.begin()), std::move_iterator(args_.end()));
     auto command = cli::parse_command(words_);
@@ -290,7 +293,7 @@ class request_builder {
   tl::expected<void, error> add_one(const parameter& m, std::string value) {
     switch (m.to) {
       case parameter::target::argument:
-        if (m.is == parameter::value::url && !value.starts_with("http://") &&
+        if (m.type == parameter::value::url && !value.starts_with("http://") &&
             !value.starts_with("https://"))
           return refuse("url must start with http:// or https://",
                         "to upload a local file, use PUT /v1/image/add?image=NAME");
@@ -298,8 +301,8 @@ class request_builder {
         break;
       case parameter::target::flag:
         words_.emplace_back(m.flag);
-        if (m.is == parameter::value::text_of_file) value = name_for(std::move(value));
-        if (m.is != parameter::value::toggle) words_.push_back(std::move(value));
+        if (m.type == parameter::value::text_of_file) value = store_file_text(std::move(value));
+        if (m.type != parameter::value::toggle) words_.push_back(std::move(value));
         break;
       case parameter::target::fields:
         for (const auto field : http_list(value, ',')) out_.fields.emplace_back(field);
@@ -318,14 +321,14 @@ class request_builder {
   }
 
   /// Stores a file's content and returns its placeholder name, which appears in error messages.
-  std::string name_for(std::string text) {
+  std::string store_file_text(std::string text) {
     auto& texts = out_.command.texts;
     auto name = texts.empty() ? "the text" : "text " + std::to_string(texts.size() + 1);
     texts.emplace(name, std::move(text));
     return name;
   }
 
-  const route& by_;
+  const route& route_;
   std::vector<std::string> words_;
   std::vector<std::string> args_;
   const parameter* omitted_ = nullptr;  // an earlier argument that was omitted
@@ -340,7 +343,7 @@ tl::expected<parsed_request, error> build_request(const route& r, given_values g
 }
 
 /// Does not use ordered_json, whose insertion time is linear in the number of keys.
-tl::expected<nlohmann::json, error> object_in(std::string_view body) {
+tl::expected<nlohmann::json, error> parse_json_object(std::string_view body) {
   if (body.empty()) return nlohmann::json::object();
   if (!is_utf8(body)) return refuse("the body is not UTF-8", "send it as UTF-8");
   if (nests_too_deeply(body)) return refuse("the body is nested too deeply");
@@ -387,27 +390,27 @@ tl::expected<parsed_request, error> parse_query_request(const route& r, std::str
   for (auto& [name, value] : *pairs) {
     const auto at = index_of(r, name);
     if (!at) return tl::unexpected(at.error());
-    if (auto ok = take_text(r.parameters[*at], std::move(value), given[*at]); !ok)
+    if (auto ok = add_text_value(r.parameters[*at], std::move(value), given[*at]); !ok)
       return tl::unexpected(ok.error());
   }
   return build_request(r, std::move(given));
 }
 
 tl::expected<parsed_request, error> parse_body_request(const route& r, std::string_view body) {
-  const auto object = object_in(body);
+  const auto object = parse_json_object(body);
   if (!object) return tl::unexpected(object.error());
   given_values given(r.parameters.size());
   for (const auto& [name, value] : object->items()) {
     const auto at = index_of(r, name);
     if (!at) return tl::unexpected(at.error());
-    if (auto ok = take_json(r.parameters[*at], value, given[*at]); !ok)
+    if (auto ok = add_json_value(r.parameters[*at], value, given[*at]); !ok)
       return tl::unexpected(ok.error());
   }
   return build_request(r, std::move(given));
 }
 
 tl::expected<std::string, error> token_in_body(std::string_view body) {
-  const auto object = object_in(body);
+  const auto object = parse_json_object(body);
   if (!object || object->size() != 1 || !object->contains("token") ||
       !object->at("token").is_string())
     return refuse(R"(the login body must be {"token": "TOKEN"})",

@@ -21,7 +21,7 @@
 namespace blixard::api {
 
 /// The placeholder path of a file that is the request or response body.
-inline constexpr std::string_view the_body = "the body";
+inline constexpr std::string_view body_placeholder = "the body";
 
 struct parameter {
   enum class target : std::uint8_t { argument, flag, fields, wait, dry_run };
@@ -29,7 +29,7 @@ struct parameter {
 
   std::string name;
   target to = target::flag;
-  value is = value::text;
+  value type = value::text;
   std::string_view flag;  // including the dashes
   std::string help;
   std::string_view choices;  // "a|b"; empty allows any value
@@ -42,16 +42,16 @@ struct route {
 
   const cli::command_spec* spec = nullptr;
   std::string path;  // "/v1/vm/stop"
-  kind is = kind::call;
-  bool reads = false;         // GET; otherwise POST, or PUT for an upload
-  bool is_one_entry = false;  // one log entry with an operation ID, unless for several VMs
-  std::size_t file_at = 0;    // for uploads and downloads: index of the file argument
+  kind type = kind::call;
+  bool reads = false;                // GET; otherwise POST, or PUT for an upload
+  bool is_single_log_entry = false;  // one log entry with an operation ID, unless for several VMs
+  std::size_t file_at = 0;           // for uploads and downloads: index of the file argument
   std::vector<parameter> parameters;
 
-  [[nodiscard]] bool has_file() const { return is == kind::upload || is == kind::download; }
+  [[nodiscard]] bool has_file() const { return type == kind::upload || type == kind::download; }
   /// Returns the method in lower case, as OpenAPI spells it.
   [[nodiscard]] const char* method() const {
-    return is == kind::upload ? "put" : reads ? "get" : "post";
+    return type == kind::upload ? "put" : reads ? "get" : "post";
   }
 };
 

@@ -16,7 +16,10 @@ namespace {
 class screen_socket final : public exchange {
  public:
   screen_socket(pb::ScreenCall vm, http_answer accepted, client::port& node, client_end& client)
-      : accepted_(std::move(accepted)), node_(node), client_(client), link_(node, std::move(vm)) {}
+      : handshake_response_(std::move(accepted)),
+        node_(node),
+        client_(client),
+        link_(node, std::move(vm)) {}
   ~screen_socket() override {
     if (link_.was_opened() || !link_.end()) node_.cancel(node_.submit(link_.close_request(), {}));
   }
@@ -42,7 +45,7 @@ class screen_socket final : public exchange {
 
   void forward_data(std::uint64_t now_ms) {
     if (!std::exchange(is_open_, true)) {
-      client_.open_stream(accepted_);
+      client_.open_stream(handshake_response_);
       ping_at_ms_ = now_ms + ping_ms;
     }
     if (const auto bytes = link_.take_output(); !bytes.empty())
@@ -59,18 +62,18 @@ class screen_socket final : public exchange {
   void read_frames() {
     auto& bytes = client_.received();
     std::size_t used = 0;
-    while (!client_closed_ && link_.takes_input() &&
+    while (!client_closed_ && link_.accepts_input() &&
            client_.unsent() < 2 * websocket::frame_max_bytes) {
       const auto next = websocket::parse(std::string_view(bytes).substr(used));
       if (!next) return close(websocket::encode_close(next.error()));
       if (!*next) break;
       const auto& f = **next;
       used += f.size;
-      if (f.is == opcode::close)
+      if (f.op_code == opcode::close)
         client_closed_ = true;
-      else if (f.is == opcode::ping)
+      else if (f.op_code == opcode::ping)
         client_.write(websocket::encode(opcode::pong, f.payload));
-      else if (f.is != opcode::pong)
+      else if (f.op_code != opcode::pong)
         link_.add_input(f.payload);
     }
     bytes.erase(0, used);
@@ -87,7 +90,7 @@ class screen_socket final : public exchange {
       has_ended_ = true;
       return client_.answer(failure(why));
     }
-    if (!std::exchange(is_open_, true)) client_.open_stream(accepted_);
+    if (!std::exchange(is_open_, true)) client_.open_stream(handshake_response_);
     close(websocket::encode(opcode::close,
                             std::string{is_full ? try_later : going_away} +
                                 std::string{utf8_tail(why.message, reason_max_bytes)}));
@@ -99,7 +102,7 @@ class screen_socket final : public exchange {
     client_.end_stream();
   }
 
-  const http_answer accepted_;
+  const http_answer handshake_response_;
   client::port& node_;
   client_end& client_;
   shell::screen_link link_;

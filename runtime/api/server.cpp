@@ -60,7 +60,7 @@ class server::listener final : net::io_handler {
   [[nodiscard]] const server_counters& counters() const noexcept { return counters_; }
 
  private:
-  static constexpr std::uint64_t ms_ns = 1'000'000;
+  static constexpr std::uint64_t nanoseconds_per_ms = 1'000'000;
   // Limited, so that accepted connections are read before more are accepted.
   static constexpr int accepts_per_turn = 16;
   static constexpr std::uint64_t accept_pause_ms = 100;
@@ -73,45 +73,47 @@ class server::listener final : net::io_handler {
     for (int i = 0; i < accepts_per_turn; ++i) {
       auto next = net::accept_one(fd_.get());
       if (next) {
-        take(std::move(*next));
+        add_connection(std::move(*next));
       } else if (next.error() == EAGAIN) {
         return;
       } else if (next.error() != ECONNABORTED && next.error() != EINTR) {
         loop_.change(fd_.get(), 0);  // out of descriptors; pause, or the loop would spin
-        loop_.after(accept_pause_ms * ms_ns, [this] { loop_.change(fd_.get(), EPOLLIN); });
+        loop_.after(accept_pause_ms * nanoseconds_per_ms,
+                    [this] { loop_.change(fd_.get(), EPOLLIN); });
         return;
       }
     }
   }
 
-  void take(net::accepted one) {
+  void add_connection(net::accepted entry) {
     if (connections_.size() >= options_.limits.connections_max && !drop_idlest()) {
       ++counters_.dropped;
       return;
     }
-    net::tune_stream_socket(one.fd.get(), static_cast<std::uint32_t>(options_.limits.answer_ms));
+    net::tune_stream_socket(entry.fd.get(), static_cast<std::uint32_t>(options_.limits.answer_ms));
     std::unique_ptr<net::byte_stream> stream;
     std::shared_ptr<net::tls_outcome> outcome;
     if (options_.tls) {
       renew_certificate();
       outcome = std::make_shared<net::tls_outcome>();
       stream = std::make_unique<net::tls_stream>(
-          std::move(one.fd),
+          std::move(entry.fd),
           net::tls_stream_options{.prepare = [this](ssl_st* s) { certificate_.install_on(s); }},
           options_.tls->context(loop_.now_ns()).get(), scratch_, outcome);
     } else {
-      stream = net::make_socket_stream(std::move(one.fd));
+      stream = net::make_socket_stream(std::move(entry.fd));
     }
     const auto id = ++last_id_;
     connections_[id] =
-        std::make_unique<connection>(shared_, id, one.remote, std::move(stream), outcome);
+        std::make_unique<connection>(shared_, id, entry.remote, std::move(stream), outcome);
     counters_.connections = connections_.size();
-    if (!ticks_) ticks_ = loop_.every(options_.limits.tick_ms * ms_ns, [this] { tick(); });
+    if (!tick_timer_)
+      tick_timer_ = loop_.every(options_.limits.tick_ms * nanoseconds_per_ms, [this] { tick(); });
   }
 
   void renew_certificate() {
     if (loop_.now_ns() < renew_at_ns_) return;
-    renew_at_ns_ = loop_.now_ns() + renew_every_ms * ms_ns;
+    renew_at_ns_ = loop_.now_ns() + renew_every_ms * nanoseconds_per_ms;
     const auto ok = certificate_.renew();
     const auto why = ok ? std::string{} : ok.error().message;
     if (std::exchange(certificate_problem_, why) != why && !ok)
@@ -128,7 +130,7 @@ class server::listener final : net::io_handler {
   void tick() {
     for (const auto& [id, c] : connections_) c->tick();
     drop_slow_readers(slow_reader_ms);
-    if (connections_.empty()) loop_.cancel(std::exchange(ticks_, {}));
+    if (connections_.empty()) loop_.cancel(std::exchange(tick_timer_, {}));
   }
 
   void close(connection_map::iterator at) {
@@ -139,8 +141,8 @@ class server::listener final : net::io_handler {
   /// Closes the connection with the highest weight, if there is one above 0.
   template <class Weigh>
   bool drop_heaviest(Weigh weigh) {
-    const auto at = std::ranges::max_element(connections_, {},
-                                             [&](const auto& one) { return weigh(*one.second); });
+    const auto at = std::ranges::max_element(
+        connections_, {}, [&](const auto& entry) { return weigh(*entry.second); });
     if (at == connections_.end() || weigh(*at->second) == 0) return false;
     ++counters_.dropped;
     close(at);
@@ -154,10 +156,10 @@ class server::listener final : net::io_handler {
 
   /// Closes the slowest readers while unsent responses fill their budget, because the node then
   /// answers no reads for any caller.
-  void drop_slow_readers(std::uint64_t for_ms) {
-    const auto now_ms = loop_.now_ns() / ms_ns;
+  void drop_slow_readers(std::uint64_t min_age_ms) {
+    const auto now_ms = loop_.now_ns() / nanoseconds_per_ms;
     const auto backlog = [&](const connection& c) {
-      return now_ms - c.unsent_since_ms() >= for_ms ? c.unsent() : 0;
+      return now_ms - c.unsent_since_ms() >= min_age_ms ? c.unsent() : 0;
     };
     while (gateway_.waiting_bytes >= gateway_.waiting_max_bytes && drop_heaviest(backlog)) {
     }
@@ -175,7 +177,7 @@ class server::listener final : net::io_handler {
   net::address address_;
   connection_map connections_;
   std::uint64_t last_id_ = 0;
-  net::timer_id ticks_;
+  net::timer_id tick_timer_;
   std::uint64_t renew_at_ns_ = 0;
   std::string certificate_problem_;  // the last one logged
   std::thread thread_;

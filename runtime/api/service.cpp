@@ -83,9 +83,10 @@ std::string hash_of_command(const cli::invocation& command) {
 
 /// Returns the session name for an idempotency key. It includes the caller, so different callers'
 /// keys never collide.
-std::string session_of(const std::optional<net::proof>& shown, std::string_view key) {
-  std::string owner = shown ? shown->token : "";
-  if (owner.empty() && shown && shown->holder) owner = net::to_string(*shown->holder);
+std::string session_of(const std::optional<net::proof>& credentials, std::string_view key) {
+  std::string owner = credentials ? credentials->token : "";
+  if (owner.empty() && credentials && credentials->holder)
+    owner = net::to_string(*credentials->holder);
   return "http-" + hash_of_parts({owner, key});
 }
 
@@ -102,104 +103,112 @@ service::service(page_files files, std::string version, std::function<node_id()>
     : files_(std::move(files)), version_(std::move(version)), leader_(std::move(leader)) {}
 
 tl::expected<service::admitted, http_answer> service::admit(
-    const http_request& request, const std::optional<net::proof>& of_connection) const {
-  if (const auto why = of_connection ? std::nullopt : check_host_header(request))
+    const http_request& request, const std::optional<net::proof>& connection_credentials) const {
+  if (const auto why = connection_credentials ? std::nullopt : check_host_header(request))
     return refused(*why, 421);
   if (!request.path.starts_with("/v1/")) {
     const auto ok = check_method_and_type(request, true, false);
     return tl::unexpected(ok ? files_.answer(request) : ok.error());
   }
-  if (const auto why = check_origin(request, of_connection.has_value())) return refused(*why);
-  admitted out{.shown = of_connection};
-  if (request.path == "/v1/login") out.is = admitted::kind::login;
-  if (request.path == "/v1/logout") out.is = admitted::kind::logout;
-  const bool is_about_cookie = out.is != admitted::kind::command;
-  if (request.path == "/v1/openapi.json") out.is = admitted::kind::description;
-  if (of_connection && !is_about_cookie) {
-    auto shown = proof_in(request, *of_connection);
-    if (!shown) return refused(shown.error());
-    out.shown = std::move(*shown);
+  if (const auto why = check_origin(request, connection_credentials.has_value()))
+    return refused(*why);
+  admitted out{.credentials = connection_credentials};
+  if (request.path == "/v1/login") out.type = admitted::kind::login;
+  if (request.path == "/v1/logout") out.type = admitted::kind::logout;
+  const bool is_login_or_logout = out.type != admitted::kind::command;
+  if (request.path == "/v1/openapi.json") out.type = admitted::kind::description;
+  if (connection_credentials && !is_login_or_logout) {
+    auto credentials = request_credentials(request, *connection_credentials);
+    if (!credentials) return refused(credentials.error());
+    out.credentials = std::move(*credentials);
   }
-  const auto by =
-      find_route(out.is == admitted::kind::command ? request.path : "/v1/whoami", request.method);
-  if (!by) return refused(by.error());
-  out.by = *by;
+  const auto matched_route =
+      find_route(out.type == admitted::kind::command ? request.path : "/v1/whoami", request.method);
+  if (!matched_route) return refused(matched_route.error());
+  out.matched_route = *matched_route;
   if (out.uploads()) {
     if (request.method != "PUT")
       return invalid_request(405, "this path requires PUT", "upload the file with curl -T FILE",
                              "Allow: PUT\r\n");
-    const bool may_be_empty = out.by->spec->group == "vm" && request.header("content-length");
+    const bool may_be_empty =
+        out.matched_route->spec->group == "vm" && request.header("content-length");
     if (request.body_bytes != 0 || (may_be_empty && !request.is_chunked)) return out;
     return invalid_request(411,
                            "an upload requires the file as the body, and a Content-Length header",
                            "curl -T FILE sends both");
   }
-  if (auto ok = check_method_and_type(request, out.by->reads && !is_about_cookie, out.streams());
+  if (auto ok = check_method_and_type(request, out.matched_route->reads && !is_login_or_logout,
+                                      out.streams());
       !ok)
     return tl::unexpected(std::move(ok.error()));
   return out;
 }
 
-service::begun service::begin(const http_request& request, admitted a, std::string_view body,
-                              const port_fn& node, client_end& client) {
-  if (a.is == admitted::kind::command)
-    return begin_command(request, a, body, node(a.shown), client);
-  if (a.is == admitted::kind::logout) {
+service::exchange_or_response service::begin(const http_request& request, admitted a,
+                                             std::string_view body, const port_fn& node,
+                                             client_end& client) {
+  if (a.type == admitted::kind::command)
+    return begin_command(request, a, body, node(a.credentials), client);
+  if (a.type == admitted::kind::logout) {
     auto out = json_answer(200, cli::render_json({}, nullptr));
     out.headers += expired_cookie();
     return tl::unexpected(std::move(out));
   }
   // The authenticator checks the token. A stale `whoami` query works even without a quorum.
-  call_plan plan{.by = a.by, .wanted = parse_query_request(*a.by, "stale").value()};
-  if (a.is == admitted::kind::description) {
-    if (!a.shown) return tl::unexpected(json_answer(200, description()));
+  call_plan plan{.matched_route = a.matched_route,
+                 .parsed = parse_query_request(*a.matched_route, "stale").value()};
+  if (a.type == admitted::kind::description) {
+    if (!a.credentials) return tl::unexpected(json_answer(200, description()));
     plan.on_end = [this](const cli::command_result& who, http_answer& answer) {
       if (who.ok()) answer = json_answer(200, description());
     };
-  } else if (a.shown) {
+  } else if (a.credentials) {
     const auto token = token_in_body(body).and_then(parse_token);
     if (!token) return refused(token.error());
-    a.shown->token = net::hash_of_secret(token->secret);
+    a.credentials->token = net::hash_of_secret(token->secret);
     plan.on_end = [cookie = cookie_for(*token)](const cli::command_result& who,
                                                 http_answer& answer) {
       if (who.ok()) answer.headers += cookie;
     };
   }
-  return make_call(std::move(plan), node(a.shown), client);
+  return make_call(std::move(plan), node(a.credentials), client);
 }
 
-service::begun service::begin_command(const http_request& request, const admitted& a,
-                                      std::string_view body, client::port& node,
-                                      client_end& client) {
-  const auto& by = *a.by;
-  auto wanted = by.reads || a.uploads() ? parse_query_request(by, request.query)
-                                        : parse_body_request(by, body);
-  if (!wanted) return refused(wanted.error());
-  if (auto accepted = cli::is_vm_screen(*by.spec) ? websocket::accept(request) : std::nullopt) {
-    auto vm = cli::screen_call_of(wanted->command);
+service::exchange_or_response service::begin_command(const http_request& request, const admitted& a,
+                                                     std::string_view body, client::port& node,
+                                                     client_end& client) {
+  const auto& matched_route = *a.matched_route;
+  auto parsed = matched_route.reads || a.uploads()
+                    ? parse_query_request(matched_route, request.query)
+                    : parse_body_request(matched_route, body);
+  if (!parsed) return refused(parsed.error());
+  if (auto accepted =
+          cli::is_vm_screen(*matched_route.spec) ? websocket::accept(request) : std::nullopt) {
+    auto vm = cli::screen_call_of(parsed->command);
     if (!vm) return refused(vm.error());
     return make_screen_socket(std::move(*vm), std::move(*accepted), node, client);
   }
   // Image uploads and cluster backups have their own exchanges (transfers.hpp).
   const bool is_call =
-      !a.streams() || (by.has_file() && by.spec->group != "image" && by.spec->group != "cluster");
-  if (!is_call) return begin_stream(request, by, std::move(*wanted), node, client);
-  call_plan plan{.by = &by,
-                 .wanted = std::move(*wanted),
-                 .has_credentials = a.shown.has_value(),
+      !a.streams() || (matched_route.has_file() && matched_route.spec->group != "image" &&
+                       matched_route.spec->group != "cluster");
+  if (!is_call) return begin_stream(request, matched_route, std::move(*parsed), node, client);
+  call_plan plan{.matched_route = &matched_route,
+                 .parsed = std::move(*parsed),
+                 .has_credentials = a.credentials.has_value(),
                  .body = {request.body_bytes, request.lists("expect", "100-continue")}};
   const auto key = request.header("idempotency-key");
-  if (!key || by.reads || by.has_file() || plan.wanted.dry_run)
+  if (!key || matched_route.reads || matched_route.has_file() || plan.parsed.dry_run)
     return make_call(std::move(plan), node, client);
   if (key->empty() || key->size() > key_max_bytes)
     return invalid_request(400, "Idempotency-Key must have 1 to 255 characters",
                            "use a UUID, for example");
-  const auto session = session_of(a.shown, *key);
-  const auto& command = plan.wanted.command;
+  const auto session = session_of(a.credentials, *key);
+  const auto& command = plan.parsed.command;
   const bool is_several =
-      cli::creates_several(command) ||
-      (by.spec->act == cli::action::several && cli::targets_several_vms(command).value_or(false));
-  if (by.is_one_entry && !is_several) {
+      cli::creates_several(command) || (matched_route.spec->act == cli::action::several &&
+                                        cli::targets_several_vms(command).value_or(false));
+  if (matched_route.is_single_log_entry && !is_several) {
     plan.op = {session, 1};
     return make_call(std::move(plan), node, client);
   }
@@ -212,23 +221,24 @@ service::begun service::begin_command(const http_request& request, const admitte
   return make_call(std::move(plan), node, client);
 }
 
-service::begun service::begin_stream(const http_request& request, const route& by,
-                                     parsed_request wanted, client::port& node,
-                                     client_end& client) const {
-  if (by.is == route::kind::download) return make_backup_download(node, client);
-  if (by.is == route::kind::upload)
-    return make_image_upload(
-        {&by, std::move(wanted), request.body_bytes, request.lists("expect", "100-continue")}, node,
-        client);
-  if (by.is == route::kind::console) {
+service::exchange_or_response service::begin_stream(const http_request& request,
+                                                    const route& matched_route,
+                                                    parsed_request parsed, client::port& node,
+                                                    client_end& client) const {
+  if (matched_route.type == route::kind::download) return make_backup_download(node, client);
+  if (matched_route.type == route::kind::upload)
+    return make_image_upload({&matched_route, std::move(parsed), request.body_bytes,
+                              request.lists("expect", "100-continue")},
+                             node, client);
+  if (matched_route.type == route::kind::console) {
     auto accepted = websocket::accept(request);
     if (!accepted)
       return invalid_request(426, "the console requires a WebSocket",
                              "to read recent output without one, use /v1/vm/logs",
                              "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n");
-    return make_console_socket(std::move(wanted.command), std::move(*accepted), node, client);
+    return make_console_socket(std::move(parsed.command), std::move(*accepted), node, client);
   }
-  event_plan plan{.list = std::move(wanted.command), .leader = leader_};
+  event_plan plan{.list = std::move(parsed.command), .leader = leader_};
   if (const auto last = request.header("last-event-id").value_or(""); !last.empty()) {
     const auto index = parse_unsigned(last);
     if (!index)

@@ -29,13 +29,13 @@ class service {
   /// A request whose headers passed all checks.
   struct admitted {
     enum class kind : std::uint8_t { command, login, logout, description };
-    kind is = kind::command;
-    const route* by = nullptr;        // `whoami` if the request is not a command
-    std::optional<net::proof> shown;  // nullopt without TLS
+    kind type = kind::command;
+    const route* matched_route = nullptr;   // `whoami` if the request is not a command
+    std::optional<net::proof> credentials;  // nullopt without TLS
 
-    [[nodiscard]] bool streams() const { return by->is != route::kind::call; }
+    [[nodiscard]] bool streams() const { return matched_route->type != route::kind::call; }
     /// Returns true if the exchange reads the body itself, as it arrives.
-    [[nodiscard]] bool uploads() const { return by->is == route::kind::upload; }
+    [[nodiscard]] bool uploads() const { return matched_route->type == route::kind::upload; }
   };
   /// Returns a port to the node for these credentials. The port must outlive the exchange.
   using port_fn = std::function<client::port&(const std::optional<net::proof>&)>;
@@ -44,21 +44,22 @@ class service {
   service(page_files files, std::string version, std::function<node_id()> leader);
 
   /// Checks a request's headers. Returns a response instead if neither the body nor the node is
-  /// needed: a refusal or a web UI file. `of_connection` is nullopt without TLS.
+  /// needed: a refusal or a web UI file. `connection_credentials` is nullopt without TLS.
   [[nodiscard]] tl::expected<admitted, http_answer> admit(
-      const http_request& request, const std::optional<net::proof>& of_connection) const;
+      const http_request& request, const std::optional<net::proof>& connection_credentials) const;
   /// Starts the exchange for an admitted request and its body, or returns an immediate response.
   [[nodiscard]] tl::expected<std::unique_ptr<exchange>, http_answer> begin(
       const http_request& request, admitted a, std::string_view body, const port_fn& node,
       client_end& client);
 
  private:
-  using begun = tl::expected<std::unique_ptr<exchange>, http_answer>;
-  [[nodiscard]] begun begin_command(const http_request& request, const admitted& a,
-                                    std::string_view body, client::port& node, client_end& client);
-  [[nodiscard]] begun begin_stream(const http_request& request, const route& by,
-                                   parsed_request wanted, client::port& node,
-                                   client_end& client) const;
+  using exchange_or_response = tl::expected<std::unique_ptr<exchange>, http_answer>;
+  [[nodiscard]] exchange_or_response begin_command(const http_request& request, const admitted& a,
+                                                   std::string_view body, client::port& node,
+                                                   client_end& client);
+  [[nodiscard]] exchange_or_response begin_stream(const http_request& request,
+                                                  const route& matched_route, parsed_request parsed,
+                                                  client::port& node, client_end& client) const;
   [[nodiscard]] const std::string& description();
 
   const page_files files_;

@@ -14,8 +14,8 @@
 namespace blixard::api {
 
 struct upload_plan {
-  const route* by = nullptr;
-  parsed_request wanted;
+  const route* matched_route = nullptr;
+  parsed_request parsed;
   std::uint64_t bytes = 0;         // size of the body, read from client_end::received()
   bool waits_to_continue = false;  // `Expect: 100-continue`
 };

@@ -37,7 +37,7 @@ page_files::page_files(std::span<const page_file> files, std::string directory)
   for (const auto& f : files) {
     sha256 hash;
     hash.add(f.bytes);
-    files_.emplace(f.path, known{f, "\"" + hex_encode(hash.end().substr(0, 12)) + "\""});
+    files_.emplace(f.path, cached_file{f, "\"" + hex_encode(hash.end().substr(0, 12)) + "\""});
   }
 }
 
@@ -46,12 +46,12 @@ std::optional<http_answer> page_files::from_directory(std::string_view path) con
   const auto dot = path.rfind('.');
   if (directory_.empty() || dot == std::string_view::npos || !is_plain_path(path))
     return std::nullopt;
-  const auto alike = std::ranges::find_if(
+  const auto same_extension = std::ranges::find_if(
       files_, [&](const auto& one) { return one.first.ends_with(path.substr(dot)); });
-  if (alike == files_.end()) return std::nullopt;
+  if (same_extension == files_.end()) return std::nullopt;
   auto bytes = read_named_file(directory_ + std::string(path));
   if (!bytes) return std::nullopt;
-  return http_answer{.content_type = alike->second.file.content_type,
+  return http_answer{.content_type = same_extension->second.file.content_type,
                      .headers = std::string(page_headers),
                      .body = std::move(*bytes)};
 }

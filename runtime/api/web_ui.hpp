@@ -26,13 +26,13 @@ class page_files {
   [[nodiscard]] http_answer answer(const http_request& request) const;
 
  private:
-  struct known {
+  struct cached_file {
     page_file file;
     std::string tag;  // ETag
   };
   [[nodiscard]] std::optional<http_answer> from_directory(std::string_view path) const;
 
-  std::map<std::string_view, known> files_;
+  std::map<std::string_view, cached_file> files_;
   const std::string directory_;
 };
 

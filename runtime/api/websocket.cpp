@@ -9,9 +9,9 @@
 namespace blixard::api::websocket {
 namespace {
 
-constexpr unsigned last_bit = 0x80;  // FIN, in the first byte
-constexpr unsigned mask_bit = 0x80;  // MASK, in the second byte
-constexpr unsigned short_max = 125;  // longer lengths follow in 2 bytes (126) or in 8 (127)
+constexpr unsigned fin_bit = 0x80;          // FIN, in the first byte
+constexpr unsigned mask_bit = 0x80;         // MASK, in the second byte
+constexpr unsigned short_length_max = 125;  // longer lengths follow in 2 bytes (126) or in 8 (127)
 
 void append_number(std::string& to, std::uint64_t n, int bytes) {
   while (bytes-- > 0) to += static_cast<char>(n >> (8 * bytes));
@@ -37,13 +37,13 @@ std::optional<http_answer> accept(const http_request& request) {
 tl::expected<std::optional<client_frame>, close_code> parse(std::string_view bytes) {
   const auto at = [&](std::size_t i) -> unsigned { return static_cast<unsigned char>(bytes[i]); };
   if (bytes.size() < 2) return std::optional<client_frame>{};
-  const unsigned code = at(0) & ~last_bit;  // includes the reserved bits, which must be 0
+  const unsigned code = at(0) & ~fin_bit;  // includes the reserved bits, which must be 0
   const bool is_control = code >= 8 && code <= 10;
   std::uint64_t length = at(1) & ~mask_bit;
   if ((code > 2 && !is_control) || (at(1) & mask_bit) == 0 ||
-      (is_control && (length > short_max || (at(0) & last_bit) == 0)))
+      (is_control && (length > short_length_max || (at(0) & fin_bit) == 0)))
     return tl::unexpected(close_code::protocol_error);
-  const std::size_t mask = length <= short_max ? 2 : length == short_max + 1 ? 4 : 10;
+  const std::size_t mask = length <= short_length_max ? 2 : length == short_length_max + 1 ? 4 : 10;
   if (bytes.size() < mask) return std::optional<client_frame>{};
   if (mask > 2) length = 0;
   for (std::size_t i = 2; i < mask; ++i) length = length << 8U | at(i);
@@ -56,11 +56,13 @@ tl::expected<std::optional<client_frame>, close_code> parse(std::string_view byt
   return out;
 }
 
-std::string encode(opcode is, std::string_view payload) {
-  std::string out(1, static_cast<char>(last_bit | static_cast<unsigned>(is)));
-  const int length_bytes = payload.size() <= short_max ? 0 : payload.size() <= UINT16_MAX ? 2 : 8;
-  append_number(out, length_bytes == 0 ? payload.size() : short_max + (length_bytes == 2 ? 1 : 2),
-                1);
+std::string encode(opcode op_code, std::string_view payload) {
+  std::string out(1, static_cast<char>(fin_bit | static_cast<unsigned>(op_code)));
+  const int length_bytes = payload.size() <= short_length_max ? 0
+                           : payload.size() <= UINT16_MAX     ? 2
+                                                              : 8;
+  append_number(
+      out, length_bytes == 0 ? payload.size() : short_length_max + (length_bytes == 2 ? 1 : 2), 1);
   append_number(out, payload.size(), length_bytes);
   return out.append(payload);
 }

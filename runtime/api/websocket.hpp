@@ -22,7 +22,7 @@ inline constexpr std::size_t payload_max_bytes = 64 * 1024;  // limit for a clie
 inline constexpr std::size_t frame_max_bytes = payload_max_bytes + 14;
 
 struct client_frame {
-  opcode is = opcode::binary;
+  opcode op_code = opcode::binary;
   std::string payload;   // unmasked
   std::size_t size = 0;  // bytes consumed from the input
 };
@@ -31,7 +31,7 @@ struct client_frame {
 /// invalid.
 [[nodiscard]] tl::expected<std::optional<client_frame>, close_code> parse(std::string_view bytes);
 
-[[nodiscard]] std::string encode(opcode is, std::string_view payload);
+[[nodiscard]] std::string encode(opcode op_code, std::string_view payload);
 [[nodiscard]] std::string encode_close(close_code why);
 
 }  // namespace blixard::api::websocket

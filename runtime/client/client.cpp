@@ -21,7 +21,7 @@ constexpr std::uint64_t never = UINT64_MAX;
 // How long a leader hint is used. It then expires, so that the client does not stick to a leader
 // that has been partitioned from the cluster.
 constexpr std::uint64_t leader_hint_ttl_ns = 1'000 * ns_per_ms;
-constexpr std::uint64_t look_for_leader_every_ns = 5'000 * ns_per_ms;
+constexpr std::uint64_t leader_search_interval_ns = 5'000 * ns_per_ms;
 // A node with outstanding requests is pinged after this much silence, and counts as hung if the
 // ping is unanswered for as long again.
 constexpr std::uint64_t silence_ns = 500 * ns_per_ms;
@@ -68,8 +68,8 @@ struct link {
   // Hang detection, used while requests are outstanding and there are other addresses:
   std::uint64_t received_ns = 0;  // time of the last input, or of the first outstanding request
   std::uint64_t pinged_ns = 0;    // 0 if no ping was sent since then
-  std::uint64_t ask_ns = 0;       // when to ask another node for the leader, once hung
-  call_id question = 0;           // the outstanding leader query, or 0
+  std::uint64_t next_leader_query_ns = 0;  // when to ask another node for the leader, once hung
+  call_id leader_query = 0;                // the outstanding leader query, or 0
 };
 
 /// Returns true if an encoded pb::Answer has the error `unavailable`, which a stopping node returns
@@ -86,11 +86,11 @@ struct route {
   std::size_t address = 0;            // the address being tried or in use
   std::size_t tries_left = 0;         // addresses left in this round
   std::size_t rounds = 0;             // earlier rounds that reached no node
-  bool silent = false;                // an address timed out in this round
+  bool had_timeout = false;           // an address timed out in this round
   std::uint64_t deadline_ns = never;  // for the connect and the hello
   std::deque<call_id> waiting;        // requests not yet appended to a stream
   std::string failures;               // this round's errors, for the message
-  std::string failures_before;        // the previous round's errors
+  std::string previous_failures;      // the previous round's errors
   error refusal{.code = errc::ok};    // this round's TLS rejection; `ok` if none
 };
 
@@ -107,7 +107,7 @@ class client::impl {
     for (std::size_t i = 0; i < options_.lanes; ++i) {
       routes_.emplace_back();
       routes_.back().address = i % options_.addresses.size();
-      routes_.back().link = take_link(i);
+      routes_.back().link = allocate_link(i);
     }
   }
   ~impl() = default;
@@ -115,7 +115,7 @@ class client::impl {
   impl& operator=(const impl&) = delete;
 
   call_id submit(const request& r, std::size_t lane, reply_fn done) {
-    const auto index = take_slot();
+    const auto index = allocate_slot();
     auto& s = slots_[index];
     s.id = ++s.uses << slot_bits | index;
     s.request = r;
@@ -143,17 +143,17 @@ class client::impl {
     std::array<epoll_event, 64> events;
     const int n =
         ::epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), wait_ms);
-    for (int i = 0; i < n; ++i) serve(events[static_cast<std::size_t>(i)]);
+    for (int i = 0; i < n; ++i) handle_event(events[static_cast<std::size_t>(i)]);
     const auto now = monotonic_ns();
     if (now >= next_deadline_ns_) expire(now);
     for (std::size_t i = 0; i < routes_.size(); ++i) advance(i);
-    if (retired_ > 0) serve_retired();
+    if (retired_count_ > 0) flush_retired_links();
     run_failure_callbacks();
   }
 
   /// Returns the milliseconds until process() is due, or -1 if only input can make it due.
   [[nodiscard]] int wait_ms() const {
-    if (!finished_.empty()) return 0;
+    if (!failed_calls_.empty()) return 0;
     for (std::size_t i = 0; i < routes_.size(); ++i) {
       const auto state = lane_of(i).state();
       if (lane_of(i).wants_flush()) return 0;
@@ -180,7 +180,7 @@ class client::impl {
   }
 
   /// Returns an unused link, assigned to `lane`.
-  std::size_t take_link(std::size_t lane) {
+  std::size_t allocate_link(std::size_t lane) {
     if (free_links_.empty()) {
       free_links_.push_back(links_.size());
       links_.emplace_back(epoll_.get(), static_cast<std::uint32_t>(links_.size()), options_,
@@ -189,18 +189,18 @@ class client::impl {
     const auto index = free_links_.back();
     free_links_.pop_back();
     links_[index].lane = lane;
-    links_[index].ask_ns = 0;
+    links_[index].next_leader_query_ns = 0;
     return index;
   }
 
-  std::size_t take_slot() {
-    if (free_.empty()) {
+  std::size_t allocate_slot() {
+    if (free_slots_.empty()) {
       slots_.emplace_back();
       CHECK_LT(slots_.size(), std::size_t{1} << slot_bits);
       return slots_.size() - 1;
     }
-    const auto index = free_.back();
-    free_.pop_back();
+    const auto index = free_slots_.back();
+    free_slots_.pop_back();
     return index;
   }
 
@@ -211,7 +211,7 @@ class client::impl {
   }
 
   reply_fn free_slot(slot& s) {
-    free_.push_back(s.id & ((std::uint64_t{1} << slot_bits) - 1));
+    free_slots_.push_back(s.id & ((std::uint64_t{1} << slot_bits) - 1));
     detach_from_link(s);
     s.id = 0;
     s.deadline_ns = never;
@@ -224,7 +224,7 @@ class client::impl {
   void detach_from_link(slot& s) {
     if (!std::exchange(s.appended, false)) return;
     --links_[s.link].outstanding;
-    if (s.request.in_order) --in_order_;
+    if (s.request.in_order) --in_order_count_;
   }
 
   void append(slot& s) {
@@ -232,7 +232,7 @@ class client::impl {
     const auto left = s.deadline_ns > now ? (s.deadline_ns - now) / ns_per_ms : 0;
     s.link = link_for(s, now);
     if (s.request.in_order) {
-      ++in_order_;
+      ++in_order_count_;
       in_order_link_ = s.link;
     }
     auto& to = links_[s.link];
@@ -259,7 +259,7 @@ class client::impl {
   /// cheaper for both sides than several quiet ones.
   [[nodiscard]] std::size_t link_for(const slot& s, std::uint64_t now) const {
     const auto own = routes_[s.lane].link;
-    if (s.request.in_order && in_order_ > 0 &&
+    if (s.request.in_order && in_order_count_ > 0 &&
         links_[in_order_link_].io.state() == lane_state::ready)
       return in_order_link_;
     if (!leader_ || now >= leader_until_ns_ || s.request.target ||
@@ -267,12 +267,12 @@ class client::impl {
       return own;
     for (const auto& r : routes_) {
       const auto& k = links_[r.link];
-      if (leads(k) && k.outstanding < leader_outstanding_max) return r.link;
+      if (is_leader_link(k) && k.outstanding < leader_outstanding_max) return r.link;
     }
     return own;
   }
 
-  [[nodiscard]] bool leads(const link& k) const {
+  [[nodiscard]] bool is_leader_link(const link& k) const {
     return k.io.state() == lane_state::ready && k.io.peer() == leader_;
   }
 
@@ -280,33 +280,34 @@ class client::impl {
     const auto now = monotonic_ns();
     leader_ = leader;
     leader_until_ns_ = now + leader_hint_ttl_ns;
-    if (now < look_again_ns_ ||
-        std::ranges::any_of(routes_, [&](const route& r) { return leads(links_[r.link]); }))
+    if (now < next_leader_search_ns_ || std::ranges::any_of(routes_, [&](const route& r) {
+          return is_leader_link(links_[r.link]);
+        }))
       return;
-    look_again_ns_ = now + look_for_leader_every_ns;
+    next_leader_search_ns_ = now + leader_search_interval_ns;
     for (std::size_t i = 0; i < routes_.size(); ++i)
       if (lane_of(i).state() == lane_state::idle) connect(i);
   }
 
   /// Fails a request. Its callback runs at the end of process().
-  void fail(slot& s, error e) { finished_.push_back({free_slot(s), std::move(e)}); }
+  void fail(slot& s, error e) { failed_calls_.push_back({free_slot(s), std::move(e)}); }
 
   void run_failure_callbacks() {
     // Callbacks may submit requests that fail immediately, so run only the current batch.
-    auto batch = std::exchange(finished_, {});
+    auto batch = std::exchange(failed_calls_, {});
     for (auto& [done, e] : batch)
       if (done) done(tl::unexpected(std::move(e)));
   }
 
-  void serve(const epoll_event& event) {
+  void handle_event(const epoll_event& event) {
     const std::size_t i = event.data.u32;
     auto& lane = links_[i].io;
     if (lane.state() == lane_state::idle) return;  // closed by an earlier event of this turn
     const bool connecting = lane.state() == lane_state::connecting;
     if (connecting || (event.events & EPOLLOUT) != 0)
-      if (auto ok = lane.writable(); !ok) return lose(i, ok.error());
+      if (auto ok = lane.writable(); !ok) return on_connection_lost(i, ok.error());
     if (connecting || (event.events & (EPOLLIN | EPOLLERR | EPOLLHUP)) == 0) return;
-    if (auto ok = lane.readable(); !ok) return lose(i, ok.error());
+    if (auto ok = lane.readable(); !ok) return on_connection_lost(i, ok.error());
     links_[i].received_ns = monotonic_ns();
     links_[i].pinged_ns = 0;
     receive(i);
@@ -315,7 +316,7 @@ class client::impl {
   void receive(std::size_t i) {
     while (true) {
       auto next = links_[i].io.next_frame();
-      if (!next) return lose(i, next.error());
+      if (!next) return on_connection_lost(i, next.error());
       if (!*next) return;
       const auto& [header, body] = **next;
       auto* s = find(header.request.value());
@@ -333,7 +334,7 @@ class client::impl {
   /// ordered requests, or has been refused too often.
   bool retry_on_next_node(slot& s) {
     const auto round = options_.addresses.size();
-    if (!has_other_addresses() || s.request.target || (s.request.in_order && in_order_ > 1) ||
+    if (!has_other_addresses() || s.request.target || (s.request.in_order && in_order_count_ > 1) ||
         ++s.refusals >= round * refused_rounds_max)
       return false;
     detach_from_link(s);
@@ -365,7 +366,7 @@ class client::impl {
 
   /// Handles a lost connection. Requests that may have been sent fail; the others wait for the next
   /// address.
-  void lose(std::size_t i, const error& reason) {
+  void on_connection_lost(std::size_t i, const error& reason) {
     const auto& why = reason.message;
     auto& k = links_[i];
     auto& r = routes_[k.lane];
@@ -387,21 +388,21 @@ class client::impl {
     r.address = (r.address + 1) % options_.addresses.size();
     if (was_ready || r.tries_left > 0) return;
     ++r.rounds;
-    if (!std::exchange(r.silent, false)) give_up(k.lane);
+    if (!std::exchange(r.had_timeout, false)) fail_waiting_requests(k.lane);
   }
 
   /// Called when every address has refused. Fails the waiting requests, none of which was sent.
-  void give_up(std::size_t i) {
+  void fail_waiting_requests(std::size_t i) {
     auto& r = routes_[i];
     for (const auto id : std::exchange(r.waiting, {}))
-      if (auto* s = find(id)) fail(*s, unreachable(r, "no node can be reached"));
+      if (auto* s = find(id)) fail(*s, unreachable_error(r, "no node can be reached"));
     forget_failures(r);
   }
 
   /// Builds the error for a request that was never sent. A TLS rejection takes precedence, because
   /// the user can fix it.
-  [[nodiscard]] error unreachable(const route& r, std::string what) const {
-    const auto& why = r.failures.empty() ? r.failures_before : r.failures;
+  [[nodiscard]] error unreachable_error(const route& r, std::string what) const {
+    const auto& why = r.failures.empty() ? r.previous_failures : r.failures;
     if (!why.empty()) what += " (" + why + ")";
     if (r.refusal.code != errc::ok)
       return make_error(r.refusal.code, std::move(what), r.refusal.hint);
@@ -413,7 +414,7 @@ class client::impl {
   }
 
   static void forget_failures(route& r) {
-    r.failures_before = std::exchange(r.failures, {});
+    r.previous_failures = std::exchange(r.failures, {});
     r.refusal = {.code = errc::ok};
   }
 
@@ -429,7 +430,7 @@ class client::impl {
       for (const auto id : std::exchange(r.waiting, {}))
         if (auto* s = find(id)) append(*s);
       if (lane.wants_flush())
-        if (auto ok = lane.flush(); !ok) lose(r.link, ok.error());
+        if (auto ok = lane.flush(); !ok) on_connection_lost(r.link, ok.error());
     }
     std::erase_if(r.waiting, [this](call_id id) { return find(id) == nullptr; });
     if (lane.state() == lane_state::idle && !r.waiting.empty()) connect(i);
@@ -447,7 +448,8 @@ class client::impl {
       r.deadline_ns = monotonic_ns() + timeout_ns(r);
       next_deadline_ns_ = std::min(next_deadline_ns_, r.deadline_ns);
       k.address = r.address;
-      if (auto ok = k.io.start(options_.addresses[r.address]); !ok) lose(r.link, ok.error());
+      if (auto ok = k.io.start(options_.addresses[r.address]); !ok)
+        on_connection_lost(r.link, ok.error());
     }
   }
 
@@ -455,31 +457,31 @@ class client::impl {
   void retire(std::size_t link) {
     auto& k = links_[link];
     k.retired = true;
-    ++retired_;
+    ++retired_count_;
     auto& r = routes_[k.lane];
-    r.link = take_link(k.lane);
+    r.link = allocate_link(k.lane);
     r.address = (r.address + 1) % options_.addresses.size();
     r.tries_left = 0;  // start a new round, in which the hung node comes last
   }
 
-  void serve_retired() {
+  void flush_retired_links() {
     for (std::size_t i = 0; i < links_.size(); ++i) {
       auto& k = links_[i];
       if (!k.retired) continue;
       if (k.io.wants_flush())
-        if (auto ok = k.io.flush(); !ok) lose(i, ok.error());
+        if (auto ok = k.io.flush(); !ok) on_connection_lost(i, ok.error());
       if (k.outstanding > 0) continue;
-      cancel(std::exchange(k.question, 0));
+      cancel(std::exchange(k.leader_query, 0));
       k.io.close();
       k.retired = false;
-      --retired_;
+      --retired_count_;
       free_links_.push_back(i);
     }
   }
 
   /// Returns true if the node has sent nothing since this request was sent, and there are other
   /// addresses to try.
-  [[nodiscard]] bool hangs(const slot& s) const {
+  [[nodiscard]] bool is_node_hung(const slot& s) const {
     const auto& k = links_[s.link];
     return has_other_addresses() && !k.retired && k.io.bytes_received() == s.received_before;
   }
@@ -487,7 +489,7 @@ class client::impl {
   [[nodiscard]] bool has_other_addresses() const noexcept { return options_.addresses.size() > 1; }
 
   /// Checks whether a node with outstanding requests is hung. Returns the time of the next check.
-  std::uint64_t watch(std::size_t i, std::uint64_t now) {
+  std::uint64_t check_for_hang(std::size_t i, std::uint64_t now) {
     auto& k = links_[i];
     if (k.outstanding == 0 || k.io.state() != lane_state::ready) return never;
     if (now < k.received_ns + silence_ns) return k.received_ns + silence_ns;
@@ -500,8 +502,8 @@ class client::impl {
       if (leader_ == k.io.peer()) leader_ = {};
       retire(i);
     }
-    if (k.question != 0) return never;  // the query has its own deadline
-    if (now < k.ask_ns) return k.ask_ns;
+    if (k.leader_query != 0) return never;  // the query has its own deadline
+    if (now < k.next_leader_query_ns) return k.next_leader_query_ns;
     query_leader(i);
     return never;
   }
@@ -513,17 +515,17 @@ class client::impl {
     query.set_stale(true);
     query.mutable_cluster_status();
     const auto bytes = query.SerializeAsString();
-    links_[i].question = submit({.kind = frame_kind::local,
-                                 .body = slice::copy_of(bytes),
-                                 .target = {},
-                                 .timeout_ms = leader_query_timeout_ms},
-                                links_[i].lane, [this, i](const reply& r) {
-                                  pb::Answer a;
-                                  const bool ok =
-                                      r && a.ParseFromArray(r->data(), static_cast<int>(r->size()));
-                                  on_leader_reply(i, node_id{ok ? a.status().leader() : 0});
-                                });
-    find(links_[i].question)->is_internal = true;
+    links_[i].leader_query =
+        submit({.kind = frame_kind::local,
+                .body = slice::copy_of(bytes),
+                .target = {},
+                .timeout_ms = leader_query_timeout_ms},
+               links_[i].lane, [this, i](const reply& r) {
+                 pb::Answer a;
+                 const bool ok = r && a.ParseFromArray(r->data(), static_cast<int>(r->size()));
+                 on_leader_reply(i, node_id{ok ? a.status().leader() : 0});
+               });
+    find(links_[i].leader_query)->is_internal = true;
     --outstanding_;
   }
 
@@ -534,11 +536,11 @@ class client::impl {
   void on_leader_reply(std::size_t i, node_id leader) {
     auto& k = links_[i];
     const auto hung = k.io.peer();
-    k.question = 0;
-    k.ask_ns = monotonic_ns() + leader_query_interval_ns;
-    next_deadline_ns_ = std::min(next_deadline_ns_, k.ask_ns);
+    k.leader_query = 0;
+    k.next_leader_query_ns = monotonic_ns() + leader_query_interval_ns;
+    next_deadline_ns_ = std::min(next_deadline_ns_, k.next_leader_query_ns);
     if (!leader || leader == hung) return;
-    k.ask_ns = never;
+    k.next_leader_query_ns = never;
     set_leader_hint(leader);
     requeue_if(i, [&](slot& s) {
       const auto kind = s.request.kind;
@@ -571,22 +573,23 @@ class client::impl {
       const auto state = links_[r.link].io.state();
       const bool opening = state == lane_state::connecting || state == lane_state::greeting;
       if (!opening || now < r.deadline_ns) continue;
-      r.silent = true;
-      lose(r.link, make_error(errc::unavailable, no_answer));
+      r.had_timeout = true;
+      on_connection_lost(r.link, make_error(errc::unavailable, no_answer));
     }
     next_deadline_ns_ = never;
     for (auto& s : slots_) {
       if (s.id != 0 && now >= s.deadline_ns) {
         if (s.appended) {
-          if (hangs(s)) retire(s.link);
+          if (is_node_hung(s)) retire(s.link);
           fail(s, make_error(errc::timeout,
                              "no answer within " + std::to_string(s.request.timeout_ms) + " ms"));
         } else if (s.paused_until_ns != 0) {
           fail(s, make_error(errc::unavailable,
                              "all nodes refused the request because they are stopping"));
         } else {
-          fail(s, unreachable(routes_[s.lane], "no node was reached within " +
-                                                   std::to_string(s.request.timeout_ms) + " ms"));
+          fail(s, unreachable_error(routes_[s.lane], "no node was reached within " +
+                                                         std::to_string(s.request.timeout_ms) +
+                                                         " ms"));
         }
       }
       if (s.id == 0) continue;
@@ -599,7 +602,7 @@ class client::impl {
     }
     if (has_other_addresses())
       for (std::size_t i = 0; i < links_.size(); ++i) {
-        const auto next = watch(i, now);
+        const auto next = check_for_hang(i, now);
         next_deadline_ns_ = std::min(next_deadline_ns_, next);
       }
     for (const auto& r : routes_) {
@@ -609,7 +612,7 @@ class client::impl {
     }
   }
 
-  struct finished {
+  struct failed_call {
     reply_fn done;
     error why;
   };
@@ -619,18 +622,18 @@ class client::impl {
   unique_fd epoll_;           // outlives the links
   std::deque<link> links_;    // stable indexes, which epoll events refer to
   std::vector<std::size_t> free_links_;
-  std::size_t retired_ = 0;
+  std::size_t retired_count_ = 0;
   std::vector<route> routes_;
   std::deque<slot> slots_;  // stable references, because callbacks may submit
-  std::vector<std::uint64_t> free_;
-  std::vector<finished> finished_;
+  std::vector<std::uint64_t> free_slots_;
+  std::vector<failed_call> failed_calls_;
   std::size_t outstanding_ = 0;
-  std::size_t in_order_ = 0;  // outstanding ordered requests, all on in_order_link_
+  std::size_t in_order_count_ = 0;  // outstanding ordered requests, all on in_order_link_
   std::size_t in_order_link_ = 0;
   std::uint64_t next_deadline_ns_ = never;
   node_id leader_;  // the leader named in the last forwarded answer, or 0
   std::uint64_t leader_until_ns_ = 0;
-  std::uint64_t look_again_ns_ = 0;
+  std::uint64_t next_leader_search_ns_ = 0;
 };
 
 client::client(options how) : impl_(std::make_unique<impl>(std::move(how))) {}

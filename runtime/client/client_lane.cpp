@@ -77,7 +77,7 @@ bool client_lane::remote_lacks_tls() const noexcept {
   return tls_ && tls_->problem && tls_->problem->what == net::tls_failure::plaintext;
 }
 
-error client_lane::broken(const net::io_result& by) const {
+error client_lane::io_error(const net::io_result& by) const {
   if (by.status == net::io_status::refused) {
     const auto& why = *tls_->problem;
     // A handshake also breaks off if the node crashes, so that does not count as a rejection.
@@ -104,7 +104,7 @@ void client_lane::close() noexcept {
   in_begin_ = in_end_ = 0;
 }
 
-void client_lane::watch(bool write) {
+void client_lane::set_write_interest(bool write) {
   epoll_event event{};
   event.events = EPOLLIN | (write ? static_cast<std::uint32_t>(EPOLLOUT) : 0U);
   event.data.u32 = index_;
@@ -143,20 +143,20 @@ tl::expected<void, error> client_lane::flush() {
       case net::io_status::cut:
       case net::io_status::failed:
       case net::io_status::refused:
-        return tl::unexpected(broken(done));
+        return tl::unexpected(io_error(done));
     }
   } while (held == 0 && sent_ < out_.size());
   if (held > 0) {
-    if (!blocked_) watch(true);
+    if (!blocked_) set_write_interest(true);
     return {};
   }
   out_.clear();
   sent_ = 0;
-  if (blocked_) watch(false);
+  if (blocked_) set_write_interest(false);
   return {};
 }
 
-tl::expected<void, error> client_lane::greet() {
+tl::expected<void, error> client_lane::send_hello() {
   pb::Hello hello;
   hello.set_role(pb::Hello::CLIENT);
   hello.set_cluster_id(options_.cluster.value());  // nodes of other clusters refuse
@@ -166,7 +166,7 @@ tl::expected<void, error> client_lane::greet() {
   append({.kind = frame_kind::hello, .length = static_cast<std::uint32_t>(bytes.size())},
          std::as_bytes(std::span(bytes)));
   state_ = lane_state::greeting;
-  watch(false);
+  set_write_interest(false);
   return flush();
 }
 
@@ -176,7 +176,7 @@ tl::expected<void, error> client_lane::writable() {
   socklen_t size = sizeof problem;
   ::getsockopt(stream_->fd(), SOL_SOCKET, SO_ERROR, &problem, &size);
   if (problem != 0) return failed(system_text(problem));
-  return greet();
+  return send_hello();
 }
 
 void client_lane::reserve_input() {
@@ -211,7 +211,7 @@ tl::expected<void, error> client_lane::readable() {
     case net::io_status::cut:
     case net::io_status::failed:
     case net::io_status::refused:
-      return tl::unexpected(broken(got));
+      return tl::unexpected(io_error(got));
   }
   return want_read_ || (got.held > 0 && !blocked_) ? flush() : tl::expected<void, error>{};
 }
@@ -222,7 +222,7 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
     return failed("it does not use the Blixard protocol");
   const node_id node{hello.node_id()};
   if (!tls_ || tls_->other->node == node)
-    greeted_ = {node, cluster_id{hello.cluster_id()}, tls_ ? tls_->authority : ""};
+    last_hello_ = {node, cluster_id{hello.cluster_id()}, tls_ ? tls_->authority : ""};
   if (hello.error() != 0) {
     auto why = make_error(errc::unavailable, hello.error_message().empty() ? "it refuses clients"
                                                                            : hello.error_message());
@@ -240,7 +240,7 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
                                      "it claims to be node " + to_string(peer_) +
                                          " but has the certificate of " + to_string(*tls_->other)));
   state_ = lane_state::ready;
-  if (options_.on_greeting) options_.on_greeting(greeted_);
+  if (options_.on_greeting) options_.on_greeting(last_hello_);
   return {};
 }
 

@@ -40,7 +40,7 @@ class client_lane {
   [[nodiscard]] lane_state state() const noexcept { return state_; }
   [[nodiscard]] node_id peer() const noexcept { return peer_; }
   /// Returns the last hello received, even a refusal. It is kept after the connection closes.
-  [[nodiscard]] const greeting& greeted() const noexcept { return greeted_; }
+  [[nodiscard]] const greeting& greeted() const noexcept { return last_hello_; }
 
   enum security : std::uint8_t { as_in_options, without_tls };
   /// Starts connecting. Fails if the address cannot be resolved or dialled.
@@ -76,12 +76,12 @@ class client_lane {
   tl::expected<std::optional<received>, error> next_frame();
 
  private:
-  void watch(bool write);
-  tl::expected<void, error> greet();
+  void set_write_interest(bool write);
+  tl::expected<void, error> send_hello();
   tl::expected<void, error> accept_hello(std::span<const std::byte> body);
   void reserve_input();
   [[nodiscard]] std::unique_ptr<net::byte_stream> make_stream(unique_fd fd);
-  [[nodiscard]] error broken(const net::io_result& by) const;
+  [[nodiscard]] error io_error(const net::io_result& by) const;
 
   int epoll_;
   std::uint32_t index_;
@@ -93,7 +93,7 @@ class client_lane {
   bool blocked_ = false;                   // the kernel's buffer is full; waiting for EPOLLOUT
   bool want_read_ = false;                 // sending must wait for the TLS handshake
   node_id peer_;
-  greeting greeted_;
+  greeting last_hello_;
   std::string out_;
   std::size_t sent_ = 0;  // bytes of out_ already written
   std::uint64_t written_ = 0;

@@ -26,11 +26,11 @@ struct wording {
 struct command_row {
   int field;
   std::uint64_t variant;  // as set in runtime/state/rules/cluster/command_events.cpp
-  wording is;
+  wording phrases;
 };
 struct code_row {
   reason::Code code;
-  wording is;
+  wording phrases;
 };
 
 using cmd = pb::Command;
@@ -189,13 +189,13 @@ constexpr auto code_rows = std::to_array<code_row>({
 const wording* wording_of(const reason& why) {
   if (why.code() != reason::COMMAND) {
     const auto* row = std::ranges::find(code_rows, why.code(), &code_row::code);
-    return row == code_rows.end() ? nullptr : &row->is;
+    return row == code_rows.end() ? nullptr : &row->phrases;
   }
   const auto* row = std::ranges::find_if(command_rows, [&](const command_row& r) {
     return static_cast<std::uint64_t>(r.field) == number_of(why, 0) &&
            r.variant == number_of(why, 1);
   });
-  return row == command_rows.end() ? nullptr : &row->is;
+  return row == command_rows.end() ? nullptr : &row->phrases;
 }
 
 /// Formats the command "disk_verify" as "disk verify" or "disk.verify". A command from a newer
@@ -328,7 +328,7 @@ std::string changes_text(const reason& why) {
   return out;
 }
 
-std::string filled_in(std::string_view text, const reason& why) {
+std::string fill_placeholders(std::string_view text, const reason& why) {
   std::string out;
   for (const char c : text) {
     if (c == '$')
@@ -381,8 +381,9 @@ std::string failure_text(std::uint32_t number) {
 
 std::string failed_command_text(const pb::Event& event, const namer& names) {
   const auto& why = event.why();
-  const auto* is = wording_of(why);
-  const auto asked = is != nullptr && !is->asked.empty() ? filled_in(is->asked, why)
+  const auto* phrases = wording_of(why);
+  const auto asked = phrases != nullptr && !phrases->asked.empty()
+                         ? fill_placeholders(phrases->asked, why)
                      : why.code() == reason::COMMAND
                          ? "run `" + command_name(why, ' ') + "`"
                          : "perform this action: " + sentence_for(why, limits::level, names);
@@ -416,10 +417,11 @@ bool has_sentence(int command) {
 
 std::string event_sentence(const text_context& v, const reason& why) {
   const auto first = number_of(why, 0);
-  const auto* is = wording_of(why);
+  const auto* phrases = wording_of(why);
   switch (why.code()) {
     case reason::COMMAND:
-      return is != nullptr ? filled_in(is->done, why) : "`" + command_name(why, ' ') + "` was run";
+      return phrases != nullptr ? fill_placeholders(phrases->done, why)
+                                : "`" + command_name(why, ' ') + "` was run";
     case reason::CHANGED:
       return changes_text(why);
     case reason::LACKS_ROLE:
@@ -428,22 +430,22 @@ std::string event_sentence(const text_context& v, const reason& why) {
       return "and " + std::to_string(first) +
              " more events at this log index, which were not stored";
     case reason::NODE_RAN_FULL:
-      return first == 0 ? std::string{is->done} : "its data directory cannot be written";
+      return first == 0 ? std::string{phrases->done} : "its data directory cannot be written";
     case reason::NODE_WAS_ADDED:
     case reason::NODE_HAS_ADDRESS:
     case reason::NODE_CAME_UP:
     case reason::NODE_RESTARTED:  // the trailing $ is replaced without quoting
-      return std::string{is->done.substr(0, is->done.size() - 1)} + name_of(why, 0);
+      return std::string{phrases->done.substr(0, phrases->done.size() - 1)} + name_of(why, 0);
     case reason::CLUSTER_RECOVERED:
     case reason::CLUSTER_RESTORED:
-      return std::string{is->done} + " on " + v.node(first) + ", with the state at log index " +
-             std::to_string(number_of(why, 1));
+      return std::string{phrases->done} + " on " + v.node(first) +
+             ", with the state at log index " + std::to_string(number_of(why, 1));
     case reason::CLUSTER_HAS_LEVEL:
       return "is now at feature level " + std::to_string(first) +
              (first == 2 ? ": events are recorded, and --priority decides which VMs start first"
                          : "");
     default:
-      return is == nullptr ? std::string{} : filled_in(is->done, why);
+      return phrases == nullptr ? std::string{} : fill_placeholders(phrases->done, why);
   }
 }
 
@@ -455,7 +457,7 @@ std::string times_sentence(const reason& why, std::uint32_t times, const namer& 
 
 std::string kind_of(const pb::Event& event) {
   const auto& why = event.why();
-  if (const auto* is = wording_of(why)) return std::string{is->kind};
+  if (const auto* phrases = wording_of(why)) return std::string{phrases->kind};
   if (why.code() == reason::COMMAND) return command_name(why, '.');
   std::string code = reason::Code_Name(why.code());
   if (code.empty()) code = "reason_" + std::to_string(why.code());
@@ -467,7 +469,7 @@ std::string kind_of(const pb::Event& event) {
 
 std::vector<std::string> known_kinds() {
   std::set<std::string> all{"events.gap"};
-  for (const auto& row : command_rows) all.emplace(row.is.kind);
+  for (const auto& row : command_rows) all.emplace(row.phrases.kind);
   const auto& codes = *reason::Code_descriptor();
   for (int i = 0; i < codes.value_count(); ++i) {
     pb::Event event;

@@ -20,7 +20,7 @@
 namespace blixard::describe {
 
 /// Values of the resource type in pb::Event that get special handling.
-inline constexpr std::string_view a_vm = "vm";
+inline constexpr std::string_view vm_resource = "vm";
 inline constexpr std::string_view the_cluster = "cluster";
 
 /// In the numbers of a COMMAND reason, this value means that a limit was removed.

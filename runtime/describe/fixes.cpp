@@ -18,11 +18,11 @@ struct obstacle {
 std::string state_fix(const obstacle& o) {
   const std::string id = o.v.name_or_id(o.id);
   const std::string again = "let " + o.node + " join again";
-  const auto joins = [&] {
+  const auto rejoin_fix = [&] {
     return o.v.level == 0 ? again
                           : again + ": `cluster join " + std::to_string(o.id) + " HOST:PORT`";
   };
-  if (o.why.code() == reason::NODE_LEAVES) return joins();
+  if (o.why.code() == reason::NODE_LEAVES) return rejoin_fix();
   switch (static_cast<pb::NodeState>(number_of(o.why, 0))) {
     case pb::NODE_CORDONED:
       return o.v.level == 0 ? "uncordon " + o.node : "`node uncordon " + id + "`";
@@ -31,7 +31,7 @@ std::string state_fix(const obstacle& o) {
     case pb::NODE_DRAINING:
       return o.v.level < codes_level ? "stop draining " + o.node : "`node undrain " + id + "`";
     case pb::NODE_LEFT:
-      return joins();
+      return rejoin_fix();
     case pb::NODE_DISK_FULL:
       return "free space on the disk with the data directory of " + o.node;
     case pb::NODE_DOWN:

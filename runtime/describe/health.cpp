@@ -26,7 +26,8 @@ std::string health_sentence(const pb::Why& why, const std::string& cause) {
       return port + (n(1) == 0 ? " does not respond with HTTP"
                                : " responds with status " + std::to_string(n(1)));
     case pb::Why::NO_AGENT:
-      return "no guest agent is running; install it in the guest: " + std::string{installs_agent};
+      return "no guest agent is running; install it in the guest: " +
+             std::string{agent_install_command};
     case pb::Why::AGENT_SILENT:
       return "the guest agent does not respond" + within(0);
     case pb::Why::AGENT_REFUSES:

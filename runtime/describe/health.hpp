@@ -9,7 +9,7 @@
 namespace blixard::describe {
 
 /// The command that installs the agent in a guest.
-inline constexpr std::string_view installs_agent =
+inline constexpr std::string_view agent_install_command =
     "`apt-get install -y qemu-guest-agent && systemctl start qemu-guest-agent` (or dnf)";
 
 /// Returns an empty string for a code of another topic. `cause` is the sentence for

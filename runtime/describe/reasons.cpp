@@ -373,7 +373,7 @@ std::string node_sentence(const text_context& v, const reason& why) {
   }
 }
 
-/// The part of as_released() that covers disks and replicas.
+/// The part of released_sentence() that covers disks and replicas.
 std::string released_disk_sentence(const text_context& v, const reason& why) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
@@ -423,7 +423,7 @@ std::string released_disk_sentence(const text_context& v, const reason& why) {
 
 /// Returns the released wording for feature levels 0 and 1 if later levels use another, and
 /// otherwise an empty string. These sentences are part of the replicated state: never change them.
-std::string as_released(const text_context& v, const reason& why, const std::string& cause) {
+std::string released_sentence(const text_context& v, const reason& why, const std::string& cause) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
     case reason::LEASE_ENDED:
@@ -519,7 +519,7 @@ std::string sentence_for(const reason& why, std::uint32_t level, const namer& na
   const text_context v{level, names};
   if (why.code() == reason::NOTHING) return {};
   const std::string cause = why.has_because() ? v.sentence_for(why.because()) : std::string{};
-  std::string out = level < codes_level ? as_released(v, why, cause) : std::string{};
+  std::string out = level < codes_level ? released_sentence(v, why, cause) : std::string{};
   if (out.empty()) out = run_sentence(v, why, cause);
   if (out.empty()) out = event_sentence(v, why);
   if (out.empty()) out = placement_sentence(v, why, cause);

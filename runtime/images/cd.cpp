@@ -82,11 +82,12 @@ tl::expected<void, error> check_cd_complete(const std::string& path, const std::
   if (!volume.starts_with(primary_descriptor)) return {};
   const auto bytes =
       cd_number(volume.substr(blocks_at, 4)) * cd_number(volume.substr(block_bytes_at, 2));
-  const auto there = size_of(path);
-  if (bytes <= there) return {};
+  const auto file_bytes = size_of(path);
+  if (bytes <= file_bytes) return {};
   return tl::unexpected(make_error(errc::invalid_argument,
-                                   shown + " is incomplete: the file has " + format_size(there) +
-                                       ", but the CD should have " + format_size(bytes),
+                                   shown + " is incomplete: the file has " +
+                                       format_size(file_bytes) + ", but the CD should have " +
+                                       format_size(bytes),
                                    "copy or download it again, and compare its sha256"));
 }
 

@@ -40,10 +40,10 @@ bool read_chunk(CodedInputStream& in, chunk_view& out) {
       case pb::FilePiece::kDataFieldNumber: {
         std::uint32_t length = 0;
         const void* data = nullptr;
-        int there = 0;
+        int available = 0;
         if (!in.ReadVarint32(&length)) return false;
         if (length == 0) break;
-        if (!in.GetDirectBufferPointer(&data, &there) || there < static_cast<int>(length) ||
+        if (!in.GetDirectBufferPointer(&data, &available) || available < static_cast<int>(length) ||
             !in.Skip(static_cast<int>(length)))
           return false;
         out.data = {static_cast<const char*>(data), length};

@@ -17,7 +17,7 @@ namespace blixard::images {
 namespace {
 
 constexpr std::uint32_t chunk_timeout_ms = 20'000;
-constexpr int turn_ms = 200;
+constexpr int poll_interval_ms = 200;
 
 /// Requests several chunks in parallel and writes them in order. The partial file is therefore
 /// always a valid prefix, and its hash is complete when the last chunk arrives.
@@ -38,7 +38,7 @@ class transfer {
              client_.outstanding() < fetch_window)
         request_next();
       if (failure_.code != errc::ok) return tl::unexpected(failure_);
-      client_.poll(turn_ms);
+      client_.poll(poll_interval_ms);
       if (!progress(done_))
         return tl::unexpected(make_error(errc::unavailable, "the node is stopping"));
     }
@@ -64,14 +64,14 @@ class transfer {
                     .body = to_slice(q),
                     .target = {},
                     .timeout_ms = chunk_timeout_ms},
-                   [this, at = next_, length](const client::reply& r) { take(r, at, length); });
+                   [this, at = next_, length](const client::reply& r) { on_chunk(r, at, length); });
     next_ += length;
   }
 
-  void take(const client::reply& r, std::uint64_t at, std::uint64_t length) {
+  void on_chunk(const client::reply& r, std::uint64_t at, std::uint64_t length) {
     if (!r) return fail(r.error());
     const auto chunk = chunk_in(*r);
-    if (!chunk) return fail(error_in(*r));
+    if (!chunk) return fail(parse_error(*r));
     const auto end = at + length;
     const bool is_hole = chunk->data.empty() && chunk->offset >= end;
     const bool fits =
@@ -94,7 +94,7 @@ class transfer {
       write(first->second.end, first->second.offset, first->second.data);
   }
 
-  static error error_in(std::span<const std::byte> answer) {
+  static error parse_error(std::span<const std::byte> answer) {
     pb::Answer a;
     const bool is_parsed = a.ParseFromArray(answer.data(), static_cast<int>(answer.size()));
     if (!is_parsed || a.error() == 0)
@@ -105,12 +105,12 @@ class transfer {
   /// Extends the file to `end` with zeroes, except for `data`, which starts at `offset`.
   void write(std::uint64_t end, std::uint64_t offset, std::string_view data) {
     if (auto written = write_sparse(fd_, offset, data); !written) return fail(written.error());
-    const auto behind = offset + data.size();
-    if (behind < end && ::ftruncate(fd_, static_cast<off_t>(end)) != 0)
+    const auto data_end = offset + data.size();
+    if (data_end < end && ::ftruncate(fd_, static_cast<off_t>(end)) != 0)
       return fail(system_error("cannot set the size of an image"));
     hash_.add_zeroes(offset - done_);
     hash_.add(data);
-    hash_.add_zeroes(end - behind);
+    hash_.add_zeroes(end - data_end);
     done_ = end;
     write_back_.written(done_);
   }

@@ -209,7 +209,7 @@ std::uint64_t size_of(const std::string& path) {
   return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_size) : 0;
 }
 
-std::uint64_t space_of(const std::string& path) {
+std::uint64_t allocated_size_of(const std::string& path) {
   constexpr std::uint64_t unit = 512;  // st_blocks counts 512-byte units
   struct stat info {};
   return ::stat(path.c_str(), &info) == 0 ? static_cast<std::uint64_t>(info.st_blocks) * unit : 0;
@@ -279,8 +279,9 @@ std::vector<std::string> store::hashes() const {
 }
 
 std::set<std::string> store::owned_by(std::uint64_t cluster) const {
-  constexpr std::size_t note_max_bytes = 64 * limits::MiB;
-  std::istringstream lines{read_file(directory_ + "/" + owner_name, note_max_bytes).value_or("")};
+  constexpr std::size_t owner_file_max_bytes = 64 * limits::MiB;
+  std::istringstream lines{
+      read_file(directory_ + "/" + owner_name, owner_file_max_bytes).value_or("")};
   std::set<std::string> out;
   std::string line;
   if (!std::getline(lines, line) || line != hex_digits(cluster)) return out;
@@ -294,7 +295,7 @@ checked store::save_owned(std::uint64_t cluster, const std::set<std::string>& ha
   return write_file(directory_ + "/" + owner_name, text, false);
 }
 
-void store::keep_backups() const {
+void store::touch_backups() const {
   std::error_code failed;
   for (fs::directory_iterator at{directory_, failed}, end; !failed && at != end;
        at.increment(failed))
@@ -327,7 +328,7 @@ void store::tidy(std::int64_t older_than_s) const {
     const auto path = at->path().string();
     const auto name = at->path().filename().string();
     // Backup files can be as large as disks, so they expire sooner. A reading client keeps them
-    // alive through keep_backups().
+    // alive through touch_backups().
     const auto wait = name.starts_with("backup-") ? older_than_s / 6 : older_than_s;
     struct stat info {};
     if (hash_of_hex(name).empty() && name != owner_name && ::stat(path.c_str(), &info) == 0 &&

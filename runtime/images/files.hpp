@@ -76,7 +76,7 @@ class write_back {
 [[nodiscard]] checked write_sparse(int fd, std::uint64_t offset, std::string_view bytes);
 [[nodiscard]] std::uint64_t size_of(const std::string& path);
 /// Returns the allocated size of the file, which excludes holes.
-[[nodiscard]] std::uint64_t space_of(const std::string& path);
+[[nodiscard]] std::uint64_t allocated_size_of(const std::string& path);
 /// Checks in advance that a file fits into the directory. `total` is its size, `takes` the space
 /// that it will still allocate, and `shown` its name for error messages. Errors: disk_full.
 [[nodiscard]] checked check_fits(const std::string& directory, const std::string& shown,
@@ -109,7 +109,7 @@ class store {
                                    const std::set<std::string>& hashes) const;
   /// Touches all backup files. A client reads them one after another, and the later ones must not
   /// expire in the meantime.
-  void keep_backups() const;
+  void touch_backups() const;
   /// Removes the temporary files that cannot be resumed. Call it at startup. These are the files
   /// that an earlier process was still creating, and the unsynced files from before a host reboot,
   /// for whose names `is_from_this_boot` returns false.

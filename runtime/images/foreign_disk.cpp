@@ -32,25 +32,25 @@ tl::unexpected<error> invalid_disk(const std::string& why) {
       make_error(errc::invalid_argument, "the files do not form a valid disk: " + why));
 }
 
-class raw_maker {
+class raw_converter {
  public:
-  raw_maker(const std::vector<foreign_upload>& uploads, const std::string& target,
-            const std::function<bool()>& should_continue)
+  raw_converter(const std::vector<foreign_upload>& uploads, const std::string& target,
+                const std::function<bool()>& should_continue)
       : uploads_(uploads), target_(target), should_continue_(should_continue) {}
-  ~raw_maker() {
-    for (const auto& path : written_) ::unlink(path.c_str());
+  ~raw_converter() {
+    for (const auto& path : descriptor_files_) ::unlink(path.c_str());
   }
-  raw_maker(const raw_maker&) = delete;
-  raw_maker& operator=(const raw_maker&) = delete;
+  raw_converter(const raw_converter&) = delete;
+  raw_converter& operator=(const raw_converter&) = delete;
 
   /// Writes one extent at offset `at` of the target, whose total size is `all`.
-  checked put(const pb::ForeignExtent& extent, std::uint64_t at, std::uint64_t all) {
+  checked write_extent(const pb::ForeignExtent& extent, std::uint64_t at, std::uint64_t all) {
     if (extent.layers().empty()) return {};
-    block_node below;  // the backing node; null if there is none
+    block_node backing;  // the backing node; null if there is none
     for (int i = extent.layers_size(); i-- > 0;) {
-      auto node = open(extent.layers(i), std::move(below), i == 0 ? extent.bytes() : 0);
+      auto node = open(extent.layers(i), std::move(backing), i == 0 ? extent.bytes() : 0);
       if (!node) return tl::unexpected(node.error());
-      below = std::move(*node);
+      backing = std::move(*node);
     }
     const auto& top = uploads_[extent.layers(0).place()];
     if (at == 0 && extent.layers(0).format() == "raw") {
@@ -61,13 +61,13 @@ class raw_maker {
     auto window = node_of("raw", target_);
     window["offset"] = at;
     window["size"] = extent.bytes();
-    return run(top, {"qemu-img", "convert", "-n", "--target-is-zero", "-W", as_file_name(below),
+    return run(top, {"qemu-img", "convert", "-n", "--target-is-zero", "-W", as_file_name(backing),
                      as_file_name(window)});
   }
 
  private:
   /// Validates a layer and returns its block node. `bytes` is the expected disk size; 0 means any.
-  tl::expected<block_node, error> open(const pb::ForeignFile& layer, block_node below,
+  tl::expected<block_node, error> open(const pb::ForeignFile& layer, block_node backing,
                                        std::uint64_t bytes) {
     if (layer.place() >= uploads_.size()) return invalid_disk("a file was not uploaded");
     const auto& file = uploads_[layer.place()];
@@ -80,7 +80,7 @@ class raw_maker {
     }
     if (bytes != 0 && bytes != header->bytes)
       return invalid_disk(file.shown + " does not have the expected size");
-    if (header->backing.empty() != below.is_null())
+    if (header->backing.empty() != backing.is_null())
       return invalid_disk(file.shown + " does not match the uploaded backing files");
     auto node = node_of(format == "vhd" ? "vpc" : format, file.path);
     if (format == "vhd") node["force_size_calc"] = "current_size";
@@ -89,7 +89,7 @@ class raw_maker {
       if (!text) return tl::unexpected(text.error());
       node = node_of(format, *text);
     }
-    if (format == "qcow2" || format == "vmdk") node["backing"] = std::move(below);
+    if (format == "qcow2" || format == "vmdk") node["backing"] = std::move(backing);
     return check(file, format, node).map([&] { return node; });
   }
 
@@ -101,8 +101,10 @@ class raw_maker {
         "createType=\"twoGbMaxExtentSparse\"\nRW " +
         std::to_string(bytes / imports::sector_bytes) + " SPARSE \"" +
         std::string{imports::base_name(path)} + "\"\n";
-    written_.push_back(path + "-text");
-    return write_file(written_.back(), text, false).map([&] { return written_.back(); });
+    descriptor_files_.push_back(path + "-text");
+    return write_file(descriptor_files_.back(), text, false).map([&] {
+      return descriptor_files_.back();
+    });
   }
 
   /// Checks for truncation, because QEMU reads missing data as zeroes. A vhdx may contain a log of
@@ -128,7 +130,7 @@ class raw_maker {
   const std::vector<foreign_upload>& uploads_;
   const std::string& target_;
   const std::function<bool()>& should_continue_;
-  std::vector<std::string> written_;
+  std::vector<std::string> descriptor_files_;
 };
 
 }  // namespace
@@ -149,10 +151,10 @@ checked make_raw(const pb::ForeignDisk& disk, const std::vector<foreign_upload>&
   const auto directory = target.substr(0, target.rfind('/'));
   auto done =
       check_fits(directory, "a disk", all, 0).and_then([&] { return make_empty(target, all); });
-  raw_maker maker{uploads, target, should_continue};
+  raw_converter maker{uploads, target, should_continue};
   std::uint64_t at = 0;
   for (const auto& extent : disk.extents()) {
-    if (done) done = maker.put(extent, at, all);
+    if (done) done = maker.write_extent(extent, at, all);
     at += extent.bytes();
   }
   return done;

@@ -29,11 +29,11 @@ using namespace std::chrono_literals;
 constexpr std::size_t holders_wanted = 2;
 constexpr int fetch_threads = 2;
 constexpr int disk_threads = 2;
-constexpr auto fetch_again = 3s;
+constexpr auto fetch_retry_delay = 3s;
 constexpr std::size_t doublings_max = 7;
-constexpr auto gone_after = 10s;  // after this, a request for an unknown image fails
+constexpr auto unknown_image_timeout = 10s;  // after this, a request for an unknown image fails
 constexpr int recheck_factor = 10;
-constexpr std::int64_t temporary_s = 3600;
+constexpr std::int64_t temporary_file_ttl_s = 3600;
 /// The space for an unpacked image and one disk, as a multiple of the qcow2 size.
 constexpr std::uint64_t unpacked_to_file = 8;
 
@@ -66,7 +66,7 @@ std::uint64_t rank(const std::string& hash, std::uint64_t node) {
 }
 
 /// Answers a pb::FileRead.map request with the file's data extents.
-pb::Answer map_of(int fd, std::uint64_t from, std::uint64_t total, node_id self) {
+pb::Answer extent_map_of(int fd, std::uint64_t from, std::uint64_t total, node_id self) {
   constexpr int extents_max = 1024;
   pb::Answer a;
   a.set_node(self.value());
@@ -111,7 +111,7 @@ checked image_store::start(cluster_id cluster) {
   });
   owned_ = store_.owned_by(cluster.value());
   for (auto& hash : store_.hashes())
-    if (!owned_.contains(hash)) found_.insert(std::move(hash));
+    if (!owned_.contains(hash)) unclaimed_files_.insert(std::move(hash));
   const auto run = [this](const char* name, void (image_store::*work)()) {
     threads_.emplace_back([this, name, work] {
       ::prctl(PR_SET_NAME, name);
@@ -162,7 +162,8 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
     return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
                                                  hex_encode(wanted.hash()).substr(0, 12)));
   chunk_view chunk{.total = size_of(path)};
-  if (wanted.map()) return to_slice(map_of(fd.get(), wanted.offset(), chunk.total, settings_.self));
+  if (wanted.map())
+    return to_slice(extent_map_of(fd.get(), wanted.offset(), chunk.total, settings_.self));
   const std::uint64_t data_max = memory->capacity() - chunk_head_max;
   const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), data_max);
   const auto data = ::lseek(fd.get(), static_cast<off_t>(wanted.offset()), SEEK_DATA);
@@ -180,14 +181,14 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
 void image_store::was_read(const pb::FileRead& wanted) {
   if (!store::is_backup_file(wanted.hash())) return;
   if (!wanted.map()) jobs_.was_read(wanted);
-  constexpr std::int64_t again_s = 60;
+  constexpr std::int64_t touch_interval_s = 60;
   const auto path = store_.path_of(wanted.hash());
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return;
   if (wanted.offset() >= static_cast<std::uint64_t>(info.st_size))
     ::unlink(path.c_str());
-  else if (unix_time_ms() / 1000 - info.st_mtime > again_s)
-    store_.keep_backups();  // the client is still reading
+  else if (unix_time_ms() / 1000 - info.st_mtime > touch_interval_s)
+    store_.touch_backups();  // the client is still reading
 }
 
 // ------------------------------------------------------------------ cluster state
@@ -235,25 +236,26 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
   }
   {
     const std::scoped_lock lock{mutex_};
-    known_ = std::move(known);
+    known_files_ = std::move(known);
     refreshed_at_ = clock::now();
     is_current_ = is_current;
-    std::erase_if(damaged_, [this](const auto& hash) { return !known_.contains(hash); });
+    std::erase_if(damaged_, [this](const auto& hash) { return !known_files_.contains(hash); });
     std::erase_if(temporary_images_, [&](const auto& p) { return !passing.contains(p.first); });
     for (const auto& name : passing)
       temporary_images_.try_emplace(name, refreshed_at_ + settings_.temporary_check_delay);
     if (const auto own = up.find(self); own != up.end()) incarnation_ = own->second->incarnation();
-    for (const auto& hash : missing) want(hash, false);
+    for (const auto& hash : missing) request_file(hash, false);
   }
   changed_.notify_all();
 }
 
 bool image_store::needs_refresh() const {
   const std::scoped_lock lock{mutex_};
-  return std::ranges::any_of(orders_, [this](const auto& o) {
+  return std::ranges::any_of(disk_requests_, [this](const auto& o) {
     return std::ranges::any_of(o->disks, [&](const auto& d) {
-      const bool may_give_up = d.format == vm::memory_format && refreshed_at_ <= o->since;
-      return o->needs(d) && (!known_.contains(d.hash) || (may_give_up && !store_.has(d.hash)));
+      const bool may_skip_memory = d.format == vm::memory_format && refreshed_at_ <= o->since;
+      return o->needs(d) &&
+             (!known_files_.contains(d.hash) || (may_skip_memory && !store_.has(d.hash)));
     });
   });
 }
@@ -264,17 +266,17 @@ std::optional<pb::Command> image_store::updates() {
   auto& report = *c.mutable_image_files();
   report.set_node(settings_.self.value());
   report.set_incarnation(incarnation_);
-  for (const auto& [hash, file] : known_) {
+  for (const auto& [hash, file] : known_files_) {
     const bool here = store_.has(hash);
     if (here && !file.listed) report.add_here(hash);
     if (!here && file.listed) report.add_gone(hash);
   }
   if (incarnation_ == 0) return std::nullopt;
   const auto now = clock::now();
-  for (auto& [name, ask] : temporary_images_) {
-    if (ask > now) continue;
+  for (auto& [name, next_check] : temporary_images_) {
+    if (next_check > now) continue;
     report.add_passing(name);
-    ask = now + recheck_factor * settings_.temporary_check_delay;
+    next_check = now + recheck_factor * settings_.temporary_check_delay;
   }
   if (report.here().empty() && report.gone().empty() && report.passing().empty())
     return std::nullopt;
@@ -284,9 +286,9 @@ std::optional<pb::Command> image_store::updates() {
 // ------------------------------------------------------------------ fetching
 
 /// The caller must hold the mutex.
-void image_store::want(const std::string& hash, bool urgent) {
+void image_store::request_file(const std::string& hash, bool urgent) {
   if (store_.has(hash)) return;
-  auto& f = wanted_[hash];
+  auto& f = fetches_[hash];
   if (urgent && !f.urgent) f.not_before = {};
   f.urgent = f.urgent || urgent;
 }
@@ -294,11 +296,12 @@ void image_store::want(const std::string& hash, bool urgent) {
 std::optional<std::string> image_store::next_to_fetch() {
   const std::string* best = nullptr;
   const auto now = clock::now();
-  for (const auto& [hash, f] : wanted_) {
-    const auto known = known_.find(hash);
-    if (f.running || f.not_before > now || known == known_.end() || known->second.sources.empty())
+  for (const auto& [hash, f] : fetches_) {
+    const auto known = known_files_.find(hash);
+    if (f.running || f.not_before > now || known == known_files_.end() ||
+        known->second.sources.empty())
       continue;
-    if (best == nullptr || (f.urgent && !wanted_.at(*best).urgent)) best = &hash;
+    if (best == nullptr || (f.urgent && !fetches_.at(*best).urgent)) best = &hash;
   }
   return best == nullptr ? std::nullopt : std::optional{*best};
 }
@@ -317,7 +320,7 @@ void image_store::fetch_loop() {
       changed_.wait_for(lock, 1s);
       continue;
     }
-    wanted_[*hash].running = true;
+    fetches_[*hash].running = true;
     lock.unlock();
     fetch_one(*hash);
     lock.lock();
@@ -331,9 +334,9 @@ void image_store::fetch_one(const std::string& hash) {
   bool is_memory = false;
   {
     const std::scoped_lock lock{mutex_};
-    const auto known = known_.find(hash);
-    if (known == known_.end()) {  // the image has just been deleted
-      wanted_.erase(hash);
+    const auto known = known_files_.find(hash);
+    if (known == known_files_.end()) {  // the image has just been deleted
+      fetches_.erase(hash);
       return;
     }
     from.bytes = known->second.bytes;
@@ -342,14 +345,14 @@ void image_store::fetch_one(const std::string& hash) {
     is_memory = known->second.is_memory;
     // Start with another node after each failure, in case the first node's file is damaged.
     if (!from.nodes.empty()) {
-      const auto first = static_cast<std::ptrdiff_t>(wanted_[hash].failures % from.nodes.size());
+      const auto first = static_cast<std::ptrdiff_t>(fetches_[hash].failures % from.nodes.size());
       std::rotate(from.nodes.begin(), from.nodes.begin() + first, from.nodes.end());
     }
   }
   const auto path = store_.temporary("fetch", hex_encode(hash));
   const auto progress = [&](std::uint64_t done) {
     const std::scoped_lock lock{mutex_};
-    wanted_[hash].done = done;
+    fetches_[hash].done = done;
     return !stopping_ && check_free_space(store_.directory(), 0).has_value();
   };
   auto done = check_free_space(store_.directory(), 0)
@@ -360,18 +363,18 @@ void image_store::fetch_one(const std::string& hash) {
   if (done && is_memory) verified_.mark_verified(hash);
   const std::scoped_lock lock{mutex_};
   if (done) {
-    wanted_.erase(hash);
+    fetches_.erase(hash);
     damaged_.erase(hash);
     if (settings_.log) settings_.log("info", "fetched image " + name);
     return;
   }
-  auto& f = wanted_[hash];
+  auto& f = fetches_[hash];
   f.running = false;
   // Back off exponentially for memory files. No VM waits for one after all of its holders have been
   // tried, and each attempt may transfer the whole file.
   const auto doublings = is_memory ? std::min(f.failures, doublings_max) : 0;
   const bool has_untried = is_memory && f.failures + 1 < from.nodes.size();
-  f.not_before = clock::now() + (has_untried ? 0s : fetch_again * (1 << doublings));
+  f.not_before = clock::now() + (has_untried ? 0s : fetch_retry_delay * (1 << doublings));
   if (++f.failures > doublings_max && is_memory)
     f.not_before = clock::time_point::max();  // until a VM needs it
   if (f.why != done.error().message && !stopping_ && settings_.log)
@@ -385,31 +388,31 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
                              std::function<void(vm::disk_progress)> notify) {
   {
     const std::scoped_lock lock{mutex_};
-    for (const auto& o : orders_)
+    for (const auto& o : disk_requests_)
       if (o->disks.front().disk == disks.front().disk) {  // the VM was restarted meanwhile
         o->notify = std::move(notify);
         return;
       }
     for (const auto& d : disks) {
-      want(d.hash, true);
-      const auto f = wanted_.find(d.hash);
+      request_file(d.hash, true);
+      const auto f = fetches_.find(d.hash);
       const auto waits_for_it = [&](const auto& o) {
         return std::ranges::find(o->disks, d.hash, &vm::disk_base::hash) != o->disks.end();
       };
-      if (d.format != vm::memory_format || f == wanted_.end() ||
-          std::ranges::any_of(orders_, waits_for_it))
+      if (d.format != vm::memory_format || f == fetches_.end() ||
+          std::ranges::any_of(disk_requests_, waits_for_it))
         continue;
       f->second.failures = 0;  // earlier failures may no longer apply
       f->second.not_before = {};
     }
-    orders_.push_back(
-        std::make_shared<order>(order{std::move(disks), std::move(notify), clock::now()}));
+    disk_requests_.push_back(std::make_shared<disk_request>(
+        disk_request{std::move(disks), std::move(notify), clock::now()}));
   }
   changed_.notify_all();
 }
 
-std::shared_ptr<image_store::order> image_store::next_order() {
-  for (const auto& o : orders_) {
+std::shared_ptr<image_store::disk_request> image_store::next_disk_request() {
+  for (const auto& o : disk_requests_) {
     if (o->running) continue;
     drop_unavailable_memory(*o);
     if (std::ranges::all_of(o->disks,
@@ -422,7 +425,7 @@ std::shared_ptr<image_store::order> image_store::next_order() {
 void image_store::disk_loop() {
   std::unique_lock lock{mutex_};
   while (!stopping_) {
-    const auto o = next_order();
+    const auto o = next_disk_request();
     if (!o) {
       changed_.wait(lock);
       continue;
@@ -437,9 +440,9 @@ void image_store::disk_loop() {
     }
     checked done;
     for (const auto& disk : o->disks)
-      if (done) done = make(disk);
+      if (done) done = make_disk(disk);
     lock.lock();
-    std::erase(orders_, o);
+    std::erase(disk_requests_, o);
     if (stopping_) return;
     const auto notify = o->notify;
     lock.unlock();
@@ -450,21 +453,21 @@ void image_store::disk_loop() {
   }
 }
 
-checked image_store::make(const vm::disk_base& disk) const {
+checked image_store::make_disk(const vm::disk_base& disk) const {
   if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
   const auto path = store_.temporary("making", disk.disk);
   const auto keep_going = [this](std::uint64_t) {
     return !stopping_.load() && check_free_space(store_.directory(), 0).has_value();
   };
   auto done = check_free_space(store_.directory(), 0).and_then([&] {
-    return fill(disk, path, keep_going);
+    return write_disk_from_image(disk, path, keep_going);
   });
   if (done && size_of(path) < disk.bytes &&
       ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
     done = tl::unexpected(system_error("cannot set the size of " + path));
   if (done) done = sync_path(path);
   if (auto space = check_free_space(store_.directory(), 0); !done && !space) done = space;
-  const auto made = vm::path_of_made_disk(settings_.data_dir, disk.disk);
+  const auto made = vm::path_of_created_disk(settings_.data_dir, disk.disk);
   if (done && ::rename(path.c_str(), made.c_str()) != 0)
     done = tl::unexpected(system_error("cannot rename " + path));
   if (!done) ::unlink(path.c_str());
@@ -473,8 +476,8 @@ checked image_store::make(const vm::disk_base& disk) const {
 
 /// A qcow2 image is unpacked once, and the raw file is cached for an hour for further disks. If
 /// space is short, the image is unpacked separately for each disk.
-checked image_store::fill(const vm::disk_base& disk, const std::string& path,
-                          const progress_fn& progress) const {
+checked image_store::write_disk_from_image(const vm::disk_base& disk, const std::string& path,
+                                           const progress_fn& progress) const {
   const auto image = store_.path_of(disk.hash);
   const auto keep_going = [&] { return progress(0); };
   const auto copy = [&](const std::string& from) { return copy_sparse_file(from, path, progress); };
@@ -500,17 +503,17 @@ checked image_store::fill(const vm::disk_base& disk, const std::string& path,
   return copy_raw();
 }
 
-std::string image_store::progress_text(const order& o) const {
+std::string image_store::progress_text(const disk_request& o) const {
   for (const auto& d : o.disks) {
     if (!o.needs(d) || store_.has(d.hash)) continue;
-    const auto known = known_.find(d.hash);
-    if (known == known_.end()) return "looking up its image";
+    const auto known = known_files_.find(d.hash);
+    if (known == known_files_.end()) return "looking up its image";
     const auto& [name, bytes, is_memory, listed, sources] = known->second;
     if (sources.empty()) return "waiting for image " + name + ": no node that has it is up";
-    const auto f = wanted_.find(d.hash);
-    if (f != wanted_.end() && !f->second.why.empty() && !f->second.running)
+    const auto f = fetches_.find(d.hash);
+    if (f != fetches_.end() && !f->second.why.empty() && !f->second.running)
       return "cannot fetch image " + name + ": " + f->second.why;
-    const auto percent = f == wanted_.end() || bytes == 0 ? 0 : f->second.done * 10 / bytes * 10;
+    const auto percent = f == fetches_.end() || bytes == 0 ? 0 : f->second.done * 10 / bytes * 10;
     return (is_memory ? "fetching the saved memory of " : "fetching image ") + name + ": " +
            std::to_string(percent) + " %";
   }
@@ -518,11 +521,13 @@ std::string image_store::progress_text(const order& o) const {
   return o.disks.front().format == vm::medium_format ? "" : "creating its disk from the image";
 }
 
-bool image_store::is_image_deleted(const order& o) const {
+bool image_store::is_image_deleted(const disk_request& o) const {
   const auto now = clock::now();
-  return !o.running && now - o.since > gone_after && refreshed_at_ > o.since + gone_after / 2 &&
+  return !o.running && now - o.since > unknown_image_timeout &&
+         refreshed_at_ > o.since + unknown_image_timeout / 2 &&
          std::ranges::any_of(o.disks, [this](const auto& d) {
-           return d.format != vm::memory_format && !known_.contains(d.hash) && !store_.has(d.hash);
+           return d.format != vm::memory_format && !known_files_.contains(d.hash) &&
+                  !store_.has(d.hash);
          });
 }
 
@@ -532,9 +537,9 @@ void image_store::tick() {
   std::vector<std::string> expired;
   {
     const std::scoped_lock lock{mutex_};
-    std::erase_if(orders_, [&](const auto& o) {
+    std::erase_if(disk_requests_, [&](const auto& o) {
       if (!is_image_deleted(*o)) {
-        for (const auto& d : o->disks) want(d.hash, true);
+        for (const auto& d : o->disks) request_file(d.hash, true);
         updates.emplace_back(o->notify, vm::disk_progress{.progress_text = progress_text(*o)});
         return false;
       }
@@ -548,7 +553,7 @@ void image_store::tick() {
   }
   for (const auto& [notify, what] : updates) notify(what);
   for (const auto& path : expired) ::unlink(path.c_str());  // may be slow, so the mutex is not held
-  store_.tidy(temporary_s);
+  store_.tidy(temporary_file_ttl_s);
   save_owned();
 }
 
@@ -559,7 +564,7 @@ void image_store::save_owned() {
   for (auto& hash : store_.hashes()) owned.insert(std::move(hash));
   {
     const std::scoped_lock lock{mutex_};
-    for (const auto& hash : found_) owned.erase(hash);
+    for (const auto& hash : unclaimed_files_) owned.erase(hash);
   }
   if (owned != owned_ && store_.save_owned(cluster_.value(), owned)) owned_ = std::move(owned);
 }
@@ -571,23 +576,23 @@ std::vector<std::string> image_store::expire_unused_files() {
   std::vector<std::string> out;
   const auto now = clock::now();
   if (!is_current_) return out;
-  std::erase_if(wanted_, [this](const auto& f) {
-    return !f.second.running && !known_.contains(f.first) && !f.second.urgent;
+  std::erase_if(fetches_, [this](const auto& f) {
+    return !f.second.running && !known_files_.contains(f.first) && !f.second.urgent;
   });
   for (const auto& hash : store_.hashes()) {
-    if (known_.contains(hash)) {
+    if (known_files_.contains(hash)) {
       unused_since_.erase(hash);
-      found_.erase(hash);
+      unclaimed_files_.erase(hash);
       continue;
     }
     const auto [since, is_new] = unused_since_.try_emplace(hash, now);
-    if (found_.contains(hash)) {
+    if (unclaimed_files_.contains(hash)) {
       if (is_new && settings_.log)
         settings_.log("warn", "no image uses the file " + store_.path_of(hash) +
                                   ": delete it by hand, or see `help image add`");
       continue;
     }
-    const bool in_use = std::ranges::any_of(orders_, [&](const auto& o) {
+    const bool in_use = std::ranges::any_of(disk_requests_, [&](const auto& o) {
       return std::ranges::find(o->disks, hash, &vm::disk_base::hash) != o->disks.end();
     });
     if (now - since->second < settings_.forget_after || in_use) continue;

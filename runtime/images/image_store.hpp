@@ -118,7 +118,7 @@ class image_store {
     std::string why;  // why the last attempt failed
     clock::time_point not_before;
   };
-  struct order {
+  struct disk_request {
     std::vector<vm::disk_base> disks;
     std::function<void(vm::disk_progress)> notify;
     clock::time_point since;
@@ -131,29 +131,29 @@ class image_store {
     }
   };
 
-  void want(const std::string& hash, bool urgent);
+  void request_file(const std::string& hash, bool urgent);
   void fetch_loop();
   [[nodiscard]] std::optional<std::string> next_to_fetch();
   void fetch_one(const std::string& hash);
   void disk_loop();
-  [[nodiscard]] std::shared_ptr<order> next_order();
-  [[nodiscard]] checked make(const vm::disk_base& disk) const;
-  [[nodiscard]] checked fill(const vm::disk_base& disk, const std::string& path,
-                             const progress_fn& progress) const;
+  [[nodiscard]] std::shared_ptr<disk_request> next_disk_request();
+  [[nodiscard]] checked make_disk(const vm::disk_base& disk) const;
+  [[nodiscard]] checked write_disk_from_image(const vm::disk_base& disk, const std::string& path,
+                                              const progress_fn& progress) const;
   /// Implements copy_fn, and runs in the job's thread (offline_disks.cpp).
   [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_offline_disks(
       const pb::Vm& vm, const std::string& target, const progress_of_disk& progress);
   [[nodiscard]] checked copy_base(const pb::Vm& vm, const vm::disk_base& disk,
                                   const std::string& path, const progress_fn& progress);
-  [[nodiscard]] std::string progress_text(const order& o) const;
-  [[nodiscard]] bool is_image_deleted(const order& o) const;
+  [[nodiscard]] std::string progress_text(const disk_request& o) const;
+  [[nodiscard]] bool is_image_deleted(const disk_request& o) const;
   [[nodiscard]] std::vector<std::string> expire_unused_files();
   void save_owned();
   // Defined in image_store_memory.cpp.
-  [[nodiscard]] std::optional<pb::Why> memory_unavailable_reason(const order& o,
+  [[nodiscard]] std::optional<pb::Why> memory_unavailable_reason(const disk_request& o,
                                                                  const std::string& hash) const;
-  void drop_unavailable_memory(order& o) const;
-  [[nodiscard]] bool verify_memory_files(order& o);
+  void drop_unavailable_memory(disk_request& o) const;
+  [[nodiscard]] bool verify_memory_files(disk_request& o);
   [[nodiscard]] std::optional<std::string> next_to_check();
   verified_files::verdict check_memory(const std::string& hash);
 
@@ -169,17 +169,17 @@ class image_store {
 
   mutable std::mutex mutex_;  // protects the members below; held only briefly
   std::condition_variable changed_;
-  std::map<std::string, known_file> known_;                    // by hash
+  std::map<std::string, known_file> known_files_;              // by hash
   std::map<std::string, clock::time_point> temporary_images_;  // temporary image name -> next check
   clock::time_point refreshed_at_;
   bool is_current_ = false;
   std::uint64_t incarnation_ = 0;
-  std::map<std::string, fetch_state> wanted_;
-  std::vector<std::shared_ptr<order>> orders_;
+  std::map<std::string, fetch_state> fetches_;
+  std::vector<std::shared_ptr<disk_request>> disk_requests_;
   std::map<std::string, clock::time_point> unused_since_;  // unused files, and since when
   std::set<std::string> damaged_;  // damaged memory files that were not fetched again yet
   /// Files found at startup that no image has used since. They may belong to another cluster.
-  std::set<std::string> found_;
+  std::set<std::string> unclaimed_files_;
 };
 
 }  // namespace blixard::images

@@ -11,22 +11,22 @@
 namespace blixard::images {
 
 /// Returns nullopt if the file is present or may still arrive. The caller must hold the mutex.
-std::optional<pb::Why> image_store::memory_unavailable_reason(const order& o,
+std::optional<pb::Why> image_store::memory_unavailable_reason(const disk_request& o,
                                                               const std::string& hash) const {
   // Wait for a view of the file's holders that is newer than the request.
   if (store_.has(hash) || refreshed_at_ <= o.since) return std::nullopt;
-  const auto known = known_.find(hash);
-  if (known == known_.end()) {
+  const auto known = known_files_.find(hash);
+  if (known == known_files_.end()) {
     // VM and image updates reach this node by different paths, so the image may lag behind.
-    constexpr std::chrono::seconds in_step_after{2};
-    if (refreshed_at_ - o.since < in_step_after) return std::nullopt;
+    constexpr std::chrono::seconds image_lag_max{2};
+    if (refreshed_at_ - o.since < image_lag_max) return std::nullopt;
     return describe::make_reason(pb::Why::WARM_IS_GONE);
   }
   const auto& sources = known->second.sources;
-  const auto f = wanted_.find(hash);
+  const auto f = fetches_.find(hash);
   constexpr std::size_t tries_max = 3;
   const bool has_failed =
-      f != wanted_.end() && f->second.failures >= std::min(sources.size(), tries_max);
+      f != fetches_.end() && f->second.failures >= std::min(sources.size(), tries_max);
   if (!sources.empty() && !has_failed) return std::nullopt;
   if (damaged_.contains(hash))
     return describe::make_reason(pb::Why::WARM_FILE_DAMAGED, {settings_.self.value()});
@@ -37,7 +37,7 @@ std::optional<pb::Why> image_store::memory_unavailable_reason(const order& o,
 
 /// Lets the request proceed without its saved memory if that is unavailable. The caller must hold
 /// the mutex.
-void image_store::drop_unavailable_memory(order& o) const {
+void image_store::drop_unavailable_memory(disk_request& o) const {
   for (const auto& d : o.disks) {
     auto why = d.format == vm::memory_format ? memory_unavailable_reason(o, d.hash) : std::nullopt;
     if (!why) continue;
@@ -48,7 +48,7 @@ void image_store::drop_unavailable_memory(order& o) const {
 
 /// The caller must hold the mutex.
 std::optional<std::string> image_store::next_to_check() {
-  for (const auto& [hash, file] : known_)
+  for (const auto& [hash, file] : known_files_)
     if (file.is_memory && file.listed && verified_.claim_recheck(hash)) return hash;
   return std::nullopt;
 }
@@ -65,7 +65,7 @@ verified_files::verdict image_store::check_memory(const std::string& hash) {
 }
 
 /// Returns false if one of the files is no longer present, in which case the request waits again.
-bool image_store::verify_memory_files(order& o) {
+bool image_store::verify_memory_files(disk_request& o) {
   if (o.memory_failure.code() != pb::Why::NOTHING) return true;
   for (const auto& d : o.disks) {
     if (d.format != vm::memory_format) continue;
@@ -78,7 +78,7 @@ bool image_store::verify_memory_files(order& o) {
       return true;
     }
     o.since = clock::now();
-    want(d.hash, true);
+    request_file(d.hash, true);
     return false;
   }
   return true;

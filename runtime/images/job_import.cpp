@@ -47,7 +47,7 @@ class foreign_vm {
         progress_(std::move(progress)) {}
 
   /// Verifies an upload against `hash`. An empty hash is not checked.
-  checked compare(std::size_t place, const std::string& hash);
+  checked verify_checksum(std::size_t place, const std::string& hash);
   checked make_disks();
   checked make_firmware_disk();
   checked add_files_to(pb::Image& image);
@@ -59,9 +59,9 @@ class foreign_vm {
  private:
   progress_fn progress_of(pb::Task::Step step, std::uint64_t total);
   checked convert(const pb::ForeignDisk& disk, const std::string& path);
-  /// Converts a disk temporarily and returns what `take` extracts from it.
+  /// Converts a disk temporarily and returns what `extract` extracts from it.
   tl::expected<std::string, error> extract_from(const pb::ForeignDisk& disk,
-                                                std::string (*take)(const imports::readable&));
+                                                std::string (*extract)(const imports::readable&));
   [[nodiscard]] bool has_uefi() const;
   [[nodiscard]] bool is_bootable(const std::string& path) const;
   tl::expected<std::string, error> variables();
@@ -89,7 +89,7 @@ progress_fn foreign_vm::progress_of(pb::Task::Step step, std::uint64_t total) {
   };
 }
 
-checked foreign_vm::compare(std::size_t place, const std::string& hash) {
+checked foreign_vm::verify_checksum(std::size_t place, const std::string& hash) {
   const auto& file = uploads_[place];
   const auto size = size_of(file.path);
   if (size == 0)
@@ -108,7 +108,7 @@ checked foreign_vm::compare(std::size_t place, const std::string& hash) {
 checked foreign_vm::convert(const pb::ForeignDisk& disk, const std::string& path) {
   const auto progress =
       progress_of(pb::Task::COPYING, 0);  // the amount of data is not known in advance
-  return make_raw(disk, uploads_, path, [&] { return progress(space_of(path)); });
+  return make_raw(disk, uploads_, path, [&] { return progress(allocated_size_of(path)); });
 }
 
 bool foreign_vm::has_uefi() const {
@@ -151,9 +151,9 @@ checked foreign_vm::make_disks() {
 }
 
 tl::expected<std::string, error> foreign_vm::extract_from(
-    const pb::ForeignDisk& disk, std::string (*take)(const imports::readable&)) {
+    const pb::ForeignDisk& disk, std::string (*extract)(const imports::readable&)) {
   const auto path = stem_ + "-part";
-  auto out = convert(disk, path).map([&] { return take(read_raw(path)); });
+  auto out = convert(disk, path).map([&] { return extract(read_raw(path)); });
   ::unlink(path.c_str());
   return out;
 }
@@ -162,16 +162,16 @@ tl::expected<std::string, error> foreign_vm::extract_from(
 /// entry, because OVMF's own disk entries refer to device paths of the original machine.
 tl::expected<std::string, error> foreign_vm::variables() {
   vm::uefi_variables out;
-  bool are_own = false;
+  bool are_original = false;
   if (wanted_.foreign().has_variables()) {
     const auto flash = extract_from(
         wanted_.foreign().variables(),
         [](const imports::readable& disk) { return disk.read(0, vm::uefi_flash_bytes); });
     if (!flash) return flash;
     auto own = vm::uefi_variables::read(*flash);
-    are_own = own.has_value();
-    if (are_own) out = std::move(*own);
-    if (!are_own) notes_.push_back("the VM gets new UEFI variables: " + own.error().message);
+    are_original = own.has_value();
+    if (are_original) out = std::move(*own);
+    if (!are_original) notes_.push_back("the VM gets new UEFI variables: " + own.error().message);
   }
   const auto loader = imports::find_loader(read_raw(files_.front()));
   const auto has_entry =
@@ -183,7 +183,7 @@ tl::expected<std::string, error> foreign_vm::variables() {
                        loader->path, loader->title);
     notes_.push_back("the VM boots " + loader->path);
   }
-  if (!loader && !are_own && is_bootable(files_.front()))
+  if (!loader && !are_original && is_bootable(files_.front()))
     notes_.emplace_back(
         "no known boot loader was found on the EFI partition: choose one on the VM's screen");
   return out.bytes();
@@ -248,7 +248,8 @@ tl::expected<std::vector<std::string>, error> jobs::convert_foreign(
       wanted, std::move(files), uploads.front().path,
       [&](pb::Task::Step step, std::uint64_t total) { return progress_of(j, step, total); }};
   checked done;
-  for (std::size_t i = 0; done && i < uploads.size(); ++i) done = made.compare(i, uploads[i].hash);
+  for (std::size_t i = 0; done && i < uploads.size(); ++i)
+    done = made.verify_checksum(i, uploads[i].hash);
   done = done.and_then([&] { return made.make_disks(); })
              .and_then([&] { return made.make_firmware_disk(); })
              .and_then([&] { return made.add_files_to(image); });

@@ -35,7 +35,7 @@
 namespace blixard::images {
 namespace {
 
-constexpr std::chrono::milliseconds watch_every{250};
+constexpr std::chrono::milliseconds boot_poll_interval{250};
 constexpr std::size_t verdict_max_bytes = 400;
 
 std::string random_id() {
@@ -76,7 +76,7 @@ class jobs::backup_restorer {
                     .and_then([&] { return check_vm(); })
                     .and_then([&] { return download_disks(); })
                     .and_then([&] { return make_vm(); });
-    return wanted_.has_test() ? record_verdict(done.and_then([&] { return watch(); })) : done;
+    return wanted_.has_test() ? record_verdict(done.and_then([&] { return watch_boot(); })) : done;
   }
   [[nodiscard]] const pb::BackupFetched& fetched() const noexcept { return out_; }
 
@@ -85,13 +85,13 @@ class jobs::backup_restorer {
   [[nodiscard]] tl::expected<std::vector<backup_target>, error> targets() const;
   [[nodiscard]] checked find();
   [[nodiscard]] tl::expected<std::uint64_t, error> id_of_existing_vm() const;
-  [[nodiscard]] checked choose(std::vector<pb::StoredBackup> all);
+  [[nodiscard]] checked choose_backup(std::vector<pb::StoredBackup> all);
   [[nodiscard]] checked read_manifest();
   [[nodiscard]] checked check_vm();
   [[nodiscard]] checked download_disks();
-  [[nodiscard]] checked bring(int place, std::uint64_t bytes_before);
+  [[nodiscard]] checked fetch_file(int place, std::uint64_t bytes_before);
   [[nodiscard]] checked make_vm();
-  [[nodiscard]] tl::expected<pb::BackupTest, error> watch() const;
+  [[nodiscard]] tl::expected<pb::BackupTest, error> watch_boot() const;
   [[nodiscard]] checked record_verdict(const tl::expected<pb::BackupTest, error>& seen);
 
   [[nodiscard]] backups::store backup_store(const progress_fn& progress) const {
@@ -105,19 +105,20 @@ class jobs::backup_restorer {
     return static_cast<bool>(job_.watcher.should_continue);
   }
   /// The cluster records a verdict only for a VM's newest backup on the cluster's own targets.
-  [[nodiscard]] bool keeps_verdict() const {
+  [[nodiscard]] bool records_verdict() const {
     return wanted_.has_test() && wanted_.taken().empty() && wanted_.from().secrets().empty();
   }
   [[nodiscard]] tl::expected<pb::Answer, error> propose(pb::Command c) const {
     if (job_.who.via() != 0) *c.mutable_who() = job_.who;
-    return all_.ask(job_, [&](auto done) { all_.others_.propose(c, std::move(done)); });
+    return all_.request_with_retries(
+        job_, [&](auto done) { all_.services_.propose(c, std::move(done)); });
   }
   [[nodiscard]] pb::Answer look_up(const pb::Query& q) const {
-    return all_.ask_once(job_, [&](auto done) { all_.others_.look_up(q, std::move(done)); });
+    return all_.request_once(job_, [&](auto done) { all_.services_.look_up(q, std::move(done)); });
   }
   /// Returns an error that is attributed to the backup itself.
-  [[nodiscard]] tl::unexpected<error> bad(std::string why) {
-    is_bad_ = true;
+  [[nodiscard]] tl::unexpected<error> backup_error(std::string why) {
+    is_backup_at_fault_ = true;
     return tl::unexpected(
         make_error(errc::invalid_state, std::move(why),
                    "`backup list " + wanted_.vm() +
@@ -125,7 +126,7 @@ class jobs::backup_restorer {
   }
   [[nodiscard]] tl::unexpected<error> failed(const backups::failure& f) {
     const error& why = f;
-    return backups::blames_backup(f) ? bad(f.message) : tl::unexpected(why);
+    return backups::blames_backup(f) ? backup_error(f.message) : tl::unexpected(why);
   }
   void add_note(const std::string& note) {
     if (!note.empty()) out_.set_note(out_.note() + (out_.note().empty() ? "" : "; ") + note);
@@ -138,9 +139,9 @@ class jobs::backup_restorer {
   backup_target target_;
   pb::StoredBackup backup_;
   archive::manifest manifest_;
-  pb::BackupReturn return_;
+  pb::BackupReturn restore_command_;
   std::vector<std::string> paths_;  // local disk files, in manifest order
-  bool is_bad_ = false;
+  bool is_backup_at_fault_ = false;
   pb::BackupFetched out_;
 };
 
@@ -155,9 +156,9 @@ checked jobs::backup_restorer::check_request() const {
 
 tl::expected<std::vector<backup_target>, error> jobs::backup_restorer::targets() const {
   const auto& from = wanted_.from();
-  auto named = !from.secrets().empty() ? std::vector{from}
-               : all_.others_.targets  ? all_.others_.targets()
-                                       : std::vector<pb::BackupTarget>{};
+  auto named = !from.secrets().empty()  ? std::vector{from}
+               : all_.services_.targets ? all_.services_.targets()
+                                        : std::vector<pb::BackupTarget>{};
   std::erase_if(named, [&](const pb::BackupTarget& one) {
     return one.secrets().empty() || (wanted_.has_from() && one.url() != from.url());
   });
@@ -185,16 +186,16 @@ checked jobs::backup_restorer::find() {
   std::vector<pb::StoredBackup> all;
   std::optional<backups::failure> problem;
   for (const auto& place : *sources) {
-    const auto there = backups::backups_of(
+    const auto listed = backups::backups_of(
         place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }});
-    if (there)
-      all.insert(all.end(), there->begin(), there->end());
+    if (listed)
+      all.insert(all.end(), listed->begin(), listed->end());
     else
-      problem = there.error();
+      problem = listed.error();
   }
   if (problem && all.empty()) return failed(*problem);
   if (problem) add_note("there may be a newer backup: " + problem->message);
-  return choose(std::move(all)).map([&] {
+  return choose_backup(std::move(all)).map([&] {
     target_ = *std::ranges::find(*sources, backup_.store().url(), &backup_target::url);
   });
 }
@@ -204,7 +205,8 @@ tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() co
   pb::Query q;
   q.mutable_vm_show()->set_tenant(tenant_);
   q.mutable_vm_show()->set_name(wanted_.vm());
-  const auto shown = all_.ask(job_, [&](auto done) { all_.others_.look_up(q, std::move(done)); });
+  const auto shown = all_.request_with_retries(
+      job_, [&](auto done) { all_.services_.look_up(q, std::move(done)); });
   if (shown) return shown->vm().id();
   if (shown.error().code == errc::not_found) return 0;
   return tl::unexpected(shown.error());
@@ -213,11 +215,11 @@ tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() co
 /// Chooses the backup. Earlier VMs, or VMs of other clusters that share the target, may have had
 /// the same name. Their backups are used only if the existing VM has none, and never for its
 /// recorded verdict.
-checked jobs::backup_restorer::choose(std::vector<pb::StoredBackup> all) {
+checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) {
   const auto existing = id_of_existing_vm();
   if (!existing) return tl::unexpected(existing.error());
   std::ranges::stable_sort(all, {}, &pb::StoredBackup::taken_ms);
-  const auto cluster = all_.others_.cluster();
+  const auto cluster = all_.services_.cluster();
   const auto newest = [&](const auto& counts) {
     auto some = all;
     std::erase_if(some, [&](const pb::StoredBackup& one) { return !counts(one.store()); });
@@ -230,12 +232,12 @@ checked jobs::backup_restorer::choose(std::vector<pb::StoredBackup> all) {
   if (!found && !is_scheduled()) found = newest([](const pb::BackupStore&) { return true; });
   const auto see = all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`";
   const auto has_none = [&](const std::string& more, const std::string& hint) {
-    is_bad_ = is_scheduled();
+    is_backup_at_fault_ = is_scheduled();
     return tl::unexpected(
         make_error(errc::not_found, "VM '" + wanted_.vm() + "' has no good backup" + more, hint));
   };
   if (!found) return has_none(wanted_.taken().empty() ? "" : " that was taken at this time", see);
-  if (*existing != 0 && !is_its_own && keeps_verdict())
+  if (*existing != 0 && !is_its_own && records_verdict())
     return has_none(" of its own: the backups with this name belong to another VM",
                     "`backup run " + wanted_.vm() +
                         "` creates a backup; --taken TIME tests one of the other VM's backups");
@@ -257,10 +259,10 @@ checked jobs::backup_restorer::read_manifest() {
                     }).read(backup_.id(), backups::manifest_file);
   if (!text) return failed(text.error());
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
-  if (!parsed) return bad("the backup is damaged: " + parsed.error().message);
+  if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
   if (manifest_.spec.name() != wanted_.vm())
-    return bad("the backup is damaged: it describes another VM");
+    return backup_error("the backup is damaged: it describes another VM");
   manifest_.spec.set_tenant(tenant_);
 
   auto options = wanted_.restore();
@@ -270,22 +272,23 @@ checked jobs::backup_restorer::read_manifest() {
   create->set_uuid(random_id());
   create->set_disk_id(random_id());
   if (wanted_.has_test()) create->mutable_restored()->mutable_test();
-  *return_.mutable_image() = archive::image_of(manifest_, {}, create->spec().name());
-  *return_.mutable_create() = std::move(*create);
-  return_.set_task(task());
-  return_.set_of(wanted_.vm());
-  return_.set_taken_ms(backup_.taken_ms());
+  *restore_command_.mutable_image() = archive::image_of(manifest_, {}, create->spec().name());
+  *restore_command_.mutable_create() = std::move(*create);
+  restore_command_.set_task(task());
+  restore_command_.set_of(wanted_.vm());
+  restore_command_.set_taken_ms(backup_.taken_ms());
   return {};
 }
 
 checked jobs::backup_restorer::check_vm() {
   pb::Command c;
-  *c.mutable_backup_return() = return_;
+  *c.mutable_backup_return() = restore_command_;
   c.mutable_backup_return()->set_only_check(true);
   auto is = propose(std::move(c));
   if (is) {
     if (!wanted_.has_test())
-      add_note(archive::what_differs(manifest_, return_.create(), return_.image(), &is->vm()));
+      add_note(archive::describe_differences(manifest_, restore_command_.create(),
+                                             restore_command_.image(), &is->vm()));
     return {};
   }
   auto& why = is.error();
@@ -303,14 +306,14 @@ checked jobs::backup_restorer::download_disks() {
     return check_free_space(all_.files_.directory(), times * backup_.bytes());
   });
   std::uint64_t bytes = 0;
-  for (int i = 0; done && i < return_.image().files_size(); ++i) {
-    done = bring(i, bytes);
-    bytes += return_.image().files(i).bytes();
+  for (int i = 0; done && i < restore_command_.image().files_size(); ++i) {
+    done = fetch_file(i, bytes);
+    bytes += restore_command_.image().files(i).bytes();
   }
   return done;
 }
 
-checked jobs::backup_restorer::bring(int place, std::uint64_t bytes_before) {
+checked jobs::backup_restorer::fetch_file(int place, std::uint64_t bytes_before) {
   const auto& entry = manifest_.files[static_cast<std::size_t>(place)];
   const auto name = backups::disk_file(entry.disk);
   const auto path = paths_.emplace_back(
@@ -321,28 +324,30 @@ checked jobs::backup_restorer::bring(int place, std::uint64_t bytes_before) {
                       }).dump(backup_.id(), name, path, largest_file_of(entry.disk_bytes));
   if (!dumped) return failed(dumped.error());
 
-  auto& file = *return_.mutable_image()->mutable_files(place);
+  auto& file = *restore_command_.mutable_image()->mutable_files(place);
   const incoming_file coming{path, name, entry.sha256, file.disk()};
   if (const auto taken = all_.verify_and_describe(job_, coming, file); !taken) {
     const auto code = taken.error().code;
-    const bool is_ours = code == errc::cancelled || code == errc::disk_full ||
-                         code == errc::internal || !should_continue();
-    return is_ours ? taken : bad("the backup is damaged: " + taken.error().message);
+    const bool is_local_failure = code == errc::cancelled || code == errc::disk_full ||
+                                  code == errc::internal || !should_continue();
+    return is_local_failure ? taken
+                            : backup_error("the backup is damaged: " + taken.error().message);
   }
   if (file.format() != "qcow2" || file.disk_bytes() != entry.disk_bytes)
-    return bad("the backup is damaged: " + name + " is not the disk that its manifest describes");
+    return backup_error("the backup is damaged: " + name +
+                        " is not the disk that its manifest describes");
   return {};
 }
 
 checked jobs::backup_restorer::make_vm() {
   if (!should_continue()) return tl::unexpected(all_.cancellation_error(job_));
   for (std::size_t i = 0; i < paths_.size(); ++i) {
-    const auto& hash = return_.image().files(static_cast<int>(i)).hash();
+    const auto& hash = restore_command_.image().files(static_cast<int>(i)).hash();
     if (auto placed = all_.files_.place(paths_[i], hash); !placed) return placed;
   }
   job_.is_proposed = !wanted_.has_test();
   pb::Command c;
-  *c.mutable_backup_return() = return_;
+  *c.mutable_backup_return() = restore_command_;
   return propose(std::move(c)).map([&](const pb::Answer& made) {
     out_.set_vm(wanted_.has_test() ? wanted_.vm() : made.vm().spec().name());
   });
@@ -352,7 +357,7 @@ checked jobs::backup_restorer::make_vm() {
 
 /// Polls the test VM through the leader, so it may run on any node. The console is read after the
 /// VM's state, so that output from just before the guest exits still counts.
-tl::expected<pb::BackupTest, error> jobs::backup_restorer::watch() const {
+tl::expected<pb::BackupTest, error> jobs::backup_restorer::watch_boot() const {
   pb::Query show;
   show.mutable_vm_show()->set_tenant(tenant_);
   show.mutable_vm_show()->set_name(vm_of_test(task()));
@@ -373,7 +378,7 @@ tl::expected<pb::BackupTest, error> jobs::backup_restorer::watch() const {
     if (vm.has_vm())
       if (auto verdict = guest.verdict(vm.vm(), static_cast<std::uint64_t>(age.count())))
         return std::move(*verdict);
-    if (printed.data().size() < limits::KiB) std::this_thread::sleep_for(watch_every);
+    if (printed.data().size() < limits::KiB) std::this_thread::sleep_for(boot_poll_interval);
   }
   const std::scoped_lock lock{job_.mutex};
   return tl::unexpected(job_.space_error.code == errc::ok ? all_.cancellation_error(job_)
@@ -381,19 +386,20 @@ tl::expected<pb::BackupTest, error> jobs::backup_restorer::watch() const {
 }
 
 checked jobs::backup_restorer::record_verdict(const tl::expected<pb::BackupTest, error>& seen) {
-  const bool names_none = !seen && seen.error().code == errc::not_found && backup_.id().empty();
-  if (!seen && (!should_continue() || (names_none && !is_scheduled())))
+  const bool no_backup_matched =
+      !seen && seen.error().code == errc::not_found && backup_.id().empty();
+  if (!seen && (!should_continue() || (no_backup_matched && !is_scheduled())))
     return tl::unexpected(seen.error());
   auto& test = *out_.mutable_test();
   if (seen) {
     test = *seen;
   } else {
-    test.set_verdict(is_bad_ ? pb::BackupTest::FAILED : pb::BackupTest::NOT_TRIED);
+    test.set_verdict(is_backup_at_fault_ ? pb::BackupTest::FAILED : pb::BackupTest::NOT_TRIED);
     *test.mutable_why() =
         describe::verbatim_reason(describe::bounded(seen.error().message, verdict_max_bytes));
   }
   test.set_taken_ms(backup_.taken_ms());
-  if (keeps_verdict()) {
+  if (records_verdict()) {
     job_.is_proposed = true;
     pb::Command c;
     c.mutable_backup_tested()->set_task(task());
@@ -413,7 +419,7 @@ checked jobs::backup_restorer::record_verdict(const tl::expected<pb::BackupTest,
                  seen ? std::string{} : seen.error().hint));
 }
 
-tl::expected<pb::Image, error> jobs::fetch_backup(job& j) const {
+tl::expected<pb::Image, error> jobs::restore_backup(job& j) const {
   backup_restorer work{*this, j};
   const auto done = work.run();
   const std::scoped_lock lock{j.mutex};

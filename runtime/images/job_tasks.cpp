@@ -93,19 +93,19 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk
     known->second.tenant = purpose.tenant();
   }
   auto& u = known->second;
-  u.asked = clock::now();
+  u.last_poll = clock::now();
   if (auto stop = u.task.status().stop) return tl::unexpected(std::move(*stop));
   if (chunk.total() != 0) u.total = chunk.total();
   if (u.files.size() < uploads_known_max) u.files.insert(chunk.id());
   // Touch the completed files, so that they do not expire while the last one is being uploaded.
   if (chunk.offset() % touch_every_bytes < chunk.data().size())
     for (const auto id : u.files) ::utimensat(AT_FDCWD, path_of_upload(id).c_str(), nullptr, 0);
-  auto there = write_chunk(chunk);
-  if (there)
-    u.task.progress(pb::Task::UPLOADING, *there, u.total);
+  auto received_bytes = write_chunk(chunk);
+  if (received_bytes)
+    u.task.progress(pb::Task::UPLOADING, *received_bytes, u.total);
   else
-    u.task.end(there.error());
-  return there;
+    u.task.end(received_bytes.error());
+  return received_bytes;
 }
 
 running_task jobs::task_for(const pb::JobStart& wanted, const pb::Who& who) {
@@ -124,10 +124,10 @@ tl::expected<pb::Image, error> jobs::do_job(const pb::JobStart& wanted, job_watc
       make_error(static_cast<errc>(j.shown.error()), j.shown.message(), j.shown.hint()));
 }
 
-const jobs::job* jobs::same_job(const pb::JobStart& wanted, const pb::Who& who) const {
+const jobs::job* jobs::find_identical_job(const pb::JobStart& wanted, const pb::Who& who) const {
   const auto it = std::ranges::find_if(all_, [&](const auto& each) {
     const job& j = *each.second;
-    return wanted.lasts() && outlives_client(j) && !j.over && should_continue(j) &&
+    return wanted.lasts() && outlives_client(j) && !j.is_finished && should_continue(j) &&
            j.who.name() == who.name() && is_same_work(j.wanted, wanted);
   });
   return it == all_.end() ? nullptr : it->second.get();
@@ -143,8 +143,8 @@ void jobs::end_task(const job& j, const tl::expected<pb::Image, error>& made) {
     j.task.end(without_url(made.error(), j.wanted.image().url()));
   else if (!made->name().empty())
     j.task.done();
-  else if (j.given_up)
-    j.task.give_up();
+  else if (j.is_cancelled)
+    j.task.cancel();
 }
 
 const jobs::job* jobs::job_of_backup(std::string_view hash) const {
@@ -163,7 +163,7 @@ void jobs::was_read(const pb::FileRead& chunk) const {
   std::uint64_t total = 0;
   for (const auto& file : j->shown.image().files()) {
     if (file.hash() == chunk.hash() && chunk.offset() >= file.bytes())
-      return chunk.gives_up() ? j->task.give_up() : j->task.done();
+      return chunk.gives_up() ? j->task.cancel() : j->task.done();
     if (file.hash() == chunk.hash()) done = total + chunk.offset();
     total += file.bytes();
   }
@@ -185,7 +185,7 @@ void jobs::remove_backup(const job& j) const {
 /// own thread.
 void jobs::end_stopped_tasks() {
   for (const auto& [id, j] : all_)
-    if (const auto stop = j->task.status().stop; stop && j->over) {
+    if (const auto stop = j->task.status().stop; stop && j->is_finished) {
       remove_backup(*j);
       j->task.end(*stop);
     }
@@ -196,7 +196,7 @@ void jobs::end_stopped_tasks() {
     }
   std::erase_if(uploads_, [this](const auto& each) {
     const upload_task& u = each.second;
-    return clock::now() - u.asked >= (u.task.status().stop ? cancellation_kept_for : timeout_);
+    return clock::now() - u.last_poll >= (u.task.status().stop ? cancellation_kept_for : timeout_);
   });
 }
 

@@ -29,11 +29,11 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::size_t running_max = 8;
-constexpr auto remembered = 10min;
-constexpr auto answer_within = 10s;
-constexpr int tries = 20;
-constexpr auto try_again = 500ms;
-constexpr auto task_begins_within = 60s;
+constexpr auto finished_job_ttl = 10min;
+constexpr auto response_timeout = 10s;
+constexpr int attempts_max = 20;
+constexpr auto retry_delay = 500ms;
+constexpr auto task_begin_timeout = 60s;
 
 pb::Answer error_answer(const error& e) {
   pb::Answer a;
@@ -55,7 +55,7 @@ bool is_url(const std::string& text) {
   return text.starts_with("http://") || text.starts_with("https://");
 }
 
-const char* doing_of(pb::Task::Step step) {
+const char* step_name(pb::Task::Step step) {
   if (step == pb::Task::DOWNLOADING) return "downloading";
   if (step == pb::Task::BOOTING) return "booting";
   return step == pb::Task::COPYING ? "copying" : "checking";
@@ -106,11 +106,12 @@ void jobs::stop() {
 // ------------------------------------------------------------------ uploads
 
 bool jobs::should_continue(const job& j) const {
-  if (j.watcher.should_continue ? !j.watcher.should_continue()
-                                : clock::now() - j.asked.load() >= timeout_ && !outlives_client(j))
-    j.given_up = true;
-  if (!j.is_proposed && j.task.status().stop) j.given_up = true;
-  return !stopping_ && !j.given_up;
+  if (j.watcher.should_continue
+          ? !j.watcher.should_continue()
+          : clock::now() - j.last_poll.load() >= timeout_ && !outlives_client(j))
+    j.is_cancelled = true;
+  if (!j.is_proposed && j.task.status().stop) j.is_cancelled = true;
+  return !stopping_ && !j.is_cancelled;
 }
 
 error jobs::cancellation_error(const job& j) const {
@@ -134,19 +135,19 @@ tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) co
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC | (begins ? O_CREAT : 0), 0600)};
   if (!fd && (begins || errno != ENOENT))
     return tl::unexpected(system_error("cannot create " + path));
-  const auto there = size_of(path);
+  const auto received_bytes = size_of(path);
   if (auto fits = check_fits(files_.directory(), "FILE", chunk.total(),
-                             chunk.takes() - std::min(chunk.takes(), there));
+                             chunk.takes() - std::min(chunk.takes(), received_bytes));
       !fits) {
     ::unlink(path.c_str());
     return tl::unexpected(fits.error());
   }
-  if (fd && !chunk.data().empty() && chunk.offset() == there) {
+  if (fd && !chunk.data().empty() && chunk.offset() == received_bytes) {
     auto done = check_free_space(files_.directory(), chunk.data().size()).and_then([&] {
       return write_sparse(fd.get(), chunk.offset(), chunk.data());
     });
     // Reject an unusable file after its first chunk instead of after the whole upload.
-    if (done && there == 0 && !chunk.purpose().foreign())
+    if (done && received_bytes == 0 && !chunk.purpose().foreign())
       if (auto found = detect_format(path, "FILE"); !found) done = tl::unexpected(found.error());
     if (!done) {
       ::unlink(path.c_str());
@@ -157,11 +158,11 @@ tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) co
 }
 
 pb::Answer jobs::upload(const pb::Upload& chunk, const pb::Who& who) {
-  const auto there = upload_for_task(chunk, who);
-  if (!there) return error_answer(there.error());
+  const auto received_bytes = upload_for_task(chunk, who);
+  if (!received_bytes) return error_answer(received_bytes.error());
   pb::Answer a;
   a.mutable_job()->set_id(chunk.id());
-  a.mutable_job()->set_done_bytes(*there);
+  a.mutable_job()->set_done_bytes(*received_bytes);
   return a;
 }
 
@@ -188,19 +189,20 @@ bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
   if (wanted.has_snapshot() ? !tenants(tenant_or_default(wanted.snapshot().tenant()))
                             : !of_image(wanted.image().tenant()))
     return false;
-  if (q.has_file_read()) j->asked = clock::now();
+  if (q.has_file_read()) j->last_poll = clock::now();
   return true;
 }
 
 pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   if (all_.contains(wanted.id())) return show(wanted.id());
   tidy();
-  if (const auto* same = same_job(wanted, who)) {
+  if (const auto* same = find_identical_job(wanted, who)) {
     ::unlink(path_of_upload(wanted.image().upload()).c_str());
     uploads_.erase(wanted.id());
     return show(same->wanted.id());
   }
-  const auto busy = std::ranges::count_if(all_, [](const auto& j) { return !j.second->over; });
+  const auto busy =
+      std::ranges::count_if(all_, [](const auto& j) { return !j.second->is_finished; });
   if (static_cast<std::size_t>(busy) >= running_max) {
     auto e =
         make_error(errc::overloaded, "this node is already importing as many images as it can");
@@ -231,7 +233,7 @@ pb::Answer jobs::show(std::uint64_t id) const {
     return error_answer(
         make_error(errc::not_found, "this job does not exist on the node",
                    "the node was restarted in the meantime: run the command again"));
-  it->second->asked = clock::now();
+  it->second->last_poll = clock::now();
   const std::scoped_lock lock{it->second->mutex};
   pb::Answer a;
   *a.mutable_job() = it->second->shown;
@@ -243,9 +245,9 @@ pb::Answer jobs::end(std::uint64_t id) {
   ::unlink(path_of_upload(id).c_str());
   if (const auto it = all_.find(id); it != all_.end()) {
     auto& j = *it->second;
-    j.given_up = true;
+    j.is_cancelled = true;
     remove_backup(j);
-    if (j.over) j.task.give_up();
+    if (j.is_finished) j.task.cancel();
   }
   std::erase_if(uploads_,
                 [id](const auto& u) { return u.first == id || u.second.files.contains(id); });
@@ -259,14 +261,14 @@ void jobs::tidy() {
   const auto now = clock::now();
   std::erase_if(all_, [&](auto& item) {
     auto& j = *item.second;
-    if (!j.over) return false;
+    if (!j.is_finished) return false;
     if (j.thread.joinable()) j.thread.join();
-    return now - std::max(j.ended, j.asked.load()) > remembered;
+    return now - std::max(j.ended, j.last_poll.load()) > finished_job_ttl;
   });
 }
 
 void jobs::run(job& j) const {
-  auto image = j.wanted.has_restore()    ? fetch_backup(j)
+  auto image = j.wanted.has_restore()    ? restore_backup(j)
                : j.wanted.has_snapshot() ? take_snapshot(j)
                                          : import(j);
   {
@@ -284,7 +286,7 @@ void jobs::run(job& j) const {
     j.shown.set_ended(true);
   }
   j.ended = clock::now();
-  j.over = true;
+  j.is_finished = true;
 }
 
 progress_fn jobs::progress_of(job& j, pb::Task::Step step, std::uint64_t total) const {
@@ -292,7 +294,7 @@ progress_fn jobs::progress_of(job& j, pb::Task::Step step, std::uint64_t total) 
     j.task.progress(step, done, total);
     if (j.watcher.progress) j.watcher.progress(step, done, total);
     const std::scoped_lock lock{j.mutex};
-    j.shown.set_doing(doing_of(step));
+    j.shown.set_doing(step_name(step));
     j.shown.set_done_bytes(done);
     j.shown.set_total_bytes(total);
     if (auto space = check_free_space(files_.directory(), 0); !space) j.space_error = space.error();
@@ -338,12 +340,12 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
     }
     return placed ? add(j, image) : tl::unexpected(placed.error());
   }
-  auto done = what.upload() != 0 ? checked{} : bring(j, all.front().path);
+  auto done = what.upload() != 0 ? checked{} : fetch_file(j, all.front().path);
   for (const auto& one : all)
     if (done) done = verify_and_describe(j, one, *image.add_files());
   if (done)
-    image.set_firmware(
-        firmware_in(all.front().path, image.files(0).format(), [&] { return should_continue(j); }));
+    image.set_firmware(detect_firmware(all.front().path, image.files(0).format(),
+                                       [&] { return should_continue(j); }));
   if (done && all.size() == 1) record_cd_info(all.front().path, image);
   if (done && !should_continue(j)) done = tl::unexpected(cancellation_error(j));
   for (int i = 0; done && i < image.files_size(); ++i)
@@ -353,8 +355,8 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
 }
 
 /// Asks the VM's supervisor for a snapshot and waits for it. Retries after transient errors.
-tl::expected<vm::snapshot_info, error> jobs::order_snapshot(job& j,
-                                                            const std::string& target) const {
+tl::expected<vm::snapshot_info, error> jobs::request_snapshot(job& j,
+                                                              const std::string& target) const {
   using result = tl::expected<vm::snapshot_info, error>;
   const auto& what = j.wanted.snapshot();
   // Shared with callbacks that run on another thread, possibly after this function has returned.
@@ -371,17 +373,17 @@ tl::expected<vm::snapshot_info, error> jobs::order_snapshot(job& j,
       return progress_of(j, pb::Task::COPYING, total)(done);
     };
     auto taken = to->ready.get_future();
-    others_.snapshot({.tenant = std::string{tenant_or_default(what.tenant())},
-                      .vm = what.vm(),
-                      .target = target,
-                      .saved = files_.temporary("saved", id_text(j.wanted.id())),
-                      .progress =
-                          [to](std::uint64_t done, std::uint64_t total) {
-                            const std::scoped_lock lock{to->mutex};
-                            return to->progress && to->progress(done, total);
-                          },
-                      .done = [to](result r) { to->ready.set_value(std::move(r)); },
-                      .memory = what.memory()});
+    services_.snapshot({.tenant = std::string{tenant_or_default(what.tenant())},
+                        .vm = what.vm(),
+                        .target = target,
+                        .saved = files_.temporary("saved", id_text(j.wanted.id())),
+                        .progress =
+                            [to](std::uint64_t done, std::uint64_t total) {
+                              const std::scoped_lock lock{to->mutex};
+                              return to->progress && to->progress(done, total);
+                            },
+                        .done = [to](result r) { to->ready.set_value(std::move(r)); },
+                        .memory = what.memory()});
     while (taken.wait_for(100ms) != std::future_status::ready) {
       if (should_continue(j)) continue;
       const std::scoped_lock lock{to->mutex};
@@ -390,9 +392,10 @@ tl::expected<vm::snapshot_info, error> jobs::order_snapshot(job& j,
     }
     auto info = taken.get();
     const bool again = !info && may_work_later(info.error().code) &&
-                       info.error().code != errc::unsupported && i < tries && should_continue(j);
+                       info.error().code != errc::unsupported && i < attempts_max &&
+                       should_continue(j);
     if (!again) return info;
-    std::this_thread::sleep_for(try_again);
+    std::this_thread::sleep_for(retry_delay);
   }
 }
 
@@ -400,7 +403,7 @@ tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
   pb::Query q;
   q.mutable_vm_show()->set_tenant(j.wanted.snapshot().tenant());
   q.mutable_vm_show()->set_name(j.wanted.snapshot().vm());
-  return ask(j, [&](auto done) { others_.look_up(q, std::move(done)); })
+  return request_with_retries(j, [&](auto done) { services_.look_up(q, std::move(done)); })
       .map([](const pb::Answer& a) { return a.vm(); });
 }
 
@@ -414,8 +417,8 @@ tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::strin
     if (auto can = has_memory_to_save(*before, j.wanted.snapshot()); !can)
       return tl::unexpected(can.error());
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
-    return order_snapshot(j, target);
-  auto info = others_.copy_offline_disks(*before, target, [&](std::uint64_t bytes) {
+    return request_snapshot(j, target);
+  auto info = services_.copy_offline_disks(*before, target, [&](std::uint64_t bytes) {
     return progress_of(j, pb::Task::COPYING, bytes);
   });
   if (!info) return info;
@@ -459,8 +462,8 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   source.set_vm_id(info->vm);
   source.set_frozen(info->frozen);
   for (const auto& disk : info->disks)
-    if (done) done = keep(j, disk, image);
-  if (done && info->memory) done = keep_memory(j, *info->memory, image);
+    if (done) done = store_disk(j, disk, image);
+  if (done && info->memory) done = store_memory(j, *info->memory, image);
   if (done) {
     if (what.name().empty()) return image;
     const auto own = files_.path_of(image.files(0).hash());
@@ -497,7 +500,7 @@ void free_reserved_space(const std::string& path) {
 }  // namespace
 
 /// Moves a disk copy into the store and adds it to `image`.
-checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const {
+checked jobs::store_disk(job& j, const vm::snapshot_disk& disk, pb::Image& image) const {
   free_reserved_space(disk.file);
   std::string hash;
   if (image.name().empty()) {
@@ -520,14 +523,14 @@ checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) cons
 }
 
 /// Stores the memory files, in the order of pb::Image.memory_files.
-checked jobs::keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const {
+checked jobs::store_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const {
   *image.mutable_memory() = memory.info;
   for (const auto* path : {&memory.ram, &memory.state}) {
     const auto bytes = size_of(*path);
     const auto hash = hash_file(*path, progress_of(j, pb::Task::CHECKING, bytes));
     if (!hash) return tl::unexpected(hash.error());
     if (auto placed = files_.place(*path, *hash); !placed) return placed;
-    if (others_.mark_verified) others_.mark_verified(*hash);
+    if (services_.mark_verified) services_.mark_verified(*hash);
     auto& file = *image.add_memory_files();
     file.set_hash(*hash);
     file.set_bytes(bytes);
@@ -536,7 +539,7 @@ checked jobs::keep_memory(job& j, const vm::saved_memory& memory, pb::Image& ima
 }
 
 /// Copies the source to `path`, from a local file or from a web server.
-checked jobs::bring(job& j, const std::string& path) const {
+checked jobs::fetch_file(job& j, const std::string& path) const {
   const auto& what = j.wanted.image();
   if (!what.path().empty()) {
     if (what.path().front() != '/')
@@ -545,7 +548,7 @@ checked jobs::bring(job& j, const std::string& path) const {
     const auto size = size_of(what.path());
     return detect_format(what.path(), what.path())
         .and_then([&](const image_info&) {
-          return check_fits(files_.directory(), what.path(), size, space_of(what.path()));
+          return check_fits(files_.directory(), what.path(), size, allocated_size_of(what.path()));
         })
         .and_then([&] {
           return copy_sparse_file(what.path(), path, progress_of(j, pb::Task::COPYING, size));
@@ -558,9 +561,9 @@ checked jobs::bring(job& j, const std::string& path) const {
   const auto headers = path + "-headers";
   std::optional<std::uint64_t> total;  // known once the response body arrives
   const auto keep_going = [&] {
-    const auto there = size_of(path);
-    if (there != 0 && !total) total = announced_bytes(headers);
-    return progress_of(j, pb::Task::DOWNLOADING, total.value_or(0))(there);
+    const auto received_bytes = size_of(path);
+    if (received_bytes != 0 && !total) total = announced_bytes(headers);
+    return progress_of(j, pb::Task::DOWNLOADING, total.value_or(0))(received_bytes);
   };
   auto done = run_program({"curl",        "--disable",     "--silent",    "--show-error",
                            "--fail",      "--location",    "--globoff",   "--proto",
@@ -579,8 +582,8 @@ checked jobs::bring(job& j, const std::string& path) const {
 
 /// Detects the firmware that the image needs. If the first sectors are compressed, qemu-img unpacks
 /// only those.
-pb::Firmware jobs::firmware_in(const std::string& path, const std::string& format,
-                               const std::function<bool()>& keep_going) const {
+pb::Firmware jobs::detect_firmware(const std::string& path, const std::string& format,
+                                   const std::function<bool()>& keep_going) const {
   auto head = vm::head_of_disk(path, format);
   if (head.empty() && format == "qcow2") {
     const auto part = path + "-head";
@@ -600,9 +603,9 @@ checked jobs::verify_and_describe(job& j, const incoming_file& from, pb::ImageFi
   const auto info = detect_format(from.path, from.shown);
   if (!info) return tl::unexpected(info.error());
   const auto progress = progress_of(j, pb::Task::CHECKING, size);
-  if (auto whole = check_complete(from.path, *info, from.shown, [&] { return progress(0); });
-      !whole)
-    return whole;
+  if (auto complete = check_complete(from.path, *info, from.shown, [&] { return progress(0); });
+      !complete)
+    return complete;
   const auto hash = hash_file(from.path, progress);
   if (!hash) return tl::unexpected(hash.error());
   const bool is_longer = from.hash.size() > sha256::bytes;
@@ -625,7 +628,7 @@ checked jobs::verify_and_describe(job& j, const incoming_file& from, pb::ImageFi
 /// Waits until the job has a task id. The id lets the log order the job's result against a `task
 /// cancel`.
 checked jobs::wait_for_task(const job& j) const {
-  for (const auto until = clock::now() + task_begins_within; !j.task.status().is_known;) {
+  for (const auto until = clock::now() + task_begin_timeout; !j.task.status().is_known;) {
     if (!should_continue(j)) return tl::unexpected(cancellation_error(j));
     if (clock::now() > until)
       return tl::unexpected(make_error(errc::timeout, "the cluster has not responded for a minute",
@@ -643,7 +646,7 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(self_);
   if (j.who.via() != 0) *c.mutable_who() = j.who;
-  const auto a = ask(j, [&](auto done) { others_.propose(c, std::move(done)); });
+  const auto a = request_with_retries(j, [&](auto done) { services_.propose(c, std::move(done)); });
   if (!a) return tl::unexpected(a.error());
   if (a->images().items_size() != 1)
     return tl::unexpected(make_error(errc::internal, "the response contains no image"));
@@ -651,19 +654,20 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
 }
 
 /// Sends a request and retries after transient errors.
-tl::expected<pb::Answer, error> jobs::ask(const job& j, const send_fn& send) const {
+tl::expected<pb::Answer, error> jobs::request_with_retries(const job& j,
+                                                           const send_fn& send) const {
   for (int i = 1;; ++i) {
     if (!should_continue(j)) return tl::unexpected(cancellation_error(j));
-    auto a = ask_once(j, send);
+    auto a = request_once(j, send);
     const auto code = static_cast<errc>(a.error());
     if (code == errc::ok) return a;
-    if (i == tries || !may_work_later(code))
+    if (i == attempts_max || !may_work_later(code))
       return tl::unexpected(make_error(code, a.message(), a.hint()));
-    std::this_thread::sleep_for(try_again);
+    std::this_thread::sleep_for(retry_delay);
   }
 }
 
-pb::Answer jobs::ask_once(const job& j, const send_fn& send) const {
+pb::Answer jobs::request_once(const job& j, const send_fn& send) const {
   struct slot {
     std::mutex mutex;
     std::condition_variable ready;
@@ -676,7 +680,7 @@ pb::Answer jobs::ask_once(const job& j, const send_fn& send) const {
     s->ready.notify_all();
   });
   std::unique_lock lock{s->mutex};
-  for (auto left = answer_within; !s->answer && left > 0s && should_continue(j); left -= 1s)
+  for (auto left = response_timeout; !s->answer && left > 0s && should_continue(j); left -= 1s)
     s->ready.wait_for(lock, 1s);
   return s->answer ? *s->answer : error_answer(make_error(errc::timeout, "the request timed out"));
 }

@@ -68,7 +68,7 @@ class jobs {
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds timeout)
       : files_(files),
         self_(self),
-        others_(std::move(others)),
+        services_(std::move(others)),
         timeout_(timeout),
         board_(node_id{self}) {}
   ~jobs() { stop(); }
@@ -113,14 +113,14 @@ class jobs {
     // outcome.
     mutable std::atomic<bool> is_proposed{false};
     // The time of the last poll. Written by the thread that handles requests.
-    mutable std::atomic<clock::time_point> asked{clock::now()};
+    mutable std::atomic<clock::time_point> last_poll{clock::now()};
     // Set by the first thread that detects the cancellation, and never cleared.
-    mutable std::atomic<bool> given_up{false};
+    mutable std::atomic<bool> is_cancelled{false};
     mutable std::mutex mutex;  // protects `shown` and `space_error`
     pb::Job shown;
     error space_error{.code = errc::ok};  // set if the job ran out of disk space
     clock::time_point ended;
-    std::atomic<bool> over{false};  // set by the job's thread as its last action
+    std::atomic<bool> is_finished{false};  // set by the job's thread as its last action
     std::thread thread;
   };
   /// The task of an upload whose job has not started yet.
@@ -129,7 +129,7 @@ class jobs {
     std::string tenant;
     std::set<std::uint64_t> files;  // pb::Upload.id
     std::uint64_t total = 0;        // size of the file being uploaded
-    clock::time_point asked;
+    clock::time_point last_poll;
   };
   /// A file that will become part of an image.
   struct incoming_file {
@@ -144,7 +144,7 @@ class jobs {
                                                                    const pb::Who& who);
   [[nodiscard]] running_task task_for(const pb::JobStart& wanted, const pb::Who& who);
   /// Returns an identical job of the same user that is running as a task, or null if there is none.
-  [[nodiscard]] const job* same_job(const pb::JobStart& wanted, const pb::Who& who) const;
+  [[nodiscard]] const job* find_identical_job(const pb::JobStart& wanted, const pb::Who& who) const;
   [[nodiscard]] static bool outlives_client(const job& j);
   static void end_task(const job& j, const tl::expected<pb::Image, error>& made);
   [[nodiscard]] const job* job_of_backup(std::string_view hash) const;
@@ -158,7 +158,7 @@ class jobs {
 
   // Defined in job_restore.cpp.
   class backup_restorer;
-  [[nodiscard]] tl::expected<pb::Image, error> fetch_backup(job& j) const;
+  [[nodiscard]] tl::expected<pb::Image, error> restore_backup(job& j) const;
 
   /// Returns the number of bytes of the file that have been received.
   [[nodiscard]] tl::expected<std::uint64_t, error> write_chunk(const pb::Upload& chunk) const;
@@ -167,31 +167,33 @@ class jobs {
   [[nodiscard]] std::vector<incoming_file> sources_of(const job& j) const;
   void run(job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
-  [[nodiscard]] tl::expected<vm::snapshot_info, error> order_snapshot(
+  [[nodiscard]] tl::expected<vm::snapshot_info, error> request_snapshot(
       job& j, const std::string& target) const;
   [[nodiscard]] tl::expected<pb::Vm, error> find_vm(const job& j) const;
   [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_disks(job& j,
                                                                   const std::string& target) const;
   [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j) const;
-  [[nodiscard]] checked keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
-  [[nodiscard]] checked keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const;
-  [[nodiscard]] checked bring(job& j, const std::string& path) const;
+  [[nodiscard]] checked store_disk(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
+  [[nodiscard]] checked store_memory(job& j, const vm::saved_memory& memory,
+                                     pb::Image& image) const;
+  [[nodiscard]] checked fetch_file(job& j, const std::string& path) const;
   [[nodiscard]] checked verify_and_describe(job& j, const incoming_file& from,
                                             pb::ImageFile& as) const;
-  [[nodiscard]] pb::Firmware firmware_in(const std::string& path, const std::string& format,
-                                         const std::function<bool()>& keep_going) const;
+  [[nodiscard]] pb::Firmware detect_firmware(const std::string& path, const std::string& format,
+                                             const std::function<bool()>& keep_going) const;
   [[nodiscard]] checked wait_for_task(const job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> add(const job& j, const pb::Image& image) const;
   /// Sends a request and passes the response to the given callback.
   using send_fn = std::function<void(std::function<void(const pb::Answer&)>)>;
-  [[nodiscard]] tl::expected<pb::Answer, error> ask(const job& j, const send_fn& send) const;
-  [[nodiscard]] pb::Answer ask_once(const job& j, const send_fn& send) const;
+  [[nodiscard]] tl::expected<pb::Answer, error> request_with_retries(const job& j,
+                                                                     const send_fn& send) const;
+  [[nodiscard]] pb::Answer request_once(const job& j, const send_fn& send) const;
   [[nodiscard]] progress_fn progress_of(job& j, pb::Task::Step step, std::uint64_t total) const;
   [[nodiscard]] std::string path_of_upload(std::uint64_t id) const;
 
   const store& files_;
   const std::uint64_t self_;
-  const helpers others_;
+  const helpers services_;
   const std::chrono::milliseconds timeout_;
   task_board board_;
   std::atomic<bool> stopping_{false};

@@ -24,30 +24,31 @@ local_tasks::local_tasks(node_id self, std::uint64_t process_id, timing times)
 // ---------------------------------------------------------------- calls from workers
 
 std::uint64_t local_tasks::begin(pb::Task what, const pb::Who& who) {
-  const auto open = std::ranges::count_if(all_, [](const auto& w) { return !w.second.is_over; });
+  const auto open = std::ranges::count_if(work_, [](const auto& w) { return !w.second.is_closed; });
   if (static_cast<std::size_t>(open) >= open_max) return 0;
-  auto& w = all_[++last_number_];
+  auto& w = work_[++last_number_];
   w.what = std::move(what);
   w.who = who;
   return last_number_;
 }
 
 void local_tasks::progress(std::uint64_t number, const pb::Task::Progress& now) {
-  if (const auto it = all_.find(number); it != all_.end())
+  if (const auto it = work_.find(number); it != work_.end())
     *it->second.what.mutable_progress() = now;
 }
 
 void local_tasks::end(std::uint64_t number, const error& how) {
-  if (const auto it = all_.find(number); it != all_.end() && !it->second.end) it->second.end = how;
+  if (const auto it = work_.find(number); it != work_.end() && !it->second.end)
+    it->second.end = how;
 }
 
 void local_tasks::forget(std::uint64_t number) {
-  if (const auto it = all_.find(number); it != all_.end()) it->second.is_forgotten = true;
+  if (const auto it = work_.find(number); it != work_.end()) it->second.is_forgotten = true;
 }
 
 local_tasks::task_status local_tasks::status_of(std::uint64_t number) const {
-  const auto it = all_.find(number);
-  return it == all_.end() ? task_status{} : it->second.status;
+  const auto it = work_.find(number);
+  return it == work_.end() ? task_status{} : it->second.status;
 }
 
 // ---------------------------------------------------------------- exchange with the cluster
@@ -74,23 +75,23 @@ std::optional<pb::Command> local_tasks::next_command(work& w, std::uint64_t inca
   if (!w.status.is_known) return w.begin_command;
   if (!w.end && !has_updates(w, now_ns)) return std::nullopt;
   pb::Command c;
-  auto& say = *c.mutable_task_say();
-  say.set_id(w.status.id);
-  *say.mutable_progress() = w.what.progress();
+  auto& report = *c.mutable_task_say();
+  report.set_id(w.status.id);
+  *report.mutable_progress() = w.what.progress();
   if (w.end) {
-    say.set_ended(true);
-    say.set_error(static_cast<std::uint32_t>(w.end->code));
-    say.set_message(w.end->message);
+    report.set_ended(true);
+    report.set_error(static_cast<std::uint32_t>(w.end->code));
+    report.set_message(w.end->message);
   }
   return c;
 }
 
-std::vector<local_tasks::proposal> local_tasks::due(std::uint64_t incarnation,
-                                                    std::uint64_t now_ns) {
-  std::erase_if(all_, [](const auto& w) { return w.second.is_over && w.second.is_forgotten; });
+std::vector<local_tasks::proposal> local_tasks::due_proposals(std::uint64_t incarnation,
+                                                              std::uint64_t now_ns) {
+  std::erase_if(work_, [](const auto& w) { return w.second.is_closed && w.second.is_forgotten; });
   std::vector<proposal> out;
-  for (auto& [number, w] : all_) {
-    if (w.is_over || now_ns < w.not_before_ns) continue;
+  for (auto& [number, w] : work_) {
+    if (w.is_closed || now_ns < w.not_before_ns) continue;
     auto command = next_command(w, incarnation, now_ns);
     if (!command) continue;
     w.not_before_ns = now_ns + times_.answer_ns;
@@ -109,12 +110,12 @@ void local_tasks::on_begin_response(work& w, const pb::Answer& answer) {
   if (!answer.tasks().items().empty()) w.status.id = answer.tasks().items(0).id();
   if (code == errc::permission_denied)
     w.status.stop = make_error(code, answer.message(), answer.hint());
-  w.is_over = w.status.id == 0;
+  w.is_closed = w.status.id == 0;
 }
 
-void local_tasks::answered(const proposal& sent, const pb::Answer& answer, std::uint64_t now_ns) {
-  const auto it = all_.find(sent.number);
-  if (it == all_.end()) return;
+void local_tasks::on_answer(const proposal& sent, const pb::Answer& answer, std::uint64_t now_ns) {
+  const auto it = work_.find(sent.number);
+  if (it == work_.end()) return;
   auto& w = it->second;
   const auto code = static_cast<errc>(answer.error());
   w.not_before_ns = code == errc::ok ? now_ns : now_ns + times_.pause_ns;
@@ -125,27 +126,27 @@ void local_tasks::answered(const proposal& sent, const pb::Answer& answer, std::
       on_begin_response(w, answer);
   } else if (code == errc::ok) {
     w.sent = sent.command.task_say().progress();
-    w.is_over = w.is_over || sent.command.task_say().ended();
+    w.is_closed = w.is_closed || sent.command.task_say().ended();
   }
 }
 
 bool local_tasks::needs_refresh() const {
-  return std::ranges::any_of(all_, [](const auto& each) {
+  return std::ranges::any_of(work_, [](const auto& each) {
     const work& w = each.second;
-    return w.status.id != 0 && !w.end && !w.is_over;
+    return w.status.id != 0 && !w.end && !w.is_closed;
   });
 }
 
 void local_tasks::refresh(log_index at, const pb::TaskItems& rows) {
-  for (auto& each : all_) {
+  for (auto& each : work_) {
     work& w = each.second;
     const auto id = w.status.id;
-    if (id == 0 || id > at.value() || w.end || w.is_over) continue;
+    if (id == 0 || id > at.value() || w.end || w.is_closed) continue;
     const auto row = std::ranges::find(rows.items(), id, &pb::Task::id);
     const auto task = "task " + std::to_string(id);
-    w.is_over = row == rows.items().end();
+    w.is_closed = row == rows.items().end();
     if (w.status.stop) continue;
-    if (w.is_over)
+    if (w.is_closed)
       w.status.stop =
           make_error(errc::invalid_state, task + " has ended: its node was declared down meanwhile",
                      "run the command again");

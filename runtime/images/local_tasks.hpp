@@ -60,8 +60,9 @@ class local_tasks {
   [[nodiscard]] task_status status_of(std::uint64_t number) const;
 
   /// Returns the commands to propose. `incarnation` is the one with which this node has registered.
-  [[nodiscard]] std::vector<proposal> due(std::uint64_t incarnation, std::uint64_t now_ns);
-  void answered(const proposal& sent, const pb::Answer& answer, std::uint64_t now_ns);
+  [[nodiscard]] std::vector<proposal> due_proposals(std::uint64_t incarnation,
+                                                    std::uint64_t now_ns);
+  void on_answer(const proposal& sent, const pb::Answer& answer, std::uint64_t now_ns);
   /// Returns true if a task is running, so that refresh() must be called to detect its
   /// cancellation.
   [[nodiscard]] bool needs_refresh() const;
@@ -79,7 +80,7 @@ class local_tasks {
     std::uint64_t sent_ns = 0;
     std::uint64_t not_before_ns = 0;
     std::optional<error> end;
-    bool is_over = false;  // the cluster has no row for this task and will never have one
+    bool is_closed = false;  // the cluster has no row for this task and will never have one
     bool is_forgotten = false;
   };
 
@@ -93,7 +94,7 @@ class local_tasks {
   const timing times_;
   std::uint64_t last_number_ = 0;
   std::uint64_t last_seq_ = 0;
-  std::map<std::uint64_t, work> all_;  // by local number
+  std::map<std::uint64_t, work> work_;  // by local number
 };
 
 }  // namespace blixard::images

@@ -37,7 +37,8 @@ tl::unexpected<error> vm_error(const pb::Vm& vm, const error& e) {
 }
 
 checked check_can_copy(const pb::Vm& vm, node_id here) {
-  if (const auto kind = vm::check_kind_of_disks(vm); !kind) return vm_error(vm, kind.error());
+  if (const auto kind = vm::check_disks_support_snapshots(vm); !kind)
+    return vm_error(vm, kind.error());
   if (vm.disks().empty())  // the first release did not record disk locations
     return vm_error(errc::invalid_state, vm,
                     "is not placed on a node, and the location of its disk is unknown",
@@ -96,26 +97,26 @@ tl::expected<vm::snapshot_info, error> image_store::copy_offline_disks(
 
 checked image_store::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std::string& path,
                                const progress_fn& progress) {
-  const order wanted{{disk}, nullptr, clock::now()};
+  const disk_request wanted{{disk}, nullptr, clock::now()};
   for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_poll_interval)) {
     const bool should_continue = progress(0);
     const std::scoped_lock lock{mutex_};
-    want(disk.hash, true);
+    request_file(disk.hash, true);
     changed_.notify_all();
-    const auto known = known_.find(disk.hash);
-    const auto fetch = wanted_.find(disk.hash);
-    const bool is_stuck = known == known_.end() || known->second.sources.empty() ||
-                          (fetch != wanted_.end() && !fetch->second.why.empty());
-    const bool is_arriving = fetch == wanted_.end() || fetch->second.running;
+    const auto known = known_files_.find(disk.hash);
+    const auto fetch = fetches_.find(disk.hash);
+    const bool is_stuck = known == known_files_.end() || known->second.sources.empty() ||
+                          (fetch != fetches_.end() && !fetch->second.why.empty());
+    const bool is_arriving = fetch == fetches_.end() || fetch->second.running;
     const bool gives_up = is_stuck && !is_arriving && clock::now() - wanted.since > base_timeout;
     if (should_continue && !gives_up) continue;
-    if (fetch != wanted_.end()) fetch->second.urgent = false;  // any other waiter sets it again
+    if (fetch != fetches_.end()) fetch->second.urgent = false;  // any other waiter sets it again
     if (gives_up)
       return vm_error(errc::unavailable, vm, "cannot be copied: " + progress_text(wanted),
                       "see `image list`");
     return vm_error(errc::cancelled, vm, "was not copied: fetching its image was cancelled");
   }
-  return fill(disk, path, progress);
+  return write_disk_from_image(disk, path, progress);
 }
 
 }  // namespace blixard::images

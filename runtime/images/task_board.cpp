@@ -6,7 +6,7 @@ namespace blixard::images {
 
 running_task::~running_task() {
   if (!board_) return;
-  give_up();
+  cancel();
   const std::scoped_lock lock{board_->mutex};
   board_->all.forget(number_);
 }
@@ -27,7 +27,7 @@ void running_task::progress(pb::Task::Step step, std::uint64_t done, std::uint64
   board_->all.progress(number_, now);
 }
 
-void running_task::give_up() const {
+void running_task::cancel() const {
   end(make_error(errc::cancelled, "no client is waiting for it any more"));
 }
 

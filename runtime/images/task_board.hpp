@@ -34,7 +34,7 @@ class running_task {
 
   void progress(pb::Task::Step step, std::uint64_t done, std::uint64_t total) const;
   void done() const { end(make_error(errc::ok, {})); }
-  void give_up() const;
+  void cancel() const;
   /// Only the first call counts.
   void end(const error& how) const;
   [[nodiscard]] local_tasks::task_status status() const;

@@ -18,43 +18,44 @@ std::optional<verified_files::stamp> verified_files::stamp_of(const std::string&
                .changed_ns = info.st_ctim.tv_sec * 1'000'000'000 + info.st_ctim.tv_nsec};
 }
 
-bool verified_files::is_known(const std::string& hash, const stamp& as) {
+bool verified_files::is_verified(const std::string& hash, const stamp& metadata) {
   const std::scoped_lock lock{mutex_};
   const auto now = clock::now();
-  std::erase_if(known_, [&](const auto& one) { return now - one.second.when > trusted_for; });
-  const auto it = known_.find(hash);
-  return it != known_.end() && it->second.as == as;
+  std::erase_if(verified_, [&](const auto& one) { return now - one.second.when > trusted_for; });
+  const auto it = verified_.find(hash);
+  return it != verified_.end() && it->second.metadata == metadata;
 }
 
-void verified_files::remember(const std::string& hash, const stamp& as) {
+void verified_files::remember(const std::string& hash, const stamp& metadata) {
   const std::scoped_lock lock{mutex_};
-  known_[hash] = {as, clock::now()};
+  verified_[hash] = {metadata, clock::now()};
 }
 
 void verified_files::mark_verified(const std::string& hash) {
-  if (const auto as = stamp_of(hash)) remember(hash, *as);
+  if (const auto metadata = stamp_of(hash)) remember(hash, *metadata);
 }
 
 bool verified_files::claim_recheck(const std::string& hash) {
   const std::scoped_lock lock{mutex_};
   const auto now = clock::now();
-  const auto it = known_.find(hash);
-  if (it != known_.end() && now - it->second.when <= trusted_for) return false;
-  known_[hash] = {{}, now};  // an empty stamp matches no file
+  const auto it = verified_.find(hash);
+  if (it != verified_.end() && now - it->second.when <= trusted_for) return false;
+  verified_[hash] = {{}, now};  // an empty stamp matches no file
   return true;
 }
 
 verified_files::verdict verified_files::check(const std::string& hash,
                                               const progress_fn& progress) {
-  if (const auto as = stamp_of(hash); as && is_known(hash, *as)) return verdict::intact;
-  const std::scoped_lock lock{reading_};
-  const auto as = stamp_of(hash);
-  if (!as) return verdict::missing;
-  if (is_known(hash, *as)) return verdict::intact;
+  if (const auto metadata = stamp_of(hash); metadata && is_verified(hash, *metadata))
+    return verdict::intact;
+  const std::scoped_lock lock{read_mutex_};
+  const auto metadata = stamp_of(hash);
+  if (!metadata) return verdict::missing;
+  if (is_verified(hash, *metadata)) return verdict::intact;
   const auto path = files_.path_of(hash);
   const auto found = hash_file(path, progress);
   if (found && *found == hash) {
-    remember(hash, *as);
+    remember(hash, *metadata);
     return verdict::intact;
   }
   if (!found) return verdict::missing;  // unreadable, for example at the open file limit

@@ -41,19 +41,19 @@ class verified_files {
     std::int64_t changed_ns = 0;
     bool operator==(const stamp&) const = default;
   };
-  struct seen {
-    stamp as;
+  struct verification {
+    stamp metadata;
     clock::time_point when;
   };
 
   [[nodiscard]] std::optional<stamp> stamp_of(const std::string& hash) const;
-  [[nodiscard]] bool is_known(const std::string& hash, const stamp& as);
-  void remember(const std::string& hash, const stamp& as);
+  [[nodiscard]] bool is_verified(const std::string& hash, const stamp& metadata);
+  void remember(const std::string& hash, const stamp& metadata);
 
   const store& files_;
-  std::mutex reading_;  // concurrent starts wait for a single reader
-  std::mutex mutex_;    // protects the members below; held only briefly
-  std::map<std::string, seen> known_;
+  std::mutex read_mutex_;  // concurrent starts wait for a single reader
+  std::mutex mutex_;       // protects the members below; held only briefly
+  std::map<std::string, verification> verified_;
 };
 
 }  // namespace blixard::images

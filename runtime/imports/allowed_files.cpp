@@ -72,12 +72,13 @@ std::string allowed_files::path_of(std::string name) const {
   if (last.empty() || last.starts_with('.') || name.find('\0') != std::string::npos) return {};
   struct stat info {};
   std::ranges::replace(name, '\\', '/');
-  std::vector<std::string> ends;  // path suffixes, longest first
+  std::vector<std::string> suffixes;  // path suffixes, longest first
   const auto parts = split(name, '/');
   for (auto part = parts.rbegin();
-       part != parts.rend() && !part->starts_with('.') && ends.size() < parts_max; ++part)
-    ends.insert(ends.begin(), "/" + std::string{*part} + (ends.empty() ? "" : ends.front()));
-  for (const auto& end : ends)
+       part != parts.rend() && !part->starts_with('.') && suffixes.size() < parts_max; ++part)
+    suffixes.insert(suffixes.begin(),
+                    "/" + std::string{*part} + (suffixes.empty() ? "" : suffixes.front()));
+  for (const auto& end : suffixes)
     for (const auto& directory : search_dirs_)
       if (auto path = directory + end; ::stat(path.c_str(), &info) == 0 && has_data(info))
         return path;

@@ -84,9 +84,10 @@ header_or_error parse_vmdk(const readable& file, std::string_view head) {
   if (const auto at = little(head, 28, 8); at != 0) {
     const auto size = std::min(little(head, 36, 8), head_bytes / sector_bytes) * sector_bytes;
     const auto text = file.read(at * sector_bytes, size);
-    if (auto alone = check_self_contained(std::string_view{text}.substr(0, text.find('\0')));
-        !alone)
-      return tl::unexpected(alone.error());
+    if (auto self_contained =
+            check_self_contained(std::string_view{text}.substr(0, text.find('\0')));
+        !self_contained)
+      return tl::unexpected(self_contained.error());
   }
   // A stream-optimised vmdk has its real header in the second to last sector.
   if (little(head, 56, 8) == UINT64_MAX &&
@@ -160,7 +161,7 @@ header_or_error parse_any(const readable& file, std::string_view format) {
 ///   RW 4192256 SPARSE "a-s001.vmdk"
 ///   RW 8388608 FLAT "a-flat.vmdk" 0
 ///   RW 2048 ZERO
-tl::expected<vmdk_extent, error> extent_in(std::string_view line) {
+tl::expected<vmdk_extent, error> parse_extent(std::string_view line) {
   const auto quote = std::min(line.find('"'), line.size());
   const auto words = split(line.substr(0, quote), ' ');
   if (words.size() != 3) return damaged();
@@ -193,27 +194,28 @@ std::string_view format_of(const readable& file) {
 }
 
 tl::expected<void, error> may_be_raw(const readable& file) {
-  struct other {
+  struct non_disk_format {
     std::string_view begin;
-    const char* is;
+    const char* description;
     const char* hint;
   };
   constexpr const char* unpack = "unpack it first; for an OVA, import the resulting directory";
-  constexpr std::array others{
-      other{"\x1f\x8b", "is compressed with gzip", unpack},
-      other{"\xfd\x37zXZ", "is compressed with xz", unpack},
-      other{"\x28\xb5\x2f\xfd", "is compressed with zstd", unpack},
-      other{"BZh", "is compressed with bzip2", unpack},
-      other{"\x89LZO", "is compressed with lzop", unpack},
-      other{"PK\x03\x04", "is a zip archive", unpack},
-      other{"7z\xbc\xaf", "is a 7-Zip archive", unpack},
-      other{"VMA\0"sv, "is a Proxmox backup",
-            "unpack it with `vma extract`, and import the directory"},
-      other{"QED\0"sv, "is a QED disk", "convert it to qcow2 with `qemu-img convert`"},
-      other{"Withou", "is a Parallels disk", "convert it to qcow2 with `qemu-img convert`"}};
+  constexpr std::array non_disk_formats{
+      non_disk_format{"\x1f\x8b", "is compressed with gzip", unpack},
+      non_disk_format{"\xfd\x37zXZ", "is compressed with xz", unpack},
+      non_disk_format{"\x28\xb5\x2f\xfd", "is compressed with zstd", unpack},
+      non_disk_format{"BZh", "is compressed with bzip2", unpack},
+      non_disk_format{"\x89LZO", "is compressed with lzop", unpack},
+      non_disk_format{"PK\x03\x04", "is a zip archive", unpack},
+      non_disk_format{"7z\xbc\xaf", "is a 7-Zip archive", unpack},
+      non_disk_format{"VMA\0"sv, "is a Proxmox backup",
+                      "unpack it with `vma extract`, and import the directory"},
+      non_disk_format{"QED\0"sv, "is a QED disk", "convert it to qcow2 with `qemu-img convert`"},
+      non_disk_format{"Withou", "is a Parallels disk",
+                      "convert it to qcow2 with `qemu-img convert`"}};
   const auto head = file.read(0, head_bytes);
-  for (const auto& one : others)
-    if (head.starts_with(one.begin)) return unusable(one.is, one.hint);
+  for (const auto& one : non_disk_formats)
+    if (head.starts_with(one.begin)) return unusable(one.description, one.hint);
   if (has_at(head, 0, "\xbe\xba\xfe\xca")) return snapshot_delta();  // ESXi's SEsparse
   if (has_at(head, 32769, "CD001"))
     return unusable("is a CD", "see `help image add`, and --cdrom in `help vm create`");
@@ -237,11 +239,12 @@ bool is_vmdk_text(const readable& file) {
 
 tl::expected<std::vector<vmdk_extent>, error> extents_of(const readable& file) {
   const auto text = decoded(file.read(0, head_bytes));
-  if (auto alone = check_self_contained(text); !alone) return tl::unexpected(alone.error());
+  if (auto self_contained = check_self_contained(text); !self_contained)
+    return tl::unexpected(self_contained.error());
   std::vector<vmdk_extent> out;
   for (const auto line : split(text, '\n')) {
     if (!is_one_of(line.substr(0, line.find(' ')), "RW RDONLY NOACCESS")) continue;
-    auto one = extent_in(line);
+    auto one = parse_extent(line);
     if (!one) return tl::unexpected(one.error());
     out.push_back(std::move(*one));
   }

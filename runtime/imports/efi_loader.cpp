@@ -54,7 +54,7 @@ struct fat_entry {
 };
 using fat_directory = std::vector<fat_entry>;
 
-const fat_entry* named_in(const fat_directory& directory, std::string_view name) {
+const fat_entry* find_entry(const fat_directory& directory, std::string_view name) {
   const auto it =
       std::ranges::find_if(directory, [&](const auto& e) { return lower(e.name) == name; });
   return it == directory.end() ? nullptr : &*it;
@@ -81,7 +81,7 @@ class fat {
 
   [[nodiscard]] fat_directory root() const {
     if (bits_ == 32) return from_cluster(root_cluster_);
-    return entries_in(
+    return parse_entries(
         disk_.read(root_, std::min<std::uint64_t>(data_ - root_, directory_max_bytes)));
   }
   /// Lists a directory. The result is empty if `entry` is null or not a directory.
@@ -102,10 +102,10 @@ class fat {
                 : bits_ == 16 ? next & 0xFFFFU
                               : next >> (cluster % 2 * 4) & 0xFFFU;
     }
-    return entries_in(bytes);
+    return parse_entries(bytes);
   }
 
-  [[nodiscard]] fat_directory entries_in(std::string_view bytes) const {
+  [[nodiscard]] fat_directory parse_entries(std::string_view bytes) const {
     constexpr std::uint64_t part_of_name = 0x0F;
     constexpr std::uint64_t label = 0x08;
     constexpr std::uint64_t directory = 0x10;
@@ -145,11 +145,12 @@ class fat {
 };
 
 /// Returns false if the partition has no known loader.
-bool find_on(const fat& volume, efi_loader& out) {
+bool find_loader_on(const fat& volume, efi_loader& out) {
   const auto root = volume.root();
-  auto systems = volume.open(named_in(root, "efi"));
+  auto systems = volume.open(find_entry(root, "efi"));
   systems.resize(std::min(systems.size(), systems_max));
-  const auto take = [&](const std::string& directory, const fat_entry* file, std::string title) {
+  const auto select_loader = [&](const std::string& directory, const fat_entry* file,
+                                 std::string title) {
     if (file == nullptr || file->is_directory) return false;
     out.path = "\\EFI\\" + directory + "\\" + file->name;
     out.title = std::move(title);
@@ -158,20 +159,23 @@ bool find_on(const fat& volume, efi_loader& out) {
   for (const auto loader : loaders)
     for (const auto& system : systems)
       if (const auto files = volume.open(&system);
-          lower(system.name) != "boot" && take(system.name, named_in(files, loader), system.name))
+          lower(system.name) != "boot" &&
+          select_loader(system.name, find_entry(files, loader), system.name))
         return true;
-  const auto microsoft = volume.open(named_in(systems, "microsoft"));
-  const auto windows = volume.open(named_in(microsoft, "boot"));
-  const auto removable = volume.open(named_in(systems, "boot"));
-  return take("Microsoft\\Boot", named_in(windows, "bootmgfw.efi"), "Windows Boot Manager") ||
-         take("BOOT", named_in(removable, "bootx64.efi"), {});
+  const auto microsoft = volume.open(find_entry(systems, "microsoft"));
+  const auto windows = volume.open(find_entry(microsoft, "boot"));
+  const auto removable = volume.open(find_entry(systems, "boot"));
+  return select_loader("Microsoft\\Boot", find_entry(windows, "bootmgfw.efi"),
+                       "Windows Boot Manager") ||
+         select_loader("BOOT", find_entry(removable, "bootx64.efi"), {});
 }
 
 }  // namespace
 
 std::optional<efi_loader> find_loader(const readable& disk) {
   for (auto& partition : efi_partitions(disk))
-    if (find_on(fat{disk, partition.first_block * sector_bytes}, partition)) return partition;
+    if (find_loader_on(fat{disk, partition.first_block * sector_bytes}, partition))
+      return partition;
   return std::nullopt;
 }
 

@@ -55,7 +55,8 @@ class ovf_reader {
     for (const auto disk : all_below(envelope, "Disk"))
       disks_.emplace(attribute(disk, "diskId"), disk);
     for (const auto one : all_below(child(envelope, "DeploymentOptionSection"), "Configuration"))
-      if (size_.empty() || attribute(one, "default") == "true") size_ = attribute(one, "id");
+      if (configuration_.empty() || attribute(one, "default") == "true")
+        configuration_ = attribute(one, "id");
   }
 
   description read() {
@@ -63,7 +64,8 @@ class ovf_reader {
     out_.name = child(system_, "Name") ? text_in(system_, "Name") : attribute(system_, "id");
     out_.notes = text_in(child(system_, "AnnotationSection"), "Annotation");
     read_guest(child(system_, "OperatingSystemSection"));
-    if (!size_.empty()) out_.translate("configuration", size_, "the appliance's default");
+    if (!configuration_.empty())
+      out_.translate("configuration", configuration_, "the appliance's default");
     const auto hardware = child(system_, "VirtualHardwareSection");
     for (const auto item : hardware.children())
       if (is_one_of(name_of(item), "Item StorageItem EthernetPortItem") && applies(item))
@@ -90,9 +92,9 @@ class ovf_reader {
   /// Returns false for items that are the bounds of a range or belong to another deployment
   /// configuration.
   [[nodiscard]] bool applies(pugi::xml_node item) const {
-    const auto sizes = attribute(item, "configuration");
+    const auto configurations = attribute(item, "configuration");
     return !is_one_of(attribute(item, "bound"), "min max") &&
-           (sizes.empty() || is_one_of(size_, sizes));
+           (configurations.empty() || is_one_of(configuration_, configurations));
   }
 
   void read_item(pugi::xml_node item) {
@@ -104,7 +106,8 @@ class ovf_reader {
         out_.vcpus = out_.number("the number of processors", quantity);
         return;
       case resource::memory:
-        out_.memory_bytes = size_in("the memory", quantity, text_in(item, "AllocationUnits"), 20);
+        out_.memory_bytes =
+            parse_size_value("the memory", quantity, text_in(item, "AllocationUnits"), 20);
         return;
       case resource::card:
         return out_.add_card(text_in(item, "Address"), kind, text_in(item, "Connection"));
@@ -129,8 +132,8 @@ class ovf_reader {
       out_.lose(title, kind);
   }
 
-  std::uint64_t size_in(const std::string& what, std::string_view count, std::string_view units,
-                        unsigned default_shift) {
+  std::uint64_t parse_size_value(const std::string& what, std::string_view count,
+                                 std::string_view units, unsigned default_shift) {
     if (const auto unit = unit_of_ovf(units, std::uint64_t{1} << default_shift); unit != 0)
       return out_.number(what, count, unit);
     out_.stop(what + " is given in an unknown unit, '" + as_utf8(units) + "'",
@@ -146,8 +149,8 @@ class ovf_reader {
       file_id = attribute(it->second, "fileRef");
       const auto capacity = attribute(it->second, "capacity");
       if (file_id.empty() || !capacity.starts_with('$'))  // '$' refers to a property
-        disk.bytes = size_in("the size of " + disk.slot, capacity,
-                             attribute(it->second, "capacityAllocationUnits"), 0);
+        disk.bytes = parse_size_value("the size of " + disk.slot, capacity,
+                                      attribute(it->second, "capacityAllocationUnits"), 0);
       if (!attribute(it->second, "parentRef").empty())
         out_.stop(disk.slot + " contains only the changes relative to another disk",
                   "export the VM again");
@@ -222,7 +225,8 @@ class ovf_reader {
   const pugi::xml_node system_;
   std::map<std::string_view, pugi::xml_node> files_;  // by id
   std::map<std::string_view, pugi::xml_node> disks_;
-  std::string_view size_;  // the chosen deployment configuration; empty if there is no choice
+  std::string_view
+      configuration_;  // the chosen deployment configuration; empty if there is no choice
   description out_;
 };
 

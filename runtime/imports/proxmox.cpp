@@ -45,16 +45,16 @@ class proxmox_reader {
  public:
   explicit proxmox_reader(std::string_view text) {
     std::string snapshots;
-    bool is_own = true;
+    bool is_current_config = true;
     for (const auto line : split(text, '\n')) {
       if (line.starts_with("#qmdump#")) continue;
-      is_own = is_own && !line.starts_with('[');
+      is_current_config = is_current_config && !line.starts_with('[');
       const auto colon = line.find(':');
       if (line.starts_with('[') && lower(line) != "[pending]" && colon == line.npos)
         snapshots += std::string{line} + " ";
-      else if (is_own && line.starts_with('#'))
+      else if (is_current_config && line.starts_with('#'))
         out_.notes += unescaped(line.substr(1), '%') + "\n";
-      else if (is_own && colon != line.npos)
+      else if (is_current_config && colon != line.npos)
         keys_[std::string{trimmed(line.substr(0, colon))}] = trimmed(line.substr(colon + 1));
     }
     if (!snapshots.empty())
@@ -65,44 +65,45 @@ class proxmox_reader {
 
   description read() {
     out_.kind = "proxmox";
-    out_.name = take("name");
-    out_.notes += unescaped(take("description"), '%');
-    out_.is_windows = take("ostype").starts_with('w');
+    out_.name = extract_value("name");
+    out_.notes += unescaped(extract_value("description"), '%');
+    out_.is_windows = extract_value("ostype").starts_with('w');
     const auto sockets =
-        std::min<std::uint64_t>(out_.number("sockets", take("sockets", "1")), 1024);
-    out_.vcpus = out_.number("cores", take("cores", "1"), std::max<std::uint64_t>(sockets, 1));
-    if (keys_.contains("vcpus")) out_.vcpus = out_.number("vcpus", take("vcpus"));
+        std::min<std::uint64_t>(out_.number("sockets", extract_value("sockets", "1")), 1024);
+    out_.vcpus =
+        out_.number("cores", extract_value("cores", "1"), std::max<std::uint64_t>(sockets, 1));
+    if (keys_.contains("vcpus")) out_.vcpus = out_.number("vcpus", extract_value("vcpus"));
     out_.memory_bytes =
-        out_.number("memory", option_of(take("memory", "512"), "current", true), 1 << 20);
-    out_.set_uuid(option_of(take("smbios1"), "uuid"));
-    out_.need_x86(take("arch"));
+        out_.number("memory", option_of(extract_value("memory", "512"), "current", true), 1 << 20);
+    out_.set_uuid(option_of(extract_value("smbios1"), "uuid"));
+    out_.need_x86(extract_value("arch"));
     read_firmware();
-    for (const auto& key : in_order()) read_key(key, keys_.at(key));
+    for (const auto& key : ordered_keys()) read_key(key, keys_.at(key));
     return std::move(out_);
   }
 
  private:
-  std::string_view take(const std::string& key, std::string_view unspecified = {}) {
+  std::string_view extract_value(const std::string& key, std::string_view unspecified = {}) {
     const auto found = keys_.extract(key);
     return found ? found.mapped() : unspecified;
   }
 
   void read_firmware() {
-    const auto variables = take("efidisk0");
+    const auto variables = extract_value("efidisk0");
     const bool has_keys = option_of(variables, "pre-enrolled-keys") == "1";
-    out_.starts_by = take("bios") != "ovmf" ? firmware::bios
-                     : has_keys             ? firmware::secure
-                                            : firmware::uefi;
+    out_.starts_by = extract_value("bios") != "ovmf" ? firmware::bios
+                     : has_keys                      ? firmware::secure
+                                                     : firmware::uefi;
     if (option_of(variables, "efitype") == "4m") out_.variables = volume_of("efidisk0", variables);
-    const auto tpm = take("tpmstate0");
+    const auto tpm = extract_value("tpmstate0");
     out_.has_tpm = !tpm.empty();
     if (option_of(tpm, "version") == "v2.0") out_.tpm_state = volume_of("tpmstate0", tpm);
   }
 
   /// Returns the remaining keys: disks in boot order, then all others in natural order.
-  std::vector<std::string> in_order() {
-    auto boot = split(option_of(take("boot"), "order"), ';');
-    boot.push_back(take("bootdisk"));
+  std::vector<std::string> ordered_keys() {
+    auto boot = split(option_of(extract_value("boot"), "order"), ';');
+    boot.push_back(extract_value("bootdisk"));
     std::vector<std::string> out;
     out.reserve(keys_.size());
     for (const auto& each : keys_) out.push_back(each.first);

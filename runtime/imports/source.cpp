@@ -72,15 +72,16 @@ class source_builder {
   }
 
   /// `given` lists the disk files if the user passed disks instead of a descriptor.
-  source gather(const std::vector<file_range>& given = {}) {
+  source build(const std::vector<file_range>& given = {}) {
     auto& vm = out_.vm;
     for (std::size_t i = 0; i < vm.disks.size(); ++i) {
-      auto disk = given.empty() ? disk_of(vm.disks[i]) : disk_in(given[i], vm.disks[i].file.format);
+      auto disk =
+          given.empty() ? disk_of(vm.disks[i]) : open_disk_file(given[i], vm.disks[i].file.format);
       if (!disk) vm.stop(disk.error().message, disk.error().hint);
       out_.disks.push_back(std::move(disk).value_or(source_disk{}));
     }
-    if (vm.starts_by >= firmware::uefi) gather_variables();
-    if (vm.has_tpm) gather_tpm();
+    if (vm.starts_by >= firmware::uefi) add_variables();
+    if (vm.has_tpm) add_tpm_state();
     if (seen_.size() > files_max) vm.stop("the VM has more than 512 files", "export it as an OVA");
     return std::move(out_);
   }
@@ -115,13 +116,13 @@ class source_builder {
       return invalid_source(file->name + " has " + std::to_string(file->bytes) +
                                 " bytes, but should have " + std::to_string(wanted.bytes),
                             "copy or download it again");
-    if (wanted.format != by_suffix) return disk_in(*file, wanted.format);
+    if (wanted.format != by_suffix) return open_disk_file(*file, wanted.format);
     const auto suffix = suffix_of(file->path);
-    return disk_in(*file, is_one_of(suffix, ".qcow2 .vmdk") ? suffix.substr(1) : "raw");
+    return open_disk_file(*file, is_one_of(suffix, ".qcow2 .vmdk") ? suffix.substr(1) : "raw");
   }
 
   /// `format` is as in described_file.
-  disk_or_error disk_in(const file_range& file, std::string format) {
+  disk_or_error open_disk_file(const file_range& file, std::string format) {
     const auto data = open_range(file);
     if ((format.empty() || format == "vmdk") && is_vmdk_text(data)) return split_disk(file, data);
     if (format.empty()) {
@@ -142,8 +143,8 @@ class source_builder {
 
   /// Finds a file that `file` refers to. A relative name is resolved against the directory of
   /// `file`.
-  [[nodiscard]] tl::expected<file_range, error> named_by(const file_range& file,
-                                                         const std::string& name) const {
+  [[nodiscard]] tl::expected<file_range, error> find_referenced_file(
+      const file_range& file, const std::string& name) const {
     auto near = files_.find({name.starts_with('/') ? name : directory_of(file.path) + name});
     return near ? near : files_.find({name});
   }
@@ -162,7 +163,7 @@ class source_builder {
   }
 
   tl::expected<extent, error> extent_of(const vmdk_extent& line, const file_range& text) {
-    auto file = named_by(text, line.file);
+    auto file = find_referenced_file(text, line.file);
     if (!file) return tl::unexpected(file.error());
     const auto incomplete = [&] {
       return invalid_source(file->name + " is incomplete", "copy it again");
@@ -193,7 +194,7 @@ class source_builder {
                      "only the current state of the disk is imported");
       out.layers.push_back(layer_of(file, format, *header));
       if (header->backing.empty()) return out;
-      auto base = named_by(file, header->backing);
+      auto base = find_referenced_file(file, header->backing);
       if (!base)
         base.error().message = file.name + " is based on another file: " + base.error().message;
       if (!base) return tl::unexpected(base.error());
@@ -219,7 +220,7 @@ class source_builder {
     return {std::move(file), format, hash == hashes_.end() ? "" : hash->second};
   }
 
-  void gather_variables() {
+  void add_variables() {
     std::string why = "not exported";
     if (!out_.vm.variables.names.empty()) {
       auto disk = disk_of(out_.vm.variables);
@@ -232,7 +233,7 @@ class source_builder {
     out_.vm.translate("UEFI variables", why, "new variables, with an entry for the boot loader");
   }
 
-  void gather_tpm() {
+  void add_tpm_state() {
     auto why = make_error(errc::not_found, "the source cannot export its state",
                           "suspend BitLocker before the export, or have the recovery keys at hand");
     if (!out_.vm.tpm_state.names.empty()) {
@@ -258,7 +259,7 @@ class source_builder {
   bool is_running_ = false;
 };
 
-tl::expected<source, error> described_by(const file_range& descriptor, allowed_files files) {
+tl::expected<source, error> open_descriptor(const file_range& descriptor, allowed_files files) {
   auto vm = describe(open_range(descriptor).read(0, descriptor_max_bytes + 1));
   if (!vm) return tl::unexpected(with_file_name(descriptor, vm.error()));
   if (vm->name.empty()) vm->name = stem_of(descriptor.name);
@@ -266,10 +267,10 @@ tl::expected<source, error> described_by(const file_range& descriptor, allowed_f
   source_builder all{std::move(*vm), std::move(files)};
   if (is_ovf) all.read_manifest(stem_of(descriptor.name) + ".mf");
   all.check_in_use(descriptor);
-  return all.gather();
+  return all.build();
 }
 
-tl::expected<source, error> in_ova(const file_range& archive) {
+tl::expected<source, error> open_ova(const file_range& archive) {
   const auto members = members_of(open_range(archive));
   if (!members) return tl::unexpected(with_file_name(archive, members.error()));
   // Skip the "._" files that macOS adds to archives.
@@ -279,8 +280,9 @@ tl::expected<source, error> in_ova(const file_range& archive) {
   if (first == members->end())
     return invalid_source(archive.name + " is an archive without an .ovf",
                           "unpack it, and import the directory");
-  return described_by({as_utf8(base_name(first->name)), archive.path, first->offset, first->bytes},
-                      allowed_files{archive.path, *members});
+  return open_descriptor(
+      {as_utf8(base_name(first->name)), archive.path, first->offset, first->bytes},
+      allowed_files{archive.path, *members});
 }
 
 source source_from_disks(const std::vector<file_range>& files, const std::string& name,
@@ -292,7 +294,7 @@ source source_from_disks(const std::vector<file_range>& files, const std::string
     vm.disks.push_back({.file = {.format = is_raw ? "raw" : last.ends_with(".vhd") ? "vhd" : ""}});
   }
   const auto descriptor_dir = directory_of(files.front().path);
-  return source_builder{std::move(vm), allowed_files{descriptor_dir, directories}}.gather(files);
+  return source_builder{std::move(vm), allowed_files{descriptor_dir, directories}}.build(files);
 }
 
 /// Returns the regular, non-hidden files in the directory, sorted by name.
@@ -334,22 +336,22 @@ std::string vmdk_part_of(std::string_view path) {
 void check_for_snapshots(source& found, const std::string& disk) {
   const auto part = vmdk_part_of(disk);
   const auto stem = stem_of(disk);
-  const auto whole = part.empty() ? stem : stem.substr(0, stem.size() - part.size() - 1);
+  const auto base_stem = part.empty() ? stem : stem.substr(0, stem.size() - part.size() - 1);
   if (part.size() == 4 && part != "flat")
-    found.vm.stop(disk + " is only a part of a disk", "import " + whole + ".vmdk");
+    found.vm.stop(disk + " is only a part of a disk", "import " + base_stem + ".vmdk");
   for (const auto& other : files_in(directory_of(disk).empty() ? "." : directory_of(disk))) {
     const bool of_hyper_v =
         is_one_of(suffix_of(other), ".avhdx .avhd") && stem_of(other).starts_with(stem + "_");
     const auto number = suffix_of(disk) == ".vmdk" ? vmdk_part_of(other) : "";
-    if (of_hyper_v || (number.size() == 6 && stem_of(other) == whole + "-" + number))
+    if (of_hyper_v || (number.size() == 6 && stem_of(other) == base_stem + "-" + number))
       return found.vm.stop("the newest data is in the snapshot " + std::string{base_name(other)},
                            "delete the VM's snapshots in the source hypervisor to merge them");
   }
 }
 
 /// Opens a directory. Hyper-V's descriptor is binary, so only the disks of its exports are read.
-tl::expected<source, error> in_directory(const std::string& directory,
-                                         const std::vector<std::string>& directories) {
+tl::expected<source, error> open_directory(const std::string& directory,
+                                           const std::vector<std::string>& directories) {
   const auto exported = fs::path{directory} / "Virtual Hard Disks";
   std::vector<std::string> descriptors;
   std::vector<file_range> disks;
@@ -403,14 +405,14 @@ tl::expected<source, error> open_source(const std::string& path,
           "machine",
           "specify the directories that contain the disks");
   }
-  if (fs::is_directory(path, ignored)) return in_directory(path, directories);
+  if (fs::is_directory(path, ignored)) return open_directory(path, directories);
   const auto file = whole_file(path);
   if (!file) return tl::unexpected(file.error());
   // Never probe a disk's content, because a guest could make it look like a descriptor or archive.
   if (!is_one_of(suffix_of(path), ".raw .img .vmdk .qcow2 .vhd .vhdx .vdi")) {
-    if (is_tar(open_range(*file))) return in_ova(*file);
+    if (is_tar(open_range(*file))) return open_ova(*file);
     if (is_one_of(suffix_of(path), ".ovf .vmx .conf .xml") || starts_as_descriptor(*file))
-      return described_by(*file, allowed_files{directory_of(path), directories});
+      return open_descriptor(*file, allowed_files{directory_of(path), directories});
   }
   auto out = source_from_disks({*file}, stem_of(path), directories);
   check_for_snapshots(out, path);

@@ -36,7 +36,7 @@ struct extended_header {
   bool is_sparse = false;
 
   /// Parses pax records such as "30 size=10737418240".
-  void take_pax(std::string_view text) {
+  void parse_pax(std::string_view text) {
     for (auto line : split(text, '\n')) {
       line = line.substr(line.find(' ') + 1);
       if (line.starts_with("path=")) name = line.substr(5);
@@ -51,7 +51,7 @@ struct extended_header {
 bool is_tar(const readable& file) { return is_tar_header(file.read(0, sector_bytes)); }
 
 tl::expected<std::vector<tar_member>, error> members_of(const readable& file) {
-  const auto no = [](errc code, const char* why, const char* hint) {
+  const auto fail = [](errc code, const char* why, const char* hint) {
     return tl::unexpected(make_error(code, why, hint));
   };
   std::vector<tar_member> out;
@@ -60,18 +60,19 @@ tl::expected<std::vector<tar_member>, error> members_of(const readable& file) {
     const auto block = file.read(at, sector_bytes);
     if (block.find_first_not_of('\0') == std::string::npos) break;
     if (entries == tar_entries_max)
-      return no(errc::unsupported, "has too many files for an OVA", "");
+      return fail(errc::unsupported, "has too many files for an OVA", "");
     at += sector_bytes;
     const bool is_header = is_tar_header(block);
     const auto bytes = is_header ? next.bytes.value_or(tar_number(part_of(block, 124, 12))) : 0;
     if (!is_header || bytes > file.size - at)
-      return no(errc::invalid_argument, "is incomplete or damaged", "copy or download it again");
+      return fail(errc::invalid_argument, "is incomplete or damaged", "copy or download it again");
     const char type = block[156];
     if (type == 'S' || next.is_sparse)
-      return no(errc::unsupported, "contains a sparse file", "unpack it, and import the directory");
+      return fail(errc::unsupported, "contains a sparse file",
+                  "unpack it, and import the directory");
     if (type == 'x' || type == 'L') {
       const auto text = file.read(at, std::min<std::uint64_t>(bytes, extension_max_bytes));
-      if (type == 'x') next.take_pax(text);
+      if (type == 'x') next.parse_pax(text);
       if (type == 'L') next.name = up_to_zero(text);
     } else {
       if (next.name.empty()) next.name = up_to_zero(part_of(block, 0, 100));

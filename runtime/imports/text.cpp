@@ -74,11 +74,11 @@ std::string decoded(std::string_view bytes) {
   return out;
 }
 
-std::string as_utf8(std::string_view bytes, std::size_t most) {
+std::string as_utf8(std::string_view bytes, std::size_t max_bytes) {
   auto out = is_utf8(bytes) ? std::string{bytes} : from_1252(bytes);
-  if (out.size() <= most) return out;
-  while (most > 0 && (static_cast<unsigned char>(out[most]) & 0xC0U) == 0x80) --most;
-  return out.substr(0, most) + "...";
+  if (out.size() <= max_bytes) return out;
+  while (max_bytes > 0 && (static_cast<unsigned char>(out[max_bytes]) & 0xC0U) == 0x80) --max_bytes;
+  return out.substr(0, max_bytes) + "...";
 }
 
 std::string_view trimmed(std::string_view text) {

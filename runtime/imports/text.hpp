@@ -15,8 +15,8 @@ namespace blixard::imports {
 /// or else windows-1252.
 [[nodiscard]] std::string decoded(std::string_view bytes);
 /// Keeps valid UTF-8 and decodes anything else as windows-1252. Truncates the result to about
-/// `most` bytes.
-[[nodiscard]] std::string as_utf8(std::string_view bytes, std::size_t most = 200);
+/// `max_bytes` bytes.
+[[nodiscard]] std::string as_utf8(std::string_view bytes, std::size_t max_bytes = 200);
 [[nodiscard]] std::string from_utf16(std::string_view bytes, bool is_big_endian);
 
 [[nodiscard]] std::string_view trimmed(std::string_view text);

@@ -24,18 +24,20 @@ class vmx_reader {
 
   description read() {
     out_.kind = "vmx";
-    out_.name = take("displayname");
-    out_.notes = take("annotation");
-    out_.is_windows = lower(take("guestos")).starts_with("win");
-    out_.vcpus = keys_.contains("numvcpus") ? out_.number("numvcpus", take("numvcpus")) : 1;
+    out_.name = extract_value("displayname");
+    out_.notes = extract_value("annotation");
+    out_.is_windows = lower(extract_value("guestos")).starts_with("win");
+    out_.vcpus =
+        keys_.contains("numvcpus") ? out_.number("numvcpus", extract_value("numvcpus")) : 1;
     if (keys_.contains("memsize"))
-      out_.memory_bytes = out_.number("memsize", take("memsize"), 1 << 20);
-    out_.set_vmware_uuid(take("uuid.bios"), amount(take("virtualhw.version")).value_or(0));
+      out_.memory_bytes = out_.number("memsize", extract_value("memsize"), 1 << 20);
+    out_.set_vmware_uuid(extract_value("uuid.bios"),
+                         amount(extract_value("virtualhw.version")).value_or(0));
     const auto uefi = is_on("uefi.secureboot.enabled") ? firmware::secure : firmware::uefi;
-    out_.starts_by = lower(take("firmware")) == "efi" ? uefi : firmware::bios;
-    if (!take("encryption.keysafe").empty())
+    out_.starts_by = lower(extract_value("firmware")) == "efi" ? uefi : firmware::bios;
+    if (!extract_value("encryption.keysafe").empty())
       out_.stop("the VM is encrypted", "in VMware, remove its TPM and decrypt it");
-    if (!take("checkpoint.vmstate").empty())
+    if (!extract_value("checkpoint.vmstate").empty())
       out_.warn("the VM is suspended: its disks are only crash-consistent",
                 "resume it in VMware, and shut it down");
     for (const auto& device : devices()) read_device(device);
@@ -46,11 +48,11 @@ class vmx_reader {
 
  private:
   /// Removes a key and returns its value. The keys that remain at the end were not handled.
-  std::string take(const std::string& key) {
+  std::string extract_value(const std::string& key) {
     auto found = keys_.extract(key);
     return found ? std::move(found.mapped()) : std::string{};
   }
-  bool is_on(const std::string& key) { return lower(take(key)) == "true"; }
+  bool is_on(const std::string& key) { return lower(extract_value(key)) == "true"; }
 
   /// Returns the devices in natural order, with the boot disk first.
   std::vector<std::string> devices() {
@@ -60,7 +62,7 @@ class vmx_reader {
       if (key.ends_with(present) && lower(value) == "true")
         out.push_back(key.substr(0, key.size() - present.size()));
     std::ranges::sort(out, natural_less);
-    const auto order = lower(take("bios.hddorder"));
+    const auto order = lower(extract_value("bios.hddorder"));
     const auto first =
         std::ranges::find(out, trimmed(std::string_view{order}.substr(0, order.find(','))));
     if (first != out.end()) std::rotate(out.begin(), first, first + 1);
@@ -68,43 +70,44 @@ class vmx_reader {
   }
 
   void read_device(const std::string& device) {
-    (void)take(device + ".present");
+    (void)extract_value(device + ".present");
     const auto kind = without_number(std::string_view{device}.substr(0, device.find(':')));
     const bool is_storage = is_one_of(kind, "scsi sata nvme ide");
     if (is_storage && contains(device, ":"))
       read_drive(device);
     else if (is_storage)
-      out_.translate(device, take(device + ".virtualdev"), "Blixard's default");
+      out_.translate(device, extract_value(device + ".virtualdev"), "Blixard's default");
     else if (kind == "ethernet")
       read_card(device);
     else if (kind == "vtpm")
       out_.has_tpm = true;
     else if (kind == "pcipassthru")
-      out_.lose_host_device(device + " " + take(device + ".id"));
+      out_.lose_host_device(device + " " + extract_value(device + ".id"));
     else if (kind == "sharedfolder")
-      out_.lose("shared folder", take(device + ".hostpath"));
+      out_.lose("shared folder", extract_value(device + ".hostpath"));
     else if (!is_one_of(kind, "pcibridge vmci hpet usb ehci usb_xhci svga"))
-      out_.lose(device, take(device + ".filename"));
+      out_.lose(device, extract_value(device + ".filename"));
   }
 
   void read_drive(const std::string& slot) {
-    const auto file = take(slot + ".filename");
-    const auto type = lower(take(slot + ".devicetype"));
+    const auto file = extract_value(slot + ".filename");
+    const auto type = lower(extract_value(slot + ".devicetype"));
     if (contains(type, "cdrom") || lower(file).ends_with(".iso")) return out_.lose_cd(file);
     if (contains(type, "passthru")) return out_.lose_host_device(slot + " " + file);
-    if (lower(take(slot + ".sharing")) == "multi-writer")
+    if (lower(extract_value(slot + ".sharing")) == "multi-writer")
       out_.warn("other VMs also write to " + file, "the imported disk will not be shared");
     out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}});
   }
 
   void read_card(const std::string& card) {
-    const auto fixed = take(card + ".address");
-    const auto generated = take(card + ".generatedaddress");
-    const bool is_fixed = lower(take(card + ".addresstype")) == "static" || generated.empty();
+    const auto fixed = extract_value(card + ".address");
+    const auto generated = extract_value(card + ".generatedaddress");
+    const bool is_fixed =
+        lower(extract_value(card + ".addresstype")) == "static" || generated.empty();
     std::string network;
     for (const auto* key : {".connectiontype", ".vnet", ".dvs.portgroupid", ".networkname"})
-      if (auto name = take(card + key); !name.empty()) network = std::move(name);
-    out_.add_card(is_fixed ? fixed : generated, take(card + ".virtualdev"), network);
+      if (auto name = extract_value(card + key); !name.empty()) network = std::move(name);
+    out_.add_card(is_fixed ? fixed : generated, extract_value(card + ".virtualdev"), network);
   }
 
   std::map<std::string, std::string> keys_;

@@ -39,7 +39,7 @@ std::vector<pugi::xml_node> all_below(pugi::xml_node node, std::string_view name
 }
 
 tl::expected<description, error> read_xml(const std::string& text) {
-  const auto no = [](std::string why, std::string hint = {}) {
+  const auto fail = [](std::string why, std::string hint = {}) {
     return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
   };
   pugi::xml_document document;
@@ -47,16 +47,17 @@ tl::expected<description, error> read_xml(const std::string& text) {
       text.data(), text.size(), pugi::parse_default | pugi::parse_doctype, pugi::encoding_utf8);
   if (!parsed) {
     const auto before = std::string_view{text}.substr(0, static_cast<std::size_t>(parsed.offset));
-    return no("has a syntax error in line " + std::to_string(std::ranges::count(before, '\n') + 1) +
-              ": " + lower(parsed.description()));
+    return fail("has a syntax error in line " +
+                std::to_string(std::ranges::count(before, '\n') + 1) + ": " +
+                lower(parsed.description()));
   }
   if (document.find_child([](pugi::xml_node one) { return one.type() == pugi::node_doctype; }))
-    return no("has a DOCTYPE, which is not allowed because it can refer to other files",
-              "hypervisors do not write a DOCTYPE: remove it and the entities that it declares");
+    return fail("has a DOCTYPE, which is not allowed because it can refer to other files",
+                "hypervisors do not write a DOCTYPE: remove it and the entities that it declares");
   const auto root = document.document_element();
   if (name_of(root) == "Envelope") return read_ovf(root);
   if (name_of(root) == "domain") return read_libvirt(root);
-  return no("is XML, but neither an OVF descriptor nor a libvirt domain");
+  return fail("is XML, but neither an OVF descriptor nor a libvirt domain");
 }
 
 }  // namespace blixard::imports

@@ -38,7 +38,7 @@ namespace {
 constexpr std::int64_t time_max_ms = std::int64_t{1} << 53U;
 // The heap is tidied once per this many entries (os/heap.hpp). The snapshot thread frees little
 // memory in between.
-constexpr std::uint64_t entries_per_order = 16;
+constexpr std::uint64_t entries_per_heap_tidy = 16;
 
 template <class Ids>
 void sort_unique(Ids& ids) {
@@ -63,7 +63,7 @@ std::string answer_text(const pb::Answer& answer) {
 }
 
 /// Adds the derived text that is neither in the state nor in a remembered answer.
-void complete(const inventory& in, pb::Answer& answer) {
+void add_derived_text(const inventory& in, pb::Answer& answer) {
   if (answer.has_vm() || answer.has_decision()) describe::annotate(answer, names_of(in));
   if (answer.error() != 0 && !answer.decision().fix().empty())
     answer.set_hint(answer.decision().fix());
@@ -101,7 +101,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
   reset(out);
   applied = e.index;
   applied_term = e.term;
-  if (applied.value() % entries_per_order == 0) sort_freed_chunks();
+  if (applied.value() % entries_per_heap_tidy == 0) sort_freed_chunks();
   vms_and_nodes.begin(e.index, &out.changed);
   out.answer->set_index(e.index.value());
   out.answer->set_term(e.term.value());
@@ -109,17 +109,17 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     pb::ConfChange change;
     if (change.ParseFromArray(e.data.data(), static_cast<int>(e.data.size()))) {
       begin_change(*this, change);
-      learn_members(command_context{*this}, change);
+      apply_membership_change(command_context{*this}, change);
     }
     out.answer->mutable_done();
   } else if (e.data.empty()) {
     out.answer->mutable_done();
   } else {
     execute(e, out);
-    complete(vms_and_nodes.inventory(), *out.answer);
+    add_derived_text(vms_and_nodes.inventory(), *out.answer);
   }
   if (!out.changed.vms.empty() || !out.changed.nodes.empty())
-    follow_policies(command_context{*this});
+    update_policies(command_context{*this});
   if (out.changed.summary || !out.changed.vms.empty())
     update_tasks(command_context{*this}, !out.changed.nodes.empty());
   vms_and_nodes.begin(e.index, nullptr);
@@ -154,7 +154,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
       out.duplicate = true;
       if (injected(access_bug::event_for_repeat)) has_pending_event = !view_kv_put(e.data);
       break;
-    case session_table::verdict::another:
+    case session_table::verdict::different_command:
       refuse(answer, errc::conflict,
              "sequence " + std::to_string(seq) + " of client " + quote(client) +
                  " was another command, which has been carried out",
@@ -184,7 +184,7 @@ void machine::tables::execute(const entry& e, applied_result& out) {
   }
   if (level() < permissions_level) scratch.clear_who();
   if (injected(access_bug::checked_before_repeat) && !scratch.who().name().empty() &&
-      permissions_of(scratch.who()).somewhere() == pb::ROLE_NONE &&
+      permissions_of(scratch.who()).highest_role() == pb::ROLE_NONE &&
       sessions.look_up(scratch.client(), scratch.seq(), 0, 0).what != session_table::verdict::fresh)
     return dispatch(scratch, out);
   execute_once(scratch.client(), scratch.seq(), hash_of_name(scratch.who()), e, out,
@@ -203,7 +203,7 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   permission_check j{who, caller_permissions};
   rule->needs(*this, c, j);
   has_pending_event = true;
-  lacked = j.lacks();
+  denied_role = j.lacks();
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
   rule->run(command_context{*this}, c, out);
 }
@@ -256,14 +256,14 @@ hash128 machine::tables::digest_from_scratch() const {
 namespace {
 
 /// The rules of all rule sets, indexed by field number.
-struct rule_book {
+struct rule_index {
   static constexpr std::size_t numbers = 256;
   std::array<const command_rule*, numbers> commands{};
   std::array<const query_rule*, numbers> queries{};
   std::array<const names_rule*, numbers> names{};
-  std::vector<decltype(rule_set::admits)> admits;
+  std::vector<decltype(rule_set::check_quota)> check_quota;
 
-  rule_book() {
+  rule_index() {
     const auto enter = [](auto& into, std::size_t number, const auto& rule) {
       CHECK_LT(number, numbers);
       CHECK(into[number] == nullptr);
@@ -272,7 +272,7 @@ struct rule_book {
     const auto add = [&](const std::vector<const rule_set*>& rule_sets) {
       for (const auto* n : rule_sets) {
         for (const auto& r : n->commands) enter(commands, static_cast<std::size_t>(r.field), r);
-        if (n->admits != nullptr) admits.push_back(n->admits);
+        if (n->check_quota != nullptr) check_quota.push_back(n->check_quota);
         for (const auto& r : n->queries) enter(queries, static_cast<std::size_t>(r.field), r);
         for (const auto& r : n->names) enter(names, static_cast<std::size_t>(r.what), r);
       }
@@ -284,26 +284,26 @@ struct rule_book {
   }
 };
 
-const rule_book& rules() {
-  static const rule_book book;
+const rule_index& rules() {
+  static const rule_index book;
   return book;
 }
 
 }  // namespace
 
-bool all_admit(const command_context& w, const demand& more, pb::Answer& answer) {
-  return std::ranges::all_of(rules().admits,
-                             [&](const auto admits) { return admits(w, more, answer); });
+bool check_quotas(const command_context& w, const demand& more, pb::Answer& answer) {
+  return std::ranges::all_of(rules().check_quota,
+                             [&](const auto check_quota) { return check_quota(w, more, answer); });
 }
 
 const command_rule* rule_of_command(std::uint32_t field) noexcept {
-  return field < rule_book::numbers ? rules().commands[field] : nullptr;
+  return field < rule_index::numbers ? rules().commands[field] : nullptr;
 }
 const query_rule* rule_of_query(std::uint32_t field) noexcept {
-  return field < rule_book::numbers ? rules().queries[field] : nullptr;
+  return field < rule_index::numbers ? rules().queries[field] : nullptr;
 }
 const names_rule* rule_of_names(std::uint32_t what) noexcept {
-  return what < rule_book::numbers ? rules().names[what] : nullptr;
+  return what < rule_index::numbers ? rules().names[what] : nullptr;
 }
 
 // ---------------------------------------------------------------- queries
@@ -315,13 +315,13 @@ void machine::tables::answer(const pb::Query& query, pb::Answer& out) const {
   const auto* rule = rule_of_query(static_cast<std::uint32_t>(query.q_case()));
   if (rule != nullptr && rule->answer != nullptr) {
     rule->answer(*this, query, out);
-    return complete(vms_and_nodes.inventory(), out);
+    return add_derived_text(vms_and_nodes.inventory(), out);
   }
-  if (rule != nullptr || query.has_complete()) return whole_list(query, out);
+  if (rule != nullptr || query.has_complete()) return answer_with_full_list(query, out);
   refuse(out, errc::unsupported, "the replicated state cannot answer this query");
 }
 
-void machine::tables::whole_list(const pb::Query& query, pb::Answer& out) const {
+void machine::tables::answer_with_full_list(const pb::Query& query, pb::Answer& out) const {
   const auto made = list(query, {});
   while (made->proceed()) {
   }
@@ -425,7 +425,7 @@ std::vector<std::shared_ptr<const pb::NamedDisk>> machine::disks_after(const std
 
 std::vector<std::shared_ptr<const pb::Vm>> machine::pending_vms(const pb::Vm* after,
                                                                 std::size_t max) const {
-  const auto& pending = t_->vms_and_nodes.by<slot_index>().pending();
+  const auto& pending = t_->vms_and_nodes.by<node_index>().pending();
   std::vector<vm_ptr> out;
   auto it = after == nullptr ? pending.begin() : pending.upper_bound(pending_position::of(*after));
   for (; it != pending.end() && out.size() < max; ++it) out.push_back(t_->vms_and_nodes.vm(it->id));

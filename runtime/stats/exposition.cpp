@@ -20,10 +20,10 @@ double measured(const measured_vm& m) {
 }
 
 double is_running(const measured_vm& m) { return m.vm->phase() == pb::PHASE_RUNNING ? 1 : 0; }
-double vcpus_given(const measured_vm& m) { return m.stats.vcpus(); }
-double memory_given(const measured_vm& m) { return static_cast<double>(m.stats.memory_bytes()); }
+double assigned_vcpus(const measured_vm& m) { return m.stats.vcpus(); }
+double assigned_memory(const measured_vm& m) { return static_cast<double>(m.stats.memory_bytes()); }
 
-double disk_given(const measured_vm& m) {
+double assigned_disk(const measured_vm& m) {
   return m.stats.disk_bytes() == 0 ? unknown : static_cast<double>(m.stats.disk_bytes());
 }
 
@@ -56,16 +56,16 @@ constexpr std::array vm_families{
     vm_family{
         "blixard_vm_well", is_healthy,
         "1 if the VM is healthy, 0 if it has failed its health check and not passed it since."},
-    vm_family{"blixard_vm_vcpus", vcpus_given, "Number of vCPUs assigned to the VM."},
+    vm_family{"blixard_vm_vcpus", assigned_vcpus, "Number of vCPUs assigned to the VM."},
     vm_family{"blixard_vm_cpu_seconds_total", measured<pb::Figure::CPU>,
               "CPU time used by the VM."},
-    vm_family{"blixard_vm_memory_size_bytes", memory_given, "Memory assigned to the VM."},
+    vm_family{"blixard_vm_memory_size_bytes", assigned_memory, "Memory assigned to the VM."},
     vm_family{"blixard_vm_host_memory_bytes", measured<pb::Figure::HOST_MEMORY>,
               "Host memory used by the VM."},
     vm_family{
         "blixard_vm_guest_memory_bytes", measured<pb::Figure::GUEST_MEMORY>,
         "Memory in use in the guest, excluding reclaimable memory, as reported by the guest."},
-    vm_family{"blixard_vm_disk_size_bytes", disk_given, "Total size of the VM's disks."},
+    vm_family{"blixard_vm_disk_size_bytes", assigned_disk, "Total size of the VM's disks."},
     vm_family{"blixard_vm_disk_stored_bytes", measured<pb::Figure::DISK_STORED>,
               "Host storage used by the VM's disks."},
     vm_family{"blixard_vm_disk_read_bytes_total", measured<pb::Figure::DISK_READ>,

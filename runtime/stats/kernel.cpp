@@ -60,7 +60,7 @@ struct process {
 
 /// Parses /proc/PID/stat; proc(5) numbers its fields from 1. The second field is the command name,
 /// which may contain any character.
-std::optional<process> process_in(std::string_view stat) {
+std::optional<process> parse_process_stat(std::string_view stat) {
   const auto name_end = stat.rfind(')');
   if (name_end == std::string_view::npos) return std::nullopt;
   const auto all = first_numbers<22>(stat.substr(name_end + 1));
@@ -81,7 +81,7 @@ double stored_bytes(const std::vector<std::string>& files) {
 
 }  // namespace
 
-std::string_view kernel::text_of(const std::string& name) {
+std::string_view kernel::read_proc_file(const std::string& name) {
   const unique_fd file{::open((proc_ + "/" + name).c_str(), O_RDONLY | O_CLOEXEC)};
   for (std::size_t size = 0; file && size <= text_max_bytes;) {
     if (buffer_.size() < size + chunk_bytes) buffer_.resize(2 * (size + chunk_bytes));
@@ -113,14 +113,14 @@ void kernel::read_processes(const source& vm, values& out) {
   double written_bytes = 0;
   for (std::size_t i = 0; i < pids.size(); ++i) {
     const auto directory = std::to_string(pids[i]);
-    const auto one = process_in(text_of(directory + "/stat"));
+    const auto one = parse_process_stat(read_proc_file(directory + "/stat"));
     if (i == 0 && (!one || one->start != static_cast<double>(vm.pid_start))) return;
     if (!one) continue;
     sum.ticks += one->ticks;
     sum.pages += one->pages;
     sum.threads += one->threads;
     if (sum.threads > threads_max) return;
-    const auto io = text_of(directory + "/io");
+    const auto io = read_proc_file(directory + "/io");
     read_bytes += number_after(io, "\nread_bytes:");
     written_bytes += number_after(io, "\nwrite_bytes:");
     if (vm.ancestor != 0) add_children(pids[i], one->threads > 1, pids);
@@ -135,7 +135,7 @@ void kernel::read_processes(const source& vm, values& out) {
 void kernel::add_children(std::uint64_t pid, bool has_threads, std::vector<std::uint64_t>& to) {
   const auto tasks = std::to_string(pid) + "/task/";
   const auto add = [&](const std::string& thread) {
-    auto text = text_of(tasks + thread + "/children");
+    auto text = read_proc_file(tasks + thread + "/children");
     while (to.size() <= threads_max) {
       const auto child = number_of(next_word(text));
       if (!is_known(child)) return;
@@ -165,10 +165,10 @@ void kernel::read_links(const source& vm, values& out) {
 }
 
 const kernel::links& kernel::links_in(const std::string& space) {
-  const auto [found, is_new] = spaces_.try_emplace(space);
+  const auto [found, is_new] = links_by_namespace_.try_emplace(space);
   if (!is_new) return found->second;
   const auto holder = std::filesystem::path{space}.parent_path().parent_path().filename().string();
-  auto text = text_of((space.empty() ? "self" : holder) + "/net/dev");
+  auto text = read_proc_file((space.empty() ? "self" : holder) + "/net/dev");
   // Each line is "NAME: " followed by eight numbers per direction, of which the first is bytes.
   for (auto colon = text.find(':'); colon != std::string_view::npos; colon = text.find(':')) {
     const auto head = text.substr(0, colon);
@@ -184,10 +184,10 @@ host_reading kernel::read_host(const std::string& data_dir) {
   host_reading out;
   out.cpus = static_cast<std::uint32_t>(std::max(0L, ::sysconf(_SC_NPROCESSORS_ONLN)));
   // "cpu", user, nice, system, idle, iowait, irq, softirq
-  const auto ticks = first_numbers<8>(text_of("stat"));
+  const auto ticks = first_numbers<8>(read_proc_file("stat"));
   out.used[statistic::CPU] = seconds_of(ticks[1] + ticks[2] + ticks[3] + ticks[6] + ticks[7]);
 
-  const auto memory = text_of("meminfo");
+  const auto memory = read_proc_file("meminfo");
   const auto total = 1024 * number_after(memory, "MemTotal:");
   out.used[statistic::HOST_MEMORY] = total - 1024 * number_after(memory, "MemAvailable:");
   if (is_known(total)) out.memory_bytes = static_cast<std::uint64_t>(total);

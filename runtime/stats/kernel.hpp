@@ -62,11 +62,11 @@ class kernel {
   void read_links(const source& vm, values& out);
   [[nodiscard]] const links& links_in(const std::string& space);
   /// Returns a file's text, valid until the next call, or an empty view if it cannot be read.
-  [[nodiscard]] std::string_view text_of(const std::string& name);
+  [[nodiscard]] std::string_view read_proc_file(const std::string& name);
 
   std::string proc_;
   std::string buffer_;
-  std::map<std::string, links> spaces_;
+  std::map<std::string, links> links_by_namespace_;
 };
 
 }  // namespace blixard::stats

@@ -2,7 +2,7 @@
 
 namespace blixard::stats {
 
-void meter::take(const values& reading, std::uint64_t now_ms) noexcept {
+void meter::add_reading(const values& reading, std::uint64_t now_ms) noexcept {
   const double seconds = static_cast<double>(now_ms - last_ms_) / 1000;
   for (std::size_t k = 0; k < kind_count; ++k) {
     now_[k] = is_rate(k) ? unknown : reading[k];

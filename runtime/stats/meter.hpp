@@ -14,7 +14,7 @@ class meter {
  public:
   /// Takes a reading, which holds current values for gauges and cumulative counters (seconds,
   /// bytes) for rates. `now_ms` must be monotonic.
-  void take(const values& reading, std::uint64_t now_ms) noexcept;
+  void add_reading(const values& reading, std::uint64_t now_ms) noexcept;
   /// Discards the last reading, because the next one comes from different counters.
   void interrupt() noexcept { last_ = now_ = nothing_known; }
 

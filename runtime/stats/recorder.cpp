@@ -18,7 +18,7 @@ namespace {
 
 using stat_list = google::protobuf::RepeatedPtrField<pb::Figure>;
 
-pb::VmFigures head_of(const pb::Vm& vm) {
+pb::VmFigures base_stats_of(const pb::Vm& vm) {
   const auto& spec_in_use = vm.has_runs_as() ? vm.runs_as() : vm.spec();
   pb::VmFigures out;
   out.set_tenant(vm.spec().tenant());
@@ -41,11 +41,11 @@ void add_stats(const values& now, const values& totals, stat_list& to) {
 }
 
 double fullest_percent(const std::vector<pb::GuestFileSystem>& all) {
-  double most = unknown;
+  double highest = unknown;
   for (const auto& one : all)
-    most = std::fmax(
-        most, 100 * static_cast<double>(one.used_bytes()) / static_cast<double>(one.size_bytes()));
-  return most;
+    highest = std::fmax(highest, 100 * static_cast<double>(one.used_bytes()) /
+                                     static_cast<double>(one.size_bytes()));
+  return highest;
 }
 
 }  // namespace
@@ -99,18 +99,18 @@ void recorder::measure(moment now) {
   hold.lock();
   for (const auto& one : samples)
     if (const auto it = vms_.find(one.id); it != vms_.end() && it->second.where == one.where)
-      take(it->second, one.reading, now.steady_ms);
+      add_reading(it->second, one.reading, now.steady_ms);
   host_ = host;
-  host_used_.take(host.used, now.steady_ms);
+  host_used_.add_reading(host.used, now.steady_ms);
   measured_ms_ = now.steady_ms;
 }
 
-void recorder::take(record& r, values reading, std::uint64_t now_ms) {
+void recorder::add_reading(record& r, values reading, std::uint64_t now_ms) {
   if (now_ms >= r.guest_memory_until_ms) r.guest_memory = unknown;
   if (now_ms >= r.file_systems_until_ms) r.file_systems.clear();
   reading[pb::Figure::GUEST_MEMORY] = r.guest_memory;
   reading[pb::Figure::DISK_FULL] = fullest_percent(r.file_systems);
-  r.used.take(reading, now_ms);
+  r.used.add_reading(reading, now_ms);
   r.hour.add(r.used.now(), now_ms);
   r.day.add(r.used.now(), now_ms);
 }
@@ -144,7 +144,8 @@ void recorder::set_guest_memory(vm_id id, std::uint64_t memory_bytes, moment now
   it->second.guest_memory_until_ms = now.steady_ms + fresh_for_intervals * guest_memory_every_ms;
 }
 
-void recorder::guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems, moment now) {
+void recorder::set_guest_file_systems(vm_id id, std::vector<pb::GuestFileSystem> file_systems,
+                                      moment now) {
   const std::scoped_lock hold{mutex_};
   const auto it = vms_.find(id);
   if (it == vms_.end() || !it->second.where) return;
@@ -159,7 +160,7 @@ bool recorder::is_fresh(moment now) const noexcept {
 }
 
 pb::VmFigures recorder::stats_of(const record& r, moment now) const {
-  auto out = head_of(*r.vm);
+  auto out = base_stats_of(*r.vm);
   if (!r.where || !is_fresh(now)) return out;
   add_stats(r.used.now(), r.used.totals(), *out.mutable_figures());
   out.mutable_file_systems()->Add(r.file_systems.begin(), r.file_systems.end());
@@ -205,7 +206,7 @@ pb::TopItems recorder::top(const pb::Top& wanted, const std::function<bool(std::
 pb::VmFigures recorder::of(const pb::Vm& vm, moment now) const {
   const std::scoped_lock hold{mutex_};
   const auto it = vms_.find(vm_id{vm.id()});
-  if (it == vms_.end()) return head_of(vm);
+  if (it == vms_.end()) return base_stats_of(vm);
   auto out = stats_of(it->second, now);
   stat_list with_history;
   for (std::size_t k = 0; k < kind_count; ++k) {

@@ -64,7 +64,7 @@ class recorder {
   /// Removes a VM and its history.
   void forget(vm_id id);
   void set_guest_memory(vm_id id, std::uint64_t memory_bytes, moment now);
-  void guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems, moment now);
+  void set_guest_file_systems(vm_id id, std::vector<pb::GuestFileSystem> file_systems, moment now);
 
   /// Returns the host's statistics, and those of the running VMs whose tenant passes `sees`.
   [[nodiscard]] pb::TopItems top(const pb::Top& wanted,
@@ -89,7 +89,7 @@ class recorder {
   };
 
   void run();
-  static void take(record& r, values reading, std::uint64_t now_ms);
+  static void add_reading(record& r, values reading, std::uint64_t now_ms);
   [[nodiscard]] bool is_fresh(moment now) const noexcept;
   [[nodiscard]] pb::VmFigures stats_of(const record& r, moment now) const;
   [[nodiscard]] pb::NodeFigures host_stats(moment now) const;

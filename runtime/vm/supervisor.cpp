@@ -68,7 +68,7 @@ class supervisor::impl final : public vm_environment {
   }
   void report_host_stop(std::uint64_t now_ms);
   void take_snapshot(snapshot_request order, std::uint64_t now_ms);
-  void ask_guest(std::uint64_t id, guest_request request, std::uint64_t now_ms);
+  void handle_guest_request(std::uint64_t id, guest_request request, std::uint64_t now_ms);
 
   [[nodiscard]] supervisor_stats stats() const noexcept;
 
@@ -355,9 +355,10 @@ void supervisor::impl::take_snapshot(snapshot_request order, std::uint64_t now_m
                                        "it may be migrating: try again")));
 }
 
-void supervisor::impl::ask_guest(std::uint64_t id, guest_request request, std::uint64_t now_ms) {
+void supervisor::impl::handle_guest_request(std::uint64_t id, guest_request request,
+                                            std::uint64_t now_ms) {
   if (const auto found = entries_.find(id); found != entries_.end())
-    return found->second->ask_guest(std::move(request), now_ms);
+    return found->second->handle_guest_request(std::move(request), now_ms);
   auto why = make_error(errc::invalid_state, "the VM is not on this node",
                         "it may be migrating: try again");
   why.retry_after_ms = guest_limits::ask_again_ms;  // the VM may have just been placed here
@@ -495,9 +496,9 @@ void supervisor::take_snapshot(snapshot_request order) {
   });
 }
 
-void supervisor::ask_guest(vm_id id, guest_request request) {
+void supervisor::handle_guest_request(vm_id id, guest_request request) {
   impl_->post([id, queued = std::move(request)](impl& self, std::uint64_t now_ms) mutable {
-    self.ask_guest(id.value(), std::move(queued), now_ms);
+    self.handle_guest_request(id.value(), std::move(queued), now_ms);
   });
 }
 
@@ -516,11 +517,11 @@ void supervisor::set_replicas(vm_id id, std::set<std::string> disks) {
 void supervisor::set_trash(std::vector<trashed_files> all) {
   impl_->store().set_trash(std::move(all));
 }
-std::shared_ptr<const kept_files> supervisor::kept() const { return impl_->store().kept(); }
-void supervisor::remove_kept(std::vector<std::string> ids) {
+std::shared_ptr<const set_aside_files> supervisor::kept() const { return impl_->store().kept(); }
+void supervisor::remove_set_aside(std::vector<std::string> ids) {
   // Queued behind earlier set_desired() calls, so that the files of those VMs are not removed.
   impl_->post([ids = std::move(ids)](impl& self, std::uint64_t) mutable {
-    self.store().remove_kept(std::move(ids));
+    self.store().remove_set_aside(std::move(ids));
   });
 }
 supervisor_stats supervisor::stats() const noexcept { return impl_->stats(); }

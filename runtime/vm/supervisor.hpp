@@ -77,7 +77,7 @@ class supervisor {
   /// Takes a snapshot of a VM that is assigned to this node. Returns immediately. Thread-safe.
   void take_snapshot(snapshot_request order);
   /// Passes a client's request to the guest agent or the screen. Returns immediately. Thread-safe.
-  void ask_guest(vm_id id, guest_request request);
+  void handle_guest_request(vm_id id, guest_request request);
 
   /// Returns the last `lines` lines that the VM's console files hold, oldest first, or the output
   /// since the cursor `after`. The result includes the cursor for the next call (console.hpp), and
@@ -100,11 +100,11 @@ class supervisor {
   /// background scan updates the result after retain() and after each change, so a different
   /// pointer means different content. Null until the first scan has finished. Thread-safe; takes a
   /// short lock.
-  [[nodiscard]] std::shared_ptr<const kept_files> kept() const;
+  [[nodiscard]] std::shared_ptr<const set_aside_files> kept() const;
   /// Sets the full list of set-aside files to remove (Node.removals), as pb::KeptFiles ids. Each
   /// call replaces the previous list. Files of a VM that is assigned to this node are never
   /// removed. Returns immediately; completed removals appear in kept()->removed. Thread-safe.
-  void remove_kept(std::vector<std::string> ids);
+  void remove_set_aside(std::vector<std::string> ids);
   [[nodiscard]] supervisor_stats stats() const noexcept;
 
  private:

@@ -20,7 +20,7 @@ agent_sender vm_entry::make_agent_sender() {
   return [this](agent_request request, agent_handler done) {
     if (memory_.is_about_to_save() && request.command == "guest-exec")
       return done(tl::unexpected(make_error(errc::unavailable, "its memory is being saved")));
-    agent_.ask(std::move(request), std::move(done));
+    agent_.submit(std::move(request), std::move(done));
   };
 }
 
@@ -41,8 +41,8 @@ void vm_entry::adopt(std::uint64_t now_ms) {
   update_clock(now_ms);
   if (auto plan = read_plan(vm_.directory)) vm_.plan = std::move(*plan);
   if (auto state = read_state(vm_.directory)) vm_.state = std::move(*state);
-  if (vm_.plan.arrives_as != 0) {
-    vm_.is_arriving = true;
+  if (vm_.plan.incoming_attempt != 0) {
+    vm_.is_migrating_in = true;
     guard_.adopt();
     return clock_.run(!vm_.state.frozen, real_ms_);
   }
@@ -59,15 +59,15 @@ void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, replication::node_a
                            std::uint64_t now_ms) {
   update_clock(now_ms);
   if (vm_.wanted && vm->generation() < vm_.wanted->generation()) return;
-  const bool is_new = !vm_.wanted && !vm_.is_arriving;
+  const bool is_new = !vm_.wanted && !vm_.is_migrating_in;
   store_desired(std::move(vm), std::move(addresses));
-  if (vm_.is_arriving) {
-    migration_target_.follow(true);
+  if (vm_.is_migrating_in) {
+    migration_target_.on_assignment_changed(true);
     return process_actions();
   }
   const auto end = is_new ? load_last_run(*vm_.wanted) : std::nullopt;
   // The VM was handed over to another node and has been assigned here again: kill the old QEMU.
-  if (vm_.state.is_leaving && vm_.plan.placed != vm_.wanted->placed_index())
+  if (vm_.state.is_migrating_out && vm_.plan.placed != vm_.wanted->placed_index())
     vm_.lifecycle_state.replace(vm_.now_ms);
   update_placement();
   guard_.send_decision();
@@ -89,7 +89,7 @@ void vm_entry::store_desired(std::shared_ptr<const pb::Vm> vm,
   vm_.replica_addresses = std::move(addresses);
   vm_.files = files_of(*vm, vm_.environment.cluster());
   vm_.environment.store().hold(vm_id{vm_.id}, &vm_.files);
-  if (vm_.is_arriving) vm_.info = vm_.environment.store().info_of(vm_.files);
+  if (vm_.is_migrating_in) vm_.info = vm_.environment.store().info_of(vm_.files);
   vm_.wanted = std::move(vm);
 }
 
@@ -97,7 +97,7 @@ void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, replication::node_addres
                       std::uint64_t now_ms) {
   update_clock(now_ms);
   store_desired(std::move(vm), std::move(addresses));
-  migration_target_.follow(false);
+  migration_target_.on_assignment_changed(false);
   process_actions();
 }
 
@@ -105,7 +105,7 @@ void vm_entry::handle_migration_request(const migration_request& request,
                                         migration_target_hook::responder answer,
                                         std::uint64_t now_ms) {
   update_clock(now_ms);
-  migration_target_.take(request, std::move(answer));
+  migration_target_.handle_request(request, std::move(answer));
   process_actions();
 }
 
@@ -133,9 +133,9 @@ void vm_entry::update_placement() {
 
 void vm_entry::check_placement(std::uint64_t placed, std::uint64_t now_ms) {
   update_clock(now_ms);
-  if (vm_.is_arriving && !awaits_handover() && vm_.plan.placed != placed) {
+  if (vm_.is_migrating_in && !awaits_handover() && vm_.plan.placed != placed) {
     stale_ = true;
-    return migration_target_.give_up("it was assigned to another node in the meantime");
+    return migration_target_.abort_migration("it was assigned to another node in the meantime");
   }
   if (!vm_.is_alive() || (placed != 0 && vm_.plan.placed == placed)) return;
   stale_ = true;
@@ -169,7 +169,7 @@ std::optional<exit_info> vm_entry::load_last_run(const pb::Vm& vm) {
   if (is_alive) return std::nullopt;
   const auto state = read_state(vm_.directory);
   if (!exit_applies(vm_.plan, state ? &*state : nullptr, vm)) return std::nullopt;
-  return how_it_ended(vm_.directory, vm_.plan.backend);
+  return read_exit_info(vm_.directory, vm_.plan.backend);
 }
 
 void vm_entry::on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks,
@@ -195,26 +195,26 @@ void vm_entry::snapshot(snapshot_request order, std::uint64_t now_ms) {
   const char* busy = "";
   if (vm_.is_up() && disks_.is_in_progress()) busy = "is having disks attached or detached";
   if (order.memory && resize_.is_in_progress()) busy = "is having vCPUs or memory added";
-  if (vm_.is_leaving) busy = "is migrating to another node";
+  if (vm_.is_migrating_out) busy = "is migrating to another node";
   if (start_.is_in_progress()) busy = "is starting";
   if (vm_.is_alive() && vm_.wanted->has_suspension()) busy = "is being suspended or resumed";
-  snapshots_.take(std::move(order), busy);
+  snapshots_.handle_request(std::move(order), busy);
 }
 
-void vm_entry::ask_guest(guest_request request, std::uint64_t now_ms) {
+void vm_entry::handle_guest_request(guest_request request, std::uint64_t now_ms) {
   update_clock(now_ms);
   if (request.query.has_screen())
-    screen_.take(std::move(request));
+    screen_.handle_request(std::move(request));
   else
-    guest_.take(std::move(request));
+    guest_.handle_request(std::move(request));
 }
 
 void vm_entry::forget(std::uint64_t now_ms) {
   update_clock(now_ms);
-  if (vm_.is_arriving) {
+  if (vm_.is_migrating_in) {
     migration_target_.await_confirmation();
     stale_ = true;
-    return migration_target_.give_up("the VM is not expected on this node any more");
+    return migration_target_.abort_migration("the VM is not expected on this node any more");
   }
   desired_state d;
   if (vm_.lifecycle_state.has_desired_state()) d = vm_.lifecycle_state.desired();
@@ -271,7 +271,7 @@ void vm_entry::process_actions() {
     vm_.log("warn", vm_.lifecycle_state.reason());
   }
   for (auto* hook : vm_.hooks) hook->reconcile();
-  stale_ = stale_ && (vm_.is_alive() || vm_.is_arriving);
+  stale_ = stale_ && (vm_.is_alive() || vm_.is_migrating_in);
   clock_.run(!vm_.state.frozen, real_ms_);
 }
 

@@ -63,7 +63,7 @@ class vm_entry {
   }
   /// Returns true if the VM is migrating here and the handover has not been seen yet.
   [[nodiscard]] bool awaits_handover() const {
-    return vm_.is_arriving && vm_.plan.generation == vm_.plan.arrives_as;
+    return vm_.is_migrating_in && vm_.plan.generation == vm_.plan.incoming_attempt;
   }
   /// Runs work that was queued with vm_environment::later().
   void run(const std::function<void()>& work, std::uint64_t now_ms);
@@ -73,7 +73,7 @@ class vm_entry {
   /// Takes a snapshot. The result goes to order.done.
   void snapshot(snapshot_request order, std::uint64_t now_ms);
   /// Handles a request for the guest agent or the screen. The result goes to request.done.
-  void ask_guest(guest_request request, std::uint64_t now_ms);
+  void handle_guest_request(guest_request request, std::uint64_t now_ms);
   [[nodiscard]] bool has_name(const std::string& tenant, const std::string& name) const {
     return vm_.wanted && !is_gone() && !is_only_expected() && vm_.files.tenant == tenant &&
            vm_.files.name == name;

@@ -55,7 +55,7 @@ void clean(describe::reason& why) {
 
 }  // namespace
 
-bool report_budget::take(std::uint64_t now_ms) {
+bool report_budget::try_consume(std::uint64_t now_ms) {
   const auto grown = (now_ms - since_ms_) / every_ms;
   left_ = static_cast<std::uint32_t>(std::min<std::uint64_t>(burst, left_ + grown));
   since_ms_ = left_ == burst ? now_ms : since_ms_ + grown * every_ms;
@@ -82,7 +82,7 @@ void vm_reports::reconcile() {
       !vm_.is_alive() && now != condition::waiting && now != condition::restart_pending;
   // After a failed migration attempt, the guest waits until the cluster has ended the attempt.
   const bool guest_waits = report.move().has_failed();
-  if (!is_final && !guest_waits && !report.has_end() && !budget_.take(vm_.now_ms)) {
+  if (!is_final && !guest_waits && !report.has_end() && !budget_.try_consume(vm_.now_ms)) {
     next_ms_ = budget_.next_ms();
     return;
   }

@@ -19,7 +19,7 @@ class report_budget {
   static constexpr std::uint32_t burst = 10;
   static constexpr std::uint64_t every_ms = 5'000;
   /// Takes one report from the budget. Returns false if the report must wait until next_ms().
-  [[nodiscard]] bool take(std::uint64_t now_ms);
+  [[nodiscard]] bool try_consume(std::uint64_t now_ms);
   [[nodiscard]] std::uint64_t next_ms() const noexcept { return since_ms_ + every_ms; }
 
  private:

@@ -28,7 +28,7 @@ void vm_start::begin() {
     poll_ms_ = vm_.now_ms + start_poll_ms;
     return vm_.lifecycle_state.preparing(blocker, vm_.now_ms);
   }
-  auto disks = vm_.environment.store().to_make(vm_.files);
+  auto disks = vm_.environment.store().disks_to_create(vm_.files);
   for (auto& file : warm_.to_fetch()) disks.push_back(std::move(file));
   if (!disks.empty()) {
     waits_for_ = step::disks;

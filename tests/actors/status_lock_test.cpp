@@ -40,7 +40,7 @@ class quick_disk final : public hosted<wal_actor::base> {
             [](sync_atom) {},
             [](const store_snapshot&) {},
             [](const snapshot_file_written&) {},
-            [](const keep_chunk&) {},
+            [](const incoming_chunk&) {},
             [](const compact_request&) {},
             [](repaired_atom) {}};
   }

@@ -35,7 +35,7 @@ struct record {
   int snapshots_wanted = 0;
   std::vector<log_index> offered;    // snapshots sent to the WAL
   std::vector<log_index> snapshots;  // snapshots reported as stored
-  std::vector<keep_chunk> kept;
+  std::vector<incoming_chunk> kept;
   std::vector<log_index> compacted;
   std::vector<frame_ptr> local_requests;
   std::vector<members_changed> members;
@@ -107,7 +107,7 @@ class wal_stub final : public wal_actor::base {
             [](sync_atom) {},
             [this](const store_snapshot& m) { r_.offered.push_back(m.snap.index); },
             [](const snapshot_file_written&) {},
-            [this](const keep_chunk& m) { r_.kept.push_back(m); },
+            [this](const incoming_chunk& m) { r_.kept.push_back(m); },
             [this](const compact_request& m) { r_.compacted.push_back(m.through); },
             [this](repaired_atom) { ++r_.repaired; }};
   }
@@ -129,7 +129,7 @@ class state_stub final : public state_actor::base {
             [](tick_atom) {},
             [this](const status_query& m) { r_.status_queries.push_back(m); },
             [](const local_answer&) {},
-            [](pause_atom) {},
+            [](longer_lease_atom) {},
             [](leave_atom) {}};
   }
 

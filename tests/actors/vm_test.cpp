@@ -225,15 +225,15 @@ TEST(vm_actor, accepts_a_longer_lease_only_for_a_planned_stop) {
   const auto first = m.requested_at(0);
   m.grant(5, first, true, {}, 60'000);
   EXPECT_EQ(m.lease().deadline_ns, first + 6'000'000'000);
-  m.info.plan = stop_plan::asked;
-  caf::anon_send(m.to.vm, pause_atom::value);
+  m.info.plan = longer_lease_state::asked;
+  caf::anon_send(m.to.vm, longer_lease_atom::value);
   m.run();
   ASSERT_EQ(m.seen.renewals.size(), 2U) << "the request is sent immediately";
   m.grant(5, m.requested_at(1));
-  EXPECT_EQ(m.info.plan, stop_plan::asked) << "this grant has only the normal length";
+  EXPECT_EQ(m.info.plan, longer_lease_state::asked) << "this grant has only the normal length";
   m.grant(5, m.requested_at(1), true, {}, 60'000);
   EXPECT_EQ(m.lease().deadline_ns, m.requested_at(1) + 60'000'000'000);
-  EXPECT_EQ(m.info.plan, stop_plan::granted);
+  EXPECT_EQ(m.info.plan, longer_lease_state::granted);
 }
 
 // ---------------------------------------------------------------- reports

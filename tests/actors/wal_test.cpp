@@ -46,8 +46,8 @@ struct wal_node : wal_backing, member_environment {
   void store(snapshot snap) {
     const auto files = [](caf::event_based_actor*, wal_node* node) -> caf::behavior {
       return {[node](const write_snapshot_file& f) {
-        f.filing->fill();
-        caf::anon_send(node->to.wal, snapshot_file_written{f.filing});
+        f.write_job->fill();
+        caf::anon_send(node->to.wal, snapshot_file_written{f.write_job});
       }};
     };
     const auto file_writer = system.spawn(files, this);
@@ -175,10 +175,10 @@ TEST(wal_actor, a_snapshot_that_did_not_fit_is_stored_using_the_reserve) {
   n.persist(1, 1);
   n.run();
   n.disk.set_faults({.capacity_bytes = n.disk.used()});
-  auto filing = std::make_shared<snapshot_write_job>();
-  filing->snap = make_snapshot(1);
-  filing->done = tl::unexpected(storage::system_error(ENOSPC, "write", "a snapshot"));
-  caf::anon_send(n.to.wal, snapshot_file_written{filing});
+  auto write_job = std::make_shared<snapshot_write_job>();
+  write_job->snap = make_snapshot(1);
+  write_job->done = tl::unexpected(storage::system_error(ENOSPC, "write", "a snapshot"));
+  caf::anon_send(n.to.wal, snapshot_file_written{write_job});
   n.run();
   EXPECT_EQ(n.seen.snapshots, std::vector<log_index>{log_index{1}});
 }

@@ -31,7 +31,7 @@ void one(input in) {
   const http_request request{.headers = {{"Host", text}, {"Origin", text}, {"Cookie", text}}};
   (void)api::check_host_header(request);
   (void)api::check_origin(request, true);
-  if (const auto shown = api::proof_in(request, {})) CHECK(!shown->token.empty());
+  if (const auto shown = api::request_credentials(request, {})) CHECK(!shown->token.empty());
   if (const auto frame = api::websocket::parse(text); frame && *frame) {
     CHECK((*frame)->size <= text.size());
     const auto less = api::websocket::parse(text.substr(0, (*frame)->size - 1));

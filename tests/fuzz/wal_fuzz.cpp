@@ -90,7 +90,7 @@ void forged_log(input in) {
   }
   log_image image;
   const log_listener listener{[&](const segment_header& h) { return image.begin_segment(h); },
-                              [&](const seen_record& r) { return image.add(r); }};
+                              [&](const scanned_record& r) { return image.add(r); }};
   if (!walk_log(disk, "wal", {node_id{1}, salt, {}}, listener)) return;
   log_index expected = image.base_index();
   term low;

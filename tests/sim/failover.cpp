@@ -97,7 +97,7 @@ struct world::failover {
     while (all.proceed()) {
     }
     // Witnesses do not count, because the node that fails may have the only other copy of an entry.
-    const state::node_observer see = [&](node_id id) {
+    const state::node_observer observer = [&](node_id id) {
       const bool can_lead = w.is_up(id) && !conf.is_witness(id);
       return state::node_observation{
           .answers = can_lead,
@@ -105,7 +105,7 @@ struct world::failover {
           .votes = conf.is_voter(id)};
     };
     pb::Forecast worst;
-    const auto reserve = all.shown(view, see, {});
+    const auto reserve = all.shown(view, observer, {});
     for (const auto& one : reserve.nodes())
       if (!conf.joint() && one.voters_left() > one.voters() / 2 &&
           state::is_healthy(*state().node(node_id{one.node()})) &&

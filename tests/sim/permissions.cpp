@@ -85,7 +85,8 @@ void driver::note_removals() {
 // nemesis, unlike the product, removes nodes through joint configurations too.
 bool driver::ignores(node_id peer) const {
   return keys_.trust_of(peer, {}) == routing::peer_trust::removed &&
-         !core().configuration().contains(peer) && !keys_.follows(peer, core().lead());
+         !core().configuration().contains(peer) &&
+         !keys_.accepts_raft_messages_from(peer, core().lead());
 }
 
 }  // namespace blixard::sim

@@ -173,7 +173,7 @@ void world::dial_others(member& m, std::uint32_t of) {
 }
 
 void world::meet(member& m, const member& other) {
-  const auto ended = state::ended_clusters(*other.process->machine().inventory());
+  const auto ended = state::replaced_clusters(*other.process->machine().inventory());
   const net::local_identity self{m.where.id, m.where.cluster};
   const net::hello ours{.role = net::peer_role::peer,
                         .cluster = self.cluster,
@@ -287,7 +287,7 @@ void world::expect_no_start(member& m) {
 
 // ---------------------------------------------------------------- backup and restore
 
-// Takes a backup as actors/node_state/backup.cpp does, from a state that includes every entry
+// Takes a backup as actors/node_state/cluster_backup.cpp does, from a state that includes every entry
 // committed so far.
 void world::take_backup() {
   const auto* from = leader();

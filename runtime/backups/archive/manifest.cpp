@@ -77,7 +77,7 @@ unordered list_at(const unordered& j, const char* key) {
   return it != j.end() && it->is_array() ? *it : unordered::array();
 }
 
-manifest::file file_in(const unordered& j, std::string path, std::string disk) {
+manifest::file parse_file(const unordered& j, std::string path, std::string disk) {
   return {.disk = std::move(disk),
           .path = std::move(path),
           .disk_bytes = number_at(j, "disk_bytes"),
@@ -87,17 +87,18 @@ manifest::file file_in(const unordered& j, std::string path, std::string disk) {
 }
 
 /// Locates an attached disk by FILE's current name, or else by the name recorded in the manifest.
-manifest::file attached_in(const unordered& j, const std::string& own, const std::string& disk) {
-  auto out = file_in(j, legacy_path(own, disk), disk);
+manifest::file parse_attached_disk(const unordered& j, const std::string& own,
+                                   const std::string& disk) {
+  auto out = parse_file(j, legacy_path(own, disk), disk);
   if (out.id == 0) return out;
   out.path = path_beside(own, disk, out.id);
-  const auto then = fs::path(text_at(j, "disk")).filename().string();
-  if (!own.empty() && !then.empty() && ::access(out.path.c_str(), F_OK) != 0)
-    out.path = in_directory_of(own, then);
+  const auto recorded_name = fs::path(text_at(j, "disk")).filename().string();
+  if (!own.empty() && !recorded_name.empty() && ::access(out.path.c_str(), F_OK) != 0)
+    out.path = in_directory_of(own, recorded_name);
   return out;
 }
 
-pb::Restored machine_in(const unordered& j) {
+pb::Restored parse_identity(const unordered& j) {
   pb::Restored out;
   out.set_uuid(uuid_of(text_at(j, "uuid")));
   for (const auto& one : list_at(j, "nics")) {
@@ -192,15 +193,15 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   how.ignore_unknown_fields = true;  // a newer release may have added fields
   if (!google::protobuf::util::JsonStringToMessage(j["spec"].dump(), &out.spec, how).ok())
     return unusable_backup(manifest_of(path) + " does not describe a VM");
-  out.had = machine_in(j);
-  out.files.push_back(file_in(j, path, {}));
+  out.had = parse_identity(j);
+  out.files.push_back(parse_file(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");
     const bool is_duplicate = std::ranges::count(out.files, disk, &manifest::file::disk) != 0;
     if ((!is_dns_label(disk) && disk != firmware_disk_name) || is_duplicate ||
         disk == out.spec.name())
       return unusable_backup(manifest_of(path) + " has an invalid name for an attached disk");
-    out.files.push_back(attached_in(one, path, disk));
+    out.files.push_back(parse_attached_disk(one, path, disk));
   }
   return out;
 }

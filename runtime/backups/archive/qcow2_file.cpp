@@ -98,7 +98,7 @@ std::string refcount_block(std::uint64_t block, std::uint64_t all) {
 
 /// Builds cluster `n` of a table. Calls entry_of(index) for each entry, in ascending order.
 template <class Entry>
-std::string part_of_table(std::uint64_t n, const Entry& entry_of) {
+std::string table_cluster(std::uint64_t n, const Entry& entry_of) {
   std::string bytes;
   for (std::uint64_t i = 0; i < entries; ++i)
     append_big_endian(bytes, entry_of(n * entries + i), 8);
@@ -135,7 +135,7 @@ qcow2_file::done qcow2_file::write_table(const std::vector<std::uint64_t>& value
   return write(at, bytes);
 }
 
-qcow2_file::done qcow2_file::write_counts(std::uint64_t& table, std::uint64_t& table_clusters) {
+qcow2_file::done qcow2_file::write_refcounts(std::uint64_t& table, std::uint64_t& table_clusters) {
   const refcounts needed(next_);
   table_clusters = needed.table_clusters;
   std::vector<std::uint64_t> where;
@@ -159,7 +159,7 @@ qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
   std::uint64_t counts_at = 0;
   std::uint64_t counts_clusters = 0;
   if (auto written = write_table(first, l1_at); !written) return written;
-  if (auto written = write_counts(counts_at, counts_clusters); !written) return written;
+  if (auto written = write_refcounts(counts_at, counts_clusters); !written) return written;
   const auto header = header_of({.disk_bytes = disk_bytes,
                                  .id = id_,
                                  .l1_at = l1_at,
@@ -172,14 +172,14 @@ qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
 // ---------------------------------------------------------------- sequential layout
 
 void qcow2_layout::add_data(std::uint64_t begin, std::uint64_t end) {
-  join({begin / cluster, divide_up(std::min(end, disk_bytes_), cluster)});
+  append_run({begin / cluster, divide_up(std::min(end, disk_bytes_), cluster)});
   while (runs_.size() > runs_max) {
     gap_max_ = 2 * gap_max_ + 1;
-    for (const auto& one : std::exchange(runs_, {})) join(one);
+    for (const auto& one : std::exchange(runs_, {})) append_run(one);
   }
 }
 
-void qcow2_layout::join(run next) {
+void qcow2_layout::append_run(run next) {
   if (next.begin >= next.end) return;
   if (runs_.empty() || next.begin > runs_.back().end + gap_max_) return runs_.push_back(next);
   runs_.back().end = std::max(runs_.back().end, next.end);
@@ -194,34 +194,36 @@ void qcow2_layout::close() {
   }
   const auto l1_clusters = std::max<std::uint64_t>(1, divide_up(l1_entries(disk_bytes_), entries));
   const refcounts needed(1 + l1_clusters + tables_.size() + data);
-  counts_at_ = 1 + l1_clusters;
-  blocks_at_ = counts_at_ + needed.table_clusters;
+  refcount_table_at_ = 1 + l1_clusters;
+  blocks_at_ = refcount_table_at_ + needed.table_clusters;
   tables_at_ = blocks_at_ + needed.blocks;
   data_at_ = tables_at_ + tables_.size();
-  placed_ = data_at_;
-  all_ = needed.all;
+  next_data_cluster_ = data_at_;
+  total_clusters_ = needed.all;
 }
 
-std::string qcow2_layout::next_of_head() {
+std::string qcow2_layout::next_metadata_cluster() {
   if (next_ == data_at_) return {};
   const auto at = next_++;
-  if (at == 0) return header_of({disk_bytes_, id_, 1, counts_at_, blocks_at_ - counts_at_});
-  if (at < counts_at_)
-    return part_of_table(at - 1, [this](std::uint64_t place) -> std::uint64_t {
+  if (at == 0)
+    return header_of({disk_bytes_, id_, 1, refcount_table_at_, blocks_at_ - refcount_table_at_});
+  if (at < refcount_table_at_)
+    return table_cluster(at - 1, [this](std::uint64_t place) -> std::uint64_t {
       const auto found = std::ranges::lower_bound(tables_, place);
       if (found == tables_.end() || *found != place) return 0;
       return (tables_at_ + static_cast<std::uint64_t>(found - tables_.begin())) * cluster |
              copied_flag;
     });
   if (at < blocks_at_)
-    return part_of_table(at - counts_at_, [this](std::uint64_t block) {
+    return table_cluster(at - refcount_table_at_, [this](std::uint64_t block) {
       return blocks_at_ + block < tables_at_ ? (blocks_at_ + block) * cluster : 0;
     });
-  if (at < tables_at_) return refcount_block(at - blocks_at_, all_);
-  return part_of_table(tables_[at - tables_at_], [this](std::uint64_t place) {
+  if (at < tables_at_) return refcount_block(at - blocks_at_, total_clusters_);
+  return table_cluster(tables_[at - tables_at_], [this](std::uint64_t place) {
     while (run_ < runs_.size() && runs_[run_].end <= place) ++run_;
-    return run_ < runs_.size() && runs_[run_].begin <= place ? placed_++ * cluster | copied_flag
-                                                             : 0;
+    return run_ < runs_.size() && runs_[run_].begin <= place
+               ? next_data_cluster_++ * cluster | copied_flag
+               : 0;
   });
 }
 

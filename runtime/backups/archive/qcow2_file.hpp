@@ -43,7 +43,7 @@ class qcow2_file {
  private:
   [[nodiscard]] done write(std::uint64_t cluster, std::string_view bytes);
   [[nodiscard]] done write_table(const std::vector<std::uint64_t>& entries, std::uint64_t& cluster);
-  [[nodiscard]] done write_counts(std::uint64_t& table, std::uint64_t& table_clusters);
+  [[nodiscard]] done write_refcounts(std::uint64_t& table, std::uint64_t& table_clusters);
 
   atomic_file file_;
   const std::uint64_t id_;
@@ -71,14 +71,16 @@ class qcow2_layout {
   void close();
 
   // The methods below are valid after close().
-  [[nodiscard]] std::uint64_t bytes() const noexcept { return all_ * qcow2_file::cluster_bytes; }
+  [[nodiscard]] std::uint64_t bytes() const noexcept {
+    return total_clusters_ * qcow2_file::cluster_bytes;
+  }
   /// Returns the next cluster of the header and tables, or an empty string after the last one.
-  [[nodiscard]] std::string next_of_head();
+  [[nodiscard]] std::string next_metadata_cluster();
   /// Returns the runs whose clusters follow the tables, complete and in this order.
   [[nodiscard]] const std::vector<run>& runs() const noexcept { return runs_; }
 
  private:
-  void join(run next);
+  void append_run(run next);
 
   std::uint64_t disk_bytes_;
   std::uint64_t id_;
@@ -86,14 +88,14 @@ class qcow2_layout {
   std::uint64_t gap_max_ = 0;          // runs at most this many clusters apart are merged
   std::vector<std::uint64_t> tables_;  // the L1 indexes that have an L2 table
   // Cluster numbers in the file. The L1 table starts at cluster 1.
-  std::uint64_t counts_at_ = 0;
+  std::uint64_t refcount_table_at_ = 0;
   std::uint64_t blocks_at_ = 0;
   std::uint64_t tables_at_ = 0;
   std::uint64_t data_at_ = 0;
-  std::uint64_t all_ = 0;
-  // The position of next_of_head().
+  std::uint64_t total_clusters_ = 0;
+  // The position of next_metadata_cluster().
   std::uint64_t next_ = 0;
-  std::uint64_t placed_ = 0;  // the next data cluster to assign in an L2 table
+  std::uint64_t next_data_cluster_ = 0;  // the next data cluster to assign in an L2 table
   std::size_t run_ = 0;
 };
 

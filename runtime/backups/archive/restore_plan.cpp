@@ -14,7 +14,8 @@ namespace blixard::archive {
 namespace {
 
 /// Replaces the VM's original addresses with those that the user has specified.
-tl::expected<void, error> take_addresses(const pb::RestoreWishes& options, pb::VmCreate& create) {
+tl::expected<void, error> apply_address_overrides(const pb::RestoreWishes& options,
+                                                  pb::VmCreate& create) {
   if (options.addresses().empty()) return {};
   auto& spec = *create.mutable_spec();
   if (spec.nics().empty()) spec.add_nics();
@@ -27,7 +28,7 @@ tl::expected<void, error> take_addresses(const pb::RestoreWishes& options, pb::V
   return {};
 }
 
-void take_ports(const pb::RestoreWishes& options, pb::VmCreate& create) {
+void apply_port_overrides(const pb::RestoreWishes& options, pb::VmCreate& create) {
   if (options.ports().empty()) return;
   create.mutable_spec()->clear_ports();
   for (const auto& wanted : options.ports()) {
@@ -50,7 +51,7 @@ void add_missing(name_list& to, const Wanted& wanted, const Given& given, Same&&
 
 /// Returns a note on the resources that are no longer available, or an empty string. `planned` is
 /// the VM as it will be created.
-std::string left_out(const pb::VmCreate& wanted, const pb::Vm& planned) {
+std::string describe_omissions(const pb::VmCreate& wanted, const pb::Vm& planned) {
   const auto& spec = wanted.spec();
   name_list lost;
   const auto same_port = [](const auto& a, const auto& b) { return a.host() == b.host(); };
@@ -67,7 +68,8 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& planned) {
   if (spec.uuid() != planned.spec().uuid()) lost.add("UUID");
   std::string out;
   if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
-  const auto gone = [&out](const char* what, const auto& had, const auto& has, const char* why) {
+  const auto add_unavailable = [&out](const char* what, const auto& had, const auto& has,
+                                      const char* why) {
     name_list names;
     add_missing(
         names, had, has, [](const auto& a, const auto& b) { return a.empty() || a == b; },
@@ -75,8 +77,8 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& planned) {
     if (!names.empty())
       out += (out.empty() ? "restored without its " : "; without its ") + names.text() + why;
   };
-  gone("CD ", spec.cdroms(), planned.spec().cdroms(), ": there is no such image");
-  gone("device ", spec.devices(), planned.spec().devices(), ": not free on any node");
+  add_unavailable("CD ", spec.cdroms(), planned.spec().cdroms(), ": there is no such image");
+  add_unavailable("device ", spec.devices(), planned.spec().devices(), ": not free on any node");
   name_list moved;
   const auto add_moved = [&](const auto& nics) {
     add_missing(
@@ -131,15 +133,15 @@ tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWish
     spec.mutable_placement()->clear_strategy();
   spec.clear_attached_bytes();
   if (options.no_publish()) spec.clear_publish();
-  take_ports(options, out);
-  return take_addresses(options, out).map([&] { return out; });
+  apply_port_overrides(options, out);
+  return apply_address_overrides(options, out).map([&] { return out; });
 }
 
 pb::Image image_of(const manifest& m, const std::string& name, const std::string& vm) {
   pb::Image out;
   out.set_name(name);
   out.set_passing(true);
-  const bool is_another = vm != m.spec.name();
+  const bool has_new_name = vm != m.spec.name();
   for (const auto& f : m.files) {
     auto& file = *out.add_files();
     file.set_hash(f.sha256.size() == sha256::bytes ? f.sha256 : std::string(sha256::bytes, '?'));
@@ -147,16 +149,16 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
     file.set_format("qcow2");
     // A copy under a new name gets new disk names, because the original VM may still exist.
     const bool is_nameless = f.disk.empty() || f.disk == firmware_disk_name;
-    file.set_disk(is_nameless || !is_another ? f.disk : f.disk + "-" + vm);
+    file.set_disk(is_nameless || !has_new_name ? f.disk : f.disk + "-" + vm);
   }
   return out;
 }
 
-std::string what_differs(const manifest& m, const pb::VmCreate& wanted, const pb::Image& image,
-                         const pb::Vm* planned) {
+std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
+                                 const pb::Image& image, const pb::Vm* planned) {
   std::string note;
   if (planned != nullptr) {
-    note = left_out(wanted, *planned);
+    note = describe_omissions(wanted, *planned);
     add_renamed(note, image, *planned);
   }
   add_unpinned(note, m.spec);

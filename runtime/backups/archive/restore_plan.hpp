@@ -21,7 +21,7 @@ namespace blixard::archive {
 
 /// Returns a note on the settings that cannot be restored, or an empty string if there are none.
 /// `planned` is the VM as it will be created, or null if the cluster did not return it.
-[[nodiscard]] std::string what_differs(const manifest& m, const pb::VmCreate& wanted,
-                                       const pb::Image& image, const pb::Vm* planned);
+[[nodiscard]] std::string describe_differences(const manifest& m, const pb::VmCreate& wanted,
+                                               const pb::Image& image, const pb::Vm* planned);
 
 }  // namespace blixard::archive

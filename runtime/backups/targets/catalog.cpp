@@ -21,7 +21,7 @@ store catalog_of(const backup_target& target, const restic_options& options) {
 /// Rewords the failure for a missing catalog in terms of the target.
 failure as_target_failure(failure f, const backup_target& target) {
   if (f.cause != problem::no_store) return f;
-  const bool is_s3 = target.is == backup_target::kind::s3;
+  const bool is_s3 = target.type == backup_target::kind::s3;
   f.message = "the target " + target.url + (is_s3 ? " is empty" : " is empty, or not mounted");
   f.hint = is_s3 ? "check its name" : "check its name, and mount it on every node";
   return f;
@@ -85,7 +85,7 @@ tl::expected<bool, failure> contact(const backup_target& target, bool may_create
   if (noted.error().cause != problem::no_store || !may_create)
     return tl::unexpected(as_target_failure(noted.error(), target));
   std::error_code unknown;
-  if (target.is == backup_target::kind::directory &&
+  if (target.type == backup_target::kind::directory &&
       !std::filesystem::is_directory(target.path, unknown))
     return tl::unexpected(
         failure{make_error(errc::not_found, "the directory " + target.path + " does not exist",

@@ -29,9 +29,9 @@ using steady = std::chrono::steady_clock;
 constexpr int poll_interval_ms = 100;
 constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // later output is discarded
 constexpr auto feed_interval = 250ms;
-constexpr auto cleans_up_within = 3s;
+constexpr auto cleanup_timeout = 3s;
 /// A process that waits for an unreachable NFS server may survive even SIGKILL.
-constexpr auto dies_within = 5s;
+constexpr auto kill_timeout = 5s;
 
 /// The file descriptors that restic inherits.
 enum slot : std::uint8_t {
@@ -97,8 +97,8 @@ std::vector<std::string> arguments(const backup_target& t, const std::string& pa
   const auto add = [&all](const char* flag, const std::string& value) {
     all.insert(all.end(), {flag, value});
   };
-  if (t.is == backup_target::kind::sftp) add("-o", "sftp.command=" + ssh_command(t));
-  if (t.is == backup_target::kind::s3) {
+  if (t.type == backup_target::kind::sftp) add("-o", "sftp.command=" + ssh_command(t));
+  if (t.type == backup_target::kind::s3) {
     if (!t.region.empty()) add("-o", "s3.region=" + t.region);
     if (!t.authority.empty()) add("--cacert", path_of(authority));
     add("-o", "s3.layout=default");  // saves three requests for detection
@@ -160,9 +160,9 @@ class child {
 
   /// The returned diagnosis refers to this object's buffers.
   tl::expected<std::string, diagnosis> wait() {
-    while (!has_ended()) {
+    while (!has_exited()) {
       if (!read_pipes(poll_interval_ms) && !pipes_[1]) std::this_thread::sleep_for(2ms);
-      if (const auto why = reason_to_end()) {
+      if (const auto why = reason_to_stop()) {
         end(why->cause != problem::stopped);
         return tl::unexpected(*why);
       }
@@ -179,7 +179,7 @@ class child {
   }
 
  private:
-  bool has_ended() {
+  bool has_exited() {
     if (int status = 0; !status_ && ::waitpid(pid_, &status, WNOHANG) == pid_) status_ = status;
     return status_.has_value();
   }
@@ -204,41 +204,41 @@ class child {
       const auto n = ::read(on[i].fd, block.data(), block.size());
       const std::string_view text{block.data(), static_cast<std::size_t>(std::max<ssize_t>(n, 0))};
       if (text.empty()) pipes_[i].reset();
-      if (i == 0) take_output(text);
+      if (i == 0) parse_output(text);
       if (i == 1 && errors_.size() < errors_max_bytes) errors_ += text;
     }
     return true;
   }
 
-  void take_output(std::string_view text) {
+  void parse_output(std::string_view text) {
     for (const char c : text) {
       line_ += c;
       if (c != '\n') continue;
       if (line_.starts_with(R"({"message_type":"status")"))
-        take_status(nlohmann::json::parse(line_, nullptr, false));
+        on_status_line(nlohmann::json::parse(line_, nullptr, false));
       else if (line_.starts_with('[') && line_.find("% ") < line_.find('"'))
-        take_bar(line_.substr(line_.find(']') + 1));
+        on_progress_bar(line_.substr(line_.find(']') + 1));
       else
         output_ += line_;
       line_.clear();
     }
   }
 
-  void take_status(const nlohmann::json& status) {
+  void on_status_line(const nlohmann::json& status) {
     if (status.is_object())
       advance(status.value("bytes_done", std::uint64_t{0}),
               status.value("total_bytes", std::uint64_t{0}));
   }
 
   /// Takes a progress line such as "[0:07] 12.50%  1 / 8 packs", with the time removed.
-  void take_bar(std::string bar) {
-    if (bar != bar_) advanced_ = steady::now();
+  void on_progress_bar(std::string bar) {
+    if (bar != bar_) last_progress_ = steady::now();
     bar_ = std::move(bar);
   }
 
   void advance(std::uint64_t done, std::uint64_t total) {
     if (std::exchange(done_, done) == done) return;
-    advanced_ = steady::now();
+    last_progress_ = steady::now();
     if (options_.progress) options_.progress(done, total);
   }
 
@@ -250,12 +250,12 @@ class child {
     return diagnosis{problem::other, "its output is larger than expected"};
   }
 
-  std::optional<diagnosis> reason_to_end() {
+  std::optional<diagnosis> reason_to_stop() {
     if (options_.should_continue && !options_.should_continue()) return diagnosis{problem::stopped};
     if (const auto why = check_output_limit()) return why;
     const auto found = diagnose(errors_);
     if (is_final(found.cause)) return found;
-    if (steady::now() - advanced_ < call_.timeout) return std::nullopt;
+    if (steady::now() - last_progress_ < call_.timeout) return std::nullopt;
     return found.cause == problem::other ? diagnosis{problem::stalled} : found;
   }
 
@@ -263,12 +263,12 @@ class child {
   /// the right to write must not do even that.
   void end(bool may_clean_up) {
     const auto send_signal = [this](int signal, steady::duration timeout) {
-      if (!has_ended()) ::kill(signal == SIGKILL ? -pid_ : pid_, signal);
-      for (const auto until = steady::now() + timeout; !has_ended() && steady::now() < until;)
+      if (!has_exited()) ::kill(signal == SIGKILL ? -pid_ : pid_, signal);
+      for (const auto until = steady::now() + timeout; !has_exited() && steady::now() < until;)
         std::this_thread::sleep_for(5ms);
     };
-    if (may_clean_up) send_signal(SIGINT, cleans_up_within);
-    send_signal(SIGKILL, dies_within);
+    if (may_clean_up) send_signal(SIGINT, cleanup_timeout);
+    send_signal(SIGKILL, kill_timeout);
   }
 
   const pid_t pid_;
@@ -282,7 +282,7 @@ class child {
   std::string errors_;
   std::string bar_;
   std::uint64_t done_ = 0;
-  steady::time_point advanced_ = steady::now();
+  steady::time_point last_progress_ = steady::now();
   steady::time_point last_fed_ = steady::now();
 };
 
@@ -309,7 +309,7 @@ std::vector<std::string> in_background(const std::vector<std::string>& argv) {
 std::string repository_of(const backup_target& target, const std::string& path) {
   const auto server = target.host + (target.port.empty() ? "" : ":" + target.port);
   auto directory = target.path + "/" + path;
-  switch (target.is) {
+  switch (target.type) {
     case backup_target::kind::s3:
       return (target.tls ? "s3:https://" : "s3:http://") + server + directory;
     case backup_target::kind::sftp:
@@ -327,9 +327,9 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
     return tl::unexpected(failure_of(why, target, path));
   };
   if (find_program("restic").empty()) return fail({problem::not_installed, "restic"});
-  if (target.is == backup_target::kind::sftp && find_program("ssh").empty())
+  if (target.type == backup_target::kind::sftp && find_program("ssh").empty())
     return fail({problem::not_installed, "ssh"});
-  if (target.is == backup_target::kind::s3 &&
+  if (target.type == backup_target::kind::s3 &&
       (target.access_key.empty() || target.secret_key.empty()))
     return fail({problem::keys_refused});  // restic would query the cloud metadata address
   if (options.should_continue && !options.should_continue()) return fail({problem::stopped});

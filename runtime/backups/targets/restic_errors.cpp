@@ -74,7 +74,7 @@ std::string sanitize(std::string_view output, const backup_target& target) {
 
 error error_of(problem cause, const backup_target& target, const std::string& store,
                const std::string& output) {
-  const auto it = "the target " + target.url;
+  const auto subject = "the target " + target.url;
   switch (cause) {
     case problem::not_installed:
       return make_error(errc::unsupported, output + " is not installed on this host",
@@ -82,25 +82,25 @@ error error_of(problem cause, const backup_target& target, const std::string& st
     case problem::stopped:
       return make_error(errc::cancelled, "the operation on " + store + " was stopped");
     case problem::stalled:
-      return make_error(errc::unavailable, it + " does not respond");
+      return make_error(errc::unavailable, subject + " does not respond");
     case problem::unreachable:
-      return make_error(errc::unavailable, it + " cannot be reached: " + output);
+      return make_error(errc::unavailable, subject + " cannot be reached: " + output);
     case problem::unknown_server:
       return make_error(
           errc::invalid_state,
           "the server of " + target.url + " is not the expected one: " + output,
-          target.is == backup_target::kind::sftp
+          target.type == backup_target::kind::sftp
               ? "if its host key has changed, put the output of `ssh-keyscan` into the secrets file"
               : "append the server's CA certificate to the secrets file");
     case problem::keys_refused:
-      return make_error(errc::invalid_argument, it + " rejects the keys in the secrets file");
+      return make_error(errc::invalid_argument, subject + " rejects the keys in the secrets file");
     case problem::full:
-      return make_error(errc::disk_full, it + " is full",
+      return make_error(errc::disk_full, subject + " is full",
                         "free space on the target, or keep fewer backups");
     case problem::read_only:
-      return make_error(errc::invalid_state, it + " is read-only");
+      return make_error(errc::invalid_state, subject + " is read-only");
     case problem::denied:
-      return make_error(errc::invalid_state, it + " denies access: " + output,
+      return make_error(errc::invalid_state, subject + " denies access: " + output,
                         "the user that accesses the target must own its directory");
     case problem::wrong_passphrase:
       return make_error(errc::invalid_argument, "wrong passphrase for " + target.url,

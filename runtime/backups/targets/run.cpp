@@ -21,7 +21,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-pb::RunEnd end_of(const checked& done, pb::RunEnd end) {
+pb::RunEnd with_outcome(const checked& done, pb::RunEnd end) {
   if (done) return end;
   end.set_error(static_cast<std::uint32_t>(done.error().code));
   end.set_said(done.error().message + (done.error().hint.empty() ? "" : "; " + done.error().hint));
@@ -38,7 +38,7 @@ class backup_run {
              const watcher& watch, const std::function<bool()>& should_continue)
       : work_(work),
         run_(work.run),
-        here_(here),
+        environment_(here),
         target_(std::move(target)),
         watch_(watch),
         options_{
@@ -54,27 +54,28 @@ class backup_run {
 
   pb::RunEnd execute() {
     // Open the target first, so that the guest is not disturbed if the target is unreachable.
-    const auto done = as_checked(open()).and_then([this] { return gather(); }).and_then([this] {
-      return as_checked(put());
-    });
-    if (!done) return end_of(done, {});
-    end_.set_taken_ms(backup_.taken_ms());
-    end_.set_bytes(backup_.bytes());
-    end_.set_store(store_at(number_).path());
+    const auto done =
+        as_checked(open()).and_then([this] { return prepare_files(); }).and_then([this] {
+          return as_checked(upload());
+        });
+    if (!done) return with_outcome(done, {});
+    result_.set_taken_ms(backup_.taken_ms());
+    result_.set_bytes(backup_.bytes());
+    result_.set_store(store_at(store_number_).path());
     if (const auto retained = apply_retention(); !retained)
-      end_.set_warning("older backups were not deleted: " + retained.error().message);
-    return end_;
+      result_.set_warning("older backups were not deleted: " + retained.error().message);
+    return result_;
   }
 
  private:
-  [[nodiscard]] std::string files() const { return here_.directory + "/files"; }
+  [[nodiscard]] std::string files() const { return environment_.directory + "/files"; }
 
   /// A retry may remove all locks, because it starts only after the previous attempt or its node's
   /// lease has ended.
   [[nodiscard]] store store_at(int number) const {
     auto path = run_.vm_id() == 0
-                    ? path_of_cluster(here_.cluster)
-                    : path_of_vm(here_.cluster, run_.tenant(), run_.vm(), run_.vm_id());
+                    ? path_of_cluster(environment_.cluster)
+                    : path_of_vm(environment_.cluster, run_.tenant(), run_.vm(), run_.vm_id());
     if (number > 1) path += "-" + std::to_string(number);
     return {target_, std::move(path), options_,
             run_.attempt() > 1 ? store::locks::remove_all_locks : store::locks::remove_stale};
@@ -83,57 +84,58 @@ class backup_run {
   /// Opens the repository with the highest number. Probing one that does not exist is cheap.
   store::done open() {
     auto found = store_at(2).list();
-    const auto is = [](const auto& list, problem cause) {
+    const auto failed_with = [](const auto& list, problem cause) {
       return !list && list.error().cause == cause;
     };
-    number_ = is(found, problem::no_store) ? 1 : 2;
-    if (number_ == 1) found = store_at(1).list();
-    while (number_ > 1 && number_ < stores_max && (found || is(found, problem::damaged))) {
-      auto next = store_at(number_ + 1).list();
-      if (is(next, problem::no_store)) break;
+    store_number_ = failed_with(found, problem::no_store) ? 1 : 2;
+    if (store_number_ == 1) found = store_at(1).list();
+    while (store_number_ > 1 && store_number_ < stores_max &&
+           (found || failed_with(found, problem::damaged))) {
+      auto next = store_at(store_number_ + 1).list();
+      if (failed_with(next, problem::no_store)) break;
       found = std::move(next);
-      ++number_;
+      ++store_number_;
     }
-    if (is(found, problem::no_store)) return create_store();
-    if (is(found, problem::damaged)) return abandon_store(found.error());
+    if (failed_with(found, problem::no_store)) return create_store();
+    if (failed_with(found, problem::damaged)) return abandon_store(found.error());
     if (!found) return tl::unexpected(found.error());
-    former_ = std::move(*found);
-    for (const auto& one : former_)
+    existing_backups_ = std::move(*found);
+    for (const auto& one : existing_backups_)
       if (one.good()) parent_ = one;
-    return former_.empty() ? announce_store() : store::done{};
+    return existing_backups_.empty() ? announce_store() : store::done{};
   }
 
   [[nodiscard]] store::done announce_store() const {
     pb::BackupStore which;
-    which.set_path(store_at(number_).path());
-    which.set_cluster(here_.cluster);
+    which.set_path(store_at(store_number_).path());
+    which.set_cluster(environment_.cluster);
     return announce(target_, which, true, options_);
   }
 
   [[nodiscard]] store::done create_store() const {
-    return announce_store().and_then([this] { return store_at(number_).create(); });
+    return announce_store().and_then([this] { return store_at(store_number_).create(); });
   }
 
   store::done abandon_store(const failure& damage) {
-    if (number_ == stores_max) return tl::unexpected(damage);
-    end_.set_warning(damage.message + "; this backup started a new repository");
-    former_.clear();
-    ++number_;
+    if (store_number_ == stores_max) return tl::unexpected(damage);
+    result_.set_warning(damage.message + "; this backup started a new repository");
+    existing_backups_.clear();
+    ++store_number_;
     return create_store();
   }
 
   // ---------------------------------------------------------------- preparing the files
 
-  checked gather() {
+  checked prepare_files() {
     auto done =
-        make_directory(here_.directory).and_then([this] { return make_directory(files()); });
+        make_directory(environment_.directory).and_then([this] { return make_directory(files()); });
     backup_.set_taken_ms(unix_time_ms());
     // Without a later timestamp, a changed file could look unchanged to restic.
     if (parent_.taken_ms() >= backup_.taken_ms()) parent_.Clear();
     if (done)
       done = run_.vm_id() == 0
                  ? work_.save_state(files() + "/" + state_file, options_.should_continue)
-                 : gather_vm();
+                 : prepare_vm_files();
     std::error_code unknown;
     for (fs::directory_iterator it{files(), unknown}, end; !unknown && it != end;
          it.increment(unknown))
@@ -142,28 +144,28 @@ class backup_run {
   }
 
   /// If there are placeholders, takes a new snapshot and converts all disks in full.
-  store::done gather_without_placeholders() {
+  store::done prepare_files_in_full() {
     if (std::exchange(placeholders_, 0) == 0) return {};
     parent_.Clear();
     backup_.clear_bytes();
     backup_.clear_disks();
     std::error_code ignored;
-    fs::remove_all(here_.directory, ignored);
-    return gather().map_error([](const error& why) { return failure{why}; });
+    fs::remove_all(environment_.directory, ignored);
+    return prepare_files().map_error([](const error& why) { return failure{why}; });
   }
 
-  checked gather_vm() {
+  checked prepare_vm_files() {
     pb::JobStart job;
     job.set_id(run_.id());
     job.mutable_snapshot()->set_tenant(run_.tenant());
     job.mutable_snapshot()->set_vm(run_.vm());
-    const auto image = here_.do_job(job, watch_, options_.should_continue);
+    const auto image = environment_.do_job(job, watch_, options_.should_continue);
     if (!image) return tl::unexpected(image.error());
     // Move all files now, because the image store deletes backup files that are not being read.
     checked done;
     for (const auto& file : image->files())
-      if (::rename(here_.path_of(file).c_str(), raw_of(file).c_str()) != 0)
-        done = tl::unexpected(system_error("cannot move " + here_.path_of(file)));
+      if (::rename(environment_.path_of(file).c_str(), raw_path_of(file).c_str()) != 0)
+        done = tl::unexpected(system_error("cannot move " + environment_.path_of(file)));
     if (image->source().vm_id() != run_.vm_id())
       done = tl::unexpected(make_error(errc::conflict, "the VM's name now belongs to another VM"));
     auto vm = work_.vm;
@@ -182,8 +184,8 @@ class backup_run {
         .and_then([&] { return set_modified(path, backup_.taken_ms()); });
   }
 
-  [[nodiscard]] std::string raw_of(const pb::ImageFile& file) const {
-    return here_.directory + "/raw-" + file.disk();
+  [[nodiscard]] std::string raw_path_of(const pb::ImageFile& file) const {
+    return environment_.directory + "/raw-" + file.disk();
   }
 
   checked add_disk(const pb::ImageFile& file, archive::manifest& about) {
@@ -193,13 +195,13 @@ class backup_run {
     entry.disk_bytes = file.disk_bytes();
     const auto& known = parent_.disks();
     const auto former = std::ranges::find(known, file.disk(), &pb::PackedDisk::name);
-    auto packed = pack_disk({.raw = raw_of(file),
+    auto packed = pack_disk({.raw = raw_path_of(file),
                              .to = entry.path,
                              .now_ms = backup_.taken_ms(),
                              .former = former == known.end() ? nullptr : &*former,
-                             .check_space_for_copy = here_.check_space_for_copy,
+                             .check_space_for_copy = environment_.check_space_for_copy,
                              .should_continue = options_.should_continue});
-    ::unlink(raw_of(file).c_str());
+    ::unlink(raw_path_of(file).c_str());
     if (!packed) return tl::unexpected(packed.error());
     if (packed->packed_ms() != backup_.taken_ms()) ++placeholders_;
     packed->set_name(file.disk());
@@ -211,15 +213,15 @@ class backup_run {
 
   // ---------------------------------------------------------------- writing the repository
 
-  store::done put() {
-    auto done = put_once();
+  store::done upload() {
+    auto done = upload_once();
     if (!done && done.error().cause == problem::damaged)
       done = abandon_store(done.error())
-                 .and_then([this] { return gather_without_placeholders(); })
-                 .and_then([this] { return put_once(); });
+                 .and_then([this] { return prepare_files_in_full(); })
+                 .and_then([this] { return upload_once(); });
     // Remove this attempt's data, which takes space that other backups need.
     if (!done && done.error().cause == problem::full && run_.attempt() <= 1)
-      (void)store_at(number_).prune(false);
+      (void)store_at(store_number_).prune(false);
     return done;
   }
 
@@ -236,15 +238,15 @@ class backup_run {
         added ? added->unread != placeholders_ : added.error().cause == problem::other;
     if (placeholders_ == 0 || !is_doubtful) return added;
     // Refresh the list, so that the bad backup is deleted later.
-    if (auto now = to.list()) former_ = std::move(*now);
-    return gather_without_placeholders().and_then(add);
+    if (auto now = to.list()) existing_backups_ = std::move(*now);
+    return prepare_files_in_full().and_then(add);
   }
 
-  store::done put_once() {
-    const auto to = store_at(number_);
+  store::done upload_once() {
+    const auto to = store_at(store_number_);
     const auto added = add_files(to);
     if (!added) return tl::unexpected(added.error());
-    end_.set_added_bytes(added->bytes);
+    result_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
     auto done = to.check(run_.subset(), check_subsets);
     // Check again, because restic also reports damage if the target temporarily fails to deliver a
@@ -255,11 +257,11 @@ class backup_run {
   }
 
   /// Returns the ids of the backups to delete. The new backup is never among them.
-  [[nodiscard]] std::vector<std::string> surplus() const {
+  [[nodiscard]] std::vector<std::string> backups_to_delete() const {
     std::vector<std::string> out;
     std::vector<const pb::StoredBackup*> own;  // other policies have their own retention
     std::vector<dated> dates;
-    for (const auto& one : former_) {
+    for (const auto& one : existing_backups_) {
       if (!one.good()) out.push_back(one.id());
       if (!one.good() || one.policy() != run_.policy()) continue;
       own.push_back(&one);
@@ -274,27 +276,27 @@ class backup_run {
   /// Deletes old backups. `prune` silently loses data if it runs alongside a writer whose lock was
   /// removed, so an attempt that may remove locks leaves pruning to the next scheduled run.
   store::done apply_retention() {
-    const auto in = store_at(number_);
-    auto done = in.forget(surplus());
+    const auto in = store_at(store_number_);
+    auto done = in.forget(backups_to_delete());
     if (!done || !run_.prunes() || run_.attempt() > 1) return done;
-    if (!former_.empty()) done = in.prune();
-    end_.set_pruned(done.has_value());
+    if (!existing_backups_.empty()) done = in.prune();
+    result_.set_pruned(done.has_value());
     return done;
   }
 
   const assignment& work_;
   const pb::Run& run_;
-  const run_environment& here_;
+  const run_environment& environment_;
   const backup_target target_;
   const watcher& watch_;
   const restic_options options_;
-  int number_ = 1;                        // number of the current repository
-  std::vector<pb::StoredBackup> former_;  // its existing backups
-  pb::StoredBackup parent_;               // the last good one among them
+  int store_number_ = 1;                            // number of the current repository
+  std::vector<pb::StoredBackup> existing_backups_;  // its existing backups
+  pb::StoredBackup parent_;                         // the last good one among them
   std::uint64_t placeholders_ =
       0;  // files that are placeholders for those of `parent_` (packing.hpp)
   pb::StoredBackup backup_;
-  pb::RunEnd end_;
+  pb::RunEnd result_;
 };
 
 pb::JobStart job_of(const pb::Run& run) {
@@ -322,11 +324,11 @@ pb::RunEnd execute_run(const assignment& work, const run_environment& here, cons
   if (work.run.kind() != pb::Run::BACKUP) {
     pb::RunEnd end;
     end.set_taken_ms(unix_time_ms());
-    return end_of(
+    return with_outcome(
         here.do_job(job_of(work.run), watch, should_continue).map([](const pb::Image&) {}), end);
   }
   auto target = parse_target(work.run.url(), work.target.secrets());
-  if (!target) return end_of(tl::unexpected(target.error()), {});
+  if (!target) return with_outcome(tl::unexpected(target.error()), {});
   auto end = backup_run{work, here, std::move(*target), watch, should_continue}.execute();
   std::error_code ignored;
   fs::remove_all(here.directory, ignored);

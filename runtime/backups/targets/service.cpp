@@ -73,11 +73,11 @@ std::optional<assignment> service::next() {
   return stopping_ ? std::nullopt : std::exchange(next_, std::nullopt);
 }
 
-bool service::is_wanted(const pb::Run& run) const { return !stopping_ && run_ == run.id(); }
+bool service::is_assigned(const pb::Run& run) const { return !stopping_ && run_ == run.id(); }
 
-bool service::wait_during(const pb::Run& run, std::chrono::milliseconds time) {
+bool service::wait_while_assigned(const pb::Run& run, std::chrono::milliseconds time) {
   std::unique_lock lock{mutex_};
-  return !changed_.wait_for(lock, time, [&] { return !is_wanted(run); });
+  return !changed_.wait_for(lock, time, [&] { return !is_assigned(run); });
 }
 
 void service::work() {
@@ -87,7 +87,7 @@ void service::work() {
   std::filesystem::remove_all(settings_.here.directory, ignored);
   while (const auto taken = next()) {
     const auto& run = taken->run;
-    while (!has_lease() && wait_during(run, lease_poll_interval)) {
+    while (!has_lease() && wait_while_assigned(run, lease_poll_interval)) {
     }
     pb::Command c;
     auto& end = *c.mutable_run_end();
@@ -96,7 +96,8 @@ void service::work() {
     end.set_node(run.node());
     if (const auto& text = end.error() != 0 ? end.said() : end.warning(); !text.empty())
       settings_.log("warn", subject_of(run) + ": " + text);
-    for (bool again = is_wanted(run); again; again = wait_during(run, settings_.report_interval))
+    for (bool again = is_assigned(run); again;
+         again = wait_while_assigned(run, settings_.report_interval))
       settings_.propose(c);
   }
 }
@@ -109,7 +110,7 @@ pb::RunEnd service::attempt(const assignment& work) {
   const auto is_overdue = [&] { return run.limit_seconds() != 0 && clock::now() >= until; };
   const std::function<bool()> should_continue = [&] {
     if (!has_lease()) lost_lease = true;
-    return is_wanted(run) && !cancelled_ && !lost_lease && !is_overdue();
+    return is_assigned(run) && !cancelled_ && !lost_lease && !is_overdue();
   };
   std::atomic<clock::time_point> last_report{clock::now()};
   const watcher watch = [&](pb::Task::Step step, std::uint64_t done, std::uint64_t total) {

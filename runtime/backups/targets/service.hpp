@@ -67,9 +67,9 @@ class service {
   [[nodiscard]] std::optional<assignment> next();
   [[nodiscard]] pb::RunEnd attempt(const assignment& work);
   [[nodiscard]] bool has_lease() const { return settings_.here.lease_left().count() > 0; }
-  [[nodiscard]] bool is_wanted(const pb::Run& run) const;
+  [[nodiscard]] bool is_assigned(const pb::Run& run) const;
   /// Waits for `time`. Returns false if the run is no longer assigned to this node.
-  [[nodiscard]] bool wait_during(const pb::Run& run, std::chrono::milliseconds time);
+  [[nodiscard]] bool wait_while_assigned(const pb::Run& run, std::chrono::milliseconds time);
 
   settings settings_;
   std::thread thread_;

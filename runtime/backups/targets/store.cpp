@@ -107,7 +107,7 @@ bool tagged::has(std::string_view tag) const { return std::ranges::find(tags, ta
 
 // ---------------------------------------------------------------- reading
 
-failure store::not_understood() const {
+failure store::parse_failure() const {
   return failure_of({problem::other, "its output could not be parsed"}, target_, path_);
 }
 
@@ -115,11 +115,11 @@ tl::expected<std::vector<tagged>, failure> store::snapshots() const {
   const auto output = run_restic(target_, path_, {{"snapshots", "--json", "--no-lock"}}, options_);
   if (!output) return tl::unexpected(output.error());
   const auto all = json::parse(*output, nullptr, false);
-  if (!all.is_array() && !all.is_null()) return tl::unexpected(not_understood());
+  if (!all.is_array() && !all.is_null()) return tl::unexpected(parse_failure());
   std::vector<tagged> out;
   for (const auto& one : all) {
     tagged snapshot{text_in(one, "id"), {}};
-    if (hex_decode(snapshot.id).empty()) return tl::unexpected(not_understood());
+    if (hex_decode(snapshot.id).empty()) return tl::unexpected(parse_failure());
     for (const auto& tag : one.value("tags", json::array()))
       if (tag.is_string()) snapshot.tags.push_back(tag.get<std::string>());
     out.push_back(std::move(snapshot));
@@ -172,14 +172,14 @@ store::done store::dump(const std::string& id, const std::string& file, const st
 
 tl::expected<std::string, failure> store::write(const restic_call& call) const {
   auto output = run_restic(target_, path_, call, options_);
-  const auto again_after = [&](std::vector<std::string> unlock) {
+  const auto retry_after = [&](std::vector<std::string> unlock) {
     output = run_restic(target_, path_, {std::move(unlock)}, options_);
     if (output) output = run_restic(target_, path_, call, options_);
   };
   const auto is_locked = [&] { return !output && output.error().cause == problem::locked; };
-  if (is_locked()) again_after({"unlock"});
+  if (is_locked()) retry_after({"unlock"});
   if (is_locked() && lock_policy_ == locks::remove_all_locks)
-    again_after({"unlock", "--remove-all"});
+    retry_after({"unlock", "--remove-all"});
   return output;
 }
 
@@ -206,7 +206,7 @@ tl::expected<store::added, failure> store::add(const std::string& directory,
   const auto at = std::min(output->rfind(R"({"message_type":"summary")"), output->size());
   const auto summary = json::parse(output->substr(at, output->find('\n', at) - at), nullptr, false);
   const auto id = text_in(summary, "snapshot_id");
-  if (hex_decode(id).empty()) return tl::unexpected(not_understood());
+  if (hex_decode(id).empty()) return tl::unexpected(parse_failure());
   return added{id, summary.value("data_added", std::uint64_t{0}),
                summary.value("files_unmodified", std::uint64_t{0})};
 }

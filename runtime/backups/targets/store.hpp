@@ -98,7 +98,7 @@ class store {
  private:
   [[nodiscard]] tl::expected<std::string, failure> write(const restic_call& call) const;
   [[nodiscard]] done change(const restic_call& call) const;
-  [[nodiscard]] failure not_understood() const;
+  [[nodiscard]] failure parse_failure() const;
 
   backup_target target_;
   std::string path_;

@@ -27,7 +27,7 @@ class request_runner {
     std::optional<error> failed;
     for (const auto& named : targets) {
       const auto done = parse_target(named.url(), named.secrets()).and_then([this](const auto& t) {
-        return on(t).map_error([](const error& why) { return why; });
+        return execute_on(t).map_error([](const error& why) { return why; });
       });
       if (done) continue;
       failed = done.error();
@@ -41,8 +41,8 @@ class request_runner {
     auto& backups = *report_.mutable_backups();
     std::stable_sort(backups.pointer_begin(), backups.pointer_end(),
                      [](const auto* a, const auto* b) { return a->taken_ms() < b->taken_ms(); });
-    cut(backups);
-    cut(*report_.mutable_stores());
+    truncate_list(backups);
+    truncate_list(*report_.mutable_stores());
     report_.set_ended(true);
     return report_;
   }
@@ -55,14 +55,14 @@ class request_runner {
   }
 
   template <class Items>
-  void cut(Items& items) {
+  void truncate_list(Items& items) {
     if (items.size() <= listed_max) return;
     report_.add_notes("only the last " + std::to_string(listed_max) + " of " +
                       std::to_string(items.size()) + " are listed");
     items.DeleteSubrange(0, items.size() - listed_max);
   }
 
-  store::done on(const backup_target& target) {
+  store::done execute_on(const backup_target& target) {
     if (request_.has_remove()) return remove(target, request_.remove());
     if (request_.has_list()) return list(target, request_.list());
     return contact(target, request_.contact().may_create(), options_).map([this](bool created) {
@@ -124,10 +124,11 @@ class request_runner {
       const auto had = std::ranges::count_if(
           *all, [&](const pb::StoredBackup& b) { return b.store().path() == in_store.first; });
       // Runs abandon a damaged repository for one with a higher number.
-      const bool is_left = last_good != all->rend() && last_good->store().path() > in_store.first;
-      const bool is_written = is_in_use(in_store.second.front().store()) && !is_left;
-      const bool are_all = had == std::ssize(in_store.second);
-      if (auto done = forget(target, in_store.second, is_written, are_all); !done) return done;
+      const bool is_abandoned =
+          last_good != all->rend() && last_good->store().path() > in_store.first;
+      const bool is_written = is_in_use(in_store.second.front().store()) && !is_abandoned;
+      const bool deletes_all = had == std::ssize(in_store.second);
+      if (auto done = forget(target, in_store.second, is_written, deletes_all); !done) return done;
     }
     return {};
   }
@@ -139,7 +140,7 @@ class request_runner {
   /// A run may remove any lock, so only runs prune a repository that they write to. Such a
   /// repository is not marked as emptied either, because a run in progress would not list it again.
   store::done forget(const backup_target& target, const std::vector<pb::StoredBackup>& to_delete,
-                     bool is_written, bool are_all) {
+                     bool is_written, bool deletes_all) {
     const auto& which = to_delete.front().store();
     const store in{target, which.path(), options_};
     std::vector<std::string> ids;
@@ -154,7 +155,7 @@ class request_runner {
     }
     if (const auto pruned = in.prune(); !pruned)
       add_note("the space was not freed: " + pruned.error().message);
-    return are_all ? announce(target, which, false, options_) : store::done{};
+    return deletes_all ? announce(target, which, false, options_) : store::done{};
   }
 
   [[nodiscard]] error nothing_deleted_error() const {
@@ -189,7 +190,7 @@ tl::expected<pb::StoreReport, error> execute_target_request(
 tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand& request,
                                                           const std::string& caller,
                                                           target_request_info info) {
-  if (const auto known = all_.find({caller, request.id()}); known != all_.end()) {
+  if (const auto known = requests_.find({caller, request.id()}); known != requests_.end()) {
     known->second->asked = clock::now();
     return known->second->has_ended ? known->second->end : pb::StoreReport{};
   }
@@ -202,7 +203,7 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
     e.retry_after_ms = 1000;
     return tl::unexpected(e);
   }
-  auto& fresh = *(all_[{caller, request.id()}] = std::make_unique<one>());
+  auto& fresh = *(requests_[{caller, request.id()}] = std::make_unique<one>());
   fresh.thread = std::thread{[this, &fresh, request, known = std::move(info)] {
     drop_capabilities();
     fresh.end = execute_target_request(request, known, [&] {
@@ -214,21 +215,22 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
 }
 
 bool target_requests::reserve_slot() {
-  const auto busy = std::ranges::count_if(all_, [](const auto& e) { return !e.second->has_ended; });
+  const auto busy =
+      std::ranges::count_if(requests_, [](const auto& e) { return !e.second->has_ended; });
   if (static_cast<std::size_t>(busy) >= running_max) return false;
-  if (all_.size() < known_max) return true;
-  const auto oldest = std::ranges::min_element(all_, {}, [](const auto& e) {
+  if (requests_.size() < known_max) return true;
+  const auto oldest = std::ranges::min_element(requests_, {}, [](const auto& e) {
     return std::pair{!e.second->has_ended, e.second->asked.load()};
   });
   oldest->second->thread.join();
-  all_.erase(oldest);
+  requests_.erase(oldest);
   return true;
 }
 
 void target_requests::stop() {
   stopping_ = true;
-  for (auto& [key, e] : all_) e->thread.join();
-  all_.clear();
+  for (auto& [key, e] : requests_) e->thread.join();
+  requests_.clear();
 }
 
 }  // namespace blixard::backups

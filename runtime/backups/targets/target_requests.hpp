@@ -74,7 +74,8 @@ class target_requests {
   [[nodiscard]] bool reserve_slot();
 
   std::atomic<bool> stopping_{false};
-  std::map<std::pair<std::string, std::uint64_t>, std::unique_ptr<one>> all_;  // by caller and id
+  std::map<std::pair<std::string, std::uint64_t>, std::unique_ptr<one>>
+      requests_;  // by caller and id
 };
 
 }  // namespace blixard::backups

@@ -22,13 +22,13 @@ namespace {
 constexpr std::string_view service_directory = "STATE_DIRECTORY";
 
 /// One setting's values from one source, and that source's name for error messages.
-struct given {
+struct setting_values {
   std::vector<std::string> values;
   std::string where;  // "--memory", "BLIXARD_MEMORY", "/etc/blixard.toml:3: memory"
   exit_code code = exit_code::configuration;
 };
 // by setting name; a later source replaces an earlier one
-using given_map = std::map<std::string_view, given>;
+using settings_map = std::map<std::string_view, setting_values>;
 
 tl::unexpected<config_error> config_failure(exit_code code, std::string message,
                                             std::string hint = {}) {
@@ -38,7 +38,7 @@ tl::unexpected<config_error> config_failure(exit_code code, std::string message,
 // ---------------------------------------------------------------- flags
 
 struct parsed_flags {
-  given_map values;
+  settings_map values;
   std::string config_file;
   bool help = false;
 };
@@ -55,7 +55,7 @@ tl::unexpected<config_error> unknown_flag(const std::string& argument) {
   return config_failure(exit_code::usage, "unknown flag " + flag, std::move(hint));
 }
 
-void declare_flag(flag_parser& parser, const setting& s, given_map& out) {
+void declare_flag(flag_parser& parser, const setting& s, settings_map& out) {
   const auto flag = "--" + std::string(s.name);
   const auto add = [&out, &s, flag](const std::string& value) {
     auto& g = out[s.name];
@@ -86,7 +86,7 @@ tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string
 // ---------------------------------------------------------------- variables
 
 /// Strips blanks and quotes from both sides of "KEY = VALUE".
-std::string bare_pair(std::string_view text) {
+std::string trim_pair(std::string_view text) {
   const auto equals = text.find('=');
   if (equals == std::string_view::npos) return std::string(text);
   return std::string(trim_and_unquote(text.substr(0, equals))) + "=" +
@@ -95,13 +95,13 @@ std::string bare_pair(std::string_view text) {
 
 /// Returns the warning for a variable that overrides a different value in the file, which would
 /// surprise a user who has just edited the file.
-std::string overridden(const given& by, const given& in_file) {
+std::string override_warning(const setting_values& by, const setting_values& in_file) {
   std::string value;
   for (const auto& v : by.values) value += (value.empty() ? "" : ",") + v;
   return "the variable " + by.where + " overrides " + in_file.where + " with \"" + value + "\"";
 }
 
-void read_variables(const config_sources& sources, given_map& out,
+void read_variables(const config_sources& sources, settings_map& out,
                     std::map<std::string_view, std::string>& overrides) {
   for (const auto& s : setting_table()) {
     auto at = sources.variables.find(variable_of(s.name));
@@ -109,18 +109,18 @@ void read_variables(const config_sources& sources, given_map& out,
       at = sources.variables.find(variable_of(s.alias));
     if (at == sources.variables.end()) continue;
     const auto& [name, value] = *at;
-    given g{{}, name, exit_code::configuration};
+    setting_values g{{}, name, exit_code::configuration};
     if (s.kind == setting_kind::list || s.kind == setting_kind::table) {
       std::istringstream in{std::string(trim_and_unquote(value))};
       for (std::string one; std::getline(in, one, ',');)
         if (const auto item = trim_and_unquote(one); !item.empty())
-          g.values.push_back(s.kind == setting_kind::table ? bare_pair(item) : std::string(item));
+          g.values.push_back(s.kind == setting_kind::table ? trim_pair(item) : std::string(item));
     } else {
       g.values.emplace_back(trim_and_unquote(value));
     }
     if (const auto in_file = out.find(s.name);
         in_file != out.end() && in_file->second.values != g.values)
-      overrides[s.name] = overridden(g, in_file->second);
+      overrides[s.name] = override_warning(g, in_file->second);
     out[s.name] = std::move(g);
   }
 }
@@ -193,8 +193,8 @@ tl::unexpected<config_error> unknown_key(const std::string& where, std::string_v
                         did_you_mean(key, names));
 }
 
-tl::expected<void, config_error> take_key(const std::string& file, const toml::key& key,
-                                          const toml::node& node, given_map& out) {
+tl::expected<void, config_error> read_key(const std::string& file, const toml::key& key,
+                                          const toml::node& node, settings_map& out) {
   const auto where = position(file, key.source());
   const auto* s = find_setting(key.str());
   if (s == nullptr) return unknown_key(where, key.str());
@@ -203,7 +203,7 @@ tl::expected<void, config_error> take_key(const std::string& file, const toml::k
     return config_failure(
         exit_code::configuration, where + std::string(key.str()) + ": wrong type of value",
         "expected " + (s->value.empty() ? "true or false" : std::string(s->value)));
-  given g{std::move(*values), where + std::string(key.str()), exit_code::configuration};
+  setting_values g{std::move(*values), where + std::string(key.str()), exit_code::configuration};
   if (!out.emplace(s->name, std::move(g)).second)
     return config_failure(exit_code::configuration,
                           where + std::string(key.str()) + " is given twice");
@@ -217,19 +217,19 @@ bool is_utf16(std::string_view text) {
          (text.size() >= 2 && (text[0] == '\0') != (text[1] == '\0'));
 }
 
-tl::expected<given_map, config_error> settings_in(const std::string& path,
-                                                  const config_sources& sources) {
+tl::expected<settings_map, config_error> read_settings_file(const std::string& path,
+                                                            const config_sources& sources) {
   const auto text = sources.read_file(path);
   if (!text)
     return config_failure(exit_code::configuration, path + ": " + text.error().message,
                           "--config expects the path of a TOML file");
   if (is_utf16(*text))
     return config_failure(exit_code::configuration, path + " is UTF-16 text", "save it as UTF-8");
-  given_map out;
+  settings_map out;
   try {
     const toml::table root = toml::parse(*text, path);
     for (const auto& [key, node] : root)
-      if (auto ok = take_key(path, key, node, out); !ok) return tl::unexpected(ok.error());
+      if (auto ok = read_key(path, key, node, out); !ok) return tl::unexpected(ok.error());
   } catch (const toml::parse_error& e) {
     return config_failure(exit_code::configuration,
                           position(path, e.source()) + std::string(e.description()),
@@ -240,8 +240,8 @@ tl::expected<given_map, config_error> settings_in(const std::string& path,
 
 // ---------------------------------------------------------------- combining the sources
 
-tl::expected<void, config_error> apply_given(const given_map& all, const std::string& home,
-                                             node_config& config) {
+tl::expected<void, config_error> apply_settings(const settings_map& all, const std::string& home,
+                                                node_config& config) {
   for (const auto& s : setting_table()) {
     const auto at = all.find(s.name);
     if (at == all.end()) continue;
@@ -303,9 +303,9 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
   if (flags->config_file.empty())
     if (const auto at = sources.variables.find("BLIXARD_CONFIG"); at != sources.variables.end())
       flags->config_file = trim_and_unquote(at->second);
-  given_map all;
+  settings_map all;
   if (!flags->config_file.empty()) {
-    auto file = settings_in(expand_home(flags->config_file, sources.home), sources);
+    auto file = read_settings_file(expand_home(flags->config_file, sources.home), sources);
     if (!file) return tl::unexpected(file.error());
     all = std::move(*file);
   }
@@ -319,13 +319,15 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
   }
   for (auto& [name, what] : overrides) out.warnings.push_back(std::move(what));
 
-  if (auto ok = apply_given(all, sources.home, out.config); !ok) return tl::unexpected(ok.error());
+  if (auto ok = apply_settings(all, sources.home, out.config); !ok)
+    return tl::unexpected(ok.error());
   if (const auto at = sources.variables.find(service_directory);
       out.config.data_dir.empty() && at != sources.variables.end())
     out.config.data_dir = at->second;
   apply_cluster_tls(sources, out.config);
   // Metrics port 0 suggests several nodes on this host, so let the API pick a free port too.
-  if (auto& http = out.config.http; !http.is_chosen && http.address && out.config.metrics.port == 0)
+  if (auto& http = out.config.http;
+      !http.is_explicit && http.address && out.config.metrics.port == 0)
     http.address->port = 0;
   if (auto ok = check_config(out.config); !ok) return tl::unexpected(ok.error());
   // Only a warning, because Prometheus usually scrapes from another host.

@@ -53,8 +53,8 @@ struct tls_files {
 /// The settings of the HTTP API and the web UI.
 struct http_config {
   std::optional<endpoint> address = endpoint{"127.0.0.1", 7080};  // nullopt disables the server
-  bool is_chosen = false;  // set explicitly; if not, the node starts even when the port is taken
-  std::string cert;        // replaces the certificate signed by the cluster; requires `key`
+  bool is_explicit = false;  // set explicitly; if not, the node starts even when the port is taken
+  std::string cert;          // replaces the certificate signed by the cluster; requires `key`
   std::string key;
   std::vector<std::string> names;  // extra host names for the certificate signed by the cluster
   std::string page_dir;            // files here override the built-in web UI

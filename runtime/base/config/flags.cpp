@@ -34,22 +34,22 @@ void flag_parser::option(const std::string& names, std::optional<std::string>& t
   app_->add_option(names, to);
 }
 
-void flag_parser::option(const std::string& names, repeats may,
-                         std::function<void(const std::string&)> take) {
+void flag_parser::option(const std::string& names, repeats repetition,
+                         std::function<void(const std::string&)> handler) {
   auto* added = app_->add_option_function<std::vector<std::string>>(
-      names, [take = std::move(take)](const std::vector<std::string>& values) {
-        for (const auto& value : values) take(value);
+      names, [handler = std::move(handler)](const std::vector<std::string>& values) {
+        for (const auto& value : values) handler(value);
       });
   added->expected(1);
   added->allow_extra_args(false);  // one value per occurrence, even for repeatable flags
-  added->multi_option_policy(may == repeats::yes ? CLI::MultiOptionPolicy::TakeAll
-                                                 : CLI::MultiOptionPolicy::Throw);
+  added->multi_option_policy(repetition == repeats::yes ? CLI::MultiOptionPolicy::TakeAll
+                                                        : CLI::MultiOptionPolicy::Throw);
 }
 
 void flag_parser::toggle(const std::string& names, bool& to) { app_->add_flag(names, to); }
 
-void flag_parser::toggle(const std::string& names, std::function<void()> take) {
-  app_->add_flag_callback(names, std::move(take));
+void flag_parser::toggle(const std::string& names, std::function<void()> handler) {
+  app_->add_flag_callback(names, std::move(handler));
 }
 
 void flag_parser::stop_at_first_argument() { app_->allow_extras(false)->prefix_command(); }

@@ -31,10 +31,11 @@ class flag_parser {
   /// Declares a flag with one value.
   void option(const std::string& names, std::string& to);
   void option(const std::string& names, std::optional<std::string>& to);
-  void option(const std::string& names, repeats may, std::function<void(const std::string&)> take);
+  void option(const std::string& names, repeats repetition,
+              std::function<void(const std::string&)> handler);
   /// Declares a flag without a value.
   void toggle(const std::string& names, bool& to);
-  void toggle(const std::string& names, std::function<void()> take);
+  void toggle(const std::string& names, std::function<void()> handler);
   /// Everything from the first positional argument on is left to the caller, flags included.
   void stop_at_first_argument();
 

@@ -94,7 +94,7 @@ applied set_advertise(node_config& c, const std::string& v) {
 }
 
 applied set_http(node_config& c, const std::string& v) {
-  c.http.is_chosen = true;
+  c.http.is_explicit = true;
   c.http.address.reset();
   if (lower_cased(v) == "off") return {};
   return store(c.http.address, parse_endpoint(v));

@@ -28,7 +28,7 @@ struct rule {
   std::uint64_t argument = 0;  // errno, milliseconds or bytes
   std::uint64_t nth = 0;       // 0 means that `percent` applies instead
   std::uint32_t percent = 100;
-  std::uint64_t passed = 0;
+  std::uint64_t hits = 0;
 };
 
 // This is the program's only global state, and only builds with fault points use it. It has to be
@@ -129,8 +129,8 @@ std::optional<rule> parse_rule(std::string_view item) {
 
 /// Counts a hit, and returns true if the rule fires for it.
 bool fires(rule& r, std::uint64_t& random) {
-  ++r.passed;
-  if (r.nth != 0) return r.passed == r.nth;
+  ++r.hits;
+  if (r.nth != 0) return r.hits == r.nth;
   return r.percent == 100 || next(random) % 100 < r.percent;
 }
 

@@ -58,7 +58,7 @@ class atomic_value {
     auto seen = word_.fetch_add(one_reader, std::memory_order_acquire) + one_reader;
     holder* const h = holder_in(seen);
     // This reader is counted, so the holder stays alive. There is no holder before the first store.
-    value out = h != nullptr ? h->kept : value{};
+    value out = h != nullptr ? h->stored : value{};
     while (holder_in(seen) == h) {
       // release: the copy completes before the writer can see that the holder has no readers.
       if (word_.compare_exchange_weak(seen, seen - one_reader, std::memory_order_release,
@@ -71,7 +71,7 @@ class atomic_value {
 
  private:
   struct holder {
-    value kept;
+    value stored;
     std::atomic<std::int64_t> pins{0};
   };
   static constexpr unsigned reader_shift = 48;

@@ -19,7 +19,7 @@ namespace blixard {
 
 class background {
  public:
-  static constexpr std::chrono::microseconds turn{500};
+  static constexpr std::chrono::microseconds time_slice{500};
   static constexpr std::chrono::microseconds rest_time{50};
 
   /// Lowers the priority of the calling thread only (nice 10).
@@ -27,8 +27,8 @@ class background {
 
   /// Sleeps briefly if the time slice is used up. Call it between steps that are much shorter than
   /// a time slice.
-  void rest_when_due() {
-    if (std::chrono::steady_clock::now() - since_ >= turn) rest();
+  void sleep_if_slice_used() {
+    if (std::chrono::steady_clock::now() - since_ >= time_slice) rest();
   }
   void rest() {
     std::this_thread::sleep_for(rest_time);
@@ -36,7 +36,7 @@ class background {
   }
   /// Call this between leaves when freeing a cow_tree. Every eighth call sleeps, which limits the
   /// rate to 264 objects in one burst and 5,000 in 10 ms.
-  void rest_from_freeing() {
+  void throttle_freeing() {
     if (++freed_ % 8 == 0) std::this_thread::sleep_for(10 * rest_time);
   }
 

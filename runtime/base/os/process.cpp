@@ -82,7 +82,7 @@ pid_t start(std::vector<std::string> argv, int input, int output, bool errors_on
 class output_collector {
  public:
   output_collector(pid_t pid, unique_fd output, const program_options& how, program_result& result)
-      : how_(how),
+      : options_(how),
         result_(result),
         pid_(pid),
         process_(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))),
@@ -98,29 +98,29 @@ class output_collector {
       is_running = process_ ? on[1].revents == 0 : static_cast<bool>(output_);
     }
     if (!is_running) read_remaining();
-    if (result_.output.size() > how_.output_max_bytes) cut();
+    if (result_.output.size() > options_.output_max_bytes) truncate_output();
   }
 
  private:
   /// Enforces the conditions in program_options. Returns false if it killed the program.
   bool enforce_limits() {
-    if (how_.should_continue && !sent_sigterm_ && !how_.should_continue()) {
+    if (options_.should_continue && !sent_sigterm_ && !options_.should_continue()) {
       sent_sigterm_ = true;
       ::kill(pid_, SIGTERM);
     }
-    const bool timed_out = how_.limit > 0ms && steady::now() >= deadline_;
+    const bool timed_out = options_.limit > 0ms && steady::now() >= deadline_;
     const bool saw_stop_text =
-        !how_.enough.empty() && result_.output.find(how_.enough) != std::string::npos;
-    if (timed_out) result_.timed_out_after = how_.limit;
+        !options_.enough.empty() && result_.output.find(options_.enough) != std::string::npos;
+    if (timed_out) result_.timed_out_after = options_.limit;
     if (timed_out || saw_stop_text) ::kill(pid_, SIGKILL);
     return !timed_out && !saw_stop_text;
   }
 
   [[nodiscard]] int poll_timeout_ms() const {
-    if (how_.limit == 0ms) return poll_interval_ms;
+    if (options_.limit == 0ms) return poll_interval_ms;
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - steady::now());
     const auto ms = static_cast<int>(std::max(left, 0ms).count());
-    return how_.should_continue ? std::min(ms, poll_interval_ms) : ms;
+    return options_.should_continue ? std::min(ms, poll_interval_ms) : ms;
   }
 
   /// Reads one block of output. Returns its size, or 0 at the end of the output.
@@ -130,7 +130,7 @@ class output_collector {
     if (n <= 0) return 0;
     result_.output.append(block.data(), static_cast<std::size_t>(n));
     // Truncating moves all the retained output, so do not do it after every block.
-    if (result_.output.size() > 2 * how_.output_max_bytes) cut();
+    if (result_.output.size() > 2 * options_.output_max_bytes) truncate_output();
     return static_cast<std::size_t>(n);
   }
 
@@ -142,17 +142,17 @@ class output_collector {
     for (std::size_t n = 1; left > 0 && n > 0; left -= std::min(left, n)) n = read_block();
   }
 
-  void cut() {
-    result_.output.erase(0, result_.output.size() - how_.output_max_bytes);
-    result_.is_cut = true;
+  void truncate_output() {
+    result_.output.erase(0, result_.output.size() - options_.output_max_bytes);
+    result_.is_truncated = true;
   }
 
-  const program_options& how_;
+  const program_options& options_;
   program_result& result_;
   const pid_t pid_;
   const unique_fd process_;
   unique_fd output_;
-  const steady::time_point deadline_ = steady::now() + how_.limit;
+  const steady::time_point deadline_ = steady::now() + options_.limit;
   bool sent_sigterm_ = false;
 };
 

@@ -36,15 +36,15 @@ struct program_options {
 };
 
 struct program_result {
-  int exit_code = -1;       // -1 if the program did not start or was killed by a signal.
-  std::string output;       // Standard output and standard error, interleaved.
-  bool is_cut = false;      // True if the output was truncated.
-  bool is_missing = false;  // True if the program is not installed.
-  int signal = 0;           // The signal that killed the program, or 0.
+  int exit_code = -1;         // -1 if the program did not start or was killed by a signal.
+  std::string output;         // Standard output and standard error, interleaved.
+  bool is_truncated = false;  // True if the output was truncated.
+  bool is_missing = false;    // True if the program is not installed.
+  int signal = 0;             // The signal that killed the program, or 0.
   /// The time limit if the program was killed for exceeding it, otherwise 0.
   std::chrono::milliseconds timed_out_after{0};
 
-  [[nodiscard]] bool ok() const noexcept { return exit_code == 0 && !is_cut; }
+  [[nodiscard]] bool ok() const noexcept { return exit_code == 0 && !is_truncated; }
   /// Returns the last non-blank line of the output.
   [[nodiscard]] std::string last_line() const;
   /// Returns a readable reason for the failure. Never empty, even if the program printed nothing.

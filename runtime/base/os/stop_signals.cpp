@@ -31,11 +31,11 @@ bool is_ignored(int signal) {
 }  // namespace
 
 stop_signals::stop_signals(std::chrono::milliseconds stop_max,
-                           std::function<void(const char* why)> before_exit, bool on_terminal)
+                           std::function<void(const char* why)> before_exit, bool stop_on_sighup)
     : stop_max_(stop_max),
       before_exit_(std::move(before_exit)),
       event_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)),
-      stops_on_sighup_(on_terminal && !is_ignored(SIGHUP)) {
+      stops_on_sighup_(stop_on_sighup && !is_ignored(SIGHUP)) {
   CHECK_GE(event_, 0);
   const auto set = stop_signal_set(true);  // if no thread waits for SIGHUP, it stays pending
   pthread_sigmask(SIG_BLOCK, &set, nullptr);
@@ -43,7 +43,7 @@ stop_signals::stop_signals(std::chrono::milliseconds stop_max,
 }
 
 stop_signals::~stop_signals() {
-  ended_.store(true, std::memory_order_release);
+  is_destroying_.store(true, std::memory_order_release);
   pthread_kill(thread_.native_handle(), SIGTERM);
   thread_.join();
   ::close(event_);
@@ -86,7 +86,7 @@ void stop_signals::run() {
   const auto set = stop_signal_set(stops_on_sighup_);
   int signal = 0;
   sigwait(&set, &signal);
-  if (ended_.load(std::memory_order_acquire)) return;
+  if (is_destroying_.load(std::memory_order_acquire)) return;
   if (!serving_.load(std::memory_order_acquire)) {
     before_exit_("stopped before it was ready");
     ::_exit(0);
@@ -98,7 +98,7 @@ void stop_signals::run() {
   [[maybe_unused]] const auto n = ::write(event_, &one, sizeof one);
 
   const bool again = wait_for_second_signal();
-  if (ended_.load(std::memory_order_acquire)) return;
+  if (is_destroying_.load(std::memory_order_acquire)) return;
   before_exit_(again ? "second stop signal received: exiting immediately"
                      : "shutdown timed out: exiting immediately");
   ::_exit(0);

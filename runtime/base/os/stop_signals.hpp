@@ -25,10 +25,10 @@ class stop_signals {
   /// - `stop_max` is the timeout for a graceful shutdown.
   /// - `before_exit` is called on the signal thread before an immediate exit, with the reason to
   ///   log.
-  /// - `on_terminal` makes SIGHUP a stop signal, unless the process was started with SIGHUP
+  /// - `stop_on_sighup` makes SIGHUP a stop signal, unless the process was started with SIGHUP
   ///   ignored.
   stop_signals(std::chrono::milliseconds stop_max, std::function<void(const char* why)> before_exit,
-               bool on_terminal = false);
+               bool stop_on_sighup = false);
   /// Stops the signal thread. The signals stay blocked.
   ~stop_signals();
   stop_signals(const stop_signals&) = delete;
@@ -67,7 +67,7 @@ class stop_signals {
   std::atomic<bool> stop_requested_{false};
   std::atomic<int> signal_{0};
   std::atomic<clock::rep> deadline_{0};  // when the shutdown times out
-  std::atomic<bool> ended_{false};
+  std::atomic<bool> is_destroying_{false};
   std::thread thread_;
 };
 

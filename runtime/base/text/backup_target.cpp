@@ -42,7 +42,7 @@ checked parse_server(std::string_view server, backup_target& to) {
   if (const auto at = server.rfind('@'); at != std::string_view::npos) {
     to.user = server.substr(0, at);
     server.remove_prefix(at + 1);
-    if (to.is == backup_target::kind::s3 || !is_safe_argument(to.user, "._-"))
+    if (to.type == backup_target::kind::s3 || !is_safe_argument(to.user, "._-"))
       return invalid_target("the target URL has a password or an invalid user name before the '@'",
                             "put credentials in the --secrets file");
   }
@@ -58,7 +58,7 @@ checked parse_server(std::string_view server, backup_target& to) {
                        is_safe_argument(server.substr(1, server.size() - 2), ":.");
   if (!is_ipv6 && !is_safe_argument(server, "._-"))
     return invalid_target("the target URL has no valid host", url_forms);
-  if (to.is == backup_target::kind::sftp && to.user.empty())
+  if (to.type == backup_target::kind::sftp && to.user.empty())
     return invalid_target("the target URL has no user name", url_forms);
   return {};
 }
@@ -177,18 +177,18 @@ tl::expected<backup_target, error> check_target_url(std::string_view url) {
   out.url = url;
   out.tls = !consume_prefix(url, "s3+http://");
   if (!out.tls || consume_prefix(url, "s3://"))
-    out.is = backup_target::kind::s3;
+    out.type = backup_target::kind::s3;
   else if (consume_prefix(url, "sftp://"))
-    out.is = backup_target::kind::sftp;
+    out.type = backup_target::kind::sftp;
   else if (!url.starts_with('/'))
     return invalid_target("the target is neither a known URL nor an absolute path", url_forms);
   const auto slash = std::min(url.find('/'), url.size());
-  if (out.is != backup_target::kind::directory)
+  if (out.type != backup_target::kind::directory)
     if (auto ok = parse_server(url.substr(0, slash), out); !ok) return tl::unexpected(ok.error());
   out.path = url.substr(slash);
   if (out.path.empty())
-    return invalid_target(out.is == backup_target::kind::s3 ? "the target URL has no bucket"
-                                                            : "the target URL has no directory",
+    return invalid_target(out.type == backup_target::kind::s3 ? "the target URL has no bucket"
+                                                              : "the target URL has no directory",
                           url_forms);
   const auto has = [&](const char* part) {
     return (out.path + "/").find(part) != std::string::npos;
@@ -209,8 +209,8 @@ tl::expected<backup_target, error> parse_target(std::string_view url, std::strin
   auto ok = parse_secrets(secrets, *out);
   if (ok && out->passphrase.empty())
     ok = invalid_target("the secrets have no passphrase", "add the line RESTIC_PASSWORD=...");
-  if (ok && out->is == backup_target::kind::s3) ok = check_s3_keys(*out);
-  if (ok && out->is == backup_target::kind::sftp) ok = check_ssh_keys(*out);
+  if (ok && out->type == backup_target::kind::s3) ok = check_s3_keys(*out);
+  if (ok && out->type == backup_target::kind::sftp) ok = check_ssh_keys(*out);
   if (!ok) return tl::unexpected(ok.error());
   return out;
 }

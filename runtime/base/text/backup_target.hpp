@@ -25,7 +25,7 @@ inline constexpr std::size_t target_secrets_max_bytes = 16 * std::size_t{1024};
 
 struct backup_target {
   enum class kind : std::uint8_t { directory, s3, sftp };
-  kind is = kind::directory;
+  kind type = kind::directory;
   std::string url;   // without a trailing slash
   bool tls = true;   // S3 only
   std::string user;  // SFTP only

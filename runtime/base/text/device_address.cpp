@@ -48,15 +48,15 @@ std::optional<device_address> usb_address(std::string_view text) {
   const auto tiers = split_at(parts[1], '.');
   if (tiers.size() > usb_tiers_max || !std::ranges::all_of(tiers, is_small_number))
     return std::nullopt;
-  out.is = device_address::kind::usb_port;
+  out.type = device_address::kind::usb_port;
   out.bus = parts[0];
   out.port = parts[1];
   return out;
 }
 
-std::optional<device_address> card_address(std::string_view text) {
+std::optional<device_address> pci_address(std::string_view text) {
   device_address out;
-  out.is = device_address::kind::pci;
+  out.type = device_address::kind::pci;
   for (auto& one : split_at(text, '+')) {
     if (matches_pattern(one, "xx:xx.o")) one.insert(0, "0000:");
     if (!matches_pattern(one, "xxxx:xx:xx.o") || std::ranges::count(out.functions, one) != 0)
@@ -73,7 +73,7 @@ tl::expected<device_address, error> parse_device_address(std::string_view text) 
   for (auto& c : lowercase)
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
   const auto found = lowercase.starts_with("usb:")   ? usb_address(lowercase.substr(4))
-                     : lowercase.starts_with("pci:") ? card_address(lowercase.substr(4))
+                     : lowercase.starts_with("pci:") ? pci_address(lowercase.substr(4))
                                                      : std::nullopt;
   if (found) return *found;
   return tl::unexpected(make_error(
@@ -82,9 +82,9 @@ tl::expected<device_address, error> parse_device_address(std::string_view text) 
 }
 
 std::string to_string(const device_address& address) {
-  if (address.is == device_address::kind::usb_product)
+  if (address.type == device_address::kind::usb_product)
     return "usb:" + address.vendor + ":" + address.product;
-  if (address.is == device_address::kind::usb_port)
+  if (address.type == device_address::kind::usb_port)
     return "usb:" + address.bus + "-" + address.port;
   std::string out;
   for (const auto& one : address.functions) out += (out.empty() ? "pci:" : "+") + one;

@@ -18,7 +18,7 @@ namespace blixard {
 
 /// All strings are lower case, as in /sys.
 struct device_address {
-  enum class kind : std::uint8_t { usb_product, usb_port, pci } is = kind::usb_product;
+  enum class kind : std::uint8_t { usb_product, usb_port, pci } type = kind::usb_product;
   std::string vendor;  // `vendor` and `product` have four hex digits each
   std::string product;
   std::string bus;

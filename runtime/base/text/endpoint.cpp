@@ -25,7 +25,7 @@ bool is_v6_character(char c) {
          c == '.';
 }
 
-bool all_of(std::string_view text, bool (*predicate)(char)) {
+bool consists_of(std::string_view text, bool (*predicate)(char)) {
   for (const char c : text)
     if (!predicate(c)) return false;
   return !text.empty();
@@ -34,10 +34,11 @@ bool all_of(std::string_view text, bool (*predicate)(char)) {
 /// Returns true for an IPv6 address, with or without a zone ("fe80::1%eth0").
 bool is_v6(std::string_view host) {
   const auto percent = host.find('%');
-  if (percent != std::string_view::npos && !all_of(host.substr(percent + 1), is_host_character))
+  if (percent != std::string_view::npos &&
+      !consists_of(host.substr(percent + 1), is_host_character))
     return false;
   const auto address = host.substr(0, percent);
-  return all_of(address, is_v6_character) && address.find(':') != std::string_view::npos;
+  return consists_of(address, is_v6_character) && address.find(':') != std::string_view::npos;
 }
 
 /// Returns true for an IPv4 address in 127.0.0.0/8.
@@ -68,7 +69,7 @@ tl::expected<endpoint, error> parse_endpoint(std::string_view text) {
     return invalid_endpoint(text, "there is no host");
   } else if (host.find(':') != std::string_view::npos) {
     return invalid_endpoint(text, "an IPv6 address must be in brackets");
-  } else if (!all_of(host, is_host_character)) {
+  } else if (!consists_of(host, is_host_character)) {
     return invalid_endpoint(text, "bad character in the host");
   }
   return endpoint{std::string(host), static_cast<std::uint16_t>(*port)};
@@ -98,7 +99,7 @@ bool is_host_name(std::string_view text) {
     return ::inet_pton(has_colon ? AF_INET6 : AF_INET, std::string(text).c_str(), &bytes) == 1;
   }
   constexpr std::size_t name_max_bytes = 253;
-  return all_of(text, is_host_character) && text.size() <= name_max_bytes;
+  return consists_of(text, is_host_character) && text.size() <= name_max_bytes;
 }
 
 bool is_loopback(const endpoint& e) noexcept {

@@ -7,7 +7,7 @@ namespace blixard {
 namespace {
 
 /// Returns the candidate that starts with `word`, or an empty string unless there is exactly one.
-std::string completed(std::string_view word, std::span<const std::string> candidates) {
+std::string unique_completion(std::string_view word, std::span<const std::string> candidates) {
   constexpr std::size_t shortest_word = 3;  // not counting dashes; shorter prefixes are too vague
   if (word.size() < shortest_word + std::min(word.find_first_not_of('-'), word.size())) return {};
   const auto begins = [word](const std::string& c) { return c.starts_with(word); };
@@ -52,7 +52,7 @@ std::string nearest(std::string_view word, std::span<const std::string> candidat
       best_distance = distance;
     }
   }
-  return best.empty() ? completed(word, candidates) : best;
+  return best.empty() ? unique_completion(word, candidates) : best;
 }
 
 std::string did_you_mean(std::string_view word, std::span<const std::string> candidates) {

@@ -18,7 +18,7 @@ tl::unexpected<error> invalid_quantity(std::string_view text, std::string_view w
 
 struct quantity {
   double value = 0;
-  bool whole = true;  // true if there is no decimal point; `exact` is then valid
+  bool is_integer = true;  // true if there is no decimal point; `exact` is then valid
   std::uint64_t exact = 0;
   std::string_view unit;
 };
@@ -36,7 +36,7 @@ bool split_quantity(std::string_view text, quantity& out) {
   const auto number = text.substr(0, end);
   if (number.empty() || number.front() == '.' || number.back() == '.') return false;
   out.unit = text.substr(end);
-  out.whole = !point;
+  out.is_integer = !point;
   const char* last = number.data() + number.size();
   if (!point) {
     const auto r = std::from_chars(number.data(), last, out.exact);
@@ -95,7 +95,7 @@ tl::expected<std::uint64_t, error> parse_size(std::string_view text) {
   if (power < 0) return invalid_quantity(text, "a size (unknown unit)", hint);
   const std::uint64_t factor = std::uint64_t{1} << (10 * power);
   constexpr auto max = static_cast<std::uint64_t>(INT64_MAX);
-  if (q.whole) {
+  if (q.is_integer) {
     if (q.exact > max / factor) return invalid_quantity(text, "a size that fits in 63 bits", hint);
     return q.exact * factor;
   }

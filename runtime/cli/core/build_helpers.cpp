@@ -27,7 +27,7 @@ checked check_name(std::string_view what, std::string_view name) {
 /// Parses "K=V", "K", "!K" or "K!=V".
 checked add_constraint(std::string_view flag, std::string_view text, constraints& to) {
   auto& c = *to.Add();
-  const auto whole = text;
+  const auto original_text = text;
   if (text.starts_with('!')) {
     c.set_negate(true);
     text.remove_prefix(1);
@@ -39,7 +39,7 @@ checked add_constraint(std::string_view flag, std::string_view text, constraints
     key.remove_suffix(1);
   }
   if (key.empty())
-    return refuse(std::string(flag) + ": " + quoted(whole) + " has no label key",
+    return refuse(std::string(flag) + ": " + quoted(original_text) + " has no label key",
                   "write K=V, K, !K or K!=V");
   c.set_key(std::string(key));
   if (equals == std::string_view::npos)
@@ -115,7 +115,7 @@ checked add_constraints(const invocation& i, std::string_view flag, constraints&
   return {};
 }
 
-request ask(pb::Query& query, const invocation& i, const request_context& c) {
+request read_request(pb::Query& query, const invocation& i, const request_context& c) {
   const bool stale = i.has("--stale");
   query.set_stale(stale);
   return make_request(stale ? frame_kind::local : frame_kind::query, query, c);

@@ -28,7 +28,7 @@ using checked = tl::expected<void, error>;
 [[nodiscard]] request propose(frame_kind kind, pb::Command& command, const request_context& c);
 
 /// Builds a linearizable read or, with --stale, a read of the connected node's local state.
-[[nodiscard]] request ask(pb::Query& query, const invocation& i, const request_context& c);
+[[nodiscard]] request read_request(pb::Query& query, const invocation& i, const request_context& c);
 
 [[nodiscard]] std::string tenant_of(const invocation& i);
 /// Checks that the first argument and --tenant are valid names.

@@ -230,8 +230,8 @@ std::string reason_of(const command_result& r) {
   // The reason was shortened for lists. The full text is among the per-node rejection reasons.
   const auto begin = reason.substr(0, reason.size() - 3);
   for (const auto& node : r.answer->vm().rejected())
-    for (const auto& whole : node.reasons())
-      if (whole.starts_with(begin)) return whole;
+    for (const auto& full_reason : node.reasons())
+      if (full_reason.starts_with(begin)) return full_reason;
   return std::string{reason};
 }
 

@@ -7,7 +7,7 @@
 #include "runtime/base/text/utf8.hpp"
 
 namespace blixard::cli {
-std::string dash_if(bool nothing, std::string text) { return nothing ? "-" : std::move(text); }
+std::string dash_if(bool is_absent, std::string text) { return is_absent ? "-" : std::move(text); }
 
 std::string used_of(std::uint64_t used, std::uint64_t total) {
   return std::to_string(used) + "/" + std::to_string(total);

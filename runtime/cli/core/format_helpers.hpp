@@ -12,7 +12,7 @@
 
 namespace blixard::cli {
 
-[[nodiscard]] std::string dash_if(bool nothing, std::string text);
+[[nodiscard]] std::string dash_if(bool is_absent, std::string text);
 [[nodiscard]] std::string used_of(std::uint64_t used, std::uint64_t total);
 [[nodiscard]] std::string size_used_of(std::uint64_t used, std::uint64_t total);
 [[nodiscard]] std::string labels_text(const google::protobuf::RepeatedPtrField<pb::Label>& labels);
@@ -29,17 +29,18 @@ void put_bytes(json& to, const std::string& name, const std::string& bytes);
 [[nodiscard]] json rejected_json(
     const google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected);
 
-template <class Items, class One>
-json list_json(const char* name, const Items& items, One one) {
+template <class Items, class RenderItem>
+json list_json(const char* name, const Items& items, RenderItem render_item) {
   json list = json::array();
-  for (const auto& item : items) list.push_back(one(item));
+  for (const auto& item : items) list.push_back(render_item(item));
   return {{name, std::move(list)}};
 }
 
 /// Renders one page of a list. `next` is the value to pass to --after.
-template <class Items, class One>
-json page_json(const char* name, const Items& items, One one, bool truncated, json next) {
-  auto out = list_json(name, items, one);
+template <class Items, class RenderItem>
+json page_json(const char* name, const Items& items, RenderItem render_item, bool truncated,
+               json next) {
+  auto out = list_json(name, items, render_item);
   out["truncated"] = truncated;
   out["next"] = std::move(next);
   return out;

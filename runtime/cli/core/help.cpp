@@ -45,7 +45,7 @@ std::string flag_rows(std::span<const flag_spec> flags) {
 }
 
 /// Wraps a usage line at 80 columns, breaking only before flags.
-std::string wrapped(const std::string& text) {
+std::string wrap_usage(const std::string& text) {
   std::string out;
   std::size_t line = 0;
   for (std::size_t at = 0; at < text.size();) {
@@ -62,21 +62,22 @@ std::string wrapped(const std::string& text) {
   return out;
 }
 
-std::string listed(const std::vector<std::string>& words) {
+std::string comma_separated(const std::vector<std::string>& words) {
   std::string out;
   for (const auto& w : words) out += (out.empty() ? "" : ", ") + w;
   return out;
 }
 
 std::string command_help(const command_spec& c) {
-  std::string out = wrapped(usage_of(c)) + "\n\n  " + std::string(c.summary) + "\n";
+  std::string out = wrap_usage(usage_of(c)) + "\n\n  " + std::string(c.summary) + "\n";
   if (const auto alias = alias_of(c.name()); !alias.empty())
     out += "  alias: " + std::string(alias) + "\n";
   if (!c.flags.empty()) out += "\nFlags\n" + flag_rows(c.flags);
   std::string choices;
   for (const auto& f : c.flags)
     if (f.kind == completes::choice)
-      choices += help_row(std::string(f.name), listed(split_choices(f.choices)), choice_width);
+      choices +=
+          help_row(std::string(f.name), comma_separated(split_choices(f.choices)), choice_width);
   if (!choices.empty()) out += "\nChoices\n" + choices;
   return out + "\nExample\n  " + std::string(c.example) + "\n";
 }

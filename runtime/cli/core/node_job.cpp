@@ -18,43 +18,46 @@ constexpr std::uint32_t job_end_timeout_ms = 1000;
 class time_limited_procedure final : public procedure {
  public:
   time_limited_procedure(const procedure_plan& plan, std::unique_ptr<procedure> work)
-      : what_(plan.inv.spec->name()), timeout_ms_(plan.timeout_ms), work_(std::move(work)) {}
+      : command_name_(plan.inv.spec->name()),
+        timeout_ms_(plan.timeout_ms),
+        work_(std::move(work)) {}
 
   task::step start(task_clock now) override {
     end_ = {now, timeout_ms_};
-    return pass(work_->start(now), now);
+    return forward_step(work_->start(now), now);
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     --in_flight_;
-    return is_expired_ ? give_up() : pass(work_->on_reply(r, now, which), now);
+    return is_expired_ ? continue_timeout_cleanup()
+                       : forward_step(work_->on_reply(r, now, which), now);
   }
   task::step on_timer(task_clock now) override {
-    return is_expired_ ? give_up() : pass(work_->on_timer(now), now);
+    return is_expired_ ? continue_timeout_cleanup() : forward_step(work_->on_timer(now), now);
   }
   std::vector<request> cleanup_requests() override { return work_->cleanup_requests(); }
   [[nodiscard]] std::string background_hint() const override { return work_->background_hint(); }
 
  private:
-  task::step pass(task::step s, task_clock now) {
+  task::step forward_step(task::step s, task_clock now) {
     is_expired_ = s.what != task::step::kind::finish && end_.passed(now);
-    if (is_expired_) return give_up();
+    if (is_expired_) return continue_timeout_cleanup();
     in_flight_ += s.send.size();
     return s;
   }
 
-  task::step give_up() {
+  task::step continue_timeout_cleanup() {
     task::step out{.what = task::step::kind::send};
     if (in_flight_ == 0 && !std::exchange(has_sent_cleanup_, true))
       out.send = work_->cleanup_requests();
     in_flight_ += out.send.size();
     if (in_flight_ != 0) return out;
     return finish_with(make_error(errc::timeout,
-                                  what_ + " did not finish within " +
+                                  command_name_ + " did not finish within " +
                                       format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000),
                                   "use a longer --timeout, or omit it"));
   }
 
-  const std::string what_;
+  const std::string command_name_;
   const std::uint32_t timeout_ms_;
   const std::unique_ptr<procedure> work_;
   deadline end_;
@@ -115,50 +118,50 @@ pb::Upload::Purpose node_job::purpose_of(const pb::ImageImport& image) const {
   return out;
 }
 
-task::step node_job::ask(const pb::Query& q) const {
-  return send_one(node_query(q, on_, timeout_ms_));
+task::step node_job::send_query(const pb::Query& q) const {
+  return send_one(node_query(q, node_, timeout_ms_));
 }
 
 task::step node_job::start(pb::JobStart what, node_id on) {
   is_started_ = true;
-  on_ = on;
+  node_ = on;
   what.set_id(id_);
   pb::Query q;
   *q.mutable_job_start() = std::move(what);
-  return ask(q);
+  return send_query(q);
 }
 
 task::step node_job::on_timer() {
   pb::Query q;
   q.set_job_show(id_);
-  return ask(q);
+  return send_query(q);
 }
 
 std::vector<request> node_job::cleanup_requests() const {
   if (!is_started_) return {};
-  return {job_end_request(id_, on_)};
+  return {job_end_request(id_, node_)};
 }
 
 request node_job::cancel_upload_request(node_id on) const { return job_end_request(id_, on); }
 
 std::string node_job::background_hint() const {
-  return task_ == 0 ? std::string{} : background_task_hint(subject_, task_);
+  return task_id_ == 0 ? std::string{} : background_task_hint(subject_, task_id_);
 }
 
 std::optional<task::step> node_job::on_reply(const reply& r) {
   auto got = result_of(r);
-  const bool again = is_transient_failure(got) && ++failures_ <= job_failures_max && on_;
-  if (!got.ok() && !again) {
+  const bool should_retry = is_transient_failure(got) && ++failures_ <= job_failures_max && node_;
+  if (!got.ok() && !should_retry) {
     end_ = std::move(got);
     return std::nullopt;
   }
   task::step wait{.what = task::step::kind::wait, .wait_ms = job_poll_ms};
-  if (again) return wait;
+  if (should_retry) return wait;
   failures_ = 0;
-  on_ = got.node;
+  node_ = got.node;
   const auto& job = got.answer->job();
   if (job.id() != 0) id_ = job.id();  // the node may already be running the same job
-  task_ = job.task();
+  task_id_ = job.task();
   if (!job.ended()) {
     wait.progress = progress_text(job.doing(), subject_, job.done_bytes(), job.total_bytes());
     return wait;

@@ -54,14 +54,14 @@ class node_job {
   [[nodiscard]] const std::vector<std::string>& notes() const noexcept { return notes_; }
 
  private:
-  [[nodiscard]] task::step ask(const pb::Query& q) const;
+  [[nodiscard]] task::step send_query(const pb::Query& q) const;
 
   const std::string subject_;
   const std::uint32_t timeout_ms_;
   std::uint64_t id_;
   bool is_started_ = false;
-  std::uint64_t task_ = 0;  // 0 if the job has no task ID (yet)
-  node_id on_;
+  std::uint64_t task_id_ = 0;  // 0 if the job has no task ID (yet)
+  node_id node_;
   int failures_ = 0;  // consecutive failed requests
   command_result end_;
   std::vector<std::string> notes_;

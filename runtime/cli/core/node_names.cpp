@@ -90,8 +90,8 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
   return build::refuse("there is no node " + excerpt(name), "see `node list`", errc::not_found);
 }
 
-request ask_for_names(std::uint32_t timeout_ms, names_from whom) {
-  const bool is_local = whom == names_from::this_node;
+request node_names_request(std::uint32_t timeout_ms, names_from source) {
+  const bool is_local = source == names_from::this_node;
   pb::Query q;
   q.set_stale(is_local);
   q.mutable_node_list()->set_names(true);

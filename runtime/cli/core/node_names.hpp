@@ -43,7 +43,7 @@ enum class names_from : std::uint8_t {
   this_node,  // answers immediately, even without a majority
   leader,
 };
-[[nodiscard]] request ask_for_names(std::uint32_t timeout_ms, names_from whom);
+[[nodiscard]] request node_names_request(std::uint32_t timeout_ms, names_from source);
 /// Returns true if the answer to names_from::this_node came from a witness. A witness stores no
 /// names, but it forwards a names_from::leader query.
 [[nodiscard]] bool is_from_a_witness(const command_result& answer);

@@ -143,31 +143,31 @@ bool looks_like_flag(std::string_view word) {
 }
 
 /// Reads the words after a command's name into an invocation.
-class reader {
+class invocation_parser {
  public:
-  reader(const command_spec& spec, std::span<const std::string> words) : words_(words) {
+  invocation_parser(const command_spec& spec, std::span<const std::string> words) : words_(words) {
     out_.spec = &spec;
   }
 
   tl::expected<invocation, error> run() {
     const bool takes_rest = !spec().args.empty() && spec().args.back().rest;
     bool flags_end = false;
-    for (; at_ < words_.size(); ++at_) {
-      const auto& word = words_[at_];
+    for (; position_ < words_.size(); ++position_) {
+      const auto& word = words_[position_];
       if (!flags_end && word == "--") {
         flags_end = true;
       } else if (!flags_end && looks_like_flag(word)) {
-        if (auto ok = take_flag(word); !ok) return tl::unexpected(ok.error());
+        if (auto ok = read_flag(word); !ok) return tl::unexpected(ok.error());
       } else if (!spec().args.empty() && spec().args.back().several) {
-        if (auto ok = take_several(word); !ok) return tl::unexpected(ok.error());
+        if (auto ok = read_list_name(word); !ok) return tl::unexpected(ok.error());
       } else {
         out_.args.push_back(word);
         // The remaining words are another command with its own flags.
         flags_end = flags_end || (takes_rest && out_.args.size() >= spec().args.size());
       }
     }
-    if (auto ok = check_count(); !ok) return tl::unexpected(ok.error());
-    take_names();
+    if (auto ok = check_arguments(); !ok) return tl::unexpected(ok.error());
+    normalise_names();
     if (out_.has(time_limit.name) &&
         std::ranges::find(spec().flags, time_limit.name, &flag_spec::name) != spec().flags.end())
       out_.flags[std::string{has_time_limit}] = {""};
@@ -177,7 +177,7 @@ class reader {
  private:
   [[nodiscard]] const command_spec& spec() const { return *out_.spec; }
 
-  tl::expected<void, error> take_flag(const std::string& word) {
+  tl::expected<void, error> read_flag(const std::string& word) {
     const auto equals = word.starts_with("--") ? word.find('=') : std::string::npos;
     const auto name = word.substr(0, equals);
     const auto* flag = find_flag(spec(), name);
@@ -194,8 +194,8 @@ class reader {
     std::string value;
     if (equals != std::string::npos)
       value = word.substr(equals + 1);
-    else if (++at_ < words_.size())
-      value = words_[at_];
+    else if (++position_ < words_.size())
+      value = words_[position_];
     else
       return parse_error(name + " needs a value", name + " " + std::string(flag->value));
     if (auto ok = check_text(*flag, value); !ok) return ok;
@@ -206,13 +206,13 @@ class reader {
 
   /// Adds a word to a list of names. New names must be adjacent, so `vm create web --stopped yes`
   /// is an error instead of creating a VM named "yes".
-  tl::expected<void, error> take_several(const std::string& word) {
-    const bool is_separated = !out_.args.empty() && at_ != after_names_;
+  tl::expected<void, error> read_list_name(const std::string& word) {
+    const bool is_separated = !out_.args.empty() && position_ != after_names_;
     const bool is_invalid = !out_.args.empty() && word.find('{') == std::string::npos &&
                             !is_dns_label(lower_case(word));
     if ((is_separated || is_invalid) && spec().args.back().kind == completes::name)
       return unexpected_word(word);
-    after_names_ = at_ + 1;
+    after_names_ = position_ + 1;
     auto names = expand_braces(word);
     if (!names) return tl::unexpected(names.error());
     if (names->size() > 1 && out_.args.size() + names->size() > braces_names_max)
@@ -251,16 +251,16 @@ class reader {
 
   /// Converts a name to lower case, since DNS labels are case-insensitive. "bridge:LINK" is not a
   /// DNS label and is left unchanged.
-  static void take_name(std::string& word) {
+  static void normalise_name(std::string& word) {
     if (word.find(':') == std::string::npos) word = lower_case(std::move(word));
   }
-  void take_names() {
+  void normalise_names() {
     const auto& args = spec().args;
     for (std::size_t i = 0; i < out_.args.size() && !args.empty(); ++i)
-      if (is_label(args[std::min(i, args.size() - 1)].kind)) take_name(out_.args[i]);
+      if (is_label(args[std::min(i, args.size() - 1)].kind)) normalise_name(out_.args[i]);
     for (auto& [name, values] : out_.flags)
       if (const auto* flag = find_flag(spec(), name); flag != nullptr && is_label(flag->kind))
-        std::ranges::for_each(values, take_name);
+        std::ranges::for_each(values, normalise_name);
   }
 
   /// Returns the usage line, shortened to fit in a hint.
@@ -272,7 +272,7 @@ class reader {
     return "usage: " + usage + " [FLAG...]; help " + spec().name() + " lists the flags";
   }
 
-  tl::expected<void, error> check_count() {
+  tl::expected<void, error> check_arguments() {
     const auto& args = spec().args;
     std::size_t required = 0;
     for (const auto& a : args) required += a.optional ? 0 : 1;
@@ -294,7 +294,7 @@ class reader {
   }
 
   std::span<const std::string> words_;
-  std::size_t at_ = 0;
+  std::size_t position_ = 0;
   std::size_t after_names_ = 0;
   invocation out_;
 };
@@ -336,8 +336,9 @@ std::vector<std::string> split_choices(std::string_view choices) {
 tl::expected<invocation, error> parse_command(std::span<const std::string> words) {
   if (words.empty()) return parse_error("no command given", "try help");
   const auto* spec = find_command(words);
-  auto out = spec == nullptr ? unknown_command(words)
-                             : reader(*spec, words.subspan(spec->group.empty() ? 1 : 2)).run();
+  auto out = spec == nullptr
+                 ? unknown_command(words)
+                 : invocation_parser(*spec, words.subspan(spec->group.empty() ? 1 : 2)).run();
   if (out) return out;
   if (auto hint = typographic_hint(words); !hint.empty()) out.error().hint = std::move(hint);
   return out;

@@ -18,33 +18,33 @@ using kind = task::step::kind;
 class watch_procedure final : public procedure {
  public:
   watch_procedure(const procedure_plan& plan, std::uint32_t pause_ms)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who), pause_ms_(pause_ms) {}
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), caller_(plan.who), pause_ms_(pause_ms) {}
 
   task::step start(task_clock now) override {
     sent_before_run_ = sent_;
-    work_.emplace(inv_, operation_id{}, timeout_ms_, who_);
-    return pass(work_->start(now));
+    task_.emplace(inv_, operation_id{}, timeout_ms_, caller_);
+    return forward_step(task_->start(now));
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    return pass(work_->on_reply(r, now, which - sent_before_run_));
+    return forward_step(task_->on_reply(r, now, which - sent_before_run_));
   }
   task::step on_timer(task_clock now) override {
-    return work_ ? pass(work_->on_timer(now)) : start(now);
+    return task_ ? forward_step(task_->on_timer(now)) : start(now);
   }
   task::step on_confirmation(bool yes, task_clock now) override {
-    return pass(work_->on_confirmation(yes, now));
+    return forward_step(task_->on_confirmation(yes, now));
   }
   std::vector<request> cleanup_requests() override {
-    return work_ ? work_->cleanup_requests() : std::vector<request>{};
+    return task_ ? task_->cleanup_requests() : std::vector<request>{};
   }
 
  private:
   /// Forwards the inner task's step. When the task finishes, its result becomes a partial result of
   /// the watch.
-  task::step pass(task::step s) {
+  task::step forward_step(task::step s) {
     sent_ += s.send.size();
     if (s.what != kind::finish) return s;
-    work_.reset();  // all its requests have been answered
+    task_.reset();  // all its requests have been answered
     s.what = kind::wait;
     s.wait_ms = pause_ms_;
     return s;
@@ -52,9 +52,9 @@ class watch_procedure final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const caller who_;
+  const caller caller_;
   const std::uint32_t pause_ms_;
-  std::optional<task> work_;  // empty between two runs
+  std::optional<task> task_;  // empty between two runs
   std::size_t sent_ = 0;
   std::size_t sent_before_run_ = 0;  // requests sent by earlier runs
 };
@@ -67,8 +67,8 @@ class level_gated_procedure final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op), level_(level) {}
 
   task::step start(task_clock now) override {
-    until_ = deadline{now, timeout_ms_};
-    if (const auto whole = command(now); !whole) return finish_with(whole.error());
+    deadline_ = deadline{now, timeout_ms_};
+    if (const auto built = command(now); !built) return finish_with(built.error());
     return send_one(build::local_status(timeout_ms_));
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
@@ -84,7 +84,7 @@ class level_gated_procedure final : public procedure {
     c.now_ms = now.wall_ms;
     c.client = op_.client;
     c.seq = op_.seq;
-    c.timeout_ms = until_.left_ms(now);
+    c.timeout_ms = deadline_.left_ms(now);
     return inv_.spec->build(inv_, c);
   }
 
@@ -92,7 +92,7 @@ class level_gated_procedure final : public procedure {
   const std::uint32_t timeout_ms_;
   const operation_id op_;
   const std::uint32_t level_;
-  deadline until_;
+  deadline deadline_;
 };
 
 }  // namespace
@@ -183,13 +183,13 @@ bool detached_disks::take(const reply& r) {
   return after_.empty();
 }
 
-void detached_disks::collect_sole_replicas(std::uint64_t node, name_list& alone,
-                                           name_list& copied) const {
+void detached_disks::collect_sole_replicas(std::uint64_t node, name_list& unreplicated,
+                                           name_list& replicating) const {
   if (!page_.ok()) return;
   for (const auto& d : page_.answer->disks().items()) {
-    const auto& copies = d.disk().copies();
-    if (std::ranges::count_if(copies, is_in_sync) == 1 && is_in_sync_on(copies, node_id{node}))
-      (copies.size() == 1 ? alone : copied).add("disk " + d.disk().name());
+    const auto& replicas = d.disk().copies();
+    if (std::ranges::count_if(replicas, is_in_sync) == 1 && is_in_sync_on(replicas, node_id{node}))
+      (replicas.size() == 1 ? unreplicated : replicating).add("disk " + d.disk().name());
   }
 }
 

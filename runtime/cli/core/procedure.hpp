@@ -115,7 +115,8 @@ class detached_disks {
   /// Collects the disks on the current page whose only in-sync replica is on `node`. A disk goes
   /// into `replicating` if another replica exists but is not in sync yet, and into `unreplicated`
   /// otherwise.
-  void collect_sole_replicas(std::uint64_t node, name_list& alone, name_list& copied) const;
+  void collect_sole_replicas(std::uint64_t node, name_list& unreplicated,
+                             name_list& replicating) const;
 
  private:
   command_result page_;
@@ -138,7 +139,7 @@ class detached_disks {
 /// sends a single request.
 [[nodiscard]] std::unique_ptr<procedure> make_drain(const procedure_plan& plan);
 
-/// Saves the cluster state to a file (backup.cpp).
+/// Saves the cluster state to a file (cluster_backup.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup(const procedure_plan& plan);
 
 /// Sends the command only if the cluster has reached feature level `level`. Otherwise, a node with

@@ -52,7 +52,7 @@ struct disk_row {
   std::string format;
   std::string image;
   bool disk = true;
-  bool kept = false;  // true for a leftover
+  bool is_leftover = false;  // true for a leftover
   std::vector<replica> replicas;
   std::string waits_for;  // the running VM to which the disk is being attached
   bool leaving = false;   // the disk is being detached from its running VM

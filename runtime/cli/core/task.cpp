@@ -30,12 +30,12 @@ bool may_poll_again(errc code) {
 
 /// Rejects an oversized request, for which a node would return an error or close the connection.
 tl::expected<void, error> check_size(const request& r) {
-  const bool logged = r.kind == frame_kind::command || r.kind == frame_kind::planned;
-  const auto most = logged ? limits::command_max_bytes : limits::frame_max_bytes;
-  if (r.body.size() <= most) return {};
+  const bool goes_to_log = r.kind == frame_kind::command || r.kind == frame_kind::planned;
+  const auto max_bytes = goes_to_log ? limits::command_max_bytes : limits::frame_max_bytes;
+  if (r.body.size() <= max_bytes) return {};
   return tl::unexpected(
       make_error(errc::too_large, "the command has " + std::to_string(r.body.size()) + " bytes",
-                 "a command can have at most " + std::to_string(most) + " bytes in total"));
+                 "a command can have at most " + std::to_string(max_bytes) + " bytes in total"));
 }
 
 /// Returns the phase that a user waits for after this command, or an empty string if the command
@@ -78,30 +78,31 @@ tl::expected<std::uint32_t, error> duration_flag(const invocation& i, std::strin
 }  // namespace
 
 task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who)
-    : outer_(std::move(inv)),
-      inner_(outer_),
-      act_(outer_.spec->act),
+    : typed_command_(std::move(inv)),
+      shown_command_(typed_command_),
+      act_(typed_command_.spec->act),
       op_(std::move(op)),
-      who_(who) {
-  const auto keep = [this](auto&& value, std::uint32_t& to) {
+      caller_(who) {
+  const auto store_flag = [this](auto&& value, std::uint32_t& to) {
     if (value)
       to = *value;
     else
       flag_error_ = value.error();
   };
   const bool waits = act_ == action::wait_vm;
-  keep(duration_flag(outer_, "--timeout",
-                     waits ? std::max(timeout_ms, default_wait_ms) : timeout_ms),
-       timeout_ms_);
-  if (act_ == action::follow) endless_ = outer_.has("--follow") || follows_events(outer_);
+  store_flag(duration_flag(typed_command_, "--timeout",
+                           waits ? std::max(timeout_ms, default_wait_ms) : timeout_ms),
+             timeout_ms_);
+  if (act_ == action::follow)
+    endless_ = typed_command_.has("--follow") || follows_events(typed_command_);
   if (act_ != action::watch) {
-    make_procedure_of(outer_);
+    select_procedure(typed_command_);
     return;
   }
   endless_ = true;
   std::uint32_t pause_ms = 0;
-  keep(duration_flag(outer_, "-n", 2000), pause_ms);
-  auto inner = parse_command(outer_.args);
+  store_flag(duration_flag(typed_command_, "-n", 2000), pause_ms);
+  auto inner = parse_command(typed_command_.args);
   if (!inner)
     flag_error_ = inner.error();
   else if (inner->spec->build == nullptr || inner->spec->act == action::wait_vm ||
@@ -110,27 +111,30 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who
         make_error(errc::invalid_argument, inner->spec->name() + " cannot be watched",
                    inner->has("--follow") ? "--follow already runs continuously; omit watch" : "");
   if (flag_error_) return;
-  inner_ = std::move(*inner);
-  if (!inner_.has("-o") && outer_.has("-o")) inner_.flags["-o"] = outer_.flags["-o"];
-  inner_.nodes = outer_.nodes;
-  if (const auto ok = resolve_node_names(inner_.names(), inner_); !ok) flag_error_ = ok.error();
-  const auto each_ms =
-      outer_.has("--timeout") ? timeout_ms_ : std::min(timeout_ms_, task_poll_timeout_ms);
-  procedure_ = make_watch({.inv = inner_, .timeout_ms = each_ms, .who = who_}, pause_ms);
+  shown_command_ = std::move(*inner);
+  if (!shown_command_.has("-o") && typed_command_.has("-o"))
+    shown_command_.flags["-o"] = typed_command_.flags["-o"];
+  shown_command_.nodes = typed_command_.nodes;
+  if (const auto ok = resolve_node_names(shown_command_.names(), shown_command_); !ok)
+    flag_error_ = ok.error();
+  const auto run_timeout_ms =
+      typed_command_.has("--timeout") ? timeout_ms_ : std::min(timeout_ms_, task_poll_timeout_ms);
+  procedure_ =
+      make_watch({.inv = shown_command_, .timeout_ms = run_timeout_ms, .who = caller_}, pause_ms);
 }
 
 task::~task() = default;
 task::task(task&&) noexcept = default;
 task& task::operator=(task&&) noexcept = default;
 
-void task::make_procedure_of(const invocation& inv) {
+void task::select_procedure(const invocation& inv) {
   if (act_ == action::several)
     if (const auto ok = targets_several_vms(inv); !ok) flag_error_ = ok.error();
   if (!flag_error_)
-    procedure_ = make_procedure({.inv = inv, .timeout_ms = timeout_ms_, .who = who_, .op = op_});
+    procedure_ = make_procedure({.inv = inv, .timeout_ms = timeout_ms_, .who = caller_, .op = op_});
   if (op_.client.empty() || !procedure_) return;
-  const auto whole = inv.spec->build(inv, {});
-  if (whole && whole->kind == frame_kind::admin) procedure_.reset();  // ask() rejects the command
+  const auto built = inv.spec->build(inv, {});
+  if (built && built->kind == frame_kind::admin) procedure_.reset();  // ask() rejects the command
   if (act_ == action::several || creates_several(inv))
     flag_error_ = make_error(errc::unsupported,
                              inv.spec->name() + " for several VMs does not accept client and seq",
@@ -141,7 +145,7 @@ task::step task::start(task_clock now) {
   deadline_ms_ = now.mono_ms + timeout_ms_;
   if (flag_error_) return finish(result_of(*flag_error_));
   if (act_ == action::help) {
-    auto text = help_text(outer_.args);
+    auto text = help_text(typed_command_.args);
     return finish(text ? result_of_text(std::move(*text)) : result_of(text.error()));
   }
   return procedure_ ? procedure_->start(now) : ask(now);
@@ -155,7 +159,8 @@ task::step task::ask(task_clock now) {
   c.timeout_ms = act_ == action::wait_vm ? std::min(left_ms(now), task_poll_timeout_ms)
                  : endless_              ? std::min(timeout_ms_, task_poll_timeout_ms)
                                          : left_ms(now);
-  auto r = applied_ ? build::vm_show(inner_, c) : inner_.spec->build(inner_, c);
+  auto r =
+      applied_ ? build::vm_show(shown_command_, c) : shown_command_.spec->build(shown_command_, c);
   if (!r) return finish(result_of(r.error()));
   if (auto ok = check_size(*r); !ok) return finish(result_of(ok.error()));
   // An admin request does not go through the log, so there is no stored result for a retry.
@@ -163,7 +168,7 @@ task::step task::ask(task_clock now) {
   if (!op_.client.empty() && r->kind == frame_kind::admin)
     return finish(result_of(make_error(
         errc::unsupported,
-        outer_.spec->name() + " does not accept client and seq: a retry would run it twice",
+        typed_command_.spec->name() + " does not accept client and seq: a retry would run it twice",
         "omit both, and check `cluster status` before you retry")));
   step out{.what = step::kind::send};
   out.send.push_back(std::move(*r));
@@ -182,7 +187,7 @@ task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
     case action::several:
       return on_settling_reply(std::move(result), now);
     case action::request:
-      return finish(apply_list_filters(std::move(result), inner_));
+      return finish(apply_list_filters(std::move(result), shown_command_));
     case action::console:
     case action::help:
     case action::watch:
@@ -212,7 +217,7 @@ std::vector<request> task::cleanup_requests() {
 }
 
 task::step task::on_wait_reply(command_result r, task_clock now) {
-  const auto wanted = outer_.value("--for").value_or("running");
+  const auto wanted = typed_command_.value("--for").value_or("running");
   const auto phase = phase_of(r);
   // A VM with a health check counts as running only when it is healthy.
   const bool is_unhealthy =
@@ -222,37 +227,37 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
     return finish(std::move(r));
   }
   if (r.failure.code == errc::not_found) {
-    procedure_ = make_job_search({.inv = inner_}, std::move(r));
+    procedure_ = make_job_search({.inv = shown_command_}, std::move(r));
     return procedure_->start(now);
   }
   if (!r.ok() && !may_poll_again(r.failure.code)) return finish(std::move(r));
   if (has_ended(r) && wanted != "deleted")
-    return finish(result_of(make_error(errc::invalid_state,
-                                       outer_.args[0] + " is " + phase + ": " + reason_of(r),
-                                       vm_show_hint(inner_))));
+    return finish(result_of(make_error(
+        errc::invalid_state, typed_command_.args[0] + " is " + phase + ": " + reason_of(r),
+        vm_show_hint(shown_command_))));
   // The final poll may time out. The error then reports what the previous poll saw.
   if (!phase.empty()) {
-    seen_phase_ = phase;
-    seen_reason_ = is_unhealthy ? r.answer->vm().health_reason() : reason_of(r);
-    seen_fix_ = r.answer && r.answer->has_vm() ? r.answer->vm().fix() : "";
+    last_phase_ = phase;
+    last_reason_ = is_unhealthy ? r.answer->vm().health_reason() : reason_of(r);
+    last_fix_ = r.answer && r.answer->has_vm() ? r.answer->vm().fix() : "";
   }
   const auto left = left_ms(now);
   if (left > 1) return poll_after(std::min(wait_poll_ms, left - 1));
-  auto text = outer_.args[0] + " is not " + (seen_phase_ == wanted ? "healthy" : wanted) +
+  auto text = typed_command_.args[0] + " is not " + (last_phase_ == wanted ? "healthy" : wanted) +
               " after " + format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000);
-  if (!seen_phase_.empty()) text += ", it is " + seen_phase_;
-  if (!seen_reason_.empty()) text += ": " + seen_reason_;
-  if (seen_phase_.empty()) text += ": " + r.failure.message;
-  auto hint = seen_fix_.empty() ? vm_show_hint(inner_) : seen_fix_;
+  if (!last_phase_.empty()) text += ", it is " + last_phase_;
+  if (!last_reason_.empty()) text += ": " + last_reason_;
+  if (last_phase_.empty()) text += ": " + r.failure.message;
+  auto hint = last_fix_.empty() ? vm_show_hint(shown_command_) : last_fix_;
   return finish(result_of(make_error(errc::timeout, std::move(text), std::move(hint))));
 }
 
 task::step task::on_settling_reply(command_result r, task_clock now) {
-  const auto wanted = settled_phase(inner_);
+  const auto wanted = settled_phase(shown_command_);
   const auto phase = phase_of(r);
   if (!applied_ && wanted == suspended_phase && r.failure.code == errc::internal)
     r.failure.hint = "some nodes may run an earlier release; `cluster status` shows the versions";
-  if (!applied_ && (!r.ok() || wanted.empty() || who_ == caller::program))
+  if (!applied_ && (!r.ok() || wanted.empty() || caller_ == caller::program))
     return finish(std::move(r));
   if (!applied_) index_ = r.index;
   const auto& vm = r.answer ? r.answer->vm() : pb::Vm::default_instance();
@@ -265,17 +270,18 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
     return end;
   }
   // Saving or loading memory can take long, so extend the deadline whenever there is progress.
-  if (auto progress = suspension_text(vm); progress != seen_reason_ && !outer_.has("--timeout")) {
-    seen_reason_ = std::move(progress);
+  if (auto progress = suspension_text(vm);
+      progress != last_reason_ && !typed_command_.has("--timeout")) {
+    last_reason_ = std::move(progress);
     timeout_ms_ = std::max(timeout_ms_, default_wait_ms);
     deadline_ms_ = now.mono_ms + timeout_ms_;
   }
-  const auto& name = inner_.args[0];
+  const auto& name = shown_command_.args[0];
   const bool ended = phase == "stopped" || phase == "failed" || phase == "deleted";
   const bool was_reverted = wanted == suspended_phase && !phase.empty() && !vm.has_suspension();
   if (applied_ && (ended || was_reverted))
     return finish(result_of(
-        make_error(errc::invalid_state, name + " is now " + phase, vm_show_hint(inner_))));
+        make_error(errc::invalid_state, name + " is now " + phase, vm_show_hint(shown_command_))));
   applied_ = true;
   if (!r.ok() && !may_poll_again(r.failure.code)) return finish(std::move(r));
   if (const auto left = left_ms(now); left > 1)
@@ -285,12 +291,12 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
                            name + " is not " + std::string(wanted) + " after " +
                                format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000) +
                                (phase.empty() ? "" : ", it is " + phase),
-                           vm_show_hint(inner_))));
+                           vm_show_hint(shown_command_))));
 }
 
 task::step task::finish_logs(command_result r) {
   auto end = finish(std::move(r));
-  if (is_log_truncated(*end.result, inner_))
+  if (is_log_truncated(*end.result, shown_command_))
     end.note = "only the last " + std::to_string(end.result->answer->lines().lines_size()) +
                " lines fit in one answer";
   return end;
@@ -302,17 +308,17 @@ task::step task::on_follow_reply(command_result r) {
   // After its node fails, a VM is briefly not assigned to any node.
   const bool is_failing_over = r.failure.code == errc::invalid_state && console_node_;
   if (!r.ok() && !is_failing_over && !may_poll_again(r.failure.code)) return finish(std::move(r));
-  const bool was_lost = std::exchange(lost_, !r.ok());
+  const bool was_lost = std::exchange(contact_lost_, !r.ok());
   if (!r.ok()) {
     auto next = poll_after(follow_poll_ms);
     if (!was_lost)
-      next.note = "lost contact with " + inner_.args[0] + " (" + r.failure.message +
+      next.note = "lost contact with " + shown_command_.args[0] + " (" + r.failure.message +
                   "); output resumes when a node answers";
     return next;
   }
   auto next = r.answer->lines().next().empty() ? follow_by_comparison(r) : follow_by_cursor(r);
   if (was_lost && next.note.empty())
-    next.note = inner_.args[0] + " is reachable again through node " + to_string(r.node);
+    next.note = shown_command_.args[0] + " is reachable again through node " + to_string(r.node);
   return next;
 }
 
@@ -321,17 +327,17 @@ task::step task::follow_by_cursor(command_result r) {
   auto next = poll_after(follow_poll_ms);
   const auto& got = r.answer->lines();
   const auto before = std::exchange(console_node_, r.node);
-  inner_.flags["--after"] = {got.next()};
+  shown_command_.flags["--after"] = {got.next()};
   if (got.skipped() && before != r.node)
-    next.note = inner_.args[0] + " moved from node " + to_string(before) + " to node " +
+    next.note = shown_command_.args[0] + " moved from node " + to_string(before) + " to node " +
                 to_string(r.node) + "; output from the new node follows:";
   else if (got.skipped())
     next.note = "some lines were skipped because the node has already discarded them";
   if (got.lines().empty()) return next;
   auto lines = lines_of(r);
   // After a gap, end the unfinished line so that unrelated output starts on a new line.
-  if (got.skipped() && open_line_) lines.insert(lines.begin(), std::string{});
-  open_line_ = got.partial();
+  if (got.skipped() && line_unfinished_) lines.insert(lines.begin(), std::string{});
+  line_unfinished_ = got.partial();
   next.result = result_of_lines(r, lines);
   return next;
 }
@@ -341,9 +347,9 @@ task::step task::follow_by_cursor(command_result r) {
 task::step task::follow_by_comparison(const command_result& r) {
   auto next = poll_after(follow_poll_ms);
   auto lines = lines_of(r);
-  auto fresh = first_answer_ ? lines : new_lines(seen_, lines);
+  auto fresh = first_answer_ ? lines : new_lines(previous_lines_, lines);
   first_answer_ = false;
-  seen_ = std::move(lines);
+  previous_lines_ = std::move(lines);
   if (!fresh.empty()) next.result = result_of_lines(r, fresh);
   return next;
 }

@@ -80,12 +80,12 @@ class task {
   [[nodiscard]] std::string background_hint() const;
 
   /// Returns the command whose output is shown. For `watch`, that is the watched command.
-  [[nodiscard]] const invocation& shown() const noexcept { return inner_; }
+  [[nodiscard]] const invocation& shown() const noexcept { return shown_command_; }
   /// Returns true if the task runs until it is interrupted (`vm logs --follow`, `watch`).
   [[nodiscard]] bool endless() const noexcept { return endless_; }
 
  private:
-  void make_procedure_of(const invocation& inv);
+  void select_procedure(const invocation& inv);
   [[nodiscard]] step ask(task_clock now);
   [[nodiscard]] step poll_after(std::uint32_t ms);
   [[nodiscard]] static step finish(command_result r);
@@ -97,26 +97,26 @@ class task {
   [[nodiscard]] step on_settling_reply(command_result r, task_clock now);
   [[nodiscard]] std::uint32_t left_ms(task_clock now) const;
 
-  invocation outer_;
-  invocation inner_;
+  invocation typed_command_;
+  invocation shown_command_;
   action act_;
   operation_id op_;
   std::uint32_t timeout_ms_;
-  caller who_;
+  caller caller_;
   std::unique_ptr<procedure> procedure_;  // if set, handles all steps
   std::uint64_t deadline_ms_ = 0;
   bool endless_ = false;
-  std::optional<error> flag_error_;  // invalid flags; reported by start()
-  std::vector<std::string> seen_;    // the console lines of the previous --follow answer
-  std::string seen_phase_;           // from the last successful poll of `wait vm`
-  std::string seen_reason_;
-  std::string seen_fix_;
+  std::optional<error> flag_error_;          // invalid flags; reported by start()
+  std::vector<std::string> previous_lines_;  // the console lines of the previous --follow answer
+  std::string last_phase_;                   // from the last successful poll of `wait vm`
+  std::string last_reason_;
+  std::string last_fix_;
   bool first_answer_ = true;
-  bool lost_ = false;       // the last console request failed
-  bool open_line_ = false;  // the output shown so far ends in the middle of a line
-  node_id console_node_;    // the node that sent the last console output
-  bool applied_ = false;    // the command was applied; the task is polling for its effect
-  log_index index_;         // the command's log index
+  bool contact_lost_ = false;     // the last console request failed
+  bool line_unfinished_ = false;  // the output shown so far ends in the middle of a line
+  node_id console_node_;          // the node that sent the last console output
+  bool applied_ = false;          // the command was applied; the task is polling for its effect
+  log_index index_;               // the command's log index
 };
 
 /// Returns the lines that `now` adds to `before`, where both are tails of the same growing text.

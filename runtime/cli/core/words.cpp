@@ -20,30 +20,30 @@ class splitter {
   explicit splitter(std::string_view line) : line_(line) {}
 
   tl::expected<std::vector<std::string>, error> run() {
-    while (at_ < line_.size()) {
-      const char c = line_[at_];
+    while (position_ < line_.size()) {
+      const char c = line_[position_];
       if (is_blank(c)) {
         finish_word();
-        ++at_;
+        ++position_;
       } else if (c == '#' && !in_word_) {
         // In a file with CR-only line endings, the rest of the file would become one comment.
-        const auto end = line_.find('\r', at_);
+        const auto end = line_.find('\r', position_);
         if (end != std::string_view::npos && !std::ranges::all_of(line_.substr(end), is_blank))
           return syntax_error("a comment contains a carriage return",
                               "save the text with Unix or Windows line endings");
         break;
       } else if (c == '\'' || c == '"') {
-        if (!quoted(c))
+        if (!read_quoted(c))
           return syntax_error(std::string("a ") + c + " is not closed", "quotes come in pairs");
       } else if (c == '\\') {
-        if (at_ + 1 == line_.size())
+        if (position_ + 1 == line_.size())
           return syntax_error("the line ends with a backslash",
                               "write \\\\ for a backslash itself");
-        take(line_[at_ + 1]);
-        at_ += 2;
+        append_to_word(line_[position_ + 1]);
+        position_ += 2;
       } else {
-        take(c);
-        ++at_;
+        append_to_word(c);
+        ++position_;
       }
     }
     finish_word();
@@ -51,7 +51,7 @@ class splitter {
   }
 
  private:
-  void take(char c) {
+  void append_to_word(char c) {
     in_word_ = true;
     word_ += c;
   }
@@ -61,24 +61,24 @@ class splitter {
     in_word_ = false;
   }
   /// Reads up to the closing quote. Returns false if there is none.
-  bool quoted(char quote) {
+  bool read_quoted(char quote) {
     in_word_ = true;
-    for (++at_; at_ < line_.size(); ++at_) {
-      char c = line_[at_];
+    for (++position_; position_ < line_.size(); ++position_) {
+      char c = line_[position_];
       if (c == quote) {
-        ++at_;
+        ++position_;
         return true;
       }
-      const bool escapes = quote == '"' && c == '\\' && at_ + 1 < line_.size() &&
-                           (line_[at_ + 1] == '"' || line_[at_ + 1] == '\\');
-      if (escapes) c = line_[++at_];
+      const bool escapes = quote == '"' && c == '\\' && position_ + 1 < line_.size() &&
+                           (line_[position_ + 1] == '"' || line_[position_ + 1] == '\\');
+      if (escapes) c = line_[++position_];
       word_ += c;
     }
     return false;
   }
 
   std::string_view line_;
-  std::size_t at_ = 0;
+  std::size_t position_ = 0;
   bool in_word_ = false;
   std::string word_;
   std::vector<std::string> words_;

@@ -38,8 +38,8 @@ class session final : console_link::listener {
       : port_(p),
         inv_(inv),
         io_(io),
-        on_terminal_(::isatty(io.in) == 1),
-        reads_only_(inv.has("--read-only")),
+        stdin_is_tty_(::isatty(io.in) == 1),
+        read_only_(inv.has("--read-only")),
         link_(p, inv, *this) {}
 
   command_result run() {
@@ -55,22 +55,23 @@ class session final : console_link::listener {
     if (!show_request) return result_of(show_request.error());
     auto vm = ask_once(port_, *show_request);
     if (!vm.ok()) return vm;
-    has_terminal_ = vm.answer->vm().backend() != pb::BACKEND_PROCESS;
+    guest_has_tty_ = vm.answer->vm().backend() != pb::BACKEND_PROCESS;
     std::optional<raw_terminal> terminal;
-    if (on_terminal_) {
+    if (stdin_is_tty_) {
       print_note("connected to the console of " + inv_.args[0] + "; press Ctrl-] to detach" +
-                 (reads_only_ ? " (read-only: your input is not sent)" : ""));
-      terminal.emplace(io_.in, has_terminal_ ? raw_terminal::mode::keys : raw_terminal::mode::lines,
+                 (read_only_ ? " (read-only: your input is not sent)" : ""));
+      terminal.emplace(io_.in,
+                       guest_has_tty_ ? raw_terminal::mode::keys : raw_terminal::mode::lines,
                        io_.in_own_process);
-      is_raw_ = has_terminal_;
+      is_raw_ = guest_has_tty_;
     }
-    while (!end_) {
-      link_.ask(system_clock().mono_ms);
-      link_.type(system_clock().mono_ms);
+    while (!result_) {
+      link_.request_output(system_clock().mono_ms);
+      link_.send_input(system_clock().mono_ms);
       wait();
     }
-    if (on_terminal_) show("\r\n");
-    return std::move(*end_);
+    if (stdin_is_tty_) write_output("\r\n");
+    return std::move(*result_);
   }
 
  private:
@@ -79,10 +80,10 @@ class session final : console_link::listener {
     std::fflush(io_.err);
   }
 
-  void finish() { end_ = result_of_text({}); }
+  void finish() { result_ = result_of_text({}); }
 
-  void show(std::string_view text) {
-    while (!text.empty() && !is_closed_) {
+  void write_output(std::string_view text) {
+    while (!text.empty() && !output_closed_) {
       const auto n = ::write(io_.out, text.data(), text.size());
       if (n >= 0) {
         text.remove_prefix(static_cast<std::size_t>(n));
@@ -90,25 +91,25 @@ class session final : console_link::listener {
         pollfd writable{io_.out, POLLOUT, 0};
         ::poll(&writable, 1, -1);
       } else if (errno != EINTR) {
-        is_closed_ = true;  // the reader has closed the output
+        output_closed_ = true;  // the reader has closed the output
         finish();
       }
     }
   }
 
-  void on_output(std::string_view bytes, bool is_earlier) override {
-    show(is_earlier && on_terminal_ ? strip_terminal_queries(bytes) : std::string{bytes});
+  void on_output(std::string_view bytes, bool is_replayed) override {
+    write_output(is_replayed && stdin_is_tty_ ? strip_terminal_queries(bytes) : std::string{bytes});
   }
   void on_note(const std::string& text, std::uint64_t /*skipped_bytes*/) override {
     print_note(text);
   }
   void on_keys_lost(const command_result& why) override {
-    if (!on_terminal_)
-      end_ = why;
+    if (!stdin_is_tty_)
+      result_ = why;
     else
       print_note("your last input may have been lost: " + why.failure.message);
   }
-  void on_end(const command_result& why) override { end_ = why; }
+  void on_end(const command_result& why) override { result_ = why; }
 
   void read_input() {
     std::array<char, 4096> bytes;
@@ -116,19 +117,19 @@ class session final : console_link::listener {
     if (n < 0 && (errno == EINTR || errno == EAGAIN)) return;
     if (n <= 0) {
       input_ended_ = true;
-      detached_ms_ = on_terminal_ ? system_clock().mono_ms : 0;
+      detached_ms_ = stdin_is_tty_ ? system_clock().mono_ms : 0;
       return;
     }
     std::string_view got{bytes.data(), static_cast<std::size_t>(n)};
-    if (on_terminal_) {
-      const bool ctrl_c_detaches = reads_only_ || !has_terminal_;
+    if (stdin_is_tty_) {
+      const bool ctrl_c_detaches = read_only_ || !guest_has_tty_;
       const std::string_view keys{ctrl_c_detaches ? "\x1D\x03" : "\x1D"};
       if (const auto at = got.find_first_of(keys); at != std::string_view::npos) {
         got = got.substr(0, at);
         detached_ms_ = system_clock().mono_ms;
       }
     }
-    if (!reads_only_) link_.add_keys(got);
+    if (!read_only_) link_.add_keys(got);
   }
 
   // ---------------------------------------------------------------- event loop
@@ -137,21 +138,22 @@ class session final : console_link::listener {
   void check_for_end(std::uint64_t now) {
     if (std::exchange(bytes_seen_, link_.bytes_transferred()) != link_.bytes_transferred())
       last_activity_ms_ = now;
-    const bool all_typed = link_.is_input_sent();
-    if (detached_ms_ != 0 && (all_typed || now - detached_ms_ > silence_ms)) finish();
-    if (!on_terminal_ && input_ended_ && all_typed && link_.has_answered() &&
+    const bool all_input_sent = link_.is_input_sent();
+    if (detached_ms_ != 0 && (all_input_sent || now - detached_ms_ > silence_ms)) finish();
+    if (!stdin_is_tty_ && input_ended_ && all_input_sent && link_.has_received_reply() &&
         now - last_activity_ms_ > silence_ms)
       finish();
   }
 
   void wait() {
-    if (end_) return;
+    if (result_) return;
     const auto now = system_clock().mono_ms;
     int timeout = static_cast<int>(silence_ms / 4);
-    if (const int own = port_.wait_ms(); own >= 0) timeout = std::min(timeout, own);
+    if (const int port_wait_ms = port_.wait_ms(); port_wait_ms >= 0)
+      timeout = std::min(timeout, port_wait_ms);
     timeout = static_cast<int>(std::min<std::uint64_t>(timeout, link_.due_ms(now) - now));
     const bool reads_input = !input_ended_ && detached_ms_ == 0 && link_.accepts_keys() &&
-                             (on_terminal_ || !reads_only_);
+                             (stdin_is_tty_ || !read_only_);
     std::array<pollfd, 4> fds{pollfd{port_.wait_fd(), POLLIN, 0},
                               pollfd{reads_input ? io_.in : -1, POLLIN, 0},
                               pollfd{io_.stop_fd, POLLIN, 0}, pollfd{io_.out, 0, 0}};
@@ -159,20 +161,20 @@ class session final : console_link::listener {
     if (fds[2].revents != 0 || (fds[3].revents & (POLLERR | POLLHUP)) != 0) return finish();
     if (fds[1].revents != 0) read_input();
     port_.process();
-    if (!end_) check_for_end(system_clock().mono_ms);
+    if (!result_) check_for_end(system_clock().mono_ms);
   }
 
   port& port_;
   const invocation& inv_;
   const console_io& io_;
-  const bool on_terminal_;
-  const bool reads_only_;
-  bool has_terminal_ = true;  // the guest echoes and edits input itself
+  const bool stdin_is_tty_;
+  const bool read_only_;
+  bool guest_has_tty_ = true;  // the guest echoes and edits input itself
   bool is_raw_ = false;
 
-  std::optional<command_result> end_;
+  std::optional<command_result> result_;
   console_link link_;
-  bool is_closed_ = false;
+  bool output_closed_ = false;
   bool input_ended_ = false;
   std::uint64_t bytes_seen_ = 0;  // the link's byte count at last_activity_ms_
   std::uint64_t last_activity_ms_ = system_clock().mono_ms;

@@ -31,7 +31,7 @@ class console_link {
   class listener {
    public:
     /// `is_replayed` is true for output that was printed before this link was created.
-    virtual void on_output(std::string_view bytes, bool is_earlier) = 0;
+    virtual void on_output(std::string_view bytes, bool is_replayed) = 0;
     /// Reports a message for the user.
     virtual void on_note(const std::string& text, std::uint64_t skipped_bytes) = 0;
     /// Reports that a write failed and all pending input was dropped.
@@ -51,26 +51,28 @@ class console_link {
 
   /// The first function requests more output and the second sends pending input, each only if a
   /// request is due. Call both after each reply and at due_ms().
-  void ask(std::uint64_t now_ms);
-  void type(std::uint64_t now_ms);
+  void request_output(std::uint64_t now_ms);
+  void send_input(std::uint64_t now_ms);
   /// Returns the next time after `now_ms` at which a retry is due, or UINT64_MAX if there is none.
   [[nodiscard]] std::uint64_t due_ms(std::uint64_t now_ms) const noexcept;
 
   /// Returns false while the input buffer is full.
   [[nodiscard]] bool accepts_keys() const noexcept;
   void add_keys(std::string_view keys) { input_ += keys; }
-  [[nodiscard]] bool is_input_sent() const noexcept { return input_.empty() && !writing_; }
-  [[nodiscard]] bool has_answered() const noexcept { return static_cast<bool>(console_node_); }
+  [[nodiscard]] bool is_input_sent() const noexcept { return input_.empty() && !pending_write_; }
+  [[nodiscard]] bool has_received_reply() const noexcept {
+    return static_cast<bool>(console_node_);
+  }
   /// Returns the total number of bytes received and sent.
   [[nodiscard]] std::uint64_t bytes_transferred() const noexcept { return bytes_transferred_; }
 
  private:
   /// A retry delay. Reply handlers have no clock, so the delay starts when the owner next passes in
   /// the time.
-  struct pause {
-    std::uint64_t wanted_ms = 0;
+  struct retry_delay {
+    std::uint64_t requested_ms = 0;
     std::uint64_t until_ms = 0;
-    [[nodiscard]] bool is_over(std::uint64_t now_ms) noexcept;
+    [[nodiscard]] bool has_elapsed(std::uint64_t now_ms) noexcept;
   };
 
   [[nodiscard]] static client::request build_request(pb::Query& q, bool by_leader,
@@ -83,16 +85,16 @@ class console_link {
   const std::string tenant_;
   const std::string name_;
   listener& listener_;
-  std::optional<client::call_id> reading_;
-  std::optional<client::call_id> writing_;
-  std::optional<std::uint64_t> next_;  // next offset; if unset, start with recent output
-  node_id console_node_;               // the node that last answered; 0 if none has
+  std::optional<client::call_id> pending_read_;
+  std::optional<client::call_id> pending_write_;
+  std::optional<std::uint64_t> next_offset_;  // next offset; if unset, start with recent output
+  node_id console_node_;                      // the node that last answered; 0 if none has
   bool read_by_leader_ = false;
   bool write_by_leader_ = false;
-  bool is_lost_ = false;
+  bool contact_lost_ = false;
   std::string input_;  // input that the node has not accepted yet
-  pause before_read_;
-  pause before_write_;
+  retry_delay read_delay_;
+  retry_delay write_delay_;
   std::optional<std::uint64_t> write_since_ms_;  // first attempt to send the current chunk
   std::uint64_t bytes_transferred_ = 0;
 };

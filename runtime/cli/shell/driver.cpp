@@ -43,17 +43,17 @@ class driver {
 
   command_result run() {
     perform(task_.start(system_clock()));
-    while (!end_) {
+    while (!result_) {
       if (!wait()) return interrupt();
       port_.process();
-      while (!end_ && !retries_.empty() && retries_.begin()->first <= system_clock().mono_ms)
+      while (!result_ && !retries_.empty() && retries_.begin()->first <= system_clock().mono_ms)
         send(retries_.extract(retries_.begin()).mapped());
-      if (!end_ && timer_ms_ && system_clock().mono_ms >= *timer_ms_) {
+      if (!result_ && timer_ms_ && system_clock().mono_ms >= *timer_ms_) {
         timer_ms_.reset();
         perform(task_.on_timer(system_clock()));
       }
     }
-    return std::move(*end_);
+    return std::move(*result_);
   }
 
  private:
@@ -76,11 +76,12 @@ class driver {
   /// were refused for lack of permissions. Such a command was not applied. Returns false if the
   /// reply is final or there is no time left to retry.
   bool schedule_retry(pending_request e, const reply& answer) {
-    constexpr std::uint64_t answer_ms = 500;  // with less, the retry could time out
+    constexpr std::uint64_t min_reply_time_ms = 500;  // with less, the retry could time out
     if (e.what.kind != frame_kind::command && e.what.kind != frame_kind::planned) return false;
     const auto why = result_of(answer).failure;
     const auto due_ms = system_clock().mono_ms + why.retry_after_ms;
-    if (why.code != errc::overloaded || why.retry_after_ms == 0 || due_ms + answer_ms > e.until_ms)
+    if (why.code != errc::overloaded || why.retry_after_ms == 0 ||
+        due_ms + min_reply_time_ms > e.until_ms)
       return false;
     e.what.timeout_ms = static_cast<std::uint32_t>(e.until_ms - due_ms);
     retries_.emplace(due_ms, std::move(e));
@@ -97,7 +98,8 @@ class driver {
     switch (s.what) {
       case task::step::kind::send:
         if (s.wait_ms != 0) timer_ms_ = system_clock().mono_ms + s.wait_ms;
-        for (const auto& r : s.send) send({r, sent_++, system_clock().mono_ms + r.timeout_ms});
+        for (const auto& r : s.send)
+          send({r, requests_sent_++, system_clock().mono_ms + r.timeout_ms});
         return;
       case task::step::kind::ask: {
         const bool yes = !hooks_.confirm || hooks_.confirm(s.question);
@@ -109,7 +111,7 @@ class driver {
         timer_ms_ = system_clock().mono_ms + s.wait_ms;
         return;
       case task::step::kind::finish:
-        end_ = std::move(s.result);
+        result_ = std::move(s.result);
         return;
     }
   }
@@ -118,10 +120,10 @@ class driver {
   /// sent with a short timeout.
   command_result interrupt() {
     const auto hint = task_.background_hint();
-    const bool is_in_doubt = !calls_.empty() && hint.empty();
-    auto end =
-        result_of(make_error(errc::cancelled, "interrupted",
-                             is_in_doubt ? "requests already sent may still take effect" : ""));
+    const bool is_outcome_unknown = !calls_.empty() && hint.empty();
+    auto end = result_of(
+        make_error(errc::cancelled, "interrupted",
+                   is_outcome_unknown ? "requests already sent may still take effect" : ""));
     if (shows_progress_) hooks_.progress({});
     for (const auto id : calls_) port_.cancel(id);
     calls_.clear();
@@ -169,11 +171,11 @@ class driver {
   task task_;
   const driver_hooks& hooks_;
   bool shows_progress_ = false;
-  std::size_t sent_ = 0;                                   // requests sent so far
+  std::size_t requests_sent_ = 0;                          // requests sent so far
   std::set<call_id> calls_;                                // outstanding requests
   std::multimap<std::uint64_t, pending_request> retries_;  // by retry time
   std::optional<std::uint64_t> timer_ms_;
-  std::optional<command_result> end_;
+  std::optional<command_result> result_;
 };
 
 }  // namespace
@@ -213,16 +215,16 @@ command_result ask_once(port& p, const request& r) {
 
 namespace {
 
-command_result ask_for_node_names(port& p, std::uint32_t timeout_ms) {
-  auto known = ask_once(p, cli::ask_for_names(timeout_ms, cli::names_from::this_node));
+command_result query_node_names(port& p, std::uint32_t timeout_ms) {
+  auto known = ask_once(p, cli::node_names_request(timeout_ms, cli::names_from::this_node));
   if (!cli::is_from_a_witness(known)) return known;
-  return ask_once(p, cli::ask_for_names(timeout_ms, cli::names_from::leader));
+  return ask_once(p, cli::node_names_request(timeout_ms, cli::names_from::leader));
 }
 
 /// Fetches node names for the output. A failure is ignored, and the output then shows IDs.
-void learn_node_names(port& p, cli::invocation& inv) {
+void load_node_names(port& p, cli::invocation& inv) {
   constexpr std::uint32_t timeout_ms = 300;
-  if (const auto known = ask_for_node_names(p, timeout_ms); known.ok())
+  if (const auto known = query_node_names(p, timeout_ms); known.ok())
     inv.nodes = std::make_shared<const cli::node_names>(known);
 }
 
@@ -231,10 +233,10 @@ void learn_node_names(port& p, cli::invocation& inv) {
 tl::expected<void, error> resolve_nodes(port& p, cli::invocation& inv) {
   constexpr std::uint32_t timeout_ms = 5000;
   if (!cli::has_node_names(inv)) {
-    if (cli::prints_nodes_while_running(inv)) learn_node_names(p, inv);
+    if (cli::prints_nodes_while_running(inv)) load_node_names(p, inv);
     return {};
   }
-  const auto known = ask_for_node_names(p, timeout_ms);
+  const auto known = query_node_names(p, timeout_ms);
   if (!known.ok()) return tl::unexpected(known.failure);
   auto names = std::make_shared<const cli::node_names>(known);
   inv.nodes = names;
@@ -242,7 +244,7 @@ tl::expected<void, error> resolve_nodes(port& p, cli::invocation& inv) {
 }
 
 void fetch_node_names_for(port& p, const command_result& r, cli::invocation& inv) {
-  if (!inv.nodes && cli::mentions_nodes(r)) learn_node_names(p, inv);
+  if (!inv.nodes && cli::mentions_nodes(r)) load_node_names(p, inv);
 }
 
 std::vector<std::string> fetch_completions(port& p, const completion& wanted,

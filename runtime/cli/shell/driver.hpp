@@ -25,7 +25,7 @@ struct driver_hooks {
   /// Shows a progress line on a terminal. An empty text clears it before other output. Optional.
   std::function<void(const std::string&)> progress;
   /// Asks the user to confirm. If this is not set, the answer is always yes.
-  std::function<bool(const std::string& list_request)> confirm;
+  std::function<bool(const std::string& question)> confirm;
   /// A descriptor to poll in addition to the port's; -1 for none.
   int interrupt_fd = -1;
   /// Called when `interrupt_fd` is readable. Returning true cancels the command.

@@ -27,7 +27,7 @@ extern "C" void on_interrupt_signal(int signal) {
   errno = before;
 }
 
-void set(int signal, void (*handler)(int), int flags) {
+void install_handler(int signal, void (*handler)(int), int flags) {
   struct sigaction now {};
   if (::sigaction(signal, nullptr, &now) != 0 || now.sa_handler == SIG_IGN) return;
   struct sigaction next {};
@@ -41,11 +41,12 @@ void set(int signal, void (*handler)(int), int flags) {
 interruption::interruption() : event_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   caught_signal = 0;
   event = event_.get();
-  for (const int signal : signals) set(signal, on_interrupt_signal, static_cast<int>(SA_RESETHAND));
+  for (const int signal : signals)
+    install_handler(signal, on_interrupt_signal, static_cast<int>(SA_RESETHAND));
 }
 
 interruption::~interruption() {
-  for (const int signal : signals) set(signal, SIG_DFL, 0);
+  for (const int signal : signals) install_handler(signal, SIG_DFL, 0);
   event = -1;
 }
 

@@ -37,7 +37,7 @@ struct jsonl_session::line_spec {
   std::optional<std::uint32_t> timeout_ms;
 };
 
-struct jsonl_session::running {
+struct jsonl_session::running_line {
   std::string id;  // empty for a plain line
   invocation inv;
   task work;
@@ -98,7 +98,7 @@ bool starts_json(std::string_view line) {
 
 /// Returns the source text of the member "id" in `line`, which must be a valid JSON object. Parsing
 /// would alter numbers such as 1.10 or those beyond 64 bits.
-std::string_view written_id(std::string_view line) {
+std::string_view raw_id_text(std::string_view line) {
   constexpr const char* blanks = " \t\r";
   std::string_view out;
   int depth = 0;
@@ -122,7 +122,7 @@ std::string_view written_id(std::string_view line) {
 std::string id_of(const json& parsed, std::string_view line) {
   const auto at = parsed.find("id");
   if (at == parsed.end()) return "null";
-  const auto written = at->is_number() ? written_id(line) : std::string_view{};
+  const auto written = at->is_number() ? raw_id_text(line) : std::string_view{};
   return written.empty() ? at->dump(-1, ' ', false, json::error_handler_t::replace)
                          : std::string(written);
 }
@@ -144,24 +144,24 @@ jsonl_session::~jsonl_session() = default;
 void jsonl_session::feed(std::string_view bytes, task_clock now) {
   now_ = now;
   input_.append(bytes);
-  take_lines(now);
+  process_buffered_lines(now);
 }
 
-void jsonl_session::take_lines(task_clock now) {
+void jsonl_session::process_buffered_lines(task_clock now) {
   std::size_t begin = 0;
   while (wants_input()) {
     const auto end = input_.find('\n', begin);
     if (end == std::string::npos) break;
     if (!std::exchange(skipping_, false))
-      take_line(std::string_view(input_).substr(begin, end - begin), now);
+      process_line(std::string_view(input_).substr(begin, end - begin), now);
     begin = end + 1;
   }
   input_.erase(0, begin);
   const bool line_open = input_.find('\n') == std::string::npos;
-  if (line_open && input_.size() > options_.line_max_bytes) take_overlong(now);
+  if (line_open && input_.size() > options_.line_max_bytes) reject_overlong_line(now);
 }
 
-void jsonl_session::take_overlong(task_clock now) {
+void jsonl_session::reject_overlong_line(task_clock now) {
   auto e = make_error(errc::too_large, "the line has more than " +
                                            std::to_string(options_.line_max_bytes) + " bytes");
   const bool json_line = starts_json(input_);
@@ -175,14 +175,14 @@ void jsonl_session::take_overlong(task_clock now) {
 
 void jsonl_session::end_of_input(task_clock now) {
   now_ = now;
-  ended_ = true;
-  take_lines(now);
+  input_ended_ = true;
+  process_buffered_lines(now);
   if (!wants_input()) return;  // turn() retries when a slot is free
-  if (!skipping_ && !is_rest_of_line_end(input_)) take_line(std::exchange(input_, {}), now);
+  if (!skipping_ && !is_rest_of_line_end(input_)) process_line(std::exchange(input_, {}), now);
   input_.clear();
 }
 
-void jsonl_session::take_line(std::string_view raw, task_clock now) {
+void jsonl_session::process_line(std::string_view raw, task_clock now) {
   const auto typed = decode_script_line(raw);
   if (!typed) return add_plain(tl::unexpected(typed.error()), now);
   const auto line = *typed;
@@ -217,17 +217,17 @@ void jsonl_session::take_line(std::string_view raw, task_clock now) {
 
 /// Returns true if the next plain line can start. Plain lines run one at a time, except that a key
 /// write does not wait for other key writes.
-bool jsonl_session::is_next_due() const {
-  if (plain_.empty()) return false;
+bool jsonl_session::can_start_next_plain() const {
+  if (plain_queue_.empty()) return false;
   if (plain_running_ == 0) return true;
-  return plain_.front().writes_key && all_write_keys_ && !is_pipelining_paused_ &&
-         plain_running_ < options_.ahead_max;
+  return plain_queue_.front().writes_key && all_write_keys_ && !is_pipelining_paused_ &&
+         plain_running_ < options_.pipelined_max;
 }
 
 void jsonl_session::start_next_plain(task_clock now) {
-  while (is_next_due()) {
-    auto next = std::move(plain_.front());
-    plain_.pop_front();
+  while (can_start_next_plain()) {
+    auto next = std::move(plain_queue_.front());
+    plain_queue_.pop_front();
     if (!next.words) {
       refuse(next.words.error(), {});
       continue;
@@ -269,15 +269,16 @@ void jsonl_session::start(line_spec spec, task_clock now) {
 }
 
 /// Replaces the command's node names with IDs, then starts the command.
-void jsonl_session::resolve_nodes(std::list<running>::iterator at, operation_id op,
-                                  cli::names_from whom) {
-  const auto own_ms = parse_duration_ms(at->inv.value("--timeout").value_or(""));
-  const auto timeout_ms =
-      std::clamp<std::uint64_t>(own_ms.value_or(options_.timeout_ms), 1, options_.timeout_ms);
-  const auto names_request = cli::ask_for_names(static_cast<std::uint32_t>(timeout_ms), whom);
-  port_.submit(names_request, [this, at, op = std::move(op), whom](const reply& answer) {
+void jsonl_session::resolve_nodes(std::list<running_line>::iterator at, operation_id op,
+                                  cli::names_from names_source) {
+  const auto line_timeout_ms = parse_duration_ms(at->inv.value("--timeout").value_or(""));
+  const auto timeout_ms = std::clamp<std::uint64_t>(line_timeout_ms.value_or(options_.timeout_ms),
+                                                    1, options_.timeout_ms);
+  const auto names_request =
+      cli::node_names_request(static_cast<std::uint32_t>(timeout_ms), names_source);
+  port_.submit(names_request, [this, at, op = std::move(op), names_source](const reply& answer) {
     const auto known = result_of(answer);
-    if (whom == cli::names_from::this_node && cli::is_from_a_witness(known))
+    if (names_source == cli::names_from::this_node && cli::is_from_a_witness(known))
       return resolve_nodes(at, op, cli::names_from::leader);
     if (!known.ok()) return finish(at, result_of(known.failure));
     if (const auto ok = cli::resolve_node_names(cli::node_names(known), at->inv); !ok)
@@ -287,7 +288,7 @@ void jsonl_session::resolve_nodes(std::list<running>::iterator at, operation_id 
   });
 }
 
-void jsonl_session::step(std::list<running>::iterator at, task::step s) {
+void jsonl_session::step(std::list<running_line>::iterator at, task::step s) {
   switch (s.what) {
     case task::step::kind::send:
       if (s.wait_ms != 0) at->timer_ms = now_.mono_ms + s.wait_ms;
@@ -308,7 +309,7 @@ void jsonl_session::step(std::list<running>::iterator at, task::step s) {
   }
 }
 
-void jsonl_session::finish(std::list<running>::iterator at, const command_result& r) {
+void jsonl_session::finish(std::list<running_line>::iterator at, const command_result& r) {
   if (first_failure_ == 0) first_failure_ = cli::exit_code_of(r);
   auto text = render_json(r, &at->inv, at->id);
   if (at->id.empty()) {
@@ -340,10 +341,10 @@ void jsonl_session::turn(task_clock now) {
     step(current, current->work.on_timer(now));
   }
   start_next_plain(now);
-  if (ended_)
+  if (input_ended_)
     end_of_input(now);
   else if (wants_input())
-    take_lines(now);
+    process_buffered_lines(now);
 }
 
 void jsonl_session::refuse(const error& e, std::string_view id) {
@@ -354,16 +355,16 @@ void jsonl_session::refuse(const error& e, std::string_view id) {
 /// Queues a plain line. Invalid lines are queued too, so that their errors are answered in order.
 void jsonl_session::add_plain(tl::expected<std::vector<std::string>, error> words, task_clock now) {
   const bool writes = words && writes_key(*words);
-  plain_.push_back({std::move(words), writes});
+  plain_queue_.push_back({std::move(words), writes});
   start_next_plain(now);
 }
 
 bool jsonl_session::wants_input() const noexcept {
-  return running_.size() + plain_.size() < options_.open_max;
+  return running_.size() + plain_queue_.size() < options_.lines_max;
 }
 
 bool jsonl_session::finished() const noexcept {
-  return ended_ && running_.empty() && plain_.empty() && input_.empty();
+  return input_ended_ && running_.empty() && plain_queue_.empty() && input_.empty();
 }
 
 int jsonl_session::wait_ms(std::uint64_t now_ms) const {

@@ -31,8 +31,8 @@ namespace blixard::shell {
 
 struct jsonl_options {
   std::uint32_t timeout_ms = 10'000;  // for lines that specify none
-  std::size_t open_max = 256;         // lines that are running or queued
-  std::size_t ahead_max = 128;        // pipelined plain lines among them
+  std::size_t lines_max = 256;        // lines that are running or queued
+  std::size_t pipelined_max = 128;    // pipelined plain lines among them
   std::size_t line_max_bytes = 8 * 1024 * 1024;
 };
 
@@ -63,24 +63,25 @@ class jsonl_session {
 
  private:
   struct line_spec;
-  struct running;
+  struct running_line;
   /// A queued plain line.
-  struct waiting {
+  struct queued_line {
     tl::expected<std::vector<std::string>, error> words;  // an error becomes the line's answer
     bool writes_key = false;
   };
 
-  void take_lines(cli::task_clock now);
-  void take_line(std::string_view line, cli::task_clock now);
+  void process_buffered_lines(cli::task_clock now);
+  void process_line(std::string_view line, cli::task_clock now);
   void start(line_spec spec, cli::task_clock now);
-  void resolve_nodes(std::list<running>::iterator at, cli::operation_id op, cli::names_from whom);
-  void step(std::list<running>::iterator at, cli::task::step s);
-  void finish(std::list<running>::iterator at, const cli::command_result& r);
+  void resolve_nodes(std::list<running_line>::iterator at, cli::operation_id op,
+                     cli::names_from names_source);
+  void step(std::list<running_line>::iterator at, cli::task::step s);
+  void finish(std::list<running_line>::iterator at, const cli::command_result& r);
   void answer_plain_in_order();
   void refuse(const error& e, std::string_view id);
   void add_plain(tl::expected<std::vector<std::string>, error> words, cli::task_clock now);
-  void take_overlong(cli::task_clock now);
-  [[nodiscard]] bool is_next_due() const;
+  void reject_overlong_line(cli::task_clock now);
+  [[nodiscard]] bool can_start_next_plain() const;
   void start_next_plain(cli::task_clock now);
 
   client::port& port_;
@@ -88,14 +89,14 @@ class jsonl_session {
   emit_fn emit_;
   std::string input_;
   bool skipping_ = false;  // discarding the rest of an overlong line
-  bool ended_ = false;
+  bool input_ended_ = false;
   std::size_t plain_running_ = 0;
   bool all_write_keys_ = true;  // all running plain lines are key writes
   /// An outcome is unknown, so pipelining is paused until all running plain lines are answered.
   bool is_pipelining_paused_ = false;
   int first_failure_ = 0;
-  std::deque<waiting> plain_;  // queued plain lines
-  std::list<running> running_;
+  std::deque<queued_line> plain_queue_;  // queued plain lines
+  std::list<running_line> running_;
   cli::task_clock now_;  // the time of the current turn
 };
 

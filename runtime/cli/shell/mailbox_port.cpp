@@ -36,7 +36,7 @@ struct mailbox_port::shared {
   shared(const shared&) = delete;
   shared& operator=(const shared&) = delete;
 
-  void put(answer a) {
+  void push_answer(answer a) {
     {
       const std::lock_guard lock(mutex);
       answers.push_back(std::move(a));
@@ -46,7 +46,7 @@ struct mailbox_port::shared {
     [[maybe_unused]] const auto n = ::write(event, &one, sizeof one);
   }
 
-  std::vector<answer> take() {
+  std::vector<answer> take_answers() {
     std::uint64_t count = 0;
     [[maybe_unused]] const auto n = ::read(event, &count, sizeof count);
     const std::lock_guard lock(mutex);
@@ -79,7 +79,7 @@ call_id mailbox_port::submit(const request& r, reply_fn done) {
   const auto id = ++state_->last;
   state_->calls[id] = {std::move(done), monotonic_ms() + r.timeout_ms + grace_ms};
   send_(r, [weak = std::weak_ptr(shared_), id](tl::expected<slice, error> what) {
-    if (const auto alive = weak.lock()) alive->put({id, std::move(what)});
+    if (const auto alive = weak.lock()) alive->push_answer({id, std::move(what)});
   });
   return id;
 }
@@ -97,7 +97,7 @@ int mailbox_port::wait_ms() const {
 }
 
 void mailbox_port::process() {
-  for (auto& a : shared_->take()) {
+  for (auto& a : shared_->take_answers()) {
     const auto at = state_->calls.find(a.id);
     if (at == state_->calls.end()) continue;  // cancelled or timed out
     const auto done = std::move(at->second.done);
@@ -107,14 +107,14 @@ void mailbox_port::process() {
     else
       done(tl::unexpected(a.what.error()));
   }
-  std::vector<reply_fn> late;
+  std::vector<reply_fn> timed_out;
   const auto now = monotonic_ms();
   std::erase_if(state_->calls, [&](auto& entry) {
     if (entry.second.deadline_ms > now) return false;
-    late.push_back(std::move(entry.second.done));
+    timed_out.push_back(std::move(entry.second.done));
     return true;
   });
-  for (const auto& done : late)
+  for (const auto& done : timed_out)
     done(tl::unexpected(make_error(errc::timeout, "the node did not answer in time")));
 }
 

@@ -13,11 +13,11 @@ constexpr std::array fatal_signals{SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
 
 // State for the signal handler, which is installed after these are set and removed before they
 // change.
-int caught_fd = -1;
-termios caught_before{};
+int saved_fd = -1;
+termios saved_mode{};
 
 void restore_and_reraise(int signal) {
-  ::tcsetattr(caught_fd, TCSANOW, &caught_before);
+  ::tcsetattr(saved_fd, TCSANOW, &saved_mode);
   ::signal(signal, SIG_DFL);
   ::raise(signal);
 }
@@ -26,13 +26,13 @@ void restore_and_reraise(int signal) {
 
 raw_terminal::raw_terminal(int fd, mode how, bool catches_signals)
     : fd_(fd), catches_signals_(catches_signals) {
-  if (::tcgetattr(fd_, &before_) != 0) return;
+  if (::tcgetattr(fd_, &original_mode_) != 0) return;
   if (catches_signals_) {
-    caught_fd = fd_;
-    caught_before = before_;
+    saved_fd = fd_;
+    saved_mode = original_mode_;
     for (const int signal : fatal_signals) ::signal(signal, restore_and_reraise);
   }
-  termios now = before_;
+  termios now = original_mode_;
   if (how == mode::keys) {
     ::cfmakeraw(&now);
   } else {
@@ -47,7 +47,7 @@ raw_terminal::raw_terminal(int fd, mode how, bool catches_signals)
 }
 
 raw_terminal::~raw_terminal() {
-  ::tcsetattr(fd_, TCSADRAIN, &before_);
+  ::tcsetattr(fd_, TCSADRAIN, &original_mode_);
   if (!catches_signals_) return;
   for (const int signal : fatal_signals) ::signal(signal, SIG_DFL);
 }

@@ -25,7 +25,7 @@ class raw_terminal {
 
  private:
   int fd_;
-  termios before_{};
+  termios original_mode_{};
   bool catches_signals_;
 };
 

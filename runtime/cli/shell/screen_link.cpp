@@ -13,9 +13,9 @@
 namespace blixard::shell {
 namespace {
 
-constexpr std::uint32_t screen_updates_ms = 3000;  // how long a read waits for new output
-constexpr std::uint32_t screen_answer_ms = 8000;   // total timeout of a request
-constexpr std::uint64_t screen_retry_ms = 200;     // delay after a transient error
+constexpr std::uint32_t screen_long_poll_ms = 3000;        // how long a read waits for new output
+constexpr std::uint32_t screen_request_timeout_ms = 8000;  // total timeout of a request
+constexpr std::uint64_t screen_retry_ms = 200;             // delay after a transient error
 /// Input per request, enough for hundreds of keys. With this limit, the input of all viewers on a
 /// node stays below one full chunk.
 constexpr std::size_t screen_input_bytes = 2 * limits::KiB;
@@ -39,7 +39,7 @@ screen_link::~screen_link() {
 
 std::string screen_link::take_output() { return std::exchange(output_, {}); }
 
-bool screen_link::takes_input() const noexcept { return input_.size() < screen_chunk_bytes; }
+bool screen_link::accepts_input() const noexcept { return input_.size() < screen_chunk_bytes; }
 
 std::uint64_t screen_link::due_ms(std::uint64_t now_ms) const noexcept {
   std::uint64_t out = UINT64_MAX;
@@ -53,7 +53,7 @@ void screen_link::proceed(std::uint64_t now_ms, bool has_capacity) {
     auto call = vm_;
     call.set_step(was_opened_ ? pb::ScreenCall::READ : pb::ScreenCall::OPEN);
     call.set_offset(reading_.offset);
-    call.set_wait_ms(screen_updates_ms);
+    call.set_wait_ms(screen_long_poll_ms);
     send(reading_, call);
   }
   if (is_due(writing_, now_ms) && was_opened_ && has_input()) {
@@ -65,13 +65,13 @@ void screen_link::proceed(std::uint64_t now_ms, bool has_capacity) {
   }
 }
 
-bool screen_link::is_due(lane& l, std::uint64_t now_ms) {
+bool screen_link::is_due(direction& l, std::uint64_t now_ms) {
   if (auto why = std::exchange(l.retry_error, std::nullopt)) {
     l.failing_since_ms = l.failing_since_ms.value_or(now_ms);
     l.not_before_ms = now_ms + screen_retry_ms;
-    if (now_ms - *l.failing_since_ms >= timeout_ms && !end_) end_ = std::move(why);
+    if (now_ms - *l.failing_since_ms >= timeout_ms && !end_reason_) end_reason_ = std::move(why);
   }
-  return !end_ && !l.pending && now_ms >= l.not_before_ms;
+  return !end_reason_ && !l.pending && now_ms >= l.not_before_ms;
 }
 
 client::request screen_link::close_request() const {
@@ -85,23 +85,24 @@ client::request screen_link::build_request(const pb::ScreenCall& call, bool by_l
   *q.mutable_screen() = call;
   q.set_stale(!by_leader);
   cli::request_context c;
-  c.timeout_ms = screen_answer_ms;
+  c.timeout_ms = screen_request_timeout_ms;
   return cli::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q, c);
 }
 
-void screen_link::send(lane& l, const pb::ScreenCall& call) {
+void screen_link::send(direction& l, const pb::ScreenCall& call) {
   l.pending = port_.submit(build_request(call, l.by_leader), [this, &l](const client::reply& r) {
     l.pending.reset();
-    if (!end_) on_reply(l, cli::result_of(r));
+    if (!end_reason_) on_reply(l, cli::result_of(r));
   });
 }
 
-void screen_link::on_reply(lane& l, const cli::command_result& r) {
+void screen_link::on_reply(direction& l, const cli::command_result& r) {
   if (auto why = cli::screen_failure_of(r); why.code != errc::ok) {
     const bool is_not_located = why.code == errc::not_found || why.code == errc::invalid_state;
     if (is_not_located && !std::exchange(l.by_leader, true)) return;  // retry via the leader
     // While the link is still opening, report any error immediately.
-    (was_opened_ && is_transient_screen_error(why.code) ? l.retry_error : end_) = std::move(why);
+    (was_opened_ && is_transient_screen_error(why.code) ? l.retry_error : end_reason_) =
+        std::move(why);
     return;
   }
   const auto& chunk = r.answer->screen();

@@ -38,11 +38,11 @@ class screen_link {
   /// Returns true once the VM's node has accepted this viewer.
   [[nodiscard]] bool was_opened() const noexcept { return was_opened_; }
   /// Returns why the link has ended, or nullopt while it is open.
-  [[nodiscard]] const std::optional<error>& end() const noexcept { return end_; }
+  [[nodiscard]] const std::optional<error>& end() const noexcept { return end_reason_; }
   /// Returns the bytes that QEMU has sent since the last call.
   [[nodiscard]] std::string take_output();
   /// Returns false while the input buffer is full.
-  [[nodiscard]] bool takes_input() const noexcept;
+  [[nodiscard]] bool accepts_input() const noexcept;
   void add_input(std::string_view bytes) { input_ += bytes; }
   [[nodiscard]] bool has_input() const noexcept { return !input_.empty(); }
   /// Returns the request that frees this viewer's slot on the node. Without it, the slot is freed
@@ -51,7 +51,7 @@ class screen_link {
 
  private:
   /// The request state of one direction.
-  struct lane {
+  struct direction {
     std::optional<client::call_id> pending;
     std::uint64_t offset = 0;
     bool by_leader = false;            // the connected node cannot locate the VM
@@ -60,17 +60,17 @@ class screen_link {
     std::uint64_t not_before_ms = 0;
   };
 
-  [[nodiscard]] bool is_due(lane& l, std::uint64_t now_ms);
+  [[nodiscard]] bool is_due(direction& l, std::uint64_t now_ms);
   [[nodiscard]] client::request build_request(const pb::ScreenCall& call, bool by_leader) const;
-  void send(lane& l, const pb::ScreenCall& call);
-  void on_reply(lane& l, const cli::command_result& r);
+  void send(direction& l, const pb::ScreenCall& call);
+  void on_reply(direction& l, const cli::command_result& r);
 
   client::port& port_;
   pb::ScreenCall vm_;  // includes this viewer's ID
-  lane reading_;       // also sends the OPEN request
-  lane writing_;
+  direction reading_;  // also sends the OPEN request
+  direction writing_;
   bool was_opened_ = false;
-  std::optional<error> end_;
+  std::optional<error> end_reason_;
   std::string output_;
   std::string input_;  // starts at writing_.offset
 };

@@ -60,14 +60,14 @@ using cli::split_words;
 using cli::task;
 using client::port;
 
-constexpr std::uint32_t prompt_ms = 300;    // timeout of the prompt's status query
-constexpr std::uint32_t complete_ms = 500;  // timeout of a completion query
+constexpr std::uint32_t prompt_timeout_ms = 300;      // timeout of the prompt's status query
+constexpr std::uint32_t completion_timeout_ms = 500;  // timeout of a completion query
 constexpr int source_depth_max = 8;
 
 /// The outcome of one input line.
 struct line_result {
-  int code = 0;        // the exit code if a script stops here
-  bool leave = false;  // set by `quit`
+  int code = 0;              // the exit code if a script stops here
+  bool should_quit = false;  // set by `quit`
 };
 
 /// A longer line is not a command. The user has probably passed a disk image as a script.
@@ -83,13 +83,13 @@ bool next_line(std::istream& in, std::string& line) {
 
 /// Returns true if the line contains a token (runtime/net/tls/token.hpp) or a large part of one.
 bool contains_token(std::string_view line) {
-  constexpr std::size_t long_run = 20;  // too long for a name that starts with "blx1"
+  constexpr std::size_t token_prefix_min = 20;  // too long for a name that starts with "blx1"
   const auto is_alphanumeric = [](char c) {
     return std::isalnum(static_cast<unsigned char>(c)) != 0;
   };
-  for (; line.size() >= long_run; line.remove_prefix(1))
+  for (; line.size() >= token_prefix_min; line.remove_prefix(1))
     if (::strncasecmp(line.data(), "blx1", 4) == 0 &&
-        std::ranges::all_of(line.substr(0, long_run), is_alphanumeric))
+        std::ranges::all_of(line.substr(0, token_prefix_min), is_alphanumeric))
       return true;
   return false;
 }
@@ -169,11 +169,11 @@ class shell {
   int run_script() {
     json_only_ = options_.script_answers_json;
     script_reader reader(fileno(options_.in), options_.stop_fd);
-    for (line_ = 1; const auto line = reader.next(); ++line_) {
+    for (line_number_ = 1; const auto line = reader.next(); ++line_number_) {
       const auto end = run_line(*line);
       if (end.code != 0 && !json_only_)
-        std::fprintf(options_.err, "note: in line %d of the input\n", line_);
-      if (end.code != 0 || end.leave) return end.code;
+        std::fprintf(options_.err, "note: in line %d of the input\n", line_number_);
+      if (end.code != 0 || end.should_quit) return end.code;
     }
     return 0;
   }
@@ -191,7 +191,7 @@ class shell {
         break;
       }
       if (!contains_token(*line)) term.remember(*line);
-      if (run_line(*line).leave) break;
+      if (run_line(*line).should_quit) break;
     }
     terminal_ = nullptr;
     return 0;
@@ -199,22 +199,22 @@ class shell {
 
  private:
   std::string prompt() {
-    const auto status = ask_once(port_, build::local_status(prompt_ms));
+    const auto status = ask_once(port_, build::local_status(prompt_timeout_ms));
     if (ctl_exit_code(status.failure.code) == ctl_exit_code(errc::permission_denied))
-      return name_.value_or("") + "blixard (no access)> ";
+      return prompt_prefix_.value_or("") + "blixard (no access)> ";
     if (!status.ok()) return "blixard (no node)> ";
-    if (!name_) {
-      const auto who = ask_once(port_, build::local_whoami(prompt_ms));
-      if (who.answer) name_ = cli::prompt_name_of(who);
+    if (!prompt_prefix_) {
+      const auto who = ask_once(port_, build::local_whoami(prompt_timeout_ms));
+      if (who.answer) prompt_prefix_ = cli::prompt_name_of(who);
     }
-    return name_.value_or("") + prompt_of(status);
+    return prompt_prefix_.value_or("") + prompt_of(status);
   }
 
   /// Returns the matching names from the node or the file system.
   std::vector<std::string> live_names(const completion& wanted) {
     if (wanted.live == completes::nothing) return {};
     if (wanted.live == completes::file) return matching_files(wanted.word);
-    auto names = fetch_completions(port_, wanted, complete_ms);
+    auto names = fetch_completions(port_, wanted, completion_timeout_ms);
     std::erase_if(names, [&](const auto& name) { return !name.starts_with(wanted.word); });
     std::ranges::sort(names, natural_less);
     return names;
@@ -279,23 +279,23 @@ class shell {
   }
 
   line_result run_file(const std::string& path) {
-    if (depth_ == source_depth_max)
+    if (source_depth_ == source_depth_max)
       return report_error(make_error(errc::invalid_argument, path + " is sourced too deeply",
                                      "does a file source itself?"));
     std::ifstream in(path);
     in.peek();  // a directory can be opened, but not read
     if (!in) return report_error(make_error(errc::not_found, path + ": " + system_text()));
-    ++depth_;
+    ++source_depth_;
     line_result end;
     std::string line;
-    for (int number = 1; end.code == 0 && !end.leave && next_line(in, line); ++number) {
+    for (int number = 1; end.code == 0 && !end.should_quit && next_line(in, line); ++number) {
       end = line.size() > line_max_bytes
                 ? report_error(make_error(errc::too_large, path + " has a line of more than 16 MiB",
                                           "is this really a script?"))
                 : run_line(line);
       if (end.code != 0) std::fprintf(options_.err, "note: in %s, line %d\n", path.c_str(), number);
     }
-    --depth_;
+    --source_depth_;
     return end;
   }
 
@@ -379,14 +379,15 @@ class shell {
   line_result show(const command_result& r, const invocation& inv, bool json) {
     if (json) {
       auto text = render_json(r, &inv);
-      if (json_only_ && !r.ok()) text.insert(text.size() - 1, ",\"line\":" + std::to_string(line_));
+      if (json_only_ && !r.ok())
+        text.insert(text.size() - 1, ",\"line\":" + std::to_string(line_number_));
       std::fprintf(options_.out, "%s\n", text.c_str());
     } else {
       print(render_text(r, inv, screen_columns()));
       if (!r.ok()) return report_error(r, &inv);
     }
     std::fflush(options_.out);
-    if (!json) std::fputs(for_terminal(cli::errors_of_guest(r)).c_str(), options_.err);
+    if (!json) std::fputs(for_terminal(cli::guest_stderr_text(r)).c_str(), options_.err);
     std::fflush(options_.err);
     return {cli::exit_code_of(r), false};
   }
@@ -399,10 +400,10 @@ class shell {
   bool fit_screen_ = false;
   bool timing_ = false;
   bool has_warned_of_encoding_ = false;
-  int line_ = 0;  // the current line of the script
-  int depth_ = 0;
-  std::optional<std::string> name_;  // the prompt's prefix; unset until whoami answers
-  terminal* terminal_ = nullptr;     // null in a script
+  int line_number_ = 0;  // the current line of the script
+  int source_depth_ = 0;
+  std::optional<std::string> prompt_prefix_;  // the prompt's prefix; unset until whoami answers
+  terminal* terminal_ = nullptr;              // null in a script
 };
 
 }  // namespace

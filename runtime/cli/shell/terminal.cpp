@@ -82,12 +82,12 @@ class terminal::impl {
 
   std::optional<std::string> read_line(const std::string& prompt) {
     prompt_ = prompt;
-    dropped_ = false;
+    line_cancelled_ = false;
     int count = 0;
     el_resize(edit_);  // the window may have been resized
     const char* text = el_gets(edit_, &count);
     disable_echo();  // libedit turns echo back on, which would show type-ahead twice
-    if (dropped_) {
+    if (line_cancelled_) {
       std::fputs("\n", options_.out);
       return std::string{};
     }
@@ -139,7 +139,7 @@ class terminal::impl {
 
   static unsigned char cancel_callback(EditLine* edit, int /*key*/) {
     std::fputs("^C", self(edit).options_.out);
-    self(edit).dropped_ = true;
+    self(edit).line_cancelled_ = true;
     return CC_NEWLINE;
   }
 
@@ -226,7 +226,7 @@ class terminal::impl {
   EditLine* edit_ = nullptr;
   History* history_ = nullptr;
   std::string prompt_;
-  bool dropped_ = false;
+  bool line_cancelled_ = false;
   std::deque<char> typed_ahead_;
 };
 

@@ -77,34 +77,34 @@ class viewer_connection {
   /// when the viewer has disconnected and its last input has been delivered.
   [[nodiscard]] bool turn(std::uint64_t now_ms) {
     unsent_ += link_.take_output();
-    pass_output();
-    pass_input();
+    forward_output();
+    forward_input();
     link_.proceed(now_ms, unsent_.empty());
     return !link_.end() && (socket_ || link_.has_input());
   }
   [[nodiscard]] pollfd awaited() const {
-    const int events = (link_.takes_input() ? POLLIN : 0) | (unsent_.empty() ? 0 : POLLOUT);
+    const int events = (link_.accepts_input() ? POLLIN : 0) | (unsent_.empty() ? 0 : POLLOUT);
     return {events == 0 ? -1 : socket_.get(), static_cast<short>(events), 0};
   }
   [[nodiscard]] const screen_link& link() const noexcept { return link_; }
 
  private:
-  [[nodiscard]] static bool is_lost(ssize_t n) {
+  [[nodiscard]] static bool is_socket_error(ssize_t n) {
     return n < 0 && errno != EAGAIN && errno != EINTR;
   }
-  /// A write error only discards the output. pass_input() detects the disconnect after it has read
-  /// the viewer's remaining input.
-  void pass_output() {
+  /// A write error only discards the output. forward_input() detects the disconnect after it has
+  /// read the viewer's remaining input.
+  void forward_output() {
     if (unsent_.empty()) return;
     const auto n = ::send(socket_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL);
-    if (is_lost(n)) unsent_.clear();
+    if (is_socket_error(n)) unsent_.clear();
     if (n > 0) unsent_.erase(0, static_cast<std::size_t>(n));
   }
-  void pass_input() {
-    if (!socket_ || !link_.takes_input()) return;
+  void forward_input() {
+    if (!socket_ || !link_.accepts_input()) return;
     std::array<char, 4096> bytes{};
     const auto n = ::recv(socket_.get(), bytes.data(), bytes.size(), 0);
-    if (n == 0 || is_lost(n)) socket_.reset();
+    if (n == 0 || is_socket_error(n)) socket_.reset();
     if (n > 0) link_.add_input({bytes.data(), static_cast<std::size_t>(n)});
   }
 
@@ -128,7 +128,8 @@ class viewer_session {
       : port_(p), vm_(std::move(vm)), stop_fd_(stop_fd), err_(err) {}
 
   [[nodiscard]] tl::expected<void, error> run() {
-    if (auto ok = try_screen().and_then([this] { return socket_.listen(); }); !ok) return ok;
+    if (auto ok = check_screen_available().and_then([this] { return socket_.listen(); }); !ok)
+      return ok;
     const auto program = viewer_program();
     if (program.empty()) {
       print_note(
@@ -144,7 +145,8 @@ class viewer_session {
       });
     }
     while (!is_stopped_ && !(has_viewer_ended() && connections_.empty())) turn();
-    for (const auto& one : connections_) (void)ask_once(port_, one.link().close_request());
+    for (const auto& connection : connections_)
+      (void)ask_once(port_, connection.link().close_request());
     if (!viewer_.valid()) return {};
     const auto end = viewer_.get();
     if (is_stopped_ || end.exit_code == 0) return {};
@@ -160,7 +162,7 @@ class viewer_session {
 
   /// Opens and closes the screen once, because a VNC viewer could not show why the connection was
   /// refused.
-  [[nodiscard]] tl::expected<void, error> try_screen() {
+  [[nodiscard]] tl::expected<void, error> check_screen_available() {
     screen_link link{port_, vm_};
     while (!link.was_opened() && !is_stopped_) {
       link.proceed(system_clock().mono_ms, true);
@@ -183,16 +185,16 @@ class viewer_session {
     const auto now_ms = system_clock().mono_ms;
     std::vector<pollfd> awaited{{socket_.fd(), POLLIN, 0}};
     auto wait_ms = viewer_poll_ms;
-    for (auto one = connections_.begin(); one != connections_.end();) {
-      if (one->turn(now_ms)) {
-        awaited.push_back(one->awaited());
-        wait_ms = std::min(wait_ms, one->link().due_ms(now_ms) - now_ms);
-        ++one;
+    for (auto connection = connections_.begin(); connection != connections_.end();) {
+      if (connection->turn(now_ms)) {
+        awaited.push_back(connection->awaited());
+        wait_ms = std::min(wait_ms, connection->link().due_ms(now_ms) - now_ms);
+        ++connection;
         continue;
       }
-      if (const auto& why = one->link().end()) print_note(why->message);
-      const auto last = one->link().close_request();
-      one = connections_.erase(one);
+      if (const auto& why = connection->link().end()) print_note(why->message);
+      const auto last = connection->link().close_request();
+      connection = connections_.erase(connection);
       (void)ask_once(port_, last);
       wait_ms = 0;  // replies for other connections may have arrived
     }
@@ -203,8 +205,8 @@ class viewer_session {
     awaited.push_back({port_.wait_fd(), POLLIN, 0});
     awaited.push_back({stop_fd_, POLLIN, 0});
     const int most = static_cast<int>(at_most_ms);
-    const int own = port_.wait_ms();
-    ::poll(awaited.data(), awaited.size(), own < 0 ? most : std::min(own, most));
+    const int port_wait_ms = port_.wait_ms();
+    ::poll(awaited.data(), awaited.size(), port_wait_ms < 0 ? most : std::min(port_wait_ms, most));
     if (awaited.back().revents != 0) is_stopped_ = true;
     port_.process();
   }

@@ -15,26 +15,26 @@ constexpr std::uint64_t retry_ticks = 20;
 void controllers::tick(const role& r, const registration::moment& at) {
   const auto& state = replica_.state();
   auto& self = replica_.registration();
-  if (++ticks_ % retry_ticks == 0) placement_.ask_again();
+  if (++ticks_ % retry_ticks == 0) placement_.retry_all();
   if (!r.witness && r.leader) {
     submit(proposal_purpose::registers, self.register_node(state, at), at);
-    submit(proposal_purpose::reports_disk, self.disk_report(state, at), at);
+    submit(proposal_purpose::report_disk, self.disk_report(state, at), at);
   }
-  expiries_.follow(state, static_cast<bool>(r.leader), {at.unix_ms, at.now_ns});
+  expiries_.update_timers(state, static_cast<bool>(r.leader), {at.unix_ms, at.now_ns});
   if (!r.leads) return;
-  submit(proposal_purpose::raises_level, self.level(state, r.vouched, at), at);
+  submit(proposal_purpose::raise_level, self.level(state, r.vouched, at), at);
   if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty())
     listener_.place(std::move(vms));
   for (auto& command : replicas_.due(state, at.unix_ms, at.now_ns))
-    submit(proposal_purpose::reconciles, std::move(command), at);
+    submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : maintenance_.due(state, at.unix_ms, at.now_ns))
-    submit(proposal_purpose::reconciles, std::move(command), at);
+    submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : expiries_.due(state, {at.unix_ms, at.now_ns}))
-    submit(proposal_purpose::reconciles, std::move(command), at);
+    submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : policies_.due(state, at.unix_ms, at.now_ns))
-    submit(proposal_purpose::reconciles, std::move(command), at);
+    submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : disks_.due(state, at.unix_ms, at.now_ns))
-    submit(proposal_purpose::reconciles, std::move(command), at);
+    submit(proposal_purpose::reconcile, std::move(command), at);
 }
 
 void controllers::changed(const vm_update& vms) {
@@ -47,7 +47,7 @@ void controllers::changed(const vm_update& vms) {
 
 void controllers::submit(proposal_purpose why, slice command, const registration::moment& at) {
   pb::Command parsed;
-  if (!command.empty() && parse(parsed, command) && throttle_.admits(parsed, at.now_ns))
+  if (!command.empty() && parse(parsed, command) && throttle_.try_acquire(parsed, at.now_ns))
     listener_.propose(why, std::move(command));
 }
 

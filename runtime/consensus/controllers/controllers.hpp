@@ -25,12 +25,7 @@
 
 namespace blixard::consensus {
 
-enum class proposal_purpose : std::uint8_t {
-  registers = 1,
-  reports_disk,
-  raises_level,
-  reconciles
-};
+enum class proposal_purpose : std::uint8_t { registers = 1, report_disk, raise_level, reconcile };
 
 class controllers {
  public:

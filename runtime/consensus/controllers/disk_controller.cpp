@@ -43,7 +43,7 @@ slice disk_controller::command_for(const state::machine& m, const pb::NamedDisk&
     c.mutable_disk_detach()->set_name(disk.disk().name());
     return to_slice(c);
   }
-  if (vm && state::is_due_to_join(*vm, disk)) {
+  if (vm && state::is_ready_to_attach(*vm, disk)) {
     c.mutable_disk_attach()->set_tenant(tenant);
     c.mutable_disk_attach()->set_name(disk.disk().name());
     c.mutable_disk_attach()->set_vm(disk.waits_for());
@@ -63,8 +63,8 @@ std::vector<slice> disk_controller::due(const state::machine& m, std::int64_t un
   track_unhealthy_nodes(m, now_ns);
   std::erase_if(proposed_,
                 [now_ns](const auto& asked) { return now_ns - asked.second >= disk_retry_ns; });
-  const auto disks = m.disks_after(last_, per_tick);
-  last_ = disks.size() < per_tick ? std::string{} : disks.back()->key();
+  const auto disks = m.disks_after(scan_position_, per_tick);
+  scan_position_ = disks.size() < per_tick ? std::string{} : disks.back()->key();
   for (const auto& disk : disks) {
     if (proposed_.contains(disk->key())) continue;
     auto command = command_for(m, *disk, unix_ms, now_ns);

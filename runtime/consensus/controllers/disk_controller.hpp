@@ -41,7 +41,7 @@ class disk_controller {
                                   std::int64_t unix_ms, std::uint64_t now_ns) const;
 
   const std::uint64_t timeout_ns_;
-  std::string last_;  // the next tick continues after this key
+  std::string scan_position_;  // the next tick continues after this key
   std::unordered_map<node_id, std::uint64_t>
       unhealthy_since_;  // when each node was first seen unhealthy
   std::unordered_map<std::string, std::uint64_t> proposed_;  // time of the last proposal per disk

@@ -89,10 +89,10 @@ void drain_controller::adopt_running_migrations(const tick& t, const pb::Node& n
   for (const auto id : node.drained()) {
     const auto vm = t.m.vm(vm_id{id});
     if (!vm) continue;
-    const bool has_moved = (vm->node() == node.id()) == node.returning();
-    const bool starts = has_moved && !has_arrived(*vm) && vm->phase() != pb::PHASE_FAILED &&
+    const bool has_migrated = (vm->node() == node.id()) == node.returning();
+    const bool starts = has_migrated && !has_arrived(*vm) && vm->phase() != pb::PHASE_FAILED &&
                         (vm->has_arrival() || t.unix_ms - vm->phase_ms() < arrival_timeout_ms);
-    const bool leaves = !has_moved && vm->move_to() != 0 && vm->phase() != pb::PHASE_FAILED;
+    const bool leaves = !has_migrated && vm->move_to() != 0 && vm->phase() != pb::PHASE_FAILED;
     if (starts || leaves)
       departures_.try_emplace(
           vm_id{id},

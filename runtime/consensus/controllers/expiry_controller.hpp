@@ -49,26 +49,26 @@ class expiry_controller {
   /// Call when a snapshot has replaced the state. Running timers continue.
   void state_replaced();
   /// Updates the timers. Every member calls this on each tick.
-  void follow(const state::machine& m, bool has_leader, moment at);
+  void update_timers(const state::machine& m, bool has_leader, moment at);
   /// Returns the encoded commands to propose. Call after update_timers(), and only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, moment at);
 
  private:
-  struct count {
+  struct ttl_timer {
     std::uint64_t since_index = 0;  // from pb::Lifetime
     std::uint64_t due_ns = 0;       // time of the next check
     std::uint64_t latest_ns = 0;    // by then, the full TTL has passed since the VM was first seen
   };
   void update_timer(vm_id id, const pb::Vm* vm, moment at);
-  void forget(vm_id id);
-  void remember(vm_id id, count c);
+  void remove_timer(vm_id id);
+  void set_timer(vm_id id, ttl_timer c);
 
-  std::map<vm_id, count> timers_;
+  std::map<vm_id, ttl_timer> timers_;
   std::set<std::pair<std::uint64_t, vm_id>> by_due_;
   std::set<vm_id> changed_;                      // VMs changed since the last tick
   std::optional<vm_id> scan_position_{vm_id{}};  // scan position; empty when the scan is done
-  std::optional<std::uint64_t> current_ns_;      // when this member counts as caught up
-  std::uint64_t old_until_ = UINT64_MAX;         // entries after this index are recent
+  std::optional<std::uint64_t> caught_up_ns_;    // when this member counts as caught up
+  std::uint64_t last_old_index_ = UINT64_MAX;    // entries after this index are recent
 };
 
 }  // namespace blixard::consensus

@@ -15,16 +15,16 @@ namespace {
 
 /// A verification that has not started within this time stops blocking others. The VM's guard may
 /// be from an earlier release.
-constexpr std::int64_t begins_within_ms = 60'000;
+constexpr std::int64_t start_timeout_ms = 60'000;
 
 }  // namespace
 
 void maintenance_controller::empty_trash(const state::machine& m, std::int64_t unix_ms,
                                          std::vector<pb::Command>& out) {
-  const auto some = m.trash_after(last_deleted_, scan_batch_size);
-  if (some.empty() && last_deleted_.empty()) return;
-  last_deleted_ = some.size() < scan_batch_size ? std::string{} : some.back()->key();
-  for (const auto& deleted : some)
+  const auto batch = m.trash_after(last_deleted_, scan_batch_size);
+  if (batch.empty() && last_deleted_.empty()) return;
+  last_deleted_ = batch.size() < scan_batch_size ? std::string{} : batch.back()->key();
+  for (const auto& deleted : batch)
     if (const auto until_ms = kept_until_ms(*deleted); until_ms != 0 && until_ms <= unix_ms)
       out.emplace_back().mutable_trash_expire()->set_key(deleted->key());
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
@@ -52,9 +52,10 @@ void maintenance_controller::verify_replicas(const state::machine& m, std::int64
     }
     const auto& copies = vm->disks(0).copies();
     const auto& asked = vm->verifying();
-    const auto good = std::ranges::count_if(copies, [](const auto& c) { return is_in_sync(c); });
-    const bool reads = vm->has_verifying() && vm->node() != 0 && good > 1 &&
-                       (asked.begun() || unix_ms - asked.since_ms() < begins_within_ms);
+    const auto in_sync_count =
+        std::ranges::count_if(copies, [](const auto& c) { return is_in_sync(c); });
+    const bool reads = vm->has_verifying() && vm->node() != 0 && in_sync_count > 1 &&
+                       (asked.begun() || unix_ms - asked.since_ms() < start_timeout_ms);
     // The first pass only finds out which nodes are busy.
     const bool begins = pass_ != 0 && state::is_due_to_verify(*vm, every_seconds, unix_ms) &&
                         std::ranges::none_of(copies, is_busy);

@@ -11,7 +11,7 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr int kept_candidates = 8;
+constexpr int logged_candidates = 8;
 
 }  // namespace
 
@@ -22,17 +22,17 @@ state::plan_options logged_plan_options(std::span<const std::uint64_t> avoid,
           .locations = locations,
           .resident = resident,
           .leaves = {},
-          .listed_max = kept_candidates,
+          .listed_max = logged_candidates,
           .rejected_max = 0};
 }
 
-pb::Decision kept(const pb::Decision& decision) {
+pb::Decision decision_for_log(const pb::Decision& decision) {
   pb::Decision out;
   out.set_node(decision.node());
   out.set_inventory_version(decision.inventory_version());
   out.set_fitting(decision.fitting());
   if (decision.node() == 0) return out;
-  for (int i = 0; i < std::min(kept_candidates, decision.candidates_size()); ++i)
+  for (int i = 0; i < std::min(logged_candidates, decision.candidates_size()); ++i)
     *out.add_candidates() = decision.candidates(i);
   return out;
 }
@@ -42,7 +42,7 @@ std::optional<pb::Command> place_command(const state::inventory& in, const place
   const auto& vm = *wanted.vm;
   if (decision.node() == 0) {
     pb::Decision verdict = decision;
-    state::fix_as_pinned(in, vm, state::slot_of(vm), verdict);
+    state::fix_as_pinned(in, vm, state::reserved_node_of(vm), verdict);
     if (state::has_verdict(vm, verdict, in.level)) return std::nullopt;
   }
   if (!state::may_place(vm, node_id{decision.node()}, wanted.now_ms)) return std::nullopt;
@@ -50,7 +50,7 @@ std::optional<pb::Command> place_command(const state::inventory& in, const place
   auto& place = *out.mutable_vm_place();
   place.set_vm(vm.id());
   place.set_generation(vm.generation());
-  *place.mutable_decision() = kept(decision);
+  *place.mutable_decision() = decision_for_log(decision);
   return out;
 }
 
@@ -61,7 +61,7 @@ std::vector<pb::Command> place_commands(const state::inventory& in,
   for (const auto& one : wanted) {
     // With a single candidate, the state machine uses that node as long as the VM still fits.
     const auto found =
-        state::plan_of_start(simulated.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
+        state::plan_pending_vm(simulated.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
     auto command = place_command(simulated.nodes(), one, found);
     if (!command) continue;
     out.push_back(std::move(*command));

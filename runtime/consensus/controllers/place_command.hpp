@@ -25,7 +25,7 @@ namespace blixard::consensus {
 /// Returns the part of a decision that goes into the log, with the best few candidates in order.
 /// The state machine checks it with the same code, and picks another candidate if the cluster has
 /// changed since.
-[[nodiscard]] pb::Decision kept(const pb::Decision& decision);
+[[nodiscard]] pb::Decision decision_for_log(const pb::Decision& decision);
 
 /// Returns the command for `decision`, which must have been planned from `in`. The command has no
 /// timestamp yet.

@@ -27,11 +27,11 @@ class placement_controller {
                                           std::uint64_t now_ns);
   void changed(vm_id id) { requests_.erase(id); }
   /// Retries all pending VMs even if nothing has changed, in case a plan was rejected or lost.
-  void ask_again() {
+  void retry_all() {
     for (auto& [id, r] : requests_) r.version = {};
   }
   /// Restarts the scan with the first VM. Call when a node has been added or removed.
-  void restart_scan() noexcept { last_ = nullptr; }
+  void restart_scan() noexcept { scan_position_ = nullptr; }
   void clear() { requests_.clear(); }
 
  private:
@@ -41,7 +41,7 @@ class placement_controller {
     std::uint64_t seen_ns = 0;  // monotonic time when the VM was first seen
   };
   std::unordered_map<vm_id, request> requests_;
-  std::shared_ptr<const pb::Vm> last_;  // the next tick continues after this VM
+  std::shared_ptr<const pb::Vm> scan_position_;  // the next tick continues after this VM
 };
 
 }  // namespace blixard::consensus

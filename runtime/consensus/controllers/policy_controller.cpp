@@ -42,8 +42,8 @@ std::optional<pb::PolicyDue> schedule_update(const pb::Policy& policy, std::int6
 
 /// Proposes sweep steps and schedule updates. Missed starts and stops run one after another, oldest
 /// first, so that the latest one wins.
-void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
-                  std::vector<pb::Command>& out) {
+void advance_schedules(const state::machine::tables& t, std::int64_t unix_ms,
+                       std::vector<pb::Command>& out) {
   std::optional<pb::PolicyDue> first_switch;
   bool is_switching = false;
   std::get<state::policy_table>(t.all).items().for_each([&](const state::policy_table::item& i) {
@@ -52,11 +52,11 @@ void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
       auto& sweep = *out.emplace_back().mutable_policy_sweep();
       sweep.set_name(policy.name());
       sweep.set_after(policy.sweep().after());
-      is_switching = is_switching || state::is_switch(policy);
+      is_switching = is_switching || state::is_power_policy(policy);
     }
     auto due = schedule_update(policy, unix_ms);
     if (!due) return;
-    if (!state::is_switch(policy) || due->date() == 0)
+    if (!state::is_power_policy(policy) || due->date() == 0)
       *out.emplace_back().mutable_policy_due() = std::move(*due);
     else if (!first_switch || due->due_ms() < first_switch->due_ms())
       first_switch = std::move(due);
@@ -69,16 +69,16 @@ void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
 void policy_controller::assign_runs(const state::machine& m, std::int64_t unix_ms,
                                     std::vector<pb::Command>& out) {
   const auto& t = m.policies().tables();
-  const auto& line = std::get<state::coverage_table>(t.all).line();
-  if (line.empty()) return;
+  const auto& queue = std::get<state::coverage_table>(t.all).queue();
+  if (queue.empty()) return;
   // If the set of runs changed, restart the scan: there may now be capacity for the first VM in the
   // queue.
   const auto runs = std::get<state::run_table>(t.all).sum();
-  if (std::exchange(runs_, runs) != runs) last_ = {};
+  if (std::exchange(runs_, runs) != runs) scan_position_ = {};
   state::run_load load{t};
-  auto it = line.upper_bound(last_);
-  for (std::size_t scanned = 0; it != line.end() && scanned < scan_batch_size; ++it, ++scanned) {
-    last_ = *it;
+  auto it = queue.upper_bound(scan_position_);
+  for (std::size_t scanned = 0; it != queue.end() && scanned < scan_batch_size; ++it, ++scanned) {
+    scan_position_ = *it;
     const auto& row = *std::get<state::coverage_table>(t.all).find(it->second);
     const auto next = state::next_run_of(t, row, load, unix_ms);
     // The queue order is not final until the policy's sweep has finished.
@@ -89,7 +89,7 @@ void policy_controller::assign_runs(const state::machine& m, std::int64_t unix_m
     begin.set_node(next.node);
     begin.set_today(calendar::date_at(next.policy->zone(), unix_ms));
   }
-  if (it == line.end()) last_ = {};
+  if (it == queue.end()) scan_position_ = {};
 }
 
 std::vector<slice> policy_controller::due(const state::machine& m, std::int64_t unix_ms,
@@ -97,7 +97,7 @@ std::vector<slice> policy_controller::due(const state::machine& m, std::int64_t 
   if (now_ns < next_ns_) return {};
   next_ns_ = now_ns + scan_interval_ns;
   std::vector<pb::Command> commands;
-  follow_clock(m.policies().tables(), unix_ms, commands);
+  advance_schedules(m.policies().tables(), unix_ms, commands);
   assign_runs(m, unix_ms, commands);
   return stamped(std::move(commands), unix_ms);
 }

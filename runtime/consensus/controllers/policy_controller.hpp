@@ -40,8 +40,8 @@ class policy_controller {
   void assign_runs(const state::machine& m, std::int64_t unix_ms, std::vector<pb::Command>& out);
 
   std::uint64_t next_ns_ = 0;
-  std::pair<std::int64_t, std::string> last_;  // queue position where the scan continues
-  state::hash128 runs_;                        // hash of the active runs at the last scan
+  std::pair<std::int64_t, std::string> scan_position_;  // queue position where the scan continues
+  state::hash128 runs_;                                 // hash of the active runs at the last scan
 };
 
 }  // namespace blixard::consensus

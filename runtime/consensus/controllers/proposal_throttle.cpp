@@ -43,7 +43,7 @@ entry_subject subject_of(const pb::Command& c) {
   if (c.has_vm_place()) {
     const bool fits = c.vm_place().decision().node() != 0;
     return {key_of(what, c.vm_place().vm(), fits),
-            fits ? proposal_throttle::usual_ns : proposal_throttle::verdict_ns};
+            fits ? proposal_throttle::usual_ns : proposal_throttle::unplaceable_ns};
   }
   if (c.has_vm_move()) return about(c.vm_move().tenant(), c.vm_move().name(), c.vm_move().to());
   if (c.has_copies_change()) return about(name_of(c.copies_change()));
@@ -76,11 +76,11 @@ proposal_throttle::record& proposal_throttle::find(const std::string& name, std:
   return subjects_[subjects_.size() < subjects_max ? hash_text(name) : 0];
 }
 
-bool proposal_throttle::admits(const entry_subject& subject, std::uint64_t now_ns) {
+bool proposal_throttle::try_acquire(const entry_subject& subject, std::uint64_t now_ns) {
   auto& r = find(subject.name, now_ns);
   if (r.written != 0 && r.is_idle(now_ns)) r = {};
   r.longest_ns = std::max(r.longest_ns, subject.longest_ns);
-  r.wanted_ns = now_ns;
+  r.last_requested_ns = now_ns;
   if (r.written >= burst_max && now_ns - r.written_ns < r.pause_ns) return false;
   if (r.written < burst_max)
     r.pause_ns = first_ns;
@@ -91,7 +91,7 @@ bool proposal_throttle::admits(const entry_subject& subject, std::uint64_t now_n
   return true;
 }
 
-void proposal_throttle::take_back(const entry_subject& subject) {
+void proposal_throttle::undo_acquire(const entry_subject& subject) {
   const auto known = subjects_.find(hash_text(subject.name));
   if (known != subjects_.end() && known->second.written != 0) --known->second.written;
 }

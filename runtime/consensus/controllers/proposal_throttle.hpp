@@ -39,19 +39,19 @@ class proposal_throttle {
  public:
   static constexpr std::uint32_t burst_max = 32;
   static constexpr std::uint64_t first_ns = 1'000'000'000;
-  static constexpr std::uint64_t usual_ns = 10'000'000'000;    // default maximum back-off
-  static constexpr std::uint64_t verdict_ns = 60'000'000'000;  // the same for failed placements
-  static constexpr std::size_t subjects_max = 65'536;          // further subjects share one record
+  static constexpr std::uint64_t usual_ns = 10'000'000'000;        // default maximum back-off
+  static constexpr std::uint64_t unplaceable_ns = 60'000'000'000;  // the same for failed placements
+  static constexpr std::size_t subjects_max = 65'536;  // further subjects share one record
 
   /// Returns true if an entry may be written now, and counts it. `now_ns` can come from any
   /// monotonic clock.
   template <class What>
-  [[nodiscard]] bool admits(const What& what, std::uint64_t now_ns) {
-    return admits(subject_of(what), now_ns);
+  [[nodiscard]] bool try_acquire(const What& what, std::uint64_t now_ns) {
+    return try_acquire(subject_of(what), now_ns);
   }
-  [[nodiscard]] bool admits(const entry_subject& subject, std::uint64_t now_ns);
-  /// Undoes admits() for an entry that was not written because there was no leader.
-  void take_back(const entry_subject& subject);
+  [[nodiscard]] bool try_acquire(const entry_subject& subject, std::uint64_t now_ns);
+  /// Undoes try_acquire() for an entry that was not written because there was no leader.
+  void undo_acquire(const entry_subject& subject);
 
  private:
   struct record {
@@ -59,10 +59,10 @@ class proposal_throttle {
     std::uint64_t longest_ns = 0;
     std::uint64_t pause_ns = 0;  // required delay after the last entry
     std::uint64_t written_ns = 0;
-    std::uint64_t wanted_ns = 0;
+    std::uint64_t last_requested_ns = 0;
     /// Returns true if the subject has been idle long enough to be reset.
     [[nodiscard]] bool is_idle(std::uint64_t now_ns) const noexcept {
-      return now_ns - wanted_ns > 2 * longest_ns;
+      return now_ns - last_requested_ns > 2 * longest_ns;
     }
   };
   record& find(const std::string& name, std::uint64_t now_ns);

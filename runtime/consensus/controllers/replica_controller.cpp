@@ -21,8 +21,8 @@ std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t
   std::vector<slice> out;
   const auto inventory = m.inventory();
   if (inventory->level == 0) return out;
-  const auto vms = m.vms_after(last_, per_tick);
-  last_ = vms.size() < per_tick ? vm_id{} : vm_id{vms.back()->id()};
+  const auto vms = m.vms_after(scan_position_, per_tick);
+  scan_position_ = vms.size() < per_tick ? vm_id{} : vm_id{vms.back()->id()};
   std::erase_if(proposed_,
                 [now_ns](const auto& asked) { return now_ns - asked.second >= replica_retry_ns; });
   for (const auto& vm : vms) {

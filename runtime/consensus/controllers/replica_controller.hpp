@@ -29,7 +29,7 @@ class replica_controller {
 
  private:
   const std::int64_t timeout_ms_;
-  vm_id last_;                                         // the next tick continues after this VM
+  vm_id scan_position_;                                // the next tick continues after this VM
   std::unordered_map<vm_id, std::uint64_t> proposed_;  // monotonic time of the last proposal
   drain_controller drains_;
 };

@@ -13,7 +13,7 @@ namespace blixard::consensus {
 
 class waiting_commands {
  public:
-  struct one {
+  struct pending_command {
     log_index index;
     blixard::term term;
     origin from;
@@ -25,8 +25,8 @@ class waiting_commands {
   // Inserts in index order. A command from an earlier term of this node may still be waiting at a
   // higher index: another leader truncated it, but its outcome is open until an entry is committed
   // there.
-  void add(const one& c) {
-    all_.insert(std::ranges::upper_bound(all_, c.index, {}, &one::index), c);
+  void add(const pending_command& c) {
+    all_.insert(std::ranges::upper_bound(all_, c.index, {}, &pending_command::index), c);
   }
 
   /// Handles the commit of `e`. Calls `applied` for the command that `e` holds, and `lost` for
@@ -48,7 +48,7 @@ class waiting_commands {
   void settle_overtaken(blixard::term committed, const Lost& lost) {
     if (committed <= committed_term_) return;
     committed_term_ = committed;
-    std::erase_if(all_, [&](const one& c) {
+    std::erase_if(all_, [&](const pending_command& c) {
       if (c.term < committed) lost(c);
       return c.term < committed;
     });
@@ -60,8 +60,8 @@ class waiting_commands {
   }
 
  private:
-  std::deque<one> all_;           // sorted by index
-  blixard::term committed_term_;  // highest term of a committed entry
+  std::deque<pending_command> all_;  // sorted by index
+  blixard::term committed_term_;     // highest term of a committed entry
 };
 
 }  // namespace blixard::consensus

@@ -116,36 +116,36 @@ void disk_writer::store_held(storage::held_snapshot&& held) {
 void disk_writer::begin_file(snapshot&& own) {
   if (full_) return save(std::move(own));
   auto writer = disk_->begin_snapshot(own);
-  if (!writer) return listener_.not_stored(own.index, writer.error());
+  if (!writer) return listener_.on_snapshot_not_stored(own.index, writer.error());
   listener_.file({std::move(own), std::move(*writer), {}});
 }
 
-void disk_writer::place(snapshot_write_job& filing) {
-  if (filing.done) filing.done = disk_->commit_snapshot(std::move(filing.writer));
-  filing.writer.reset();
-  if (filing.done) return listener_.stored(std::move(filing.snap));
-  const auto& why = filing.done.error();
+void disk_writer::place(snapshot_write_job& write_job) {
+  if (write_job.done) write_job.done = disk_->commit_snapshot(std::move(write_job.writer));
+  write_job.writer.reset();
+  if (write_job.done) return listener_.stored(std::move(write_job.snap));
+  const auto& why = write_job.done.error();
   if (why.code == storage::storage_errc::no_space && !queue_.has_snapshot() &&
-      disk_->free_reserve_for(filing.snap))
-    return save(std::move(filing.snap));
-  listener_.not_stored(filing.snap.index, why);
+      disk_->free_reserve_for(write_job.snap))
+    return save(std::move(write_job.snap));
+  listener_.on_snapshot_not_stored(write_job.snap.index, why);
 }
 
 void disk_writer::save(snapshot&& own) {
   if (const auto saved = disk_->save_snapshot(own); !saved)
-    listener_.not_stored(own.index, saved.error());
+    listener_.on_snapshot_not_stored(own.index, saved.error());
   else
     listener_.stored(std::move(own));
 }
 
-storage::result<void> disk_writer::keep(const keep_chunk& c) {
-  return disk_->keep_incoming({c.part.index, c.part.term, c.part.total, c.part.content}, c.offset,
-                              c.bytes.bytes());
+storage::result<void> disk_writer::keep(const incoming_chunk& c) {
+  return disk_->store_incoming_chunk({c.part.index, c.part.term, c.part.total, c.part.content},
+                                     c.offset, c.bytes.bytes());
 }
 
 void disk_writer::compact(log_index through) { (void)check(disk_->compact(through.next())); }
 
-bool disk_writer::forget_damage() {
+bool disk_writer::clear_damage_record() {
   const auto done = disk_->repaired();
   return !is_out_of_resources(done) && check(done);
 }

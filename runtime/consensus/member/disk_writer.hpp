@@ -44,11 +44,11 @@ class disk_writer {
     /// if the report is only repeated because a snapshot could free space.
     virtual void space_changed(const disk_space& now, const std::string& updates) = 0;
     /// The listener must call filing.fill() and then disk_writer::place().
-    virtual void file(snapshot_write_job&& filing) = 0;
-    /// Reports that a snapshot of the node's own state is stored, or (not_stored) that storing it
-    /// failed.
+    virtual void file(snapshot_write_job&& write_job) = 0;
+    /// Reports that a snapshot of the node's own state is stored, or (on_snapshot_not_stored) that
+    /// storing it failed.
     virtual void stored(snapshot&& s) = 0;
-    virtual void not_stored(log_index index, const storage::storage_error& why) = 0;
+    virtual void on_snapshot_not_stored(log_index index, const storage::storage_error& why) = 0;
     /// The state of the disk is unknown, so the process must exit.
     virtual void failed(const storage::storage_error& why) = 0;
 
@@ -88,14 +88,14 @@ class disk_writer {
   /// may still be queued, because the state machine does not wait for this disk. The snapshot waits
   /// for them, since the log must reach its index before its file exists.
   void store(snapshot&& own);
-  void place(snapshot_write_job& filing);
+  void place(snapshot_write_job& write_job);
   /// Stores a chunk of an incoming snapshot. An error is not fatal: after a restart, the whole
   /// snapshot is transferred again.
-  [[nodiscard]] storage::result<void> keep(const keep_chunk& c);
+  [[nodiscard]] storage::result<void> keep(const incoming_chunk& c);
   void compact(log_index through);
   /// Clears the damage record after a repair. Returns false if there is no space to do so; the next
   /// start then repeats the repair, which is harmless.
-  bool forget_damage();
+  bool clear_damage_record();
   /// Writes the commit hint and closes the store. Must be the last call. The hint only speeds up
   /// the next start.
   void close();

@@ -98,7 +98,7 @@ struct to_peers {
 // ---------------------------------------------------------------- to the disk
 
 /// Identifies a snapshot that is being received, and its exact bytes (raft::snapshot_name).
-struct snapshot_part {
+struct snapshot_identity {
   log_index index;
   blixard::term term;
   std::uint64_t total = 0;  // bytes
@@ -125,8 +125,8 @@ struct persist_request {
   std::uint64_t asked_ns = 0;  // monotonic time of the request; 0 if unknown
 };
 /// A chunk of a peer's snapshot. It is stored so that the transfer can resume after a restart.
-struct keep_chunk {
-  snapshot_part part;
+struct incoming_chunk {
+  snapshot_identity part;
   std::uint64_t offset = 0;
   slice bytes;
 };
@@ -148,12 +148,12 @@ struct ready_reads {
 /// The VMs that changed, as of an applied index. `assigned` is true if the VM is currently assigned
 /// to this node.
 struct vm_update {
-  struct one {
+  struct changed_vm {
     std::shared_ptr<const pb::Vm> vm;
     std::uint64_t id = 0;
     bool assigned = false;
   };
-  std::vector<one> list;
+  std::vector<changed_vm> list;
   /// The unattached disks that changed, by key (pb::NamedDisk). Null means that the disk was
   /// attached to a VM or deleted.
   std::map<std::string, std::shared_ptr<const pb::NamedDisk>> disks;

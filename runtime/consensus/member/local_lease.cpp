@@ -6,13 +6,13 @@
 
 namespace blixard::consensus {
 
-void local_lease::begin(std::uint64_t incarnation, bool still_runs) noexcept {
+void local_lease::begin(std::uint64_t incarnation, bool old_lease_is_valid) noexcept {
   incarnation_ = incarnation;
-  has_stale_vms_ = !still_runs;
+  has_stale_vms_ = !old_lease_is_valid;
   renewed_ns_ = 0;
 }
 
-bool local_lease::asks(node_id leader, std::uint64_t now_ns) {
+bool local_lease::should_request(node_id leader, std::uint64_t now_ns) {
   const bool waits = has_stale_vms_ && !injected(bug::lease_despite_unknown_vms);
   if (incarnation_ == 0 || waits || !leader || now_ns - renewed_ns_ < pace_.renew_ns) return false;
   renewed_ns_ = now_ns;
@@ -36,7 +36,7 @@ std::optional<std::uint64_t> local_lease::granted(const grant& g, std::uint64_t 
   return since + (stopping_ ? g.lease_ns : std::min(g.lease_ns, pace_.usual_ns));
 }
 
-void local_lease::hold_longer() noexcept {
+void local_lease::accept_longer_lease() noexcept {
   stopping_ = true;
   renewed_ns_ = 0;
 }

@@ -40,9 +40,9 @@ class local_lease {
   }
 
   /// Call when the cluster has registered this incarnation of the node. If the previous lease is
-  /// still valid (`still_runs`), none of the node's VMs can have been placed elsewhere. Otherwise
-  /// they may have been.
-  void begin(std::uint64_t incarnation, bool still_runs) noexcept;
+  /// still valid (`old_lease_is_valid`), none of the node's VMs can have been placed elsewhere.
+  /// Otherwise they may have been.
+  void begin(std::uint64_t incarnation, bool old_lease_is_valid) noexcept;
   /// Returns 0 before begin() is called.
   [[nodiscard]] std::uint64_t incarnation() const noexcept { return incarnation_; }
   /// Returns true if VMs may still be running here that are now assigned to another node.
@@ -50,14 +50,14 @@ class local_lease {
   void stale_vms_stopped() noexcept { has_stale_vms_ = false; }
 
   /// Returns true if a lease request should be sent to `leader` now, and records that request.
-  [[nodiscard]] bool asks(node_id leader, std::uint64_t now_ns);
+  [[nodiscard]] bool should_request(node_id leader, std::uint64_t now_ns);
   /// Returns the time until which VMs may run. Returns nothing if the grant is for another
   /// incarnation or matches no request.
   [[nodiscard]] std::optional<std::uint64_t> granted(const grant& g, std::uint64_t now_ns) const;
   /// Call before a short stop of the node. From then on, it accepts the full duration of each
   /// grant.
-  void hold_longer() noexcept;
-  [[nodiscard]] bool holds_longer() const noexcept { return stopping_; }
+  void accept_longer_lease() noexcept;
+  [[nodiscard]] bool accepts_longer_lease() const noexcept { return stopping_; }
 
  private:
   /// A lease request that was sent. A grant is valid only from the leader that was asked, and

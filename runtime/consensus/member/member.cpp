@@ -54,7 +54,7 @@ member::member(member_environment& env, options opts, const raft::config& core,
 // A payload is a slice of the socket's read buffer, and the log keeps it for a long time. Under
 // heavy load, that buffer is full of payloads and no memory is wasted. Under light load, one small
 // entry could keep a megabyte of heartbeats alive, so the payload is copied to a separate buffer.
-slice member::keep(slice data, std::size_t arrived_bytes) {
+slice member::copy_if_sparse(slice data, std::size_t arrived_bytes) {
   if (arrived_bytes >= sparse_bytes || data.empty()) return data;
   ctx_.note(member_event::payload_copied);
   return slice::copy_of(data.bytes());
@@ -63,7 +63,7 @@ slice member::keep(slice data, std::size_t arrived_bytes) {
 void member::receive(const raft_frames& in) {
   const auto arrived = wire_bytes(in.frames);
   update_core_clock();
-  catch_up();
+  catch_up_ticks();
   // The leader is always a member, even if this node's configuration does not list it yet.
   if (!ctx_.core.configuration().contains(in.from) && in.from != ctx_.core.lead())
     membership_.send_removal_notice(in.from);
@@ -73,7 +73,7 @@ void member::receive(const raft_frames& in) {
       ctx_.note(member_event::invalid_frame);
       continue;
     }
-    for (auto& e : m.entries) e.data = keep(std::move(e.data), arrived);
+    for (auto& e : m.entries) e.data = copy_if_sparse(std::move(e.data), arrived);
     if (m.from == ctx_.core.lead() && !ctx_.core.is_leader()) {
       if (leader_contact_ns_ != 0)
         ctx_.note(member_event::leader_contacted, m.from, ctx_.env.now_ns() - leader_contact_ns_);
@@ -115,7 +115,7 @@ void member::propose(proposal& p, std::size_t arrived_bytes) {
                            "the leader cannot write to its disk; the command was not applied",
                            "free up space in the leader's data directory, or check its log for "
                            "another cause; reads still work"));
-  const auto index = ctx_.core.propose(keep(p.frame->body(), arrived_bytes));
+  const auto index = ctx_.core.propose(copy_if_sparse(p.frame->body(), arrived_bytes));
   if (!index) return refuse_proposal(p, index.error());
   if (injected(bug::ack_before_commit)) return ctx_.env.done(p.from, {});
   ctx_.commands.add({*index, ctx_.core.current_term(), p.from, ctx_.env.now_ns()});
@@ -142,14 +142,14 @@ void member::refuse_proposal(proposal& p, raft::refusal why) {
   }
 }
 
-void member::ask(reads& list) {
-  reads_.ask(list);
+void member::submit(reads& list) {
+  reads_.submit(list);
   ctx_.env.flush_soon();
 }
 
-void member::ask(const lease_request& l) {
+void member::submit(const lease_request& l) {
   if (!ctx_.core.is_leader()) return;
-  reads_.ask(l);
+  reads_.submit(l);
   ctx_.env.flush_soon();
 }
 
@@ -177,7 +177,7 @@ void member::administer(const admin_request& request) {
       membership_.transfer(request.from, node_id{r.transfer()});
       break;
     case pb::AdminRequest::kSnapshot:
-      snapshots_.ask(request.from);
+      snapshots_.submit(request.from);
       break;
     case pb::AdminRequest::OP_NOT_SET:
       ctx_.env.refuse(request.from, make_error(errc::unsupported,
@@ -193,7 +193,7 @@ void member::change(const raft::conf_change& c) {
 }
 
 void member::persisted(persist_seq seq) {
-  catch_up();
+  catch_up_ticks();
   ctx_.core.persisted(seq);
   ctx_.out.durable(seq);
   send_ready();  // without waiting for the flush: the leader's commit depends on these acks
@@ -217,11 +217,11 @@ void member::disk_changed(const disk_space& d) {
   disk_full_ = d.full;
   ctx_.env.view_changed();
   if (d.full) membership_.hand_over();
-  if (d.wants_snapshot) snapshots_.wanted_by_disk();
+  if (d.wants_snapshot) snapshots_.on_low_disk_space();
 }
 
 void member::stop() {
-  persist_late();
+  persist_deferred();
   stopping_ = true;
   membership_.hand_over();
 }
@@ -231,14 +231,14 @@ void member::stop() {
 // Passes the time to the core, which measures acknowledgement delay from the flush that sends an
 // append to the receipt of its response.
 void member::update_core_clock() {
-  if (ctx_.opts.adaptive_window) ctx_.core.note_time(ctx_.env.now_ns() / 1000);
+  if (ctx_.opts.adaptive_window) ctx_.core.set_clock_us(ctx_.env.now_ns() / 1000);
 }
 
 // With lease reads, keeps the core's time in step with the clock. Ticks are lost while the process
 // is paused or its thread is late, and a read must never be served from a lease that has expired in
 // that time. All lost ticks but one are skipped: the node could not act during them, so they should
 // not fire any timer. The clock keeps running while the host is suspended.
-void member::catch_up() {
+void member::catch_up_ticks() {
   if (!lease_reads_) return;
   const auto due = (ctx_.env.boottime_ns() - started_ns_) / ctx_.opts.tick_ns;
   if (due <= ticked_) return;
@@ -248,7 +248,7 @@ void member::catch_up() {
 }
 
 void member::run_tick() {
-  if (lease_reads_) return catch_up();
+  if (lease_reads_) return catch_up_ticks();
   // Lost ticks must not delay a leader's next heartbeat.
   if (ctx_.opts.tick_ns != 0) ctx_.core.skip(lost_ticks_.before(ctx_.env.now_ns()));
   ctx_.core.tick();
@@ -271,8 +271,8 @@ void member::tick() {
     declare_down();
     ctx_.env.view_changed();
     reads_.expire();
-    persist_late();
-    watch_repair();
+    persist_deferred();
+    exit_if_beyond_repair();
   }
   ctx_.env.flush_soon();
 }
@@ -281,13 +281,13 @@ void member::tick() {
 
 void member::flush() {
   update_core_clock();
-  catch_up();
+  catch_up_ticks();
   reads_.begin();
   while (ctx_.core.has_output()) {
     ctx_.core.take_output(out_);
-    hand_out(out_);
+    process_output(out_);
   }
-  if (ctx_.applied >= ctx_.handed) ctx_.out.release_notices();
+  if (ctx_.applied >= ctx_.dispatched) ctx_.out.release_notices();
   send_ready();
 }
 
@@ -295,15 +295,15 @@ void member::send_ready() {
   if (!ctx_.out.empty()) ctx_.env.send(ctx_.out.take());
 }
 
-void member::hand_out(raft::output& out) {
+void member::process_output(raft::output& out) {
   if (out.soft) role_changed();
   if (out.seq.value() != 0) persist(out);
   if (out.snapshot) install(*out.snapshot);
-  if (!out.committed.empty()) hand_committed(out);
+  if (!out.committed.empty()) dispatch_committed(out);
   if (out.repaired) {
     ctx_.note(member_event::repaired, {}, ctx_.core.log().last().value(),
               ctx_.core.was_restored() ? 1 : 0);
-    ctx_.env.forget_damage();
+    ctx_.env.clear_damage_record();
     ctx_.env.view_changed();
   }
   send_messages(out);
@@ -317,8 +317,8 @@ void member::hand_out(raft::output& out) {
 
 void member::persist(raft::output& out) {
   if (!out.must_sync && !out.snapshot && out.entries.empty()) {
-    late_hard_ = out.hard;
-    late_seq_ = out.seq;
+    deferred_hard_ = out.hard;
+    deferred_seq_ = out.seq;
     return;
   }
   persist_request request{.seq = out.seq, .must_sync = out.must_sync};
@@ -329,23 +329,23 @@ void member::persist(raft::output& out) {
   if (!out.entries.empty()) last_ = out.entries.back().index;
   snapshots_.appended(out.entries);
   take(request.entries, out.entries);
-  request.hard = out.hard ? out.hard : late_hard_;
+  request.hard = out.hard ? out.hard : deferred_hard_;
   if (injected(bug::hard_state_not_written) && request.entries.empty()) request.hard.reset();
-  late_hard_.reset();
+  deferred_hard_.reset();
   ctx_.env.persist(std::move(request));
 }
 
-void member::persist_late() {
-  if (!late_hard_) return;
-  ctx_.env.persist({.seq = late_seq_, .must_sync = false, .hard = late_hard_});
-  late_hard_.reset();
+void member::persist_deferred() {
+  if (!deferred_hard_) return;
+  ctx_.env.persist({.seq = deferred_seq_, .must_sync = false, .hard = deferred_hard_});
+  deferred_hard_.reset();
 }
 
 void member::install(const snapshot& s) {
   ctx_.note(member_event::snapshot_installed, {}, s.index.value(), s.data.size());
-  ctx_.handed = std::max(ctx_.handed, s.index);
+  ctx_.dispatched = std::max(ctx_.dispatched, s.index);
   snapshots_.received(s);
-  ctx_.commands.forget(s.index, [this](const waiting_commands::one& c) {
+  ctx_.commands.forget(s.index, [this](const waiting_commands::pending_command& c) {
     ctx_.env.refuse(c.from, make_error(errc::leadership_lost,
                                        "leadership was lost before the outcome was known",
                                        "the command may or may not have been applied"));
@@ -355,22 +355,22 @@ void member::install(const snapshot& s) {
   ctx_.env.install(s);
 }
 
-void member::fail_command(const waiting_commands::one& c) {
+void member::fail_command(const waiting_commands::pending_command& c) {
   ctx_.note(member_event::refused);
   ctx_.env.refuse(c.from,
                   make_error(errc::not_leader, "this node lost leadership; nothing was applied",
                              "send the command again"));
 }
 
-void member::hand_committed(raft::output& out) {
+void member::dispatch_committed(raft::output& out) {
   committed batch;
   const auto now = ctx_.env.now_ns();
-  snapshots_.handed(out.committed);
+  snapshots_.dispatched(out.committed);
   for (const auto& e : out.committed) {
-    if (e.kind == entry_kind::conf) ctx_.conf_handed = e.index;
+    if (e.kind == entry_kind::conf) ctx_.conf_dispatched = e.index;
     ctx_.commands.settle(
         e,
-        [&](const waiting_commands::one& c) {
+        [&](const waiting_commands::pending_command& c) {
           ctx_.note(member_event::committed, {}, now - c.accepted_ns);
           batch.origins.emplace_back(e.index, c.from);
         },
@@ -378,7 +378,7 @@ void member::hand_committed(raft::output& out) {
   }
   const auto& last = out.committed.back();
   ctx_.commands.settle_overtaken(last.term, [this](const auto& c) { fail_command(c); });
-  ctx_.handed = last.index;
+  ctx_.dispatched = last.index;
   take(batch.entries, out.committed);
   ctx_.env.apply(std::move(batch));
 }
@@ -450,7 +450,7 @@ void member::declare_down() {
 
 // Stops the node with a message for the operator if its log cannot be repaired. The repair protocol
 // itself is in runtime/consensus/raft/core_repair.cpp.
-void member::watch_repair() {
+void member::exit_if_beyond_repair() {
   if (ctx_.core.has_diverged())
     return ctx_.env.end(
         static_cast<int>(exit_code::foreign_data),

@@ -33,8 +33,8 @@ class member {
   // --- inputs. None of these blocks. flush() sends their results; persisted() sends immediately.
   void receive(const raft_frames& in);
   void propose(proposals& list);
-  void ask(reads& list);
-  void ask(const lease_request& l);
+  void submit(reads& list);
+  void submit(const lease_request& l);
   void administer(const admin_request& request);
   /// Proposes a configuration change other than a plain join or removal.
   void change(const raft::conf_change& c);
@@ -74,25 +74,25 @@ class member {
   [[nodiscard]] std::vector<raft::peer_status> peers(std::uint64_t silent_ns);
 
  private:
-  [[nodiscard]] slice keep(slice data, std::size_t arrived_bytes);
+  [[nodiscard]] slice copy_if_sparse(slice data, std::size_t arrived_bytes);
   void note_leader_contact(log_index commit);
   void propose(proposal& p, std::size_t arrived_bytes);
   void refuse_proposal(proposal& p, raft::refusal why);
-  void catch_up();
+  void catch_up_ticks();
   void run_tick();
   void update_core_clock();
 
-  void hand_out(raft::output& out);
+  void process_output(raft::output& out);
   void persist(raft::output& out);
-  void persist_late();
+  void persist_deferred();
   void install(const snapshot& s);
-  void hand_committed(raft::output& out);
+  void dispatch_committed(raft::output& out);
   void send_messages(raft::output& out);
   void send_ready();
-  void fail_command(const waiting_commands::one& c);
+  void fail_command(const waiting_commands::pending_command& c);
   void role_changed();
   void declare_down();
-  void watch_repair();
+  void exit_if_beyond_repair();
 
   member_context ctx_;
   read_rounds reads_;
@@ -116,8 +116,8 @@ class member {
   log_index last_;  // last index of the log
   /// A new commit index that is not worth a write of its own. It is written with the next entries,
   /// or a few ticks later.
-  std::optional<hard_state> late_hard_;
-  persist_seq late_seq_;
+  std::optional<hard_state> deferred_hard_;
+  persist_seq deferred_seq_;
   bool disk_full_ = false;
   bool stopping_ = false;
   std::uint64_t beyond_repair_ns_ = 0;  // since when the log is beyond repair; 0 if it is not

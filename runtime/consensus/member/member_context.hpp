@@ -91,7 +91,7 @@ struct member_context {
         core(config, disk, applied_before, disk.snapshot),
         out(opts.buffers),
         leases(opts.lease_ns, opts.lease_margin_ns),
-        handed(applied_before),
+        dispatched(applied_before),
         applied(applied_before) {}
 
   options opts;
@@ -104,9 +104,9 @@ struct member_context {
 
   std::uint64_t leading_since_ns = 0;
   std::uint64_t ticks = 0;
-  log_index handed;       // last committed index passed to the state machine
-  log_index applied;      // last index that the state machine has applied
-  log_index conf_handed;  // last configuration entry passed to the state machine
+  log_index dispatched;       // last committed index passed to the state machine
+  log_index applied;          // last index that the state machine has applied
+  log_index conf_dispatched;  // last configuration entry passed to the state machine
 
   void note(member_event what, node_id who = {}, std::uint64_t a = 0, std::uint64_t b = 0) {
     env.note(what, who, a, b);

@@ -19,13 +19,13 @@ namespace blixard::consensus {
 enum class member_event : std::uint8_t {
   // Commands and reads
   payload_copied,
-  committed,       // a: ns since the command was accepted here
-  refused,         // the command was definitely not applied
-  outcome_lost,    // the command may or may not have been applied
-  reads_by_lease,  // a: number of reads
-  reads_by_round,  // a: number of reads
-  round_begins,    // a: the round's context
-  round_ends,      // a: the round's context, b: the confirmed index
+  committed,            // a: ns since the command was accepted here
+  refused,              // the command was definitely not applied
+  outcome_lost,         // the command may or may not have been applied
+  reads_by_lease,       // a: number of reads
+  reads_by_round,       // a: number of reads
+  read_round_started,   // a: the round's context
+  read_round_finished,  // a: the round's context, b: the confirmed index
   // Messages
   invalid_frame,
   waits_for_disk,
@@ -40,10 +40,10 @@ enum class member_event : std::uint8_t {
   // Snapshots
   snapshot_taken,
   snapshot_installed,
-  snapshot_begins,   // to `who`; a: index, b: size in bytes
-  snapshot_resumes,  // to `who`; a: bytes already received, b: total bytes
-  chunk_sent,        // to `who`; a: size in bytes
-  snapshot_ends,     // to `who`; a: 1 on success
+  snapshot_started,   // to `who`; a: index, b: size in bytes
+  snapshot_resumes,   // to `who`; a: bytes already received, b: total bytes
+  chunk_sent,         // to `who`; a: size in bytes
+  snapshot_finished,  // to `who`; a: 1 on success
   // Other members
   votes,      // `who` has caught up and becomes a voter
   demoted,    // `who` is demoted to a learner
@@ -66,9 +66,9 @@ class member_environment {
   /// Compacts the log on disk. A durable snapshot covers the entries up to `through`.
   virtual void compact(log_index through) = 0;
   /// Stores a chunk of an incoming snapshot, on a best-effort basis.
-  virtual void keep(keep_chunk&& chunk) = 0;
+  virtual void keep(incoming_chunk&& chunk) = 0;
   /// Clears the store's damage record, because the lost entries are durable again.
-  virtual void forget_damage() = 0;
+  virtual void clear_damage_record() = 0;
 
   // --- the state machine
   /// Applies the batches in order, and then calls member::applied().

@@ -165,16 +165,16 @@ void membership::remove(const admin_request& request, node_id id) {
   if (const auto why = check_remove(id)) return ctx_.env.refuse(request.from, *why);
   // A leader lets a remaining node remove it. If it removed itself, it would never learn of the
   // next leader, and its connected clients would wait until it exited.
-  if (id == ctx_.core.id() && !leaving_.frame && hand_over())
-    leaving_ = {request.from, request.frame, ctx_.ticks + 2 * ctx_.opts.election_ticks};
+  if (id == ctx_.core.id() && !own_removal_.frame && hand_over())
+    own_removal_ = {request.from, request.frame, ctx_.ticks + 2 * ctx_.opts.election_ticks};
   else
     remove_member(request.from, *request.frame, id);
 }
 
 // Passes the pending removal of this node to the new leader, or performs it locally if no other
 // node took over.
-void membership::leave() {
-  const auto [from, frame, until] = std::exchange(leaving_, {});
+void membership::finish_own_removal() {
+  const auto [from, frame, until] = std::exchange(own_removal_, {});
   if (!ctx_.core.is_leader()) return ctx_.env.route(from, frame);
   // Check again, because other nodes may have been removed or failed in the meantime.
   if (const auto why = check_remove(ctx_.core.id())) return ctx_.env.refuse(from, *why);
@@ -227,7 +227,7 @@ bool membership::hand_over() {
 void membership::on_leader_changed(node_id leader) {
   if (transfer_.target && leader == transfer_.target)
     ctx_.env.done(std::exchange(transfer_, {}).from, {});
-  if (leaving_.frame && leader && leader != ctx_.core.id()) leave();
+  if (own_removal_.frame && leader && leader != ctx_.core.id()) finish_own_removal();
 }
 
 void membership::on_tick() {
@@ -237,7 +237,7 @@ void membership::on_tick() {
   // elect a leader.
   if (removed_ && !ctx_.core.is_leader() && ++removed_ticks_ > 5 * ctx_.opts.election_ticks)
     ctx_.env.end(static_cast<int>(exit_code::removed), "this node was removed from the cluster");
-  if (leaving_.frame && ctx_.ticks >= leaving_.until_tick) leave();
+  if (own_removal_.frame && ctx_.ticks >= own_removal_.until_tick) finish_own_removal();
   if (transfer_.target && ctx_.env.now_ns() > transfer_.until_ns)
     ctx_.env.refuse(std::exchange(transfer_, {}).from,
                     make_error(errc::timeout, "the leadership transfer timed out",

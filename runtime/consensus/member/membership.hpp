@@ -52,7 +52,7 @@ class membership {
   }
   [[nodiscard]] std::optional<error> check_join(const pb::AdminRequest& request) const;
   [[nodiscard]] std::optional<error> check_remove(node_id id) const;
-  void leave();
+  void finish_own_removal();
   void remove_member(const origin& from, const frame& request, node_id id);
 
   member_context& ctx_;
@@ -69,7 +69,7 @@ class membership {
     origin from;
     frame_ptr frame;  // null if there is no pending request
     std::uint64_t until_tick = 0;
-  } leaving_;  // a request to remove this leader; waits for the leadership transfer
+  } own_removal_;  // a request to remove this leader; waits for the leadership transfer
 
   bool was_member_;
   bool removed_ = false;

@@ -7,7 +7,7 @@
 
 namespace blixard::consensus {
 
-void read_rounds::ask(reads& list) {
+void read_rounds::submit(reads& list) {
   for (auto& r : list.list) {
     if (waiting_ >= limits::reads_max) {
       auto e = make_error(errc::overloaded, "this node has more waiting reads than it can queue");
@@ -30,7 +30,7 @@ void read_rounds::begin() {
     next_ = {};
     return;
   }
-  ctx_.note(member_event::round_begins, {}, context);
+  ctx_.note(member_event::read_round_started, {}, context);
   rounds_.emplace(context, std::exchange(next_, {}));
 }
 
@@ -46,7 +46,7 @@ void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
     if (it == rounds_.end()) continue;
     auto done = std::move(it->second);
     rounds_.erase(it);
-    ctx_.note(member_event::round_ends, {}, s.context, s.index.value());
+    ctx_.note(member_event::read_round_finished, {}, s.context, s.index.value());
     ctx_.note(s.by_lease ? member_event::reads_by_lease : member_event::reads_by_round, {},
               done.queries.size());
     if (!done.queries.empty()) reads_.emplace_back(s.index, std::move(done.queries));
@@ -56,7 +56,7 @@ void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
 }
 
 void read_rounds::release() {
-  while (!reads_.empty() && reads_.front().first <= ctx_.handed) {
+  while (!reads_.empty() && reads_.front().first <= ctx_.dispatched) {
     auto& [index, list] = reads_.front();
     waiting_ -= list.size();
     ctx_.env.read({index, std::move(list)});

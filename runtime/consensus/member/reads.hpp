@@ -21,8 +21,8 @@ class read_rounds {
   explicit read_rounds(member_context& ctx) noexcept : ctx_(ctx) {}
 
   /// Queues reads. At most limits::reads_max can wait; further reads are rejected.
-  void ask(reads& list);
-  void ask(const lease_request& l) { next_.leases.push_back(l); }
+  void submit(reads& list);
+  void submit(const lease_request& l) { next_.leases.push_back(l); }
   void begin();
   /// Handles the read indexes that the core has confirmed.
   void confirmed(const std::vector<raft::read_state>& states);

@@ -13,7 +13,7 @@
 
 namespace blixard::consensus {
 
-bool registration::follow(const state::machine& m) {
+bool registration::on_state_changed(const state::machine& m) {
   const auto known = m.node(node_id{self_->id()});
   const auto state = known ? known->state() : pb::NODE_LEFT;
   // Once the node is declared down, nothing blocks a new incarnation, so register again without
@@ -122,7 +122,7 @@ slice registration::level(const state::machine& m, std::span<const std::uint64_t
                           const moment& at) {
   const auto in = m.inventory();
   if (in->level >= limits::level || at.now_ns - level_sent_ns_ < pace_.report_ns ||
-      in->nodes.empty() || !state::members_behind(*in, limits::level, vouched).empty())
+      in->nodes.empty() || !state::members_below_level(*in, limits::level, vouched).empty())
     return {};
   level_sent_ns_ = at.now_ns;
   pb::Command c;

@@ -53,8 +53,9 @@ class registration {
 
   /// Call when the nodes in the state have changed. Returns true if this incarnation of the node
   /// has just become registered and can take VMs.
-  bool follow(const state::machine& m);
-  /// Call when a snapshot has replaced the state, so that follow() reports the registration again.
+  bool on_state_changed(const state::machine& m);
+  /// Call when a snapshot has replaced the state, so that on_state_changed() reports the
+  /// registration again.
   void forget() noexcept { registered_ = false; }
   [[nodiscard]] bool registered() const noexcept { return registered_; }
   /// Returns the incarnation under which this process registers, or 0 if it has none yet.

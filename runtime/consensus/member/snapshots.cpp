@@ -36,13 +36,13 @@ void snapshots::maybe_take() {
   // The snapshot needs the configuration at its own index. The state machine works in order, so
   // that is the last index passed to it. Wait while a configuration change is passed on but not yet
   // applied.
-  if (ctx_.applied < ctx_.conf_handed) return;
+  if (ctx_.applied < ctx_.conf_dispatched) return;
   taking_ = true;
-  growth_.snapshot_begins();
+  growth_.snapshot_started();
   ctx_.env.take_snapshot(ctx_.core.configuration());
 }
 
-void snapshots::ask(const origin& from) {
+void snapshots::submit(const origin& from) {
   if (callers_.size() >= limits::client_outstanding_max) {
     auto e = make_error(errc::overloaded, "too many requests are waiting for a snapshot");
     e.retry_after_ms = 1000;
@@ -70,7 +70,7 @@ void snapshots::stored(snapshot s) {
   const auto index = s.index;
   const auto written = callers.empty() ? std::string{} : ctx_.env.describe(s);
   bytes_ = s.data.size();
-  growth_.snapshot_ends(storage::raw_size(s.data));
+  growth_.snapshot_finished(storage::raw_size(s.data));
   sendable_ = std::max(sendable_, index);
   newest_ = std::max(newest_, index);
   ctx_.core.set_snapshot(std::make_shared<const snapshot>(std::move(s)));
@@ -84,7 +84,7 @@ void snapshots::stored(snapshot s) {
 
 // If there is nothing new to snapshot, compact instead. Entries that the newest snapshot covers may
 // still be on disk for the sake of the previous snapshot.
-void snapshots::wanted_by_disk() {
+void snapshots::on_low_disk_space() {
   if (sendable_ && ctx_.applied <= sendable_) ctx_.env.compact(sendable_);
   needed_ = needed_ || ctx_.ticks >= not_before_;
   maybe_take();
@@ -93,8 +93,8 @@ void snapshots::wanted_by_disk() {
 void snapshots::received(const snapshot& s) {
   newest_ = sendable_ = s.index;
   bytes_ = s.data.size();
-  growth_.snapshot_begins();
-  growth_.snapshot_ends(storage::raw_size(s.data));
+  growth_.snapshot_started();
+  growth_.snapshot_finished(storage::raw_size(s.data));
 }
 
 // ---------------------------------------------------------------- log size
@@ -103,7 +103,7 @@ void snapshots::appended(const std::vector<entry>& entries) {
   for (const auto& e : entries) marks_.appended(e.index, payloads_.added_by(e.data));
 }
 
-void snapshots::handed(const std::vector<entry>& entries) {
+void snapshots::dispatched(const std::vector<entry>& entries) {
   for (const auto& e : entries) growth_.add(storage::record_bytes(e.data.size()));
 }
 
@@ -127,7 +127,7 @@ void snapshots::send(raft::message& m) {
   const auto to = m.to;
   const auto what = m.snapshot;
   if (!outgoing_.start(std::move(m), ctx_.env.now_ns())) return;
-  ctx_.note(member_event::snapshot_begins, to, what->index.value(), what->data.size());
+  ctx_.note(member_event::snapshot_started, to, what->index.value(), what->data.size());
   pump();
 }
 
@@ -138,11 +138,11 @@ void snapshots::pump() {
                    ctx_.out.add(m, chunk, true);
                    ctx_.note(member_event::chunk_sent, m.to, chunk.data.size());
                  });
-  const bool ended =
-      outgoing_.finish(ctx_.env.now_ns(), [this](node_id to, raft::report_kind what) {
-        ctx_.note(member_event::snapshot_ends, to, what == raft::report_kind::snapshot_ok ? 1 : 0);
-        (void)ctx_.core.report(to, what);
-      });
+  const bool ended = outgoing_.finish(ctx_.env.now_ns(), [this](node_id to,
+                                                                raft::report_kind what) {
+    ctx_.note(member_event::snapshot_finished, to, what == raft::report_kind::snapshot_ok ? 1 : 0);
+    (void)ctx_.core.report(to, what);
+  });
   if (ended || !ctx_.out.empty()) ctx_.env.flush_soon();
 }
 

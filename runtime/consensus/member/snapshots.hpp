@@ -21,17 +21,17 @@ class snapshots {
   /// Takes a snapshot if one is due or has been requested.
   void maybe_take();
   /// Requests a snapshot for a caller. Rejects the request if too many are already waiting.
-  void ask(const origin& from);
+  void submit(const origin& from);
   /// An empty snapshot means that storing it failed.
   void stored(snapshot s);
   /// Call when disk space is low and a snapshot would free some.
-  void wanted_by_disk();
+  void on_low_disk_space();
   void received(const snapshot& s);
 
   // --- log size
   /// Count the entries that are written to disk, and those that are passed to the state machine.
   void appended(const std::vector<entry>& entries);
-  void handed(const std::vector<entry>& entries);
+  void dispatched(const std::vector<entry>& entries);
   void shorten_log();
 
   // --- transfers

@@ -41,7 +41,7 @@ std::vector<start_order::vm_ptr> start_order::begin(const state::machine& m) {
   return all;
 }
 
-void start_order::follow(const state::machine& m, std::vector<vm_id>& changed) {
+void start_order::on_state_changed(const state::machine& m, std::vector<vm_id>& changed) {
   for (const auto id : changed) {
     const auto vm = m.vm(id);
     if (vm && vm->node() == self_.value() && !vm->spec().after().empty()) {

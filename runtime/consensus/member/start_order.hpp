@@ -35,8 +35,8 @@ class start_order {
   /// priority first.
   [[nodiscard]] std::vector<vm_ptr> begin(const state::machine& m);
   /// Handles the VMs in `changed`, and appends the local VMs whose awaited VM changed as a result.
-  void follow(const state::machine& m, std::vector<vm_id>& changed);
-  /// Returns true if follow() must be called even though no VM has changed.
+  void on_state_changed(const state::machine& m, std::vector<vm_id>& changed);
+  /// Returns true if on_state_changed() must be called even though no VM has changed.
   [[nodiscard]] bool tick() noexcept;
   /// Returns the VM with `waits_for` filled in, for the supervisor.
   [[nodiscard]] vm_ptr with_waits_for(vm_ptr vm) const;

@@ -72,7 +72,7 @@ void state_replica::end_batch() {
 // ---------------------------------------------------------------- change notifications
 
 void state_replica::report_changes() {
-  if (std::exchange(inventory_changed_, false)) listener_.new_inventory();
+  if (std::exchange(inventory_changed_, false)) listener_.on_inventory_changed();
   const shared_settings now{machine_.inventory()->level, machine_.voters_wanted(),
                             machine_.former_nodes_may_run(), machine_.usual_lease_seconds()};
   const bool settings_changed = std::exchange(shared_settings_, now) != now;
@@ -93,8 +93,8 @@ void state_replica::report_nodes() {
     holders.push_back({n.id, f.incarnation(), f.state() == pb::NODE_DOWN,
                        std::uint64_t{f.lease_seconds()} * 1'000'000'000});
   });
-  listener_.new_nodes(std::move(holders), voter_set_of(machine_));
-  if (!registration_.follow(machine_)) return;
+  listener_.on_nodes_changed(std::move(holders), voter_set_of(machine_));
+  if (!registration_.on_state_changed(machine_)) return;
   reported_node_ = machine_.node(self_);
   listener_.all_vms({.incarnation = registration_.incarnation(),
                      .list = start_order_->begin(machine_),
@@ -104,7 +104,7 @@ void state_replica::report_nodes() {
 }
 
 void state_replica::report_vms(bool nodes_changed) {
-  start_order_->follow(machine_, changed_vms_);
+  start_order_->on_state_changed(machine_, changed_vms_);
   auto node = machine_.node(self_);
   if (changed_vms_.empty() && changed_disks_.empty() && node == reported_node_ && !nodes_changed)
     return;
@@ -171,7 +171,7 @@ void state_replica::serve_pending_reads() {
     const bool is_reached = machine_.applied_index() >= e.reads.index;
     if (is_reached) listener_.evaluate(e.reads);
     if (is_reached || ticks_ < e.last_tick) return is_reached;
-    for (auto& r : e.reads.list) listener_.ask_elsewhere(r);
+    for (auto& r : e.reads.list) listener_.forward_read(r);
     return true;
   });
 }

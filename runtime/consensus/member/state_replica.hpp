@@ -36,12 +36,13 @@ class state_replica {
     virtual void refuse(const origin& to, const error& why) = 0;
     /// Called at the end of the batch, or after a snapshot has replaced the state.
     virtual void new_state() = 0;
-    virtual void new_inventory() = 0;
+    virtual void on_inventory_changed() = 0;
     /// Called when nodes changed, and also when the feature level or cluster-wide settings changed.
-    virtual void new_nodes(std::vector<state::leaseholder>&& holders, voter_set&& voters) = 0;
+    virtual void on_nodes_changed(std::vector<state::leaseholder>&& holders,
+                                  voter_set&& voters) = 0;
     virtual void all_vms(vm_sync&& all) = 0;
     virtual void vms_changed(vm_update&& changed) = 0;
-    /// Called after new_nodes(), so that Raft already has the leaseholders for this index.
+    /// Called after on_nodes_changed(), so that Raft already has the leaseholders for this index.
     virtual void state_applied(log_index index) = 0;
 
     /// The listener must build a state machine from the snapshot and then call loaded().
@@ -50,7 +51,7 @@ class state_replica {
     virtual void evaluate(const ready_reads& r) = 0;
     /// Called if the state does not reach the read's index in time, so another node should serve
     /// it.
-    virtual void ask_elsewhere(read_request& r) = 0;
+    virtual void forward_read(read_request& r) = 0;
 
    protected:
     ~listener() = default;

@@ -27,7 +27,7 @@ std::string damage_in(const storage::recovery& found) {
 }
 
 /// Returns the configuration after applying entry `e`.
-conf_state follow(conf_state conf, const entry& e) {
+conf_state apply_conf_entry(conf_state conf, const entry& e) {
   const auto change = raft::decode_conf_change(e.data);
   if (!change) return conf;
   auto next = raft::apply_change(conf, *change);
@@ -130,14 +130,14 @@ tl::expected<surviving_state, std::string> replay(storage::recovery found) {
   for (const auto& e : found.entries) {
     if (injected(recovery_bug::recovers_committed_only) && e.index > found.hard.commit) break;
     out.machine.apply(e, result);
-    if (e.kind == entry_kind::conf) out.conf = follow(std::move(out.conf), e);
+    if (e.kind == entry_kind::conf) out.conf = apply_conf_entry(std::move(out.conf), e);
   }
   if (const auto level = out.machine.inventory()->level; level > limits::level)
     return tl::unexpected(state::too_new(level));
   return out;
 }
 
-std::vector<pb::Node> others_in(const surviving_state& r) {
+std::vector<pb::Node> other_nodes_in(const surviving_state& r) {
   std::vector<pb::Node> out;
   r.machine.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.id != r.owner.node && n.info->state() != pb::NODE_LEFT) out.push_back(*n.info);

@@ -30,7 +30,7 @@ struct surviving_state {
 
 /// Returns the other nodes, with their addresses, that are members or may still hold a lease as
 /// former members.
-[[nodiscard]] std::vector<pb::Node> others_in(const surviving_state& r);
+[[nodiscard]] std::vector<pb::Node> other_nodes_in(const surviving_state& r);
 
 /// The predicted outcome for a VM that should be running.
 struct vm_outcome {

@@ -19,9 +19,10 @@ using raft::peer_status;
 std::uint64_t hash_of(std::string_view text) noexcept { return text.empty() ? 0 : hash_text(text); }
 
 /// A tentative set of voters, and its distribution over zones and hosts.
-class spread {
+class voter_distribution {
  public:
-  spread(const voter_set& who, const conf_state& conf) : who_(who), voters_(conf.voters) {}
+  voter_distribution(const voter_set& who, const conf_state& conf)
+      : who_(who), voters_(conf.voters) {}
 
   /// Scores how many other voters share a member's location. A shared zone weighs more than a
   /// shared host.
@@ -52,7 +53,8 @@ class spread {
 
 /// Returns the best member to promote: the lowest colocation score, then the lowest ID. Returns
 /// null if `from` is empty.
-const peer_status* best(const spread& now, const std::vector<const peer_status*>& from) {
+const peer_status* best_to_promote(const voter_distribution& now,
+                                   const std::vector<const peer_status*>& from) {
   const auto it = std::ranges::min_element(from, {}, [&](const peer_status* p) {
     return std::pair{now.colocation_score(p->id), p->id};
   });
@@ -61,7 +63,8 @@ const peer_status* best(const spread& now, const std::vector<const peer_status*>
 
 /// Returns the best voter to demote: unresponsive first, then the highest colocation score, then
 /// the highest ID.
-const peer_status* worst(const spread& now, const std::vector<const peer_status*>& from) {
+const peer_status* best_to_demote(const voter_distribution& now,
+                                  const std::vector<const peer_status*>& from) {
   const auto it = std::ranges::max_element(from, {}, [&](const peer_status* p) {
     return std::tuple{!p->recent_active, now.colocation_score(p->id), p->id};
   });
@@ -74,7 +77,8 @@ voter_set voter_set_of(const state::machine& m) {
   // At feature level 0, every member votes, because a leader running the first release promotes all
   // learners anyway.
   const bool limit_supported = m.inventory()->level != 0;
-  voter_set out{.wanted = limit_supported ? m.voters_wanted() : voter_set::everybody, .slots = {}};
+  voter_set out{.wanted = limit_supported ? m.voters_wanted() : voter_set::all_members,
+                .slots = {}};
   m.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.info->state() == pb::NODE_LEFT) return;
     voter_set::slot slot{.id = n.id};
@@ -98,7 +102,7 @@ raft::conf_change next_change(const voter_set& who, const conf_state& conf,
     if (!p.learner && !p.witness && p.id != leader) voting.push_back(&p);
   }
   raft::conf_change out;
-  spread now(who, conf);
+  voter_distribution now(who, conf);
   const auto promote = [&](const peer_status* p) {
     out.changes.push_back({conf_op::voter, p->id});
     now.add(p->id);
@@ -110,14 +114,14 @@ raft::conf_change next_change(const voter_set& who, const conf_state& conf,
     std::erase(voting, p);
   };
   while (!ready.empty() && (now.size() < who.wanted || injected(bug::everybody_votes)))
-    promote(best(now, ready));
+    promote(best_to_promote(now, ready));
   while (!voting.empty() && now.size() > who.wanted && !injected(bug::everybody_votes))
-    demote(worst(now, voting));
+    demote(best_to_demote(now, voting));
   if (!out.changes.empty() || ready.empty() || voting.empty()) return out;
-  const auto* replaced = worst(now, voting);
-  spread without = now;
+  const auto* replaced = best_to_demote(now, voting);
+  voter_distribution without = now;
   without.remove(replaced->id);
-  const auto* in = best(without, ready);
+  const auto* in = best_to_promote(without, ready);
   if (replaced->recent_active &&
       without.colocation_score(in->id) >= now.colocation_score(replaced->id))
     return out;

@@ -25,14 +25,14 @@ class machine;
 namespace blixard::consensus {
 
 struct voter_set {
-  static constexpr std::uint32_t everybody = UINT32_MAX;
+  static constexpr std::uint32_t all_members = UINT32_MAX;
   /// A member's location: hashes of its `zone` label and its host address. 0 means unknown.
   struct slot {
     node_id id;
     std::uint64_t zone = 0;
     std::uint64_t host = 0;
   };
-  std::uint32_t wanted = everybody;
+  std::uint32_t wanted = all_members;
   std::vector<slot> slots;  // sorted by ID
 };
 

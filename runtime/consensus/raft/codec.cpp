@@ -488,23 +488,23 @@ std::size_t encoder::encode(const message& msg, std::vector<slice>& slices) {
   }
   const run here{msg.entries.front().index, msg.entries.back().index, msg.entries.back().term,
                  size.all};
-  if (block_.empty() || here != known_) {
-    block_.clear();
-    assembler entries(source_(size.heads), block_);
+  if (cached_entries_.empty() || here != cached_run_) {
+    cached_entries_.clear();
+    assembler entries(source_(size.heads), cached_entries_);
     put_entries(entries, msg.entries);
     (void)entries.finish();
-    known_ = here;
+    cached_run_ = here;
     assembled_ += msg.entries.size();
   }
   assembler small(source_(scalars_size(msg)), slices);
   write_scalars(small.w, msg);
-  slices.reserve(slices.size() + 1 + block_.size());
+  slices.reserve(slices.size() + 1 + cached_entries_.size());
   const std::size_t written = small.finish();
-  slices.insert(slices.end(), block_.begin(), block_.end());
+  slices.insert(slices.end(), cached_entries_.begin(), cached_entries_.end());
   return written + size.all;
 }
 
-void encoder::forget() noexcept { block_.clear(); }
+void encoder::forget() noexcept { cached_entries_.clear(); }
 
 tl::expected<void, error> decode_into(const slice& body, decoded_message& out) {
   std::vector<entry> entries = std::move(out.msg.entries);

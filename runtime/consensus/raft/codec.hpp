@@ -85,8 +85,9 @@ class encoder {
   };
 
   buffer_source source_;
-  run known_;
-  std::vector<slice> block_;  // the encoded entries of known_; empty if nothing is cached
+  run cached_run_;
+  std::vector<slice>
+      cached_entries_;  // the encoded entries of cached_run_; empty if nothing is cached
   std::uint64_t assembled_ = 0;
 };
 

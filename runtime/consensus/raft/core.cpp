@@ -156,7 +156,7 @@ void core::load(const disk_state& disk, log_index applied) {
     vote_ = {};
     gate_.vote_changed();  // make no promise in this term until the term is durable
   }
-  applied_ = handed_ = std::max(applied, log_.base());
+  applied_ = last_output_index_ = std::max(applied, log_.base());
   CHECK_LE(applied_, log_.last());
   commit_ = std::max(std::min(disk.hard.commit, log_.last()), applied_);
   if (snap) tracker_.set_conf(snap->conf, log_.last().next());
@@ -233,7 +233,7 @@ void core::tick_leader() {
 tl::expected<void, refusal> core::step(message&& m) {
   if (m.to != config_.id || m.from == config_.id || !m.from || !is_well_formed(m))
     return tl::unexpected(refusal::invalid);
-  note_damage(m);
+  record_disk_report(m);
   if ((is_response(m.type) || is_unsolicited(m)) && tracker_.find(m.from) == nullptr)
     return tl::unexpected(refusal::unknown_peer);
   learn_commit(m);
@@ -245,7 +245,7 @@ tl::expected<void, refusal> core::step(message&& m) {
 // further handling.
 bool core::reconcile_term(const message& m) {
   if (m.term < term_) {
-    answer_stale(m);
+    respond_to_stale_term(m);
     return false;
   }
   if (m.term == term_) return true;
@@ -268,7 +268,7 @@ bool core::reconcile_term(const message& m) {
 }
 
 // Responds to a message from an older term with the current term, so that the sender steps down.
-void core::answer_stale(const message& m) {
+void core::respond_to_stale_term(const message& m) {
   switch (m.type) {
     case message_type::vote:
       send(message_type::vote_resp, m.from).reject = true;

@@ -61,7 +61,7 @@ class core {
   /// Sets the current time of the driver's monotonic clock, in microseconds (not 0). The time is
   /// used only to measure acknowledgement delays (window.hpp). If the driver never calls this, the
   /// in-flight windows stay at the limits in `config`.
-  void note_time(std::uint64_t us) noexcept { clock_us_ = us; }
+  void set_clock_us(std::uint64_t us) noexcept { clock_us_ = us; }
 
   /// Starts an election immediately, with a pre-vote if enabled. A leader ignores the call. Errors:
   /// not_promotable.
@@ -195,14 +195,14 @@ class core {
 
   // The purpose of an append: to carry entries, to check whether earlier entries arrived, or only
   // to announce the commit index (which needs no response).
-  enum class carries : std::uint8_t { entries, ping, notice };
+  enum class append_purpose : std::uint8_t { entries, ping, notice };
 
   // core.cpp: startup, time, dispatch
   void load(const disk_state& disk, log_index applied);
   [[nodiscard]] bool has_active_quorum() const;
   void tick_leader();
   [[nodiscard]] bool reconcile_term(const message& m);
-  void answer_stale(const message& m);
+  void respond_to_stale_term(const message& m);
   tl::expected<void, refusal> dispatch(message& m);
   tl::expected<void, refusal> dispatch_response(const message& m);
   message& send(message_type type, node_id to);
@@ -232,7 +232,7 @@ class core {
   void clear_leadership();
   void become_follower(blixard::term t, node_id lead);
   void become_leader();
-  void follow(node_id lead);
+  void accept_leader(node_id lead);
   tl::expected<void, refusal> start_transfer(node_id target);
   void finish_transfer_if_caught_up(const progress& p);
   void yield_to_better_rank();
@@ -244,7 +244,7 @@ class core {
   void finish_repair();
   [[nodiscard]] conf_state newest_known_conf() const;
   void poll_for_damage();
-  void note_damage(const message& m);
+  void record_disk_report(const message& m);
   void track_repair(progress& p, std::uint64_t repair);
   void echo_repair(const progress& p, message& m) const;
 
@@ -268,7 +268,7 @@ class core {
   void on_forwarded_proposals(message& m);
   tl::expected<void, refusal> on_append(message& m);
   log_index store_entries(message& m);
-  void agree_with(node_id leader, log_index index);
+  void acknowledge_match(node_id leader, log_index index);
   void retract_acknowledgements(log_index first);
   void acknowledge(node_id to, log_index match);
   void on_heartbeat(const message& m);
@@ -280,12 +280,12 @@ class core {
   void commit_to(log_index index);
   void maybe_commit();
   void replicate();
-  [[nodiscard]] bool may_wait(const progress& p) const;
+  [[nodiscard]] bool can_defer_learner(const progress& p) const;
   void replicate_to(progress& p);
   [[nodiscard]] inflights::moment moment() const noexcept { return {now_, clock_us_}; }
   [[nodiscard]] log_index sendable_to(const progress& p) const;
   [[nodiscard]] static std::uint64_t strip_entry_data(std::vector<entry>& entries);
-  std::uint64_t send_append(progress& p, carries what);
+  std::uint64_t send_append(progress& p, append_purpose what);
   void send_snapshot(progress& p);
 
   // core_read.cpp
@@ -337,13 +337,13 @@ class core {
   node_id vote_;
   log_index commit_;
   blixard::term floor_;
-  log_index applied_;  // as reported by the driver
-  log_index handed_;   // last index that was output to be applied
+  log_index applied_;            // as reported by the driver
+  log_index last_output_index_;  // last index that was output to be applied
 
   raft::role role_ = raft::role::follower;
   node_id lead_;
   std::uint64_t now_ = 1;       // ticks since the start; 0 means never
-  std::uint64_t clock_us_ = 0;  // from note_time(); 0 if the driver never called it
+  std::uint64_t clock_us_ = 0;  // from set_clock_us(); 0 if the driver never called it
   // This node grants no vote before this tick, because a leader's lease may depend on it.
   std::uint64_t promised_until_ = 0;
   std::uint32_t election_elapsed_ = 0;
@@ -351,8 +351,8 @@ class core {
   std::uint32_t election_timeout_ = 0;
 
   std::uint64_t repair_ = 0;                // ID of the current repair; 0 if the log is intact
-  log_index agreed_;                        // the log matches the current leader's up to this index
-  std::optional<log_index> repair_target_;  // the repair ends when agreed_ reaches this index
+  log_index matched_;                       // the log matches the current leader's up to this index
+  std::optional<log_index> repair_target_;  // the repair ends when matched_ reaches this index
   std::vector<disk_report> disk_reports_;   // collected while this node is recovering
   /// Restored nodes may hold an election from this tick on. Contact with a leader or an intact
   /// candidate postpones it.

@@ -81,7 +81,7 @@ tl::expected<log_index, refusal> core::propose_conf(const conf_change& change) {
 
 const conf_state* core::applied(log_index index) {
   if (index <= applied_) return nullptr;
-  CHECK_LE(index, handed_);
+  CHECK_LE(index, last_output_index_);
   log_index changed_by;
   for (const log_index at : log_.confs(applied_, index))
     if (apply_conf_entry(at)) changed_by = at;

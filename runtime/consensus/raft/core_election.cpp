@@ -220,7 +220,7 @@ void core::enter_term(blixard::term t) {
   if (t != term_) {
     term_ = t;
     vote_ = {};
-    agreed_ = {};
+    matched_ = {};
     if (!injected(bug::term_not_persisted)) gate_.vote_changed();
   }
   lead_ = {};
@@ -256,7 +256,7 @@ void core::become_follower(blixard::term t, node_id lead) {
   lead_ = lead;
 }
 
-void core::follow(node_id lead) {
+void core::accept_leader(node_id lead) {
   if (role_ != raft::role::follower) become_follower(term_, lead);
   lead_ = lead;
   disk_reports_.clear();

@@ -32,7 +32,7 @@ log_index core::committable() const noexcept {
 bool core::has_output() const noexcept {
   return !messages_.empty() || !answered_reads_.empty() || conf_changed_ || repaired_ ||
          replicate_wanted_ || round_wanted_ || gate_.must_sync(log_.last()) ||
-         hard() != taken_hard_ || handed_ < committable() ||
+         hard() != taken_hard_ || last_output_index_ < committable() ||
          soft_state{role_, lead_} != taken_soft_;
 }
 
@@ -61,9 +61,9 @@ void core::take_writes(output& out) {
 
 void core::take_committed(output& out) {
   const log_index to = committable();
-  if (handed_ >= to) return;
-  log_.copy(handed_.next(), to, config_.max_committed_bytes, out.committed);
-  handed_ = out.committed.back().index;
+  if (last_output_index_ >= to) return;
+  log_.copy(last_output_index_.next(), to, config_.max_committed_bytes, out.committed);
+  last_output_index_ = out.committed.back().index;
 }
 
 void core::take_changes(output& out) {

@@ -38,7 +38,7 @@ void core::learn_repair_target(const message& m) {
 }
 
 log_index core::last_trusted_index() const noexcept {
-  return repair_ == 0 ? log_.last() : std::min(agreed_, log_.last());
+  return repair_ == 0 ? log_.last() : std::min(matched_, log_.last());
 }
 
 void core::finish_repair() {
@@ -47,12 +47,12 @@ void core::finish_repair() {
     // This node was elected by restored nodes (core_restored_disk.cpp). Its log counts as intact
     // once the first entry of its term is durable.
     if (gate_.durable() < term_start_) return;
-  } else if (!repair_target_ || std::min(agreed_, gate_.durable()) < *repair_target_) {
+  } else if (!repair_target_ || std::min(matched_, gate_.durable()) < *repair_target_) {
     return;
   }
   repair_ = 0;
   repaired_ = true;
-  if (!is_leader()) acknowledge(lead_, agreed_);
+  if (!is_leader()) acknowledge(lead_, matched_);
 }
 
 // Returns the configuration at the end of the surviving log, whether committed or not, so that
@@ -80,7 +80,7 @@ void core::poll_for_damage() {
   }
 }
 
-void core::note_damage(const message& m) {
+void core::record_disk_report(const message& m) {
   if (repair_ == 0 || !is_vote_message(m.type)) return;
   std::erase_if(disk_reports_, [&](const disk_report& w) { return w.from == m.from; });
   disk_reports_.push_back({m.from, m.repair != 0, m.copy});

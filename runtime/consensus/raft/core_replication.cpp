@@ -75,11 +75,11 @@ tl::expected<void, refusal> core::on_append(message& m) {
     diverged_ = true;
     return tl::unexpected(refusal::invalid);
   }
-  follow(m.from);
+  accept_leader(m.from);
   learn_repair_target(m);
   if (m.log_index < commit_) {
     // The append is stale or a duplicate. Committed entries are the same on both nodes.
-    agree_with(m.from, commit_);
+    acknowledge_match(m.from, commit_);
     return {};
   }
   if (!log_.matches(m.log_index, m.log_term)) {
@@ -98,13 +98,13 @@ tl::expected<void, refusal> core::on_append(message& m) {
   const log_index last_new = store_entries(m);
   commit_to(std::min(m.commit, last_new));
   // A response to a notice would normally give the leader no new information.
-  if (!m.notice || last_new > agreed_ || recovering()) agree_with(m.from, last_new);
+  if (!m.notice || last_new > matched_ || recovering()) acknowledge_match(m.from, last_new);
   return {};
 }
 
 // Records and acknowledges that the local log matches the leader's up to `index`.
-void core::agree_with(node_id leader, log_index index) {
-  agreed_ = std::max(agreed_, index);
+void core::acknowledge_match(node_id leader, log_index index) {
+  matched_ = std::max(matched_, index);
   acknowledge(leader, index);
   finish_repair();
 }
@@ -152,7 +152,7 @@ void core::acknowledge(node_id to, log_index match) {
 }
 
 void core::on_heartbeat(const message& m) {
-  follow(m.from);
+  accept_leader(m.from);
   learn_repair_target(m);
   finish_repair();
   // The leader's commit index never exceeds what this node acknowledged. If it is beyond the local
@@ -169,9 +169,9 @@ void core::on_heartbeat(const message& m) {
 }
 
 void core::on_snapshot(const message& m) {
-  follow(m.from);
+  accept_leader(m.from);
   install(m.snapshot);
-  agree_with(m.from, commit_);
+  acknowledge_match(m.from, commit_);
 }
 
 void core::install(const std::shared_ptr<const snapshot>& snap) {
@@ -184,7 +184,7 @@ void core::install(const std::shared_ptr<const snapshot>& snap) {
   retract_acknowledgements(commit_.next());
   log_.restore(snap->index, snap->term);
   gate_.snapshot_installed(snap->index);
-  commit_ = applied_ = handed_ = snap->index;
+  commit_ = applied_ = last_output_index_ = snap->index;
   use_conf(snap->conf);
   installed_ = snap;
   set_snapshot(snap);
@@ -275,13 +275,13 @@ void core::maybe_commit() {
 void core::replicate() {
   replicate_wanted_ = false;
   for (progress& p : tracker_.all())
-    if (p.id != config_.id && !may_wait(p)) replicate_to(p);
+    if (p.id != config_.id && !can_defer_learner(p)) replicate_to(p);
   learners_due_ = false;
 }
 
 // Returns true if `p` is a learner whose entries can wait for the next batch. A learner that is far
 // behind receives entries without delay.
-bool core::may_wait(const progress& p) const {
+bool core::can_defer_learner(const progress& p) const {
   constexpr std::uint64_t behind_max = 4096;
   return config_.learner_ticks != 0 && p.learner && !learners_due_ &&
          p.state == progress_state::replicate && log_.last().value() < p.match.value() + behind_max;
@@ -292,7 +292,7 @@ void core::replicate_to(progress& p) {
     case progress_state::snapshot:
       return;
     case progress_state::probe:
-      if (!p.probe_sent) send_append(p, carries::entries);
+      if (!p.probe_sent) send_append(p, append_purpose::entries);
       return;
     case progress_state::replicate:
       break;
@@ -300,13 +300,13 @@ void core::replicate_to(progress& p) {
   const log_index before = p.next;
   const log_index end = sendable_to(p);
   while (p.state == progress_state::replicate && p.next <= end && !p.window.full())
-    send_append(p, carries::entries);
+    send_append(p, append_purpose::entries);
   // If there is nothing to send or the window is full, send an empty append. It delivers the commit
   // index and detects a lost append.
   const bool lost_maybe = p.ping && p.match.next() < p.next;
   if (p.state == progress_state::replicate && p.next == before &&
       (lost_maybe || p.commit_sent < commit_))
-    send_append(p, lost_maybe ? carries::ping : carries::notice);
+    send_append(p, lost_maybe ? append_purpose::ping : append_purpose::notice);
   p.ping = false;
 }
 
@@ -327,7 +327,7 @@ std::uint64_t core::strip_entry_data(std::vector<entry>& entries) {
   return bytes;
 }
 
-std::uint64_t core::send_append(progress& p, carries what) {
+std::uint64_t core::send_append(progress& p, append_purpose what) {
   const log_index previous = p.next.prev();
   if (!log_.knows_term(previous)) {
     send_snapshot(p);
@@ -337,12 +337,12 @@ std::uint64_t core::send_append(progress& p, carries what) {
   m.log_index = previous;
   m.log_term = log_.term_at(previous);
   m.commit = commit_;
-  m.notice = what == carries::notice;
+  m.notice = what == append_purpose::notice;
   p.commit_sent = commit_;
   echo_repair(p, m);
   std::uint64_t bytes = 0;
   const log_index end = sendable_to(p);
-  if (what == carries::entries && p.next <= end) {
+  if (what == append_purpose::entries && p.next <= end) {
     m.entries = spare_entries();
     bytes = log_.copy(p.next, end, config_.max_msg_bytes, m.entries);
     if (p.witness) bytes = strip_entry_data(m.entries);

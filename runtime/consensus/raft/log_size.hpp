@@ -72,9 +72,9 @@ class log_growth {
     return total_ - covered_ >= std::max(min_bytes_, state_bytes_);
   }
   /// Records that a snapshot of everything counted so far has started.
-  void snapshot_begins() noexcept { begun_ = total_; }
+  void snapshot_started() noexcept { begun_ = total_; }
   /// Records that the snapshot is stored.
-  void snapshot_ends(std::uint64_t state_bytes) noexcept {
+  void snapshot_finished(std::uint64_t state_bytes) noexcept {
     covered_ = begun_;
     state_bytes_ = state_bytes;
   }

@@ -19,7 +19,7 @@ constexpr std::size_t folded_from = 256;
 #if defined(__x86_64__)
 
 template <class Word>
-Word take(const unsigned char*& at) noexcept {
+Word read_word(const unsigned char*& at) noexcept {
   Word word;
   std::memcpy(&word, at, sizeof word);
   at += sizeof word;
@@ -30,10 +30,10 @@ Word take(const unsigned char*& at) noexcept {
                                                        const unsigned char* at,
                                                        std::size_t size) noexcept {
   std::uint64_t wide = so_far;
-  for (; size >= 8; size -= 8) wide = _mm_crc32_u64(wide, take<std::uint64_t>(at));
+  for (; size >= 8; size -= 8) wide = _mm_crc32_u64(wide, read_word<std::uint64_t>(at));
   auto crc = static_cast<std::uint32_t>(wide);
-  if ((size & 4) != 0) crc = _mm_crc32_u32(crc, take<std::uint32_t>(at));
-  if ((size & 2) != 0) crc = _mm_crc32_u16(crc, take<std::uint16_t>(at));
+  if ((size & 4) != 0) crc = _mm_crc32_u32(crc, read_word<std::uint32_t>(at));
+  if ((size & 2) != 0) crc = _mm_crc32_u16(crc, read_word<std::uint16_t>(at));
   if ((size & 1) != 0) crc = _mm_crc32_u8(crc, *at);
   return crc;
 }

@@ -22,7 +22,7 @@ bool is_packed(const slice& data) noexcept {
 }  // namespace
 
 struct packer::stream {
-  lent_compressor context;
+  pooled_compressor context;
 };
 
 packer::packer(int level) : stream_(std::make_unique<stream>()), out_(packed_head_bytes) {
@@ -75,7 +75,7 @@ result<slice> unpack(const slice& data) {
     return fail(storage_errc::corrupt, "a compressed snapshot exceeds the maximum size");
   auto out = buffer::make(std::max<std::uint64_t>(raw, 1));
   const auto size =
-      ZSTD_decompressDCtx(lent_decompressor{}.get(), out->data(), raw,
+      ZSTD_decompressDCtx(pooled_decompressor{}.get(), out->data(), raw,
                           data.data() + packed_head_bytes, data.size() - packed_head_bytes);
   if (ZSTD_isError(size) || size != raw)
     return fail(storage_errc::corrupt, "a compressed snapshot is damaged");

@@ -81,14 +81,14 @@ struct found_file {
   decoded_segment header;
 };
 
-enum class reading : std::uint8_t {
+enum class record_state : std::uint8_t {
   good,     // the checksum and incarnation are correct
   nothing,  // no record of this incarnation starts here
   partial,  // starts like a record, but is incomplete or damaged
 };
 
 struct read_record {
-  reading state = reading::nothing;
+  record_state state = record_state::nothing;
   record_header head;
   std::uint32_t checksum = 0;
   std::uint64_t bytes = 0;  // record size; if partial, the declared size capped at the file's end
@@ -104,14 +104,14 @@ result<read_record> read_at(found_file& f, std::uint64_t offset) {
   const auto decoded = decode_record(*head, f.incarnation);
   if (!decoded) return found;
   found.head = *decoded;
-  found.state = reading::partial;
+  found.state = record_state::partial;
   found.bytes = std::min(record_bytes(decoded->length), in.size() - offset);
   if (decoded->length > record_max_payload) return found;
   const auto all = in.at(offset, record_bytes(decoded->length));
   if (!all) return tl::unexpected(all.error());
   if (*all == nullptr) return found;
   found.checksum = stored_checksum(*all);
-  if (record_checksum(*all, *decoded) == found.checksum) found.state = reading::good;
+  if (record_checksum(*all, *decoded) == found.checksum) found.state = record_state::good;
   return found;
 }
 
@@ -125,7 +125,7 @@ struct leftovers {
 /// Searches [from, to) of one file for records of its incarnation. The callback `found` is
 /// optional.
 result<void> search(found_file& f, wal_position stopped, std::uint64_t from, std::uint64_t to,
-                    leftovers& out, const std::function<void(const seen_record&)>& found = {}) {
+                    leftovers& out, const std::function<void(const scanned_record&)>& found = {}) {
   segment_bytes& in = *f.bytes;
   from = padded(from);
   to = std::min(to, in.size());
@@ -140,8 +140,8 @@ result<void> search(found_file& f, wal_position stopped, std::uint64_t from, std
     if (at + 4 > bytes->size() || from + record_header_bytes > to) continue;
     const auto record = read_at(f, from);
     if (!record) return tl::unexpected(record.error());
-    if (record->state != reading::nothing) out.end = std::max(out.end, from + record->bytes);
-    if (record->state == reading::good) {
+    if (record->state != record_state::nothing) out.end = std::max(out.end, from + record->bytes);
+    if (record->state == record_state::good) {
       out.highest = std::max(out.highest, record->head.index);
       out.later_write |= record->head.durable > stopped;
       if (found)
@@ -157,10 +157,10 @@ result<void> search(found_file& f, wal_position stopped, std::uint64_t from, std
 }
 
 /// Performs one scan of the log.
-class walker {
+class log_scanner {
  public:
-  walker(file_system& fs, const std::string& dir, const known_log& log,
-         const log_listener& listener)
+  log_scanner(file_system& fs, const std::string& dir, const log_expectations& log,
+              const log_listener& listener)
       : fs_(fs), dir_(dir), log_(log), listener_(listener) {}
 
   result<log_walk> run() {
@@ -246,7 +246,7 @@ class walker {
   result<bool> take_record(found_file& f) {
     const auto record = read_at(f, out_.end.offset);
     if (!record) return tl::unexpected(record.error());
-    if (record->state != reading::good || record->head.previous != out_.previous) return false;
+    if (record->state != record_state::good || record->head.previous != out_.previous) return false;
     const auto payload = f.bytes->share(out_.end.offset + record_header_bytes, record->head.length);
     if (const auto why = listener_.record({out_.end, record->head, payload}); !why.empty()) {
       report_error(why);
@@ -329,7 +329,7 @@ class walker {
 
   file_system& fs_;
   const std::string& dir_;
-  known_log log_;
+  log_expectations log_;
   const log_listener& listener_;
   std::vector<found_file> files_;
   log_walk out_;
@@ -337,9 +337,9 @@ class walker {
 
 }  // namespace
 
-result<log_walk> walk_log(file_system& fs, const std::string& dir, const known_log& log,
+result<log_walk> walk_log(file_system& fs, const std::string& dir, const log_expectations& log,
                           const log_listener& listener) {
-  return walker{fs, dir, log, listener}.run();
+  return log_scanner{fs, dir, log, listener}.run();
 }
 
 log_index log_image::last_index() const noexcept {
@@ -360,7 +360,7 @@ std::string log_image::begin_segment(const segment_header& head) {
   return {};
 }
 
-std::string log_image::add(const seen_record& record) {
+std::string log_image::add(const scanned_record& record) {
   const auto& head = record.head;
   if (head.type == record_type::snapshot) {
     install(head.index, head.term);

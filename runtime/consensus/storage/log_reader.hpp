@@ -51,7 +51,7 @@ struct log_walk {
   std::vector<std::uint64_t> junk;  // files after the end of the log that hold leftover records
 };
 
-struct seen_record {
+struct scanned_record {
   wal_position at;
   record_header head;
   slice payload;  // refers to the buffer that the file was read into
@@ -61,13 +61,13 @@ struct seen_record {
 /// reason why it is invalid at this position.
 struct log_listener {
   std::function<std::string(const segment_header&)> segment;
-  std::function<std::string(const seen_record&)> record;
+  std::function<std::string(const scanned_record&)> record;
   /// Optional. Receives the valid records that follow damage, which are no longer part of the log.
-  std::function<void(const seen_record&)> behind = {};
+  std::function<void(const scanned_record&)> behind = {};
 };
 
 /// The information about the log that comes from `meta`.
-struct known_log {
+struct log_expectations {
   node_id node;
   std::uint64_t salt = 0;  // see incarnation_of()
   wal_position durable;    // the log was durable up to here
@@ -75,7 +75,7 @@ struct known_log {
 
 /// Scans the segments in `dir` without changing anything. Errors: io, too_new, other_owner.
 [[nodiscard]] result<log_walk> walk_log(file_system& fs, const std::string& dir,
-                                        const known_log& log, const log_listener& listener);
+                                        const log_expectations& log, const log_listener& listener);
 
 /// Rebuilds the Raft log from a scan by replaying appends, overwrites and snapshot marks.
 class log_image {
@@ -83,7 +83,7 @@ class log_image {
   /// Checks that a segment continues the log. For the first segment, takes the preceding index and
   /// term from its header.
   [[nodiscard]] std::string begin_segment(const segment_header& head);
-  [[nodiscard]] std::string add(const seen_record& record);
+  [[nodiscard]] std::string add(const scanned_record& record);
   /// Applies a stored snapshot: drops the entries up to its index, or all entries if the log does
   /// not match it. Returns true in the second case; the log must then restart after the snapshot.
   bool install(log_index index, blixard::term term);

@@ -132,7 +132,7 @@ result<void> meta_file::renew(file_system& fs, const std::string& dir, const met
   if (!handle) return tl::unexpected(handle.error());
   file_ = std::move(*handle);
   written_ = state;
-  version_ += versions_made;
+  version_ += versions_per_create;
   slot_ = 0;
   dirty_ = false;
   return {};

@@ -53,8 +53,8 @@ class meta_file {
   [[nodiscard]] static result<loaded_meta> load(file_system& fs, const std::string& dir,
                                                 node_id node);
   /// make() creates the file with `state` in both slots; durable on return. It replaces the old
-  /// file, whose version was `version`. The new version is higher by versions_made.
-  static constexpr std::uint64_t versions_made = 2;
+  /// file, whose version was `version`. The new version is higher by versions_per_create.
+  static constexpr std::uint64_t versions_per_create = 2;
   [[nodiscard]] static result<meta_file> make(file_system& fs, const std::string& dir, node_id node,
                                               const meta_state& state, std::uint64_t version);
 

@@ -9,7 +9,7 @@ reserve::reserve(file_system& fs, const std::string& dir) {
   size_ = file_->size().value_or(0);
 }
 
-void reserve::keep(std::uint64_t bytes, std::uint64_t free) {
+void reserve::grow_to(std::uint64_t bytes, std::uint64_t free) {
   if (!file_ || size_ >= bytes || free / 2 < bytes - size_) return;
   if (file_->allocate(bytes))
     size_ = file_->size().value_or(bytes);
@@ -17,7 +17,7 @@ void reserve::keep(std::uint64_t bytes, std::uint64_t free) {
     (void)file_->truncate(size_);  // undo a partial allocation
 }
 
-void reserve::give_up() {
+void reserve::release() {
   if (size_ != 0 && file_->truncate(0)) size_ = 0;
 }
 

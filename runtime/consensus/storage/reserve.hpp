@@ -21,9 +21,9 @@ class reserve {
   reserve(file_system& fs, const std::string& dir);
 
   /// Grows the file to `bytes` if it is smaller and the free space is at least twice the growth.
-  void keep(std::uint64_t bytes, std::uint64_t free);
+  void grow_to(std::uint64_t bytes, std::uint64_t free);
   /// Releases the reserve. Its space is free when this returns.
-  void give_up();
+  void release();
   /// Returns 0 if the reserve was released or could not be allocated yet.
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
 

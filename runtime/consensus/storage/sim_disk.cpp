@@ -33,7 +33,7 @@ struct data_op {
 };
 
 struct inode {
-  std::uint64_t born = 0;  // birth time; distinguishes the file from its copies
+  std::uint64_t birth_time = 0;  // birth time; distinguishes the file from its copies
   bytes live;
   bytes durable;
   std::deque<data_op> queue;
@@ -306,7 +306,7 @@ class sim_file final : public file {
     return node_->live.size();
   }
   void start_writeback(std::uint64_t, std::uint64_t) override {}
-  file_identity identity() override { return {.born_ns = node_->born}; }
+  file_identity identity() override { return {.born_ns = node_->birth_time}; }
 
  private:
   [[nodiscard]] bool fits(std::uint64_t more) const {
@@ -374,7 +374,7 @@ result<std::unique_ptr<file>> sim_disk::open(const std::string& path, open_mode 
       return tl::unexpected(system_error(ENOENT, "open", path));
     if (state_->power_fails()) return tl::unexpected(system_error(EIO, "make", path));
     node = std::make_shared<inode>();
-    node->born = ++state_->files_made;
+    node->birth_time = ++state_->files_made;
     state_->queue_name({0, {}, path, node, {}});
   }
   auto handle = std::make_unique<sim_file>(state_, node, mode != open_mode::read, path);
@@ -523,7 +523,7 @@ void sim_disk::put_back(const sim_disk& older) {
   state_->files_made = std::max(state_->files_made, older.state_->files_made);
   for (const auto& [path, node] : older.state_->durable_names) {
     auto made = std::make_shared<inode>();
-    made->born = ++state_->files_made;
+    made->birth_time = ++state_->files_made;
     made->live = made->durable = node->durable;
     state_->names[path] = state_->durable_names[path] = std::move(made);
   }

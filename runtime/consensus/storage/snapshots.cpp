@@ -255,7 +255,7 @@ result<void> snapshot_encoder::end_data_block() {
   const auto raw = static_cast<std::uint32_t>(block_.size());
   raw_bytes_ += raw;
   packed_.resize(ZSTD_compressBound(block_.size()));
-  const std::size_t size = ZSTD_compressCCtx(lent_compressor{}.get(), packed_.data(),
+  const std::size_t size = ZSTD_compressCCtx(pooled_compressor{}.get(), packed_.data(),
                                              packed_.size(), block_.data(), block_.size(), level_);
   const bool smaller = ZSTD_isError(size) == 0 && size < block_.size();
   auto done = smaller ? add_block(kind_zstd, raw, std::span{packed_}.first(size))
@@ -332,7 +332,7 @@ result<blixard::snapshot> read_snapshot(file_system& fs, const std::string& path
       std::ranges::copy(b.stored, to);
       return true;
     }
-    return ZSTD_decompressDCtx(lent_decompressor{}.get(), to, b.raw, b.stored.data(),
+    return ZSTD_decompressDCtx(pooled_decompressor{}.get(), to, b.raw, b.stored.data(),
                                b.stored.size()) == b.raw;
   };
   if (const auto done = walk_blocks(rest, crc, unpack); !done) return damaged(done.error());
@@ -394,7 +394,7 @@ result<void> snapshots::commit(std::unique_ptr<snapshot_writer> writer) {
   auto& file = static_cast<file_writer&>(*writer);
   if (auto done = file.place(); !done) return done;
   newest_bytes_ = file.size();
-  return retire(snapshots_kept);
+  return remove_all_but(snapshots_kept);
 }
 
 result<void> snapshots::save(const blixard::snapshot& snap) {
@@ -406,7 +406,7 @@ result<void> snapshots::save(const blixard::snapshot& snap) {
 }
 
 /// Removes all but the newest `keep` snapshots.
-result<void> snapshots::retire(std::size_t keep) {
+result<void> snapshots::remove_all_but(std::size_t keep) {
   const auto names = fs_->list(dir_);
   if (!names) return tl::unexpected(names.error());
   std::size_t kept = 0;

@@ -81,7 +81,7 @@ class snapshots {
 
   /// Removes all snapshots but the newest. If that one is then damaged, the peers must repair the
   /// node.
-  [[nodiscard]] result<void> keep_newest_only() { return retire(1); }
+  [[nodiscard]] result<void> keep_newest_only() { return remove_all_but(1); }
 
   /// Returns the approximate size of the newest snapshot.
   [[nodiscard]] std::uint64_t newest_bytes() const noexcept { return newest_bytes_; }
@@ -89,7 +89,7 @@ class snapshots {
   [[nodiscard]] log_index oldest_kept() const noexcept { return oldest_kept_; }
 
  private:
-  [[nodiscard]] result<void> retire(std::size_t keep);
+  [[nodiscard]] result<void> remove_all_but(std::size_t keep);
 
   file_system* fs_;
   std::string dir_;

@@ -21,7 +21,7 @@ constexpr std::uint64_t start_min_bytes = 1 * limits::MiB;
 
 /// The contents of the meta file, the log and the snapshots, and the state that they yield
 /// together.
-struct findings {
+struct scan_result {
   loaded_meta meta;
   log_walk walk;
   log_image log;
@@ -32,7 +32,7 @@ struct findings {
   recovery found;
 };
 
-void report_error(findings& f, std::string file, std::string what, bool repairable = true) {
+void report_error(scan_result& f, std::string file, std::string what, bool repairable = true) {
   // Report the first problem, unless a later one is unrepairable: that one takes precedence.
   if (f.found.corrupt && (repairable || !f.found.corrupt->repairable)) return;
   f.found.corrupt = damage{std::move(file), 0, std::move(what), repairable};
@@ -40,7 +40,7 @@ void report_error(findings& f, std::string file, std::string what, bool repairab
 
 /// Checks that there is no gap between the newest valid snapshot and the log, and applies the
 /// snapshot to the log.
-void reconcile_snapshot(findings& f) {
+void reconcile_snapshot(scan_result& f) {
   auto& snap = f.snaps.newest;
   for (const auto& name : f.snaps.bad)
     f.found.warnings.push_back("snap/" + name +
@@ -57,7 +57,7 @@ void reconcile_snapshot(findings& f) {
 }
 
 /// Checks the term, vote and commit index against the log.
-void reconcile_meta(findings& f) {
+void reconcile_meta(scan_result& f) {
   auto& found = f.found;
   if (f.meta.damaged)
     report_error(f, "meta",
@@ -81,7 +81,7 @@ void reconcile_meta(findings& f) {
 
 /// Marks a copied directory as needing repair. The original may have kept running after the copy
 /// was made, so entries and votes may be missing. The log has no gaps, unless it had some before.
-void detect_restored_copy(findings& f) {
+void detect_restored_copy(scan_result& f) {
   auto& found = f.found;
   if (!found.repair_to || found.corrupt) found.hard.floor = {};
   if (!f.meta.copied || found.corrupt || !found.owner.cluster) return;
@@ -98,13 +98,13 @@ struct scan_target {
   bool fresh = false;  // node.json does not exist
 };
 
-result<findings> scan_directory(file_system& fs, const scan_target& at, snapshots& snaps) {
-  findings f;
+result<scan_result> scan_directory(file_system& fs, const scan_target& at, snapshots& snaps) {
+  scan_result f;
   auto meta = meta_file::load(fs, at.dir, at.owner.node);
   if (!meta) return tl::unexpected(meta.error());
   f.meta = *meta;
   const log_listener listener{[&f](const segment_header& h) { return f.log.begin_segment(h); },
-                              [&f](const seen_record& r) { return f.log.add(r); }};
+                              [&f](const scanned_record& r) { return f.log.add(r); }};
   auto walk = walk_log(fs, at.dir + "/wal",
                        {at.owner.node, f.meta.state.salt, f.meta.state.durable}, listener);
   if (!walk) return tl::unexpected(walk.error());
@@ -188,8 +188,8 @@ class disk_store final : public store {
   result<std::unique_ptr<snapshot_writer>> begin_snapshot(const blixard::snapshot& meta) override;
   result<void> commit_snapshot(std::unique_ptr<snapshot_writer> writer) override;
   result<blixard::snapshot> latest_snapshot() override;
-  result<void> keep_incoming(const incoming_name& name, std::uint64_t offset,
-                             std::span<const std::byte> bytes) override {
+  result<void> store_incoming_chunk(const incoming_name& name, std::uint64_t offset,
+                                    std::span<const std::byte> bytes) override {
     if (!ready()) return refuse();
     return incoming_.add(name, offset, bytes);
   }
@@ -201,7 +201,7 @@ class disk_store final : public store {
 
  private:
   [[nodiscard]] bool ready() const noexcept { return !damaged_; }
-  [[nodiscard]] result<void> make_ready(const findings& f);
+  [[nodiscard]] result<void> make_ready(const scan_result& f);
   [[nodiscard]] result<void> set_aside(log_walk& walk);
   [[nodiscard]] result<void> install(const blixard::snapshot& snap);
   /// `from` is the first batch that is not yet written; it is updated as the write proceeds.
@@ -215,9 +215,9 @@ class disk_store final : public store {
   /// restart must not forget that commit, or the node would campaign and count votes in an outdated
   /// configuration.
   [[nodiscard]] bool conf_committed() const noexcept {
-    return !confs_.empty() && confs_.front() <= std::min(hard_.commit, kept_tail_);
+    return !confs_.empty() && confs_.front() <= std::min(hard_.commit, stable_tail_);
   }
-  void note_conf(const entry& e);
+  void track_conf_entry(const entry& e);
   void update_space_state();
   [[nodiscard]] meta_state wanted_meta() const;
   [[nodiscard]] result<void> write_meta_durably(const meta_state& wanted);
@@ -232,7 +232,7 @@ class disk_store final : public store {
   std::optional<reserve> reserve_;
   disk_space_state space_state_;
   incoming_file incoming_;
-  std::unique_ptr<findings> damaged_;  // if set, nothing is written before accept_damage()
+  std::unique_ptr<scan_result> damaged_;  // if set, nothing is written before accept_damage()
   std::optional<meta_file> meta_;
   std::optional<wal> log_;
   term_map terms_;
@@ -241,12 +241,12 @@ class disk_store final : public store {
   log_index tail_;           // last index written
   log_index staged_tail_;    // last index, including staged entries
   log_index durable_tail_;   // last index synced
-  log_index kept_tail_;      // last synced index that no unsynced write overwrites
+  log_index stable_tail_;    // last synced index that no unsynced write overwrites
   log_index snapshot_index_;
   log_index repair_to_;
   std::uint64_t salt_ = 0;
   std::vector<log_index> confs_;  // configuration entries above the durable commit, ascending
-  std::optional<std::pair<log_index, blixard::term>> mark_;  // snapshot mark to write next
+  std::optional<std::pair<log_index, blixard::term>> pending_mark_;  // snapshot mark to write next
   bool mark_staged_ = false;
   std::size_t already_written_ = 0;  // leading batches of a failed write that did succeed
   std::uint64_t snapshots_saved_ = 0;
@@ -258,16 +258,16 @@ result<recovery> disk_store::recover() {
   if (!scanned) return tl::unexpected(scanned.error());
   recovery& found = scanned->found;
   hard_ = found.hard;
-  tail_ = staged_tail_ = durable_tail_ = kept_tail_ = found.last_index;
+  tail_ = staged_tail_ = durable_tail_ = stable_tail_ = found.last_index;
   snapshot_index_ = found.snap.index;
   repair_to_ = found.repair_to;
   salt_ = scanned->meta.missing ? options_.salt : scanned->meta.state.salt;
   terms_.reset(scanned->log.base_index(), scanned->log.base_term());
   for (const entry& e : found.entries) {
     terms_.add(e.index, e.term);
-    if (e.index > found.hard.commit) note_conf(e);
+    if (e.index > found.hard.commit) track_conf_entry(e);
   }
-  if (scanned->restart_log) mark_.emplace(found.snap.index, found.snap.term);
+  if (scanned->restart_log) pending_mark_.emplace(found.snap.index, found.snap.term);
   recovery answer = std::move(found);
   answer.incoming = incoming_.load();
   if (answer.incoming && answer.incoming->name.index <= snapshot_index_) {
@@ -275,7 +275,7 @@ result<recovery> disk_store::recover() {
     incoming_.drop();
   }
   if (answer.corrupt) {
-    damaged_ = std::make_unique<findings>(std::move(*scanned));
+    damaged_ = std::make_unique<scan_result>(std::move(*scanned));
     damaged_->found.corrupt = answer.corrupt;
     return answer;
   }
@@ -285,11 +285,11 @@ result<recovery> disk_store::recover() {
 
 /// Opens all files for writing. First makes the recovered data durable, because it may have been
 /// read from the page cache after the previous process died before its sync.
-result<void> disk_store::make_ready(const findings& f) {
+result<void> disk_store::make_ready(const scan_result& f) {
   if (options_.reserve_bytes != 0) {
     reserve_.emplace(fs_, dir_.path());
     const auto disk = fs_.space(dir_.path());
-    if (disk && disk->free < start_min_bytes) reserve_->give_up();
+    if (disk && disk->free < start_min_bytes) reserve_->release();
   }
   if (auto done = snaps_.tidy(f.snaps.bad); !done) return done;
   auto log = wal::open(fs_, dir_.wal_dir(), {dir_.owner().node, options_.segment_bytes, salt_},
@@ -307,14 +307,14 @@ meta_state disk_store::wanted_meta() const {
   meta_state wanted{hard_, log_->durable(), durable_tail_, repair_to_, salt_};
   // A leader can commit an entry before its own disk has it. The hint must not exceed the durable
   // log, or cover synced entries that an unsynced write has overwritten.
-  wanted.hard.commit = std::min(hard_.commit, kept_tail_);
+  wanted.hard.commit = std::min(hard_.commit, stable_tail_);
   return wanted;
 }
 
 /// Stages entries for the next flush, preceded by a pending snapshot mark if there is one.
 void disk_store::stage(std::span<const entry> entries) {
-  if (mark_ && !mark_staged_) {
-    log_->add_snapshot_mark(mark_->first, mark_->second);
+  if (pending_mark_ && !mark_staged_) {
+    log_->add_snapshot_mark(pending_mark_->first, pending_mark_->second);
     mark_staged_ = true;
   }
   for (const entry& e : entries) {
@@ -326,7 +326,7 @@ void disk_store::stage(std::span<const entry> entries) {
 }
 
 /// Tracks configuration entries. A new entry replaces all entries from its index on.
-void disk_store::note_conf(const entry& e) {
+void disk_store::track_conf_entry(const entry& e) {
   while (!confs_.empty() && confs_.back() >= e.index) confs_.pop_back();
   if (e.kind == entry_kind::conf) confs_.push_back(e.index);
 }
@@ -339,15 +339,15 @@ result<void> disk_store::flush(std::span<const persist_batch> staged) {
     mark_staged_ = false;
     return done;
   }
-  if (mark_staged_) mark_.reset();
+  if (mark_staged_) pending_mark_.reset();
   mark_staged_ = false;
   tail_ = staged_tail_;
   for (const auto& batch : staged) {
     if (!batch.entries.empty())
-      kept_tail_ = std::min(kept_tail_, batch.entries.front().index.prev());
+      stable_tail_ = std::min(stable_tail_, batch.entries.front().index.prev());
     for (const entry& e : batch.entries) {
       terms_.add(e.index, e.term);
-      note_conf(e);
+      track_conf_entry(e);
     }
     if (!batch.hard) continue;
     CHECK_GE(batch.hard->term, hard_.term);
@@ -380,7 +380,7 @@ result<void> disk_store::write_from(std::span<const persist_batch> batches, std:
       if (space_state_.full)
         if (auto done = compact(snapshot_index_.next()); !done) return done;
     }
-    if (mark_ || !batches[i].entries.empty()) stage(batches[i].entries);
+    if (pending_mark_ || !batches[i].entries.empty()) stage(batches[i].entries);
   }
   return flush(batches.subspan(from));
 }
@@ -389,7 +389,7 @@ result<void> disk_store::write_from(std::span<const persist_batch> batches, std:
 result<void> disk_store::install(const blixard::snapshot& snap) {
   if (snap.index < snapshot_index_) return {};  // a local snapshot that a peer's superseded
   // On a retry, the snapshot is already stored; only its log mark failed for lack of space.
-  if (mark_ && *mark_ == std::pair{snap.index, snap.term}) return {};
+  if (pending_mark_ && *pending_mark_ == std::pair{snap.index, snap.term}) return {};
   if (const auto fault = BLIXARD_FAULT("snap.install"); fault.error != 0)
     return tl::unexpected(system_error(fault.error, "install a snapshot in", dir_.snap_dir()));
   if (auto done = save_snapshot(snap); !done) return done;
@@ -400,10 +400,10 @@ result<void> disk_store::install(const blixard::snapshot& snap) {
     terms_.drop_before(snap.index);
     return {};
   }
-  mark_.emplace(snap.index, snap.term);
+  pending_mark_.emplace(snap.index, snap.term);
   terms_.reset(snap.index, snap.term);
   confs_.clear();
-  kept_tail_ = std::min(kept_tail_, snap.index);
+  stable_tail_ = std::min(stable_tail_, snap.index);
   tail_ = staged_tail_ = snap.index;
   return {};
 }
@@ -423,7 +423,7 @@ result<void> disk_store::write_meta_durably(const meta_state& wanted) {
 result<void> disk_store::sync() {
   if (!ready()) return refuse();
   if (auto done = log_->sync(); !done) return done;
-  durable_tail_ = kept_tail_ = tail_;
+  durable_tail_ = stable_tail_ = tail_;
   // Sync the log first, then the term and vote (store.hpp). A change to the commit hint alone can
   // wait for prepare().
   if (vote_changed() || conf_committed()) return write_meta_durably(wanted_meta());
@@ -473,7 +473,7 @@ void disk_store::update_space_state() {
   if (!disk) return;
   const std::uint64_t snapshot = snaps_.newest_bytes();
   const std::uint64_t reserved = std::min(disk->total / 16, options_.reserve_bytes + 2 * snapshot);
-  reserve_->keep(reserved, disk->free);
+  reserve_->grow_to(reserved, disk->free);
   space_state_.full = reserve_->size() == 0 && disk->free < 2 * reserved;
   // A margin of a few seconds of heavy logging, or a fraction of a small disk.
   const std::uint64_t early =
@@ -490,7 +490,7 @@ log_index disk_store::first_index() const noexcept {
 
 result<void> disk_store::save_snapshot(const blixard::snapshot& snap) {
   if (!ready()) return refuse();
-  if (space_state_.full) reserve_->give_up();
+  if (space_state_.full) reserve_->release();
   if (auto done = snaps_.save(snap); !done) return done;
   ++snapshots_saved_;
   return {};
@@ -500,7 +500,7 @@ result<void> disk_store::save_snapshot(const blixard::snapshot& snap) {
 bool disk_store::free_reserve_for(const blixard::snapshot& snap) {
   if (!ready() || !reserve_ || snap.index < snapshot_index_) return false;
   if (reserve_->size() <= snaps_.newest_bytes()) return false;
-  reserve_->give_up();
+  reserve_->release();
   return true;
 }
 
@@ -552,7 +552,7 @@ result<void> disk_store::set_aside(log_walk& walk) {
 result<void> disk_store::accept_damage() {
   if (ready()) return {};
   if (!damaged_->found.corrupt->repairable) return refuse();
-  findings& f = *damaged_;
+  scan_result& f = *damaged_;
   f.walk.spares.clear();
   f.walk.junk.clear();
   repair_to_ = std::max({f.meta.state.repair_to, f.meta.state.hard.commit, f.meta.state.last_index,
@@ -564,12 +564,12 @@ result<void> disk_store::accept_damage() {
   if (auto made = meta_file::make(fs_, dir_.path(), dir_.owner().node, known, f.meta.version);
       !made)
     return tl::unexpected(made.error());
-  f.meta.version += meta_file::versions_made;
+  f.meta.version += meta_file::versions_per_create;
   if (auto done = set_aside(f.walk); !done) return done;
   if (auto done = make_ready(f); !done) return done;
   damaged_.reset();
   // If the log restarts after a snapshot, make that durable now too.
-  if (mark_) stage({});
+  if (pending_mark_) stage({});
   if (auto done = flush({}); !done) return done;
   return log_->sync();
 }

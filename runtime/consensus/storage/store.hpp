@@ -182,8 +182,9 @@ class store {
   /// Stores a chunk of a peer's snapshot, so that the transfer can resume after a restart
   /// (incoming.hpp). The chunks are kept until a snapshot is installed, but are not guaranteed to
   /// be durable. Errors: no_space, io; either one discards all stored chunks.
-  [[nodiscard]] virtual result<void> keep_incoming(const incoming_name& name, std::uint64_t offset,
-                                                   std::span<const std::byte> bytes) = 0;
+  [[nodiscard]] virtual result<void> store_incoming_chunk(const incoming_name& name,
+                                                          std::uint64_t offset,
+                                                          std::span<const std::byte> bytes) = 0;
 
   /// Stores the cluster ID once it is known; durable on return.
   [[nodiscard]] virtual result<void> set_cluster(cluster_id cluster) = 0;

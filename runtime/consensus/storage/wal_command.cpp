@@ -26,7 +26,7 @@ std::string_view name_of(record_type type) {
   return "damaged";
 }
 
-record_info info_of(const seen_record& r) {
+record_info info_of(const scanned_record& r) {
   return {"wal/" + segment_name(r.at.segment),
           r.at.offset,
           record_bytes(r.head.length),
@@ -123,13 +123,13 @@ class inspector {
             seen.broken_segment.push_back(info);
           return why;
         },
-        [&](const seen_record& r) {
+        [&](const scanned_record& r) {
           const auto why = image.add(r);
           // A rejected record is reported later, as the damage that ends the scan.
           if (why.empty()) report_once(r.at, info_of(r));
           return why;
         },
-        [&](const seen_record& r) {
+        [&](const scanned_record& r) {
           seen.behind.push_back(info_of(r));
           seen.behind.back().note =
               "after the damage: not part of the log until the damage is repaired";

@@ -23,15 +23,15 @@ struct free_zstd {
 /// Borrows a reset context. The destructor returns it to the cache of the thread that runs the
 /// destructor.
 template <class Context>
-class lent_context {
+class pooled_context {
  public:
-  lent_context() : context_(std::exchange(spare(), nullptr)) {
+  pooled_context() : context_(std::exchange(spare(), nullptr)) {
     if (!context_) context_.reset(make(static_cast<Context*>(nullptr)));
     CHECK(context_ != nullptr);
   }
-  lent_context(const lent_context&) = delete;
-  lent_context& operator=(const lent_context&) = delete;
-  ~lent_context() {
+  pooled_context(const pooled_context&) = delete;
+  pooled_context& operator=(const pooled_context&) = delete;
+  ~pooled_context() {
     if (!spare() && renew(context_.get())) spare() = std::move(context_);
   }
   [[nodiscard]] Context* get() const noexcept { return context_.get(); }
@@ -54,7 +54,7 @@ class lent_context {
   owner context_;
 };
 
-using lent_compressor = lent_context<ZSTD_CCtx>;
-using lent_decompressor = lent_context<ZSTD_DCtx>;
+using pooled_compressor = pooled_context<ZSTD_CCtx>;
+using pooled_decompressor = pooled_context<ZSTD_DCtx>;
 
 }  // namespace blixard::storage

@@ -46,8 +46,9 @@ class copier {
       return ok;
     for (std::uint64_t at = 0; at < bytes; at += batch_bytes)
       if (auto ok = copy_batch(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
-    if (mark.is != replication::stamp::condition::complete) {  // the disk has never been stamped
-      mark = {.generation = t.generation, .is = replication::stamp::condition::complete};
+    if (mark.status !=
+        replication::stamp::condition::complete) {  // the disk has never been stamped
+      mark = {.generation = t.generation, .status = replication::stamp::condition::complete};
       if (auto ok = write_stamp(directory_, mark); !ok) return ok;
     }
     return stamp(mark);
@@ -147,21 +148,21 @@ void detached_replicator::stop() {
 }
 
 bool detached_replicator::is_wanted(const task& t) const {
-  return std::ranges::find(wanted_, t) != wanted_.end();
+  return std::ranges::find(tasks_, t) != tasks_.end();
 }
 
 void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
   {
     const std::scoped_lock lock{mutex_};
     cluster_ = cluster;
-    wanted_ = std::move(all);
+    tasks_ = std::move(all);
     std::erase_if(finished_, [this](const task& t) { return !is_wanted(t); });
     std::erase_if(last_errors_, [this](const auto& n) {
-      return std::ranges::find(wanted_, n.first, &task::key) == wanted_.end();
+      return std::ranges::find(tasks_, n.first, &task::key) == tasks_.end();
     });
     const auto is_current = [this](const task& t) { return t.disk == current_disk_; };
-    if (!current_disk_.empty() && std::ranges::none_of(wanted_, is_current)) cancelled_ = true;
-    if (!wanted_.empty() && !stopping_ && !thread_.joinable())
+    if (!current_disk_.empty() && std::ranges::none_of(tasks_, is_current)) cancelled_ = true;
+    if (!tasks_.empty() && !stopping_ && !thread_.joinable())
       thread_ = std::thread{[this] { run(); }};
   }
   changed_.notify_all();
@@ -169,7 +170,7 @@ void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
 
 void detached_replicator::release(const std::string& disk) {
   std::unique_lock lock{mutex_};
-  std::erase_if(wanted_, [&](const task& t) { return t.disk == disk; });
+  std::erase_if(tasks_, [&](const task& t) { return t.disk == disk; });
   if (current_disk_ != disk) return;
   cancelled_ = true;
   changed_.wait(lock, [&] { return current_disk_ != disk; });
@@ -181,8 +182,8 @@ void detached_replicator::run() {
     return std::ranges::find(finished_, t) == finished_.end();
   };
   while (!stopping_) {
-    const auto next = std::ranges::find_if(wanted_, is_due);
-    if (next == wanted_.end()) {
+    const auto next = std::ranges::find_if(tasks_, is_due);
+    if (next == tasks_.end()) {
       changed_.wait(lock);
       continue;
     }
@@ -202,8 +203,8 @@ void detached_replicator::run() {
     }
     if (done.error().code != errc::cancelled) log_failure(now, done.error().message);
     // Move the failed task to the back, so that it does not block the others.
-    if (const auto same = std::ranges::find(wanted_, now); same != wanted_.end())
-      std::rotate(same, same + 1, wanted_.end());
+    if (const auto same = std::ranges::find(tasks_, now); same != tasks_.end())
+      std::rotate(same, same + 1, tasks_.end());
     changed_.wait_for(lock, settings_.again, [this] { return stopping_; });
   }
 }
@@ -219,7 +220,7 @@ void detached_replicator::log_failure(const task& t, const std::string& why) {
   last = std::move(text);
 }
 
-tl::unexpected<error> detached_replicator::refuse(const task& t, const char* why) const {
+tl::unexpected<error> detached_replicator::report_unusable(const task& t, const char* why) const {
   settings_.unfit(t);
   return tl::unexpected(make_error(errc::invalid_state, why));
 }
@@ -231,15 +232,15 @@ tl::expected<void, error> detached_replicator::replicate(const task& t) {
     if (const auto made = replica_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {}); !made)
       return tl::unexpected(made.error());
   const unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  if (!data && errno == ENOENT) return refuse(t, "the disk is no longer on this node");
+  if (!data && errno == ENOENT) return report_unusable(t, "the disk is no longer on this node");
   struct stat info {};
   if (!data || ::fstat(data.get(), &info) != 0)
     return tl::unexpected(system_error("cannot open " + path));
   const auto held = t.to ? lock_replica(directory) : tl::expected<unique_fd, error>{};
   if (!held) return tl::unexpected(held.error());
   const auto mark = read_stamp(directory);
-  if (const auto* why = replication::why_unfit(mark, t.stamp); why != nullptr)
-    return refuse(t, why);
+  if (const auto* why = replication::why_unusable_as_source(mark, t.stamp); why != nullptr)
+    return report_unusable(t, why);
   if (!t.to) return {};
   const auto owner = owner_in(directory);
   if (!owner) return tl::unexpected(owner.error());

@@ -79,14 +79,14 @@ class detached_replicator {
   [[nodiscard]] bool is_wanted(const task& t) const;  // requires mutex_
   [[nodiscard]] tl::expected<void, error> replicate(const task& t);
   void log_failure(const task& t, const std::string& why);
-  [[nodiscard]] tl::unexpected<error> refuse(const task& t, const char* why) const;
+  [[nodiscard]] tl::unexpected<error> report_unusable(const task& t, const char* why) const;
 
   const settings settings_;
   mutable std::mutex mutex_;  // protects the members below
   std::condition_variable changed_;
   cluster_id cluster_;
-  std::vector<task> wanted_;
-  std::vector<task> finished_;                      // a subset of wanted_
+  std::vector<task> tasks_;
+  std::vector<task> finished_;                      // a subset of tasks_
   std::map<std::string, std::string> last_errors_;  // the last logged error, by disk key
   std::string current_disk_;                        // the disk that is being read
   bool stopping_ = false;

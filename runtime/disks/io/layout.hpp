@@ -39,7 +39,7 @@ class layout {
   /// Splits `s` into one extent per disk, and calls f(extent, index of its first range within `s`)
   /// for each.
   template <class F>
-  void for_each_place(replication::range_run s, F&& f) const {
+  void for_each_extent(replication::range_run s, F&& f) const {
     std::uint32_t done = 0;
     for (std::size_t disk = 0; disk < begins_.size() && done < s.count; ++disk) {
       const auto first = s.first + done;

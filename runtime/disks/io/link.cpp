@@ -21,8 +21,8 @@ short link::events() const noexcept {
 tl::expected<void, error> link::dial(node_id to, const std::string& where,
                                      std::uint64_t generation) {
   close();
-  dial_.emplace(net::peer_dial::endpoints{who_.cluster, who_.self, to, net::channel::disk});
-  auto stream = dial_->connect(where, who_.tls.get(), scratch_);
+  dial_.emplace(net::peer_dial::endpoints{writer_.cluster, writer_.self, to, net::channel::disk});
+  auto stream = dial_->connect(where, writer_.tls.get(), scratch_);
   if (!stream) return tl::unexpected(stream.error());
   stream_ = std::make_unique<message_stream>(std::move(*stream), dial_->tls());
   generation_ = generation;
@@ -68,13 +68,13 @@ tl::expected<void, error> link::read_hello() {
 }
 
 void link::open_disks() {
-  for (std::size_t i = 0; i < who_.disks.size(); ++i) {
-    const auto& disk = who_.disks[i];
+  for (std::size_t i = 0; i < writer_.disks.size(); ++i) {
+    const auto& disk = writer_.disks[i];
     const message m{.what = verb::open,
                     .disk = static_cast<std::uint8_t>(i),
                     .offset = generation_,
                     .length = disk.bytes};
-    stream_->send(m, slice::copy_of(disk.id + who_.owner));
+    stream_->send(m, slice::copy_of(disk.id + writer_.owner));
   }
   state_ = state::opening;
 }
@@ -89,11 +89,11 @@ tl::expected<void, error> link::read_open_replies() {
       return tl::unexpected(make_error(
           head.result, std::string{reinterpret_cast<const char*>(body.data()), body.size()}));
     if (head.what != verb::open) continue;
-    if (!who_.disks[opened_].unstamped) {
+    if (!writer_.disks[opened_].unstamped) {
       const auto reported = stamp_of(head.offset, head.length);
       remote_stamp_ = remote_stamp_ ? common(*remote_stamp_, reported) : reported;
     }
-    if (++opened_ == who_.disks.size()) state_ = state::ready;
+    if (++opened_ == writer_.disks.size()) state_ = state::ready;
   }
   return {};
 }

@@ -41,7 +41,7 @@ class link {
  public:
   enum class state : std::uint8_t { closed, connecting, greeting, opening, ready };
   /// `scratch` is the calling thread's TLS buffer; it is unused without TLS.
-  link(const writer_info& who, net::tls_scratch& scratch) : who_(who), scratch_(scratch) {}
+  link(const writer_info& writer, net::tls_scratch& scratch) : writer_(writer), scratch_(scratch) {}
 
   /// Starts connecting. `where` is the host:port that the other node advertises. `generation` is
   /// that of the writer's current decision.
@@ -77,7 +77,7 @@ class link {
   void open_disks();
   [[nodiscard]] tl::expected<void, error> read_open_replies();
 
-  const writer_info& who_;
+  const writer_info& writer_;
   net::tls_scratch& scratch_;
   state state_ = state::closed;
   std::optional<net::peer_dial> dial_;

@@ -14,12 +14,12 @@ namespace blixard::disks {
 local_jobs::local_jobs(const std::vector<file>& files, const layout& where,
                        std::function<void(local_result)> done)
     : files_(files),
-      where_(where),
+      layout_(where),
       done_(std::move(done)),
       scratch_(range_bytes),
-      worker_([this](local_job& job) { carry_out(job); }) {}
+      worker_([this](local_job& job) { run_job(job); }) {}
 
-void local_jobs::carry_out(const local_job& job) {
+void local_jobs::run_job(const local_job& job) {
   local_result r;
   r.number = job.number;
   tl::expected<void, error> done;
@@ -28,7 +28,7 @@ void local_jobs::carry_out(const local_job& job) {
       done = compare(job, r);
       break;
     case local_job::kind::read_ranges:
-      where_.for_each_place(job.ranges, [&](const place& p, std::uint32_t) {
+      layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t) {
         if (done) done = read_extent(p, r);
       });
       break;
@@ -43,7 +43,7 @@ void local_jobs::carry_out(const local_job& job) {
 tl::expected<void, error> local_jobs::compare(const local_job& job, local_result& to) {
   tl::expected<void, error> done;
   to.sums.resize(job.ranges.count);
-  where_.for_each_place(job.ranges, [&](const place& p, std::uint32_t first) {
+  layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t first) {
     const auto into = std::span{to.sums}.subspan(first, ranges_in(p.length));
     if (done) done = checksums_of(files_[p.disk].data.get(), p.offset, p.length, into, scratch_);
   });
@@ -80,7 +80,7 @@ tl::expected<void, error> local_jobs::stamp(const replication::stamp& mark) {
   for (const auto& f : files_) {
     // Skip the sync if only the basis changes, because guest writes wait for that stamp.
     const auto current = read_stamp(f.directory);
-    if (current.is == mark.is && current.generation == mark.generation) continue;
+    if (current.status == mark.status && current.generation == mark.generation) continue;
     if (::fdatasync(f.data.get()) != 0)
       return tl::unexpected(system_error("cannot sync " + f.directory + "/data"));
   }

@@ -52,13 +52,13 @@ class local_jobs {
   [[nodiscard]] bool post(const local_job& job) { return worker_.post(job); }
 
  private:
-  void carry_out(const local_job& job);
+  void run_job(const local_job& job);
   [[nodiscard]] tl::expected<void, error> compare(const local_job& job, local_result& to);
   [[nodiscard]] tl::expected<void, error> read_extent(const place& from, local_result& to);
   [[nodiscard]] tl::expected<void, error> stamp(const replication::stamp& mark);
 
   const std::vector<file>& files_;
-  const layout& where_;
+  const layout& layout_;
   const std::function<void(local_result)> done_;
   std::vector<std::byte> scratch_;
   worker<local_job> worker_;

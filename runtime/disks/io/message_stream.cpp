@@ -15,8 +15,8 @@ namespace {
 
 // A read requests the rest of a large body and only this much more, because the excess has to be
 // moved to the front of the buffer.
-constexpr std::size_t beyond_bytes = net::byte_stream::read_min_bytes;
-constexpr std::size_t initial_buffer_bytes = 2 * beyond_bytes;
+constexpr std::size_t read_ahead_bytes = net::byte_stream::read_min_bytes;
+constexpr std::size_t initial_buffer_bytes = 2 * read_ahead_bytes;
 
 }  // namespace
 
@@ -28,7 +28,7 @@ short message_stream::events() const noexcept {
   return static_cast<short>(blocked_ ? POLLIN | POLLOUT : POLLIN);
 }
 
-tl::unexpected<error> message_stream::broken(const net::io_result& by) const {
+tl::unexpected<error> message_stream::stream_error(const net::io_result& by) const {
   if (by.status == net::io_status::refused && tls_ && tls_->problem) {
     const auto& why = *tls_->problem;
     return tl::unexpected(make_error(errc::unauthenticated, why.message, why.hint));
@@ -94,7 +94,7 @@ tl::expected<void, error> message_stream::flush() {
       case net::io_status::cut:
       case net::io_status::failed:
       case net::io_status::refused:
-        return broken(done);
+        return stream_error(done);
     }
     account_sent(done.bytes);
     blocked_ = done.held > 0 || done.bytes < asked;
@@ -114,14 +114,14 @@ void message_stream::account_sent(std::size_t bytes) {
 
 // ---------------------------------------------------------------- receiving
 
-// Makes space in the input buffer for the rest of the current message plus beyond_bytes.
+// Makes space in the input buffer for the rest of the current message plus read_ahead_bytes.
 void message_stream::make_space() {
   if (begin_ == end_) begin_ = end_ = 0;
   const auto have = end_ - begin_;
-  const auto needed = std::max(wanted_, have) + beyond_bytes;
+  const auto needed = std::max(partial_message_bytes_, have) + read_ahead_bytes;
   if (in_->capacity() - begin_ >= needed) return;
   ref<buffer> to = in_;
-  if (in_->capacity() < needed) to = buffer::make(header_bytes + body_max_bytes + beyond_bytes);
+  if (in_->capacity() < needed) to = buffer::make(header_bytes + body_max_bytes + read_ahead_bytes);
   std::memmove(to->data(), in_->data() + begin_, have);
   in_ = std::move(to);
   begin_ = 0;
@@ -130,9 +130,10 @@ void message_stream::make_space() {
 
 tl::expected<bool, error> message_stream::read() {
   make_space();
-  const auto missing = wanted_ > end_ - begin_ ? wanted_ - (end_ - begin_) : 0;
+  const auto missing =
+      partial_message_bytes_ > end_ - begin_ ? partial_message_bytes_ - (end_ - begin_) : 0;
   auto space = in_->capacity() - end_;
-  if (missing > 0) space = std::min(space, missing + beyond_bytes);
+  if (missing > 0) space = std::min(space, missing + read_ahead_bytes);
   const iovec region{in_->data() + end_, space};
   const auto got = stream_->read({&region, 1});
   switch (got.status) {
@@ -147,7 +148,7 @@ tl::expected<bool, error> message_stream::read() {
     case net::io_status::cut:
     case net::io_status::failed:
     case net::io_status::refused:
-      return broken(got);
+      return stream_error(got);
   }
   if (got.held > 0) blocked_ = true;  // TLS has its own output to send
   if (needs_read_)
@@ -162,12 +163,12 @@ tl::expected<std::optional<message_stream::received>, error> message_stream::nex
   if (!e)
     return tl::unexpected(
         make_error(errc::unavailable, "the received data is damaged or is not a message"));
-  wanted_ = header_bytes + e->body_bytes;
-  if (bytes.size() < wanted_) return std::nullopt;
+  partial_message_bytes_ = header_bytes + e->body_bytes;
+  if (bytes.size() < partial_message_bytes_) return std::nullopt;
   const auto body = bytes.subspan(header_bytes, e->body_bytes);
   if (crc_of(body) != e->body_crc)
     return tl::unexpected(make_error(errc::unavailable, "the received data is damaged"));
-  begin_ += std::exchange(wanted_, 0);
+  begin_ += std::exchange(partial_message_bytes_, 0);
   return received{e->head, body};
 }
 

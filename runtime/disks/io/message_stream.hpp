@@ -71,7 +71,7 @@ class message_stream {
 
   void make_space();
   void account_sent(std::size_t bytes);
-  [[nodiscard]] tl::unexpected<error> broken(const net::io_result& by) const;
+  [[nodiscard]] tl::unexpected<error> stream_error(const net::io_result& by) const;
 
   std::unique_ptr<net::byte_stream> stream_;
   std::shared_ptr<const net::tls_outcome> tls_;
@@ -86,7 +86,7 @@ class message_stream {
   ref<buffer> in_;
   std::size_t begin_ = 0;  // start of the unparsed bytes in in_
   std::size_t end_ = 0;
-  std::size_t wanted_ = 0;  // size of the partly received message; 0: unknown
+  std::size_t partial_message_bytes_ = 0;  // size of the partly received message; 0: unknown
 };
 
 }  // namespace blixard::disks

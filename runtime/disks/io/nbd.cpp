@@ -112,7 +112,7 @@ void nbd_server::flush() {
                           MSG_NOSIGNAL | MSG_DONTWAIT);
     if (n < 0 && errno == EINTR) continue;
     if (n < 0 && errno == EAGAIN) return;
-    if (n < 0) return lose();
+    if (n < 0) return disconnect();
     sent_ += static_cast<std::size_t>(n);
   }
   out_.clear();
@@ -126,8 +126,8 @@ tl::expected<bool, error> nbd_server::read() {
   end_ = left;
   std::array<iovec, 2> regions;
   std::size_t count = 0;
-  const std::size_t missing = partial_write_ ? partial_write_->length - have_ : 0;
-  if (missing > 0) regions[count++] = {into_->data() + have_, missing};
+  const std::size_t missing = partial_write_ ? partial_write_->length - write_received_bytes_ : 0;
+  if (missing > 0) regions[count++] = {write_buffer_->data() + write_received_bytes_, missing};
   if (end_ < in_.size()) regions[count++] = {in_.data() + end_, in_.size() - end_};
   if (count == 0) return false;
   msghdr message{};
@@ -138,11 +138,11 @@ tl::expected<bool, error> nbd_server::read() {
   while (n < 0 && errno == EINTR);
   if (n < 0 && errno == EAGAIN) return false;
   if (n <= 0) {
-    lose();
+    disconnect();
     return false;
   }
   const auto taken = std::min(static_cast<std::size_t>(n), missing);
-  have_ += taken;
+  write_received_bytes_ += taken;
   end_ += static_cast<std::size_t>(n) - taken;
   if (phase_ != phase::requests)
     if (auto ok = run_handshake(); !ok) return tl::unexpected(ok.error());
@@ -152,9 +152,9 @@ tl::expected<bool, error> nbd_server::read() {
 // ---------------------------------------------------------------- handshake
 
 tl::expected<void, error> nbd_server::run_handshake() {
-  if (phase_ == phase::flags && !take_flags()) return {};
+  if (phase_ == phase::flags && !parse_client_flags()) return {};
   while (phase_ == phase::options) {
-    const auto more = take_option();
+    const auto more = parse_option();
     if (!more) return tl::unexpected(more.error());
     if (!*more) break;
   }
@@ -162,7 +162,7 @@ tl::expected<void, error> nbd_server::run_handshake() {
   return {};
 }
 
-bool nbd_server::take_flags() {
+bool nbd_server::parse_client_flags() {
   if (unread().size() < 4) return false;
   begin_ += 4;
   phase_ = phase::options;
@@ -170,7 +170,7 @@ bool nbd_server::take_flags() {
 }
 
 /// Handles one option. Returns false if no complete option is buffered, or the client aborted.
-tl::expected<bool, error> nbd_server::take_option() {
+tl::expected<bool, error> nbd_server::parse_option() {
   const auto bytes = unread();
   if (bytes.size() < option_header_bytes) return false;
   const auto what = read_big_endian<std::uint32_t>(bytes, 8);
@@ -189,7 +189,7 @@ tl::expected<bool, error> nbd_server::take_option() {
     case option::abort:
       answer_option(what, option::ack, {});
       flush();
-      lose();
+      disconnect();
       return false;
     case option::info:
     case option::go:
@@ -221,15 +221,16 @@ void nbd_server::answer_export(std::uint32_t what) {
 
 bool nbd_server::has_next() const noexcept {
   if (phase_ != phase::requests || disconnected_) return false;
-  return partial_write_ ? have_ == partial_write_->length : end_ - begin_ >= request_bytes;
+  return partial_write_ ? write_received_bytes_ == partial_write_->length
+                        : end_ - begin_ >= request_bytes;
 }
 
 std::optional<nbd_request> nbd_server::next() {
   while (phase_ == phase::requests && !disconnected_) {
     if (partial_write_) {
-      if (have_ < partial_write_->length) return std::nullopt;
-      const auto* begin = into_->data();
-      partial_write_->data = slice{std::move(into_), begin, partial_write_->length};
+      if (write_received_bytes_ < partial_write_->length) return std::nullopt;
+      const auto* begin = write_buffer_->data();
+      partial_write_->data = slice{std::move(write_buffer_), begin, partial_write_->length};
       return std::exchange(partial_write_, std::nullopt);
     }
     const auto bytes = unread();
@@ -246,16 +247,16 @@ std::optional<nbd_request> nbd_server::next() {
                       (!has_data || r.length <= request_max_bytes);
     if (read_big_endian<std::uint32_t>(bytes, 0) != request_magic ||
         (what == command::write && !fits)) {
-      lose();  // the start of the next request cannot be found
+      disconnect();  // the start of the next request cannot be found
       return std::nullopt;
     }
     begin_ += request_bytes;
     switch (what) {
       case command::write: {
-        into_ = pool_.acquire(r.length);
-        have_ = std::min<std::size_t>(end_ - begin_, r.length);
-        std::memcpy(into_->data(), in_.data() + begin_, have_);
-        begin_ += have_;
+        write_buffer_ = pool_.acquire(r.length);
+        write_received_bytes_ = std::min<std::size_t>(end_ - begin_, r.length);
+        std::memcpy(write_buffer_->data(), in_.data() + begin_, write_received_bytes_);
+        begin_ += write_received_bytes_;
         r.what = nbd_request::kind::write;
         partial_write_ = std::move(r);
         continue;

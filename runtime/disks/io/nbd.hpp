@@ -73,12 +73,12 @@ class nbd_server {
     return {in_.data() + begin_, end_ - begin_};
   }
   [[nodiscard]] tl::expected<void, error> run_handshake();
-  [[nodiscard]] bool take_flags();
-  [[nodiscard]] tl::expected<bool, error> take_option();
+  [[nodiscard]] bool parse_client_flags();
+  [[nodiscard]] tl::expected<bool, error> parse_option();
   void answer_option(std::uint32_t option, std::uint32_t what, std::span<const std::byte> data);
   void answer_export(std::uint32_t option);
   void put(const void* bytes, std::size_t size);
-  void lose() noexcept { socket_.reset(); }
+  void disconnect() noexcept { socket_.reset(); }
 
   unique_fd socket_;
   const std::uint64_t bytes_;
@@ -89,9 +89,10 @@ class nbd_server {
   std::vector<std::byte> in_;
   std::size_t begin_ = 0;
   std::size_t end_ = 0;
-  std::optional<nbd_request> partial_write_;  // a write whose data is still arriving in `into_`
-  ref<buffer> into_;
-  std::size_t have_ = 0;
+  std::optional<nbd_request>
+      partial_write_;  // a write whose data is still arriving in `write_buffer_`
+  ref<buffer> write_buffer_;
+  std::size_t write_received_bytes_ = 0;
 
   std::vector<std::byte> out_;
   std::size_t sent_ = 0;

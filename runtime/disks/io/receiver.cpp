@@ -51,10 +51,10 @@ std::size_t receiver::connections() const {
   return servers_.size();
 }
 
-/// Stops the current writer of a disk, and waits until it has exited or `for_whom` is itself being
-/// stopped. Returns false on timeout.
+/// Stops the current writer of a disk, and waits until it has exited or `new_writer` is itself
+/// being stopped. Returns false on timeout.
 bool receiver::stop_writer(std::unique_lock<std::mutex>& lock, const std::string& uuid,
-                           const replica_server* for_whom) {
+                           const replica_server* new_writer) {
   const auto found = writers_.find(uuid);
   if (found == writers_.end()) return true;
   found->second.by->end();
@@ -63,7 +63,7 @@ bool receiver::stop_writer(std::unique_lock<std::mutex>& lock, const std::string
   return changed_.wait_for(lock, timeout, [&] {
     const auto now = writers_.find(uuid);
     return now == writers_.end() || now->second.by != former ||
-           (for_whom != nullptr && for_whom->is_ending());
+           (new_writer != nullptr && new_writer->is_ending());
   });
 }
 

@@ -67,7 +67,7 @@ class receiver final : replica_server_owner {
                                   std::uint64_t generation) override;
   void ended(replica_server& k, const error& why) override;
   [[nodiscard]] bool stop_writer(std::unique_lock<std::mutex>& lock, const std::string& uuid,
-                                 const replica_server* for_whom);
+                                 const replica_server* new_writer);
 
   const settings settings_;
   mutable std::mutex mutex_;  // protects the members below

@@ -29,10 +29,10 @@ constexpr routing::buffer_classes data_classes{
 
 constexpr std::size_t notes_max = 100;  // log lines not yet taken; more are dropped
 
-bool same(const std::vector<replication::replica_status>& a,
-          const std::vector<replication::replica_status>& b) {
+bool same_statuses(const std::vector<replication::replica_status>& a,
+                   const std::vector<replication::replica_status>& b) {
   const auto all = [](const replication::replica_status& s) {
-    return std::tie(s.node, s.is, s.connected, s.percent, s.why);
+    return std::tie(s.node, s.status, s.connected, s.percent, s.why);
   };
   return std::ranges::equal(a, b, {}, all, all);
 }
@@ -43,9 +43,9 @@ bool same(const std::vector<replication::replica_status>& a,
 
 relay_shell::relay_shell(relay_thread::settings s, int wake)
     : wake_(wake), lag_ms_(s.lag_ms), pool_(data_classes) {
-  who_.self = s.self;
-  who_.cluster = s.cluster;
-  who_.owner = std::move(s.owner);
+  writer_.self = s.self;
+  writer_.cluster = s.cluster;
+  writer_.owner = std::move(s.owner);
 }
 
 tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread::settings s,
@@ -57,9 +57,9 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
   const bool closed = s.closed;
   std::unique_ptr<relay_shell> made{new relay_shell(std::move(s), wake)};
   if (tls.configured()) {
-    auto loaded = net::tls_credentials::load(tls, made->who_.self);
+    auto loaded = net::tls_credentials::load(tls, made->writer_.self);
     if (!loaded) return tl::unexpected(loaded.error());
-    made->who_.tls = std::move(*loaded);
+    made->writer_.tls = std::move(*loaded);
     made->scratch_.make();
   }
   if (auto ok = made->open_files(disks); !ok) return tl::unexpected(ok.error());
@@ -97,8 +97,8 @@ tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk
       servers.push_back(
           std::make_unique<nbd_server>(std::move(disks[i].qemu), info[i].bytes, pool_));
   }
-  where_ = std::move(where);
-  who_.disks = std::move(info);
+  layout_ = std::move(where);
+  writer_.disks = std::move(info);
   files_ = std::move(files);
   servers_ = std::move(servers);
   return {};
@@ -107,20 +107,20 @@ tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk
 void relay_shell::make_relay() {
   const auto count = static_cast<std::uint32_t>(ops_per_disk * files_.size());
   ops_.assign(count, {});
-  free_.clear();
-  for (std::uint32_t i = count; i > 0; --i) free_.push_back(i - 1);
+  free_ops_.clear();
+  for (std::uint32_t i = count; i > 0; --i) free_ops_.push_back(i - 1);
   std::vector<std::string> directories;
   for (std::size_t i = 0; i < files_.size(); ++i)
-    if (!who_.disks[i].unstamped) directories.push_back(files_[i].directory);
+    if (!writer_.disks[i].unstamped) directories.push_back(files_[i].directory);
   relay_ = std::make_unique<replication::relay>(
-      replication::relay::settings{.self = who_.self,
-                                   .ranges = where_.ranges(),
+      replication::relay::settings{.self = writer_.self,
+                                   .ranges = layout_.ranges(),
                                    .ops_max = count,
                                    .own = read_stamps(directories),
                                    .opener = random_bits(),
                                    .lag_ms = lag_ms_,
                                    .disks = static_cast<std::uint32_t>(files_.size())});
-  helper_ = std::make_unique<local_jobs>(files_, where_, [this](local_result r) {
+  helper_ = std::make_unique<local_jobs>(files_, layout_, [this](local_result r) {
     {
       const std::scoped_lock lock{mutex_};
       results_.push_back(std::move(r));
@@ -182,24 +182,24 @@ void relay_shell::wait() {
   [[maybe_unused]] const auto n = ::read(wake_, &count, sizeof count);
 }
 
-void relay_shell::turn(orders& o) {
+void relay_shell::turn(commands& o) {
   now_ms_ = now();
   if (auto disks = std::exchange(o.reopen, std::nullopt); disks && closing_) {
     reopen(*disks);
-    apply_orders(o);  // pending decisions are for the new relay
-    act();
+    apply_commands(o);  // pending decisions are for the new relay
+    run_actions();
     return refresh_updates();  // polled_ refers to the old sockets
   }
-  apply_orders(o);
-  if (polled_[0].revents != 0) take_helper_results();
+  apply_commands(o);
+  if (polled_[0].revents != 0) process_helper_results();
   read_qemu();
   poll_connections();
-  act();
+  run_actions();
   // Run timers last, so that a reply that has already arrived is not taken for a timeout.
   if (now_ms_ >= relay_->wake_ms()) {
     relay_->tick(now_ms_);
     may_have_updates_ = true;
-    act();
+    run_actions();
   }
   if (qemu_ended_ && !exit_reported_) report_qemu_exit();
   flush_connections();
@@ -211,19 +211,20 @@ void relay_shell::freeze(bool frozen) {
   if (frozen == is_frozen()) return;
   if (frozen) {
     frozen_ms_ = monotonic_ms();
-    for (auto& w : connections_) cut(*w);
+    for (auto& w : connections_) reset_connection(*w);
     return;
   }
   frozen_total_ms_ += monotonic_ms() - std::exchange(frozen_ms_, 0);
   now_ms_ = now();
   for (auto& w : connections_)
-    if (std::exchange(w->was_cut, false))
-      lose(*w, make_error(errc::unavailable, "this node was cut off from the cluster"));
+    if (std::exchange(w->was_reset, false))
+      on_connection_lost(*w,
+                         make_error(errc::unavailable, "this node was cut off from the cluster"));
   const std::uint64_t one = 1;  // wake up to process what arrived during the freeze
   [[maybe_unused]] const auto n = ::write(wake_, &one, sizeof one);
 }
 
-void relay_shell::apply_orders(orders& o) {
+void relay_shell::apply_commands(commands& o) {
   may_have_updates_ = may_have_updates_ || o.decided || o.paused;
   if (o.decided) relay_->decide(*std::exchange(o.decided, std::nullopt), now_ms_);
   const auto confirmed_pause = std::exchange(o.paused, std::nullopt);
@@ -249,12 +250,12 @@ void relay_shell::read_qemu() {
     if ((polled_[1 + i].revents & ~POLLOUT) == 0 || s.fd() < 0) continue;
     if (const auto ok = s.read(); !ok) note(ok.error().message);
   }
-  take_requests();
+  read_requests();
 }
 
-void relay_shell::take_requests() {
+void relay_shell::read_requests() {
   for (std::size_t i = 0; i < servers_.size(); ++i)
-    while (!free_.empty()) {
+    while (!free_ops_.empty()) {
       auto next = servers_[i]->next();
       if (!next) break;
       begin(static_cast<std::uint8_t>(i), std::move(*next));
@@ -262,8 +263,8 @@ void relay_shell::take_requests() {
 }
 
 void relay_shell::begin(std::uint8_t disk, nbd_request r) {
-  const auto number = free_.back();
-  free_.pop_back();
+  const auto number = free_ops_.back();
+  free_ops_.pop_back();
   auto& o = ops_[number];
   o.request = std::move(r);
   o.disk = disk;
@@ -272,7 +273,7 @@ void relay_shell::begin(std::uint8_t disk, nbd_request r) {
       return read_remote(number);
     case nbd_request::kind::write:
     case nbd_request::kind::zeroes:
-      return relay_->write(number, where_.ranges_of({disk, o.request.offset, o.request.length}),
+      return relay_->write(number, layout_.ranges_of({disk, o.request.offset, o.request.length}),
                            now_ms_);
     case nbd_request::kind::flush:
       return relay_->flush(number, now_ms_);
@@ -283,7 +284,7 @@ void relay_shell::answer(std::uint32_t number, int code, const slice& data) {
   auto& o = ops_[number];
   servers_[o.disk]->reply(o.request.handle, code, data);
   o = {};
-  free_.push_back(number);
+  free_ops_.push_back(number);
 }
 
 /// After QEMU has exited, passes its remaining requests to the relay and then reports the exit.
@@ -292,33 +293,33 @@ void relay_shell::report_qemu_exit() {
   for (const auto& s : servers_) {
     while (s->fd() >= 0) {
       const auto more = s->read();
-      take_requests();
+      read_requests();
       if (!more || !*more) break;
     }
     clean = clean && s->has_disconnected();
   }
-  act();
+  run_actions();
   if (std::ranges::any_of(servers_, [](const auto& s) { return s->has_next(); }))
     return;  // try again when an op slot is free
   exit_reported_ = true;
   relay_->ended(clean, now_ms_);
   may_have_updates_ = true;
-  act();
+  run_actions();
 }
 
 // ---------------------------------------------------------------- the relay's actions
 
-void relay_shell::act() {
+void relay_shell::run_actions() {
   for (;;) {
-    relay_->take(actions_);
+    relay_->take_actions(actions_);
     if (actions_.empty()) return;
     // An action may produce more actions; the next iteration handles them.
-    for (const auto& a : actions_) act_on(a);
-    take_requests();
+    for (const auto& a : actions_) run_action(a);
+    read_requests();
   }
 }
 
-void relay_shell::act_on(const action& a) {
+void relay_shell::run_action(const action& a) {
   switch (a.what) {
     case action::kind::forward:
       return forward(a);
@@ -343,7 +344,7 @@ void relay_shell::act_on(const action& a) {
       updates_.should = relay_thread::guest::is_paused;
       break;
     case action::kind::begin:
-      for (auto& disk : who_.disks) disk.unstamped = false;  // the start has stamped them
+      for (auto& disk : writer_.disks) disk.unstamped = false;  // the start has stamped them
       [[fallthrough]];
     case action::kind::resume_guest:
       updates_.should = relay_thread::guest::runs;
@@ -364,7 +365,7 @@ void relay_shell::refresh_updates() {
   const bool finished = exit_reported_ && relay_->is_finished();
   const bool closed = closing_ && relay_->is_finished();
   if (proposal == updates_.proposal && finished == updates_.finished && closed == updates_.closed &&
-      same(replicas, updates_.replicas))
+      same_statuses(replicas, updates_.replicas))
     return;
   updates_.proposal = proposal;
   updates_.replicas = std::move(replicas);

@@ -31,7 +31,7 @@ namespace blixard::disks {
 class relay_shell {
  public:
   /// The guard's calls since the last turn.
-  struct orders {
+  struct commands {
     std::optional<replication::decision> decided;
     std::optional<std::uint32_t> paused;
     std::optional<bool> suppress_pauses;
@@ -46,7 +46,7 @@ class relay_shell {
 
   /// Blocks until a socket is ready, a timer expires or `wake` is signalled. Call turn() next.
   void wait();
-  void turn(orders& o);
+  void turn(commands& o);
   /// Stops all sending and the relay's clock while the node has no lease (relay_thread::freeze()).
   /// After a thaw, the next wait() returns immediately.
   void freeze(bool frozen);
@@ -82,16 +82,16 @@ class relay_shell {
     link to;
     std::uint64_t dialled_ms = 0;
     std::uint64_t last_activity_ms = 0;
-    bool was_cut = false;  // closed by freeze(); not yet reported to the relay
+    bool was_reset = false;  // closed by freeze(); not yet reported to the relay
     replication::send_order<late_request> late;
   };
   struct job {
     std::uint32_t number = 0;
     action::kind what = action::kind::sync;
     node_id replica;
-    std::uint32_t left = 0;  // replies still expected from the replica
-    bool done_here = true;   // the helper thread has finished its share
-    std::vector<checksum> here, there;
+    std::uint32_t left = 0;     // replies still expected from the replica
+    bool is_local_done = true;  // the helper thread has finished its share
+    std::vector<checksum> local_sums, remote_sums;
     replication::verify_result seen = {};  // verify jobs only
   };
 
@@ -103,14 +103,14 @@ class relay_shell {
   // relay_shell.cpp: QEMU, the relay and the guard
   [[nodiscard]] std::uint64_t now() const noexcept;
   [[nodiscard]] int wait_ms() const;
-  void apply_orders(orders& o);
+  void apply_commands(commands& o);
   void read_qemu();
-  void take_requests();
+  void read_requests();
   void begin(std::uint8_t disk, nbd_request r);
   void answer(std::uint32_t op, int code, const slice& data = {});
   void report_qemu_exit();
-  void act();
-  void act_on(const action& a);
+  void run_actions();
+  void run_action(const action& a);
   void refresh_updates();
   void note(std::string text);
 
@@ -121,10 +121,10 @@ class relay_shell {
   void read_connection(connection& w);
   void on_message(connection& w, const message_stream::received& m);
   void on_job(connection& w, const message_stream::received& m);
-  void lose(connection& w, const error& why);
+  void on_connection_lost(connection& w, const error& why);
   void fail(node_id node, const std::string& why);
   void close(connection& w);
-  void cut(connection& w);
+  void reset_connection(connection& w);
   void flush_connections();
   void forward(const action& a);
   void send(connection& w, const action& a, const message& m, const slice& data = {},
@@ -132,17 +132,17 @@ class relay_shell {
   static void send_late(connection& w);
   void read_remote(std::uint32_t op);
   void stop_reading(op& o) noexcept;
-  void note_read(const op& o, const std::string& outcome);
+  void log_failed_read(const op& o, const std::string& outcome);
   void start_job(const action& a);
   [[nodiscard]] job* find_job(std::uint64_t number) noexcept;
-  void take_helper_results();
+  void process_helper_results();
   void send_chunks(job& j, std::vector<local_result::chunk>& chunks);
   void finish_if_done(job& j);
 
-  writer_info who_;
+  writer_info writer_;
   int wake_ = -1;
   std::uint64_t lag_ms_ = 0;
-  layout where_;
+  layout layout_;
   std::vector<local_jobs::file> files_;
   routing::buffer_pool pool_;
   std::vector<std::unique_ptr<nbd_server>> servers_;
@@ -152,7 +152,7 @@ class relay_shell {
   std::unique_ptr<replication::relay> relay_;
   std::vector<action> actions_;
   std::vector<op> ops_;
-  std::vector<std::uint32_t> free_;
+  std::vector<std::uint32_t> free_ops_;
   std::vector<job> jobs_;
 
   std::vector<pollfd> polled_;         // wake_, then each server, then each connection
@@ -160,7 +160,7 @@ class relay_shell {
   std::uint64_t frozen_ms_ = 0;        // when the freeze began; 0: not frozen
   std::uint64_t frozen_total_ms_ = 0;  // total time spent frozen
   std::uint32_t reads_ = 0;            // reads in flight to other nodes
-  std::uint64_t read_noted_ms_ = 0;    // when a failed read was last logged; 0: never
+  std::uint64_t read_logged_ms_ = 0;   // when a failed read was last logged; 0: never
   bool qemu_ended_ = false;
   bool exit_reported_ = false;
   bool closing_ = false;  // from close() until reopen() creates a new relay

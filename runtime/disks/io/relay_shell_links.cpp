@@ -41,14 +41,15 @@ relay_shell::connection* relay_shell::find_connection(node_id node) noexcept {
 void relay_shell::dial(node_id node) {
   auto* w = find_connection(node);
   if (w == nullptr) {
-    connections_.push_back(std::make_unique<connection>(node, who_, scratch_));
+    connections_.push_back(std::make_unique<connection>(node, writer_, scratch_));
     w = connections_.back().get();
   }
   const auto& decided = relay_->decided();
   const auto replica = std::ranges::find(decided.replicas, node, &replication::replica::node);
   const auto where = replica == decided.replicas.end() ? std::string{} : replica->address;
   w->dialled_ms = w->last_activity_ms = now_ms_;
-  if (const auto ok = w->to.dial(node, where, decided.generation); !ok) lose(*w, ok.error());
+  if (const auto ok = w->to.dial(node, where, decided.generation); !ok)
+    on_connection_lost(*w, ok.error());
 }
 
 void relay_shell::poll_connections() {
@@ -61,17 +62,17 @@ void relay_shell::poll_connections() {
     if (w.to.fd() < 0 || w.to.now() == link::state::ready) continue;
     if (now_ms_ >= w.last_activity_ms + replication::silence_ms ||
         now_ms_ >= w.dialled_ms + open_within_ms)
-      lose(w, make_error(errc::timeout, "it does not answer"));
+      on_connection_lost(w, make_error(errc::timeout, "it does not answer"));
   }
   for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
     if (ops_[i].read_from && now_ms_ >= ops_[i].since_ms + replication::silence_ms)
       if (auto* w = find_connection(ops_[i].read_from))
-        lose(*w, make_error(errc::timeout, "it does not answer"));
+        on_connection_lost(*w, make_error(errc::timeout, "it does not answer"));
 }
 
 void relay_shell::read_connection(connection& w) {
   const bool was_ready = w.to.now() == link::state::ready;
-  if (const auto ok = w.to.turn(); !ok) return lose(w, ok.error());
+  if (const auto ok = w.to.turn(); !ok) return on_connection_lost(w, ok.error());
   w.last_activity_ms = now_ms_;
   if (w.to.now() != link::state::ready) return;
   if (!was_ready) {
@@ -80,7 +81,7 @@ void relay_shell::read_connection(connection& w) {
   }
   while (w.to.now() == link::state::ready) {
     const auto next = w.to.next();
-    if (!next) return lose(w, next.error());
+    if (!next) return on_connection_lost(w, next.error());
     if (!*next) return;
     on_message(w, **next);
   }
@@ -102,7 +103,7 @@ void relay_shell::on_message(connection& w, const message_stream::received& m) {
     auto* const j = use == for_job ? find_job(number) : nullptr;
     if (j == nullptr || j->what != action::kind::verify) return fail(w.node, text_of(m.body));
     note("node " + to_string(w.node) + " cannot read its replica: " + text_of(m.body));
-    j->seen.unreadable_there = true;
+    j->seen.unreadable_remotely = true;
   }
   if (use == for_late) {
     if (m.head.what == verb::flush) w.late.flushed();
@@ -128,15 +129,15 @@ void relay_shell::close(connection& w) {
 }
 
 /// Resets the connection, which also discards the data in the kernel's send buffer.
-void relay_shell::cut(connection& w) {
+void relay_shell::reset_connection(connection& w) {
   if (w.to.fd() < 0) return;
   const linger reset_on_close{1, 0};
   ::setsockopt(w.to.fd(), SOL_SOCKET, SO_LINGER, &reset_on_close, sizeof reset_on_close);
   w.to.close();
-  w.was_cut = true;
+  w.was_reset = true;
 }
 
-void relay_shell::lose(connection& w, const error& why) {
+void relay_shell::on_connection_lost(connection& w, const error& why) {
   close(w);
   relay_->lost(w.node, why.message, now_ms_);
   may_have_updates_ = true;
@@ -153,8 +154,8 @@ void relay_shell::flush_connections() {
     auto& w = *connections_[i];
     if (!w.to.wants_flush()) continue;
     if (const auto ok = w.to.flush(); !ok) {
-      lose(w, ok.error());
-      act();
+      on_connection_lost(w, ok.error());
+      run_actions();
     }
   }
 }
@@ -201,10 +202,10 @@ void relay_shell::read_remote(std::uint32_t number) {
     return w->to.now() == link::state::ready && relay_->is_mirroring(w->node);
   });
   if (from == connections_.end()) {
-    note_read(o, "no other replica is available");
+    log_failed_read(o, "no other replica is available");
     return answer(number, EIO);
   }
-  note_read(o, "reading from node " + to_string((*from)->node) + " instead");
+  log_failed_read(o, "reading from node " + to_string((*from)->node) + " instead");
   ++reads_;
   o.read_from = (*from)->node;
   o.since_ms = now_ms_;
@@ -221,9 +222,9 @@ void relay_shell::stop_reading(op& o) noexcept {
 }
 
 /// Logs a failed local read. Rate-limited, because a failing disk produces many.
-void relay_shell::note_read(const op& o, const std::string& outcome) {
-  if (read_noted_ms_ != 0 && now_ms_ < read_noted_ms_ + note_reads_every_ms) return;
-  read_noted_ms_ = now_ms_;
+void relay_shell::log_failed_read(const op& o, const std::string& outcome) {
+  if (read_logged_ms_ != 0 && now_ms_ < read_logged_ms_ + note_reads_every_ms) return;
+  read_logged_ms_ = now_ms_;
   updates_.unreadable = "QEMU cannot read byte " + std::to_string(o.request.offset) + " of " +
                         files_[o.disk].directory + "/data: " + outcome;
   note(updates_.unreadable);
@@ -237,17 +238,17 @@ relay_shell::job* relay_shell::find_job(std::uint64_t number) noexcept {
 }
 
 void relay_shell::start_job(const action& a) {
-  const bool is_own = a.replica == who_.self;
+  const bool is_own = a.replica == writer_.self;
   auto* w = is_own ? nullptr : find_connection(a.replica);
   if (!is_own && (w == nullptr || w->to.now() != link::state::ready)) return;
-  job j{.number = a.job, .what = a.what, .replica = a.replica, .here = {}, .there = {}};
+  job j{.number = a.job, .what = a.what, .replica = a.replica, .local_sums = {}, .remote_sums = {}};
   const std::uint64_t number = for_job << use_shift | a.job;
-  local_job here{.number = a.job, .ranges = a.ranges, .mark = a.mark};
+  local_job local_sums{.number = a.job, .ranges = a.ranges, .mark = a.mark};
   const bool compares = a.what == action::kind::compare || a.what == action::kind::verify;
   if (compares) {
-    here.what = local_job::kind::compare;
-    j.there.resize(a.ranges.count);
-    where_.for_each_place(a.ranges, [&](const place& p, std::uint32_t first) {
+    local_sums.what = local_job::kind::compare;
+    j.remote_sums.resize(a.ranges.count);
+    layout_.for_each_extent(a.ranges, [&](const place& p, std::uint32_t first) {
       ++j.left;
       w->to.send({.what = verb::checksums,
                   .disk = p.disk,
@@ -256,7 +257,7 @@ void relay_shell::start_job(const action& a) {
                   .length = p.length});
     });
   } else if (a.what == action::kind::copy_ranges) {
-    here.what = local_job::kind::read_ranges;
+    local_sums.what = local_job::kind::read_ranges;
   } else if (!is_own) {
     j.left = 1;
     const bool stamps = a.what == action::kind::write_stamp;
@@ -265,11 +266,11 @@ void relay_shell::start_job(const action& a) {
                 .offset = a.mark.generation,
                 .length = encode_stamp_state(a.mark)});
   }
-  j.done_here = !is_own && j.left == 1 && !compares;
-  if (!j.done_here && !helper_->post(here)) {
+  j.is_local_done = !is_own && j.left == 1 && !compares;
+  if (!j.is_local_done && !helper_->post(local_sums)) {
     if (a.what != action::kind::verify)
       return fail(a.replica, "no thread is available to read the local disk");
-    j.done_here = j.seen.unreadable_here = true;
+    j.is_local_done = j.seen.unreadable_locally = true;
   }
   jobs_.push_back(std::move(j));
 }
@@ -281,15 +282,15 @@ void relay_shell::on_job(connection& w, const message_stream::received& m) {
   if (m.head.what == verb::checksums && m.head.result == errc::ok) {
     const auto first = (m.head.op >> first_shift) & 0xFFFF;
     if (m.body.size() != ranges_in(m.head.length) * checksum_bytes ||
-        first + ranges_in(m.head.length) > j->there.size())
+        first + ranges_in(m.head.length) > j->remote_sums.size())
       return fail(w.node, "its checksums do not match the request");
-    std::memcpy(j->there.data() + first, m.body.data(), m.body.size());
+    std::memcpy(j->remote_sums.data() + first, m.body.data(), m.body.size());
   }
   --j->left;
   finish_if_done(*j);
 }
 
-void relay_shell::take_helper_results() {
+void relay_shell::process_helper_results() {
   std::vector<local_result> results;
   {
     const std::scoped_lock lock{mutex_};
@@ -300,15 +301,15 @@ void relay_shell::take_helper_results() {
     if (j == nullptr) continue;  // the job was cancelled
     if (r.failure && j->what == action::kind::verify) {
       note("the local disk: " + r.failure->message);
-      j->seen.unreadable_here = true;
+      j->seen.unreadable_locally = true;
     } else if (r.failure) {
       const auto replica = j->replica;
       std::erase_if(jobs_, [&r](const job& one) { return one.number == r.number; });
-      fail(replica, (replica == who_.self ? "" : "the local disk: ") + r.failure->message);
+      fail(replica, (replica == writer_.self ? "" : "the local disk: ") + r.failure->message);
       continue;
     }
-    j->done_here = true;
-    j->here = std::move(r.sums);
+    j->is_local_done = true;
+    j->local_sums = std::move(r.sums);
     if (!r.chunks.empty()) send_chunks(*j, r.chunks);
     finish_if_done(*j);
   }
@@ -329,11 +330,11 @@ void relay_shell::send_chunks(job& j, std::vector<local_result::chunk>& chunks) 
 }
 
 void relay_shell::finish_if_done(job& j) {
-  if (j.left > 0 || !j.done_here) return;
+  if (j.left > 0 || !j.is_local_done) return;
   auto seen = j.seen;
   static_assert(replication::compare_ranges_max <= 64);
-  for (std::size_t i = 0; i < std::min(j.here.size(), j.there.size()); ++i)
-    if (j.here[i] != j.there[i]) seen.differ |= std::uint64_t{1} << i;
+  for (std::size_t i = 0; i < std::min(j.local_sums.size(), j.remote_sums.size()); ++i)
+    if (j.local_sums[i] != j.remote_sums[i]) seen.differ |= std::uint64_t{1} << i;
   const auto number = j.number;
   const bool verifies = j.what == action::kind::verify;
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });

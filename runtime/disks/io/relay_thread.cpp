@@ -60,12 +60,12 @@ class relay_thread::impl {
   }
 
   // Protected by mutex_:
-  relay_shell::orders orders_;
+  relay_shell::commands commands_;
   bool frozen_ = false;
 
  private:
   void run() {
-    relay_shell::orders now;
+    relay_shell::commands now;
     for (;;) {
       shell_->wait();
       bool frozen = false;
@@ -75,7 +75,7 @@ class relay_thread::impl {
         frozen = frozen_;
         // Orders that arrive during a freeze stay queued until the thaw.
         if (!frozen && !shell_->is_frozen())
-          now = std::exchange(orders_, {.qemu_ended = orders_.qemu_ended});
+          now = std::exchange(commands_, {.qemu_ended = commands_.qemu_ended});
       }
       if (frozen || shell_->is_frozen()) {
         shell_->freeze(frozen);
@@ -118,25 +118,25 @@ tl::expected<std::unique_ptr<relay_thread>, error> relay_thread::start(settings 
 }
 
 void relay_thread::decide(replication::decision d) {
-  impl_->post([&] { impl_->orders_.decided = std::move(d); });
+  impl_->post([&] { impl_->commands_.decided = std::move(d); });
 }
 void relay_thread::paused(std::uint32_t pause_request) {
-  impl_->post([&] { impl_->orders_.paused = pause_request; });
+  impl_->post([&] { impl_->commands_.paused = pause_request; });
 }
 void relay_thread::close() {
-  impl_->post([&] { impl_->orders_.close = true; });
+  impl_->post([&] { impl_->commands_.close = true; });
 }
 void relay_thread::reopen(std::vector<disk> disks) {
-  impl_->post([&] { impl_->orders_.reopen = std::move(disks); });
+  impl_->post([&] { impl_->commands_.reopen = std::move(disks); });
 }
 void relay_thread::suppress_pauses(bool suppressed) {
-  impl_->post([&] { impl_->orders_.suppress_pauses = suppressed; });
+  impl_->post([&] { impl_->commands_.suppress_pauses = suppressed; });
 }
 void relay_thread::freeze(bool frozen) {
   impl_->post([&] { impl_->frozen_ = frozen; });
 }
 void relay_thread::qemu_ended() {
-  impl_->post([&] { impl_->orders_.qemu_ended = true; });
+  impl_->post([&] { impl_->commands_.qemu_ended = true; });
 }
 int relay_thread::updates_fd() const noexcept { return impl_->updates_fd(); }
 relay_thread::updates relay_thread::take_updates() { return impl_->take_updates(); }

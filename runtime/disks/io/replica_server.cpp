@@ -25,8 +25,8 @@ tl::unexpected<error> refuse(const char* why) {
   return tl::unexpected(make_error(errc::invalid_argument, why));
 }
 
-tl::expected<void, error> check_place(const message& m, std::uint64_t length,
-                                      const replica_file* file) {
+tl::expected<void, error> check_extent(const message& m, std::uint64_t length,
+                                       const replica_file* file) {
   if (file == nullptr) return refuse("the disk is not open");
   if (length > file->bytes() || m.offset > file->bytes() - length)
     return refuse("the request extends beyond the end of the disk");
@@ -42,7 +42,7 @@ replica_server::replica_server(replica_server_owner& owner, std::string data_dir
       timeout_(p),
       writer_(writer),
       wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-      fresh_(std::move(stream)) {
+      pending_stream_(std::move(stream)) {
   syncer_.emplace([this](sync_job& job) { do_sync(job); });
   worker_.emplace([this](worker_job& job) { do_job(job); });
 }
@@ -70,8 +70,8 @@ void replica_server::end() noexcept {
 
 void replica_server::run() {
   scratch_.make();
-  fresh_->move_to(scratch_);
-  stream_ = std::make_unique<message_stream>(std::move(fresh_));
+  pending_stream_->move_to(scratch_);
+  stream_ = std::make_unique<message_stream>(std::move(pending_stream_));
   began_ = received_at_ = sent_at_ = clock::now();
   error why = make_error(errc::unavailable, "this node closed the connection");
   while (!ending_)
@@ -108,7 +108,7 @@ tl::expected<void, error> replica_server::turn() {
   if (fds[1].revents != 0) {
     std::uint64_t count = 0;
     [[maybe_unused]] const auto n = ::read(wake_.get(), &count, sizeof count);
-    take_results();
+    process_results();
   }
   if ((fds[0].revents & ~POLLOUT) != 0)
     if (auto ok = read_and_serve(); !ok) return ok;
@@ -177,7 +177,7 @@ void replica_server::reply(message m, const tl::expected<void, error>& outcome) 
 void replica_server::write(const message_stream::received& m) {
   const bool zeroes = m.head.what == verb::zeroes;
   const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
-  auto ok = check_place(m.head, zeroes ? m.head.length : m.body.size(), file);
+  auto ok = check_extent(m.head, zeroes ? m.head.length : m.body.size(), file);
   if (ok) {
     ++written_;
     dirty_ |= 1U << m.head.disk;
@@ -273,7 +273,7 @@ void replica_server::do_job(worker_job& job) {
 
 tl::expected<void, error> replica_server::open(const worker_job& job, result& to) {
   if (auto ok = owner_.claim(*this, job.uuid, job.what.offset); !ok) return ok;
-  opened_by_ = job.what.offset;
+  writer_generation_ = job.what.offset;
   auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text);
   if (!file) return tl::unexpected(file.error());
   const auto current = read_stamp(file->directory());
@@ -286,7 +286,7 @@ tl::expected<void, error> replica_server::open(const worker_job& job, result& to
 tl::expected<void, error> replica_server::read_or_hash(const worker_job& job, result& to) {
   const auto& m = job.what;
   const auto* file = m.disk < disks_max ? disks_[m.disk].get() : nullptr;
-  if (auto ok = check_place(m, m.length, file); !ok) return ok;
+  if (auto ok = check_extent(m, m.length, file); !ok) return ok;
   if (m.what == verb::read) {
     if (m.length > body_max_bytes) return refuse("the read is too large");
     auto bytes = buffer::make(m.length);
@@ -309,12 +309,12 @@ tl::expected<void, error> replica_server::read_or_hash(const worker_job& job, re
 
 tl::expected<void, error> replica_server::put_stamps(const worker_job& job) {
   const auto mark = stamp_of(job.what.offset, job.what.length);
-  if (mark.is != replication::stamp::condition::complete &&
-      mark.is != replication::stamp::condition::inconsistent)
+  if (mark.status != replication::stamp::condition::complete &&
+      mark.status != replication::stamp::condition::inconsistent)
     return refuse("the stamp is invalid");
   for (const auto& disk : disks_)
     if (disk)
-      if (auto ok = write_stamp(disk->directory(), mark, opened_by_); !ok) return ok;
+      if (auto ok = write_stamp(disk->directory(), mark, writer_generation_); !ok) return ok;
   return {};
 }
 
@@ -327,12 +327,12 @@ void replica_server::post_result(result r) {
   [[maybe_unused]] const auto n = ::write(wake_.get(), &one, sizeof one);
 }
 
-void replica_server::take_results() {
+void replica_server::process_results() {
   {
     const std::scoped_lock lock{mutex_};
-    taken_.swap(results_);
+    processing_.swap(results_);
   }
-  for (auto& r : taken_) {
+  for (auto& r : processing_) {
     if (r.synced) {
       syncing_ = false;
       synced(*r.synced, r.reply, r.body);
@@ -345,7 +345,7 @@ void replica_server::take_results() {
     }
     stream_->send(r.reply, std::move(r.body));
   }
-  taken_.clear();
+  processing_.clear();
 }
 
 }  // namespace blixard::disks

@@ -109,7 +109,7 @@ class replica_server {
   void begin_sync();
   void synced(const sync_job& job, const message& outcome, const slice& why);
   [[nodiscard]] tl::expected<void, error> post_job(const message_stream::received& m);
-  void take_results();
+  void process_results();
   void reply(message m, const tl::expected<void, error>& outcome);
   void post_result(result r);
   void end_without_thread() noexcept;
@@ -130,7 +130,7 @@ class replica_server {
   std::thread thread_;
 
   net::tls_scratch scratch_;
-  std::unique_ptr<net::byte_stream> fresh_;  // until run() moves it to stream_
+  std::unique_ptr<net::byte_stream> pending_stream_;  // until run() moves it to stream_
   std::unique_ptr<message_stream> stream_;
   clock::time_point began_{};
   clock::time_point received_at_{};
@@ -152,11 +152,11 @@ class replica_server {
 
   std::mutex mutex_;
   std::vector<result> results_;  // protected by mutex_
-  std::vector<result> taken_;
+  std::vector<result> processing_;
 
   std::optional<worker<sync_job>> syncer_;
   std::optional<worker<worker_job>> worker_;
-  std::uint64_t opened_by_ = 0;  // the writer's generation; worker thread only
+  std::uint64_t writer_generation_ = 0;  // the writer's generation; worker thread only
 };
 
 }  // namespace blixard::disks

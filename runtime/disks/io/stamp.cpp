@@ -64,23 +64,23 @@ std::uint64_t last_written(const std::string& directory) {
 }
 
 std::uint64_t encode_stamp_state(const replication::stamp& s) noexcept {
-  return s.basis << condition_bits | static_cast<std::uint64_t>(s.is);
+  return s.basis << condition_bits | static_cast<std::uint64_t>(s.status);
 }
 
 replication::stamp stamp_of(std::uint64_t generation, std::uint64_t state_bits) noexcept {
   const auto what = state_bits & ((1U << condition_bits) - 1);
-  for (const auto is : {condition::complete, condition::inconsistent, condition::restored})
-    if (what == static_cast<std::uint64_t>(is))
-      return {generation, is, state_bits >> condition_bits};
+  for (const auto status : {condition::complete, condition::inconsistent, condition::restored})
+    if (what == static_cast<std::uint64_t>(status))
+      return {generation, status, state_bits >> condition_bits};
   return {};
 }
 
 replication::stamp common(const replication::stamp& a, const replication::stamp& b) noexcept {
-  if (a.is == condition::none || b.is == condition::none) return {};
-  const auto worst = a.is == condition::inconsistent || b.is == condition::inconsistent
+  if (a.status == condition::none || b.status == condition::none) return {};
+  const auto worst = a.status == condition::inconsistent || b.status == condition::inconsistent
                          ? condition::inconsistent
-                     : a.is == condition::complete ? b.is
-                                                   : a.is;
+                     : a.status == condition::complete ? b.status
+                                                       : a.status;
   return {std::min(a.generation, b.generation), worst, std::min(a.basis, b.basis)};
 }
 
@@ -96,7 +96,7 @@ tl::expected<void, error> write_stamp(const std::string& directory, const replic
   const auto file = identity_in(directory);
   const json j{{"disk", disk_of(directory)},
                {"generation", s.generation},
-               {"whole", s.is == condition::complete},
+               {"whole", s.status == condition::complete},
                {"born", file.born_ns},
                {"number", file.number},
                {"volume", file.volume},

@@ -23,46 +23,46 @@ void migration_source::disks(disk_status now, std::uint64_t now_ms) {
 }
 
 bool migration_source::begin(std::uint64_t generation, std::uint64_t now_ms) {
-  if (at_ != stage::idle || generation != vm_.generation || generation == attempt_.generation ||
+  if (stage_ != stage::idle || generation != vm_.generation || generation == attempt_.generation ||
       !vm_.to || vm_.node != self_)
     return false;
   attempt_ = vm_;
   cancelled_ = false;
   sent_bytes_ = stopped_ms_ = 0;
   steps_.push_back(migration_step::suppress_pauses);
-  enter(stage::waits, now_ms);
+  enter(stage::waiting, now_ms);
   settle(now_ms);
   return true;
 }
 
-void migration_source::sent(std::uint64_t bytes, std::uint64_t of_bytes, std::uint64_t now_ms) {
-  if (at_ != stage::sends || bytes <= sent_bytes_) return;
+void migration_source::sent(std::uint64_t bytes, std::uint64_t total_bytes, std::uint64_t now_ms) {
+  if (stage_ != stage::sending || bytes <= sent_bytes_) return;
   sent_bytes_ = bytes;
   progress_ms_ = now_ms;
-  if (of_bytes != 0 && bytes / sent_times_max >= of_bytes) hold();
+  if (total_bytes != 0 && bytes / sent_memory_multiple_max >= total_bytes) hold();
   if (injected(replication_bug::closed_while_it_may_run) && disks_ != disk_status::none)
     steps_.push_back(migration_step::close_disks);
   if (injected(replication_bug::handed_over_early)) completed(now_ms);
 }
 
 void migration_source::completed(std::uint64_t now_ms) {
-  if (at_ != stage::sends) return;
+  if (stage_ != stage::sending) return;
   hold();
-  still_ms_ = stopped_ms_ == 0 ? 0 : now_ms - stopped_ms_;
-  if (is_aborted()) return keep_here();
+  downtime_ms_ = stopped_ms_ == 0 ? 0 : now_ms - stopped_ms_;
+  if (is_aborted()) return keep_guest_on_source();
   if (!attempt_.verify) return close(now_ms);
   steps_.push_back(migration_step::compare);
-  enter(stage::compares, now_ms);
+  enter(stage::comparing, now_ms);
 }
 
 void migration_source::failed(std::string why, std::uint64_t /*now_ms*/) {
-  if (at_ != stage::sends) return;
+  if (stage_ != stage::sending) return;
   fail(migration_failure::cause::message, std::move(why));
-  keep_here();
+  keep_guest_on_source();
 }
 
 void migration_source::compared(std::string differences, std::uint64_t now_ms) {
-  if (at_ != stage::compares) return;
+  if (stage_ != stage::comparing) return;
   if (differences.empty()) return close(now_ms);
   fail(migration_failure::cause::differs, std::move(differences));
   settle(now_ms);
@@ -80,50 +80,52 @@ void migration_source::tick(std::uint64_t now_ms) {
 
 /// Stages that wait for the cluster have no timeout, because aborting would need the cluster too.
 std::optional<std::uint64_t> migration_source::wake_ms() const noexcept {
-  const bool waits = at_ == stage::waits || at_ == stage::sends || at_ == stage::compares;
-  return waits && !is_aborted() ? std::optional{progress_ms_ + migration_timeout_ms} : std::nullopt;
+  const bool waiting =
+      stage_ == stage::waiting || stage_ == stage::sending || stage_ == stage::comparing;
+  return waiting && !is_aborted() ? std::optional{progress_ms_ + migration_timeout_ms}
+                                  : std::nullopt;
 }
 
 std::optional<proposal> migration_source::wanted() const {
-  if (at_ != stage::hands_over || is_aborted()) return {};
+  if (stage_ != stage::handing_over || is_aborted()) return {};
   return proposal{.what = change::hand_over,
                   .replica = attempt_.to,
                   .vm_generation = attempt_.generation,
-                  .still_ms = still_ms_};
+                  .still_ms = downtime_ms_};
 }
 
 void migration_source::settle(std::uint64_t now_ms) {
-  if (at_ == stage::idle || at_ == stage::ended) return;
+  if (stage_ == stage::idle || stage_ == stage::ended) return;
   if (vm_.node != self_ ||
       (vm_.placed != attempt_.placed && !injected(replication_bug::source_of_another_stay))) {
     steps_.push_back(migration_step::end);
     return enter(stage::ended, now_ms);
   }
-  switch (at_) {
-    case stage::waits:
-      if (is_aborted()) return keep_here();
+  switch (stage_) {
+    case stage::waiting:
+      if (is_aborted()) return keep_guest_on_source();
       if (disks_ != disk_status::none && disks_ != disk_status::open) return;
-      if (stops_first_) hold();
+      if (pauses_first_) hold();
       steps_.push_back(migration_step::send);
-      return enter(stage::sends, now_ms);
-    case stage::sends:
+      return enter(stage::sending, now_ms);
+    case stage::sending:
       if (is_aborted() && !std::exchange(cancelled_, true))
         steps_.push_back(migration_step::cancel);
       return;
-    case stage::compares:
-      if (is_aborted()) keep_here();
+    case stage::comparing:
+      if (is_aborted()) keep_guest_on_source();
       return;
-    case stage::closes:
+    case stage::closing:
       if (disks_ == disk_status::open || disks_ == disk_status::busy) return;
-      if (is_aborted()) return keep_here();
+      if (is_aborted()) return keep_guest_on_source();
       if (disks_ == disk_status::closed && !injected(replication_bug::source_keeps_locks))
         steps_.push_back(migration_step::release_locks);
-      return enter(stage::hands_over, now_ms);
-    case stage::hands_over:
+      return enter(stage::handing_over, now_ms);
+    case stage::handing_over:
       // A failure is not enough to resume: the handover proposal may still be applied.
       if (vm_.generation != attempt_.generation ||
           (failure_ && injected(replication_bug::source_resumes_early)))
-        keep_here();
+        keep_guest_on_source();
       return;
     case stage::idle:
     case stage::ended:
@@ -133,7 +135,7 @@ void migration_source::settle(std::uint64_t now_ms) {
 
 /// Records a failure. Only the first one of an attempt is kept.
 void migration_source::fail(migration_failure::cause why, std::string message) {
-  if (at_ == stage::idle || at_ == stage::ended || is_aborted()) return;
+  if (stage_ == stage::idle || stage_ == stage::ended || is_aborted()) return;
   failure_ = {.generation = attempt_.generation,
               .why = why,
               .to = attempt_.to,
@@ -141,29 +143,29 @@ void migration_source::fail(migration_failure::cause why, std::string message) {
 }
 
 void migration_source::enter(stage next, std::uint64_t now_ms) noexcept {
-  at_ = next;
+  stage_ = next;
   progress_ms_ = now_ms;
 }
 
 void migration_source::close(std::uint64_t now_ms) {
-  if (injected(replication_bug::handed_over_open)) return enter(stage::hands_over, now_ms);
+  if (injected(replication_bug::handed_over_open)) return enter(stage::handing_over, now_ms);
   if (disks_ != disk_status::none) steps_.push_back(migration_step::close_disks);
-  enter(stage::closes, now_ms);
+  enter(stage::closing, now_ms);
   settle(now_ms);
 }
 
 void migration_source::hold() {
-  if (!std::exchange(holds_, true)) steps_.push_back(migration_step::hold_guest);
+  if (!std::exchange(holds_guest_, true)) steps_.push_back(migration_step::hold_guest);
 }
 
 /// Keeps the guest on this node. Precondition: QEMU is not sending, and no handover for this
 /// attempt can be applied.
-void migration_source::keep_here() {
-  const bool has_closed = at_ == stage::closes || at_ == stage::hands_over;
+void migration_source::keep_guest_on_source() {
+  const bool has_closed = stage_ == stage::closing || stage_ == stage::handing_over;
   if (has_closed && disks_ == disk_status::closed) steps_.push_back(migration_step::open_disks);
   steps_.push_back(migration_step::release_guest);
-  holds_ = false;
-  at_ = stage::idle;
+  holds_guest_ = false;
+  stage_ = stage::idle;
 }
 
 // ---------------------------------------------------------------- target
@@ -185,24 +187,25 @@ void migration_target::loaded(std::uint64_t now_ms) {
 }
 
 void migration_target::failed() {
-  if (!loaded_ms_ && !std::exchange(is_over_, true)) steps_.push_back(migration_step::end);
+  if (!loaded_ms_ && !std::exchange(is_finished_, true)) steps_.push_back(migration_step::end);
 }
 
 void migration_target::settle(std::uint64_t now_ms) {
-  if (is_over_ || vm_.generation <= generation_) return;
+  if (is_finished_ || vm_.generation <= generation_) return;
   // If the VM is elsewhere, or came here by cold migration or failover, this memory is older than
   // the disks.
   if (vm_.node != self_ ||
       (vm_.arrived_attempt != generation_ && !injected(replication_bug::any_memory_resumes))) {
-    is_over_ = true;
+    is_finished_ = true;
     return steps_.push_back(migration_step::end);
   }
   if (!loaded_ms_ && !injected(replication_bug::handed_over_early)) return;
-  if (has_disks_ && !std::exchange(opens_, true)) steps_.push_back(migration_step::open_disks);
+  if (has_disks_ && !std::exchange(open_requested_, true))
+    steps_.push_back(migration_step::open_disks);
   if (has_disks_ && disks_ != disk_status::open && !injected(replication_bug::resumes_unopened))
     return;
-  is_over_ = true;
-  still_ms_ = now_ms - loaded_ms_.value_or(now_ms);
+  is_finished_ = true;
+  downtime_ms_ = now_ms - loaded_ms_.value_or(now_ms);
   steps_.push_back(migration_step::release_guest);
 }
 

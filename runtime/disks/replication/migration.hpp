@@ -31,7 +31,7 @@ namespace blixard::replication {
 inline constexpr std::uint64_t migration_timeout_ms = 60'000;
 /// A guest that dirties memory faster than it can be sent is paused once this multiple of its
 /// memory size has been sent.
-inline constexpr std::uint64_t sent_times_max = 3;
+inline constexpr std::uint64_t sent_memory_multiple_max = 3;
 
 /// The state of the VM's relay; `none` if the VM has no replicated disks.
 enum class disk_status : std::uint8_t {
@@ -73,10 +73,10 @@ struct migration_failure {
 /// The source of a live migration. A guard has one for its whole lifetime.
 class migration_source {
  public:
-  /// Set `stops_first` for an emulated guest, which loses pages if it runs while its memory is
+  /// Set `pauses_first` for an emulated guest, which loses pages if it runs while its memory is
   /// sent.
-  migration_source(node_id self, bool stops_first) noexcept
-      : self_(self), stops_first_(stops_first) {}
+  migration_source(node_id self, bool pauses_first) noexcept
+      : self_(self), pauses_first_(pauses_first) {}
 
   /// Passes the VM's location as applied on this node. Older generations are ignored.
   void decide(const vm_location& vm, std::uint64_t now_ms);
@@ -86,7 +86,7 @@ class migration_source {
   /// and does nothing if `generation` is not the requested attempt or was already started.
   [[nodiscard]] bool begin(std::uint64_t generation, std::uint64_t now_ms);
   /// Reports QEMU's counts of the bytes sent and of the total memory size.
-  void sent(std::uint64_t bytes, std::uint64_t of_bytes, std::uint64_t now_ms);
+  void sent(std::uint64_t bytes, std::uint64_t total_bytes, std::uint64_t now_ms);
   /// Reports QEMU's STOP event.
   void stopped(std::uint64_t now_ms) noexcept { stopped_ms_ = now_ms; }
   /// Reports QEMU's final status `completed`: the guest is paused and the target has all its
@@ -104,7 +104,9 @@ class migration_source {
   /// Returns when tick() must be called next, or nothing if no timer is running.
   [[nodiscard]] std::optional<std::uint64_t> wake_ms() const noexcept;
 
-  [[nodiscard]] std::vector<migration_step> take() noexcept { return std::exchange(steps_, {}); }
+  [[nodiscard]] std::vector<migration_step> take_steps() noexcept {
+    return std::exchange(steps_, {});
+  }
   /// Returns the handover proposal, which the caller must resend while it is set. The relay has no
   /// proposal during that time.
   [[nodiscard]] std::optional<proposal> wanted() const;
@@ -114,33 +116,41 @@ class migration_source {
   }
   /// While this is true, the guest's disks, processors and memory must not change, and no snapshot
   /// may be taken.
-  [[nodiscard]] bool is_under_way() const noexcept { return at_ != stage::idle; }
+  [[nodiscard]] bool is_in_progress() const noexcept { return stage_ != stage::idle; }
 
  private:
-  enum class stage : std::uint8_t { idle, waits, sends, compares, closes, hands_over, ended };
+  enum class stage : std::uint8_t {
+    idle,
+    waiting,
+    sending,
+    comparing,
+    closing,
+    handing_over,
+    ended
+  };
 
   void settle(std::uint64_t now_ms);
   void fail(migration_failure::cause why, std::string message = {});
   void enter(stage next, std::uint64_t now_ms) noexcept;
   void close(std::uint64_t now_ms);
   void hold();
-  void keep_here();
+  void keep_guest_on_source();
   [[nodiscard]] bool is_aborted() const noexcept {
     return failure_ || vm_.generation != attempt_.generation;
   }
 
   node_id self_;
-  bool stops_first_;
+  bool pauses_first_;
   vm_location vm_;
   vm_location attempt_;  // vm_ when the last attempt began
   disk_status disks_ = disk_status::none;
-  stage at_ = stage::idle;
-  bool holds_ = false;
+  stage stage_ = stage::idle;
+  bool holds_guest_ = false;
   bool cancelled_ = false;
   std::uint64_t sent_bytes_ = 0;
   std::uint64_t progress_ms_ = 0;  // the time of the last progress
   std::uint64_t stopped_ms_ = 0;
-  std::uint64_t still_ms_ = 0;
+  std::uint64_t downtime_ms_ = 0;
   std::optional<migration_failure> failure_;
   std::vector<migration_step> steps_;
 };
@@ -160,10 +170,12 @@ class migration_target {
   /// Reports that QEMU has failed to load the memory.
   void failed();
 
-  [[nodiscard]] std::vector<migration_step> take() noexcept { return std::exchange(steps_, {}); }
+  [[nodiscard]] std::vector<migration_step> take_steps() noexcept {
+    return std::exchange(steps_, {});
+  }
   /// The target's share of the downtime, from loaded() to release_guest; nothing until the guest
   /// has resumed. The node does not report the VM's status until then, unless QEMU exits.
-  [[nodiscard]] std::optional<std::uint64_t> still_ms() const noexcept { return still_ms_; }
+  [[nodiscard]] std::optional<std::uint64_t> still_ms() const noexcept { return downtime_ms_; }
 
  private:
   void settle(std::uint64_t now_ms);
@@ -173,10 +185,10 @@ class migration_target {
   bool has_disks_;
   vm_location vm_;
   disk_status disks_ = disk_status::closed;
-  bool opens_ = false;
-  bool is_over_ = false;
+  bool open_requested_ = false;
+  bool is_finished_ = false;
   std::optional<std::uint64_t> loaded_ms_;
-  std::optional<std::uint64_t> still_ms_;
+  std::optional<std::uint64_t> downtime_ms_;
   std::vector<migration_step> steps_;
 };
 

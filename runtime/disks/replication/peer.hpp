@@ -23,7 +23,7 @@ namespace blixard::replication {
 /// stamp of 0 accepts any file.
 [[nodiscard]] inline bool proves(const stamp& reported, const replica& known) noexcept {
   return known.stamp == 0 ||
-         (reported.is == stamp::condition::complete && reported.generation >= known.stamp);
+         (reported.status == stamp::condition::complete && reported.generation >= known.stamp);
 }
 
 /// Returns the stamp::basis of a remote replica whose writer has applied decision `generation`.
@@ -51,7 +51,7 @@ struct backlog {
   /// Marks every range that is not known to be durable on the replica as dirty.
   void lost() noexcept;
   /// Records that the whole replica is identical and synced.
-  void is_equal() noexcept;
+  void mark_in_sync() noexcept;
 };
 
 /// A request for an asynchronous replica, which may arrive after the guest's acknowledgement.
@@ -67,7 +67,7 @@ struct peer {
 
   node_id node;
   std::uint64_t placed;
-  replica_status::mode is = replica_status::mode::out_of_date;
+  replica_status::mode status = replica_status::mode::out_of_date;
   std::string why;
 
   // The connection
@@ -105,10 +105,11 @@ struct peer {
   bool needs_pause = false;
 
   // Changes between in sync and out of date
-  std::uint64_t out_ms = 0;                       // while held: when to propose "out"
-  std::optional<std::uint64_t> in_sync_proposed;  // the generation at which "in sync" was proposed
-  std::uint64_t mirroring_since_ms = 0;           // when mirroring began
-  std::uint64_t most_left = 0;  // ranges.left() at the start of the resynchronisation
+  std::uint64_t out_ms = 0;  // while held: when to propose "out"
+  std::optional<std::uint64_t>
+      in_sync_proposed_at;                // the generation at which "in sync" was proposed
+  std::uint64_t mirroring_since_ms = 0;   // when mirroring began
+  std::uint64_t initial_ranges_left = 0;  // ranges.left() at the start of the resynchronisation
   std::uint32_t reported_percent = 0;
   std::uint64_t reported_ms = 0;
 };
@@ -116,8 +117,8 @@ struct peer {
 /// Returns the progress of the replica's resynchronisation, in percent.
 [[nodiscard]] inline std::uint32_t percent_of(const peer& p) noexcept {
   const auto left = p.ranges.left();
-  if (p.is != replica_status::mode::out_of_date || left >= p.most_left) return 0;
-  return static_cast<std::uint32_t>(100 - 100 * left / p.most_left);
+  if (p.status != replica_status::mode::out_of_date || left >= p.initial_ranges_left) return 0;
+  return static_cast<std::uint32_t>(100 - 100 * left / p.initial_ranges_left);
 }
 
 }  // namespace blixard::replication

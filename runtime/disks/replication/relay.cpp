@@ -26,14 +26,14 @@ void backlog::lost() noexcept {
   syncing.clear();
 }
 
-void backlog::is_equal() noexcept {
+void backlog::mark_in_sync() noexcept {
   for (auto* set : {&unknown, &missed, &todo, &unsynced, &syncing}) set->clear();
 }
 
-relay::relay(const settings& s) : settings_(s), ops_(s.ops_max), own_(s.own) {
+relay::relay(const settings& s) : settings_(s), ops_(s.ops_max), local_stamp_(s.own) {
   CHECK_GT(s.ranges, std::uint64_t{0});
   CHECK_NE(s.opener, std::uint64_t{0});
-  slowed_.reserve(s.ops_max);
+  throttled_.reserve(s.ops_max);
 }
 
 relay::~relay() = default;
@@ -53,7 +53,7 @@ void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
   for (std::size_t slot = 0; slot < peers_max; ++slot) {
     auto* const p = peers_[slot].get();
     if (p == nullptr) continue;
-    switch (p->is) {
+    switch (p->status) {
       case replica_status::mode::mirroring:
         if (!injected(replication_bug::unanswered_forgotten)) p->ranges.unsynced.insert(ranges);
         if (settings_.lag_ms != 0) {
@@ -71,7 +71,7 @@ void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
           p->ranges.missed.insert(ranges);
         } else {
           o.waits |= bit(slot);
-          slowed_.push_back(op);
+          throttled_.push_back(op);
         }
         break;
     }
@@ -89,13 +89,13 @@ void relay::flush(std::uint32_t op, std::uint64_t now_ms) {
   if (guest_ == guest::waits || guest_ == guest::gone) return answer_if_done(op);
   for (std::size_t slot = 0; slot < peers_max; ++slot) {
     auto* const p = peers_[slot].get();
-    if (p == nullptr || p->is == replica_status::mode::out_of_date) continue;
-    if (p->is == replica_status::mode::mirroring && settings_.lag_ms != 0) {
+    if (p == nullptr || p->status == replica_status::mode::out_of_date) continue;
+    if (p->status == replica_status::mode::mirroring && settings_.lag_ms != 0) {
       forward_late(slot, op, now_ms);
       continue;
     }
     o.waits |= bit(slot);
-    if (p->is == replica_status::mode::held) continue;
+    if (p->status == replica_status::mode::held) continue;
     forward(*p, op, now_ms);
     if (!p->flush) sync_began(slot, op);
   }
@@ -174,7 +174,7 @@ bool relay::has_drained(clock_ms now_ms) {
     return true;
   bool drained = true;
   for (const auto& p : peers_) {
-    if (!p || p->is != replica_status::mode::mirroring) continue;
+    if (!p || p->status != replica_status::mode::mirroring) continue;
     if (p->late.empty() && p->ranges.unsynced.empty() && p->ranges.syncing.empty()) continue;
     drained = false;
     if (p->late.empty() && jobs_of(p->node) == 0)
@@ -217,7 +217,7 @@ void relay::answer_if_done(std::uint32_t op) {
 
 /// Stops waiting for a replica: the writes that waited for it are marked dirty and acknowledged.
 void relay::release(std::size_t slot) {
-  if (peers_[slot]->node == resyncing_) slowed_.clear();
+  if (peers_[slot]->node == resyncing_) throttled_.clear();
   for (std::uint32_t op = 0; op < ops_.size(); ++op) {
     auto& o = ops_[op];
     if ((o.waits & bit(slot)) == 0) continue;
@@ -239,19 +239,19 @@ bool relay::may_mark_dirty(std::size_t slot, range_run s) const {
   return more == 0 || p.ranges.missed.count() + more <= round_.copied / 2 + dirty_allowance;
 }
 
-void relay::release_slowed(bool all) {
-  if (slowed_.empty()) return;
+void relay::release_throttled(bool all) {
+  if (throttled_.empty()) return;
   auto* const p = find(resyncing_);
   const auto slot = slot_of(*p);
-  auto next = slowed_.begin();
-  for (; next != slowed_.end(); ++next) {
+  auto next = throttled_.begin();
+  for (; next != throttled_.end(); ++next) {
     auto& o = ops_[*next];
     if (!all && !may_mark_dirty(slot, o.ranges)) break;
     p->ranges.missed.insert(o.ranges);
     o.waits &= static_cast<std::uint8_t>(~bit(slot));
     answer_if_done(*next);
   }
-  slowed_.erase(slowed_.begin(), next);
+  throttled_.erase(throttled_.begin(), next);
 }
 
 // --- the guest
@@ -275,7 +275,7 @@ void relay::suppress_pauses(bool suppressed, std::uint64_t now_ms) {
   if (suppressed == std::exchange(pauses_suppressed_, suppressed)) return;
   // A round cannot end while pauses are suppressed. So stop throttling, and do not compare the next
   // round's size with this one.
-  release_slowed(true);
+  release_throttled(true);
   if (!round_.last) round_ = {};
   settle(now_ms);
 }
@@ -285,13 +285,13 @@ void relay::suppress_pauses(bool suppressed, std::uint64_t now_ms) {
 void relay::pause_to_quiesce() {
   if (!quiescing_ || guest_ != guest::runs || is_any_held()) return;
   guest_ = guest::pausing;
-  release_slowed(true);
+  release_throttled(true);
   actions_.push_back({.what = action::kind::pause_guest});
 }
 
 void relay::ended(bool clean, std::uint64_t now_ms) {
   const auto is_durable = [](const std::unique_ptr<peer>& p) {
-    return !p || p->is != replica_status::mode::mirroring ||
+    return !p || p->status != replica_status::mode::mirroring ||
            (p->ranges.unsynced.empty() && p->ranges.syncing.empty());
   };
   // In these cases, has_drained() can still request the missing syncs.
@@ -305,31 +305,31 @@ void relay::ended(bool clean, std::uint64_t now_ms) {
   }
   for (const auto& p : peers_)
     if (p) p->delayed.clear();
-  slowed_.clear();
+  throttled_.clear();
   settle(now_ms);
 }
 
 bool relay::is_finished() const noexcept {
   if (guest_ != guest::gone) return false;
-  const auto* const own = decided_of(settings_.self);
-  return !clean_end_ || !begun_ || !decision_.open || own == nullptr ||
+  const auto* const own = recorded_replica(settings_.self);
+  return !clean_end_ || !is_writer_ || !decision_.open || own == nullptr ||
          own->state != replica_state::in_sync;
 }
 
 // --- status
 
 std::vector<replica_status> relay::replica_statuses() const {
-  const auto* const own = decided_of(settings_.self);
+  const auto* const own = recorded_replica(settings_.self);
   const bool good = own != nullptr && own->state == replica_state::in_sync;
   std::vector<replica_status> all{
       {.node = settings_.self,
-       .is = good ? replica_status::mode::mirroring : replica_status::mode::out_of_date,
+       .status = good ? replica_status::mode::mirroring : replica_status::mode::out_of_date,
        .connected = true,
-       .why = own_why_}};
+       .why = local_stamp_error_}};
   for (const auto& p : peers_) {
     if (!p) continue;
     all.push_back({.node = p->node,
-                   .is = p->is,
+                   .status = p->status,
                    .connected = p->connected,
                    .percent = percent_of(*p),
                    .why = p->why});
@@ -339,7 +339,7 @@ std::vector<replica_status> relay::replica_statuses() const {
 
 bool relay::is_mirroring(node_id replica) const noexcept {
   const auto* const p = find(replica);
-  return p != nullptr && p->is == replica_status::mode::mirroring && p->late.empty();
+  return p != nullptr && p->status == replica_status::mode::mirroring && p->late.empty();
 }
 
 }  // namespace blixard::replication

@@ -61,7 +61,7 @@ struct stamp {
     restored,
   };
   std::uint64_t generation = 0;
-  condition is = condition::none;
+  condition status = condition::none;
   // Twice the generation of the last decision that the writer had applied, plus one in the writer's
   // local replica. Unlike `generation`, it is not raised by proposals that were never applied, so
   // the complete replica with the highest basis has all the data.
@@ -106,7 +106,7 @@ struct replica_status {
     out_of_date,  // recorded as out of date; may be resynchronising
   };
   node_id node;
-  mode is = mode::held;
+  mode status = mode::held;
   bool connected = false;
   std::uint32_t percent = 0;  // progress of the resynchronisation
   std::string why;            // why the replica is not mirroring, if known
@@ -115,8 +115,8 @@ struct replica_status {
 /// The result of action::kind::verify.
 struct verify_result {
   std::uint64_t differ = 0;  // bit i is set if the i-th range differs
-  bool unreadable_here = false;
-  bool unreadable_there = false;
+  bool unreadable_locally = false;
+  bool unreadable_remotely = false;
 };
 
 struct peer;
@@ -150,7 +150,7 @@ class relay {
   /// Returns the pending proposal, which the caller must resend to the cluster while it is set.
   /// Send progress reports only once, because nothing confirms them. Any input except write(),
   /// flush() and answered() may change it.
-  [[nodiscard]] const std::optional<proposal>& wanted() const noexcept { return wanted_; }
+  [[nodiscard]] const std::optional<proposal>& wanted() const noexcept { return proposal_; }
 
   // --- QEMU. `op` is an unused number below ops_max. Keep its data until it is answered.
 
@@ -211,7 +211,7 @@ class relay {
   // --- output
 
   /// Moves the actions produced since the last call to `into`, and reuses the old buffer of `into`.
-  void take(std::vector<action>& into) noexcept {
+  void take_actions(std::vector<action>& into) noexcept {
     into.clear();
     into.swap(actions_);
   }
@@ -250,8 +250,9 @@ class relay {
     node_id replica;
     range_run ranges;
     clock_ms since_ms = 0;
-    bool is_sure = false;  // the guest has been paused throughout, and the replica had every write
-    bool counts = true;    // false if its verification was cancelled
+    bool is_conclusive =
+        false;           // the guest has been paused throughout, and the replica had every write
+    bool counts = true;  // false if its verification was cancelled
   };
   /// The verification that the cluster has requested.
   struct verification {
@@ -280,13 +281,13 @@ class relay {
   void answer_if_done(std::uint32_t op);
   void release(std::size_t slot);
   [[nodiscard]] bool may_mark_dirty(std::size_t slot, range_run s) const;
-  void release_slowed(bool all);
+  void release_throttled(bool all);
 
   // relay_links.cpp: decisions, connections and timeouts
   [[nodiscard]] peer* find(node_id replica) const noexcept;
   [[nodiscard]] std::size_t slot_of(const peer& p) const noexcept;
-  [[nodiscard]] const replica* decided_of(node_id replica) const noexcept;
-  [[nodiscard]] bool may_count(const peer& p) const noexcept;
+  [[nodiscard]] const replica* recorded_replica(node_id replica) const noexcept;
+  [[nodiscard]] bool may_be_in_sync(const peer& p) const noexcept;
   [[nodiscard]] bool needs_stamp_first(const decision& d) const noexcept;
   void stamp_pending_decision(clock_ms now_ms);
   void apply(const decision& d, clock_ms now_ms);
@@ -337,18 +338,18 @@ class relay {
   settings settings_;
   decision decision_;
   std::optional<decision> pending_decision_;  // takes effect once the local stamp records it
-  bool decided_ = false;                      // at least one decision has been applied
-  bool begun_ = false;                        // the cluster has recorded this relay as the writer
+  bool has_decision_ = false;                 // at least one decision has been applied
+  bool is_writer_ = false;                    // the cluster has recorded this relay as the writer
   bool clean_end_ = false;
   bool quiescing_ = false;  // quiesce() was called
   bool pauses_suppressed_ = false;
   guest guest_ = guest::waits;
-  clock_ms reach_until_ms_ = 0;  // at a start: deadline for in-sync replicas to connect
-  clock_ms settled_ms_ = 0;      // when settle() was last called
+  clock_ms connect_deadline_ms_ = 0;  // at a start: deadline for in-sync replicas to connect
+  clock_ms settled_ms_ = 0;           // when settle() was last called
   std::array<std::unique_ptr<peer>, peers_max> peers_;
 
   std::vector<op_state> ops_;
-  std::vector<std::uint32_t> slowed_;  // writes throttled by a resynchronisation, oldest first
+  std::vector<std::uint32_t> throttled_;  // writes throttled by a resynchronisation, oldest first
   std::vector<job> jobs_;
   std::uint32_t last_job_ = 0;
   node_id resyncing_;  // the replica that is being resynchronised
@@ -356,12 +357,12 @@ class relay {
   verification verifying_;
   std::vector<verify_read> verify_reads_;
 
-  stamp own_;
-  std::string own_why_;
-  clock_ms own_retry_ms_ = 0;
+  stamp local_stamp_;
+  std::string local_stamp_error_;
+  clock_ms local_stamp_retry_ms_ = 0;
 
   std::vector<action> actions_;
-  std::optional<proposal> wanted_;
+  std::optional<proposal> proposal_;
 };
 
 }  // namespace blixard::replication

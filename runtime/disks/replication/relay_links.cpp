@@ -36,17 +36,17 @@ std::size_t relay::slot_of(const peer& p) const noexcept {
   return slot;
 }
 
-const replica* relay::decided_of(node_id node) const noexcept {
+const replica* relay::recorded_replica(node_id node) const noexcept {
   const auto it = std::ranges::find(decision_.replicas, node, &replica::node);
   return it == decision_.replicas.end() ? nullptr : &*it;
 }
 
 /// Returns true if the cluster records the replica as in sync, or a pending proposal could make it
 /// so.
-bool relay::may_count(const peer& p) const noexcept {
-  const auto* const known = decided_of(p.node);
+bool relay::may_be_in_sync(const peer& p) const noexcept {
+  const auto* const known = recorded_replica(p.node);
   if (known != nullptr && known->state == replica_state::in_sync) return true;
-  return p.in_sync_proposed == decision_.generation &&
+  return p.in_sync_proposed_at == decision_.generation &&
          !injected(replication_bug::in_sync_proposal_is_void);
 }
 
@@ -57,12 +57,13 @@ bool relay::may_count(const peer& p) const noexcept {
 bool relay::needs_stamp_first(const decision& d) const noexcept {
   const auto own = std::ranges::find(d.replicas, settings_.self, &replica::node);
   return d.open && d.opener == settings_.opener && own != d.replicas.end() &&
-         own->state == replica_state::in_sync && own_.basis < basis_of(d.generation) + 1 &&
+         own->state == replica_state::in_sync && local_stamp_.basis < basis_of(d.generation) + 1 &&
          !injected(replication_bug::stamps_compete);
 }
 
 void relay::decide(const decision& d, std::uint64_t now_ms) {
-  if (decided_ && d.generation < (pending_decision_ ? *pending_decision_ : decision_).generation)
+  if (has_decision_ &&
+      d.generation < (pending_decision_ ? *pending_decision_ : decision_).generation)
     return;
   pending_decision_.reset();
   if (!needs_stamp_first(d)) return apply(d, now_ms);
@@ -72,25 +73,25 @@ void relay::decide(const decision& d, std::uint64_t now_ms) {
 
 void relay::stamp_pending_decision(clock_ms now_ms) {
   const bool is_busy = std::ranges::count(jobs_, settings_.self, &job::replica) != 0;
-  if (is_busy || now_ms < own_retry_ms_) return;
+  if (is_busy || now_ms < local_stamp_retry_ms_) return;
   start({.what = action::kind::write_stamp,
          .replica = settings_.self,
-         .mark = {own_.generation, stamp::condition::complete,
+         .mark = {local_stamp_.generation, stamp::condition::complete,
                   basis_of(pending_decision_->generation) + 1}},
         now_ms);
 }
 
 void relay::apply(const decision& d, clock_ms now_ms) {
-  if (!decided_) reach_until_ms_ = now_ms + silence_ms;
-  decided_ = true;
+  if (!has_decision_) connect_deadline_ms_ = now_ms + silence_ms;
+  has_decision_ = true;
   decision_ = d;
   update_peers();
   if (d.verify != verifying_.id) reset_verification();
   const bool ours =
       (d.open && (d.opener == settings_.opener || injected(replication_bug::any_opener))) ||
       injected(replication_bug::begins_undecided);
-  const bool begins = ours && !begun_;
-  begun_ = begun_ || ours;
+  const bool begins = ours && !is_writer_;
+  is_writer_ = is_writer_ || ours;
   for (std::size_t slot = 0; slot < peers_max; ++slot)
     if (peers_[slot]) update_mode(slot, now_ms);
   if (begins && guest_ == guest::waits) {
@@ -104,7 +105,7 @@ void relay::apply(const decision& d, clock_ms now_ms) {
 void relay::update_peers() {
   for (std::size_t slot = 0; slot < peers_max; ++slot) {
     if (!peers_[slot]) continue;
-    const auto* const known = decided_of(peers_[slot]->node);
+    const auto* const known = recorded_replica(peers_[slot]->node);
     if (known != nullptr && known->placed == peers_[slot]->placed) continue;
     drop_jobs(*peers_[slot]);
     release(slot);
@@ -115,7 +116,7 @@ void relay::update_peers() {
     const auto free = std::ranges::find_if(peers_, [](const auto& p) { return !p; });
     if (c.node == settings_.self || find(c.node) != nullptr || free == peers_.end()) continue;
     *free = std::make_unique<peer>(c, settings_.ranges);
-    (*free)->needs_pause = begun_ && !injected(replication_bug::compared_at_once);
+    (*free)->needs_pause = is_writer_ && !injected(replication_bug::compared_at_once);
   }
 }
 
@@ -124,23 +125,23 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
   auto& p = *peers_[slot];
   // This guest has not written yet, but if an earlier one left the disks open, any replica may
   // differ.
-  const bool may_differ = !begun_ && decision_.open;
+  const bool may_differ = !is_writer_ && decision_.open;
   if (may_differ) p.ranges.unknown.insert_all();
-  if (!may_count(p)) {
-    if (p.is == replica_status::mode::held) {
-      p.is = replica_status::mode::out_of_date;
+  if (!may_be_in_sync(p)) {
+    if (p.status == replica_status::mode::held) {
+      p.status = replica_status::mode::out_of_date;
       release(slot);
     }
-    if (p.is == replica_status::mode::mirroring && may_differ)
-      p.is = replica_status::mode::out_of_date;
+    if (p.status == replica_status::mode::mirroring && may_differ)
+      p.status = replica_status::mode::out_of_date;
     return;
   }
-  if (p.is == replica_status::mode::out_of_date ||
-      (p.is == replica_status::mode::mirroring && may_differ)) {
-    p.is = replica_status::mode::held;
-    p.out_ms = reach_until_ms_;
+  if (p.status == replica_status::mode::out_of_date ||
+      (p.status == replica_status::mode::mirroring && may_differ)) {
+    p.status = replica_status::mode::held;
+    p.out_ms = connect_deadline_ms_;
   }
-  if (begun_) p.out_ms = std::min(p.out_ms, now_ms);
+  if (is_writer_) p.out_ms = std::min(p.out_ms, now_ms);
 }
 
 // --- links
@@ -165,38 +166,40 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
   // An empty or restored stamp does not identify the file, so it cannot show that this is the same
   // one.
   const bool proves_something =
-      reported.is != stamp::condition::none && reported.is != stamp::condition::restored;
+      reported.status != stamp::condition::none && reported.status != stamp::condition::restored;
   const bool ours = proves_something && p->known_stamp &&
                     (reported == *p->known_stamp || reported == p->requested_stamp);
   if (!ours && !injected(replication_bug::claim_believed)) {
     p->ranges.unknown.insert_all();
     // The replica may have been mirroring, and has come back with a different file.
-    const bool was_known = begun_ && p->known_stamp && !injected(replication_bug::compared_at_once);
+    const bool was_known =
+        is_writer_ && p->known_stamp && !injected(replication_bug::compared_at_once);
     p->needs_pause = p->needs_pause || was_known;
   }
   if (injected(replication_bug::compare_skipped)) p->ranges.unknown.clear();
   p->known_stamp = reported;
   p->requested_stamp = reported;
-  p->most_left = p->ranges.left();
+  p->initial_ranges_left = p->ranges.left();
   p->reported_percent = 0;
-  if (!begun_ && p->is == replica_status::mode::held) check_before_start(*p, now_ms);
+  if (!is_writer_ && p->status == replica_status::mode::held) check_before_start(*p, now_ms);
   settle(now_ms);
 }
 
 /// Before the start: checks the stamp of a replica that the cluster records as in sync.
 void relay::check_before_start(peer& p, clock_ms now_ms) {
-  if (!proves(*p.known_stamp, *decided_of(p.node))) {
+  if (!proves(*p.known_stamp, *recorded_replica(p.node))) {
     p.why = "its disk is older than expected: was it restored from a backup?";
     p.out_ms = now_ms;
   } else if (decision_.open) {
     return;  // the "open" proposal marks it out of date
-  } else if (p.known_stamp->is != own_.is || p.known_stamp->generation != own_.generation ||
-             own_.is == stamp::condition::restored) {
+  } else if (p.known_stamp->status != local_stamp_.status ||
+             p.known_stamp->generation != local_stamp_.generation ||
+             local_stamp_.status == stamp::condition::restored) {
     p.why = "it conflicts with the local replica";
     p.out_ms = now_ms;
   } else {
-    p.ranges.is_equal();
-    p.is = replica_status::mode::mirroring;
+    p.ranges.mark_in_sync();
+    p.status = replica_status::mode::mirroring;
     p.mirroring_since_ms = now_ms;
     p.why.clear();
   }
@@ -213,8 +216,8 @@ void relay::lost(node_id replica, std::string why, std::uint64_t now_ms) {
 void relay::failed(node_id replica, std::string why, std::uint64_t now_ms) {
   if (replica == settings_.self) {
     std::erase_if(jobs_, [&](const job& j) { return j.replica == replica; });
-    own_why_ = std::move(why);
-    own_retry_ms_ = now_ms + retry_first_ms * 5;
+    local_stamp_error_ = std::move(why);
+    local_stamp_retry_ms_ = now_ms + retry_first_ms * 5;
     return settle(now_ms);
   }
   auto* const p = find(replica);
@@ -228,7 +231,7 @@ void relay::failed(node_id replica, std::string why, std::uint64_t now_ms) {
 /// Handles a closed connection. Precondition: p.retry_ms has been set.
 void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
   auto& p = *peers_[slot];
-  const bool was_stable = p.is == replica_status::mode::mirroring &&
+  const bool was_stable = p.status == replica_status::mode::mirroring &&
                           now_ms - p.mirroring_since_ms >= failures_reset_after_ms;
   p.failures = was_stable ? 0 : p.failures + 1;
   p.connected = false;
@@ -243,13 +246,14 @@ void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
   p.why = std::move(why);
   drop_jobs(p);
   p.ranges.lost();
-  if (p.is == replica_status::mode::mirroring) {
-    p.is = replica_status::mode::held;
-    p.out_ms = begun_ ? now_ms : reach_until_ms_;
+  if (p.status == replica_status::mode::mirroring) {
+    p.status = replica_status::mode::held;
+    p.out_ms = is_writer_ ? now_ms : connect_deadline_ms_;
   }
-  if (p.is == replica_status::mode::held && may_count(p) && !injected(replication_bug::lost_is_out))
+  if (p.status == replica_status::mode::held && may_be_in_sync(p) &&
+      !injected(replication_bug::lost_is_out))
     return;
-  p.is = replica_status::mode::out_of_date;
+  p.status = replica_status::mode::out_of_date;
   release(slot);
 }
 
@@ -278,7 +282,7 @@ std::string relay::timeout_reason(const peer& p, clock_ms now_ms) const {
     return "its resynchronisation has stalled";
   if (late_until(p) <= now_ms) return "it lags further behind than allowed";
   if (!p.late.empty() && is_stuck(p.late_progress_ms)) return "a write did not complete in time";
-  if (p.is == replica_status::mode::mirroring && settings_.lag_ms == 0 &&
+  if (p.status == replica_status::mode::mirroring && settings_.lag_ms == 0 &&
       std::ranges::any_of(
           ops_, [&](const op_state& o) { return (o.waits & its) != 0 && is_stuck(o.since_ms); }))
     return "a write did not complete in time";
@@ -303,7 +307,7 @@ std::uint64_t relay::wake_ms() const noexcept {
   const auto at = [&](clock_ms time) {  // for timers that any call to settle() handles
     if (time > settled_ms_) wake = std::min(wake, time);
   };
-  at(own_retry_ms_);
+  at(local_stamp_retry_ms_);
   at(verifying_.next_ms);
   at(verifying_.pause_until_ms);
   for (const auto& p : peers_) {
@@ -311,7 +315,7 @@ std::uint64_t relay::wake_ms() const noexcept {
     if (p->connected && p->outstanding != 0)
       wake = std::min({wake, p->last_activity_ms + silence_ms, late_until(*p)});
     if (!p->connected && !p->dialling) at(p->retry_ms);
-    if (p->is == replica_status::mode::held) at(p->out_ms);
+    if (p->status == replica_status::mode::held) at(p->out_ms);
   }
   return wake;
 }

@@ -20,7 +20,7 @@ constexpr std::uint64_t progress_ms = 1'000;
 
 void relay::settle(clock_ms now_ms) {
   settled_ms_ = now_ms;
-  if (!decided_) return;
+  if (!has_decision_) return;
   dial(now_ms);
   pause_to_quiesce();
   resync(now_ms);
@@ -30,24 +30,24 @@ void relay::settle(clock_ms now_ms) {
   if (next) next->disks = settings_.disks;
   if (next && next->what == change::in_sync) {
     auto& p = *find(next->replica);
-    p.in_sync_proposed = decision_.generation;
+    p.in_sync_proposed_at = decision_.generation;
     next->differed = p.differs;
   }
   if (next && next->what == change::out && injected(replication_bug::proposed_is_decided) &&
-      begun_) {
-    find(next->replica)->is = replica_status::mode::out_of_date;
+      is_writer_) {
+    find(next->replica)->status = replica_status::mode::out_of_date;
     release(slot_of(*find(next->replica)));
   }
-  wanted_ = std::move(next);
+  proposal_ = std::move(next);
 }
 
 std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
-  const auto* const own = decided_of(settings_.self);
+  const auto* const own = recorded_replica(settings_.self);
   if (own == nullptr || own->state != replica_state::in_sync) return {};
   // Another relay may have opened the closed disks, and a stamp from this one would conflict with
   // its stamps.
   if (quiescing_ && is_finished()) return {};
-  if (!begun_) return proposal_before_start(*own, now_ms);
+  if (!is_writer_) return proposal_before_start(*own, now_ms);
   proposal w{.generation = decision_.generation};
   const auto about = [&](const peer& p, change what) {
     w.what = what;
@@ -55,10 +55,10 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
     return w;
   };
   for (const auto& p : peers_)
-    if (p && p->is == replica_status::mode::held) return about(*p, change::out);
+    if (p && p->status == replica_status::mode::held) return about(*p, change::out);
   for (const auto& p : peers_)
-    if (p && p->is == replica_status::mode::mirroring &&
-        decided_of(p->node)->state != replica_state::in_sync)
+    if (p && p->status == replica_status::mode::mirroring &&
+        recorded_replica(p->node)->state != replica_state::in_sync)
       return about(*p, change::in_sync);
   if (guest_ == guest::gone) {
     w.what = change::close;
@@ -77,16 +77,16 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
 std::optional<bool> relay::has_newer_peer() const {
   // Between equal stamps, prefer the file that was not restored from a backup.
   const auto age = [](const stamp& s) {
-    const bool is_complete = s.is == stamp::condition::complete;
-    return is_complete || s.is == stamp::condition::restored
+    const bool is_complete = s.status == stamp::condition::complete;
+    return is_complete || s.status == stamp::condition::restored
                ? std::tuple{s.basis, s.generation + 1, is_complete}
                : std::tuple{0UL, 0UL, false};
   };
   bool is_newer = false;
   for (const auto& p : peers_) {
-    if (!p || decided_of(p->node)->state != replica_state::in_sync) continue;
+    if (!p || recorded_replica(p->node)->state != replica_state::in_sync) continue;
     if (!p->connected) return std::nullopt;
-    is_newer = is_newer || age(*p->known_stamp) > age(own_);
+    is_newer = is_newer || age(*p->known_stamp) > age(local_stamp_);
   }
   return is_newer;
 }
@@ -99,37 +99,38 @@ std::optional<proposal> relay::proposal_before_start(const replica& own, clock_m
   const bool unsure = decision_.open && decision_.opener == any_may_be_newest;
   if (unsure && !injected(replication_bug::first_is_newest)) {
     const auto is_newer = has_newer_peer();
-    own_why_ = !is_newer ? "the other replicas may be newer and must be checked first" : "";
+    local_stamp_error_ =
+        !is_newer ? "the other replicas may be newer and must be checked first" : "";
     if (!is_newer) return {};
     if (*is_newer) return marks_self_out;
   }
-  if (own_.is == stamp::condition::inconsistent) {
+  if (local_stamp_.status == stamp::condition::inconsistent) {
     const bool is_alone = std::ranges::none_of(decision_.replicas, [&](const replica& c) {
       return c.node != settings_.self && c.state == replica_state::in_sync;
     });
     if (!is_alone) return marks_self_out;
-    own_why_ =
+    local_stamp_error_ =
         "its disk was only partly resynchronised and is inconsistent, so the VM cannot start from "
         "it";
     return {};
   }
   // The only replica is used even if its stamp is too old, because there is no better one.
-  if (!proves(own_, own) && decision_.replicas.size() > 1 &&
+  if (!proves(local_stamp_, own) && decision_.replicas.size() > 1 &&
       !injected(replication_bug::old_file_starts)) {
-    own_why_ = "its disk is older than expected: was it restored from a backup?";
+    local_stamp_error_ = "its disk is older than expected: was it restored from a backup?";
     if (!unsure) return marks_self_out;
     // No replica is newer. If this one has no stamp at all, the user must confirm that it may be
     // used.
-    own_why_ += " `vm start NAME --accept-loss` starts from it";
-    if (own_.is != stamp::condition::restored) return {};
-    own_why_.clear();
+    local_stamp_error_ += " `vm start NAME --accept-loss` starts from it";
+    if (local_stamp_.status != stamp::condition::restored) return {};
+    local_stamp_error_.clear();
   }
   const proposal open{
       .what = change::open, .generation = decision_.generation, .opener = settings_.opener};
   if (decision_.open) return open;  // this marks the other replicas out of date
   bool all_ready = true;
   for (const auto& p : peers_) {
-    if (!p || p->is != replica_status::mode::held) continue;
+    if (!p || p->status != replica_status::mode::held) continue;
     if (p->out_ms <= now_ms)
       return proposal{.what = change::out, .generation = decision_.generation, .replica = p->node};
     all_ready = false;
@@ -154,8 +155,8 @@ std::optional<proposal> relay::progress_of(peer& p, clock_ms now_ms) const {
 /// resynchronisation overwrite its ranges.
 bool relay::is_marked_inconsistent(const peer& p) const noexcept {
   if (injected(replication_bug::rewrite_undecided)) return true;
-  return decided_of(p.node)->state == replica_state::rewritten &&
-         p.known_stamp->is == stamp::condition::inconsistent;
+  return recorded_replica(p.node)->state == replica_state::rewritten &&
+         p.known_stamp->status == stamp::condition::inconsistent;
 }
 
 // --- stamps
@@ -166,19 +167,20 @@ bool relay::stamp_for(proposal& w, clock_ms now_ms) {
   const bool marks_self_out = w.what == change::out && w.replica == settings_.self;
   const bool is_update = w.what == change::progress || w.what == change::verify;
   if (is_update || marks_self_out || injected(replication_bug::not_stamped)) return true;
-  stamp complete{
-      .generation = w.generation + 1, .is = stamp::condition::complete, .basis = own_.basis};
-  bool all = is_stamped(settings_.self, own_, complete, now_ms);
+  stamp complete{.generation = w.generation + 1,
+                 .status = stamp::condition::complete,
+                 .basis = local_stamp_.basis};
+  bool all = is_stamped(settings_.self, local_stamp_, complete, now_ms);
   complete.basis = basis_of(w.generation);
   w.stamped.push_back(settings_.self);
   for (const auto& p : peers_) {
     if (!p) continue;
     if (w.what == change::rewrite && w.replica == p->node) {
       const stamp inconsistent{.generation = w.generation + 1,
-                               .is = stamp::condition::inconsistent};
+                               .status = stamp::condition::inconsistent};
       all = is_stamped(p->node, *p->known_stamp, inconsistent, now_ms) && all;
-    } else if (p->is == replica_status::mode::mirroring &&
-               (may_count(*p) || w.replica == p->node)) {
+    } else if (p->status == replica_status::mode::mirroring &&
+               (may_be_in_sync(*p) || w.replica == p->node)) {
       all = is_stamped(p->node, *p->known_stamp, complete, now_ms) && all;
       w.stamped.push_back(p->node);
     }
@@ -187,11 +189,11 @@ bool relay::stamp_for(proposal& w, clock_ms now_ms) {
 }
 
 bool relay::is_stamped(node_id replica, const stamp& current, const stamp& mark, clock_ms now_ms) {
-  if (current.is == mark.is && current.generation >= mark.generation) return true;
+  if (current.status == mark.status && current.generation >= mark.generation) return true;
   const bool is_asked = std::ranges::any_of(jobs_, [&](const job& j) {
     return j.replica == replica && j.what == action::kind::write_stamp;
   });
-  if (is_asked || (replica == settings_.self && now_ms < own_retry_ms_)) return false;
+  if (is_asked || (replica == settings_.self && now_ms < local_stamp_retry_ms_)) return false;
   if (auto* const p = find(replica)) p->requested_stamp = mark;
   start({.what = action::kind::write_stamp, .replica = replica, .mark = mark}, now_ms);
   return false;

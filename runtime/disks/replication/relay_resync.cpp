@@ -46,9 +46,9 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
   const auto j = *it;
   jobs_.erase(it);
   if (j.replica == settings_.self) {
-    own_ = j.mark;
-    own_why_.clear();
-    own_retry_ms_ = 0;
+    local_stamp_ = j.mark;
+    local_stamp_error_.clear();
+    local_stamp_retry_ms_ = 0;
     if (!pending_decision_ || needs_stamp_first(*pending_decision_)) return settle(now_ms);
     const auto decided = *std::exchange(pending_decision_, std::nullopt);
     return apply(decided, now_ms);
@@ -62,7 +62,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
         if ((differ >> i & 1) != 0) p.ranges.missed.insert(j.ranges.first + i);
       // Count differences only in a complete replica; they are expected in a new or inconsistent
       // one.
-      if (p.known_stamp->is == stamp::condition::complete)
+      if (p.known_stamp->status == stamp::condition::complete)
         p.differs += static_cast<std::uint64_t>(std::popcount(differ));
       if (p.differs != 0)
         p.why = "it differs from the local disk in " + std::to_string(p.differs) +
@@ -71,7 +71,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     case action::kind::copy_ranges:
       p.ranges.unsynced.insert(j.ranges);
       round_.copied += j.ranges.count;
-      release_slowed(false);
+      release_throttled(false);
       break;
     case action::kind::sync:
       p.ranges.unsynced.clear();  // nothing was copied during the sync
@@ -108,18 +108,18 @@ void relay::drop_jobs(peer& p) {
 
 bool relay::is_any_held() const noexcept {
   return std::ranges::any_of(
-      peers_, [](const auto& p) { return p && p->is == replica_status::mode::held; });
+      peers_, [](const auto& p) { return p && p->status == replica_status::mode::held; });
 }
 
 peer* relay::next_to_resync() noexcept {
   if (guest_ == guest::waits || guest_ == guest::gone) return nullptr;
   const auto is_ready = [](const peer* p) {
-    return p != nullptr && p->connected && p->is == replica_status::mode::out_of_date;
+    return p != nullptr && p->connected && p->status == replica_status::mode::out_of_date;
   };
   if (auto* const same = find(resyncing_); is_ready(same)) return same;
   const auto next = std::ranges::find_if(peers_, [&](const auto& p) { return is_ready(p.get()); });
   round_ = {};
-  slowed_.clear();
+  throttled_.clear();
   resyncing_ = next == peers_.end() ? node_id{} : (*next)->node;
   return next == peers_.end() ? nullptr : next->get();
 }
@@ -146,7 +146,7 @@ void relay::request_pause(peer& p, clock_ms now_ms) {
   if (guest_ != guest::runs || pauses_suppressed_) return;
   if (injected(replication_bug::no_pause)) return next_round(p, now_ms);
   guest_ = guest::pausing;
-  release_slowed(true);
+  release_throttled(true);
   actions_.push_back({.what = action::kind::pause_guest});
 }
 
@@ -188,7 +188,7 @@ void relay::next_round(peer& p, clock_ms now_ms) {
 
 /// The replica has all data; from now on it is sent every write.
 void relay::start_mirroring(peer& p, clock_ms now_ms) {
-  p.is = replica_status::mode::mirroring;
+  p.status = replica_status::mode::mirroring;
   p.mirroring_since_ms = now_ms;
   p.why.clear();
   resyncing_ = {};
@@ -200,7 +200,7 @@ void relay::end_pause() {
   if (guest_ != guest::paused) return;
   guest_ = guest::runs;
   verifying_.pause_until_ms = 0;
-  for (auto& one : verify_reads_) one.is_sure = false;
+  for (auto& one : verify_reads_) one.is_conclusive = false;
   actions_.push_back({.what = action::kind::resume_guest});
 }
 

@@ -46,7 +46,7 @@ bool is_close_behind(const peer& p, clock_ms now_ms) noexcept {
 }
 
 bool is_unverified(const peer& p) noexcept {
-  return p.is == replica_status::mode::mirroring && !(p.verified && p.verified->done);
+  return p.status == replica_status::mode::mirroring && !(p.verified && p.verified->done);
 }
 
 }  // namespace
@@ -113,7 +113,7 @@ void relay::start_verify_read(const peer& p, range_run ranges, clock_ms now_ms) 
                            .replica = p.node,
                            .ranges = ranges,
                            .since_ms = now_ms,
-                           .is_sure = guest_ == guest::paused});
+                           .is_conclusive = guest_ == guest::paused});
   actions_.push_back(
       {.what = action::kind::verify, .job = last_job_, .replica = p.node, .ranges = ranges});
 }
@@ -126,18 +126,18 @@ void relay::verify_finished(std::uint32_t number, const verify_result& seen, std
   if (!one.counts) return settle(now_ms);
   auto& p = *find(one.replica);
   auto& s = *p.verified;
-  const bool is_sure =
-      (one.is_sure && guest_ == guest::paused) || injected(replication_bug::verified_while_it_runs);
-  if (seen.unreadable_here) s.unreadable_here += one.ranges.count;
-  if (seen.unreadable_there) {
+  const bool is_conclusive = (one.is_conclusive && guest_ == guest::paused) ||
+                             injected(replication_bug::verified_while_it_runs);
+  if (seen.unreadable_locally) s.unreadable_locally += one.ranges.count;
+  if (seen.unreadable_remotely) {
     s.found.unreadable += one.ranges.count;
     s.bad.insert(one.ranges);
   }
-  const auto differ = seen.unreadable_here || seen.unreadable_there ? 0 : seen.differ;
+  const auto differ = seen.unreadable_locally || seen.unreadable_remotely ? 0 : seen.differ;
   for (auto bits = differ; bits != 0; bits &= bits - 1) {
     const auto range = one.ranges.first + static_cast<unsigned>(std::countr_zero(bits));
-    (is_sure ? s.bad : s.suspects).insert(range);
-    if (is_sure && (s.found.differing++ == 0 || range < s.found.first)) s.found.first = range;
+    (is_conclusive ? s.bad : s.suspects).insert(range);
+    if (is_conclusive && (s.found.differing++ == 0 || range < s.found.first)) s.found.first = range;
   }
   // Leave the disks to the guest for at least half of the time.
   const auto pause_ms = s.passes < passes_while_running ? 0 : pause_gap_ms;
@@ -163,7 +163,7 @@ void relay::end_pass(peer& p, clock_ms now_ms) {
   end_pause();
   // If part of the local file is unreadable, a repair could not finish and would leave the replica
   // inconsistent.
-  const bool repairs = decision_.repair_from == settings_.self && s.unreadable_here == 0;
+  const bool repairs = decision_.repair_from == settings_.self && s.unreadable_locally == 0;
   if (s.bad.empty() || guest_ == guest::gone ||
       !(repairs || injected(replication_bug::verify_repairs)))
     return;
@@ -195,7 +195,7 @@ std::optional<proposal> relay::verify_proposal(clock_ms now_ms) {
     if (p->verified && p->verified->passes == 0) left += p->verified->todo.count();
     if (!p->verified || !p->verified->done) continue;
     w.found.push_back(p->verified->found);
-    w.unreadable = std::max(w.unreadable, p->verified->unreadable_here);
+    w.unreadable = std::max(w.unreadable, p->verified->unreadable_locally);
   }
   if (all == 0) return {};
   if (next_to_verify() == nullptr) return w.found.empty() ? std::nullopt : std::optional{w};

@@ -24,7 +24,7 @@ struct scan {
   range_set bad;             // differ or are unreadable on the replica; a repair rewrites them
   std::uint32_t passes = 0;  // completed passes
   finding found;
-  std::uint64_t unreadable_here = 0;
+  std::uint64_t unreadable_locally = 0;
   bool done = false;
 };
 

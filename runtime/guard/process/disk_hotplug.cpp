@@ -10,14 +10,14 @@ namespace blixard::vm {
 
 disk_hotplug::disk_hotplug(const launch_plan& plan, guard_monitor& qemu,
                            std::unique_ptr<guard_disks>& replicas, guard_state& state)
-    : qemu_(qemu), replicas_(replicas), state_(state), plugs_(qemu, plan.disks, plan.ports) {
+    : qemu_(qemu), replicas_(replicas), state_(state), qemu_hotplug_(qemu, plan.disks, plan.ports) {
   state_.can_hotplug = true;
   state_.disks = plan.disks;
   state_.ports = plan.ports;
 }
 
-bool disk_hotplug::has(const std::string& disk) const {
-  return std::ranges::find(plugs_.disks(), disk) != plugs_.disks().end();
+bool disk_hotplug::has_disk(const std::string& disk) const {
+  return std::ranges::find(qemu_hotplug_.disks(), disk) != qemu_hotplug_.disks().end();
 }
 
 /// Returns the disk's entry for the relay. A disk that the guest does not have yet is also queued
@@ -25,7 +25,7 @@ bool disk_hotplug::has(const std::string& disk) const {
 tl::expected<guard_disks::disk, error> disk_hotplug::prepare(const disk_set::disk& disk,
                                                              bool copied, unique_fd lock) {
   guard_disks::disk out{disk.directory, {}, std::move(lock), disk.unstamped};
-  if (has(disk.id)) return out;
+  if (has_disk(disk.id)) return out;
   plugged_disk fresh{disk.id, disk.name, disk.directory + "/data", {}, {}};
   if (copied) {
     auto pair = disks::make_nbd_pair();
@@ -81,16 +81,17 @@ tl::expected<void, error> disk_hotplug::replicate(const replicated_disks& how,
 }
 
 void disk_hotplug::plug_pending() {
-  for (auto& disk : std::exchange(pending_, {})) plugs_.plug(std::move(disk));
+  for (auto& disk : std::exchange(pending_, {})) qemu_hotplug_.plug(std::move(disk));
 }
 
 bool disk_hotplug::tick(std::uint64_t now_ms) {
-  plugs_.tick(now_ms);
-  const bool same = state_.disks == plugs_.disks() && state_.ports == plugs_.ports() &&
-                    state_.disks_reason == plugs_.why();
-  state_.disks = plugs_.disks();
-  state_.ports = plugs_.ports();
-  state_.disks_reason = plugs_.why();
+  qemu_hotplug_.tick(now_ms);
+  const bool same = state_.disks == qemu_hotplug_.disks() &&
+                    state_.ports == qemu_hotplug_.ports() &&
+                    state_.disks_reason == qemu_hotplug_.why();
+  state_.disks = qemu_hotplug_.disks();
+  state_.ports = qemu_hotplug_.ports();
+  state_.disks_reason = qemu_hotplug_.why();
   return std::exchange(changed_, false) || !same;
 }
 

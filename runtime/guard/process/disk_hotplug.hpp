@@ -34,16 +34,18 @@ class disk_hotplug {
   /// lists.
   [[nodiscard]] tl::expected<void, error> set_disks(std::string_view text,
                                                     std::vector<unique_fd> locks);
-  void unplug(std::string_view id, std::uint64_t now_ms) { plugs_.unplug(std::string{id}, now_ms); }
-  void handle(const std::vector<qmp_message>& events) { plugs_.handle(events); }
+  void unplug(std::string_view id, std::uint64_t now_ms) {
+    qemu_hotplug_.unplug(std::string{id}, now_ms);
+  }
+  void handle(const std::vector<qmp_message>& events) { qemu_hotplug_.handle(events); }
   /// Plugs in the new disks. Call this once the guest may write to them.
   void plug_pending();
   /// Returns true if the guard's state has changed and must be published.
   [[nodiscard]] bool tick(std::uint64_t now_ms);
-  [[nodiscard]] std::optional<std::uint64_t> deadline() const { return plugs_.deadline(); }
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const { return qemu_hotplug_.deadline(); }
 
  private:
-  [[nodiscard]] bool has(const std::string& disk) const;
+  [[nodiscard]] bool has_disk(const std::string& disk) const;
   [[nodiscard]] tl::expected<guard_disks::disk, error> prepare(const disk_set::disk& disk,
                                                                bool copied, unique_fd lock);
   [[nodiscard]] tl::expected<void, error> replicate(const replicated_disks& how,
@@ -52,7 +54,7 @@ class disk_hotplug {
   guard_monitor& qemu_;
   std::unique_ptr<guard_disks>& replicas_;
   guard_state& state_;
-  qemu_disk_hotplug plugs_;
+  qemu_disk_hotplug qemu_hotplug_;
   std::vector<plugged_disk> pending_;  // plugged in once the guest may write to them
   bool changed_ = false;
 };

@@ -56,7 +56,7 @@ constexpr std::size_t last_lines = 100;  // console lines searched for a kernel 
 
 /// The target of a live migration gets the locks later, once the source has closed the disks.
 unsigned inherited_locks(const launch_plan& plan) {
-  return plan.arrives_as != 0 ? 0 : static_cast<unsigned>(plan.copied.directories.size());
+  return plan.incoming_attempt != 0 ? 0 : static_cast<unsigned>(plan.copied.directories.size());
 }
 
 struct channel {
@@ -79,8 +79,8 @@ int guard::run() {
     return EXIT_FAILURE;
   }
   if (start()) {
-    while (!child_ended_) turn();
-    conclude();
+    while (!child_exited_) turn();
+    finish_after_exit();
   }
   publish(true);
   return 0;
@@ -120,17 +120,17 @@ tl::expected<void, error> guard::prepare() {
   state_.guard_pid = static_cast<std::uint64_t>(::getpid());
   state_.guard_start = process_start_time(::getpid()).value_or(0);
   state_.boot = boot_id_hash();
-  state_.is_arriving = plan_.arrives_as != 0;
+  state_.is_migrating_in = plan_.incoming_attempt != 0;
   publish(false);
   return {};
 }
 
-void guard::end_before_start(ended_by by, std::string reason) {
+void guard::record_failed_start(ended_by by, std::string reason) {
   state_.phase = guard_phase::exited;
   state_.by = by;
   state_.reason = std::move(reason);
   if (by == ended_by::start && !plan_.warm.ram.empty())  // a cold boot may still work
-    state_.kept = {.is = kept_memory::step::not_loaded, .why = state_.reason};
+    state_.saver = {.status = saver_state::step::not_loaded, .why = state_.reason};
   console_->note("not started: " + state_.reason);
 }
 
@@ -161,7 +161,7 @@ tl::expected<std::string, error> guard::prepare_environment() {
     if (!disks) return tl::unexpected(disks.error());
     disks_ = std::move(*disks);
     state_.halted = true;
-    if (monitor_) monitor_->begins_held();
+    if (monitor_) monitor_->mark_started_paused();
   }
   return ".";
 }
@@ -196,27 +196,27 @@ bool guard::start() {
   auto output = make_channel();
   auto errors = make_channel();
   if (!input || !output || !errors) {
-    end_before_start(ended_by::start, system_error("pipe").message);
+    record_failed_start(ended_by::start, system_error("pipe").message);
     return false;
   }
   const auto taps = open_taps();  // before any thread starts: capabilities are per thread
   if (!taps) {
-    end_before_start(ended_by::start, taps.error().message);
+    record_failed_start(ended_by::start, taps.error().message);
     return false;
   }
   const auto directory = prepare_environment();
   if (!directory) {
-    end_before_start(ended_by::start, directory.error().message);
+    record_failed_start(ended_by::start, directory.error().message);
     return false;
   }
   // Check the lease one last time before anything runs. From here on, a timer watches it.
   if (!lease_.is_valid()) {
-    end_before_start(ended_by::lease, "this node holds no lease");
+    record_failed_start(ended_by::lease, "this node holds no lease");
     return false;
   }
   (void)lease_.check();
   console_->note("start of " + plan_.name + " (" + to_string(plan_.backend) + ")" +
-                 (plan_.arrives_as != 0 ? ", by live migration from another node" : ""));
+                 (plan_.incoming_attempt != 0 ? ", by live migration from another node" : ""));
   child_files files{input->read.get(),
                     output->write.get(),
                     is_qemu() ? errors->write.get() : output->write.get(),
@@ -237,7 +237,7 @@ bool guard::start() {
     return open_ram(files).and_then([&] { return start_child(plan_, *directory, files, cgroup_); });
   });
   if (!child) {
-    end_before_start(ended_by::start, child.error().message);
+    record_failed_start(ended_by::start, child.error().message);
     return false;
   }
   if (ram_protection_) ram_protection_->listen();
@@ -272,7 +272,7 @@ void guard::turn() {
   for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
   if (::poll(fds.data(), fds.size(), wait_ms()) < 0) return;  // EINTR
   // Handle the lease first, so that a VM cannot delay its freeze by flooding the console.
-  if (fds[1].revents != 0) follow_lease();
+  if (fds[1].revents != 0) check_lease();
   if (state_.stopping) on_stop_timer();
   if (fds[0].revents != 0) on_signal();
   if (fds[2].revents != 0) accept_control();
@@ -287,15 +287,15 @@ void guard::turn() {
   for (std::size_t i = fixed; i < fds.size(); ++i)
     if (fds[i].revents != 0) on_control(fds[i].fd);
   if (hotplug_ && !frozen_ && hotplug_->tick(guest_ms())) publish(false);
-  if (memory_ && !frozen_ && !child_ended_) on_memory();
-  if (saver_ && !frozen_ && !child_ended_) tick_saver();
-  if (tpm_ && !frozen_ && !child_ended_ && !killed_by_) tick_tpm();
+  if (memory_ && !frozen_ && !child_exited_) on_memory();
+  if (saver_ && !frozen_ && !child_exited_) tick_saver();
+  if (tpm_ && !frozen_ && !child_exited_ && !killed_by_) tick_tpm();
 }
 
 /// Saves the TPM state, but only while the guest may write: the relay assumes that nothing is
 /// written while it has the guest paused.
 void guard::tick_tpm() {
-  const bool may_write = !state_.frozen && (!disks_ || disks_->lets_run()) &&
+  const bool may_write = !state_.frozen && (!disks_ || disks_->allows_guest_to_run()) &&
                          !monitor_->holds(guard_monitor::cause::replicas) &&
                          (!memory_->holds_guest() || memory_->is_sending());
   if (!tpm_->tick(guest_ms(), may_write)) return;
@@ -314,21 +314,21 @@ void guard::on_monitor() {
 
 /// Sends the guest's memory to a socket, for a snapshot. The receiver may disconnect at any time.
 void guard::copy_memory(std::vector<unique_fd> files) {
-  if (!memory_ || files.size() != 1 || memory_->holds_guest() || is_halted() || state_.is_leaving ||
-      state_.kept.is == kept_memory::step::saving)
+  if (!memory_ || files.size() != 1 || memory_->holds_guest() || is_halted() ||
+      state_.is_migrating_out || state_.saver.status == saver_state::step::saving)
     return;
   memory_receiver_ = duplicate(files.front().get());
   if (!memory_receiver_) return;
-  copies_memory_ = true;
-  memory_->send(std::move(files.front()), {.answers = false, .stops_first = true}, guest_ms());
+  is_copying_memory_ = true;
+  memory_->send(std::move(files.front()), {.answers = false, .pauses_first = true}, guest_ms());
 }
 
 void guard::on_memory() {
-  if (copies_memory_ && memory_->now() != memory_state::step::flowing) {
+  if (is_copying_memory_ && memory_->now() != memory_state::step::flowing) {
     ::shutdown(memory_receiver_.get(), SHUT_WR);
     if (memory_->now() != memory_state::step::complete) memory_receiver_.reset();
-    copies_memory_ = static_cast<bool>(memory_receiver_);
-    if (!copies_memory_) memory_->resume_guest();
+    is_copying_memory_ = static_cast<bool>(memory_receiver_);
+    if (!is_copying_memory_) memory_->resume_guest();
   }
   const bool has_updates = memory_->tick(guest_ms());
   if (!has_updates && migration_->is_idle()) return;
@@ -341,11 +341,12 @@ void guard::on_memory() {
 /// Returns true while the guard may be holding the guest. This is published so that the supervisor
 /// does not mistake it for a pause by the user.
 bool guard::is_halted() const {
-  return state_.frozen || (disks_ && !disks_->lets_run()) || (memory_ && memory_->holds_guest());
+  return state_.frozen || (disks_ && !disks_->allows_guest_to_run()) ||
+         (memory_ && memory_->holds_guest());
 }
 
-void guard::follow_lease() {
-  if (child_ended_) return;
+void guard::check_lease() {
+  if (child_exited_) return;
   switch (lease_.check()) {
     case lease_watch::step::runs:
       return thaw();
@@ -369,10 +370,10 @@ void guard::halt() {
   // Release the forwarded ports: a frozen QEMU would keep them from another node on this host that
   // takes over the VM. The node updates the list while the VM runs, and reopens the ports after a
   // thaw. This comes first because `stop` can block on a disk's replicas.
-  if (plan_.has_user_links)
+  if (plan_.has_user_mode_nics)
     if (const auto plan = read_file(name_of::spec).and_then(decode_plan))
       for (const auto& forward : plan->nat_ports)
-        monitor_->ask(human_command, hostfwd_remove(forward), -1, [](const auto&) {});
+        monitor_->execute_qmp(hmp_command, hostfwd_remove(forward), -1, [](const auto&) {});
   monitor_->hold(guard_monitor::cause::lease);
 }
 
@@ -409,7 +410,7 @@ void guard::thaw() {
   if (monitor_) monitor_->release_guest(guard_monitor::cause::lease);
   if (disks_) on_disks();
   publish(false);
-  if (std::exchange(term_pending_, false)) ask_to_stop();
+  if (std::exchange(term_pending_, false)) request_shutdown();
 }
 
 void guard::kill_vm(ended_by by, const std::string& reason) {
@@ -433,7 +434,7 @@ void guard::on_signal() {
   while (::waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
     if (info.si_pid == static_cast<pid_t>(state_.pid)) {
       ::kill(-info.si_pid, SIGKILL);
-      note_end(info);
+      record_exit_status(info);
       return;
     }
     if (tpm_) tpm_->on_child_exit(info);
@@ -446,13 +447,13 @@ void guard::on_signal() {
 void guard::begin_stop(int signal) {
   if (state_.stopping || killed_by_) return;
   state_.stopping = true;
-  if (migration_) migration_->give_up("its host is shutting down", guest_ms());
-  if (state_.is_arriving) {
-    stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
+  if (migration_) migration_->abort_migration("its host is shutting down", guest_ms());
+  if (state_.is_migrating_in) {
+    stop_deadline_ms_ = next_shutdown_request_ms_ = UINT64_MAX;
     return kill_vm(ended_by::command, "its host shut down before the live migration finished");
   }
   if (frozen_) {
-    stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
+    stop_deadline_ms_ = next_shutdown_request_ms_ = UINT64_MAX;
     return kill_vm(ended_by::lease, "its host shut down while it was cut off from the cluster");
   }
   const std::uint64_t timeout_ms =
@@ -464,7 +465,7 @@ void guard::begin_stop(int signal) {
       "its guard received signal " + std::to_string(signal) + " (usually a host shutdown)";
   state_.reason = "stopping, because " + stop_cause_;
   console_->note(state_.reason + "; timeout: " + std::to_string(timeout_ms / 1000) + " s");
-  ask_to_stop();
+  request_shutdown();
   publish(false);
 }
 
@@ -479,16 +480,17 @@ void guard::await_signal() {
   }
 }
 
-void guard::ask_to_stop() {
+void guard::request_shutdown() {
   if (state_.stopping && suspends_with_host()) {
-    ask_again_ms_ = now_ms() + signal_grace_ms;  // check later whether the suspend has failed
+    next_shutdown_request_ms_ =
+        now_ms() + signal_grace_ms;  // check later whether the suspend has failed
     return;
   }
-  asked_ = true;
+  shutdown_requested_ = true;
   if (monitor_) {
     monitor_->press_power_button();
     // A booting guest ignores the button, so press it repeatedly.
-    ask_again_ms_ =
+    next_shutdown_request_ms_ =
         now_ms() + static_cast<std::uint64_t>(
                        std::chrono::milliseconds(limits::vm_power_button_interval).count());
     return;
@@ -498,20 +500,21 @@ void guard::ask_to_stop() {
   const auto group = -static_cast<pid_t>(state_.pid);
   ::kill(group, SIGTERM);
   ::kill(group, SIGCONT);  // a stopped process would not handle SIGTERM
-  ask_again_ms_ = UINT64_MAX;
+  next_shutdown_request_ms_ = UINT64_MAX;
 }
 
 /// Starts suspending the guest if it is configured for that. Returns false if the guest must be
 /// shut down instead.
 bool guard::suspends_with_host() {
-  using step = kept_memory::step;
-  if (!saver_ || asked_) return false;
-  if (saver_->may_be_ended())
+  using step = saver_state::step;
+  if (!saver_ || shutdown_requested_) return false;
+  if (saver_->can_kill_safely())
     kill_vm(ended_by::command,
             (plan_.resumes ? "still suspended, because " : "not started, because ") + stop_cause_);
-  const auto& kept = state_.kept;
-  if (kept.is == step::loading || kept.is == step::saving || kept.is == step::saved) return true;
-  if (kept.is == step::not_saved && kept.order == 0) return false;
+  const auto& saver = state_.saver;
+  if (saver.status == step::loading || saver.status == step::saving || saver.status == step::saved)
+    return true;
+  if (saver.status == step::not_saved && saver.suspend_generation == 0) return false;
   // Reread the spec, because the supervisor updates it after `vm set`.
   const auto plan = read_file(name_of::spec).and_then(decode_plan);
   if (!(plan ? *plan : plan_).suspends_with_host) return false;
@@ -520,15 +523,19 @@ bool guard::suspends_with_host() {
 }
 
 void guard::tick_saver() {
-  using step = kept_memory::step;
-  const auto was = state_.kept.is;
-  if (!saver_->tick(guest_ms(), !state_.frozen && (!disks_ || disks_->lets_run()))) return;
-  const auto& kept = state_.kept;
-  if (kept.is == step::saved) kill_vm(ended_by::command, "suspended: its memory is saved");
-  if (kept.is == step::not_loaded) kill_vm(ended_by::command, "not resumed: " + kept.why);
-  if (kept.is != was && kept.is == step::not_saved) console_->note("not suspended: " + kept.why);
-  if (kept.is != was && kept.is == step::resumed) console_->note("resumed with its saved memory");
-  if (kept.is != was && kept.is == step::warm) console_->note("started from a snapshot's memory");
+  using step = saver_state::step;
+  const auto was = state_.saver.status;
+  if (!saver_->tick(guest_ms(), !state_.frozen && (!disks_ || disks_->allows_guest_to_run())))
+    return;
+  const auto& saver = state_.saver;
+  if (saver.status == step::saved) kill_vm(ended_by::command, "suspended: its memory is saved");
+  if (saver.status == step::not_loaded) kill_vm(ended_by::command, "not resumed: " + saver.why);
+  if (saver.status != was && saver.status == step::not_saved)
+    console_->note("not suspended: " + saver.why);
+  if (saver.status != was && saver.status == step::resumed)
+    console_->note("resumed with its saved memory");
+  if (saver.status != was && saver.status == step::warm)
+    console_->note("started from a snapshot's memory");
   on_memory();
   publish(false);
 }
@@ -537,8 +544,8 @@ void guard::on_stop_timer() {
   if (now_ms() >= stop_deadline_ms_) {
     stop_deadline_ms_ = UINT64_MAX;
     kill_vm(ended_by::command, "did not stop in time and was killed; " + stop_cause_);
-  } else if (now_ms() >= ask_again_ms_) {
-    ask_to_stop();
+  } else if (now_ms() >= next_shutdown_request_ms_) {
+    request_shutdown();
   }
 }
 
@@ -549,22 +556,22 @@ int guard::wait_ms() const {
     for (const auto due : {memory_->deadline(), migration_->deadline(), saver_->deadline(),
                            tpm_ ? tpm_->deadline() : std::nullopt})
       if (due) next = std::min(next, *due + frozen_total_ms_);
-  if (state_.stopping) next = std::min({next, stop_deadline_ms_, ask_again_ms_});
+  if (state_.stopping) next = std::min({next, stop_deadline_ms_, next_shutdown_request_ms_});
   if (next == UINT64_MAX) return -1;
   const std::uint64_t now = now_ms();
   return next <= now ? 0 : static_cast<int>(std::min<std::uint64_t>(next - now, 60'000));
 }
 
-void guard::note_end(const siginfo_t& info) {
-  child_ended_ = true;
+void guard::record_exit_status(const siginfo_t& info) {
+  child_exited_ = true;
   if (info.si_code == CLD_EXITED)
     state_.exit_code = info.si_status;
   else
     state_.signal = info.si_status;
-  state_.by = killed_by_.value_or(asked_ ? ended_by::command : ended_by::itself);
+  state_.by = killed_by_.value_or(shutdown_requested_ ? ended_by::command : ended_by::itself);
 }
 
-void guard::describe_end() {
+void guard::record_exit_reason() {
   if (monitor_) {
     monitor_->drop_pending();
     (void)monitor_->read();
@@ -573,13 +580,13 @@ void guard::describe_end() {
   }
   std::string console;
   for (const auto& line : read_own_lines(name_of::console, last_lines)) console += line + "\n";
-  const exit_info e{.exit_code = state_.exit_code,
-                    .signal = state_.signal,
-                    .qemu = is_qemu(),
-                    .shutdown = state_.shutdown,
-                    .console = console,
-                    .memory_bytes = plan_.memory_bytes,
-                    .out_of_memory = cgroup_.out_of_memory()};
+  const exit_observation e{.exit_code = state_.exit_code,
+                           .signal = state_.signal,
+                           .qemu = is_qemu(),
+                           .shutdown = state_.shutdown,
+                           .console = console,
+                           .memory_bytes = plan_.memory_bytes,
+                           .out_of_memory = cgroup_.out_of_memory()};
   state_.finished = state_.by == ended_by::itself && is_clean_exit(e);
   if (state_.stopping && !killed_by_) state_.reason = "stopped, because " + stop_cause_;
   // If swtpm has died, QEMU exits at the guest's next reset.
@@ -587,7 +594,7 @@ void guard::describe_end() {
   if (state_.reason.empty()) state_.reason = describe(e);
 }
 
-void guard::conclude() {
+void guard::finish_after_exit() {
   cgroup_.kill();
   // A QEMU with a monitor blocks the shutdown signals, so they cannot have caused its exit.
   if (state_.by == ended_by::itself && !monitor_) await_signal();
@@ -598,7 +605,7 @@ void guard::conclude() {
   drain(error_out_, *errors_, limits::MiB);
   if (saver_) saver_->qemu_ended();
   close_disks();
-  describe_end();
+  record_exit_reason();
   tpm_.reset();
   console_->note("end: " + state_.reason);
   cgroup_ = vm_cgroup{};
@@ -628,13 +635,13 @@ void guard::scan_console(std::string_view console) {
       std::exchange(state_.problem, problem) != problem)
     publish(false);
   if (state_.ready || plan_.ready_text.empty()) return;
-  recent_ += console;
-  if (recent_.find(plan_.ready_text) != std::string::npos) {
+  console_tail_ += console;
+  if (console_tail_.find(plan_.ready_text) != std::string::npos) {
     state_.ready = true;
-    recent_ = {};
+    console_tail_ = {};
     publish(false);
-  } else if (recent_.size() >= plan_.ready_text.size()) {
-    recent_.erase(0, recent_.size() - plan_.ready_text.size() + 1);
+  } else if (console_tail_.size() >= plan_.ready_text.size()) {
+    console_tail_.erase(0, console_tail_.size() - plan_.ready_text.size() + 1);
   }
 }
 

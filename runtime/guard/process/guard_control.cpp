@@ -26,7 +26,7 @@ constexpr std::size_t command_max_bytes = 16 * limits::KiB;  // enough for a `de
 constexpr std::uint64_t disks_close_ms = 5000;
 
 /// Empties `files`. Returns an invalid descriptor unless there was exactly one.
-unique_fd take_only(std::vector<unique_fd>& files) {
+unique_fd take_single_fd(std::vector<unique_fd>& files) {
   auto all = std::exchange(files, {});
   return all.size() == 1 ? std::move(all.front()) : unique_fd{};
 }
@@ -77,13 +77,13 @@ void guard::on_disks() {
   const auto before = encode(state_);
   const bool was_halted = state_.halted;
   disks_->read_updates(state_);
-  if (migration_ && !child_ended_) migration_->update_state();
+  if (migration_ && !child_exited_) migration_->update_state();
   state_.halted = is_halted();
   const bool resumes = was_halted && !state_.halted;
   if (resumes) disks_->update_qemu(*monitor_);
   if (encode(state_) != before) publish(false);
   if (!resumes) disks_->update_qemu(*monitor_);
-  if (disks_->lets_run()) hotplug_->plug_pending();
+  if (disks_->allows_guest_to_run()) hotplug_->plug_pending();
 }
 
 /// After the VM has exited, waits for the cluster to record that all replicas are identical. That
@@ -135,12 +135,12 @@ void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
   const auto command = to::decode(line);
   if (!command) return report_error("unknown command");
   // Once the child has exited, its pid may belong to another process.
-  if (child_ended_ && !std::holds_alternative<to::decide>(*command)) return;
+  if (child_exited_ && !std::holds_alternative<to::decide>(*command)) return;
   std::visit(
-      overloaded{[&](to::terminate) { ask_to_stop(); },
+      overloaded{[&](to::terminate) { request_shutdown(); },
                  [&](to::kill) {
                    kill_vm(ended_by::command,
-                           state_.is_leaving ? "it has migrated to another node" : "");
+                           state_.is_migrating_out ? "it has migrated to another node" : "");
                  },
                  [&](to::pause) { pause(true); }, [&](to::resume) { pause(false); },
                  [&](const to::decide& c) { decide(c.text); },
@@ -159,7 +159,8 @@ void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
                  },
                  [&](to::copy_memory) { copy_memory(std::exchange(files, {})); },
                  [&](to::send_memory c) {
-                   if (migration_) migration_->leave(c.generation, take_only(files), guest_ms());
+                   if (migration_)
+                     migration_->start_outgoing(c.generation, take_single_fd(files), guest_ms());
                  },
                  [&](const to::target_digest& c) {
                    if (migration_) migration_->set_target_digest(c.generation, c.text);
@@ -168,7 +169,7 @@ void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
                    if (migration_) migration_->fail(c.generation, c.text, guest_ms());
                  },
                  [&](to::receive_memory) {
-                   if (migration_) migration_->arrive(take_only(files));
+                   if (migration_) migration_->start_incoming(take_single_fd(files));
                  },
                  [&](to::make_digest) {
                    if (migration_) migration_->make_digest();

@@ -104,16 +104,16 @@ void guard_disks::open_again(std::vector<unique_fd> locks) {
   for (std::size_t i = 0; i < locks.size(); ++i)
     all.push_back({directories_[i], {}, std::move(locks[i])});
   reopen(std::move(all));
-  relay_->decide(decided_);
+  relay_->decide(decision_);
 }
 
 void guard_disks::read_updates(guard_state& state) {
   const auto updates = relay_->take_updates();
-  should_ = updates.should;
+  desired_guest_state_ = updates.should;
   pause_ = updates.pause_request;
   finished_ = updates.finished;
   closed_ = updates.closed;
-  state.halted = should_ != guest::runs;
+  state.halted = desired_guest_state_ != guest::runs;
   state.closed = closed_;
   state.proposal = updates.proposal ? encode(*updates.proposal) : std::string{};
   state.replicas = describe_updates(updates);
@@ -121,18 +121,18 @@ void guard_disks::read_updates(guard_state& state) {
 }
 
 void guard_disks::update_qemu(guard_monitor& qemu) {
-  if (should_ == guest::is_paused && pause_ != applied_pause_) {
+  if (desired_guest_state_ == guest::is_paused && pause_ != applied_pause_) {
     applied_pause_ = pause_;
     qemu.hold(guard_monitor::cause::replicas);
-  } else if (should_ == guest::runs && applied_ != guest::runs) {
+  } else if (desired_guest_state_ == guest::runs && applied_guest_state_ != guest::runs) {
     qemu.release_guest(guard_monitor::cause::replicas);
   }
-  applied_ = should_;
+  applied_guest_state_ = desired_guest_state_;
   check_paused(qemu);
 }
 
 void guard_disks::check_paused(guard_monitor& qemu) {
-  if (qemu.take_pause()) relay_->paused(applied_pause_);
+  if (qemu.take_pause_confirmation()) relay_->paused(applied_pause_);
 }
 
 }  // namespace blixard::vm

@@ -59,10 +59,12 @@ class guard_disks {
   /// Keeps the relay from pausing the guest during a live migration.
   void suppress_pauses(bool suppressed) { relay_->suppress_pauses(suppressed); }
   /// Returns true if the relay allows the guest to run.
-  [[nodiscard]] bool lets_run() const noexcept { return should_ == guest::runs; }
+  [[nodiscard]] bool allows_guest_to_run() const noexcept {
+    return desired_guest_state_ == guest::runs;
+  }
 
   /// Passes on a decision of the cluster that the supervisor has sent.
-  void decide(replication::decision d) { relay_->decide(decided_ = std::move(d)); }
+  void decide(replication::decision d) { relay_->decide(decision_ = std::move(d)); }
   /// Poll this for reading, then call read_updates().
   [[nodiscard]] int fd() const noexcept { return relay_->updates_fd(); }
   /// Copies the relay's updates into `state`. Publish the state before calling update_qemu().
@@ -84,9 +86,10 @@ class guard_disks {
   std::vector<std::string> directories_;
   std::vector<unique_fd> locks_;  // one for each of directories_
   std::unique_ptr<disks::relay_thread> relay_;
-  replication::decision decided_;  // the latest decision
-  guest should_ = guest::waits;
-  guest applied_ = guest::waits;  // the value of should_ last applied to QEMU
+  replication::decision decision_;  // the latest decision
+  guest desired_guest_state_ = guest::waits;
+  guest applied_guest_state_ =
+      guest::waits;  // the value of desired_guest_state_ last applied to QEMU
   std::uint32_t pause_ = 0;
   std::uint32_t applied_pause_ = 0;
   bool finished_ = false;

@@ -54,8 +54,8 @@ class guard {
   tl::expected<void, error> open_ram(child_files& files);
   bool start();
   void turn();
-  void conclude();
-  void follow_lease();
+  void finish_after_exit();
+  void check_lease();
   void halt();
   void freeze();
   void thaw();
@@ -65,7 +65,7 @@ class guard {
   void on_signal();
   void begin_stop(int signal);
   void await_signal();
-  void ask_to_stop();
+  void request_shutdown();
   [[nodiscard]] bool suspends_with_host();
   void tick_saver();
   void tick_tpm();
@@ -86,10 +86,10 @@ class guard {
   void drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes);
   void scan_console(std::string_view console);
   void kill_vm(ended_by by, const std::string& reason);
-  void note_end(const siginfo_t& info);
-  void describe_end();
+  void record_exit_status(const siginfo_t& info);
+  void record_exit_reason();
   void publish(bool durable);
-  void end_before_start(ended_by by, std::string reason);
+  void record_failed_start(ended_by by, std::string reason);
   [[nodiscard]] bool is_qemu() const { return plan_.backend == backend_kind::qemu; }
 
   launch_plan plan_;
@@ -105,8 +105,8 @@ class guard {
   unique_fd output_;     // the VM's console
   unique_fd error_out_;  // QEMU's stderr
   uefi_watch uefi_;
-  std::string recent_;  // the console's last bytes, for matching the ready text across reads
-  unique_fd input_;     // write end of the VM's stdin; kept open to prevent EOF
+  std::string console_tail_;  // the console's last bytes, for matching the ready text across reads
+  unique_fd input_;           // write end of the VM's stdin; kept open to prevent EOF
   struct control {
     unique_fd fd;
     std::string input;  // an incomplete command line
@@ -123,17 +123,17 @@ class guard {
   std::optional<guard_tpm> tpm_;                  // set if the guest has a TPM
   std::optional<ram_protection> ram_protection_;  // set for a warm start
   unique_fd memory_receiver_;           // a snapshot's receiver; the guest resumes when it closes
-  bool copies_memory_ = false;          // true from copy_memory() until the guest resumes
+  bool is_copying_memory_ = false;      // true from copy_memory() until the guest resumes
   std::uint64_t stop_deadline_ms_ = 0;  // while state_.stopping; on the now_ms() clock
-  std::uint64_t ask_again_ms_ = 0;
+  std::uint64_t next_shutdown_request_ms_ = 0;
   std::string stop_cause_;
   std::string published_;              // the last published state
   bool frozen_ = false;                // the VM is frozen; state_.frozen is set slightly earlier
   std::uint64_t frozen_ms_ = 0;        // when the freeze began
   std::uint64_t frozen_total_ms_ = 0;  // total time frozen; excluded from guest_ms()
   bool term_pending_ = false;          // send SIGTERM to a process VM after the thaw
-  bool child_ended_ = false;
-  bool asked_ = false;                 // the VM was asked to shut down gracefully
+  bool child_exited_ = false;
+  bool shutdown_requested_ = false;    // the VM was asked to shut down gracefully
   std::optional<ended_by> killed_by_;  // set when the guard first kills the VM
 };
 

@@ -22,10 +22,10 @@ guard_migration::guard_migration(const launch_plan& plan, guard_monitor& qemu,
       memory_(memory),
       disks_(disks),
       state_(state),
-      stops_first_(plan.accelerator != "kvm"),
-      source_(node_id{plan.node}, stops_first_) {
-  if (plan.arrives_as != 0)
-    target_.emplace(node_id{plan.node}, plan.arrives_as, !plan.copied.directories.empty());
+      pauses_first_(plan.accelerator != "kvm"),
+      source_(node_id{plan.node}, pauses_first_) {
+  if (plan.incoming_attempt != 0)
+    target_.emplace(node_id{plan.node}, plan.incoming_attempt, !plan.copied.directories.empty());
   state_.can_migrate = true;
   update_state();
 }
@@ -40,14 +40,15 @@ void guard_migration::fail(std::uint64_t generation, std::string reason, std::ui
   if (generation == state_.migration_attempt) source_.lost(std::move(reason), now_ms);
 }
 
-void guard_migration::arrive(unique_fd stream) {
+void guard_migration::start_incoming(unique_fd stream) {
   if (target_) memory_.receive(std::move(stream), true);
 }
 
-void guard_migration::make_digest() { compares_ = compares_ || target_.has_value(); }
+void guard_migration::make_digest() { is_comparing_ = is_comparing_ || target_.has_value(); }
 
-void guard_migration::leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms) {
-  if (generation <= state_.migration_attempt || source_.is_under_way()) return;
+void guard_migration::start_outgoing(std::uint64_t generation, unique_fd stream,
+                                     std::uint64_t now_ms) {
+  if (generation <= state_.migration_attempt || source_.is_in_progress()) return;
   poll_inputs(now_ms);
   state_.migration_attempt = generation;
   refused_ = !stream || memory_.holds_guest() || !source_.begin(generation, now_ms);
@@ -61,8 +62,8 @@ void guard_migration::take_locks(std::vector<unique_fd> locks) {
   if (!state_.wants_locks || !disks_ || locks.size() != disks_->locks().size()) return;
   state_.wants_locks = false;
   for (std::size_t i = 0; i < locks.size(); ++i)
-    qemu_.ask("getfd", R"({"fdname": "lock)" + std::to_string(i) + R"("})", locks[i].get(),
-              [](const auto&) {});
+    qemu_.execute_qmp("getfd", R"({"fdname": "lock)" + std::to_string(i) + R"("})", locks[i].get(),
+                      [](const auto&) {});
   disks_->open_again(std::move(locks));
 }
 
@@ -79,25 +80,25 @@ void guard_migration::handle(const std::vector<qmp_message>& events, std::uint64
 
 /// Passes the current state of the relay and of QEMU to the state machines.
 void guard_migration::poll_inputs(std::uint64_t now_ms) {
-  const auto disks = !disks_              ? disk_status::none
-                     : disks_->closed()   ? disk_status::closed
-                     : disks_->lets_run() ? disk_status::open
-                                          : disk_status::busy;
-  reopens_ = reopens_ && disks == disk_status::closed;
+  const auto disks = !disks_                         ? disk_status::none
+                     : disks_->closed()              ? disk_status::closed
+                     : disks_->allows_guest_to_run() ? disk_status::open
+                                                     : disk_status::busy;
+  is_reopening_ = is_reopening_ && disks == disk_status::closed;
   source_.disks(disks, now_ms);
   const auto& memory = state_.memory;
   if (target_) {
     target_->disks(disks, now_ms);
-    if (memory.is == memory_state::step::complete) target_->loaded(now_ms);
-    if (memory.is == memory_state::step::failed) target_->failed();
+    if (memory.status == memory_state::step::complete) target_->loaded(now_ms);
+    if (memory.status == memory_state::step::failed) target_->failed();
   }
-  if (sends_) {
+  if (is_sending_) {
     source_.sent(memory.sent_bytes, memory.total_bytes, now_ms);
-    sends_ = memory.is == memory_state::step::flowing;
-    if (memory.is == memory_state::step::complete) source_.completed(now_ms);
-    if (memory.is == memory_state::step::failed) source_.failed(memory.reason, now_ms);
+    is_sending_ = memory.status == memory_state::step::flowing;
+    if (memory.status == memory_state::step::complete) source_.completed(now_ms);
+    if (memory.status == memory_state::step::failed) source_.failed(memory.reason, now_ms);
   }
-  if (compares_) compare(now_ms);
+  if (is_comparing_) compare(now_ms);
   source_.tick(now_ms);
 }
 
@@ -107,8 +108,8 @@ void guard_migration::compare(std::uint64_t now_ms) {
   if (target_) return;  // the supervisor sends the digest to the source
   if (!memory.reason.empty()) return source_.lost(memory.reason, now_ms);
   if (memory.digest.empty() || target_digest_.empty()) return;
-  compares_ = false;
-  const auto pages = pages_that_differ(memory.digest, target_digest_);
+  is_comparing_ = false;
+  const auto pages = count_differing_pages(memory.digest, target_digest_);
   source_.compared(pages == 0   ? std::string{}
                    : pages == 1 ? "at least 1 page"
                                 : "at least " + std::to_string(pages) + " pages",
@@ -118,57 +119,57 @@ void guard_migration::compare(std::uint64_t now_ms) {
 // ------------------------------------------------------------------ steps
 
 bool guard_migration::is_idle() const noexcept {
-  return !target_ && !source_.is_under_way() && !state_.is_leaving && !state_.migration_failure &&
-         !refused_;
+  return !target_ && !source_.is_in_progress() && !state_.is_migrating_out &&
+         !state_.migration_failure && !refused_;
 }
 
 bool guard_migration::work(std::uint64_t now_ms) {
   for (bool more = true; more;) {
     poll_inputs(now_ms);
-    auto steps = source_.take();
-    if (target_) std::ranges::copy(target_->take(), std::back_inserter(steps));
-    for (const auto step : steps) carry_out(step, now_ms);
+    auto steps = source_.take_steps();
+    if (target_) std::ranges::copy(target_->take_steps(), std::back_inserter(steps));
+    for (const auto step : steps) execute_step(step, now_ms);
     more = !steps.empty();
   }
   update_state();
-  return !ends_;
+  return !must_kill_qemu_;
 }
 
-void guard_migration::carry_out(migration_step step, std::uint64_t now_ms) {
+void guard_migration::execute_step(migration_step step, std::uint64_t now_ms) {
   switch (step) {
     case migration_step::suppress_pauses:
       if (disks_) disks_->suppress_pauses(true);
       return;
     case migration_step::hold_guest:  // at other times, memory_stream holds the guest itself
-      if (sends_) qemu_.hold(guard_monitor::cause::memory);
+      if (is_sending_) qemu_.hold(guard_monitor::cause::memory);
       return;
     case migration_step::send:
       if (memory_.holds_guest()) return source_.failed("its memory is being saved", now_ms);
-      sends_ = true;
-      return memory_.send(std::move(stream_), {.answers = true, .stops_first = stops_first_},
+      is_sending_ = true;
+      return memory_.send(std::move(stream_), {.answers = true, .pauses_first = pauses_first_},
                           now_ms);
     case migration_step::cancel:
       return memory_.cancel("the migration was aborted");
     case migration_step::compare:
-      compares_ = true;
+      is_comparing_ = true;
       return;
     case migration_step::close_disks:
       return disks_->close();
     case migration_step::release_locks:
       return disks_->release_locks();
     case migration_step::open_disks:
-      reopens_ = !target_;
+      is_reopening_ = !target_;
       state_.wants_locks = !disks_->has_locks();
       if (!state_.wants_locks) disks_->open_again({});
       return;
     case migration_step::release_guest:
-      if (target_) state_.still_ms = std::exchange(target_, std::nullopt)->still_ms();
+      if (target_) state_.downtime_ms = std::exchange(target_, std::nullopt)->still_ms();
       if (disks_) disks_->suppress_pauses(false);
       stream_.reset();
-      compares_ = false;
+      is_comparing_ = false;
       return memory_.resume_guest();
     case migration_step::end:
-      ends_ = true;
+      must_kill_qemu_ = true;
       return;
   }
 }
@@ -178,9 +179,9 @@ void guard_migration::update_state() {
   if (!proposal_.empty() && state_.proposal == proposal_) state_.proposal.clear();
   proposal_ = wanted ? encode(*wanted) : std::string{};
   if (wanted) state_.proposal = proposal_;
-  state_.is_leaving = source_.is_under_way() || reopens_;
-  state_.is_arriving = target_.has_value();
-  state_.wants_digest = compares_ && !target_ && target_digest_.empty();
+  state_.is_migrating_out = source_.is_in_progress() || is_reopening_;
+  state_.is_migrating_in = target_.has_value();
+  state_.wants_digest = is_comparing_ && !target_ && target_digest_.empty();
   auto failure = source_.failure();
   if (refused_) failure = {.to = {}, .message = "its guard is not ready to migrate it"};
   state_.migration_failure.reset();

@@ -28,16 +28,18 @@ class guard_migration {
 
   // The supervisor's commands (runtime/guard/shared/commands.hpp). A `stream` descriptor may be
   // invalid.
-  void leave(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms);
+  void start_outgoing(std::uint64_t generation, unique_fd stream, std::uint64_t now_ms);
   void set_target_digest(std::uint64_t generation, std::string digest);
   void fail(std::uint64_t generation, std::string reason, std::uint64_t now_ms);
-  void arrive(unique_fd stream);
+  void start_incoming(unique_fd stream);
   void make_digest();
   void take_locks(std::vector<unique_fd> locks);
   void decide(const replication::vm_location& vm, std::uint64_t now_ms);
   void handle(const std::vector<qmp_message>& events, std::uint64_t now_ms);
   /// Aborts an outgoing migration, if that is still possible.
-  void give_up(std::string why, std::uint64_t now_ms) { source_.lost(std::move(why), now_ms); }
+  void abort_migration(std::string why, std::uint64_t now_ms) {
+    source_.lost(std::move(why), now_ms);
+  }
 
   /// Executes pending steps and updates the guard's state. Returns false if QEMU must be killed.
   [[nodiscard]] bool work(std::uint64_t now_ms);
@@ -51,22 +53,22 @@ class guard_migration {
  private:
   void poll_inputs(std::uint64_t now_ms);
   void compare(std::uint64_t now_ms);
-  void carry_out(replication::migration_step step, std::uint64_t now_ms);
+  void execute_step(replication::migration_step step, std::uint64_t now_ms);
 
   guard_monitor& qemu_;
   memory_stream& memory_;
   const std::unique_ptr<guard_disks>& disks_;
   guard_state& state_;
-  const bool stops_first_;
+  const bool pauses_first_;
   replication::migration_source source_;
   std::optional<replication::migration_target>
-      target_;            // set until the guest has resumed on this host
-  unique_fd stream_;      // held until sending starts
-  bool sends_ = false;    // true until QEMU reports its final status
-  bool refused_ = false;  // the last attempt could not be started
-  bool compares_ = false;
-  bool reopens_ = false;  // the disks are being reopened after a failed attempt
-  bool ends_ = false;
+      target_;               // set until the guest has resumed on this host
+  unique_fd stream_;         // held until sending starts
+  bool is_sending_ = false;  // true until QEMU reports its final status
+  bool refused_ = false;     // the last attempt could not be started
+  bool is_comparing_ = false;
+  bool is_reopening_ = false;  // the disks are being reopened after a failed attempt
+  bool must_kill_qemu_ = false;
   std::string target_digest_;
   std::string proposal_;  // the last proposal written to the state
 };

@@ -44,11 +44,11 @@ std::string first_line_of_answer(const std::string& answer) {
 
 }  // namespace
 
-tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept, const launch_plan& plan) {
+tl::expected<std::string, error> initial_tpm_state(stored_tpm stored, const launch_plan& plan) {
   if (plan.tpm.is_new) return std::string{};
-  const bool is_damaged = kept.is == kept_tpm::kind::damaged;
-  if (kept.is == kept_tpm::kind::complete || (!is_damaged && !plan.tpm.was_kept))
-    return std::move(kept.state);
+  const bool is_damaged = stored.status == stored_tpm::kind::damaged;
+  if (stored.status == stored_tpm::kind::complete || (!is_damaged && !plan.tpm.was_stored))
+    return std::move(stored.state);
   return tl::unexpected(make_error(
       errc::invalid_state, std::string{"the state of its TPM is "} +
                                (is_damaged ? "damaged" : "missing") +
@@ -68,7 +68,7 @@ tl::expected<std::string, error> guard_tpm::read_area() const {
       system_error("cannot read the state of its TPM in " + plan_.tpm.disk, n < 0 ? errno : EIO));
 }
 
-tl::expected<void, error> guard_tpm::lay_out_state() {
+tl::expected<void, error> guard_tpm::write_state_directory() {
   remove_tpm_directory();
   disk_ = unique_fd{::open(plan_.tpm.disk.c_str(), O_RDONLY | O_CLOEXEC)};
   // Sync first: a killed QEMU may have left the newer slot only in the host's page cache.
@@ -76,15 +76,15 @@ tl::expected<void, error> guard_tpm::lay_out_state() {
     return tl::unexpected(system_error("cannot read the state of its TPM in " + plan_.tpm.disk));
   if (auto made = make_directory(tpm_directory); !made || plan_.incoming) return made;
   const auto state = read_area().and_then(
-      [this](const std::string& area) { return tpm_to_start_with(read_tpm(area), plan_); });
+      [this](const std::string& area) { return initial_tpm_state(read_tpm(area), plan_); });
   if (!state) return tl::unexpected(state.error());
   if (state->empty()) return {};
-  is_due_ = true;  // one of the slots may be out of date
+  is_dirty_ = true;  // one of the slots may be out of date
   return write_file(tpm_state_file, *state, false);
 }
 
 tl::expected<unique_fd, error> guard_tpm::start(int lock, const vm_cgroup& group) {
-  if (auto laid = lay_out_state(); !laid) return tl::unexpected(laid.error());
+  if (auto laid = write_state_directory(); !laid) return tl::unexpected(laid.error());
   changes_ = unique_fd{::inotify_init1(IN_CLOEXEC | IN_NONBLOCK)};
   if (!changes_ || ::inotify_add_watch(changes_.get(), tpm_directory, IN_MOVED_TO) < 0)
     return tl::unexpected(
@@ -123,14 +123,14 @@ void guard_tpm::on_child_exit(const siginfo_t& child) {
   pid_ = 0;
   const bool has_exited = child.si_code == CLD_EXITED;
   if (has_exited && child.si_status == 0) return;
-  death_ = "its TPM has failed: swtpm " + std::string{has_exited ? "" : "was "} +
-           describe(exit_info{.exit_code = has_exited ? child.si_status : -1,
-                              .signal = has_exited ? 0 : child.si_status});
+  swtpm_failure_ = "its TPM has failed: swtpm " + std::string{has_exited ? "" : "was "} +
+                   describe(exit_observation{.exit_code = has_exited ? child.si_status : -1,
+                                             .signal = has_exited ? 0 : child.si_status});
   std::array<char, 4096> block{};
   const auto n = ::read(output_.get(), block.data(), block.size());
   if (n <= 0) return;
   const program_result output{.output = {block.data(), static_cast<std::size_t>(n)}};
-  death_ += " (" + output.last_line() + ")";
+  swtpm_failure_ += " (" + output.last_line() + ")";
 }
 
 // ------------------------------------------------------------------ saving the state
@@ -138,7 +138,7 @@ void guard_tpm::on_child_exit(const siginfo_t& child) {
 /// It does not matter which file changed, because write_next() compares the state anyway.
 void guard_tpm::read() {
   std::array<char, 4096> events{};
-  if (::read(changes_.get(), events.data(), events.size()) > 0) is_due_ = true;
+  if (::read(changes_.get(), events.data(), events.size()) > 0) is_dirty_ = true;
 }
 
 void guard_tpm::handle(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
@@ -149,14 +149,14 @@ void guard_tpm::handle(const std::vector<qmp_message>& events, std::uint64_t now
     if (!shutdown_.empty() || !(has_panicked || event.name == "SHUTDOWN")) continue;
     shutdown_ = has_panicked ? "guest-panic" : json_text(event.text, "reason");
     quit_ms_ = now_ms + last_change_ms;
-    is_due_ = true;
+    is_dirty_ = true;
   }
 }
 
 tl::expected<void, error> guard_tpm::write_next() {
   const auto state = read_file(tpm_state_file, tpm_state_max_bytes + 1);
   if (!state && state.error().code == errc::not_found) {  // swtpm has not created it yet
-    is_due_ = false;
+    is_dirty_ = false;
     return {};
   }
   if (!state) return tl::unexpected(state.error());
@@ -166,8 +166,8 @@ tl::expected<void, error> guard_tpm::write_next() {
   if (!area) return tl::unexpected(area.error());
   auto next = next_tpm_write(*area, *state);
   if (!next) {
-    is_due_ = false;
-    is_kept_ = true;
+    is_dirty_ = false;
+    is_stored_ = true;
     failures_ = 0;
     return {};
   }
@@ -178,15 +178,15 @@ tl::expected<void, error> guard_tpm::write_next() {
     return tl::unexpected(system_error(std::string{"cannot write "} + tpm_slot_file));
   is_writing_ = true;
   const auto command = command_to_write(*next);
-  qemu_.ask("human-monitor-command", command, -1,
-            [this, what = std::move(*next)](const auto& answer) {
-              written(what, answer ? first_line_of_answer(*answer) : answer.error().message);
-            });
+  qemu_.execute_qmp(
+      "human-monitor-command", command, -1, [this, what = std::move(*next)](const auto& answer) {
+        on_written(what, answer ? first_line_of_answer(*answer) : answer.error().message);
+      });
   return {};
 }
 
 /// QEMU's reply does not report every failure, so check the disk's contents.
-void guard_tpm::written(const tpm_write& what, const std::string& output) {
+void guard_tpm::on_written(const tpm_write& what, const std::string& output) {
   is_writing_ = false;
   const auto area = read_area();
   if (!area) return failed(area.error().message);
@@ -197,33 +197,33 @@ void guard_tpm::written(const tpm_write& what, const std::string& output) {
 void guard_tpm::failed(const std::string& why) {
   ++failures_;
   failure_ = why;
-  again_ms_ = now_ms_ + retry_ms;
+  next_attempt_ms_ = now_ms_ + retry_ms;
 }
 
 bool guard_tpm::tick(std::uint64_t now_ms, bool may_write) {
   now_ms_ = now_ms;
   may_write_ = may_write;
-  if (is_due_ && may_write && !is_writing_ && now_ms >= again_ms_)
+  if (is_dirty_ && may_write && !is_writing_ && now_ms >= next_attempt_ms_)
     if (const auto begun = write_next(); !begun) failed(begun.error().message);
-  if (quit_ms_ && (!is_due_ || now_ms >= *quit_ms_)) {
+  if (quit_ms_ && (!is_dirty_ || now_ms >= *quit_ms_)) {
     quit_ms_.reset();
-    qemu_.ask("quit", {}, -1, [](const auto&) {});
+    qemu_.execute_qmp("quit", {}, -1, [](const auto&) {});
   }
   // A single failure is not reported. It is expected just after a migration, when QEMU has released
   // the disks.
-  const auto problem = !death_.empty() ? death_ + "; restart the VM to get its TPM back"
-                       : failures_ > 1
-                           ? "the latest state of its TPM could not be saved: " + failure_
-                           : std::string{};
-  const bool is_update = state_.tpm_kept != is_kept_ || state_.tpm_problem != problem;
-  state_.tpm_kept = is_kept_;
+  const auto problem =
+      !swtpm_failure_.empty() ? swtpm_failure_ + "; restart the VM to get its TPM back"
+      : failures_ > 1         ? "the latest state of its TPM could not be saved: " + failure_
+                              : std::string{};
+  const bool is_update = state_.tpm_kept != is_stored_ || state_.tpm_problem != problem;
+  state_.tpm_kept = is_stored_;
   state_.tpm_problem = problem;
   return is_update;
 }
 
 std::optional<std::uint64_t> guard_tpm::deadline() const {
-  if (!is_due_ || !may_write_ || is_writing_) return quit_ms_;
-  return std::min(again_ms_, quit_ms_.value_or(again_ms_));
+  if (!is_dirty_ || !may_write_ || is_writing_) return quit_ms_;
+  return std::min(next_attempt_ms_, quit_ms_.value_or(next_attempt_ms_));
 }
 
 }  // namespace blixard::vm

@@ -31,7 +31,7 @@ namespace blixard::vm {
 
 /// Returns swtpm's initial state; an empty string makes it create a new TPM. Pure. Errors:
 /// errc::invalid_state if the VM had a TPM whose state is now missing or damaged.
-[[nodiscard]] tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept,
+[[nodiscard]] tl::expected<std::string, error> initial_tpm_state(stored_tpm stored,
                                                                  const launch_plan& plan);
 
 class guard_tpm {
@@ -66,13 +66,13 @@ class guard_tpm {
   /// which reports the guard's own `quit`.
   [[nodiscard]] const std::string& shutdown() const noexcept { return shutdown_; }
   /// Describes how swtpm died, for the user; empty if it has not.
-  [[nodiscard]] const std::string& death() const noexcept { return death_; }
+  [[nodiscard]] const std::string& death() const noexcept { return swtpm_failure_; }
 
  private:
-  [[nodiscard]] tl::expected<void, error> lay_out_state();
+  [[nodiscard]] tl::expected<void, error> write_state_directory();
   [[nodiscard]] tl::expected<std::string, error> read_area() const;
   [[nodiscard]] tl::expected<void, error> write_next();
-  void written(const tpm_write& what, const std::string& output);
+  void on_written(const tpm_write& what, const std::string& output);
   void failed(const std::string& why);
 
   const launch_plan& plan_;
@@ -80,18 +80,18 @@ class guard_tpm {
   guard_state& state_;
   pid_t pid_ = 0;
   unique_fd disk_;
-  unique_fd changes_;    // inotify
-  unique_fd output_;     // swtpm's stdout and stderr
-  bool is_due_ = false;  // the disk may lack the latest state
+  unique_fd changes_;      // inotify
+  unique_fd output_;       // swtpm's stdout and stderr
+  bool is_dirty_ = false;  // the disk may lack the latest state
   bool is_writing_ = false;
-  bool is_kept_ = false;
+  bool is_stored_ = false;
   bool may_write_ = false;
   std::uint32_t failures_ = 0;  // consecutive failures
   std::string failure_;
-  std::string death_;
+  std::string swtpm_failure_;
   std::string shutdown_;
   std::uint64_t now_ms_ = 0;
-  std::uint64_t again_ms_ = 0;
+  std::uint64_t next_attempt_ms_ = 0;
   std::optional<std::uint64_t> quit_ms_;  // the deadline for sending `quit`
 };
 

@@ -13,20 +13,20 @@ lease_watch::lease_watch(std::optional<std::string> path)
     : path_(std::move(path)),
       timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)) {}
 
-std::uint64_t lease_watch::ends_ns() {
+std::uint64_t lease_watch::lease_deadline_ns() {
   if (!page_)
     if (auto page = lease_page::open_readonly(*path_)) page_.emplace(std::move(*page));
   return page_ ? page_->current().deadline_ns : 0;
 }
 
-bool lease_watch::is_valid() { return !path_ || boottime_ns() < ends_ns(); }
+bool lease_watch::is_valid() { return !path_ || boottime_ns() < lease_deadline_ns(); }
 
 lease_watch::step lease_watch::check() {
   std::uint64_t expirations = 0;
   [[maybe_unused]] const auto n = ::read(timer_.get(), &expirations, sizeof expirations);
   if (!path_) return step::runs;
   const auto now = boottime_ns();
-  const auto end = ends_ns();
+  const auto end = lease_deadline_ns();
   if (now + halt_before_ns < end) {
     wake_at(end - halt_before_ns);
     return step::runs;
@@ -35,14 +35,14 @@ lease_watch::step lease_watch::check() {
     wake_at(end);
     return step::halts;
   }
-  if (is_over()) return step::over;
+  if (is_abandoned()) return step::over;
   page_.reset();  // reopen it next time: a node that rejoins creates a new file
   wake_at(now + poll_interval_ns);
   return step::freezes;
 }
 
 /// Returns true if the node has left the cluster, or the VM's files have been deleted.
-bool lease_watch::is_over() const {
+bool lease_watch::is_abandoned() const {
   return (page_ && page_->is_abandoned()) || ::access(name_of::spec, F_OK) != 0;
 }
 

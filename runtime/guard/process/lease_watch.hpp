@@ -34,8 +34,8 @@ class lease_watch {
   [[nodiscard]] int fd() const noexcept { return timer_.get(); }
 
  private:
-  [[nodiscard]] std::uint64_t ends_ns();
-  [[nodiscard]] bool is_over() const;
+  [[nodiscard]] std::uint64_t lease_deadline_ns();
+  [[nodiscard]] bool is_abandoned() const;
   void wake_at(std::uint64_t boottime_ns);
 
   std::optional<std::string> path_;

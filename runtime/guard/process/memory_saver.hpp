@@ -45,12 +45,12 @@ class memory_saver {
 
   /// Starts saving. `suspend_generation` is the VM's generation in the `suspend` command, or 0 for
   /// a host shutdown. Does nothing while memory is being loaded.
-  void save(std::uint64_t order, std::uint64_t now_ms);
+  void save(std::uint64_t suspend_generation, std::uint64_t now_ms);
   /// Cancels saving and resumes the guest, unless the file is already being renamed.
   void cancel();
   /// Returns true if memory is being loaded and its file still exists, so that killing QEMU loses
   /// nothing.
-  [[nodiscard]] bool may_be_ended() const noexcept;
+  [[nodiscard]] bool can_kill_safely() const noexcept;
   /// Waits for the running job and records the final outcome in the state.
   void qemu_ended();
 
@@ -60,27 +60,27 @@ class memory_saver {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 
  private:
-  using step = kept_memory::step;
+  using step = saver_state::step;
   using outcome = tl::expected<void, error>;
-  enum class stage : std::uint8_t { idle, waits, asks, streams, commits };
+  enum class stage : std::uint8_t { idle, waiting, describing, streaming, committing };
 
-  void ask_qemu();
+  void query_machine();
   void begin_stream();
-  void begin_saving(unique_fd theirs);
-  void begin_loading(unique_fd theirs);
-  void follow_stream(bool disks_ready);
+  void begin_saving(unique_fd qemu_end);
+  void begin_loading(unique_fd qemu_end);
+  void poll_stream(bool disks_ready);
   void commit();
-  void committed(const outcome& done);
+  void on_committed(const outcome& done);
   void fail(const std::string& why);
-  void set(step is, std::string why = {});
-  [[nodiscard]] bool saves() const noexcept { return kept_.is == step::saving; }
-  [[nodiscard]] bool job_has_ended();
+  void set_status(step status, std::string why = {});
+  [[nodiscard]] bool is_saving() const noexcept { return saver_state_.status == step::saving; }
+  [[nodiscard]] bool is_job_done();
 
   guard_monitor& qemu_;
   memory_stream& stream_;
   const guard_state& state_;
-  kept_memory& kept_;
-  const std::string warm_;
+  saver_state& saver_state_;
+  const std::string warm_state_path_;
   stage stage_ = stage::idle;
   bool changed_ = false;
   bool cancelled_ = false;
@@ -95,8 +95,8 @@ class memory_saver {
   std::optional<memory_file> file_;
   std::atomic<std::uint64_t> bytes_{0};  // written by the job, read by the guard; relaxed
   std::future<outcome> job_;
-  outcome streamed_;           // the result of the streaming job
-  std::future<void> freeing_;  // closes a deleted file, which is slow if it is large
+  outcome stream_result_;      // the result of the streaming job
+  std::future<void> closing_;  // closes a deleted file, which is slow if it is large
 };
 
 }  // namespace blixard::vm

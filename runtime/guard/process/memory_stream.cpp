@@ -40,34 +40,34 @@ std::uint32_t pause_ms_after(std::uint32_t rounds) noexcept {
 }
 
 memory_stream::memory_stream(guard_monitor& qemu, memory_state& state, bool incoming)
-    : qemu_(qemu), state_(state), holds_(incoming), published_holds_(incoming) {
+    : qemu_(qemu), state_(state), holds_guest_(incoming), published_holds_(incoming) {
   if (incoming) qemu_.mark_paused_for_memory();
 }
 
 void memory_stream::send(unique_fd to, send_options how, std::uint64_t now_ms) {
-  if (holds_) return;
+  if (holds_guest_) return;
   state_ = {};
-  state_.is = step::flowing;
-  holds_ = sends_ = true;
-  cancelled_.clear();
+  state_.status = step::flowing;
+  holds_guest_ = is_sender_ = true;
+  cancel_reason_.clear();
   stream_ = std::move(to);
   now_ms_ = progress_ms_ = now_ms;
   poll_ms_ = now_ms + poll_interval_ms;
   pause_ms_ = pause_ms_after(0);
-  how.stops_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.hold_for_memory();
+  how.pauses_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.hold_for_memory();
   const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // the default is 1 Gbit/s
                         {"downtime-limit", pause_ms_},
                         {"cpu-throttle-initial", 30},
                         {"cpu-throttle-increment", 20}};
-  run({{"migrate-set-capabilities", capabilities_for(how.answers, !how.stops_first)},
+  run({{"migrate-set-capabilities", capabilities_for(how.answers, !how.pauses_first)},
        {"migrate-set-parameters", parameters.dump()},
        {"getfd", stream_name, true},
        {"migrate", stream_uri}});
 }
 
 void memory_stream::receive(unique_fd from, bool answers) {
-  if (!holds_ || state_.is != step::none) return;
-  state_.is = step::flowing;
+  if (!holds_guest_ || state_.status != step::none) return;
+  state_.status = step::flowing;
   stream_ = std::move(from);
   // The node announces the guest's NICs once the guest runs here, so QEMU's announcements are not
   // needed. But with zero rounds, QEMU 7.2 frees a timer and crashes at the guest's next reset or
@@ -81,71 +81,72 @@ void memory_stream::receive(unique_fd from, bool answers) {
 /// Runs the commands one at a time and stops at a failure, because each depends on those before it.
 void memory_stream::run(std::vector<command> rest) {
   if (rest.empty()) {
-    if (!sends_) stream_.reset();  // so that the sender sees when QEMU closes it
+    if (!is_sender_) stream_.reset();  // so that the sender sees when QEMU closes it
     return;
   }
-  if (!cancelled_.empty()) return fail(cancelled_);
+  if (!cancel_reason_.empty()) return fail(cancel_reason_);
   const command next = std::move(rest.front());
   rest.erase(rest.begin());
-  qemu_.ask(next.name, next.arguments, next.with_stream ? stream_.get() : -1,
-            [this, later = std::move(rest)](const auto& answer) {
-              answer ? run(later) : fail("QEMU: " + answer.error().message);
-            });
+  qemu_.execute_qmp(next.name, next.arguments, next.with_stream ? stream_.get() : -1,
+                    [this, later = std::move(rest)](const auto& answer) {
+                      answer ? run(later) : fail("QEMU: " + answer.error().message);
+                    });
 }
 
 void memory_stream::cancel(const std::string& reason) {
-  if (state_.is != step::flowing || !sends_ || !cancelled_.empty()) return;
-  cancelled_ = reason;
+  if (state_.status != step::flowing || !is_sender_ || !cancel_reason_.empty()) return;
+  cancel_reason_ = reason;
   if (::shutdown(stream_.get(), SHUT_RDWR) != 0 && errno == ENOTSOCK)
-    qemu_.ask("migrate_cancel", {}, -1, [](const auto&) {});
+    qemu_.execute_qmp("migrate_cancel", {}, -1, [](const auto&) {});
 }
 
 void memory_stream::handle(const std::vector<qmp_message>& events) {
   for (const auto& event : events) {
-    if (event.name != "MIGRATION" || state_.is != step::flowing) continue;
+    if (event.name != "MIGRATION" || state_.status != step::flowing) continue;
     const auto status = json_text(event.text, "status");
     if (status == "completed") mark_complete();
     if (status != "failed" && status != "cancelled") continue;
-    qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
+    qemu_.execute_qmp("query-migrate", {}, -1, [this](const auto& answer) {
       const auto message = answer ? json_text(*answer, "error-desc") : std::string{};
-      fail(!cancelled_.empty() ? cancelled_
-           : message.empty()   ? "the memory stream was interrupted"
-                               : message);
+      fail(!cancel_reason_.empty() ? cancel_reason_
+           : message.empty()       ? "the memory stream was interrupted"
+                                   : message);
     });
   }
 }
 
 void memory_stream::mark_complete() {
-  state_.is = step::complete;
+  state_.status = step::complete;
   state_.left_bytes = 0;
   stream_.reset();
   qemu_.mark_paused_for_memory();
-  if (sends_)
-    qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
-      if (answer && state_.is == step::complete) take_stats(*answer);
+  if (is_sender_)
+    qemu_.execute_qmp("query-migrate", {}, -1, [this](const auto& answer) {
+      if (answer && state_.status == step::complete) parse_stats(*answer);
     });
 }
 
 void memory_stream::fail(const std::string& reason) {
-  if (state_.is != step::flowing) return;
-  state_.is = step::failed;
+  if (state_.status != step::flowing) return;
+  state_.status = step::failed;
   state_.reason = reason;
   stream_.reset();
-  if (!sends_) return;
-  qemu_.ask("closefd", stream_name, -1, [](const auto&) {});  // in case `migrate` never took it
-  holds_ = false;
+  if (!is_sender_) return;
+  qemu_.execute_qmp("closefd", stream_name, -1,
+                    [](const auto&) {});  // in case `migrate` never took it
+  holds_guest_ = false;
   qemu_.release_guest(guard_monitor::cause::memory);
 }
 
 void memory_stream::resume_guest() {
-  if (state_.is != step::complete) return;
+  if (state_.status != step::complete) return;
   state_ = {};
-  holds_ = false;
+  holds_guest_ = false;
   dump_.reset();
   qemu_.release_guest(guard_monitor::cause::memory);
 }
 
-void memory_stream::take_stats(std::string_view text) {
+void memory_stream::parse_stats(std::string_view text) {
   const auto all = json::parse(text, nullptr, false);
   const auto ram = all.find("ram");
   if (ram == all.end()) return;
@@ -155,11 +156,11 @@ void memory_stream::take_stats(std::string_view text) {
   state_.total_bytes = statistic(*ram, "total");
   state_.rounds = static_cast<std::uint32_t>(statistic(*ram, "dirty-sync-count"));
   state_.throttle_percent = static_cast<std::uint32_t>(statistic(all, "cpu-throttle-percentage"));
-  if (state_.is != step::flowing) return;
+  if (state_.status != step::flowing) return;
   const auto allowed = pause_ms_after(state_.rounds);
   if (std::exchange(pause_ms_, allowed) != allowed)
-    qemu_.ask("migrate-set-parameters", json{{"downtime-limit", allowed}}.dump(), -1,
-              [](const auto&) {});
+    qemu_.execute_qmp("migrate-set-parameters", json{{"downtime-limit", allowed}}.dump(), -1,
+                      [](const auto&) {});
 }
 
 bool memory_stream::tick(std::uint64_t now_ms) {
@@ -168,41 +169,42 @@ bool memory_stream::tick(std::uint64_t now_ms) {
     poll_ms_ = now_ms + poll_interval_ms;
     if (now_ms >= progress_ms_ + silence_ms)
       cancel("nothing could be sent for " + std::to_string(silence_ms / 1000) + " s");
-    if (!std::exchange(is_asking_, true))
-      qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
-        is_asking_ = false;
-        if (answer && state_.is == step::flowing) take_stats(*answer);
+    if (!std::exchange(is_query_pending_, true))
+      qemu_.execute_qmp("query-migrate", {}, -1, [this](const auto& answer) {
+        is_query_pending_ = false;
+        if (answer && state_.status == step::flowing) parse_stats(*answer);
       });
   }
-  const bool same = published_ == state_ && published_holds_ == holds_;
+  const bool same = published_ == state_ && published_holds_ == holds_guest_;
   if (!same) published_ = state_;
-  published_holds_ = holds_;
+  published_holds_ = holds_guest_;
   return !same;
 }
 
 std::optional<std::uint64_t> memory_stream::deadline() const {
-  return sends_ && state_.is == step::flowing ? std::optional{poll_ms_} : std::nullopt;
+  return is_sender_ && state_.status == step::flowing ? std::optional{poll_ms_} : std::nullopt;
 }
 
 // ------------------------------------------------------------------ digest
 
 void memory_stream::make_digest() {
-  if (state_.is != step::complete || dump_ || !state_.digest.empty()) return;
+  if (state_.status != step::complete || dump_ || !state_.digest.empty()) return;
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) {
     state_.reason = system_error("cannot read the memory").message;
     return;
   }
   dump_ = unique_fd{ends[0]};
-  const unique_fd theirs{ends[1]};
+  const unique_fd qemu_end{ends[1]};
   digest_ = {};
-  qemu_.ask("getfd", R"({"fdname": "dump"})", theirs.get(), [](const auto&) {});
-  qemu_.ask("dump-guest-memory", R"({"paging": false, "detach": true, "protocol": "fd:dump"})", -1,
-            [this](const auto& answer) {
-              if (answer || state_.is != step::complete) return;
-              dump_.reset();
-              state_.reason = "cannot read the memory: " + answer.error().message;
-            });
+  qemu_.execute_qmp("getfd", R"({"fdname": "dump"})", qemu_end.get(), [](const auto&) {});
+  qemu_.execute_qmp("dump-guest-memory",
+                    R"({"paging": false, "detach": true, "protocol": "fd:dump"})", -1,
+                    [this](const auto& answer) {
+                      if (answer || state_.status != step::complete) return;
+                      dump_.reset();
+                      state_.reason = "cannot read the memory: " + answer.error().message;
+                    });
 }
 
 /// Reads a limited amount per call, so that the lease check is delayed by a few milliseconds at

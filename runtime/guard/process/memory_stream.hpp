@@ -39,8 +39,8 @@ class memory_stream {
   memory_stream& operator=(const memory_stream&) = delete;
 
   struct send_options {
-    bool answers = false;     // the receiver is a QEMU, which must confirm that it has loaded
-    bool stops_first = true;  // if false, the guest runs until the last pass, throttled if needed
+    bool answers = false;      // the receiver is a QEMU, which must confirm that it has loaded
+    bool pauses_first = true;  // if false, the guest runs until the last pass, throttled if needed
   };
   void send(unique_fd to, send_options how, std::uint64_t now_ms);
   /// Starts loading memory. QEMU exits if that fails. `answers` must match the sender's option.
@@ -53,11 +53,11 @@ class memory_stream {
   /// After a complete stream, allows the guest to run on this host.
   void resume_guest();
 
-  [[nodiscard]] step now() const noexcept { return state_.is; }
+  [[nodiscard]] step now() const noexcept { return state_.status; }
   /// Returns true while memory is being sent. The guest may still be running.
-  [[nodiscard]] bool is_sending() const noexcept { return sends_ && now() == step::flowing; }
+  [[nodiscard]] bool is_sending() const noexcept { return is_sender_ && now() == step::flowing; }
   /// Returns true if the stream keeps the guest paused, or may pause it at any moment.
-  [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
+  [[nodiscard]] bool holds_guest() const noexcept { return holds_guest_; }
 
   void handle(const std::vector<qmp_message>& events);
   /// Poll this for reading, then call read(). It is -1 unless a digest is being computed.
@@ -74,19 +74,19 @@ class memory_stream {
     bool with_stream = false;
   };
   void run(std::vector<command> rest);
-  void take_stats(std::string_view json);
+  void parse_stats(std::string_view json);
   void mark_complete();
   void fail(const std::string& reason);
 
   guard_monitor& qemu_;
   memory_state& state_;
   memory_state published_;
-  bool holds_ = false;
+  bool holds_guest_ = false;
   bool published_holds_ = false;
-  bool sends_ = false;
-  bool is_asking_ = false;  // a query for statistics is pending
-  unique_fd stream_;        // kept for shutdown(2): a QEMU that is blocked on it ignores commands
-  std::string cancelled_;   // the reason, if the send was cancelled
+  bool is_sender_ = false;
+  bool is_query_pending_ = false;  // a query for statistics is pending
+  unique_fd stream_;  // kept for shutdown(2): a QEMU that is blocked on it ignores commands
+  std::string cancel_reason_;  // the reason, if the send was cancelled
   std::uint64_t now_ms_ = 0;
   std::uint64_t poll_ms_ = 0;
   std::uint64_t progress_ms_ = 0;  // the time of the last progress

@@ -25,8 +25,8 @@ void guard_monitor::send_command(std::string_view command, std::uint64_t id) {
   if (fd_) ::send(fd_.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-void guard_monitor::ask(std::string_view command, std::string_view arguments, int file,
-                        answer_handler done) {
+void guard_monitor::execute_qmp(std::string_view command, std::string_view arguments, int file,
+                                answer_handler done) {
   const auto id = ++last_request_id_;
   const std::string line = encode_qmp(command, id, arguments);
   if (!fd_ || !send_with_files(fd_.get(), line, {&file, file < 0 ? 0U : 1U}))
@@ -63,19 +63,20 @@ void guard_monitor::release_guest(cause why) {
   }
   // After a failed stream, QEMU resumes the guest by itself, but other causes still hold it.
   if (why == cause::memory && !paused_for_memory_) send_command("stop");
-  if (!is_only_paused()) return;
+  if (!is_paused_only_by_user()) return;
   if (std::exchange(paused_for_memory_, false) || why == cause::memory) reactivate_disks();
 }
 
-bool guard_monitor::is_only_paused() const noexcept {
+bool guard_monitor::is_paused_only_by_user() const noexcept {
   return held_.count() == 1 && held_.test(static_cast<std::size_t>(cause::user));
 }
 
 /// After sending a guest's memory, QEMU releases the disks and refuses to send the memory again.
 /// Only `cont` undoes that, so a paused guest has to run for an instant.
 void guard_monitor::reactivate_disks() {
-  ask("query-status", {}, -1, [this](const auto& answer) {
-    if (!answer || json_text(*answer, "status") != "postmigrate" || !is_only_paused()) return;
+  execute_qmp("query-status", {}, -1, [this](const auto& answer) {
+    if (!answer || json_text(*answer, "status") != "postmigrate" || !is_paused_only_by_user())
+      return;
     send_command("cont");
     send_command("stop");
   });

@@ -34,12 +34,12 @@ class guard_monitor {
   /// The reasons for keeping the guest paused. The guest runs when none of them is set.
   enum class cause : std::uint8_t { user, replicas, lease, memory };
   static constexpr std::size_t causes = 4;
-  /// Pauses the guest; QEMU first completes its pending I/O. For cause::replicas, take_pause()
-  /// reports when the pause is in effect.
+  /// Pauses the guest; QEMU first completes its pending I/O. For cause::replicas,
+  /// take_pause_confirmation() reports when the pause is in effect.
   void hold(cause why);
   void release_guest(cause why);
   /// Records that QEMU was started paused, to wait for the replicas.
-  void begins_held() noexcept { held_.set(static_cast<std::size_t>(cause::replicas)); }
+  void mark_started_paused() noexcept { held_.set(static_cast<std::size_t>(cause::replicas)); }
   /// Records that memory is being sent, so that releasing other causes does not resume the guest.
   void hold_for_memory() noexcept { held_.set(static_cast<std::size_t>(cause::memory)); }
   /// Records that the guest is already paused for a memory stream. hold() then sends no `stop`,
@@ -50,7 +50,7 @@ class guard_monitor {
     paused_for_memory_ = true;
   }
   /// Returns true once after QEMU has confirmed hold(cause::replicas).
-  [[nodiscard]] bool take_pause() noexcept { return std::exchange(paused_, false); }
+  [[nodiscard]] bool take_pause_confirmation() noexcept { return std::exchange(paused_, false); }
   /// Returns true if the guest is paused, or is being paused, for this cause.
   [[nodiscard]] bool holds(cause why) const noexcept {
     return held_.test(static_cast<std::size_t>(why));
@@ -62,7 +62,8 @@ class guard_monitor {
   using answer_handler = std::function<void(const tl::expected<std::string, error>&)>;
   /// Sends a command. `done` is called from read(), unless QEMU exits first. `file` is a descriptor
   /// to pass with the command, or -1.
-  void ask(std::string_view command, std::string_view arguments, int file, answer_handler done);
+  void execute_qmp(std::string_view command, std::string_view arguments, int file,
+                   answer_handler done);
   /// Drops the handlers of all unanswered commands.
   void drop_pending() noexcept { pending_.clear(); }
   /// Reads from QEMU, calls reply handlers and returns the events. Closes the socket at EOF.
@@ -78,7 +79,7 @@ class guard_monitor {
 
   void send_command(std::string_view command, std::uint64_t id = 1);
   void on_message(const qmp_message& m);
-  [[nodiscard]] bool is_only_paused() const noexcept;
+  [[nodiscard]] bool is_paused_only_by_user() const noexcept;
   void reactivate_disks();
 
   unique_fd fd_;

@@ -68,15 +68,15 @@ qemu_disk_hotplug::steps qemu_disk_hotplug::unplug_steps(const std::string& id) 
   return out;
 }
 
-void qemu_disk_hotplug::run(std::shared_ptr<const steps> all, std::size_t at, bool all_must_work,
+void qemu_disk_hotplug::run(std::shared_ptr<const steps> all, std::size_t at, bool stop_on_error,
                             outcome then) {
   if (at == all->size()) return then({});
   const auto& now = (*all)[at];
-  qemu_.ask(now.command, now.arguments, now.file,
-            [this, all, at, all_must_work, then](const auto& answer) {
-              if (!answer && all_must_work) return then(answer.error().message);
-              run(all, at + 1, all_must_work, then);
-            });
+  qemu_.execute_qmp(now.command, now.arguments, now.file,
+                    [this, all, at, stop_on_error, then](const auto& answer) {
+                      if (!answer && stop_on_error) return then(answer.error().message);
+                      run(all, at + 1, stop_on_error, then);
+                    });
 }
 
 void qemu_disk_hotplug::plug(plugged_disk disk) {
@@ -89,15 +89,15 @@ void qemu_disk_hotplug::plug(plugged_disk disk) {
   const auto port = name_of_port(static_cast<std::size_t>(free - ports_.begin()));
   auto what = std::make_shared<const steps>(plug_steps(disk, port));
   // Keep the descriptors open until QEMU has received its own copies in the first steps.
-  auto kept = std::make_shared<plugged_disk>(std::move(disk));
-  run(std::move(what), 0, true, [this, kept](const std::string& failure) {
+  auto shared_disk = std::make_shared<plugged_disk>(std::move(disk));
+  run(std::move(what), 0, true, [this, shared_disk](const std::string& failure) {
     if (failure.empty()) {
       why_.clear();
-      return disks_.push_back(kept->id);
+      return disks_.push_back(shared_disk->id);
     }
-    why_ = "QEMU rejected disk " + kept->name + ": " + failure;
-    run(std::make_shared<const steps>(unplug_steps(kept->id)), 0, false,
-        [this, id = kept->id](const std::string&) {
+    why_ = "QEMU rejected disk " + shared_disk->name + ": " + failure;
+    run(std::make_shared<const steps>(unplug_steps(shared_disk->id)), 0, false,
+        [this, id = shared_disk->id](const std::string&) {
           std::ranges::replace(ports_, id, std::string{});
         });
   });
@@ -109,13 +109,13 @@ void qemu_disk_hotplug::unplug(const std::string& id, std::uint64_t now_ms) {
     return;
   }
   unplugging_[id] = now_ms + unplug_timeout_ms;
-  qemu_.ask("device_del", json{{"id", device_of_disk(id)}}.dump(), -1,
-            [this, id](const auto& answer) {
-              // Ignore errors from a removal that is already in progress. "not found" means that it
-              // has finished.
-              if (!answer && answer.error().message.find("not found") != std::string::npos)
-                finish_unplug(id);
-            });
+  qemu_.execute_qmp("device_del", json{{"id", device_of_disk(id)}}.dump(), -1,
+                    [this, id](const auto& answer) {
+                      // Ignore errors from a removal that is already in progress. "not found" means
+                      // that it has finished.
+                      if (!answer && answer.error().message.find("not found") != std::string::npos)
+                        finish_unplug(id);
+                    });
 }
 
 void qemu_disk_hotplug::finish_unplug(const std::string& id) {

@@ -64,7 +64,7 @@ class qemu_disk_hotplug {
 
   [[nodiscard]] static steps plug_steps(const plugged_disk& disk, const std::string& port);
   [[nodiscard]] static steps unplug_steps(const std::string& id);
-  void run(std::shared_ptr<const steps> all, std::size_t at, bool all_must_work, outcome then);
+  void run(std::shared_ptr<const steps> all, std::size_t at, bool stop_on_error, outcome then);
   void finish_unplug(const std::string& id);
 
   guard_monitor& qemu_;

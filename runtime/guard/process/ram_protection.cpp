@@ -29,8 +29,8 @@ tl::expected<ram_protection, error> ram_protection::open(const std::string& path
   std::array<int, 2> ends{};
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
     return tl::unexpected(system_error("cannot create a socket"));
-  out.ours_ = unique_fd{ends[0]};
-  out.theirs_ = unique_fd{ends[1]};
+  out.guard_socket_ = unique_fd{ends[0]};
+  out.child_socket_ = unique_fd{ends[1]};
   return out;
 }
 
@@ -49,9 +49,9 @@ bool ram_protection::install_filter(int socket) noexcept {
 void ram_protection::listen() {
   std::array<char, 1> byte{};
   std::vector<unique_fd> files;
-  if (receive_with_files(ours_.get(), byte, files) == 1 && files.size() == 1)
+  if (receive_with_files(guard_socket_.get(), byte, files) == 1 && files.size() == 1)
     listener_ = std::move(files.front());
-  for (auto* fd : {&ram_, &ours_, &theirs_}) fd->reset();
+  for (auto* fd : {&ram_, &guard_socket_, &child_socket_}) fd->reset();
 }
 
 void ram_protection::answer(short events) {

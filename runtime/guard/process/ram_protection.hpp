@@ -23,7 +23,7 @@ class ram_protection {
 
   /// The descriptors for child_files.
   [[nodiscard]] int ram() const noexcept { return ram_.get(); }
-  [[nodiscard]] int socket() const noexcept { return theirs_.get(); }
+  [[nodiscard]] int socket() const noexcept { return child_socket_.get(); }
   /// Installs the filter and sends its listener over `socket`. Call this in the child, between fork
   /// and exec. Returns false with errno set on failure.
   [[nodiscard]] static bool install_filter(int socket) noexcept;
@@ -39,8 +39,8 @@ class ram_protection {
  private:
   struct stat file_ {};
   unique_fd ram_;
-  unique_fd ours_;
-  unique_fd theirs_;
+  unique_fd guard_socket_;
+  unique_fd child_socket_;
   unique_fd listener_;
 };
 

@@ -12,13 +12,13 @@ boot_problem uefi_watch::handle(std::string_view printed) {
     line_ += printed.substr(0, end).substr(0, line_max_bytes - line_.size());
     if (end == std::string_view::npos) return problem_;
     if (line_.find("BdsDxe: ") != std::string::npos || line_.find(">>Start ") != std::string::npos)
-      take_line(clean_line(line_));
+      handle_line(clean_line(line_));
     line_.clear();
     printed.remove_prefix(end + 1);
   }
 }
 
-void uefi_watch::take_line(std::string_view line) {
+void uefi_watch::handle_line(std::string_view line) {
   // OVMF's shell or menu
   const bool is_built_in = line.find(" from Fv(") != std::string_view::npos;
   const bool starts = line.starts_with("BdsDxe: starting ");

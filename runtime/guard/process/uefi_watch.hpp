@@ -19,7 +19,7 @@ class uefi_watch {
   boot_problem handle(std::string_view printed);
 
  private:
-  void take_line(std::string_view line);
+  void handle_line(std::string_view line);
 
   std::string line_;  // the current, incomplete line
   boot_problem problem_ = boot_problem::none;

@@ -88,20 +88,20 @@ mark decode_mark(std::string_view text) {
   return {numbers[0], numbers[1], numbers[2]};
 }
 
-std::optional<log_place> find(const std::vector<log_file>& files, const mark& m) {
-  if (m.file == 0) return log_place{};
+std::optional<log_position> find(const std::vector<log_file>& files, const mark& m) {
+  if (m.file == 0) return log_position{};
   for (std::size_t i = 0; i < files.size(); ++i)
-    if (files[i].id == m.file && m.offset <= files[i].size) return log_place{i, m.offset};
+    if (files[i].id == m.file && m.offset <= files[i].size) return log_position{i, m.offset};
   return std::nullopt;
 }
 
 /// Returns the position of the VM's last start, or of the first complete line if that start has
 /// been rotated away.
-log_place last_start(const std::vector<log_file>& files) {
+log_position last_start(const std::vector<log_file>& files) {
   const std::string text = read_at(files, {}, SIZE_MAX);
-  const auto start = text.rfind("\n" + std::string{start_note});
+  const auto start = text.rfind("\n" + std::string{start_line_prefix});
   const auto line = start != std::string::npos ? start : text.find('\n');
-  if (start == std::string::npos && text.starts_with(start_note)) return {};
+  if (start == std::string::npos && text.starts_with(start_line_prefix)) return {};
   return forward(files, {}, line == std::string::npos ? 0 : line + 1);
 }
 
@@ -200,7 +200,7 @@ std::vector<std::string> read_tail(const std::string& path, std::size_t lines,
 std::vector<std::string> read_own_lines(const std::string& path, std::size_t lines) {
   std::vector<std::string> own;
   for (auto& line : read_tail(path, lines)) {
-    if (line.starts_with(start_note))
+    if (line.starts_with(start_line_prefix))
       own.clear();
     else if (!line.starts_with("[blixard]"))
       own.push_back(std::move(line));

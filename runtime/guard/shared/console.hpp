@@ -24,7 +24,7 @@ struct console_limits {
 };
 
 /// The prefix of the line that the guard writes at each start of the VM.
-inline constexpr std::string_view start_note = "[blixard] start of ";
+inline constexpr std::string_view start_line_prefix = "[blixard] start of ";
 
 /// Appends to a rotating log. A write error, such as a full disk, loses output but does not affect
 /// the VM. The next successful write first notes how many bytes are missing.

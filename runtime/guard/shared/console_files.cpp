@@ -69,7 +69,7 @@ std::vector<log_file> open_log(const std::string& path, console_limits limits) {
   return files;
 }
 
-log_place forward(const std::vector<log_file>& files, log_place from, std::size_t bytes) {
+log_position forward(const std::vector<log_file>& files, log_position from, std::size_t bytes) {
   while (from.file + 1 < files.size() && bytes >= files[from.file].size - from.offset) {
     bytes -= files[from.file].size - from.offset;
     from = {from.file + 1, 0};
@@ -77,7 +77,7 @@ log_place forward(const std::vector<log_file>& files, log_place from, std::size_
   return {from.file, from.offset + bytes};
 }
 
-std::string read_at(const std::vector<log_file>& files, log_place from, std::size_t max_bytes) {
+std::string read_at(const std::vector<log_file>& files, log_position from, std::size_t max_bytes) {
   std::string text;
   for (; from.file < files.size() && text.size() < max_bytes; from = {from.file + 1, 0}) {
     const auto& file = files[from.file];

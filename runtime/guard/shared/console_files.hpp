@@ -32,15 +32,15 @@ struct log_file {
 [[nodiscard]] std::vector<log_file> open_log(const std::string& path, console_limits limits);
 
 /// A position in a log.
-struct log_place {
+struct log_position {
   std::size_t file = 0;  // index in the result of open_log()
   std::size_t offset = 0;
 };
-[[nodiscard]] log_place forward(const std::vector<log_file>& files, log_place from,
-                                std::size_t bytes);
+[[nodiscard]] log_position forward(const std::vector<log_file>& files, log_position from,
+                                   std::size_t bytes);
 
 /// Reads at most `max_bytes`, starting at `from`.
-[[nodiscard]] std::string read_at(const std::vector<log_file>& files, log_place from,
+[[nodiscard]] std::string read_at(const std::vector<log_file>& files, log_position from,
                                   std::size_t max_bytes);
 
 /// The files of a log, and the offset of the oldest one in the whole output.

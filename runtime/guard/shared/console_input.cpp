@@ -12,7 +12,7 @@
 
 namespace blixard::vm {
 
-static_assert(typed_max_bytes <= PIPE_BUF);
+static_assert(input_max_bytes <= PIPE_BUF);
 
 tl::expected<input_pipe, error> make_input(const std::string& path) {
   ::unlink(path.c_str());
@@ -28,9 +28,9 @@ tl::expected<input_pipe, error> make_input(const std::string& path) {
   return input_pipe{unique_fd{fds[0]}, unique_fd{fds[1]}};
 }
 
-tl::expected<void, error> type_into(const std::string& path, std::string_view text) {
-  if (text.size() > typed_max_bytes)
-    return tl::unexpected(make_error(errc::too_large, "at most " + std::to_string(typed_max_bytes) +
+tl::expected<void, error> write_console_input(const std::string& path, std::string_view text) {
+  if (text.size() > input_max_bytes)
+    return tl::unexpected(make_error(errc::too_large, "at most " + std::to_string(input_max_bytes) +
                                                           " bytes can be typed at once"));
   const unique_fd pipe{::open(path.c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC)};
   const ssize_t n = pipe ? ::write(pipe.get(), text.data(), text.size()) : -1;

@@ -24,11 +24,12 @@ struct input_pipe {
 
 /// The limit for one write. Up to PIPE_BUF, a write is never interleaved with those of other
 /// writers.
-inline constexpr std::size_t typed_max_bytes = 4096;
+inline constexpr std::size_t input_max_bytes = 4096;
 
 /// Writes all of `text` to the VM, or nothing. Never blocks. Errors: errc::overloaded (the VM has
 /// not read earlier input), invalid_state (the pipe has no reader), too_large, and those of
 /// system_error.
-[[nodiscard]] tl::expected<void, error> type_into(const std::string& path, std::string_view text);
+[[nodiscard]] tl::expected<void, error> write_console_input(const std::string& path,
+                                                            std::string_view text);
 
 }  // namespace blixard::vm

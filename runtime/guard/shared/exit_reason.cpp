@@ -11,7 +11,7 @@ std::string mebibytes(std::uint64_t bytes) {
   return std::to_string((bytes + limits::MiB - 1) / limits::MiB) + " MiB";
 }
 
-std::string describe_exit(const exit_info& e) {
+std::string describe_exit(const exit_observation& e) {
   if (e.signal == 0) return "exited with code " + std::to_string(e.exit_code);
   const char* name = ::sigabbrev_np(e.signal);
   return "killed by signal " + std::to_string(e.signal) +
@@ -28,7 +28,7 @@ std::string describe_panic(std::string_view console) {
   return "the guest's kernel panicked: " + std::string{why.substr(0, why.find('\n'))};
 }
 
-std::string describe_reset(const exit_info& e) {
+std::string describe_reset(const exit_observation& e) {
   if (e.console.find("Kernel panic") != std::string_view::npos) return describe_panic(e.console);
   std::string text = "the guest reset itself";
   if (!e.console.empty()) return text;
@@ -40,11 +40,11 @@ std::string describe_reset(const exit_info& e) {
 
 }  // namespace
 
-bool is_clean_exit(const exit_info& e) {
+bool is_clean_exit(const exit_observation& e) {
   return e.exit_code == 0 && (!e.qemu || e.shutdown == "guest-shutdown");
 }
 
-std::string describe(const exit_info& e) {
+std::string describe(const exit_observation& e) {
   if (e.out_of_memory && e.signal != 0)
     return e.qemu || e.memory_bytes == 0
                ? "killed by the host's kernel, which had no memory left"

@@ -10,7 +10,7 @@
 
 namespace blixard::vm {
 
-struct exit_info {
+struct exit_observation {
   int exit_code = -1;  // -1 if it was killed by a signal
   int signal = 0;
   bool qemu = false;
@@ -21,8 +21,8 @@ struct exit_info {
 };
 
 /// Returns true if a process exited with code 0, or a guest powered off.
-[[nodiscard]] bool is_clean_exit(const exit_info& e);
+[[nodiscard]] bool is_clean_exit(const exit_observation& e);
 /// Returns a description for the user: "exited with code 3", "the guest's kernel panicked: ...".
-[[nodiscard]] std::string describe(const exit_info& e);
+[[nodiscard]] std::string describe(const exit_observation& e);
 
 }  // namespace blixard::vm

@@ -139,7 +139,7 @@ tl::expected<lease_page, error> lease_page::open(const std::string& path) {
   // which the cluster would reject because the new one has replaced it.
   if (is_new && ::msync(*memory, page_bytes, MS_SYNC) != 0)
     return tl::unexpected(system_error("cannot sync " + path));
-  result.take_back_spare();
+  result.adopt_spare_page();
   return result;
 }
 
@@ -161,7 +161,7 @@ std::unique_ptr<lease_page> lease_page::open_spare(std::uint64_t disk, bool writ
 }
 
 /// Adopts the lease from a spare page that a previous writer had to use, and removes that page.
-void lease_page::take_back_spare() {
+void lease_page::adopt_spare_page() {
   const auto spare = open_spare(disk(), false);
   if (!spare) return;
   if (const auto v = spare->read(); v.deadline_ns > read().deadline_ns) publish(v);

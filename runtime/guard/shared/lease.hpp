@@ -97,7 +97,7 @@ class lease_page {
   lease_page(void* memory, std::uint64_t boot, bool writable) noexcept
       : memory_(memory), boot_(boot), writable_(writable) {}
   [[nodiscard]] static std::unique_ptr<lease_page> open_spare(std::uint64_t disk, bool writable);
-  void take_back_spare();
+  void adopt_spare_page();
   void publish(lease_value v) noexcept;
   void write(lease_value v) noexcept;
   [[nodiscard]] lease_value read() const noexcept;

@@ -21,7 +21,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(windows_machine, is, sata_disk, e1000e, probe
                                    generation_id)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(plugged_processor, number, socket, core, thread)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(plugged_memory, number, slot, address, bytes)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape::of_run, memory_bytes, restarts, set_index,
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape::run_info, memory_bytes, restarts, set_index,
                                    started_index)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape, accelerator, machine, cpu, uuid, vcpus, vcpus_max,
                                    memory_bytes, memory_max_bytes, kernel, disk_image, own_disk,
@@ -63,15 +63,15 @@ class shape_query : public std::enable_shared_from_this<shape_query> {
 
   void begin() {
     ++under_way_;
-    ask("query-status", {}, &shape_query::take_status);
-    ask("query-cpus-fast", {}, &shape_query::take_processors);
-    ask("query-memory-devices", {}, &shape_query::take_memory);
-    ask("qom-get", {{"path", "/machine"}, {"property", "type"}}, &shape_query::take_type);
+    query("query-status", {}, &shape_query::on_status);
+    query("query-cpus-fast", {}, &shape_query::on_processors);
+    query("query-memory-devices", {}, &shape_query::on_memory);
+    query("qom-get", {{"path", "/machine"}, {"property", "type"}}, &shape_query::take_type);
     one_ended();
   }
 
  private:
-  void ask(const char* command, const json& arguments, void (shape_query::*take)(const json&)) {
+  void query(const char* command, const json& arguments, void (shape_query::*take)(const json&)) {
     ++under_way_;
     execute_(command, arguments.empty() ? std::string{} : arguments.dump(),
              [self = shared_from_this(), take](const qmp_client::answer& a) {
@@ -90,11 +90,11 @@ class shape_query : public std::enable_shared_from_this<shape_query> {
   }
 
   /// Rejects a sleeping guest, because QEMU would resume it without waking it up.
-  void take_status(const json& status) {
+  void on_status(const json& status) {
     if (status.at("status") == "suspended")
       failure_ = make_error(errc::unsupported, "its guest has suspended itself");
   }
-  void take_processors(const json& all) {
+  void on_processors(const json& all) {
     for (const auto& cpu : all) {
       const auto path = cpu.at("qom-path").get<std::string>();
       const auto& place = cpu.at("props");
@@ -103,11 +103,11 @@ class shape_query : public std::enable_shared_from_this<shape_query> {
                                           place.value("socket-id", 0U), place.value("core-id", 0U),
                                           place.value("thread-id", 0U)});
     }
-    ask("qom-get", {{"path", all.at(0).at("qom-path")}, {"property", "feature-words"}},
-        &shape_query::take_features);
+    query("qom-get", {{"path", all.at(0).at("qom-path")}, {"property", "feature-words"}},
+          &shape_query::take_features);
   }
   void take_features(const json& words) { shape_.cpu_features = cpu_features_in(words.dump()); }
-  void take_memory(const json& all) {
+  void on_memory(const json& all) {
     for (const auto& device : all) {
       const auto& is = device.at("data");
       shape_.more_memory.push_back(

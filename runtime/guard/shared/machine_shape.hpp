@@ -89,12 +89,12 @@ struct machine_shape {
   std::string cpu_features;
   /// The values of the launch_plan members with the same names. They are carried over, because a
   /// resumed guest continues the same run.
-  struct of_run {
+  struct run_info {
     std::uint64_t memory_bytes = 0;
     std::uint64_t restarts = 0;
     std::uint64_t set_index = 0;
     std::uint64_t started_index = 0;
-    friend bool operator==(const of_run&, const of_run&) = default;
+    friend bool operator==(const run_info&, const run_info&) = default;
   } run;
   friend bool operator==(const machine_shape&, const machine_shape&) = default;
 };

@@ -70,7 +70,7 @@ std::string memory_digest::text() const {
   return out;
 }
 
-std::size_t pages_that_differ(std::string_view a, std::string_view b) noexcept {
+std::size_t count_differing_pages(std::string_view a, std::string_view b) noexcept {
   if (a.size() != b.size()) return memory_digest::sums;
   std::size_t count = 0;
   for (std::size_t at = 0; at < a.size(); at += digits_of_sum)

@@ -35,6 +35,6 @@ class memory_digest {
 
 /// Returns a lower bound for the number of differing pages: 0 if the digests are equal, and at most
 /// memory_digest::sums.
-[[nodiscard]] std::size_t pages_that_differ(std::string_view a, std::string_view b) noexcept;
+[[nodiscard]] std::size_t count_differing_pages(std::string_view a, std::string_view b) noexcept;
 
 }  // namespace blixard::vm

@@ -38,10 +38,10 @@ constexpr std::uint64_t writeback_bytes = 32 * block_bytes;
 constexpr std::uint32_t crc_start = 0xFFFFFFFF;
 
 /// `size` must not exceed one block.
-std::uint32_t crc32c(std::uint32_t so_far, const char* data, std::size_t size) {
+std::uint32_t crc32c(std::uint32_t bytes_done, const char* data, std::size_t size) {
   // The library does not modify the data.
   auto* const bytes = reinterpret_cast<unsigned char*>(const_cast<char*>(data));
-  return crc32_iscsi(bytes, static_cast<int>(size), so_far);
+  return crc32_iscsi(bytes, static_cast<int>(size), bytes_done);
 }
 
 struct preamble {
@@ -67,7 +67,7 @@ tl::unexpected<error> cannot(const char* what) {
 /// Calls `some(done)` until `all` bytes are transferred. Returns fewer at EOF, or -1 with errno
 /// set.
 template <class Some>
-ssize_t in_full(std::size_t all, Some some) {
+ssize_t transfer_all(std::size_t all, Some some) {
   std::size_t done = 0;
   while (done < all) {
     const ssize_t n = some(done);
@@ -80,13 +80,13 @@ ssize_t in_full(std::size_t all, Some some) {
 }
 
 bool write_at(int fd, std::span<const char> bytes, std::uint64_t at) {
-  return in_full(bytes.size(), [&](std::size_t done) {
+  return transfer_all(bytes.size(), [&](std::size_t done) {
            return ::pwrite(fd, &bytes[done], bytes.size() - done, static_cast<off_t>(at + done));
          }) == std::ssize(bytes);
 }
 
 tl::expected<void, error> read_exactly(int fd, std::span<char> bytes, std::uint64_t at) {
-  const auto n = in_full(bytes.size(), [&](std::size_t done) {
+  const auto n = transfer_all(bytes.size(), [&](std::size_t done) {
     return ::pread(fd, &bytes[done], bytes.size() - done, static_cast<off_t>(at + done));
   });
   if (n < 0) return cannot("read");
@@ -143,7 +143,7 @@ tl::expected<void, error> check_disks(const memory_header& header) {
 // ------------------------------------------------------------------ writing
 
 memory_writer::~memory_writer() {
-  if (file_) ::unlink((path_ + unfinished_memory).c_str());
+  if (file_) ::unlink((path_ + partial_file_suffix).c_str());
 }
 
 tl::expected<void, error> memory_writer::check_free_space() const {
@@ -157,8 +157,9 @@ tl::expected<void, error> memory_writer::check_free_space() const {
                            " free, of which " + format_size(reserve_bytes_) + " is reserved"));
 }
 
-tl::expected<void, error> memory_writer::take(int from, std::atomic<std::uint64_t>& so_far) {
-  const auto part = path_ + unfinished_memory;
+tl::expected<void, error> memory_writer::read_from(int from,
+                                                   std::atomic<std::uint64_t>& bytes_done) {
+  const auto part = path_ + partial_file_suffix;
   ::unlink(part.c_str());
   file_ = unique_fd{::open(part.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)};
   if (!file_) return cannot("create");
@@ -174,7 +175,7 @@ tl::expected<void, error> memory_writer::take(int from, std::atomic<std::uint64_
           errno != ENOSYS && errno != ESPIPE && errno != EINVAL)
         return cannot("write");
     }
-    const auto n = in_full(block_bytes, [&](std::size_t done) {
+    const auto n = transfer_all(block_bytes, [&](std::size_t done) {
       return ::read(from, &block[done], block_bytes - done);
     });
     if (n < 0) return tl::unexpected(system_error("cannot read its memory from QEMU"));
@@ -184,7 +185,7 @@ tl::expected<void, error> memory_writer::take(int from, std::atomic<std::uint64_
     std::memcpy(&block[got], &crc_, crc_bytes);
     if (!write_at(file_.get(), {block.data(), got + crc_bytes}, at)) return cannot("write");
     stream_bytes_ += got;
-    so_far.store(stream_bytes_, std::memory_order_relaxed);
+    bytes_done.store(stream_bytes_, std::memory_order_relaxed);
   }
   return {};
 }
@@ -202,7 +203,7 @@ tl::expected<void, error> memory_writer::finish(memory_header header) {
   head += text;
   head.resize(head_bytes);
   if (!write_at(file_.get(), head, 0) || ::fsync(file_.get()) != 0) return cannot("write");
-  if (::rename((path_ + unfinished_memory).c_str(), path_.c_str()) != 0) return cannot("rename");
+  if (::rename((path_ + partial_file_suffix).c_str(), path_.c_str()) != 0) return cannot("rename");
   auto named = sync_path(std::filesystem::absolute(path_).parent_path());
   // The guest resumes after an error, so the file must be removed. If that fails too, report
   // success, so that the guest does not resume.
@@ -235,7 +236,8 @@ tl::expected<memory_file, error> memory_file::open(const std::string& path) {
   return memory_file{std::move(file), std::move(*found)};
 }
 
-tl::expected<void, error> memory_file::give(int to, std::atomic<std::uint64_t>& so_far) const {
+tl::expected<void, error> memory_file::send_to(int to,
+                                               std::atomic<std::uint64_t>& bytes_done) const {
   std::vector<char> block(block_bytes + crc_bytes);
   std::uint32_t crc = crc_start;
   for (std::uint64_t given = 0; given < header.stream_bytes;) {
@@ -247,11 +249,11 @@ tl::expected<void, error> memory_file::give(int to, std::atomic<std::uint64_t>& 
     if (std::memcmp(&crc, &block[size], crc_bytes) != 0 ||
         (given == header.stream_bytes && crc != header.stream_crc))
       return damaged("the checksum of the block at byte " + std::to_string(at) + " is wrong");
-    const auto sent = in_full(size, [&](std::size_t done) {
+    const auto sent = transfer_all(size, [&](std::size_t done) {
       return ::send(to, &block[done], size - done, MSG_NOSIGNAL);
     });
     if (sent < 0) return {};  // QEMU closed the socket and reports the reason itself
-    so_far.store(given, std::memory_order_relaxed);
+    bytes_done.store(given, std::memory_order_relaxed);
   }
   return {};
 }

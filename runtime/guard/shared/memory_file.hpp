@@ -28,7 +28,7 @@
 namespace blixard::vm {
 
 /// The suffix of a file that is still being written.
-inline constexpr const char* unfinished_memory = ".part";
+inline constexpr const char* partial_file_suffix = ".part";
 
 /// The size and modification time of a disk's file when the memory was saved.
 struct disk_mark {
@@ -65,9 +65,10 @@ class memory_writer {
   memory_writer(const memory_writer&) = delete;
   memory_writer& operator=(const memory_writer&) = delete;
 
-  /// Writes everything from the descriptor `from` to the file, until EOF. `so_far` counts the
+  /// Writes everything from the descriptor `from` to the file, until EOF. `bytes_done` counts the
   /// bytes. Call it once. Errors: errc::disk_full, and those of system_error.
-  [[nodiscard]] tl::expected<void, error> take(int from, std::atomic<std::uint64_t>& so_far);
+  [[nodiscard]] tl::expected<void, error> read_from(int from,
+                                                    std::atomic<std::uint64_t>& bytes_done);
   /// Writes the header, and durably renames the file to its final name. After an error, no file has
   /// that name.
   [[nodiscard]] tl::expected<void, error> finish(memory_header header);
@@ -88,7 +89,8 @@ struct memory_file {
   [[nodiscard]] static tl::expected<memory_file, error> open(const std::string& path);
   /// Sends the stream to the socket `to`. Stops early if the socket is closed or a block is
   /// damaged. Errors are as for open().
-  [[nodiscard]] tl::expected<void, error> give(int to, std::atomic<std::uint64_t>& so_far) const;
+  [[nodiscard]] tl::expected<void, error> send_to(int to,
+                                                  std::atomic<std::uint64_t>& bytes_done) const;
 
   unique_fd fd;
   memory_header header;

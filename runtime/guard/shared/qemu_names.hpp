@@ -18,7 +18,7 @@ namespace blixard::vm {
 
 /// The QMP command, and its arguments, for adding or removing a port forward on the first NIC.
 /// `forward` is in QEMU's notation: "tcp:127.0.0.1:8080-:80".
-inline constexpr const char* human_command = "human-monitor-command";
+inline constexpr const char* hmp_command = "human-monitor-command";
 [[nodiscard]] std::string hostfwd_add(const std::string& forward);
 [[nodiscard]] std::string hostfwd_remove(const std::string& forward);
 

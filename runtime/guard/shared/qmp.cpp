@@ -161,7 +161,7 @@ void qmp_client::execute(std::string_view command, answer_handler done, std::uin
   if (ready_)
     send(line);  // a failure shows up as EOF or as a timeout
   else
-    held_.push_back(std::move(line));
+    queued_lines_.push_back(std::move(line));
 }
 
 bool qmp_client::send(const std::string& line) {
@@ -193,7 +193,7 @@ void qmp_client::handle(const qmp_message& m) {
       if (m.id == capabilities_id) {
         ready_ = true;
         handshake_deadline_ms_.reset();
-        for (const auto& line : std::exchange(held_, {})) send(line);
+        for (const auto& line : std::exchange(queued_lines_, {})) send(line);
       } else {
         finish(m.id, m.text);
       }
@@ -240,7 +240,7 @@ std::optional<std::uint64_t> qmp_client::deadline() const {
 void qmp_client::close() {
   fd_.reset();
   ready_ = false;
-  held_.clear();
+  queued_lines_.clear();
   handshake_deadline_ms_.reset();
   for (auto& [id, o] : std::exchange(outstanding_, {}))
     o.done(tl::unexpected(make_error(errc::connection_lost, "QEMU closed its control socket")));

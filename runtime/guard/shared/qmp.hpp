@@ -125,7 +125,7 @@ class qmp_client {
   options options_;
   qmp_parser parser_;
   std::map<std::uint64_t, outstanding> outstanding_;
-  std::deque<std::string> held_;  // lines that wait for the handshake
+  std::deque<std::string> queued_lines_;  // lines that wait for the handshake
   std::optional<std::uint64_t> handshake_deadline_ms_;
   std::uint64_t next_id_ = 1;
   bool ready_ = false;

@@ -14,8 +14,8 @@ using nlohmann::json;
 constexpr std::array phase_names{"starting", "running", "paused", "exited"};
 constexpr std::array ended_names{"itself", "command", "lease", "start"};
 constexpr std::array problem_names{"none", "loader_refused", "no_loader"};
-constexpr std::array kept_names{"none",    "saving",  "saved",      "not_saved",
-                                "loading", "resumed", "not_loaded", "warm"};
+constexpr std::array saver_step_names{"none",    "saving",  "saved",      "not_saved",
+                                      "loading", "resumed", "not_loaded", "warm"};
 constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
 
 template <class Enum, std::size_t N>
@@ -55,7 +55,7 @@ json json_of(const replicated_disks& c) {
           {"tls", {c.tls.ca, c.tls.cert, c.tls.key}}};
 }
 
-replicated_disks copied_in(const json& j) {
+replicated_disks replicated_disks_in(const json& j) {
   const auto& tls = j.at("tls");
   return {
       j.at("folders").get<std::vector<std::string>>(),
@@ -68,7 +68,8 @@ replicated_disks copied_in(const json& j) {
 }
 
 json json_of(const tpm_plan& t) {
-  return {{"program", t.program}, {"disk", t.disk}, {"was_kept", t.was_kept}, {"is_new", t.is_new}};
+  return {
+      {"program", t.program}, {"disk", t.disk}, {"was_kept", t.was_stored}, {"is_new", t.is_new}};
 }
 
 tpm_plan tpm_in(const json& j) {
@@ -89,22 +90,22 @@ warm_plan warm_in(const json& j) {
           j.value("why_cold", ""), j.value("is_held", false)};
 }
 
-json json_of(const kept_memory& k) {
-  return {{"is", kept_names.at(static_cast<std::size_t>(k.is))},
-          {"order", k.order},
+json json_of(const saver_state& k) {
+  return {{"is", saver_step_names.at(static_cast<std::size_t>(k.status))},
+          {"order", k.suspend_generation},
           {"bytes", k.bytes},
           {"why", k.why}};
 }
 
-kept_memory kept_in(const json& j) {
-  using step = kept_memory::step;
-  return {by_name<step>(kept_names, j.value("is", "")).value_or(step::none),
+saver_state saver_state_in(const json& j) {
+  using step = saver_state::step;
+  return {by_name<step>(saver_step_names, j.value("is", "")).value_or(step::none),
           integer_in(j, "order", std::uint64_t{0}), integer_in(j, "bytes", std::uint64_t{0}),
           j.value("why", "")};
 }
 
 json json_of(const memory_state& m) {
-  return {{"is", memory_names.at(static_cast<std::size_t>(m.is))},
+  return {{"is", memory_names.at(static_cast<std::size_t>(m.status))},
           {"sent_bytes", m.sent_bytes},
           {"left_bytes", m.left_bytes},
           {"total_bytes", m.total_bytes},
@@ -160,7 +161,7 @@ std::string encode(const launch_plan& p) {
                    {"resumes", p.resumes},
                    {"suspends_with_host", p.suspends_with_host},
                    {"taps", p.taps},
-                   {"has_user_links", p.has_user_links},
+                   {"has_user_links", p.has_user_mode_nics},
                    {"nat_ports", p.nat_ports},
                    {"tpm", json_of(p.tpm)},
                    {"warm", json_of(p.warm)},
@@ -170,7 +171,7 @@ std::string encode(const launch_plan& p) {
                    {"ports", p.ports},
                    {"shape", p.shape},
                    {"incoming", p.incoming},
-                   {"arrives_as", p.arrives_as},
+                   {"arrives_as", p.incoming_attempt},
                    {"node", p.node},
                    {"copied", json_of(p.copied)}});
 }
@@ -207,7 +208,7 @@ std::string encode(const guard_state& s) {
                    {"halted", s.halted},
                    {"frozen", s.frozen},
                    {"pauses", s.pauses},
-                   {"kept", json_of(s.kept)},
+                   {"kept", json_of(s.saver)},
                    {"copies_memory", s.copies_memory},
                    {"wish", s.proposal},
                    {"copies", s.replicas},
@@ -224,9 +225,9 @@ std::string encode(const guard_state& s) {
                    {"move_failure", s.migration_failure ? json(*s.migration_failure) : json{}},
                    {"move_said", s.migration_error},
                    {"wants_digest", s.wants_digest},
-                   {"still_ms", s.still_ms ? json(*s.still_ms) : json{}},
-                   {"is_leaving", s.is_leaving},
-                   {"is_arriving", s.is_arriving},
+                   {"still_ms", s.downtime_ms ? json(*s.downtime_ms) : json{}},
+                   {"is_leaving", s.is_migrating_out},
+                   {"is_arriving", s.is_migrating_in},
                    {"wants_locks", s.wants_locks}});
 }
 
@@ -261,7 +262,7 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.resumes = j.value("resumes", false);
   p.suspends_with_host = j.value("suspends_with_host", false);
   p.taps = j.value("taps", std::vector<std::string>{});
-  p.has_user_links = j.value("has_user_links", false);
+  p.has_user_mode_nics = j.value("has_user_links", false);
   p.nat_ports = j.value("nat_ports", std::vector<std::string>{});
   if (const auto tpm = j.find("tpm"); tpm != j.end()) p.tpm = tpm_in(*tpm);
   if (const auto warm = j.find("warm"); warm != j.end()) p.warm = warm_in(*warm);
@@ -272,8 +273,9 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.shape = j.value("shape", "");
   p.incoming = j.value("incoming", false);
   p.node = integer_in(j, "node", std::uint64_t{0});
-  p.arrives_as = integer_in(j, "arrives_as", std::uint64_t{0});
-  if (const auto copied = j.find("copied"); copied != j.end()) p.copied = copied_in(*copied);
+  p.incoming_attempt = integer_in(j, "arrives_as", std::uint64_t{0});
+  if (const auto copied = j.find("copied"); copied != j.end())
+    p.copied = replicated_disks_in(*copied);
   if (p.argv.empty()) return tl::unexpected(malformed("no argv"));
   return p;
 } catch (const json::exception& e) {
@@ -309,7 +311,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.halted = j.value("halted", false);
   s.frozen = j.value("frozen", false);
   s.pauses = j.value("pauses", false);
-  if (const auto kept = j.find("kept"); kept != j.end()) s.kept = kept_in(*kept);
+  if (const auto saver = j.find("kept"); saver != j.end()) s.saver = saver_state_in(*saver);
   s.copies_memory = j.value("copies_memory", false);
   s.proposal = j.value("wish", "");
   s.replicas = j.value("copies", "");
@@ -328,9 +330,9 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.migration_error = j.value("move_said", "");
   s.wants_digest = j.value("wants_digest", false);
   if (!j.value("still_ms", json{}).is_null())
-    s.still_ms = integer_in(j, "still_ms", std::uint64_t{0});
-  s.is_leaving = j.value("is_leaving", false);
-  s.is_arriving = j.value("is_arriving", false);
+    s.downtime_ms = integer_in(j, "still_ms", std::uint64_t{0});
+  s.is_migrating_out = j.value("is_leaving", false);
+  s.is_migrating_in = j.value("is_arriving", false);
   s.wants_locks = j.value("wants_locks", false);
   return s;
 } catch (const json::exception& e) {
@@ -346,7 +348,7 @@ tl::expected<disk_set, error> decode_disks(std::string_view text) try {
     f.disks.push_back({d.at("id").get<std::string>(), d.at("name").get<std::string>(),
                        d.at("folder").get<std::string>(), d.at("lock").get<bool>(),
                        d.value("unstamped", false)});
-  f.copied = copied_in(j.at("copied"));
+  f.copied = replicated_disks_in(j.at("copied"));
   return f;
 } catch (const json::exception& e) {
   return tl::unexpected(malformed(e.what()));

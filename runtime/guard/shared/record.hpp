@@ -57,10 +57,10 @@ struct replicated_disks {
 
 /// The TPM of a guest (guard_tpm.hpp).
 struct tpm_plan {
-  std::string program;    // the path of swtpm; empty: no TPM
-  std::string disk;       // the file of the `firmware` disk, which stores the TPM's state
-  bool was_kept = false;  // the cluster has recorded a stored state; fail if it is missing
-  bool is_new = false;    // create a new TPM, ignoring any stored state
+  std::string program;      // the path of swtpm; empty: no TPM
+  std::string disk;         // the file of the `firmware` disk, which stores the TPM's state
+  bool was_stored = false;  // the cluster has recorded a stored state; fail if it is missing
+  bool is_new = false;      // create a new TPM, ignoring any stored state
 };
 
 /// A requested start from the memory of a snapshot (runtime/vm/hooks/warm_hook.hpp).
@@ -116,7 +116,7 @@ struct launch_plan {
   std::string network_space;      // the taps' network namespace; empty: the host's
   /// qemu: the NICs use QEMU's user-mode network instead of taps
   /// (runtime/vm/host/user_network.hpp).
-  bool has_user_links = false;
+  bool has_user_mode_nics = false;
   std::vector<std::string> nat_ports;  // ports open on that network, formatted like `forwards`
   /// qemu: the encoded machine_shape at the start; empty if unknown.
   std::string shape;
@@ -124,7 +124,7 @@ struct launch_plan {
   bool incoming = false;
   /// For an incoming live migration, the attempt (the VM's generation); otherwise 0. Such a guard
   /// starts without the locks of the disks.
-  std::uint64_t arrives_as = 0;
+  std::uint64_t incoming_attempt = 0;
   std::uint64_t node = 0;  // qemu: the local node's id; 0: the guard does not support migration
 };
 
@@ -145,7 +145,7 @@ enum class ended_by : std::uint8_t {
 };
 
 /// The progress of saving or loading name_of::memory (memory_saver.hpp).
-struct kept_memory {
+struct saver_state {
   enum class step : std::uint8_t {
     none,
     saving,
@@ -156,8 +156,9 @@ struct kept_memory {
     not_loaded,
     warm,  // like resumed, but from the files in warm_plan
   };
-  step is = step::none;
-  std::uint64_t order = 0;  // the generation in the `suspend` command; 0 for a host shutdown
+  step status = step::none;
+  std::uint64_t suspend_generation =
+      0;                    // the generation in the `suspend` command; 0 for a host shutdown
   std::uint64_t bytes = 0;  // bytes transferred so far
   std::string why;          // for not_saved and not_loaded: the reason, for the user
 };
@@ -170,7 +171,7 @@ struct memory_state {
     complete,  // all memory has been sent or received; the guest is paused
     failed,
   };
-  step is = step::none;
+  step status = step::none;
   std::uint64_t sent_bytes = 0;
   std::uint64_t left_bytes = 0;
   std::uint64_t total_bytes = 0;
@@ -220,7 +221,7 @@ struct guard_state {
   bool frozen = false;
   /// qemu: the guard accepts `stop` and `cont`, and combines them with its own reasons for pausing.
   bool pauses = false;
-  kept_memory kept;
+  saver_state saver;
   bool copies_memory = false;  // qemu: the guard supports `copy-memory`
   std::string proposal;        // encoded as in disk_replicas.hpp, for the cluster; may be empty
   std::string replicas;        // describes problems with the replicas, for the user
@@ -237,14 +238,15 @@ struct guard_state {
   bool can_migrate = false;  // the guard supports it
   memory_state memory;
   std::uint64_t migration_attempt = 0;  // the VM's generation at the last outgoing attempt
-  bool is_leaving = false;              // that attempt is still in progress
+  bool is_migrating_out = false;        // that attempt is still in progress
   /// Why the attempt failed: a replication::migration_failure::cause, and its message.
   std::optional<std::uint32_t> migration_failure;
   std::string migration_error;
-  bool wants_digest = false;              // the guard needs the digest of the target's memory
-  std::optional<std::uint64_t> still_ms;  // on the target, once resumed: its share of the downtime
-  bool is_arriving = false;               // on the target: the guest has not resumed yet
-  bool wants_locks = false;               // the guard needs the disks' locks to resume the guest
+  bool wants_digest = false;  // the guard needs the digest of the target's memory
+  std::optional<std::uint64_t>
+      downtime_ms;               // on the target, once resumed: its share of the downtime
+  bool is_migrating_in = false;  // on the target: the guest has not resumed yet
+  bool wants_locks = false;      // the guard needs the disks' locks to resume the guest
 };
 
 /// The complete, ordered set of disks for a running guest: the argument of the `disks` command.

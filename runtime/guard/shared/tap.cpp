@@ -43,7 +43,7 @@ std::string tap_name(std::string_view mac) { return "bxt" + hex_encode(mac.subst
 
 tl::expected<unique_fd, error> open_tap(const std::string& name) { return open(name, tries); }
 
-bool own_tap(const std::string& name) { return open(name, 1).has_value(); }
+bool set_tap_owner(const std::string& name) { return open(name, 1).has_value(); }
 
 bool remove_idle_tap(const std::string& name) {
   const auto fd = open(name, 1);

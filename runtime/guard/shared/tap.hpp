@@ -31,7 +31,7 @@ inline constexpr int taps_max = 8;
 
 /// Sets the owner of a tap that has none, such as one created by the first release. Returns false
 /// if its VM has it open, in which case no other process can open it either.
-bool own_tap(const std::string& name);
+bool set_tap_owner(const std::string& name);
 /// Removes a tap. Returns false, and leaves the tap in place, if a process has it open.
 [[nodiscard]] bool remove_idle_tap(const std::string& name);
 

@@ -54,14 +54,14 @@ std::array<tpm_slot, 2> slots_in(std::string_view area) {
 
 }  // namespace
 
-kept_tpm read_tpm(std::string_view area) {
+stored_tpm read_tpm(std::string_view area) {
   const auto slots = slots_in(area);
   const auto& newest = slots[slots[0].number > slots[1].number ? 0 : 1];
-  if (newest.number != 0) return {kept_tpm::kind::complete, std::string{newest.state}};
+  if (newest.number != 0) return {stored_tpm::kind::complete, std::string{newest.state}};
   // Slot 1 is first written after slot 0 is valid, so any data in it shows that a state once
   // existed.
   const bool was_written = area.find_first_not_of('\0', tpm_slot_bytes) != std::string_view::npos;
-  return {was_written ? kept_tpm::kind::damaged : kept_tpm::kind::nothing, {}};
+  return {was_written ? stored_tpm::kind::damaged : stored_tpm::kind::nothing, {}};
 }
 
 std::optional<tpm_write> next_tpm_write(std::string_view area, std::string_view state) {

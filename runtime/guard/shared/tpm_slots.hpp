@@ -25,18 +25,18 @@ inline constexpr std::size_t tpm_area_bytes = 2 * tpm_slot_bytes;
 /// Even a full TPM needs less than half of this.
 inline constexpr std::size_t tpm_state_max_bytes = tpm_slot_bytes - 24;
 
-struct kept_tpm {
+struct stored_tpm {
   enum class kind : std::uint8_t {
     nothing,  // no state has ever been written completely
     complete,
     damaged,  // a state was written, but neither slot is valid
   };
-  kind is = kind::nothing;
+  kind status = kind::nothing;
   std::string state;  // swtpm's file `tpm2-00.permall`
 };
 
 /// Here and below, `area` is the tpm_area_bytes of the disk that start at tpm_area_at.
-[[nodiscard]] kept_tpm read_tpm(std::string_view area);
+[[nodiscard]] stored_tpm read_tpm(std::string_view area);
 
 struct tpm_write {
   std::size_t at = 0;  // the offset within the area

@@ -131,7 +131,7 @@ void connection::flush() {
   while (state_ == state::opening || state_ == state::open || state_ == state::finishing) {
     if (!fill_batch() && held_ == 0) {
       want_write_ = false;
-      note_flushed();
+      on_queue_empty();
       break;
     }
     auto& batch = shared_.batch;
@@ -158,7 +158,7 @@ void connection::flush() {
 }
 
 // Records TLS output that a read produced and the socket has not accepted yet.
-void connection::note_held(std::size_t bytes) {
+void connection::record_buffered_tls(std::size_t bytes) {
   held_ = bytes;
   if (held_ == 0 || want_write_ || state_ == state::closed) return;
   want_write_ = true;
@@ -195,7 +195,7 @@ void connection::account_sent(std::size_t bytes) {
   if (head_) {
     const auto left = head_->wire_size() - head_sent_;
     const auto n = std::min(bytes, left);
-    note_sent(*head_, n, n == left);
+    count_sent(*head_, n, n == left);
     bytes -= n;
     head_sent_ += n;
     if (n == left) head_ = {};
@@ -205,7 +205,7 @@ void connection::account_sent(std::size_t bytes) {
     auto& f = popped_[done].value;
     const auto n = std::min(bytes, f->wire_size());
     const bool last = n == f->wire_size();
-    note_sent(*f, n, last);
+    count_sent(*f, n, last);
     bytes -= n;
     if (last) continue;
     head_ = std::move(f);
@@ -219,7 +219,7 @@ void connection::account_sent(std::size_t bytes) {
   popped_.clear();
 }
 
-void connection::note_sent(const frame& f, std::size_t bytes, bool last) {
+void connection::count_sent(const frame& f, std::size_t bytes, bool last) {
   auto& c = shared_.counters.of(f.header().cls);
   c.sent_bytes.add(bytes);
   c.queued_bytes.sub(bytes);
@@ -237,7 +237,7 @@ void connection::finish(close_reason reason) {
 }
 
 // Called when the queue is empty. If the connection is finishing, ends the output stream.
-void connection::note_flushed() {
+void connection::on_queue_empty() {
   if (state_ != state::finishing) return;
   if (!std::exchange(end_sent_, true)) {
     held_ = stream_->finish_writing();
@@ -334,7 +334,7 @@ std::optional<close_reason> connection::read_some(bool& more) {
   for (std::size_t i = 0; i < n; ++i) requested += regions[i].iov_len;
   const auto result = stream_->read(std::span{regions}.first(n));
   shared_.counters.reads.add();
-  if (result.held != held_) note_held(result.held);
+  if (result.held != held_) record_buffered_tls(result.held);
   if (!trusted_) shared_.turn_read_bytes += result.bytes;
   more = result.status == io_status::ok && result.bytes == requested;
   switch (result.status) {
@@ -368,7 +368,7 @@ void connection::discard_input() {
   const iovec region{free_space.data(), free_space.size()};
   const auto result = stream_->read({&region, 1});
   shared_.counters.reads.add();
-  if (result.held != held_) note_held(result.held);
+  if (result.held != held_) record_buffered_tls(result.held);
   switch (result.status) {
     case io_status::ok:
     case io_status::would_block:

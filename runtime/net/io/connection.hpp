@@ -148,9 +148,9 @@ class connection final : public io_handler {
   void on_end_of_stream();
   [[nodiscard]] bool fill_batch();
   void account_sent(std::size_t bytes);
-  void note_held(std::size_t bytes);
-  void note_sent(const frame& f, std::size_t bytes, bool last);
-  void note_flushed();
+  void record_buffered_tls(std::size_t bytes);
+  void count_sent(const frame& f, std::size_t bytes, bool last);
+  void on_queue_empty();
   void mark_dirty();
   void update_interest();
   void drop_queue();

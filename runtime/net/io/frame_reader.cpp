@@ -28,7 +28,7 @@ std::span<std::byte> read_arena::free_space() {
   return {chunk_->data() + used_, chunk_->capacity() - used_};
 }
 
-void read_arena::take_until(const std::byte* end) noexcept {
+void read_arena::mark_used_until(const std::byte* end) noexcept {
   CHECK_LE(end, chunk_end());
   used_ = static_cast<std::size_t>(end - chunk_->data());
 }
@@ -45,14 +45,14 @@ void frame_reader::stop_charging() noexcept {
 bool frame_reader::charge(std::size_t bytes) noexcept {
   // The hello is not charged: it is short, and the sender's role is unknown until it is complete.
   if (budget_ == nullptr || frames_ == 0) return true;
-  if (!budget_->take(routing::inbound_use::half_frames, bytes)) return false;
+  if (!budget_->take(routing::inbound_use::partial_frames, bytes)) return false;
   charged_ = bytes;
   return true;
 }
 
 void frame_reader::release_charge() noexcept {
   if (const auto bytes = std::exchange(charged_, 0); bytes > 0)
-    budget_->give_back(routing::inbound_use::half_frames, bytes);
+    budget_->give_back(routing::inbound_use::partial_frames, bytes);
 }
 
 std::size_t frame_reader::prepare(regions& out) {
@@ -105,7 +105,7 @@ std::optional<close_reason> frame_reader::parse(std::byte* at, std::byte* end,
       std::byte* const from = at;
       at += take_header({at, end});
       if (header_have_ < frame_header_bytes) {
-        arena_.take_until(from);  // the remaining bytes were copied to header_
+        arena_.mark_used_until(from);  // the remaining bytes were copied to header_
         return std::nullopt;
       }
       h = decode_header(header_);
@@ -125,10 +125,10 @@ std::optional<close_reason> frame_reader::parse(std::byte* at, std::byte* end,
       emit(*h, slice{arena_.chunk(), at, h->length}, out);
       at += h->length;
     } else if (charge(h->length)) {
-      arena_.take_until(begin_body(*h, at, end));
+      arena_.mark_used_until(begin_body(*h, at, end));
       return std::nullopt;
     } else {
-      arena_.take_until(at);  // the bytes after `at` may be overwritten
+      arena_.mark_used_until(at);  // the bytes after `at` may be overwritten
       shed_left_ = h->length - static_cast<std::size_t>(end - at);
       shed_ = *h;
       shed_.flags |= frame_shed;
@@ -136,7 +136,7 @@ std::optional<close_reason> frame_reader::parse(std::byte* at, std::byte* end,
       return std::nullopt;
     }
   }
-  arena_.take_until(end);
+  arena_.mark_used_until(end);
   return std::nullopt;
 }
 

@@ -45,7 +45,7 @@ class read_arena {
   /// from its start if no slice refers to it, and acquires a new chunk if it is nearly full.
   [[nodiscard]] std::span<std::byte> free_space();
   /// Marks the chunk as used up to `end`, which points into it.
-  void take_until(const std::byte* end) noexcept;
+  void mark_used_until(const std::byte* end) noexcept;
   [[nodiscard]] const ref<buffer>& chunk() const noexcept { return chunk_; }
   [[nodiscard]] const std::byte* chunk_end() const noexcept {
     return chunk_->data() + chunk_->capacity();

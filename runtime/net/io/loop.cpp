@@ -85,7 +85,7 @@ struct loop::impl {
   void dispatch(int count) noexcept;
   void run_tasks() noexcept;
   void run_hooks() noexcept;
-  void note_idle(std::uint64_t gap_ns) noexcept;
+  void update_idle_gap(std::uint64_t gap_ns) noexcept;
   [[nodiscard]] bool worth_spinning() const noexcept {
     return config.spin_ns != 0 && idle_gap_ns < config.spin_ns;
   }
@@ -196,14 +196,14 @@ int loop::impl::wait(bool may_sleep) {
     } while (count == 0 && posted.load(std::memory_order_relaxed) == nullptr && now < until &&
              !stopping.load(std::memory_order_relaxed));
     if (count != 0 || posted.load(std::memory_order_relaxed) != nullptr) {
-      note_idle(now - began);
+      update_idle_gap(now - began);
       return count;
     }
     if (limit <= config.spin_ns) return 0;  // the timer is due
   }
   count = sleep();
   now = monotonic_ns();
-  note_idle(now - began);
+  update_idle_gap(now - began);
   return count;
 }
 
@@ -283,7 +283,7 @@ void loop::impl::run_hooks() noexcept {
 
 // Updates the smoothed wait for work. One long pause stops the spinning immediately; it takes
 // several short ones to start it again.
-void loop::impl::note_idle(std::uint64_t gap_ns) noexcept {
+void loop::impl::update_idle_gap(std::uint64_t gap_ns) noexcept {
   idle_gap_ns = (idle_gap_ns * 7 + std::min(gap_ns, ns_per_s)) / 8;
 }
 

@@ -32,7 +32,7 @@ class buffer_pool::shelf final : public buffer::recycler {
   explicit shelf(const buffer_class& c) : class_(c) {
     CHECK_GE(c.capacity_bytes, sizeof(buffer*));
     CHECK_LE(c.made, c.bound);
-    for (std::size_t i = 0; i < c.made; ++i) keep(make());
+    for (std::size_t i = 0; i < c.made; ++i) push_local(make());
   }
 
   [[nodiscard]] std::size_t capacity_bytes() const noexcept { return class_.capacity_bytes; }
@@ -90,7 +90,7 @@ class buffer_pool::shelf final : public buffer::recycler {
     owned_.store(owned_.load(std::memory_order_relaxed) + 1, std::memory_order_relaxed);
     return buffer::create(class_.capacity_bytes, this);
   }
-  void keep(buffer* b) noexcept {
+  void push_local(buffer* b) noexcept {
     link(b, local_);
     local_ = b;
   }

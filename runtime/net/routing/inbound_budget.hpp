@@ -1,7 +1,7 @@
 // Limits the total memory held by client requests on this node. The budget is half of --memory-cap;
 // the other half is for output queues. It has three uses:
 //
-//   half_frames   partly received bodies, charged at their full size
+//   partial_frames   partly received bodies, charged at their full size
 //   requests      admitted and not yet answered: queued, waiting for a leader, or forwarded
 //   held          requests forwarded by other nodes that are waiting here for a leader
 //
@@ -24,7 +24,7 @@
 
 namespace blixard::routing {
 
-enum class inbound_use : std::uint8_t { half_frames, requests, held };
+enum class inbound_use : std::uint8_t { partial_frames, requests, held };
 inline constexpr std::size_t inbound_use_count = 3;
 
 class inbound_budget {
@@ -34,7 +34,7 @@ class inbound_budget {
   /// Charges `bytes` to a use. Returns false, and counts a refusal, if they do not fit.
   [[nodiscard]] bool take(inbound_use use, std::size_t bytes) noexcept {
     auto& u = of(use);
-    const auto own_max = use == inbound_use::half_frames ? max_bytes_ / 2 : max_bytes_;
+    const auto own_max = use == inbound_use::partial_frames ? max_bytes_ / 2 : max_bytes_;
     const auto own = u.bytes.get();
     const bool fits = own + bytes <= own_max && used_ + bytes <= max_bytes_;
     if (!fits && own != 0) {

@@ -53,7 +53,7 @@ class open_requests {
   std::optional<T> close(request_ticket ticket) {
     const auto index = ticket.value() & ((std::uint64_t{1} << slot_bits) - 1);
     if (!ticket || index >= slots_.size() || slots_[index].ticket != ticket) return {};
-    return take(index);
+    return remove_slot(index);
   }
 
   /// Returns true if a request may have expired.
@@ -68,7 +68,7 @@ class open_requests {
     for (std::size_t i = 0; i < slots_.size(); ++i) {
       if (!slots_[i].ticket) continue;
       if (slots_[i].deadline_ns <= now_ns)
-        on_expired(*take(i));
+        on_expired(*remove_slot(i));
       else
         earliest_ns_ = std::min(earliest_ns_, slots_[i].deadline_ns);
     }
@@ -78,7 +78,7 @@ class open_requests {
   template <class P>
   void drop_if(P should_drop) {
     for (std::size_t i = 0; i < slots_.size(); ++i)
-      if (slots_[i].ticket && should_drop(*slots_[i].value)) (void)take(i);
+      if (slots_[i].ticket && should_drop(*slots_[i].value)) (void)remove_slot(i);
   }
 
   [[nodiscard]] std::size_t size() const noexcept { return slots_.size() - free_.size(); }
@@ -94,7 +94,7 @@ class open_requests {
     request_ticket ticket;  // 0 if the slot is free
   };
 
-  std::optional<T> take(std::size_t index) {
+  std::optional<T> remove_slot(std::size_t index) {
     auto& p = slots_[index];
     p.ticket = {};
     free_.push_back(index);

@@ -59,7 +59,7 @@ peer_trust peer_keys::trust_of(node_id id, std::string_view key) const {
   return known != nullptr && known->removed ? peer_trust::removed : peer_trust::member;
 }
 
-bool peer_keys::follows(node_id removed, node_id leader) const noexcept {
+bool peer_keys::accepts_raft_messages_from(node_id removed, node_id leader) const noexcept {
   return removed == leader || (leader_timed_out_ && !has_keys_);
 }
 
@@ -70,9 +70,9 @@ void peer_keys::schedule_lookup(node_id id) {
   if (pending_lookups_.size() > lookups_max) pending_lookups_.erase(*pending_lookups_.rbegin());
 }
 
-std::vector<peer_keys::question> peer_keys::ask(std::span<const node_id> connected,
-                                                std::uint64_t now_ns) {
-  std::vector<question> out;
+std::vector<peer_keys::key_lookup> peer_keys::start_lookups(std::span<const node_id> connected,
+                                                            std::uint64_t now_ns) {
+  std::vector<key_lookup> out;
   if (connected.empty()) return out;
   next_round_ns_ = now_ns + round_ns;
   const auto members = std::min(members_per_round, connected.size());

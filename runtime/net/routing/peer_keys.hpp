@@ -60,7 +60,7 @@ class peer_keys {
     bool any = false;
     std::vector<node_id> replaced;  // nodes whose previous keys are now invalid
   };
-  struct question {
+  struct key_lookup {
     node_id to;
     node_id about;
   };
@@ -81,7 +81,7 @@ class peer_keys {
   /// peer is still the leader, so that it can hand over. With user-supplied certificates, it is
   /// also the case after `timeout_ns` without a leader, because the ID may have rejoined and no
   /// other node may be left to report that.
-  [[nodiscard]] bool follows(node_id removed, node_id leader) const noexcept;
+  [[nodiscard]] bool accepts_raft_messages_from(node_id removed, node_id leader) const noexcept;
   /// Returns null if there is no record for this ID.
   [[nodiscard]] const key_record* find(node_id id) const;
   [[nodiscard]] const key_records& all() const noexcept { return records_; }
@@ -94,7 +94,8 @@ class peer_keys {
   }
   /// Returns a query for each pending ID to a few of the `connected` members, and clears the
   /// pending IDs. The next call picks other members.
-  [[nodiscard]] std::vector<question> ask(std::span<const node_id> connected, std::uint64_t now_ns);
+  [[nodiscard]] std::vector<key_lookup> start_lookups(std::span<const node_id> connected,
+                                                      std::uint64_t now_ns);
 
   /// Convert to and from the text of the file. `decode` returns nullopt if the text is damaged or
   /// belongs to another cluster.

@@ -7,14 +7,14 @@
 namespace blixard::routing {
 
 // Fibonacci hashing, because keys are often small or differ in only a few bits.
-std::size_t supersede_index::home(std::uint64_t key) const noexcept {
+std::size_t supersede_index::ideal_cell(std::uint64_t key) const noexcept {
   return static_cast<std::size_t>((key * 0x9E3779B97F4A7C15ULL) >> 32) & (cells_.size() - 1);
 }
 
 // Returns the cell that holds `key`, or the empty cell where it belongs. Precondition: cells_ is
 // not empty.
 std::size_t supersede_index::locate(std::uint64_t key) const noexcept {
-  std::size_t at = home(key);
+  std::size_t at = ideal_cell(key);
   while (cells_[at].key != 0 && cells_[at].key != key) at = (at + 1) & (cells_.size() - 1);
   return at;
 }
@@ -42,7 +42,7 @@ void supersede_index::remove(std::uint64_t key) noexcept {
   // Shift back the entries that probed past the hole (Knuth 6.4, algorithm R).
   const std::size_t mask = cells_.size() - 1;
   for (std::size_t at = (hole + 1) & mask; cells_[at].key != 0; at = (at + 1) & mask) {
-    const std::size_t distance = (at - home(cells_[at].key)) & mask;
+    const std::size_t distance = (at - ideal_cell(cells_[at].key)) & mask;
     if (distance < ((at - hole) & mask)) continue;
     cells_[hole] = cells_[at];
     hole = at;

@@ -28,7 +28,7 @@ class supersede_index {
     std::uint64_t key = 0;
     std::uint64_t position = 0;
   };
-  [[nodiscard]] std::size_t home(std::uint64_t key) const noexcept;
+  [[nodiscard]] std::size_t ideal_cell(std::uint64_t key) const noexcept;
   [[nodiscard]] std::size_t locate(std::uint64_t key) const noexcept;
   void grow();
 

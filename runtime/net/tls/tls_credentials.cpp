@@ -185,15 +185,15 @@ using verifier = std::function<bool(X509_STORE_CTX*)>;
 /// reload.
 void verify_with(SSL_CTX* context, verifier how) {
   static const int ex_index = SSL_CTX_get_ex_new_index(
-      0, nullptr, nullptr, nullptr, [](void*, void* kept, CRYPTO_EX_DATA*, int, long, void*) {
-        delete static_cast<verifier*>(kept);
+      0, nullptr, nullptr, nullptr, [](void*, void* stored, CRYPTO_EX_DATA*, int, long, void*) {
+        delete static_cast<verifier*>(stored);
       });
-  auto* kept = new verifier(std::move(how));
-  SSL_CTX_set_ex_data(context, ex_index, kept);
+  auto* stored = new verifier(std::move(how));
+  SSL_CTX_set_ex_data(context, ex_index, stored);
   SSL_CTX_set_cert_verify_callback(
       context,
       [](X509_STORE_CTX* check, void* f) { return (*static_cast<verifier*>(f))(check) ? 1 : 0; },
-      kept);
+      stored);
 }
 
 /// Verifies the chain against `authorities` instead of the context's store.
@@ -208,14 +208,14 @@ bool verify_against(X509_STORE_CTX* check, const std::vector<X509*>& authorities
 }
 
 /// Verifies node certificates against the context's store, and client certificates against
-/// `theirs`.
-verifier verifier_with_client_cas(std::vector<x509_ptr> theirs) {
-  const auto kept = std::make_shared<const std::vector<x509_ptr>>(std::move(theirs));
-  return [kept](X509_STORE_CTX* check) {
+/// `trusted_for_clients`.
+verifier verifier_with_client_cas(std::vector<x509_ptr> trusted_for_clients) {
+  const auto stored = std::make_shared<const std::vector<x509_ptr>>(std::move(trusted_for_clients));
+  return [stored](X509_STORE_CTX* check) {
     const auto subject = identity_of(X509_STORE_CTX_get0_cert(check));
     if (!subject || subject->as == certified::role::node) return X509_verify_cert(check) == 1;
-    std::vector<X509*> authorities(kept->size());
-    std::ranges::transform(*kept, authorities.begin(), [](const auto& a) { return a.get(); });
+    std::vector<X509*> authorities(stored->size());
+    std::ranges::transform(*stored, authorities.begin(), [](const auto& a) { return a.get(); });
     return verify_against(check, authorities);
   };
 }
@@ -223,7 +223,7 @@ verifier verifier_with_client_cas(std::vector<x509_ptr> theirs) {
 /// Verifies the chain against the presented certificate whose key matches `authority`. Anyone can
 /// present the CA's certificate, so it is accepted only as the trust anchor, never as the node's
 /// own certificate.
-bool leads_up_to(X509_STORE_CTX* check, const std::string& authority) {
+bool chains_to_authority(X509_STORE_CTX* check, const std::string& authority) {
   const auto* sent = X509_STORE_CTX_get0_untrusted(check);
   std::vector<X509*> named;
   for (int i = 0; i < sk_X509_num(sent); ++i) {
@@ -354,7 +354,7 @@ std::shared_ptr<tls_credentials> tls_credentials::trusting(std::string authority
   only.context = new_context();
   only.authority = std::move(authority);
   verify_with(only.context.get(), [named = only.authority](X509_STORE_CTX* check) {
-    return leads_up_to(check, named);
+    return chains_to_authority(check, named);
   });
   return std::shared_ptr<tls_credentials>(new tls_credentials({}, {}, std::move(only), {}));
 }

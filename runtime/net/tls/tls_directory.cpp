@@ -59,7 +59,7 @@ tl::expected<std::string, error> tls_directory::public_key() const {
 
 std::string tls_directory::trusted() const { return text_of("ca.pem"); }
 
-tls_directory::done tls_directory::found(node_id self) const {
+tls_directory::done tls_directory::bootstrap(node_id self) const {
   if (auto created = make(); !created) return created;
   auto own = signer();
   if (!own || !public_key())
@@ -86,11 +86,13 @@ tls_directory::done tls_directory::adopt(const authority& newest, node_id self) 
   if (!key) return tl::unexpected(key.error());
   if (auto stored = put("authority.pem", newest.key + newest.chain); !stored) return stored;
   if (newest.has_certified(text_of("node.pem"), self, *key)) return put("ca.pem", newest.chain);
-  return newest.certify(self, *key).and_then([&](const std::string& own) { return take(own); });
+  return newest.certify(self, *key).and_then([&](const std::string& own) {
+    return store_certificate(own);
+  });
 }
 
 // ca.pem is written first: the old certificate remains valid under the longer chain.
-tls_directory::done tls_directory::take(std::string_view certificate) const {
+tls_directory::done tls_directory::store_certificate(std::string_view certificate) const {
   const auto all = certificates_in(certificate);
   if (all.size() < 2)
     return tl::unexpected(make_error(errc::invalid_argument, "the certificate has no CA chain"));
@@ -99,13 +101,13 @@ tls_directory::done tls_directory::take(std::string_view certificate) const {
   return put("ca.pem", chain).and_then([&] { return put("node.pem", all.front() + chain); });
 }
 
-tls_directory::done tls_directory::enter(std::string_view key,
-                                         const std::string& certificate) const {
+tls_directory::done tls_directory::store_join_credentials(std::string_view key,
+                                                          const std::string& certificate) const {
   ::unlink((path_ + "/authority.pem").c_str());
   drop_invitation();
   return make()
       .and_then([&] { return put("node.key", key); })
-      .and_then([&] { return take(certificate); })
+      .and_then([&] { return store_certificate(certificate); })
       .and_then([&] { return trust_newest(); });
 }
 
@@ -140,7 +142,7 @@ std::string tls_directory::invitation() const {
   return secret.size() == token::part_bytes ? secret : std::string{};
 }
 
-tls_directory::done tls_directory::keep_invitation(std::string_view secret) const {
+tls_directory::done tls_directory::store_invitation(std::string_view secret) const {
   return put("invitation", secret);
 }
 

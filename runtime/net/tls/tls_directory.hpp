@@ -42,7 +42,7 @@ class tls_directory {
   /// Prepares the first node of a cluster. Creates a CA if there is none, and a new node key if the
   /// CA or the key is missing. The new key lets the node detect that its state does not match these
   /// files.
-  [[nodiscard]] done found(node_id self) const;
+  [[nodiscard]] done bootstrap(node_id self) const;
   /// Returns true if renew() would sign this node's certificate.
   [[nodiscard]] bool is_due(node_id self) const;
   /// Signs this node's certificate if it is missing, damaged or from a previous CA. Does nothing if
@@ -51,10 +51,11 @@ class tls_directory {
   /// Stores `newest` as the CA, and signs this node's certificate with it.
   [[nodiscard]] done adopt(const authority& newest, node_id self) const;
   /// Stores a certificate and chain that a member has signed.
-  [[nodiscard]] done take(std::string_view certificate) const;
+  [[nodiscard]] done store_certificate(std::string_view certificate) const;
   /// Stores the key and certificate of a joining host, and removes another cluster's leftover
   /// files.
-  [[nodiscard]] done enter(std::string_view key, const std::string& certificate) const;
+  [[nodiscard]] done store_join_credentials(std::string_view key,
+                                            const std::string& certificate) const;
   /// Writes newest-ca.pem. Call it only after the node presents its new certificate; until then,
   /// commands need the previous CA.
   [[nodiscard]] done trust_newest() const;
@@ -65,7 +66,7 @@ class tls_directory {
 
   /// Returns the secret of the initial join token, or an empty string if there is none.
   [[nodiscard]] std::string invitation() const;
-  [[nodiscard]] done keep_invitation(std::string_view secret) const;
+  [[nodiscard]] done store_invitation(std::string_view secret) const;
   void drop_invitation() const;
 
  private:

@@ -182,7 +182,7 @@ io_result tls_stream::read(std::span<const iovec> into) noexcept {
     // Stop if the input produced no application data, so that it cannot monopolise the loop.
     if (outcome_->problem || static_cast<std::size_t>(n) < wanted || to.left() == before) break;
   }
-  const bool pushed = push();  // handshake, alerts, key updates
+  const bool pushed = send_sealed();  // handshake, alerts, key updates
   if (outcome_->problem) return result(io_status::refused);
   if (capacity > to.left()) return result(io_status::ok, capacity - to.left());
   if ((SSL_get_shutdown(ssl_) & SSL_RECEIVED_SHUTDOWN) != 0) return result(io_status::end);
@@ -211,7 +211,7 @@ void tls_stream::decrypt_records(cursor& to) {
     ERR_clear_error();
     std::size_t n = 0;
     const int done = SSL_read_ex(ssl_, region.data(), region.size(), &n);
-    if (done != 1) return note_error(done);
+    if (done != 1) return handle_ssl_error(done);
     to.advance(n);
     key_updates_ = 0;
   }
@@ -223,7 +223,7 @@ bool tls_stream::step_handshake() {
   ERR_clear_error();
   const int done = SSL_do_handshake(ssl_);
   if (done != 1) {
-    note_error(done);
+    handle_ssl_error(done);
     return false;
   }
   check_identity();
@@ -265,18 +265,18 @@ io_result tls_stream::write(std::span<const iovec> from) noexcept {
   if (!ready_ && !from.empty()) {
     // Starts the dialler's handshake; reads drive the remaining steps.
     if (!step_handshake()) {
-      if (!push()) return result(io_status::failed);
+      if (!send_sealed()) return result(io_status::failed);
       if (outcome_->problem) return result(io_status::refused);
       return result(held() > 0 ? io_status::would_block : io_status::needs_read);
     }
   }
   cursor left{from};
   const auto all = left.left();
-  bool taken = push();
+  bool taken = send_sealed();
   bool sealed = true;
   while (taken && sealed && held() == 0 && left.left() > 0 && !outcome_->problem) {
     sealed = seal(left);
-    taken = push();
+    taken = send_sealed();
   }
   if (!taken) read_final_alert();
   if (outcome_->problem) return result(io_status::refused);
@@ -314,7 +314,7 @@ bool tls_stream::seal(cursor& from) {
     std::size_t n = 0;
     const int done = SSL_write_ex(ssl_, record.data(), record.size(), &n);
     if (done != 1) {
-      note_error(done);
+      handle_ssl_error(done);
       return false;
     }
     from = behind;
@@ -325,7 +325,7 @@ bool tls_stream::seal(cursor& from) {
 
 // Sends the encrypted output and buffers what the socket does not accept. Returns false if the
 // socket has failed.
-bool tls_stream::push() {
+bool tls_stream::send_sealed() {
   auto& sealed = scratch_->sealed;
   if (!held_.empty()) {
     held_.insert(held_.end(), sealed.begin(), sealed.end());
@@ -364,7 +364,7 @@ std::size_t tls_stream::finish_writing() noexcept {
   ending_ = true;
   ERR_clear_error();
   if (ready_ && !outcome_->problem) SSL_shutdown(ssl_);
-  (void)push();
+  (void)send_sealed();
   ERR_clear_error();
   return error_ == 0 ? held() : 0;
 }
@@ -382,7 +382,7 @@ void tls_stream::read_final_alert() {
     std::size_t got = 0;
     ERR_clear_error();
     const int done = SSL_read_ex(ssl_, to.current().data(), to.current().size(), &got);
-    if (done != 1) return note_error(done);
+    if (done != 1) return handle_ssl_error(done);
     to.advance(got);
   }
 }
@@ -406,7 +406,7 @@ void tls_stream::refuse_plaintext() {
       "set --tls-ca, --tls-cert and --tls-key on all nodes and clients of a cluster, or on none");
 }
 
-void tls_stream::note_error(int result) {
+void tls_stream::handle_ssl_error(int result) {
   switch (SSL_get_error(ssl_, result)) {
     case SSL_ERROR_WANT_READ:
     case SSL_ERROR_ZERO_RETURN:
@@ -420,17 +420,17 @@ void tls_stream::note_error(int result) {
     if (ERR_GET_LIB(next) == ERR_LIB_SSL || code == 0) code = next;
   const int reason = ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0;
   if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED)
-    return note_verification(SSL_get_verify_result(ssl_));
+    return report_verification_error(SSL_get_verify_result(ssl_));
   if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
     return refuse(tls_failure::no_certificate, "it has no certificate",
                   "clients need --tls-ca, --tls-cert and --tls-key");
-  if (reason > SSL_AD_REASON_OFFSET) return note_alert(reason - SSL_AD_REASON_OFFSET);
+  if (reason > SSL_AD_REASON_OFFSET) return report_alert(reason - SSL_AD_REASON_OFFSET);
   const char* description = ERR_reason_error_string(code);
   refuse(tls_failure::protocol, std::string("TLS 1.3 protocol error: ") +
                                     (description != nullptr ? description : "unknown"));
 }
 
-void tls_stream::note_verification(long code) {
+void tls_stream::report_verification_error(long code) {
   switch (code) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
       return refuse(tls_failure::expired, "its certificate has expired",
@@ -459,7 +459,7 @@ void tls_stream::note_verification(long code) {
 }
 
 // Translates a TLS alert from the remote side.
-void tls_stream::note_alert(int alert) {
+void tls_stream::report_alert(int alert) {
   switch (alert) {
     case SSL_AD_CERTIFICATE_EXPIRED:
       return refuse(tls_failure::refused, "it rejected the local certificate as expired",

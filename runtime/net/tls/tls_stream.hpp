@@ -112,13 +112,13 @@ class tls_stream final : public byte_stream {
   void decrypt_records(cursor& to);
   [[nodiscard]] bool seal(cursor& from);
   void count_key_update(int content_type, std::byte first) noexcept;
-  void note_error(int result);
-  void note_verification(long code);
-  void note_alert(int alert);
+  void handle_ssl_error(int result);
+  void report_verification_error(long code);
+  void report_alert(int alert);
   void refuse(tls_failure what, std::string message, std::string hint = {});
   void refuse_plaintext();
   void read_final_alert();
-  [[nodiscard]] bool push();
+  [[nodiscard]] bool send_sealed();
   [[nodiscard]] std::size_t held() const noexcept { return held_.size() - held_sent_; }
   [[nodiscard]] io_result result(io_status status, std::size_t bytes = 0) const noexcept;
   [[nodiscard]] io_result end_of_stream();

@@ -8,7 +8,7 @@ namespace {
 
 // Limits for connections without a hello, and for refused connections that have not closed yet.
 // With a small clients_max, both shrink, down to `unadmitted_min`.
-constexpr std::size_t greeting_max = 256;
+constexpr std::size_t awaiting_hello_max = 256;
 constexpr std::size_t lingering_max = 64;
 constexpr std::size_t unadmitted_min = 16;
 // Two, because a peer may notice a lost connection and redial before this node notices.
@@ -35,9 +35,9 @@ connection_limiter::connection_limiter(connection_shared& shared, const transpor
 
 // A real peer sends its hello immediately, so at the limit the oldest silent connection is closed.
 void connection_limiter::on_accepted(session& s) {
-  if (greeting_.size() >= unadmitted_max(config_, greeting_max))
-    greeting_.front()->close(close_reason::crowded_out);
-  count_as(s, session_kind::greeting);
+  if (awaiting_hello_.size() >= unadmitted_max(config_, awaiting_hello_max))
+    awaiting_hello_.front()->close(close_reason::crowded_out);
+  count_as(s, session_kind::awaiting_hello);
 }
 
 bool connection_limiter::admit(session& s) {
@@ -78,11 +78,11 @@ void connection_limiter::on_closed(session& s) { count_as(s, session_kind::uncou
 
 void connection_limiter::count_as(session& s, session_kind next) {
   const auto before = s.counted_as();
-  if (before == session_kind::greeting) std::erase(greeting_, &s);
+  if (before == session_kind::awaiting_hello) std::erase(awaiting_hello_, &s);
   if (before == session_kind::peer) std::erase(peers_, &s);
   if (before == session_kind::client) shared_.counters.clients.sub(1);
   if (before == session_kind::refused) --refused_;
-  if (next == session_kind::greeting) greeting_.push_back(&s);
+  if (next == session_kind::awaiting_hello) awaiting_hello_.push_back(&s);
   if (next == session_kind::peer) peers_.push_back(&s);
   if (next == session_kind::client) shared_.counters.clients.add(1);
   if (next == session_kind::refused) ++refused_;

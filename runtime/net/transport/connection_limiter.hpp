@@ -50,7 +50,7 @@ class connection_limiter {
   const transport_config& config_;
   transport_handler& handler_;
   const dialler& members_;
-  std::vector<session*> greeting_;  // oldest first
+  std::vector<session*> awaiting_hello_;  // oldest first
   std::vector<session*> peers_;
   std::size_t refused_ = 0;
 

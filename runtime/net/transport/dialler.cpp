@@ -93,7 +93,8 @@ peer_status dialler::status_of(const peer& p) const {
   if (!out.connected) return out;
   const session* main = p.of(channel::main).via;
   out.level = main->info().level;
-  if (const auto& shown = main->info().shown) out.certificate_ends = shown->certificate_ends;
+  if (const auto& credentials = main->info().credentials)
+    out.certificate_ends = credentials->certificate_ends;
   out.rtt_us =
       static_cast<std::uint32_t>(std::clamp<std::uint64_t>(main->rtt_ns() / 1'000, 1, UINT32_MAX));
   out.silent = main->silent_for_ns(shared_.io.now_ns()) > config_.ping_interval_ms * ns_per_ms;
@@ -140,7 +141,7 @@ void dialler::dial(peer& p, channel c) {
   auto fd = start_connect(p.where());
   if (!fd) {
     shared_.counters.closed[static_cast<std::size_t>(close_reason::connect_failed)].add();
-    note_unreachable(p, c);
+    report_unreachable(p, c);
     return retry_later(p, c);
   }
   l.via = &open_(
@@ -163,7 +164,7 @@ void dialler::lost(const session& s) {
   if (why == close_reason::idle) return;
   if (why == close_reason::refused || why == close_reason::tls_failed)
     l.failures = std::max(l.failures, failures_when_refused);
-  if (!s.announced()) note_unreachable(p, c);
+  if (!s.announced()) report_unreachable(p, c);
   retry_later(p, c);
 }
 
@@ -176,7 +177,7 @@ void dialler::refused(const session& s, const error& why) {
   handler_.on_refused(s.info().node, why);
 }
 
-void dialler::note_unreachable(peer& p, channel c) {
+void dialler::report_unreachable(peer& p, channel c) {
   if (c != channel::main) return;
   if (p.of(c).failures == 0 && !stopped_) handler_.on_unreachable(p.id, p.where());
   p.at.failed();

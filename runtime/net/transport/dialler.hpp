@@ -92,7 +92,7 @@ class dialler {
   void close_links(peer& p);
   void retry_later(peer& p, channel c);
   void stop_waiting(peer& p, channel c);
-  void note_unreachable(peer& p, channel c);
+  void report_unreachable(peer& p, channel c);
 
   connection_shared& shared_;
   const transport_config& config_;

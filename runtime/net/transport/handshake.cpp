@@ -15,29 +15,30 @@ static_assert(static_cast<int>(channel::disk) == pb::Hello::DISK);
 static_assert(static_cast<int>(channel::memory) == pb::Hello::MEMORY);
 static_assert(static_cast<int>(channel::bulk) == pb::Hello::BULK);
 
-std::optional<error> check_cluster(const hello& theirs, const local_identity& us) {
-  if (may_be_same_cluster(theirs.cluster, us.cluster) ||
+std::optional<error> check_cluster(const hello& remote_hello, const local_identity& local_node) {
+  if (may_be_same_cluster(remote_hello.cluster, local_node.cluster) ||
       injected(recovery_bug::unknown_peers_accepted))
     return std::nullopt;
-  auto why = "cluster " + hex_digits(us.cluster.value()) + " does not accept members of cluster " +
-             hex_digits(theirs.cluster.value());
+  auto why = "cluster " + hex_digits(local_node.cluster.value()) +
+             " does not accept members of cluster " + hex_digits(remote_hello.cluster.value());
   // The advice is part of the message, because hints are not sent to the remote side.
-  if (are_related_clusters(theirs.cluster, us.cluster))
+  if (are_related_clusters(remote_hello.cluster, local_node.cluster))
     return make_error(errc::permission_denied, why + ": " + related_clusters_advice);
   return make_error(
       errc::permission_denied, std::move(why),
       "check the addresses and the data directories: these nodes belong to different clusters");
 }
 
-std::optional<error> check_level(const hello& theirs, const local_identity& us) {
+std::optional<error> check_level(const hello& remote_hello, const local_identity& local_node) {
   // Disk connections are exempt: a guard runs the version that its VM was started with, and it only
   // writes disks.
-  if (theirs.role == peer_role::client || theirs.chan == channel::disk) return std::nullopt;
-  if (theirs.level >= us.level) return std::nullopt;
+  if (remote_hello.role == peer_role::client || remote_hello.chan == channel::disk)
+    return std::nullopt;
+  if (remote_hello.level >= local_node.level) return std::nullopt;
   return make_error(errc::unsupported,
-                    "the version on node " + to_string(theirs.node) + " supports feature level " +
-                        std::to_string(theirs.level) + ", but the cluster is at level " +
-                        std::to_string(us.level),
+                    "the version on node " + to_string(remote_hello.node) +
+                        " supports feature level " + std::to_string(remote_hello.level) +
+                        ", but the cluster is at level " + std::to_string(local_node.level),
                     "update Blixard on that node to the version of the other members");
 }
 
@@ -93,63 +94,66 @@ std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
   return h;
 }
 
-std::optional<error> check_dialler(const hello& theirs, const local_identity& us) {
-  if (auto wrong = check_cluster(theirs, us)) {
-    const bool has_ended = std::ranges::find(us.ended, theirs.cluster) != us.ended.end();
-    if (has_ended && theirs.role == peer_role::peer) wrong->code = errc::conflict;
+std::optional<error> check_dialler(const hello& remote_hello, const local_identity& local_node) {
+  if (auto wrong = check_cluster(remote_hello, local_node)) {
+    const bool has_ended =
+        std::ranges::find(local_node.ended, remote_hello.cluster) != local_node.ended.end();
+    if (has_ended && remote_hello.role == peer_role::peer) wrong->code = errc::conflict;
     return wrong;
   }
-  if (theirs.expected_node && theirs.expected_node != us.self)
-    return make_error(
-        errc::not_found,
-        "this is node " + to_string(us.self) + ", not node " + to_string(theirs.expected_node),
-        "check which address belongs to which node");
-  if (theirs.role == peer_role::client) return std::nullopt;
-  if (!theirs.node) return make_error(errc::invalid_argument, "a peer must send its node ID");
-  if (theirs.node == us.self)
-    return make_error(errc::invalid_argument, "two nodes have the same ID: " + to_string(us.self),
+  if (remote_hello.expected_node && remote_hello.expected_node != local_node.self)
+    return make_error(errc::not_found,
+                      "this is node " + to_string(local_node.self) + ", not node " +
+                          to_string(remote_hello.expected_node),
+                      "check which address belongs to which node");
+  if (remote_hello.role == peer_role::client) return std::nullopt;
+  if (!remote_hello.node) return make_error(errc::invalid_argument, "a peer must send its node ID");
+  if (remote_hello.node == local_node.self)
+    return make_error(errc::invalid_argument,
+                      "two nodes have the same ID: " + to_string(local_node.self),
                       "give every node its own --id");
-  return check_level(theirs, us);
+  return check_level(remote_hello, local_node);
 }
 
-bool expects_us_as_member(const hello& theirs, const local_identity& us) {
+bool expects_us_as_member(const hello& remote_hello, const local_identity& local_node) {
   // Only MAIN connections count. Guards dial for disk replication, and may briefly outlive their
   // cluster.
-  const bool is_member = theirs.role == peer_role::peer && theirs.chan == channel::main;
-  return is_member && theirs.expected_node == us.self &&
-         !may_be_same_cluster(theirs.cluster, us.cluster) &&
-         !are_related_clusters(theirs.cluster, us.cluster);
+  const bool is_member = remote_hello.role == peer_role::peer && remote_hello.chan == channel::main;
+  return is_member && remote_hello.expected_node == local_node.self &&
+         !may_be_same_cluster(remote_hello.cluster, local_node.cluster) &&
+         !are_related_clusters(remote_hello.cluster, local_node.cluster);
 }
 
-std::optional<error> check_listener(const hello& theirs, const local_identity& us,
+std::optional<error> check_listener(const hello& remote_hello, const local_identity& local_node,
                                     node_id expected) {
-  if (theirs.refusal != errc::ok) {
-    const bool may_stop_us =
-        expected && theirs.node == expected && are_related_clusters(theirs.cluster, us.cluster);
-    return make_error(
-        theirs.refusal == errc::conflict && !may_stop_us ? errc::permission_denied : theirs.refusal,
-        theirs.refusal_message);
+  if (remote_hello.refusal != errc::ok) {
+    const bool may_stop_us = expected && remote_hello.node == expected &&
+                             are_related_clusters(remote_hello.cluster, local_node.cluster);
+    return make_error(remote_hello.refusal == errc::conflict && !may_stop_us
+                          ? errc::permission_denied
+                          : remote_hello.refusal,
+                      remote_hello.refusal_message);
   }
-  if (auto wrong = check_cluster(theirs, us)) return wrong;
-  if (expected && theirs.node != expected)
+  if (auto wrong = check_cluster(remote_hello, local_node)) return wrong;
+  if (expected && remote_hello.node != expected)
     return make_error(errc::not_found,
-                      "node " + to_string(theirs.node) + " answered, but node " +
+                      "node " + to_string(remote_hello.node) + " answered, but node " +
                           to_string(expected) + " was expected",
                       "check which address belongs to which node");
-  return check_level(theirs, us);
+  return check_level(remote_hello, local_node);
 }
 
-bool has_token(const hello& theirs) noexcept {
-  return theirs.role == peer_role::client && theirs.token.size() == token::part_bytes;
+bool has_token(const hello& remote_hello) noexcept {
+  return remote_hello.role == peer_role::client && remote_hello.token.size() == token::part_bytes;
 }
 
-std::optional<error> check_certificate(const hello& theirs, const certified& by) {
-  if (theirs.role == peer_role::client) return std::nullopt;
-  if (by.as == certified::role::node && by.node == theirs.node) return std::nullopt;
-  return make_error(
-      errc::permission_denied,
-      "the certificate of " + to_string(by) + " is not valid for node " + to_string(theirs.node),
-      "every node needs its own certificate, with URI:blixard://node/ID");
+std::optional<error> check_certificate(const hello& remote_hello, const certified& by) {
+  if (remote_hello.role == peer_role::client) return std::nullopt;
+  if (by.as == certified::role::node && by.node == remote_hello.node) return std::nullopt;
+  return make_error(errc::permission_denied,
+                    "the certificate of " + to_string(by) + " is not valid for node " +
+                        to_string(remote_hello.node),
+                    "every node needs its own certificate, with URI:blixard://node/ID");
 }
 
 error unknown_key_error(node_id self, node_id peer) {
@@ -159,12 +163,15 @@ error unknown_key_error(node_id self, node_id peer) {
       "a node that has just joined is accepted as soon as a member confirms its key");
 }
 
-std::optional<listener_rejection> verify_listener(const hello& theirs, const local_identity& us,
+std::optional<listener_rejection> verify_listener(const hello& remote_hello,
+                                                  const local_identity& local_node,
                                                   node_id expected, const certified* certificate,
                                                   peer_trust status) {
-  auto wrong = check_listener(theirs, us, expected);
-  auto forged = certificate != nullptr ? check_certificate(theirs, *certificate) : std::nullopt;
-  if (!forged && status == peer_trust::unknown_peer) forged = unknown_key_error(us.self, expected);
+  auto wrong = check_listener(remote_hello, local_node, expected);
+  auto forged =
+      certificate != nullptr ? check_certificate(remote_hello, *certificate) : std::nullopt;
+  if (!forged && status == peer_trust::unknown_peer)
+    forged = unknown_key_error(local_node.self, expected);
   // A conflict shuts this node down, so it is accepted only from a member with a valid certificate.
   if (wrong && wrong->code == errc::conflict && status == peer_trust::removed)
     wrong->code = errc::permission_denied;

@@ -60,28 +60,32 @@ struct local_identity {
 /// - invalid_argument: the dialler is a peer with no ID, or with this node's ID
 /// - unsupported: the dialler does not support the cluster's feature level
 /// - conflict: the dialler's cluster was replaced (local_identity::ended), so the dialler must stop
-[[nodiscard]] std::optional<error> check_dialler(const hello& theirs, const local_identity& us);
+[[nodiscard]] std::optional<error> check_dialler(const hello& remote_hello,
+                                                 const local_identity& local_node);
 
 /// Returns true if the dialler expects this node to be a member of its cluster, but this node
 /// belongs to a different one. That happens when a node loses its data directory and bootstraps a
 /// new cluster. Returns false if one cluster was recovered from the other
 /// (messages/generation.hpp), which is a deliberate act.
-[[nodiscard]] bool expects_us_as_member(const hello& theirs, const local_identity& us);
+[[nodiscard]] bool expects_us_as_member(const hello& remote_hello,
+                                        const local_identity& local_node);
 
 /// Validates the listener's reply on the dialling side. Returns an error if the listener refused
 /// the connection or is not the expected node. `conflict` means that our cluster was replaced. It
 /// is accepted only from the expected member, and only if the two cluster IDs are related.
-[[nodiscard]] std::optional<error> check_listener(const hello& theirs, const local_identity& us,
+[[nodiscard]] std::optional<error> check_listener(const hello& remote_hello,
+                                                  const local_identity& local_node,
                                                   node_id expected);
 
 /// Returns true if the hello is from a client with a token secret, which is the only way to connect
 /// without a certificate. The authenticator checks the secret (actors/routing/authenticator.hpp).
-[[nodiscard]] bool has_token(const hello& theirs) noexcept;
+[[nodiscard]] bool has_token(const hello& remote_hello) noexcept;
 
 /// Checks that a hello matches the certificate it came with, and returns permission_denied if not.
 /// A peer needs its own node certificate. A client may also use a node certificate: a node asks to
 /// join as a client, and `blixard ctl` on a node's host then needs no other files.
-[[nodiscard]] std::optional<error> check_certificate(const hello& theirs, const certified& by);
+[[nodiscard]] std::optional<error> check_certificate(const hello& remote_hello,
+                                                     const certified& by);
 
 /// Returns the error for a peer whose key this node does not recognise. The text makes sense in the
 /// logs of both nodes.
@@ -95,7 +99,7 @@ struct listener_rejection {
 /// Runs all of a dialler's checks on the reply to its hello, for any channel. `certificate` is null
 /// without TLS. `status` is this node's trust in the listener's key.
 [[nodiscard]] std::optional<listener_rejection> verify_listener(
-    const hello& theirs, const local_identity& us, node_id expected, const certified* certificate,
-    peer_trust status = peer_trust::member);
+    const hello& remote_hello, const local_identity& local_node, node_id expected,
+    const certified* certificate, peer_trust status = peer_trust::member);
 
 }  // namespace blixard::net

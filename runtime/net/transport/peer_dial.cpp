@@ -57,9 +57,9 @@ tl::expected<std::size_t, error> peer_dial::verify(std::span<const std::byte> re
   if (!header || header->kind != frame_kind::hello || header->length > hello_max_bytes)
     return dial_failure(not_blixard);
   if (received.size() < frame_header_bytes + header->length) return 0;
-  const auto theirs = decode_hello(received.subspan(frame_header_bytes, header->length));
-  if (!theirs) return dial_failure(not_blixard);
-  if (auto rejected = verify_listener(*theirs, {ends_.self, ends_.cluster, 0}, ends_.peer,
+  const auto remote_hello = decode_hello(received.subspan(frame_header_bytes, header->length));
+  if (!remote_hello) return dial_failure(not_blixard);
+  if (auto rejected = verify_listener(*remote_hello, {ends_.self, ends_.cluster, 0}, ends_.peer,
                                       tls_ ? &*tls_->other : nullptr))
     return tl::unexpected(std::move(rejected->why));
   return frame_header_bytes + header->length;

@@ -74,12 +74,12 @@ local_identity configured_identity(const transport_config& c) {
   return {c.self, c.cluster, c.level, c.ended};
 }
 
-std::shared_ptr<const proof> proof_of(const tls_outcome& tls, const hello& theirs) {
+std::shared_ptr<const proof> proof_of(const tls_outcome& tls, const hello& remote_hello) {
   // Any token takes precedence over the certificate, even a token of the wrong length, which then
   // authenticates nobody.
-  const bool uses_token = theirs.role == peer_role::client && !theirs.token.empty();
+  const bool uses_token = remote_hello.role == peer_role::client && !remote_hello.token.empty();
   return std::make_shared<const proof>(proof{tls.other, tls.key, tls.certificate_ends,
-                                             uses_token ? hash_of_secret(theirs.token) : ""});
+                                             uses_token ? hash_of_secret(remote_hello.token) : ""});
 }
 
 // A ping is an empty hello on an open connection. Its request ID is the sender's timestamp, which
@@ -109,10 +109,10 @@ bool session::start(std::uint32_t deadline_ms) {
   received_ns_ = used_ns_ = shared_.io.now_ns();
   if (info_.outgoing) {
     conn_.trust();
-    auto ours = own_hello(config_);
-    ours.chan = info_.chan;
-    ours.expected_node = info_.node;
-    conn_.send_hello(encode_hello(ours));
+    auto local_hello = own_hello(config_);
+    local_hello.chan = info_.chan;
+    local_hello.expected_node = info_.node;
+    conn_.send_hello(encode_hello(local_hello));
   }
   arm_deadline(deadline_ms,
                info_.outgoing ? close_reason::connect_failed : close_reason::handshake_timeout);
@@ -150,7 +150,7 @@ void session::on_frames(connection&, std::vector<frame_ptr>& frames) {
     handle_hello(*first);
   }
   if (!open()) return;
-  take_pings(frames);
+  handle_pings(frames);
   if constexpr (fault::compiled_in)
     std::erase_if(frames, [](const frame_ptr& f) { return lost_in_receiving(*f); });
   if (frames.empty() || !open()) return;
@@ -175,7 +175,7 @@ void session::on_unexpected_tls(connection&) {
   const auto why = make_error(
       errc::unauthenticated, "it uses TLS, but this node does not",
       "set --tls-ca, --tls-cert and --tls-key on all nodes and clients of a cluster, or on none");
-  note_tls_failure(tls_failure::plaintext, why);
+  report_tls_failure(tls_failure::plaintext, why);
   refuse(make_error(errc::unauthenticated, "this node does not use TLS"));
 }
 
@@ -185,8 +185,9 @@ void session::on_closed(connection&, close_reason reason) {
   shared_.io.cancel(deadline_);
   closed_reason_ = reason;
   if (tls_ && tls_->problem && !announced_)
-    note_tls_failure(tls_->problem->what, make_error(errc::unauthenticated, tls_->problem->message,
-                                                     tls_->problem->hint));
+    report_tls_failure(
+        tls_->problem->what,
+        make_error(errc::unauthenticated, tls_->problem->message, tls_->problem->hint));
   owner_.on_closed(*this);
 }
 
@@ -205,50 +206,53 @@ bool session::unpack(std::vector<frame_ptr>& frames) {
 void session::handle_hello(const frame& first) {
   if (first.header().kind != frame_kind::hello || first.header().flags != 0)
     return conn_.close(close_reason::bad_handshake);
-  const auto theirs = decode_hello(first.body().bytes());
-  if (!theirs) return conn_.close(close_reason::bad_handshake);
+  const auto remote_hello = decode_hello(first.body().bytes());
+  if (!remote_hello) return conn_.close(close_reason::bad_handshake);
   if (info_.outgoing)
-    handle_listener_hello(*theirs);
+    handle_listener_hello(*remote_hello);
   else
-    handle_dialler_hello(*theirs);
+    handle_dialler_hello(*remote_hello);
 }
 
-void session::handle_dialler_hello(const hello& theirs) {
+void session::handle_dialler_hello(const hello& remote_hello) {
   const bool is_certified = tls_ && tls_->other;
-  if (tls_ && !is_certified && !has_token(theirs)) {
-    note_tls_failure(tls_failure::no_certificate,
-                     make_error(errc::unauthenticated, "it has no certificate",
-                                "clients need a token, or --tls-ca, --tls-cert and --tls-key"));
+  if (tls_ && !is_certified && !has_token(remote_hello)) {
+    report_tls_failure(tls_failure::no_certificate,
+                       make_error(errc::unauthenticated, "it has no certificate",
+                                  "clients need a token, or --tls-ca, --tls-cert and --tls-key"));
     return refuse(make_error(errc::unauthenticated, "it requires a client certificate"));
   }
-  if (const auto wrong = is_certified ? check_certificate(theirs, *tls_->other) : std::nullopt) {
-    note_tls_failure(tls_failure::wrong_identity, *wrong);
+  if (const auto wrong =
+          is_certified ? check_certificate(remote_hello, *tls_->other) : std::nullopt) {
+    report_tls_failure(tls_failure::wrong_identity, *wrong);
     return refuse(*wrong);
   }
-  const auto trust = trust_of(theirs.role == peer_role::peer ? theirs.node : node_id{});
-  if (trust == peer_trust::member && expects_us_as_member(theirs, configured_identity(config_)))
-    owner_.on_expected_by(*this, theirs.cluster);
-  if (const auto wrong = check_dialler(theirs, configured_identity(config_))) return refuse(*wrong);
+  const auto trust = trust_of(remote_hello.role == peer_role::peer ? remote_hello.node : node_id{});
+  if (trust == peer_trust::member &&
+      expects_us_as_member(remote_hello, configured_identity(config_)))
+    owner_.on_expected_by(*this, remote_hello.cluster);
+  if (const auto wrong = check_dialler(remote_hello, configured_identity(config_)))
+    return refuse(*wrong);
   if (trust == peer_trust::unknown_peer) {
-    const auto why = unknown_key_error(config_.self, theirs.node);
-    note_tls_failure(tls_failure::wrong_identity, why);
+    const auto why = unknown_key_error(config_.self, remote_hello.node);
+    report_tls_failure(tls_failure::wrong_identity, why);
     return refuse(why);
   }
-  if (const auto why = owner_.client_refusal(); why && theirs.role == peer_role::client)
+  if (const auto why = owner_.client_refusal(); why && remote_hello.role == peer_role::client)
     return refuse(*why);
-  info_.role = theirs.role;
-  if (tls_) info_.shown = proof_of(*tls_, theirs);
-  info_.chan = theirs.chan;
-  info_.node = theirs.role == peer_role::peer ? theirs.node : node_id{};
-  info_.level = theirs.level;
-  if (const auto where = address::parse(theirs.advertise)) info_.listens = *where;
+  info_.role = remote_hello.role;
+  if (tls_) info_.credentials = proof_of(*tls_, remote_hello);
+  info_.chan = remote_hello.chan;
+  info_.node = remote_hello.role == peer_role::peer ? remote_hello.node : node_id{};
+  info_.level = remote_hello.level;
+  if (const auto where = address::parse(remote_hello.advertise)) info_.listens = *where;
   if (!owner_.admit(*this))
     return refuse(make_error(errc::overloaded, "this node has too many connections"));
-  packs_ = theirs.role == peer_role::peer && theirs.packs;
-  if (theirs.role == peer_role::peer) conn_.trust();
-  auto ours = own_hello(config_);
-  ours.chan = theirs.chan;
-  conn_.send_hello(encode_hello(ours));
+  packs_ = remote_hello.role == peer_role::peer && remote_hello.packs;
+  if (remote_hello.role == peer_role::peer) conn_.trust();
+  auto local_hello = own_hello(config_);
+  local_hello.chan = remote_hello.chan;
+  conn_.send_hello(encode_hello(local_hello));
   if (info_.role == peer_role::peer && is_stream(info_.chan)) return hand_over();
   announce();
 }
@@ -265,33 +269,33 @@ void session::hand_over() {
   owner_.on_stream(*this, std::move(stream));
 }
 
-void session::handle_listener_hello(const hello& theirs) {
-  if (const auto rejected = verify_listener(theirs, configured_identity(config_), info_.node,
+void session::handle_listener_hello(const hello& remote_hello) {
+  if (const auto rejected = verify_listener(remote_hello, configured_identity(config_), info_.node,
                                             tls_ ? &*tls_->other : nullptr, trust_of(info_.node))) {
     if (rejected->is_wrong_identity)
-      note_tls_failure(tls_failure::wrong_identity, rejected->why);
+      report_tls_failure(tls_failure::wrong_identity, rejected->why);
     else
       owner_.on_refused(*this, rejected->why);
     return conn_.close(close_reason::refused);
   }
-  if (tls_) info_.shown = proof_of(*tls_, theirs);
-  packs_ = theirs.packs;
-  info_.level = theirs.level;
+  if (tls_) info_.credentials = proof_of(*tls_, remote_hello);
+  packs_ = remote_hello.packs;
+  info_.level = remote_hello.level;
   round_trip_.note(shared_.io.now_ns() - hello_ns_);
   announce();
 }
 
-void session::note_tls_failure(tls_failure what, const error& why) {
+void session::report_tls_failure(tls_failure what, const error& why) {
   shared_.counters.tls_failures[static_cast<std::size_t>(what)].add();
   owner_.on_refused(*this, why);
 }
 
 void session::refuse(const error& why) {
   if (!owner_.may_linger(*this)) return conn_.close(close_reason::refused);
-  auto ours = own_hello(config_);
-  ours.refusal = why.code;
-  ours.refusal_message = why.message;
-  conn_.send_hello(encode_hello(ours));
+  auto local_hello = own_hello(config_);
+  local_hello.refusal = why.code;
+  local_hello.refusal_message = why.message;
+  conn_.send_hello(encode_hello(local_hello));
   finish(close_reason::refused);
 }
 
@@ -305,7 +309,7 @@ void session::announce() {
 }
 
 // Answers pings, processes ping replies, and removes both from `frames`.
-void session::take_pings(std::vector<frame_ptr>& frames) {
+void session::handle_pings(std::vector<frame_ptr>& frames) {
   const auto is_ping = [this](const frame_ptr& f) {
     const auto& h = f->header();
     if (h.kind != frame_kind::hello) return false;

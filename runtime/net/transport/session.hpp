@@ -20,8 +20,8 @@ namespace blixard::net {
 
 /// The limit that a connection counts towards (connection_limiter.hpp).
 enum class session_kind : std::uint8_t {
-  uncounted,  // outgoing, or closed
-  greeting,   // accepted; no hello yet
+  uncounted,       // outgoing, or closed
+  awaiting_hello,  // accepted; no hello yet
   client,
   peer,
   refused,  // refused, but not closed yet
@@ -102,14 +102,14 @@ class session final : public connection_owner {
 
  private:
   void handle_hello(const frame& first);
-  void handle_dialler_hello(const hello& theirs);
-  void handle_listener_hello(const hello& theirs);
+  void handle_dialler_hello(const hello& remote_hello);
+  void handle_listener_hello(const hello& remote_hello);
   [[nodiscard]] routing::peer_trust trust_of(node_id peer);
   void hand_over();
   void refuse(const error& why);
-  void note_tls_failure(tls_failure what, const error& why);
+  void report_tls_failure(tls_failure what, const error& why);
   void announce();
-  void take_pings(std::vector<frame_ptr>& frames);
+  void handle_pings(std::vector<frame_ptr>& frames);
   [[nodiscard]] bool unpack(std::vector<frame_ptr>& frames);
   void ping(std::uint64_t now_ns);
   [[nodiscard]] bool is_too_slow(std::uint64_t now_ns);

@@ -224,18 +224,20 @@ void transport::on_closed(session& s) {
 
 // ---------------------------------------------------------------- clients without a socket
 
-connection_id transport::open_inner(const address& remote, std::shared_ptr<const proof> shown,
-                                    std::shared_ptr<inner_client> client) {
+connection_id transport::open_in_process(const address& remote,
+                                         std::shared_ptr<const proof> credentials,
+                                         std::shared_ptr<in_process_client> client) {
   const connection_id id{++serial_ << slot_bits};  // no session has that serial number
-  inner_.emplace(id,
-                 inner{{.id = id, .remote = remote, .shown = std::move(shown)}, std::move(client)});
+  in_process_.emplace(
+      id, in_process_connection{{.id = id, .remote = remote, .credentials = std::move(credentials)},
+                                std::move(client)});
   return id;
 }
 
-tl::expected<void, error> transport::receive_inner(connection_id from, const frame_ptr& f) {
+tl::expected<void, error> transport::receive_in_process(connection_id from, const frame_ptr& f) {
   if (auto why = client_refusal()) return tl::unexpected(std::move(*why));
-  const auto it = inner_.find(from);
-  if (it == inner_.end())
+  const auto it = in_process_.find(from);
+  if (it == in_process_.end())
     return tl::unexpected(
         make_error(errc::unavailable, "the node has closed the connection", "try again"));
   handler_.on_frames(it->second.about, std::span<const frame_ptr>(&f, 1));
@@ -246,7 +248,8 @@ tl::expected<void, error> transport::receive_inner(connection_id from, const fra
 
 bool transport::send(connection_id to, frame_ptr f, std::uint64_t supersede_key) {
   session* s = find(to);
-  if (const auto it = s == nullptr ? inner_.find(to) : inner_.end(); it != inner_.end()) {
+  if (const auto it = s == nullptr ? in_process_.find(to) : in_process_.end();
+      it != in_process_.end()) {
     it->second.client->take(std::move(f));
     return true;
   }
@@ -272,8 +275,8 @@ std::size_t transport::free_space(node_id to, channel c, priority cls) const {
 
 bool transport::accepts_answers(connection_id to) const {
   if (const session* s = find(to)) return limiter_.accepts_answers(*s);
-  const auto it = inner_.find(to);
-  return it != inner_.end() && it->second.client->accepts_answers();
+  const auto it = in_process_.find(to);
+  return it != in_process_.end() && it->second.client->accepts_answers();
 }
 
 bool transport::accepts_answers(node_id to) const {
@@ -287,7 +290,7 @@ bool transport::connected(node_id id) const {
 }
 
 std::optional<connection_info> transport::info(connection_id id) const {
-  if (const auto it = inner_.find(id); it != inner_.end()) return it->second.about;
+  if (const auto it = in_process_.find(id); it != in_process_.end()) return it->second.about;
   const session* s = find(id);
   if (s == nullptr || !s->announced()) return std::nullopt;
   return s->info();
@@ -295,7 +298,7 @@ std::optional<connection_info> transport::info(connection_id id) const {
 
 void transport::close(connection_id id) {
   if (session* s = find(id)) s->close(close_reason::local);
-  const auto gone = inner_.extract(id);
+  const auto gone = in_process_.extract(id);
   if (gone.empty()) return;
   handler_.on_disconnected(gone.mapped().about, close_reason::local);
   gone.mapped().client->on_closed();

@@ -115,12 +115,15 @@ class transport final : io_handler, turn_hook, session_owner {
   [[nodiscard]] bool accepts_answers(node_id to) const;
 
   /// Opens a connection without a socket, for a client at `remote` that presented the credentials
-  /// `shown`. It stays open until `close`. The caller must limit the number of such connections.
-  [[nodiscard]] connection_id open_inner(const address& remote, std::shared_ptr<const proof> shown,
-                                         std::shared_ptr<inner_client> client);
+  /// `credentials`. It stays open until `close`. The caller must limit the number of such
+  /// connections.
+  [[nodiscard]] connection_id open_in_process(const address& remote,
+                                              std::shared_ptr<const proof> credentials,
+                                              std::shared_ptr<in_process_client> client);
   /// Delivers a request as if it had been read from that connection. Fails with `unavailable`, in
   /// which case the request was not delivered.
-  [[nodiscard]] tl::expected<void, error> receive_inner(connection_id from, const frame_ptr& f);
+  [[nodiscard]] tl::expected<void, error> receive_in_process(connection_id from,
+                                                             const frame_ptr& f);
 
   void close(connection_id id);
 
@@ -199,11 +202,11 @@ class transport final : io_handler, turn_hook, session_owner {
   std::vector<std::unique_ptr<session>> table_;
   std::vector<std::size_t> free_slots_;
   std::uint64_t serial_ = 0;
-  struct inner {
+  struct in_process_connection {
     connection_info about;
-    std::shared_ptr<inner_client> client;
+    std::shared_ptr<in_process_client> client;
   };
-  std::unordered_map<connection_id, inner> inner_;
+  std::unordered_map<connection_id, in_process_connection> in_process_;
   std::vector<session*> dirty_;   // to be flushed at the end of the turn
   std::vector<session*> closed_;  // to be reported and deleted at the end of the turn
   std::vector<session*> scratch_;

@@ -39,9 +39,9 @@ struct connection_info {
   node_id node;           // the remote node; 0 for a client
   bool outgoing = false;  // dialled by this node
   address remote;
-  address listens;                     // the address that a dialling peer advertised
-  std::uint32_t level = 0;             // highest feature level that the peer supports
-  std::shared_ptr<const proof> shown;  // the remote side's credentials; null without TLS
+  address listens;                           // the address that a dialling peer advertised
+  std::uint32_t level = 0;                   // highest feature level that the peer supports
+  std::shared_ptr<const proof> credentials;  // the remote side's credentials; null without TLS
 };
 
 /// Receives the transport's events, always on the loop thread. A handler may call
@@ -79,9 +79,9 @@ class transport_handler {
 
 /// A client whose socket belongs to another component of this process, such as the HTTP server. The
 /// transport's handler sees it as an ordinary connection. All calls are on the loop thread.
-class inner_client {
+class in_process_client {
  public:
-  virtual ~inner_client() = default;
+  virtual ~in_process_client() = default;
   virtual void take(frame_ptr answer) = 0;
   /// Returns true if the client can accept more answers.
   [[nodiscard]] virtual bool accepts_answers() const = 0;

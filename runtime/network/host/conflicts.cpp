@@ -117,7 +117,7 @@ struct foreign_route {
 };
 
 /// Parses a line of `ip route`. Returns nullopt if the route is ours or discards its packets.
-std::optional<foreign_route> read_route(const std::string& line) {
+std::optional<foreign_route> parse_route(const std::string& line) {
   std::istringstream words{line};
   std::string to, word, shown;
   words >> to;
@@ -189,7 +189,7 @@ std::map<std::string, std::string> conflicting_networks(
   std::map<std::string, std::string> out;
   std::istringstream lines{std::string{routes}};
   for (std::string line; std::getline(lines, line);) {
-    const auto route = read_route(line);
+    const auto route = parse_route(line);
     if (!route) continue;
     for (const auto& n : networks)
       if (const auto subnet = parse_subnet(n->subnet()); subnet && conflicts_with(*route, *subnet))

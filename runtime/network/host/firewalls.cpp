@@ -23,7 +23,7 @@ struct chain {
 using chains = std::map<std::string, chain>;
 
 /// Splits a rule into words. A quoted string counts as one word.
-std::vector<std::string> words_of(std::string_view line) {
+std::vector<std::string> split_words(std::string_view line) {
   std::vector<std::string> out;
   for (;;) {
     line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
@@ -39,7 +39,7 @@ std::vector<std::string> words_of(std::string_view line) {
 std::vector<std::string> without_logging(std::string_view rule) {
   static const std::set<std::string> details{"packets", "bytes", "prefix", "level",
                                              "group",   "flags", "snaplen"};
-  auto words = words_of(rule);
+  auto words = split_words(rule);
   auto at = words.begin();
   while (at != words.end() && (*at == "counter" || *at == "log")) {
     ++at;
@@ -50,7 +50,8 @@ std::vector<std::string> without_logging(std::string_view rule) {
 }
 
 /// Evaluates chain `name`, following jumps. `seen` holds the chains that were already visited.
-chain_verdict follow(const chains& all, const std::string& name, std::set<std::string>& seen) {
+chain_verdict evaluate_chain(const chains& all, const std::string& name,
+                             std::set<std::string>& seen) {
   const auto it = all.find(name);
   if (it == all.end() || !seen.insert(name).second) return chain_verdict::continues;
   bool may_have_returned = false;
@@ -62,8 +63,8 @@ chain_verdict follow(const chains& all, const std::string& name, std::set<std::s
     if (what == "accept") return chain_verdict::is_accepted;
     if (what == "return") return chain_verdict::continues;
     if (words.size() > 1 && (what == "jump" || what == "goto")) {
-      const auto there = follow(all, words[1], seen);
-      if (there != chain_verdict::continues) return there;
+      const auto verdict = evaluate_chain(all, words[1], seen);
+      if (verdict != chain_verdict::continues) return verdict;
       if (what == "goto") break;
     }
     // Any other rule is conditional and matches only some packets.
@@ -73,12 +74,12 @@ chain_verdict follow(const chains& all, const std::string& name, std::set<std::s
 }
 
 /// Parses the chains of one table. In nft's output, rules are indented by two tabs.
-chains chains_of(const std::string& table) {
+chains parse_chains(const std::string& table) {
   chains out;
   chain* current = nullptr;
   std::istringstream lines{table};
   for (std::string line; std::getline(lines, line);) {
-    const auto words = words_of(line);
+    const auto words = split_words(line);
     if (!line.starts_with("\t\t"))
       current = words.size() > 1 && words[0] == "chain" ? &out[words[1]] : nullptr;
     else if (current != nullptr && line.find(" hook ") == std::string::npos)
@@ -153,13 +154,14 @@ std::set<std::string> filtered_bridges(const std::string& family, const host& he
 std::optional<blocking_table> parse_blocking_table(const std::string& table) {
   // nft may first print a warning that another program manages the table.
   const auto begin = table.starts_with("table ") ? 0 : table.find("\ntable ") + 1;
-  const auto head = words_of(table.substr(begin, table.find('\n', begin) - begin));
+  const auto head = split_words(table.substr(begin, table.find('\n', begin) - begin));
   if (head.size() < 3 || head[0] != "table") return std::nullopt;
   blocking_table out{.table = head[1] + " " + head[2], .input = {}, .forward = {}, .text = table};
-  const auto all = chains_of(table);
+  const auto all = parse_chains(table);
   for (const auto& [name, c] : all) {
     std::set<std::string> seen;
-    if (!(c.is_input || c.is_forward) || follow(all, name, seen) != chain_verdict::is_dropped)
+    if (!(c.is_input || c.is_forward) ||
+        evaluate_chain(all, name, seen) != chain_verdict::is_dropped)
       continue;
     (c.is_input ? out.input : out.forward) = name;
   }
@@ -203,7 +205,7 @@ std::vector<std::string> firewall_conflicts(const host& here) {
   const auto nft = find_tool("nft");
   std::istringstream tables{run_tool({nft, "list", "tables"}).output};
   for (std::string line; std::getline(tables, line);) {
-    const auto words = words_of(line);
+    const auto words = split_words(line);
     if (words.size() < 3 || words[2] == "blixard") continue;
     if (words[1] != "ip" && words[1] != "inet" && !(words[1] == "ip6" && here.has_ipv6)) continue;
     const auto w =

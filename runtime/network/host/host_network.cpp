@@ -40,8 +40,8 @@ constexpr const char* limit_features = R"(table ip blixard_try {
 }
 )";
 /// The minimum interval between checks, for hosts whose configuration changes constantly.
-constexpr auto between_updates = 500ms;
-constexpr auto between_updates_at_most = 10s;  // upper bound if checks are slow
+constexpr auto check_interval_min = 500ms;
+constexpr auto check_interval_max = 10s;  // upper bound if checks are slow
 /// Every Nth poll is a full check that also covers what the kernel should have announced.
 constexpr unsigned polls_per_full_check = 6;
 /// Limits the size of the problems that are reported to the cluster. The log has all of them.
@@ -49,24 +49,25 @@ constexpr std::size_t problems_max_bytes = 1500;
 constexpr std::size_t failed_max_bytes = 300;  // limits the message about unavailable ports
 /// The text is constant because every change to it is replicated to all nodes. The tools' own
 /// messages vary, because they cite input lines.
-constexpr const char* refused = "part of the network setup failed on this host: see the node's log";
+constexpr const char* setup_failed_message =
+    "part of the network setup failed on this host: see the node's log";
 
 }  // namespace
 
-host_network::host_network(reconciler by, host here, log note,
+host_network::host_network(reconciler by, host here, log logger,
                            std::shared_ptr<private_namespace> space,
                            std::chrono::milliseconds poll_interval)
     : reconciler_(std::move(by)),
       here_(std::move(here)),
-      log_(std::move(note)),
-      space_(std::move(space)),
+      log_(std::move(logger)),
+      namespace_(std::move(space)),
       poll_interval_(poll_interval),
-      responder_(space_.get()),
+      responder_(namespace_.get()),
       wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   thread_ = std::thread{[this] { run(); }};
-  if (space_)
-    watch_.emplace(space_->host_uplink(),
-                   [this](const std::string& problem) { on_uplink(problem); });
+  if (namespace_)
+    uplink_watch_.emplace(namespace_->host_uplink(),
+                          [this](const std::string& problem) { on_uplink_changed(problem); });
 }
 
 host_network::~host_network() { stop(); }
@@ -77,16 +78,16 @@ void host_network::stop() {
     stopping_ = true;
   }
   (void)::eventfd_write(wake_.get(), 1);
-  watch_.reset();
+  uplink_watch_.reset();
   if (thread_.joinable()) thread_.join();
 }
 
-void host_network::on_uplink(const std::string& problem) {
+void host_network::on_uplink_changed(const std::string& problem) {
   log_(problem.empty() ? "info" : "warn", problem.empty() ? "slirp4netns was restarted" : problem);
   {
     const std::scoped_lock hold{mutex_};
     uplink_problem_ = problem;
-    uplink_is_new_ = problem.empty();
+    uplink_restarted_ = problem.empty();
   }
   (void)::eventfd_write(wake_.get(), 1);
 }
@@ -105,7 +106,7 @@ std::vector<std::string> host_network::problems() {
   const auto responder_problem = responder_.problem();
   const std::scoped_lock hold{mutex_};
   std::vector<std::string> out{uplink_problem_};
-  out.insert(out.end(), failed_.begin(), failed_.end());
+  out.insert(out.end(), setup_failures_.begin(), setup_failures_.end());
   out.push_back(responder_problem);
   out.insert(out.end(), problems_.begin(), problems_.end());
   std::erase(out, "");
@@ -114,29 +115,29 @@ std::vector<std::string> host_network::problems() {
 
 std::string host_network::probe_port(ipv4 address, std::uint16_t port) const {
   auto answer = port_answer::silent;
-  const auto look = [&] { answer = network::probe_port(address, port); };
-  if (space_)
+  const auto run_probe = [&] { answer = network::probe_port(address, port); };
+  if (namespace_)
     std::thread{[&] {
-      space_->attach_thread();
-      look();
+      namespace_->attach_thread();
+      run_probe();
     }}.join();
   else
-    look();
+    run_probe();
   return "node " + std::to_string(here_.self.value()) + " tested port " + std::to_string(port) +
          " of " + to_text(address) + ": " + std::string{meaning_of(answer)};
 }
 
 void host_network::leave() {
   stop();
-  if (space_)
-    space_->end();
+  if (namespace_)
+    namespace_->end();
   else
     reconciler_.remove_all();
 }
 
 void host_network::run() {
   ::prctl(PR_SET_NAME, "blixard-net");
-  if (space_) space_->attach_thread();
+  if (namespace_) namespace_->attach_thread();
   events_ = std::make_unique<kernel_events>();
   next_poll_ = steady::now() + poll_interval_;
   for (wakeup o; wait(o); o = {}) handle_wakeup(std::move(o));
@@ -145,14 +146,14 @@ void host_network::run() {
 /// Waits for the next wakeup. Returns false if the thread must stop.
 bool host_network::wait(wakeup& out) {
   const auto begin = steady::now();
-  const bool watch_tables = begin >= next_tables_;
-  const bool watch_routing = begin >= next_routing_;
+  const bool watch_tables = begin >= next_table_check_;
+  const bool watch_routing = begin >= next_routing_check_;
   std::array<pollfd, 3> fds{{{wake_.get(), POLLIN, 0},
                              {watch_tables ? events_->tables() : -1, POLLIN, 0},
                              {watch_routing ? events_->routing() : -1, POLLIN, 0}}};
   auto until = next_poll_;
-  if (!watch_tables) until = std::min(until, next_tables_);
-  if (!watch_routing) until = std::min(until, next_routing_);
+  if (!watch_tables) until = std::min(until, next_table_check_);
+  if (!watch_routing) until = std::min(until, next_routing_check_);
   const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(until - begin).count();
   if (::poll(fds.data(), fds.size(), static_cast<int>(std::max<long>(wait_ms, 0))) > 0 &&
       !is_urgent())
@@ -160,11 +161,11 @@ bool host_network::wait(wakeup& out) {
   eventfd_t times = 0;
   (void)::eventfd_read(wake_.get(), &times);
   out.is_poll_due = steady::now() >= next_poll_;
-  if (watch_tables) events_->take_tables(out.changes);
-  if (watch_routing) events_->take_routing(out.changes);
+  if (watch_tables) events_->read_table_events(out.changes);
+  if (watch_routing) events_->read_routing_events(out.changes);
   const std::scoped_lock hold{mutex_};
   out.view = latest_;
-  out.uplink_is_new = std::exchange(uplink_is_new_, false);
+  out.uplink_restarted = std::exchange(uplink_restarted_, false);
   return !stopping_;
 }
 
@@ -178,7 +179,7 @@ bool host_network::is_urgent() {
 void host_network::handle_wakeup(wakeup&& o) {
   const auto begin = steady::now();
   if (o.is_poll_due) next_poll_ = begin + poll_interval_;
-  if (o.changes.own_table_changed) next_tables_ = begin + between_updates;
+  if (o.changes.own_table_changed) next_table_check_ = begin + check_interval_min;
   // Occasionally also check for changes that the kernel should have announced.
   const bool is_full_check =
       o.is_poll_due && (!events_->is_fully_subscribed() || ++polls_ % polls_per_full_check == 0);
@@ -186,25 +187,27 @@ void host_network::handle_wakeup(wakeup&& o) {
   if (o.changes.other_table_changed) reconciler_.drain_table_events();
   auto missing = o.is_poll_due || has_updates ? reconciler_.find_missing(is_full_check)
                                               : std::set<component>{};
-  if (o.is_poll_due || o.changes.routing_changed) reconciler_.own_taps();
+  if (o.is_poll_due || o.changes.routing_changed) reconciler_.set_tap_owners();
   // Steps that failed are retried at every poll.
   const bool should_retry = o.is_poll_due && !last_error_.empty();
   // Restore the table before anything else, because VMs have no firewall until then.
   const bool has_no_firewall = missing.contains(component::table);
   if (has_no_firewall) apply();
-  const bool all_is_new = !desired_.nodes;
-  bool changed = store_state(std::move(o.view)) || o.uplink_is_new;
-  const bool check_routes = o.is_poll_due || o.changes.routing_changed || all_is_new;
+  const bool is_first_state = !desired_.nodes;
+  bool changed = store_state(std::move(o.view)) || o.uplink_restarted;
+  const bool check_routes = o.is_poll_due || o.changes.routing_changed || is_first_state;
   if (changed || check_routes)
     changed = inspect_host(changed || o.is_poll_due, check_routes) || changed;
   if (o.changes.routing_changed)
-    next_routing_ = begin + std::clamp<steady::duration>(10 * (steady::now() - begin),
-                                                         between_updates, between_updates_at_most);
+    next_routing_check_ =
+        begin + std::clamp<steady::duration>(10 * (steady::now() - begin), check_interval_min,
+                                             check_interval_max);
   if (changed || should_retry)
     replan();
   else if (!missing.empty() && !has_no_firewall)
     apply();
-  if (o.changes.is_guess) missing.erase(component::table);  // there is no evidence of interference
+  if (o.changes.is_table_change_assumed)
+    missing.erase(component::table);  // there is no evidence of interference
   report_missing(missing, o.changes);
   inspect_firewalls(o, is_full_check);
 }
@@ -239,14 +242,15 @@ bool host_network::store_state(state::host_view&& now) {
 /// recomputed.
 bool host_network::inspect_host(bool check_ports, bool check_routes) {
   auto taken = check_ports ? taken_ports(wanted_ports(desired_, here_.self)) : here_.taken;
-  if (space_)
-    for (const auto& [forward, id] : space_->host_uplink().forwards()) taken.erase(forward.port);
+  if (namespace_)
+    for (const auto& [forward, id] : namespace_->host_uplink().forwards())
+      taken.erase(forward.port);
   std::vector<std::string> found;
   found.reserve(taken.size());
   for (const auto& [port, program] : taken)
     found.push_back("port " + std::to_string(port.number) + (port.udp ? " (UDP)" : "") +
                     " of this host is not forwarded to its VM: " + program + " uses it");
-  if (space_)
+  if (namespace_)
     for (const auto port : hidden_ports(desired_, here_.self))
       found.push_back("port " + std::to_string(port) +
                       " of 127.0.0.1 is not forwarded to its VM: another VM publishes it");
@@ -259,9 +263,9 @@ bool host_network::inspect_host(bool check_ports, bool check_routes) {
   if (plan_.forwards)
     for (auto& line : conflicting_settings(routes_)) found.push_back(std::move(line));
   const auto bridges = wanted_bridges(desired_, here_.self);
-  auto there = bridge_mtus(bridges);
+  auto current = bridge_mtus(bridges);
   for (const auto& name : bridges)
-    if (!there.contains(name))
+    if (!current.contains(name))
       found.push_back("this host has no bridge '" + name +
                       "', so VMs on it have no connectivity: `ip link add " + name +
                       " type bridge` creates it");
@@ -269,7 +273,7 @@ bool host_network::inspect_host(bool check_ports, bool check_routes) {
   const auto before = here_;
   here_.taken = std::move(taken);
   here_.unavailable_networks = std::move(unavailable_networks);
-  here_.bridges = std::move(there);
+  here_.bridges = std::move(current);
   if (check_routes) inspect_kernel();
   return before != here_;
 }
@@ -280,25 +284,26 @@ void host_network::inspect_kernel() {
     here_.supports_guest_limits =
         run_tool({find_tool("nft"), "-c", "-f", "-"}, limit_features).ok();
   const auto conntrack_max = read_sysctl("netfilter/nf_conntrack_max");
-  std::uint32_t most = 0;
-  std::from_chars(conntrack_max.data(), conntrack_max.data() + conntrack_max.size(), most);
-  if (most != 0) here_.connections_max = std::max(most / conntrack_shares, 256U);
-  if (space_) return;  // a private namespace has no other networks
+  std::uint32_t table_size = 0;
+  std::from_chars(conntrack_max.data(), conntrack_max.data() + conntrack_max.size(), table_size);
+  if (table_size != 0) here_.connections_max = std::max(table_size / conntrack_shares, 256U);
+  if (namespace_) return;  // a private namespace has no other networks
   here_.cloud_router = cloud_router(routes_);
-  const auto there = read_kernel_state();
-  if (!there) return;
-  const auto networks = networks_of_host(*there, default_route_links(routes_));
+  const auto current = read_kernel_state();
+  if (!current) return;
+  const auto networks = networks_of_host(*current, default_route_links(routes_));
   here_.isolated4 = reconciler_.is_router(false) ? std::set<std::string>{} : networks;
   here_.isolated6 = reconciler_.is_router(true) ? std::set<std::string>{} : networks;
   here_.bridge_macs.clear();
   for (const auto& name : networks)
-    if (const auto& l = there->links.at(name); l.kind == "bridge") here_.bridge_macs[name] = l.mac;
+    if (const auto& l = current->links.at(name); l.kind == "bridge")
+      here_.bridge_macs[name] = l.mac;
 }
 
 /// Reports when a VM has reached its connection limit, because the cause is invisible in the guest.
 std::vector<std::string> host_network::connection_limit_problems() {
   const auto refused_now = refused_flows();
-  if (refused_now <= std::exchange(refused_, refused_now)) return {};
+  if (refused_now <= std::exchange(refused_flows_, refused_now)) return {};
   return {
       "a VM on this node has reached its connection limit, so new connections are rejected: the "
       "limit per VM is " +
@@ -315,7 +320,7 @@ void host_network::inspect_firewalls(const wakeup& o, bool is_full_check) {
   if (firewalls_checked_ && !(o.is_poll_due && firewalls_changed_)) return;
   firewalls_checked_ = desired_.has_vms();
   firewalls_changed_ = false;
-  report_problems(firewalls_,
+  report_problems(firewall_problems_,
                   firewalls_checked_ ? firewall_conflicts(here_) : std::vector<std::string>{});
 }
 
@@ -328,7 +333,7 @@ void host_network::report_problems(std::vector<std::string>& known,
   std::vector<std::string> all;
   std::size_t bytes = 0;
   for (const auto* lines :
-       {&conflicts_, &interference_problems_, &connection_limit_problems_, &firewalls_})
+       {&conflicts_, &interference_problems_, &connection_limit_problems_, &firewall_problems_})
     for (const auto& line : *lines)
       if (bytes + line.size() < problems_max_bytes) bytes += all.emplace_back(line).size();
   const std::scoped_lock hold{mutex_};
@@ -364,14 +369,14 @@ void host_network::apply() {
   // Close ports that are no longer published before the table changes, and open new ports
   // afterwards. Otherwise a port could briefly expose to the LAN a VM that forwards it only from
   // 127.0.0.1.
-  const auto forwards = space_ ? wanted_forwards(plan_.has_overlay) : std::set<port_forward>{};
-  if (space_) space_->host_uplink().remove_forwards_except(forwards);
+  const auto forwards = namespace_ ? wanted_forwards(plan_.has_overlay) : std::set<port_forward>{};
+  if (namespace_) namespace_->host_uplink().remove_forwards_except(forwards);
   auto error_text = reconciler_.apply(plan_, here_);
   std::vector<std::string> failures;
-  if (!error_text.empty()) failures.emplace_back(refused);
+  if (!error_text.empty()) failures.emplace_back(setup_failed_message);
   if (const auto notices = reconciler_.take_notices(); !notices.empty()) log_("info", notices);
-  if (space_)
-    if (const auto failed = space_->host_uplink().add_forwards(forwards); !failed.empty()) {
+  if (namespace_)
+    if (const auto failed = namespace_->host_uplink().add_forwards(forwards); !failed.empty()) {
       error_text += (error_text.empty() ? "" : "; ") + failed;
       failures.push_back(failed.substr(0, failed_max_bytes));
     }
@@ -384,7 +389,7 @@ void host_network::apply() {
   }
   last_error_ = std::move(error_text);
   const std::scoped_lock hold{mutex_};
-  failed_ = std::move(failures);
+  setup_failures_ = std::move(failures);
 }
 
 }  // namespace blixard::network

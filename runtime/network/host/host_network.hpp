@@ -27,7 +27,7 @@ class host_network {
   /// `space` is the private namespace that contains the network; null means the calling thread's
   /// namespace. `poll_interval` is the polling interval for changes that the kernel does not
   /// announce.
-  host_network(reconciler by, host here, log note,
+  host_network(reconciler by, host here, log logger,
                std::shared_ptr<private_namespace> space = nullptr,
                std::chrono::milliseconds poll_interval = std::chrono::seconds{10});
   /// Leaves the network configuration in place, because VMs outlive the node process.
@@ -53,7 +53,7 @@ class host_network {
   /// The reasons for which the thread woke up.
   struct wakeup {
     state::host_view view;
-    bool uplink_is_new = false;
+    bool uplink_restarted = false;
     bool is_poll_due = false;
     network_changes changes;
   };
@@ -63,7 +63,7 @@ class host_network {
   [[nodiscard]] bool is_urgent();
   void handle_wakeup(wakeup&& o);
   void report_missing(const std::set<component>& missing, const network_changes& changes);
-  void on_uplink(const std::string& problem);
+  void on_uplink_changed(const std::string& problem);
   /// Stores the new state. Returns true if it differs in a way that affects networking.
   bool store_state(state::host_view&& now);
   void replan();
@@ -80,10 +80,10 @@ class host_network {
   reconciler reconciler_;  // used only by the thread while it runs
   host here_;
   const log log_;
-  const std::shared_ptr<private_namespace> space_;
+  const std::shared_ptr<private_namespace> namespace_;
   const std::chrono::milliseconds poll_interval_;
   std::unique_ptr<kernel_events> events_;
-  steady::time_point next_poll_, next_tables_, next_routing_;
+  steady::time_point next_poll_, next_table_check_, next_routing_check_;
   unsigned polls_ = 0;
   desired_state desired_;
   plan plan_;  // the plan that was applied last
@@ -93,21 +93,21 @@ class host_network {
   bool firewalls_checked_ = false, firewalls_changed_ = false;
   std::string routes_;  // output of routes_of_host() at the last check
   bool kernel_probed_ = false;
-  std::uint64_t refused_ = 0;  // connections rejected by the per-VM limit, at the last check
+  std::uint64_t refused_flows_ = 0;  // connections rejected by the per-VM limit, at the last check
   // The problems last reported: conflicts, blocking firewalls, interference by other programs, and
   // VMs at their connection limit.
-  std::vector<std::string> conflicts_, firewalls_, interference_problems_,
+  std::vector<std::string> conflicts_, firewall_problems_, interference_problems_,
       connection_limit_problems_;
 
   const unique_fd wake_;
   std::mutex mutex_;         // protects the members below
   state::host_view latest_;  // the latest replicated state
-  std::vector<std::string> problems_, failed_;
+  std::vector<std::string> problems_, setup_failures_;
   std::string uplink_problem_;
-  bool uplink_is_new_ = false;
+  bool uplink_restarted_ = false;
   bool stopping_ = false;
   std::thread thread_;
-  std::optional<uplink_watch> watch_;
+  std::optional<uplink_watch> uplink_watch_;
 };
 
 }  // namespace blixard::network

@@ -37,7 +37,7 @@ std::string_view name_of(component what) noexcept {
 
 bool interference_tracker::note(component what, const std::string& by, const std::string& why,
                                 time_point now) {
-  auto& it = all_[what];
+  auto& it = records_[what];
   std::erase_if(it.times, [&](time_point t) { return now - t > window; });
   it.is_reported = it.is_reported && !it.times.empty();
   if (it.times.size() == repeat_threshold) it.times.erase(it.times.begin());
@@ -51,7 +51,7 @@ bool interference_tracker::note(component what, const std::string& by, const std
 
 std::vector<std::string> interference_tracker::messages(time_point now) const {
   std::vector<std::string> out;
-  for (const auto& [what, it] : all_) {
+  for (const auto& [what, it] : records_) {
     if (!it.is_reported || now - it.times.back() > window) continue;
     auto end = it.why.empty() ? advice_for(what, it.by) : it.why;
     out.push_back((it.by.empty() ? "another program" : it.by) + " keeps removing " +

@@ -32,7 +32,7 @@ class interference_tracker {
     bool is_reported = false;
     std::string by, why;
   };
-  std::map<component, record> all_;
+  std::map<component, record> records_;
 };
 
 /// Returns the name that log lines and problem messages use for `what`.

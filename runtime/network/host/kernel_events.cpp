@@ -28,7 +28,7 @@ attributes attributes_after(std::size_t head, const kernel_message& m) {
 }
 
 /// A NEWGEN message ends each transaction and identifies the process that made it.
-bool ends_change(const kernel_message& m) { return (m.type & 0xFFU) == NFT_MSG_NEWGEN; }
+bool ends_transaction(const kernel_message& m) { return (m.type & 0xFFU) == NFT_MSG_NEWGEN; }
 
 /// Every message about a table has the table's name as its first attribute.
 bool is_about_our_table(const kernel_message& m) {
@@ -99,27 +99,27 @@ kernel_events::kernel_events() : tables_(NETLINK_NETFILTER), routing_(NETLINK_RO
   for (const unsigned group : {RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE}) (void)routing_.join(group);
 }
 
-void kernel_events::take_tables(network_changes& out) {
+void kernel_events::read_table_events(network_changes& out) {
   bool touches_our_table = false;
   const auto on_message = [&](const kernel_message& m) {
     const auto all = attributes_after(sizeof(nfgenmsg), m);
-    if (ends_change(m)) {
+    if (ends_transaction(m)) {
       if (std::exchange(touches_our_table, false))
         out.by[component::table] = name_of_process(
             ntohl(all.number<std::uint32_t>(NFTA_GEN_PROC_PID)), all.text(NFTA_GEN_PROC_NAME));
       return;
     }
-    const bool is_our_own = is_about_our_table(m);
-    touches_our_table = touches_our_table || is_our_own;
-    out.own_table_changed = out.own_table_changed || is_our_own;
-    out.other_table_changed = out.other_table_changed || !is_our_own;
+    const bool is_our_table = is_about_our_table(m);
+    touches_our_table = touches_our_table || is_our_table;
+    out.own_table_changed = out.own_table_changed || is_our_table;
+    out.other_table_changed = out.other_table_changed || !is_our_table;
   };
-  if (tables_.take_updates(on_message)) return;
-  out.is_guess = !out.own_table_changed;
+  if (tables_.read_notifications(on_message)) return;
+  out.is_table_change_assumed = !out.own_table_changed;
   out.own_table_changed = out.other_table_changed = true;
 }
 
-void kernel_events::take_routing(network_changes& out) {
+void kernel_events::read_routing_events(network_changes& out) {
   const auto on_message = [&](const kernel_message& m) {
     out.routing_changed = true;
     component what{};
@@ -127,7 +127,7 @@ void kernel_events::take_routing(network_changes& out) {
     auto& by = out.by[what];
     if (by.empty()) by = name_of_sender(m.sender);
   };
-  if (!routing_.take_updates(on_message)) out.routing_changed = true;
+  if (!routing_.read_notifications(on_message)) out.routing_changed = true;
 }
 
 // ---------------------------------------------------------------- table_watch
@@ -137,8 +137,8 @@ table_watch::table_watch() : tables_(NETLINK_NETFILTER) { (void)tables_.join(NFN
 std::optional<unsigned> table_watch::count() {
   unsigned changes = 0;
   bool is_counted = false;
-  const bool has_all = tables_.take_updates([&](const kernel_message& m) {
-    if (ends_change(m))
+  const bool has_all = tables_.read_notifications([&](const kernel_message& m) {
+    if (ends_transaction(m))
       is_counted = false;
     else if (is_about_our_table(m) && !std::exchange(is_counted, true))
       ++changes;
@@ -146,9 +146,9 @@ std::optional<unsigned> table_watch::count() {
   return has_all ? std::optional{changes} : std::nullopt;
 }
 
-void table_watch::listen() { has_foreign_change_ = count() != 0U || has_foreign_change_; }
+void table_watch::drain() { has_foreign_change_ = count() != 0U || has_foreign_change_; }
 
-void table_watch::end_own(bool succeeded) {
+void table_watch::end_own_change(bool succeeded) {
   const auto changes = count();
   // Rewriting the table here would only overflow the buffer again.
   has_overflow_ = has_overflow_ || !changes;
@@ -156,7 +156,7 @@ void table_watch::end_own(bool succeeded) {
 }
 
 bool table_watch::take_foreign_change() {
-  listen();
+  drain();
   return std::exchange(has_foreign_change_, false);
 }
 

@@ -18,7 +18,8 @@ enum class component { table, links, routes, forwarding };
 
 struct network_changes {
   bool own_table_changed = false;  // our nftables table has changed, or may have
-  bool is_guess = false;           // own_table_changed is set only because notifications were lost
+  bool is_table_change_assumed =
+      false;  // own_table_changed is set only because notifications were lost
   bool other_table_changed = false;  // another program's table, such as a firewall, has changed
   bool routing_changed = false;      // an interface, address, route or sysctl has changed
   /// The program that removed each kind of object, where it is known.
@@ -31,8 +32,8 @@ class kernel_events {
   kernel_events();
 
   /// These add the pending nftables and routing notifications, respectively, to `out`.
-  void take_tables(network_changes& out);
-  void take_routing(network_changes& out);
+  void read_table_events(network_changes& out);
+  void read_routing_events(network_changes& out);
   /// File descriptors for poll(); -1 if the socket could not be opened.
   [[nodiscard]] int tables() const noexcept { return tables_.fd(); }
   [[nodiscard]] int routing() const noexcept { return routing_.fd(); }
@@ -54,10 +55,10 @@ class table_watch {
   table_watch();
 
   /// Reads pending notifications. Call it often, or the kernel drops some of them.
-  void listen();
+  void drain();
   /// Call these before and after each run of `nft` that changes our tables.
-  void begin_own() { listen(); }
-  void end_own(bool succeeded);
+  void begin_own_change() { drain(); }
+  void end_own_change(bool succeeded);
 
   /// Returns true if another program has, or may have, changed our tables since the last call.
   [[nodiscard]] bool take_foreign_change();

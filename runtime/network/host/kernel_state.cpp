@@ -23,8 +23,8 @@
 namespace blixard::network {
 namespace {
 
-constexpr int tries = 5;  // a concurrent change interrupts a dump
-constexpr std::uint32_t usual_metric6 = 1024;
+constexpr int dump_attempts = 5;  // a concurrent change interrupts a dump
+constexpr std::uint32_t default_metric6 = 1024;
 
 /// Formats an IPv4 or IPv6 address. Returns an empty string for any other length.
 std::string address_text(std::string_view bytes) {
@@ -51,13 +51,13 @@ class reader {
     bool is_complete =
         list(RTM_GETLINK, ifinfomsg{}, links) && list(RTM_GETADDR, ifaddrmsg{}, addresses);
     for (const std::uint8_t family : {AF_INET, AF_INET6}) {
-      rtmsg ours{};
-      ours.rtm_family = family;
-      ours.rtm_protocol = route_protocol;
-      ndmsg theirs{};
-      theirs.ndm_family = family;
-      is_complete =
-          is_complete && list(RTM_GETROUTE, ours, routes) && list(RTM_GETNEIGH, theirs, neighbours);
+      rtmsg route_filter{};
+      route_filter.rtm_family = family;
+      route_filter.rtm_protocol = route_protocol;
+      ndmsg neighbour_filter{};
+      neighbour_filter.ndm_family = family;
+      is_complete = is_complete && list(RTM_GETROUTE, route_filter, routes) &&
+                    list(RTM_GETNEIGH, neighbour_filter, neighbours);
       fib_rule_hdr rules{};
       rules.family = family;
       (family == AF_INET ? out_.has_rules4 : out_.has_rules6) =
@@ -89,8 +89,8 @@ class reader {
     const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
     const attributes info{all.find(IFLA_LINKINFO)};
     const attributes families{all.find(IFLA_AF_SPEC)};
-    const auto four = attributes{families.find(AF_INET)}.find(IFLA_INET_CONF);
-    const auto six = attributes{families.find(AF_INET6)}.find(IFLA_INET6_CONF);
+    const auto conf4 = attributes{families.find(AF_INET)}.find(IFLA_INET_CONF);
+    const auto conf6 = attributes{families.find(AF_INET6)}.find(IFLA_INET6_CONF);
     const auto name = all.text(IFLA_IFNAME);
     link_state& l = out_.links[name];
     l = {.index = static_cast<unsigned>(head.ifi_index),
@@ -100,13 +100,13 @@ class reader {
          .mtu = all.number<std::uint32_t>(IFLA_MTU),
          .mac = hex_encode(all.find(IFLA_ADDRESS), ":"),
          .alias = all.text(IFLA_IFALIAS),
-         .proxy_arp = setting(four, IPV4_DEVCONF_PROXY_ARP - 1) != 0,
-         .arp_ignore = setting(four, IPV4_DEVCONF_ARP_IGNORE - 1),
-         .forwards4 = setting(four, IPV4_DEVCONF_FORWARDING - 1) != 0,
-         .forwards6 = setting(six, DEVCONF_FORWARDING) != 0,
-         .route_localnet = setting(four, IPV4_DEVCONF_ROUTE_LOCALNET - 1) != 0,
-         .has_ipv6 = !six.empty() && setting(six, DEVCONF_DISABLE_IPV6) == 0,
-         .accept_ra = setting(six, DEVCONF_ACCEPT_RA) != 0};
+         .proxy_arp = setting(conf4, IPV4_DEVCONF_PROXY_ARP - 1) != 0,
+         .arp_ignore = setting(conf4, IPV4_DEVCONF_ARP_IGNORE - 1),
+         .forwards4 = setting(conf4, IPV4_DEVCONF_FORWARDING - 1) != 0,
+         .forwards6 = setting(conf6, DEVCONF_FORWARDING) != 0,
+         .route_localnet = setting(conf4, IPV4_DEVCONF_ROUTE_LOCALNET - 1) != 0,
+         .has_ipv6 = !conf6.empty() && setting(conf6, DEVCONF_DISABLE_IPV6) == 0,
+         .accept_ra = setting(conf6, DEVCONF_ACCEPT_RA) != 0};
     const attributes details{info.find(IFLA_INFO_DATA)};
     l.filters_vlans =
         l.kind == "bridge" && details.number<std::uint8_t>(IFLA_BR_VLAN_FILTERING) != 0;
@@ -137,7 +137,7 @@ class reader {
     if (!is_unreachable) line += " dev " + names_[all.number<unsigned>(RTA_OIF)];
     if (!all.find(RTA_GATEWAY).empty()) line += " onlink";
     const auto metric = all.number<std::uint32_t>(RTA_PRIORITY);
-    if (metric != 0 && !(is_6 && metric == usual_metric6))
+    if (metric != 0 && !(is_6 && metric == default_metric6))
       line += " metric " + std::to_string(metric);
     if (const auto own = all.find(RTA_PREFSRC); !own.empty()) line += " src " + address_text(own);
     out_.lines.insert(line + " proto " + std::to_string(route_protocol));
@@ -185,13 +185,13 @@ bool link_matches(const kernel_state& all, const std::string& line) {
     }
     words >> value;
     const auto master = all.links.find(value);
-    const bool is_right = word == "mtu"       ? std::to_string(l.mtu) == value
-                          : word == "address" ? l.mac == value
-                          : word == "alias"   ? l.alias == value
-                          : word == "master"
-                              ? master != all.links.end() && master->second.index == l.master
-                              : false;
-    if (!is_right) return false;
+    const bool matches = word == "mtu"       ? std::to_string(l.mtu) == value
+                         : word == "address" ? l.mac == value
+                         : word == "alias"   ? l.alias == value
+                         : word == "master"
+                             ? master != all.links.end() && master->second.index == l.master
+                             : false;
+    if (!matches) return false;
   }
   return true;
 }
@@ -236,7 +236,7 @@ std::set<std::string> networks_of_host(const kernel_state& all,
 
 std::optional<kernel_state> read_kernel_state() {
   std::optional<kernel_state> out;
-  for (int i = 0; i < tries && !out; ++i) out = reader{}.read();
+  for (int i = 0; i < dump_attempts && !out; ++i) out = reader{}.read();
   return out;
 }
 

@@ -50,14 +50,14 @@ persistent_process persistent_process::begin(const std::vector<std::string>& arg
 persistent_process persistent_process::find(const std::string& file) {
   persistent_process out;
   std::ifstream{file} >> out.pid >> out.start;
-  return out.lives() ? out : persistent_process{};
+  return out.is_running() ? out : persistent_process{};
 }
 
 void persistent_process::keep(const std::string& file) const {
   std::ofstream{file} << pid << ' ' << start << '\n';
 }
 
-bool persistent_process::lives() const {
+bool persistent_process::is_running() const {
   return pid > 0 && process_start_time(pid) == std::optional(start);
 }
 

@@ -26,7 +26,7 @@ struct persistent_process {
   [[nodiscard]] static persistent_process find(const std::string& file);
   void keep(const std::string& file) const;  // records the process in `file`, for find()
 
-  [[nodiscard]] bool lives() const;
+  [[nodiscard]] bool is_running() const;
   /// Kills the process and waits until it has exited and released its resources.
   void end() const;
 };

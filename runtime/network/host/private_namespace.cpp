@@ -48,9 +48,9 @@ tl::expected<void, error> private_namespace::start_holder() {
 
 /// Joins the user namespace, which grants root's network capabilities inside it. The iproute2 and
 /// nftables tools and the VM guards inherit these capabilities.
-tl::expected<void, error> private_namespace::become_owner() const {
-  const auto there = "/proc/" + std::to_string(holder_.pid) + "/ns/user";
-  const unique_fd space{::open(there.c_str(), O_RDONLY | O_CLOEXEC)};
+tl::expected<void, error> private_namespace::join_user_namespace() const {
+  const auto namespace_path = "/proc/" + std::to_string(holder_.pid) + "/ns/user";
+  const unique_fd space{::open(namespace_path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!space || ::setns(space.get(), CLONE_NEWUSER) != 0)
     return tl::unexpected(system_error("a user namespace"));
   if (!pass_on_network_capabilities())
@@ -64,7 +64,7 @@ tl::expected<private_namespace, error> private_namespace::enter(const std::strin
   std::error_code failed;
   std::filesystem::create_directories(data_dir, failed);
   private_namespace out{std::filesystem::absolute(data_dir, failed).string()};
-  const bool is_new = !out.holder_.lives();
+  const bool is_new = !out.holder_.is_running();
   if (is_new) {
     out.uplink_.end();
     if (auto done = out.start_holder(); !done) return tl::unexpected(done.error());
@@ -74,7 +74,7 @@ tl::expected<private_namespace, error> private_namespace::enter(const std::strin
     return tl::unexpected(done.error());
   }
   out.holder_.keep(out.directory_ + "/" + space_record_name);
-  if (auto done = out.become_owner(); !done) {
+  if (auto done = out.join_user_namespace(); !done) {
     if (is_new) out.end();
     return tl::unexpected(done.error());
   }

@@ -39,7 +39,7 @@ class private_namespace {
  private:
   explicit private_namespace(const std::string& directory);
   tl::expected<void, error> start_holder();
-  [[nodiscard]] tl::expected<void, error> become_owner() const;
+  [[nodiscard]] tl::expected<void, error> join_user_namespace() const;
 
   std::string directory_;
   persistent_process holder_;

@@ -37,7 +37,7 @@ constexpr int overlay_id = 7700;
 constexpr int tap_arp_ignore = 3;
 /// Placeholder for the text of a table that may exist in the kernel with unknown content.
 constexpr const char* unknown_table = "unknown";
-constexpr std::array links_between_hosts{overlay, tunnel_link};
+constexpr std::array tunnel_links{overlay, tunnel_link};
 
 /// Returns the start of the alias that marks the main tunnel interface, which exists as long as any
 /// of our other objects. The alias records the owning node and the host's original settings.
@@ -54,18 +54,18 @@ unique_fd lock_namespace() {
   const auto size = offsetof(sockaddr_un, sun_path) + 1 + lock_name.size();
   // A node that was just killed may have left a forked child that holds the socket until its exec.
   constexpr int tries = 5;
-  constexpr auto try_again = std::chrono::milliseconds{40};
+  constexpr auto retry_delay = std::chrono::milliseconds{40};
   for (int i = 0; i < tries; ++i) {
     if (::bind(fd.get(), reinterpret_cast<const sockaddr*>(&name), static_cast<socklen_t>(size)) ==
         0)
       return fd;
-    std::this_thread::sleep_for(try_again);
+    std::this_thread::sleep_for(retry_delay);
   }
   return {};
 }
 
-bool is_between_hosts(const std::string& link) {
-  return std::ranges::find(links_between_hosts, link) != links_between_hosts.end();
+bool is_tunnel_link(const std::string& link) {
+  return std::ranges::find(tunnel_links, link) != tunnel_links.end();
 }
 
 /// Returns the host's addresses as raw bytes in network order.
@@ -91,7 +91,7 @@ bool is_tap_configured(const link_state& l, bool has_ipv6) {
 }
 
 /// Returns true if VM traffic arrives on this interface and must be forwarded.
-bool is_routed(const std::string& link) { return is_tap(link) || is_between_hosts(link); }
+bool is_routed(const std::string& link) { return is_tap(link) || is_tunnel_link(link); }
 
 bool forwards_all(const link_state& l, bool has_ipv6) {
   return l.forwards4 && (l.forwards6 || !has_ipv6 || !l.has_ipv6);
@@ -124,7 +124,7 @@ std::vector<flow_checker> checkers_for(const plan& wanted) {
 
 }  // namespace
 
-tl::expected<reconciler, error> reconciler::take() {
+tl::expected<reconciler, error> reconciler::acquire() {
   reconciler out;
   if (!may_manage_network())
     return unsupported("the node is not root and does not have CAP_NET_ADMIN");
@@ -160,8 +160,8 @@ bool has_other_bridges() {
 
 bool reconciler::remove_leftovers(node_id self) {
   const auto exists = [](const char* link) { return ::if_nametoindex(link) != 0; };
-  if (std::ranges::none_of(links_between_hosts, exists)) return false;
-  auto old = take();
+  if (std::ranges::none_of(tunnel_links, exists)) return false;
+  auto old = acquire();
   if (!old) return false;
   const auto shown = run_tool({old->ip_, "-o", "link", "show"}).output;
   if (shown.find(owner_mark(self)) == std::string::npos) return false;
@@ -180,14 +180,14 @@ tl::expected<std::string, error> reconciler::encrypt() {
 
 /// Adopts the objects of an earlier incarnation. Those that are not in the plan are removed later,
 /// when the steps are compared.
-void reconciler::find_old() {
-  found_old_ = true;
-  const auto there = read_kernel_state().value_or(kernel_state{});
-  for (const auto& line : there.lines) {
+void reconciler::adopt_existing() {
+  has_adopted_ = true;
+  const auto current = read_kernel_state().value_or(kernel_state{});
+  for (const auto& line : current.lines) {
     if (line.starts_with("rule ")) {
       const auto to = line.substr(line.find(" to ") + 4);
       const auto subnet = to.substr(0, to.find(' '));
-      made_["6 " + subnet] = rule_for(subnet);
+      applied_steps_["6 " + subnet] = rule_for(subnet);
     }
     constexpr std::string_view begin = "route replace ";
     if (!line.starts_with(begin)) continue;
@@ -195,16 +195,16 @@ void reconciler::find_old() {
     const bool is_unreachable = route.starts_with("unreachable ");
     const auto to = is_unreachable ? route.substr(0, route.find(' ', route.find(' ') + 1))
                                    : route.substr(0, route.find(' '));
-    made_[(is_unreachable ? "5 " + to.substr(to.find(' ') + 1) : "4 " + to)] = {
+    applied_steps_[(is_unreachable ? "5 " + to.substr(to.find(' ') + 1) : "4 " + to)] = {
         .make = line, .remove = "route del " + to + " proto " + std::to_string(route_protocol)};
   }
   bool is_marked = false, has_had_vms = false;
-  for (const auto& [name, l] : there.links) {
+  for (const auto& [name, l] : current.links) {
     if (is_our_link(name)) links_.insert(name);
     for (const auto& f : all_forwarding)
-      if (is_between_hosts(name) && l.alias.find(f.was_off) != std::string::npos)
-        was_off_.insert(f.setting);
-    is_marked = is_marked || (is_between_hosts(name) && !l.alias.empty());
+      if (is_tunnel_link(name) && l.alias.find(f.was_off) != std::string::npos)
+        enabled_sysctls_.insert(f.setting);
+    is_marked = is_marked || (is_tunnel_link(name) && !l.alias.empty());
     // A VM's guard may create the tap before the node does, but only the node sets an alias.
     has_had_vms = has_had_vms || (is_tap(name) && !l.alias.empty());
   }
@@ -229,8 +229,8 @@ bool reconciler::make_overlay(const host& here) {
   const auto has = [&](const std::string& what) {
     return shown.output.find(what) != std::string::npos;
   };
-  const bool is_right = shown.ok() && has(id + local + " ") && !(any && has(id + " local"));
-  if (!is_right) {
+  const bool matches = shown.ok() && has(id + local + " ") && !(any && has(id + " local"));
+  if (!matches) {
     if (shown.ok()) (void)run_tool({ip_, "link", "del", "dev", overlay});
     const auto made =
         run_tool({ip_, "-batch", "-"}, "link add " + std::string{overlay} + " type " + id + local +
@@ -251,29 +251,30 @@ bool reconciler::make_links(const plan& wanted, const host& here) {
       return false;
     }
   bool made = true;
-  for (const std::string link : links_between_hosts) {
+  for (const std::string link : tunnel_links) {
     if (link == overlay ? !wanted.has_overlay : !tunnel_) continue;
     links_.insert(link);
     if (link == overlay) set_checksum_offload(link, !wanted.software_checksums);
     allow_ipv6(link, wanted.has_ipv6);
-    const bool takes = wanted.from_localhost.contains(link);
-    made = write_sysctl("ipv4/conf/" + link + "/route_localnet", takes ? "1" : "0") && made;
+    const bool accepts_localhost = wanted.from_localhost.contains(link);
+    made = write_sysctl("ipv4/conf/" + link + "/route_localnet", accepts_localhost ? "1" : "0") &&
+           made;
   }
-  mark(here);
+  set_owner_alias(here);
   return made;
 }
 
-void reconciler::mark(const host& here) {
+void reconciler::set_owner_alias(const host& here) {
   auto text = owner_mark(here.self);
   for (const auto& f : all_forwarding)
-    if (was_off_.contains(f.setting)) text += f.was_off;
+    if (enabled_sysctls_.contains(f.setting)) text += f.was_off;
   const std::pair now{::if_nametoindex(main_link(here)), text};
-  if (marked_ == now) return;
+  if (last_mark_ == now) return;
   (void)run_tool({ip_, "link", "set", "dev", main_link(here), "alias", text});
-  marked_ = now;
+  last_mark_ = now;
 }
 
-void reconciler::forward_packets(const plan& wanted, const host& here) {
+void reconciler::enable_forwarding(const plan& wanted, const host& here) {
   std::string now;
   std::vector<forwarding> off;
   for (const auto& f : all_forwarding)
@@ -282,8 +283,8 @@ void reconciler::forward_packets(const plan& wanted, const host& here) {
   // program has turned forwarding off.
   const bool is_first = !std::exchange(has_forwarded_, true);
   if (is_first)
-    for (const auto& f : off) was_off_.insert(f.setting);
-  mark(here);  // record the original setting first, for later incarnations
+    for (const auto& f : off) enabled_sysctls_.insert(f.setting);
+  set_owner_alias(here);  // record the original setting first, for later incarnations
   for (const auto& f : off) {
     if (f.is_ipv6) keep_accepting_ra();
     if (!write_sysctl(f.setting, "1"))
@@ -296,11 +297,11 @@ void reconciler::forward_packets(const plan& wanted, const host& here) {
 }
 
 /// Each interface has its own forwarding setting, which is initialised from `conf/default`.
-void reconciler::enable_link_forwarding(const kernel_state& there) {
+void reconciler::enable_link_forwarding(const kernel_state& current) {
   for (const auto& name : links_) {
-    const auto link = there.links.find(name);
-    const bool is_right = link != there.links.end() && forwards_all(link->second, has_ipv6_);
-    if (is_right || !is_routed(name)) continue;
+    const auto link = current.links.find(name);
+    const bool matches = link != current.links.end() && forwards_all(link->second, has_ipv6_);
+    if (matches || !is_routed(name)) continue;
     write_sysctl("ipv4/conf/" + name + "/forwarding", "1");
     const auto six = "ipv6/conf/" + name + "/forwarding";
     if (!has_ipv6_ || read_sysctl(six) != "0") continue;
@@ -326,19 +327,19 @@ bool reconciler::make_tap(const std::string& tap, bool has_ipv6) {
 
 /// Creates the VLAN interfaces and their bridges. If the host's bridge filters VLANs, the bridge
 /// device itself must be a member of the VLAN.
-void reconciler::make_vlans(const plan& wanted, const kernel_state& there) {
+void reconciler::make_vlans(const plan& wanted, const kernel_state& current) {
   // Wait for the bridge filter, which isolates the host from the VLANs.
   if (bridge_filter_ != wanted.bridge_filter) return;
   batch next;
   std::vector<std::string> fresh;
   for (const auto& v : wanted.vlans) {
-    const auto parent = there.links.find(v.parent);
-    if (parent != there.links.end() && parent->second.filters_vlans)
+    const auto parent = current.links.find(v.parent);
+    if (parent != current.links.end() && parent->second.filters_vlans)
       next.bridge += "vlan add vid " + std::to_string(v.number) + " dev " + v.parent + " self\n";
-    if (!there.links.contains(v.bridge()))
+    if (!current.links.contains(v.bridge()))
       next.ip +=
           "link add name " + fresh.emplace_back(v.bridge()) + " type bridge mcast_snooping 0\n";
-    if (!there.links.contains(v.link()))
+    if (!current.links.contains(v.link()))
       next.ip += "link add link " + v.parent + " name " + fresh.emplace_back(v.link()) +
                  " type vlan id " + std::to_string(v.number) + "\n";
     links_.insert({v.bridge(), v.link()});
@@ -348,30 +349,30 @@ void reconciler::make_vlans(const plan& wanted, const kernel_state& there) {
   for (const auto& link : fresh) allow_ipv6(link, false);
 }
 
-void reconciler::make_taps(const plan& wanted, const kernel_state& there) {
+void reconciler::make_taps(const plan& wanted, const kernel_state& current) {
   const link_state nothing;
-  ownerless_.clear();
-  unused_.merge(ahead_);
-  ahead_ = wanted.incoming_taps;
+  ownerless_taps_.clear();
+  unused_taps_.merge(incoming_taps_);
+  incoming_taps_ = wanted.incoming_taps;
   for (const auto& tap : wanted.taps) {
-    unused_.erase(tap);
-    const auto found = there.links.find(tap);
-    const auto& now = found == there.links.end() ? nothing : found->second;
+    unused_taps_.erase(tap);
+    const auto found = current.links.find(tap);
+    const auto& now = found == current.links.end() ? nothing : found->second;
     if (!is_tap_configured(now, wanted.has_ipv6) && !make_tap(tap, wanted.has_ipv6)) continue;
     links_.insert(tap);
-    if (!now.has_owner) ownerless_.insert(tap);
-    const bool takes = wanted.from_localhost.contains(tap);
-    if (takes != now.route_localnet)
-      write_sysctl("ipv4/conf/" + tap + "/route_localnet", takes ? "1" : "0");
+    if (!now.has_owner) ownerless_taps_.insert(tap);
+    const bool accepts_localhost = wanted.from_localhost.contains(tap);
+    if (accepts_localhost != now.route_localnet)
+      write_sysctl("ipv4/conf/" + tap + "/route_localnet", accepts_localhost ? "1" : "0");
   }
   from_localhost_ = wanted.from_localhost;
   has_ipv6_ = wanted.has_ipv6;
-  own_taps();
+  set_tap_owners();
 }
 
-void reconciler::own_taps() {
-  std::erase_if(ownerless_, [](const std::string& tap) {
-    return ::if_nametoindex(tap.c_str()) == 0 || vm::own_tap(tap);
+void reconciler::set_tap_owners() {
+  std::erase_if(ownerless_taps_, [](const std::string& tap) {
+    return ::if_nametoindex(tap.c_str()) == 0 || vm::set_tap_owner(tap);
   });
   remove_unused_taps();
 }
@@ -379,7 +380,7 @@ void reconciler::own_taps() {
 /// Removes unused taps unless they are open. After a failed live migration, the VM may have been
 /// started on this host and opened its tap.
 void reconciler::remove_unused_taps() {
-  std::erase_if(unused_, [this](const std::string& tap) {
+  std::erase_if(unused_taps_, [this](const std::string& tap) {
     if (!vm::remove_idle_tap(tap)) return false;
     links_.erase(tap);
     return true;
@@ -389,35 +390,35 @@ void reconciler::remove_unused_taps() {
 /// Removes our interfaces that are not in the plan. An open tap is only set down, because its guard
 /// may have seen a newer state in which the VM runs on this host again.
 void reconciler::remove_links(const plan& wanted) {
-  auto also_kept = unused_;
-  for (const auto& v : wanted.vlans) also_kept.insert({v.bridge(), v.link()});
-  batch gone;
+  auto retained = unused_taps_;
+  for (const auto& v : wanted.vlans) retained.insert({v.bridge(), v.link()});
+  batch removals;
   for (auto it = links_.begin(); it != links_.end();) {
     const bool stays = *it == overlay       ? wanted.has_overlay
                        : *it == tunnel_link ? tunnel_.has_value()
-                                            : wanted.taps.contains(*it) || also_kept.contains(*it);
-    if (!stays && !is_tap(*it)) gone.ip += "link del dev " + *it + "\n";
+                                            : wanted.taps.contains(*it) || retained.contains(*it);
+    if (!stays && !is_tap(*it)) removals.ip += "link del dev " + *it + "\n";
     if (!stays && is_tap(*it) && !vm::remove_idle_tap(*it)) {
-      gone.ip += "link set dev " + *it + " down nomaster\n";
-      unused_.insert(*it);
+      removals.ip += "link set dev " + *it + " down nomaster\n";
+      unused_taps_.insert(*it);
     }
     it = stays ? std::next(it) : links_.erase(it);
   }
-  (void)run(gone);
+  (void)run(removals);
 }
 
 // ---------------------------------------------------------------- steps
 
-void reconciler::run_steps(const plan& wanted, const kernel_state& there) {
-  batch gone;
-  for (auto it = made_.rbegin(); it != made_.rend(); ++it)
-    if (!wanted.steps.contains(it->first)) gone.add(it->second, it->second.remove);
-  (void)run(gone);  // errors mean that the object was deleted with its interface
+void reconciler::run_steps(const plan& wanted, const kernel_state& current) {
+  batch removals;
+  for (auto it = applied_steps_.rbegin(); it != applied_steps_.rend(); ++it)
+    if (!wanted.steps.contains(it->first)) removals.add(it->second, it->second.remove);
+  (void)run(removals);  // errors mean that the object was deleted with its interface
   batch next;
   for (const auto& [name, s] : wanted.steps)
-    if (!there.has(s)) next.add(s, s.make);
+    if (!current.has(s)) next.add(s, s.make);
   if (const auto errors = run(next); !errors.empty()) add_error(errors);
-  made_ = wanted.steps;
+  applied_steps_ = wanted.steps;
 }
 
 /// Runs the batch. Returns the error output of the tools, or an empty string on success.
@@ -437,9 +438,9 @@ std::string reconciler::run(const batch& b) const {
 
 /// All our nftables changes must go through this function. Any other change counts as interference.
 outcome reconciler::change_tables(const std::string& commands) {
-  watch_.begin_own();
+  table_watch_.begin_own_change();
   auto done = run_tool({nft_, "-f", "-"}, commands);
-  watch_.end_own(done.ok());
+  table_watch_.end_own_change(done.ok());
   return done;
 }
 
@@ -500,14 +501,14 @@ void reconciler::delete_departed_flows(const plan& wanted) {
 std::string reconciler::apply(const plan& wanted, const host& here) {
   errors_.clear();
   if (wanted.filter.empty()) return {};
-  if (!found_old_) find_old();
-  make_all(wanted, here);
-  failed_.clear();
-  if (!errors_.empty()) failed_ = find_missing_objects(true);
+  if (!has_adopted_) adopt_existing();
+  apply_plan(wanted, here);
+  failed_objects_.clear();
+  if (!errors_.empty()) failed_objects_ = find_missing_objects(true);
   return errors_;
 }
 
-void reconciler::make_all(const plan& wanted, const host& here) {
+void reconciler::apply_plan(const plan& wanted, const host& here) {
   // Install the tables first, so that no VM is ever connected without a firewall.
   const bool had_firewall = has_firewall_;
   set_filter(wanted.filter);
@@ -519,20 +520,20 @@ void reconciler::make_all(const plan& wanted, const host& here) {
   if (!had_firewall) delete_invalid_flows(wanted);
   if (!make_links(wanted, here)) return;
   forwards_ = wanted.forwards;
-  if (forwards_) forward_packets(wanted, here);
+  if (forwards_) enable_forwarding(wanted, here);
   // If the state cannot be read, all steps are run again. They are idempotent.
-  const auto there = read_kernel_state().value_or(kernel_state{});
-  make_vlans(wanted, there);
-  make_taps(wanted, there);
+  const auto current = read_kernel_state().value_or(kernel_state{});
+  make_vlans(wanted, current);
+  make_taps(wanted, current);
   remove_links(wanted);
-  if (forwards_) enable_link_forwarding(there);
+  if (forwards_) enable_link_forwarding(current);
   if (tunnel_)
     if (const auto error_text = tunnel_->connect(wanted.tunnel_peers); !error_text.empty())
       add_error(error_text);
-  run_steps(wanted, there);
-  const bool has_moved = published_ != wanted.published;
+  run_steps(wanted, current);
+  const bool published_changed = published_ != wanted.published;
   published_ = wanted.published;
-  if (had_firewall && has_moved) delete_invalid_flows(wanted);
+  if (had_firewall && published_changed) delete_invalid_flows(wanted);
   delete_departed_flows(wanted);
 }
 
@@ -542,55 +543,56 @@ bool reconciler::has_all_tables() const {
   for (const std::string family : {"ip", "ip6", "bridge"}) {
     const auto& text = family == "bridge" ? bridge_filter_ : filter_;
     if (text.find("table " + family + " blixard {") == std::string::npos) continue;
-    const auto there = run_tool({nft_, "-t", "list", "table", family, "blixard"});
-    if (!there.ok() || has_empty_chain(there.output)) return false;
+    const auto current = run_tool({nft_, "-t", "list", "table", family, "blixard"});
+    if (!current.ok() || has_empty_chain(current.output)) return false;
   }
   return true;
 }
 
 bool reconciler::is_router(bool ipv6) {
-  if (!found_old_) find_old();
+  if (!has_adopted_) adopt_existing();
   return std::ranges::any_of(all_forwarding, [&](const forwarding& f) {
-    return f.is_ipv6 == ipv6 && ((read_sysctl(f.setting) == "1" && !was_off_.contains(f.setting)) ||
-                                 !file_that_sets(std::string{f.name}, "1").empty());
+    return f.is_ipv6 == ipv6 &&
+           ((read_sysctl(f.setting) == "1" && !enabled_sysctls_.contains(f.setting)) ||
+            !file_that_sets(std::string{f.name}, "1").empty());
   });
 }
 
-std::set<component> reconciler::find_missing(bool ask_tools) {
+std::set<component> reconciler::find_missing(bool use_tools) {
   std::set<component> out;
-  const bool has_foreign_change = watch_.take_foreign_change();
-  const bool must_verify = watch_.take_overflow() || ask_tools;
+  const bool has_foreign_change = table_watch_.take_foreign_change();
+  const bool must_verify = table_watch_.take_overflow() || use_tools;
   if (!filter_.empty() && (has_foreign_change || (must_verify && !has_all_tables()))) {
     filter_.clear();
     bridge_filter_ = unknown_table;  // a restored ruleset may have recreated the table
     has_firewall_ = false;
     out.insert(component::table);
   }
-  for (const auto& [name, what] : find_missing_objects(ask_tools))
-    if (!failed_.contains(name)) out.insert(what);
+  for (const auto& [name, what] : find_missing_objects(use_tools))
+    if (!failed_objects_.contains(name)) out.insert(what);
   return out;
 }
 
 /// Returns the missing objects other than tables, keyed by a unique name.
-std::map<std::string, component> reconciler::find_missing_objects(bool ask_tools) {
+std::map<std::string, component> reconciler::find_missing_objects(bool use_tools) {
   std::map<std::string, component> out;
-  const auto there = read_kernel_state();
-  if (!there) return out;
+  const auto current = read_kernel_state();
+  if (!current) return out;
   for (const auto& name : links_) {
-    const auto link = there->links.find(name);
-    const bool is_right = link != there->links.end() &&
-                          link->second.route_localnet == from_localhost_.contains(name) &&
-                          (!is_tap(name) || is_tap_configured(link->second, has_ipv6_));
-    const bool is_marked =
-        !is_right || link->second.index != marked_.first || link->second.alias == marked_.second;
-    if (!is_marked) marked_ = {};
-    if (!is_right || !is_marked) out["link " + name] = component::links;
-    if (is_right && forwards_ && is_routed(name) && !forwards_all(link->second, has_ipv6_))
+    const auto link = current->links.find(name);
+    const bool matches = link != current->links.end() &&
+                         link->second.route_localnet == from_localhost_.contains(name) &&
+                         (!is_tap(name) || is_tap_configured(link->second, has_ipv6_));
+    const bool is_marked = !matches || link->second.index != last_mark_.first ||
+                           link->second.alias == last_mark_.second;
+    if (!is_marked) last_mark_ = {};
+    if (!matches || !is_marked) out["link " + name] = component::links;
+    if (matches && forwards_ && is_routed(name) && !forwards_all(link->second, has_ipv6_))
       out["forwarding at " + name] = component::forwarding;
   }
-  if (ask_tools && tunnel_ && !tunnel_->is_intact()) out["tunnel"] = component::routes;
-  for (const auto& [name, s] : made_)
-    if (!there->has(s)) out[name] = name.starts_with("1 ") ? component::links : component::routes;
+  if (use_tools && tunnel_ && !tunnel_->is_intact()) out["tunnel"] = component::routes;
+  for (const auto& [name, s] : applied_steps_)
+    if (!current->has(s)) out[name] = name.starts_with("1 ") ? component::links : component::routes;
   for (const auto& f : all_forwarding)
     if (forwards_ && (!f.is_ipv6 || has_ipv6_) && read_sysctl(f.setting) == "0")
       out[std::string{f.setting}] = component::forwarding;
@@ -598,14 +600,14 @@ std::map<std::string, component> reconciler::find_missing_objects(bool ask_tools
 }
 
 void reconciler::remove_all() {
-  if (!found_old_) find_old();
+  if (!has_adopted_) adopt_existing();
   run_steps({}, {});
-  links_.merge(std::exchange(unused_, {}));
+  links_.merge(std::exchange(unused_taps_, {}));
   for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
   links_.clear();
-  ownerless_.clear();
+  ownerless_taps_.clear();
   // Leave forwarding on if there are other bridges: programs that started later may rely on it.
-  const auto was_off = std::exchange(was_off_, {});
+  const auto was_off = std::exchange(enabled_sysctls_, {});
   if (!has_other_bridges())
     for (const auto setting : was_off) write_sysctl(setting, "0");
   for (const std::string family : {"ip", "ip6", "bridge"})

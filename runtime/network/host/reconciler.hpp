@@ -30,7 +30,7 @@ class reconciler {
  public:
   /// Takes the lock on the host's network. Fails if a requirement is missing or another node holds
   /// the lock. The error is displayed after "restricted: ".
-  [[nodiscard]] static tl::expected<reconciler, error> take();
+  [[nodiscard]] static tl::expected<reconciler, error> acquire();
   /// Removes the objects of an earlier incarnation when this node no longer manages a network.
   /// Returns true if there were any.
   static bool remove_leftovers(node_id self);
@@ -44,13 +44,13 @@ class reconciler {
   [[nodiscard]] std::string apply(const plan& wanted, const host& here);
   /// Returns the kinds of objects that were removed or modified since they were created. The next
   /// apply() restores them. Objects that could not be created in the first place are not included.
-  /// With `ask_tools`, also runs `nft` and `wg` to check the tables and the WireGuard peers.
-  [[nodiscard]] std::set<component> find_missing(bool ask_tools);
+  /// With `use_tools`, also runs `nft` and `wg` to check the tables and the WireGuard peers.
+  [[nodiscard]] std::set<component> find_missing(bool use_tools);
   /// Call this whenever another program's tables change. Their notifications would otherwise fill
   /// the socket buffer and displace those about our tables.
-  void drain_table_events() { watch_.listen(); }
+  void drain_table_events() { table_watch_.drain(); }
   /// Sets the owner of taps that have none, as soon as their VMs no longer have them open.
-  void own_taps();
+  void set_tap_owners();
   /// Returns true if the host forwards packets independently of the node: forwarding was already
   /// on, or a sysctl file enables it.
   [[nodiscard]] bool is_router(bool ipv6);
@@ -70,20 +70,20 @@ class reconciler {
 
   reconciler() = default;
 
-  void find_old();
+  void adopt_existing();
   [[nodiscard]] bool has_all_tables() const;
-  [[nodiscard]] std::map<std::string, component> find_missing_objects(bool ask_tools);
-  void make_all(const plan& wanted, const host& here);
+  [[nodiscard]] std::map<std::string, component> find_missing_objects(bool use_tools);
+  void apply_plan(const plan& wanted, const host& here);
   bool make_links(const plan& wanted, const host& here);
   bool make_overlay(const host& here);
-  void mark(const host& here);
-  void forward_packets(const plan& wanted, const host& here);
-  void enable_link_forwarding(const kernel_state& there);
-  void make_vlans(const plan& wanted, const kernel_state& there);
-  void make_taps(const plan& wanted, const kernel_state& there);
+  void set_owner_alias(const host& here);
+  void enable_forwarding(const plan& wanted, const host& here);
+  void enable_link_forwarding(const kernel_state& current);
+  void make_vlans(const plan& wanted, const kernel_state& current);
+  void make_taps(const plan& wanted, const kernel_state& current);
   void remove_links(const plan& wanted);
   bool make_tap(const std::string& tap, bool has_ipv6);
-  void run_steps(const plan& wanted, const kernel_state& there);
+  void run_steps(const plan& wanted, const kernel_state& current);
   [[nodiscard]] std::string run(const batch& b) const;
   outcome change_tables(const std::string& commands);
   void set_filter(const std::string& text);
@@ -97,25 +97,26 @@ class reconciler {
   unique_fd lock_;
   std::string ip_, bridge_, nft_;
   std::optional<tunnel> tunnel_;
-  table_watch watch_;
-  bool found_old_ = false;  // find_old() has run
+  table_watch table_watch_;
+  bool has_adopted_ = false;  // adopt_existing() has run
   /// The ifindex and local address of the VXLAN interface when it was last verified.
   std::pair<unsigned, std::string> overlay_;
-  std::pair<unsigned, std::string> marked_;  // ifindex and alias that mark() last set
-  std::map<std::string, step> made_;
-  std::set<std::string> links_;               // our interfaces
-  std::set<std::string> ownerless_;           // our taps that have no owner
-  std::map<std::string, component> failed_;   // objects that the last apply() failed to create
-  std::set<std::string> from_localhost_;      // copied from the plan
-  std::set<std::string_view> was_off_;        // sysctls that the node has enabled
-  bool forwards_ = false, has_ipv6_ = false;  // copied from the plan
+  std::pair<unsigned, std::string> last_mark_;  // ifindex and alias that set_owner_alias() last set
+  std::map<std::string, step> applied_steps_;
+  std::set<std::string> links_;           // our interfaces
+  std::set<std::string> ownerless_taps_;  // our taps that have no owner
+  std::map<std::string, component>
+      failed_objects_;                          // objects that the last apply() failed to create
+  std::set<std::string> from_localhost_;        // copied from the plan
+  std::set<std::string_view> enabled_sysctls_;  // sysctls that the node has enabled
+  bool forwards_ = false, has_ipv6_ = false;    // copied from the plan
   bool has_forwarded_ = false;  // This or an earlier incarnation has already set up forwarding.
   bool has_firewall_ = false;   // The kernel has our table, possibly an outdated version.
   std::string filter_, bridge_filter_;
   std::map<std::string, std::string> published_;  // copied from the plan
   std::set<std::string> local_addresses_;         // addresses of the VMs on this host
-  std::set<std::string> ahead_;                   // the plan's incoming taps
-  std::set<std::string> unused_;  // obsolete taps; removed once no process has them open
+  std::set<std::string> incoming_taps_;           // the plan's incoming taps
+  std::set<std::string> unused_taps_;  // obsolete taps; removed once no process has them open
   std::string errors_;
   std::string notices_;
 };

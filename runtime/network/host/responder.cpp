@@ -37,14 +37,14 @@ constexpr std::uint16_t dhcp6_port = 547;
 constexpr std::uint16_t dns_port = 53;
 constexpr int listen_backlog = 64;              // listen() backlog
 constexpr auto router_advert_interval = 10min;  // an advertisement is valid 15 times as long
-constexpr auto try_again_after = 5s;            // retry interval for a port that is in use
+constexpr auto retry_interval = 5s;             // retry interval for a port that is in use
 constexpr auto accept_pause = 200ms;            // pause after accept() fails
 
 /// The DHCP renewal and DNS sockets on one network's gateway address. No socket is bound to the
 /// wildcard address, because it would receive packets meant for the host's own servers.
 struct gateway_sockets {
   link_socket renewals;
-  link_socket questions;
+  link_socket dns_queries;
   unique_fd streams;
 };
 
@@ -92,11 +92,11 @@ std::string describe_socket_error(int failed, const char* what, const char* prot
 class responder::worker {
  public:
   /// `server` is the upstream DNS server; empty means the host's servers.
-  explicit worker(std::string server) : server_(std::move(server)) {}
+  explicit worker(std::string server) : upstream_server_(std::move(server)) {}
   void serve(std::shared_ptr<const directory> all);
   void turn(int wake);
   /// Tries again to open the sockets that could not be opened.
-  void try_again();
+  void retry_sockets();
   [[nodiscard]] const std::string& problem() const noexcept { return problem_; }
 
  private:
@@ -121,7 +121,7 @@ class responder::worker {
   void advertise_router_to_all();
   [[nodiscard]] name_servers servers_for(const slot& s) const;
 
-  std::shared_ptr<const directory> all_ = std::make_shared<directory>();
+  std::shared_ptr<const directory> directory_ = std::make_shared<directory>();
   std::map<unsigned, guest> guests_;     // by ifindex
   std::map<ipv4, unsigned> by_address_;  // guest address -> ifindex
   link_socket dhcp_, dhcp6_, router_;
@@ -131,14 +131,14 @@ class responder::worker {
   dns_forwarder forwarder_{dns_descriptors_for(descriptor_limit()) / 2};
   guest_streams streams_{dns_descriptors_for(descriptor_limit()) / 2};
   steady::time_point next_router_advert_ = steady::now() + router_advert_interval;
-  steady::time_point next_try_, next_stream_;
+  steady::time_point next_retry_, accept_paused_until_;
   std::string problem_;
   std::array<char, 65'535> buffer_{};
-  const std::string server_;
+  const std::string upstream_server_;
 };
 
 void responder::worker::serve(std::shared_ptr<const directory> all) {
-  all_ = std::move(all);
+  directory_ = std::move(all);
   const auto fresh = index_links();
   open_sockets();
   for (const auto link : fresh) advertise_router(link, *guests_.at(link).at);
@@ -149,7 +149,7 @@ std::vector<unsigned> responder::worker::index_links() {
   const auto before = std::exchange(guests_, {});
   by_address_.clear();
   const auto numbers = link_indexes();
-  for (const auto& [name, s] : all_->slots()) {
+  for (const auto& [name, s] : directory_->slots()) {
     const auto number = numbers.find(name);
     if (number == numbers.end()) continue;
     guests_[number->second] = {&name, &s};
@@ -168,8 +168,8 @@ std::vector<unsigned> responder::worker::index_links() {
 
 void responder::worker::open_sockets() {
   problem_.clear();
-  const auto need = [this](bool is_open, auto open, const char* what, const char* protocol,
-                           std::uint16_t port) {
+  const auto ensure_open = [this](bool is_open, auto open, const char* what, const char* protocol,
+                                  std::uint16_t port) {
     const int failed = is_open ? 0 : open();
     if (failed != 0 && problem_.empty())
       problem_ = describe_socket_error(failed, what, protocol, port);
@@ -185,31 +185,31 @@ void responder::worker::open_sockets() {
     for (auto* socket : {&dhcp_, &dhcp6_, &router_}) socket->close();
     return;
   }
-  need(
+  ensure_open(
       static_cast<bool>(dhcp_), [&] { return dhcp_.open(INADDR_BROADCAST, dhcp_port); },
       "addresses", "UDP", dhcp_port);
   for (const auto at : gateways) {
     auto& c = gateway_sockets_[at];
-    need(
+    ensure_open(
         static_cast<bool>(c.renewals), [&] { return c.renewals.open(at, dhcp_port); }, "addresses",
         "UDP", dhcp_port);
-    need(
-        static_cast<bool>(c.questions), [&] { return c.questions.open(at, dns_port); },
+    ensure_open(
+        static_cast<bool>(c.dns_queries), [&] { return c.dns_queries.open(at, dns_port); },
         "DNS answers", "UDP", dns_port);
-    need(
+    ensure_open(
         static_cast<bool>(c.streams), [&] { return listen_for_streams(at, c.streams); },
         "long DNS answers", "TCP", dns_port);
   }
   if (!has_ipv6) return;
-  need(
+  ensure_open(
       static_cast<bool>(dhcp6_), [&] { return dhcp6_.open6(dhcp6_port); }, "IPv6 addresses", "UDP",
       dhcp6_port);
   if (!router_) (void)router_.open_for_routers();
 }
 
-void responder::worker::try_again() {
-  if (steady::now() < next_try_ || problem_.empty()) return;
-  next_try_ = steady::now() + try_again_after;
+void responder::worker::retry_sockets() {
+  if (steady::now() < next_retry_ || problem_.empty()) return;
+  next_retry_ = steady::now() + retry_interval;
   open_sockets();
 }
 
@@ -224,18 +224,18 @@ void responder::worker::turn(int wake) {
                           {dhcp_.fd(), POLLIN, 0},
                           {dhcp6_.fd(), POLLIN, 0},
                           {router_.fd(), POLLIN, 0}};
-  const bool takes_streams = steady::now() >= next_stream_;
+  const bool accepts_streams = steady::now() >= accept_paused_until_;
   for (const auto& [at, c] : gateway_sockets_) {
     fds.push_back({c.renewals.fd(), POLLIN, 0});
-    fds.push_back({c.questions.fd(), POLLIN, 0});
-    fds.push_back({takes_streams ? c.streams.get() : -1, POLLIN, 0});
+    fds.push_back({c.dns_queries.fd(), POLLIN, 0});
+    fds.push_back({accepts_streams ? c.streams.get() : -1, POLLIN, 0});
   }
   const auto first_query = fds.size();
   forwarder_.add_to(fds);
   const auto streams = fds.size();
   streams_.add_to(fds);
   advertise_router_to_all();
-  const bool is_busy = forwarder_.size() + streams_.size() != 0 || !takes_streams;
+  const bool is_busy = forwarder_.size() + streams_.size() != 0 || !accepts_streams;
   const int wait_ms = is_busy ? 200 : problem_.empty() ? 60'000 : 5'000;
   (void)::poll(fds.data(), fds.size(), wait_ms);
   const std::span all{fds};
@@ -244,8 +244,8 @@ void responder::worker::turn(int wake) {
   forwarder_.turn(all.subspan(first_query, streams - first_query));
   streams_.turn(all.subspan(streams), [this](std::uint64_t stream, const std::string& link_name,
                                              std::string_view question) {
-    const auto s = all_->slots().find(link_name);
-    if (s == all_->slots().end()) return;
+    const auto s = directory_->slots().find(link_name);
+    if (s == directory_->slots().end()) return;
     on_query({&s->first, &s->second}, question, true,
              [this, stream](std::string_view answer) { streams_.answer(stream, answer); });
   });
@@ -255,7 +255,7 @@ void responder::worker::turn(int wake) {
   std::size_t at = 4;
   for (const auto& [gateway, c] : gateway_sockets_) {
     if (fds[at++].revents != 0) on_dhcp(c.renewals);
-    if (fds[at++].revents != 0) on_dns(c.questions);
+    if (fds[at++].revents != 0) on_dns(c.dns_queries);
     if (fds[at++].revents != 0) on_streams(c);
   }
 }
@@ -322,7 +322,7 @@ void responder::worker::on_dns(const link_socket& from) {
     const auto answer = [this, q = *q, question = std::string{p.bytes}, to, link = p.link,
                          gateway = g.at->offered.gateway](std::string_view found) {
       if (const auto c = gateway_sockets_.find(gateway); c != gateway_sockets_.end())
-        c->second.questions.send(link, to, truncate_for_udp(found, question, q), gateway);
+        c->second.dns_queries.send(link, to, truncate_for_udp(found, question, q), gateway);
     };
     on_query(g, p.bytes, false, answer);
   });
@@ -336,7 +336,7 @@ void responder::worker::on_streams(const gateway_sockets& c) {
     unique_fd fd{::accept4(c.streams.get(), reinterpret_cast<sockaddr*>(&from), &size,
                            SOCK_CLOEXEC | SOCK_NONBLOCK)};
     // If no descriptor is free, the connection stays in the backlog and poll() would spin.
-    if (!fd && errno != EAGAIN) next_stream_ = steady::now() + accept_pause;
+    if (!fd && errno != EAGAIN) accept_paused_until_ = steady::now() + accept_pause;
     if (!fd) return;
     const auto link = by_address_.find(ntohl(from.sin_addr.s_addr));
     if (link != by_address_.end()) streams_.add(std::move(fd), *guests_.at(link->second).link);
@@ -347,25 +347,25 @@ void responder::worker::on_query(const guest& g, std::string_view question, bool
                                  dns_forwarder::answer_handler answer) {
   const auto q = parse_question(question);
   if (!q) return;
-  const auto found = q->is_internet ? all_->look_up(*g.at, q->name) : std::nullopt;
+  const auto found = q->is_internet ? directory_->look_up(*g.at, q->name) : std::nullopt;
   if (!found)
     return forwarder_.ask(*g.link, question, servers_for(*g.at), by_tcp, std::move(answer));
   answer(dns_answer(question, *q, found->empty() ? dns_code::no_such_name : dns_code::no_error,
-                    *found, all_->ipv6_for(*found)));
+                    *found, directory_->ipv6_for(*found)));
 }
 
 name_servers responder::worker::servers_for(const slot& s) const {
   name_servers out;
-  if (s.dns.empty() && server_.empty())
+  if (s.dns.empty() && upstream_server_.empty())
     return read_resolv_conf(read_file("/etc/resolv.conf").value_or(""));
-  out.at = s.dns.empty() ? std::vector{server_} : s.dns;
+  out.at = s.dns.empty() ? std::vector{upstream_server_} : s.dns;
   return out;
 }
 
 // ---------------------------------------------------------------- thread
 
 responder::responder(const private_namespace* space)
-    : space_(space), wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+    : namespace_(space), wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   thread_ = std::thread{[this] { run(); }};
 }
 
@@ -381,7 +381,7 @@ responder::~responder() {
 void responder::serve(std::shared_ptr<const directory> all) {
   {
     const std::scoped_lock hold{mutex_};
-    next_ = std::move(all);
+    next_directory_ = std::move(all);
   }
   (void)::eventfd_write(wake_.get(), 1);
 }
@@ -393,13 +393,13 @@ std::string responder::problem() {
 
 void responder::run() {
   ::prctl(PR_SET_NAME, "blixard-names");
-  if (space_ != nullptr) space_->attach_thread();
-  worker d{space_ == nullptr ? std::string{} : uplink::name_server};
+  if (namespace_ != nullptr) namespace_->attach_thread();
+  worker d{namespace_ == nullptr ? std::string{} : uplink::name_server};
   for (;;) {
     d.turn(wake_.get());
     eventfd_t times = 0;
     const bool was_woken = ::eventfd_read(wake_.get(), &times) == 0;
-    if (!was_woken) d.try_again();
+    if (!was_woken) d.retry_sockets();
     {
       const std::scoped_lock hold{mutex_};
       problem_ = d.problem();
@@ -409,7 +409,7 @@ void responder::run() {
     {
       const std::scoped_lock hold{mutex_};
       if (stopping_) return;
-      next = std::exchange(next_, nullptr);
+      next = std::exchange(next_directory_, nullptr);
     }
     if (next) d.serve(std::move(next));
   }

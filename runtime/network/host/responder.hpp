@@ -39,10 +39,10 @@ class responder {
   class worker;
   void run();
 
-  const private_namespace* space_;
+  const private_namespace* namespace_;
   unique_fd wake_;
   std::mutex mutex_;  // protects the members below
-  std::shared_ptr<const directory> next_;
+  std::shared_ptr<const directory> next_directory_;
   std::string problem_;
   bool stopping_ = false;
   std::thread thread_;

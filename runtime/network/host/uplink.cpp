@@ -29,31 +29,31 @@ constexpr const char* uplink_record_name = "network-uplink";
 constexpr const char* socket_name = "network.sock";
 constexpr const char* inner_address = "10.0.2.100";  // the default of slirp4netns
 constexpr const char* localhost = "127.0.0.1";
-constexpr int answer_seconds = 10;
-constexpr auto longest_pause = 60s;
+constexpr int api_timeout_seconds = 10;
+constexpr auto restart_delay_max = 60s;
 
 }  // namespace
 
 tl::expected<void, error> uplink::open(const persistent_process& space) {
-  space_ = space;
+  namespace_holder_ = space;
   process_ = persistent_process::find(directory_ + "/" + uplink_record_name);
-  if (process_.lives()) return {};
+  if (process_.is_running()) return {};
   return start(false);
 }
 
-tl::expected<void, error> uplink::open_again() {
+tl::expected<void, error> uplink::restart_process() {
   // Reap the old process if it was our child.
   if (process_.pid > 0) ::waitpid(process_.pid, nullptr, WNOHANG);
   return start(true);
 }
 
-tl::expected<void, error> uplink::start(bool owns_space) {
+tl::expected<void, error> uplink::start(bool in_user_namespace) {
   const auto program = find_tool(program_name);
   if (program.empty())
     return unsupported("slirp4netns is not installed (apt-get install slirp4netns)");
   ::unlink((directory_ + "/" + socket_name).c_str());
   constexpr int ready_fd = 3;
-  const auto there = "/proc/" + std::to_string(space_.pid) + "/ns/";
+  const auto there = "/proc/" + std::to_string(namespace_holder_.pid) + "/ns/";
   std::vector<std::string> argv{program,
                                 "--configure",
                                 "--mtu=1500",
@@ -61,7 +61,7 @@ tl::expected<void, error> uplink::start(bool owns_space) {
                                 "--ready-fd=" + std::to_string(ready_fd),
                                 std::string{"--api-socket="} + socket_name,
                                 "--netns-type=path"};
-  if (!owns_space) argv.push_back("--userns-path=" + there + "user");
+  if (!in_user_namespace) argv.push_back("--userns-path=" + there + "user");
   argv.insert(argv.end(), {there + "net", "tap0"});
   process_ = persistent_process::begin(
       argv, directory_, [](int ready) { return ::dup2(ready, ready_fd) == ready_fd; });
@@ -85,7 +85,7 @@ std::string uplink::call_api(const std::string& request) const {
   const auto to = vm::connect_unix(directory_, socket_name);
   if (!to) return {};
   ::fcntl(to->get(), F_SETFL, 0);  // blocking mode, with the timeout below
-  const timeval timeout{answer_seconds, 0};
+  const timeval timeout{api_timeout_seconds, 0};
   ::setsockopt(to->get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   (void)!::write(to->get(), request.data(), request.size());
   ::shutdown(to->get(), SHUT_WR);
@@ -139,9 +139,9 @@ std::string uplink::add_forwards(const std::set<port_forward>& wanted) const {
 
 // ---------------------------------------------------------------- restarts
 
-std::chrono::seconds next_pause(std::chrono::seconds before, std::chrono::seconds lived) {
-  if (lived >= longest_pause) return 0s;
-  return std::clamp<std::chrono::seconds>(before * 2, 1s, longest_pause);
+std::chrono::seconds next_restart_delay(std::chrono::seconds before, std::chrono::seconds lived) {
+  if (lived >= restart_delay_max) return 0s;
+  return std::clamp<std::chrono::seconds>(before * 2, 1s, restart_delay_max);
 }
 
 uplink_watch::uplink_watch(uplink& watched, problem_handler t)
@@ -167,18 +167,18 @@ void uplink_watch::run() {
   for (;;) {
     const auto begin = steady::now();
     if (const auto process = uplink_.process(); process && !wait_for(process, -1)) return;
-    pause =
-        next_pause(pause, std::chrono::duration_cast<std::chrono::seconds>(steady::now() - begin));
+    pause = next_restart_delay(
+        pause, std::chrono::duration_cast<std::chrono::seconds>(steady::now() - begin));
     std::string why = "slirp4netns has exited";
     for (;;) {
       // Keep the text constant, because every change to it is replicated to all nodes.
       on_problem_(why +
                   ", so VMs of this node can reach only each other; the node is restarting it");
       if (!wait_for({}, static_cast<int>(pause / 1ms))) return;
-      const auto done = uplink_.open_again();
+      const auto done = uplink_.restart_process();
       if (done) break;
       why = done.error().message;
-      pause = next_pause(pause, 0s);
+      pause = next_restart_delay(pause, 0s);
     }
     on_problem_({});
   }

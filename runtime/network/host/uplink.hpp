@@ -40,7 +40,7 @@ class uplink {
   [[nodiscard]] tl::expected<void, error> open(const persistent_process& space);
   /// Restarts slirp4netns. The calling thread must be on the host's network, and the process must
   /// already have joined the user namespace.
-  [[nodiscard]] tl::expected<void, error> open_again();
+  [[nodiscard]] tl::expected<void, error> restart_process();
   /// Returns a pidfd that becomes readable when slirp4netns exits. Invalid if it has already
   /// exited.
   [[nodiscard]] unique_fd process() const;
@@ -56,18 +56,18 @@ class uplink {
   [[nodiscard]] std::map<port_forward, std::uint64_t> forwards() const;
 
  private:
-  [[nodiscard]] tl::expected<void, error> start(bool owns_space);
+  [[nodiscard]] tl::expected<void, error> start(bool in_user_namespace);
   [[nodiscard]] std::string call_api(const std::string& request) const;
   [[nodiscard]] bool add(const port_forward& forward) const;
 
   std::string directory_;
-  persistent_process space_, process_;
+  persistent_process namespace_holder_, process_;
 };
 
 /// Returns the delay before a restart. `before` is the previous delay, and `lived` is how long the
 /// process ran.
-[[nodiscard]] std::chrono::seconds next_pause(std::chrono::seconds before,
-                                              std::chrono::seconds lived);
+[[nodiscard]] std::chrono::seconds next_restart_delay(std::chrono::seconds before,
+                                                      std::chrono::seconds lived);
 
 /// Restarts slirp4netns whenever it exits, for the lifetime of this object.
 class uplink_watch {

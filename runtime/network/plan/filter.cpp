@@ -31,20 +31,21 @@ namespace {
 /// Formats a set or map on a single line, as filter_change.hpp requires. `elements` is omitted if
 /// empty, because nft rejects an empty list.
 template <class Elements, class Text>
-std::string list_of(const std::string& kind, const std::string& name, const std::string& type,
-                    const Elements& elements, Text text) {
+std::string format_collection(const std::string& kind, const std::string& name,
+                              const std::string& type, const Elements& elements, Text text) {
   std::string all;
   for (const auto& one : elements) all += (all.empty() ? "" : ", ") + text(one);
   return "  " + kind + " " + name + " { type " + type + "; " +
          (all.empty() ? "" : "elements = { " + all + " } ") + "}\n";
 }
-std::string set_of(const std::string& name, const std::string& type,
-                   const std::set<std::string>& elements) {
-  return list_of("set", name, type, elements, [](const auto& one) { return one; });
+std::string format_set(const std::string& name, const std::string& type,
+                       const std::set<std::string>& elements) {
+  return format_collection("set", name, type, elements, [](const auto& one) { return one; });
 }
 
-std::string set_of_links(const std::string& name, const std::set<std::string>& links) {
-  return list_of("set", name, "ifname", links, [](const auto& one) { return "\"" + one + "\""; });
+std::string format_link_set(const std::string& name, const std::set<std::string>& links) {
+  return format_collection("set", name, "ifname", links,
+                           [](const auto& one) { return "\"" + one + "\""; });
 }
 
 template <std::size_t N>
@@ -73,29 +74,29 @@ struct family {
   std::string icmp_protocol = "icmp";
   [[nodiscard]] bool is_6() const { return name == "ip6"; }
   /// Replaces the placeholder "IP" in `text` with the family's name.
-  [[nodiscard]] std::string in(std::string text) const {
+  [[nodiscard]] std::string expand(std::string text) const {
     for (std::size_t at = 0; (at = text.find("IP ", at)) != std::string::npos; at += name.size())
       text.replace(at, 2, name);
     return text;
   }
 };
-const family four;
-const family six{"ip6", "ipv6_addr", "icmpv6", "ipv6-icmp"};
+const family family4;
+const family family6{"ip6", "ipv6_addr", "icmpv6", "ipv6-icmp"};
 
 class table {
  public:
   table(const firewall_policy& w, const host& here)
-      : policy_(w), here_(here), family_(w.is_6 ? six : four) {}
+      : policy_(w), here_(here), family_(w.is_6 ? family6 : family4) {}
 
   std::string str() {
     for (const auto& one : policy_.rules)
-      (one.is_deny ? deny_rules_ : allow_rules_) += line_of(one);
-    return family_.in("table IP blixard {}\ndelete table IP blixard\ntable IP blixard {\n") +
+      (one.is_deny ? deny_rules_ : allow_rules_) += format_rule(one);
+    return family_.expand("table IP blixard {}\ndelete table IP blixard\ntable IP blixard {\n") +
            sets() + chains() + "}\n";
   }
 
  private:
-  [[nodiscard]] std::string line_of(const policy_rule& w) const {
+  [[nodiscard]] std::string format_rule(const policy_rule& w) const {
     std::string line = "    IP saddr " + (w.is_range ? "" : std::string{"@"}) + w.from +
                        " IP daddr @" + w.to + " ";
     std::string ports;
@@ -108,10 +109,10 @@ class table {
       line += w.protocol + " dport { " + ports + " } ";
     else if (w.protocol != "any")
       line += "meta l4proto " + (w.protocol == "icmp" ? family_.icmp_protocol : w.protocol) + " ";
-    return family_.in(line) + (w.is_deny ? refuse() : "accept") + "\n";
+    return family_.expand(line) + (w.is_deny ? reject_verdict() : "accept") + "\n";
   }
 
-  [[nodiscard]] std::string refuse() const {
+  [[nodiscard]] std::string reject_verdict() const {
     return "reject with " + family_.icmp + " type admin-prohibited";
   }
 
@@ -121,33 +122,35 @@ class table {
       return p.first + " . " + port_text(p.second);
     };
     const auto ranges = family_.address + "; flags interval";
-    auto out = isolation_sets() + set_of("inside", ranges, policy_.inside) +
-               set_of("natted", ranges, policy_.natted) +
-               set_of("nodes", family_.address, policy_.nodes) +
-               set_of("hosts", family_.address, policy_.hosts) +
-               list_of("set", "members", family_.address + " . inet_service", policy_.members,
-                       endpoint_text) +
-               list_of("set", "seats", "ifname . " + family_.address, policy_.slots,
-                       [](const auto& slot) { return "\"" + slot.second + "\" . " + slot.first; });
-    out += list_of("map", "published",
-                   "inet_proto . inet_service : " + family_.address + " . inet_service",
-                   policy_.published, [&](const auto& p) {
-                     return std::string{p.first.udp ? "udp" : "tcp"} + " . " +
-                            port_text(p.first.number) + " : " + endpoint_text(p.second);
-                   });
-    out += list_of("map", "forwarded", "inet_service : " + family_.address + " . inet_service",
-                   policy_.forwarded, [&](const auto& p) {
-                     return port_text(p.first.number) + " : " + endpoint_text(p.second);
-                   });
-    for (const auto& [name, members] : policy_.sets) out += set_of(name, family_.address, members);
+    auto out = isolation_sets() + format_set("inside", ranges, policy_.inside) +
+               format_set("natted", ranges, policy_.natted) +
+               format_set("nodes", family_.address, policy_.nodes) +
+               format_set("hosts", family_.address, policy_.hosts) +
+               format_collection("set", "members", family_.address + " . inet_service",
+                                 policy_.members, endpoint_text) +
+               format_collection(
+                   "set", "seats", "ifname . " + family_.address, policy_.slots,
+                   [](const auto& slot) { return "\"" + slot.second + "\" . " + slot.first; });
+    out += format_collection("map", "published",
+                             "inet_proto . inet_service : " + family_.address + " . inet_service",
+                             policy_.published, [&](const auto& p) {
+                               return std::string{p.first.udp ? "udp" : "tcp"} + " . " +
+                                      port_text(p.first.number) + " : " + endpoint_text(p.second);
+                             });
+    out += format_collection(
+        "map", "forwarded", "inet_service : " + family_.address + " . inet_service",
+        policy_.forwarded,
+        [&](const auto& p) { return port_text(p.first.number) + " : " + endpoint_text(p.second); });
+    for (const auto& [name, members] : policy_.sets)
+      out += format_set(name, family_.address, members);
     std::set<std::string> groups;
     for (const auto& [address, group] : policy_.groups) groups.insert(group);
     for (const auto& group : groups)
-      out += "  chain from_" + group + " {\n" + family_.in("    IP saddr @" + group + " accept\n") +
-             "  }\n";
-    return out +
-           list_of("map", "arriving", family_.address + " : verdict", policy_.groups,
-                   [](const auto& slot) { return slot.first + " : jump from_" + slot.second; });
+      out += "  chain from_" + group + " {\n" +
+             family_.expand("    IP saddr @" + group + " accept\n") + "  }\n";
+    return out + format_collection(
+                     "map", "arriving", family_.address + " : verdict", policy_.groups,
+                     [](const auto& slot) { return slot.first + " : jump from_" + slot.second; });
   }
 
   /// Returns the sets that block forwarding between the host's own interfaces. With br_netfilter, a
@@ -162,8 +165,8 @@ class table {
       crossed.insert(pair);
       routed.insert(pair + " . " + mac);
     }
-    return set_of_links("apart", links) + set_of("crossed", "ifname . ifname", crossed) +
-           set_of("routed", "ifname . ifname . ether_addr", routed);
+    return format_link_set("apart", links) + format_set("crossed", "ifname . ifname", crossed) +
+           format_set("routed", "ifname . ifname . ether_addr", routed);
   }
 
   /// Returns the sets for the per-VM limits on two shared resources: DHCP and DNS requests to the
@@ -172,11 +175,11 @@ class table {
     if (!here_.supports_guest_limits) return {};
     std::set<std::string> all;
     std::string sharing;
-    for (const auto& [many, links] : policy_.sharing) {
-      sharing += set_of_links("sharing" + std::to_string(many), links);
+    for (const auto& [nic_count, links] : policy_.sharing) {
+      sharing += format_link_set("sharing" + std::to_string(nic_count), links);
       all.insert(links.begin(), links.end());
     }
-    return sharing + set_of_links("sharing", all) +
+    return sharing + format_link_set("sharing", all) +
            "  set asking { type ifname; size 65535; flags dynamic,timeout; timeout 1m; }\n"
            "  set busy { type " +
            family_.address +
@@ -194,13 +197,14 @@ class table {
     if (!here_.supports_guest_limits) return {};
     const auto rule = [&](const std::string& which, int links) {
       const auto parts = static_cast<std::uint32_t>(here_.has_ipv6 ? 2 * links : links);
-      return "    " + link + which + " ct state new add @busy { " + family_.in("IP " + address) +
-             " ct count over " + std::to_string(std::max(here_.connections_max / parts, 1U)) +
-             " } counter name crowded " + refuse() + "\n";
+      return "    " + link + which + " ct state new add @busy { " +
+             family_.expand("IP " + address) + " ct count over " +
+             std::to_string(std::max(here_.connections_max / parts, 1U)) +
+             " } counter name crowded " + reject_verdict() + "\n";
     };
     auto out = rule(" \"bxt*\" " + link + " != @sharing", 1);
-    for (const auto& [many, links] : policy_.sharing)
-      out += rule(" @sharing" + std::to_string(many), many);
+    for (const auto& [nic_count, links] : policy_.sharing)
+      out += rule(" @sharing" + std::to_string(nic_count), nic_count);
     return out;
   }
 
@@ -211,11 +215,11 @@ class table {
            R"(  chain guests { type filter hook prerouting priority raw; policy accept;
     iifname @between fib saddr . iif oif missing drop
 )" +
-           family_.in(
+           family_.expand(
                "    iifname != \"bxt*\" iifname != @between iifname != \"lo\" IP saddr @inside IP "
                "daddr @inside drop\n") +
            (family_.is_6() ? guests6() : guests4()) +
-           family_.in(R"(    udp dport 4789 IP daddr != @inside drop
+           family_.expand(R"(    udp dport 4789 IP daddr != @inside drop
     udp dport 4789 IP daddr @nodes drop
     udp dport 4789 fib daddr type local drop
   }
@@ -243,41 +247,43 @@ class table {
   }
 
   /// Returns the input and forward chains.
-  [[nodiscard]] std::string filters(const std::string& ours) const {
-    const std::string no = " " + ours + " reject with tcp reset\n";
+  [[nodiscard]] std::string filters(const std::string& node_ports_match) const {
+    const std::string reject_node_ports = " " + node_ports_match + " reject with tcp reset\n";
     // A private namespace can reach every address of the host through its uplink.
-    const std::string by_uplink = ours.empty() || !here_.in_private_namespace
+    const std::string by_uplink = node_ports_match.empty() || !here_.in_private_namespace
                                       ? ""
-                                      : "    iifname \"bxt*\" oifname \"tap0\"" + no;
+                                      : "    iifname \"bxt*\" oifname \"tap0\"" + reject_node_ports;
     const std::string block_node_ports =
-        ours.empty() ? ""
-                     : "    iifname \"bxt*\"" + no +
-                           family_.in("    iifname @between IP saddr != @nodes") + no;
-    return family_.in(R"(  chain here { type filter hook input priority filter; policy accept;
+        node_ports_match.empty()
+            ? ""
+            : "    iifname \"bxt*\"" + reject_node_ports +
+                  family_.expand("    iifname @between IP saddr != @nodes") + reject_node_ports;
+    return family_.expand(R"(  chain here { type filter hook input priority filter; policy accept;
     udp dport 4789 @th,96,24 7700 IP saddr != @hosts drop
 )") + block_node_ports +
-           connection_limit("iifname", "saddr") + family_.in(R"(  }
+           connection_limit("iifname", "saddr") + family_.expand(R"(  }
   chain through { type filter hook forward priority filter; policy accept;
     iifname @apart oifname @apart iifname . oifname != @crossed drop
     iifname . oifname . ether daddr @routed drop
     iifname "bxt*" IP daddr . tcp dport @members reject with tcp reset
 )") + by_uplink +
            connection_limit("iifname", "saddr") + connection_limit("oifname", "daddr") +
-           family_.in(R"(    oifname "bxt*" jump to_guest
+           family_.expand(R"(    oifname "bxt*" jump to_guest
   }
   chain to_guest {
     ct state established,related accept
 )") + deny_rules_ +
-           family_.in(R"(    ct status dnat accept
+           family_.expand(R"(    ct status dnat accept
     IP saddr @nodes accept
 )") + allow_rules_ +
-           family_.in("    IP daddr vmap @arriving\n") + "    " + refuse() + "\n  }\n";
+           family_.expand("    IP daddr vmap @arriving\n") + "    " + reject_verdict() + "\n  }\n";
   }
 
-  [[nodiscard]] std::string nat(const std::string& ours) const {
-    const std::string skip_node_ports = ours.empty() ? "" : "    " + ours + " return\n";
+  [[nodiscard]] std::string nat(const std::string& node_ports_match) const {
+    const std::string skip_node_ports =
+        node_ports_match.empty() ? "" : "    " + node_ports_match + " return\n";
     const auto published =
-        family_.in("fib daddr type local dnat IP to meta l4proto . th dport map @published\n");
+        family_.expand("fib daddr type local dnat IP to meta l4proto . th dport map @published\n");
     // In a private namespace, traffic from the LAN and from the host's localhost arrives on the
     // same interface. Published ports apply to both, so they are matched first.
     const std::string from_host = here_.in_private_namespace && !family_.is_6()
@@ -292,7 +298,7 @@ class table {
                                " } meta l4proto { tcp, udp } th dport { 53, 67 } return\n";
     // Prefer SNAT: the kernel deletes a masqueraded connection when its output interface changes,
     // which happens when the VM migrates to this host.
-    const std::string as_node =
+    const std::string source_nat =
         policy_.self.empty() ? "masquerade\n" : "snat to " + policy_.self + "\n";
     return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" +
            skip_node_ports + skip_gateway_ports + "    " + published + from_host +
@@ -305,10 +311,11 @@ class table {
            (family_.is_6() ? ""
                            : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
                              "    ip saddr 127.0.0.0/8 oifname @between " +
-                                 as_node) +
-           family_.in(R"(    IP saddr @natted IP daddr != @inside masquerade
+                                 source_nat) +
+           family_.expand(R"(    IP saddr @natted IP daddr != @inside masquerade
     ct status dnat oifname @between )" +
-                      as_node + R"(    ct status dnat IP saddr @inside oifname "bxt*" masquerade
+                          source_nat +
+                          R"(    ct status dnat IP saddr @inside oifname "bxt*" masquerade
   }
 )");
   }
@@ -316,8 +323,8 @@ class table {
   [[nodiscard]] std::string chains() const {
     std::string own;
     for (const auto port : here_.own_ports) own += (own.empty() ? "" : ", ") + std::to_string(port);
-    const std::string ours = own.empty() ? "" : "tcp dport { " + own + " }";
-    return guests() + filters(ours) + nat(ours);
+    const std::string node_ports_match = own.empty() ? "" : "tcp dport { " + own + " }";
+    return guests() + filters(node_ports_match) + nat(node_ports_match);
   }
 
   const firewall_policy& policy_;
@@ -332,10 +339,11 @@ class table {
 /// addresses.
 std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
                               const std::set<std::string>& on_vlans, const host& here) {
-  const auto links = list_of("set", "links", "ifname . ether_addr", macs_of_taps,
-                             [](const auto& l) { return "\"" + l.first + "\" . " + l.second; });
+  const auto links =
+      format_collection("set", "links", "ifname . ether_addr", macs_of_taps,
+                        [](const auto& l) { return "\"" + l.first + "\" . " + l.second; });
   return "table bridge blixard {}\ndelete table bridge blixard\ntable bridge blixard {\n" + links +
-         set_of_links("on_vlans", on_vlans) +
+         format_link_set("on_vlans", on_vlans) +
          R"(  chain guests { type filter hook prerouting priority -200; policy accept;
     iifname != "bxt*" return
     iifname . ether saddr != @links drop

@@ -42,7 +42,7 @@ view name_in(view line) {
   return line.substr(begin, line.find(' ', begin) - begin);
 }
 
-set_text read_set(view line) {
+set_text parse_set(view line) {
   constexpr view begin = "elements = { ";
   set_text out{.kind = line.substr(2, 3), .line = line, .head = line, .members = {}};
   // nft may have merged ranges, so an interval set is compared as a whole line.
@@ -61,7 +61,7 @@ set_text read_set(view line) {
 }
 
 /// Parses the tables in `text`, keyed by family and name, such as "ip blixard".
-std::map<view, table_text> read(view text) {
+std::map<view, table_text> parse_tables(view text) {
   std::map<view, table_text> out;
   table_text* table = nullptr;
   chain_text* chain = nullptr;
@@ -72,7 +72,7 @@ std::map<view, table_text> read(view text) {
     } else if (table == nullptr) {
       continue;
     } else if (line.starts_with("  set ") || line.starts_with("  map ")) {
-      table->sets[name_in(line)] = read_set(line);
+      table->sets[name_in(line)] = parse_set(line);
     } else if (line.starts_with("  chain ")) {
       chain = &table->chains[name_in(line)];
       chain->head = line;
@@ -89,29 +89,30 @@ class difference {
 
   /// Computes the commands. Returns false if a set's type or a chain's hook has changed.
   bool find(const table_text& from, const table_text& to) {
-    for (const auto& [name, is] : to.sets) {
-      const auto was = from.sets.find(name);
-      if (was == from.sets.end())
-        first_ += command("add " + std::string{is.kind}, name) + " " +
-                  std::string{is.line.substr(is.line.find('{'))} + "\n";
-      else if (was->second.head != is.head)
+    for (const auto& [name, current] : to.sets) {
+      const auto previous = from.sets.find(name);
+      if (previous == from.sets.end())
+        additions_ += command("add " + std::string{current.kind}, name) + " " +
+                      std::string{current.line.substr(current.line.find('{'))} + "\n";
+      else if (previous->second.head != current.head)
         return false;
       else
-        members_ +=
-            without("delete", name, was->second, is) + without("add", name, is, was->second);
+        members_ += element_difference("delete", name, previous->second, current) +
+                    element_difference("add", name, current, previous->second);
     }
-    for (const auto& [name, is] : to.chains)
-      if (!change_chain(from, name, is)) return false;
-    for (const auto& [name, was] : from.chains)
+    for (const auto& [name, current] : to.chains)
+      if (!change_chain(from, name, current)) return false;
+    for (const auto& [name, previous] : from.chains)
       if (!to.chains.contains(name))
-        last_ += command("flush chain", name) + "\n" + command("delete chain", name) + "\n";
-    for (const auto& [name, was] : from.sets)
-      if (!to.sets.contains(name)) last_ += command("delete " + std::string{was.kind}, name) + "\n";
+        deletions_ += command("flush chain", name) + "\n" + command("delete chain", name) + "\n";
+    for (const auto& [name, previous] : from.sets)
+      if (!to.sets.contains(name))
+        deletions_ += command("delete " + std::string{previous.kind}, name) + "\n";
     return true;
   }
 
   /// Creates each object before the rules that refer to it, and deletes it after them.
-  [[nodiscard]] std::string str() const { return first_ + chains_ + members_ + last_; }
+  [[nodiscard]] std::string str() const { return additions_ + chains_ + members_ + deletions_; }
 
  private:
   [[nodiscard]] std::string command(const std::string& what, view name) const {
@@ -119,41 +120,42 @@ class difference {
   }
 
   /// Returns the command that applies `what` to the elements that are in `a` but not in `b`.
-  [[nodiscard]] std::string without(const char* what, view name, const set_text& a,
-                                    const set_text& b) const {
+  [[nodiscard]] std::string element_difference(const char* what, view name, const set_text& a,
+                                               const set_text& b) const {
     std::string out;
     for (const auto m : a.members)
       if (!b.members.contains(m)) (out += out.empty() ? "" : ", ") += m;
     return out.empty() ? out : command(std::string{what} + " element", name) + " { " + out + " }\n";
   }
 
-  bool change_chain(const table_text& from, view name, const chain_text& is) {
-    const auto was = from.chains.find(name);
-    const bool is_new = was == from.chains.end();
-    if (is_new ? is.head.find(" hook ") != view::npos : was->second.head != is.head) return false;
-    if (!is_new && was->second.rules == is.rules) return true;
+  bool change_chain(const table_text& from, view name, const chain_text& current) {
+    const auto previous = from.chains.find(name);
+    const bool is_new = previous == from.chains.end();
+    if (is_new ? current.head.find(" hook ") != view::npos : previous->second.head != current.head)
+      return false;
+    if (!is_new && previous->second.rules == current.rules) return true;
     // Create all chains before any rule jumps to one of them.
-    (is_new ? first_ : chains_) += command(is_new ? "add chain" : "flush chain", name) + "\n";
-    for (const auto rule : is.rules)
+    (is_new ? additions_ : chains_) += command(is_new ? "add chain" : "flush chain", name) + "\n";
+    for (const auto rule : current.rules)
       chains_ += command("add rule", name) + " " + std::string{rule} + "\n";
     return true;
   }
 
   view table_;
-  std::string first_, chains_, members_, last_;
+  std::string additions_, chains_, members_, deletions_;
 };
 
 }  // namespace
 
 std::string filter_change(const std::string& from, const std::string& to) {
-  const auto before = read(from);
-  const auto after = read(to);
+  const auto before = parse_tables(from);
+  const auto after = parse_tables(to);
   std::string out;
   if (before.empty() || before.size() != after.size()) return to;
   for (const auto& [name, table] : after) {
-    const auto was = before.find(name);
+    const auto previous = before.find(name);
     difference d{name};
-    if (was == before.end() || !d.find(was->second, table)) return to;
+    if (previous == before.end() || !d.find(previous->second, table)) return to;
     out += d.str();
   }
   return out;

@@ -89,7 +89,7 @@ class policy_builder {
         out_.slots[address] = vm::tap_name(generated_mac_of(nic));
         if (vm.nics_size() > 1)
           out_.sharing[vm.nics_size()].insert(vm::tap_name(generated_mac_of(nic)));
-        out_.groups[address] = set_of(vm.spec().tenant(), nic.network(), {});
+        out_.groups[address] = set_name_for(vm.spec().tenant(), nic.network(), {});
         std::erase_if(others, [&](const pb::Rule* rule) {
           return state::is_target(*rule, vm, nic) && local_rules.insert(rule->name()).second;
         });
@@ -102,7 +102,8 @@ class policy_builder {
 
   /// Returns the name of the set for this selector. The name depends only on the selector, so
   /// adding a VM or a rule never renames other sets.
-  std::string set_of(const std::string& tenant, const std::string& network, const labels& wanted) {
+  std::string set_name_for(const std::string& tenant, const std::string& network,
+                           const labels& wanted) {
     std::set<std::string> in_order;
     for (const auto& l : wanted) in_order.insert(l.key() + "=" + l.value());
     auto selector_text = tenant + "/" + network;
@@ -123,7 +124,7 @@ class policy_builder {
 
   /// Returns the rule's source range, which is always given as IPv4. For IPv6, a deny rule blocks
   /// the corresponding IPv6 addresses, and an allow rule has no effect.
-  [[nodiscard]] std::string range_of(const pb::Rule& rule) const {
+  [[nodiscard]] std::string source_range(const pb::Rule& rule) const {
     const auto& range = rule.from_addresses();
     if (!out_.is_6 || range.empty()) return range;
     const auto subnet = rule.deny() ? parse_subnet(range) : std::nullopt;
@@ -132,15 +133,16 @@ class policy_builder {
   }
 
   void add_rule(const pb::Rule& rule) {
-    const auto range = range_of(rule);
+    const auto range = source_range(rule);
     if (range.empty() && !rule.from_addresses().empty()) return;
-    policy_rule w{
-        .from = range.empty() ? set_of(rule.from_tenant(), rule.network(), rule.from()) : range,
-        .is_range = !range.empty(),
-        .to = set_of(rule.to_tenant(), rule.network(), rule.to()),
-        .protocol = rule.protocol(),
-        .ports = {},
-        .is_deny = rule.deny()};
+    policy_rule w{.from = range.empty()
+                              ? set_name_for(rule.from_tenant(), rule.network(), rule.from())
+                              : range,
+                  .is_range = !range.empty(),
+                  .to = set_name_for(rule.to_tenant(), rule.network(), rule.to()),
+                  .protocol = rule.protocol(),
+                  .ports = {},
+                  .is_deny = rule.deny()};
     for (const auto& p : rule.ports()) w.ports.emplace_back(p.first(), p.last());
     out_.rules.push_back(std::move(w));
   }
@@ -161,14 +163,14 @@ class policy_builder {
   }
 
   void add_to_sets(const pb::Vm& vm, const pb::Nic& nic, const std::string& address) {
-    const auto look = [&](const std::string& label) {
+    const auto add_to_matching = [&](const std::string& label) {
       const auto found = selectors_.find({vm.spec().tenant(), label});
       if (found == selectors_.end()) return;
       for (const auto& s : found->second)
         if (state::is_target(s.target, vm, nic)) s.members->insert(address);
     };
-    look("");
-    for (const auto& l : vm.spec().labels()) look(l.key() + "=" + l.value());
+    add_to_matching("");
+    for (const auto& l : vm.spec().labels()) add_to_matching(l.key() + "=" + l.value());
   }
 
   const desired_state& all_;
@@ -181,7 +183,7 @@ class policy_builder {
   firewall_policy out_;
 };
 
-std::string text_of(const std::string& address) {
+std::string policy_address_text(const std::string& address) {
   if (address.size() == sizeof(ipv4)) {
     ipv4 out = 0;
     for (const char c : address) out = out << 8U | static_cast<std::uint8_t>(c);
@@ -192,7 +194,7 @@ std::string text_of(const std::string& address) {
   return to_text(out);
 }
 
-std::string packed(std::string_view text) {
+std::string address_bytes(std::string_view text) {
   std::string out;
   if (const auto four = parse_ipv4(text))
     for (unsigned shift = 32; shift != 0; shift -= 8)
@@ -218,7 +220,7 @@ firewall_policy firewall_policy_of(const desired_state& all, const host& here, b
 // ---------------------------------------------------------------- flow_checker
 
 flow_checker::flow_checker(const firewall_policy& by, std::set<std::string> own)
-    : by_(by), own_(std::move(own)) {
+    : policy_(by), host_addresses_(std::move(own)) {
   for (const auto& one : by.inside) inside_.push_back(parse(one));
   for (const auto& one : by.natted) natted_.push_back(parse(one));
   for (const auto& w : by.rules) sources_.push_back(w.is_range ? parse(w.from) : range{});
@@ -226,7 +228,7 @@ flow_checker::flow_checker(const firewall_policy& by, std::set<std::string> own)
 
 flow_checker::range flow_checker::parse(const std::string& text) {
   const auto slash = text.find('/');
-  range out{.first = packed(text.substr(0, slash)), .bits = 0};
+  range out{.first = address_bytes(text.substr(0, slash)), .bits = 0};
   out.bits = slash == std::string::npos ? static_cast<unsigned>(out.first.size()) * 8
                                         : static_cast<unsigned>(std::stoul(text.substr(slash + 1)));
   return out;
@@ -234,64 +236,67 @@ flow_checker::range flow_checker::parse(const std::string& text) {
 
 bool flow_checker::range::has(const std::string& address) const noexcept {
   if (address.size() != first.size()) return false;
-  const auto whole = bits / 8;
+  const auto full_bytes = bits / 8;
   const auto rest = 8 - bits % 8;
-  return address.compare(0, whole, first, 0, whole) == 0 &&
-         (rest == 8 || static_cast<std::uint8_t>(address[whole]) >> rest ==
-                           static_cast<std::uint8_t>(first[whole]) >> rest);
+  return address.compare(0, full_bytes, first, 0, full_bytes) == 0 &&
+         (rest == 8 || static_cast<std::uint8_t>(address[full_bytes]) >> rest ==
+                           static_cast<std::uint8_t>(first[full_bytes]) >> rest);
 }
 
 bool flow_checker::is_in(const std::vector<range>& all, const std::string& address) noexcept {
   return std::ranges::any_of(all, [&](const range& r) { return r.has(address); });
 }
 
-bool flow_checker::is_own(const std::string& address) const {
-  return own_.contains(address) || (address.size() == sizeof(ipv4) && address[0] == '\x7f');
+bool flow_checker::is_host_address(const std::string& address) const {
+  return host_addresses_.contains(address) ||
+         (address.size() == sizeof(ipv4) && address[0] == '\x7f');
 }
 
 /// Returns the VM endpoint to which the flow's destination port is mapped, or null if there is
 /// none.
 const address_port* flow_checker::mapping_of(const flow& f) const {
   const bool udp = f.protocol == IPPROTO_UDP;
-  const bool is_for_gateway = by_.gateways.contains(text_of(f.to)) && is_in(inside_, f.from) &&
-                              (f.to_port == 53 || f.to_port == 67);
-  if (!is_own(f.to) || !(udp || f.protocol == IPPROTO_TCP) || is_for_gateway ||
-      (!udp && by_.own_ports.contains(f.to_port)))
+  const bool is_for_gateway = policy_.gateways.contains(policy_address_text(f.to)) &&
+                              is_in(inside_, f.from) && (f.to_port == 53 || f.to_port == 67);
+  if (!is_host_address(f.to) || !(udp || f.protocol == IPPROTO_TCP) || is_for_gateway ||
+      (!udp && policy_.own_ports.contains(f.to_port)))
     return nullptr;
   const host_port port{f.to_port, udp};
-  if (f.to == packed("127.0.0.1"))
-    if (const auto it = by_.forwarded.find(port); it != by_.forwarded.end()) return &it->second;
-  const auto it = by_.published.find(port);
-  return it == by_.published.end() ? nullptr : &it->second;
+  if (f.to == address_bytes("127.0.0.1"))
+    if (const auto it = policy_.forwarded.find(port); it != policy_.forwarded.end())
+      return &it->second;
+  const auto it = policy_.published.find(port);
+  return it == policy_.published.end() ? nullptr : &it->second;
 }
 
 bool flow_checker::is_valid(const flow& f) const {
   const bool is_6 = f.from.size() != sizeof(ipv4);
-  if (is_6 != by_.is_6) return true;
+  if (is_6 != policy_.is_6) return true;
   const bool ends_inside = is_in(inside_, f.reply_from);
   const auto* const where = mapping_of(f);
   // An established TCP connection stays with the VM on which it started.
   const bool may_stay = f.is_dnat() && f.protocol == IPPROTO_TCP;
   if (where != nullptr && !may_stay &&
-      address_port{text_of(f.reply_from), f.reply_from_port} != *where)
+      address_port{policy_address_text(f.reply_from), f.reply_from_port} != *where)
     return false;
-  if (where == nullptr && f.is_dnat() && is_own(f.to) && ends_inside && !may_stay) return false;
-  if (is_own(f.from) || is_own(f.reply_from)) return true;
-  const auto to = text_of(f.reply_from);
-  const auto slot = by_.groups.find(to);
+  if (where == nullptr && f.is_dnat() && is_host_address(f.to) && ends_inside && !may_stay)
+    return false;
+  if (is_host_address(f.from) || is_host_address(f.reply_from)) return true;
+  const auto to = policy_address_text(f.reply_from);
+  const auto slot = policy_.groups.find(to);
   // Without source NAT to the host's address, replies would take another path or be lost.
   const bool needs_address =
-      ends_inside ? f.is_dnat() && (slot == by_.groups.end() || is_in(inside_, f.from))
+      ends_inside ? f.is_dnat() && (slot == policy_.groups.end() || is_in(inside_, f.from))
                   : is_in(natted_, f.from);
   if (needs_address && f.reply_to == f.from) return false;
-  return slot == by_.groups.end() || is_allowed(f, to);
+  return slot == policy_.groups.end() || is_allowed(f, to);
 }
 
 bool flow_checker::has_left(const flow& f, const std::set<std::string>& addresses) const {
-  if ((f.from.size() != sizeof(ipv4)) != by_.is_6 || f.is_dnat()) return false;
+  if ((f.from.size() != sizeof(ipv4)) != policy_.is_6 || f.is_dnat()) return false;
   const auto has_no_local_end = [&](const std::string& one, const std::string& other) {
-    return addresses.contains(text_of(one)) && !is_own(other) &&
-           !by_.slots.contains(text_of(other));
+    return addresses.contains(policy_address_text(one)) && !is_host_address(other) &&
+           !policy_.slots.contains(policy_address_text(other));
   };
   return has_no_local_end(f.from, f.to) || has_no_local_end(f.to, f.from);
 }
@@ -299,16 +304,17 @@ bool flow_checker::has_left(const flow& f, const std::set<std::string>& addresse
 /// Mirrors the `to_guest` chain.
 bool flow_checker::is_allowed(const flow& f, const std::string& to) const {
   bool is_open = false;
-  const auto from = text_of(f.from);
-  for (std::size_t i = 0; i < by_.rules.size(); ++i) {
-    const auto& w = by_.rules[i];
-    const auto is_from = w.is_range ? sources_[i].has(f.from) : by_.sets.at(w.from).contains(from);
+  const auto from = policy_address_text(f.from);
+  for (std::size_t i = 0; i < policy_.rules.size(); ++i) {
+    const auto& w = policy_.rules[i];
+    const auto is_from =
+        w.is_range ? sources_[i].has(f.from) : policy_.sets.at(w.from).contains(from);
     if (!is_from || !matches_target(w, f, to)) continue;
     if (w.is_deny) return false;
     is_open = true;
   }
-  return is_open || f.is_dnat() || by_.nodes.contains(from) ||
-         by_.sets.at(by_.groups.at(to)).contains(from);
+  return is_open || f.is_dnat() || policy_.nodes.contains(from) ||
+         policy_.sets.at(policy_.groups.at(to)).contains(from);
 }
 
 bool flow_checker::matches_target(const policy_rule& w, const flow& f,
@@ -316,7 +322,7 @@ bool flow_checker::matches_target(const policy_rule& w, const flow& f,
   const auto has = [&](const auto& ports) {
     return ports.first <= f.reply_from_port && f.reply_from_port <= ports.second;
   };
-  return by_.sets.at(w.to).contains(to) && is_protocol(w, f) &&
+  return policy_.sets.at(w.to).contains(to) && is_protocol(w, f) &&
          (w.ports.empty() || std::ranges::any_of(w.ports, has));
 }
 

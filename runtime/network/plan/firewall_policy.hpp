@@ -78,14 +78,14 @@ class flow_checker {
   static range parse(const std::string& text);
   static bool is_in(const std::vector<range>& all, const std::string& address) noexcept;
 
-  [[nodiscard]] bool is_own(const std::string& address) const;
+  [[nodiscard]] bool is_host_address(const std::string& address) const;
   [[nodiscard]] const address_port* mapping_of(const flow& f) const;
   [[nodiscard]] bool is_allowed(const flow& f, const std::string& to) const;
   [[nodiscard]] bool matches_target(const policy_rule& w, const flow& f,
                                     const std::string& to) const;
 
-  const firewall_policy& by_;
-  const std::set<std::string> own_;
+  const firewall_policy& policy_;
+  const std::set<std::string> host_addresses_;
   std::vector<range> inside_, natted_;
   std::vector<range> sources_;  // source range of each rule, in the same order
 };

@@ -14,7 +14,7 @@
 namespace blixard::network {
 namespace {
 
-constexpr std::uint16_t kind(unsigned message) {
+constexpr std::uint16_t conntrack_message_type(unsigned message) {
   return static_cast<std::uint16_t>(NFNL_SUBSYS_CTNETLINK << 8U | message);
 }
 
@@ -49,26 +49,27 @@ std::string flow_key(const nfgenmsg& head, const attributes& all) {
 
 std::size_t delete_flows(const std::function<bool(const flow&)>& should_delete) {
   netlink kernel{NETLINK_NETFILTER};
-  std::vector<std::string> wrong;
+  std::vector<std::string> keys_to_delete;
   const nfgenmsg every_family{};
   // An interrupted dump is acceptable, because new entries were created under the current firewall.
-  (void)kernel.list(kind(IPCTNL_MSG_CT_GET), raw_bytes(every_family), [&](const kernel_message& m) {
-    const auto head = read_as<nfgenmsg>(m.body);
-    const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
-    const direction there{all.find(CTA_TUPLE_ORIG)};
-    const direction back{all.find(CTA_TUPLE_REPLY)};
-    if (should_delete({.protocol = there.protocol,
-                       .from = there.from,
-                       .to = there.to,
-                       .to_port = there.to_port,
-                       .reply_from = back.from,
-                       .reply_to = back.to,
-                       .reply_from_port = back.from_port}))
-      wrong.push_back(flow_key(head, all));
-  });
+  (void)kernel.list(conntrack_message_type(IPCTNL_MSG_CT_GET), raw_bytes(every_family),
+                    [&](const kernel_message& m) {
+                      const auto head = read_as<nfgenmsg>(m.body);
+                      const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
+                      const direction original{all.find(CTA_TUPLE_ORIG)};
+                      const direction reply{all.find(CTA_TUPLE_REPLY)};
+                      if (should_delete({.protocol = original.protocol,
+                                         .from = original.from,
+                                         .to = original.to,
+                                         .to_port = original.to_port,
+                                         .reply_from = reply.from,
+                                         .reply_to = reply.to,
+                                         .reply_from_port = reply.from_port}))
+                        keys_to_delete.push_back(flow_key(head, all));
+                    });
   std::size_t deleted = 0;
-  for (const auto& one : wrong)
-    if (kernel.command(kind(IPCTNL_MSG_CT_DELETE), one) == 0) ++deleted;
+  for (const auto& one : keys_to_delete)
+    if (kernel.command(conntrack_message_type(IPCTNL_MSG_CT_DELETE), one) == 0) ++deleted;
   return deleted;
 }
 

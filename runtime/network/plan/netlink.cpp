@@ -11,21 +11,21 @@ namespace blixard::network {
 namespace {
 
 constexpr std::size_t buffer_bytes = std::size_t{256}
-                                     << 10U;  // dumps arrive in parts of up to 32 KiB
-constexpr int updates_bytes = 4 << 20;        // size of the socket's receive buffer
+                                     << 10U;   // dumps arrive in parts of up to 32 KiB
+constexpr int receive_buffer_bytes = 4 << 20;  // size of the socket's receive buffer
 constexpr int timeout_seconds = 10;
 
 constexpr std::size_t aligned(std::size_t size) { return (size + 3) & ~std::size_t{3}; }
 
-struct one_message {
+struct raw_message {
   nlmsghdr head{};
   std::string_view body;
 };
 
 /// Removes the first message from `from`. Returns a zeroed header if there is none or it is
 /// malformed.
-one_message take_message(std::string_view& from) {
-  one_message out{.head = read_as<nlmsghdr>(from), .body = {}};
+raw_message take_message(std::string_view& from) {
+  raw_message out{.head = read_as<nlmsghdr>(from), .body = {}};
   if (out.head.nlmsg_len < sizeof out.head || out.head.nlmsg_len > from.size()) {
     from = {};
     return {};
@@ -35,7 +35,7 @@ one_message take_message(std::string_view& from) {
   return out;
 }
 
-kernel_message decode_message(const one_message& m) {
+kernel_message decode_message(const raw_message& m) {
   return {.type = m.head.nlmsg_type, .sender = m.head.nlmsg_pid, .body = m.body};
 }
 
@@ -74,7 +74,8 @@ netlink::netlink(int protocol)
   if (::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&self), sizeof self) != 0) fd_.reset();
   const timeval timeout{timeout_seconds, 0};
   ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &updates_bytes, sizeof updates_bytes);
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &receive_buffer_bytes,
+               sizeof receive_buffer_bytes);
   const int one = 1;
   ::setsockopt(fd_.get(), SOL_NETLINK, NETLINK_GET_STRICT_CHK, &one, sizeof one);
 }
@@ -87,11 +88,11 @@ bool netlink::send(std::uint16_t type, std::uint16_t flags, std::string_view req
   const nlmsghdr head{.nlmsg_len = static_cast<std::uint32_t>(sizeof(nlmsghdr) + request.size()),
                       .nlmsg_type = type,
                       .nlmsg_flags = static_cast<std::uint16_t>(NLM_F_REQUEST | flags),
-                      .nlmsg_seq = ++number_,
+                      .nlmsg_seq = ++sequence_,
                       .nlmsg_pid = 0};
-  std::string whole{raw_bytes(head)};
-  whole += request;
-  return ::send(fd_.get(), whole.data(), whole.size(), 0) == static_cast<ssize_t>(whole.size());
+  std::string packet{raw_bytes(head)};
+  packet += request;
+  return ::send(fd_.get(), packet.data(), packet.size(), 0) == static_cast<ssize_t>(packet.size());
 }
 
 /// Returns an empty view if nothing was received.
@@ -109,7 +110,7 @@ bool netlink::list(std::uint16_t type, std::string_view request, const listener&
     if (part.empty()) return false;
     while (!part.empty()) {
       const auto m = take_message(part);
-      if (m.head.nlmsg_seq != number_) continue;  // belongs to an abandoned dump
+      if (m.head.nlmsg_seq != sequence_) continue;  // belongs to an abandoned dump
       if ((m.head.nlmsg_flags & NLM_F_DUMP_INTR) != 0) is_complete = false;
       if (m.head.nlmsg_type == NLMSG_ERROR) return false;
       if (m.head.nlmsg_type == NLMSG_DONE) return is_complete && read_as<int>(m.body) >= 0;
@@ -125,13 +126,13 @@ int netlink::command(std::uint16_t type, std::string_view request) {
     if (part.empty()) return errno;
     while (!part.empty()) {
       const auto m = take_message(part);
-      if (m.head.nlmsg_seq == number_ && m.head.nlmsg_type == NLMSG_ERROR)
+      if (m.head.nlmsg_seq == sequence_ && m.head.nlmsg_type == NLMSG_ERROR)
         return -read_as<int>(m.body);
     }
   }
 }
 
-bool netlink::take_updates(const listener& each) {
+bool netlink::read_notifications(const listener& each) {
   bool has_all = true;
   for (;;) {
     errno = 0;

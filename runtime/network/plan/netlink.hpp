@@ -69,7 +69,7 @@ class netlink {
   /// Returns 0 on success, or an errno value.
   int command(std::uint16_t type, std::string_view request);
   /// Reads the pending notifications without blocking. Returns false if some were lost.
-  bool take_updates(const listener& each);
+  bool read_notifications(const listener& each);
   /// For poll().
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
 
@@ -78,7 +78,7 @@ class netlink {
   [[nodiscard]] std::string_view receive(int flags);
 
   unique_fd fd_;
-  std::uint32_t number_ = 0;  // sequence number of the last request
+  std::uint32_t sequence_ = 0;  // sequence number of the last request
   std::vector<char> buffer_;
 };
 

@@ -63,21 +63,22 @@ class planner {
     if (here_.has_ipv6 && !range6_.empty())
       out_.policies.push_back(firewall_policy_of(all_, here_, true));
     for (const auto& side : out_.policies) out_.filter += filter_for(side, here_);
-    own_ = to_text(self->second);
-    if (here_.has_ipv6) own6_ = ipv6_for(range6_, self->second);
-    out_.has_ipv6 = !own6_.empty();
+    own_address_ = to_text(self->second);
+    if (here_.has_ipv6) own_address6_ = ipv6_for(range6_, self->second);
+    out_.has_ipv6 = !own_address6_.empty();
     out_.has_overlay = !here_.has_tunnel;
     if (is_available(state::default_network)) {
       const std::string link = main_link(here_);
-      add("2 " + own_, {.make = "address replace " + own_ + "/32 dev " + link,
-                        .remove = "address del " + own_ + "/32 dev " + link,
-                        .link = link});
-      if (!own6_.empty())
-        add("2 " + own6_, {.make = "address replace " + own6_ + "/128 dev " + link + " nodad",
-                           .remove = "address del " + own6_ + "/128 dev " + link,
-                           .link = link});
+      add("2 " + own_address_, {.make = "address replace " + own_address_ + "/32 dev " + link,
+                                .remove = "address del " + own_address_ + "/32 dev " + link,
+                                .link = link});
+      if (!own_address6_.empty())
+        add("2 " + own_address6_,
+            {.make = "address replace " + own_address6_ + "/128 dev " + link + " nodad",
+             .remove = "address del " + own_address6_ + "/128 dev " + link,
+             .link = link});
       for (const auto& [id, address] : nodes_) add_peer(id, address);
-      if (!own6_.empty()) add_unreachable(range6_);
+      if (!own_address6_.empty()) add_unreachable(range6_);
     }
     const auto mtu = " mtu " + std::to_string(here_.mtu) + " up";
     if (here_.has_tunnel)
@@ -102,15 +103,15 @@ class planner {
   }
   void route(const std::string& address, const std::string& next_hop, const std::string& link) {
     const auto protocol = " proto " + std::to_string(route_protocol);
-    const auto& own = address.find(':') == std::string::npos ? own_ : own6_;
+    const auto& own = address.find(':') == std::string::npos ? own_address_ : own_address6_;
     add("4 " + address, {.make = "route replace " + address + next_hop + " src " + own + protocol,
                          .remove = "route del " + address + protocol,
                          .link = link});
   }
   /// Returns true if the node is reachable by IPv6.
-  [[nodiscard]] bool has6(node_id id) const {
+  [[nodiscard]] bool is_reachable_by_ipv6(node_id id) const {
     const state::node_reach both{.who = pb::Node::REACH_ALL, .has_ipv6 = true};
-    return !own6_.empty() && state::reach_of(*all_.nodes->find(id)->info) == both;
+    return !own_address6_.empty() && state::reach_of(*all_.nodes->find(id)->info) == both;
   }
   /// Adds an unreachable route, so that packets for unused addresses in the subnet do not leave
   /// through the default route.
@@ -123,7 +124,7 @@ class planner {
 
   /// Returns the address at which other hosts reach the node, or an empty string if the node is not
   /// part of the routed network.
-  [[nodiscard]] std::string host_of(node_id id) const {
+  [[nodiscard]] std::string host_address_of(node_id id) const {
     const auto* n = all_.nodes->find(id);
     if (n == nullptr || n->info->state() == pb::NODE_LEFT ||
         state::reach_of(*n->info).who != pb::Node::REACH_ALL)
@@ -133,7 +134,7 @@ class planner {
   }
 
   void add_peer(node_id id, ipv4 address) {
-    const auto at = id == here_.self || here_.address.empty() ? std::string{} : host_of(id);
+    const auto at = id == here_.self || here_.address.empty() ? std::string{} : host_address_of(id);
     const bool other_family =
         (at.find(':') == std::string::npos) != (here_.address.find(':') == std::string::npos);
     if (at.empty() || other_family) return;
@@ -144,7 +145,7 @@ class planner {
     out_.software_checksums = out_.software_checksums || all_.nodes->find(id)->info->relayed();
     const auto mac = mac_text(address);
     const std::string dev = std::string{" dev "} + overlay;
-    const auto address6 = has6(id) ? ipv6_for(range6_, address) : std::string{};
+    const auto address6 = is_reachable_by_ipv6(id) ? ipv6_for(range6_, address) : std::string{};
     peers_[id] = {.next_hop = " via " + to_text(address) + dev + " onlink",
                   .next_hop6 = address6.empty() ? "" : " via " + address6 + dev + " onlink"};
     add("3 " + mac, {.make = "fdb replace " + mac + dev + " dst " + at,
@@ -164,10 +165,11 @@ class planner {
     const std::string next_hop = std::string{" dev "} + tunnel_link;
     auto& end = out_.tunnel_peers[key];
     end = {.at = to_string(endpoint{at, tunnel_port}), .addresses = to_text(address) + "/32"};
-    peers_[id] = {
-        .next_hop = next_hop, .next_hop6 = has6(id) ? next_hop : "", .addresses = &end.addresses};
+    peers_[id] = {.next_hop = next_hop,
+                  .next_hop6 = is_reachable_by_ipv6(id) ? next_hop : "",
+                  .addresses = &end.addresses};
     route(to_text(address), next_hop, tunnel_link);
-    if (!has6(id)) return;
+    if (!is_reachable_by_ipv6(id)) return;
     end.addresses += "," + ipv6_for(range6_, address) + "/128";
     route(ipv6_for(range6_, address), next_hop, tunnel_link);
   }
@@ -279,7 +281,7 @@ class planner {
                      .link = tap});
     add("2 " + tap, {.make = "address replace " + gateway + "/32 dev " + tap, .link = tap});
     if (runs_here) route(nic.address(), " dev " + tap, tap);
-    if (own6_.empty() || nic.address6().empty()) return;
+    if (own_address6_.empty() || nic.address6().empty()) return;
     add("2 6 " + tap, {.make = "address replace fe80::1/64 dev " + tap + " nodad", .link = tap});
     if (runs_here) route(nic.address6(), " dev " + tap, tap);
   }
@@ -291,8 +293,9 @@ class planner {
   std::map<node_id, peer> peers_;                  // nodes whose VMs are reachable
   std::map<std::string, std::string> on_bridges_;  // tap -> MAC address of the bridged VM
   std::set<std::string> on_vlans_;                 // ports of the node's VLAN bridges
-  std::string own_, own6_;  // this node's addresses; own6_ is empty without IPv6
-  std::string range6_;      // the cluster's IPv6 range
+  std::string own_address_,
+      own_address6_;    // this node's addresses; own_address6_ is empty without IPv6
+  std::string range6_;  // the cluster's IPv6 range
   plan out_;
 };
 

@@ -16,14 +16,14 @@ namespace blixard::network {
 namespace {
 
 /// Returns the first line of a tool's output if it is a valid key.
-std::optional<std::string> key_in(const outcome& result) {
+std::optional<std::string> parse_key(const outcome& result) {
   const auto line = result.output.substr(0, result.output.find('\n'));
   const auto key = base64_decode(line);
   return result.ok() && key && key->size() == tunnel_key_bytes ? std::optional(line) : std::nullopt;
 }
 
 /// Splits a comma-separated list.
-std::set<std::string> parts_of(const std::string& list) {
+std::set<std::string> split_list(const std::string& list) {
   std::set<std::string> out;
   std::istringstream rest{list};
   for (std::string one; std::getline(rest, one, ',');) out.insert(one);
@@ -31,7 +31,7 @@ std::set<std::string> parts_of(const std::string& list) {
 }
 
 /// Formats a peer in the configuration syntax of `wg`.
-std::string section_of(const std::string& key, const tunnel_peer& end) {
+std::string format_peer(const std::string& key, const tunnel_peer& end) {
   return "[Peer]\nPublicKey = " + base64_encode(key) + "\nEndpoint = " + end.at +
          "\nAllowedIPs = " + end.addresses + "\n";
 }
@@ -60,11 +60,11 @@ tl::expected<tunnel, error> tunnel::open() {
   // Check that the interface exists here: `wg` finds wireguard-go by interface name alone, even in
   // another network namespace.
   if (::if_nametoindex(tunnel_link) != 0)
-    key = key_in(run_tool({out.wg_, "show", tunnel_link, "private-key"}));
-  if (!key) key = key_in(run_tool({out.wg_, "genkey"}));
+    key = parse_key(run_tool({out.wg_, "show", tunnel_link, "private-key"}));
+  if (!key) key = parse_key(run_tool({out.wg_, "genkey"}));
   if (!key) return unsupported("wg could not generate a private key");
   out.private_key_ = *key;
-  const auto public_text = key_in(run_tool({out.wg_, "pubkey"}, *key + "\n"));
+  const auto public_text = parse_key(run_tool({out.wg_, "pubkey"}, *key + "\n"));
   if (!public_text) return unsupported("wg could not derive the public key");
   out.public_key_ = *base64_decode(*public_text);
   if (const auto error_text = out.restore(); !error_text.empty()) return unsupported(error_text);
@@ -75,54 +75,58 @@ std::string tunnel::restore() {
   if (::if_nametoindex(tunnel_link) == 0)
     if (auto error_text = make_link(); !error_text.empty()) return error_text;
   const auto index = ::if_nametoindex(tunnel_link);
-  is_known_ = is_known_ && index == index_;
+  is_in_sync_ = is_in_sync_ && index == index_;
   index_ = index;
   return {};
 }
 
 bool tunnel::is_intact() {
-  if (!is_known_) return true;  // the next connect() rewrites everything anyway
+  if (!is_in_sync_) return true;  // the next connect() rewrites everything anyway
   std::istringstream lines{run_tool({wg_, "show", tunnel_link, "dump"}).output};
   std::string line;
   std::getline(lines, line);
   const bool is_ours = line.starts_with(private_key_ + "\t");
-  std::map<std::string, std::set<std::string>> there;  // AllowedIPs by public key
+  std::map<std::string, std::set<std::string>> current_peers;  // AllowedIPs by public key
   while (std::getline(lines, line)) {
     std::istringstream words{line};
     std::string key, shared, at, addresses;
     words >> key >> shared >> at >> addresses;
-    there[base64_decode(key).value_or("")] = parts_of(addresses);
+    current_peers[base64_decode(key).value_or("")] = split_list(addresses);
   }
   const auto is_present = [&](const auto& end) {
-    const auto found = there.find(end.first);
-    return found != there.end() && found->second == parts_of(end.second.addresses);
+    const auto found = current_peers.find(end.first);
+    return found != current_peers.end() && found->second == split_list(end.second.addresses);
   };
-  is_known_ = is_ours && there.size() == made_.size() && std::ranges::all_of(made_, is_present);
-  return is_known_;
+  is_in_sync_ = is_ours && current_peers.size() == applied_peers_.size() &&
+                std::ranges::all_of(applied_peers_, is_present);
+  return is_in_sync_;
 }
 
 /// A new or adopted interface receives the complete configuration.
 std::string tunnel::connect(const std::map<std::string, tunnel_peer>& wanted) {
-  if (!is_known_) made_.clear();
+  if (!is_in_sync_) applied_peers_.clear();
   std::string changed;
   for (const auto& [key, end] : wanted)
-    if (const auto old = made_.find(key); old == made_.end() || old->second != end)
-      changed += section_of(key, end);
-  std::vector<std::string> gone{wg_, "set", tunnel_link};
-  for (const auto& [key, end] : made_)
-    if (!wanted.contains(key)) gone.insert(gone.end(), {"peer", base64_encode(key), "remove"});
-  if (!is_known_)
+    if (const auto old = applied_peers_.find(key);
+        old == applied_peers_.end() || old->second != end)
+      changed += format_peer(key, end);
+  std::vector<std::string> remove_command{wg_, "set", tunnel_link};
+  for (const auto& [key, end] : applied_peers_)
+    if (!wanted.contains(key))
+      remove_command.insert(remove_command.end(), {"peer", base64_encode(key), "remove"});
+  if (!is_in_sync_)
     changed = "[Interface]\nPrivateKey = " + private_key_ +
               "\nListenPort = " + std::to_string(tunnel_port) + "\n" + changed;
-  const char* how = is_known_ ? "addconf" : "syncconf";
-  is_known_ = false;
-  if (gone.size() > 3)
-    if (const auto done = run_tool(gone); !done.ok()) return describe_tool_failure("wg", done);
+  const char* how = is_in_sync_ ? "addconf" : "syncconf";
+  is_in_sync_ = false;
+  if (remove_command.size() > 3)
+    if (const auto done = run_tool(remove_command); !done.ok())
+      return describe_tool_failure("wg", done);
   if (!changed.empty())
     if (const auto done = run_tool({wg_, how, tunnel_link, "/dev/stdin"}, changed); !done.ok())
       return describe_tool_failure("wg", done);
-  made_ = wanted;
-  is_known_ = true;
+  applied_peers_ = wanted;
+  is_in_sync_ = true;
   return {};
 }
 

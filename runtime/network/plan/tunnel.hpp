@@ -50,9 +50,9 @@ class tunnel {
   std::string ip_, wg_;
   std::string private_key_;  // in base64, as `wg` prints it
   std::string public_key_;
-  unsigned index_ = 0;     // the interface's ifindex
-  bool is_known_ = false;  // the interface's peers match `made_`
-  std::map<std::string, tunnel_peer> made_;
+  unsigned index_ = 0;       // the interface's ifindex
+  bool is_in_sync_ = false;  // the interface's peers match `applied_peers_`
+  std::map<std::string, tunnel_peer> applied_peers_;
 };
 
 }  // namespace blixard::network

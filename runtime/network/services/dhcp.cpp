@@ -55,7 +55,7 @@ void add_option(std::string& to, option code, std::string_view value) {
 }
 
 /// Returns the message type of the reply, or 0 for no reply.
-std::uint8_t kind_of_answer(std::string_view packet, std::string_view options, const lease& l) {
+std::uint8_t reply_type(std::string_view packet, std::string_view options, const lease& l) {
   const auto type = find_option(options, message_type);
   if (!type || type->size() != 1) return 0;
   switch ((*type)[0]) {
@@ -83,7 +83,7 @@ std::string dhcp_answer(std::string_view packet, const lease& l) {
       packet.substr(236, 4) != cookie || packet.substr(28, 6) != l.mac)
     return {};
   const auto options = packet.substr(options_at);
-  const auto kind = kind_of_answer(packet, options, l);
+  const auto kind = reply_type(packet, options, l);
   if (kind == 0) return {};
   const bool informs = find_option(options, message_type) == std::string_view{"\x08", 1};
   std::string out{"\x02\x01\x06\x00", 4};

@@ -41,30 +41,30 @@ void dns_forwarder::ask(const std::string& link_name, std::string_view question,
   if (q.at.rotates) q.first = rotation_++;
   if (try_next_or_fail(q)) return;
   evict_if_full(link_name);
-  all_.push_back(std::move(q));
+  pending_.push_back(std::move(q));
 }
 
 void dns_forwarder::evict_if_full(const std::string& link_name) {
-  if (all_.size() < capacity_) return;
+  if (pending_.size() < capacity_) return;
   std::map<std::string, std::size_t> counts;
-  for (const auto& q : all_) ++counts[q.link_name];
+  for (const auto& q : pending_) ++counts[q.link_name];
   ++counts[link_name];
   const auto busiest = std::ranges::max_element(counts, {}, [](const auto& c) { return c.second; });
-  const auto oldest = std::ranges::find(all_, busiest->first, &pending_query::link_name);
-  all_.erase(oldest == all_.end() ? all_.begin() : oldest);
+  const auto oldest = std::ranges::find(pending_, busiest->first, &pending_query::link_name);
+  pending_.erase(oldest == pending_.end() ? pending_.begin() : oldest);
 }
 
 void dns_forwarder::add_to(std::vector<pollfd>& fds) const {
-  for (const auto& q : all_)
+  for (const auto& q : pending_)
     fds.push_back({q.server.get(), static_cast<short>(q.out.empty() ? POLLIN : POLLOUT), 0});
 }
 
 void dns_forwarder::turn(std::span<const pollfd> fds) {
   auto at = fds.begin();
-  for (auto q = all_.begin(); q != all_.end() && at != fds.end(); ++at) {
+  for (auto q = pending_.begin(); q != pending_.end() && at != fds.end(); ++at) {
     const bool is_done = at->revents != 0 ? on_ready(*q, at->revents)
-                                          : steady::now() > q->until && try_next_or_fail(*q);
-    q = is_done ? all_.erase(q) : std::next(q);
+                                          : steady::now() > q->deadline && try_next_or_fail(*q);
+    q = is_done ? pending_.erase(q) : std::next(q);
   }
 }
 
@@ -72,7 +72,7 @@ void dns_forwarder::turn(std::span<const pollfd> fds) {
 
 /// Tries the next server. If none is left, sends the guest an error response and returns true.
 bool dns_forwarder::try_next_or_fail(pending_query& q) {
-  if (ask_next(q)) return false;
+  if (send_to_next_server(q)) return false;
   if (!q.refusal.empty()) {
     q.answer(q.refusal);
   } else if (const auto known = parse_question(q.question)) {
@@ -81,12 +81,12 @@ bool dns_forwarder::try_next_or_fail(pending_query& q) {
   return true;
 }
 
-bool dns_forwarder::ask_next(pending_query& q) {
+bool dns_forwarder::send_to_next_server(pending_query& q) {
   const auto& servers = q.at.at;
   if (q.refused >= servers.size()) return false;
   while (q.attempts < servers.size() * static_cast<std::size_t>(q.at.rounds)) {
     if (!send_to(q, servers[(q.first + q.attempts++) % servers.size()])) continue;
-    q.until = steady::now() + q.at.timeout;
+    q.deadline = steady::now() + q.at.timeout;
     return true;
   }
   return false;

@@ -37,7 +37,7 @@ class dns_forwarder {
   /// Appends one pollfd per pending query. After poll(), pass the same entries to turn().
   void add_to(std::vector<pollfd>& fds) const;
   void turn(std::span<const pollfd> fds);
-  [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
+  [[nodiscard]] std::size_t size() const noexcept { return pending_.size(); }
 
  private:
   using steady = std::chrono::steady_clock;
@@ -53,11 +53,11 @@ class dns_forwarder {
     std::string refusal;       // the first refusal received
     unique_fd server;
     std::string out, in;  // TCP only: bytes still to send, and bytes received
-    steady::time_point until;
+    steady::time_point deadline;
   };
 
   void evict_if_full(const std::string& link_name);
-  static bool ask_next(pending_query& q);
+  static bool send_to_next_server(pending_query& q);
   static bool send_to(pending_query& q, const std::string& server);
   /// These return true if the query is finished.
   static bool on_ready(pending_query& q, short events);
@@ -67,7 +67,7 @@ class dns_forwarder {
 
   const std::size_t capacity_;
   std::size_t rotation_ = 0;
-  std::list<pending_query> all_;  // oldest first
+  std::list<pending_query> pending_;  // oldest first
 };
 
 }  // namespace blixard::network

@@ -34,8 +34,8 @@ class guest_streams {
   void answer(std::uint64_t stream, std::string_view answer);
   /// Appends one pollfd per connection. After poll(), pass the same entries to turn().
   void add_to(std::vector<pollfd>& fds) const;
-  void turn(std::span<const pollfd> fds, const query_handler& ask);
-  [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
+  void turn(std::span<const pollfd> fds, const query_handler& on_query);
+  [[nodiscard]] std::size_t size() const noexcept { return connections_.size(); }
 
  private:
   using steady = std::chrono::steady_clock;
@@ -43,8 +43,8 @@ class guest_streams {
     unique_fd fd;
     std::string link_name;
     std::string in, out;
-    bool waits = false;  // a query is waiting for its answer
-    steady::time_point until;
+    bool is_awaiting_answer = false;  // a query is waiting for its answer
+    steady::time_point deadline;
   };
 
   /// Closes a connection if necessary. Returns false if this guest cannot have another one.
@@ -52,11 +52,11 @@ class guest_streams {
   /// These return false if the connection is closed.
   static bool write(connection& s);
   static bool read(connection& s);
-  void ask_next(std::uint64_t number, connection& s, const query_handler& ask);
+  void dispatch_next_query(std::uint64_t number, connection& s, const query_handler& on_query);
 
   const std::size_t capacity_;
-  std::uint64_t number_ = 0;  // id of the most recent connection
-  std::map<std::uint64_t, connection> all_;
+  std::uint64_t last_id_ = 0;  // id of the most recent connection
+  std::map<std::uint64_t, connection> connections_;
 };
 
 }  // namespace blixard::network

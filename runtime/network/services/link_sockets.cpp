@@ -19,7 +19,7 @@ namespace blixard::network {
 namespace {
 
 /// The size of the receive buffer, which all interfaces share.
-constexpr int receive_buffer_bytes = 4 << 20;
+constexpr int link_receive_buffer_bytes = 4 << 20;
 constexpr std::size_t control_bytes = 128;
 
 /// A buffer for the control messages of recvmsg() and sendmsg().
@@ -55,14 +55,14 @@ ipv6_mreq membership(const char* group, unsigned link) {
 
 }  // namespace
 
-int link_socket::begin(int family, int type, int protocol) {
+int link_socket::create_socket(int family, int type, int protocol) {
   fd_ = unique_fd{::socket(family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, protocol)};
   if (!fd_) return errno;
   const int one = 1;
   for (const int option : {SO_REUSEADDR, SO_BROADCAST})
     ::setsockopt(fd_.get(), SOL_SOCKET, option, &one, sizeof one);
-  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &receive_buffer_bytes,
-               sizeof receive_buffer_bytes);
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVBUFFORCE, &link_receive_buffer_bytes,
+               sizeof link_receive_buffer_bytes);
   const bool is_4 = family == AF_INET;
   ::setsockopt(fd_.get(), is_4 ? IPPROTO_IP : IPPROTO_IPV6, is_4 ? IP_PKTINFO : IPV6_RECVPKTINFO,
                &one, sizeof one);
@@ -70,7 +70,7 @@ int link_socket::begin(int family, int type, int protocol) {
 }
 
 int link_socket::open(ipv4 address, std::uint16_t port) {
-  if (const int failed = begin(AF_INET, SOCK_DGRAM, 0); failed != 0) return failed;
+  if (const int failed = create_socket(AF_INET, SOCK_DGRAM, 0); failed != 0) return failed;
   const int one = 1;
   ::setsockopt(fd_.get(), IPPROTO_IP, IP_FREEBIND, &one, sizeof one);
   sockaddr_in where{};
@@ -84,7 +84,7 @@ int link_socket::open(ipv4 address, std::uint16_t port) {
 }
 
 int link_socket::open6(std::uint16_t port) {
-  if (const int failed = begin(AF_INET6, SOCK_RAW, IPPROTO_UDP); failed != 0) return failed;
+  if (const int failed = create_socket(AF_INET6, SOCK_RAW, IPPROTO_UDP); failed != 0) return failed;
   raw_port_ = port;
   std::array<sock_filter, 4> to_port{{{BPF_LD | BPF_H | BPF_ABS, 0, 0, offsetof(udphdr, dest)},
                                       {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, port},
@@ -101,7 +101,8 @@ int link_socket::open6(std::uint16_t port) {
 }
 
 int link_socket::open_for_routers() {
-  if (const int failed = begin(AF_INET6, SOCK_RAW, IPPROTO_ICMPV6); failed != 0) return failed;
+  if (const int failed = create_socket(AF_INET6, SOCK_RAW, IPPROTO_ICMPV6); failed != 0)
+    return failed;
   icmp6_filter only{};
   ICMP6_FILTER_SETBLOCKALL(&only);
   ICMP6_FILTER_SETPASS(ND_ROUTER_SOLICIT, &only);
@@ -139,8 +140,8 @@ std::optional<link_socket::packet> link_socket::next(std::span<char> buffer) con
 }
 
 template <class Address, class Information>
-void link_socket::send_by(int level, int kind, const Information& by, const Address& to,
-                          std::string_view bytes) const {
+void link_socket::send_with_info(int level, int kind, const Information& by, const Address& to,
+                                 std::string_view bytes) const {
   control_buffer control;
   auto where = to;
   iovec part{const_cast<char*>(bytes.data()), bytes.size()};  // NOLINT: it is only read
@@ -164,7 +165,7 @@ void link_socket::send(unsigned link, const sockaddr_in& to, std::string_view by
   in_pktinfo by{};
   by.ipi_ifindex = static_cast<int>(link);
   by.ipi_spec_dst.s_addr = htonl(as);
-  send_by(IPPROTO_IP, IP_PKTINFO, by, to, bytes);
+  send_with_info(IPPROTO_IP, IP_PKTINFO, by, to, bytes);
 }
 
 void link_socket::send(unsigned link, const sockaddr_in6& to, std::string_view bytes) const {
@@ -178,17 +179,17 @@ void link_socket::send(unsigned link, const sockaddr_in6& to, std::string_view b
     head = big_endian(raw_port_, 2) + big_endian(ntohs(to.sin6_port), 2) +
            big_endian(static_cast<std::uint32_t>(sizeof(udphdr) + bytes.size()), 2) +
            big_endian(0, 2);
-  send_by(IPPROTO_IPV6, IPV6_PKTINFO, by, where, head.append(bytes));
+  send_with_info(IPPROTO_IPV6, IPV6_PKTINFO, by, where, head.append(bytes));
 }
 
 // ---------------------------------------------------------------- groups
 
 void group_members::join(unsigned link) {
-  auto free =
-      std::ranges::find_if(all_, [](const member& m) { return m.links.size() < links_per_socket; });
-  if (free == all_.end()) {
-    all_.push_back({unique_fd{::socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0)}, {}});
-    free = std::prev(all_.end());
+  auto free = std::ranges::find_if(
+      sockets_, [](const member& m) { return m.links.size() < links_per_socket; });
+  if (free == sockets_.end()) {
+    sockets_.push_back({unique_fd{::socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0)}, {}});
+    free = std::prev(sockets_.end());
   }
   for (const auto* group : groups) {
     const auto one = membership(group, link);
@@ -198,14 +199,14 @@ void group_members::join(unsigned link) {
 }
 
 void group_members::leave(unsigned link) {
-  for (auto& m : all_) {
+  for (auto& m : sockets_) {
     if (m.links.erase(link) == 0) continue;
     for (const auto* group : groups) {
       const auto one = membership(group, link);
       ::setsockopt(m.fd.get(), IPPROTO_IPV6, IPV6_DROP_MEMBERSHIP, &one, sizeof one);
     }
   }
-  std::erase_if(all_, [](const member& m) { return m.links.empty(); });
+  std::erase_if(sockets_, [](const member& m) { return m.links.empty(); });
 }
 
 }  // namespace blixard::network

@@ -50,10 +50,10 @@ class link_socket {
   void send(unsigned link, const sockaddr_in6& to, std::string_view bytes) const;
 
  private:
-  int begin(int family, int type, int protocol);
+  int create_socket(int family, int type, int protocol);
   template <class Address, class Information>
-  void send_by(int level, int kind, const Information& by, const Address& to,
-               std::string_view bytes) const;
+  void send_with_info(int level, int kind, const Information& by, const Address& to,
+                      std::string_view bytes) const;
 
   unique_fd fd_;
   std::uint16_t raw_port_ = 0;  // set by open6(), where this class parses and builds the UDP header
@@ -68,14 +68,14 @@ class group_members {
   void join(unsigned link);
   void leave(unsigned link);
   /// Returns the number of sockets.
-  [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
+  [[nodiscard]] std::size_t size() const noexcept { return sockets_.size(); }
 
  private:
   struct member {
     unique_fd fd;
     std::set<unsigned> links;
   };
-  std::vector<member> all_;
+  std::vector<member> sockets_;
 };
 
 }  // namespace blixard::network

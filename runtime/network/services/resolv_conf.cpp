@@ -12,13 +12,13 @@ constexpr int timeout_max_seconds = 30;
 constexpr int rounds_max = 5;
 
 /// Parses an option such as "timeout:3". Leaves `to` unchanged if the option does not match.
-void read_number(std::string_view option, std::string_view name, int most, int& to) {
+void read_number(std::string_view option, std::string_view name, int maximum, int& to) {
   if (!option.starts_with(name)) return;
   const auto digits = option.substr(name.size());
   int number = 0;
   const auto [end, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
   if (failed == std::errc{} && end == digits.data() + digits.size())
-    to = std::clamp(number, 1, most);
+    to = std::clamp(number, 1, maximum);
 }
 
 }  // namespace

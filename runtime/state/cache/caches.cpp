@@ -61,10 +61,9 @@ placement_cache::placement_cache()
               .in_flight_max = limits::cache_flights_max,
               .ttl_ns = ns(limits::placement_ttl)}) {}
 
-placement_cache::answer placement_cache::ask(const std::shared_ptr<const state::inventory>& in,
-                                             const pb::VmSpec& spec,
-                                             const state::plan_options& options, waiter_id waiter,
-                                             std::uint64_t now_ns) {
+placement_cache::answer placement_cache::lookup_or_plan(
+    const std::shared_ptr<const state::inventory>& in, const pb::VmSpec& spec,
+    const state::plan_options& options, waiter_id waiter, std::uint64_t now_ns) {
   const std::string shape = state::shape_of(spec, options);
   auto found = cache_.lookup(shape, in->version, now_ns, waiter,
                              [&](const value& known) { return known->advance(*in); });

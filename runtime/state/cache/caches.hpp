@@ -83,9 +83,9 @@ class placement_cache {
 
   placement_cache();
   /// `in` and the data that `options` points to are needed only during the call.
-  [[nodiscard]] answer ask(const std::shared_ptr<const state::inventory>& in,
-                           const pb::VmSpec& spec, const state::plan_options& options,
-                           waiter_id waiter, std::uint64_t now_ns);
+  [[nodiscard]] answer lookup_or_plan(const std::shared_ptr<const state::inventory>& in,
+                                      const pb::VmSpec& spec, const state::plan_options& options,
+                                      waiter_id waiter, std::uint64_t now_ns);
   /// Stores the job's result. Returns all its waiters, starting with the one that created the job.
   [[nodiscard]] std::vector<waiter_id> finish(const plan_job& done, value found,
                                               std::uint64_t now_ns);

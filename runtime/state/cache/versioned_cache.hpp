@@ -103,7 +103,7 @@ class versioned_cache {
   [[nodiscard]] result lookup(const Key& key, log_index version, std::uint64_t now_ns,
                               waiter_id waiter, Renew&& renew) {
     if (const Value* v = get(key, version, now_ns, renew)) return *v;
-    if (const auto open = open_.find({key, version}); open != open_.end()) {
+    if (const auto open = joinable_.find({key, version}); open != joinable_.end()) {
       auto& waiters = flights_.at(open->second).waiters;
       if (waiters.size() >= limits_.waiters_max) return miss();
       waiters.push_back(waiter);
@@ -128,12 +128,12 @@ class versioned_cache {
     auto& found = *it->second;
     // An entry that is newer than the caller's version is kept for other callers.
     if (found.version > version) return nullptr;
-    const bool behind = found.version < version;
-    if (expired(found, now_ns) || (behind && !renew(found.value))) {
+    const bool is_outdated = found.version < version;
+    if (expired(found, now_ns) || (is_outdated && !renew(found.value))) {
       drop(it);
       return nullptr;
     }
-    if (behind) stats_.renewals.add();
+    if (is_outdated) stats_.renewals.add();
     found.version = version;
     lru_.splice(lru_.begin(), lru_, it->second);
     stats_.hits.add();
@@ -176,8 +176,8 @@ class versioned_cache {
   /// Drops the key. The result of a computation in progress will not be stored.
   void invalidate(const Key& key) {
     if (const auto it = index_.find(key); it != index_.end()) drop(it);
-    auto open = open_.lower_bound({key, log_index{}});
-    while (open != open_.end() && open->first.first == key) open = open_.erase(open);
+    auto open = joinable_.lower_bound({key, log_index{}});
+    while (open != joinable_.end() && open->first.first == key) open = joinable_.erase(open);
   }
   [[nodiscard]] const cache_stats& stats() const noexcept { return stats_; }
   [[nodiscard]] std::size_t size() const noexcept { return index_.size(); }
@@ -222,7 +222,7 @@ class versioned_cache {
     stats_.misses.add();
     const ticket t{++last_ticket_};
     flights_.emplace(t, flight{{key, version}, {}});
-    open_.emplace(target{key, version}, t);
+    joinable_.emplace(target{key, version}, t);
     stats_.in_flight.set(flights_.size());
     return miss_compute{t};
   }
@@ -230,10 +230,10 @@ class versioned_cache {
     const auto f = flights_.find(t);
     if (f == flights_.end()) return {};
     ended_flight out{std::nullopt, f->second.what.second, std::move(f->second.waiters)};
-    const auto open = open_.find(f->second.what);
-    if (open != open_.end() && open->second == t) {
+    const auto open = joinable_.find(f->second.what);
+    if (open != joinable_.end() && open->second == t) {
       out.key = f->second.what.first;
-      open_.erase(open);
+      joinable_.erase(open);
     }
     flights_.erase(f);
     stats_.in_flight.set(flights_.size());
@@ -259,7 +259,7 @@ class versioned_cache {
   index index_;
   std::size_t bytes_ = 0;                       // total size of all entries
   std::unordered_map<ticket, flight> flights_;  // computations in progress
-  std::map<target, ticket> open_;               // those that can be joined: not invalidated
+  std::map<target, ticket> joinable_;           // those that can be joined: not invalidated
   std::uint64_t last_ticket_ = 0;
 };
 

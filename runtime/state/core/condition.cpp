@@ -55,8 +55,8 @@ bool is_healthy(condition c) noexcept {
          c == condition::stopping;
 }
 
-census count_nodes(const inventory& in, const node_observer& observer) {
-  census out;
+node_counts count_nodes(const inventory& in, const node_observer& observer) {
+  node_counts out;
   in.nodes.for_each([&](const node_usage& n) {
     const auto c = condition_of(*n.info, observe(observer, n.id));
     ++out.nodes[static_cast<std::size_t>(c)];

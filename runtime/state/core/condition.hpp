@@ -66,13 +66,13 @@ using node_observer = std::function<node_observation(node_id)>;
 
 /// The number of nodes in each condition, and the resources of the nodes that can run VMs.
 /// Computing it is O(nodes).
-struct census {
+struct node_counts {
   std::array<std::uint64_t, condition_count> nodes{};
   std::uint64_t healthy = 0;  // healthy members
   resources capacity;         // excludes free space on disks that cannot be written
   resources allocated;
 };
-[[nodiscard]] census count_nodes(const inventory& in, const node_observer& observer);
+[[nodiscard]] node_counts count_nodes(const inventory& in, const node_observer& observer);
 
 /// Sets the condition of every node in the answer.
 void show_conditions(const node_observer& observer, pb::Answer& answer);

@@ -83,7 +83,7 @@ class cow_tree {
   struct inner_node : node {
     inner_node() noexcept : node(false) {}
     /// Must be called after the separators have changed.
-    void read_heads() {
+    void rebuild_heads() {
       if constexpr (has_heads)
         heads.read(this->count - 1U, [&](std::size_t i) { return Order::text_of(keys[i + 1]); });
     }
@@ -147,15 +147,15 @@ class cow_tree {
     put_position out;
     out.tag_ = tag_of(key);
     if (!root_) root_ = ref<node>::adopt(new leaf_node);
-    node* n = &own(root_);
+    node* n = &make_writable(root_);
     while (!n->leaf) {
       auto& in = as_inner(*n);
-      n = &own(in.children[child_for(in, key)]);
+      n = &make_writable(in.children[child_for(in, key)]);
     }
     out.leaf_ = &as_leaf(*n);
     return out;
   }
-  void look(const put_position& where) const {
+  void prefetch_match(const put_position& where) const {
     if constexpr (has_tags) {
       const std::size_t at = next_tagged(*where.leaf_, where.tag_, 0);
       if (at < where.leaf_->count) fetch_item(where.leaf_->items[at]);
@@ -222,25 +222,25 @@ class cow_tree {
   /// is proportional to the changes. Every item of an unshared leaf is reported, changed or not.
   template <class F>
   static void compare(const cow_tree& before, const cow_tree& now, F&& f) {
-    cursor was{before.root_.get()};
-    cursor is{now.root_.get()};
-    while (!was.at_end() || !is.at_end()) {
-      if (was == is) {
-        was.skip_node();
-        is.skip_node();
+    cursor old_cursor{before.root_.get()};
+    cursor new_cursor{now.root_.get()};
+    while (!old_cursor.at_end() || !new_cursor.at_end()) {
+      if (old_cursor == new_cursor) {
+        old_cursor.skip_node();
+        new_cursor.skip_node();
         continue;
       }
-      const bool descended = was.descend();
-      if (is.descend() || descended) continue;
-      const Item* old = was.item();
-      const Item* item = is.item();
+      const bool descended = old_cursor.descend();
+      if (new_cursor.descend() || descended) continue;
+      const Item* old = old_cursor.item();
+      const Item* item = new_cursor.item();
       const auto order = old == nullptr ? std::strong_ordering::greater
                          : item == nullptr
                              ? std::strong_ordering::less
                              : Order::compare(Order::key_of(*old), Order::key_of(*item));
       if (!f(order <= 0 ? old : nullptr, order >= 0 ? item : nullptr)) return;
-      if (order <= 0) was.skip_item();
-      if (order >= 0) is.skip_item();
+      if (order <= 0) old_cursor.skip_item();
+      if (order >= 0) new_cursor.skip_item();
     }
   }
 
@@ -356,7 +356,7 @@ class cow_tree {
 
   /// Returns the node that `r` points to, cloning it first if a copy of the tree shares it. Cloning
   /// increments the reference count of every item or child, so these are prefetched first.
-  static node& own(ref<node>& r) {
+  static node& make_writable(ref<node>& r) {
     if (r->unique()) return *r;
     if (r->leaf) {
       const auto& from = as_leaf(*r);
@@ -385,7 +385,7 @@ class cow_tree {
     if (root_->count == fanout) grow_root();
     ref<node>* at = &root_;
     for (;;) {
-      node& n = own(*at);
+      node& n = make_writable(*at);
       if (n.leaf) return as_leaf(n);
       auto& in = as_inner(n);
       std::size_t c = child_for(in, key);
@@ -407,7 +407,7 @@ class cow_tree {
 
   /// Splits the full child `c` of `parent`, which must be unshared and have a free slot.
   static void split_child(inner_node& parent, std::size_t c) {
-    node& left = own(parent.children[c]);
+    node& left = make_writable(parent.children[c]);
     key_type separator{};
     ref<node> right =
         left.leaf ? split_leaf(as_leaf(left), separator) : split_inner(as_inner(left), separator);
@@ -416,7 +416,7 @@ class cow_tree {
     parent.keys[c + 1] = std::move(separator);
     parent.children[c + 1] = std::move(right);
     ++parent.count;
-    parent.read_heads();
+    parent.rebuild_heads();
   }
   static constexpr std::size_t half = fanout / 2;
   static ref<node> split_leaf(leaf_node& from, key_type& separator) {
@@ -448,8 +448,8 @@ class cow_tree {
     n->count = fanout - half;
     from.count = half;
     separator = std::move(n->keys[0]);
-    n->read_heads();
-    from.read_heads();
+    n->rebuild_heads();
+    from.rebuild_heads();
     return ref<node>::adopt(n);
   }
 
@@ -470,7 +470,7 @@ class cow_tree {
   /// Removes a key that exists. Resets `r` if its subtree becomes empty.
   template <class Probe>
   static void erase_below(ref<node>& r, const Probe& key, Item* removed) {
-    node& n = own(r);
+    node& n = make_writable(r);
     if (n.leaf) {
       auto& lf = as_leaf(n);
       const auto [at, found] = position(lf, key, tag_of(key));
@@ -489,19 +489,19 @@ class cow_tree {
       if (--in.count == 0)
         r = nullptr;
       else
-        in.read_heads();
+        in.rebuild_heads();
     }
   }
 
   template <class Between>
   static void release_below(ref<node>& r, Between& between) {
     if (!r) return;
-    const bool mine = r->unique();  // no other thread can obtain a reference
+    const bool is_unshared = r->unique();  // no other thread can obtain a reference
     const bool leaf = r->leaf;
-    if (mine && !leaf)
+    if (is_unshared && !leaf)
       for (std::size_t i = 0; i < r->count; ++i) release_below(as_inner(*r).children[i], between);
     r = nullptr;
-    if (mine && leaf) between();
+    if (is_unshared && leaf) between();
   }
 
   template <class F>

@@ -104,9 +104,9 @@ void apply_health_report(pb::Vm& vm, const moment& now, const pb::VmReport::One&
     vm.set_health(health);
     vm.set_health_ms(now.time_ms);
     if (health == pb::HEALTH_WELL)
-      note_observation(vm, now, describe::make_reason(pb::Why::WELL));
+      emit_observation(vm, now, describe::make_reason(pb::Why::WELL));
     else if (!is_undecided && why.code() != pb::Why::NOTHING)
-      note_observation(vm, now, why);
+      emit_observation(vm, now, why);
   }
   if (why.code() == pb::Why::NOTHING)
     vm.clear_health_why();

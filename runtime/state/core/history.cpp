@@ -28,7 +28,7 @@ std::uint64_t score_number(double score) {
   return score >= 0 && score < most ? static_cast<std::uint64_t>(score * 100 + 0.5) + 1 : 0;
 }
 
-reason running(const pb::Vm& vm) {
+reason running_reason(const pb::Vm& vm) {
   auto out = make_reason(reason::RUNS, {vm.node(), vm.pid()});
   if (vm.backend() == pb::BACKEND_PROCESS) return out;
   out.add_names(std::string{backend_name(vm.backend())});
@@ -71,7 +71,7 @@ reason kind_of(reason why) {
 
 }  // namespace
 
-void note(pb::Vm& vm, const moment& now, reason why) {
+void emit_event(pb::Vm& vm, const moment& now, reason why) {
   auto& event = add_event(vm, now);
   if (now.level < codes_level)
     return event.set_text(
@@ -89,15 +89,17 @@ void note(pb::Vm& vm, const moment& now, reason why) {
     event.set_who(bounded(now.who->name(), limits::name_max_bytes));
 }
 
-void note(pb::Vm& vm, const moment& now, reason::Code code) { note(vm, now, make_reason(code)); }
+void emit_event(pb::Vm& vm, const moment& now, reason::Code code) {
+  emit_event(vm, now, make_reason(code));
+}
 
-void note_observation(pb::Vm& vm, const moment& now, reason why) {
+void emit_observation(pb::Vm& vm, const moment& now, reason why) {
   auto& events = *vm.mutable_events();
-  if (now.level == 0) return note(vm, now, std::move(why));
+  if (now.level == 0) return emit_event(vm, now, std::move(why));
   if (now.level < codes_level) {
     const auto text = describe::sentence_for(why, now.level);
     const int same = find_same_text(vm, text);
-    if (same < 0) return note(vm, now, std::move(why));
+    if (same < 0) return emit_event(vm, now, std::move(why));
     auto again = with_next_count(events[same], text);
     events.DeleteSubrange(same, 1);
     return add_event(vm, now).set_text(std::move(again));
@@ -111,11 +113,11 @@ void note_observation(pb::Vm& vm, const moment& now, reason why) {
     events.DeleteSubrange(i, 1);
     break;
   }
-  note(vm, now, std::move(why));
+  emit_event(vm, now, std::move(why));
   if (times > 1) events.rbegin()->set_times(times);
 }
 
-void enter(pb::Vm& vm, const moment& now, pb::Phase phase) {
+void enter_phase(pb::Vm& vm, const moment& now, pb::Phase phase) {
   if (vm.phase() == phase && vm.phase_ms() != 0) return;
   vm.set_phase(phase);
   vm.set_phase_ms(now.time_ms);
@@ -165,7 +167,8 @@ reason observed(const pb::Vm& before, const pb::Vm& now) {
   switch (now.phase()) {
     case pb::PHASE_RUNNING:
       if (has_new_reason) return why;
-      return before.phase() == pb::PHASE_PAUSED ? make_reason(reason::RESUMED) : running(now);
+      return before.phase() == pb::PHASE_PAUSED ? make_reason(reason::RESUMED)
+                                                : running_reason(now);
     case pb::PHASE_PAUSED:
       return because(make_reason(reason::PAUSED), why);
     case pb::PHASE_STOPPED:

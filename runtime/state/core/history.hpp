@@ -24,15 +24,15 @@ struct moment {
 
 /// Appends an event to the VM's history. Drops the oldest event if the history is full, and
 /// truncates long text.
-void note(pb::Vm& vm, const moment& now, describe::reason why);
-void note(pb::Vm& vm, const moment& now, describe::reason::Code code);
+void emit_event(pb::Vm& vm, const moment& now, describe::reason why);
+void emit_event(pb::Vm& vm, const moment& now, describe::reason::Code code);
 
 /// Appends an event that a node has observed. Repeats of the same observation since the last
 /// placement or command are merged into one event with a count.
-void note_observation(pb::Vm& vm, const moment& now, describe::reason why);
+void emit_observation(pb::Vm& vm, const moment& now, describe::reason why);
 
 /// Sets the VM's phase, unless it is already in that phase.
-void enter(pb::Vm& vm, const moment& now, pb::Phase phase);
+void enter_phase(pb::Vm& vm, const moment& now, pb::Phase phase);
 
 /// Records that the VM's node gave up on running it, and sets the time at which that node may be
 /// tried again. The spec's initial back-off applies before a node gets the VM for a second time,

@@ -56,9 +56,9 @@ class lease_table {
   /// Called when this node becomes leader; applies rule 2. `last` is its last log index.
   void lead(std::uint64_t now_ns, log_index last) {
     leading_ = true;
-    known_from_ = last;
+    last_index_at_election_ = last;
     for (auto& n : nodes_) {
-      n.until_ns = injected(bug::leases_forgotten) ? 0 : now_ns + wait_for(n);
+      n.until_ns = injected(bug::leases_forgotten) ? 0 : now_ns + expiry_delay_ns(n);
       n.condemned = 0;
     }
   }
@@ -77,7 +77,7 @@ class lease_table {
       // A new incarnation gets a full lease period for its first renewal. Grants to the previous
       // incarnation remain in force.
       if (!known || old->incarnation != n.incarnation || old->lease_ns != n.lease_ns)
-        h.until_ns = std::max(h.until_ns, now_ns + wait_for(n));
+        h.until_ns = std::max(h.until_ns, now_ns + expiry_delay_ns(n));
       next.push_back(h);
     }
     nodes_ = std::move(next);
@@ -93,9 +93,9 @@ class lease_table {
     if (!leading_ || n == nullptr || n->down || n->incarnation != incarnation) return 0;
     if (n->condemned == incarnation && !injected(bug::condemned_gets_lease)) return 0;
     // An earlier, longer lease may end later than this one.
-    n->until_ns = std::max(n->until_ns, now_ns + wait_for(*n));
-    const bool may_former_run = !nodes_.front().id;  // rule 4
-    return may_former_run ? 0 : lease_of(*n);
+    n->until_ns = std::max(n->until_ns, now_ns + expiry_delay_ns(*n));
+    const bool former_nodes_may_run = !nodes_.front().id;  // rule 4
+    return former_nodes_may_run ? 0 : lease_of(*n);
   }
 
   /// Returns the nodes whose lease has provably expired and that are not yet marked down. `applied`
@@ -103,7 +103,7 @@ class lease_table {
   /// per incarnation and leader term, unless `retry` is called.
   [[nodiscard]] std::vector<leaseholder> take_expired(std::uint64_t now_ns, log_index applied) {
     std::vector<leaseholder> out;
-    if (!leading_ || applied < known_from_) return out;
+    if (!leading_ || applied < last_index_at_election_) return out;
     for (auto& n : nodes_) {
       if (n.down || n.incarnation == 0 || now_ns < n.until_ns || n.condemned == n.incarnation)
         continue;
@@ -131,7 +131,7 @@ class lease_table {
 
   /// Returns the time from a grant until the lease counts as expired. The margin is proportional to
   /// the lease, because clock drift accumulates.
-  [[nodiscard]] std::uint64_t wait_for(const leaseholder& n) const noexcept {
+  [[nodiscard]] std::uint64_t expiry_delay_ns(const leaseholder& n) const noexcept {
     const auto lease = injected(bug::long_lease_forgotten) ? duration_ : lease_of(n);
     const auto margin = injected(bug::lease_without_margin) ? 0 : margin_;
     return lease + lease / duration_ * margin +
@@ -150,7 +150,7 @@ class lease_table {
   std::uint64_t margin_;
   bool leading_ = false;
   /// At this applied index, the state has the lengths of all leases that earlier leaders granted.
-  log_index known_from_;
+  log_index last_index_at_election_;
   std::vector<holder> nodes_;  // ascending by id
 };
 

@@ -34,7 +34,7 @@ inline constexpr std::uint32_t vlan_level = 2;
 inline constexpr std::uint32_t seed_level = 2;
 
 /// A VM restored from a backup keeps its machine identity, unless another VM has that identity.
-inline constexpr std::uint32_t restored_level = 2;
+inline constexpr std::uint32_t restored_identity_level = 2;
 
 /// A VM created from an image boots that image, or what its spec names, and never falls back to
 /// the default guest.
@@ -46,7 +46,7 @@ inline constexpr std::uint32_t set_all_level = 2;
 
 /// A node that returns after being declared down gets back those of its VMs that no other node has
 /// taken over.
-inline constexpr std::uint32_t give_back_level = 2;
+inline constexpr std::uint32_t return_vms_level = 2;
 
 /// The cluster can configure how soon the VMs of a failed node start elsewhere.
 inline constexpr std::uint32_t failover_level = 2;
@@ -97,8 +97,8 @@ inline constexpr std::uint32_t start_order_level = 2;
 
 /// Returns the members that do not support `level`, in order of id. Witnesses do not register, so a
 /// witness is included unless it is in `vouched`: the witnesses whose handshake reported support.
-[[nodiscard]] std::vector<node_id> members_behind(const inventory& in, std::uint32_t level,
-                                                  std::span<const std::uint64_t> vouched = {});
+[[nodiscard]] std::vector<node_id> members_below_level(const inventory& in, std::uint32_t level,
+                                                       std::span<const std::uint64_t> vouched = {});
 
 /// Returns the error message for a program that is too old for data of that level.
 [[nodiscard]] std::string too_new(std::uint32_t level);

@@ -46,7 +46,7 @@ std::uint8_t* write_varint(int field, std::uint64_t value, std::uint8_t* to) noe
   return CodedOutputStream::WriteVarint64ToArray(value, to);
 }
 
-std::size_t items_of(std::uint32_t limit) noexcept {
+std::size_t page_size_for(std::uint32_t limit) noexcept {
   return limit == 0 ? limits::list_max_items : std::min<std::size_t>(limit, limits::list_max_items);
 }
 

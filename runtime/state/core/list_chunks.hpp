@@ -64,10 +64,11 @@ class chunked_listing : public listing {
 
   /// Returns true if an item of this size fits into the answer. The first item always fits.
   [[nodiscard]] bool has_capacity(std::size_t bytes) const noexcept {
-    return taken_ == 0 || (taken_ < items_ && out_.size() + bytes <= limits::list_max_bytes);
+    return item_count_ == 0 ||
+           (item_count_ < items_ && out_.size() + bytes <= limits::list_max_bytes);
   }
   [[nodiscard]] std::uint8_t* add_item(std::size_t bytes) {
-    ++taken_;
+    ++item_count_;
     done_ += bytes / bytes_per_unit;
     return out_.add(1, bytes);  // the items are field 1 of every list message
   }
@@ -76,18 +77,18 @@ class chunked_listing : public listing {
   [[nodiscard]] bool may_visit() noexcept { return done_++ < units_per_step; }
   void begin_step() noexcept { done_ = 0; }
   [[nodiscard]] field_writer& out() noexcept { return out_; }
-  [[nodiscard]] std::size_t taken() const noexcept { return taken_; }
+  [[nodiscard]] std::size_t taken() const noexcept { return item_count_; }
 
  private:
   const int result_;
   const std::size_t items_;
-  std::size_t taken_ = 0;
+  std::size_t item_count_ = 0;
   std::size_t done_ = 0;  // units of work done in this step
   field_writer out_;
 };
 
 /// Returns the maximum number of items for a query's limit; 0 means the largest allowed.
-[[nodiscard]] std::size_t items_of(std::uint32_t limit) noexcept;
+[[nodiscard]] std::size_t page_size_for(std::uint32_t limit) noexcept;
 
 /// Lists names for shell completion. This base class returns an empty list.
 class name_listing : public chunked_listing {

@@ -53,7 +53,7 @@ struct list_options {
   /// A node without a lease, whose VMs are shown as not running; 0 if there is none.
   node_id without_lease;
   std::int64_t since_ms = 0;       // when that lease expired (Unix time); 0 if unknown
-  node_observer see;               // observations of the nodes
+  node_observer observer;          // observations of the nodes
   permissions caller_permissions;  // set by the state machine from pb::Query.who
   std::int64_t now_ms = 0;         // the answering node's clock (Unix time); 0 if unknown
 };

@@ -26,7 +26,7 @@ std::string current_role_text(pb::Role role) {
 std::string grant_hint(const pb::Who& who, pb::Role role, const std::string& tenant) {
   if (who.node() != 0) return "use a member node's certificate, a client certificate or a token";
   return "an admin of " + tenant + " can run: access grant " +
-         shell_quoted(who.name().empty() ? anybody : who.name()) + " " +
+         shell_quoted(who.name().empty() ? any_user : who.name()) + " " +
          std::string{role_name(role)} + " --tenant " + tenant;
 }
 
@@ -57,7 +57,7 @@ pb::Role permissions::in(std::string_view tenant) const noexcept {
   return most;
 }
 
-pb::Role permissions::somewhere() const noexcept {
+pb::Role permissions::highest_role() const noexcept {
   if (!row_) return pb::ROLE_ADMIN;
   pb::Role most = pb::ROLE_NONE;
   for (const auto& grant : row_->grants()) most = std::max(most, grant.role());
@@ -86,7 +86,7 @@ void permission_check::require(pb::Role role, std::string_view tenant, std::stri
 }
 
 void permission_check::require_in_any_tenant(pb::Role role, std::string_view what) {
-  const auto has = has_.somewhere();
+  const auto has = has_.highest_role();
   if (has >= role || refusal_) return;
   lacks_ = {has, role, {}};
   refuse(make_error(errc::permission_denied,

@@ -22,7 +22,7 @@ namespace blixard::state {
 
 /// As a user name, "*" applies to every user without a row. As a tenant, it covers all tenants and
 /// everything that belongs to no tenant.
-inline constexpr std::string_view anybody = "*";
+inline constexpr std::string_view any_user = "*";
 inline constexpr std::string_view everywhere = "*";
 
 /// "viewer", "operator", "admin", "none".
@@ -41,7 +41,7 @@ class permissions {
   /// Returns the role in that tenant, which may be `everywhere`.
   [[nodiscard]] pb::Role in(std::string_view tenant) const noexcept;
   /// Returns the highest role in any tenant.
-  [[nodiscard]] pb::Role somewhere() const noexcept;
+  [[nodiscard]] pb::Role highest_role() const noexcept;
   [[nodiscard]] bool sees(std::string_view tenant) const noexcept {
     return in(tenant) >= pb::ROLE_VIEWER;
   }

@@ -52,7 +52,7 @@ reason reported(const pb::VmReport::One& one, std::uint32_t level) {
   return has_code ? one.why() : verbatim_reason(bounded(one.reason(), limits::reason_max_bytes));
 }
 
-reason as_reported(const reason& why) {
+reason bounded_reason(const reason& why) {
   const bool is_usual =
       why.ByteSizeLong() <= limits::reason_max_bytes + code_max_bytes && !is_nested_too_deep(why);
   return is_usual ? why : make_reason(why.code());
@@ -65,7 +65,7 @@ void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level) {
     *to.add_why() = why;
 }
 
-pb::Decision in_level(pb::Decision decision, std::uint32_t level) {
+pb::Decision decision_at_level(pb::Decision decision, std::uint32_t level) {
   if (level >= codes_level) return decision;
   if (!decision.fixes().empty())
     decision.set_fix(describe::fixes_sentence(decision.fixes(), level));

@@ -32,12 +32,12 @@ void clear_why(pb::Vm& vm);
 [[nodiscard]] reason reported(const pb::VmReport::One& one, std::uint32_t level);
 /// Checks the size and nesting depth of a reported reason that has no sentence. Returns only its
 /// code if it exceeds the limits.
-[[nodiscard]] reason as_reported(const reason& why);
+[[nodiscard]] reason bounded_reason(const reason& why);
 
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level);
 /// Converts a decision to the form that the state and remembered answers have at that level.
-[[nodiscard]] pb::Decision in_level(pb::Decision decision, std::uint32_t level);
-/// Stores why the VM fits on no node. `verdict` must come from in_level().
+[[nodiscard]] pb::Decision decision_at_level(pb::Decision decision, std::uint32_t level);
+/// Stores why the VM fits on no node. `verdict` must come from decision_at_level().
 void set_verdict(pb::Vm& vm, const pb::Decision& verdict);
 void clear_verdict(pb::Vm& vm);
 /// Returns true if the VM already has that verdict.

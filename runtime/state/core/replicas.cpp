@@ -14,7 +14,7 @@ namespace {
 
 using copy = pb::Disk::Copy;
 
-tl::unexpected<error> refused(errc code, std::string why) {
+tl::unexpected<error> replica_error(errc code, std::string why) {
   return tl::unexpected(make_error(code, std::move(why)));
 }
 
@@ -22,7 +22,7 @@ std::string replica_label(std::uint64_t node) { return "the copy on node " + std
 
 /// All disks of a VM have their replicas on the same nodes and in the same state.
 template <class Change>
-void change_on(pb::Vm& vm, std::uint64_t node, Change&& change) {
+void update_replicas_on(pb::Vm& vm, std::uint64_t node, Change&& change) {
   for (auto& disk : *vm.mutable_disks())
     for (auto& c : *disk.mutable_copies())
       if (c.node() == node) change(c);
@@ -46,7 +46,7 @@ bool has_other_in_sync_replica(const pb::Vm& vm, std::uint64_t node) {
 void raise_generation(pb::Vm& vm, const pb::CopiesChange& change) {
   vm.set_copies_generation(vm.copies_generation() + 1);
   for (const auto node : change.stamped())
-    change_on(vm, node, [&](copy& c) {
+    update_replicas_on(vm, node, [&](copy& c) {
       if (is_in_sync(c)) c.set_stamp(vm.copies_generation());
     });
 }
@@ -57,8 +57,8 @@ tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::
   if (vm.disks_open() && !injected(replication_bug::open_keeps_replicas))
     for (const auto& c : vm.disks(0).copies())
       if (c.node() != change.node() && is_in_sync(c))
-        change_on(vm, c.node(),
-                  [&](copy& one) { set_replica_state(one, pb::Disk::COPY_OUT, now_ms); });
+        update_replicas_on(vm, c.node(),
+                           [&](copy& one) { set_replica_state(one, pb::Disk::COPY_OUT, now_ms); });
   vm.set_disks_open(true);
   vm.set_disks_opener(change.opener());
   return {};
@@ -66,8 +66,8 @@ tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::
 
 tl::expected<void, error> mark_replica_out(pb::Vm& vm, std::uint64_t node, std::int64_t now_ms) {
   if (!has_other_in_sync_replica(vm, node))
-    return refused(errc::invalid_state, replica_label(node) + " is the only good one");
-  change_on(vm, node, [&](copy& c) { set_replica_state(c, pb::Disk::COPY_OUT, now_ms); });
+    return replica_error(errc::invalid_state, replica_label(node) + " is the only good one");
+  update_replicas_on(vm, node, [&](copy& c) { set_replica_state(c, pb::Disk::COPY_OUT, now_ms); });
   return {};
 }
 
@@ -75,8 +75,8 @@ tl::expected<void, error> mark_replica_out(pb::Vm& vm, std::uint64_t node, std::
 tl::expected<void, error> advance_replica(pb::Vm& vm, std::uint64_t node, pb::Disk::CopyState to,
                                           std::int64_t now_ms) {
   if (is_in_sync(*replica_on(vm, node_id{node})))
-    return refused(errc::invalid_state, replica_label(node) + " is in sync");
-  change_on(vm, node, [&](copy& c) { set_replica_state(c, to, now_ms); });
+    return replica_error(errc::invalid_state, replica_label(node) + " is in sync");
+  update_replicas_on(vm, node, [&](copy& c) { set_replica_state(c, to, now_ms); });
   return {};
 }
 
@@ -86,7 +86,7 @@ tl::expected<void, error> advance_replica(pb::Vm& vm, std::uint64_t node, pb::Di
 tl::expected<void, error> check_refit(const pb::Vm& vm) {
   const bool has_relay = !vm.disks().empty() && vm.disks(0).image().empty() &&
                          (is_replicated(vm) || !can_be_replicated(vm));
-  if (vm.disks_open() && has_relay) return refused(errc::invalid_state, "its disks are open");
+  if (vm.disks_open() && has_relay) return replica_error(errc::invalid_state, "its disks are open");
   return {};
 }
 
@@ -113,7 +113,7 @@ tl::expected<void, error> apply_replica_change(pb::Vm& vm, const pb::CopiesChang
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;
   }
-  return refused(errc::unsupported, "this change of copies is not known to this version");
+  return replica_error(errc::unsupported, "this change of copies is not known to this version");
 }
 
 bool is_about_one_replica(pb::CopiesChange::What what) noexcept {
@@ -157,9 +157,9 @@ tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange
                                               std::int64_t now_ms) {
   const auto& updates = change.verified();
   if (vm.verifying().id() != updates.id())
-    return refused(errc::conflict, "that verification of the VM's replicas has ended");
+    return replica_error(errc::conflict, "that verification of the VM's replicas has ended");
   if (static_cast<std::uint32_t>(updates.copies_size()) > replicas_max)
-    return refused(errc::invalid_argument, "the result lists too many replicas");
+    return replica_error(errc::invalid_argument, "the result lists too many replicas");
   if (updates.copies().empty()) {
     vm.mutable_verifying()->set_begun(true);
     vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
@@ -178,9 +178,9 @@ tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange
 
 tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t generation) {
   if (vm.copies_generation() == generation || injected(replication_bug::any_generation)) return {};
-  return refused(errc::conflict, "its copies have generation " +
-                                     std::to_string(vm.copies_generation()) + ", not " +
-                                     std::to_string(generation));
+  return replica_error(errc::conflict, "its copies have generation " +
+                                           std::to_string(vm.copies_generation()) + ", not " +
+                                           std::to_string(generation));
 }
 
 }  // namespace
@@ -188,23 +188,26 @@ tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t gener
 tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& change,
                                           std::int64_t now_ms) {
   if (vm.node() == 0 || vm.node() != change.node())
-    return refused(errc::conflict, "node " + std::to_string(change.node()) + " does not run it");
+    return replica_error(errc::conflict,
+                         "node " + std::to_string(change.node()) + " does not run it");
   if (change.what() == pb::CopiesChange::VERIFY && vm.has_verifying())
     return record_verification(vm, change, now_ms);
   if (auto current = check_generation(vm, change.generation()); !current) return current;
   if (change.disks() != 0 && change.disks() != static_cast<std::uint32_t>(vm.disks_size()))
-    return refused(errc::conflict, "it has " + std::to_string(vm.disks_size()) + " disks, not " +
-                                       std::to_string(change.disks()));
+    return replica_error(errc::conflict, "it has " + std::to_string(vm.disks_size()) +
+                                             " disks, not " + std::to_string(change.disks()));
   const auto* own = replica_on(vm, node_id{change.node()});
   const bool is_first = change.what() == pb::CopiesChange::REFIT && vm.disks().empty();
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
   if (!is_first && (own == nullptr || (!is_in_sync(*own) && !gives_up)))
-    return refused(errc::invalid_state, replica_label(change.node()) + " is not in sync itself");
+    return replica_error(errc::invalid_state,
+                         replica_label(change.node()) + " is not in sync itself");
   if (is_about_one_replica(change.what()) && replica_on(vm, node_id{change.copy()}) == nullptr)
-    return refused(errc::conflict, "node " + std::to_string(change.copy()) + " has no copy");
+    return replica_error(errc::conflict, "node " + std::to_string(change.copy()) + " has no copy");
   if (change.what() == pb::CopiesChange::PROGRESS) {
-    change_on(vm, change.copy(),
-              [&](copy& c) { c.set_percent(std::min(change.percent(), std::uint32_t{100})); });
+    update_replicas_on(vm, change.copy(), [&](copy& c) {
+      c.set_percent(std::min(change.percent(), std::uint32_t{100}));
+    });
     return {};
   }
   if (auto done = apply_replica_change(vm, change, now_ms); !done) return done;
@@ -236,13 +239,13 @@ void mark_replicas_uncertain(pb::Vm& vm, std::uint64_t generation) {
 tl::expected<void, error> place_replica(pb::Vm& vm, const pb::CopyPlace& request,
                                         std::int64_t now_ms) {
   if (auto current = check_generation(vm, request.generation()); !current) return current;
-  if (vm.disks().empty()) return refused(errc::invalid_state, "it has no disk");
+  if (vm.disks().empty()) return replica_error(errc::invalid_state, "it has no disk");
   const auto drop = request.drop();
   if (drop != 0 && (drop == vm.node() || !has_other_in_sync_replica(vm, drop)))
-    return refused(errc::invalid_state, replica_label(drop) + " is needed");
+    return replica_error(errc::invalid_state, replica_label(drop) + " is needed");
   const bool adds = request.add() != 0 && replica_on(vm, node_id{request.add()}) == nullptr;
   if (adds && static_cast<std::uint32_t>(vm.disks(0).copies_size()) > replicas_max)
-    return refused(errc::invalid_state, "it has enough copies");
+    return replica_error(errc::invalid_state, "it has enough copies");
   // Entries about a removed replica must not apply to one that replaces it. The stamps are
   // unchanged.
   if (!injected(replication_bug::place_keeps_generation))

@@ -26,9 +26,9 @@ std::uint64_t big_endian(std::string_view eight_bytes) {
 }
 
 // The inputs for deriving an id: its purpose, the VM's id and its created_index.
-constexpr std::size_t recipe_bytes = 1 + 8 + 8;
+constexpr std::size_t id_inputs_bytes = 1 + 8 + 8;
 
-std::string recipe(const pb::Vm& vm, uuid_kind what) {
+std::string id_inputs(const pb::Vm& vm, uuid_kind what) {
   std::string out(1, static_cast<char>(what));
   add_big_endian(out, vm.id());
   add_big_endian(out, vm.created_index());
@@ -43,7 +43,7 @@ std::string as_id(const hash128& h) {
 }
 
 std::string next_id(const pb::Vm& vm, std::string_view old, log_index at, uuid_kind what) {
-  return as_id(hash_of(object_kind::vm, at.value(), old, recipe(vm, what)));
+  return as_id(hash_of(object_kind::vm, at.value(), old, id_inputs(vm, what)));
 }
 
 template <class Ids>
@@ -137,7 +137,7 @@ std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in) {
   return out;
 }
 
-node_id slot_of(const pb::Vm& vm) noexcept {
+node_id reserved_node_of(const pb::Vm& vm) noexcept {
   if (vm.node() != 0 || vm.disks().empty() || vm.disks(0).copies().empty())
     return node_id{vm.node()};
   const auto& copies = vm.disks(0).copies();
@@ -155,7 +155,7 @@ void adopt_disks(pb::Vm& vm) {
   for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(vm.node());
   const auto phase = vm.phase();
   const bool came_up = phase != pb::PHASE_PENDING && phase != pb::PHASE_SCHEDULED;
-  note_formats(vm, {}, came_up);
+  record_disk_formats(vm, {}, came_up);
 }
 
 void assign_file_ids(pb::Vm& vm, cluster_id cluster) {
@@ -168,14 +168,14 @@ void assign_file_ids(pb::Vm& vm, cluster_id cluster) {
   for (auto& file : *vm.mutable_given_up_files()) file = id_of_removal(file, cluster);
 }
 
-void settle(pb::Vm& vm) {
+void record_disk_location(pb::Vm& vm) {
   for (auto& disk : *vm.mutable_disks())
     if (disk.copies().empty()) disk.add_copies()->set_node(vm.node());
   auto& traces = *vm.mutable_traces();
   traces.erase(std::remove(traces.begin(), traces.end(), vm.node()), traces.end());
 }
 
-void note_formats(pb::Vm& vm, std::string_view image_format, bool runs) {
+void record_disk_formats(pb::Vm& vm, std::string_view image_format, bool runs) {
   for (auto& disk : *vm.mutable_disks()) {
     if (!disk.format().empty()) continue;
     const std::string_view format = disk.image().empty() ? runs ? "raw" : "" : image_format;
@@ -185,7 +185,7 @@ void note_formats(pb::Vm& vm, std::string_view image_format, bool runs) {
 
 void leave_files(pb::Vm& vm, bool untouched) {
   adopt_disks(vm);
-  settle(vm);
+  record_disk_location(vm);
   if (untouched && !was_used(vm)) {  // regardless of what the nodes have recorded
     for (const auto node : nodes_with_files(vm)) remember_trace(vm, node.value());
     for (auto& disk : *vm.mutable_disks()) disk.clear_copies();
@@ -214,12 +214,12 @@ given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_
     disk.clear_copies();
     disk.clear_format();
     if (!disk.image().empty() || injected(bug::lost_disk_comes_back)) continue;
-    remember_file(vm, disk.id().empty() ? recipe(vm, uuid_kind::disk) : disk.id());
+    remember_file(vm, disk.id().empty() ? id_inputs(vm, uuid_kind::disk) : disk.id());
     disk.set_id(next_id(vm, disk.id(), at, uuid_kind::disk));
   }
   // A process writes into its directory, which is named after this id.
   if (vm.backend() == pb::BACKEND_PROCESS) {
-    remember_file(vm, vm.uuid().empty() ? recipe(vm, uuid_kind::machine) : vm.uuid());
+    remember_file(vm, vm.uuid().empty() ? id_inputs(vm, uuid_kind::machine) : vm.uuid());
     vm.set_uuid(next_id(vm, vm.uuid(), at, uuid_kind::machine));
   }
   return {given_up::result::empty, {}};
@@ -237,24 +237,24 @@ std::vector<node_id> nodes_with_files(const pb::Vm& vm, node_id except) {
   return out;
 }
 
-bool outlives(const pb::Vm& vm, const pb::Disk& disk) noexcept {
+bool disk_outlives_vm(const pb::Vm& vm, const pb::Disk& disk) noexcept {
   const bool is_given_away = disk.leaving() && vm.desired() == pb::DESIRED_DELETED;
   return disk.image().empty() && !is_firmware(disk) && (vm.keep_disks() || is_given_away);
 }
 
 std::vector<std::string> file_ids(const pb::Vm& vm) {
   std::vector<std::string> out;
-  out.push_back(vm.uuid().empty() ? recipe(vm, uuid_kind::machine) : vm.uuid());
+  out.push_back(vm.uuid().empty() ? id_inputs(vm, uuid_kind::machine) : vm.uuid());
   for (const auto& disk : vm.disks())
-    if (disk.image().empty() && !outlives(vm, disk))  // an image file is the user's
-      out.push_back(disk.id().empty() ? recipe(vm, uuid_kind::disk) : disk.id());
+    if (disk.image().empty() && !disk_outlives_vm(vm, disk))  // an image file is the user's
+      out.push_back(disk.id().empty() ? id_inputs(vm, uuid_kind::disk) : disk.id());
   out.insert(out.end(), vm.given_up_files().begin(), vm.given_up_files().end());
   return out;
 }
 
 std::string id_of_removal(std::string_view removal, cluster_id cluster) {
   if (removal_file_id(removal).size() == uuid_bytes) return std::string{removal};
-  if (removal.size() != recipe_bytes) return {};
+  if (removal.size() != id_inputs_bytes) return {};
   return derived_uuid(cluster, vm_id{big_endian(removal.substr(1, 8))},
                       big_endian(removal.substr(9)), static_cast<uuid_kind>(removal.front()));
 }

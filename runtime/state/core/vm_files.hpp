@@ -53,7 +53,7 @@ void make_disks(pb::Vm& vm, std::string_view id);
 /// Returns the node on which the VM's resources are reserved, or 0. This is its assigned node. For
 /// an unassigned VM it is a node with an in-sync replica, preferably the one it last ran on, so
 /// that the VM still fits when that node returns.
-[[nodiscard]] node_id slot_of(const pb::Vm& vm) noexcept;
+[[nodiscard]] node_id reserved_node_of(const pb::Vm& vm) noexcept;
 
 /// Adds disk records to a VM from the first release. Its disks are on its current node, and count
 /// as written if it ever started. Must be called before the VM's node or phase changes.
@@ -63,11 +63,11 @@ void adopt_disks(pb::Vm& vm);
 void assign_file_ids(pb::Vm& vm, cluster_id cluster);
 
 /// Records that the VM's disks are on the node to which it has just been assigned.
-void settle(pb::Vm& vm);
+void record_disk_location(pb::Vm& vm);
 
 /// Records the disk formats from a report. A known format means that the disk has been written to.
 /// From then on no node creates the disk again: it is either in its replicas or lost.
-void note_formats(pb::Vm& vm, std::string_view image_format, bool runs);
+void record_disk_formats(pb::Vm& vm, std::string_view image_format, bool runs);
 
 /// Records that the node may still have a directory of the VM.
 void remember_trace(pb::Vm& vm, std::uint64_t node);
@@ -94,7 +94,7 @@ given_up give_up_replicas(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_
 /// release, whose ids depend on the cluster id, it returns the inputs from which to derive them.
 [[nodiscard]] std::vector<std::string> file_ids(const pb::Vm& vm);
 /// Returns true if the disk is kept when the VM is deleted.
-[[nodiscard]] bool outlives(const pb::Vm& vm, const pb::Disk& disk) noexcept;
+[[nodiscard]] bool disk_outlives_vm(const pb::Vm& vm, const pb::Disk& disk) noexcept;
 
 /// Returns the file id that a removal refers to (messages/domain/removals.hpp), or an empty string
 /// if the removal is malformed.

@@ -42,15 +42,15 @@ class collector {
   explicit collector(std::vector<objection>* out) noexcept : out_(out) {}
   /// Returns true if the caller can stop checking.
   bool add(const objection& o) {
-    clean_ = false;
+    has_no_objection_ = false;
     if (out_ != nullptr) out_->push_back(o);
     return out_ == nullptr;
   }
-  [[nodiscard]] bool clean() const noexcept { return clean_; }
+  [[nodiscard]] bool clean() const noexcept { return has_no_objection_; }
 
  private:
   std::vector<objection>* out_;
-  bool clean_ = true;
+  bool has_no_objection_ = true;
 };
 
 objection of_kind(objection_kind kind) {
@@ -282,7 +282,7 @@ std::uint64_t effort(const objection& o) {
 
 /// For a node that has never registered, objections about its resources and features are
 /// meaningless.
-bool matters(const node_usage& n, const objection& o) {
+bool is_relevant_objection(const node_usage& n, const objection& o) {
   const bool unknown = n.info->state() == pb::NODE_JOINING && n.info->incarnation() == 0;
   return !unknown || o.kind == objection_kind::state || o.kind == objection_kind::pinned ||
          o.kind == objection_kind::away;
@@ -362,7 +362,7 @@ std::uint32_t zone_members(const request& r, const node_usage& n) noexcept {
 }
 
 void explain_zones(const inventory& in, const pb::Vm& vm, pb::Decision& decision) {
-  const auto r = make_request(in, vm.spec(), {.resident = slot_of(vm)});
+  const auto r = make_request(in, vm.spec(), {.resident = reserved_node_of(vm)});
   if (r.spread.empty()) return;
   decision.set_spread(std::string{r.spread});
   for (auto& candidate : *decision.mutable_candidates())
@@ -411,7 +411,7 @@ void describe(const request& r, const node_usage& n, const std::vector<objection
               pb::NodeReason& out) {
   out.set_node(n.id.value());
   for (const auto& o : against)
-    if (matters(n, o)) *out.add_why() = reason_of(r, n, o);
+    if (is_relevant_objection(n, o)) *out.add_why() = reason_of(r, n, o);
 }
 
 void cheapest_fix::offer(node_id node, const std::vector<objection>& against) {
@@ -436,7 +436,7 @@ reasons cheapest_fix::fixes(const request& r) const {
   }
   const auto& node = *r.in.find(node_);
   for (const auto& o : against_)
-    if (r.in.level == 0 || matters(node, o))
+    if (r.in.level == 0 || is_relevant_objection(node, o))
       *out.Add() = because(make_reason(reason::FIX, {node_.value(), r.locations.empty() ? 0U : 1U}),
                            reason_of(r, node, o));
   if (!r.locations.empty() && !r.pinned && !is_healthy(*node.info))

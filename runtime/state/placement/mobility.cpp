@@ -87,7 +87,7 @@ std::vector<const pb::QemuOffer*> peers_of(const inventory& in, const pb::Node& 
 /// Returns the first peer's best option that all peers support, or its best option if they have
 /// none in common.
 template <class Names>
-std::string best_of_all(const std::vector<const pb::QemuOffer*>& peers, Names names_in) {
+std::string best_common_option(const std::vector<const pb::QemuOffer*>& peers, Names names_in) {
   const auto& own = names_in(*peers.front());
   for (const auto& name : own)
     if (std::ranges::all_of(peers, [&](const auto* peer) { return lists(names_in(*peer), name); }))
@@ -142,18 +142,19 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   auto& machine = *vm.mutable_machine();
   if (!keeps_cpu) {
     const auto cpus = [](const pb::QemuOffer& o) -> const auto& { return o.cpus(); };
-    machine.set_cpu(is_named_model(wanted) ? wanted : best_of_all(peers, cpus));
+    machine.set_cpu(is_named_model(wanted) ? wanted : best_common_option(peers, cpus));
     machine.set_address_bits(
         std::ranges::min(peers, {}, &pb::QemuOffer::address_bits)->address_bits());
   }
   const auto types = [](const pb::QemuOffer& o) -> const auto& { return o.types(); };
-  if (!keeps_type) machine.set_type(best_of_all(peers, types));
+  if (!keeps_type) machine.set_type(best_common_option(peers, types));
   if ((!had.cpu().empty() && had.cpu() != machine.cpu()) ||
       (!had.type().empty() && had.type() != machine.type()))
-    note(vm, now, make_reason(reason::GETS_MACHINE, {vm.node()}, {machine.cpu(), machine.type()}));
+    emit_event(vm, now,
+               make_reason(reason::GETS_MACHINE, {vm.node()}, {machine.cpu(), machine.type()}));
 }
 
-void note_started_as(pb::Vm& vm, const pb::VmReport::One& report) {
+void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report) {
   vm.clear_started_as();
   if (!report.has_started_as()) return;
   auto& has = *vm.mutable_started_as();

@@ -39,7 +39,7 @@ namespace blixard::state {
 /// O(nodes).
 void fit_machine(const inventory& in, pb::Vm& vm, const moment& now);
 /// Records the CPU model and machine type with which the node has started the VM.
-void note_started_as(pb::Vm& vm, const pb::VmReport::One& report);
+void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report);
 
 /// Returns true if the node has the firmware that the VM needs.
 [[nodiscard]] bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept;

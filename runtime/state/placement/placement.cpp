@@ -25,8 +25,8 @@ pb::Decision plan(const inventory& in, const pb::VmSpec& spec, const plan_option
   return out;
 }
 
-pb::Decision choose_again(const inventory& in, const pb::VmSpec& spec, const pb::Decision& planned,
-                          const plan_options& options) {
+pb::Decision rerank_candidates(const inventory& in, const pb::VmSpec& spec,
+                               const pb::Decision& planned, const plan_options& options) {
   const request r = make_request(in, spec, options);
   std::vector<node_id> nodes;
   for (const auto& c : planned.candidates()) nodes.emplace_back(c.node());
@@ -58,8 +58,8 @@ bool may_place(const pb::Vm& vm, node_id planned, std::int64_t now_ms) noexcept 
   return untried || now_ms >= vm.retry_ms();
 }
 
-std::int64_t time_of_back_off(const pb::Vm& vm, std::int64_t wall_ms,
-                              std::int64_t waited_ms) noexcept {
+std::int64_t back_off_clock_ms(const pb::Vm& vm, std::int64_t wall_ms,
+                               std::int64_t waited_ms) noexcept {
   return std::max(wall_ms, vm.phase_ms() + waited_ms);
 }
 

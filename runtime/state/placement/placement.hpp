@@ -64,23 +64,23 @@ struct plan_options {
 /// Re-ranks the candidates of an earlier decision against the current inventory, and drops those
 /// that no longer fit. `node` is 0 if none fits. O(candidates), regardless of the inventory's size.
 /// The count of fitting nodes is copied from `planned`.
-[[nodiscard]] pb::Decision choose_again(const inventory& in, const pb::VmSpec& spec,
-                                        const pb::Decision& planned,
-                                        const plan_options& options = {});
+[[nodiscard]] pb::Decision rerank_candidates(const inventory& in, const pb::VmSpec& spec,
+                                             const pb::Decision& planned,
+                                             const plan_options& options = {});
 
 /// Returns the nodes that gave up on the VM, for plan_options::avoid. The span points into `vm`.
 [[nodiscard]] std::span<const std::uint64_t> gave_up(const pb::Vm& vm) noexcept;
 
 /// Returns true if a pending VM may be placed on the planned node now. A node that gave up on the
-/// VM gets it again only after the back-off. `now_ms` comes from time_of_back_off().
+/// VM gets it again only after the back-off. `now_ms` comes from back_off_clock_ms().
 [[nodiscard]] bool may_place(const pb::Vm& vm, node_id planned, std::int64_t now_ms) noexcept;
 
 /// Returns the current time for checking a pending VM's back-off. The VM's timestamps come from the
 /// clock of the node that gave up on it, and the planner's clock (`wall_ms`) may be behind or may
 /// have been set back. The result therefore includes at least `waited_ms`, the waiting time that
 /// the planner has measured itself.
-[[nodiscard]] std::int64_t time_of_back_off(const pb::Vm& vm, std::int64_t wall_ms,
-                                            std::int64_t waited_ms) noexcept;
+[[nodiscard]] std::int64_t back_off_clock_ms(const pb::Vm& vm, std::int64_t wall_ms,
+                                             std::int64_t waited_ms) noexcept;
 
 /// Returns true if `plan` would list the node as a candidate.
 [[nodiscard]] bool fits(const inventory& in, const pb::VmSpec& spec, node_id node,

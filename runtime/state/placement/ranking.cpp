@@ -75,14 +75,15 @@ bool ranking::precedes(const scored& a, const scored& b) const noexcept {
 bool ranking::advance(const inventory& to) {
   if (!can_advance(*spec_, options_) || to.version < version_) return false;
   auto r = make_request(to, *spec_, options_);
-  if (!find_changes(to, r.group) || (is_round_robin_ && !turn_to(to.round_robin))) return false;
+  if (!find_changes(to, r.group) || (is_round_robin_ && !advance_round_robin(to.round_robin)))
+    return false;
   for (const auto& c : changed_) {
     r.members = c.members;
     if (c.before->info)
-      if (const auto was = score(r, *c.before)) remove_candidate(*was);
+      if (const auto old_score = score(r, *c.before)) remove_candidate(*old_score);
     r.members.reset();
     if (const auto* now = to.find(c.id))
-      if (const auto is = score(r, *now)) add_candidate(*is);
+      if (const auto new_score = score(r, *now)) add_candidate(*new_score);
   }
   version_ = to.version;
   return write();
@@ -104,13 +105,13 @@ bool ranking::find_changes(const inventory& to, std::string_view group) {
 }
 
 /// Moves the nodes that have had their turn to the end of the round.
-bool ranking::turn_to(node_id last) {
+bool ranking::advance_round_robin(node_id last) {
   if (last == last_) return true;
   const auto passed = turn_of(last);
-  if (!has_all() && turn_of(bound_.node) <= passed) return false;
+  if (!keeps_all_fitting() && turn_of(bound_.node) <= passed) return false;
   const auto had = std::ranges::partition_point(
       ranked_, [&](const scored& s) { return turn_of(s.node) <= passed; });
-  if (has_all())
+  if (keeps_all_fitting())
     std::rotate(ranked_.begin(), had, ranked_.end());
   else
     ranked_.erase(ranked_.begin(), had);
@@ -118,7 +119,7 @@ bool ranking::turn_to(node_id last) {
   return true;
 }
 
-std::deque<scored>::iterator ranking::place_of(const scored& one) noexcept {
+std::deque<scored>::iterator ranking::position_of(const scored& one) noexcept {
   // Check the ends first: the node that receives a VM was usually the best and is now the worst.
   if (ranked_.empty() || !precedes(ranked_.front(), one)) return ranked_.begin();
   if (precedes(ranked_.back(), one)) return ranked_.end();
@@ -126,18 +127,18 @@ std::deque<scored>::iterator ranking::place_of(const scored& one) noexcept {
                                   [&](const scored& a, const scored& b) { return precedes(a, b); });
 }
 
-void ranking::remove_candidate(const scored& was) {
-  const auto at = place_of(was);
-  if (at != ranked_.end() && at->node == was.node) ranked_.erase(at);
+void ranking::remove_candidate(const scored& old_score) {
+  const auto at = position_of(old_score);
+  if (at != ranked_.end() && at->node == old_score.node) ranked_.erase(at);
   CHECK_GT(fitting_, std::size_t{0});
   --fitting_;
 }
 
-void ranking::add_candidate(const scored& is) {
-  const bool kept = has_all() || precedes(is, bound_);
+void ranking::add_candidate(const scored& new_score) {
+  const bool kept = keeps_all_fitting() || precedes(new_score, bound_);
   ++fitting_;
   if (!kept) return;
-  ranked_.insert(place_of(is), is);
+  ranked_.insert(position_of(new_score), new_score);
   if (ranked_.size() <= ranked_max) return;
   bound_ = ranked_.back();
   ranked_.pop_back();
@@ -167,7 +168,7 @@ bool ranking::write_by_turn(std::size_t listed) {
     one.score += share(fitting_ - i, fitting_);
     first_.push_back(one);
   }
-  if (without_penalty < listed && !has_all()) return false;
+  if (without_penalty < listed && !keeps_all_fitting()) return false;
   put_best_first(first_, listed);
   choose(first_, options_.listed_max, *decision_);
   return true;

@@ -80,14 +80,14 @@ class ranking {
   /// Returns the node's distance from the current round-robin position.
   [[nodiscard]] std::uint64_t turn_of(node_id id) const noexcept;
   /// Returns true if every fitting node is kept, in which case the bound is unused.
-  [[nodiscard]] bool has_all() const noexcept { return ranked_.size() == fitting_; }
+  [[nodiscard]] bool keeps_all_fitting() const noexcept { return ranked_.size() == fitting_; }
   void keep_best(std::vector<scored>& all);
   [[nodiscard]] bool find_changes(const inventory& to, std::string_view group);
-  [[nodiscard]] bool turn_to(node_id last);
+  [[nodiscard]] bool advance_round_robin(node_id last);
   /// Returns the position that the candidate has, or would have, in `ranked_`.
-  [[nodiscard]] std::deque<scored>::iterator place_of(const scored& one) noexcept;
-  void remove_candidate(const scored& was);
-  void add_candidate(const scored& is);
+  [[nodiscard]] std::deque<scored>::iterator position_of(const scored& one) noexcept;
+  void remove_candidate(const scored& old_score);
+  void add_candidate(const scored& new_score);
   [[nodiscard]] bool write();
   [[nodiscard]] bool write_by_turn(std::size_t listed);
 

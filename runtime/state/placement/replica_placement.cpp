@@ -82,11 +82,13 @@ class replica_plan {
     }
   }
 
-  [[nodiscard]] bool lacks_one() const noexcept { return staying_ < vm_.spec().copies(); }
+  [[nodiscard]] bool needs_another_replica() const noexcept {
+    return staying_ < vm_.spec().copies();
+  }
   /// Returns a replica that can be removed without leaving too few in sync, or null. It prefers a
   /// replica on a draining node, then one that is out of date, then one on a node that the VM has
   /// left.
-  [[nodiscard]] const pb::Disk::Copy* spare() const {
+  [[nodiscard]] const pb::Disk::Copy* removable_replica() const {
     const pb::Disk::Copy* out = nullptr;
     for (const auto& c : vm_.disks(0).copies())
       if (can_remove(c) && (out == nullptr || rank(c) > rank(*out))) out = &c;
@@ -201,8 +203,8 @@ std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& 
   request.set_vm(vm.id());
   request.set_generation(vm.copies_generation());
   const replica_plan plan{in, vm};
-  if (const auto* spare = plan.spare(); spare != nullptr) {
-    request.set_drop(spare->node());
+  if (const auto* removable_replica = plan.removable_replica(); removable_replica != nullptr) {
+    request.set_drop(removable_replica->node());
     return request;
   }
   // The target had a replica when the migration began, but an entry already in flight removed it.
@@ -212,7 +214,7 @@ std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& 
     return request;
   }
   const node_id next = node_for_replica(in, vm);
-  if (plan.lacks_one() && next) {
+  if (plan.needs_another_replica() && next) {
     request.set_add(next.value());
     return request;
   }

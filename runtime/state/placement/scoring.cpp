@@ -12,8 +12,9 @@ namespace {
 
 // Scores are in millionths, so that every build orders them identically.
 constexpr std::int64_t one = 1'000'000;
-constexpr std::int64_t last_resort = 1'000'000 * one;  // penalty for a node that gave up on the VM
-constexpr std::int64_t zone_members_max = 999;         // caps the zone penalty
+constexpr std::int64_t gave_up_penalty =
+    1'000'000 * one;                            // penalty for a node that gave up on the VM
+constexpr std::int64_t zone_members_max = 999;  // caps the zone penalty
 
 struct pair_of_amounts {
   std::uint64_t used_after;
@@ -48,7 +49,7 @@ std::int64_t dominant_share(const request& r, const node_usage& n) noexcept {
 
 /// Permutes node ids by the seed (xor and an odd multiplier form a bijection). Seed 0 keeps the
 /// order.
-std::uint64_t tie_of(node_id id, std::uint64_t seed) noexcept {
+std::uint64_t tie_breaker_of(node_id id, std::uint64_t seed) noexcept {
   return seed == 0 ? id.value() : (id.value() ^ seed) * 0x9E3779B97F4A7C15ULL;
 }
 
@@ -72,7 +73,8 @@ std::int64_t base_score(const request& r, const node_usage& n) noexcept {
 /// Returns the penalty that ranks a node below the other candidates, however good its base score.
 std::int64_t penalty(const request& r, const node_usage& n) noexcept {
   const auto gave_up = std::ranges::find(r.avoid, n.id.value());
-  std::int64_t out = gave_up == r.avoid.end() ? 0 : last_resort * (gave_up - r.avoid.begin() + 1);
+  std::int64_t out =
+      gave_up == r.avoid.end() ? 0 : gave_up_penalty * (gave_up - r.avoid.begin() + 1);
   // Sharing a node is worse than sharing a zone with any number of VMs.
   const std::int64_t zone_weight = r.spread.empty() ? 1 : zone_members_max + 1;
   if (r.soft && !r.group.empty()) {
@@ -95,7 +97,7 @@ std::optional<scored> score(const request& r, const node_usage& n) {
 }
 
 scored score_fitting(const request& r, const node_usage& n) noexcept {
-  return {n.id, base_score(r, n) - penalty(r, n), tie_of(n.id, r.seed)};
+  return {n.id, base_score(r, n) - penalty(r, n), tie_breaker_of(n.id, r.seed)};
 }
 
 std::vector<scored> score_all(const request& r, std::size_t rejected_max, pb::Decision& out) {

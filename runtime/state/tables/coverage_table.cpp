@@ -10,7 +10,7 @@ namespace {
 
 /// If rows were ordered only by their last successful run, a VM whose backup target hangs would be
 /// first on its node every night.
-coverage_table::place queue_position(const pb::Cover& row) {
+coverage_table::queue_key queue_position(const pb::Cover& row) {
   constexpr auto behind_all = std::numeric_limits<std::int64_t>::max() / 2;
   if (row.failure().code() != pb::Why::RUN_OVERDUE) return {row.good_ms(), row.key()};
   return {behind_all + std::min(row.failed_ms(), behind_all), row.key()};
@@ -56,20 +56,20 @@ restored coverage_table::restore(const pb::SnapshotRecord& record) {
 }
 
 void coverage_table::count(const pb::Cover& row, bool is_added) {
-  const auto enter = [is_added](auto& set, const auto& item) {
+  const auto update_set = [is_added](auto& set, const auto& item) {
     if (is_added)
       set.insert(item);
     else
       set.erase(item);
   };
   const bool wants_run = row.owed() || row.asked() != 0;
-  if (wants_run || row.test_owed()) enter(queue_, queue_position(row));
+  if (wants_run || row.test_owed()) update_set(queue_, queue_position(row));
   if (row.vm_id() == 0) return;
 
   const auto changed = [is_added](std::uint64_t n, bool counts) {
     return !counts ? n : is_added ? n + 1 : n - 1;
   };
-  auto& [n, troubled] = tallies_[row.policy()];
+  auto& [n, problem_rows] = tallies_[row.policy()];
   const auto standing = status_of(row);
   n.set_never(changed(n.never(), standing == pb::Cover::NEVER));
   n.set_good(changed(n.good(), standing == pb::Cover::GOOD));
@@ -77,7 +77,7 @@ void coverage_table::count(const pb::Cover& row, bool is_added) {
   n.set_late(changed(n.late(), standing == pb::Cover::LATE));
   n.set_failed_tests(changed(n.failed_tests(), row.test().verdict() == pb::BackupTest::FAILED));
   n.set_owed(changed(n.owed(), wants_run));
-  if (has_problem(row)) enter(troubled, row.key());
+  if (has_problem(row)) update_set(problem_rows, row.key());
   if (n.never() + n.good() + n.failing() + n.late() == 0) tallies_.erase(row.policy());
 }
 

@@ -23,11 +23,11 @@ class coverage_table {
   using rows = named_table<pb::Cover, &pb::Cover::key, coverage_rules>;
   /// A position in the queue: the time of the last successful run, and the row's key. The VM that
   /// has waited longest comes first. VMs whose last attempt hit its time limit come last.
-  using place = std::pair<std::int64_t, std::string>;
+  using queue_key = std::pair<std::int64_t, std::string>;
   /// Totals over the VMs of one policy.
   struct tally {
     pb::Policy::Counts counts;
-    std::set<std::string> troubled;  // keys of the rows with a problem
+    std::set<std::string> problem_rows;  // keys of the rows with a problem
   };
 
   [[nodiscard]] const pb::Cover* find(std::string_view key) const { return rows_.find(key); }
@@ -36,7 +36,7 @@ class coverage_table {
   void erase(const std::string& key);
 
   /// Returns the rows whose run is pending or in progress, in queue order.
-  [[nodiscard]] const std::set<place>& line() const noexcept { return queue_; }
+  [[nodiscard]] const std::set<queue_key>& queue() const noexcept { return queue_; }
   [[nodiscard]] const tally& of(std::string_view policy) const;
 
   // The table interface (table.hpp).
@@ -52,7 +52,7 @@ class coverage_table {
   void count(const pb::Cover& row, bool is_added);
 
   rows rows_;
-  std::set<place> queue_;
+  std::set<queue_key> queue_;
   std::map<std::string, tally, std::less<>> tallies_;
 };
 

@@ -67,7 +67,7 @@ void event_table::copy::write(record_writer& out) const {
 }
 
 restored event_table::restore(const pb::SnapshotRecord& record) {
-  if (!record.has_events()) return restored::others;
+  if (!record.has_events()) return restored::other_table;
   const auto& page = record.events();
   const bool follows = open_.count() == 0 && (full_.empty() || page.before() == open_.last());
   if (!follows || page.count() == 0 || page.last() <= page.before()) return restored::contradicts;

@@ -30,7 +30,7 @@ std::string group_of(const pb::Vm& vm) {
 
 /// Resources that stopped VMs hold on a node that is down do not reduce the capacity of the other
 /// nodes, so the totals exclude them.
-bool is_in_sums(const node_usage& n) noexcept {
+bool counts_in_totals(const node_usage& n) noexcept {
   return n.info->state() != pb::NODE_DOWN && n.info->state() != pb::NODE_LEFT;
 }
 
@@ -39,7 +39,7 @@ bool is_in_sums(const node_usage& n) noexcept {
 std::vector<node_id> replica_only_nodes(const pb::Vm& vm) {
   std::vector<node_id> out;
   if (vm.disks().empty()) return out;
-  const node_id slot = slot_of(vm);
+  const node_id slot = reserved_node_of(vm);
   for (const auto& copy : vm.disks(0).copies())
     if (node_id{copy.node()} != slot) out.emplace_back(copy.node());
   return out;
@@ -63,7 +63,7 @@ resources needs_of_vm(const pb::Vm& vm) noexcept {
 
 /// Returns the resources that the VM uses on its node. If the new spec does not fit there, the VM
 /// keeps running with the old one.
-resources needs_here(const pb::Vm& vm) noexcept {
+resources needs_on_node(const pb::Vm& vm) noexcept {
   if (!vm.outgrown()) return needs_of_vm(vm);
   return {vm.runs_as().vcpus(), vm.runs_as().memory_bytes(), disk_bytes_of(vm.spec())};
 }
@@ -154,11 +154,11 @@ void fleet::bump_versions(bool placement) {
   changes_->inventory = changes_->inventory || placement;
 }
 
-void fleet::note(vm_id id) {
+void fleet::mark_changed(vm_id id) {
   if (changes_ != nullptr) changes_->vms.push_back(id);
 }
 
-void fleet::note(node_id id) {
+void fleet::mark_changed(node_id id) {
   if (changes_ != nullptr) changes_->nodes.push_back(id);
 }
 
@@ -166,7 +166,7 @@ void fleet::note(node_id id) {
 /// distinguishes its runs from those of earlier assignments. A caller that returns a VM to its
 /// former node sets the old number itself.
 void fleet::set_placement_index(const pb::Vm* old, pb::Vm& now) const {
-  if (inventory_.level < give_back_level) return;
+  if (inventory_.level < return_vms_level) return;
   const auto known = old == nullptr ? 0 : old->placed_index();
   const bool moved = (old == nullptr ? 0 : old->node()) != now.node();
   if (now.node() == 0)
@@ -192,13 +192,13 @@ void fleet::put_vm(pb::Vm vm) {
   vm_bytes_ += item.bytes;
   vms_.put(item);
   names_.put(now);
-  note(id);
+  mark_changed(id);
   if (changes_ != nullptr && !now->events().empty() &&
       now->events().rbegin()->index() == index_.value())
     replaced_.vms.push_back({old, now});
   index(old.get(), now.get());
   const bool same_needs = old && needs_of_vm(*old) == needs_of_vm(*now) &&
-                          needs_here(*old) == needs_here(*now) &&
+                          needs_on_node(*old) == needs_on_node(*now) &&
                           ports_of(*old) == ports_of(*now) && group_of(*old) == group_of(*now) &&
                           std::ranges::equal(old->spec().devices(), now->spec().devices());
   if (!same_needs) {
@@ -206,7 +206,7 @@ void fleet::put_vm(pb::Vm vm) {
     charge_tenant(now->spec().tenant(), 1, needs_of_vm(*now), sign::plus);
   }
 
-  const bool same_place = old && slot_of(*old) == slot_of(*now) &&
+  const bool same_place = old && reserved_node_of(*old) == reserved_node_of(*now) &&
                           migration_target_of(*old) == migration_target_of(*now) &&
                           replica_only_nodes(*old) == replica_only_nodes(*now);
   if (same_place && same_needs && old->node() == now->node() && old->phase() == now->phase())
@@ -229,14 +229,14 @@ void fleet::index(const pb::Vm* old, const pb::Vm* now) {
   std::apply([&](auto&... each) { (each.update(old, now), ...); }, indexes_);
 }
 
-void fleet::note(const std::string& disk) {
+void fleet::mark_changed(const std::string& disk) {
   if (changes_ != nullptr) changes_->disks.push_back(disk);
 }
 
 void fleet::put_disk(pb::NamedDisk disk) {
   remove_disk(disk.key());
   charge(disk, sign::plus);
-  note(disk.key());
+  mark_changed(disk.key());
   disk_files_.emplace(disk.disk().id(), disk.key());
   disks_.put(std::move(disk));
 }
@@ -244,7 +244,7 @@ void fleet::put_disk(pb::NamedDisk disk) {
 void fleet::remove_disk(const std::string& key) {
   const auto* old = disks_.find(key);
   if (old == nullptr) return;
-  note(key);
+  mark_changed(key);
   charge(*old, sign::minus);
   disk_files_.erase(old->disk().id());
   disks_.erase(key);
@@ -261,13 +261,13 @@ void fleet::remove_vm(vm_id id) {
   charge(*gone.vm, sign::minus);
   names_.erase(vm_name_order::key_of(gone.vm));
   if (changes_ != nullptr) replaced_.vms.push_back({gone.vm, nullptr});
-  note(id);
-  bump_versions(slot_of(*gone.vm) || !replica_only_nodes(*gone.vm).empty());
+  mark_changed(id);
+  bump_versions(reserved_node_of(*gone.vm) || !replica_only_nodes(*gone.vm).empty());
 }
 
 /// Records the state of the VM's nodes before the VM is added or removed.
 void fleet::remember(const pb::Vm& vm) {
-  if (const auto slot = slot_of(vm)) inventory_.remember(slot, index_, group_of(vm));
+  if (const auto slot = reserved_node_of(vm)) inventory_.remember(slot, index_, group_of(vm));
   if (const auto target = migration_target_of(vm))
     inventory_.remember(target, index_, group_of(vm));
   for (const auto node : replica_only_nodes(vm)) inventory_.remember(node, index_);
@@ -279,13 +279,13 @@ void fleet::charge(const pb::Vm& vm, sign s) {
   for (const auto node : replica_only_nodes(vm))
     charge_node(node, {0, 0, disk_bytes_of(vm.spec())}, s, nullptr);
   if (const auto target = migration_target_of(vm)) {
-    const auto needs = needs_here(vm);
+    const auto needs = needs_on_node(vm);
     charge_node(target, {needs.vcpus, needs.memory_bytes, 0}, s, nullptr);
     charge_group(vm, target, s);
   }
-  const auto slot = slot_of(vm);
+  const auto slot = reserved_node_of(vm);
   if (!slot) return;
-  charge_node(slot, needs_here(vm), s, &vm);
+  charge_node(slot, needs_on_node(vm), s, &vm);
   charge_group(vm, slot, s);
 }
 
@@ -303,7 +303,7 @@ void fleet::charge(const pb::NamedDisk& disk, sign s) {
 void fleet::charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes,
                           sign s) {
   const auto* known = tenants_.find(std::string_view{name});
-  tenant_use now = known == nullptr ? tenant_use{name, 0, {}} : *known;
+  tenant_usage now = known == nullptr ? tenant_usage{name, 0, {}} : *known;
   if (s == sign::plus) {
     now.vms += vms;
     now.takes += takes;
@@ -324,10 +324,10 @@ void fleet::charge_node(node_id where, const resources& needs, sign s, const pb:
   node_usage now = *n;
   if (s == sign::plus) {
     now.allocated += needs;
-    if (is_in_sums(*n)) inventory_.sums.allocated += needs;
+    if (counts_in_totals(*n)) inventory_.sums.allocated += needs;
   } else {
     now.allocated -= needs;
-    if (is_in_sums(*n)) inventory_.sums.allocated -= needs;
+    if (counts_in_totals(*n)) inventory_.sums.allocated -= needs;
   }
   if (resident != nullptr) add_to_count(now.vms[phase_of(*resident)], static_cast<int>(s));
   replace_usage(*n, std::move(now));
@@ -358,8 +358,8 @@ void fleet::count_node(const node_usage& n, sign s) {
   const auto state = n.info->state();
   add_to_count(inventory_.sums.nodes_by_state[static_cast<std::size_t>(state)],
                static_cast<int>(s));
-  if (is_in_sums(n) && s == sign::plus) inventory_.sums.allocated += n.allocated;
-  if (is_in_sums(n) && s == sign::minus) inventory_.sums.allocated -= n.allocated;
+  if (counts_in_totals(n) && s == sign::plus) inventory_.sums.allocated += n.allocated;
+  if (counts_in_totals(n) && s == sign::minus) inventory_.sums.allocated -= n.allocated;
   if (state == pb::NODE_LEFT) return;
   if (n.info->removed()) return add_to_count(inventory_.sums.nodes_leaving, static_cast<int>(s));
   add_to_count(inventory_.sums.nodes, static_cast<int>(s));
@@ -393,11 +393,11 @@ void fleet::put_node(pb::Node node) {
   count_node(now, sign::plus);
   sum_ += hash(now);
   inventory_.nodes.put(std::move(now));
-  note(id);
+  mark_changed(id);
   bump_versions(true);
 }
 
-void fleet::note_round_robin(node_id chosen) {
+void fleet::record_round_robin(node_id chosen) {
   inventory_.round_robin = chosen;
   bump_versions(true);
 }
@@ -421,7 +421,8 @@ bool fleet::restore_vm(pb::Vm vm) {
   const auto& spec = vm.spec();
   if (vm.id() == 0 || vms_.find(vm_id{vm.id()}) != nullptr || !pb::Phase_IsValid(vm.phase()))
     return false;
-  if (const auto slot = slot_of(vm); slot && inventory_.find(slot) == nullptr) return false;
+  if (const auto slot = reserved_node_of(vm); slot && inventory_.find(slot) == nullptr)
+    return false;
   if (const auto to = migration_target_of(vm); to && inventory_.find(to) == nullptr) return false;
   for (const auto node : replica_only_nodes(vm))
     if (inventory_.find(node) == nullptr) return false;
@@ -475,7 +476,7 @@ void fleet_copy::dispose(const std::function<void()>& between) {
 }
 
 restored fleet::restore(const pb::SnapshotRecord& record) {
-  if (!record.has_vm() && !record.has_node() && !record.has_disk()) return restored::others;
+  if (!record.has_vm() && !record.has_node() && !record.has_disk()) return restored::other_table;
   const bool fits = record.has_vm()     ? restore_vm(record.vm())
                     : record.has_disk() ? restore_disk(record.disk())
                                         : restore_node(record.node());

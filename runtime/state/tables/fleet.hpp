@@ -77,7 +77,7 @@ using disk_table = named_table<pb::NamedDisk, &pb::NamedDisk::key, disk_rules>;
 [[nodiscard]] std::string disk_key(std::string_view tenant, std::string_view name);
 
 /// The resources that a tenant uses: all its VMs, in any phase, and its detached disks.
-struct tenant_use {
+struct tenant_usage {
   std::string tenant;
   std::uint64_t vms = 0;
   resources takes;
@@ -85,13 +85,13 @@ struct tenant_use {
 
 struct tenant_order {
   using key_type = std::string;
-  static std::string_view key_of(const tenant_use& u) noexcept { return u.tenant; }
+  static std::string_view key_of(const tenant_usage& u) noexcept { return u.tenant; }
   static std::strong_ordering compare(std::string_view a, std::string_view b) noexcept {
     return a.compare(b) <=> 0;
   }
 };
 
-using tenant_tree = cow_tree<tenant_use, tenant_order>;
+using tenant_tree = cow_tree<tenant_usage, tenant_order>;
 using vm_name_tree = cow_tree<vm_ptr, vm_name_order>;
 using node_tree = cow_tree<node_usage, node_order>;
 
@@ -164,7 +164,7 @@ class fleet {
   /// Creates or replaces the node with that id; `allocated` is ignored.
   void put_node(pb::Node node);
   /// Records the node that round robin has chosen.
-  void note_round_robin(node_id chosen);
+  void record_round_robin(node_id chosen);
   /// Changes the feature level, which invalidates all cached placements.
   void set_level(std::uint32_t level);
 
@@ -176,7 +176,7 @@ class fleet {
   [[nodiscard]] std::shared_ptr<const state::inventory> publish() const;
   /// Ids of the VMs assigned to the node, ascending.
   [[nodiscard]] const std::set<vm_id>& vms_on(node_id node) const {
-    return by<slot_index>().on(node);
+    return by<node_index>().on(node);
   }
   /// Returns the usage of each tenant that has VMs or disks.
   [[nodiscard]] const tenant_tree& tenants() const noexcept { return tenants_; }
@@ -223,9 +223,9 @@ class fleet {
   void count_node(const node_usage& n, sign s);
   void replace_usage(const node_usage& old, node_usage now);
   void bump_versions(bool placement);
-  void note(vm_id id);
-  void note(node_id id);
-  void note(const std::string& disk);
+  void mark_changed(vm_id id);
+  void mark_changed(node_id id);
+  void mark_changed(const std::string& disk);
 
   log_index index_;
   changes* changes_ = nullptr;

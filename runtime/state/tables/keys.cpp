@@ -63,7 +63,7 @@ void kv_item::release() const noexcept {
 void key_table::put(std::string_view key, const slice& value, std::uint64_t version) {
   const auto where = tree_.descend(key);
   const hash128 hash = hash_of(object_kind::kv, version, key, value.text());
-  tree_.look(where);
+  tree_.prefetch_match(where);
   auto item = kv_item::make(key, value, version, hash);
   sum_ += hash;
   bytes_ += item->stored_bytes();
@@ -97,7 +97,7 @@ void key_copy::write(record_writer& out) const {
 }
 
 restored key_table::restore(const pb::SnapshotRecord& record) {
-  if (!record.has_kv()) return restored::others;
+  if (!record.has_kv()) return restored::other_table;
   const auto& kv = record.kv();
   if (find(kv.key()) != nullptr) return restored::contradicts;
   put(kv.key(), slice::copy_of(kv.value()), kv.version());
@@ -139,7 +139,7 @@ void no_such_key(std::string_view key, pb::Answer& answer) {
 }
 
 /// Answers a write with the key's new version. The value is omitted, because the client has it.
-void written(std::string_view key, std::uint64_t version, pb::Answer& answer) {
+void answer_with_version(std::string_view key, std::uint64_t version, pb::Answer& answer) {
   auto* kv = answer.mutable_kv();
   kv->set_key(key.data(), key.size());
   kv->set_version(version);
@@ -182,7 +182,7 @@ void key_commands::put(const kv_put_view& put, pb::Answer& answer, changes& chan
   if (!has_capacity(put.key, put.value.size(), answer)) return;
   kv.put(put.key, put.value, applied.value());
   changed.kv = true;
-  written(put.key, applied.value(), answer);
+  answer_with_version(put.key, applied.value(), answer);
 }
 
 void key_commands::cas(const pb::KvCas& cas, pb::Answer& answer, changes& changed) {
@@ -197,7 +197,7 @@ void key_commands::cas(const pb::KvCas& cas, pb::Answer& answer, changes& change
   if (!has_capacity(cas.key(), cas.value().size(), answer)) return;
   kv.put(cas.key(), slice::copy_of(cas.value()), applied.value());
   changed.kv = true;
-  written(cas.key(), applied.value(), answer);
+  answer_with_version(cas.key(), applied.value(), answer);
 }
 
 void key_commands::remove(const pb::KvDelete& del, pb::Answer& answer, changes& changed) {
@@ -225,7 +225,7 @@ void get(const machine::tables& tables, const pb::KvGet& q, pb::Answer& out) {
 class kv_listing final : public chunked_listing {
  public:
   kv_listing(const kv_tree& items, const pb::KvList& q)
-      : chunked_listing(pb::Answer::kKvItemsFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kKvItemsFieldNumber, page_size_for(q.limit())),
         items_(items),
         prefix_(q.prefix()),
         from_(q.prefix()) {

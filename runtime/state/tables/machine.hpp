@@ -247,6 +247,6 @@ class machine {
 };
 
 /// Declares the permissions that a query requires (required_permissions.hpp).
-using query_needs = void (&)(const machine::tables&, const pb::Query&, permission_check&);
+using query_authorizer = void (&)(const machine::tables&, const pb::Query&, permission_check&);
 
 }  // namespace blixard::state

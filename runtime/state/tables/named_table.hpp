@@ -83,7 +83,7 @@ class named_table {
   [[nodiscard]] copy frozen() const { return {tree_}; }
   [[nodiscard]] restored restore(const pb::SnapshotRecord& record) {
     const auto& reflection = *record.GetReflection();
-    if (!reflection.HasField(record, field())) return restored::others;
+    if (!reflection.HasField(record, field())) return restored::other_table;
     const auto& message = static_cast<const Message&>(reflection.GetMessage(record, field()));
     if (find((message.*Name)()) != nullptr) return restored::contradicts;
     put(message);
@@ -133,7 +133,7 @@ class named_listing final : public chunked_listing {
   using show = std::function<std::string(const typename Table::item&)>;
 
   named_listing(int result, const Table& table, std::uint32_t limit, std::string after, show shown)
-      : chunked_listing(result, items_of(limit)),
+      : chunked_listing(result, page_size_for(limit)),
         items_(table.items()),
         from_(after.empty() ? std::move(after) : std::move(after) + '\0'),
         shown_(std::move(shown)) {}

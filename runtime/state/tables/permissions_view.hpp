@@ -21,14 +21,14 @@ struct permissions_view {
 
   /// Returns true if access control is enabled: the cluster has user rows or its own certificate
   /// authority.
-  [[nodiscard]] bool is_in_force() const noexcept { return !names.empty() || !authorities.empty(); }
+  [[nodiscard]] bool is_enforced() const noexcept { return !names.empty() || !authorities.empty(); }
   [[nodiscard]] permissions of(const pb::Who& who) const;
   /// Finds a token by the SHA-256 of its secret. Returns null if there is none. The token may have
   /// expired.
   [[nodiscard]] const pb::Token* token(std::string_view hash) const;
   /// Returns the key (pb::Node.key) that is recorded for the id, for a member or for a host that
   /// has claimed the id and is about to join. Empty if there is none.
-  [[nodiscard]] std::string noted_key(node_id id) const;
+  [[nodiscard]] std::string recorded_key(node_id id) const;
 };
 
 /// Returns the pb::Token.id for that hash.

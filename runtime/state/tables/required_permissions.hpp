@@ -52,7 +52,7 @@ void any_role(const tables& t, const pb::Query& q, permission_check& j);
 void any_role_or_itself(const tables& t, const pb::Query& q, permission_check& j);
 /// Requires a role in the tenant of each VM that the query names. Otherwise the VM is reported as
 /// not found.
-void sees_vm(const tables& t, const pb::Query& q, permission_check& j);
+void vm_viewer(const tables& t, const pb::Query& q, permission_check& j);
 void console_write(const tables& t, const pb::Query& q, permission_check& j);
 void admin_of_all(const tables& t, const pb::Query& q, permission_check& j);
 
@@ -77,13 +77,14 @@ namespace blixard::state {
 [[nodiscard]] bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept;
 /// Removes the tenants in which the caller has no role from the network. Returns nullopt if the
 /// network is open to none of the caller's tenants.
-[[nodiscard]] std::optional<pb::Network> as_seen(const permissions& caller, pb::Network network);
+[[nodiscard]] std::optional<pb::Network> visible_network(const permissions& caller,
+                                                         pb::Network network);
 
 /// Returns true if the VM has data that only operators may see: environment variables, user data or
 /// a password hash.
 [[nodiscard]] bool has_secrets(const pb::Vm& vm) noexcept;
-void leave_out_secrets(pb::Vm& vm);
+void redact_secrets(pb::Vm& vm);
 /// Removes the files of VMs that the caller may not see from the node.
-void leave_out_files(const permissions& caller, pb::Node& node);
+void redact_files(const permissions& caller, pb::Node& node);
 
 }  // namespace blixard::state

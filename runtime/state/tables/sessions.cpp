@@ -103,8 +103,9 @@ hash128 session_table::hash(const former_client& c) {
   return hash_of(object_kind::session, c.seq, as_bytes(c.name), as_bytes(c.last_index));
 }
 
-session_table::looked_up session_table::look_up(std::string_view client, std::uint64_t seq,
-                                                std::uint64_t command, std::uint64_t who) const {
+session_table::lookup_result session_table::look_up(std::string_view client, std::uint64_t seq,
+                                                    std::uint64_t command,
+                                                    std::uint64_t who) const {
   const session* s = clients_.find(client);
   if (s == nullptr) {
     const auto* former = former_.empty() ? nullptr : former_.find(client_key(client));
@@ -115,7 +116,7 @@ session_table::looked_up session_table::look_up(std::string_view client, std::ui
     const auto agree = [](std::uint64_t a, std::uint64_t b) { return a == 0 || b == 0 || a == b; };
     const bool same = agree(command, r->command) &&
                       (agree(who, r->who) || injected(access_bug::repeat_by_any_name));
-    return {same ? verdict::repeated : verdict::another, r->answer, r->texts, s->floor};
+    return {same ? verdict::repeated : verdict::different_command, r->answer, r->texts, s->floor};
   }
   if (seq <= s->floor) return {verdict::forgotten, nullptr, nullptr, s->floor};
   return {};
@@ -320,7 +321,7 @@ void session_copy::dispose(const std::function<void()>& between) {
 }
 
 restored session_table::restore(const pb::SnapshotRecord& record) {
-  if (!record.has_session()) return restored::others;
+  if (!record.has_session()) return restored::other_table;
   const auto& s = record.session();
   const auto as = [](bool fits) { return fits ? restored::yes : restored::contradicts; };
   if (s.client().empty())  // an evicted client: real client names are never empty

@@ -126,8 +126,8 @@ class session_table {
   session_table();  // uses the limits in limits.hpp
   explicit session_table(session_bounds bounds) : bounds_(bounds) {}
 
-  enum class verdict : std::uint8_t { fresh, repeated, another, forgotten };
-  struct looked_up {
+  enum class verdict : std::uint8_t { fresh, repeated, different_command, forgotten };
+  struct lookup_result {
     verdict what = verdict::fresh;
     std::shared_ptr<const std::string> answer;  // set for `repeated`
     std::shared_ptr<const std::string> texts;   // set for `repeated`
@@ -136,8 +136,8 @@ class session_table {
   /// Classifies a command before it is executed. `command` is its fingerprint and `who` is the hash
   /// of the caller's name; 0 means unknown. The same command from another caller counts as a
   /// different command.
-  [[nodiscard]] looked_up look_up(std::string_view client, std::uint64_t seq,
-                                  std::uint64_t command = 0, std::uint64_t who = 0) const;
+  [[nodiscard]] lookup_result look_up(std::string_view client, std::uint64_t seq,
+                                      std::uint64_t command = 0, std::uint64_t who = 0) const;
 
   /// Stores the answer to a new command, and evicts the oldest entries beyond the limits. Without a
   /// fingerprint (level 0), an evicted client leaves no record. `texts` is not part of the digest,

@@ -180,8 +180,8 @@ template <class Tables>
 bool restore(const pb::SnapshotRecord& record, Tables& into) {
   if (record.has_vm() && record.vm().id() >= into.next_vm_id) return false;
   const auto taken = [&](auto&... table) {
-    auto by = restored::others;
-    (void)((by = table.restore(record), by != restored::others) || ...);
+    auto by = restored::other_table;
+    (void)((by = table.restore(record), by != restored::other_table) || ...);
     return by;
   };
   return std::apply(taken, into.all) == restored::yes;

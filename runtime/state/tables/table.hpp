@@ -38,7 +38,7 @@ class record_writer {
 
 /// The result of restoring a snapshot record: it belongs to another table, was restored, or
 /// contradicts earlier records.
-enum class restored : std::uint8_t { others, yes, contradicts };
+enum class restored : std::uint8_t { other_table, yes, contradicts };
 
 struct rule_set;
 
@@ -81,7 +81,7 @@ enum class size_check : std::uint8_t {
 
 /// Declares the permissions that a command requires (required_permissions.hpp). It is a reference,
 /// so a rule cannot be written without one.
-using command_needs = void (&)(const machine::tables&, const pb::Command&, permission_check&);
+using command_authorizer = void (&)(const machine::tables&, const pb::Command&, permission_check&);
 
 /// One command. The fields are ordered so that an initializer cannot omit any.
 struct command_rule {
@@ -89,7 +89,7 @@ struct command_rule {
   std::uint32_t level;  // the first feature level that has the command (level.hpp)
   proposer from;
   state::size_check size_check;
-  command_needs needs;
+  command_authorizer needs;
   /// Changes the tables and fills in the answer. A refused command must change nothing.
   void (*run)(const command_context&, const pb::Command&, applied_result&);
 };
@@ -97,7 +97,7 @@ struct command_rule {
 /// One query. It sets `answer` if its answer is short, or `list` if the answer may be long.
 struct query_rule {
   int field;  // field number in pb::Query
-  query_needs needs;
+  query_authorizer needs;
   void (*answer)(const machine::tables&, const pb::Query&, pb::Answer&) = nullptr;
   std::unique_ptr<listing> (*list)(const machine::tables&, const pb::Query&,
                                    const list_options&) = nullptr;
@@ -123,12 +123,12 @@ struct rule_set {
   std::vector<names_rule> names;
   /// Optional quota check. Returns true if the tenant may have these resources. Otherwise writes
   /// the error to the answer.
-  bool (*admits)(const command_context&, const demand&, pb::Answer&) = nullptr;
+  bool (*check_quota)(const command_context&, const demand&, pb::Answer&) = nullptr;
 };
 
 /// Runs the `check_quota` function of every rule set that has one (rules/cluster/quotas.cpp).
 /// Returns false and sets the error in `answer` if the tenant would exceed its quota.
-[[nodiscard]] bool all_admit(const command_context& w, const demand& more, pb::Answer& answer);
+[[nodiscard]] bool check_quotas(const command_context& w, const demand& more, pb::Answer& answer);
 
 /// These return null if this version has no such rule.
 [[nodiscard]] const command_rule* rule_of_command(std::uint32_t field) noexcept;

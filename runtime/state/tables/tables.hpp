@@ -28,15 +28,15 @@ struct machine::tables {
   pb::Who who;                     // its caller
   permissions caller_permissions;  // the caller's permissions
   bool has_pending_event =
-      false;            // `scratch` holds that command, and its event is not yet recorded
-  missing_role lacked;  // the missing role, if the command was refused for that
+      false;                 // `scratch` holds that command, and its event is not yet recorded
+  missing_role denied_role;  // the missing role, if the command was refused for that
   std::uint64_t next_vm_id = 1;
   all_tables all;
   key_table& kv = std::get<key_table>(all);
   fleet& vms_and_nodes = std::get<fleet>(all);
   session_table& sessions = std::get<session_table>(all);
-  std::vector<pb::Event> noted;  // events of the entry being applied (events.hpp)
-  pb::Command scratch;           // reused for every command, to avoid allocations
+  std::vector<pb::Event> pending_events;  // events of the entry being applied (events.hpp)
+  pb::Command scratch;                    // reused for every command, to avoid allocations
 
   // --- machine.cpp
   void apply(const entry& e, applied_result& out);
@@ -66,7 +66,7 @@ struct machine::tables {
                     const entry& e, applied_result& out, Run&& run);
   void dispatch(const pb::Command& command, applied_result& out);
   [[nodiscard]] hash128 counters_hash() const;
-  void whole_list(const pb::Query& query, pb::Answer& out) const;
+  void answer_with_full_list(const pb::Query& query, pb::Answer& out) const;
 };
 
 /// The context of the command being applied.
@@ -119,7 +119,7 @@ void reply(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
 
 /// Like `reply`, for an answer that omits what the caller may not see.
 template <auto Part, auto What>
-void reply_as_seen(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
+void reply_filtered(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   What(t, (query.*Part)(), t.permissions_of(query.who()), out);
 }
 
@@ -127,9 +127,9 @@ void reply_as_seen(const machine::tables& t, const pb::Query& query, pb::Answer&
 void put_key(const command_context& w, const kv_put_view& put, applied_result& out);
 /// Records that no VM of the former cluster can still be running (machine::former_nodes_may_run).
 /// Returns false if that was already recorded.
-[[nodiscard]] bool former_nodes_ended(const command_context& w, applied_result& out);
+[[nodiscard]] bool mark_former_nodes_stopped(const command_context& w, applied_result& out);
 /// Updates the nodes from a Raft configuration change.
-void learn_members(const command_context& w, const pb::ConfChange& change);
+void apply_membership_change(const command_context& w, const pb::ConfChange& change);
 
 /// Assigns the VM to the node, which starts it if it should be running.
 void assign(const command_context& w, pb::Vm& vm, node_id node);

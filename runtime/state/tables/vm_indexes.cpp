@@ -9,19 +9,19 @@ namespace blixard::state {
 namespace {
 
 template <class Index, class Key>
-const std::set<vm_id>& all_of(const Index& index, const Key& key) {
+const std::set<vm_id>& find_all(const Index& index, const Key& key) {
   static const std::set<vm_id> none;
   const auto it = index.find(key);
   return it == index.end() ? none : it->second;
 }
 
 template <class Index, class Key>
-vm_id one_of(const Index& index, const Key& key) {
+vm_id find_one(const Index& index, const Key& key) {
   const auto it = index.find(key);
   return it == index.end() ? vm_id{} : it->second;
 }
 
-std::vector<std::string_view> files_of(const pb::Vm* vm) {
+std::vector<std::string_view> file_ids_of(const pb::Vm* vm) {
   std::vector<std::string_view> out;
   if (vm == nullptr || vm->disks().empty()) return out;
   out.emplace_back(vm->uuid());
@@ -30,11 +30,11 @@ std::vector<std::string_view> files_of(const pb::Vm* vm) {
 }
 
 /// Returns the UUID of a VM without a disk, or an empty string for any other VM.
-std::string_view bare_machine(const pb::Vm* vm) {
+std::string_view diskless_vm_uuid(const pb::Vm* vm) {
   return vm != nullptr && vm->disks().empty() ? std::string_view{vm->uuid()} : std::string_view{};
 }
 
-std::vector<std::string> attached_to(const pb::Vm* vm) {
+std::vector<std::string> attached_disk_keys(const pb::Vm* vm) {
   std::vector<std::string> out;
   if (vm == nullptr) return out;
   for (const auto& disk : vm->disks())
@@ -49,7 +49,7 @@ pending_position pending_position::of(const pb::Vm& vm) noexcept {
   return {-std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};
 }
 
-void slot_index::update(const pb::Vm* old, const pb::Vm* now) {
+void node_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto node_of = [](const pb::Vm* vm) { return node_id{vm == nullptr ? 0 : vm->node()}; };
   if (const auto before = node_of(old), after = node_of(now); before != after) {
     if (before) by_node_[before].erase(vm_id{old->id()});
@@ -59,15 +59,15 @@ void slot_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (now != nullptr && is_pending(*now)) pending_.insert(pending_position::of(*now));
 }
 
-const std::set<vm_id>& slot_index::on(node_id node) const { return all_of(by_node_, node); }
+const std::set<vm_id>& node_index::on(node_id node) const { return find_all(by_node_, node); }
 
 /// Ids are random, so two VMs can share one only in a fabricated log. The first VM then keeps it.
 void disk_index::update(const pb::Vm* old, const pb::Vm* now) {
-  const auto before = files_of(old);
-  const auto after = files_of(now);
-  if (const auto was = bare_machine(old), is = bare_machine(now); was != is) {
-    if (!was.empty()) bare_.erase(std::string{was});
-    if (!is.empty()) bare_.emplace(is, now->id());
+  const auto before = file_ids_of(old);
+  const auto after = file_ids_of(now);
+  if (const auto was = diskless_vm_uuid(old), is = diskless_vm_uuid(now); was != is) {
+    if (!was.empty()) diskless_.erase(std::string{was});
+    if (!is.empty()) diskless_.emplace(is, now->id());
   }
   if (before == after) return;
   for (const auto id : before)
@@ -76,20 +76,20 @@ void disk_index::update(const pb::Vm* old, const pb::Vm* now) {
       by_file_.erase(it);
   for (const auto id : after)
     if (!id.empty()) by_file_.emplace(id, vm_id{now->id()});
-  for (const auto& key : attached_to(old)) attached_.erase(key);
-  for (auto& key : attached_to(now)) attached_.emplace(std::move(key), now->id());
+  for (const auto& key : attached_disk_keys(old)) attached_.erase(key);
+  for (auto& key : attached_disk_keys(now)) attached_.emplace(std::move(key), now->id());
 }
 
 vm_id disk_index::with_files(std::string_view id) const {
-  return one_of(by_file_, std::string{id});
+  return find_one(by_file_, std::string{id});
 }
 
-vm_id disk_index::with_machine(std::string_view uuid) const {
+vm_id disk_index::with_uuid(std::string_view uuid) const {
   const auto id = with_files(uuid);
-  return id ? id : one_of(bare_, std::string{uuid});
+  return id ? id : find_one(diskless_, std::string{uuid});
 }
 
-vm_id disk_index::with_attached(std::string_view key) const { return one_of(attached_, key); }
+vm_id disk_index::with_attached(std::string_view key) const { return find_one(attached_, key); }
 
 void task_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (old != nullptr && old->has_move()) by_task_.erase(old->move().index());
@@ -102,7 +102,7 @@ void task_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (now != nullptr && now->has_verifying()) by_task_.emplace(now->verifying().id(), now->id());
 }
 
-vm_id task_index::of_task(std::uint64_t id) const { return one_of(by_task_, id); }
+vm_id task_index::with_task(std::uint64_t id) const { return find_one(by_task_, id); }
 
 void image_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto each = [this](const pb::Vm* vm, const auto& f) {
@@ -122,19 +122,19 @@ void image_index::update(const pb::Vm* old, const pb::Vm* now) {
 }
 
 const std::set<vm_id>& image_index::named(std::string_view image) const {
-  return all_of(by_name_, image);
+  return find_all(by_name_, image);
 }
 
 const std::set<vm_id>& image_index::in_drive(std::string_view image) const {
-  return all_of(by_medium_, image);
+  return find_all(by_medium_, image);
 }
 
-const std::set<vm_id>& image_index::to_begin_as(std::string_view hash) const {
-  return all_of(by_base_, hash);
+const std::set<vm_id>& image_index::unwritten_from_base(std::string_view hash) const {
+  return find_all(by_base_, hash);
 }
 
-const std::set<vm_id>& image_index::began_as(std::string_view hash) const {
-  return all_of(by_former_base_, hash);
+const std::set<vm_id>& image_index::written_from_base(std::string_view hash) const {
+  return find_all(by_former_base_, hash);
 }
 
 }  // namespace blixard::state

@@ -30,7 +30,7 @@ struct pending_position {
 };
 
 /// Indexes VMs by their node, and lists the pending VMs.
-class slot_index {
+class node_index {
  public:
   /// Every index has this function. `old` is null for a new VM; `now` is null for a deleted one.
   void update(const pb::Vm* old, const pb::Vm* now);
@@ -52,13 +52,13 @@ class disk_index {
   /// Finds a VM that has a disk by the id of its files (pb::Vm.uuid, pb::Disk.id).
   [[nodiscard]] vm_id with_files(std::string_view id) const;
   /// Finds a VM by pb::Vm.uuid, with or without a disk.
-  [[nodiscard]] vm_id with_machine(std::string_view uuid) const;
+  [[nodiscard]] vm_id with_uuid(std::string_view uuid) const;
   /// Finds a VM by the disk_key() of an attached disk.
   [[nodiscard]] vm_id with_attached(std::string_view key) const;
 
  private:
   std::unordered_map<std::string, vm_id> by_file_;
-  std::unordered_map<std::string, vm_id> bare_;  // VMs without a disk, by uuid
+  std::unordered_map<std::string, vm_id> diskless_;  // VMs without a disk, by uuid
   std::map<std::string, vm_id, std::less<>> attached_;
 };
 
@@ -71,9 +71,9 @@ class image_index {
   [[nodiscard]] const std::set<vm_id>& named(std::string_view image) const;
   /// Returns the VMs with a disk that is based on that file (pb::ImageFile.hash) and has never been
   /// written to.
-  [[nodiscard]] const std::set<vm_id>& to_begin_as(std::string_view hash) const;
+  [[nodiscard]] const std::set<vm_id>& unwritten_from_base(std::string_view hash) const;
   /// Returns the VMs with a disk that was based on that file and has been written to since.
-  [[nodiscard]] const std::set<vm_id>& began_as(std::string_view hash) const;
+  [[nodiscard]] const std::set<vm_id>& written_from_base(std::string_view hash) const;
   /// Returns the VMs that have the image in a CD drive, now or after their next start.
   [[nodiscard]] const std::set<vm_id>& in_drive(std::string_view image) const;
 
@@ -91,12 +91,12 @@ class task_index {
   void update(const pb::Vm* old, const pb::Vm* now);
 
   /// Finds a VM by task id (pb::Vm.move, pb::Vm.verifying, pb::Vm.suspension).
-  [[nodiscard]] vm_id of_task(std::uint64_t id) const;
+  [[nodiscard]] vm_id with_task(std::uint64_t id) const;
 
  private:
   std::unordered_map<std::uint64_t, vm_id> by_task_;
 };
 
-using vm_indexes = std::tuple<slot_index, disk_index, image_index, task_index, address_book>;
+using vm_indexes = std::tuple<node_index, disk_index, image_index, task_index, address_book>;
 
 }  // namespace blixard::state

@@ -157,7 +157,7 @@ void controller::wait(const file& orders, const file& answer) {
 
 /// Takes the lock. An earlier instance that missed its `release` may still hold it, and is sent
 /// one.
-bool take_over(const file& lock) {
+bool acquire_lock(const file& lock) {
   constexpr int exclusive_nonblocking = 2 | 4;
   for (int tries = 0; tries < 200; ++tries) {
     if (call(__NR_flock, lock.fd(), exclusive_nonblocking) == 0) return true;
@@ -180,7 +180,7 @@ void report(std::string_view what) {
 
 void serve(const order& source, const char* renew_sh, long agent) {
   const file lock{directory, O_RDONLY | O_DIRECTORY};
-  if (!take_over(lock)) return report("they are already frozen for another snapshot");
+  if (!acquire_lock(lock)) return report("they are already frozen for another snapshot");
   constexpr int named_pipe = 0010600;
   call(__NR_mknod, orders_path, named_pipe, 0);
   const file orders{orders_path, O_RDWR | O_NONBLOCK};

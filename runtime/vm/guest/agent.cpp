@@ -38,7 +38,7 @@ bool agent_listens(const std::string& chardevs) {
          });
 }
 
-bool agent_reader::keeps(char c) noexcept {
+bool agent_reader::should_keep(char c) noexcept {
   const bool is_quote = c == '"' && !escaped_;
   escaped_ = c == '\\' && !escaped_;
   if (!text_bytes_) ++structure_bytes_;
@@ -57,7 +57,7 @@ std::vector<qmp_message> agent_reader::feed(std::string_view bytes) {
       const bool fits = line_.size() < line_max_bytes && structure_bytes_ <= structure_max_bytes;
       out.push_back(fits ? parse_qmp(line_) : qmp_message{});
       *this = agent_reader{};
-    } else if (keeps(c) && line_.size() < line_max_bytes) {
+    } else if (should_keep(c) && line_.size() < line_max_bytes) {
       line_ += c;
     }
   }
@@ -66,7 +66,7 @@ std::vector<qmp_message> agent_reader::feed(std::string_view bytes) {
 
 // ------------------------------------------------------------------ requests
 
-void guest_agent::ask(agent_request request, agent_handler done, std::uint64_t now_ms) {
+void guest_agent::submit(agent_request request, agent_handler done, std::uint64_t now_ms) {
   if (waiting_.size() >= waiting_max)
     return done(
         agent_error(errc::unavailable, "too many requests are waiting for the guest agent"));
@@ -84,7 +84,7 @@ void guest_agent::connect(std::uint64_t now_ms) {
   used_ms_ = now_ms;
 }
 
-void guest_agent::ask_first(agent_request request, agent_handler done, std::uint64_t now_ms) {
+void guest_agent::send_urgent(agent_request request, agent_handler done, std::uint64_t now_ms) {
   const auto until_ms = now_ms + request.within_ms;
   waiting_.push_front({std::move(request), std::move(done), until_ms, true});
   due_ms_ = now_ms;
@@ -93,7 +93,7 @@ void guest_agent::ask_first(agent_request request, agent_handler done, std::uint
 /// Drops any queued freeze or thaw, which would otherwise run after the new one and undo it.
 void guest_agent::begin_round() {
   ++round_;
-  holds_ = true;
+  holds_guest_ = true;
   thaw_ms_.reset();
   std::erase_if(waiting_, [](const pending_request& one) { return one.is_freeze_or_thaw; });
 }
@@ -104,14 +104,14 @@ std::string guest_agent::thaw_marker_path() const { return directory_ + "/thaw-o
 void guest_agent::forget_thaw() const { ::unlink(thaw_marker_path().c_str()); }
 
 void guest_agent::resume(std::uint64_t now_ms) {
-  if (!holds_ && !thaw_ms_ && ::access(thaw_marker_path().c_str(), F_OK) == 0) thaw(now_ms);
+  if (!holds_guest_ && !thaw_ms_ && ::access(thaw_marker_path().c_str(), F_OK) == 0) thaw(now_ms);
 }
 
 void guest_agent::freeze(std::uint64_t now_ms) {
   const unique_fd marker{::open(thaw_marker_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
   begin_round();
   frozen_.reset();
-  ask_first(
+  send_urgent(
       {.command = "guest-fsfreeze-freeze"},
       [this](const agent_response& file_systems) {
         frozen_ = file_systems && *file_systems != "0";
@@ -122,19 +122,19 @@ void guest_agent::freeze(std::uint64_t now_ms) {
 void guest_agent::thaw(std::uint64_t now_ms) {
   now_ms_ = now_ms;
   begin_round();
-  ask_thaw(thaws_max);
+  send_thaw(thaws_max);
 }
 
-void guest_agent::ask_thaw(int tries_left) {
-  ask_first(
-      {.command = thaw_command, .within_ms = thaw_again_ms},
+void guest_agent::send_thaw(int tries_left) {
+  send_urgent(
+      {.command = thaw_command, .within_ms = thaw_retry_ms},
       [this, tries_left, round = round_](const agent_response& a) {
         if (round != round_) return;
         const bool is_unanswered =
             !a && (a.error().code == errc::timeout || a.error().code == errc::unavailable);
-        holds_ = holds_ && is_unanswered && tries_left > 1;
-        if (holds_)
-          ask_thaw(tries_left - 1);
+        holds_guest_ = holds_guest_ && is_unanswered && tries_left > 1;
+        if (holds_guest_)
+          send_thaw(tries_left - 1);
         else if (is_unanswered)  // the guest may be paused, or still busy with the freeze
           thaw_ms_ = now_ms_ + thaw_later_ms;
         else
@@ -146,7 +146,7 @@ void guest_agent::ask_thaw(int tries_left) {
 void guest_agent::reset() {
   ++round_;
   thaw_ms_.reset();
-  if (std::exchange(holds_, false) && fd_) {
+  if (std::exchange(holds_guest_, false) && fd_) {
     // Best effort, because there may be no later attempt.
     unsent_ += line_for_agent(thaw_command, {});
     write();
@@ -171,18 +171,18 @@ void guest_agent::work(std::uint64_t now_ms) {
   expire_waiting();
   if (thaw_ms_ && now_ms >= *thaw_ms_) {
     thaw_ms_.reset();
-    ask_thaw(1);
+    send_thaw(1);
   }
   begin_next();
   write();
-  if (!current_ && !holds_ && now_ms >= used_ms_ + idle_ms) disconnect();
+  if (!current_ && !holds_guest_ && now_ms >= used_ms_ + idle_ms) disconnect();
 }
 
 std::optional<std::uint64_t> guest_agent::deadline() const {
   std::uint64_t at = std::min(due_ms_.value_or(UINT64_MAX), thaw_ms_.value_or(UINT64_MAX));
   if (current_)
     at = std::min(at, current_->until_ms);
-  else if (fd_ && !holds_)
+  else if (fd_ && !holds_guest_)
     at = std::min(at, used_ms_ + idle_ms);
   for (const auto& one : waiting_) at = std::min(at, one.until_ms);
   return at == UINT64_MAX ? std::nullopt : std::optional{at};
@@ -199,7 +199,7 @@ void guest_agent::expire_waiting() {
 }
 
 void guest_agent::begin_next() {
-  if (current_ || waiting_.empty() || (holds_ && !waiting_.front().is_freeze_or_thaw)) return;
+  if (current_ || waiting_.empty() || (holds_guest_ && !waiting_.front().is_freeze_or_thaw)) return;
   current_ = std::move(waiting_.front());
   waiting_.pop_front();
   current_->until_ms = now_ms_ + current_->request.within_ms;

@@ -64,7 +64,7 @@ class agent_reader {
   [[nodiscard]] std::vector<qmp_message> feed(std::string_view bytes);
 
  private:
-  [[nodiscard]] bool keeps(char c) noexcept;
+  [[nodiscard]] bool should_keep(char c) noexcept;
 
   std::string line_;
   std::optional<std::size_t> text_bytes_;  // length of the current string; nullopt outside strings
@@ -76,7 +76,7 @@ class guest_agent {
  public:
   static constexpr std::size_t waiting_max = 32;
   static constexpr std::uint64_t idle_ms = 2000;  // an idle connection is closed after this
-  static constexpr std::uint64_t thaw_again_ms = 2000;
+  static constexpr std::uint64_t thaw_retry_ms = 2000;
   /// After this many attempts, other requests are allowed again and the thaw is retried every
   /// thaw_later_ms.
   static constexpr int thaws_max = 30;
@@ -90,7 +90,7 @@ class guest_agent {
 
   /// Queues a request. `done` is called once: from work() or reset(), or immediately if the queue
   /// is full.
-  void ask(agent_request request, agent_handler done, std::uint64_t now_ms);
+  void submit(agent_request request, agent_handler done, std::uint64_t now_ms);
 
   /// Connects ahead of the first request, without sending anything. The connection lasts idle_ms.
   void connect(std::uint64_t now_ms);
@@ -105,7 +105,7 @@ class guest_agent {
   /// Drops a pending thaw, because the guest is about to boot.
   void forget_thaw() const;
   /// Returns true from freeze() until the agent responds to the thaw or thaws_max attempts fail.
-  [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
+  [[nodiscard]] bool holds_guest() const noexcept { return holds_guest_; }
 
   void work(std::uint64_t now_ms);
   /// Returns the latest time at which work() must be called.
@@ -123,10 +123,10 @@ class guest_agent {
     bool is_freeze_or_thaw = false;
   };
 
-  void ask_first(agent_request request, agent_handler done, std::uint64_t now_ms);
+  void send_urgent(agent_request request, agent_handler done, std::uint64_t now_ms);
   void begin_round();
   [[nodiscard]] std::string thaw_marker_path() const;
-  void ask_thaw(int tries_left);
+  void send_thaw(int tries_left);
   void begin_next();
   void send_request();
   void write();
@@ -151,7 +151,7 @@ class guest_agent {
   std::uint64_t used_ms_ = 0;
   std::size_t lines_ = 0;  // lines received since the last request started
 
-  bool holds_ = false;
+  bool holds_guest_ = false;
   std::optional<bool> frozen_;
   /// Incremented by each freeze and thaw, so that responses to an earlier thaw are ignored.
   std::uint64_t round_ = 0;

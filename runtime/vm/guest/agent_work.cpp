@@ -74,9 +74,9 @@ guest_command::outcome output_in(const json& status) {
 
 }  // namespace
 
-void agent_call::ask(agent_request request) {
+void agent_call::submit(agent_request request) {
   answer_ = std::make_shared<std::optional<agent_response>>();
-  by_(std::move(request), [to = answer_](const agent_response& a) { *to = a; });
+  sender_(std::move(request), [to = answer_](const agent_response& a) { *to = a; });
 }
 
 std::optional<agent_response> agent_call::take() {
@@ -90,27 +90,27 @@ guest_command::guest_command(agent_sender by, const pb::GuestExec& order, output
                              std::uint64_t now_ms)
     : call_(std::move(by)),
       answer_within_ms_(what == output::kept ? long_answer_ms : order.timeout_ms()),
-      until_ms_(now_ms + order.timeout_ms()) {
+      deadline_ms_(now_ms + order.timeout_ms()) {
   json arguments{{"path", order.argv(0)},
                  {"arg", std::vector<std::string>(order.argv().begin() + 1, order.argv().end())},
                  {"capture-output", what == output::kept}};
   if (!order.input().empty()) arguments["input-data"] = base64_encode(order.input());
   agent_request request{.command = "guest-exec", .arguments = as_arguments(arguments)};
   if (what == output::dropped) request.within_ms = answer_within_ms_;
-  call_.ask(std::move(request));
+  call_.submit(std::move(request));
 }
 
 std::optional<std::uint64_t> guest_command::deadline() const {
-  if (call_.is_answered() && !end_) return 0;
-  return end_ || call_.is_open() ? std::nullopt : std::optional{next_ms_};
+  if (call_.is_answered() && !outcome_) return 0;
+  return outcome_ || call_.is_open() ? std::nullopt : std::optional{next_ms_};
 }
 
-void guest_command::ask_status(std::int64_t pid) {
-  call_.ask({"guest-exec-status", as_arguments({{"pid", pid}}), answer_within_ms_});
+void guest_command::request_status(std::int64_t pid) {
+  call_.submit({"guest-exec-status", as_arguments({{"pid", pid}}), answer_within_ms_});
 }
 
 void guest_command::work(std::uint64_t now_ms) {
-  if (end_) return;
+  if (outcome_) return;
   if (const auto a = call_.take()) {
     if (stage_ == stage::starting) return on_started(*a, now_ms);
     if (stage_ == stage::running) return on_status(*a, now_ms);
@@ -118,57 +118,57 @@ void guest_command::work(std::uint64_t now_ms) {
     next_ms_ = now_ms + kill_takes_ms;
   }
   if (call_.is_open() || now_ms < next_ms_) return;
-  ask_status(pid_);
+  request_status(pid_);
   if (stage_ != stage::killing) return;
   // The agent keeps a command's record until its exit status has been queried.
-  if (killer_pid_) ask_status(*killer_pid_);
-  end_ = tl::unexpected(
+  if (killer_pid_) request_status(*killer_pid_);
+  outcome_ = tl::unexpected(
       make_error(errc::cancelled, killer_pid_ ? "was killed" : "may still be running"));
 }
 
 void guest_command::on_started(const agent_response& a, std::uint64_t now_ms) {
   const auto pid = pid_in(a);
   if (!pid) {
-    end_ = a ? invalid_response() : tl::unexpected<error>(a.error());
+    outcome_ = a ? invalid_response() : tl::unexpected<error>(a.error());
     return;
   }
   pid_ = *pid;
   stage_ = stage::running;
-  next_ms_ = now_ms + pause_ms_;
+  next_ms_ = now_ms + poll_interval_ms_;
 }
 
 void guest_command::on_status(const agent_response& a, std::uint64_t now_ms) {
   const auto status = a ? json::parse(*a, nullptr, false) : json{};
   const auto code = a ? errc::ok : a.error().code;
   if (member_of(status, "exited") == true) {
-    end_ = output_in(status);
+    outcome_ = output_in(status);
   } else if (code == errc::invalid_argument || code == errc::unsupported) {
-    end_ = tl::unexpected(make_error(errc::connection_lost, a.error().message));
-  } else if (now_ms < until_ms_) {
-    pause_ms_ = std::min(2 * pause_ms_, status_every_max_ms);
-    next_ms_ = std::min(now_ms + pause_ms_, until_ms_);
+    outcome_ = tl::unexpected(make_error(errc::connection_lost, a.error().message));
+  } else if (now_ms < deadline_ms_) {
+    poll_interval_ms_ = std::min(2 * poll_interval_ms_, status_every_max_ms);
+    next_ms_ = std::min(now_ms + poll_interval_ms_, deadline_ms_);
   } else if (!a) {
-    end_ = tl::unexpected(a.error());
+    outcome_ = tl::unexpected(a.error());
   } else {
     stage_ = stage::killing;
     const std::vector<std::string> words{"-c", kill_script, "sh", std::to_string(pid_)};
-    call_.ask({.command = "guest-exec",
-               .arguments = as_arguments({{"path", "/bin/sh"}, {"arg", words}})});
+    call_.submit({.command = "guest-exec",
+                  .arguments = as_arguments({{"path", "/bin/sh"}, {"arg", words}})});
   }
 }
 
 // ------------------------------------------------------------------ file_chunk
 
 file_chunk::file_chunk(agent_sender by, pb::GuestFile order)
-    : call_(std::move(by)), order_(std::move(order)) {
-  const char* mode = order_.read_bytes() != 0 ? "rb" : "r+b";
-  call_.ask({.command = "guest-file-open",
-             .arguments = as_arguments({{"path", order_.path()}, {"mode", mode}})});
+    : call_(std::move(by)), request_(std::move(order)) {
+  const char* mode = request_.read_bytes() != 0 ? "rb" : "r+b";
+  call_.submit({.command = "guest-file-open",
+                .arguments = as_arguments({{"path", request_.path()}, {"mode", mode}})});
 }
 
-void file_chunk::ask(stage next, const char* command, const std::string& more_arguments) {
+void file_chunk::submit(stage next, const char* command, const std::string& more_arguments) {
   stage_ = next;
-  call_.ask(
+  call_.submit(
       {command, R"({"handle":)" + std::to_string(handle_) + more_arguments + "}", long_answer_ms});
 }
 
@@ -182,35 +182,35 @@ void file_chunk::work() {
     result_ = tl::unexpected(a->error());
   if (call_.is_open()) return;
   if (before == stage::opening || before == stage::closing)
-    end_ = std::move(result_);
+    outcome_ = std::move(result_);
   else
-    ask(stage::closing, "guest-file-close", {});
+    submit(stage::closing, "guest-file-close", {});
 }
 
 void file_chunk::on_response(const std::string& answer) {
   const auto parsed = json::parse(answer, nullptr, false);
-  const bool reads = order_.read_bytes() != 0;
+  const bool reads = request_.read_bytes() != 0;
   switch (stage_) {
     case stage::opening:
       if (const auto handle = integer_in(parsed)) {
         handle_ = *handle;
-        return ask(stage::seeking, "guest-file-seek",
-                   R"(,"whence":0,"offset":)" + std::to_string(order_.offset()));
+        return submit(stage::seeking, "guest-file-seek",
+                      R"(,"whence":0,"offset":)" + std::to_string(request_.offset()));
       }
       result_ = invalid_response();
       return;
     case stage::seeking:
       if (reads)
-        return ask(stage::transferring, "guest-file-read",
-                   R"(,"count":)" + std::to_string(order_.read_bytes()));
-      return ask(stage::transferring, "guest-file-write",
-                 R"(,"buf-b64":")" + base64_encode(order_.data()) + '"');
+        return submit(stage::transferring, "guest-file-read",
+                      R"(,"count":)" + std::to_string(request_.read_bytes()));
+      return submit(stage::transferring, "guest-file-write",
+                    R"(,"buf-b64":")" + base64_encode(request_.data()) + '"');
     case stage::transferring: {
       if (reads) result_->set_data(bytes_in(member_of(parsed, "buf-b64")));
-      const auto bytes = reads ? result_->data().size() : order_.data().size();
+      const auto bytes = reads ? result_->data().size() : request_.data().size();
       result_->set_bytes(bytes);
       if (integer_in(member_of(parsed, "count")) != static_cast<std::int64_t>(bytes) ||
-          result_->data().size() > order_.read_bytes())
+          result_->data().size() > request_.read_bytes())
         result_ = reads ? invalid_response()
                         : tl::unexpected<error>(
                               make_error(errc::invalid_argument,

@@ -28,16 +28,16 @@ using agent_sender = std::function<void(agent_request, agent_handler)>;
 /// One agent request whose response is polled. May be destroyed before the response arrives.
 class agent_call {
  public:
-  explicit agent_call(agent_sender by) : by_(std::move(by)) {}
+  explicit agent_call(agent_sender by) : sender_(std::move(by)) {}
 
   /// Sends a request. The response to any earlier request is discarded.
-  void ask(agent_request request);
+  void submit(agent_request request);
   [[nodiscard]] bool is_open() const noexcept { return answer_ != nullptr; }
   [[nodiscard]] bool is_answered() const noexcept { return answer_ && answer_->has_value(); }
   [[nodiscard]] std::optional<agent_response> take();
 
  private:
-  agent_sender by_;
+  agent_sender sender_;
   std::shared_ptr<std::optional<agent_response>> answer_;
 };
 
@@ -54,27 +54,27 @@ class guest_command {
 
   void work(std::uint64_t now_ms);
   /// Makes the command time out immediately.
-  void cancel() noexcept { until_ms_ = next_ms_ = 0; }
+  void cancel() noexcept { deadline_ms_ = next_ms_ = 0; }
   /// Returns when work() must be called, besides after each agent response. 0 means immediately.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
   /// Returns the result, or nullopt while the command is running.
-  [[nodiscard]] const std::optional<outcome>& end() const noexcept { return end_; }
+  [[nodiscard]] const std::optional<outcome>& end() const noexcept { return outcome_; }
 
  private:
   enum class stage : std::uint8_t { starting, running, killing };
   void on_started(const agent_response& a, std::uint64_t now_ms);
   void on_status(const agent_response& a, std::uint64_t now_ms);
-  void ask_status(std::int64_t pid);
+  void request_status(std::int64_t pid);
 
   agent_call call_;
   std::uint64_t answer_within_ms_;
-  std::uint64_t until_ms_;
+  std::uint64_t deadline_ms_;
   std::uint64_t next_ms_ = 0;
-  std::uint64_t pause_ms_ = 10;
+  std::uint64_t poll_interval_ms_ = 10;
   stage stage_ = stage::starting;
   std::int64_t pid_ = 0;
   std::optional<std::int64_t> killer_pid_;
-  std::optional<outcome> end_;
+  std::optional<outcome> outcome_;
 };
 
 class file_chunk {
@@ -87,19 +87,19 @@ class file_chunk {
   void work();
   /// Returns true if work() has a response to process.
   [[nodiscard]] bool is_due() const noexcept { return call_.is_answered(); }
-  [[nodiscard]] const std::optional<outcome>& end() const noexcept { return end_; }
+  [[nodiscard]] const std::optional<outcome>& end() const noexcept { return outcome_; }
 
  private:
   enum class stage : std::uint8_t { opening, seeking, transferring, closing };
   void on_response(const std::string& answer);
-  void ask(stage next, const char* command, const std::string& more_arguments);
+  void submit(stage next, const char* command, const std::string& more_arguments);
 
   agent_call call_;
-  pb::GuestFile order_;
+  pb::GuestFile request_;
   stage stage_ = stage::opening;
   std::int64_t handle_ = 0;
   outcome result_;  // becomes end_ once the file is closed
-  std::optional<outcome> end_;
+  std::optional<outcome> outcome_;
 };
 
 }  // namespace blixard::vm

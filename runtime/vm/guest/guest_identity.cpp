@@ -128,7 +128,7 @@ class preparation final : public identity_step::step_impl {
     else if (source.links.size() > clone_tool::links_max)
       fail(pb::Why::GUEST_NOT_HELD, "it has too many NICs");
     else
-      call_.ask({.command = "guest-info", .within_ms = timeout_ms / 4});
+      call_.submit({.command = "guest-info", .within_ms = timeout_ms / 4});
   }
 
   void work(std::uint64_t now_ms) override {
@@ -187,13 +187,13 @@ class tool_request final : public identity_step::step_impl {
  public:
   tool_request(agent_sender by, const clone_tool::order& order, std::uint64_t now_ms)
       : call_(std::move(by)), order_(order), began_ms_(now_ms) {
-    ask(now_ms);
+    submit(now_ms);
   }
 
   void work(std::uint64_t now_ms) override {
     if (const auto a = call_.take()) *a ? on_response(**a, now_ms) : on_error(a->error(), now_ms);
-    if (!end && now_ms >= until_ms()) give_up("the operation timed out");
-    if (!end && !call_.is_open() && now_ms >= next_ms_) ask(now_ms);
+    if (!end && now_ms >= until_ms()) fail_step("the operation timed out");
+    if (!end && !call_.is_open() && now_ms >= next_ms_) submit(now_ms);
   }
 
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override {
@@ -212,27 +212,27 @@ class tool_request final : public identity_step::step_impl {
   [[nodiscard]] std::uint64_t until_ms() const { return began_ms_ + identity_step::within_ms; }
   [[nodiscard]] bool renews() const { return order_.what == clone_tool::verb::renew; }
 
-  void ask(const char* command, const json& arguments) {
-    call_.ask({command, arguments.dump(), timeout_ms});
+  void submit(const char* command, const json& arguments) {
+    call_.submit({command, arguments.dump(), timeout_ms});
   }
 
-  void ask(std::uint64_t now_ms) {
+  void submit(std::uint64_t now_ms) {
     switch (stage_) {
       case stage::opening_answer:
-        return ask("guest-file-open", {{"path", clone_tool::answer_path}, {"mode", "r"}});
+        return submit("guest-file-open", {{"path", clone_tool::answer_path}, {"mode", "r"}});
       case stage::opening_orders:
-        return ask("guest-file-open", {{"path", clone_tool::orders_path}, {"mode", "r+"}});
+        return submit("guest-file-open", {{"path", clone_tool::orders_path}, {"mode", "r+"}});
       case stage::writing: {
         auto order = order_;
         order.unix_ms += now_ms - began_ms_;
-        return ask("guest-file-write",
-                   {{"handle", *orders_}, {"buf-b64", base64_encode(bytes_of_order(order))}});
+        return submit("guest-file-write",
+                      {{"handle", *orders_}, {"buf-b64", base64_encode(bytes_of_order(order))}});
       }
       case stage::closing:
-        return ask("guest-file-close", {{"handle", *orders_}});
+        return submit("guest-file-close", {{"handle", *orders_}});
       case stage::reading:
-        return ask("guest-file-read",
-                   {{"handle", *answer_}, {"count", clone_tool::answer_max_bytes}});
+        return submit("guest-file-read",
+                      {{"handle", *answer_}, {"count", clone_tool::answer_max_bytes}});
     }
   }
 
@@ -241,7 +241,7 @@ class tool_request final : public identity_step::step_impl {
     switch (stage_) {
       case stage::opening_answer:
       case stage::opening_orders:
-        if (!parsed.is_number_integer()) return give_up("its agent's response is invalid");
+        if (!parsed.is_number_integer()) return fail_step("its agent's response is invalid");
         (answer_ ? orders_ : answer_) = parsed.get<std::int64_t>();
         stage_ = orders_ ? stage::writing : stage::opening_orders;
         return;
@@ -256,7 +256,7 @@ class tool_request final : public identity_step::step_impl {
         const auto data = field_of(parsed, "buf-b64");
         const auto text = base64_decode(data.is_string() ? data.get<std::string>() : "");
         if (!text || text->empty()) return pause(now_ms);
-        return *text == clone_tool::done ? succeed() : give_up(*text);
+        return *text == clone_tool::done ? succeed() : fail_step(*text);
       }
     }
   }
@@ -267,9 +267,9 @@ class tool_request final : public identity_step::step_impl {
     if (why.code == errc::unavailable ||
         (is_absent && renews() && now_ms < began_ms_ + agent_appears_ms))
       return pause(now_ms);
-    if (!opens || (why.code != errc::invalid_argument && !is_absent)) return give_up(why.message);
+    if (!opens || (why.code != errc::invalid_argument && !is_absent)) return fail_step(why.message);
     if (!renews()) return succeed();  // the tool is not running, so nothing is frozen
-    give_up(is_absent ? why.message : "its programs were not frozen when its memory was saved");
+    fail_step(is_absent ? why.message : "its programs were not frozen when its memory was saved");
   }
 
   /// Schedules the next poll. Polling uses guest CPU time, so the interval grows with the wait.
@@ -279,7 +279,7 @@ class tool_request final : public identity_step::step_impl {
 
   void close_files() {
     for (const auto& handle : {orders_, answer_})
-      if (handle) ask("guest-file-close", {{"handle", *handle}});
+      if (handle) submit("guest-file-close", {{"handle", *handle}});
   }
 
   void succeed() {
@@ -287,7 +287,7 @@ class tool_request final : public identity_step::step_impl {
     end.emplace();
   }
 
-  void give_up(std::string_view detail) {
+  void fail_step(std::string_view detail) {
     close_files();
     fail(renews() ? pb::Why::GUEST_NOT_RENEWED : pb::Why::GUEST_NOT_RELEASED, detail);
   }

@@ -29,13 +29,14 @@ std::uint64_t health_tracker::wait_ms() const noexcept {
 void health_tracker::set_health(pb::Health health, pb::Why why, std::uint64_t now_ms) {
   if (health == pb::HEALTH_UNWELL) {
     was_healthy_ms_ = health_ == pb::HEALTH_WELL ? now_ms - since_ms_ : 0;
-    if (was_healthy_ms_ >= pause_max_ms) pause_ms_ = 0;
-    pause_ms_ = std::min(std::max(2 * pause_ms_, rules_.interval_ms), pause_max_ms);
+    if (was_healthy_ms_ >= pause_max_ms) recovery_delay_ms_ = 0;
+    recovery_delay_ms_ =
+        std::min(std::max(2 * recovery_delay_ms_, rules_.interval_ms), pause_max_ms);
   }
   health_ = health;
   why_ = std::move(why);
   since_ms_ = now_ms;
-  in_a_row_ = 0;
+  contrary_results_ = 0;
   booted_ms_ = 0;
 }
 
@@ -47,11 +48,12 @@ void health_tracker::inconclusive(std::uint64_t now_ms) {
 void health_tracker::passed(std::uint64_t now_ms) {
   inconclusive(now_ms);
   if (health_ == pb::HEALTH_WELL) {
-    in_a_row_ = 0;
+    contrary_results_ = 0;
     return;
   }
   const bool is_recovering = health_ == pb::HEALTH_UNWELL;
-  if (!is_recovering || (++in_a_row_ >= rules_.threshold && now_ms - since_ms_ >= pause_ms_))
+  if (!is_recovering ||
+      (++contrary_results_ >= rules_.threshold && now_ms - since_ms_ >= recovery_delay_ms_))
     set_health(pb::HEALTH_WELL, {}, now_ms);
 }
 
@@ -60,17 +62,18 @@ void health_tracker::failed(const pb::Why& cause, std::uint64_t now_ms) {
   inconclusive(now_ms);
   if (ignore_failure_) return;
   if (health_ == pb::HEALTH_UNWELL)
-    in_a_row_ = 0;
+    contrary_results_ = 0;
   else if (health_ != pb::HEALTH_WELL)
-    fails_to_start(cause, took_ms, now_ms);
-  else if (++in_a_row_ >= rules_.threshold)
-    set_health(pb::HEALTH_UNWELL,
-               describe::because(describe::make_reason(pb::Why::UNWELL, {in_a_row_}), cause),
-               now_ms);
+    on_failure_while_starting(cause, took_ms, now_ms);
+  else if (++contrary_results_ >= rules_.threshold)
+    set_health(
+        pb::HEALTH_UNWELL,
+        describe::because(describe::make_reason(pb::Why::UNWELL, {contrary_results_}), cause),
+        now_ms);
 }
 
-void health_tracker::fails_to_start(const pb::Why& cause, std::uint64_t took_ms,
-                                    std::uint64_t now_ms) {
+void health_tracker::on_failure_while_starting(const pb::Why& cause, std::uint64_t took_ms,
+                                               std::uint64_t now_ms) {
   if (health_ != pb::HEALTH_STARTING) return set_health(pb::HEALTH_STARTING, cause, now_ms);
   booted_ms_ += took_ms;
   if (booted_ms_ >= rules_.boot_ms)
@@ -78,7 +81,7 @@ void health_tracker::fails_to_start(const pb::Why& cause, std::uint64_t took_ms,
         pb::HEALTH_UNWELL,
         describe::because(describe::make_reason(pb::Why::NEVER_WELL, {rules_.boot_ms}), cause),
         now_ms);
-  else if (booted_ms_ >= explains_after_ms && why_.code() == pb::Why::NOTHING)
+  else if (booted_ms_ >= report_cause_after_ms && why_.code() == pb::Why::NOTHING)
     why_ = cause;
 }
 
@@ -90,7 +93,7 @@ void health_tracker::cannot_check(const pb::Why& why, std::uint64_t now_ms) {
 void health_tracker::paused(std::uint64_t now_ms) noexcept {
   ignore_failure_ = true;
   last_ms_ = now_ms;
-  if (health_ == pb::HEALTH_WELL) in_a_row_ = 0;
+  if (health_ == pb::HEALTH_WELL) contrary_results_ = 0;
 }
 
 void health_tracker::on_reboot(std::uint64_t now_ms) {

@@ -12,7 +12,7 @@ std::size_t slots_taken(const screen_budget::slot& of) {
 
 }  // namespace
 
-tl::expected<screen_budget::slot, error> screen_budget::admit_viewer() const {
+tl::expected<screen_budget::slot, error> screen_budget::reserve_viewer_slot() const {
   if (slots_taken(viewers_) < viewers_max) return viewers_;
   return tl::unexpected(error{.code = errc::overloaded,
                               .message = "the screens on this VM's node have " +
@@ -22,8 +22,9 @@ tl::expected<screen_budget::slot, error> screen_budget::admit_viewer() const {
                               .retry_after_ms = 2'000});
 }
 
-tl::expected<screen_budget::slot, error> screen_budget::admit_screenshot(std::uint64_t now_ms) {
-  forget_old(now_ms);
+tl::expected<screen_budget::slot, error> screen_budget::reserve_screenshot_slot(
+    std::uint64_t now_ms) {
+  drop_expired_chunks(now_ms);
   if (slots_taken(waiting_) + in_flight_.size() < callers_max) return waiting_;
   return tl::unexpected(error{.code = errc::overloaded,
                               .message = "this VM's node has too many screenshot requests",
@@ -31,10 +32,10 @@ tl::expected<screen_budget::slot, error> screen_budget::admit_screenshot(std::ui
                               .retry_after_ms = in_flight_ms});
 }
 
-std::size_t screen_budget::take(std::uint64_t id, std::uint64_t offset, std::size_t wanted,
-                                std::uint64_t now_ms) {
+std::size_t screen_budget::reserve(std::uint64_t id, std::uint64_t offset, std::size_t wanted,
+                                   std::uint64_t now_ms) {
   if (wanted == 0) return 0;
-  forget_old(now_ms);
+  drop_expired_chunks(now_ms);
   std::size_t left = bytes_max;
   for (const auto& p : in_flight_) left -= std::min(left, p.bytes);
   const auto bytes = std::min(wanted, std::max(left / 2, chunk_min_bytes));
@@ -48,7 +49,7 @@ void screen_budget::acknowledge(std::uint64_t id, std::uint64_t offset) {
   if (one != in_flight_.end()) in_flight_.erase(one);
 }
 
-void screen_budget::forget_old(std::uint64_t now_ms) {
+void screen_budget::drop_expired_chunks(std::uint64_t now_ms) {
   std::erase_if(in_flight_,
                 [now_ms](const chunk& p) { return p.sent_ms + in_flight_ms <= now_ms; });
 }

@@ -35,13 +35,13 @@ class screen_budget {
   using slot = std::shared_ptr<const void>;
 
   /// These two reserve a slot. Errors: overloaded.
-  [[nodiscard]] tl::expected<slot, error> admit_viewer() const;
-  [[nodiscard]] tl::expected<slot, error> admit_screenshot(std::uint64_t now_ms);
+  [[nodiscard]] tl::expected<slot, error> reserve_viewer_slot() const;
+  [[nodiscard]] tl::expected<slot, error> reserve_screenshot_slot(std::uint64_t now_ms);
 
   /// Reserves budget for a request to send `wanted` bytes at `offset` of the viewer or screenshot
   /// `id`. Returns how many of them may be sent now, which is 0 only if `wanted` is 0.
-  [[nodiscard]] std::size_t take(std::uint64_t id, std::uint64_t offset, std::size_t wanted,
-                                 std::uint64_t now_ms);
+  [[nodiscard]] std::size_t reserve(std::uint64_t id, std::uint64_t offset, std::size_t wanted,
+                                    std::uint64_t now_ms);
   /// Records that a client has received the chunk that ends at `offset`.
   void acknowledge(std::uint64_t id, std::uint64_t offset);
 
@@ -53,7 +53,7 @@ class screen_budget {
     std::uint64_t sent_ms = 0;
   };
 
-  void forget_old(std::uint64_t now_ms);
+  void drop_expired_chunks(std::uint64_t now_ms);
 
   const slot viewers_ = std::make_shared<char>();  // each copy of the pointer is one viewer
   const slot waiting_ = std::make_shared<char>();  // each copy is one screenshot request

@@ -27,14 +27,15 @@ bool would_block() { return errno == EAGAIN || errno == EINTR; }
 
 }  // namespace
 
-void screen_viewers::take(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms) {
+void screen_viewers::handle_request(const pb::ScreenCall& call, screen_handler done,
+                                    std::uint64_t now_ms) {
   const auto one = std::ranges::find(viewers_, call.id(), &viewer::id);
   const bool is_known = one != viewers_.end();
   if (call.step() == pb::ScreenCall::OPEN)
     return is_known ? done(pb::ScreenPiece{}) : done(open(call.id(), now_ms));
   if (call.step() == pb::ScreenCall::CLOSE) {
     if (is_known) {
-      dismiss(*one);
+      close_viewer(*one);
       viewers_.erase(one);
     }
     return done(pb::ScreenPiece{});
@@ -52,17 +53,17 @@ void screen_viewers::take(const pb::ScreenCall& call, screen_handler done, std::
 tl::expected<pb::ScreenPiece, error> screen_viewers::open(std::uint64_t id, std::uint64_t now_ms) {
   if (viewers_.size() >= viewers_max) {
     const auto idle = std::ranges::find_if(viewers_, [now_ms](const viewer& v) {
-      return !v.pending_read && now_ms >= v.last_active_ms + yields_after_ms;
+      return !v.pending_read && now_ms >= v.last_active_ms + replaceable_after_ms;
     });
     if (idle == viewers_.end())
       return tl::unexpected(error{.code = errc::overloaded,
                                   .message = "the screen has " + std::to_string(viewers_max) +
                                              " viewers, which is the limit",
                                   .hint = "close one of them; screenshots still work",
-                                  .retry_after_ms = yields_after_ms});
+                                  .retry_after_ms = replaceable_after_ms});
     viewers_.erase(idle);
   }
-  auto slot = budget_.admit_viewer();
+  auto slot = budget_.reserve_viewer_slot();
   if (!slot) return tl::unexpected(std::move(slot.error()));
   auto socket = connect_();
   if (!socket) return tl::unexpected(std::move(socket.error()));
@@ -88,36 +89,39 @@ tl::expected<pb::ScreenPiece, error> screen_viewers::write(viewer& v, const pb::
 
 void screen_viewers::read(viewer& v, const pb::ScreenCall& call, screen_handler done,
                           std::uint64_t now_ms) {
-  if (call.offset() < v.held_offset || call.offset() > v.sent_offset) return done(bad_offset());
+  if (call.offset() < v.unacknowledged_offset || call.offset() > v.sent_offset)
+    return done(bad_offset());
   budget_.acknowledge(v.id, call.offset());
-  v.held.erase(0, call.offset() - v.held_offset);
-  v.held_offset = call.offset();
+  v.unacknowledged.erase(0, call.offset() - v.unacknowledged_offset);
+  v.unacknowledged_offset = call.offset();
   // Complete any earlier READ: its client has lost the connection or timed out.
   if (const auto before = std::exchange(v.pending_read, std::move(done))) before(pb::ScreenPiece{});
   v.read_deadline_ms = now_ms + std::min<std::uint64_t>(call.wait_ms(), wait_max_ms);
 }
 
 bool screen_viewers::serve(viewer& v, std::uint64_t now_ms) {
-  if (!v.pending_read) return now_ms < v.last_active_ms + gone_after_ms;
-  if (v.held.empty()) {
-    v.held.resize(screen_chunk_bytes);
-    const auto n = ::recv(v.socket.get(), v.held.data(), v.held.size(), MSG_DONTWAIT);
+  if (!v.pending_read) return now_ms < v.last_active_ms + idle_timeout_ms;
+  if (v.unacknowledged.empty()) {
+    v.unacknowledged.resize(screen_chunk_bytes);
+    const auto n =
+        ::recv(v.socket.get(), v.unacknowledged.data(), v.unacknowledged.size(), MSG_DONTWAIT);
     if (n == 0 || (n < 0 && !would_block())) {
-      dismiss(v);
+      close_viewer(v);
       return false;
     }
-    v.held.resize(n < 0 ? 0 : static_cast<std::size_t>(n));
+    v.unacknowledged.resize(n < 0 ? 0 : static_cast<std::size_t>(n));
   }
-  if (v.held.empty() && now_ms < v.read_deadline_ms) return true;
+  if (v.unacknowledged.empty() && now_ms < v.read_deadline_ms) return true;
   pb::ScreenPiece next;
-  next.set_data(v.held.substr(0, budget_.take(v.id, v.held_offset, v.held.size(), now_ms)));
-  v.sent_offset = std::max(v.sent_offset, v.held_offset + next.data().size());
+  next.set_data(v.unacknowledged.substr(
+      0, budget_.reserve(v.id, v.unacknowledged_offset, v.unacknowledged.size(), now_ms)));
+  v.sent_offset = std::max(v.sent_offset, v.unacknowledged_offset + next.data().size());
   v.last_active_ms = now_ms;
   std::exchange(v.pending_read, {})(std::move(next));
   return true;
 }
 
-void screen_viewers::dismiss(viewer& v) {
+void screen_viewers::close_viewer(viewer& v) {
   if (v.pending_read) std::exchange(v.pending_read, {})(viewer_is_gone());
 }
 
@@ -126,8 +130,8 @@ void screen_viewers::work(std::uint64_t now_ms) {
     one = serve(*one, now_ms) ? std::next(one) : viewers_.erase(one);
 }
 
-void screen_viewers::end_all() {
-  for (auto& one : viewers_) dismiss(one);
+void screen_viewers::close_all() {
+  for (auto& one : viewers_) close_viewer(one);
   viewers_.clear();
 }
 
@@ -135,7 +139,7 @@ std::optional<std::uint64_t> screen_viewers::deadline() const {
   std::optional<std::uint64_t> first;
   for (const auto& v : viewers_)
     first = std::min(first.value_or(UINT64_MAX),
-                     v.pending_read ? v.read_deadline_ms : v.last_active_ms + gone_after_ms);
+                     v.pending_read ? v.read_deadline_ms : v.last_active_ms + idle_timeout_ms);
   return first;
 }
 

@@ -33,9 +33,9 @@ class screen_viewers {
   static constexpr std::size_t viewers_max = 8;
   static constexpr std::uint64_t wait_max_ms = 5'000;
   /// A viewer that sends no request for this long is closed.
-  static constexpr std::uint64_t gone_after_ms = 30'000;
+  static constexpr std::uint64_t idle_timeout_ms = 30'000;
   /// At the viewer limit, a viewer that has been idle for this long is replaced by a new one.
-  static constexpr std::uint64_t yields_after_ms = 2'000;
+  static constexpr std::uint64_t replaceable_after_ms = 2'000;
 
   /// Opens a new non-blocking connection to QEMU.
   using connect_fn = std::function<tl::expected<unique_fd, error>()>;
@@ -44,10 +44,10 @@ class screen_viewers {
 
   /// Handles any step except PICTURE. Errors: overloaded (too many viewers), conflict (unknown or
   /// closed viewer), invalid_argument (unexpected offset), and those of `connect`.
-  void take(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms);
+  void handle_request(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms);
   /// Call this when a socket is ready, and at the deadline.
   void work(std::uint64_t now_ms);
-  void end_all();
+  void close_all();
   /// Returns nullopt if there are no viewers.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 
@@ -56,8 +56,8 @@ class screen_viewers {
     std::uint64_t id = 0;
     screen_budget::slot slot;
     unique_fd socket;
-    std::string held;  // read from QEMU but not acknowledged yet
-    std::uint64_t held_offset = 0;
+    std::string unacknowledged;  // read from QEMU but not acknowledged yet
+    std::uint64_t unacknowledged_offset = 0;
     std::uint64_t sent_offset = 0;  // end of the data sent to the viewer
     std::uint64_t written_bytes = 0;
     screen_handler pending_read;  // the pending READ; empty if there is none
@@ -72,7 +72,7 @@ class screen_viewers {
   /// Answers a pending READ if it is due. Returns false if the viewer is closed; its pending READ
   /// has then been failed.
   [[nodiscard]] bool serve(viewer& v, std::uint64_t now_ms);
-  static void dismiss(viewer& v);
+  static void close_viewer(viewer& v);
 
   screen_budget& budget_;
   const connect_fn connect_;

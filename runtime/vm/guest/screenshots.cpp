@@ -11,13 +11,14 @@
 
 namespace blixard::vm {
 
-void screenshots::take(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms) {
+void screenshots::handle_request(const pb::ScreenCall& call, screen_handler done,
+                                 std::uint64_t now_ms) {
   if (call.id() != 0) {
-    const auto kept = std::ranges::find(kept_, call.id(), &screenshot::id);
-    if (kept == kept_.end())
+    const auto kept = std::ranges::find(cached_, call.id(), &screenshot::id);
+    if (kept == cached_.end())
       return done(tl::unexpected(
           make_error(errc::conflict, "the screenshot has expired on the node", "try again")));
-    kept->kept_until_ms = now_ms + kept_ms;
+    kept->expires_ms = now_ms + kept_ms;
     budget_.acknowledge(call.id(), call.offset());
     return done(chunk_of(*kept, call.offset(), now_ms));
   }
@@ -27,7 +28,7 @@ void screenshots::take(const pb::ScreenCall& call, screen_handler done, std::uin
                              .message = "too many screenshot requests are waiting for this VM",
                              .hint = "try again",
                              .retry_after_ms = pause_ms}));
-  auto slot = budget_.admit_screenshot(now_ms);
+  auto slot = budget_.reserve_screenshot_slot(now_ms);
   if (!slot) return done(tl::unexpected(std::move(slot.error())));
   waiting_.emplace_back(
       [held = std::move(*slot), handler = std::move(done)](auto got) { handler(std::move(got)); });
@@ -35,23 +36,23 @@ void screenshots::take(const pb::ScreenCall& call, screen_handler done, std::uin
 }
 
 void screenshots::work(std::uint64_t now_ms) {
-  std::erase_if(kept_, [now_ms](const screenshot& p) { return p.kept_until_ms <= now_ms; });
-  if (!waiting_.empty() && served_.empty() && now_ms >= not_before_ms_) {
-    served_.swap(waiting_);
+  std::erase_if(cached_, [now_ms](const screenshot& p) { return p.expires_ms <= now_ms; });
+  if (!waiting_.empty() && in_progress_.empty() && now_ms >= not_before_ms_) {
+    in_progress_.swap(waiting_);
     execute_("screendump", std::string{R"({"format": "png", "filename": ")"} + file_name + "\"}",
              [this](const tl::expected<std::string, error>& response) {
                if (response) {
-                 made_.emplace(open_dump());
+                 finished_dump_.emplace(open_dump());
                  return;
                }
-               made_.emplace(tl::unexpected(
+               finished_dump_.emplace(tl::unexpected(
                    make_error(errc::invalid_state,
                               "QEMU could not take a screenshot: " + response.error().message)));
              });
   }
-  if (!made_) return;
-  deliver(std::move(*made_), now_ms);
-  made_.reset();
+  if (!finished_dump_) return;
+  deliver(std::move(*finished_dump_), now_ms);
+  finished_dump_.reset();
 }
 
 tl::expected<screenshots::screenshot, error> screenshots::open_dump() const {
@@ -70,16 +71,16 @@ tl::expected<screenshots::screenshot, error> screenshots::open_dump() const {
 void screenshots::deliver(tl::expected<screenshot, error> made, std::uint64_t now_ms) {
   not_before_ms_ = now_ms + pause_ms;
   bool has_more = false;
-  for (const auto& done : std::exchange(served_, {})) {
+  for (const auto& done : std::exchange(in_progress_, {})) {
     auto first = made.and_then([&](const screenshot& p) { return chunk_of(p, 0, now_ms); });
     has_more = has_more || (first && first->data().size() < first->bytes());
     done(std::move(first));
   }
   if (!has_more) return;
-  if (kept_.size() >= kept_max)
-    kept_.erase(std::ranges::min_element(kept_, {}, &screenshot::kept_until_ms));
-  made->kept_until_ms = now_ms + kept_ms;
-  kept_.push_back(std::move(*made));
+  if (cached_.size() >= kept_max)
+    cached_.erase(std::ranges::min_element(cached_, {}, &screenshot::expires_ms));
+  made->expires_ms = now_ms + kept_ms;
+  cached_.push_back(std::move(*made));
 }
 
 tl::expected<pb::ScreenPiece, error> screenshots::chunk_of(const screenshot& p,
@@ -88,7 +89,7 @@ tl::expected<pb::ScreenPiece, error> screenshots::chunk_of(const screenshot& p,
   if (offset >= p.bytes)
     return tl::unexpected(
         make_error(errc::invalid_argument, "the offset is past the end of the screenshot"));
-  std::string data(budget_.take(p.id, offset, p.bytes - offset, now_ms), '\0');
+  std::string data(budget_.reserve(p.id, offset, p.bytes - offset, now_ms), '\0');
   if (::pread(p.file.get(), data.data(), data.size(), static_cast<off_t>(offset)) !=
       static_cast<ssize_t>(data.size()))
     return tl::unexpected(system_error("cannot read the screenshot from QEMU"));
@@ -99,18 +100,18 @@ tl::expected<pb::ScreenPiece, error> screenshots::chunk_of(const screenshot& p,
   return chunk;
 }
 
-void screenshots::end_all() {
+void screenshots::close_all() {
   const auto why = make_error(errc::invalid_state, "the VM exited before the screenshot was taken");
-  for (auto* all : {&served_, &waiting_})
+  for (auto* all : {&in_progress_, &waiting_})
     for (const auto& done : std::exchange(*all, {})) done(tl::unexpected(why));
-  made_.reset();
-  kept_.clear();
+  finished_dump_.reset();
+  cached_.clear();
 }
 
 std::optional<std::uint64_t> screenshots::deadline() const {
   std::optional<std::uint64_t> first;
-  if (!waiting_.empty() && served_.empty()) first = not_before_ms_;
-  for (const auto& p : kept_) first = std::min(first.value_or(UINT64_MAX), p.kept_until_ms);
+  if (!waiting_.empty() && in_progress_.empty()) first = not_before_ms_;
+  for (const auto& p : cached_) first = std::min(first.value_or(UINT64_MAX), p.expires_ms);
   return first;
 }
 

@@ -38,11 +38,11 @@ class screenshots {
 
   /// Handles a PICTURE request. Errors: overloaded, conflict (the screenshot has expired), and
   /// QEMU's errors.
-  void take(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms);
+  void handle_request(const pb::ScreenCall& call, screen_handler done, std::uint64_t now_ms);
   /// Call this after QEMU has responded, and at the deadline.
   void work(std::uint64_t now_ms);
   /// Fails all waiting requests and drops all screenshots.
-  void end_all();
+  void close_all();
   /// Returns nullopt if nothing is scheduled.
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
 
@@ -51,7 +51,7 @@ class screenshots {
     std::uint64_t id = 0;
     unique_fd file;
     std::uint64_t bytes = 0;
-    std::uint64_t kept_until_ms = 0;
+    std::uint64_t expires_ms = 0;
   };
 
   [[nodiscard]] tl::expected<screenshot, error> open_dump() const;
@@ -64,11 +64,12 @@ class screenshots {
   const std::string directory_;
   const qmp_execute execute_;
   std::vector<screen_handler> waiting_;  // requests for the next dump
-  std::vector<screen_handler> served_;  // requests for the dump in progress; empty if there is none
+  std::vector<screen_handler>
+      in_progress_;  // requests for the dump in progress; empty if there is none
   /// The finished dump, until work() delivers it.
-  std::optional<tl::expected<screenshot, error>> made_;
+  std::optional<tl::expected<screenshot, error>> finished_dump_;
   std::uint64_t not_before_ms_ = 0;
-  std::deque<screenshot> kept_;
+  std::deque<screenshot> cached_;
 };
 
 }  // namespace blixard::vm

@@ -13,10 +13,10 @@ bool agent_hook::guest_runs() const {
   return vm_.is_qemu() && vm_.lifecycle_state.now() == condition::running && !vm_.state.frozen;
 }
 
-void agent_hook::ask(agent_request request, agent_handler done) {
+void agent_hook::submit(agent_request request, agent_handler done) {
   if (!guest_runs() || !qemu_.is_ready())
     return done(tl::unexpected(make_error(errc::unavailable, "the guest is not running")));
-  if (agent_.is_present()) return agent_.ask(std::move(request), std::move(done), vm_.now_ms);
+  if (agent_.is_present()) return agent_.submit(std::move(request), std::move(done), vm_.now_ms);
   qemu_.execute(
       "query-chardev", {},
       [this, queued = std::move(request), handler = std::move(done)](const qmp_client::answer& a) {
@@ -24,7 +24,7 @@ void agent_hook::ask(agent_request request, agent_handler done) {
         if (!agent_listens(*a))
           return handler(
               tl::unexpected(make_error(errc::unsupported, "no agent runs in the guest")));
-        agent_.ask(queued, handler, vm_.now_ms);
+        agent_.submit(queued, handler, vm_.now_ms);
       });
 }
 

@@ -19,7 +19,7 @@ class agent_hook final : public vm_hook {
   /// Sends a request without blocking. `done` is called once, on the supervisor's thread and while
   /// all hooks exist, possibly before this function returns. It may send another request. Errors:
   /// see agent_response.
-  void ask(agent_request request, agent_handler done);
+  void submit(agent_request request, agent_handler done);
   /// Returns true if the VM is running in QEMU and is neither paused nor frozen.
   [[nodiscard]] bool guest_runs() const;
   /// Returns the underlying connection, for example to freeze the guest's file systems.

@@ -43,45 +43,45 @@ void devices_hook::on_media_progress(const disk_progress& updates) {
     return;
   }
   fetching_.clear();
-  seen_.reset();
+  applied_vm_.reset();
   if (updates.failure.code == errc::ok) return;
   progress_text_ = "cannot fetch a CD: " + updates.failure.message;
   next_fetch_ms_ = vm_.now_ms + retry_ms;
 }
 
 void devices_hook::on_guard_state(const guard_state& before) {
-  if (before.disks != vm_.state.disks || before.ports != vm_.state.ports) seen_.reset();
+  if (before.disks != vm_.state.disks || before.ports != vm_.state.ports) applied_vm_.reset();
 }
 
 void devices_hook::reconcile() {
   if (poll_ms_ && *poll_ms_ <= vm_.now_ms) {
     poll_ms_.reset();
-    seen_.reset();
+    applied_vm_.reset();
   }
-  if (!vm_.wanted || seen_ == vm_.wanted || pending_ != 0) return;
+  if (!vm_.wanted || applied_vm_ == vm_.wanted || pending_ != 0) return;
   if (!vm_.lifecycle_state.has_desired_state()) {  // the VM will migrate here
-    seen_ = vm_.is_arriving ? nullptr : vm_.wanted;
-    if (seen_ && !fetch().empty()) poll_ms_ = vm_.now_ms + poll_interval_ms;
+    applied_vm_ = vm_.is_migrating_in ? nullptr : vm_.wanted;
+    if (applied_vm_ && !fetch().empty()) poll_ms_ = vm_.now_ms + poll_interval_ms;
     return;
   }
-  if (!vm_.is_up() || !vm_.is_qemu() || !qemu_.is_ready() || vm_.is_leaving ||
+  if (!vm_.is_up() || !vm_.is_qemu() || !qemu_.is_ready() || vm_.is_migrating_out ||
       vm_.wanted->has_suspension())
     return;
-  seen_ = vm_.wanted;
+  applied_vm_ = vm_.wanted;
   waiting_for_ = fetch();
   if (!waiting_for_.empty()) poll_ms_ = vm_.now_ms + poll_interval_ms;
   change_machine();
 }
 
 void devices_hook::change_machine() {
-  auto desired = desired_block_state_of(*seen_, vm_.environment.options().data_dir);
+  auto desired = desired_block_state_of(*applied_vm_, vm_.environment.options().data_dir);
   if (!desired) return;
   for (auto& file : desired->drives)
     if (file && !file->empty() && !is_readable(*file)) file.reset();
   ++pending_;
   qemu_.execute("query-block", {}, [this, wanted = std::move(*desired)](const auto& blocks) {
     if (blocks)
-      for (const auto& step : steps_to(wanted, *blocks)) {
+      for (const auto& step : steps_to_apply(wanted, *blocks)) {
         ++pending_;
         qemu_.execute(step.command, step.arguments, [this](const auto& a) { on_command_done(a); });
       }
@@ -100,7 +100,7 @@ void devices_hook::on_command_done(const qmp_client::answer& answer) {
 }
 
 void devices_hook::on_exit() {
-  seen_.reset();
+  applied_vm_.reset();
   poll_ms_.reset();
   waiting_for_.clear();
   last_error_.clear();

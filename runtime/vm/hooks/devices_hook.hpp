@@ -32,7 +32,7 @@ class devices_hook final : public vm_hook {
   void on_media_progress(const disk_progress& updates);
 
   void on_guard_state(const guard_state& before) override;
-  void on_qmp_connected() override { seen_.reset(); }
+  void on_qmp_connected() override { applied_vm_.reset(); }
   void reconcile() override;
   void on_exit() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return poll_ms_; }
@@ -47,7 +47,7 @@ class devices_hook final : public vm_hook {
 
   qemu_hook& qemu_;
   /// The desired state that was last applied; null forces another pass.
-  std::shared_ptr<const pb::Vm> seen_;
+  std::shared_ptr<const pb::Vm> applied_vm_;
   std::optional<std::uint64_t> poll_ms_;
   int pending_ = 0;                  // QMP commands in flight
   std::string fetching_;             // hash of the file that is being fetched

@@ -20,7 +20,7 @@ constexpr std::uint64_t resend_ms = 10'000;
 /// Maximum doublings of the resend interval: 11 minutes.
 constexpr std::uint32_t failed_attempts_max = 6;
 // Only a backstop: every claim returns a result much sooner.
-constexpr std::uint64_t claim_ends_ms = 3'600'000;
+constexpr std::uint64_t claim_timeout_ms = 3'600'000;
 constexpr const char* next_time = "when the VM is stopped and started again";
 
 bool contains(const std::vector<std::string>& all, const std::string& one) {
@@ -33,7 +33,7 @@ bool same_set(std::vector<std::string> a, std::vector<std::string> b) {
   return a == b;
 }
 
-bool is_to_change(const pb::Vm& vm) {
+bool has_pending_disk_change(const pb::Vm& vm) {
   return !vm.joining().empty() ||
          std::ranges::any_of(vm.disks(), [](const auto& d) { return d.leaving(); });
 }
@@ -41,12 +41,12 @@ bool is_to_change(const pb::Vm& vm) {
 }  // namespace
 
 void disks_hook::reconcile() {
-  if (!is_possible()) {
+  if (!can_change_disks()) {
     step_ = step::done;
     return;
   }
-  if (is_to_change(*vm_.wanted)) {
-    if (unplug_leaving()) change();
+  if (has_pending_disk_change(*vm_.wanted)) {
+    if (unplug_detaching_disks()) change();
   } else if (vm_.state.closed || !same_set(vm_.state.disks, vm_.files.disks)) {
     claim();
   } else {
@@ -58,15 +58,16 @@ void disks_hook::reconcile() {
   if (retry_ms_ <= vm_.now_ms) retry_ms_ = vm_.now_ms + soon_ms;  // check again soon
 }
 
-bool disks_hook::is_possible() {
+bool disks_hook::can_change_disks() {
   // Finish the change even while stopping: a guest that is paused for it ignores the power button.
   const bool is_halfway = vm_.lifecycle_state.now() == condition::stopping &&
                           (vm_.state.closed || step_ == step::close);
   if (!vm_.wanted || !guard_.is_present() || !vm_.is_qemu() || !(vm_.is_up() || is_halfway))
     return false;
-  if (vm_.is_leaving || vm_.state.is_leaving) return false;  // a migration also closes the disks
+  if (vm_.is_migrating_out || vm_.state.is_migrating_out)
+    return false;  // a migration also closes the disks
   if (!vm_.state.can_hotplug) {
-    if (is_to_change(*vm_.wanted))
+    if (has_pending_disk_change(*vm_.wanted))
       reason_ = std::string{"its disks will change "} + next_time +
                 ": it was started by an earlier version";
     return false;
@@ -75,7 +76,7 @@ bool disks_hook::is_possible() {
 }
 
 /// Returns true, and records the step, if `next` is a new step or is due to be repeated.
-bool disks_hook::is_due(step next, std::uint64_t every_ms) {
+bool disks_hook::enter_step_if_due(step next, std::uint64_t every_ms) {
   if (next == step_ && vm_.now_ms < retry_ms_) return false;
   step_ = next;
   retry_ms_ = vm_.now_ms + every_ms;
@@ -83,7 +84,7 @@ bool disks_hook::is_due(step next, std::uint64_t every_ms) {
 }
 
 /// Unplugs the disks that are to be detached. Returns false while the guest still has one of them.
-bool disks_hook::unplug_leaving() {
+bool disks_hook::unplug_detaching_disks() {
   bool all_gone = true;
   for (const auto& disk : vm_.files.attached) {
     if (!disk.leaves || !contains(vm_.state.disks, disk.id)) continue;
@@ -93,7 +94,8 @@ bool disks_hook::unplug_leaving() {
       continue;
     }
     reason_ = vm_.state.disks_reason;
-    if (is_due(step::unplug, unplug_retry_ms)) guard_.send(guard_commands::unplug{disk.id});
+    if (enter_step_if_due(step::unplug, unplug_retry_ms))
+      guard_.send(guard_commands::unplug{disk.id});
   }
   return all_gone;
 }
@@ -108,10 +110,10 @@ void disks_hook::change() {
   }
   reason_.clear();
   if (vm_.is_replicated() && !vm_.state.closed) {
-    if (is_due(step::close, close_again_ms)) guard_.send(guard_commands::close_disks{});
+    if (enter_step_if_due(step::close, close_again_ms)) guard_.send(guard_commands::close_disks{});
     return;
   }
-  if (is_due(step::change, soon_ms))
+  if (enter_step_if_due(step::change, soon_ms))
     vm_.environment.propose(vm_.id, {.what = replication::change::refit,
                                      .generation = vm_.wanted->copies_generation()});
 }
@@ -121,13 +123,13 @@ void disks_hook::claim() {
   if (!vm_.state.disks_reason.empty()) reason_ = vm_.state.disks_reason;
   if (step_ == step::send_disks && vm_.now_ms < retry_ms_) return;  // the guard is applying them
   if (vm_.is_replicated() && !vm_.state.closed) {                   // the previous attempt failed
-    if (!is_due(step::close, resend_ms)) return;
+    if (!enter_step_if_due(step::close, resend_ms)) return;
     failed_attempts_ = std::min(failed_attempts_ + 1, failed_attempts_max);
     guard_.send(guard_commands::close_disks{});
     return;
   }
   // A claim may have to wait for another node's last write.
-  if (!is_due(step::claim, claim_ends_ms)) return;
+  if (!enter_step_if_due(step::claim, claim_timeout_ms)) return;
   if (auto opened = vm_.environment.store().open_attached(vm_.files); !opened) {
     reason_ = opened.error().message;
     retry_ms_ = vm_.now_ms + soon_ms;  // retry soon, because the guest is paused
@@ -164,7 +166,7 @@ void disks_hook::send_disks(const std::vector<unique_fd>& locks) {
   for (const auto& lock : locks) files.push_back(lock.get());
   if (!guard_.send(guard_commands::set_disks{encode(all)}, files)) return;
   // Back off, because each attempt pauses the guest briefly.
-  (void)is_due(step::send_disks, resend_ms << failed_attempts_);
+  (void)enter_step_if_due(step::send_disks, resend_ms << failed_attempts_);
   vm_.plan.copied = std::move(all.copied);
   vm_.plan.disks = vm_.files.disks;
   vm_.save_plan();  // the next supervisor must know whether the guard controls pausing

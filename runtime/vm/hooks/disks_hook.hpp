@@ -38,9 +38,9 @@ class disks_hook final : public vm_hook {
  private:
   enum class step : std::uint8_t { done, unplug, close, change, claim, send_disks };
 
-  [[nodiscard]] bool is_possible();
-  [[nodiscard]] bool is_due(step next, std::uint64_t every_ms);
-  [[nodiscard]] bool unplug_leaving();
+  [[nodiscard]] bool can_change_disks();
+  [[nodiscard]] bool enter_step_if_due(step next, std::uint64_t every_ms);
+  [[nodiscard]] bool unplug_detaching_disks();
   void change();
   void claim();
   [[nodiscard]] std::vector<std::string> disks_to_claim() const;

@@ -46,7 +46,7 @@ void guard_hook::adopt() {
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (control) return watch_control(std::move(*control));
   vm_.log("warn", "its guard is gone, killing its remaining processes");
-  on_end();
+  on_guard_exit();
 }
 
 tl::expected<void, error> guard_hook::start(unique_fd lock,
@@ -130,7 +130,7 @@ void guard_hook::on_event(fd_role role) {
   // An earlier event in this loop iteration may have started a new guard, so check the pidfd.
   if (role == fd_role::guard && has_ended(process_)) {
     reap();
-    on_end();
+    on_guard_exit();
   }
 }
 
@@ -140,7 +140,7 @@ void guard_hook::receive() {
     const ssize_t n = ::recv(control_.get(), block.data(), block.size(), MSG_DONTWAIT);
     if (n < 0 && errno == EINTR) continue;
     if (n < 0 && errno == EAGAIN) return;
-    if (n <= 0 || input_.size() > line_max_bytes) return on_end();
+    if (n <= 0 || input_.size() > line_max_bytes) return on_guard_exit();
     input_.append(block.data(), static_cast<std::size_t>(n));
     for (auto end = input_.find('\n'); end != std::string::npos; end = input_.find('\n')) {
       const auto state = decode_state(std::string_view{input_}.substr(0, end));
@@ -187,15 +187,15 @@ void guard_hook::reap() {
   process_.reset();
 }
 
-void guard_hook::on_end() {
+void guard_hook::on_guard_exit() {
   vm_.state.frozen = false;
   control_.reset();
   input_.clear();
   if (!conclude_ms_) conclude_since_ms_ = vm_.now_ms;
-  conclude();
+  finish_after_exit();
 }
 
-void guard_hook::conclude() {
+void guard_hook::finish_after_exit() {
   const auto lock = take_lock(vm_.path(name_of::lock));
   const bool free = lock || lock.error().code != errc::conflict;
   if (!free || is_child_) {
@@ -209,16 +209,16 @@ void guard_hook::conclude() {
   proposal_ms_.reset();
   process_.reset();
   pid_ = 0;
-  const bool has_run = !vm_.is_arriving;
+  const bool has_run = !vm_.is_migrating_in;
   for (auto* hook : vm_.hooks) hook->on_exit();
-  const exit_info info = how_it_ended(vm_.directory, vm_.plan.backend);
+  const exit_info info = read_exit_info(vm_.directory, vm_.plan.backend);
   if (info.by == ended_by::lease) vm_.environment.count(vm_environment::counter::lease_kill);
   // A guard normally removes its cgroup, but cannot do so if it is killed.
   if (!vm_.state.cgroup.empty()) ::rmdir(vm_.state.cgroup.c_str());
   vm_.state.pid = 0;
   vm_.state.proposal.clear();
   vm_.state.replicas.clear();
-  vm_.state.is_leaving = vm_.state.wants_locks = false;
+  vm_.state.is_migrating_out = vm_.state.wants_locks = false;
   if (has_run) vm_.lifecycle_state.exited(info, vm_.now_ms);
 }
 
@@ -236,7 +236,7 @@ void guard_hook::kill_leftovers() {
 // ------------------------------------------------------------------ timers
 
 void guard_hook::on_time() {
-  if (conclude_ms_ && *conclude_ms_ <= vm_.now_ms) conclude();
+  if (conclude_ms_ && *conclude_ms_ <= vm_.now_ms) finish_after_exit();
   if (proposal_ms_ && *proposal_ms_ <= vm_.now_ms) forward_proposal();
 }
 

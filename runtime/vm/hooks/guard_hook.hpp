@@ -52,8 +52,8 @@ class guard_hook final : public vm_hook {
   void apply_state(const guard_state& state);
   void forward_proposal();
   void reap();
-  void on_end();
-  void conclude();
+  void on_guard_exit();
+  void finish_after_exit();
   void kill_leftovers();
 
   pid_t pid_ = 0;          // 0 if there is no guard

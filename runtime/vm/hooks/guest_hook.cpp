@@ -59,7 +59,7 @@ tl::expected<void, error> check_command(const pb::GuestExec& order) {
 
 // ------------------------------------------------------------------ requests
 
-void guest_hook::take(guest_request request) {
+void guest_hook::handle_request(guest_request request) {
   if (request.query.has_guest_exec())
     exec(request.query.guest_exec(), std::move(request.done));
   else
@@ -105,26 +105,27 @@ tl::expected<void, error> guest_hook::start(const pb::GuestExec& order) {
   if (ids_.size() >= ids_max) ids_.pop_front();
   ids_.push_back(order.id());
   runs_.push_back({.id = order.id(),
-                   .command = {ask_, order, guest_command::output::kept, vm_.now_ms},
+                   .command = {send_to_agent_, order, guest_command::output::kept, vm_.now_ms},
                    .timeout_ms = order.timeout_ms(),
                    .is_last = order.last()});
   return {};
 }
 
 void guest_hook::exec(const pb::GuestExec& order, responder done) {
-  auto one = std::ranges::find(runs_, order.id(), &run::id);
-  if (one == runs_.end()) {
+  auto command_run = std::ranges::find(runs_, order.id(), &run::id);
+  if (command_run == runs_.end()) {
     if (auto ok = start(order); !ok) return done(tl::unexpected(std::move(ok.error())));
-    one = std::prev(runs_.end());
+    command_run = std::prev(runs_.end());
   }
   if (order.step() == pb::GuestExec::CANCEL) {
-    one->command.cancel();
-    one->is_fetched = one->command.end().has_value();
+    command_run->command.cancel();
+    command_run->is_fetched = command_run->command.end().has_value();
   }
-  respond(*one);  // complete any earlier poll: its client has disconnected or timed out
-  one->pending_poll = std::move(done);
-  one->poll_deadline_ms = vm_.now_ms + std::min<std::uint64_t>(order.wait_ms(), wait_max_ms);
-  if (one->command.end()) respond(*one);
+  respond(*command_run);  // complete any earlier poll: its client has disconnected or timed out
+  command_run->pending_poll = std::move(done);
+  command_run->poll_deadline_ms =
+      vm_.now_ms + std::min<std::uint64_t>(order.wait_ms(), wait_max_ms);
+  if (command_run->command.end()) respond(*command_run);
 }
 
 void guest_hook::file(pb::GuestFile order, responder done) {
@@ -135,7 +136,7 @@ void guest_hook::file(pb::GuestFile order, responder done) {
   if (chunks_.size() >= chunks_max)
     return done(too_many_requests(vm_label() + " is already copying " + std::to_string(chunks_max) +
                                   " files"));
-  chunks_.push_back({file_chunk{ask_, std::move(order)}, std::move(done)});
+  chunks_.push_back({file_chunk{send_to_agent_, std::move(order)}, std::move(done)});
 }
 
 // ------------------------------------------------------------------ results
@@ -151,7 +152,7 @@ error guest_hook::explain(const error& e) const {
         is_default_guest
             ? "run `blixard guest --agent` on the nodes, then `vm restart " + vm_.files.name + "`"
             : "if it has booted, install one in the guest: " +
-                  std::string{describe::installs_agent});
+                  std::string{describe::agent_install_command});
   }
   if (e.code == errc::timeout)
     return make_error(e.code, agent + " does not respond",
@@ -162,11 +163,11 @@ error guest_hook::explain(const error& e) const {
   return make_error(e.code, vm_label() + ": " + detail, "try again in a moment");
 }
 
-void guest_hook::respond(run& one) {
-  const auto done = std::exchange(one.pending_poll, nullptr);
+void guest_hook::respond(run& command_run) {
+  const auto done = std::exchange(command_run.pending_poll, nullptr);
   if (!done) return;
-  const auto& end = one.command.end();
-  one.is_fetched = end.has_value();
+  const auto& end = command_run.command.end();
+  command_run.is_fetched = end.has_value();
   if (!end || *end) {
     if (end) runs_since_ms_ = 0;  // the agent has started
     pb::Answer a;
@@ -174,15 +175,16 @@ void guest_hook::respond(run& one) {
     return done(std::move(a));
   }
   if (end->error().code == errc::unsupported && agent_may_be_starting()) {
-    std::erase(ids_, std::exchange(one.id, 0));  // nothing was sent, so the id may be used again
-    one.kept_until_ms = vm_.now_ms;
+    std::erase(ids_,
+               std::exchange(command_run.id, 0));  // nothing was sent, so the id may be used again
+    command_run.expires_ms = vm_.now_ms;
     return done(not_yet(explain(end->error())));
   }
   if (end->error().code != errc::cancelled) return done(tl::unexpected(explain(end->error())));
   done(request_error(errc::timeout,
                      "the command did not finish within " +
-                         format_duration_ns(std::uint64_t{one.timeout_ms} * 1'000'000) + " and " +
-                         end->error().message,
+                         format_duration_ns(std::uint64_t{command_run.timeout_ms} * 1'000'000) +
+                         " and " + end->error().message,
                      "--timeout gives it more time"));
 }
 
@@ -198,41 +200,50 @@ void guest_hook::reconcile() {
 /// Ends the job with the result of a `--last` command. Waits until the client has fetched the
 /// result or the result has expired, because it is deleted with the VM. A command that could not be
 /// started does not end the job.
-void guest_hook::end_job_with(run& one) {
-  const auto& end = one.command.end();
-  if (!one.is_last || !end || (!one.is_fetched && vm_.now_ms < one.kept_until_ms)) return;
-  one.is_last = false;
+void guest_hook::end_job_with(run& command_run) {
+  const auto& end = command_run.command.end();
+  if (!command_run.is_last || !end ||
+      (!command_run.is_fetched && vm_.now_ms < command_run.expires_ms))
+    return;
+  command_run.is_last = false;
   if (*end || end->error().code == errc::cancelled)
     job_.command_ended(end_of_command(end->value_or(pb::GuestOutput{})));
 }
 
 void guest_hook::on_time() {
-  for (auto& one : runs_) {
-    one.command.work(vm_.now_ms);
-    if (one.command.end() && !one.kept_until_ms) one.kept_until_ms = vm_.now_ms + kept_ms;
-    if (one.command.end() || vm_.now_ms >= one.poll_deadline_ms) respond(one);
-    end_job_with(one);
+  for (auto& command_run : runs_) {
+    command_run.command.work(vm_.now_ms);
+    if (command_run.command.end() && !command_run.expires_ms)
+      command_run.expires_ms = vm_.now_ms + kept_ms;
+    if (command_run.command.end() || vm_.now_ms >= command_run.poll_deadline_ms)
+      respond(command_run);
+    end_job_with(command_run);
   }
-  runs_.remove_if(
-      [this](const run& one) { return one.kept_until_ms && vm_.now_ms >= *one.kept_until_ms; });
-  for (auto& one : chunks_) {
-    one.work.work();
-    const auto& end = one.work.end();
+  runs_.remove_if([this](const run& command_run) {
+    return command_run.expires_ms && vm_.now_ms >= *command_run.expires_ms;
+  });
+  for (auto& command_run : chunks_) {
+    command_run.work.work();
+    const auto& end = command_run.work.end();
     if (!end) continue;
     pb::Answer a;
     if (*end) *a.mutable_guest_piece() = **end;
-    *end ? one.done(std::move(a)) : one.done(tl::unexpected(explain(end->error())));
+    *end ? command_run.done(std::move(a)) : command_run.done(tl::unexpected(explain(end->error())));
   }
-  chunks_.remove_if([](const chunk_transfer& one) { return one.work.end().has_value(); });
+  chunks_.remove_if(
+      [](const chunk_transfer& command_run) { return command_run.work.end().has_value(); });
 }
 
 std::optional<std::uint64_t> guest_hook::deadline() const {
   std::optional<std::uint64_t> out;
-  for (const auto& one : runs_)
-    out = soonest({out, one.command.deadline(), one.kept_until_ms,
-                   one.is_last && one.is_fetched ? std::optional<std::uint64_t>{0} : std::nullopt,
-                   one.pending_poll ? std::optional{one.poll_deadline_ms} : std::nullopt});
-  if (std::ranges::any_of(chunks_, [](const chunk_transfer& one) { return one.work.is_due(); }))
+  for (const auto& command_run : runs_)
+    out = soonest(
+        {out, command_run.command.deadline(), command_run.expires_ms,
+         command_run.is_last && command_run.is_fetched ? std::optional<std::uint64_t>{0}
+                                                       : std::nullopt,
+         command_run.pending_poll ? std::optional{command_run.poll_deadline_ms} : std::nullopt});
+  if (std::ranges::any_of(
+          chunks_, [](const chunk_transfer& command_run) { return command_run.work.is_due(); }))
     out = 0;
   return out;
 }
@@ -244,11 +255,11 @@ void guest_hook::on_exit() {
       errc::internal,
       vm_label() + " has exited, migrated or been suspended, or its node is stopping",
       "if the guest kept its memory, the command continues, but its result is not reported");
-  for (const auto& one : runs_)
-    if (one.pending_poll) one.pending_poll(gone);
-  for (const auto& one : chunks_) one.done(gone);
-  runs_.remove_if([](const run& one) { return !one.command.end(); });
-  for (auto& one : runs_) one.is_last = false;
+  for (const auto& command_run : runs_)
+    if (command_run.pending_poll) command_run.pending_poll(gone);
+  for (const auto& command_run : chunks_) command_run.done(gone);
+  runs_.remove_if([](const run& command_run) { return !command_run.command.end(); });
+  for (auto& command_run : runs_) command_run.is_last = false;
   chunks_.clear();
 }
 

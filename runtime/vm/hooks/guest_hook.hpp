@@ -34,11 +34,11 @@ class guest_hook final : public vm_hook {
   /// For this long after the VM starts running, a missing agent may still be starting.
   static constexpr std::uint64_t agent_startup_ms = 120'000;
 
-  /// `ask` sends requests to the guest agent. It is used only if the VM runs in QEMU.
-  guest_hook(vm_common& vm, agent_sender ask, job_hook& job)
-      : vm_hook(vm), ask_(std::move(ask)), job_(job) {}
+  /// `submit` sends requests to the guest agent. It is used only if the VM runs in QEMU.
+  guest_hook(vm_common& vm, agent_sender submit, job_hook& job)
+      : vm_hook(vm), send_to_agent_(std::move(submit)), job_(job) {}
 
-  void take(guest_request request);
+  void handle_request(guest_request request);
 
   void on_start() override { is_booting_ = true; }
   void on_reboot() override { is_booting_ = true; }
@@ -56,7 +56,7 @@ class guest_hook final : public vm_hook {
     std::uint32_t timeout_ms = 0;
     responder pending_poll;  // the pending poll; empty if there is none
     std::uint64_t poll_deadline_ms = 0;
-    std::optional<std::uint64_t> kept_until_ms;  // set when the command has exited
+    std::optional<std::uint64_t> expires_ms;  // set when the command has exited
     bool is_fetched = false;
     // `vm exec --last`: the job ends with this command, which job_hook has not been given yet.
     bool is_last = false;
@@ -70,13 +70,13 @@ class guest_hook final : public vm_hook {
   [[nodiscard]] tl::expected<void, error> start(const pb::GuestExec& order);
   void exec(const pb::GuestExec& order, responder done);
   void file(pb::GuestFile order, responder done);
-  void respond(run& one);
-  void end_job_with(run& one);
+  void respond(run& command_run);
+  void end_job_with(run& command_run);
   [[nodiscard]] bool agent_may_be_starting() const;
   [[nodiscard]] error explain(const error& e) const;
   [[nodiscard]] std::string vm_label() const { return "VM '" + vm_.files.name + "'"; }
 
-  const agent_sender ask_;
+  const agent_sender send_to_agent_;
   job_hook& job_;
   bool is_booting_ = false;
   std::uint64_t runs_since_ms_ = 0;  // 0 if the hook is not waiting for the agent to start

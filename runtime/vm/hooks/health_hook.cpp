@@ -11,8 +11,8 @@
 
 namespace blixard::vm {
 
-health_hook::health_hook(vm_common& vm, agent_sender ask, const guest_agent& channel)
-    : vm_hook(vm), channel_(channel), ask_(std::move(ask)), ping_(ask_) {}
+health_hook::health_hook(vm_common& vm, agent_sender submit, const guest_agent& channel)
+    : vm_hook(vm), channel_(channel), send_to_agent_(std::move(submit)), ping_(send_to_agent_) {}
 
 // ------------------------------------------------------------------ scheduling
 
@@ -22,7 +22,7 @@ pb::Health health_hook::initial_health() const {
   const bool is_known = vm_.wanted->health() == pb::HEALTH_WELL && vm_.state.pid != 0 &&
                         vm_.wanted->pid() == vm_.state.pid;
   // The VM was healthy on the source node of its live migration.
-  const bool has_migrated = vm_.wanted->health() == pb::HEALTH_WELL && vm_.state.still_ms;
+  const bool has_migrated = vm_.wanted->health() == pb::HEALTH_WELL && vm_.state.downtime_ms;
   return is_known || has_migrated ? pb::HEALTH_WELL : pb::HEALTH_STARTING;
 }
 
@@ -35,7 +35,7 @@ void health_hook::reconcile() {
     check_ = wanted;
   }
   if (tracker_)
-    tracker_->follow(rules_of(wanted));
+    tracker_->set_rules(rules_of(wanted));
   else if (runs() && has_health_check(vm_.wanted->spec()))
     tracker_.emplace(rules_of(wanted), initial_health(), vm_.now_ms);
   was_up_ = was_up_ || runs();
@@ -52,7 +52,8 @@ std::optional<std::uint64_t> health_hook::next_ms() const {
   if (!tracker_ || !runs()) return std::nullopt;
   // Agent requests have their own timeouts. This deadline only detects whether the node was paused.
   auto at = tracker_->next_check_ms();
-  if (is_checking()) at = until_ms_ > vm_.now_ms ? until_ms_ : vm_.now_ms + late_ms;
+  if (is_checking())
+    at = check_deadline_ms_ > vm_.now_ms ? check_deadline_ms_ : vm_.now_ms + late_ms;
   if (command_) at = std::min(at, command_->deadline().value_or(at));
   return ping_.is_answered() ? vm_.now_ms : std::max(at, vm_.now_ms);
 }
@@ -88,20 +89,20 @@ void health_hook::add_to_report(pb::VmReport_One& report) const {
 void health_hook::begin_check() {
   const auto timeout_ms = tracker_->rules().timeout_ms;
   tracker_->begin_check();
-  until_ms_ = vm_.now_ms + timeout_ms;
+  check_deadline_ms_ = vm_.now_ms + timeout_ms;
   if (check_.kind() == pb::HealthCheck::HTTP || check_.kind() == pb::HealthCheck::TCP)
     return begin_port_check();
   if (!vm_.is_qemu())
     return tracker_->cannot_check(describe::make_reason(pb::Why::NO_GUEST), vm_.now_ms);
   if (check_.kind() != pb::HealthCheck::EXEC)
-    return ping_.ask({.command = "guest-ping", .within_ms = timeout_ms});
+    return ping_.submit({.command = "guest-ping", .within_ms = timeout_ms});
   pb::GuestExec order;
   order.add_argv("/bin/sh");
   order.add_argv("-c");
   order.add_argv(check_.command());
   order.set_timeout_ms(static_cast<std::uint32_t>(timeout_ms));
   // Discard the command's output, because anyone who can view the VM can see why it is unhealthy.
-  command_.emplace(ask_, order, guest_command::output::dropped, vm_.now_ms);
+  command_.emplace(send_to_agent_, order, guest_command::output::dropped, vm_.now_ms);
 }
 
 void health_hook::begin_port_check() {
@@ -115,17 +116,18 @@ void health_hook::begin_port_check() {
 
 void health_hook::poll_check() {
   if (port_) {
-    if (const auto why = port_->result(vm_.now_ms >= until_ms_ ? tracker_->rules().timeout_ms : 0))
-      conclude(*why);
+    if (const auto why =
+            port_->result(vm_.now_ms >= check_deadline_ms_ ? tracker_->rules().timeout_ms : 0))
+      finish_check(*why);
   } else if (command_) {
     command_->work(vm_.now_ms);
     const auto end = command_->end();
     if (!end) return;
     if (!*end) return agent_failed(end->error());
     const auto code = (*end)->exit_code();
-    conclude(code == 0 ? pb::Why{} : describe::make_reason(pb::Why::CHECK_EXITED, {code}));
+    finish_check(code == 0 ? pb::Why{} : describe::make_reason(pb::Why::CHECK_EXITED, {code}));
   } else if (const auto answer = ping_.take()) {
-    *answer ? conclude({}) : agent_failed(answer->error());
+    *answer ? finish_check({}) : agent_failed(answer->error());
   }
 }
 
@@ -137,16 +139,16 @@ void health_hook::agent_failed(const error& e) {
     return tracker_->inconclusive(vm_.now_ms);
   }
   if (e.code == errc::cancelled)
-    return conclude(describe::make_reason(pb::Why::CHECK_TOO_SLOW, {timeout_ms}));
+    return finish_check(describe::make_reason(pb::Why::CHECK_TOO_SLOW, {timeout_ms}));
   if (e.code == errc::timeout)
-    return conclude(describe::make_reason(pb::Why::AGENT_SILENT, {timeout_ms}));
-  if (e.code == errc::unsupported) return conclude(describe::make_reason(pb::Why::NO_AGENT));
+    return finish_check(describe::make_reason(pb::Why::AGENT_SILENT, {timeout_ms}));
+  if (e.code == errc::unsupported) return finish_check(describe::make_reason(pb::Why::NO_AGENT));
   auto why = describe::make_reason(pb::Why::AGENT_REFUSES);
   why.set_said(describe::bounded(clean_line(e.message), detail_max_bytes));
-  conclude(why);
+  finish_check(why);
 }
 
-void health_hook::conclude(const pb::Why& failure) {
+void health_hook::finish_check(const pb::Why& failure) {
   drop_check();
   if (failure.code() == pb::Why::NOTHING) return tracker_->passed(vm_.now_ms);
   tracker_->failed(failure, vm_.now_ms);
@@ -158,7 +160,7 @@ void health_hook::conclude(const pb::Why& failure) {
 void health_hook::drop_check() {
   port_.reset();
   command_.reset();
-  if (ping_.is_open()) ping_ = agent_call{ask_};
+  if (ping_.is_open()) ping_ = agent_call{send_to_agent_};
 }
 
 }  // namespace blixard::vm

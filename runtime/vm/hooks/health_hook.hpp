@@ -18,7 +18,7 @@ class health_hook final : public vm_hook {
   /// If a timer fires this much too late, the node itself is assumed to have been paused.
   static constexpr std::uint64_t late_ms = 1000;
 
-  health_hook(vm_common& vm, agent_sender ask, const guest_agent& channel);
+  health_hook(vm_common& vm, agent_sender submit, const guest_agent& channel);
 
   void on_reboot() override;
   void reconcile() override;
@@ -37,11 +37,11 @@ class health_hook final : public vm_hook {
   void begin_port_check();
   void poll_check();
   void agent_failed(const error& e);
-  void conclude(const pb::Why& failure);
+  void finish_check(const pb::Why& failure);
   void drop_check();
 
   const guest_agent& channel_;
-  const agent_sender ask_;
+  const agent_sender send_to_agent_;
   pb::HealthCheck check_;                  // the check that tracker_ belongs to
   std::optional<health_tracker> tracker_;  // nullopt if the VM has no check or has not come up yet
   bool was_up_ = false;                    // during this run
@@ -51,7 +51,7 @@ class health_hook final : public vm_hook {
   std::optional<port_check> port_;
   std::optional<guest_command> command_;
   agent_call ping_;
-  std::uint64_t until_ms_ = 0;
+  std::uint64_t check_deadline_ms_ = 0;
 };
 
 }  // namespace blixard::vm

@@ -70,7 +70,7 @@ launch_context vm_common::context() const {
 
 guest_identity vm_common::identity() const {
   auto out = identity_of(*wanted, plan.uuid, has_links());
-  if (plan.has_user_links)
+  if (plan.has_user_mode_nics)
     for (auto& link : out.links) link.address6.clear();
   return out;
 }

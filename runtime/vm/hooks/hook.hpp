@@ -42,7 +42,7 @@ struct vm_common {
   }
   [[nodiscard]] bool is_qemu() const { return plan.backend == backend_kind::qemu; }
   /// Whether the guest has the network cards of pb::Vm.nics.
-  [[nodiscard]] bool has_links() const { return !plan.taps.empty() || plan.has_user_links; }
+  [[nodiscard]] bool has_links() const { return !plan.taps.empty() || plan.has_user_mode_nics; }
   /// Returns true if writes to the VM's disks are replicated. The guard may then pause the guest.
   [[nodiscard]] bool is_replicated() const { return !plan.copied.directories.empty(); }
   [[nodiscard]] bool is_up() const {
@@ -85,10 +85,10 @@ struct vm_common {
   bool adopting = false;          // an adopted VM has not been confirmed as running yet
   bool processes_frozen = false;  // the guest's processes are frozen for a memory snapshot
   /// An outgoing live migration is in progress, which blocks other changes to the machine.
-  bool is_leaving = false;
+  bool is_migrating_out = false;
   /// An incoming live migration is in progress. `lifecycle_state` takes over when the guest
   /// resumes.
-  bool is_arriving = false;
+  bool is_migrating_in = false;
 
   std::vector<vm_hook*> hooks;
 };

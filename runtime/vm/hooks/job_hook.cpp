@@ -11,7 +11,7 @@ namespace {
 /// Enough to include the exit code line, after which a shutdown prints a few hundred more lines.
 constexpr std::size_t job_console_lines = 1000;
 
-bool is_over(condition c) {
+bool has_finished_for_good(condition c) {
   return c == condition::finished || c == condition::failed || c == condition::gave_up;
 }
 
@@ -30,7 +30,7 @@ void job_hook::on_exit() {
   run_result_.reset();
 }
 
-void job_hook::read_end() {
+void job_hook::read_result() {
   if (run_result_ || !is_job()) return;
   run_result_.emplace();
   if (!has_run_) return;
@@ -40,13 +40,13 @@ void job_hook::read_end() {
 
 void job_hook::on_remove() {
   const bool was_over = run_result_.has_value();
-  read_end();
+  read_result();
   // The VM was stopped or was waiting for a restart, so the last exit code is not the job's result.
   if (run_result_ && !was_over) run_result_->clear_exit_code();
 }
 
 void job_hook::reconcile() {
-  if (is_over(vm_.lifecycle_state.now())) read_end();
+  if (has_finished_for_good(vm_.lifecycle_state.now())) read_result();
   // Forget the result, or setting `--on-exit delete` again would delete the VM immediately.
   if (vm_.wanted && !is_deleted_on_exit(vm_.wanted->spec())) command_result_.reset();
 }
@@ -55,8 +55,8 @@ void job_hook::add_status(pb::VmReport_One& report) const {
   if (!is_job()) return;
   if (command_result_)
     *report.mutable_end() = *command_result_;
-  else if (run_result_ &&
-           (is_over(vm_.lifecycle_state.now()) || vm_.lifecycle_state.now() == condition::gone))
+  else if (run_result_ && (has_finished_for_good(vm_.lifecycle_state.now()) ||
+                           vm_.lifecycle_state.now() == condition::gone))
     *report.mutable_end() = *run_result_;
 }
 

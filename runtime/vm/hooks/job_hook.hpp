@@ -29,7 +29,7 @@ class job_hook final : public vm_hook {
 
  private:
   [[nodiscard]] bool is_job() const;
-  void read_end();
+  void read_result();
 
   bool has_run_ = true;  // the files describe the most recent start
   std::optional<pb::VmEnd> run_result_;

@@ -44,7 +44,7 @@ memory_snapshot_hook::outcome write_memory(int from, const saved_memory& to, mem
   if (!split) return split;
   memory_writer state{to.state};
   std::atomic<std::uint64_t> so_far{0};
-  if (auto taken = state.take(rest.get(), so_far); !taken) return taken;
+  if (auto taken = state.read_from(rest.get(), so_far); !taken) return taken;
   return state.finish(std::move(header));
 }
 
@@ -57,7 +57,7 @@ memory_snapshot_hook::~memory_snapshot_hook() {
 
 agent_sender memory_snapshot_hook::make_agent_sender() {
   return [this](agent_request request, agent_handler done) {
-    agent_.ask(std::move(request), std::move(done));
+    agent_.submit(std::move(request), std::move(done));
   };
 }
 
@@ -103,16 +103,16 @@ void memory_snapshot_hook::save(const std::string& target, std::function<void(ou
 }
 
 /// Continues even if the preparation failed: the memory can still be used to roll back the same VM.
-void memory_snapshot_hook::prepared(const identity_step::outcome& guest) {
+void memory_snapshot_hook::on_prepared(const identity_step::outcome& guest) {
   files_.info.set_prepared(guest.has_value());
   if (!guest) *files_.info.mutable_unprepared() = guest.error();
   stage_ = stage::describing;
   describe_machine(qemu_.executor(), vm_.plan, vm_.state, [this](const auto& shape) {
-    if (stage_ == stage::describing) described(shape);
+    if (stage_ == stage::describing) on_described(shape);
   });
 }
 
-void memory_snapshot_hook::described(const tl::expected<machine_shape, error>& shape) {
+void memory_snapshot_hook::on_described(const tl::expected<machine_shape, error>& shape) {
   if (!shape) return close_stream(tl::unexpected(shape.error()));
   header_ = {.machine = *shape, .qemu = {}, .placed = 0, .disks = {}};
   // List the disks in snapshot order and by name, because a clone's disks have other ids.
@@ -184,7 +184,7 @@ void memory_snapshot_hook::resume_guest(saved_handler then) {
   close_stream({});
 }
 
-void memory_snapshot_hook::give_up() {
+void memory_snapshot_hook::abort_save() {
   if (stage_ == stage::paused)
     close_stream(tl::unexpected(make_error(errc::cancelled, "the snapshot failed")));
 }
@@ -192,7 +192,7 @@ void memory_snapshot_hook::give_up() {
 // ------------------------------------------------------------------ after the pause
 
 void memory_snapshot_hook::close_stream(outcome how) {
-  streamed_ = std::move(how);
+  stream_result_ = std::move(how);
   socket_.reset();
   stage_ = stage::resuming;
   poll_ms_ = vm_.now_ms;
@@ -218,7 +218,7 @@ void memory_snapshot_hook::release() {
   step_ = identity_step::release(make_agent_sender(), vm_.now_ms);
 }
 
-void memory_snapshot_hook::released(const identity_step::outcome& guest) {
+void memory_snapshot_hook::on_released(const identity_step::outcome& guest) {
   stage_ = stage::idle;
   if (!guest) vm_.log("warn", describe::sentence_for(guest.error()));
   releases_left_ = guest ? 0 : std::max(releases_left_ - 1, 0);
@@ -227,7 +227,7 @@ void memory_snapshot_hook::released(const identity_step::outcome& guest) {
   if (const auto then = std::exchange(on_resumed_, nullptr)) return then(std::move(files));
   for (const auto& path : {files.ram, files.state}) ::unlink(path.c_str());
   if (const auto then = std::exchange(on_paused_, nullptr))
-    then(tl::unexpected(memory_not_saved(streamed_.error())));
+    then(tl::unexpected(memory_not_saved(stream_result_.error())));
 }
 
 void memory_snapshot_hook::on_start() {
@@ -271,7 +271,7 @@ void memory_snapshot_hook::on_time() {
   if (!step_->end()) return;
   const auto end = *step_->end();
   step_.reset();
-  stage_ == stage::preparing ? prepared(end) : released(end);
+  stage_ == stage::preparing ? on_prepared(end) : on_released(end);
 }
 
 std::optional<std::uint64_t> memory_snapshot_hook::deadline() const {

@@ -39,7 +39,7 @@ class memory_snapshot_hook final : public vm_hook {
   /// is destroyed first.
   void resume_guest(saved_handler then);
   /// Resumes the guest and discards the memory. Does nothing unless resume_guest() is awaited.
-  void give_up();
+  void abort_save();
   /// While this is true, no command may be started in the guest: the command would not be frozen,
   /// and would run in every clone before the clone has its own identity.
   [[nodiscard]] bool is_about_to_save() const noexcept {
@@ -68,14 +68,14 @@ class memory_snapshot_hook final : public vm_hook {
     releasing
   };
 
-  void prepared(const identity_step::outcome& guest);
-  void described(const tl::expected<machine_shape, error>& shape);
+  void on_prepared(const identity_step::outcome& guest);
+  void on_described(const tl::expected<machine_shape, error>& shape);
   [[nodiscard]] outcome begin_stream();
   void poll_stream();
   void close_stream(outcome how);
   void poll_guest();
   void release();
-  void released(const identity_step::outcome& guest);
+  void on_released(const identity_step::outcome& guest);
   [[nodiscard]] agent_sender make_agent_sender();
 
   guard_hook& guard_;
@@ -87,7 +87,7 @@ class memory_snapshot_hook final : public vm_hook {
   saved_handler on_resumed_;
   saved_memory files_;
   memory_header header_;
-  outcome streamed_;
+  outcome stream_result_;
   std::uint64_t poll_ms_ = 0;
   bool has_rebooted_ = false;  // since the guest was prepared
   int releases_left_ = 0;  // remaining attempts to thaw the guest's processes; 0 if none is needed

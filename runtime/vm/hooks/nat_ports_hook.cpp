@@ -11,8 +11,8 @@
 namespace blixard::vm {
 
 void nat_ports_hook::start_over() {
-  seen_.reset();
-  is_unsure_ = true;
+  applied_vm_.reset();
+  needs_reopen_ = true;
   retry_ms_.reset();
   failures_ = 0;
 }
@@ -24,14 +24,14 @@ void nat_ports_hook::on_guard_state(const guard_state& before) {
 void nat_ports_hook::reconcile() {
   if (retry_ms_ && vm_.now_ms >= *retry_ms_) {
     retry_ms_.reset();
-    seen_.reset();
+    applied_vm_.reset();
   }
-  if (!vm_.plan.has_user_links || !vm_.is_up() || vm_.state.frozen || !qemu_.is_ready() ||
-      pending_ > 0 || vm_.wanted == seen_)
+  if (!vm_.plan.has_user_mode_nics || !vm_.is_up() || vm_.state.frozen || !qemu_.is_ready() ||
+      pending_ > 0 || vm_.wanted == applied_vm_)
     return;
-  seen_ = vm_.wanted;
+  applied_vm_ = vm_.wanted;
   const auto wanted = wanted_forwards(*vm_.wanted);
-  const bool is_unsure = std::exchange(is_unsure_, false);
+  const bool is_unsure = std::exchange(needs_reopen_, false);
   for (const auto& forward : std::vector{vm_.plan.nat_ports})
     if (is_unsure || std::ranges::count(wanted, forward) == 0) close(forward);
   const auto open_now = vm_.plan.nat_ports;
@@ -41,7 +41,7 @@ void nat_ports_hook::reconcile() {
 }
 
 void nat_ports_hook::close(const std::string& forward) {
-  qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
+  qemu_.execute(hmp_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
   std::erase(vm_.plan.nat_ports, forward);
   vm_.save_plan();
 }
@@ -49,13 +49,13 @@ void nat_ports_hook::close(const std::string& forward) {
 void nat_ports_hook::open(const std::string& forward) {
   ++pending_;
   // Remove the port first: an earlier supervisor may have opened it and exited before recording it.
-  qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
-  qemu_.execute(human_command, hostfwd_add(forward), [this, forward](const auto& answer) {
+  qemu_.execute(hmp_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
+  qemu_.execute(hmp_command, hostfwd_add(forward), [this, forward](const auto& answer) {
     if (answer && *answer == "\"\"") {  // the command prints only errors
       vm_.plan.nat_ports.push_back(forward);
       vm_.save_plan();
     } else if (answer) {
-      refused_ = forward;
+      failed_forward_ = forward;
       retry_ms_ = vm_.now_ms + retry_every_ms;
     }
     if (--pending_ == 0) failures_ = retry_ms_ ? std::min(failures_ + 1, failures_to_report) : 0;
@@ -65,7 +65,7 @@ void nat_ports_hook::open(const std::string& forward) {
 void nat_ports_hook::add_to_report(pb::VmReport_One& report) const {
   if (failures_ < failures_to_report || report.has_why()) return;
   *report.mutable_why() = describe::verbatim_reason(
-      "port " + std::to_string(forward_in(refused_).host) +
+      "port " + std::to_string(forward_in(failed_forward_).host) +
       " of 127.0.0.1 cannot be opened: another program uses it, or it requires root");
   report.set_reason(describe::sentence_for(report.why()));
 }

@@ -35,12 +35,12 @@ class nat_ports_hook final : public vm_hook {
   void open(const std::string& forward);
 
   qemu_hook& qemu_;
-  std::shared_ptr<const pb::Vm> seen_;  // the desired state that was last applied
-  bool is_unsure_ = true;  // QEMU may lack ports that the plan lists, so reopen all of them
-  int pending_ = 0;        // pending commands that open a port
+  std::shared_ptr<const pb::Vm> applied_vm_;  // the desired state that was last applied
+  bool needs_reopen_ = true;  // QEMU may lack ports that the plan lists, so reopen all of them
+  int pending_ = 0;           // pending commands that open a port
   std::optional<std::uint64_t> retry_ms_;
-  unsigned failures_ = 0;  // consecutive passes in which a port could not be opened
-  std::string refused_;    // the last port that could not be opened
+  unsigned failures_ = 0;       // consecutive passes in which a port could not be opened
+  std::string failed_forward_;  // the last port that could not be opened
 };
 
 }  // namespace blixard::vm

@@ -33,9 +33,9 @@ void qemu_hook::connect() {
                                     vm_.now_ms);
   if (!client) {
     const bool starting = vm_.lifecycle_state.now() == condition::starting;
-    connect_ms_ = vm_.now_ms + (vm_.is_arriving ? connect_soon_ms
-                                : starting      ? connect_again_ms
-                                                : reconnect_ms);
+    connect_ms_ = vm_.now_ms + (vm_.is_migrating_in ? connect_soon_ms
+                                : starting          ? connect_again_ms
+                                                    : reconnect_ms);
     return;
   }
   qmp_.emplace(std::move(*client));
@@ -53,7 +53,7 @@ void qemu_hook::verify_uuid() {
         guard_.kill();
       },
       vm_.now_ms);
-  ask_status();
+  query_status();
 }
 
 void qemu_hook::close() {
@@ -70,7 +70,7 @@ void qemu_hook::on_start() {
   has_responded_ = false;
   announced_ = false;
   pause_requested_ = false;
-  was_ending_ = false;
+  saw_shutdown_status_ = false;
   disk_error_.clear();
   status_ms_.reset();
 }
@@ -94,7 +94,7 @@ void qemu_hook::on_time() {
     on_disconnect();
   }
   if (connect_ms_ && *connect_ms_ <= vm_.now_ms) connect();
-  if (status_ms_ && *status_ms_ <= vm_.now_ms) ask_status();
+  if (status_ms_ && *status_ms_ <= vm_.now_ms) query_status();
 }
 
 std::optional<std::uint64_t> qemu_hook::deadline() const {
@@ -104,20 +104,20 @@ std::optional<std::uint64_t> qemu_hook::deadline() const {
 // ------------------------------------------------------------------ run state
 
 void qemu_hook::on_guard_state(const guard_state& before) {
-  if (before.halted && !vm_.state.halted && qmp_) ask_status();
+  if (before.halted && !vm_.state.halted && qmp_) query_status();
   if (vm_.state.phase != guard_phase::running || !vm_.is_qemu()) return;
   if (!qmp_) connect_ms_ = vm_.now_ms;
   if (has_responded_ && !vm_.state.halted) is_up();
 }
 
-void qemu_hook::ask_status() {
+void qemu_hook::query_status() {
   status_ms_.reset();
   if (!qmp_) return;
-  if (holds_) {
+  if (holds_guest_) {
     status_ms_ = vm_.now_ms + status_every_ms;
     return;
   }
-  asked_status_ms_ = vm_.now_ms;
+  last_status_query_ms_ = vm_.now_ms;
   qmp_->execute(
       "query-status",
       [this](const qmp_client::answer& a) {
@@ -160,7 +160,7 @@ void qemu_hook::on_status(const std::string& status) {
       return;
     case run_state::busy:
       // QEMU normally exits after a guest shutdown, before the next query.
-      if (status == "shutdown" && std::exchange(was_ending_, true))
+      if (status == "shutdown" && std::exchange(saw_shutdown_status_, true))
         vm_.lifecycle_state.broken("QEMU did not exit after its guest shut down", vm_.now_ms);
       else
         status_ms_ = vm_.now_ms + status_again_ms;
@@ -208,7 +208,7 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
   if (m.name == "BLOCK_IO_ERROR") on_disk_error(m.text);
   // These events only trigger a status query, which gives the cause and skips brief changes.
   const bool is_update = m.name == "STOP" || m.name == "SUSPEND" || m.name == "WAKEUP";
-  if (is_update) status_ms_ = std::max(vm_.now_ms, asked_status_ms_ + status_every_ms);
+  if (is_update) status_ms_ = std::max(vm_.now_ms, last_status_query_ms_ + status_every_ms);
   // Wait for the guard to report whether it caused this pause.
   if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + pause_ms;
   if (m.name == "RESUME")
@@ -271,7 +271,7 @@ void qemu_hook::resume() {
 }
 
 void qemu_hook::hold(bool pause_guest) {
-  holds_ = pause_guest;
+  holds_guest_ = pause_guest;
   if (is_held_by_guard()) return guard_.set_paused(pause_guest);
   if (qmp_) qmp_->execute(pause_guest ? "stop" : "cont", ignore, vm_.now_ms);
 }

@@ -32,7 +32,7 @@ class qemu_hook final : public vm_hook {
   /// host.
   void announce();
   /// Queries the run state again. Call it when the guest may start to count as running.
-  void refresh_status() { ask_status(); }
+  void refresh_status() { query_status(); }
   void press_power_button();
   void pause();
   void resume();
@@ -54,7 +54,7 @@ class qemu_hook final : public vm_hook {
   void on_disconnect();
   void on_qmp_event(const qmp_message& m);
   void on_disk_error(const std::string& event);
-  void ask_status();
+  void query_status();
   void on_status_response(const std::string& status);
   void on_status(const std::string& status);
   void explain_stall(const std::string& otherwise);
@@ -69,14 +69,14 @@ class qemu_hook final : public vm_hook {
   std::optional<qmp_client> qmp_;
   std::optional<std::uint64_t> connect_ms_;
   std::optional<std::uint64_t> status_ms_;  // when to send the next `query-status`
-  std::uint64_t asked_status_ms_ = 0;
-  bool holds_ = false;          // set by hold(true)
+  std::uint64_t last_status_query_ms_ = 0;
+  bool holds_guest_ = false;    // set by hold(true)
   bool has_responded_ = false;  // QEMU has responded since the last start
   bool seems_paused_ = false;   // according to the last response
   bool pause_requested_ = false;
-  bool was_ending_ = false;  // QEMU has already reported the status "shutdown" once
-  bool announced_ = false;   // announce() was called since the last start
-  std::string disk_error_;   // the disk error that stopped the guest, if known
+  bool saw_shutdown_status_ = false;  // QEMU has already reported the status "shutdown" once
+  bool announced_ = false;            // announce() was called since the last start
+  std::string disk_error_;            // the disk error that stopped the guest, if known
 };
 
 }  // namespace blixard::vm

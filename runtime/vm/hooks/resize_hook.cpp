@@ -57,7 +57,7 @@ machine_size resize_hook::present() const {
 }
 
 void resize_hook::reconcile() {
-  if (!vm_.wanted || !vm_.is_up() || changing_ || vm_.is_leaving || vm_.wanted->outgrown() ||
+  if (!vm_.wanted || !vm_.is_up() || changing_ || vm_.is_migrating_out || vm_.wanted->outgrown() ||
       vm_.wanted->has_suspension() || vm_.wanted->set_index() <= vm_.plan.set_index)
     return;
   if (vm_.is_qemu()) {
@@ -133,11 +133,12 @@ void resize_hook::on_time() {
 }
 
 void resize_hook::bring_online(std::size_t kind) {
-  agent_.ask({.command = resource_kinds.at(kind).list}, [this, kind](const agent_response& list) {
-    const auto& of = resource_kinds.at(kind);
-    if (const auto order = list ? online_arguments(*list, of) : std::string{}; !order.empty())
-      agent_.ask({.command = of.set, .arguments = order}, [](const agent_response&) {});
-  });
+  agent_.submit(
+      {.command = resource_kinds.at(kind).list}, [this, kind](const agent_response& list) {
+        const auto& of = resource_kinds.at(kind);
+        if (const auto order = list ? online_arguments(*list, of) : std::string{}; !order.empty())
+          agent_.submit({.command = of.set, .arguments = order}, [](const agent_response&) {});
+      });
 }
 
 }  // namespace blixard::vm

@@ -14,7 +14,7 @@ screen_hook::screen_hook(vm_common& vm, qemu_hook& qemu, screen_budget& budget)
       viewers_(budget, [this] { return connect(); }),
       screenshots_(budget, vm.directory, qemu.executor()) {}
 
-void screen_hook::take(guest_request request) {
+void screen_hook::handle_request(guest_request request) {
   const auto& call = request.query.screen();
   screen_handler done = [respond =
                              std::move(request.done)](tl::expected<pb::ScreenPiece, error> got) {
@@ -27,9 +27,9 @@ void screen_hook::take(guest_request request) {
   if (is_screenshot ? call.id() == 0 : call.step() == pb::ScreenCall::OPEN)
     if (auto ok = check_screen(); !ok) return done(tl::unexpected(std::move(ok.error())));
   if (is_screenshot)
-    screenshots_.take(call, std::move(done), vm_.now_ms);
+    screenshots_.handle_request(call, std::move(done), vm_.now_ms);
   else
-    viewers_.take(call, std::move(done), vm_.now_ms);
+    viewers_.handle_request(call, std::move(done), vm_.now_ms);
 }
 
 /// Checks that the running machine has a screen. The spec may contain changes that are still
@@ -68,8 +68,8 @@ void screen_hook::on_event(fd_role role) {
 }
 
 void screen_hook::on_exit() {
-  viewers_.end_all();
-  screenshots_.end_all();
+  viewers_.close_all();
+  screenshots_.close_all();
 }
 
 }  // namespace blixard::vm

@@ -21,7 +21,7 @@ class screen_hook final : public vm_hook {
   screen_hook(vm_common& vm, qemu_hook& qemu, screen_budget& budget);
 
   /// @pre request.query has `screen`.
-  void take(guest_request request);
+  void handle_request(guest_request request);
 
   void reconcile() override { screenshots_.work(vm_.now_ms); }
   void on_exit() override;

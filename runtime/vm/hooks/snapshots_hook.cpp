@@ -15,13 +15,14 @@
 
 namespace blixard::vm {
 
-void snapshots_hook::take(snapshot_request order, const std::string& busy) {
+void snapshots_hook::handle_request(snapshot_request order, const std::string& busy) {
   const auto reject = [&](errc code, const std::string& why, std::string hint = {}) {
     order.done(tl::unexpected(make_error(code, vm_.label() + " " + why, std::move(hint))));
   };
   const auto fail = [&](const error& e) { reject(e.code, e.message, e.hint); };
   if (!vm_.wanted) return reject(errc::invalid_state, "has no disk of its own");
-  if (const auto kind = check_kind_of_disks(*vm_.wanted); !kind) return fail(kind.error());
+  if (const auto kind = check_disks_support_snapshots(*vm_.wanted); !kind)
+    return fail(kind.error());
   if (is_in_progress())
     return reject(errc::overloaded, "already has a snapshot in progress",
                   "try again when it has finished");
@@ -36,12 +37,12 @@ void snapshots_hook::take(snapshot_request order, const std::string& busy) {
     if (const auto possible = memory_.check(); !possible) return fail(possible.error());
     return take_with_memory(std::move(order));
   }
-  snapshot_info info{.vm = vm_.id, .disks = disks_to_keep()};
+  snapshot_info info{.vm = vm_.id, .disks = disks_to_snapshot()};
   if (vm_.is_up()) {
-    snapshot_ = make(vm_.lifecycle_state.now() == condition::running);
+    snapshot_ = make_snapshot(vm_.lifecycle_state.now() == condition::running);
     return snapshot_->start(std::move(order), std::move(info));
   }
-  if (auto unmade = vm_.environment.store().to_make(vm_.files); !unmade.empty()) {
+  if (auto unmade = vm_.environment.store().disks_to_create(vm_.files); !unmade.empty()) {
     vm_.environment.make_disks(vm_.id, std::move(unmade));
     return reject(errc::unavailable, "has a disk that is still being created from its image",
                   "try again in a moment");
@@ -61,12 +62,12 @@ void snapshots_hook::take_with_memory(snapshot_request order) {
   memory_.save(target,
                [this, order = std::move(order)](const memory_snapshot_hook::outcome& ready) {
                  if (!ready) return order.done(tl::unexpected(ready.error()));
-                 snapshot_ = make(false, true);
-                 snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_keep()});
+                 snapshot_ = make_snapshot(false, true);
+                 snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_snapshot()});
                });
 }
 
-std::vector<snapshot_disk> snapshots_hook::disks_to_keep() const {
+std::vector<snapshot_disk> snapshots_hook::disks_to_snapshot() const {
   std::vector<snapshot_disk> out;
   const auto add = [&](const std::string& name, const std::string& id, std::uint64_t bytes) {
     auto file = vm_.directory_of_disk(id) + "/data";
@@ -119,14 +120,14 @@ tl::expected<void, error> snapshots_hook::find_stopped_disk(snapshot_disk& disk)
   if (was_written)
     return tl::unexpected(make_error(
         errc::invalid_state, "has a disk whose file is missing on this node: " + disk.file));
-  const auto made =
-      path_of_made_disk(vm_.environment.options().data_dir, is_own ? files.own_disk : attached->id);
+  const auto made = path_of_created_disk(vm_.environment.options().data_dir,
+                                         is_own ? files.own_disk : attached->id);
   disk.file = std::filesystem::exists(made, unknown) ? made : std::string{};
   return {};
 }
 
 /// Creates the disk_snapshot. `runs` is true if the guest is running and may be paused briefly.
-std::unique_ptr<disk_snapshot> snapshots_hook::make(bool runs, bool with_memory) {
+std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs, bool with_memory) {
   const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
   const auto shape = decode_shape(vm_.plan.shape);
   std::vector<disk_snapshot::place> places;
@@ -154,18 +155,21 @@ void snapshots_hook::release_guest() {
 
 /// A snapshot may have been interrupted by a node restart or by the lost connection.
 void snapshots_hook::on_qmp_connected() {
-  clear_ = !vm_.is_arriving && (vm_.adopting || vm_.lifecycle_state.now() != condition::starting);
+  needs_cleanup_ =
+      !vm_.is_migrating_in && (vm_.adopting || vm_.lifecycle_state.now() != condition::starting);
 }
 
 void snapshots_hook::reconcile() {
-  if (!deadline()) memory_.give_up();  // in case the snapshot failed before it resumed the guest
-  if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || waits_for_replica() ||
-      memory_.is_in_progress() || vm_.state.memory.is == memory_state::step::flowing ||
-      vm_.state.memory.is == memory_state::step::complete)  // QEMU may have deactivated the disks
+  if (!deadline()) memory_.abort_save();  // in case the snapshot failed before it resumed the guest
+  if (!needs_cleanup_ || !vm_.wanted || vm_.state.is_migrating_out || !qemu_.is_ready() ||
+      waits_for_replica() || memory_.is_in_progress() ||
+      vm_.state.memory.status == memory_state::step::flowing ||
+      vm_.state.memory.status ==
+          memory_state::step::complete)  // QEMU may have deactivated the disks
     return;
-  clear_ = false;
+  needs_cleanup_ = false;
   if (vm_.wanted->spec().disk_bytes() == 0 || deadline()) return;
-  snapshot_ = make(true);
+  snapshot_ = make_snapshot(true);
   snapshot_->clear();
 }
 

@@ -21,7 +21,7 @@ class snapshots_hook final : public vm_hook {
 
   /// Starts a snapshot; the result goes to order.done. If `busy` is not empty, it describes a
   /// conflicting operation, and the snapshot is rejected with that text.
-  void take(snapshot_request order, const std::string& busy);
+  void handle_request(snapshot_request order, const std::string& busy);
   /// Returns true while a snapshot has extra block nodes in QEMU or is using the guest agent.
   [[nodiscard]] bool is_in_progress() const { return deadline() || memory_.is_in_progress(); }
   /// Returns true while the disks of a stopped VM are being copied.
@@ -35,10 +35,10 @@ class snapshots_hook final : public vm_hook {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
-  [[nodiscard]] std::vector<snapshot_disk> disks_to_keep() const;
+  [[nodiscard]] std::vector<snapshot_disk> disks_to_snapshot() const;
   [[nodiscard]] tl::expected<std::shared_ptr<void>, error> lock_disks(snapshot_info& of) const;
   [[nodiscard]] tl::expected<void, error> find_stopped_disk(snapshot_disk& disk) const;
-  [[nodiscard]] std::unique_ptr<disk_snapshot> make(bool runs, bool with_memory = false);
+  [[nodiscard]] std::unique_ptr<disk_snapshot> make_snapshot(bool runs, bool with_memory = false);
   void take_with_memory(snapshot_request order);
   [[nodiscard]] bool waits_for_replica() const;
 
@@ -46,7 +46,7 @@ class snapshots_hook final : public vm_hook {
   agent_hook& agent_;
   memory_snapshot_hook& memory_;
   std::unique_ptr<disk_snapshot> snapshot_;  // the current or last snapshot
-  bool clear_ = false;  // QEMU may still have the block nodes of an interrupted snapshot
+  bool needs_cleanup_ = false;  // QEMU may still have the block nodes of an interrupted snapshot
   std::weak_ptr<void> offline_copy_;  // alive while the disks of a stopped VM are being copied
 };
 

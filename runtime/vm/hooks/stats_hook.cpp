@@ -89,8 +89,9 @@ void stats_hook::poll_balloon() {
 }
 
 void stats_hook::poll_file_systems() {
-  agent_.ask({.command = "guest-get-fsinfo"}, [this](const agent_response& a) {
-    if (a) recorder_->guest_has(vm_id{vm_.id}, file_systems_in(*a), stats::this_moment());
+  agent_.submit({.command = "guest-get-fsinfo"}, [this](const agent_response& a) {
+    if (a)
+      recorder_->set_guest_file_systems(vm_id{vm_.id}, file_systems_in(*a), stats::this_moment());
   });
 }
 

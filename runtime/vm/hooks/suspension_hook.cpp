@@ -17,15 +17,16 @@ void suspension_hook::inspect_file() {
   inspected_at_ = vm_.wanted->generation();
   file_.reset();
   if (vm_.environment.store().is_taken(vm_.files)) return;
-  (void)discard(std::string{name_of::memory} + unfinished_memory);
+  (void)discard(std::string{name_of::memory} + partial_file_suffix);
   auto found = memory_file::open(vm_.path(name_of::memory));
   if (found)
     file_ = std::move(found->header);
   else if (found.error().code != errc::not_found)
     file_ = tl::unexpected(found.error());
   const bool is_expected = vm_.wanted->has_suspension();
-  if (!file_ && is_expected && lost_.code() == describe::reason::NOTHING)
-    lost_ = describe::make_reason(describe::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
+  if (!file_ && is_expected && discard_reason_.code() == describe::reason::NOTHING)
+    discard_reason_ =
+        describe::make_reason(describe::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
   if (!file_ || is_expected) return;
   if (const auto why = why_unusable(); !why.empty() && discard(name_of::memory)) {
     vm_.log("info", "removed its saved memory: " + why);
@@ -62,7 +63,7 @@ bool suspension_hook::is_refused() const { return refused_at_ == vm_.wanted->gen
 // ------------------------------------------------------------------ starting
 
 std::string suspension_hook::start_blocker() {
-  guarded_ = false;
+  has_current_run_ = false;
   inspect_file();
   auto why = file_ ? why_unusable() : std::string{};
   if (why.empty()) return {};
@@ -70,7 +71,7 @@ std::string suspension_hook::start_blocker() {
   if (vm_.wanted->suspension().asked()) return why;
   if (!discard(name_of::memory)) return "its memory file cannot be removed";
   file_.reset();
-  lost_ = describe::verbatim_reason(clean_line(why));
+  discard_reason_ = describe::verbatim_reason(clean_line(why));
   return {};
 }
 
@@ -88,12 +89,12 @@ tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context 
     return plan;
   }
   plan->resumes = true;
-  lost_.Clear();
+  discard_reason_.Clear();
   return plan;
 }
 
 void suspension_hook::on_start() {
-  guarded_ = true;
+  has_current_run_ = true;
   commanded_at_ = inspected_at_ = 0;
   vm_.plan.suspends_with_host = suspends_with_host();
 }
@@ -111,9 +112,9 @@ bool suspension_hook::suspends_with_host() const {
 }
 
 void suspension_hook::on_guard_state(const guard_state& before) {
-  guarded_ = true;
-  const auto& kept = vm_.state.kept;
-  if (kept.is == kept_memory::step::loading && kept.bytes != before.kept.bytes)
+  has_current_run_ = true;
+  const auto& saver = vm_.state.saver;
+  if (saver.status == saver_state::step::loading && saver.bytes != before.saver.bytes)
     vm_.lifecycle_state.preparing({}, vm_.now_ms);
 }
 
@@ -130,9 +131,9 @@ void suspension_hook::reconcile() {
       std::exchange(vm_.plan.suspends_with_host, with_host) != with_host)
     vm_.save_plan();
   if (!vm_.wanted->has_suspension() || vm_.lifecycle_state.desired().suspends)
-    lost_.Clear();  // the reason is obsolete
+    discard_reason_.Clear();  // the reason is obsolete
   if (commanded_at_ == generation || !guard_.is_present()) return;
-  const bool saves = vm_.state.kept.is == kept_memory::step::saving;
+  const bool saves = vm_.state.saver.status == saver_state::step::saving;
   if (vm_.lifecycle_state.desired().suspends && !is_busy_() && (saves || has_guest())) {
     commanded_at_ = generation;
     guard_.send(guard_commands::suspend{generation});
@@ -143,44 +144,45 @@ void suspension_hook::reconcile() {
 }
 
 void suspension_hook::on_exit() {
-  guarded_ = false;
+  has_current_run_ = false;
   commanded_at_ = inspected_at_ = 0;
   if (!vm_.wanted || !vm_.plan.resumes) return;
   const auto state = read_state(vm_.directory);
-  if (!state || state->kept.is != kept_memory::step::not_loaded) return;
+  if (!state || state->saver.status != saver_state::step::not_loaded) return;
   const auto output =
-      state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
-  refuse(state->kept.why + (output.empty() ? "" : ": " + output));
+      state->exit_code > 0 ? read_exit_info(vm_.directory, vm_.plan.backend).tail : "";
+  refuse(state->saver.why + (output.empty() ? "" : ": " + output));
 }
 
 // ------------------------------------------------------------------ reporting
 
 void suspension_hook::add_run_status(pb::MemoryReport& out) const {
-  using step = kept_memory::step;
-  const auto& kept = vm_.state.kept;
+  using step = saver_state::step;
+  const auto& saver = vm_.state.saver;
   const bool is_requested = vm_.lifecycle_state.desired().suspends;
   const bool by_host = vm_.state.stopping && vm_.plan.suspends_with_host;
   const auto not_saved = [&](const std::string& why) {
     out.set_step(pb::MemoryReport::NOT_SAVED);
     *out.mutable_why() = describe::verbatim_reason(clean_line(why));
   };
-  if (vm_.plan.resumes && (vm_.state.phase == guard_phase::starting || kept.is == step::loading ||
-                           kept.is == step::not_loaded)) {
+  if (vm_.plan.resumes && (vm_.state.phase == guard_phase::starting ||
+                           saver.status == step::loading || saver.status == step::not_loaded)) {
     const auto all = resumes() ? (*file_)->stream_bytes : vm_.wanted->suspension().bytes();
     out.set_step(pb::MemoryReport::LOADING);
     out.set_bytes(all);
     out.set_percent(
-        static_cast<std::uint32_t>(all == 0 ? 0 : std::min(kept.bytes, all) * 100 / all));
+        static_cast<std::uint32_t>(all == 0 ? 0 : std::min(saver.bytes, all) * 100 / all));
   } else if ((is_requested || by_host) && has_guest() && vm_.plan.shape.empty()) {
     not_saved(
         "it was started by an earlier version of Blixard; it can be suspended after a restart");
-  } else if (kept.is == step::not_saved && (is_requested || by_host) &&
-             kept.order == (is_requested ? vm_.wanted->generation() : 0)) {
-    not_saved(kept.why);
-  } else if (is_requested || by_host || kept.is == step::saving || kept.is == step::saved) {
+  } else if (saver.status == step::not_saved && (is_requested || by_host) &&
+             saver.suspend_generation == (is_requested ? vm_.wanted->generation() : 0)) {
+    not_saved(saver.why);
+  } else if (is_requested || by_host || saver.status == step::saving ||
+             saver.status == step::saved) {
     out.set_step(pb::MemoryReport::SAVING);
-    if (kept.is == step::saving || kept.is == step::saved) out.set_bytes(kept.bytes);
-  } else if (kept.is == step::resumed) {
+    if (saver.status == step::saving || saver.status == step::saved) out.set_bytes(saver.bytes);
+  } else if (saver.status == step::resumed) {
     out.set_step(pb::MemoryReport::RESUMED);
   }
 }
@@ -202,7 +204,7 @@ void suspension_hook::add_status(pb::VmReport_One& report) const {
   if (out.step() == pb::MemoryReport::SAVING && vm_.lifecycle_state.now() != condition::starting)
     report.set_phase(pb::PHASE_STOPPING);
   if (out.step() == pb::MemoryReport::NONE && vm_.wanted->has_suspension())
-    *out.mutable_why() = lost_;
+    *out.mutable_why() = discard_reason_;
   if (out.ByteSizeLong() != 0) *report.mutable_memory() = std::move(out);
 }
 

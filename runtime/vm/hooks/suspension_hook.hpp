@@ -52,7 +52,7 @@ class suspension_hook final : public vm_hook {
   [[nodiscard]] bool discard(const std::string& name);
   void refuse(std::string why);
   [[nodiscard]] bool is_refused() const;
-  [[nodiscard]] bool has_guard() const { return guarded_ && vm_.is_alive(); }
+  [[nodiscard]] bool has_guard() const { return has_current_run_ && vm_.is_alive(); }
   [[nodiscard]] bool has_guest() const {
     return vm_.is_up() || vm_.lifecycle_state.now() == condition::stalled;
   }
@@ -61,15 +61,16 @@ class suspension_hook final : public vm_hook {
 
   guard_hook& guard_;
   const std::function<bool()> is_busy_;
-  bool guarded_ = false;  // vm_.plan and vm_.state describe the current run
+  bool has_current_run_ = false;  // vm_.plan and vm_.state describe the current run
   /// The file's header, or the error from reading it. nullopt if there is no file.
   std::optional<tl::expected<memory_header, error>> file_;
   // The VM's generation when the file was last inspected, and at the two events below.
   std::uint64_t inspected_at_ = 0;
   std::uint64_t commanded_at_ = 0;  // the guard was sent `suspend` or `cancel_suspend`
   std::uint64_t refused_at_ = 0;
-  std::string refusal_;    // why the file could not be used
-  describe::reason lost_;  // why this run, or the next one, boots without the saved memory
+  std::string refusal_;  // why the file could not be used
+  describe::reason
+      discard_reason_;  // why this run, or the next one, boots without the saved memory
 };
 
 }  // namespace blixard::vm

@@ -94,16 +94,16 @@ void warm_hook::fetched(const describe::reason& failure) {
   if (requested_ == 0) return;
   fetched_ = requested_;
   if (failure.code() == describe::reason::NOTHING) return;
-  given_up_ = requested_;
+  abandoned_ = requested_;
   why_cold_ = failure;
 }
 
 tl::expected<launch_plan, error> warm_hook::plan(const launch_context& context) {
   const auto index = planned();
-  if (index != 0 && given_up_ != index) {
+  if (index != 0 && abandoned_ != index) {
     auto warm = plan_warm(context);
     if (warm) return std::move(*warm);
-    given_up_ = index;
+    abandoned_ = index;
     why_cold_ = std::move(warm.error());
   }
   auto cold = make_plan(*vm_.wanted, context);
@@ -160,47 +160,47 @@ void warm_hook::on_start() {
 }
 
 void warm_hook::on_guard_state(const guard_state& /*before*/) {
-  if (!vm_.plan.warm.is_held || vm_.state.kept.is != kept_memory::step::loading) return;
+  if (!vm_.plan.warm.is_held || vm_.state.saver.status != saver_state::step::loading) return;
   is_untouched_ = true;
   // Connect early: an agent that finds no client sleeps for 100 ms.
-  if (vm_.state.memory.is != memory_state::step::none) agent_.channel().connect(vm_.now_ms);
+  if (vm_.state.memory.status != memory_state::step::none) agent_.channel().connect(vm_.now_ms);
 }
 
-bool warm_hook::is_due() const {
+bool warm_hook::can_begin_step() const {
   return vm_.plan.warm.is_held && !step_ && vm_.wanted &&
          vm_.lifecycle_state.now() == condition::starting && guard_.is_present() &&
-         vm_.state.kept.is == kept_memory::step::warm && !vm_.state.halted;
+         vm_.state.saver.status == saver_state::step::warm && !vm_.state.halted;
 }
 
 void warm_hook::begin_step() {
   // The cluster already records the VM as running, so the guest's identity was renewed but the plan
   // was not saved.
   if (planned() != vm_.plan.warm.index) return finish_warm_start();
-  // Bypass agent_hook::ask(), which rejects requests while the VM is still starting.
-  const agent_sender ask = [this](agent_request request, agent_handler done) {
-    agent_.channel().ask(std::move(request), std::move(done), vm_.now_ms);
+  // Bypass agent_hook::submit(), which rejects requests while the VM is still starting.
+  const agent_sender submit = [this](agent_request request, agent_handler done) {
+    agent_.channel().submit(std::move(request), std::move(done), vm_.now_ms);
   };
   // Use the lifecycle's boot deadline. Hooks run before the lifecycle, so a timeout here leads to a
   // boot instead of counting as a failure.
   vm_.lifecycle_state.booting(vm_.now_ms);
-  until_ms_ = vm_.lifecycle_state.deadline().value_or(UINT64_MAX);
+  step_deadline_ms_ = vm_.lifecycle_state.deadline().value_or(UINT64_MAX);
   const auto& warm = vm_.wanted->warm();
   if (warm.itself() && !warm.memory().prepared()) return finish_warm_start();
   if (warm.itself()) {
-    step_ = identity_step::release(ask, vm_.now_ms);
+    step_ = identity_step::release(submit, vm_.now_ms);
   } else if (std::exchange(is_untouched_, false)) {
     const auto clone = vm_.identity();
-    step_ = identity_step::renew(ask, clone, clone_entropy::now(), vm_.now_ms);
+    step_ = identity_step::renew(submit, clone, clone_entropy::now(), vm_.now_ms);
   } else {
     boot_instead(cold_start_reason("its node was restarted before the guest had its own identity"));
   }
 }
 
 void warm_hook::on_time() {
-  if (is_due()) begin_step();
+  if (can_begin_step()) begin_step();
   if (!step_) return;
   step_->work(vm_.now_ms);
-  if (!step_->end() && vm_.now_ms < until_ms_) return;
+  if (!step_->end() && vm_.now_ms < step_deadline_ms_) return;
   const auto end =
       step_->end().value_or(tl::unexpected(cold_start_reason("its guest did not respond in time")));
   step_.reset();
@@ -210,7 +210,7 @@ void warm_hook::on_time() {
 }
 
 std::optional<std::uint64_t> warm_hook::deadline() const {
-  if (is_due()) return 0;
+  if (can_begin_step()) return 0;
   return step_ ? step_->deadline() : std::nullopt;
 }
 
@@ -220,13 +220,13 @@ void warm_hook::finish_warm_start() {
   qemu_.refresh_status();
 }
 
-void warm_hook::give_up(describe::reason why) {
-  if (std::exchange(given_up_, vm_.plan.warm.index) != vm_.plan.warm.index)
+void warm_hook::abandon_warm_start(describe::reason why) {
+  if (std::exchange(abandoned_, vm_.plan.warm.index) != vm_.plan.warm.index)
     why_cold_ = std::move(why);
 }
 
 void warm_hook::boot_instead(describe::reason why) {
-  give_up(std::move(why));
+  abandon_warm_start(std::move(why));
   vm_.lifecycle_state.replace(vm_.now_ms);
 }
 
@@ -234,12 +234,13 @@ void warm_hook::on_exit() {
   step_.reset();
   if (!vm_.plan.warm.is_held) return;
   const auto state = read_state(vm_.directory);
-  vm_.state.kept = {};
-  if (!state || state->kept.is != kept_memory::step::not_loaded)
-    return give_up(cold_start_reason("its first run ended before the guest had its own identity"));
+  vm_.state.saver = {};
+  if (!state || state->saver.status != saver_state::step::not_loaded)
+    return abandon_warm_start(
+        cold_start_reason("its first run ended before the guest had its own identity"));
   const auto output =
-      state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
-  give_up(cold_start_reason(state->kept.why + (output.empty() ? "" : ": " + output)));
+      state->exit_code > 0 ? read_exit_info(vm_.directory, vm_.plan.backend).tail : "";
+  abandon_warm_start(cold_start_reason(state->saver.why + (output.empty() ? "" : ": " + output)));
 }
 
 void warm_hook::add_to_report(pb::VmReport_One& report) const {

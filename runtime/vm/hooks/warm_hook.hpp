@@ -49,11 +49,11 @@ class warm_hook final : public vm_hook {
   [[nodiscard]] std::uint64_t planned() const;
   [[nodiscard]] bool has_new_disks() const;
   [[nodiscard]] tl::expected<launch_plan, describe::reason> plan_warm(launch_context context) const;
-  [[nodiscard]] bool is_due() const;
+  [[nodiscard]] bool can_begin_step() const;
   void begin_step();
   void finish_warm_start();
   void boot_instead(describe::reason why);
-  void give_up(describe::reason why);
+  void abandon_warm_start(describe::reason why);
 
   const guard_hook& guard_;
   qemu_hook& qemu_;
@@ -61,11 +61,11 @@ class warm_hook final : public vm_hook {
   // The values of planned() for which the files were requested, were fetched, or were given up.
   std::uint64_t requested_ = 0;
   std::uint64_t fetched_ = 0;
-  std::uint64_t given_up_ = 0;
-  describe::reason why_cold_;  // why given_up_ was set
+  std::uint64_t abandoned_ = 0;
+  describe::reason why_cold_;  // why abandoned_ was set
   bool is_untouched_ = false;  // no supervisor has started to renew this guest's identity
   std::optional<identity_step> step_;
-  std::uint64_t until_ms_ = 0;  // deadline of step_
+  std::uint64_t step_deadline_ms_ = 0;  // deadline of step_
 };
 
 }  // namespace blixard::vm

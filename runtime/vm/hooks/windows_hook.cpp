@@ -35,7 +35,7 @@ std::optional<std::int32_t> clock_offset_in(std::string_view rtc_time, std::int6
 void windows_hook::on_start() {
   on_exit();
   if (vm_.plan.presses_keys)
-    keys_left_ = vm_.plan.accelerator == "kvm" ? keys_under_kvm : keys_emulated;
+    keys_left_ = vm_.plan.accelerator == "kvm" ? key_presses_kvm : key_presses_emulated;
 }
 
 void windows_hook::on_qmp_connected() {
@@ -86,7 +86,7 @@ void windows_hook::poll_clock() {
 /// Checks whether the guest's virtio driver is active. The QMP command is experimental; if QEMU
 /// lacks it, the disk stays on SATA until the user changes it.
 void windows_hook::poll_probe() {
-  agent_.ask({.command = "guest-ping"}, [this](const agent_response& pong) {
+  agent_.submit({.command = "guest-ping"}, [this](const agent_response& pong) {
     if (!pong) return;
     qemu_.execute(
         "x-query-virtio-status",
@@ -97,13 +97,13 @@ void windows_hook::poll_probe() {
   });
 }
 
-/// Bypasses agent_hook::ask(), which rejects requests while the VM is stopping. On success the
+/// Bypasses agent_hook::submit(), which rejects requests while the VM is stopping. On success the
 /// agent sends no response.
 void windows_hook::shut_down() {
   if (!machine_.is || is_shutting_down_) return;
   qemu_.execute("query-chardev", {}, [this](const qmp_client::answer& a) {
     if (!a || !agent_listens(*a) || std::exchange(is_shutting_down_, true)) return;
-    agent_.channel().ask(
+    agent_.channel().submit(
         {.command = "guest-shutdown"}, [this](const agent_response&) { is_shutting_down_ = false; },
         vm_.now_ms);
   });

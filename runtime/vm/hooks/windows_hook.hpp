@@ -26,8 +26,9 @@ class windows_hook final : public vm_hook {
  public:
   static constexpr std::uint64_t poll_interval_ms = 10'000;
   static constexpr std::uint64_t key_every_ms = 1000;
-  static constexpr std::uint32_t keys_under_kvm = 15;
-  static constexpr std::uint32_t keys_emulated = 45;  // the firmware is slower under emulation
+  static constexpr std::uint32_t key_presses_kvm = 15;
+  static constexpr std::uint32_t key_presses_emulated =
+      45;  // the firmware is slower under emulation
 
   windows_hook(vm_common& vm, qemu_hook& qemu, agent_hook& agent)
       : vm_hook(vm), qemu_(qemu), agent_(agent) {}

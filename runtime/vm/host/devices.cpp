@@ -54,7 +54,7 @@ tl::expected<void, error> check_usb(const std::string& name, const device_addres
   for (fs::directory_iterator it{root + "/sys/bus/usb/devices", failed}, end; it != end;
        it.increment(failed)) {
     const auto& one = it->path();
-    const bool is_it = at.is == device_address::kind::usb_port
+    const bool is_it = at.type == device_address::kind::usb_port
                            ? one.filename() == at.bus + "-" + at.port
                            : read_first_line(one / "idVendor") == at.vendor &&
                                  read_first_line(one / "idProduct") == at.product;
@@ -148,7 +148,7 @@ tl::expected<void, error> check_host_device(const std::string& name, const std::
                                             const std::string& root) {
   const auto at = parse_device_address(address);
   if (!at) return tl::unexpected(at.error());
-  if (at->is != device_address::kind::pci) return check_usb(name, *at, root);
+  if (at->type != device_address::kind::pci) return check_usb(name, *at, root);
   for (const auto& function : at->functions)
     if (auto ok = check_function(name, function, root); !ok) return ok;
   return {};
@@ -198,7 +198,8 @@ std::optional<desired_block_state> desired_block_state_of(const pb::Vm& vm,
   return out;
 }
 
-std::vector<block_step> steps_to(const desired_block_state& desired, std::string_view blocks) {
+std::vector<block_step> steps_to_apply(const desired_block_state& desired,
+                                       std::string_view blocks) {
   std::vector<block_step> out;
   for (const auto& block : json::parse(blocks, nullptr, false)) {
     if (!block.is_object() || !block.value("qdev", json{}).is_string()) continue;

@@ -54,7 +54,7 @@ struct block_step {
 };
 /// Returns the commands that apply `desired` to a QEMU whose `query-block` response is `blocks`.
 /// Pure.
-[[nodiscard]] std::vector<block_step> steps_to(const desired_block_state& desired,
-                                               std::string_view blocks);
+[[nodiscard]] std::vector<block_step> steps_to_apply(const desired_block_state& desired,
+                                                     std::string_view blocks);
 
 }  // namespace blixard::vm

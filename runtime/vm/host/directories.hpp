@@ -32,7 +32,7 @@ inline void remove_tree(const std::filesystem::path& path, const std::atomic<boo
       remove_tree(path / name, stop, quiet);
     }
   std::filesystem::remove(path, failed);
-  quiet.rest_when_due();
+  quiet.sleep_if_slice_used();
 }
 
 }  // namespace blixard::vm

@@ -146,7 +146,7 @@ tl::expected<void, error> write_record(const std::string& directory, const vm_fi
   return write_file(directory + "/" + record_name, encode(record), true);
 }
 
-bool same(const kept_files& a, const kept_files& b) {
+bool same(const set_aside_files& a, const set_aside_files& b) {
   return a.removed == b.removed && a.trash == b.trash && a.needs_space == b.needs_space &&
          std::ranges::equal(a.list, b.list, {}, &pb::KeptFiles::SerializeAsString,
                             &pb::KeptFiles::SerializeAsString);
@@ -178,7 +178,7 @@ std::uint64_t charged_disk_bytes(const std::string& data_dir) {
   return bytes;
 }
 
-std::string path_of_made_disk(const std::string& data_dir, const std::string& disk) {
+std::string path_of_created_disk(const std::string& data_dir, const std::string& disk) {
   return data_dir + "/images/disk-" + disk;
 }
 
@@ -285,12 +285,12 @@ bool vm_store::in_use(const vm_record& owner, const std::string& id) const {
          std::ranges::any_of(held_, [&](const auto& vm) { return vm.second.contains(id); });
 }
 
-std::shared_ptr<const kept_files> vm_store::kept() const {
+std::shared_ptr<const set_aside_files> vm_store::kept() const {
   const std::scoped_lock lock{mutex_};
-  return kept_;
+  return set_aside_files_;
 }
 
-void vm_store::remove_kept(std::vector<std::string> ids) {
+void vm_store::remove_set_aside(std::vector<std::string> ids) {
   {
     const std::scoped_lock lock{mutex_};
     if (ids == to_remove_) return;
@@ -302,7 +302,7 @@ void vm_store::remove_kept(std::vector<std::string> ids) {
 // ------------------------------------------------------------------ starting and deleting VMs
 
 tl::expected<unique_fd, error> vm_store::open_directory(const vm_files& files) {
-  const std::scoped_lock names{names_};
+  const std::scoped_lock names{rename_mutex_};
   const std::string directory = directory_of(files.vm);
   if (files.written == vm_files::place::directory &&
       (!stat_of(directory) || is_foreign(directory, files)))
@@ -315,15 +315,16 @@ tl::expected<unique_fd, error> vm_store::open_directory(const vm_files& files) {
     lock = take_lock(directory + "/" + name_of::lock);
   }
   if (!lock) return lock;
-  if (auto taken = take_over(files); !taken) return tl::unexpected(taken.error());
+  if (auto taken = adopt_first_release_directory(files); !taken)
+    return tl::unexpected(taken.error());
   return lock;
 }
 
 tl::expected<void, error> vm_store::adopt(const vm_files& files) {
-  const std::scoped_lock names{names_};
+  const std::scoped_lock names{rename_mutex_};
   const std::string directory = directory_of(files.vm);
   if (!stat_of(directory) || is_foreign(directory, files)) return {};
-  return take_over(files);
+  return adopt_first_release_directory(files);
 }
 
 vm_info vm_store::info_of(const vm_files& files) const {
@@ -350,7 +351,7 @@ tl::expected<void, error> vm_store::set_aside(const std::string& directory) {
 }
 
 tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std::uint64_t bytes) {
-  const std::scoped_lock names{names_};
+  const std::scoped_lock names{rename_mutex_};
   const std::string directory = data_dir_ + "/disks/" + files.own_disk;
   const std::string path = directory + "/" + data_name;
   const std::string second = directory_of(files.vm) + "/" + old_disk_name;
@@ -368,7 +369,7 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
   if (!disk && other)
     if (auto named = link_or_rename(second, path); !named) return tl::unexpected(named.error());
   if (!disk && !other)
-    if (auto taken = take_made(files, files.own_disk, path); !taken)
+    if (auto taken = install_created_disk(files, files.own_disk, path); !taken)
       return tl::unexpected(taken.error());
   if (auto made = make_disk(path, bytes); !made) return tl::unexpected(made.error());
   if (!other) (void)::link(path.c_str(), second.c_str());
@@ -377,11 +378,11 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
   return path;
 }
 
-std::vector<disk_base> vm_store::to_make(const vm_files& files) const {
+std::vector<disk_base> vm_store::disks_to_create(const vm_files& files) const {
   std::vector<disk_base> out;
   const auto is_here = [this](const std::string& disk) {
     return stat_of(data_dir_ + "/disks/" + disk + "/" + data_name).has_value() ||
-           stat_of(path_of_made_disk(data_dir_, disk)).has_value();
+           stat_of(path_of_created_disk(data_dir_, disk)).has_value();
   };
   std::ranges::copy_if(files.bases, std::back_inserter(out),
                        [&](const disk_base& b) { return !is_here(b.disk); });
@@ -389,32 +390,34 @@ std::vector<disk_base> vm_store::to_make(const vm_files& files) const {
 }
 
 /// Moves a disk that was created from its image into place. Other disks start empty.
-tl::expected<void, error> vm_store::take_made(const vm_files& files, const std::string& disk,
-                                              const std::string& path) const {
+tl::expected<void, error> vm_store::install_created_disk(const vm_files& files,
+                                                         const std::string& disk,
+                                                         const std::string& path) const {
   if (std::ranges::find(files.bases, disk, &disk_base::disk) == files.bases.end()) return {};
-  return rename_to(path_of_made_disk(data_dir_, disk), path);
+  return rename_to(path_of_created_disk(data_dir_, disk), path);
 }
 
 tl::expected<std::vector<qemu_disk>, error> vm_store::open_attached(const vm_files& files) {
-  const std::scoped_lock names{names_};
+  const std::scoped_lock names{rename_mutex_};
   std::vector<qemu_disk> out;
   for (const auto& disk : files.attached) {
-    auto path = open_one(files, disk);
+    auto path = open_attached_disk(files, disk);
     if (!path) return tl::unexpected(path.error());
     out.push_back({std::move(*path), disk.name, disk.id});
   }
   return out;
 }
 
-tl::expected<std::string, error> vm_store::open_one(const vm_files& files,
-                                                    const attached_disk& disk) const {
+tl::expected<std::string, error> vm_store::open_attached_disk(const vm_files& files,
+                                                              const attached_disk& disk) const {
   const std::string directory = data_dir_ + "/disks/" + disk.id;
   const std::string path = directory + "/" + data_name;
   const bool is_here = stat_of(path).has_value();
   if (!is_here && disk.written) return tl::unexpected(disk_lost_error(files, path));
   if (auto made = make_disk_directory(directory, files); !made) return tl::unexpected(made.error());
   if (!is_here)
-    if (auto taken = take_made(files, disk.id, path); !taken) return tl::unexpected(taken.error());
+    if (auto taken = install_created_disk(files, disk.id, path); !taken)
+      return tl::unexpected(taken.error());
   if (auto made = make_disk(path, disk.bytes); !made) return tl::unexpected(made.error());
   if (!is_here)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
@@ -439,7 +442,7 @@ tl::expected<void, error> vm_store::drop_hard_link(const std::string& path, cons
 
 /// Takes over a directory without vm.json, in which the first release has run the VM (perhaps after
 /// a downgrade). Its disk.raw becomes the VM's disk; a replaced disk is set aside.
-tl::expected<void, error> vm_store::take_over(const vm_files& files) {
+tl::expected<void, error> vm_store::adopt_first_release_directory(const vm_files& files) {
   const std::string work = directory_of(files.vm);
   if (read_record(work)) return {};
   const std::string second = work + "/" + old_disk_name;
@@ -465,7 +468,7 @@ tl::expected<void, error> vm_store::sync_disk(const std::string& directory) cons
 }
 
 tl::expected<void, error> vm_store::remove(const vm_files& files) {
-  const std::scoped_lock names{names_};
+  const std::scoped_lock names{rename_mutex_};
   std::vector<std::string> paths;
   if (const auto directory = directory_of(files.vm);
       !files.keeps_directory && !is_foreign(directory, files))
@@ -582,18 +585,18 @@ void vm_store::run_removals() {
   };
   for (const auto& found : scan()) {
     if (!should_remove(found)) continue;
-    const std::scoped_lock names{names_};
+    const std::scoped_lock names{rename_mutex_};
     // Check again under the lock: a VM may have started using the directory, or it was replaced.
     const auto name = fs::path{found.path}.filename().string();
     const auto one = fs::path{found.path}.parent_path().filename() == "vms"
                          ? scan_vm_directory(name)
                          : scan_disk_directory(name);
-    if (one && one->id == found.id && should_remove(*one)) discard_kept(*one);
+    if (one && one->id == found.id && should_remove(*one)) discard_set_aside(*one);
   }
   (void)sync_path(data_dir_ + "/trash");
 }
 
-void vm_store::discard_kept(const stored_directory& one) {
+void vm_store::discard_set_aside(const stored_directory& one) {
   // If a process still holds the directory's lock, retry later.
   const std::string lock_path = one.path + "/" + name_of::lock;
   const auto lock = stat_of(lock_path) ? take_lock(lock_path) : unique_fd{};
@@ -614,7 +617,7 @@ void vm_store::drop_hard_links(const stored_directory& disk) const {
 }
 
 void vm_store::list() {
-  auto now = std::make_shared<kept_files>();
+  auto now = std::make_shared<set_aside_files>();
   std::set<std::string> present;
   std::string set_aside;
   std::map<std::string, std::uint64_t> sizes;
@@ -652,11 +655,11 @@ std::vector<std::string> vm_store::to_remove() const {
   return to_remove_;
 }
 
-void vm_store::publish(std::shared_ptr<kept_files> now, std::string set_aside) {
+void vm_store::publish(std::shared_ptr<set_aside_files> now, std::string set_aside) {
   {
     const std::scoped_lock lock{mutex_};
     if (!settled_ || stopping_) return;
-    if (!kept_ || !same(*kept_, *now)) kept_ = std::move(now);
+    if (!set_aside_files_ || !same(*set_aside_files_, *now)) set_aside_files_ = std::move(now);
   }
   // If the write fails because the disk is full, it is retried after the next scan.
   if (set_aside != set_aside_ && write_file(data_dir_ + set_aside_name, set_aside, true))

@@ -60,20 +60,20 @@ struct trashed_files {
   friend bool operator==(const trashed_files&, const trashed_files&) = default;
 };
 /// The result of checking one trashed_files entry.
-struct trash_seen {
+struct trash_scan_result {
   std::string key;
   bool whole = false;  // all `needed` files exist
   std::uint64_t bytes = 0;
-  friend bool operator==(const trash_seen&, const trash_seen&) = default;
+  friend bool operator==(const trash_scan_result&, const trash_scan_result&) = default;
 };
 
 /// The files that a node has set aside: files of VMs that are not assigned to it, except replicas.
-struct kept_files {
+struct set_aside_files {
   /// Sorted with disks first, then by size. At most limits::kept_files_max entries.
   std::vector<pb::KeptFiles> list;
   /// The requested removals that are durably complete.
   std::vector<std::string> removed;
-  std::vector<trash_seen> trash;
+  std::vector<trash_scan_result> trash;
   /// The file system is nearly full, and no deletion is in progress that would free space.
   bool needs_space = false;
 };
@@ -98,7 +98,8 @@ struct disk_base {
 inline constexpr const char* medium_format = "iso";
 /// Returns where a disk created from an image is stored, complete and durable, until its VM opens
 /// it.
-[[nodiscard]] std::string path_of_made_disk(const std::string& data_dir, const std::string& disk);
+[[nodiscard]] std::string path_of_created_disk(const std::string& data_dir,
+                                               const std::string& disk);
 
 /// The identifiers of a VM's files.
 struct vm_files {
@@ -165,7 +166,7 @@ class vm_store {
   /// Like open_disk(), for the attached disks.
   [[nodiscard]] tl::expected<std::vector<qemu_disk>, error> open_attached(const vm_files& files);
   /// Returns the disks that still have to be created from their images.
-  [[nodiscard]] std::vector<disk_base> to_make(const vm_files& files) const;
+  [[nodiscard]] std::vector<disk_base> disks_to_create(const vm_files& files) const;
   /// Returns the stored vm_info, or the defaults if the VM has never been on this node.
   [[nodiscard]] vm_info info_of(const vm_files& files) const;
   /// Stores `info` durably. Writes nothing if it is unchanged. Errors: those of system_error.
@@ -177,8 +178,8 @@ class vm_store {
 
   /// kept() returns the result of the last scan for set-aside files, or null before the first scan.
   /// remove_set_aside() replaces the list of those that are to be removed.
-  [[nodiscard]] std::shared_ptr<const kept_files> kept() const;
-  void remove_kept(std::vector<std::string> ids);
+  [[nodiscard]] std::shared_ptr<const set_aside_files> kept() const;
+  void remove_set_aside(std::vector<std::string> ids);
 
  private:
   /// A directory in vms/ or disks/.
@@ -189,12 +190,13 @@ class vm_store {
     bool disk = false;
     bool used = false;  // by a VM that is assigned to this node
   };
-  [[nodiscard]] tl::expected<void, error> take_made(const vm_files& files, const std::string& disk,
-                                                    const std::string& path) const;
-  [[nodiscard]] tl::expected<std::string, error> open_one(const vm_files& files,
-                                                          const attached_disk& disk) const;
+  [[nodiscard]] tl::expected<void, error> install_created_disk(const vm_files& files,
+                                                               const std::string& disk,
+                                                               const std::string& path) const;
+  [[nodiscard]] tl::expected<std::string, error> open_attached_disk(
+      const vm_files& files, const attached_disk& disk) const;
   [[nodiscard]] tl::expected<void, error> set_aside(const std::string& directory);
-  [[nodiscard]] tl::expected<void, error> take_over(const vm_files& files);
+  [[nodiscard]] tl::expected<void, error> adopt_first_release_directory(const vm_files& files);
   [[nodiscard]] tl::expected<void, error> drop_hard_link(const std::string& path,
                                                          const struct stat& disk,
                                                          const vm_files& files);
@@ -206,12 +208,12 @@ class vm_store {
   [[nodiscard]] std::vector<stored_directory> scan() const;
   void work();
   void run_removals();
-  void discard_kept(const stored_directory& one);
+  void discard_set_aside(const stored_directory& one);
   void drop_hard_links(const stored_directory& disk) const;
   void list();
-  void scan_trash(kept_files& into);
+  void scan_trash(set_aside_files& into);
   void rescan_trash();
-  void publish(std::shared_ptr<kept_files> now, std::string set_aside);
+  void publish(std::shared_ptr<set_aside_files> now, std::string set_aside);
   [[nodiscard]] std::vector<std::string> to_remove() const;
   [[nodiscard]] std::set<std::string> protected_ids() const;
   void wake();
@@ -221,7 +223,7 @@ class vm_store {
   std::atomic<bool> stopping_{false};  // set by stop(); the thread checks it between files
 
   // Held while files are created or renamed: when a VM starts or is deleted, and during a removal.
-  std::mutex names_;
+  std::mutex rename_mutex_;
 
   mutable std::mutex mutex_;  // protects the members below; held only briefly
   std::condition_variable woken_;
@@ -233,7 +235,7 @@ class vm_store {
   std::vector<trashed_files> trash_;
   std::vector<std::string> to_remove_;  // ids as raw bytes
   std::set<std::string> deleted_;       // ids of the `given_up` files of deleted VMs
-  std::shared_ptr<const kept_files> kept_;
+  std::shared_ptr<const set_aside_files> set_aside_files_;
 
   // Used only by the background thread.
   /// Cached sizes of the set-aside directories, which do not change.

@@ -29,7 +29,7 @@ bool is_nearly_full(const std::string& directory) {
 }
 
 /// Returns the space allocated by the files below a directory.
-std::uint64_t space_of(const std::string& directory, const std::atomic<bool>& stop) {
+std::uint64_t allocated_size_of(const std::string& directory, const std::atomic<bool>& stop) {
   constexpr std::uint64_t unit_bytes = 512;  // the unit of st_blocks
   std::uint64_t bytes = 0;
   std::error_code failed;
@@ -73,13 +73,13 @@ std::set<std::string> vm_store::protected_ids() const {
   return ids;
 }
 
-void vm_store::scan_trash(kept_files& into) {
+void vm_store::scan_trash(set_aside_files& into) {
   std::unique_lock lock{mutex_};
   const auto all = trash_;
   lock.unlock();
   // Removes the files with secrets. Returns false if the VM still has processes or was undeleted.
   const auto drop_secrets = [this](const trashed_files& files, const std::string& work) {
-    const std::scoped_lock names{names_};
+    const std::scoped_lock names{rename_mutex_};
     if (in_use({.vm = files.vm.value()}, files.directory) || !take_lock(work + "/" + name_of::lock))
       return false;
     for (const char* name : {name_of::spec, seed_name}) ::unlink((work + "/" + name).c_str());
@@ -100,8 +100,9 @@ void vm_store::scan_trash(kept_files& into) {
     const bool is_idle = is_known || !has_directory || drop_secrets(files, work);
     std::uint64_t bytes = is_known ? known->second : 0;
     if (!is_known && is_idle) {
-      if (has_directory) bytes += space_of(work, stopping_);
-      for (const auto& id : files.disks) bytes += space_of(data_dir_ + "/disks/" + id, stopping_);
+      if (has_directory) bytes += allocated_size_of(work, stopping_);
+      for (const auto& id : files.disks)
+        bytes += allocated_size_of(data_dir_ + "/disks/" + id, stopping_);
     }
     if (whole && is_idle) sizes.emplace(files.key, bytes);
     into.trash.push_back({files.key, whole, bytes});
@@ -115,11 +116,11 @@ void vm_store::scan_trash(kept_files& into) {
 void vm_store::rescan_trash() {
   const auto before = kept();
   if (!before) return;
-  auto now = std::make_shared<kept_files>(*before);
+  auto now = std::make_shared<set_aside_files>(*before);
   scan_trash(*now);
   if (now->trash == before->trash && now->needs_space == before->needs_space) return;
   const std::scoped_lock lock{mutex_};
-  kept_ = std::move(now);
+  set_aside_files_ = std::move(now);
 }
 
 tl::expected<void, error> vm_store::remove_file(const std::string& path) {

@@ -55,8 +55,8 @@ std::string kernel_refuses_kvm() {
 /// On some nested hosts KVM interprets every instruction. A Linux boot would just time out there,
 /// whereas this test takes a few milliseconds. One loop iteration costs 1 or 2 cycles natively and
 /// over 1,000 when interpreted. The best of 16 runs counts, so that a busy host does not look slow.
-constexpr int probe_is_fast = 42 << 1 | 1;
-constexpr int probe_is_slow = 43 << 1 | 1;
+constexpr int probe_exit_fast = 42 << 1 | 1;
+constexpr int probe_exit_slow = 43 << 1 | 1;
 std::string probe_firmware() {
   using namespace std::string_view_literals;
   constexpr auto code =
@@ -92,9 +92,9 @@ std::string qemu_refuses_kvm(const std::string& binary) {
                      "-nodefaults", "-no-user-config", "-display", "none", "-device",
                      "isa-debug-exit,iobase=0xf4,iosize=4", "-bios", firmware},
                     {.limit = std::chrono::seconds{3}});
-    if (r.exit_code == probe_is_slow)
+    if (r.exit_code == probe_exit_slow)
       why = "KVM runs a test machine, but far slower than emulation";
-    else if (r.exit_code != probe_is_fast)
+    else if (r.exit_code != probe_exit_fast)
       why = "KVM does not work under QEMU: " +
             (r.output.empty() ? "a test machine does not run: " : std::string{}) + r.reason();
   }
@@ -261,7 +261,7 @@ bool host_shuts_down() {
   return level == '0' || level == '6';
 }
 
-std::string clock_that_may_stop(const std::string& root) {
+std::string virtual_clock_source(const std::string& root) {
   std::istringstream clocks{
       read_file(root + "/sys/devices/system/clocksource/clocksource0/available_clocksource", 1024)
           .value_or("")};

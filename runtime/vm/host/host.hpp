@@ -47,7 +47,7 @@ struct capacity {
 /// Returns the name of a clock source that shows this host to be a VM itself (such as "kvm-clock"),
 /// or an empty string. Such a clock stops while the host is paused. `root` is a path prefix for
 /// tests.
-[[nodiscard]] std::string clock_that_may_stop(const std::string& root = {});
+[[nodiscard]] std::string virtual_clock_source(const std::string& root = {});
 
 /// Returns the CPU's physical address bits from /proc/cpuinfo, or the minimum of 36 if it has none.
 [[nodiscard]] unsigned host_address_bits();

@@ -26,7 +26,7 @@ std::chrono::milliseconds time_to_stop(const std::filesystem::path& directory) {
 }
 
 /// Returns true if any VM's lock is held, which includes VMs that were just about to start.
-bool anything_lives_in(const std::string& directory) {
+bool has_live_vms(const std::string& directory) {
   std::error_code failed;
   for (std::filesystem::directory_iterator vm{directory, failed}, end; !failed && vm != end;
        vm.increment(failed))
@@ -36,7 +36,7 @@ bool anything_lives_in(const std::string& directory) {
 
 }  // namespace
 
-std::chrono::milliseconds longest_stop(const std::string& data_dir) {
+std::chrono::milliseconds longest_stop_timeout(const std::string& data_dir) {
   std::chrono::milliseconds longest{0};
   std::error_code failed;
   for (std::filesystem::directory_iterator vm{data_dir + "/vms", failed}, end; !failed && vm != end;
@@ -68,7 +68,7 @@ bool stopping_vms::wait() const {
     pollfd fd{guard.get(), POLLIN, 0};
     if (left > 0) ::poll(&fd, 1, static_cast<int>(left));
   }
-  return !anything_lives_in(directory_);
+  return !has_live_vms(directory_);
 }
 
 }  // namespace blixard::vm

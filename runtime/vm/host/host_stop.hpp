@@ -15,7 +15,7 @@
 namespace blixard::vm {
 
 /// Returns the longest stop timeout among the live VMs in this data directory.
-[[nodiscard]] std::chrono::milliseconds longest_stop(const std::string& data_dir);
+[[nodiscard]] std::chrono::milliseconds longest_stop_timeout(const std::string& data_dir);
 
 /// A set of VMs that have been asked to shut down.
 class stopping_vms {

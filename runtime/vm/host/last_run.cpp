@@ -50,15 +50,15 @@ tl::expected<guard_state, error> read_state(const std::string& directory) {
   return decode_state(*text);
 }
 
-exit_info how_it_ended(const std::string& directory, backend_kind backend) {
+exit_info read_exit_info(const std::string& directory, backend_kind backend) {
   exit_info info;
   const auto state = read_state(directory);
   if (state && state->phase == guard_phase::exited) {
     info.by = state->by;
     info.reason = state->reason;
     info.finished = state->finished;
-    info.has_memory = state->kept.is == kept_memory::step::saved ||
-                      state->kept.is == kept_memory::step::not_loaded;
+    info.has_memory = state->saver.status == saver_state::step::saved ||
+                      state->saver.status == saver_state::step::not_loaded;
     info.host_stops = state->stopping;
   } else {
     info.by = ended_by::itself;

@@ -22,7 +22,7 @@ namespace blixard::vm {
 [[nodiscard]] tl::expected<guard_state, error> read_state(const std::string& directory);
 
 /// Returns how a VM exited, including its last output. The VM must have no processes left.
-[[nodiscard]] exit_info how_it_ended(const std::string& directory, backend_kind backend);
+[[nodiscard]] exit_info read_exit_info(const std::string& directory, backend_kind backend);
 
 /// Returns true if the run that `plan` started exited on its own and the desired state `vm` still
 /// refers to that run. `state` is null if there is no record of the run.

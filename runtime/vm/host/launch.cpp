@@ -184,14 +184,14 @@ tl::unexpected<error> needs_uefi() {
                                    "stop it, and give it --firmware uefi: see `help vm set`"));
 }
 
-tl::unexpected<error> boots_nothing() {
+tl::unexpected<error> no_boot_code_error() {
   return tl::unexpected(make_error(errc::unsupported, "its disk has no boot code",
                                    "restore a snapshot or a backup, or give it a --kernel"));
 }
 
 /// Returns true if the firmware boots from the disk that starts with `head`. Fails if the VM should
 /// boot from that disk but cannot, because silently booting the default guest would be wrong.
-tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& spec) {
+tl::expected<bool, error> check_boots_from(std::string_view head, const pb::VmSpec& spec) {
   if (may_boot_cd(spec)) return true;  // the firmware falls back to the CD drives
   const auto needs = firmware_of(head);
   if (is_uefi(spec))  // UEFI itself reports if it finds nothing to boot
@@ -200,13 +200,13 @@ tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& s
   // If the user explicitly chose a BIOS, trust that the boot code works.
   const bool insists = spec.firmware() == pb::FIRMWARE_BIOS && has_boot_code(head);
   if (needs == pb::FIRMWARE_UEFI && !insists) return needs_uefi();
-  if (!has_boot_code(head)) return boots_nothing();
+  if (!has_boot_code(head)) return no_boot_code_error();
   return true;
 }
 
 /// Returns true if the guest's NICs use QEMU's user-mode network. On a node without a VM network, a
 /// guest that resumes from saved memory keeps the NICs that it had, if any.
-bool has_user_links(const launch_context& context) {
+bool has_user_mode_nics(const launch_context& context) {
   if (context.link_mtu != 0) return false;
   return context.incoming == nullptr ? context.has_nat : !context.incoming->links.empty();
 }
@@ -217,7 +217,7 @@ tl::expected<void, error> plan_seed(qemu_request& r, const pb::Vm& vm,
                                     const launch_context& context) {
   if (!vm.spec().has_first_boot()) return {};
   r.seed = absolute(context.directory + "/" + seed_name);
-  const bool has_links = context.link_mtu != 0 || has_user_links(context);
+  const bool has_links = context.link_mtu != 0 || has_user_mode_nics(context);
   return write_file(r.seed, make_seed(vm, context.uuid, has_links), false);
 }
 
@@ -249,8 +249,8 @@ void plan_user_links(launch_plan& plan, qemu_request& r, const pb::Vm& vm, bool 
     r.links.push_back({hex_encode(nic.mac(), ":"), 0});
     r.user_links.push_back(user_network_options(nic.address(), hostname, has_nat));
   }
-  plan.has_user_links = !r.links.empty();
-  if (plan.has_user_links) r.ports.clear();  // nat_ports_hook.hpp opens them
+  plan.has_user_mode_nics = !r.links.empty();
+  if (plan.has_user_mode_nics) r.ports.clear();  // nat_ports_hook.hpp opens them
 }
 
 /// Records the machine details that the guard and the next supervisor need.
@@ -353,7 +353,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
     r.boots_from_disk = !context.incoming->kernel;
   } else if (may_boot_from_disk) {
     const auto head = r.disks.empty() ? std::string{} : head_of_disk(r.disks.front().path, "raw");
-    const auto starts = starts_from(head, spec);
+    const auto starts = check_boots_from(head, spec);
     if (!starts) return tl::unexpected(starts.error());
     r.boots_from_disk = *starts;
   }
@@ -382,7 +382,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (!is_microvm(r)) r.free_ports = free_ports;
   set_hotplug_limits(r, choose_machine(vm, host.offer, r));
   if (context.link_mtu != 0) plan_taps(plan, r, vm, context.link_mtu);
-  if (has_user_links(context)) plan_user_links(plan, r, vm, context.has_nat);
+  if (has_user_mode_nics(context)) plan_user_links(plan, r, vm, context.has_nat);
   if (vm.has_test()) mimic_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;

@@ -56,7 +56,7 @@ void lifecycle::lease(bool valid, std::uint64_t now_ms) {
 void lifecycle::adopt(const adopted_state& found, std::uint64_t now_ms) {
   CHECK(condition_ == condition::absent);
   enter(found.now);
-  honoured_ = found.restarts;
+  honoured_restarts_ = found.restarts;
   failures_ = found.failures;
   up_since_ms_ = now_ms;
   if (found.now == condition::starting) deadline_ = now_ms + limits_.start_deadline_ms;
@@ -120,14 +120,14 @@ void lifecycle::stalled(const std::string& what, std::uint64_t now_ms) {
 
 void lifecycle::broken(const std::string& what, std::uint64_t now_ms) {
   if (!is_up() && condition_ != condition::starting) return;
-  failing_ = verbatim_reason(what);
+  stop_failure_ = verbatim_reason(what);
   begin_stop(action::kill, now_ms);
 }
 
 void lifecycle::unhealthy(describe::reason why, std::uint64_t healthy_for_ms,
                           std::uint64_t now_ms) {
   if (condition_ != condition::running) return;
-  failing_ = std::move(why);
+  stop_failure_ = std::move(why);
   if (!desired_ || healthy_for_ms < desired_->policy.backoff_max_ms) up_since_ms_ = 0;
   begin_stop(action::power_down, now_ms);
 }
@@ -144,11 +144,11 @@ void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
   adopting_ = false;
   enter(condition::absent);
   why_ = verbatim_reason(info.reason);
-  if (before == condition::stopping && failing_.code() == pb::Why::NOTHING) {
+  if (before == condition::stopping && stop_failure_.code() == pb::Why::NOTHING) {
     failures_ = 0;
-    why_ = overdue_ ? make_reason(pb::Why::NOT_STOPPED, {stop_timeout_ms()}) : pb::Why{};
+    why_ = stop_timed_out_ ? make_reason(pb::Why::NOT_STOPPED, {stop_timeout_ms()}) : pb::Why{};
   } else if (before == condition::stopping) {
-    fail(with_tail(std::exchange(failing_, {}), info.tail), false, now_ms);
+    fail(with_tail(std::exchange(stop_failure_, {}), info.tail), false, now_ms);
   } else {
     ended(info, now_ms);
   }
@@ -251,7 +251,7 @@ bool lifecycle::step(std::uint64_t now_ms) {
 /// A finished or failed VM stays in its condition until the desired state changes.
 bool lifecycle::step_ended() {
   const bool is_finished = condition_ == condition::finished;
-  const bool again = is_finished && (desired_->restarts > honoured_ ||
+  const bool again = is_finished && (desired_->restarts > honoured_restarts_ ||
                                      desired_->policy.when == restart_when::always);
   const bool stays = wants_up() ? !again : is_finished && desired_->state == want::stopped;
   if (stays) return false;
@@ -272,16 +272,16 @@ bool lifecycle::waits_for_others(std::uint64_t now_ms) {
 bool lifecycle::step_absent(std::uint64_t now_ms) {
   if (others_deadline_ms_) deadline_.reset();
   if (!wants_up()) others_deadline_ms_.reset();
-  if (wants_end()) {
+  if (wants_removal()) {
     if (desired_->state == want::deleted) act(action::remove);
     enter(condition::gone);
     return true;
   }
   if (desired_->state == want::stopped) {
-    if (!overdue_) why_.Clear();
+    if (!stop_timed_out_) why_.Clear();
     return false;
   }
-  overdue_ = false;
+  stop_timed_out_ = false;
   if (!lease_valid_) {
     why_ = make_reason(outlived_lease_ ? pb::Why::LEASE_ENDED : pb::Why::WAITS_FOR_LEASE);
     return false;
@@ -289,7 +289,7 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
   if (waits_for_others(now_ms)) return false;
   others_deadline_ms_.reset();
   outlived_lease_ = false;
-  honoured_ = desired_->restarts;
+  honoured_restarts_ = desired_->restarts;
   deadline_ = now_ms + limits_.start_deadline_ms;
   booting_ = false;
   enter(condition::starting);
@@ -298,7 +298,7 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
 }
 
 bool lifecycle::step_up(std::uint64_t now_ms) {
-  const bool restart = desired_->restarts > honoured_;
+  const bool restart = desired_->restarts > honoured_restarts_;
   const bool is_starting = condition_ == condition::starting;
   // For a suspend, the guard stops the VM. A VM that is still starting is suspended once it is up.
   const bool is_kept = desired_->suspends && desired_->state == want::stopped && !restart;
@@ -307,7 +307,7 @@ bool lifecycle::step_up(std::uint64_t now_ms) {
     return false;
   }
   if ((!wants_up() && !is_kept) || restart) {
-    const bool in_hurry = desired_->force || wants_end();
+    const bool in_hurry = desired_->force || wants_removal();
     // An adopted VM may have been running for a long time: wait for its state, then stop it
     // gracefully.
     if (adopting_ && !in_hurry && now_ms < *deadline_) return false;
@@ -317,8 +317,8 @@ bool lifecycle::step_up(std::uint64_t now_ms) {
   }
   if (is_starting) {
     if (now_ms < *deadline_) return false;
-    failing_ = booting_ ? make_reason(pb::Why::NOT_BOOTED, {limits_.boot_deadline_ms})
-                        : make_reason(pb::Why::NOT_UP, {limits_.start_deadline_ms});
+    stop_failure_ = booting_ ? make_reason(pb::Why::NOT_BOOTED, {limits_.boot_deadline_ms})
+                             : make_reason(pb::Why::NOT_UP, {limits_.start_deadline_ms});
     begin_stop(action::kill, now_ms);
     return true;
   }
@@ -351,7 +351,7 @@ void lifecycle::begin_stop(action how, std::uint64_t now_ms) {
   if (how == action::power_down && is_halted) act(action::resume);
   act(how);
   killed_ = how == action::kill;
-  overdue_ = false;
+  stop_timed_out_ = false;
   stop_by_ms_ = now_ms + (killed_ ? limits_.kill_again_ms : stop_timeout_ms());
   deadline_ = killed_ ? stop_by_ms_ : std::min(stop_by_ms_, now_ms + limits_.press_every_ms);
   enter(condition::stopping);
@@ -359,14 +359,14 @@ void lifecycle::begin_stop(action how, std::uint64_t now_ms) {
 }
 
 bool lifecycle::step_stopping(std::uint64_t now_ms) {
-  const bool hurry = !killed_ && (desired_->force || wants_end());
+  const bool hurry = !killed_ && (desired_->force || wants_removal());
   if (!hurry && now_ms < *deadline_) return false;
   if (!hurry && !killed_ && now_ms < stop_by_ms_) {
     act(action::repeat_power_down);
     deadline_ = std::min(stop_by_ms_, now_ms + limits_.press_every_ms);
     return false;
   }
-  overdue_ = overdue_ || (!killed_ && !hurry);
+  stop_timed_out_ = stop_timed_out_ || (!killed_ && !hurry);
   if (killed_) why_ = make_reason(pb::Why::DOES_NOT_DIE);
   killed_ = true;
   act(action::kill);

@@ -166,7 +166,7 @@ class lifecycle {
   [[nodiscard]] std::string reason() const { return describe::sentence_for(why_); }
   [[nodiscard]] std::uint32_t failures() const noexcept { return failures_; }
   /// Returns the value of desired_state::restarts at the last start.
-  [[nodiscard]] std::uint64_t honoured_restarts() const noexcept { return honoured_; }
+  [[nodiscard]] std::uint64_t honoured_restarts() const noexcept { return honoured_restarts_; }
   /// Returns the total number of failures.
   [[nodiscard]] std::uint64_t crashes() const noexcept { return crashes_; }
 
@@ -196,7 +196,7 @@ class lifecycle {
   [[nodiscard]] bool wants_up() const {
     return desired_->state == want::running || desired_->state == want::paused;
   }
-  [[nodiscard]] bool wants_end() const {
+  [[nodiscard]] bool wants_removal() const {
     return desired_->state == want::deleted || desired_->state == want::elsewhere;
   }
 
@@ -206,15 +206,15 @@ class lifecycle {
   bool booting_ = false;   // while starting: the boot deadline is running
   bool adopting_ = false;  // while starting: the VM was adopted and its state is not known yet
   bool lease_valid_ = true;
-  bool outlived_lease_ = false;   // while absent: the VM exited because the lease expired
-  bool killed_ = false;           // while stopping: a kill was sent
-  bool overdue_ = false;          // the last stop timed out and became a kill
-  bool pause_pending_ = false;    // a pause or resume is in progress or was rejected
-  describe::reason failing_;      // while stopping: the failure that caused the stop
-  std::uint64_t stop_by_ms_ = 0;  // while stopping: when to kill the VM
+  bool outlived_lease_ = false;    // while absent: the VM exited because the lease expired
+  bool killed_ = false;            // while stopping: a kill was sent
+  bool stop_timed_out_ = false;    // the last stop timed out and became a kill
+  bool pause_pending_ = false;     // a pause or resume is in progress or was rejected
+  describe::reason stop_failure_;  // while stopping: the failure that caused the stop
+  std::uint64_t stop_by_ms_ = 0;   // while stopping: when to kill the VM
   describe::reason why_;
   std::uint32_t failures_ = 0;  // consecutive failures
-  std::uint64_t honoured_ = 0;
+  std::uint64_t honoured_restarts_ = 0;
   std::uint64_t up_since_ms_ = 0;
   std::uint64_t crashes_ = 0;
   /// While absent: when to stop waiting for other VMs.

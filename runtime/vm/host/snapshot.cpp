@@ -62,7 +62,7 @@ job_state state_of(const json& all, const std::string& id) {
 }  // namespace
 
 disk_snapshot::disk_snapshot(std::vector<place> places, guest g)
-    : places_(std::move(places)), guest_(std::move(g)) {}
+    : block_names_(std::move(places)), guest_(std::move(g)) {}
 
 disk_snapshot::~disk_snapshot() {
   failure_ = make_error(errc::unavailable, "the VM has left this node, or the node is stopping");
@@ -73,7 +73,7 @@ disk_snapshot::~disk_snapshot() {
 
 disk_snapshot::steps disk_snapshot::cleanup_steps() const {
   steps out;
-  for (std::size_t i = 0; i < places_.size(); ++i) {
+  for (std::size_t i = 0; i < block_names_.size(); ++i) {
     const auto remove = [&](const char* what) {
       out.push_back({"blockdev-del", json{{"node-name", name(what, i)}}.dump(), {}});
     };
@@ -81,7 +81,7 @@ disk_snapshot::steps disk_snapshot::cleanup_steps() const {
     out.push_back({"block-job-cancel", json{{"device", job}, {"force", true}}.dump(), {}});
     out.push_back({"job-dismiss", json{{"id", job}}.dump(), {}});
     remove("view");
-    out.push_back({connect_device_to, std::to_string(i), places_[i].node});
+    out.push_back({connect_device_to, std::to_string(i), block_names_[i].node});
     remove("filter");
     remove("saved");
     remove("target");
@@ -91,20 +91,20 @@ disk_snapshot::steps disk_snapshot::cleanup_steps() const {
 
 disk_snapshot::steps disk_snapshot::filter_steps() const {
   steps out;
-  for (std::size_t i = 0; i < places_.size(); ++i) {
+  for (std::size_t i = 0; i < block_names_.size(); ++i) {
     out.push_back({"blockdev-add",
                    json{{"driver", "file"},
                         {"node-name", name("saved", i)},
-                        {"filename", file_of(order_.saved, i)}}
+                        {"filename", file_of(request_.saved, i)}}
                        .dump(),
                    {}});
     out.push_back({"blockdev-add",
                    json{{"driver", "copy-before-write"},
                         {"node-name", name("filter", i)},
-                        {"file", places_[i].node},
+                        {"file", block_names_[i].node},
                         {"target", name("saved", i)},
                         {"on-cbw-error", "break-snapshot"},
-                        {"cbw-timeout", give_up_s}}
+                        {"cbw-timeout", write_timeout_s}}
                        .dump(),
                    {}});
   }
@@ -115,7 +115,7 @@ disk_snapshot::steps disk_snapshot::filter_steps() const {
 /// of 64.
 disk_snapshot::steps disk_snapshot::copy_steps() const {
   steps out;
-  for (std::size_t i = 0; i < places_.size(); ++i) {
+  for (std::size_t i = 0; i < block_names_.size(); ++i) {
     out.push_back({"blockdev-add",
                    json{{"driver", "snapshot-access"},
                         {"node-name", name("view", i)},
@@ -126,9 +126,9 @@ disk_snapshot::steps disk_snapshot::copy_steps() const {
         {"blockdev-add",
          json{{"driver", "file"},
               {"node-name", name("target", i)},
-              {"filename", file_of(order_.target, i)},
+              {"filename", file_of(request_.target, i)},
               {"cache",
-               {{"direct", can_be_direct(file_of(order_.target, i), info_.disks[i].bytes)}}},
+               {{"direct", can_be_direct(file_of(request_.target, i), info_.disks[i].bytes)}}},
               {"discard", "unmap"},
               {"detect-zeroes", "unmap"}}
              .dump(),
@@ -150,7 +150,7 @@ disk_snapshot::steps disk_snapshot::copy_steps() const {
 /// device is already attached to that node.
 void disk_snapshot::connect_device(std::size_t disk, const std::string& to,
                                    qmp_client::answer_handler done) {
-  json where{{"path", places_[disk].device}, {"property", "drive"}};
+  json where{{"path", block_names_[disk].device}, {"property", "drive"}};
   const auto asked = where.dump();
   guest_.execute("qom-get", asked,
                  [this, to, where = std::move(where), done](const auto& a) mutable {
@@ -160,13 +160,13 @@ void disk_snapshot::connect_device(std::size_t disk, const std::string& to,
                  });
 }
 
-void disk_snapshot::run(steps all, std::size_t at, bool all_must_work,
+void disk_snapshot::run(steps all, std::size_t at, bool stop_on_error,
                         const std::function<void()>& then) {
   if (at == all.size()) return then();
   const step now = all[at];
-  const auto next = [this, all = std::move(all), at, all_must_work, then](const auto& a) mutable {
-    if (!a && all_must_work) return fail(a.error());
-    run(std::move(all), at + 1, all_must_work, then);
+  const auto next = [this, all = std::move(all), at, stop_on_error, then](const auto& a) mutable {
+    if (!a && stop_on_error) return fail(a.error());
+    run(std::move(all), at + 1, stop_on_error, then);
   };
   if (now.command == connect_device_to)
     return connect_device(std::stoul(now.arguments), now.to, next);
@@ -181,12 +181,12 @@ void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
 }
 
 void disk_snapshot::start(snapshot_request order, snapshot_info info) {
-  order_ = std::move(order);
+  request_ = std::move(order);
   info_ = std::move(info);
   enter(stage::steps, copy_poll_ms);
-  for (std::size_t i = 0; i < places_.size(); ++i) {
-    info_.disks[i].file = file_of(order_.target, i);
-    for (const auto& prefix : {order_.saved, order_.target})
+  for (std::size_t i = 0; i < block_names_.size(); ++i) {
+    info_.disks[i].file = file_of(request_.target, i);
+    for (const auto& prefix : {request_.saved, request_.target})
       if (auto made = make_file(file_of(prefix, i), info_.disks[i].bytes); !made) {
         failure_ = made.error();
         deliver_result();
@@ -213,17 +213,17 @@ void disk_snapshot::find_agent(const std::function<void()>& then) {
 }
 
 void disk_snapshot::freeze() {
-  if (!guest_.pause_guest) return settle();
+  if (!guest_.pause_guest) return pause_if_needed();
   find_agent([this] {
-    if (!agent_) return settle();
+    if (!agent_) return pause_if_needed();
     agent_->freeze(guest_.now_ms());
     enter(stage::freezing, guest_every_ms);
   });
 }
 
-void disk_snapshot::settle() {
-  if (!guest_.pause_guest || info_.disks.size() < 2) return take();
-  holds_ = true;
+void disk_snapshot::pause_if_needed() {
+  if (!guest_.pause_guest || info_.disks.size() < 2) return insert_filters();
+  holds_guest_ = true;
   guest_.pause_guest(true);
   hold_until_ms_ = guest_.now_ms() + settle_max_ms;
   enter(stage::settling, settle_ms);
@@ -233,7 +233,7 @@ void disk_snapshot::poll_guest() {
   enter(stage::settling, guest_every_ms);
   guest_.execute("query-status", {}, [this](const auto& a) {
     if (stage_ != stage::settling) return;
-    if (a && json_text(*a, "status") == "paused") return take();
+    if (a && json_text(*a, "status") == "paused") return insert_filters();
     if (a && guest_.now_ms() < hold_until_ms_) return;
     fail(a ? make_error(errc::unavailable, "its guest could not be paused for the snapshot")
            : a.error());
@@ -241,10 +241,10 @@ void disk_snapshot::poll_guest() {
 }
 
 /// Inserts the filters, which fixes the snapshot's point in time.
-void disk_snapshot::take() {
+void disk_snapshot::insert_filters() {
   enter(stage::steps, copy_poll_ms);
   steps all;
-  for (std::size_t i = 0; i < places_.size(); ++i)
+  for (std::size_t i = 0; i < block_names_.size(); ++i)
     all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
   run(std::move(all), 0, true, [this] {
     if (auto copied = copy_small_disks(); !copied) return fail(copied.error());
@@ -263,12 +263,12 @@ void disk_snapshot::copy() {
 }
 
 tl::expected<void, error> disk_snapshot::copy_small_disks() {
-  for (std::size_t i = places_.size(); i < info_.disks.size(); ++i) {
+  for (std::size_t i = block_names_.size(); i < info_.disks.size(); ++i) {
     auto& disk = info_.disks[i];
     auto bytes = read_file(disk.file, disk.bytes);
     if (!bytes) return tl::unexpected(bytes.error());
     bytes->resize(bytes->find_last_not_of('\0') + 1);  // leave the rest sparse
-    disk.file = file_of(order_.target, i);
+    disk.file = file_of(request_.target, i);
     if (auto written = write_file(disk.file, *bytes, false); !written) return written;
     if (::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
       return tl::unexpected(system_error("cannot resize " + disk.file));
@@ -277,7 +277,7 @@ tl::expected<void, error> disk_snapshot::copy_small_disks() {
 }
 
 void disk_snapshot::release_guest() {
-  if (std::exchange(holds_, false)) guest_.pause_guest(false);
+  if (std::exchange(holds_guest_, false)) guest_.pause_guest(false);
   if (agent_ && !std::exchange(thawed_, true)) agent_->thaw(guest_.now_ms());
 }
 
@@ -289,7 +289,7 @@ void disk_snapshot::tick(std::uint64_t now_ms) {
       poll_ms_ = now_ms + guest_every_ms;
       if (const auto frozen = agent_->is_frozen()) {
         info_.frozen = *frozen;
-        settle();
+        pause_if_needed();
       }
       return;
     case stage::settling:
@@ -316,7 +316,7 @@ void disk_snapshot::poll_jobs() {
     const json all = json::parse(*a, nullptr, false);
     if (!all.is_array()) return;
     job_state sum;
-    for (std::size_t i = 0; i < places_.size(); ++i) {
+    for (std::size_t i = 0; i < block_names_.size(); ++i) {
       const auto one = state_of(all, name("copy", i));
       if (!one.failure.empty())
         return fail(make_error(errc::internal, "the snapshot was not copied: " + one.failure));
@@ -324,7 +324,7 @@ void disk_snapshot::poll_jobs() {
       sum.done += one.done;
       sum.total += one.total;
     }
-    if (order_.progress && !order_.progress(sum.done, sum.total))
+    if (request_.progress && !request_.progress(sum.done, sum.total))
       return fail(make_error(errc::cancelled, "the snapshot was cancelled"));
     if (sum.concluded) end();
   });
@@ -347,12 +347,12 @@ void disk_snapshot::end() {
 
 /// Removes the temporary files and delivers the result, if a snapshot was requested.
 void disk_snapshot::deliver_result() {
-  const auto done = std::exchange(order_.done, nullptr);
+  const auto done = std::exchange(request_.done, nullptr);
   if (!done) return;
   const bool failed = failure_.code != errc::ok;
   for (std::size_t i = 0; i < info_.disks.size(); ++i) {
-    ::unlink(file_of(order_.saved, i).c_str());
-    if (failed) ::unlink(file_of(order_.target, i).c_str());
+    ::unlink(file_of(request_.saved, i).c_str());
+    if (failed) ::unlink(file_of(request_.target, i).c_str());
   }
   if (failed && info_.memory)
     for (const auto& path : {info_.memory->ram, info_.memory->state}) ::unlink(path.c_str());

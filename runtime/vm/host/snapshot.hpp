@@ -7,8 +7,8 @@
 // The snapshot's point in time is the insertion of the copy-before-write filters, which takes
 // milliseconds. If the guest has an agent, its file systems are frozen for that time. A guest with
 // several disks is also paused, so that the disks are consistent with each other. A guest write
-// never waits longer than `give_up_s` for slow storage; instead the snapshot fails. The added block
-// nodes are always removed again, if necessary by the next supervisor.
+// never waits longer than `write_timeout_s` for slow storage; instead the snapshot fails. The added
+// block nodes are always removed again, if necessary by the next supervisor.
 #pragma once
 
 #include <cstdint>
@@ -58,7 +58,7 @@ struct snapshot_request {
 
 class disk_snapshot {
  public:
-  static constexpr int give_up_s = 5;
+  static constexpr int write_timeout_s = 5;
   /// The usual time that a pause request needs to take effect.
   static constexpr std::uint64_t settle_ms = 50;
   /// QEMU's names of a disk's block node and of its guest device.
@@ -95,7 +95,7 @@ class disk_snapshot {
   /// Resumes and thaws the guest, if this snapshot has paused or frozen it.
   void release_guest();
   /// Returns true while this snapshot keeps the guest paused.
-  [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
+  [[nodiscard]] bool holds_guest() const noexcept { return holds_guest_; }
 
  private:
   enum class stage : std::uint8_t { steps, freezing, settling, copying, thawing, ended };
@@ -110,13 +110,13 @@ class disk_snapshot {
   [[nodiscard]] steps filter_steps() const;
   [[nodiscard]] steps copy_steps() const;
   void connect_device(std::size_t disk, const std::string& to, qmp_client::answer_handler done);
-  void run(steps all, std::size_t at, bool all_must_work, const std::function<void()>& then);
+  void run(steps all, std::size_t at, bool stop_on_error, const std::function<void()>& then);
   void enter(stage s, std::uint64_t wait_ms);
   void find_agent(const std::function<void()>& then);
   void freeze();
-  void settle();
+  void pause_if_needed();
   void poll_guest();
-  void take();
+  void insert_filters();
   void copy();
   [[nodiscard]] tl::expected<void, error> copy_small_disks();
   void poll_jobs();
@@ -124,15 +124,15 @@ class disk_snapshot {
   void end();
   void deliver_result();
 
-  const std::vector<place> places_;
+  const std::vector<place> block_names_;
   const guest guest_;
-  snapshot_request order_;
+  snapshot_request request_;
   snapshot_info info_;
   error failure_{errc::ok, {}, {}, 0};
   stage stage_ = stage::ended;
   guest_agent* agent_ = nullptr;  // set if an agent is listening
   bool thawed_ = false;           // the thaw was requested
-  bool holds_ = false;
+  bool holds_guest_ = false;
   std::uint64_t hold_until_ms_ = 0;
   std::uint64_t poll_ms_ = 0;
 };

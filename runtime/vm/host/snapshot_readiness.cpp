@@ -11,7 +11,7 @@
 
 namespace blixard::vm {
 
-tl::expected<void, error> check_kind_of_disks(const pb::Vm& vm) {
+tl::expected<void, error> check_disks_support_snapshots(const pb::Vm& vm) {
   const auto& spec = vm.spec();
   if (spec.disk_bytes() == 0)
     return tl::unexpected(make_error(errc::invalid_state, "has no disk of its own"));
@@ -38,7 +38,7 @@ tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
                                      "has a disk on node " + to_string(here) + " that " + why,
                                      "its next start looks for a better replica"));
   };
-  if (stamp.is == replication::stamp::condition::inconsistent)
+  if (stamp.status == replication::stamp::condition::inconsistent)
     return reject("was only partly resynchronized and is inconsistent");
   // The only replica is accepted regardless of its stamp, because there is no better one.
   const auto all = replication::decision_of(vm, {}).replicas;

@@ -19,7 +19,7 @@ namespace blixard::vm {
 }
 
 /// Checks that the VM's disks support snapshots. Errors: invalid_state, unsupported.
-[[nodiscard]] tl::expected<void, error> check_kind_of_disks(const pb::Vm& vm);
+[[nodiscard]] tl::expected<void, error> check_disks_support_snapshots(const pb::Vm& vm);
 
 /// Checks the stamps of the VM's files on this node, as a start would
 /// (runtime/disks/replication/README.md). Errors: invalid_state.

@@ -43,7 +43,7 @@ class wire {
 
   [[nodiscard]] outcome dial(const memory_channel::settings& as,
                              const memory_channel::outgoing_request& what);
-  void take(std::unique_ptr<net::byte_stream> stream, bool is_tls) {
+  void attach(std::unique_ptr<net::byte_stream> stream, bool is_tls) {
     stream_ = std::move(stream);
     is_tls_ = is_tls;
     if (is_tls) scratch_.make();
@@ -57,7 +57,7 @@ class wire {
   [[nodiscard]] outcome send_message(const memory_response& what);
   [[nodiscard]] memory_response receive_message();
   /// Forwards the memory stream until either side closes.
-  void forward_stream(const stream_receiver& give);
+  void forward_stream(const stream_receiver& receiver);
 
  private:
   [[nodiscard]] outcome read_more();
@@ -194,15 +194,15 @@ outcome wire::dial(const memory_channel::settings& as,
   }
 }
 
-void wire::forward_stream(const stream_receiver& give) {
-  if (!is_tls_) return give(duplicate(stream_->fd()));
+void wire::forward_stream(const stream_receiver& receiver) {
+  if (!is_tls_) return receiver(duplicate(stream_->fd()));
   std::array<int, 2> pair{};
-  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair.data()) != 0) return give({});
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair.data()) != 0) return receiver({});
   const unique_fd ours{pair[0]};
   const int buffer_bytes = 4 * block_bytes;
   for (const int end : pair)
     ::setsockopt(end, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
-  give(unique_fd{pair[1]});
+  receiver(unique_fd{pair[1]});
   pump(ours);
 }
 
@@ -271,8 +271,8 @@ bool memory_channel::start(node_id peer, std::function<void(call&)> work) {
   return true;
 }
 
-void memory_channel::ask(outgoing_request what,
-                         std::function<void(memory_response, unique_fd)> done) {
+void memory_channel::submit(outgoing_request what,
+                            std::function<void(memory_response, unique_fd)> done) {
   const auto to = what.to;
   if (!start(to, [this, asked = std::move(what), done](call& own) { dial(own, asked, done); }))
     done(lost("this node is migrating too many VMs in parallel"), {});
@@ -300,7 +300,7 @@ void memory_channel::serve(node_id from, std::unique_ptr<net::byte_stream> strea
 
 void memory_channel::answer(call& own, std::unique_ptr<net::byte_stream> stream) {
   wire connection{own.stop_fd.get()};
-  connection.take(std::move(stream), settings_.tls != nullptr);
+  connection.attach(std::move(stream), settings_.tls != nullptr);
   auto text = connection.receive_message();
   if (!text) return;
   struct reply {

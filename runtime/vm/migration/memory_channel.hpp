@@ -72,7 +72,7 @@ class memory_channel {
   /// Sends a request. Thread-safe; returns immediately. `done` is called once, on any thread, and
   /// gets the descriptor for QEMU if the memory follows. Errors: those from the other node;
   /// errc::connection_lost if that node is unreachable.
-  void ask(outgoing_request what, std::function<void(memory_response, unique_fd)> done);
+  void submit(outgoing_request what, std::function<void(memory_response, unique_fd)> done);
   /// Serves an incoming connection from a cluster node, after the hello. Thread-safe; returns
   /// immediately.
   void serve(node_id from, std::unique_ptr<net::byte_stream> stream);

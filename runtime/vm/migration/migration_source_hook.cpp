@@ -15,8 +15,8 @@ namespace blixard::vm {
 namespace {
 
 // The target responds with errc::overloaded while it is fetching one of the VM's CDs.
-constexpr std::uint64_t fetch_for_ms = 1'800'000;
-constexpr std::uint64_t fetch_again_ms = 250;
+constexpr std::uint64_t fetch_timeout_ms = 1'800'000;
+constexpr std::uint64_t fetch_retry_ms = 250;
 
 /// Sanitizes and truncates text from another node or from QEMU.
 std::string as_one_line(const std::string& text) {
@@ -37,23 +37,23 @@ describe::reason why_not_migratable(const launch_plan& plan, const guard_state& 
 }
 
 void migration_source_hook::reconcile() {
-  follow_cluster();
+  update_attempt();
   const bool is_due = vm_.now_ms >= due_ms_;
   if (step_ == step::waiting && is_due && vm_.is_up() && qemu_.is_ready() && !vm_.state.halted &&
-      !vm_.state.is_leaving && !is_busy_())
+      !vm_.state.is_migrating_out && !is_busy_())
     describe_machine_now();
-  else if (step_ == step::waiting && vm_.now_ms >= due_ms_ + busy_for_ms)
+  else if (step_ == step::waiting && vm_.now_ms >= due_ms_ + busy_timeout_ms)
     fail(pb::Why::MEMORY_NOT_SENT, "a snapshot or disk change is taking too long");
   else if (step_ == step::retrying_offer && is_due)
     offer();
   if (step_ == step::sending && vm_.state.migration_attempt == *attempt_ &&
       vm_.state.wants_digest && !std::exchange(digest_requested_, true))
-    ask_digest();
+    request_digest();
   const bool has_begun = step_ != step::none && step_ != step::waiting && step_ != step::over;
-  vm_.is_leaving = has_begun || vm_.state.is_leaving;
+  vm_.is_migrating_out = has_begun || vm_.state.is_migrating_out;
 }
 
-void migration_source_hook::follow_cluster() {
+void migration_source_hook::update_attempt() {
   const bool should_migrate = vm_.wanted && vm_.lifecycle_state.has_desired_state() &&
                               vm_.is_alive() && is_migrating_live(*vm_.wanted);
   if (attempt_ && (!vm_.wanted || vm_.wanted->generation() != *attempt_)) on_exit();
@@ -61,7 +61,7 @@ void migration_source_hook::follow_cluster() {
   if (!should_migrate) return;
   if (!attempt_) {
     attempt_ = std::make_shared<const std::uint64_t>(vm_.wanted->generation());
-    to_ = node_id{vm_.wanted->move_to()};
+    target_ = node_id{vm_.wanted->move_to()};
     step_ = step::waiting;
     due_ms_ = vm_.now_ms + after_failure_ms * vm_.wanted->moving().failures();
   }
@@ -75,17 +75,17 @@ void migration_source_hook::on_exit() {
   digest_requested_ = false;
   failure_.Clear();
   reported_ = {};
-  vm_.is_leaving = false;
+  vm_.is_migrating_out = false;
 }
 
 std::optional<std::uint64_t> migration_source_hook::deadline() const {
-  if (step_ == step::waiting) return due_ms_ + (due_ms_ > vm_.now_ms ? 0 : busy_for_ms);
+  if (step_ == step::waiting) return due_ms_ + (due_ms_ > vm_.now_ms ? 0 : busy_timeout_ms);
   return step_ == step::retrying_offer ? std::optional{due_ms_} : std::nullopt;
 }
 
 void migration_source_hook::fail(pb::Why::Code code, const std::string& detail) {
   step_ = step::over;
-  failure_ = describe::make_reason(code, {to_.value()});
+  failure_ = describe::make_reason(code, {target_.value()});
   failure_.set_said(as_one_line(detail));
   vm_.log("warn", describe::sentence_for(failure_));
 }
@@ -102,44 +102,45 @@ void migration_source_hook::describe_machine_now() {
         if (alive.expired()) return;
         if (!shape) return fail(pb::Why::MEMORY_NOT_SENT, shape.error().message);
         shape_ = encode(*shape);
-        offer_until_ms_ = vm_.now_ms + offer_for_ms;
-        pause_ms_ = offer_again_ms;
+        offer_until_ms_ = vm_.now_ms + offer_timeout_ms;
+        offer_delay_ms_ = offer_retry_ms;
         offer();
       });
 }
 
 /// Sends a request to the target. `then` is called on the supervisor's thread, unless the attempt
 /// is over by then.
-void migration_source_hook::ask(const migration_request& request,
-                                std::function<void(memory_response, unique_fd)> then) {
+void migration_source_hook::submit(const migration_request& request,
+                                   std::function<void(memory_response, unique_fd)> then) {
   auto* const channel = vm_.environment.options().memory;
   if (channel == nullptr)
     return then(tl::unexpected(make_error(errc::connection_lost, "this node cannot send memory")),
                 {});
-  const auto address = vm_.replica_addresses.find(to_);
-  channel->ask({.cluster = vm_.environment.cluster(),
-                .to = to_,
-                .address = address == vm_.replica_addresses.end() ? std::string{} : address->second,
-                .text = encode(request),
-                .streams = request.what == migration_request::kind::offer},
-               [&loop = vm_.environment, id = vm_.id, alive = std::weak_ptr{attempt_},
-                handler = std::move(then)](memory_response answer, unique_fd stream) {
-                 loop.later(id, [alive, handler, response = std::move(answer),
-                                 held = std::make_shared<unique_fd>(std::move(stream))] {
-                   if (!alive.expired()) handler(response, std::move(*held));
-                 });
-               });
+  const auto address = vm_.replica_addresses.find(target_);
+  channel->submit(
+      {.cluster = vm_.environment.cluster(),
+       .to = target_,
+       .address = address == vm_.replica_addresses.end() ? std::string{} : address->second,
+       .text = encode(request),
+       .streams = request.what == migration_request::kind::offer},
+      [&loop = vm_.environment, id = vm_.id, alive = std::weak_ptr{attempt_},
+       handler = std::move(then)](memory_response answer, unique_fd stream) {
+        loop.later(id, [alive, handler, response = std::move(answer),
+                        held = std::make_shared<unique_fd>(std::move(stream))] {
+          if (!alive.expired()) handler(response, std::move(*held));
+        });
+      });
 }
 
 void migration_source_hook::offer() {
   step_ = step::offering;
-  ask({.what = migration_request::kind::offer,
-       .vm = vm_.id,
-       .generation = *attempt_,
-       .shape = shape_},
-      [this](const memory_response& answer, unique_fd stream) {
-        on_offer_response(answer, stream);
-      });
+  submit({.what = migration_request::kind::offer,
+          .vm = vm_.id,
+          .generation = *attempt_,
+          .shape = shape_},
+         [this](const memory_response& answer, unique_fd stream) {
+           on_offer_response(answer, stream);
+         });
 }
 
 void migration_source_hook::on_offer_response(const memory_response& answer,
@@ -152,9 +153,9 @@ void migration_source_hook::on_offer_response(const memory_response& answer,
     return;
   }
   const auto code = answer.error().code;
-  if (code == errc::overloaded && vm_.now_ms < offer_until_ms_ + fetch_for_ms) {
+  if (code == errc::overloaded && vm_.now_ms < offer_until_ms_ + fetch_timeout_ms) {
     step_ = step::retrying_offer;
-    due_ms_ = vm_.now_ms + fetch_again_ms;
+    due_ms_ = vm_.now_ms + fetch_retry_ms;
     return;
   }
   const bool is_transient = code == errc::unavailable || code == errc::connection_lost;
@@ -162,14 +163,15 @@ void migration_source_hook::on_offer_response(const memory_response& answer,
     return fail(code == errc::connection_lost ? pb::Why::MEMORY_NOT_SENT : pb::Why::TARGET_REFUSES,
                 answer.error().message);
   step_ = step::retrying_offer;
-  due_ms_ = std::min(vm_.now_ms + pause_ms_, offer_until_ms_);
-  pause_ms_ *= 2;
+  due_ms_ = std::min(vm_.now_ms + offer_delay_ms_, offer_until_ms_);
+  offer_delay_ms_ *= 2;
 }
 
 // ------------------------------------------------------------------ during the transfer
 
-void migration_source_hook::ask_digest() {
-  ask({.what = migration_request::kind::digest, .vm = vm_.id, .generation = *attempt_, .shape = {}},
+void migration_source_hook::request_digest() {
+  submit(
+      {.what = migration_request::kind::digest, .vm = vm_.id, .generation = *attempt_, .shape = {}},
       [this](const memory_response& answer, unique_fd /*none*/) {
         const bool is_digest = answer && !answer->empty() && answer->size() <= digest_max_bytes &&
                                answer->find_first_not_of("0123456789abcdef") == std::string::npos;
@@ -186,7 +188,7 @@ describe::reason migration_source_hook::failure() const {
   return replication::why_of(
       {.generation = *attempt_,
        .why = static_cast<replication::migration_failure::cause>(*state.migration_failure),
-       .to = to_,
+       .to = target_,
        .message = as_one_line(state.migration_error)});
 }
 
@@ -194,9 +196,9 @@ void migration_source_hook::on_guard_state(const guard_state& before) {
   const auto& state = vm_.state;
   if (attempt_ && state.migration_failure && !before.migration_failure)
     vm_.log("warn", "live migration failed: " + describe::sentence_for(failure()));
-  if (!attempt_ || state.migration_attempt != *attempt_ || !state.is_leaving) return;
-  const bool is_whole = state.memory.is == memory_state::step::complete;
-  if (!is_whole && vm_.now_ms < reported_ms_ + progress_every_ms) return;
+  if (!attempt_ || state.migration_attempt != *attempt_ || !state.is_migrating_out) return;
+  const bool is_complete = state.memory.status == memory_state::step::complete;
+  if (!is_complete && vm_.now_ms < reported_ms_ + progress_every_ms) return;
   reported_ = state.memory;
   reported_ms_ = vm_.now_ms;
 }

@@ -28,10 +28,11 @@ namespace blixard::vm {
 
 class migration_source_hook final : public vm_hook {
  public:
-  static constexpr std::uint64_t after_failure_ms = 2'000;  // delay per failed attempt
-  static constexpr std::uint64_t busy_for_ms = 600'000;     // longest wait for other operations
-  static constexpr std::uint64_t offer_again_ms = 20;       // first retry delay; doubles each time
-  static constexpr std::uint64_t offer_for_ms = 10'000;  // longest wait for the target to be ready
+  static constexpr std::uint64_t after_failure_ms = 2'000;   // delay per failed attempt
+  static constexpr std::uint64_t busy_timeout_ms = 600'000;  // longest wait for other operations
+  static constexpr std::uint64_t offer_retry_ms = 20;        // first retry delay; doubles each time
+  static constexpr std::uint64_t offer_timeout_ms =
+      10'000;  // longest wait for the target to be ready
   static constexpr std::uint64_t progress_every_ms = 1'000;
 
   /// `is_busy` returns true while another operation is using the machine.
@@ -56,12 +57,13 @@ class migration_source_hook final : public vm_hook {
     over
   };
 
-  void follow_cluster();
+  void update_attempt();
   void describe_machine_now();
   void offer();
   void on_offer_response(const memory_response& answer, const unique_fd& stream);
-  void ask_digest();
-  void ask(const migration_request& request, std::function<void(memory_response, unique_fd)> then);
+  void request_digest();
+  void submit(const migration_request& request,
+              std::function<void(memory_response, unique_fd)> then);
   /// Returns why this attempt failed, here or in the guard. The reason has no code if it has not
   /// failed.
   [[nodiscard]] describe::reason failure() const;
@@ -73,10 +75,10 @@ class migration_source_hook final : public vm_hook {
   /// The VM's generation, which identifies the attempt. Callbacks hold a weak pointer to it, so
   /// that responses to an earlier attempt are dropped.
   std::shared_ptr<const std::uint64_t> attempt_;
-  node_id to_;
+  node_id target_;
   step step_ = step::none;
-  std::uint64_t due_ms_ = 0;    // for the steps `waiting` and `retrying_offer`
-  std::uint64_t pause_ms_ = 0;  // delay before the next offer
+  std::uint64_t due_ms_ = 0;          // for the steps `waiting` and `retrying_offer`
+  std::uint64_t offer_delay_ms_ = 0;  // delay before the next offer
   std::uint64_t offer_until_ms_ = 0;
   std::string shape_;
   bool digest_requested_ = false;

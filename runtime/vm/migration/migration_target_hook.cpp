@@ -15,31 +15,33 @@ namespace blixard::vm {
 
 // ------------------------------------------------------------------ accepting the offer
 
-void migration_target_hook::take(const migration_request& request, responder answer) {
+void migration_target_hook::handle_request(const migration_request& request, responder answer) {
   const auto reject = [&answer](errc code, const std::string& why) {
     answer(tl::unexpected(make_error(code, why)), {});
   };
   if (request.what == migration_request::kind::digest) {
-    if (!vm_.is_arriving || vm_.plan.arrives_as != request.generation)
+    if (!vm_.is_migrating_in || vm_.plan.incoming_attempt != request.generation)
       return reject(errc::not_found, "no migration of this VM is in progress");
-    if (digest_)
-      digest_(tl::unexpected(make_error(errc::cancelled, "the request was repeated")), {});
-    digest_ = std::move(answer);
+    if (digest_responder_)
+      digest_responder_(tl::unexpected(make_error(errc::cancelled, "the request was repeated")),
+                        {});
+    digest_responder_ = std::move(answer);
     return guard_.send(guard_commands::make_digest{});
   }
-  if (vm_.is_arriving) {  // an earlier offer's stream never arrived, or broke
-    if (vm_.state.memory.is == memory_state::step::none) give_up("the source repeated its offer");
+  if (vm_.is_migrating_in) {  // an earlier offer's stream never arrived, or broke
+    if (vm_.state.memory.status == memory_state::step::none)
+      abort_migration("the source repeated its offer");
     return reject(errc::unavailable, "the QEMU of an earlier attempt has not exited");
   }
   if (const auto* medium = missing_medium(vm_))
     return reject(errc::overloaded, "it has not fetched image " + medium->image() + " yet");
   if (const auto started = start(request); !started) {
-    is_over_ = true;
+    has_failed_ = true;
     return reject(started.error().code, started.error().message);
   }
-  vm_.is_arriving = true;
-  offer_ = std::move(answer);
-  until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
+  vm_.is_migrating_in = true;
+  offer_responder_ = std::move(answer);
+  deadline_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
   if (vm_.wanted->desired() == pb::DESIRED_PAUSED) guard_.send(guard_commands::pause{});
   guard_.send_decision();
 }
@@ -67,11 +69,11 @@ tl::expected<void, error> migration_target_hook::start(const migration_request& 
     return tl::unexpected(make_error(errc::conflict, "it would not run the VM in the same way"));
   vm_.info = std::move(info);
   vm_.plan = std::move(*plan);
-  vm_.plan.arrives_as = offer.generation;
+  vm_.plan.incoming_attempt = offer.generation;
   vm_.state = {};
   shape_ = std::make_shared<const machine_shape>(std::move(*shape));
   for (auto* hook : vm_.hooks) hook->on_start();
-  if (auto kept = store.keep(vm_.files, vm_.info); !kept) return kept;
+  if (auto stored = store.keep(vm_.files, vm_.info); !stored) return stored;
   for (const char* old :
        {name_of::state, name_of::qmp, name_of::agent, name_of::screen, name_of::errors})
     ::unlink(vm_.path(old).c_str());
@@ -82,49 +84,51 @@ void migration_target_hook::check_processor() {
   describe_machine(qemu_.executor(), vm_.plan, vm_.state,
                    [this, wanted = std::weak_ptr{shape_}](const auto& has) {
                      const auto shape = wanted.lock();
-                     if (!shape || !offer_) return;
+                     if (!shape || !offer_responder_) return;
                      // If QEMU rejected its command line, on_exit() reports its error output
                      // instead.
                      if (!has && has.error().code == errc::connection_lost) return;
                      const auto same =
                          has ? check_same_processor(*shape, *has) : tl::unexpected(has.error());
-                     same ? accept() : give_up(same.error().message);
+                     same ? accept_offer() : abort_migration(same.error().message);
                    });
 }
 
-void migration_target_hook::accept() {
-  until_ms_.reset();
-  const auto take_stream = [this](const unique_fd& stream) {
+void migration_target_hook::accept_offer() {
+  deadline_ms_.reset();
+  const auto pass_stream_to_guard = [this](const unique_fd& stream) {
     if (!stream || !guard_.send(guard_commands::receive_memory{}, std::array{stream.get()}))
-      give_up("the connection for its memory was lost");
+      abort_migration("the connection for its memory was lost");
   };
-  std::exchange(offer_, {})(std::string{}, [&loop = vm_.environment, id = vm_.id, take_stream,
-                                            alive = std::weak_ptr{shape_}](unique_fd stream) {
-    loop.later(id, [alive, take_stream, held = std::make_shared<unique_fd>(std::move(stream))] {
-      if (!alive.expired()) take_stream(*held);
-    });
+  std::exchange(offer_responder_,
+                {})(std::string{}, [&loop = vm_.environment, id = vm_.id, pass_stream_to_guard,
+                                    alive = std::weak_ptr{shape_}](unique_fd stream) {
+    loop.later(
+        id, [alive, pass_stream_to_guard, held = std::make_shared<unique_fd>(std::move(stream))] {
+          if (!alive.expired()) pass_stream_to_guard(*held);
+        });
   });
 }
 
 // ------------------------------------------------------------------ until the guest resumes
 
-void migration_target_hook::follow(bool is_ours) {
+void migration_target_hook::on_assignment_changed(bool is_assigned_here) {
   const auto& vm = *vm_.wanted;
-  const bool was_ours = std::exchange(is_ours_, is_ours);
-  if (!vm_.is_arriving) return;
-  if (!is_ours) {
-    if (!offer_ && !is_ending_) until_ms_.reset();
-    if (vm.generation() != vm_.plan.arrives_as) give_up("that attempt is over");
+  const bool was_assigned_here = std::exchange(is_assigned_here_, is_assigned_here);
+  if (!vm_.is_migrating_in) return;
+  if (!is_assigned_here) {
+    if (!offer_responder_ && !is_aborting_) deadline_ms_.reset();
+    if (vm.generation() != vm_.plan.incoming_attempt) abort_migration("that attempt is over");
   } else if (vm.desired() == pb::DESIRED_DELETED ||
              (vm.desired() == pb::DESIRED_STOPPED && vm.force_stop())) {
-    give_up("the VM is being stopped or deleted");
-  } else if (!was_ours && !is_ending_) {
-    until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
+    abort_migration("the VM is being stopped or deleted");
+  } else if (!was_assigned_here && !is_aborting_) {
+    deadline_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
   }
   // Record the handover in the plan before sending it to the guard, so that the next supervisor can
   // tell that the guest may be running.
-  if (is_ours && vm.arrival().generation() == vm_.plan.arrives_as &&
-      vm_.plan.generation == vm_.plan.arrives_as) {
+  if (is_assigned_here && vm.arrival().generation() == vm_.plan.incoming_attempt &&
+      vm_.plan.generation == vm_.plan.incoming_attempt) {
     vm_.plan.placed = vm.placed_index();
     vm_.plan.generation = vm.generation();
     vm_.save_plan();
@@ -133,71 +137,74 @@ void migration_target_hook::follow(bool is_ours) {
 }
 
 void migration_target_hook::await_confirmation() {
-  is_ours_ = false;
-  until_ms_ = soonest({until_ms_, vm_.now_ms + confirmation_timeout_ms});
+  is_assigned_here_ = false;
+  deadline_ms_ = soonest({deadline_ms_, vm_.now_ms + confirmation_timeout_ms});
 }
 
-void migration_target_hook::give_up(const std::string& why) {
-  if (!vm_.is_arriving) return;
-  if (!std::exchange(is_ending_, true)) vm_.log("info", "incoming migration aborted: " + why);
-  refuse(why);
-  until_ms_ = vm_.now_ms + vm_.environment.options().kill_retry_ms;
+void migration_target_hook::abort_migration(const std::string& why) {
+  if (!vm_.is_migrating_in) return;
+  if (!std::exchange(is_aborting_, true)) vm_.log("info", "incoming migration aborted: " + why);
+  fail_pending_requests(why);
+  deadline_ms_ = vm_.now_ms + vm_.environment.options().kill_retry_ms;
   guard_.kill();
 }
 
-void migration_target_hook::refuse(const std::string& why) {
-  for (auto* open : {&offer_, &digest_})
+void migration_target_hook::fail_pending_requests(const std::string& why) {
+  for (auto* open : {&offer_responder_, &digest_responder_})
     if (*open) std::exchange(*open, {})(tl::unexpected(make_error(errc::conflict, why)), {});
 }
 
 void migration_target_hook::on_time() {
-  if (until_ms_ && *until_ms_ <= vm_.now_ms) give_up("the migration timed out");
+  if (deadline_ms_ && *deadline_ms_ <= vm_.now_ms) abort_migration("the migration timed out");
 }
 
 void migration_target_hook::on_guard_state(const guard_state& /*before*/) {
   // Do this before qemu_hook handles the same state, because the VM may have to be adopted as
   // paused.
-  if (vm_.is_arriving && is_ours_ && !is_ending_ && vm_.state.still_ms) finish_migration();
+  if (vm_.is_migrating_in && is_assigned_here_ && !is_aborting_ && vm_.state.downtime_ms)
+    finish_migration();
 }
 
 void migration_target_hook::reconcile() {
-  if (!vm_.is_arriving) return;
+  if (!vm_.is_migrating_in) return;
   on_guard_state(vm_.state);  // an earlier supervisor may have missed this state
-  if (offer_ && qemu_.is_ready() && !std::exchange(is_checking_, true)) check_processor();
+  if (offer_responder_ && qemu_.is_ready() && !std::exchange(cpu_check_started_, true))
+    check_processor();
   const auto& memory = vm_.state.memory;
-  if (digest_ && !memory.digest.empty()) std::exchange(digest_, {})(memory.digest, {});
-  if (digest_ && !memory.reason.empty()) give_up(memory.reason);
+  if (digest_responder_ && !memory.digest.empty())
+    std::exchange(digest_responder_, {})(memory.digest, {});
+  if (digest_responder_ && !memory.reason.empty()) abort_migration(memory.reason);
 }
 
 void migration_target_hook::finish_migration() {
-  vm_.is_arriving = false;
-  until_ms_.reset();
+  vm_.is_migrating_in = false;
+  deadline_ms_.reset();
   shape_.reset();
-  vm_.plan.arrives_as = 0;
+  vm_.plan.incoming_attempt = 0;
   vm_.save_plan();
   vm_.environment.log("info", vm_.label() + ": arrived by live migration, process " +
                                   std::to_string(vm_.state.pid));
   const auto desired = desired_of(*vm_.wanted);
-  const auto is = desired.state == want::paused ? condition::paused : condition::running;
-  vm_.lifecycle_state.adopt({is, vm_.plan.restarts, 0}, vm_.now_ms);
+  const auto status = desired.state == want::paused ? condition::paused : condition::running;
+  vm_.lifecycle_state.adopt({status, vm_.plan.restarts, 0}, vm_.now_ms);
   vm_.lifecycle_state.set_desired(desired, vm_.now_ms);
 }
 
 void migration_target_hook::on_exit() {
-  if (!std::exchange(vm_.is_arriving, false)) return;
-  const auto end = how_it_ended(vm_.directory, backend_kind::qemu);
+  if (!std::exchange(vm_.is_migrating_in, false)) return;
+  const auto end = read_exit_info(vm_.directory, backend_kind::qemu);
   const auto why = end.reason + (end.tail.empty() ? "" : ": " + end.tail);
-  if (!is_ending_) vm_.log("warn", "incoming migration aborted: " + why);
-  refuse(why);
-  is_over_ = true;
-  until_ms_.reset();
+  if (!is_aborting_) vm_.log("warn", "incoming migration aborted: " + why);
+  fail_pending_requests(why);
+  has_failed_ = true;
+  deadline_ms_.reset();
   shape_.reset();
-  vm_.state.still_ms.reset();
-  if (is_ours_) vm_.lifecycle_state.set_desired(desired_of(*vm_.wanted), vm_.now_ms);
+  vm_.state.downtime_ms.reset();
+  if (is_assigned_here_) vm_.lifecycle_state.set_desired(desired_of(*vm_.wanted), vm_.now_ms);
 }
 
 void migration_target_hook::add_to_report(pb::VmReport_One& report) const {
-  if (vm_.state.still_ms) report.mutable_move()->set_still_ms(*vm_.state.still_ms);
+  if (vm_.state.downtime_ms) report.mutable_move()->set_still_ms(*vm_.state.downtime_ms);
 }
 
 // ------------------------------------------------------------------ post_migration_hook
@@ -206,8 +213,8 @@ void post_migration_hook::on_guard_state(const guard_state& before) {
   if (!vm_.state.wants_locks) claim_ms_ = 0;
   // A clone's clock is set when its identity is renewed.
   if (vm_.plan.warm.is_held && !(vm_.wanted && vm_.wanted->warm().itself())) return;
-  was_paused_ = was_paused_ || before.memory.is == memory_state::step::complete ||
-                before.memory.is == memory_state::step::flowing;
+  was_paused_ = was_paused_ || before.memory.status == memory_state::step::complete ||
+                before.memory.status == memory_state::step::flowing;
 }
 
 void post_migration_hook::reconcile() {
@@ -227,7 +234,7 @@ void post_migration_hook::reconcile() {
 
 void post_migration_hook::on_disks_claimed(const claimed_disks& locks) {
   is_claiming_ = false;
-  claim_ms_ = vm_.now_ms + claim_again_ms;
+  claim_ms_ = vm_.now_ms + claim_retry_ms;
   if (!locks) return vm_.log("warn", locks.error().message);
   std::vector<int> files;
   files.reserve(locks->size());
@@ -251,10 +258,10 @@ std::optional<std::uint64_t> post_migration_hook::deadline() const {
 void post_migration_hook::set_clock() {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto ns = std::chrono::duration_cast<std::chrono::nanoseconds>(now).count();
-  agent_.ask({.command = "guest-set-time",
-              .arguments = R"({"time": )" + std::to_string(ns) + "}",
-              .within_ms = 1000},
-             [](const agent_response&) {});
+  agent_.submit({.command = "guest-set-time",
+                 .arguments = R"({"time": )" + std::to_string(ns) + "}",
+                 .within_ms = 1000},
+                [](const agent_response&) {});
 }
 
 }  // namespace blixard::vm

@@ -38,49 +38,49 @@ class migration_target_hook final : public vm_hook {
   /// Handles the source node's offer, or its request for the memory digest, and passes the result
   /// to `answer`. Precondition: authorize_migration_request() has accepted the request, and
   /// vm_common::wanted holds the cluster's record of the migrating VM.
-  void take(const migration_request& request, responder answer);
+  void handle_request(const migration_request& request, responder answer);
   /// Called when the VM's desired state (vm_common::wanted) has changed. `is_assigned_here` is true
   /// if the VM is assigned to this node.
-  void follow(bool is_ours);
+  void on_assignment_changed(bool is_assigned_here);
   /// Aborts the migration unless on_assignment_changed() is called within confirmation_timeout_ms.
   void await_confirmation();
   /// Aborts the migration and kills the waiting QEMU.
-  void give_up(const std::string& why);
+  void abort_migration(const std::string& why);
   /// Returns true if the migration has failed and the VM is still assigned to another node.
-  [[nodiscard]] bool is_abandoned() const noexcept { return is_over_ && !is_ours_; }
+  [[nodiscard]] bool is_abandoned() const noexcept { return has_failed_ && !is_assigned_here_; }
 
   void on_guard_state(const guard_state& before) override;
   void reconcile() override;
   void on_exit() override;
   void on_time() override;
-  [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return until_ms_; }
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return deadline_ms_; }
   void add_to_report(pb::VmReport_One& report) const override;
 
  private:
   [[nodiscard]] tl::expected<void, error> start(const migration_request& offer);
   void check_processor();
-  void accept();
+  void accept_offer();
   void finish_migration();
-  void refuse(const std::string& why);
+  void fail_pending_requests(const std::string& why);
 
   guard_hook& guard_;
   qemu_hook& qemu_;
   /// Reset when the migration ends, so that late callbacks are dropped.
   std::shared_ptr<const machine_shape> shape_;
-  responder offer_;  // set while the source waits for the response to its offer
-  responder digest_;
-  bool is_checking_ = false;
-  bool is_ours_ = false;
-  bool is_ending_ = false;
-  bool is_over_ = false;
-  std::optional<std::uint64_t> until_ms_;
+  responder offer_responder_;  // set while the source waits for the response to its offer
+  responder digest_responder_;
+  bool cpu_check_started_ = false;
+  bool is_assigned_here_ = false;
+  bool is_aborting_ = false;
+  bool has_failed_ = false;
+  std::optional<std::uint64_t> deadline_ms_;
 };
 
 /// Completes a live migration on whichever node the guest resumes, the target or (after a failure)
 /// the source. It gives the guard the disk locks and corrects the guest's clock.
 class post_migration_hook final : public vm_hook {
  public:
-  static constexpr std::uint64_t claim_again_ms = 200;
+  static constexpr std::uint64_t claim_retry_ms = 200;
 
   post_migration_hook(vm_common& vm, guard_hook& guard, qemu_hook& qemu, agent_hook& agent)
       : vm_hook(vm), guard_(guard), qemu_(qemu), agent_(agent) {}

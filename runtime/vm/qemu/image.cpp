@@ -65,7 +65,7 @@ std::string shell_word(std::string_view text) {
 }
 
 /// Returns a name for the converted file that always differs from `path`.
-std::string converted(const std::string& path) {
+std::string converted_name(const std::string& path) {
   const std::filesystem::path file{path};
   const auto stem = (file.parent_path() / file.stem()).string();
   return stem + (file.extension() == ".qcow2" ? "-converted.qcow2" : ".qcow2");
@@ -74,13 +74,13 @@ std::string converted(const std::string& path) {
 tl::unexpected<error> not_an_image(const std::string& path, const std::string& what,
                                    std::string remedy) {
   for (const auto& [mark, text] :
-       {std::pair{"%F", shell_word(path)}, std::pair{"%N", shell_word(converted(path))}})
+       {std::pair{"%F", shell_word(path)}, std::pair{"%N", shell_word(converted_name(path))}})
     if (const auto at = remedy.find(mark); at != std::string::npos) remedy.replace(at, 2, text);
   return tl::unexpected(
       make_error(errc::unsupported, "disk image " + path + " is " + what, std::move(remedy)));
 }
 
-tl::unexpected<error> packed(const std::string& path, const signature& s) {
+tl::unexpected<error> compressed_image_error(const std::string& path, const signature& s) {
   const std::string program{s.remedy};
   if (path.ends_with(s.suffix)) return not_an_image(path, s.what, program + " %F unpacks it");
   const auto name = program.substr(0, program.find(' '));
@@ -94,12 +94,12 @@ std::uint64_t header_number(std::string_view bytes, std::size_t at, std::size_t 
   return value;
 }
 
-bool has(std::string_view head, std::size_t at, std::string_view bytes) {
+bool has_bytes_at(std::string_view head, std::size_t at, std::string_view bytes) {
   return head.size() >= at + bytes.size() && head.substr(at, bytes.size()) == bytes;
 }
 
 bool is_qcow2(std::string_view head) {
-  return has(head, 0, "QFI\xfb") && header_number(head, 4, 4) >= 2;
+  return has_bytes_at(head, 0, "QFI\xfb") && header_number(head, 4, 4) >= 2;
 }
 
 /// Returns the last 512 bytes. A fixed-size Virtual PC disk is raw except for this footer.
@@ -155,15 +155,18 @@ tl::expected<std::string, error> find_image_format(const std::string& path) {
   const auto head = read_file(path, head_bytes);
   if (!head) return tl::unexpected(head.error());
   if (is_qcow2(*head)) return "qcow2";
-  if (has(*head, 0, "QFI\xfb")) return not_an_image(path, "an old QEMU disk (qcow)", convert);
+  if (has_bytes_at(*head, 0, "QFI\xfb"))
+    return not_an_image(path, "an old QEMU disk (qcow)", convert);
   for (const auto& s : signatures)
-    if (has(*head, s.at, s.bytes))
-      return s.suffix.empty() ? not_an_image(path, s.what, s.remedy) : packed(path, s);
+    if (has_bytes_at(*head, s.at, s.bytes))
+      return s.suffix.empty() ? not_an_image(path, s.what, s.remedy)
+                              : compressed_image_error(path, s);
   const auto tail = tail_of(path, info.st_size);
-  if (has(tail, 0, "conectix")) return not_an_image(path, "a Virtual PC disk (vhd)", convert);
-  if (has(tail, 0, "koly")) return not_an_image(path, "a macOS disk (dmg)", convert);
+  if (has_bytes_at(tail, 0, "conectix"))
+    return not_an_image(path, "a Virtual PC disk (vhd)", convert);
+  if (has_bytes_at(tail, 0, "koly")) return not_an_image(path, "a macOS disk (dmg)", convert);
   // Hybrid ISO images also have a boot sector, and are accepted.
-  if (has(*head, 32769, "CD001") && !has(*head, 510, "\x55\xaa"))
+  if (has_bytes_at(*head, 32769, "CD001") && !has_bytes_at(*head, 510, "\x55\xaa"))
     return not_an_image(path, "a CD that does not boot as a disk",
                         "add it as an image, and attach it with --cdrom: see `help image add`");
   return "raw";

@@ -96,7 +96,7 @@ class splitter {
         return {};
       }
     const std::string_view out{input_.data() + std::exchange(at_, at_ + size), size};
-    kept_ += out;
+    rest_buffer_ += out;
     return out;
   }
   std::uint64_t number(std::size_t size) { return big_endian(bytes(size)); }
@@ -115,9 +115,9 @@ class splitter {
     }
   }
   void write_rest() {
-    write(rest_, kept_, rest_bytes_);
-    rest_bytes_ += kept_.size();
-    kept_.clear();
+    write(rest_, rest_buffer_, rest_bytes_);
+    rest_bytes_ += rest_buffer_.size();
+    rest_buffer_.clear();
   }
   void write_pages() {
     if (!pages_.empty()) write(ram_, pages_, pages_at_);
@@ -147,8 +147,8 @@ class splitter {
 
   /// Parses one record. Returns false at the end of the section.
   bool parse_record() {
-    if (kept_.size() >= chunk_bytes) write_rest();
-    const auto begin = kept_.size();
+    if (rest_buffer_.size() >= chunk_bytes) write_rest();
+    const auto begin = rest_buffer_.size();
     const auto head = number(8);
     const auto place = head / page_bytes * page_bytes;
     const auto what = head % page_bytes & ~flag::same_block;
@@ -160,7 +160,7 @@ class splitter {
       const auto content = bytes(what == flag::page ? page_bytes : 1);
       if (is_in_ram_ && !failure_) {
         place_page(place, content);
-        kept_.resize(begin);
+        rest_buffer_.resize(begin);
       }
     } else {
       unknown("page of kind " + std::to_string(what));
@@ -200,8 +200,8 @@ class splitter {
   void parse_devices() {
     write_rest();
     do bytes(end_ - at_);
-    while (kept_.size() < devices_max_bytes && read_more());
-    if (!ends_as_stream(kept_)) cut_short();
+    while (rest_buffer_.size() < devices_max_bytes && read_more());
+    if (!ends_as_stream(rest_buffer_)) cut_short();
     write_rest();
   }
 
@@ -216,7 +216,7 @@ class splitter {
   std::size_t end_ = 0;
   bool is_in_ram_ = false;
 
-  std::string kept_;  // buffered output for the rest file, at offset rest_bytes_
+  std::string rest_buffer_;  // buffered output for the rest file, at offset rest_bytes_
   std::uint64_t rest_bytes_ = 0;
   std::string pages_;  // buffered consecutive pages, starting at pages_at_
   std::uint64_t pages_at_ = 0;

@@ -65,11 +65,11 @@ tl::expected<void, error> check(const qemu_request& r) {
 }
 
 /// Blocks that the guest discards (TRIM) are freed on the host.
-constexpr const char* frees = ",discard=unmap";
+constexpr const char* discard_option = ",discard=unmap";
 /// QEMU's quorum driver does not pass on TRIM. Replicated disks therefore do not advertise it, and
 /// free the blocks that the guest overwrites with zeroes instead.
-constexpr const char* frees_zeroes = ",discard=unmap,detect-zeroes=unmap";
-constexpr const char* cannot_trim = ",discard=off";
+constexpr const char* discard_zeroes_option = ",discard=unmap,detect-zeroes=unmap";
+constexpr const char* no_trim_option = ",discard=off";
 
 void add_device(arguments& argv, const std::string& node, const std::string& name, bool microvm,
                 const std::string& port = {}, const char* more = "") {
@@ -102,8 +102,9 @@ void add_disk(arguments& argv, const std::string& node, const std::string& path,
   argv.insert(
       argv.end(),
       {"-blockdev",
-       "driver=file,node-name=" + node + "-file,filename=" + escape_option(path) + frees,
-       "-blockdev", "driver=" + format + ",node-name=" + node + ",file=" + node + "-file" + frees});
+       "driver=file,node-name=" + node + "-file,filename=" + escape_option(path) + discard_option,
+       "-blockdev",
+       "driver=" + format + ",node-name=" + node + ",file=" + node + "-file" + discard_option});
 }
 
 /// Adds a replicated disk. A write completes when both the local file and the relay have it. Reads
@@ -115,11 +116,11 @@ void add_replicated_disk(arguments& argv, const std::string& node, const std::st
   const std::string replicas = node + "-copies";
   argv.insert(argv.end(),
               {"-blockdev",
-               "driver=file,node-name=" + file + ",filename=" + escape_option(path) + frees_zeroes +
-                   (incoming ? ",drop-cache=off" : ""),
+               "driver=file,node-name=" + file + ",filename=" + escape_option(path) +
+                   discard_zeroes_option + (incoming ? ",drop-cache=off" : ""),
                "-blockdev",
                "driver=nbd,node-name=" + replicas +
-                   ",server.type=fd,server.str=" + std::to_string(socket) + frees_zeroes,
+                   ",server.type=fd,server.str=" + std::to_string(socket) + discard_zeroes_option,
                "-blockdev",
                "driver=quorum,node-name=" + node + ",vote-threshold=2,read-pattern=fifo," +
                    "children.0=" + file + ",children.1=" + replicas});
@@ -171,7 +172,7 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
           static_cast<std::size_t>(std::ranges::find(r.disk_ports, disk.id) - r.disk_ports.begin());
     add_device(argv, node, disk.name, microvm,
                is_attached && !microvm ? name_of_port(port++) : std::string{},
-               r.copied ? cannot_trim : "");
+               r.copied ? no_trim_option : "");
   }
   if (!r.seed.empty()) add_seed(argv, r, microvm);
   if (r.copied || r.incoming) argv.emplace_back("-S");

@@ -46,7 +46,7 @@ void add_drives(command_line& argv, const qemu_devices& d) {
 void add_usb(command_line& argv, const device_address& at, std::size_t place) {
   if (std::ranges::count(argv, usb_controller_device()) == 0) plug(argv, usb_controller_device());
   plug(argv, "usb-host,bus=usb.0,port=" + usb_port::passed(place) +
-                 (at.is == device_address::kind::usb_port
+                 (at.type == device_address::kind::usb_port
                       ? ",hostbus=" + at.bus + ",hostport=" + at.port
                       : ",vendorid=0x" + at.vendor + ",productid=0x" + at.product));
 }
@@ -82,7 +82,7 @@ void add_devices(std::vector<std::string>& argv, const qemu_devices& devices) {
   for (const auto& text : devices.of_host) {
     const auto at = parse_device_address(text);
     if (!at) continue;  // a node with an invalid address does not start
-    if (at->is == device_address::kind::pci)
+    if (at->type == device_address::kind::pci)
       add_card(argv, *at, cards++);
     else
       add_usb(argv, *at, on_usb++);

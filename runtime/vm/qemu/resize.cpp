@@ -35,8 +35,8 @@ class resizing : public std::enable_shared_from_this<resizing> {
   }
 
  private:
-  void ask(const char* command, const json& arguments,
-           const std::function<void(const qmp_client::answer&)>& then) {
+  void execute_qmp(const char* command, const json& arguments,
+                   const std::function<void(const qmp_client::answer&)>& then) {
     ++pending_;
     execute_(command, arguments.empty() ? std::string{} : arguments.dump(),
              [self = shared_from_this(), then](const qmp_client::answer& a) {
@@ -51,7 +51,7 @@ class resizing : public std::enable_shared_from_this<resizing> {
   /// Runs a human monitor (HMP) command. Its output is empty on success.
   void run_hmp(const std::string& command,
                const std::function<void(const std::string& output)>& then) {
-    ask(human_command, json::parse(command), [then](const qmp_client::answer& a) {
+    execute_qmp(hmp_command, json::parse(command), [then](const qmp_client::answer& a) {
       const auto output = a ? json::parse(*a, nullptr, false) : json{};
       if (output.is_string()) then(output.get<std::string>());
     });
@@ -72,7 +72,7 @@ class resizing : public std::enable_shared_from_this<resizing> {
   }
 
   void add_processors() {
-    ask("query-hotpluggable-cpus", {}, [this](const qmp_client::answer& a) {
+    execute_qmp("query-hotpluggable-cpus", {}, [this](const qmp_client::answer& a) {
       const auto all = a ? json::parse(*a, nullptr, false) : json{};
       if (!all.is_array()) return;
       const auto is_free = [](const json& cpu) { return !cpu.contains("qom-path"); };
@@ -86,7 +86,7 @@ class resizing : public std::enable_shared_from_this<resizing> {
         json device = cpu->value("props", json::object());
         device["driver"] = cpu->value("type", "");
         device["id"] = "cpu" + std::to_string(cpu - all.rbegin());
-        ask("device_add", device, [this](const qmp_client::answer& added) {
+        execute_qmp("device_add", device, [this](const qmp_client::answer& added) {
           if (added) ++has_.vcpus;
         });
       }
@@ -100,22 +100,25 @@ class resizing : public std::enable_shared_from_this<resizing> {
           (to - there) % memory_block_of(started_with_) != 0)
         return;
       const auto name = std::to_string(mebibytes(there));
-      ask("object-add",
+      execute_qmp(
+          "object-add",
           {{"qom-type", "memory-backend-ram"}, {"id", "memory" + name}, {"size", to - there}},
           [](const qmp_client::answer&) {});
-      ask("device_add", {{"driver", "pc-dimm"}, {"id", "dimm" + name}, {"memdev", "memory" + name}},
-          [this, name](const qmp_client::answer& added) {
-            if (!added) ask("object-del", {{"id", "memory" + name}}, [](const auto&) {});
-            // The memory may have been added despite a timeout.
-            query_memory([](std::uint64_t) {});
-          });
+      execute_qmp("device_add",
+                  {{"driver", "pc-dimm"}, {"id", "dimm" + name}, {"memdev", "memory" + name}},
+                  [this, name](const qmp_client::answer& added) {
+                    if (!added)
+                      execute_qmp("object-del", {{"id", "memory" + name}}, [](const auto&) {});
+                    // The memory may have been added despite a timeout.
+                    query_memory([](std::uint64_t) {});
+                  });
     });
   }
 
   /// Queries the memory size. If QEMU does not respond, assumes the larger size, so that the cgroup
   /// limit is never too low.
   void query_memory(const std::function<void(std::uint64_t there)>& then) {
-    ask("query-memory-size-summary", {}, [this, then](const qmp_client::answer& a) {
+    execute_qmp("query-memory-size-summary", {}, [this, then](const qmp_client::answer& a) {
       const auto sum = a ? json::parse(*a, nullptr, false) : json{};
       started_with_ = sum.is_object() ? sum.value("base-memory", std::uint64_t{0}) : 0;
       const auto there = sum.is_object()

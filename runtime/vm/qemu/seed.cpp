@@ -26,14 +26,16 @@ std::string iso_little_endian(std::uint32_t n, int bytes) {
   return out;
 }
 
-std::string big(std::uint32_t n, int bytes) {
+std::string iso_big_endian(std::uint32_t n, int bytes) {
   auto out = iso_little_endian(n, bytes);
   std::ranges::reverse(out);
   return out;
 }
 
 /// ISO 9660 stores most numbers in both byte orders.
-std::string both(std::uint32_t n, int bytes) { return iso_little_endian(n, bytes) + big(n, bytes); }
+std::string iso_both_endian(std::uint32_t n, int bytes) {
+  return iso_little_endian(n, bytes) + iso_big_endian(n, bytes);
+}
 
 std::string padded(std::string text, std::size_t bytes, char with = ' ') {
   text.resize(bytes, with);
@@ -55,8 +57,9 @@ struct extent {
 std::string record(std::string_view name, const extent& where) {
   static constexpr char date[] = {126, 1, 1, 0, 0, 0, 0};  // 2026-01-01, for reproducible output
   std::string out(1, '\0');
-  out += both(where.at, 4) + both(where.bytes, 4) + std::string{date, sizeof date};
-  out += std::string{where.directory ? '\2' : '\0', '\0', '\0'} + both(1, 2);
+  out += iso_both_endian(where.at, 4) + iso_both_endian(where.bytes, 4) +
+         std::string{date, sizeof date};
+  out += std::string{where.directory ? '\2' : '\0', '\0', '\0'} + iso_both_endian(1, 2);
   out += static_cast<char>(name.size());
   out += name;
   if (name.size() % 2 == 0) out += '\0';
@@ -71,10 +74,12 @@ std::string volume_descriptor(std::string_view volume, std::uint32_t sectors) {
   const std::string no_date = std::string(16, '0') + '\0';
   const extent root{root_at, sector, true};
   return std::string{"\1CD001\1\0", 8} + std::string(32, ' ') + padded(std::string{volume}, 32) +
-         std::string(8, '\0') + both(sectors, 4) + std::string(32, '\0') + both(1, 2) + both(1, 2) +
-         both(sector, 2) + both(10, 4) + iso_little_endian(descriptor_at + 2, 4) +
-         iso_little_endian(0, 4) + big(descriptor_at + 3, 4) + big(0, 4) + record({"\0", 1}, root) +
-         std::string(4 * 128 + 3 * 37, ' ') + no_date + no_date + no_date + no_date + '\1';
+         std::string(8, '\0') + iso_both_endian(sectors, 4) + std::string(32, '\0') +
+         iso_both_endian(1, 2) + iso_both_endian(1, 2) + iso_both_endian(sector, 2) +
+         iso_both_endian(10, 4) + iso_little_endian(descriptor_at + 2, 4) +
+         iso_little_endian(0, 4) + iso_big_endian(descriptor_at + 3, 4) + iso_big_endian(0, 4) +
+         record({"\0", 1}, root) + std::string(4 * 128 + 3 * 37, ' ') + no_date + no_date +
+         no_date + no_date + '\1';
 }
 
 // ------------------------------------------------------------------ cloud-init data
@@ -178,7 +183,8 @@ std::string make_iso(std::string_view volume, std::vector<iso_file> files) {
                         "CD001\1",
                         7}) +
          whole_sectors(table_of_directories(iso_little_endian)) +
-         whole_sectors(table_of_directories(big)) + whole_sectors(std::move(root)) + content;
+         whole_sectors(table_of_directories(iso_big_endian)) + whole_sectors(std::move(root)) +
+         content;
 }
 
 std::string make_seed(const pb::Vm& vm, const std::string& instance_id, bool has_links) {

@@ -20,7 +20,7 @@ tl::expected<tpm_plan, error> plan_tpm(const pb::Vm& vm, const qemu_request& r,
         make_error(errc::unsupported, "it has no disk that could store its TPM state"));
   return tpm_plan{.program = swtpm,
                   .disk = file->path,
-                  .was_kept = disk->id() == vm.tpm_disk(),
+                  .was_stored = disk->id() == vm.tpm_disk(),
                   .is_new = vm.spec().new_tpm()};
 }
 

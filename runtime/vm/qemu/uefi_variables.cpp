@@ -46,8 +46,8 @@ constexpr std::uint64_t state_added = 0x3f;
 constexpr std::uint64_t state_being_replaced = 0x3e;  // valid until its replacement is complete
 constexpr std::uint64_t state_unwritten = 0xff;
 
-constexpr std::uint32_t lasting = 0x07;  // non-volatile, with boot service and runtime access
-constexpr std::uint32_t lasting_and_signed = 0x27;
+constexpr std::uint32_t non_volatile = 0x07;  // non-volatile, with boot service and runtime access
+constexpr std::uint32_t non_volatile_signed = 0x27;
 constexpr std::size_t list_head_bytes = 28;
 
 std::uint64_t little_at(std::string_view bytes, std::size_t at, std::size_t size) {
@@ -131,8 +131,8 @@ std::u16string name_of_entry(std::uint16_t number) {
 }
 
 uefi_variable empty_list(key_list list) {
-  if (list == key_list::db) return {uefi_guid(database_owner), u"db", lasting_and_signed, {}, {}};
-  return {uefi_guid(global_owner), u"KEK", lasting_and_signed, {}, {}};
+  if (list == key_list::db) return {uefi_guid(database_owner), u"db", non_volatile_signed, {}, {}};
+  return {uefi_guid(global_owner), u"KEK", non_volatile_signed, {}, {}};
 }
 
 /// Returns true for the keys, and for OVMF's related settings.
@@ -222,10 +222,10 @@ void uefi_variables::add_boot_entry(const efi_partition& partition, std::string_
   const auto path = path_to_loader(partition, ucs2_of(loader));
   const auto entry =
       little(active, 4) + little(path.size(), 2) + bytes_of_name(ucs2_of(title)) + path;
-  set({global, name_of_entry(number), lasting, {}, entry});
+  set({global, name_of_entry(number), non_volatile, {}, entry});
   const auto* order = find(global, u"BootOrder");
   const auto others = order == nullptr ? std::string{} : order->value;
-  set({global, u"BootOrder", lasting, {}, little(number, 2) + others});
+  set({global, u"BootOrder", non_volatile, {}, little(number, 2) + others});
 }
 
 bool uefi_variables::has_keys() const { return find(uefi_guid(global_owner), u"PK") != nullptr; }

@@ -130,7 +130,7 @@ void full_scans(benchmark::State& state, const pb::VmSpec& spec) {
 void through_the_cache(benchmark::State& state, const pb::VmSpec& spec) {
   placement_cache cache;
   place_and_commit(state, spec, [&](const auto& in) {
-    const auto answer = cache.ask(in, spec, create_options, 1, 0);
+    const auto answer = cache.lookup_or_plan(in, spec, create_options, 1, 0);
     if (const auto* known = std::get_if<placement_cache::value>(&answer))
       return node_id{(*known)->decision().node()};
     const auto& job = std::get<placement_cache::job>(answer);
@@ -170,11 +170,12 @@ void plan_again(benchmark::State& state) {
   const auto in = c.sm.inventory();
   const auto spec = request();
   placement_cache cache;
-  const auto first = cache.ask(in, spec, create_options, 1, 0);
+  const auto first = cache.lookup_or_plan(in, spec, create_options, 1, 0);
   const auto& job = std::get<placement_cache::job>(first);
   (void)cache.finish(*job, job->run(), 0);
   const counted costs(state);
-  for (auto _ : state) benchmark::DoNotOptimize(cache.ask(in, spec, create_options, 1, 0));
+  for (auto _ : state)
+    benchmark::DoNotOptimize(cache.lookup_or_plan(in, spec, create_options, 1, 0));
 }
 BENCHMARK(plan_again)->Arg(1'000)->Arg(10'000)->Unit(benchmark::kMicrosecond);
 
@@ -198,9 +199,9 @@ void thousand_misses_hot(benchmark::State& state) {
   std::uint64_t planned = 0;
   for (auto _ : state) {
     placement_cache cache;
-    const auto first = cache.ask(in, spec, create_options, 1, 0);
+    const auto first = cache.lookup_or_plan(in, spec, create_options, 1, 0);
     for (waiter_id w = 2; w <= 1'000; ++w)
-      benchmark::DoNotOptimize(cache.ask(in, spec, create_options, w, 0));
+      benchmark::DoNotOptimize(cache.lookup_or_plan(in, spec, create_options, w, 0));
     const auto& job = std::get<placement_cache::job>(first);
     if (cache.finish(*job, job->run(), 0).size() != 1'000)
       state.SkipWithError("a waiter did not get the result");

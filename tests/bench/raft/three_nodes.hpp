@@ -61,7 +61,7 @@ class three_cores {
 
   bool drive(std::size_t i) {
     core& n = *nodes_[i];
-    n.note_time(++clock_us_);
+    n.set_clock_us(++clock_us_);
     if (!n.has_output()) return false;
     output& out = outputs_[i];
     n.take_output(out);

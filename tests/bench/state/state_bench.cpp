@@ -237,7 +237,7 @@ void pause_beside(benchmark::State& state, const Other& other) {
     std::thread thread([&, view = sm.view()]() mutable {
       background pace;
       other(view, pace);
-      view.dispose([&] { pace.rest_from_freeing(); });
+      view.dispose([&] { pace.throttle_freeing(); });
       done = true;
     });
     while (!done) {
@@ -268,7 +268,7 @@ void pause_by_snapshot(benchmark::State& state) {
     storage::packer packed;
     view.write({}, [&](std::span<const std::byte> piece) {
       packed.add(piece);
-      pace.rest_when_due();
+      pace.sleep_if_slice_used();
       return true;
     });
     bytes = packed.finish().size();

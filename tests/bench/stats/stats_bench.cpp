@@ -82,7 +82,8 @@ void record_guest_stats(recorder& node, std::uint64_t count, moment now) {
       node.set_guest_memory(vm_id{id},
                             vm::guest_memory_in(vm::parse_qmp(balloon_line).text)->used_bytes, now);
     if (now.steady_ms % guest_files_every_ms == 0)
-      node.guest_has(vm_id{id}, vm::file_systems_in(vm::parse_qmp(agent_line).text), now);
+      node.set_guest_file_systems(vm_id{id}, vm::file_systems_in(vm::parse_qmp(agent_line).text),
+                                  now);
   }
 }
 

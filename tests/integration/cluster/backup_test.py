@@ -14,7 +14,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, Cluster, ctl, eventually, full, main, run  # noqa: E402
 from wire import QUERY, Wire, field, fields, frame, hello  # noqa: E402
 
-OPEN_BACKUPS_MAX = 4  # actors/node_state/backup.hpp, open_max
+OPEN_BACKUPS_MAX = 4  # actors/node_state/cluster_backup.hpp, open_max
 WRITER = "sh -c 'echo $BLIXARD_VM >> data; exec sleep 100000'"
 
 
@@ -184,7 +184,7 @@ class Backup(Case):
         changed[len(whole) // 2] ^= 1
         bad = self.directory / "bad"
         for content, message in (
-            (whole[:-20], "bad is damaged: it ends too early"),
+            (whole[:-20], "bad is damaged: it is truncated"),
             (changed, "bad is damaged: its content is not what was written"),
             (b"blixard", "bad is damaged: it does not start with a snapshot header"),
             (newer, "bad has a newer format than this version supports"),
@@ -197,7 +197,7 @@ class Backup(Case):
         self.assertIn("No such file", self.restore(self.directory / "none", "nothing")[1])
         code, _, err = run("restore", str(file), "--data-dir", str(node.data))
         self.assertEqual(code, 1)
-        self.assertIn("is not empty: it has", err)
+        self.assertIn("is not empty: it contains", err)
         for words, message in (
             ((), "there is no file to restore"),
             ((str(file),), "--data-dir is missing"),

@@ -108,9 +108,9 @@ std::vector<std::uint64_t> world::in_sync_in_state() const {
   return out;
 }
 
-void world::stamp(host& h, std::uint64_t generation, condition is) {
+void world::stamp(host& h, std::uint64_t generation, condition status) {
   h.now.there = true;
-  h.now.file_stamp = {generation, is, 0};
+  h.now.file_stamp = {generation, status, 0};
   h.now.writer = generation;
   h.synced = h.now;
   h.writer = std::max(h.writer, generation);

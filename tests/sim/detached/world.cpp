@@ -157,7 +157,8 @@ void world::start_transfers() {
     return;
   const auto& all = detached->disk().copies();
   const auto* own = replica_on(all, node_id{from.id});
-  const auto* why = replication::why_unfit(from.now.file_stamp, own == nullptr ? 0 : own->stamp());
+  const auto* why =
+      replication::why_unusable_as_source(from.now.file_stamp, own == nullptr ? 0 : own->stamp());
   if ((why != nullptr || !from.now.there)) {
     const bool is_elsewhere = std::ranges::any_of(
         all, [&](const auto& c) { return is_in_sync(c) && c.node() != from.id; });
@@ -307,7 +308,7 @@ void world::revert_file(host& h) {
 // ---------------------------------------------------------------- checks
 
 bool world::proves(const host& h, std::uint64_t stamp) const {
-  return h.now.there && h.now.file_stamp.is == condition::complete &&
+  return h.now.there && h.now.file_stamp.status == condition::complete &&
          h.now.file_stamp.generation >= stamp;
 }
 
@@ -319,7 +320,7 @@ std::string world::describe_state() const {
     const auto& file_stamp = hosts_[c.node() - 1].now.file_stamp;
     out += "; " + std::to_string(c.node()) + " " + pb::Disk::CopyState_Name(c.state()) + " " +
            std::to_string(c.stamp()) + " file stamp " + std::to_string(file_stamp.generation) +
-           " " + std::to_string(static_cast<int>(file_stamp.is));
+           " " + std::to_string(static_cast<int>(file_stamp.status));
   }
   return out;
 }

@@ -119,7 +119,7 @@ class world {
   [[nodiscard]] bool change(const host& writer, pb::CopiesChange::What what, std::uint64_t replica,
                             const std::vector<std::uint64_t>& stamped);
   [[nodiscard]] std::vector<std::uint64_t> in_sync_in_state() const;
-  void stamp(host& h, std::uint64_t generation, replication::stamp::condition is);
+  void stamp(host& h, std::uint64_t generation, replication::stamp::condition status);
 
   // Checks
   [[nodiscard]] bool proves(const host& h, std::uint64_t stamp) const;

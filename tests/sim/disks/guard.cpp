@@ -188,7 +188,7 @@ void guard::drop_links() {
 // --- the relay's actions
 
 void guard::act() {
-  for (core_->take(actions_); !actions_.empty(); core_->take(actions_))
+  for (core_->take_actions(actions_); !actions_.empty(); core_->take_actions(actions_))
     for (const auto& a : std::exchange(actions_, {})) execute(a);
   if (world_.o.moves) move();
 }
@@ -254,7 +254,7 @@ void guard::execute(const replication::action& a) {
 /// Pausing QEMU now would block on a flush that is itself waiting for the cluster.
 void guard::check_no_writes_held() const {
   for (const auto& s : core_->replica_statuses())
-    if (s.is == replication::replica_status::mode::held)
+    if (s.status == replication::replica_status::mode::held)
       throw failure("no pause while writes wait", "for host " + std::to_string(s.node.value()));
 }
 
@@ -284,7 +284,7 @@ void guard::dial(node_id to) {
       if (!on.lives(number) || !c->is_open) return;
       c->is_greeted = true;
       world_.note("host %d: connected to %d (stamp %d, %d)", int(on.id.value()), int(to.value()),
-                  int(remote_stamp.generation), int(remote_stamp.is));
+                  int(remote_stamp.generation), int(remote_stamp.status));
       core_->connected(to, remote_stamp, now_ms());
       act();
     });
@@ -420,8 +420,8 @@ void guard::verify(const replication::action& a) {
           core_->verify_finished(
               a.job,
               {.differ = differences(reads_first ? before : read(a.ranges), there.first),
-               .unreadable_here = cannot_read(host_, a.ranges),
-               .unreadable_there = there.second},
+               .unreadable_locally = cannot_read(host_, a.ranges),
+               .unreadable_remotely = there.second},
               now_ms());
           act();
           world_.maybe_strike(world_.at(a.replica));
@@ -440,7 +440,7 @@ void guard::replica(const replication::action& a) {
     ask(
         c, world_.takes(1 * ms),
         [first = a.ranges.first * cells_per_range, data](host& h) {
-          if (h.file.stamp.is == replication::stamp::condition::complete)
+          if (h.file.stamp.status == replication::stamp::condition::complete)
             throw failure("partial replicas are marked", "on host " + std::to_string(h.id.value()));
           h.file.write(first, data);
           return true;

@@ -48,7 +48,7 @@ class guard {
   void drop_links();
 
   // Live migration (guard_migration.cpp)
-  [[nodiscard]] bool is_leaving() const noexcept { return source_.is_under_way(); }
+  [[nodiscard]] bool is_leaving() const noexcept { return source_.is_in_progress(); }
   [[nodiscard]] bool is_arriving() const noexcept { return target_ && !target_->still_ms(); }
   [[nodiscard]] bool has_arrived() const noexcept { return target_ && target_->still_ms(); }
   [[nodiscard]] bool may_leave() const noexcept;

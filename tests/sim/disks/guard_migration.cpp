@@ -56,8 +56,8 @@ void guard::move() {
     source_.disks(are, now_ms());
     if (target_) target_->disks(are, now_ms());
   }
-  auto steps = source_.take();
-  if (steps.empty() && target_) steps = target_->take();
+  auto steps = source_.take_steps();
+  if (steps.empty() && target_) steps = target_->take_steps();
   for (const auto step : steps) execute(step);
   if (!steps.empty()) act();
 }

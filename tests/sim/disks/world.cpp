@@ -89,7 +89,7 @@ std::vector<const host*> world::proven_replicas() const {
     const auto& h = at(c.node);
     const auto trusted_stamp = h.file.trusted_stamp(false);
     const bool proves =
-        c.stamp == 0 || (trusted_stamp.is == replication::stamp::condition::complete &&
+        c.stamp == 0 || (trusted_stamp.status == replication::stamp::condition::complete &&
                          trusted_stamp.generation >= c.stamp);
     if (c.state == replication::replica_state::in_sync && proves) good.push_back(&h);
   }
@@ -123,7 +123,8 @@ std::string world::describe_state() const {
   text += "; wakes at " + std::to_string(core.wake_ms()) + ", now " + std::to_string(now_ / ms);
   for (const auto& s : core.replica_statuses())
     text += "; " + std::to_string(s.node.value()) + (s.connected ? " connected" : " disconnected") +
-            " mode " + std::to_string(int(s.is)) + " " + std::to_string(s.percent) + " % " + s.why;
+            " mode " + std::to_string(int(s.status)) + " " + std::to_string(s.percent) + " % " +
+            s.why;
   return text;
 }
 

@@ -97,7 +97,7 @@ void driver::receive(const wire& w) {
     case frame_kind::lease: {
       std::uint64_t words[2];
       std::memcpy(words, body.data(), sizeof words);
-      member_->ask(consensus::lease_request{w.from, words[0], words[1]});
+      member_->submit(consensus::lease_request{w.from, words[0], words[1]});
       break;
     }
     case frame_kind::removed:
@@ -116,7 +116,7 @@ void driver::request(const client_request& r) {
   if (r.read) {
     consensus::reads all;
     all.list.push_back({origin_of(r), frame::make({.kind = frame_kind::query}, r.body)});
-    member_->ask(all);
+    member_->submit(all);
     return flush();
   }
   const auto command = has(mutant::retry_without_session) ? without_session(r.body) : r.body;
@@ -187,7 +187,7 @@ void driver::transfer(node_id target) {
 void driver::probe_read() {
   consensus::reads all;
   all.list.push_back({{}, frame::make({.kind = frame_kind::query}, slice{})});
-  member_->ask(all);
+  member_->submit(all);
   flush();
 }
 
@@ -275,10 +275,10 @@ void driver::route(const origin& from, frame_ptr frame) {
 
 void driver::note(member_event what, node_id who, std::uint64_t a, std::uint64_t b) {
   switch (what) {
-    case member_event::round_begins:
+    case member_event::read_round_started:
       needed_[a] = checks_.newest_commit();
       return;
-    case member_event::round_ends:
+    case member_event::read_round_finished:
       checks_.read_confirmed(where_.id, log_index{b}, needed_.at(a));
       needed_.erase(a);
       return;
@@ -288,11 +288,11 @@ void driver::note(member_event what, node_id who, std::uint64_t a, std::uint64_t
     case member_event::steps_down:
       needed_.clear();
       return world_.trace("leads_no_more", where_.id, a, 0);
-    case member_event::snapshot_begins:
+    case member_event::snapshot_started:
       return world_.trace("snapshot_to", who, a, b);
     case member_event::snapshot_resumes:
       return world_.trace("goes_on", who, a, b);
-    case member_event::snapshot_ends:
+    case member_event::snapshot_finished:
       return world_.trace("snapshot_end", who, a, 0);
     case member_event::node_down:
       return world_.trace("down", who, a, where_.id.value());

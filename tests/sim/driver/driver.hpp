@@ -72,7 +72,7 @@ class driver final : private consensus::member_environment,
   /// taken, and a `log_index` allows compaction up to that index.
   using disk_mail =
       std::variant<consensus::persist_request, snapshot, consensus::snapshot_write_job,
-                   consensus::keep_chunk, log_index, repaired>;
+                   consensus::incoming_chunk, log_index, repaired>;
   /// A message for the state machine, as in the node-state actor's mailbox. A `snapshot` is to be
   /// installed, and a `conf_state` requests a new snapshot.
   using state_mail =
@@ -85,8 +85,8 @@ class driver final : private consensus::member_environment,
   void flush_soon() override { flush_wanted_ = true; }  // flush() runs after every input
   void persist(consensus::persist_request&& request) override;
   void compact(log_index through) override { mail_.emplace_back(through); }
-  void keep(consensus::keep_chunk&& chunk) override { mail_.emplace_back(std::move(chunk)); }
-  void forget_damage() override { mail_.emplace_back(repaired{}); }
+  void keep(consensus::incoming_chunk&& chunk) override { mail_.emplace_back(std::move(chunk)); }
+  void clear_damage_record() override { mail_.emplace_back(repaired{}); }
   void apply(consensus::committed&& batch) override;
   void install(const snapshot& s) override { put(s); }
   void read(consensus::ready_reads&& r) override { put(std::move(r)); }
@@ -133,8 +133,8 @@ class driver final : private consensus::member_environment,
   void expect_power() const;
   void on_disk(consensus::persist_request& r) { disk_->add(std::move(r)); }
   void on_disk(snapshot& own) { disk_->store(std::move(own)); }
-  void on_disk(consensus::snapshot_write_job& filing) { disk_->place(filing); }
-  void on_disk(const consensus::keep_chunk& c);
+  void on_disk(consensus::snapshot_write_job& write_job) { disk_->place(write_job); }
+  void on_disk(const consensus::incoming_chunk& c);
   void on_disk(log_index through) { disk_->compact(through); }
   void on_disk(repaired);
 
@@ -142,9 +142,9 @@ class driver final : private consensus::member_environment,
   void written(const std::vector<consensus::persist_request>& what, persist_seq last,
                bool synced) override;
   void space_changed(const consensus::disk_space& now, const std::string& updates) override;
-  void file(consensus::snapshot_write_job&& filing) override;
+  void file(consensus::snapshot_write_job&& write_job) override;
   void stored(snapshot&& s) override;
-  void not_stored(log_index index, const storage::storage_error& why) override;
+  void on_snapshot_not_stored(log_index index, const storage::storage_error& why) override;
   void failed(const storage::storage_error& why) override;
 
   // driver_state.cpp
@@ -161,14 +161,15 @@ class driver final : private consensus::member_environment,
   void entry_applied(const entry& e) override;
   void answer(const consensus::origin& to, const entry& e, pb::Answer& result) override;
   void new_state() override {}
-  void new_inventory() override {}
-  void new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) override;
+  void on_inventory_changed() override {}
+  void on_nodes_changed(std::vector<state::leaseholder>&& holders,
+                        consensus::voter_set&& voters) override;
   void all_vms(consensus::vm_sync&& all) override;
   void vms_changed(consensus::vm_update&& changed) override;
   void state_applied(log_index index) override;
   void load(const snapshot& s) override;
   void evaluate(const consensus::ready_reads& r) override;
-  void ask_elsewhere(consensus::read_request& r) override;
+  void forward_read(consensus::read_request& r) override;
 
   // consensus::controllers::listener, driver_state.cpp
   void propose(consensus::proposal_purpose why, slice command) override;

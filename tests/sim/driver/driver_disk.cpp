@@ -151,12 +151,12 @@ void driver::plan_ahead() {
   disk_due_ns_ = pause == 0 ? UINT64_MAX : now_ns() + pause;
 }
 
-void driver::on_disk(const consensus::keep_chunk& c) {
+void driver::on_disk(const consensus::incoming_chunk& c) {
   if (!disk_->keep(c)) expect_power();
 }
 
 void driver::on_disk(repaired) {
-  if (disk_->forget_damage()) where_.lost = false;
+  if (disk_->clear_damage_record()) where_.lost = false;
 }
 
 void driver::flush_hints() { (void)disk_->disk().flush_hint(); }
@@ -178,8 +178,8 @@ void driver::space_changed(const consensus::disk_space& now, const std::string&)
   member_->disk_changed(now);
 }
 
-void driver::file(consensus::snapshot_write_job&& filing) {
-  filing_ = std::move(filing);
+void driver::file(consensus::snapshot_write_job&& write_job) {
+  filing_ = std::move(write_job);
   world_.wake(where_.id, turn::filer);
 }
 
@@ -188,7 +188,7 @@ void driver::stored(snapshot&& s) {
   member_->snapshot_stored(std::move(s));
 }
 
-void driver::not_stored(log_index, const storage::storage_error&) {
+void driver::on_snapshot_not_stored(log_index, const storage::storage_error&) {
   expect_power();
   member_->snapshot_stored({});
 }

@@ -109,7 +109,8 @@ void driver::answer(const consensus::origin& to, const entry&, pb::Answer& resul
   answer(to, reply_kind::answered, std::make_shared<const pb::Answer>(result));
 }
 
-void driver::new_nodes(std::vector<state::leaseholder>&& holders, consensus::voter_set&& voters) {
+void driver::on_nodes_changed(std::vector<state::leaseholder>&& holders,
+                              consensus::voter_set&& voters) {
   member_->leaseholders(holders);
   voters.wanted = common_.voters;
   member_->update_voter_set(std::move(voters));
@@ -123,11 +124,11 @@ void driver::all_vms(consensus::vm_sync&& all) {
   assigned_.clear();
   for (const auto& vm : all.list) assigned_.insert(vm->id());
   const bool same_incarnation = lease_.incarnation() == all.incarnation && !lease_.has_stale_vms();
-  const bool still_runs = same_incarnation || now_ns() < where_.lease_end;
+  const bool old_lease_is_valid = same_incarnation || now_ns() < where_.lease_end;
   lease_.set_usual_duration(all.usual_lease_s * std::uint64_t{1000} * ms);
-  lease_.begin(all.incarnation, still_runs);
+  lease_.begin(all.incarnation, old_lease_is_valid);
   stale_vms_.clear();
-  if (!still_runs) find_stale_vms();
+  if (!old_lease_is_valid) find_stale_vms();
   run_vms();
 }
 
@@ -168,7 +169,7 @@ void driver::evaluate(const consensus::ready_reads& r) {
   for (const auto& one : r.list) answer_read(one);
 }
 
-void driver::ask_elsewhere(consensus::read_request& r) { answer(r.from, reply_kind::not_applied); }
+void driver::forward_read(consensus::read_request& r) { answer(r.from, reply_kind::not_applied); }
 
 void driver::answer_read(const consensus::read_request& r) {
   if (r.from.where == consensus::origin::kind::nobody) return;
@@ -237,7 +238,7 @@ void driver::run_controllers() {
 
 void driver::propose(consensus::proposal_purpose why, slice command) {
   const bool knows =
-      why != consensus::proposal_purpose::raises_level || where_.level == limits::level;
+      why != consensus::proposal_purpose::raise_level || where_.level == limits::level;
   if (knows) send_own(command);
   if (why == consensus::proposal_purpose::registers) world_.registers(where_);
 }
@@ -283,7 +284,7 @@ void driver::send_own(const slice& command) {
 void driver::ask_for_longer_lease() {
   const auto command =
       state_->registration().longer_lease(planned_lease_s, moment(), common_.tasks != 0);
-  if (!command.empty()) lease_.hold_longer();
+  if (!command.empty()) lease_.accept_longer_lease();
   send_own(command);
   flush();
 }
@@ -307,9 +308,9 @@ void driver::set_failover(std::uint32_t seconds) {
 
 void driver::renew_lease() {
   const auto now = now_ns();
-  if (!lease_.asks(core().lead(), now)) return;
+  if (!lease_.should_request(core().lead(), now)) return;
   if (is_leader())
-    return member_->ask(consensus::lease_request{where_.id, lease_.incarnation(), now});
+    return member_->submit(consensus::lease_request{where_.id, lease_.incarnation(), now});
   const std::uint64_t words[2] = {lease_.incarnation(), now};
   post(core().lead(), false,
        frame::make({.kind = frame_kind::lease, .cls = priority::high},

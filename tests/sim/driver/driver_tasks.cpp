@@ -144,7 +144,7 @@ void driver::work_on_tasks() {
     if (add && has(mutant::image_without_task)) add->mutable_image_add()->clear_task();
     if (add) send_command(*add);
   }
-  for (auto& proposal : work.tasks.due(state_->registration().incarnation(), now_ns())) {
+  for (auto& proposal : work.tasks.due_proposals(state_->registration().incarnation(), now_ns())) {
     auto bytes = to_slice(proposal.command);
     if (has(mutant::task_begun_twice)) bytes = without_session(bytes);
     send_own(bytes);
@@ -161,7 +161,7 @@ void driver::deliver_task_answers(const entry& e) {
   const auto& answer = *state_->result().answer;
   std::erase_if(work.last_sent, [&](const auto& each) {
     const bool is_answer = each.second.second == e.data.text();
-    if (is_answer) work.tasks.answered(each.second.first, answer, now_ns());
+    if (is_answer) work.tasks.on_answer(each.second.first, answer, now_ns());
     return is_answer;
   });
   pb::Command c;

@@ -45,7 +45,7 @@ TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
 TEST(routes, each_argument_and_flag_maps_to_one_member) {
   const std::set<std::string_view> terminal_flags{"--yes", "--wide", "--follow", "--once"};
   for (const auto& r : routes()) {
-    if (r.is != route::kind::call) continue;
+    if (r.type != route::kind::call) continue;
     const auto file = std::ranges::find_if(r.spec->args, [](const cli::arg_spec& a) {
       return a.kind == cli::completes::file && !a.name.ends_with("URL");
     });
@@ -97,18 +97,18 @@ TEST(routes, a_file_flag_carries_the_contents_or_is_a_path_on_the_vms_node) {
   EXPECT_THAT(parse_query_request(upload, "vm=b").value().command.args,
               ElementsAre("the body", "b"));
   EXPECT_THAT(body_error("/v1/image/add", R"({"image":"a","url":"/etc/a"})"),
-              HasSubstr("must begin with http"));
+              HasSubstr("must start with http"));
 }
 
 TEST(routes, only_single_entry_commands_support_an_operation_id_and_a_dry_run) {
   for (const auto* path : {"/v1/vm/create", "/v1/vm/stop", "/v1/node/drain", "/v1/access/grant"}) {
-    EXPECT_TRUE(route_at(path).is_one_entry) << path;
+    EXPECT_TRUE(route_at(path).is_single_log_entry) << path;
     EXPECT_EQ(std::ranges::count(route_at(path).parameters, "dry_run", &parameter::name), 1)
         << path;
   }
   for (const auto* path : {"/v1/token/create", "/v1/cluster/remove", "/v1/snapshot/create"}) {
-    EXPECT_FALSE(route_at(path).is_one_entry) << path;
-    EXPECT_THAT(body_error(path, R"({"dry_run":true})"), HasSubstr("has no member"));
+    EXPECT_FALSE(route_at(path).is_single_log_entry) << path;
+    EXPECT_THAT(body_error(path, R"({"dry_run":true})"), HasSubstr("has no parameter"));
   }
 }
 
@@ -136,11 +136,11 @@ TEST(request_parsing, explains_why_a_body_is_invalid) {
       {"{\"name\":\"\xff\"}", "not UTF-8"},
       {std::string(100'000, '['), "nests too deeply"},
       {"{}", "name is missing"},
-      {R"({"name":["a","b"]})", "name takes one value"},
-      {R"({"name":"a","stopped":"yes"})", "stopped is neither true nor false"},
-      {R"({"name":"a","label":{"a":"b"}})", "label must be an array of texts"},
+      {R"({"name":["a","b"]})", "name accepts only one value"},
+      {R"({"name":"a","stopped":"yes"})", "stopped must be true or false"},
+      {R"({"name":"a","label":{"a":"b"}})", "label must be an array of strings"},
       {R"({"name":"a","wait":"done"})", "wait: \"done\" is not known"},
-      {R"({"name":"a","format":"table"})", "has no member \"format\" / it takes name, like,"},
+      {R"({"name":"a","format":"table"})", "has no parameter \"format\" / it takes name, like,"},
       {R"({"name":"a","restart":"alway"})", "did you mean always?"}};
   for (const auto& [body, expected] : cases)
     EXPECT_THAT(body_error("/v1/vm/create", body), HasSubstr(expected));

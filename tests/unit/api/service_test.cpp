@@ -215,9 +215,10 @@ TEST_F(service_test, a_backup_download_applies_backpressure_and_omits_the_last_c
 }
 
 TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_times_out) {
-  const auto& by = *find_route("/v1/image/add", "PUT").value();
-  work =
-      make_image_upload({&by, parse_query_request(by, "image=a").value(), 5, true}, node, client);
+  const auto& matched_route = *find_route("/v1/image/add", "PUT").value();
+  work = make_image_upload(
+      {&matched_route, parse_query_request(matched_route, "image=a").value(), 5, true}, node,
+      client);
   const auto node_has = [&](std::uint64_t bytes) {
     pb::Answer a;
     a.mutable_job()->set_done_bytes(bytes);
@@ -248,8 +249,10 @@ TEST_F(service_test, an_upload_retries_a_chunk_and_cleans_up_when_the_client_tim
 class vm_copy_test : public service_test {
  protected:
   void begin(const char* method, const char* query, announced_body body = {}) {
-    const auto& by = *find_route("/v1/vm/copy", method).value();
-    work = make_call({.by = &by, .wanted = parse_query_request(by, query).value(), .body = body},
+    const auto& matched_route = *find_route("/v1/vm/copy", method).value();
+    work = make_call({.matched_route = &matched_route,
+                      .parsed = parse_query_request(matched_route, query).value(),
+                      .body = body},
                      node, client);
     work->turn();
   }
@@ -259,7 +262,7 @@ class vm_copy_test : public service_test {
     a.mutable_guest_output()->set_out(text);
     node.answer(0, a);
   }
-  void guest_has(const std::string& data) {
+  void set_guest_file_systems(const std::string& data) {
     pb::Answer a;
     a.mutable_guest_piece()->set_data(data);
     node.answer(0, a);
@@ -279,7 +282,7 @@ TEST_F(vm_copy_test, an_upload_is_streamed_into_the_guest_and_a_failed_chunk_is_
   node.fail(0, errc::overloaded);
   turn_later();
   EXPECT_EQ(pending_query().guest_file().data(), "abcde");
-  guest_has("");
+  set_guest_file_systems("");
   EXPECT_EQ(*pending_query().guest_exec().argv().rbegin(), "644");
   script_prints("");
   EXPECT_THAT(client.answered.body, HasSubstr(R"("file":"db:/etc/a","bytes":5)"));
@@ -300,7 +303,7 @@ TEST_F(vm_copy_test, an_incomplete_upload_leaves_nothing_in_the_guest) {
 TEST_F(vm_copy_test, a_download_applies_backpressure_and_omits_the_last_chunk_on_failure) {
   begin("GET", "from=db:/tmp/a%22%0D%0Ab");
   script_prints("9 644");
-  guest_has("abc");
+  set_guest_file_systems("abc");
   EXPECT_THAT(client.answered.headers, HasSubstr("filename=a___b\r\n"));
   turn_later();
   EXPECT_TRUE(node.calls.empty());

@@ -25,7 +25,7 @@ TEST(websocket, unmasks_a_frame_once_it_is_complete) {
   for (std::size_t cut = 0; cut < hello.size(); ++cut)
     EXPECT_FALSE(parse(hello.substr(0, cut)).value());
   const auto got = parse(hello + "more").value().value();
-  EXPECT_EQ(got.is, opcode::text);
+  EXPECT_EQ(got.op_code, opcode::text);
   EXPECT_EQ(got.payload, "Hello");
   EXPECT_EQ(got.size, hello.size());
   const auto largest = "\x82\xff\0\0\0\0\0\x01\0\0"s + std::string(4 + payload_max_bytes, 'x');

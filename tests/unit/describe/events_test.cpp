@@ -50,7 +50,7 @@ TEST(event_text, the_known_kinds_include_commands_codes_and_resource_prefixes) {
 TEST(event_text, a_command_without_a_text_is_described_by_its_name) {
   const auto why = make_reason(reason::COMMAND, {pb::Command::kNodeLease});
   EXPECT_EQ(event_of("disk", why).kind(), "node.lease");
-  EXPECT_EQ(event_of("disk", why).text(), "disk x: `node lease` was carried out");
+  EXPECT_EQ(event_of("disk", why).text(), "disk x: `node lease` was run");
   EXPECT_EQ(event_of("disk", why, 2).text(), "disk x: could not carry out `node lease`: not found");
 }
 
@@ -58,7 +58,7 @@ TEST(event_text, codes_from_a_newer_version_are_described_by_number) {
   EXPECT_EQ(event_of("vm", make_reason(reason::COMMAND, {999})).kind(), "command.999");
   EXPECT_EQ(event_of("vm", make_reason(static_cast<reason::Code>(999))).kind(), "vm.reason_999");
   EXPECT_EQ(event_of("vm", make_reason(reason::READ_BACKUP), 99).text(),
-            "x: could not read it as a backup: error 99");
+            "x: could not read its state for a backup: error 99");
 }
 
 }  // namespace

@@ -161,9 +161,9 @@ std::vector<row> disk_texts() {
        "node 1"},
       {make(reason::COPY_OUT, {2}),
        "the copy of its disk on node 2 is out: it misses what is written from now on"},
-      {make(reason::COPY_WHOLE, {2, 0}), "node 2 has all of its disk"},
+      {make(reason::COPY_WHOLE, {2, 0}), "the replica on node 2 is in sync"},
       {make(reason::COPY_WHOLE, {2, 5}),
-       "node 2 has all of its disk, and had differed in 5 places of 64 KiB"},
+       "the replica on node 2 is in sync; 64 KiB blocks that had differed: 5"},
   };
 }
 
@@ -207,29 +207,29 @@ std::vector<row> released() {
 std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
   return {
       {make(reason::TOLD_TO_VERIFY, {2}),
-       "told to compare the copies of its disk, and to repair them with the data of node 2"},
-      {make(reason::VERIFY_DUE), "the regular comparison of the copies of its disk begins"},
-      {make(reason::VERIFY_ABORTED),
-       "the comparison of the copies of its disk ended without a result"},
-      {make(reason::COPIES_EQUAL, {1, 2}), "the copies on nodes 1 and 2 are equal"},
+       "told to verify its replicas and repair them from node 2"},
+      {make(reason::VERIFY_DUE), "scheduled verification of its replicas started"},
+      {make(reason::VERIFY_ABORTED), "verification of its replicas ended without a result"},
+      {make(reason::COPIES_EQUAL, {1, 2}), "the replicas on nodes 1 and 2 are identical"},
       {make(reason::COPY_DIFFERS, {2, 1, 256, 1, 1}),
-       "the copy on node 2 differs from that on node 1 in at least 256 blocks of 64 KiB; it is "
-       "overwritten there with the data of node 1"},
+       "the replica on node 2 differs from the one on node 1 in at least 256 blocks of 64 KiB; "
+       "those blocks are overwritten with the data from node 1"},
       {make(reason::COPY_UNREADABLE, {2, 64}),
-       "node 2 cannot read parts of its copy: 64 blocks of 64 KiB could not be compared"},
-      {make(reason::UNDELETED, {}, {"db"}), "taken back from the trash, where it was called 'db'"},
+       "node 2 cannot read parts of its replica: 64 blocks of 64 KiB could not be compared"},
+      {make(reason::UNDELETED, {}, {"db"}), "restored from the trash; its previous name was 'db'"},
       {make(reason::BACK_WITHOUT, {}, {"--env", "--ip"}),
-       "it is back without what it had from --env, --ip: see `help vm set`"},
-      {make(reason::BACK_WITHOUT_DISK, {}, {"data"}), "it is back without disk 'data'"},
+       "restored without its settings for --env, --ip: see `help vm set`"},
+      {make(reason::BACK_WITHOUT_DISK, {}, {"data"}), "restored without disk 'data'"},
       {make(reason::BACK_UNSEEN, {3}),
-       "its disk was on node 3, and has not been found there; it does not start without it"},
+       "its disk was on node 3 but has not been found there; the VM cannot start without it"},
       {make(reason::TRASH_DELETED), "deleted from the trash"},
       {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
-      {make(reason::TIME_IS_UP), "to be deleted: its time is up"},
-      {make(reason::GOES_ON_EXIT), "to be deleted: it has ended"},
-      {make(reason::JOB_LIFTED), "no longer goes by itself: --ttl and --on-exit are lifted"},
-      {make(reason::TRASH_EXPIRED), "deleted from the trash: its time there is over"},
-      {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the room"}};
+      {make(reason::TIME_IS_UP), "being deleted: its TTL has expired"},
+      {make(reason::GOES_ON_EXIT), "being deleted: it has exited"},
+      {make(reason::JOB_LIFTED),
+       "will no longer be deleted automatically: --ttl and --on-exit were cleared"},
+      {make(reason::TRASH_EXPIRED), "deleted from the trash: its retention period has expired"},
+      {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the disk space"}};
 }
 
 TEST(reason_text, describes_disk_verification_the_trash_and_jobs) {
@@ -237,19 +237,20 @@ TEST(reason_text, describes_disk_verification_the_trash_and_jobs) {
 }
 
 std::vector<row> suspend_texts() {
-  return {{make(reason::TOLD_TO_SUSPEND), "told to suspend"},
-          {make(reason::SAVES_MEMORY, {3 << 20}), "its memory is being saved: 3 MiB so far"},
-          {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its memory takes 3 MiB on node 2"},
-          {because(make(reason::NOT_SUSPENDED), verbatim_reason("no room")),
-           "its memory could not be saved: no room"},
-          {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its memory is on node 2, which is down"},
-          {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
-          {make(reason::RESUMED_FROM_MEMORY), "resumed with its saved memory"},
-          {make(reason::NOT_RESUMED), "it could not be resumed, and stays suspended"},
-          {make(reason::MEMORY_DISCARDED), "its saved memory is discarded"},
-          {make(reason::MEMORY_LOST),
-           "its saved memory is lost, so its guest boots as after a power cut"},
-          {make(reason::MEMORY_NOT_THERE, {2}), "node 2 has no file of it"}};
+  return {
+      {make(reason::TOLD_TO_SUSPEND), "told to suspend"},
+      {make(reason::SAVES_MEMORY, {3 << 20}), "its memory is being saved: 3 MiB so far"},
+      {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its saved memory uses 3 MiB on node 2"},
+      {because(make(reason::NOT_SUSPENDED), verbatim_reason("no room")),
+       "its memory could not be saved: no room"},
+      {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its memory is on node 2, which is down"},
+      {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
+      {make(reason::RESUMED_FROM_MEMORY), "resumed with its saved memory"},
+      {make(reason::NOT_RESUMED), "it could not be resumed, and stays suspended"},
+      {make(reason::MEMORY_DISCARDED), "its saved memory was discarded"},
+      {make(reason::MEMORY_LOST),
+       "its saved memory is lost, so its guest boots as after a power cut"},
+      {make(reason::MEMORY_NOT_THERE, {2}), "node 2 does not have the memory file"}};
 }
 
 TEST(reason_text, describes_suspend_and_resume) {
@@ -277,23 +278,23 @@ std::vector<std::pair<reason, std::string>> health_texts() {
   auto refuses = make(reason::AGENT_REFUSES);
   refuses.set_said("disabled");
   return {
-      {make(reason::WELL), "is well"},
+      {make(reason::WELL), "is healthy"},
       {because(make(reason::UNWELL, {1}), silent),
-       "unwell after a failed check: port 22 does not answer within 5 s"},
-      {make(reason::NEVER_WELL, {60'000}), "not well within 60 s of its start"},
+       "unhealthy after a failed check: port 22 does not respond within 5 s"},
+      {make(reason::NEVER_WELL, {60'000}), "not healthy within 60 s of starting"},
       {make(reason::PORT_REFUSES, {22}), "port 22 refuses the connection"},
       {make(reason::PORT_SILENT, {22, 0}), "port 22 does not answer"},
-      {make(reason::HTTP_STATUS, {80, 503}), "port 80 answers with status 503"},
+      {make(reason::HTTP_STATUS, {80, 503}), "port 80 responds with status 503"},
       {make(reason::NO_AGENT),
-       "no agent runs in the guest; install one there: `apt-get install -y qemu-guest-agent && "
-       "systemctl start qemu-guest-agent` (or dnf)"},
-      {make(reason::AGENT_SILENT, {5000}), "the guest's agent does not answer within 5 s"},
-      {refuses, "the guest's agent failed: disabled"},
+       "no guest agent is running; install it in the guest: `apt-get install -y qemu-guest-agent "
+       "&& systemctl start qemu-guest-agent` (or dnf)"},
+      {make(reason::AGENT_SILENT, {5000}), "the guest agent does not respond within 5 s"},
+      {refuses, "the guest agent failed: disabled"},
       {make(reason::CHECK_EXITED, {2}), "the check exited with code 2"},
-      {make(reason::CHECK_TOO_SLOW, {5000}), "the check did not end within 5 s"},
+      {make(reason::CHECK_TOO_SLOW, {5000}), "the check did not finish within 5 s"},
       {make(reason::NO_WAY_TO_PORT, {80, 1}),
        "not checked: its node cannot reach port 80 of the guest; forward it with --port HOST:80"},
-      {make(reason::NO_GUEST), "not checked: a process stands in for the virtual machine"}};
+      {make(reason::NO_GUEST), "not checked: it runs as a process, not as a virtual machine"}};
 }
 
 TEST(reason_text, describes_health_check_results) {
@@ -302,48 +303,48 @@ TEST(reason_text, describes_health_check_results) {
 
 std::vector<std::pair<reason, std::string>> task_texts() {
   const auto drain_reason = [](code what) { return make(what, {7, pb::Task::DRAIN, 2}); };
-  return {
-      {because(make(reason::WAITS_FOR_VM, {}, {"shop", "db"}), make(reason::HAS_ITS_TURN)),
-       "shop/db waits for its turn"},
-      {make(reason::WAITS_FOR_DISK, {}, {"shop", "data"}), "disk shop/data has a copy on the node"},
-      {make(reason::IS_MOVING, {2}), "moves to node 2"},
-      {make(reason::IS_BOUND, {0}), "is pinned to the node"},
-      {make(reason::FITS_NOWHERE), "fits on no other node"},
-      {make(reason::HAS_ITS_TURN), "waits for its turn"},
-      {make(reason::LACKS_COPY, {2}), "node 2 has only part of the disk"},
-      {make(reason::IS_ENDING, {2}), "shuts down on node 2"},
-      {make(reason::COPY_IS_HERE, {0}), "has a copy of its disk on the node"},
-      {make(reason::DOES_NOT_RUN), "the VM does not run; this goes on when it does"},
-      {drain_reason(reason::TASK_BEGUN), "drain node 2 has begun"},
-      {drain_reason(reason::TASK_DONE), "drain node 2 is done"},
-      {because(drain_reason(reason::TASK_FAILED), verbatim_reason("so")),
-       "drain node 2 has failed: so"},
-      {drain_reason(reason::TASK_CANCELLED), "drain node 2 was cancelled"},
-      {drain_reason(reason::TASK_TO_STOP), "drain node 2 is told to stop"},
-      {make(reason::NODE_BEGAN_ANEW, {2}), "node 2 was started again"},
-      {make(reason::MOVE_CANCELLED, {2}), "its move was cancelled: it stays on node 2"},
-      {make(reason::CLUSTER_IS_NEW), "the cluster was recovered or restored"}};
+  return {{because(make(reason::WAITS_FOR_VM, {}, {"shop", "db"}), make(reason::HAS_ITS_TURN)),
+           "shop/db waits for its turn"},
+          {make(reason::WAITS_FOR_DISK, {}, {"shop", "data"}),
+           "disk shop/data has a replica on the node"},
+          {make(reason::IS_MOVING, {2}), "moves to node 2"},
+          {make(reason::IS_BOUND, {0}), "is pinned to the node"},
+          {make(reason::FITS_NOWHERE), "fits on no other node"},
+          {make(reason::HAS_ITS_TURN), "waits for its turn"},
+          {make(reason::LACKS_COPY, {2}), "the replica on node 2 is not yet in sync"},
+          {make(reason::IS_ENDING, {2}), "is shutting down on node 2"},
+          {make(reason::COPY_IS_HERE, {0}), "has a replica on the node"},
+          {make(reason::DOES_NOT_RUN), "the VM is not running; the task continues when it starts"},
+          {drain_reason(reason::TASK_BEGUN), "drain node 2 has begun"},
+          {drain_reason(reason::TASK_DONE), "drain node 2 is done"},
+          {because(drain_reason(reason::TASK_FAILED), verbatim_reason("so")),
+           "drain node 2 has failed: so"},
+          {drain_reason(reason::TASK_CANCELLED), "drain node 2 was cancelled"},
+          {drain_reason(reason::TASK_TO_STOP), "drain node 2 is being cancelled"},
+          {make(reason::NODE_BEGAN_ANEW, {2}), "node 2 was restarted"},
+          {make(reason::MOVE_CANCELLED, {2}), "its migration was cancelled: it stays on node 2"},
+          {make(reason::CLUSTER_IS_NEW), "the cluster was recovered or restored"}};
 }
 
 std::vector<row> migration_texts() {
   const auto so = [](reason why) { return because(std::move(why), verbatim_reason("so")); };
-  return {{make(reason::COLD_AS_ASKED), "--cold was given"},
-          {so(make(reason::COLD_AFTER_FAILURES, {3})), "moving it live has failed in 3 tries: so"},
-          {make(reason::MOVE_STALLED, {60'000}), "nothing happened for 60 s"},
-          {make(reason::MEMORY_DIFFERS), "its memory differed on the two nodes"},
-          {make(reason::TARGET_IS_AWAY, {2}), "node 2 is down"},
-          {make(reason::TARGET_COPY_OUT, {2}), "the copy of its disk on node 2 went out of sync"},
-          {make(reason::MOVED_LIVE, {1, 2, 42, 1}),
-           "moved live from node 1 to node 2; the guest stood still for 42 ms, and its memory was "
-           "equal on both"},
-          {make(reason::MOVED_WITHOUT, {1, 2}),
-           "moved from node 1 to node 2, but its memory was lost there: it starts anew"},
-          {so(make(reason::TRY_FAILED, {2})), "a try to move it live to node 2 has failed: so"},
-          {so(make(reason::MOVE_FAILED, {2, 1, 3})),
-           "stays on node 3 after 1 try to move it live to node 2: so"},
-          {so(make(reason::MOVES_COLD, {2})), "moves cold to node 2: so"},
-          {make(reason::TOLD_TO_MOVE_LIVE, {2}), "told to move live to node 2"},
-          {make(reason::SENDS_MEMORY, {2}), "its memory goes to node 2"}};
+  return {
+      {make(reason::COLD_AS_ASKED), "--cold was given"},
+      {so(make(reason::COLD_AFTER_FAILURES, {3})), "live migration failed after 3 attempts: so"},
+      {make(reason::MOVE_STALLED, {60'000}), "no progress for 60 s"},
+      {make(reason::MEMORY_DIFFERS), "its memory differed between the two nodes"},
+      {make(reason::TARGET_IS_AWAY, {2}), "node 2 is down"},
+      {make(reason::TARGET_COPY_OUT, {2}), "the copy of its disk on node 2 went out of sync"},
+      {make(reason::MOVED_LIVE, {1, 2, 42, 1}),
+       "migrated live from node 1 to node 2; downtime: 42 ms; its memory was verified"},
+      {make(reason::MOVED_WITHOUT, {1, 2}),
+       "migrated from node 1 to node 2, but its memory was lost there, so it restarts"},
+      {so(make(reason::TRY_FAILED, {2})), "an attempt to migrate it live to node 2 failed: so"},
+      {so(make(reason::MOVE_FAILED, {2, 1, 3})),
+       "stays on node 3 after 1 attempt to migrate it live to node 2: so"},
+      {so(make(reason::MOVES_COLD, {2})), "migrates cold to node 2: so"},
+      {make(reason::TOLD_TO_MOVE_LIVE, {2}), "told to migrate live to node 2"},
+      {make(reason::SENDS_MEMORY, {2}), "its memory is being sent to node 2"}};
 }
 
 TEST(reason_text, describes_migration_progress_and_outcomes) {
@@ -360,14 +361,15 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
   };
   constexpr auto unplaceable_code = static_cast<std::uint64_t>(errc::unplaceable);
   return {
-      {by(reason::POLICY_DUE, {20270102, 1}), "is due for 2027-01-02, after it has missed 1 date"},
+      {by(reason::POLICY_DUE, {20270102, 1}), "is due for 2027-01-02, after missing 1 date"},
       {by(reason::POLICY_ACTED, {pb::Policy::START, 3, 1}), "has told 3 VMs to start; 1 could not"},
       {by(reason::POLICY_SKIPPED, {pb::Policy::START, unplaceable_code}),
        "not started by policy nightly: no node can take it"},
       {by(reason::CLOCK_PUT_BACK),
-       "goes by the present date again: the leader's clock was put back by more than a day"},
+       "its schedule was reset to the current date: the leader's clock was set back by more than a "
+       "day"},
       {by(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}),
-       "backed up by policy nightly in 3 min: 1 GiB, and its store has grown by 1 MiB"},
+       "backed up by policy nightly in 3 min: 1 GiB; the backup store grew by 1 MiB"},
       {because(by(reason::BACKUP_FAILED, {4, 0}), verbatim_reason("so")),
        "its backup by policy nightly has failed: so (attempt 4; the last one for this date)"},
       {because(by(reason::SNAPSHOT_FAILED), verbatim_reason("so")),
@@ -375,21 +377,21 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
       {by(reason::SNAPSHOT_EXPIRED),
        "its snapshot db@nightly-20270101 was deleted by policy nightly"},
       {by(reason::BACKUP_LATE, {86'400'000}),
-       "its backup by policy nightly is late: the last good one is of 1970-01-02 00:00:00Z"},
-      {by(reason::SNAPSHOT_LATE),
-       "its snapshot by policy nightly is late: there is no good one yet"},
+       "its backup by policy nightly is late: the last successful one is from 1970-01-02 "
+       "00:00:00Z"},
+      {by(reason::SNAPSHOT_LATE), "its snapshot by policy nightly is late: none has succeeded yet"},
       {make_reason(reason::BACKUP_WAS_DELETED, {86'400'000, 1}, {"/b"}),
-       "its backup of 1970-01-02 00:00:00Z was deleted from /b"},
+       "its backup from 1970-01-02 00:00:00Z was deleted from /b"},
       {make_reason(reason::BACKUP_WAS_DELETED, {86'400'000, 3}, {"/b"}),
        "3 of its backups were deleted from /b, the newest of 1970-01-02 00:00:00Z"},
       {by(reason::RUN_CANCELLED), "it was cancelled"},
       {make_reason(reason::RUN_OVERDUE, {5400}),
-       "it was ended at its time limit of 90m; see `help policy set` for --time-limit"},
+       "it was aborted at its time limit of 90m; see `help policy set` for --time-limit"},
       {by(reason::LACKS_SECRETS),
        "the cluster does not have the secrets of its target: `policy set nightly --secrets FILE`"},
       {by(reason::POLICY_PAUSED), "policy nightly is paused"},
-      {by(reason::DISK_UNREACHED), "no node with a good copy of its disk is up"},
-      {by(reason::RUN_IN_LINE), "its turn is still to come"}};
+      {by(reason::DISK_UNREACHED), "no node with an in-sync replica of its disk is up"},
+      {by(reason::RUN_IN_LINE), "it is queued behind other runs"}};
 }
 
 TEST(reason_text, describes_policy_runs) {
@@ -400,15 +402,15 @@ std::vector<std::pair<reason, std::string>> restore_texts() {
   constexpr std::uint64_t taken = 1'798'250'407'000;
   return {
       {because(make(reason::BACKUP_TEST_PASSED, {taken}), make(reason::AGENT_ANSWERED)),
-       "the backup of 2026-12-26 02:00:07Z has passed its test: the guest's agent answered"},
+       "the backup of 2026-12-26 02:00:07Z passed its test: the guest agent responded"},
       {because(make(reason::BACKUP_TEST_FAILED, {0}), verbatim_reason("so")),
-       "its backup has failed its test: so"},
+       "its backup failed its test: so"},
       {because(make(reason::BACKUP_NOT_TESTED, {0}), verbatim_reason("so")),
        "its backup could not be tested: so"},
-      {make(reason::AGENT_ANSWERED), "the guest's agent answered"},
+      {make(reason::AGENT_ANSWERED), "the guest agent responded"},
       {make(reason::TEXT_APPEARED, {}, {"up\x1b"}), "'up\\x1b' appeared on the console"},
       {make(reason::NO_SIGN_OF_LIFE, {600}, {"login:"}),
-       "no agent answered and 'login:' did not appear on the console within 600 s"},
+       "no guest agent responded and 'login:' did not appear on the console within 600 s"},
       {because(make(reason::ENDED_IN_TEST), verbatim_reason("so")), "the VM did not come up: so"},
       {make(reason::CAME_FROM_BACKUP, {taken}, {"web"}),
        "restored from the backup of 2026-12-26 02:00:07Z of VM 'web'"}};
@@ -424,13 +426,13 @@ std::vector<std::pair<reason, std::string>> memory_transfer_texts() {
     out.set_said("so");
     return out;
   };
-  return {{node_reason(reason::TARGET_REFUSES), "node 2 cannot take its memory: so"},
-          {node_reason(reason::MEMORY_NOT_SENT), "its memory has not reached node 2: so"},
+  return {{node_reason(reason::TARGET_REFUSES), "node 2 cannot receive the VM's memory: so"},
+          {node_reason(reason::MEMORY_NOT_SENT), "its memory could not be sent to node 2: so"},
           {make(reason::RUN_IS_PROCESS), "it is a process"},
-          {make(reason::RUN_IS_OLD), "an earlier version of Blixard has started it"},
-          {make(reason::RUN_NOT_COPIED), "it was started with a single copy of its disk"},
+          {make(reason::RUN_IS_OLD), "it was started by an earlier version of Blixard"},
+          {make(reason::RUN_NOT_COPIED), "it was started with a single replica of its disk"},
           {make(reason::RUN_HAS_FORWARDS),
-           "its QEMU forwards its ports, because its node has no network for VMs"}};
+           "its ports are forwarded by QEMU, because its node has no network for VMs"}};
 }
 
 TEST(reason_text, describes_why_memory_could_not_be_migrated) {
@@ -452,7 +454,7 @@ TEST(reason_text, every_code_is_covered_by_a_test) {
   known.insert(reason::STARTS_AFTER);
   for (int code = reason::COPIES_NEED_AGENT; code <= reason::GUEST_NOT_RENEWED; ++code)
     known.insert(code);  // the guest identity tests check these texts
-  EXPECT_EQ(sentence_for(make(reason::OPENED_SCREEN)), "opened its screen");
+  EXPECT_EQ(sentence_for(make(reason::OPENED_SCREEN)), "its screen was opened");
   known.insert(reason::OPENED_SCREEN);
   for (const auto& [why, text] : migration_texts()) known.insert(why.code());
   for (const auto one : {reason::LACKS_SWTPM, reason::GOT_NEW_TPM, reason::HAS_VIRTIO_DRIVER}) {

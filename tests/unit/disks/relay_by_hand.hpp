@@ -31,7 +31,7 @@ class relay_by_hand {
     auto shell = relay_shell::open(std::move(s), wake_.get());
     CHECK(shell.has_value());
     shell_ = std::move(*shell);
-    orders_.decided = cluster_.decided();
+    commands_.decided = cluster_.decided();
     std::atomic<bool> connected{false};
     std::thread hello{[&] {  // the NBD handshake needs both ends to run
       client_.emplace(std::move(pair->second));
@@ -42,7 +42,7 @@ class relay_by_hand {
       CHECK_EQ(::write(wake_.get(), &one, sizeof one), static_cast<ssize_t>(sizeof one));
       turn();
       if (shell_->updates().proposal) cluster_.carry_out(*shell_->updates().proposal);
-      orders_.decided = cluster_.decided();
+      commands_.decided = cluster_.decided();
     }
     hello.join();
   }
@@ -58,7 +58,7 @@ class relay_by_hand {
  private:
   void turn() {
     shell_->wait();
-    shell_->turn(orders_);
+    shell_->turn(commands_);
   }
 
   directory local_dir_, remote_dir_;
@@ -68,7 +68,7 @@ class relay_by_hand {
       replica_file::open(local_dir_.path(), disk_uuid, disk_bytes, "{}");
   unique_fd wake_{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
   std::unique_ptr<relay_shell> shell_;
-  relay_shell::orders orders_;
+  relay_shell::commands commands_;
   std::optional<nbd_client> client_;
   const std::string data_ = std::string(4096, 'x');
   std::uint64_t at_ = 0;

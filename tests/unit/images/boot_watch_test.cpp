@@ -45,10 +45,10 @@ TEST(boot_watch, passes_on_a_login_prompt_or_an_agent_response) {
   boot_watch prompts{expecting("")};
   prompts.add_output("Debian\nweb login: ");
   EXPECT_EQ(verdict_at(prompts, 0, "phase: PHASE_FAILED"),
-            "its backup has passed its test: 'login:' appeared on the console");
+            "its backup passed its test: 'login:' appeared on the console");
   boot_watch silent{expecting("")};
   EXPECT_EQ(verdict_at(silent, 0, std::string{runs} + " health: HEALTH_WELL"),
-            "its backup has passed its test: the guest's agent answered");
+            "its backup passed its test: the guest agent responded");
 }
 
 TEST(boot_watch, the_timeout_starts_when_the_guest_runs) {
@@ -57,7 +57,7 @@ TEST(boot_watch, the_timeout_starts_when_the_guest_runs) {
   EXPECT_EQ(verdict_at(guest, 3'700'000, runs), "");
   EXPECT_EQ(verdict_at(guest, 3'709'999, runs), "");
   EXPECT_EQ(verdict_at(guest, 3'710'000, runs),
-            "its backup has failed its test: no agent answered and 'up' did not appear on the "
+            "its backup failed its test: no guest agent responded and 'up' did not appear on the "
             "console within 10 s");
 }
 
@@ -68,7 +68,7 @@ TEST(boot_watch, fails_the_backup_only_for_failures_of_the_guest) {
     const auto message = verdict_at(guest, now_ms, vm);
     return message.substr(0, message.find(':'));
   };
-  const std::string failed = "its backup has failed its test";
+  const std::string failed = "its backup failed its test";
   const std::string untested = "its backup could not be tested";
   EXPECT_EQ(of("phase: PHASE_FAILED"), failed);
   EXPECT_EQ(of("desired: DESIRED_STOPPED phase: PHASE_STOPPED why { code: FINISHED }"), failed);
@@ -85,7 +85,7 @@ TEST(boot_watch, does_not_fail_the_backup_if_the_host_could_not_start_the_guest)
   EXPECT_EQ(verdict_at(guest, 0, ended),
             "its backup could not be tested: the VM did not come up: no firmware");
   EXPECT_EQ(verdict_at(guest, 0, ended + " booted: true"),
-            "its backup has failed its test: the VM did not come up: no firmware");
+            "its backup failed its test: the VM did not come up: no firmware");
 }
 
 TEST(boot_watch, times_out_if_the_vm_never_starts) {

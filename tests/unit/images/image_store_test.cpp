@@ -306,7 +306,7 @@ TEST_F(one_node, a_disk_is_created_from_an_image_at_the_requested_size) {
                          });
   const auto failure = made.get_future().get();
   EXPECT_EQ(failure.code, errc::ok) << failure.message;
-  const auto disk = vm::path_of_made_disk(directory.string(), "D");
+  const auto disk = vm::path_of_created_disk(directory.string(), "D");
   ASSERT_EQ(fs::file_size(disk), 4096U);
   std::string begin(6, ' ');
   std::ifstream(disk).read(begin.data(), 6);
@@ -332,7 +332,7 @@ TEST_F(one_node, a_qcow2_image_is_unpacked_once_for_all_its_disks) {
     const auto failure = made.get_future().get();
     ASSERT_EQ(failure.code, errc::ok) << failure.message;
     std::string begin(70'000, ' ');
-    std::ifstream(vm::path_of_made_disk(directory.string(), id)).read(begin.data(), 70'000);
+    std::ifstream(vm::path_of_created_disk(directory.string(), id)).read(begin.data(), 70'000);
     EXPECT_EQ(begin, std::string(70'000, 'x'));
     std::ofstream(image) << "what the second one does not need";
   }

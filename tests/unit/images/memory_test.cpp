@@ -69,7 +69,7 @@ struct saved_memory : ::testing::Test {
       refresh({image});
     const auto updates = made.get();
     EXPECT_EQ(updates.failure.code, errc::ok) << updates.failure.message;
-    EXPECT_EQ(size_of(vm::path_of_made_disk(directory.string(), disk)), 4U);
+    EXPECT_EQ(size_of(vm::path_of_created_disk(directory.string(), disk)), 4U);
     return updates.memory_failure;
   }
 };

@@ -47,9 +47,9 @@ struct task_reporting : ::testing::Test {
   /// Advances the clock by one second and returns the report that is due, or an empty report if
   /// none is.
   local_tasks::proposal next() {
-    const auto due = all.due(incarnation, now += second_ns);
-    EXPECT_LE(due.size(), 1U);
-    return due.empty() ? local_tasks::proposal{} : due.front();
+    const auto due_proposals = all.due_proposals(incarnation, now += second_ns);
+    EXPECT_LE(due_proposals.size(), 1U);
+    return due_proposals.empty() ? local_tasks::proposal{} : due_proposals.front();
   }
   void set_progress(std::uint64_t done) {
     pb::Task::Progress p;
@@ -66,23 +66,23 @@ TEST_F(task_reporting, repeats_the_start_report_until_acknowledged_before_report
   set_progress(500);
   all.end(number, make_error(errc::disk_full, "no space"));
   EXPECT_EQ(next().number, 0U) << "the first report may still be acknowledged";
-  all.answered(first, failed_with(errc::leadership_lost), now);
+  all.on_answer(first, failed_with(errc::leadership_lost), now);
   EXPECT_EQ(next().command.SerializeAsString(), first.command.SerializeAsString());
   now += 6 * second_ns;
   EXPECT_EQ(next().command.SerializeAsString(), first.command.SerializeAsString());
-  all.answered(first, started_as(12), now);
+  all.on_answer(first, started_as(12), now);
   const auto last = next();
   EXPECT_EQ(last.command.task_say().id(), 12U);
   EXPECT_EQ(last.command.task_say().message(), "no space");
-  all.answered(last, failed_with(errc::no_leader), now);
-  all.answered(next(), {}, now);
+  all.on_answer(last, failed_with(errc::no_leader), now);
+  all.on_answer(next(), {}, now);
   now += 60 * second_ns;
   EXPECT_EQ(next().number, 0U);
 }
 
 TEST_F(task_reporting, reports_the_start_again_with_the_next_incarnation_after_downtime) {
   const auto first = next();
-  all.answered(first, failed_with(errc::conflict), now);
+  all.on_answer(first, failed_with(errc::conflict), now);
   incarnation = 4;
   const auto second = next();
   EXPECT_GT(second.command.seq(), first.command.seq());
@@ -90,20 +90,20 @@ TEST_F(task_reporting, reports_the_start_again_with_the_next_incarnation_after_d
 }
 
 TEST_F(task_reporting, reports_progress_every_tenth_or_every_five_seconds_if_it_changed) {
-  all.answered(next(), started_as(12), now);
+  all.on_answer(next(), started_as(12), now);
   std::vector<std::uint64_t> reported;
   for (const std::uint64_t done : {10, 120, 130, 140, 150, 160, 170, 170, 170, 170, 170, 170}) {
     set_progress(done);
     const auto report = next();
     if (report.number == 0) continue;
     reported.push_back(report.command.task_say().progress().done());
-    all.answered(report, {}, now);
+    all.on_answer(report, {}, now);
   }
   EXPECT_EQ(reported, (std::vector<std::uint64_t>{120, 170}));
 }
 
 TEST_F(task_reporting, stops_a_task_that_is_missing_from_a_later_cluster_state) {
-  all.answered(next(), started_as(12), now);
+  all.on_answer(next(), started_as(12), now);
   all.refresh(log_index{11}, {});
   all.refresh(log_index{13}, one_row(12, false));
   EXPECT_FALSE(all.status_of(number).stop);
@@ -115,7 +115,8 @@ TEST_F(task_reporting, stops_a_task_that_is_missing_from_a_later_cluster_state) 
 TEST_F(task_reporting, limits_the_number_of_open_tasks) {
   for (std::size_t i = 1; i < local_tasks::open_max; ++i) ASSERT_NE(all.begin({}, {}), 0U);
   EXPECT_EQ(all.begin({}, {}), 0U);
-  all.answered(all.due(incarnation, now).front(), failed_with(errc::quota_exceeded), now);
+  all.on_answer(all.due_proposals(incarnation, now).front(), failed_with(errc::quota_exceeded),
+                now);
   EXPECT_TRUE(all.status_of(number).is_known) << "the job continues without a cluster task";
   EXPECT_NE(all.begin({}, {}), 0U);
 }
@@ -164,8 +165,8 @@ struct working_node : ::testing::Test {
   pb::Command acknowledge_reports() {
     return node_store->tasks().with([this](local_tasks& all) {
       pb::Command last;
-      for (const auto& report : all.due(3, now += 10 * second_ns)) {
-        all.answered(report, started_as(12), now);
+      for (const auto& report : all.due_proposals(3, now += 10 * second_ns)) {
+        all.on_answer(report, started_as(12), now);
         last = report.command;
       }
       return last;

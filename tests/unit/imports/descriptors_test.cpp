@@ -117,7 +117,7 @@ TEST(descriptors, proxmox_is_read_up_to_its_snapshots) {
   EXPECT_EQ(d.cards[0].network, "vmbr0, VLAN 20");
   EXPECT_EQ(hex_encode(d.cards[0].mac + d.cards[1].mac), "bc2411010203bc2411010204");
   EXPECT_THAT(lost(d), ElementsAre("snapshots: [before]", "CD drive: local:iso/debian.iso",
-                                   "cipassword: ", "device of its host: hostpci0 0000:01:00"));
+                                   "cipassword: ", "host device: hostpci0 0000:01:00"));
   EXPECT_THAT(all_of(d), Not(HasSubstr("secret")));
   EXPECT_TRUE(d.problems.at(0).is_acceptable);
 }
@@ -159,17 +159,18 @@ TEST(descriptors, unusable_descriptors_are_rejected_with_a_reason) {
   };
   const std::string domain{samples::libvirt};
   EXPECT_THAT(why("<!DOCTYPE d [<!ENTITY e SYSTEM 'file:other'>]>" + domain), HasSubstr("DOCTYPE"));
-  EXPECT_THAT(why(replaced(domain, "</os>", "</so>")), HasSubstr("damaged in line 5"));
+  EXPECT_THAT(why(replaced(domain, "</os>", "</so>")), HasSubstr("syntax error in line 5"));
   EXPECT_THAT(why(replaced(domain, "2097152", "2G")), HasSubstr("memory is '2G'"));
-  EXPECT_THAT(why(replaced(domain, "2097152", "9007199254740993")), HasSubstr("no usable number"));
+  EXPECT_THAT(why(replaced(domain, "2097152", "9007199254740993")),
+              HasSubstr("not a valid number"));
   EXPECT_THAT(why(replaced(domain, "02:03'", "02'")), HasSubstr("not a MAC address"));
   EXPECT_THAT(why(replaced(samples::ovf, "2^20", "2^99")), HasSubstr("unknown unit"));
   EXPECT_THAT(why(replaced(samples::ovf, "</Envelope>", "<VirtualSystem/></Envelope>")),
               HasSubstr("2 VMs"));
   EXPECT_THAT(why("encryption.keySafe = \"x\""), HasSubstr("encrypted"));
   EXPECT_THAT(why("ostype: debian\nrootfs: local:1"), HasSubstr("container"));
-  EXPECT_THAT(why("ostype: l26\narch: aarch64"), HasSubstr("its processor is aarch64"));
-  EXPECT_THAT(why("Not Found"), HasSubstr("describes no VM"));
+  EXPECT_THAT(why("ostype: l26\narch: aarch64"), HasSubstr("the VM's architecture is aarch64"));
+  EXPECT_THAT(why("Not Found"), HasSubstr("does not describe a VM"));
   EXPECT_THAT(why(domain + std::string(descriptor_max_bytes, ' ')), HasSubstr("too large"));
 }
 

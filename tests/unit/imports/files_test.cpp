@@ -46,12 +46,12 @@ TEST_F(import_files, files_outside_the_directory_are_never_used) {
         "<domain><devices><disk><source file='" + name + "'/></disk></devices></domain>");
     shell("qemu-img create -f qcow2 -u -F raw -b " + name + " vm/a.qcow2 512");
     for (const auto* file : {"vm/a.vmdk", "vm/a.conf", "vm/a.xml", "vm/a.qcow2"})
-      EXPECT_THAT(problem_of(file), HasSubstr("is not beside")) << file << " with " << name;
+      EXPECT_THAT(problem_of(file), HasSubstr("was not found next to")) << file << " with " << name;
   }
   EXPECT_EQ(problem_of("vm/a.xml", {at("vm")}), "") << "the user passed this directory explicitly";
   put("vm/a.conf", "scsi0: local:../secret");
-  EXPECT_THAT(problem_of("vm/a.conf", {at("vm/below/..")}), HasSubstr("nor in --files"));
-  EXPECT_THAT(problem_of("vm/a.conf", {"/"}), HasSubstr("could name any file"));
+  EXPECT_THAT(problem_of("vm/a.conf", {at("vm/below/..")}), HasSubstr("or in --files"));
+  EXPECT_THAT(problem_of("vm/a.conf", {"/"}), HasSubstr("could then name any file"));
 }
 
 TEST_F(import_files, an_ova_provides_only_its_regular_members) {
@@ -105,11 +105,11 @@ TEST_F(import_files, incomplete_or_unusable_disks_are_rejected) {
   const std::vector<std::pair<std::string, std::string>> cases{
       {"old.vmdk", "snapshot old-000002.vmdk"},
       {"old-s001.vmdk", "only a part"},
-      {"guest.img", "begins as a qcow2"},
+      {"guest.img", "starts with a qcow2 header"},
       {"a-000001.vmdk", "only the changes"},
       {"a.vpc", "only the changes"},
       {"a.vdi", "snapshot a_1F2E.avhdx"},
-      {"a.vmdk", "names other files"},
+      {"a.vmdk", "refers to other files"},
       {"data.qcow2", "in another file"},
       {"round.qcow2", "on itself"},
       {"a.qcow2", "encrypted"},

@@ -57,7 +57,7 @@ TEST_F(foreign_disk, a_vmdk_that_names_extents_is_refused) {
   patch("hollow", 12, zeroes.substr(0, 8));
   patch("hollow", 512, text + zeroes.substr(0, 512));
   expect_leak_with_qemu_img("hollow");
-  EXPECT_THAT(convert({"hollow"}, "vmdk"), HasSubstr("names other files"));
+  EXPECT_THAT(convert({"hollow"}, "vmdk"), HasSubstr("refers to other files"));
 }
 
 TEST_F(foreign_disk, the_parent_of_a_vmdk_is_never_opened) {
@@ -73,12 +73,12 @@ TEST_F(foreign_disk, the_parent_of_a_vmdk_is_never_opened) {
 TEST_F(foreign_disk, a_qcow2_uses_only_the_uploaded_backing_file) {
   shell("qemu-img create -f qcow2 -F raw -b $PWD/secret top; qemu-img create -f qcow2 base 1M");
   expect_leak_with_qemu_img("top");
-  EXPECT_THAT(convert({"top"}, "qcow2"), HasSubstr("not based on what was uploaded"));
+  EXPECT_THAT(convert({"top"}, "qcow2"), HasSubstr("does not match the uploaded backing files"));
   EXPECT_TRUE(convert({"top", "base"}, "qcow2") == zeroes);
   shell("qemu-img create -f qcow2 -o data_file=$PWD/data,data_file_raw=on far 1M; cp secret data");
   expect_leak_with_qemu_img("far");
   EXPECT_THAT(convert({"far"}, "qcow2"), HasSubstr("in another file"));
-  EXPECT_THAT(convert({"top"}, "json"), HasSubstr("has the format"));
+  EXPECT_THAT(convert({"top"}, "json"), HasSubstr("has the unsupported format"));
 }
 
 TEST_F(foreign_disk, a_truncated_image_is_not_padded_with_zeroes) {

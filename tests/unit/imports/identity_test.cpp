@@ -60,7 +60,7 @@ TEST_F(given_identity, belongs_to_one_vm_until_that_vm_is_deleted) {
   auto twice = spec("db", "\x52\x54xxxx", "");
   *twice.add_nics() = twice.nics(0);
   twice.mutable_nics(1)->set_network("bridge:br0");
-  EXPECT_THAT(f.create(twice).message(), ::testing::HasSubstr("two of its cards"));
+  EXPECT_THAT(f.create(twice).message(), ::testing::HasSubstr("two NICs of the VM"));
   f.delete_now("web");
   ASSERT_EQ(f.vm("web").id(), 0U);
   EXPECT_EQ(code_of(f.create(spec("db", mac, uuid))), errc::ok);

@@ -21,10 +21,10 @@ TEST(meter, a_gauge_needs_one_reading_and_a_rate_needs_two) {
   meter m;
   auto reading = only(pb::Figure::CPU, 100);
   reading[pb::Figure::HOST_MEMORY] = 4096;
-  m.take(reading, 1000);
+  m.add_reading(reading, 1000);
   EXPECT_EQ(m.now()[pb::Figure::HOST_MEMORY], 4096);
   EXPECT_THAT(m.now()[pb::Figure::CPU], IsNan());
-  m.take(only(pb::Figure::CPU, 107.5), 6000);
+  m.add_reading(only(pb::Figure::CPU, 107.5), 6000);
   EXPECT_EQ(m.now()[pb::Figure::CPU], 1.5);
   EXPECT_EQ(m.totals()[pb::Figure::CPU], 7.5);
   EXPECT_THAT(m.now()[pb::Figure::HOST_MEMORY], IsNan()) << "missing from the latest reading";
@@ -34,14 +34,14 @@ TEST(meter, a_gauge_needs_one_reading_and_a_rate_needs_two) {
 TEST(meter, a_reset_or_replaced_counter_gives_no_rate_and_the_total_never_decreases) {
   constexpr auto k = pb::Figure::DISK_READ;
   meter m;
-  m.take(only(k, 1000), 1000);
-  m.take(only(k, 1500), 2000);
-  m.take(only(k, 200), 3000);
+  m.add_reading(only(k, 1000), 1000);
+  m.add_reading(only(k, 1500), 2000);
+  m.add_reading(only(k, 200), 3000);
   EXPECT_THAT(m.now()[k], IsNan());
-  m.take(only(k, 300), 4000);
+  m.add_reading(only(k, 300), 4000);
   EXPECT_EQ(m.now()[k], 100);
   m.interrupt();
-  m.take(only(k, 9000), 5000);
+  m.add_reading(only(k, 9000), 5000);
   EXPECT_THAT(m.now()[k], IsNan());
   EXPECT_EQ(m.totals()[k], 600);
 }

@@ -117,7 +117,7 @@ TEST_F(recorder_test, values_that_are_not_refreshed_become_unknown) {
   const auto vm = run(1, "shop", "db");
   const auto shown = [&](kind k) { return now_of(node.of(*vm, now), k); };
   node.set_guest_memory(vm_id{1}, 1000, now);
-  node.guest_has(vm_id{1}, {file_system("/", 1, 10), file_system("/var", 3, 4)}, now);
+  node.set_guest_file_systems(vm_id{1}, {file_system("/", 1, 10), file_system("/var", 3, 4)}, now);
   measure_after(fresh_for_intervals * guest_memory_every_ms - 1);
   EXPECT_EQ(shown(pb::Figure::GUEST_MEMORY), 1000);
   measure_after(1);
@@ -135,7 +135,7 @@ TEST_F(recorder_test, metrics_omit_series_with_unknown_values) {
   const auto vm = run(1, "shop", "db");
   measure_after(0);
   proc.process(1, {.cpu_seconds = 4});
-  node.guest_has(vm_id{1}, {file_system(R"(C:\"x")", 1, 2)}, now);
+  node.set_guest_file_systems(vm_id{1}, {file_system(R"(C:\"x")", 1, 2)}, now);
   measure_after(5000);
   const auto page = exposition_of(node.all(now));
   EXPECT_THAT(page, HasSubstr("\nblixard_vm_cpu_seconds_total{tenant=\"shop\",vm=\"db\"} 4\n"));
@@ -162,7 +162,7 @@ TEST_F(recorder_test, metrics_for_a_vm_with_all_stats_and_problems_match_the_exa
   proc.process(1, {.cpu_seconds = 4, .mebibytes = 300, .read_bytes = 11, .written_bytes = 22});
   proc.links("self", 33, 44);
   node.set_guest_memory(vm_id{1}, 200 << 20, now);
-  node.guest_has(vm_id{1}, {file_system("/var", 9'500'000'000, 10'000'000'000)}, now);
+  node.set_guest_file_systems(vm_id{1}, {file_system("/var", 9'500'000'000, 10'000'000'000)}, now);
   measure_after(5000);
   EXPECT_EQ(exposition_of(node.all(now)), read_file(EXAMPLE_PAGE).value_or("no such file"));
 }

@@ -238,7 +238,7 @@ TEST_F(vm_takeover, a_vm_stopped_by_a_host_shutdown_starts_again_regardless_of_i
   supervisor_->report_host_stop();
   supervisor_->stop();
   const auto report = reports_.at(reports_.wait_phase(pb::PHASE_STOPPING, from));
-  EXPECT_EQ(report.reason(), "asked to stop, since its host shuts down");
+  EXPECT_EQ(report.reason(), "asked to stop, because its host is shutting down");
   ::kill(static_cast<pid_t>(state_on_disk(1).guard_pid), SIGTERM);
   ASSERT_TRUE(eventually([&] { return state_on_disk(1).phase == guard_phase::exited; }));
   begin();
@@ -254,7 +254,7 @@ TEST_F(vm_takeover, sigterm_to_the_guard_stops_the_vm_and_the_supervisor_restart
   ::kill(static_cast<pid_t>(state_on_disk(1).guard_pid), SIGTERM);
   const auto stopping = reports_.wait_phase(pb::PHASE_STOPPING);
   EXPECT_EQ(reports_.at(stopping).reason(),
-            "asked to stop, since its guard got signal 15, as when the host shuts down");
+            "stopping, because its guard received signal 15 (usually a host shutdown)");
   const auto scheduled = reports_.wait_phase(pb::PHASE_SCHEDULED, stopping);
   EXPECT_TRUE(reports_.at(scheduled).reason().ends_with("(starts again in 10 s)"));
   reports_.wait_phase(pb::PHASE_RUNNING, scheduled);

@@ -158,16 +158,16 @@ TEST_F(run_states, the_launch_plan_uses_the_vms_uuid) {
 TEST(report_budget, allows_a_burst_and_then_one_report_per_interval) {
   report_budget budget;
   std::uint64_t now = 1'000'000;
-  for (std::uint32_t i = 0; i < report_budget::burst; ++i) EXPECT_TRUE(budget.take(now));
-  EXPECT_FALSE(budget.take(now));
+  for (std::uint32_t i = 0; i < report_budget::burst; ++i) EXPECT_TRUE(budget.try_consume(now));
+  EXPECT_FALSE(budget.try_consume(now));
   EXPECT_EQ(budget.next_ms(), now + report_budget::every_ms);
-  EXPECT_FALSE(budget.take(budget.next_ms() - 1));
+  EXPECT_FALSE(budget.try_consume(budget.next_ms() - 1));
   now = budget.next_ms();
-  EXPECT_TRUE(budget.take(now));
-  EXPECT_FALSE(budget.take(now));
+  EXPECT_TRUE(budget.try_consume(now));
+  EXPECT_FALSE(budget.try_consume(now));
   now += 1'000 * report_budget::every_ms;
-  for (std::uint32_t i = 0; i < report_budget::burst; ++i) EXPECT_TRUE(budget.take(now));
-  EXPECT_FALSE(budget.take(now));
+  for (std::uint32_t i = 0; i < report_budget::burst; ++i) EXPECT_TRUE(budget.try_consume(now));
+  EXPECT_FALSE(budget.try_consume(now));
 }
 
 TEST_F(run_states, a_start_waits_until_the_vms_disk_has_been_copied) {

@@ -57,7 +57,7 @@ class supervised : public ::testing::Test {
         std::vector<std::string> ids;
         if (const auto kept = supervisor_->kept())
           for (const auto& file : kept->list) ids.push_back(file.id());
-        supervisor_->remove_kept(ids);
+        supervisor_->remove_set_aside(ids);
         return std::filesystem::is_empty(dir_ / where);
       }));
     supervisor_.reset();

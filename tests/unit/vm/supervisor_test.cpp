@@ -312,7 +312,8 @@ TEST_F(vm_supervisor, killing_the_guard_kills_its_vm) {
   ::kill(static_cast<pid_t>(state_on_disk(1).guard_pid), SIGKILL);
   EXPECT_TRUE(ends(process));
   const auto at = reports_.wait_phase(pb::PHASE_FAILED, from);
-  EXPECT_NE(reports_.at(at).reason().find("guard ended without a record"), std::string::npos);
+  EXPECT_NE(reports_.at(at).reason().find("guard exited without recording a result"),
+            std::string::npos);
 }
 
 TEST_F(vm_supervisor, a_child_that_survives_a_killed_guard_is_killed_before_the_next_start) {

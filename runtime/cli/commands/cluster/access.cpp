@@ -61,13 +61,13 @@ result list_access(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_access_list()->set_limit(*most);
   query.mutable_access_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result whoami(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_whoami();
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 std::unique_ptr<procedure> make_access_change(const procedure_plan& plan) {
@@ -82,7 +82,7 @@ class access_listing final : public permissions_procedure {
   using permissions_procedure::permissions_procedure;
 
  private:
-  task::step take(command_result got, task_clock now) override {
+  task::step handle_result(command_result got, task_clock now) override {
     if (!got.ok()) return finish_with(std::move(got));
     if (!got.answer->has_caller()) {
       const auto& rows = got.answer->access().items();
@@ -91,17 +91,18 @@ class access_listing final : public permissions_procedure {
       listed_ = std::move(got);
       return send_whoami(now);
     }
-    const auto& own = got.answer->caller().grants();
-    const auto all = std::ranges::find_if(
-        own, [](const auto& g) { return g.tenant() == star && g.role() == pb::ROLE_ADMIN; });
-    if (all == own.end()) return finish_with(std::move(listed_));
-    auto whole = std::make_shared<pb::Answer>(*listed_.answer);
-    auto& rows = *whole->mutable_access()->mutable_items();
+    const auto& caller_grants = got.answer->caller().grants();
+    const auto all = std::ranges::find_if(caller_grants, [](const auto& g) {
+      return g.tenant() == star && g.role() == pb::ROLE_ADMIN;
+    });
+    if (all == caller_grants.end()) return finish_with(std::move(listed_));
+    auto extended = std::make_shared<pb::Answer>(*listed_.answer);
+    auto& rows = *extended->mutable_access()->mutable_items();
     auto& default_user = *rows.Add();
     default_user.set_name(std::string{star});
     *default_user.add_grants() = *all;
     std::rotate(rows.pointer_begin(), rows.pointer_end() - 1, rows.pointer_end());
-    listed_.answer = std::move(whole);
+    listed_.answer = std::move(extended);
     return finish_with(std::move(listed_));
   }
 
@@ -187,14 +188,14 @@ checked check_name_or_star(std::string_view what, std::string_view text) {
 
 task::step permissions_procedure::start(task_clock now) {
   constexpr std::uint32_t timeout_ms = 1000;
-  until_ = deadline{now, timeout_ms_};
+  deadline_ = deadline{now, timeout_ms_};
   retry_until_ = deadline{now, std::min(timeout_ms, timeout_ms_ / 2)};
   return begin(now);
 }
 
 task::step permissions_procedure::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
   constexpr std::uint32_t pause_ms = 100;
-  auto next = take(result_of(r), now);
+  auto next = handle_result(result_of(r), now);
   if (!next.result || next.result->failure.code != errc::unsupported || retry_until_.passed(now))
     return next;
   return {.what = task::step::kind::wait, .wait_ms = pause_ms};
@@ -204,12 +205,12 @@ task::step permissions_procedure::begin(task_clock now) {
   return send_one(inv_.spec->build(inv_, context(now)));
 }
 
-task::step permissions_procedure::take(command_result got, task_clock /*now*/) {
+task::step permissions_procedure::handle_result(command_result got, task_clock /*now*/) {
   return finish_with(std::move(got));
 }
 
 request_context permissions_procedure::context(task_clock now) const {
-  return {now.wall_ms, op_.client, op_.seq, until_.left_ms(now)};
+  return {now.wall_ms, op_.client, op_.seq, deadline_.left_ms(now)};
 }
 
 task::step permissions_procedure::send_whoami(task_clock now) const {

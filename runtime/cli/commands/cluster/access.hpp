@@ -33,7 +33,7 @@ class permissions_procedure : public procedure {
 
  protected:
   [[nodiscard]] virtual task::step begin(task_clock now);
-  [[nodiscard]] virtual task::step take(command_result got, task_clock now);
+  [[nodiscard]] virtual task::step handle_result(command_result got, task_clock now);
   [[nodiscard]] request_context context(task_clock now) const;
   [[nodiscard]] task::step send_whoami(task_clock now) const;
 
@@ -42,7 +42,7 @@ class permissions_procedure : public procedure {
 
  private:
   const std::uint32_t timeout_ms_;
-  deadline until_;
+  deadline deadline_;
   deadline retry_until_;
 };
 

@@ -57,7 +57,7 @@ constexpr std::array digest_flags{
 result cluster_status(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_cluster_status();
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 /// Parses --failover-after into seconds. Returns 0 if the flag is not given.
@@ -165,7 +165,7 @@ result cluster_snapshot(const invocation& /*i*/, const request_context& c) {
 result cluster_backup(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_backup();
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- answers
@@ -193,10 +193,10 @@ std::vector<std::uint64_t> outdated_nodes(const command_result& r) {
   return {s.behind().begin(), s.behind().end()};
 }
 
-bool votes(const pb::MemberStatus& m) { return m.role() != "learner" && m.role() != "none"; }
+bool is_voter(const pb::MemberStatus& m) { return m.role() != "learner" && m.role() != "none"; }
 
 std::ptrdiff_t voters_in(const pb::ClusterStatus& s) {
-  return std::ranges::count_if(s.members(), votes);
+  return std::ranges::count_if(s.members(), is_voter);
 }
 
 /// Returns why a learner has no vote, as far as the answer shows. Zones and hosts determine which
@@ -233,7 +233,7 @@ std::string members_text(const pb::ClusterStatus& s, bool all) {
     std::vector<std::string> row{std::to_string(m.id())};
     if (named) row.push_back(m.name());
     row.insert(row.end(), {m.address(), m.role(), m.state(), m.version()});
-    if (!all_vote) row.push_back(dash_if(votes(m), no_vote_text(why_no_vote(s, m))));
+    if (!all_vote) row.push_back(dash_if(is_voter(m), no_vote_text(why_no_vote(s, m))));
     if (all)
       row.insert(
           row.end(),
@@ -270,8 +270,8 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
                            " members" +
                            (s.voters() == 0 ? "" : ", " + std::to_string(s.voters()) + " at most"));
   if (s.reads() == "lease") head.add("reads", "by lease");
-  constexpr auto usual = limits::failover_after.count();
-  if (s.failover_after_seconds() != 0 && s.failover_after_seconds() != usual)
+  constexpr auto default_failover_s = limits::failover_after.count();
+  if (s.failover_after_seconds() != 0 && s.failover_after_seconds() != default_failover_s)
     head.add("failover delay", std::to_string(s.failover_after_seconds()) + " s");
   if (!behind.empty())
     head.add("level", std::to_string(s.level()) + ", until node " +

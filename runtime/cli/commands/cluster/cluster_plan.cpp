@@ -123,7 +123,7 @@ result cluster_plan(const invocation& i, const request_context& c) {
     return refuse(
         "cluster plan needs --fail, --drain, --add or --back",
         "such as `cluster plan --fail 2`; `cluster status` shows whether one node can fail");
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 /// Nodes with an earlier release do not support this query.

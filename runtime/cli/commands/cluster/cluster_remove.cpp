@@ -50,7 +50,7 @@ struct node_contents {
 class removal final : public procedure {
  public:
   explicit removal(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who) {}
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), caller_(plan.who) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
@@ -86,7 +86,7 @@ class removal final : public procedure {
                               "`node undrain " + inv_.args[0] + " --back` brings its VMs back")
                  : make_error(errc::cancelled, "nothing was done"));
     until_ = deadline(now, timeout_ms_);  // time spent at the prompt does not count
-    return proceed(now);
+    return drain_or_remove(now);
   }
 
   [[nodiscard]] std::string background_hint() const override {
@@ -107,7 +107,7 @@ class removal final : public procedure {
   task::step on_vms(const reply& r, task_clock now) {
     const bool done = contents_->vms.take(r);
     if (contents_->vms.page().ok())
-      for (const auto& vm : contents_->vms.page().answer->vms().vms()) classify(vm);
+      for (const auto& vm : contents_->vms.page().answer->vms().vms()) add_vm_to_contents(vm);
     if (!done) return contents_->vms.ask(now, scan_until_.left_ms(now));
     stage_ = stage::disks;
     return contents_->detached.ask(inv_, now, scan_until_.left_ms(now));
@@ -117,7 +117,7 @@ class removal final : public procedure {
     const bool done = contents_->detached.take(r);
     contents_->detached.collect_sole_replicas(node_, contents_->disks, contents_->disks);
     if (!done) return contents_->detached.ask(inv_, now, scan_until_.left_ms(now));
-    if (drain_) return decide(now);
+    if (drain_) return confirm_or_proceed(now);
     stage_ = stage::members;
     pb::Query q;
     q.mutable_cluster_status();
@@ -125,15 +125,15 @@ class removal final : public procedure {
   }
 
   task::step on_members(const command_result& r, task_clock now) {
-    if (!r.ok() || r.answer->status().level() < drains_level) return decide(now);
+    if (!r.ok() || r.answer->status().level() < drains_level) return confirm_or_proceed(now);
     bool is_up = false;
-    bool has_others = false;
+    bool has_other_ready_node = false;
     for (const auto& m : r.answer->status().members()) {
       if (m.role() == "witness") continue;
       if (m.id() == node_) is_up = is_healthy_state(m.state()) || m.state() == "disk_full";
-      if (m.id() != node_ && m.state() == "ready") has_others = true;
+      if (m.id() != node_ && m.state() == "ready") has_other_ready_node = true;
     }
-    can_drain_ = is_up && has_others && !inv_.has("--no-drain");
+    can_drain_ = is_up && has_other_ready_node && !inv_.has("--no-drain");
     stage_ = stage::trash;
     pb::Query q;
     q.mutable_trash_list();
@@ -141,12 +141,12 @@ class removal final : public procedure {
   }
 
   task::step on_trash(const command_result& r, task_clock now) {
-    if (!r.ok()) return decide(now);
+    if (!r.ok()) return confirm_or_proceed(now);
     const auto& trash = r.answer->trash();
     for (const auto& deleted : trash.items())
       if (has_sole_replica_on_node(deleted.vm()))
         contents_->deleted.add(shown_name(deleted.vm().spec()));
-    if (!trash.truncated()) return decide(now);
+    if (!trash.truncated()) return confirm_or_proceed(now);
     pb::Query q;
     q.mutable_trash_list()->set_after(trash.next());
     return send(q, now);
@@ -156,25 +156,25 @@ class removal final : public procedure {
     return can_drain_ && !drain_ && !contents_->has_nothing_to_migrate();
   }
 
-  task::step decide(task_clock now) {
+  task::step confirm_or_proceed(task_clock now) {
     const auto contents = contents_->text();
     if (contents.empty()) return remove(now);  // also if the scan failed
     const auto node = "node " + inv_.args[0];
     task::step out{.what = kind::ask};
     out.question = drains_first() ? "Drain " + node + " and remove it permanently?"
                                   : "Remove " + node + " permanently?";
-    if (inv_.has("--yes") || who_ == caller::program) out = proceed(now);
+    if (inv_.has("--yes") || caller_ == caller::program) out = drain_or_remove(now);
     out.note = node + contents;
     return out;
   }
 
-  task::step proceed(task_clock now) {
+  task::step drain_or_remove(task_clock now) {
     if (!drains_first()) return remove(now);
     const auto words = parse_command(
         std::vector<std::string>{"node", "drain", inv_.args[0], "--leave", "--force"});
     if (!words) return finish_with(words.error());
     // Without its own --timeout, a program waits as long as an interactive user.
-    const auto who = inv_.has("--timeout") ? who_ : caller::person;
+    const auto who = inv_.has("--timeout") ? caller_ : caller::person;
     drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_, .who = who});
     stage_ = stage::drain;
     return drain_->start(now);
@@ -193,7 +193,7 @@ class removal final : public procedure {
     return out;
   }
 
-  void classify(const pb::Vm& vm) {
+  void add_vm_to_contents(const pb::Vm& vm) {
     if (vm.node() == node_ && is_suspended(vm)) contents_->suspended.add(shown_name(vm.spec()));
     if (vm.node() == node_ && vm.phase() != pb::PHASE_STOPPED)
       contents_->running.add(shown_name(vm.spec()));
@@ -221,7 +221,7 @@ class removal final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const caller who_;
+  const caller caller_;
   std::uint64_t node_ = 0;
   stage stage_ = stage::vms;
   deadline until_;

@@ -38,7 +38,7 @@ constexpr std::uint32_t timeout_ms = 3'600'000;  // VMs may take long to shut do
 constexpr std::uint32_t drain_poll_ms = 1'000;
 constexpr int stalled_polls_max = 10;  // polls without progress before looking for the cause
 constexpr std::uint64_t default_settle_ms = 10'000;
-constexpr std::uint64_t failing_ms = 30'000;  // time for a restart to fix a failing VM
+constexpr std::uint64_t failure_grace_ms = 30'000;  // time for a restart to fix a failing VM
 
 bool boots_its_own_system(const pb::VmSpec& spec) {
   return !spec.image().empty() || !spec.qemu().kernel().empty() ||
@@ -110,18 +110,18 @@ class departure {
   /// Returns true if the VM has failed permanently or keeps failing.
   [[nodiscard]] bool has_failed() const noexcept { return has_failed_; }
   /// Returns, for example, " on node 2: exited with 1".
-  [[nodiscard]] std::string where_and_why() const {
-    return (node_ == 0 ? "" : " on node " + std::to_string(node_)) + ": " + why_;
+  [[nodiscard]] std::string failure_text() const {
+    return (node_ == 0 ? "" : " on node " + std::to_string(node_)) + ": " + failure_reason_;
   }
 
  private:
   void record_failure(const pb::Vm& vm, std::uint64_t now_ms) {
     if (!fails_since_ms_) fails_since_ms_ = now_ms;
     if (vm.node() != 0) node_ = vm.node();
-    if (!vm.health_reason().empty()) why_ = printable(vm.health_reason());
-    if (!vm.reason().empty()) why_ = printable(vm.reason());
-    has_failed_ =
-        vm.spec().restart().when() == pb::RESTART_NEVER || now_ms - *fails_since_ms_ >= failing_ms;
+    if (!vm.health_reason().empty()) failure_reason_ = printable(vm.health_reason());
+    if (!vm.reason().empty()) failure_reason_ = printable(vm.reason());
+    has_failed_ = vm.spec().restart().when() == pb::RESTART_NEVER ||
+                  now_ms - *fails_since_ms_ >= failure_grace_ms;
   }
 
   bool was_healthy_;
@@ -131,7 +131,7 @@ class departure {
   std::optional<std::uint64_t> runs_since_ms_;
   std::optional<std::uint64_t> fails_since_ms_;
   std::uint64_t node_ = 0;  // the node on which the VM last failed
-  std::string why_ = "it keeps exiting";
+  std::string failure_reason_ = "it keeps exiting";
 };
 
 class drain final : public procedure {
@@ -159,8 +159,8 @@ class drain final : public procedure {
     switch (stage_) {
       case stage::votes:
         return check_majority(result_of(r), now);
-      case stage::before:
-      case stage::leaving:
+      case stage::initial_vms:
+      case stage::polling_vms:
         return on_list(r, now);
       case stage::disks:
       case stage::detached:
@@ -173,11 +173,11 @@ class drain final : public procedure {
       case stage::why:
         return on_task(result_of(r));
       case stage::done:
-        return finish_as(result_of(r));
-      case stage::started:
+        return on_final_node(result_of(r));
+      case stage::drain_sent:
         drain_result_ = result_of(r);
         if (!drain_result_.ok()) return finish_with(drain_result_);
-        stage_ = stage::leaving;
+        stage_ = stage::polling_vms;
         return poll_vms(now);
     }
     return finish_with(result_of(r));
@@ -195,12 +195,12 @@ class drain final : public procedure {
  private:
   enum class stage : std::uint8_t {
     votes,
-    before,
+    initial_vms,
     disks,
     capacity,
     forecast,
-    started,
-    leaving,
+    drain_sent,
+    polling_vms,
     detached,
     stalled,
     why,
@@ -227,7 +227,8 @@ class drain final : public procedure {
     if (!r.ok()) return finish_with(r);
     has_forecasts_ = r.answer->status().level() >= drains_level;
     for (const auto& m : r.answer->status().members()) {
-      if (m.id() != node_ && m.role() != "witness" && m.state() == "ready") others_.insert(m.id());
+      if (m.id() != node_ && m.role() != "witness" && m.state() == "ready")
+        other_ready_nodes_.insert(m.id());
       if (m.id() == node_) was_draining_ = m.state() == "draining";
     }
     if (inv_.has("--force")) return poll_vms(now);
@@ -248,7 +249,7 @@ class drain final : public procedure {
   }
 
   task::step poll_vms(task_clock now) {
-    if (stage_ == stage::votes) stage_ = stage::before;
+    if (stage_ == stage::votes) stage_ = stage::initial_vms;
     if (until_.passed(now))
       return finish_with(result_of(make_error(
           errc::timeout, "timed out: " + last_status_,
@@ -265,12 +266,12 @@ class drain final : public procedure {
   task::step on_list(const reply& r, task_clock now) {
     const bool done = vms_->take(r);
     if (!vms_->page().ok()) {
-      if (stage_ == stage::before) return finish_with(vms_->page());
+      if (stage_ == stage::initial_vms) return finish_with(vms_->page());
       return {.what = kind::wait, .wait_ms = drain_poll_ms};  // there may be an election
     }
     for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
     if (!done) return vms_->ask(now, until_.left_ms(now));
-    stage_ = stage_ == stage::before ? stage::disks : stage::detached;
+    stage_ = stage_ == stage::initial_vms ? stage::disks : stage::detached;
     return detached_.ask(inv_, now, until_.left_ms(now));
   }
 
@@ -280,17 +281,17 @@ class drain final : public procedure {
     if (!detached_.page().ok()) {
       if (!leaves) return finish_with(detached_.page());
       detached_ = detached_disks{};
-      stage_ = stage::leaving;
+      stage_ = stage::polling_vms;
       return {.what = kind::wait, .wait_ms = drain_poll_ms};
     }
-    if (others_.empty())
+    if (other_ready_nodes_.empty())
       detached_.collect_sole_replicas(node_, stuck_, stuck_);
     else
       detached_.collect_sole_replicas(node_, unreplicated_disks_, replicating_disks_);
     if (!done) return detached_.ask(inv_, now, until_.left_ms(now));
     if (leaves) {
-      stage_ = stage::leaving;
-      return proceed(now);
+      stage_ = stage::polling_vms;
+      return check_progress(now);
     }
     if (capacity_.empty()) return begin(now);
     stage_ = stage::capacity;
@@ -300,9 +301,9 @@ class drain final : public procedure {
   task::step on_capacity(const reply& r, task_clock now) {
     if (!capacity_.take(r)) return capacity_.ask(until_.left_ms(now));
     if (stage_ == stage::capacity) return begin(now);
-    stage_ = stage::leaving;
+    stage_ = stage::polling_vms;
     return !capacity_.is_stuck() || !replicating_disks_.empty() ? fetch_wait_reasons()
-                                                                : give_up(capacity_.text());
+                                                                : finish_blocked(capacity_.text());
   }
 
   /// Fetches the drain's task to find out why there has been no progress.
@@ -314,30 +315,30 @@ class drain final : public procedure {
   }
 
   task::step on_task(const command_result& r) {
-    stage_ = stage::leaving;
+    stage_ = stage::polling_vms;
     task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
     task_has_ended_ = r.failure.code == errc::not_found;
     if (!r.ok() || r.answer->tasks().items().empty()) return out;
     const auto& seen = r.answer->tasks().items(0);
     auto why = waits_text(seen);
-    if (is_blocked_by_replicas(seen)) return give_up(why);
+    if (is_blocked_by_replicas(seen)) return finish_blocked(why);
     if (why != last_wait_reason_) out.note = last_wait_reason_ = std::move(why);
     return out;
   }
 
   /// Ends the wait because the remaining VMs and disks fit on no other node.
-  [[nodiscard]] task::step give_up(const std::string& why) {
+  [[nodiscard]] task::step finish_blocked(const std::string& why) {
     if (!inv_.has("--leave"))
       return finish_with(result_of(make_error(
           errc::unplaceable, why,
           "the drain continues: free up capacity, or cancel it with `node undrain " + inv_.args[0] +
               "`; --leave skips VMs and disks that fit on no other node")));
-    return succeed(why);
+    return fetch_final_node(why);
   }
 
   /// Fetches the node again for the final output, because the drain command's answer shows the node
   /// before it was emptied.
-  [[nodiscard]] task::step succeed(std::string note = {}) {
+  [[nodiscard]] task::step fetch_final_node(std::string note = {}) {
     stage_ = stage::done;
     last_note_ = std::move(note);
     pb::Query q;
@@ -345,7 +346,7 @@ class drain final : public procedure {
     return send_poll(q);
   }
 
-  [[nodiscard]] task::step finish_as(const command_result& node) {
+  [[nodiscard]] task::step on_final_node(const command_result& node) {
     if (node.ok() && node.answer->has_nodes()) drain_result_.answer = node.answer;
     auto out = finish_with(drain_result_);
     out.note = last_note_;
@@ -355,7 +356,7 @@ class drain final : public procedure {
   void take(const pb::Vm& vm, task_clock now) {
     const auto name = shown_name(vm.spec());
     if (vm.node() != node_) {
-      if (stage_ == stage::leaving && is_still_starting(vm, name, now)) {
+      if (stage_ == stage::polling_vms && is_still_starting(vm, name, now)) {
         starting_.add(name);
         if (vm.node() == 0) capacity_.add_vm(vm.spec());
       }
@@ -365,12 +366,13 @@ class drain final : public procedure {
       if (can_leave && !has_spare_replicas(vm)) capacity_.add_replica(vm.spec());
       return;
     }
-    const bool ends_here = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
-    const bool leaves = ends_here || (!others_.empty() && node_binding_text(vm).empty());
+    const bool is_being_deleted = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
+    const bool leaves =
+        is_being_deleted || (!other_ready_nodes_.empty() && node_binding_text(vm).empty());
     (leaves ? remaining_ : vm.has_suspension() ? suspended_ : stuck_).add(name);
     if (leaves && departures_.size() < items_max)
       departures_.try_emplace(name, vm, !is_failing(vm)).first->second.update_on_source(vm);
-    if (leaves && !ends_here) capacity_.add_vm(vm.spec());
+    if (leaves && !is_being_deleted) capacity_.add_vm(vm.spec());
   }
 
   /// Returns true if the VM has left the node and is still starting on another node.
@@ -390,7 +392,7 @@ class drain final : public procedure {
     const auto default_ms = may_fail_soon ? default_settle_ms : 0;
     if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(default_ms))) return false;
     if (seen.has_failed() && !vm_failure_)
-      vm_failure_ = make_error(errc::invalid_state, name + " is not running" + seen.where_and_why(),
+      vm_failure_ = make_error(errc::invalid_state, name + " is not running" + seen.failure_text(),
                                "the drain continues; `" +
                                    command_about("vm show", vm.spec().tenant(), vm.spec().name()) +
                                    "` shows details");
@@ -408,7 +410,7 @@ class drain final : public procedure {
         vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
     if (vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension() || stays_down) return false;
     const auto has_none = [&](std::uint64_t n) { return replica_on(vm, node_id{n}) == nullptr; };
-    return has_spare_replicas(vm) || std::ranges::any_of(others_, has_none);
+    return has_spare_replicas(vm) || std::ranges::any_of(other_ready_nodes_, has_none);
   }
 
   /// Describes what cannot leave the node, and why. Returns an empty string if everything can
@@ -418,9 +420,10 @@ class drain final : public procedure {
     std::string out;
     if (!stuck_.empty())
       out = stuck_.text() + from +
-            (others_.empty() ? ": no other node is available"
-                             : ": pinned to that node, or the only replica of a disk is there and "
-                               "cannot be replicated now");
+            (other_ready_nodes_.empty()
+                 ? ": no other node is available"
+                 : ": pinned to that node, or the only replica of a disk is there and "
+                   "cannot be replicated now");
     if (!suspended_.empty())
       out += (out.empty() ? "" : "; ") + suspended_.text() + from +
              " while suspended: run `vm resume NAME` first";
@@ -445,7 +448,7 @@ class drain final : public procedure {
   }
 
   task::step send_drain(const std::string& cold, task_clock now) {
-    stage_ = stage::started;
+    stage_ = stage::drain_sent;
     auto out = send(inv_, now);
     out.note = stuck_text();
     out.note += (out.note.empty() || cold.empty() ? "" : "; ") + cold;
@@ -466,12 +469,12 @@ class drain final : public procedure {
     return out + (out.empty() ? "" : "; ") + "starting on other nodes: " + starting_.text();
   }
 
-  task::step proceed(task_clock now) {
+  task::step check_progress(task_clock now) {
     if (vm_failure_) return finish_with(*vm_failure_);
     const bool has_remaining =
         !remaining_.empty() || !unreplicated_disks_.empty() || !replicating_disks_.empty();
     if (!has_remaining && starting_.empty() && (replicas_.empty() || !waits_for_replicas_))
-      return succeed();
+      return fetch_final_node();
     task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
     const auto text = remaining_text();
     if (task_has_ended_ && (has_remaining || !replicas_.empty()))
@@ -490,7 +493,7 @@ class drain final : public procedure {
       return capacity_.ask(until_.left_ms(now));
     }
     if (!unreplicated_disks_.empty() && remaining_.empty() && replicating_disks_.empty())
-      return give_up("no other node can store a replica of " + unreplicated_disks_.text());
+      return finish_blocked("no other node can store a replica of " + unreplicated_disks_.text());
     return fetch_wait_reasons();
   }
 
@@ -519,7 +522,7 @@ class drain final : public procedure {
   name_list replicating_disks_;                  // unattached disks that are being replicated
   capacity_check capacity_;                      // for the VMs and replicas that must leave
   int stalled_polls_ = 0;                        // consecutive polls without progress
-  std::set<std::uint64_t> others_;               // the other nodes that are ready
+  std::set<std::uint64_t> other_ready_nodes_;    // the other nodes that are ready
   std::string last_status_;
   std::string last_wait_reason_;  // the last reported reason why the task is waiting
   std::string last_note_;

@@ -11,7 +11,7 @@ namespace {
 
 constexpr int listed_max = 4;  // rejected nodes shown per VM
 
-std::string reasons_of(const pb::Decision& d) {
+std::string rejection_reasons_text(const pb::Decision& d) {
   std::string out;
   for (int i = 0; i < d.rejected_size() && i < listed_max; ++i) {
     out += (i == 0 ? "node " : "; node ") + std::to_string(d.rejected(i).node()) + " ";
@@ -41,15 +41,16 @@ task::step capacity_check::ask(std::uint32_t timeout_ms) const {
 }
 
 bool capacity_check::take(const reply& r) {
-  const auto& asked = queries_.at(answered_++);
+  const auto& item = queries_.at(answered_++);
   const auto answer = result_of(r);  // a deleted VM gives an error and does not count as stuck
   if (answer.ok() && answer.answer->has_decision()) {
     const auto& d = answer.answer->decision();
-    const bool can_leave = asked.is_replica ? d.copy() != 0 : d.candidates_size() != 0;
+    const bool can_leave = item.is_replica ? d.copy() != 0 : d.candidates_size() != 0;
     if (!can_leave) {
-      ++stuck_;
-      (asked.is_replica ? replicas_ : vms_).add(shown_name(asked.tenant, asked.name));
-      if (why_.empty() && !asked.is_replica) why_ = reasons_of(d);
+      ++stuck_count_;
+      (item.is_replica ? replicas_ : vms_).add(shown_name(item.tenant, item.name));
+      if (first_vm_reasons_.empty() && !item.is_replica)
+        first_vm_reasons_ = rejection_reasons_text(d);
     }
   }
   return answered_ == queries_.size();
@@ -58,7 +59,8 @@ bool capacity_check::take(const reply& r) {
 std::string capacity_check::text() const {
   std::string out;
   if (!vms_.empty())
-    out = "no other node can take " + vms_.text() + (why_.empty() ? "" : " (" + why_ + ")");
+    out = "no other node can take " + vms_.text() +
+          (first_vm_reasons_.empty() ? "" : " (" + first_vm_reasons_ + ")");
   if (!replicas_.empty())
     out += std::string{out.empty() ? "" : "; "} + "no other node can store the disk replicas of " +
            replicas_.text();

@@ -31,7 +31,7 @@ class capacity_check {
   [[nodiscard]] std::string text() const;
   /// Returns true if none of the added VMs and replicas can leave.
   [[nodiscard]] bool is_stuck() const noexcept {
-    return !queries_.empty() && stuck_ == queries_.size();
+    return !queries_.empty() && stuck_count_ == queries_.size();
   }
 
  private:
@@ -44,10 +44,10 @@ class capacity_check {
 
   std::vector<check_item> queries_;
   std::size_t answered_ = 0;
-  std::size_t stuck_ = 0;
+  std::size_t stuck_count_ = 0;
   name_list vms_;
   name_list replicas_;
-  std::string why_;
+  std::string first_vm_reasons_;
 };
 
 }  // namespace blixard::cli

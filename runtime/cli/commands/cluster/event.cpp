@@ -80,7 +80,7 @@ tl::expected<std::uint64_t, error> time_flag(const invocation& i, std::string_vi
   return *ms;
 }
 
-checked add_start(const invocation& i, pb::EventList& to) {
+checked fill_cursor_and_limit(const invocation& i, pb::EventList& to) {
   if (i.has("--from") && i.has("--after")) return refuse("give --from or --after, not both");
   const auto from = number_flag(i, i.has("--from") ? "--from" : "--after", {}, 0);
   if (!from) return tl::unexpected(from.error());
@@ -114,7 +114,7 @@ tl::expected<pb::EventList, error> event_filter(const invocation& i, std::int64_
   const auto since = time_flag(i, "--since");
   if (!since) return tl::unexpected(since.error());
   if (i.has("--since")) out.set_since_ms(now_ms - static_cast<std::int64_t>(*since));
-  if (const auto ok = add_start(i, out); !ok) return tl::unexpected(ok.error());
+  if (const auto ok = fill_cursor_and_limit(i, out); !ok) return tl::unexpected(ok.error());
   const auto wait = time_flag(i, "--wait");
   if (!wait) return tl::unexpected(wait.error());
   out.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(*wait, long_poll_ms)));
@@ -126,7 +126,7 @@ result list_events(const invocation& i, const request_context& c) {
   if (!wanted) return tl::unexpected(wanted.error());
   pb::Query query;
   *query.mutable_event_list() = std::move(*wanted);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 bool may_retry_event_query(errc code) {
@@ -153,7 +153,7 @@ class event_follower final : public procedure {
     limit_ = is_endless_ ? 0 : filter_.limit();
     needs_cursor_ = !filter_.has_after() && (!is_endless_ || filter_.limit() == 0);
     // Get the starting index from the leader; a lagging node could report old events as new.
-    asks_leader_ = needs_cursor_ && !is_endless_ && !inv_.has("--stale");
+    query_leader_ = needs_cursor_ && !is_endless_ && !inv_.has("--stale");
     until_ms_ = now.mono_ms + time_flag(inv_, "--wait").value_or(0);
     return on_timer(now);
   }
@@ -161,48 +161,49 @@ class event_follower final : public procedure {
   task::step on_timer(task_clock now) override {
     const auto left_ms = is_endless_ ? long_poll_ms : until_ms_ - std::min(until_ms_, now.mono_ms);
     pb::Query query;
-    query.set_stale(!asks_leader_ && !is_at_witness_);
-    auto& asked = *query.mutable_event_list();
+    query.set_stale(!query_leader_ && !is_at_witness_);
+    auto& event_query = *query.mutable_event_list();
     if (needs_cursor_)
-      asked.set_limit(1);
+      event_query.set_limit(1);
     else
-      asked = filter_;
-    if (asked.has_after())
-      asked.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(left_ms, long_poll_ms)));
+      event_query = filter_;
+    if (event_query.has_after())
+      event_query.set_wait_ms(
+          static_cast<std::uint32_t>(std::min<std::uint64_t>(left_ms, long_poll_ms)));
     request_context c;
-    c.timeout_ms = asked.wait_ms() + std::min(timeout_ms_, long_poll_grace_ms);
+    c.timeout_ms = event_query.wait_ms() + std::min(timeout_ms_, long_poll_grace_ms);
     return send_one(make_request(query.stale() ? frame_kind::local : frame_kind::query, query, c));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    const bool is_over = !is_endless_ && now.mono_ms >= until_ms_;
-    if (!got.ok()) return on_failure(std::move(got), is_over);
+    const bool wait_expired = !is_endless_ && now.mono_ms >= until_ms_;
+    if (!got.ok()) return on_failure(std::move(got), wait_expired);
     task::step next{.what = task::step::kind::wait};
-    if (std::exchange(is_lost_, false))
+    if (std::exchange(contact_lost_, false))
       next.note = "reconnected through node " + to_string(got.node);
     was_answered_ = true;
-    asks_leader_ = false;
+    query_leader_ = false;
     const bool had_cursor = filter_.has_after();
     const auto& events = got.answer->events();
     filter_.set_after(events.next());
     filter_.set_limit(limit_);
     if (std::exchange(needs_cursor_, false)) return next;
     const bool has_updates = !events.items().empty() || (had_cursor && events.kept_from() != 0);
-    if (!is_endless_) return has_updates || is_over ? finish_with(std::move(got)) : next;
+    if (!is_endless_) return has_updates || wait_expired ? finish_with(std::move(got)) : next;
     if (has_updates) next.result = std::move(got);
     return next;
   }
 
  private:
-  task::step on_failure(command_result got, bool is_over) {
+  task::step on_failure(command_result got, bool wait_expired) {
     if (got.failure.code == errc::invalid_state && !std::exchange(is_at_witness_, true))
       return {.what = task::step::kind::wait};
-    if (!may_retry_event_query(got.failure.code) || !was_answered_ || is_over)
+    if (!may_retry_event_query(got.failure.code) || !was_answered_ || wait_expired)
       return finish_with(std::move(got));
     task::step next{.what = task::step::kind::wait,
                     .wait_ms = std::max(event_retry_ms, got.failure.retry_after_ms)};
-    if (!std::exchange(is_lost_, true))
+    if (!std::exchange(contact_lost_, true))
       next.note = "no answer (" + got.failure.message + "); output resumes when a node answers";
     return next;
   }
@@ -214,10 +215,10 @@ class event_follower final : public procedure {
   std::uint32_t limit_ = 0;  // for all requests but the first
   std::uint64_t until_ms_ = 0;
   bool needs_cursor_ = false;  // the first answer only provides the starting index
-  bool asks_leader_ = false;
+  bool query_leader_ = false;
   bool is_at_witness_ = false;
   bool was_answered_ = false;
-  bool is_lost_ = false;
+  bool contact_lost_ = false;
 };
 
 std::unique_ptr<procedure> make_follower(const procedure_plan& plan) {
@@ -237,14 +238,14 @@ std::string from_text(const pb::Who& who) {
 }
 
 /// Returns the last output lines if the event is the end of a job, and nothing otherwise.
-std::vector<std::string> output_in(const pb::Event& e) {
+std::vector<std::string> job_output_lines(const pb::Event& e) {
   if (e.why().code() != pb::Why::JOB_ENDED) return {};
   return {e.why().names().begin(), e.why().names().end()};
 }
 
 /// Formats an event for `event follow`. The columns have fixed widths, because events are printed
 /// as they arrive.
-std::string line_of(const pb::Event& e, bool is_wide) {
+std::string event_line(const pb::Event& e, bool is_wide) {
   const auto padded = [](const std::string& text, std::size_t width) {
     return text + std::string(width - std::min(width, display_width(text)) + 2, ' ');
   };
@@ -253,7 +254,7 @@ std::string line_of(const pb::Event& e, bool is_wide) {
   if (is_wide) out += padded(printable(from_text(e.who())), 21) + padded(printable(e.kind()), 16);
   const std::string indent(display_width(out), ' ');
   out += printable(e.text()) + "\n";
-  for (const auto& line : output_in(e)) out += indent + "| " + printable(line) + "\n";
+  for (const auto& line : job_output_lines(e)) out += indent + "| " + printable(line) + "\n";
   return out;
 }
 
@@ -263,7 +264,7 @@ std::string events_text(const command_result& r, const invocation& inv, std::siz
   std::string out =
       events.kept_from() == 0 ? "" : "(" + discarded_events_text(events.kept_from()) + ")\n";
   if (follows_events(inv)) {
-    for (const auto& e : events.items()) out += line_of(e, is_wide);
+    for (const auto& e : events.items()) out += event_line(e, is_wide);
     return out;
   }
   if (events.items().empty()) return out + "no events\n";
@@ -277,7 +278,7 @@ std::string events_text(const command_result& r, const invocation& inv, std::siz
     row.push_back(printable(e.text()));
     table.add(row);
     std::ranges::fill(row, std::string{});
-    for (const auto& line : output_in(e)) {
+    for (const auto& line : job_output_lines(e)) {
       row.back() = "| " + printable(line);
       table.add(row);
     }
@@ -301,7 +302,7 @@ json event_json(const pb::Event& e) {
           {"from", e.who().from()},
           {"token", e.who().token()},
           {"exit_code", exit_code ? json(*exit_code) : json(nullptr)},
-          {"output", output_in(e)}};
+          {"output", job_output_lines(e)}};
 }
 
 json list_of_events(const command_result& r, const invocation* /*inv*/) {

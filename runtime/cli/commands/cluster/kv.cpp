@@ -47,7 +47,7 @@ result kv_get(const invocation& i, const request_context& c) {
   if (auto ok = check_key(i.arg(0)); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.mutable_kv_get()->set_key(i.args[0]);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result kv_put(const invocation& i, const request_context& c) {
@@ -91,7 +91,7 @@ result kv_list(const invocation& i, const request_context& c) {
   query.mutable_kv_list()->set_prefix(std::string(i.arg(0)));
   query.mutable_kv_list()->set_limit(*limit);
   query.mutable_kv_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- answers

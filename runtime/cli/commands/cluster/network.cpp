@@ -32,7 +32,7 @@ constexpr flag_spec reserved{
     .value = "RANGE",
     .help = "address (A) or range (A-B) that VMs get only with --ip, or none",
     .repeated = true};
-constexpr flag_spec open_to{
+constexpr flag_spec network_tenant_flag{
     .name = "--tenant",
     .value = "T",
     .help = "tenant that may use the network, '*' for all, or none; replaces the current list",
@@ -43,12 +43,12 @@ constexpr std::array new_network_flags{
     dns,
     nat,
     reserved,
-    open_to,
+    network_tenant_flag,
     flag_spec{.name = "--bridge",
               .value = "LINK",
               .help = "connect VMs to your LAN through this bridge on every host"},
     flag_spec{.name = "--vlan", .value = "N", .help = "VLAN ID on the bridge: 1 to 4094"}};
-constexpr std::array network_set_flags{subnet, dns, nat, reserved, open_to};
+constexpr std::array network_set_flags{subnet, dns, nat, reserved, network_tenant_flag};
 constexpr std::array network_list_flags{limit, after, stale};
 
 checked check_network_name(const invocation& i) {
@@ -120,7 +120,7 @@ result show_network(const invocation& i, const request_context& c) {
   if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.set_network_show(i.args[0]);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result list_networks(const invocation& i, const request_context& c) {
@@ -129,7 +129,7 @@ result list_networks(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_network_list()->set_limit(*most);
   query.mutable_network_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- answers
@@ -143,7 +143,7 @@ std::string joined(const List& all) {
 
 bool has_nat(const pb::Network& n) { return n.bridge().empty() && (!n.has_nat() || n.nat()); }
 
-std::string lan_of(const pb::Network& n) {
+std::string bridge_text(const pb::Network& n) {
   return "bridge " + n.bridge() + (n.vlan() == 0 ? "" : ", VLAN " + std::to_string(n.vlan()));
 }
 
@@ -155,7 +155,7 @@ std::string networks_text(const pb::NetworkItems& networks) {
   text_table table(std::move(titles));
   for (const auto& n : networks.items()) {
     std::vector<std::string> cells{n.name(),
-                                   n.bridge().empty() ? n.subnet() : lan_of(n),
+                                   n.bridge().empty() ? n.subnet() : bridge_text(n),
                                    std::to_string(n.addresses_used()),
                                    dash_if(!n.bridge().empty(), std::to_string(n.addresses_free())),
                                    n.bridge().empty() ? has_nat(n) ? "by NAT" : "no" : "directly",
@@ -174,14 +174,14 @@ std::string networks_text(const pb::NetworkItems& networks) {
 
 json network_json(const pb::Network& n) {
   const auto& dns_servers = n.dns();
-  const auto& kept = n.reserved();
+  const auto& reserved_ranges = n.reserved();
   return {{"name", n.name()},
           {"subnet", n.subnet()},
           {"bridge", n.bridge()},
           {"vlan", n.vlan()},
           {"nat", has_nat(n)},
           {"dns", json(std::vector(dns_servers.begin(), dns_servers.end()))},
-          {"reserved", json(std::vector(kept.begin(), kept.end()))},
+          {"reserved", json(std::vector(reserved_ranges.begin(), reserved_ranges.end()))},
           {"used", n.addresses_used()},
           {"free", n.addresses_free()},
           {"created_ms", n.created_ms()},

@@ -70,7 +70,7 @@ result node_list(const invocation& i, const request_context& c) {
   if (!after) return tl::unexpected(after.error());
   list.set_limit(*limit);
   list.set_after(*after);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result node_show(const invocation& i, const request_context& c) {
@@ -78,7 +78,7 @@ result node_show(const invocation& i, const request_context& c) {
   if (!node) return tl::unexpected(node.error());
   pb::Query query;
   query.mutable_node_show()->set_id(*node);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- answers

@@ -72,7 +72,7 @@ result show_quota(const invocation& i, const request_context& c) {
   if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.set_quota_show(i.args[0]);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result list_quotas(const invocation& i, const request_context& c) {
@@ -81,7 +81,7 @@ result list_quotas(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_quota_list()->set_limit(*most);
   query.mutable_quota_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- answers

@@ -115,7 +115,7 @@ result list_rules(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_rule_list()->set_limit(*most);
   query.mutable_rule_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- answers

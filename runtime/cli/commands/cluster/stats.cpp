@@ -41,7 +41,7 @@ constexpr std::array<stat_name, stats::kind_count> stat_names{
      {"network out/s", "network_out_bytes_per_second"}}};
 
 /// A newer release may report kinds that this client does not know.
-bool has_name(const statistic& f) { return statistic::Kind_IsValid(f.kind()); }
+bool is_known_kind(const statistic& f) { return statistic::Kind_IsValid(f.kind()); }
 
 // ---------------------------------------------------------------- numbers
 
@@ -75,11 +75,11 @@ json stat_json(stats::kind k, double value) {
 // ---------------------------------------------------------------- top
 
 /// Returns "212M/512M", or only "212M" if the total is unknown.
-std::string usage_fraction_text(double used, std::uint64_t whole) {
+std::string usage_fraction_text(double used, std::uint64_t total) {
   if (!is_known(used)) return "-";
-  if (whole == 0) return rough_size(used);
-  const auto exact = format_size(whole);
-  const auto rough = rough_size(static_cast<double>(whole));
+  if (total == 0) return rough_size(used);
+  const auto exact = format_size(total);
+  const auto rough = rough_size(static_cast<double>(total));
   return rough_size(used) + "/" + (exact.size() <= rough.size() ? exact : rough);
 }
 
@@ -103,11 +103,11 @@ std::string top_table(const std::string& first, const std::string& second,
                       const std::vector<std::vector<std::string>>& rows, std::size_t columns) {
   const std::vector<std::string> titles{first,   second,    ">CPU",     ">MEMORY", ">DISK",
                                         ">FULL", ">READ/s", ">WRITE/s", ">IN/s",   ">OUT/s"};
-  std::vector<std::size_t> kept{0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
-  const auto cells_of = [&kept](const std::vector<std::string>& row) {
+  std::vector<std::size_t> shown_columns{0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+  const auto cells_of = [&shown_columns](const std::vector<std::string>& row) {
     std::vector<std::string> out;
-    out.reserve(kept.size());
-    for (const auto i : kept) out.push_back(row[i]);
+    out.reserve(shown_columns.size());
+    for (const auto i : shown_columns) out.push_back(row[i]);
     return out;
   };
   const auto text = [&] {
@@ -118,7 +118,7 @@ std::string top_table(const std::string& first, const std::string& second,
   auto out = text();
   const auto drop_column = [&](std::size_t column) {
     if (out.find('\n') <= columns) return;  // the header is as wide as the widest row
-    std::erase(kept, column);
+    std::erase(shown_columns, column);
     out = text();
   };
   for (std::size_t i = 4; i < titles.size(); ++i)
@@ -134,7 +134,7 @@ node_names names_in_top(const pb::TopItems& items) {
   return out;
 }
 
-errc why_missing(const pb::TopItems::Missing& node) {
+errc missing_error_code(const pb::TopItems::Missing& node) {
   const bool is_code = node.error() < static_cast<std::uint32_t>(errc_count);
   return is_code ? static_cast<errc>(node.error()) : errc::internal;
 }
@@ -145,7 +145,7 @@ std::string missing_nodes_text(const pb::TopItems& items, const node_names& name
                                std::string_view consequence) {
   std::string out;
   for (const auto& node : items.missing()) {
-    const bool is_older = why_missing(node) == errc::unsupported;
+    const bool is_older = missing_error_code(node) == errc::unsupported;
     out += "node " + names.of(node.node()) +
            (is_older ? " runs an older release: " : " does not respond: ") +
            std::string{consequence} + "\n";
@@ -183,7 +183,8 @@ template <class Subject>
 json stats_now_json(const Subject& s) {
   json out = json::object();
   for (const auto& f : s.figures())
-    if (has_name(f) && f.has_now()) out[stat_names[f.kind()].key] = stat_json(f.kind(), f.now());
+    if (is_known_kind(f) && f.has_now())
+      out[stat_names[f.kind()].key] = stat_json(f.kind(), f.now());
   return out;
 }
 
@@ -208,8 +209,9 @@ json measured_node_json(const pb::NodeFigures& node) {
 
 json with_missing(json out, const pb::TopItems& items) {
   out.update(list_json("missing", items.missing(), [](const pb::TopItems::Missing& node) {
-    return json{
-        {"node", node.node()}, {"name", node.name()}, {"code", to_string(why_missing(node))}};
+    return json{{"node", node.node()},
+                {"name", node.name()},
+                {"code", to_string(missing_error_code(node))}};
   }));
   return out;
 }
@@ -263,7 +265,7 @@ std::string period_text(const pb::VmFigures& vm, period of, const std::string& t
   text_table table({title, ">NOW", ">AVERAGE", ">PEAK", ">CHANGE", "GRAPH"});
   for (const auto& f : vm.figures()) {
     const auto& series = (f.*of)().values();
-    if (!has_name(f) || series.empty()) continue;
+    if (!is_known_kind(f) || series.empty()) continue;
     const std::span steps{series.data(), static_cast<std::size_t>(series.size())};
     const auto now = now_of(vm, f.kind());
     double peak = now;
@@ -298,7 +300,7 @@ json period_json(const pb::VmFigures& vm, period of) {
   json out;
   for (const auto& f : vm.figures()) {
     const auto& series = (f.*of)();
-    if (!has_name(f) || series.values().empty()) continue;
+    if (!is_known_kind(f) || series.values().empty()) continue;
     out["step_seconds"] = series.step_seconds();
     out["end_ms"] = series.end_ms();
     auto& steps = out["figures"][stat_names[f.kind()].key];

@@ -84,7 +84,7 @@ build::result list_tasks(const invocation& i, const request_context& c) {
   wanted.set_limit(*most);
   wanted.set_after(i.value("--after").value_or(""));
   if (auto ok = add_task_filters(i, wanted); !ok) return tl::unexpected(ok.error());
-  return build::ask(query, i, c);
+  return build::read_request(query, i, c);
 }
 
 build::result show_task(const invocation& i, const request_context& c) {
@@ -92,7 +92,7 @@ build::result show_task(const invocation& i, const request_context& c) {
   if (!id) return tl::unexpected(id.error());
   pb::Query query;
   query.set_task_show(*id);
-  return build::ask(query, i, c);
+  return build::read_request(query, i, c);
 }
 
 build::result cancel_task(const invocation& i, const request_context& c) {
@@ -108,8 +108,8 @@ build::result cancel_task(const invocation& i, const request_context& c) {
 /// Returns "unknown" for an enum value from a newer release.
 template <class Names>
 std::string enum_name_in(const Names& names, int number) {
-  const auto place = static_cast<std::size_t>(number);
-  return std::string{place < names.size() ? names[place] : "unknown"};
+  const auto position = static_cast<std::size_t>(number);
+  return std::string{position < names.size() ? names[position] : "unknown"};
 }
 
 /// Returns "40s", "6m", "3h" or "2d".
@@ -194,8 +194,8 @@ std::string task_text(const pb::Task& t, const invocation& inv) {
 json task_wait_json(const pb::Why& why, const std::string& text) {
   const bool of_vm = why.code() == pb::Why::WAITS_FOR_VM;
   const bool of_disk = why.code() == pb::Why::WAITS_FOR_DISK;
-  const auto name = [&](bool has, int place) {
-    return has && place < why.names_size() ? why.names(place) : std::string{};
+  const auto name = [&](bool has, int position) {
+    return has && position < why.names_size() ? why.names(position) : std::string{};
   };
   auto code = pb::Why::Code_Name(of_vm ? why.because().code() : why.code());
   for (char& c : code)
@@ -209,13 +209,15 @@ json task_wait_json(const pb::Why& why, const std::string& text) {
 
 /// Values that are unknown or do not apply are null.
 json task_json(const pb::Task& t) {
-  const auto known = [](bool is, auto value) { return is ? json(value) : json(nullptr); };
+  const auto value_or_null = [](bool is_present, auto value) {
+    return is_present ? json(value) : json(nullptr);
+  };
   const auto& p = t.progress();
   const bool is_drain = t.kind() == pb::Task::DRAIN;
   json waits = json::array();
   for (int i = 0; i < std::min(t.waits_size(), t.waiting_size()); ++i)
     waits.push_back(task_wait_json(t.waits(i), t.waiting(i)));
-  return {{"id", known(t.id() != 0, t.id())},
+  return {{"id", value_or_null(t.id() != 0, t.id())},
           {"key", t.key()},
           {"kind", enum_name_in(task_kinds, t.kind())},
           {"what", t.what()},
@@ -223,19 +225,19 @@ json task_json(const pb::Task& t) {
           {"tenant", t.tenant()},
           {"vm", t.vm()},
           {"name", t.name()},
-          {"node", known(t.node() != 0, t.node())},
-          {"to", known(t.to() != 0, t.to())},
-          {"part_of", known(t.part_of() != 0, t.part_of())},
-          {"since_ms", known(t.since_ms() != 0, t.since_ms())},
-          {"age_ms", known(t.has_age_ms(), t.age_ms())},
+          {"node", value_or_null(t.node() != 0, t.node())},
+          {"to", value_or_null(t.to() != 0, t.to())},
+          {"part_of", value_or_null(t.part_of() != 0, t.part_of())},
+          {"since_ms", value_or_null(t.since_ms() != 0, t.since_ms())},
+          {"age_ms", value_or_null(t.has_age_ms(), t.age_ms())},
           {"back", t.back()},
           {"cancelled", t.cancelled()},
-          {"percent", known(t.has_percent(), t.percent())},
-          {"step", known(t.has_progress(), enum_name_in(task_steps, p.step()))},
-          {"done_bytes", known(t.has_progress(), p.done())},
-          {"total_bytes", known(p.total() != 0, p.total())},
-          {"done_vms", known(is_drain, t.vms_done())},
-          {"total_vms", known(is_drain, t.vms())},
+          {"percent", value_or_null(t.has_percent(), t.percent())},
+          {"step", value_or_null(t.has_progress(), enum_name_in(task_steps, p.step()))},
+          {"done_bytes", value_or_null(t.has_progress(), p.done())},
+          {"total_bytes", value_or_null(p.total() != 0, p.total())},
+          {"done_vms", value_or_null(is_drain, t.vms_done())},
+          {"total_vms", value_or_null(is_drain, t.vms())},
           {"progress", task_progress_text(t)},
           {"waits", std::move(waits)},
           {"more_waits", t.more_waits()}};

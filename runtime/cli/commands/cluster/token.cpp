@@ -43,19 +43,19 @@ constexpr std::array invite_flags{
               .value = "N",
               .help = "reuse the ID of a node that lost its disk or was removed [a new ID]"}};
 
-bool invites(const invocation& i) { return i.spec->verb == "invite"; }
+bool is_node_invite(const invocation& i) { return i.spec->verb == "invite"; }
 
 /// Builds the TokenCreate command from the flags, except for the hash.
 tl::expected<pb::TokenCreate, error> token_command_of(const invocation& i) {
-  const std::string flag = invites(i) ? "--hours" : "--days";
-  const auto unit_s = static_cast<double>(invites(i) ? hour_s : day_s);
-  const auto units = parse_fraction(i.value(flag).value_or(invites(i) ? "1" : "90"),
+  const std::string flag = is_node_invite(i) ? "--hours" : "--days";
+  const auto unit_s = static_cast<double>(is_node_invite(i) ? hour_s : day_s);
+  const auto units = parse_fraction(i.value(flag).value_or(is_node_invite(i) ? "1" : "90"),
                                     {0, static_cast<double>(token_lifetime_max_s) / unit_s});
   if (!units) return at_flag(flag, units.error());
   pb::TokenCreate out;
   out.set_lasts_seconds(static_cast<std::uint64_t>(*units * unit_s));
   if (out.lasts_seconds() == 0) return refuse(flag + " must be at least a second");
-  if (!invites(i)) {
+  if (!is_node_invite(i)) {
     if (!is_dns_label(i.arg(0)))
       return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
     out.set_name(i.args[0]);
@@ -97,7 +97,7 @@ result list_tokens(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_token_list()->set_limit(*most);
   query.mutable_token_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 class token_creation final : public permissions_procedure {
@@ -113,7 +113,7 @@ class token_creation final : public permissions_procedure {
                      inv_.spec->name() +
                          " does not accept client and seq: a retry could not show the token again",
                      "omit both; `token list` shows which tokens were created"));
-    wanted_ = *wanted;
+    create_command_ = *wanted;
     count_ = static_cast<int>(number_flag(inv_, "--count", join_token_count, 1).value_or(1));
     return permissions_procedure::start(now);
   }
@@ -121,7 +121,7 @@ class token_creation final : public permissions_procedure {
  private:
   task::step begin(task_clock now) override { return send_whoami(now); }
 
-  task::step take(command_result got, task_clock now) override {
+  task::step handle_result(command_result got, task_clock now) override {
     if (!got.ok()) return finish_with(std::move(got));
     if (got.answer->has_caller()) return on_cluster_info(got.answer->caller(), now);
     if (token_.authority.size() != net::token::part_bytes || got.answer->tokens().items().empty())
@@ -143,14 +143,14 @@ class token_creation final : public permissions_procedure {
   /// An answer without a CA means that the cluster has no TLS or the caller has no role. The
   /// command is sent anyway, because the cluster's error explains which applies.
   task::step on_cluster_info(const pb::Caller& caller, task_clock now) {
-    prints_token_ = !invites(inv_) || caller.own_authority();
-    if (!prints_token_ && wanted_.host() == 0 && !caller.authority().empty())
+    prints_token_ = !is_node_invite(inv_) || caller.own_authority();
+    if (!prints_token_ && create_command_.host() == 0 && !caller.authority().empty())
       return finish_with(make_error(
           errc::unsupported,
           "this cluster uses certificates from your own CA, so it does not issue join tokens",
           "give the host a certificate and start its node with --join; `node invite --id N` lets "
           "a removed node join again"));
-    token_.is = invites(inv_) ? net::token::kind::invitation : net::token::kind::token;
+    token_.is = is_node_invite(inv_) ? net::token::kind::invitation : net::token::kind::token;
     token_.authority = caller.authority();
     token_.addresses.clear();
     for (const auto& address : caller.addresses())
@@ -160,15 +160,15 @@ class token_creation final : public permissions_procedure {
 
   task::step create_next(task_clock now) {
     token_.secret = net::generate_secret();
-    wanted_.set_hash(net::hash_of_secret(token_.secret));
-    return send_one(propose_token(wanted_, context(now)));
+    create_command_.set_hash(net::hash_of_secret(token_.secret));
+    return send_one(propose_token(create_command_, context(now)));
   }
 
   [[nodiscard]] std::string note() const {
     const auto& first = created_.items(0);
     const auto ends = format_utc(first.ends_ms());
     if (!prints_token_) return {};
-    if (invites(inv_))
+    if (is_node_invite(inv_))
       return std::string{count_ == 1 ? "run this on the new host"
                                      : "run one line on each new host"} +
              " before " + ends + "; each join token works once";
@@ -176,7 +176,7 @@ class token_creation final : public permissions_procedure {
            "; it is shown only once, so save it with `blixard login` or in BLIXARD_TOKEN";
   }
 
-  pb::TokenCreate wanted_;
+  pb::TokenCreate create_command_;
   int count_ = 1;
   // If false, no token is printed: the record alone admits a node that has a certificate from the
   // user's CA.
@@ -191,7 +191,7 @@ class rekeying final : public permissions_procedure {
   using permissions_procedure::permissions_procedure;
 
  private:
-  task::step take(command_result got, task_clock /*now*/) override {
+  task::step handle_result(command_result got, task_clock /*now*/) override {
     auto end = finish_with(std::move(got));
     if (end.result->ok())
       end.note =
@@ -229,7 +229,7 @@ std::string tokens_text(const command_result& r, const invocation& inv, std::siz
   if (inv.spec->verb != "list") {
     std::string out;
     for (const auto& token : printed_tokens(r))
-      out += (invites(inv) ? "sudo blixard join " : "") + token + "\n";
+      out += (is_node_invite(inv) ? "sudo blixard join " : "") + token + "\n";
     if (!out.empty()) return out;
     return "node " + std::to_string(tokens.items(0).host()) + " may join again before " +
            format_utc(tokens.items(0).ends_ms()) +
@@ -261,7 +261,7 @@ json tokens_json(const command_result& r, const invocation* inv) {
     created[i]["token"] = printed[i];
     created[i]["word"] = printed[i];  // released name
   }
-  return invites(*inv) ? out : created.front();
+  return is_node_invite(*inv) ? out : created.front();
 }
 
 }  // namespace

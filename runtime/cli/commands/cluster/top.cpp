@@ -92,17 +92,17 @@ build::result stats_request(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_vm_figures()->set_tenant(build::tenant_of(i));
   query.mutable_vm_figures()->set_name(i.args[0]);
-  return build::ask(query, i, c);
+  return build::read_request(query, i, c);
 }
 
-pb::Query stats_of(const pb::Vm& vm) {
+pb::Query stats_query_for(const pb::Vm& vm) {
   pb::Query query;
   query.mutable_vm_figures()->set_tenant(vm.spec().tenant());
   query.mutable_vm_figures()->set_name(vm.spec().name());
   return query;
 }
 
-std::vector<std::string> list_of_nodes(const invocation& i) {
+std::vector<std::string> node_list_command(const invocation& i) {
   std::vector<std::string> words{"node", "list"};
   if (i.has("--stale")) words.emplace_back("--stale");
   return words;
@@ -111,21 +111,21 @@ std::vector<std::string> list_of_nodes(const invocation& i) {
 class top_procedure final : public procedure {
  public:
   explicit top_procedure(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), list_(list_of_nodes(plan.inv)) {}
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), list_(node_list_command(plan.inv)) {}
 
   task::step start(task_clock now) override {
     auto wanted = top_options_of(inv_);
     if (!wanted) return finish_with(wanted.error());
-    wanted_ = std::move(*wanted);
+    options_ = std::move(*wanted);
     until_ = deadline{now, timeout_ms_};
     return list_.ask(now, timeout_ms_);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    if (asked_ == 0) return on_page(r, now);
-    take(nodes_[which - pages_], result_of(r));
-    ++answered_;
-    return proceed(now);
+    if (queries_sent_ == 0) return on_page(r, now);
+    take(nodes_[which - page_requests_], result_of(r));
+    ++replies_received_;
+    return query_more_nodes(now);
   }
 
  private:
@@ -136,15 +136,15 @@ class top_procedure final : public procedure {
 
   task::step on_page(const reply& r, task_clock now) {
     const bool is_last = list_.take(r);
-    ++pages_;
+    ++page_requests_;
     if (!list_.page().ok()) return finish_with(list_.page());
     for (const auto& node : list_.page().answer->nodes().nodes()) add_node(node);
     if (!is_last) return list_.ask(now, until_.left_ms(now));
-    if (node_filter_ != 0 && nodes_.empty() && found_.missing().empty())
+    if (node_filter_ != 0 && nodes_.empty() && merged_.missing().empty())
       return finish_with(make_error(
           errc::not_found, "there is no node " + std::to_string(node_filter_) + " that runs VMs",
           "see `node list`"));
-    return proceed(now);
+    return query_more_nodes(now);
   }
 
   /// Adds a node to the nodes to query. A witness never registers, so it has no incarnation and is
@@ -158,7 +158,7 @@ class top_procedure final : public procedure {
   }
 
   void add_missing_node(const member& node, errc why) {
-    auto& missing = *found_.add_missing();
+    auto& missing = *merged_.add_missing();
     missing.set_node(node.id);
     missing.set_name(node.name);
     missing.set_error(static_cast<std::uint32_t>(why));
@@ -168,40 +168,40 @@ class top_procedure final : public procedure {
     if (!r.ok()) return add_missing_node(node, r.failure.code);
     const auto& got = r.answer->top();
     if (got.nodes().empty()) return add_missing_node(node, errc::unsupported);
-    auto& host = *found_.add_nodes() = got.nodes(0);
+    auto& host = *merged_.add_nodes() = got.nodes(0);
     host.set_node(node.id);
     host.set_name(node.name);
-    found_.mutable_vms()->MergeFrom(got.vms());
-    found_.set_truncated(found_.truncated() || got.truncated());
+    merged_.mutable_vms()->MergeFrom(got.vms());
+    merged_.set_truncated(merged_.truncated() || got.truncated());
     // Sorting is expensive, so trim only when the list has doubled.
-    if (static_cast<std::size_t>(found_.vms_size()) > 2 * std::size_t{wanted_.limit()})
-      stats::keep_top(found_, wanted_.order(), wanted_.limit());
+    if (static_cast<std::size_t>(merged_.vms_size()) > 2 * std::size_t{options_.limit()})
+      stats::keep_top(merged_, options_.order(), options_.limit());
   }
 
-  task::step proceed(task_clock now) {
-    if (answered_ == nodes_.size()) return finish_with(merged_result());
+  task::step query_more_nodes(task_clock now) {
+    if (replies_received_ == nodes_.size()) return finish_with(merged_result());
     const auto left_ms = until_.left_ms(now);
     const auto wait_ms = inv_.has("--timeout") ? left_ms : std::min(left_ms, top_node_timeout_ms);
     task::step out{.what = task::step::kind::send};
-    while (asked_ < nodes_.size() && asked_ - answered_ < top_parallel_max)
-      out.send.push_back(top_query(node_id{nodes_[asked_++].id}, wanted_, wait_ms));
+    while (queries_sent_ < nodes_.size() && queries_sent_ - replies_received_ < top_parallel_max)
+      out.send.push_back(top_query(node_id{nodes_[queries_sent_++].id}, options_, wait_ms));
     return out;
   }
 
   command_result merged_result() {
-    stats::keep_top(found_, wanted_.order(), wanted_.limit());
-    const auto comes_first = [order = wanted_.order()](const auto* a, const auto* b) {
+    stats::keep_top(merged_, options_.order(), options_.limit());
+    const auto comes_first = [order = options_.order()](const auto* a, const auto* b) {
       const auto x = stats::weight_of(*a, order);
       const auto y = stats::weight_of(*b, order);
       return x != y ? x > y : natural_less(a->name(), b->name());
     };
-    auto& nodes = *found_.mutable_nodes();
+    auto& nodes = *merged_.mutable_nodes();
     std::sort(nodes.pointer_begin(), nodes.pointer_end(), comes_first);
-    auto& missing = *found_.mutable_missing();
+    auto& missing = *merged_.mutable_missing();
     std::sort(missing.pointer_begin(), missing.pointer_end(),
               [](const auto* a, const auto* b) { return a->node() < b->node(); });
     auto answer = std::make_shared<pb::Answer>();
-    *answer->mutable_top() = std::move(found_);
+    *answer->mutable_top() = std::move(merged_);
     auto out = list_.page();
     out.answer = std::move(answer);
     return out;
@@ -210,14 +210,14 @@ class top_procedure final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const std::uint64_t node_filter_ = parse_unsigned(inv_.value("--node").value_or("")).value_or(0);
-  pb::Top wanted_;
+  pb::Top options_;
   deadline until_;
   pages list_;
-  std::size_t pages_ = 0;      // node list requests, which precede the per-node requests
-  std::vector<member> nodes_;  // in the order in which they are queried
-  std::size_t asked_ = 0;
-  std::size_t answered_ = 0;
-  pb::TopItems found_;
+  std::size_t page_requests_ = 0;  // node list requests, which precede the per-node requests
+  std::vector<member> nodes_;      // in the order in which they are queried
+  std::size_t queries_sent_ = 0;
+  std::size_t replies_received_ = 0;
+  pb::TopItems merged_;
 };
 
 std::unique_ptr<procedure> make_top(const procedure_plan& plan) {
@@ -238,7 +238,7 @@ class vm_stats_procedure final : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     auto got = result_of(r);
-    if (which == 1) return got.ok() ? ask_node_of(got.answer->vm(), now) : finish_with(got);
+    if (which == 1) return got.ok() ? query_vm_node(got.answer->vm(), now) : finish_with(got);
     if (got.failure.code != errc::unsupported) return finish_with(std::move(got));
     if (which == 0) return send_one(build::vm_show(inv_, {.timeout_ms = until_.left_ms(now)}));
     return finish_with(make_error(errc::unsupported,
@@ -249,13 +249,13 @@ class vm_stats_procedure final : public procedure {
   }
 
  private:
-  task::step ask_node_of(const pb::Vm& vm, task_clock now) {
+  task::step query_vm_node(const pb::Vm& vm, task_clock now) {
     node_ = vm.node();
     if (node_ == 0)
       return finish_with(
           make_error(errc::invalid_state,
                      "VM '" + inv_.args[0] + "' is not on any node, so it has no statistics"));
-    return send_one(local_query_to(node_id{node_}, stats_of(vm), until_.left_ms(now)));
+    return send_one(local_query_to(node_id{node_}, stats_query_for(vm), until_.left_ms(now)));
   }
 
   const invocation inv_;
@@ -283,26 +283,26 @@ class vm_show_with_stats final : public procedure {
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     if (which != 0) return finish_with(with_stats(result_of(r)));
-    shown_ = result_of(r);
-    if (!shown_.ok() || shown_.answer->vm().node() == 0) return finish_with(shown_);
-    const auto& vm = shown_.answer->vm();
-    return send_one(local_query_to(node_id{vm.node()}, stats_of(vm),
+    vm_result_ = result_of(r);
+    if (!vm_result_.ok() || vm_result_.answer->vm().node() == 0) return finish_with(vm_result_);
+    const auto& vm = vm_result_.answer->vm();
+    return send_one(local_query_to(node_id{vm.node()}, stats_query_for(vm),
                                    std::min(until_.left_ms(now), stats_history_timeout_ms)));
   }
 
  private:
   command_result with_stats(const command_result& r) {
-    if (!r.ok()) return shown_;
-    auto answer = std::make_shared<pb::Answer>(*shown_.answer);
+    if (!r.ok()) return vm_result_;
+    auto answer = std::make_shared<pb::Answer>(*vm_result_.answer);
     *answer->mutable_vm()->mutable_figures() = r.answer->figures();
-    shown_.answer = std::move(answer);
-    return shown_;
+    vm_result_.answer = std::move(answer);
+    return vm_result_;
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   deadline until_;
-  command_result shown_;
+  command_result vm_result_;
 };
 
 }  // namespace

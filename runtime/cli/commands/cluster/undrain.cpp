@@ -50,18 +50,19 @@ class undrain_procedure final : public procedure {
   }
 
   task::step on_timer(task_clock now) override {
-    if (!until_.passed(now)) return poll_task(task_);
+    if (!until_.passed(now)) return poll_task(task_id_);
     return finish_with(make_error(errc::timeout, "timed out: " + last_status_, background_hint()));
   }
 
   [[nodiscard]] std::string background_hint() const override {
-    return task_ == 0 ? std::string{} : background_task_hint("the return of the VMs", task_);
+    return task_id_ == 0 ? std::string{} : background_task_hint("the return of the VMs", task_id_);
   }
 
  private:
   enum class stage : std::uint8_t { forecast, started, task, node, names };
   static constexpr std::uint32_t timeout_ms = 3'600'000;
-  static constexpr std::uint32_t failing_ms = 30'000;  // time for a restart to fix a failing VM
+  static constexpr std::uint32_t failure_grace_ms =
+      30'000;  // time for a restart to fix a failing VM
 
   static task::step poll_later() { return {.what = task::step::kind::wait, .wait_ms = 1'000}; }
 
@@ -76,9 +77,9 @@ class undrain_procedure final : public procedure {
     if (step.what != task::step::kind::finish || !step.result->ok()) return step;
     undrain_result_ = *step.result;
     if (undrain_result_.answer->nodes().nodes().empty()) return step;
-    task_ = undrain_result_.answer->nodes().nodes(0).drain().index();
+    task_id_ = undrain_result_.answer->nodes().nodes(0).drain().index();
     stage_ = stage::task;
-    if (task_ != 0) return poll_task(task_);
+    if (task_id_ != 0) return poll_task(task_id_);
     step.note = "there are no VMs to bring back from the last drain of node " + node_;
     return step;
   }
@@ -91,11 +92,11 @@ class undrain_procedure final : public procedure {
       return send_poll(q);
     }
     if (!r.ok() || r.answer->tasks().items().empty()) return poll_later();  // usually no leader
-    const auto& seen = r.answer->tasks().items(0);
-    if (const auto lost = failing_vm_text(seen, now); !lost.empty())
-      return finish_with(make_error(errc::invalid_state, lost, background_hint()));
+    const auto& return_task = r.answer->tasks().items(0);
+    if (const auto failure_text = failing_vm_text(return_task, now); !failure_text.empty())
+      return finish_with(make_error(errc::invalid_state, failure_text, background_hint()));
     auto out = poll_later();
-    if (auto text = waits_text(seen); text != last_status_)
+    if (auto text = waits_text(return_task); text != last_status_)
       out.note = last_status_ = std::move(text);
     return out;
   }
@@ -103,22 +104,22 @@ class undrain_procedure final : public procedure {
   /// Returns the wait reason of a VM that has returned and keeps failing, or an empty string.
   /// Between two failures the VM is starting, so it counts as failing until the task stops waiting
   /// for it.
-  std::string failing_vm_text(const pb::Task& seen, task_clock now) {
-    const auto& waits = seen.waits();
+  std::string failing_vm_text(const pb::Task& return_task, task_clock now) {
+    const auto& waits = return_task.waits();
     const auto name_in = [](const pb::Why& why) {
       return why.names_size() < 2 ? std::string{} : shown_name(why.names(0), why.names(1));
     };
-    if (std::ranges::none_of(waits, [&](const auto& why) { return name_in(why) == failing_; }))
-      failing_.clear();
-    for (int i = 0; i < std::min(waits.size(), seen.waiting_size()); ++i) {
+    if (std::ranges::none_of(waits, [&](const auto& why) { return name_in(why) == failing_vm_; }))
+      failing_vm_.clear();
+    for (int i = 0; i < std::min(waits.size(), return_task.waiting_size()); ++i) {
       const auto& why = waits[i].because();
       if (why.code() != pb::Why::HAS_LEFT || why.n_size() < 2 || why.n(1) == 0) continue;
-      if (failing_.empty()) {
-        failing_ = name_in(waits[i]);
-        failing_until_ = deadline(now, failing_ms);
+      if (failing_vm_.empty()) {
+        failing_vm_ = name_in(waits[i]);
+        failing_until_ = deadline(now, failure_grace_ms);
       }
-      if (name_in(waits[i]) == failing_ && failing_until_.passed(now))
-        return printable(seen.waiting(i));
+      if (name_in(waits[i]) == failing_vm_ && failing_until_.passed(now))
+        return printable(return_task.waiting(i));
     }
     return {};
   }
@@ -137,10 +138,11 @@ class undrain_procedure final : public procedure {
     if (!vms_.page().ok()) return finish_with(vms_.page());
     const auto& ids = undrain_result_.answer->nodes().nodes(0).drained();
     for (const auto& vm : vms_.page().answer->vms().vms())
-      if (std::binary_search(ids.begin(), ids.end(), vm.id())) away_.add(shown_name(vm.spec()));
+      if (std::binary_search(ids.begin(), ids.end(), vm.id()))
+        not_returned_.add(shown_name(vm.spec()));
     if (!done) return vms_.ask(now, timeout_ms_);
     return finish_with(make_error(
-        errc::invalid_state, "not returned to node " + node_ + ": " + away_.text(),
+        errc::invalid_state, "not returned to node " + node_ + ": " + not_returned_.text(),
         "`vm migrate NAME --to " + node_ + "` migrates a VM back, or shows why it cannot"));
   }
 
@@ -149,13 +151,13 @@ class undrain_procedure final : public procedure {
   const std::unique_ptr<procedure> command_;
   stage stage_ = stage::forecast;
   deadline until_;
-  std::uint64_t task_ = 0;
+  std::uint64_t task_id_ = 0;
   command_result undrain_result_;
   std::string last_status_;
-  std::string failing_;  // the first VM that failed after returning
+  std::string failing_vm_;  // the first VM that failed after returning
   deadline failing_until_;
   pages vms_{std::vector<std::string>{"vm", "list"}};
-  name_list away_;
+  name_list not_returned_;
 };
 
 }  // namespace

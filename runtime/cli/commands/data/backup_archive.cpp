@@ -12,7 +12,8 @@ namespace {
 
 constexpr std::size_t tar_block = 512;
 constexpr std::size_t tar_extra_max_bytes = 16 * tar_block;
-/// Returned by archive_reader::member() instead of a size at the end of the archive.
+/// Returned by archive_reader::remaining_member_bytes() instead of a size at the end of the
+/// archive.
 constexpr std::uint64_t no_more_members = UINT64_MAX;
 
 struct tar_field {
@@ -29,7 +30,7 @@ constexpr tar_field tar_sum{148, 8};
 constexpr std::size_t tar_type_at = 156;
 constexpr std::size_t tar_magic_at = 257;
 
-std::uint64_t in_blocks(std::uint64_t bytes) {
+std::uint64_t round_up_to_block(std::uint64_t bytes) {
   return (bytes + tar_block - 1) / tar_block * tar_block;
 }
 
@@ -81,7 +82,7 @@ std::string header_of_type(char type, std::string_view name, std::uint64_t bytes
 
 std::string padded_to_block(std::string_view text) {
   std::string out{text};
-  out.resize(in_blocks(out.size()));
+  out.resize(round_up_to_block(out.size()));
   return out;
 }
 
@@ -110,10 +111,11 @@ std::string disk_description(const archive::manifest::file& f) {
 }  // namespace
 
 std::string tar_header(std::string_view name, std::uint64_t bytes, std::int64_t time_ms) {
-  auto own = header_of_type('0', name, bytes, time_ms);
-  if (name.size() <= tar_name.bytes) return own;
-  const auto whole = std::string{name} + '\0';
-  return header_of_type('L', "././@LongLink", whole.size(), 0) + padded_to_block(whole) + own;
+  auto file_header = header_of_type('0', name, bytes, time_ms);
+  if (name.size() <= tar_name.bytes) return file_header;
+  const auto long_name = std::string{name} + '\0';
+  return header_of_type('L', "././@LongLink", long_name.size(), 0) + padded_to_block(long_name) +
+         file_header;
 }
 
 std::string tar_member(std::string_view name, std::string_view text, std::int64_t time_ms) {
@@ -131,45 +133,46 @@ archive_reader::read<std::string> archive_reader::take(std::size_t bytes) {
 
 /// Returns the number of unread bytes of the current member. Between members, reads the next header
 /// first.
-archive_reader::read<std::uint64_t> archive_reader::member() {
-  while (!left_) {
-    const auto got = take(extra_.value_or(tar_block));
+archive_reader::read<std::uint64_t> archive_reader::remaining_member_bytes() {
+  while (!member_bytes_left_) {
+    const auto got = take(extra_header_bytes_.value_or(tar_block));
     if (!got) return tl::unexpected(got.error());
     if (!*got) return std::nullopt;
     const auto& bytes = **got;
-    if (std::exchange(extra_, std::nullopt)) {
+    if (std::exchange(extra_header_bytes_, std::nullopt)) {
       if (const auto size = pax_size_in(bytes)) pax_size_ = size;
     } else if (bytes.find_first_not_of('\0') == std::string::npos) {
-      left_ = no_more_members;
+      member_bytes_left_ = no_more_members;
     } else if (tar_number(bytes, tar_sum) != header_checksum(bytes)) {
       return bad_archive("the request body is not a tar archive, or is damaged");
     } else if (const auto size = tar_number(bytes, tar_size);
                bytes[tar_type_at] == '0' || bytes[tar_type_at] == '\0') {
-      left_ = std::min(std::exchange(pax_size_, std::nullopt).value_or(size), no_more_members - 1);
+      member_bytes_left_ =
+          std::min(std::exchange(pax_size_, std::nullopt).value_or(size), no_more_members - 1);
       extra_headers_ = 0;
     } else if (size > tar_extra_max_bytes || ++extra_headers_ > extra_headers_max) {
       return bad_archive("the archive contains entries other than regular files");
     } else {
-      extra_ = in_blocks(size);
+      extra_header_bytes_ = round_up_to_block(size);
     }
   }
-  return left_;
+  return member_bytes_left_;
 }
 
 archive_reader::read<archive::manifest> archive_reader::manifest_member() {
-  if (*left_ > manifest_max_bytes)
+  if (*member_bytes_left_ > manifest_max_bytes)
     return bad_archive("the archive has no valid manifest at the expected position");
-  const auto got = take(in_blocks(*left_));
+  const auto got = take(round_up_to_block(*member_bytes_left_));
   if (!got) return tl::unexpected(got.error());
   if (!*got) return std::nullopt;
-  auto parsed = archive::parse_manifest(std::string_view{**got}.substr(0, *left_), {});
-  left_.reset();
+  auto parsed = archive::parse_manifest(std::string_view{**got}.substr(0, *member_bytes_left_), {});
+  member_bytes_left_.reset();
   if (!parsed) return bad_archive("the archive has no valid manifest at the expected position");
   return std::move(*parsed);
 }
 
 archive_reader::read<archive::manifest> archive_reader::begin() {
-  const auto size = member();
+  const auto size = remaining_member_bytes();
   if (!size) return tl::unexpected(size.error());
   if (!*size) return std::nullopt;
   auto got = manifest_member();
@@ -187,42 +190,43 @@ archive_reader::read<archive::manifest> archive_reader::begin() {
   return manifest_;
 }
 
-archive_reader::read<std::string> archive_reader::chunk_of_disk(std::size_t most) {
+archive_reader::read<std::string> archive_reader::chunk_of_disk(std::size_t max_bytes) {
   const auto& file = manifest_.files.at(disk_);
-  const bool is_new = !left_;
-  const auto left = member();
+  const bool is_new = !member_bytes_left_;
+  const auto left = remaining_member_bytes();
   if (!left) return tl::unexpected(left.error());
   if (!*left) return std::nullopt;
   const auto wrong_file = [&] {
     return bad_archive("the next file in the archive is not " + file.path + " of this backup",
                        errc::conflict);
   };
-  if (is_new && *left_ != file.bytes) return wrong_file();
-  const auto bytes = std::min<std::uint64_t>(most, *left_);
-  const auto padding = bytes == *left_ ? in_blocks(file.bytes) - file.bytes : 0;
+  if (is_new && *member_bytes_left_ != file.bytes) return wrong_file();
+  const auto bytes = std::min<std::uint64_t>(max_bytes, *member_bytes_left_);
+  const auto padding =
+      bytes == *member_bytes_left_ ? round_up_to_block(file.bytes) - file.bytes : 0;
   auto got = take(bytes + padding);
   if (!got || !*got) return got;
   (*got)->resize(bytes);
-  if (*left_ == file.bytes) {
+  if (*member_bytes_left_ == file.bytes) {
     const auto header =
         archive::qcow2_head_of(std::string_view{**got}.substr(0, archive::qcow2_head::bytes));
     if (!header || header->id != file.id || header->disk_bytes != file.disk_bytes)
       return wrong_file();
   }
-  *left_ -= bytes;
-  if (*left_ != 0) return got;
-  left_.reset();
+  *member_bytes_left_ -= bytes;
+  if (*member_bytes_left_ != 0) return got;
+  member_bytes_left_.reset();
   ++disk_;
   return got;
 }
 
-archive_reader::read<std::string> archive_reader::next(std::size_t most) {
+archive_reader::read<std::string> archive_reader::next(std::size_t max_bytes) {
   if (!final_chunk_) {
-    auto chunk = chunk_of_disk(most);
+    auto chunk = chunk_of_disk(max_bytes);
     if (!chunk || !*chunk || disk_ < manifest_.files.size()) return chunk;
     final_chunk_ = std::move(*chunk);
   }
-  const auto size = member();
+  const auto size = remaining_member_bytes();
   if (!size) return tl::unexpected(size.error());
   if (!*size) return std::nullopt;
   if (**size == no_more_members) return std::move(final_chunk_);

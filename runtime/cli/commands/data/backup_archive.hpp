@@ -46,24 +46,24 @@ class archive_reader {
 
   /// Reads the leading manifest. Call this first.
   [[nodiscard]] read<archive::manifest> begin();
-  /// Reads the next `most` bytes of the current disk, or the rest of that disk. The disks follow
-  /// one another. The final chunk is withheld until the archive is known to be complete.
-  [[nodiscard]] read<std::string> next(std::size_t most);
+  /// Reads the next `max_bytes` bytes of the current disk, or the rest of that disk. The disks
+  /// follow one another. The final chunk is withheld until the archive is known to be complete.
+  [[nodiscard]] read<std::string> next(std::size_t max_bytes);
   /// Returns the manifest. After the final chunk it includes the hashes, if the archive has them.
-  [[nodiscard]] const archive::manifest& about() const noexcept { return manifest_; }
+  [[nodiscard]] const archive::manifest& current_manifest() const noexcept { return manifest_; }
 
  private:
   [[nodiscard]] read<std::string> take(std::size_t bytes);
-  [[nodiscard]] read<std::uint64_t> member();
+  [[nodiscard]] read<std::uint64_t> remaining_member_bytes();
   [[nodiscard]] read<archive::manifest> manifest_member();
-  [[nodiscard]] read<std::string> chunk_of_disk(std::size_t most);
+  [[nodiscard]] read<std::string> chunk_of_disk(std::size_t max_bytes);
 
   file_stream& from_;
   archive::manifest manifest_;
-  std::size_t disk_ = 0;                   // index of the disk being read
-  std::optional<std::uint64_t> left_;      // unread bytes of the current member
-  std::optional<std::size_t> extra_;       // bytes that follow a non-file header
-  std::optional<std::uint64_t> pax_size_;  // the next file's size, from a pax header
+  std::size_t disk_ = 0;                            // index of the disk being read
+  std::optional<std::uint64_t> member_bytes_left_;  // unread bytes of the current member
+  std::optional<std::size_t> extra_header_bytes_;   // bytes that follow a non-file header
+  std::optional<std::uint64_t> pax_size_;           // the next file's size, from a pax header
   int extra_headers_ = 0;
   std::optional<std::string> final_chunk_;  // the final chunk, while it is withheld
 };

@@ -58,9 +58,10 @@ task::step backup_download::on_vm(command_result got) {
   *manifest_.had.mutable_nics() = vm.nics();
   stage_ = stage::snapshot;
   pb::JobStart what;
-  auto& take = *what.mutable_snapshot();  // An unnamed snapshot is private to this backup.
-  take.set_tenant(build::tenant_of(inv_));
-  take.set_vm(inv_.args[0]);
+  auto& snapshot_request =
+      *what.mutable_snapshot();  // An unnamed snapshot is private to this backup.
+  snapshot_request.set_tenant(build::tenant_of(inv_));
+  snapshot_request.set_vm(inv_.args[0]);
   return job_.start(std::move(what), {});
 }
 

@@ -147,14 +147,15 @@ result run_request(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-bool is_selected_backup_policy(const pb::Cover& cover, const invocation* i) {
-  return cover.action() == pb::Policy::BACKUP &&
-         (i == nullptr || i->value("--policy").value_or(cover.policy()) == cover.policy());
+bool is_selected_backup_policy(const pb::Cover& policy_status, const invocation* i) {
+  return policy_status.action() == pb::Policy::BACKUP &&
+         (i == nullptr ||
+          i->value("--policy").value_or(policy_status.policy()) == policy_status.policy());
 }
 
-class run_now final : public procedure {
+class backup_run_procedure final : public procedure {
  public:
-  explicit run_now(const procedure_plan& plan)
+  explicit backup_run_procedure(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
@@ -196,16 +197,16 @@ class run_now final : public procedure {
     const auto show = "see `" + command_about("vm show", tenant_of(inv_), inv_.args[0]) + "`";
     const pb::Cover* failed = nullptr;
     bool has_any = false;
-    for (const auto& cover : got.answer->vm().policies()) {
-      if (!is_selected_backup_policy(cover, &inv_)) continue;
+    for (const auto& policy_status : got.answer->vm().policies()) {
+      if (!is_selected_backup_policy(policy_status, &inv_)) continue;
       has_any = true;
-      if (cover.ended_id() <= run_index_ ||
-          cover.asked() == run_index_)  // A run is repeated if its node fails.
+      if (policy_status.ended_id() <= run_index_ ||
+          policy_status.asked() == run_index_)  // A run is repeated if its node fails.
         return wait(subject + ": " +
-                    (cover.has_running() ? "running"
-                     : cover.has_waits() ? printable(cover.trouble())
-                                         : "queued"));
-      if (cover.good_id() <= run_index_) failed = &cover;
+                    (policy_status.has_running() ? "running"
+                     : policy_status.has_waits() ? printable(policy_status.trouble())
+                                                 : "queued"));
+      if (policy_status.good_id() <= run_index_) failed = &policy_status;
     }
     if (!has_any)
       return finish_with(make_error(errc::invalid_state, "the VM is no longer in any backup policy",
@@ -225,9 +226,9 @@ class run_now final : public procedure {
 
 // ---------------------------------------------------------------- output
 
-std::string place_of(const pb::BackupStore& s) { return s.url() + "/" + s.path(); }
+std::string store_location(const pb::BackupStore& s) { return s.url() + "/" + s.path(); }
 
-std::string cluster_of(const pb::BackupStore& s) {
+std::string store_cluster_text(const pb::BackupStore& s) {
   return s.is_ours() ? "this" : hex_digits(s.cluster());
 }
 
@@ -235,7 +236,7 @@ std::string stores_text(const pb::StoreReport& report) {
   text_table table({"VM", "CLUSTER", "SINCE", "STORE"});
   for (const auto& s : report.stores())
     table.add({s.vm().empty() ? "(cluster state)" : printable(shown_name(s.tenant(), s.vm())),
-               cluster_of(s), format_utc(s.since_ms()), printable(place_of(s))});
+               store_cluster_text(s), format_utc(s.since_ms()), printable(store_location(s))});
   return table.str();
 }
 
@@ -243,8 +244,8 @@ std::string backups_text(const pb::StoreReport& report) {
   text_table table({"TAKEN", "STATE", ">SIZE", "POLICY", "CLUSTER", "STORE"});
   for (const auto& b : report.backups())
     table.add({format_utc(b.taken_ms()), b.good() ? "good" : "unchecked", format_size(b.bytes()),
-               dash_if(b.policy().empty(), printable(b.policy())), cluster_of(b.store()),
-               printable(place_of(b.store()))});
+               dash_if(b.policy().empty(), printable(b.policy())), store_cluster_text(b.store()),
+               printable(store_location(b.store()))});
   return table.str();
 }
 
@@ -273,7 +274,7 @@ json store_json(const pb::BackupStore& s) {
           {"since_ms", s.since_ms()}};
 }
 
-json stored_json(const pb::StoredBackup& b) {
+json stored_backup_json(const pb::StoredBackup& b) {
   return {{"taken_ms", b.taken_ms()},      {"good", b.good()},     {"bytes", b.bytes()},
           {"frozen", b.frozen()},          {"policy", b.policy()}, {"id", b.id()},
           {"store", store_json(b.store())}};
@@ -282,7 +283,7 @@ json stored_json(const pb::StoredBackup& b) {
 json store_report_json(const command_result& r, const invocation* /*inv*/) {
   const auto& report = r.answer->store_report();
   auto out = list_json("stores", report.stores(), store_json);
-  out.update(list_json("backups", report.backups(), stored_json));
+  out.update(list_json("backups", report.backups(), stored_backup_json));
   out["notes"] = std::vector(report.notes().begin(), report.notes().end());
   return out;
 }
@@ -323,7 +324,7 @@ const resource& backup_store_resource() {
                    {"backup", "run", one_vm_arg, run_flags, "run a VM's backup policies now",
                     "backup run web", action::request, run_request,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
-                      return within_time_limit(plan, std::make_unique<run_now>(plan));
+                      return within_time_limit(plan, std::make_unique<backup_run_procedure>(plan));
                     }},
                    {"backup", "delete", one_vm_arg, backup_delete_flags,
                     "delete a VM's backups from the backup target",

@@ -30,15 +30,17 @@ class backup_stream final : public backup_download {
   static constexpr auto cluster_bytes = archive::qcow2_file::cluster_bytes;
 
   task::step begin_copy(std::size_t /*which*/) override {
-    const auto own = manifest_.spec.name() + ".qcow2";
+    const auto system_disk_path = manifest_.spec.name() + ".qcow2";
     for (const auto& file : image_.files()) {
       const auto id = random_bits();
-      const bool is_own = layouts_.empty();
+      const bool is_system_disk = layouts_.empty();
       layouts_.emplace_back(file.disk_bytes(), id);
-      manifest_.files.push_back({.disk = is_own ? std::string{} : file.disk(),
-                                 .path = is_own ? own : archive::path_beside(own, file.disk(), id),
-                                 .disk_bytes = file.disk_bytes(),
-                                 .id = id});
+      manifest_.files.push_back(
+          {.disk = is_system_disk ? std::string{} : file.disk(),
+           .path = is_system_disk ? system_disk_path
+                                  : archive::path_beside(system_disk_path, file.disk(), id),
+           .disk_bytes = file.disk_bytes(),
+           .id = id});
     }
     return continue_copy();
   }
@@ -63,15 +65,15 @@ class backup_stream final : public backup_download {
   // ---------------------------------------------------------------- the data map
 
   task::step request_map() {
-    for (; mapped_ < layouts_.size(); ++mapped_, offset_ = 0) {
-      const auto& file = image_.files(static_cast<int>(mapped_));
+    for (; disks_mapped_ < layouts_.size(); ++disks_mapped_, offset_ = 0) {
+      const auto& file = image_.files(static_cast<int>(disks_mapped_));
       if (offset_ < file.bytes()) {
         auto q = read_at(file, offset_);
         q.mutable_file_read()->set_map(true);
         return send_one(snapshot_node_query(q));
       }
-      layouts_[mapped_].close();
-      manifest_.files[mapped_].bytes = layouts_[mapped_].bytes();
+      layouts_[disks_mapped_].close();
+      manifest_.files[disks_mapped_].bytes = layouts_[disks_mapped_].bytes();
     }
     open_archive();
     return send_more();
@@ -83,7 +85,7 @@ class backup_stream final : public backup_download {
                                        "update that node, or use `blixard backup create`"));
     if (map.offset() <= offset_) return wrong_chunk();
     for (int i = 0; i + 1 < map.extents_size(); i += 2)
-      layouts_[mapped_].add_data(map.extents(i), map.extents(i + 1));
+      layouts_[disks_mapped_].add_data(map.extents(i), map.extents(i + 1));
     offset_ = map.offset();
     return {};
   }
@@ -121,7 +123,7 @@ class backup_stream final : public backup_download {
 
   task::step send_more() {
     while (out_.has_capacity()) {
-      if (const auto head = layout().next_of_head(); !head.empty()) {
+      if (const auto head = layout().next_metadata_cluster(); !head.empty()) {
         write_disk_bytes(head);
       } else if (run_ < layout().runs().size()) {
         offset_ = std::max(offset_, layout().runs()[run_].begin * cluster_bytes);
@@ -168,7 +170,7 @@ class backup_stream final : public backup_download {
 
   file_stream& out_ = *inv_.stream;
   std::vector<archive::qcow2_layout> layouts_;  // one for each file of the manifest
-  std::size_t mapped_ = 0;                      // number of layouts that are complete
+  std::size_t disks_mapped_ = 0;                // number of layouts that are complete
   bool is_open_ = false;
   std::size_t run_ = 0;       // index of the current run of data clusters
   std::uint64_t offset_ = 0;  // disk offset of the next request

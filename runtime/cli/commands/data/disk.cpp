@@ -46,7 +46,7 @@ constexpr std::array disk_delete_flags{
     tenant};
 
 /// Parses a disk id, with or without its dashes. Returns an empty string if `text` is not an id.
-std::string id_of(std::string_view text) {
+std::string parse_disk_id(std::string_view text) {
   std::string digits{text};
   std::erase(digits, '-');
   for (const std::size_t at : {8U, 13U, 18U, 23U})
@@ -118,12 +118,12 @@ result disk_show(const invocation& i, const request_context& c) {
   pb::Query query;
   if (auto ok = fill_disk_name(i, *query.mutable_disk_show()); !ok)
     return tl::unexpected(ok.error());
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 /// Deletes a disk by its name, or leftover files by their id.
 result disk_delete(const invocation& i, const request_context& c) {
-  const auto id = id_of(i.arg(0));
+  const auto id = parse_disk_id(i.arg(0));
   pb::Command command;
   if (id.empty()) {
     if (i.has("--node"))
@@ -168,7 +168,7 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
   std::vector<std::string> titles{"DISK", "VM", ">SIZE", "NODES", "STATE"};
   if (with_ids) titles.insert(titles.begin(), "ID");
   text_table table(std::move(titles));
-  bool kept = false;
+  bool is_leftover = false;
   for (const auto& row : disks.rows) {
     std::string nodes;
     bool used = false;
@@ -177,14 +177,14 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
                (c.set_aside() ? inv.names().of(c.node) : replica_text(c, inv.names()));
       used = used || !c.set_aside();
     }
-    kept = kept || row.kept;
+    is_leftover = is_leftover || row.is_leftover;
     const std::string what = row.disk ? "disk" : "work directory";
     const std::string unnamed = with_ids ? "-" : row.id;
     std::vector<std::string> cells{row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
                                    dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
                                    dash_if(row.bytes == 0, format_size(row.bytes)),
                                    dash_if(nodes.empty(), nodes),
-                                   row.kept                 ? "leftover " + what
+                                   row.is_leftover          ? "leftover " + what
                                    : !row.waits_for.empty() ? "attaching to " + row.waits_for
                                    : row.leaving            ? "detaching from " + row.vm
                                    : row.vm.empty()         ? "detached"
@@ -195,9 +195,9 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
   }
   const std::string column = with_ids ? "ID" : "DISK";  // the column that shows the leftovers' ids
   return table.str() +
-         (kept ? "'disk delete " + column +
-                     "' deletes only the leftover files, not the replicas in use\n"
-               : "") +
+         (is_leftover ? "'disk delete " + column +
+                            "' deletes only the leftover files, not the replicas in use\n"
+                      : "") +
          truncation_note(disks.truncated, disks.next);
 }
 
@@ -207,7 +207,7 @@ json disks_json(const disk_items& disks) {
 
 namespace {
 
-disk_items items_of(const pb::DiskItems& disks) {
+disk_items disk_items_of(const pb::DiskItems& disks) {
   disk_items out;
   for (const auto& d : disks.items()) out.rows.push_back(shown_disk(d));
   return out;
@@ -219,7 +219,7 @@ result build::list_detached_disks(const invocation& list, std::string_view from,
                                   const request_context& c) {
   pb::Query query;
   query.mutable_disk_list()->set_after(std::string{from});
-  return ask(query, list, c);
+  return read_request(query, list, c);
 }
 
 const resource& disk_resource() {
@@ -255,14 +255,14 @@ const resource& disk_resource() {
                    const bool in_full = inv.spec->verb == "show" || inv.spec->verb == "verify";
                    const auto limited =
                        disks.items_size() == 1 ? limits_text(disks.items(0).disk().io()) : "";
-                   return disks_text(items_of(disks), inv, columns) +
+                   return disks_text(disk_items_of(disks), inv, columns) +
                           (limited.empty() ? "" : "limited to " + limited + "\n") +
                           (in_full && disks.items_size() == 1
                                ? verify_text(disks.items(0), inv.names())
                                : "");
                  },
                  [](const command_result& r, const invocation*) {
-                   const auto disks = items_of(r.answer->disks());
+                   const auto disks = disk_items_of(r.answer->disks());
                    if (disks.rows.size() != 1) return disks_json(disks);
                    auto out = disk_row_json(disks.rows[0]);
                    out["io"] = limits_json(r.answer->disks().items(0).disk().io());

@@ -98,7 +98,7 @@ result show_image(const invocation& i, const request_context& c) {
   if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.set_image_show(i.args[0]);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result list_images(const invocation& i, const request_context& c) {
@@ -107,7 +107,7 @@ result list_images(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_image_list()->set_limit(*most);
   query.mutable_image_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- output

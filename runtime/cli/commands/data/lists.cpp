@@ -24,23 +24,23 @@ namespace {
 
 using kind = task::step::kind;
 
-/// Keeps the `most` smallest of the items that are offered.
+/// Keeps the `capacity` smallest of the items that are offered.
 template <class T, class Less>
 class first_items {
  public:
-  first_items(std::size_t most, Less less) : most_(most), items_(std::move(less)) {}
+  first_items(std::size_t capacity, Less less) : capacity_(capacity), items_(std::move(less)) {}
 
   void offer(const T& item) {
-    if (items_.size() == most_ && !items_.key_comp()(item, *std::prev(items_.end()))) {
-      more_ = true;
+    if (items_.size() == capacity_ && !items_.key_comp()(item, *std::prev(items_.end()))) {
+      has_more_ = true;
       return;
     }
     items_.insert(item);
-    if (items_.size() <= most_) return;
+    if (items_.size() <= capacity_) return;
     items_.erase(std::prev(items_.end()));
-    more_ = true;
+    has_more_ = true;
   }
-  [[nodiscard]] bool more() const noexcept { return more_; }
+  [[nodiscard]] bool more() const noexcept { return has_more_; }
   /// Removes all items and returns them in order.
   [[nodiscard]] std::vector<T> take() {
     std::vector<T> out;
@@ -50,8 +50,8 @@ class first_items {
   }
 
  private:
-  std::size_t most_;
-  bool more_ = false;
+  std::size_t capacity_;
+  bool has_more_ = false;
   std::set<T, Less> items_;
 };
 
@@ -63,7 +63,7 @@ std::size_t limit_of(const invocation& inv) {
 
 /// Splits a cursor such as "7/default/web" at its slashes. Returns nullopt unless it has exactly
 /// `n` parts.
-std::optional<std::vector<std::string_view>> parts_of(std::string_view text, std::size_t n) {
+std::optional<std::vector<std::string_view>> split_cursor(std::string_view text, std::size_t n) {
   std::vector<std::string_view> out;
   for (auto slash = text.find('/'); slash != std::string_view::npos; slash = text.find('/')) {
     out.push_back(text.substr(0, slash));
@@ -108,7 +108,7 @@ std::string list_cursor_text(const vm_sort_key& s) {
 }
 
 std::optional<vm_sort_key> sort_key_of_text(std::string_view text) {
-  const auto parts = parts_of(text, 3);
+  const auto parts = split_cursor(text, 3);
   if (!parts) return std::nullopt;
   vm_sort_key out{.tenant = (*parts)[1], .name = (*parts)[2]};
   const auto* end = (*parts)[0].data() + (*parts)[0].size();
@@ -118,7 +118,7 @@ std::optional<vm_sort_key> sort_key_of_text(std::string_view text) {
 
 /// Returns the plain `vm list` command, without the flags that the client handles: --sort, --after
 /// and --limit.
-std::vector<std::string> unsorted(const invocation& inv) {
+std::vector<std::string> unsorted_list_command(const invocation& inv) {
   std::vector<std::string> out{"vm", "list"};
   for (const auto& [flag, values] : inv.flags) {
     const bool asked = flag == "--label" || flag == "--node" || flag == "--phase" ||
@@ -134,10 +134,10 @@ class sorted_list final : public procedure {
   explicit sorted_list(const procedure_plan& plan)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
-        by_(*plan.inv.value("--sort")),
+        sort_by_(*plan.inv.value("--sort")),
         after_(plan.inv.value("--after").value_or("")),
-        all_(unsorted(plan.inv)),
-        found_(limit_of(plan.inv), less{by_}) {}
+        vm_pages_(unsorted_list_command(plan.inv)),
+        selected_(limit_of(plan.inv), less{sort_by_}) {}
 
   task::step start(task_clock now) override {
     deadline_ = deadline(now, timeout_ms_);
@@ -145,24 +145,24 @@ class sorted_list final : public procedure {
       return finish_with(checked.error());
     if (!after_.empty()) {
       cursor_ = sort_key_of_text(after_);
-      if (!cursor_) return finish_with(bad_cursor_error("vm list --sort " + by_));
+      if (!cursor_) return finish_with(bad_cursor_error("vm list --sort " + sort_by_));
     }
-    return all_.ask(now, timeout_ms_);
+    return vm_pages_.ask(now, timeout_ms_);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    const bool done = all_.take(r);
-    auto out = all_.page();
+    const bool done = vm_pages_.take(r);
+    auto out = vm_pages_.page();
     if (!out.ok()) return finish_with(std::move(out));
     for (const auto& vm : out.answer->vms().vms())
-      if (!cursor_ || *cursor_ < sort_key_of(vm, by_)) found_.offer(vm);
-    if (!done) return all_.ask(now, deadline_.left_ms(now));
+      if (!cursor_ || *cursor_ < sort_key_of(vm, sort_by_)) selected_.offer(vm);
+    if (!done) return vm_pages_.ask(now, deadline_.left_ms(now));
     auto answer = std::make_shared<pb::Answer>();
     auto& items = *answer->mutable_vms();
-    for (auto& vm : found_.take()) *items.add_vms() = std::move(vm);
-    items.set_truncated(found_.more() || all_.truncated());
-    if (found_.more())
-      items.set_next(list_cursor_text(sort_key_of(items.vms(items.vms_size() - 1), by_)));
+    for (auto& vm : selected_.take()) *items.add_vms() = std::move(vm);
+    items.set_truncated(selected_.more() || vm_pages_.truncated());
+    if (selected_.more())
+      items.set_next(list_cursor_text(sort_key_of(items.vms(items.vms_size() - 1), sort_by_)));
     out.answer = std::move(answer);
     return finish_with(std::move(out));
   }
@@ -180,33 +180,33 @@ class sorted_list final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
-  const std::string by_;
+  const std::string sort_by_;
   const std::string after_;
   std::optional<vm_sort_key> cursor_;  // parsed from after_
   deadline deadline_;
-  pages all_;
-  first_items<pb::Vm, less> found_;
+  pages vm_pages_;
+  first_items<pb::Vm, less> selected_;
 };
 
 // ---------------------------------------------------------------- disk list
 
 /// Sorts disks before leftover files, and each of these groups by tenant and VM name.
 struct disk_less {
-  static auto key_of(const disk_row& d) { return std::tie(d.kept, d.tenant, d.vm, d.id); }
+  static auto key_of(const disk_row& d) { return std::tie(d.is_leftover, d.tenant, d.vm, d.id); }
   bool operator()(const disk_row& a, const disk_row& b) const { return key_of(a) < key_of(b); }
 };
 
 std::string list_cursor_text(const disk_row& d) {
-  return std::string(d.kept ? "kept/" : "used/") + d.tenant + "/" + d.vm + "/" + d.id;
+  return std::string(d.is_leftover ? "kept/" : "used/") + d.tenant + "/" + d.vm + "/" + d.id;
 }
 
 std::optional<disk_row> disk_of_cursor(std::string_view text) {
-  const auto parts = parts_of(text, 4);
+  const auto parts = split_cursor(text, 4);
   if (!parts || ((*parts)[0] != "kept" && (*parts)[0] != "used")) return std::nullopt;
   return disk_row{.id = std::string((*parts)[3]),
                   .vm = std::string((*parts)[2]),
                   .tenant = std::string((*parts)[1]),
-                  .kept = (*parts)[0] == "kept"};
+                  .is_leftover = (*parts)[0] == "kept"};
 }
 
 /// Builds `disk list` from three lists: the nodes (leftover files), the VMs (their disks), and the
@@ -218,7 +218,7 @@ class disk_list final : public procedure {
         timeout_ms_(plan.timeout_ms),
         nodes_({"node", "list"}),
         vms_({"vm", "list"}),
-        found_(limit_of(plan.inv), {}) {}
+        selected_(limit_of(plan.inv), {}) {}
 
   task::step start(task_clock now) override {
     deadline_ = deadline(now, timeout_ms_);
@@ -259,7 +259,7 @@ class disk_list final : public procedure {
   }
 
   void add_leftovers(const pb::Node& node) {
-    some_unlisted_ = some_unlisted_ || has_more_leftovers(node);
+    leftovers_truncated_ = leftovers_truncated_ || has_more_leftovers(node);
     for (const auto& k : node.kept()) {
       auto& row = leftovers_[uuid_text(k.id())];
       if (row.replicas.empty())
@@ -268,7 +268,7 @@ class disk_list final : public procedure {
                .tenant = k.tenant(),
                .bytes = k.bytes(),
                .disk = k.disk(),
-               .kept = true};
+               .is_leftover = true};
       row.replicas.push_back({.node = node.id(), .state = "set aside"});  // released name
     }
   }
@@ -295,14 +295,15 @@ class disk_list final : public procedure {
   void offer(const disk_row& row) {
     const auto is_on_node = [&](const auto& c) { return c.node == node_; };
     if (node_ != 0 && std::ranges::none_of(row.replicas, is_on_node)) return;
-    if (!cursor_ || disk_less{}(*cursor_, row)) found_.offer(row);
+    if (!cursor_ || disk_less{}(*cursor_, row)) selected_.offer(row);
   }
 
   command_result final_result() {
     auto items = std::make_shared<disk_items>();
-    items->rows = found_.take();
-    items->truncated = found_.more() || vms_.truncated() || nodes_.truncated() || some_unlisted_;
-    if (found_.more()) items->next = list_cursor_text(items->rows.back());
+    items->rows = selected_.take();
+    items->truncated =
+        selected_.more() || vms_.truncated() || nodes_.truncated() || leftovers_truncated_;
+    if (selected_.more()) items->next = list_cursor_text(items->rows.back());
     auto out = vms_.page();
     out.disks = std::move(items);
     return out;
@@ -319,8 +320,8 @@ class disk_list final : public procedure {
   stage stage_ = stage::nodes;
   // Leftover files by id that match no disk seen so far.
   std::map<std::string, disk_row, std::less<>> leftovers_;
-  bool some_unlisted_ = false;  // A node has more leftover files than it lists.
-  first_items<disk_row, disk_less> found_;
+  bool leftovers_truncated_ = false;  // A node has more leftover files than it lists.
+  first_items<disk_row, disk_less> selected_;
 };
 
 }  // namespace

@@ -194,9 +194,9 @@ checked read_keep(std::string_view text, P& to) {
 }
 
 checked read_url(std::string_view text, P& to) {
-  const auto place = check_target_url(text);
-  if (!place) return at_flag("--to", place.error());
-  to.set_url(place->url);
+  const auto parsed_url = check_target_url(text);
+  if (!parsed_url) return at_flag("--to", parsed_url.error());
+  to.set_url(parsed_url->url);
   return {};
 }
 
@@ -319,7 +319,7 @@ checked init_policy(const invocation& i, P& policy) {
   return read_keep("7d,4w,6m", policy);
 }
 
-tl::expected<pb::Command, error> change_of(const invocation& i) {
+tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
   pb::Command command;
   const bool is_new = i.spec->verb == "create";
   auto& change = *(is_new ? command.mutable_policy_create() : command.mutable_policy_set());
@@ -340,7 +340,8 @@ tl::expected<pb::Command, error> change_of(const invocation& i) {
 }
 
 result change_policy(const invocation& i, const request_context& c) {
-  return change_of(i).map([&](pb::Command made) { return propose(frame_kind::command, made, c); });
+  return policy_command_of(i).map(
+      [&](pb::Command made) { return propose(frame_kind::command, made, c); });
 }
 
 result run_or_delete_policy(const invocation& i, const request_context& c) {
@@ -354,9 +355,9 @@ result run_or_delete_policy(const invocation& i, const request_context& c) {
 }
 
 result forget_target(const invocation& i, const request_context& c) {
-  return check_target_url(i.arg(0)).map([&](const backup_target& place) {
+  return check_target_url(i.arg(0)).map([&](const backup_target& parsed_url) {
     pb::Command command;
-    command.set_policy_forget(place.url);
+    command.set_policy_forget(parsed_url.url);
     return propose(frame_kind::command, command, c);
   });
 }
@@ -364,7 +365,7 @@ result forget_target(const invocation& i, const request_context& c) {
 result list_policies(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_policy_list()->set_tenant(i.value("--tenant").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result show_policy(const invocation& i, const request_context& c) {
@@ -376,15 +377,15 @@ result show_policy(const invocation& i, const request_context& c) {
   wanted.set_name(i.args[0]);
   wanted.set_limit(*most);
   wanted.set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- procedures
 
 /// Base class for procedures that do some preparation and then send the command of their plan.
-class before_command : public procedure {
+class preparing_procedure : public procedure {
  protected:
-  explicit before_command(const procedure_plan& plan)
+  explicit preparing_procedure(const procedure_plan& plan)
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   [[nodiscard]] request_context context(task_clock now) const {
@@ -398,25 +399,25 @@ class before_command : public procedure {
 
 /// Tests the target before the policy is stored, so that a wrong passphrase or a missing directory
 /// is reported now and not at the first scheduled run.
-class target_check final : public before_command {
+class target_check final : public preparing_procedure {
  public:
   explicit target_check(const procedure_plan& plan)
-      : before_command(plan), target_request_(plan.timeout_ms) {}
+      : preparing_procedure(plan), target_request_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override {
-    auto made = change_of(inv_);
+    auto made = policy_command_of(inv_);
     if (!made) return finish_with(made.error());
     command_ = std::move(*made);
     pb::Query query;
     query.mutable_policy_list();
-    return send_one(ask(query, inv_, context(now)));
+    return send_one(read_request(query, inv_, context(now)));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     if (is_proposed_) return finish_with(result_of(r));
     if (which == 0) {
       auto got = result_of(r);
-      return got.ok() ? contact(got.answer->policies(), now) : finish_with(std::move(got));
+      return got.ok() ? test_target(got.answer->policies(), now) : finish_with(std::move(got));
     }
     if (auto next = target_request_.on_reply(r)) return std::move(*next);
     return target_request_.end().ok() ? send_command(now) : finish_with(target_request_.end());
@@ -425,15 +426,15 @@ class target_check final : public before_command {
   task::step on_timer(task_clock /*now*/) override { return target_request_.on_timer(); }
 
  private:
-  task::step contact(const pb::PolicyItems& known, task_clock now) {
+  task::step test_target(const pb::PolicyItems& known, task_clock now) {
     const bool is_new = command_.has_policy_create();
-    const auto own = std::ranges::find(known.items(), inv_.args[0], &P::name);
+    const auto existing_policy = std::ranges::find(known.items(), inv_.args[0], &P::name);
     // The name is taken (create) or unknown (set). Let the cluster report that, and leave the
     // target untouched.
-    if ((own == known.items().end()) != is_new) return send_command(now);
-    if (!is_new && own->action() != P::BACKUP)
+    if ((existing_policy == known.items().end()) != is_new) return send_command(now);
+    if (!is_new && existing_policy->action() != P::BACKUP)
       return finish_with(refuse("--to and --secrets are only for backup policies").value());
-    if (!inv_.has("--to")) inv_.flags["--to"] = {own->url()};
+    if (!inv_.has("--to")) inv_.flags["--to"] = {existing_policy->url()};
     const auto target = target_of(inv_, "--to");
     if (!target) return finish_with(target.error());
     const bool is_known = std::ranges::count(known.items(), target->url(), &P::url) != 0 ||
@@ -462,9 +463,9 @@ class target_check final : public before_command {
   bool is_proposed_ = false;
 };
 
-class forget_confirmation final : public before_command {
+class forget_confirmation final : public preparing_procedure {
  public:
-  explicit forget_confirmation(const procedure_plan& plan) : before_command(plan) {}
+  explicit forget_confirmation(const procedure_plan& plan) : preparing_procedure(plan) {}
 
   task::step start(task_clock now) override {
     if (const auto whole = forget_target(inv_, context(now)); !whole)

@@ -19,14 +19,14 @@ namespace {
 using P = pb::Policy;
 
 template <std::size_t N>
-std::string name_at(const std::array<std::string_view, N>& words, int place) {
-  const auto at = static_cast<std::size_t>(place);
+std::string name_at(const std::array<std::string_view, N>& words, int position) {
+  const auto at = static_cast<std::size_t>(position);
   return std::string{at < N ? words[at] : "unknown"};
 }
 std::string policy_action_name(P::Action a) {
   return name_at<4>({"backup", "snapshot", "start", "stop"}, a);
 }
-std::string cover_state_name(const pb::Cover& c) {
+std::string vm_status_name(const pb::Cover& c) {
   return name_at<4>({"never", "good", "failing", "late"}, c.standing());
 }
 bool has_retention(P::Action a) { return a == P::BACKUP || a == P::SNAPSHOT; }
@@ -130,7 +130,7 @@ std::string subject_of(const pb::Cover& c) {
 
 /// Describes the VM's problem or warning, and its running or next attempt. Empty if there is
 /// nothing to report.
-std::string cover_note_text(const pb::Cover& c, const node_names& names) {
+std::string vm_status_note(const pb::Cover& c, const node_names& names) {
   std::string out = printable(c.trouble().empty() ? c.warning() : c.trouble());
   if (c.has_running())
     append(out, "; ",
@@ -144,12 +144,12 @@ std::string cover_note_text(const pb::Cover& c, const node_names& names) {
 }
 
 /// Returns text such as "LATE since TIME; last good TIME; REASON".
-std::string cover_text(const pb::Cover& c, const node_names& names) {
+std::string vm_status_text(const pb::Cover& c, const node_names& names) {
   std::string out;
   if (c.standing() == pb::Cover::LATE) out = "LATE since " + format_utc(c.late_ms());
   if (c.standing() == pb::Cover::FAILING) out = "FAILING";
   append(out, "; ", c.good_ms() == 0 ? "none yet" : "last good " + format_utc(c.good_ms()));
-  append(out, "; ", cover_note_text(c, names));
+  append(out, "; ", vm_status_note(c, names));
   return out;
 }
 
@@ -167,21 +167,21 @@ std::string test_text(const pb::Cover& c) {
 
 /// Warns about a selection that matches too few VMs. A misspelt name or label is not an error,
 /// because the VM may be created later.
-std::string missing_text(const P& p) {
+std::string unmatched_warning(const P& p) {
   if (!has_retention(p.action()) || p.has_sweep()) return {};
   const auto& n = p.counts();
-  const auto taken = n.never() + n.good() + n.failing() + n.late();
+  const auto matched = n.never() + n.good() + n.failing() + n.late();
   const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
-  if (taken == 0)
+  if (matched == 0)
     return p.name() + " matches no VMs: check the policy's labels, VM names and tenant\n";
-  if (taken >= named) return {};
-  return p.name() + " matches only " + std::to_string(taken) + " of the " + std::to_string(named) +
-         " VMs that it names\n";
+  if (matched >= named) return {};
+  return p.name() + " matches only " + std::to_string(matched) + " of the " +
+         std::to_string(named) + " VMs that it names\n";
 }
 
 /// Returns one line for each problem that needs the user's attention.
 std::string warnings_of(const P& p) {
-  std::string out = missing_text(p);
+  std::string out = unmatched_warning(p);
   if (p.lacks_secrets())
     out += p.name() + " is missing its secrets: run `policy set " + p.name() + " --secrets FILE`\n";
   if (p.zone_unknown())
@@ -199,9 +199,10 @@ std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
     below += warnings_of(p);
     if (p.lacks_secrets()) continue;
     if (p.state().standing() >= pb::Cover::FAILING)
-      below += p.name() + ", " + subject_of(p.state()) + ": " + cover_text(p.state(), names) + "\n";
+      below +=
+          p.name() + ", " + subject_of(p.state()) + ": " + vm_status_text(p.state(), names) + "\n";
     for (const auto& c : p.covers())
-      below += p.name() + ", " + subject_of(c) + ": " + cover_text(c, names) + "\n";
+      below += p.name() + ", " + subject_of(c) + ": " + vm_status_text(c, names) + "\n";
     if (p.counts().failing() + p.counts().late() > static_cast<std::uint64_t>(p.covers_size()))
       below += "`policy show " + p.name() + "` lists the remaining VMs\n";
   }
@@ -231,16 +232,16 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
     f.add("test", !p.tests()           ? "off"
                   : p.expect().empty() ? "one VM per run"
                                        : "one VM per run, expecting " + printable(p.expect()));
-    f.add("cluster state", p.has_state() ? cover_text(p.state(), names) : "off");
+    f.add("cluster state", p.has_state() ? vm_status_text(p.state(), names) : "off");
   }
   f.add("VMs", counts_text(p));
   text_table table({"VM", "STATE", "LAST GOOD", "TEST", "NOTE"});
   for (const auto& c : p.covers())
-    table.add({subject_of(c), cover_state_name(c), format_utc(c.good_ms()),
+    table.add({subject_of(c), vm_status_name(c), format_utc(c.good_ms()),
                !c.has_test()                                  ? "-"
                : c.test().verdict() == pb::BackupTest::PASSED ? "passed"
                                                               : "failed",
-               cover_note_text(c, names)});
+               vm_status_note(c, names)});
   return f.str() + warnings_of(p) + (table.empty() ? "" : "\n" + table.str()) +
          truncation_note(page.truncated(), page.next());
 }
@@ -271,12 +272,12 @@ json test_json(const pb::BackupTest& t) {
           {"reason", t.reason()}};
 }
 
-json cover_json(const pb::Cover& c) {
+json vm_status_json(const pb::Cover& c) {
   return {{"policy", c.policy()},
           {"do", policy_action_name(c.action())},
           {"tenant", c.tenant()},
           {"vm", c.vm()},
-          {"state", has_retention(c.action()) ? cover_state_name(c) : ""},
+          {"state", has_retention(c.action()) ? vm_status_name(c) : ""},
           {"good_ms", c.good_ms()},
           {"late_ms", c.late_ms()},
           {"trouble", c.trouble()},
@@ -289,9 +290,9 @@ json cover_json(const pb::Cover& c) {
           {"later_test", c.has_untried() ? test_json(c.untried()) : json(nullptr)}};
 }
 
-json covers_json(const google::protobuf::RepeatedPtrField<pb::Cover>& covers) {
+json vm_statuses_json(const google::protobuf::RepeatedPtrField<pb::Cover>& covers) {
   json out = json::array();
-  for (const auto& c : covers) out.push_back(cover_json(c));
+  for (const auto& c : covers) out.push_back(vm_status_json(c));
   return out;
 }
 
@@ -323,8 +324,8 @@ json policy_json(const P& p) {
             {"failed_tests", n.failed_tests()},
             {"owed", n.owed()}}},
           {"with_cluster_state", p.with_state()},
-          {"cluster_state", p.has_state() ? cover_json(p.state()) : json(nullptr)},
-          {"covers", covers_json(p.covers())}};
+          {"cluster_state", p.has_state() ? vm_status_json(p.state()) : json(nullptr)},
+          {"covers", vm_statuses_json(p.covers())}};
 }
 
 }  // namespace
@@ -359,11 +360,11 @@ void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f) {
       f.add(c.action() == P::START ? "started by" : "stopped by", "policy " + c.policy());
       continue;
     }
-    f.add(policy_action_name(c.action()), "policy " + c.policy() + ": " + cover_text(c, names));
+    f.add(policy_action_name(c.action()), "policy " + c.policy() + ": " + vm_status_text(c, names));
     f.add("backup test", test_text(c));
   }
 }
 
-json policies_json(const pb::Vm& vm) { return covers_json(vm.policies()); }
+json policies_json(const pb::Vm& vm) { return vm_statuses_json(vm.policies()); }
 
 }  // namespace blixard::cli

@@ -61,14 +61,14 @@ tl::expected<snapshot_ref, error> snapshot_named_in(const invocation& i) {
                           snapshot_name{tenant_of(i), i.args[0], *name}.text()};
     return snapshot_ref{tenant_of(i), i.args[0], *name};
   }
-  const auto whole = parse_snapshot_arg(i, i.arg(0));
-  if (!whole)
+  const auto parsed_name = parse_snapshot_arg(i, i.arg(0));
+  if (!parsed_name)
     return refuse(build::quoted(i.arg(0)) + " is not of the form VM@SNAPSHOT",
                   "include the VM's name, such as web@before-update");
-  if (i.has("--tenant") && whole->tenant != tenant_of(i))
+  if (i.has("--tenant") && parsed_name->tenant != tenant_of(i))
     return refuse(build::quoted(i.arg(0)) + " is not a snapshot of tenant " + tenant_of(i),
                   "omit either --tenant or the tenant in the name");
-  return snapshot_ref{whole->tenant, whole->vm, whole->text()};
+  return snapshot_ref{parsed_name->tenant, parsed_name->vm, parsed_name->text()};
 }
 
 /// Validates the command line. The procedure below does the actual work.
@@ -76,11 +76,11 @@ result create_snapshot(const invocation& i, const request_context& c) {
   const auto wanted = snapshot_named_in(i);
   if (!wanted) return tl::unexpected(wanted.error());
   pb::Query query;
-  auto& take = *query.mutable_job_start()->mutable_snapshot();
-  take.set_tenant(wanted->tenant);
-  take.set_vm(wanted->vm);
-  take.set_name(wanted->name);
-  take.set_memory(i.has("--memory"));
+  auto& snapshot_request = *query.mutable_job_start()->mutable_snapshot();
+  snapshot_request.set_tenant(wanted->tenant);
+  snapshot_request.set_vm(wanted->vm);
+  snapshot_request.set_name(wanted->name);
+  snapshot_request.set_memory(i.has("--memory"));
   return make_request(frame_kind::local, query, c);
 }
 
@@ -119,11 +119,11 @@ class snapshot_create final : public procedure {
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     what.set_lasts(true);
-    auto& take = *what.mutable_snapshot();
-    take.set_tenant(snapshot_->tenant);
-    take.set_vm(snapshot_->vm);
-    take.set_name(snapshot_->name);
-    take.set_memory(inv_.has("--memory"));
+    auto& snapshot_request = *what.mutable_snapshot();
+    snapshot_request.set_tenant(snapshot_->tenant);
+    snapshot_request.set_vm(snapshot_->vm);
+    snapshot_request.set_name(snapshot_->name);
+    snapshot_request.set_memory(inv_.has("--memory"));
     return job_.start(std::move(what), {});
   }
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
@@ -176,7 +176,7 @@ result list_snapshots(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_image_list()->set_limit(*most);
   query.mutable_image_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- output
@@ -233,7 +233,7 @@ const resource& snapshot_resource() {
                    const auto& images = r.answer->images();
                    const bool is_new = inv.spec->verb == "create" && images.items_size() == 1;
                    return snapshots_text(images, inv.names()) +
-                          (is_new ? template_advice(images.items(0)) : "");
+                          (is_new ? memory_snapshot_warning(images.items(0)) : "");
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto snapshots = snapshots_in(r.answer->images());

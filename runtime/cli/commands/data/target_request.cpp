@@ -20,8 +20,8 @@ constexpr int target_lost_replies_max = 30;
 
 /// Prompts for the secrets, and returns them in the format of a secrets file. If the target may be
 /// new, the passphrase must be entered twice.
-tl::expected<std::string, error> prompt_for_secrets(const backup_target& place, bool may_be_new) {
-  if (place.is == backup_target::kind::sftp)
+tl::expected<std::string, error> prompt_for_secrets(const backup_target& target, bool may_be_new) {
+  if (target.type == backup_target::kind::sftp)
     return build::refuse("an SFTP private key cannot be entered at a prompt",
                          "specify a file, or pipe the secrets to standard input");
   std::string out;
@@ -35,21 +35,21 @@ tl::expected<std::string, error> prompt_for_secrets(const backup_target& place, 
       passphrase && may_be_new ? prompt_for_secret("repeat the passphrase: ") : passphrase;
   if (again && again != passphrase) return build::refuse("the passphrases do not match");
   if (again &&
-      (place.is != backup_target::kind::s3 ||
+      (target.type != backup_target::kind::s3 ||
        (add("AWS_ACCESS_KEY_ID", "access key: ") && add("AWS_SECRET_ACCESS_KEY", "secret key: "))))
     return out;
   return build::refuse("nothing was done", {}, errc::cancelled);
 }
 
 tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name,
-                                            const backup_target& place) {
+                                            const backup_target& target) {
   if (const auto inline_text = i.texts.find(name); inline_text != i.texts.end())
     return inline_text->second;
   if (name.starts_with("RESTIC_PASSWORD="))  // reject it here: a later error would print it
     return build::refuse("expected a file name, not the passphrase itself",
                          "`--secrets -` prompts for the passphrase");
   const bool is_input = name == "-";
-  if (is_input && ::isatty(STDIN_FILENO) != 0) return prompt_for_secrets(place, i.has("--to"));
+  if (is_input && ::isatty(STDIN_FILENO) != 0) return prompt_for_secrets(target, i.has("--to"));
   const auto path = is_input ? "/dev/stdin" : expand_home(name, home_directory());
   return read_named_file(path, target_secrets_max_bytes).map_error([&](const error& e) {
     return make_error(errc::invalid_argument, path + ": " + e.message);
@@ -64,11 +64,11 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   pb::BackupTarget out;
   if (!url && file) return build::refuse("--secrets needs " + std::string{flag});
   if (!url) return out;
-  const auto place = check_target_url(*url);
-  if (!place) return build::at_flag(flag, place.error());
-  out.set_url(place->url);
+  const auto target = check_target_url(*url);
+  if (!target) return build::at_flag(flag, target.error());
+  out.set_url(target->url);
   if (!file) return out;
-  const auto secrets = secrets_in(i, *file, *place);
+  const auto secrets = secrets_in(i, *file, *target);
   const auto parsed = secrets.and_then([&](const auto& text) { return parse_target(*url, text); });
   if (!parsed) return build::at_flag(secrets_flag.name, parsed.error());
   out.set_secrets(*secrets);
@@ -88,12 +88,12 @@ task::step target_request::on_timer() const {
 std::optional<task::step> target_request::on_reply(const reply& r) {
   auto got = result_of(r);
   const task::step wait{.what = task::step::kind::wait, .wait_ms = target_poll_ms};
-  if (is_transient_failure(got) && node_ && ++lost_ <= target_lost_replies_max) return wait;
+  if (is_transient_failure(got) && node_ && ++lost_replies_ <= target_lost_replies_max) return wait;
   if (!got.ok() || got.answer->store_report().ended()) {
     end_ = std::move(got);
     return std::nullopt;
   }
-  lost_ = 0;
+  lost_replies_ = 0;
   node_ = got.node;
   query_.mutable_store_errand()->set_again(true);
   return wait;

@@ -44,7 +44,7 @@ class target_request {
   const std::uint32_t timeout_ms_;
   pb::Query query_;
   node_id node_;
-  int lost_ = 0;  // consecutive lost replies
+  int lost_replies_ = 0;  // consecutive lost replies
   command_result end_;
 };
 

@@ -80,7 +80,7 @@ result trash_list(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_trash_list()->set_limit(*most);
   query.mutable_trash_list()->set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- output

@@ -83,7 +83,7 @@ task::step upload::start(node_id on, pb::Upload::Purpose purpose) {
 task::step upload::query_offset() {
   failed_.reset();
   is_in_order_ = true;
-  sent_.reset();
+  sent_bytes_.reset();
   ++in_flight_;
   pb::Query q;
   q.mutable_upload()->set_id(id_);
@@ -108,29 +108,29 @@ std::optional<task::step> upload::on_reply(const reply& r) {
     const auto done = got.answer->job().done_bytes();
     node_ = got.node;
     tries_ = 0;
-    is_in_order_ = is_in_order_ && (!sent_ || done > done_);
-    done_ = done;
-    if (!sent_) sent_ = done;
+    is_in_order_ = is_in_order_ && (!sent_bytes_ || done > confirmed_bytes_);
+    confirmed_bytes_ = done;
+    if (!sent_bytes_) sent_bytes_ = done;
   } else if (!failed_) {
     failed_ = got;
   }
-  if (!failed_ && is_in_order_ && *sent_ < size_)
-    return archive_ != nullptr ? send_next() : send_more();
+  if (!failed_ && is_in_order_ && *sent_bytes_ < size_)
+    return archive_ != nullptr ? send_from_archive() : send_from_file();
   if (in_flight_ > 0) return task::step{.what = task::step::kind::send};
   if (failed_ && is_transient_failure(*failed_) && ++tries_ <= tries_max)
     return task::step{.what = task::step::kind::wait, .wait_ms = try_again_ms};
   if (failed_) return finish(std::move(*failed_));
-  if (done_ == size_ && archive_ == nullptr && is_changed())
+  if (confirmed_bytes_ == size_ && archive_ == nullptr && has_file_changed())
     return finish(
         result_of(make_error(errc::conflict, path_ + " changed during the upload", "try again")));
-  if (done_ < size_) return query_offset();
-  if (done_ > size_)
+  if (confirmed_bytes_ < size_) return query_offset();
+  if (confirmed_bytes_ > size_)
     return finish(
         result_of(make_error(errc::conflict, path_ + " was truncated during the upload")));
   return finish(std::move(got));
 }
 
-bool upload::is_changed() const {
+bool upload::has_file_changed() const {
   struct stat info {};
   return ::fstat(file_.get(), &info) != 0 ||
          (S_ISREG(info.st_mode) &&
@@ -141,35 +141,35 @@ request upload::chunk_request(std::string data) {
   pb::Query q;
   auto& chunk = *q.mutable_upload();
   chunk.set_id(id_);
-  chunk.set_offset(*sent_);
+  chunk.set_offset(*sent_bytes_);
   *chunk.mutable_purpose() = purpose_;
-  *sent_ += data.size();
+  *sent_bytes_ += data.size();
   chunk.set_data(std::move(data));
   ++in_flight_;
   return node_query(q, node_, timeout_ms_);
 }
 
-task::step upload::send_next() {
-  if (*sent_ == taken_) {
+task::step upload::send_from_archive() {
+  if (*sent_bytes_ == archive_bytes_read_) {
     auto chunk = archive_->next(chunk_bytes);
     if (!chunk) return finish_with(chunk.error());
     awaits_archive_ = !*chunk;
     if (awaits_archive_) return wait_for_stream();
     latest_chunk_ = std::move(**chunk);
-    taken_ += latest_chunk_.size();
+    archive_bytes_read_ += latest_chunk_.size();
   }
-  if (*sent_ + latest_chunk_.size() != taken_)
+  if (*sent_bytes_ + latest_chunk_.size() != archive_bytes_read_)
     return finish_with(
         make_error(errc::unavailable, "the node lost part of the upload", "try again"));
   return send_one(chunk_request(latest_chunk_));
 }
 
-task::step upload::send_more() {
+task::step upload::send_from_file() {
   task::step out{.what = task::step::kind::send};
-  while (in_flight_ < upload_window && *sent_ < size_) {
-    std::string data(std::min<std::uint64_t>(chunk_bytes, size_ - *sent_), '\0');
+  while (in_flight_ < upload_window && *sent_bytes_ < size_) {
+    std::string data(std::min<std::uint64_t>(chunk_bytes, size_ - *sent_bytes_), '\0');
     const auto n =
-        ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_));
+        ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_bytes_));
     if (n <= 0)
       return finish_with(make_error(
           errc::invalid_argument,
@@ -177,7 +177,7 @@ task::step upload::send_more() {
     data.resize(static_cast<std::size_t>(n));
     out.send.push_back(chunk_request(std::move(data)));
   }
-  out.progress = progress_text("uploading", subject_, done_, size_);
+  out.progress = progress_text("uploading", subject_, confirmed_bytes_, size_);
   return out;
 }
 

@@ -36,7 +36,9 @@ class upload {
   /// Handles a reply and returns the next step. Returns nullopt once the upload has finished; see
   /// end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
-  [[nodiscard]] task::step on_timer() { return awaits_archive_ ? send_next() : query_offset(); }
+  [[nodiscard]] task::step on_timer() {
+    return awaits_archive_ ? send_from_archive() : query_offset();
+  }
   /// Returns the result, which is a success if node() has the whole file.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
   [[nodiscard]] node_id node() const noexcept { return node_; }
@@ -45,19 +47,19 @@ class upload {
 
  private:
   [[nodiscard]] task::step query_offset();
-  [[nodiscard]] task::step send_more();
-  [[nodiscard]] task::step send_next();
+  [[nodiscard]] task::step send_from_file();
+  [[nodiscard]] task::step send_from_archive();
   [[nodiscard]] request chunk_request(std::string data);
-  [[nodiscard]] bool is_changed() const;
+  [[nodiscard]] bool has_file_changed() const;
   [[nodiscard]] std::optional<task::step> finish(command_result r);
 
   const std::string subject_;
   const std::string path_;
   const std::uint32_t timeout_ms_;
   unique_fd file_;
-  archive_reader* archive_ = nullptr;  // if not null, replaces file_
-  std::string latest_chunk_;           // the latest chunk from the archive
-  std::uint64_t taken_ = 0;            // bytes read from the archive so far
+  archive_reader* archive_ = nullptr;     // if not null, replaces file_
+  std::string latest_chunk_;              // the latest chunk from the archive
+  std::uint64_t archive_bytes_read_ = 0;  // bytes read from the archive so far
   bool awaits_archive_ = false;
   std::uint64_t id_ = 0;
   std::uint64_t offset_ = 0;  // file offset at which the uploaded range starts
@@ -66,10 +68,10 @@ class upload {
   std::uint64_t allocated_ = 0;  // bytes of size_ that are allocated, excluding holes
   node_id node_;
   pb::Upload::Purpose purpose_;
-  std::optional<std::uint64_t> sent_;  // bytes sent; unset until the node reports its offset
-  std::uint64_t done_ = 0;             // bytes that the node has confirmed
-  int in_flight_ = 0;                  // requests in flight
-  bool is_in_order_ = true;            // false once a chunk is lost
+  std::optional<std::uint64_t> sent_bytes_;  // bytes sent; unset until the node reports its offset
+  std::uint64_t confirmed_bytes_ = 0;        // bytes that the node has confirmed
+  int in_flight_ = 0;                        // requests in flight
+  bool is_in_order_ = true;                  // false once a chunk is lost
   std::optional<command_result> failed_;
   int tries_ = 0;
   command_result end_;

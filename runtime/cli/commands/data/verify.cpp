@@ -19,7 +19,7 @@ namespace {
 
 constexpr std::uint64_t block_bytes = std::uint64_t{64} * 1024;
 
-std::string blocks_of(std::uint64_t n) {
+std::string blocks_text(std::uint64_t n) {
   return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64 KiB";
 }
 
@@ -34,14 +34,14 @@ std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
     return out + " is identical to " + from +
            (found.unreadable() == 0 ? "" : " in all other blocks");
   if (c.differing() != 0) {
-    out +=
-        " differs from " + from + " in " + (c.more() ? "at least " : "") + blocks_of(c.differing());
+    out += " differs from " + from + " in " + (c.more() ? "at least " : "") +
+           blocks_text(c.differing());
     if (found.disks_size() == 1)
       out += ", starting at byte " + std::to_string(c.first_block() * block_bytes);
   }
   if (c.unreadable() != 0)
-    out +=
-        (c.differing() != 0 ? ", and" : "") + (" has read errors in " + blocks_of(c.unreadable()));
+    out += (c.differing() != 0 ? ", and" : "") +
+           (" has read errors in " + blocks_text(c.unreadable()));
   if (is_earlier)
     return out + ", detected " + format_utc(c.earlier_ms()) +
            "; the replica was not in sync for the latest comparison";
@@ -55,7 +55,7 @@ std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names
   std::vector<std::string> out;
   if (found.unreadable() != 0)
     out.push_back("node " + names.of(found.node()) + " has read errors in " +
-                  blocks_of(found.unreadable()));
+                  blocks_text(found.unreadable()));
   for (const auto& c : found.copies()) out.push_back(finding_text(found, c, names));
   for (const auto& c : disk.disk().copies())
     if (c.node() != found.node() &&
@@ -77,23 +77,24 @@ std::string verify_progress_text(const pb::NamedDisk& disk) {
 /// is correct, so the user must choose.
 std::string repair_hint(const pb::NamedDisk& disk, const node_names& names) {
   const auto& found = disk.verified();
-  const auto about = [&](const char* command, const std::string& name) {
+  const auto quoted_command = [&](const char* command, const std::string& name) {
     return "`" + command_about(command, tenant_of_disk(disk), name);
   };
-  const auto repair = about("disk verify", disk.disk().name()) + " --repair`";
+  const auto repair = quoted_command("disk verify", disk.disk().name()) + " --repair`";
   const auto other = std::ranges::find_if(found.copies(), is_flawed);
   const auto& to = other == found.copies().end() ? found.copies(0) : *other;
   // Migrate cold: after a live migration the guest would still have cached data from the other
   // replica.
-  const auto migrate = about("vm migrate", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
+  const auto migrate =
+      quoted_command("vm migrate", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
   if (found.unreadable() != 0)
     return "to rewrite these blocks, run " + migrate + " and then " + repair;
   if (to.differing() == 0) return "to rewrite these blocks, run " + repair;
-  const auto own = "node " + names.of(found.node());
+  const auto reference_node = "node " + names.of(found.node());
   if (is_outvoted(found))
-    return "the replica on " + own + " is probably the damaged one: to overwrite it, run " +
-           migrate + " and then " + repair;
-  return repair + " keeps the replica on the node that runs the VM, which was " + own +
+    return "the replica on " + reference_node +
+           " is probably the damaged one: to overwrite it, run " + migrate + " and then " + repair;
+  return repair + " keeps the replica on the node that runs the VM, which was " + reference_node +
          "; to keep the replica on node " + names.of(to.node()) + " instead, first run " + migrate;
 }
 
@@ -124,7 +125,7 @@ class verification final : public procedure {
     const auto& disk = got.answer->disks().items(0);
     if (id_ == 0) id_ = disk.verifying().id();
     name_ = disk.disk().name();
-    if (disk.verified().id() >= id_) return finish_with(with_verdict(got));
+    if (disk.verified().id() >= id_) return finish_with(fail_if_damaged(got));
     if (!disk.has_verifying())
       return finish_with(
           make_error(errc::cancelled, "the comparison ended without a result",
@@ -137,7 +138,7 @@ class verification final : public procedure {
     query.mutable_disk_show()->set_tenant(build::tenant_of(inv_));
     query.mutable_disk_show()->set_name(name_);
     return send_one(
-        build::ask(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = poll_timeout_ms}));
+        build::read_request(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = poll_timeout_ms}));
   }
 
   [[nodiscard]] std::string background_hint() const override {
@@ -162,7 +163,7 @@ class verification final : public procedure {
   }
 
   /// Turns a difference into an error, so that scripts can detect it from the exit code.
-  [[nodiscard]] command_result with_verdict(command_result r) const {
+  [[nodiscard]] command_result fail_if_damaged(command_result r) const {
     const auto& disk = r.answer->disks().items(0);
     if (!needs_attention(disk.verified())) return r;
     std::string all;

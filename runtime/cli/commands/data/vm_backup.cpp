@@ -72,7 +72,7 @@ bool is_unfinished_backup(const std::string& vm, const std::string& name) {
 
 /// Returns the path of the backup. If the argument is a directory, the file name consists of the
 /// VM's name, the time, and the tenant unless it is the default.
-std::string file_for(const invocation& i, std::int64_t now_ms) {
+std::string backup_path_for(const invocation& i, std::int64_t now_ms) {
   const auto path = expand_home(i.args[1], home_directory());
   std::error_code ignored;
   if (!fs::is_directory(path, ignored)) return path;
@@ -102,7 +102,7 @@ class backup_create final : public backup_download {
   using backup_download::backup_download;
 
   task::step start(task_clock now) override {
-    path_ = file_for(inv_, now.wall_ms);
+    path_ = backup_path_for(inv_, now.wall_ms);
     // Check that the file can be written before the node does any work.
     if (auto begun = check_overwrite(path_).and_then([&] { return begin_file({}); }); !begun)
       return finish_with(begun.error());
@@ -122,16 +122,16 @@ class backup_create final : public backup_download {
 
   tl::expected<void, error> begin_file(const std::string& disk) {
     const auto id = random_bits();
-    const bool is_own = disk.empty();
-    auto path = is_own ? path_ : archive::path_beside(path_, disk, id);
+    const bool is_system_disk = disk.empty();
+    auto path = is_system_disk ? path_ : archive::path_beside(path_, disk, id);
     files_.push_back(std::make_unique<archive::qcow2_file>(
-        path, id, is_own ? std::string{} : path_ + ".disk-" + disk + ".tmp"));
+        path, id, is_system_disk ? std::string{} : path_ + ".disk-" + disk + ".tmp"));
     manifest_.files.push_back({.disk = disk, .path = std::move(path), .id = id});
     return files_.back()->begin();
   }
 
   task::step begin_disk() {
-    next_ = 0;
+    next_offset_ = 0;
     if (disk_ != 0)
       if (auto begun = begin_file(disk().disk()); !begun)
         return abort_backup(result_of(begun.error()));
@@ -142,10 +142,11 @@ class backup_create final : public backup_download {
   /// latest requests first.
   task::step continue_copy() override {
     task::step out{.what = task::step::kind::send};
-    while (in_flight_.size() < download_window && (!retries_.empty() || next_ < disk().bytes())) {
-      auto at = next_;
+    while (in_flight_.size() < download_window &&
+           (!retries_.empty() || next_offset_ < disk().bytes())) {
+      auto at = next_offset_;
       if (retries_.empty()) {
-        next_ += chunk_bytes;
+        next_offset_ += chunk_bytes;
       } else {
         at = retries_.back();
         retries_.pop_back();
@@ -163,8 +164,8 @@ class backup_create final : public backup_download {
     const auto at = in_flight_.extract(which).mapped();
     if (got.ok()) {
       tries_ = 0;
-      if (auto kept = write_chunk(at, got.answer->piece()); !kept)
-        failed_ = result_of(kept.error());
+      if (auto written = write_chunk(at, got.answer->piece()); !written)
+        failed_ = result_of(written.error());
     } else if (is_transient_failure(got) && ++tries_ <= tries_max) {
       retries_.push_back(at);
     } else {
@@ -174,7 +175,7 @@ class backup_create final : public backup_download {
     if (waits && !in_flight_.empty()) return {.what = task::step::kind::send};
     if (failed_) return abort_backup(std::move(*failed_));
     if (waits) return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
-    return in_flight_.empty() && next_ >= disk().bytes() ? end_disk() : continue_copy();
+    return in_flight_.empty() && next_offset_ >= disk().bytes() ? end_disk() : continue_copy();
   }
 
   /// Writes a chunk to the file. If there is a hole, the data starts after the requested offset.
@@ -184,7 +185,7 @@ class backup_create final : public backup_download {
       return tl::unexpected(
           make_error(errc::internal, "the node sent the wrong chunk of the backup"));
     if (chunk.data().empty()) {  // a hole: skip ahead to its end
-      next_ = std::max(next_, chunk.offset() / chunk_bytes * chunk_bytes);
+      next_offset_ = std::max(next_offset_, chunk.offset() / chunk_bytes * chunk_bytes);
       return {};
     }
     // Align to a qcow2 cluster, because holes in the node's file system need not be aligned.
@@ -204,33 +205,33 @@ class backup_create final : public backup_download {
   /// Hashes the files as they are stored locally. This can take minutes, so each call hashes only a
   /// part.
   task::step conclude() override {
-    auto& file = *files_[hashed_];
-    std::string some(limits::MiB, '\0');
+    auto& file = *files_[files_hashed_];
+    std::string read_buffer(limits::MiB, '\0');
     for (const auto until = hash_offset_ + hash_step_bytes; hash_offset_ < until;) {
-      const auto got = file.file().read(hash_offset_, some);
+      const auto got = file.file().read(hash_offset_, read_buffer);
       if (!got) return finish_with(got.error());
-      hash_.add({some.data(), *got});
+      hash_.add({read_buffer.data(), *got});
       hash_offset_ += *got;
-      if (*got == some.size()) continue;
-      manifest_.files[hashed_].sha256 = std::exchange(hash_, sha256{}).end();
+      if (*got == read_buffer.size()) continue;
+      manifest_.files[files_hashed_].sha256 = std::exchange(hash_, sha256{}).end();
       hash_offset_ = 0;
-      if (++hashed_ == files_.size()) return finish();
+      if (++files_hashed_ == files_.size()) return finish();
       break;
     }
     return {.what = task::step::kind::wait,
             .progress = progress_text("checking", "backup of " + inv_.args[0], hash_offset_,
-                                      files_[hashed_]->bytes())};
+                                      files_[files_hashed_]->bytes())};
   }
 
   task::step finish() {
-    if (auto placed = place_all(); !placed) return finish_with(placed.error());
+    if (auto placed = rename_all_into_place(); !placed) return finish_with(placed.error());
     end_.text = path_ + "\n";
     return finish_with(std::move(end_));
   }
 
   /// Renames all files into place. An earlier backup stays intact until the new backup is complete.
-  tl::expected<void, error> place_all() {
-    const auto former = archive::read_manifest(path_);
+  tl::expected<void, error> rename_all_into_place() {
+    const auto previous_manifest = archive::read_manifest(path_);
     archive::atomic_file manifest_file{archive::manifest_of(path_),
                                        0600};  // may contain a password hash
     auto done = manifest_file.begin()
@@ -247,20 +248,20 @@ class backup_create final : public backup_download {
       }
       return done;
     }
-    if (former) archive::remove_files_of(*former, manifest_);
+    if (previous_manifest) archive::remove_files_of(*previous_manifest, manifest_);
     return done;
   }
 
   std::string path_;  // the file of the VM's system disk
   std::vector<std::unique_ptr<archive::qcow2_file>>
       files_;                                       // in manifest order; the last is being written
-  std::uint64_t next_ = 0;                          // disk offset of the next request
+  std::uint64_t next_offset_ = 0;                   // disk offset of the next request
   std::size_t requests_sent_ = 0;                   // number of requests sent so far
   std::map<std::size_t, std::uint64_t> in_flight_;  // offsets in flight, by request number
   std::vector<std::uint64_t> retries_;              // offsets to request again
   std::optional<command_result> failed_;
   int tries_ = 0;
-  std::size_t hashed_ = 0;         // number of files that are hashed
+  std::size_t files_hashed_ = 0;   // number of files that are hashed
   std::uint64_t hash_offset_ = 0;  // offset in the file being hashed
   sha256 hash_;
 };

@@ -16,9 +16,9 @@ task::step vm_from_files::on_reply(const reply& r, task_clock now, std::size_t /
     case stage::image:
       return on_image(result_of(r), now);
     case stage::upload: {
-      auto& file = files_[sent_].sent;
+      auto& file = files_[files_uploaded_].file_upload;
       if (auto next = file.on_reply(r)) return upload_step(std::move(*next));
-      return file.end().ok() ? send_next() : upload_step(finish_with(file.end()));
+      return file.end().ok() ? upload_next_or_import() : upload_step(finish_with(file.end()));
     }
     case stage::job:
       if (auto next = job_->on_reply(r)) return std::move(*next);
@@ -34,7 +34,8 @@ task::step vm_from_files::on_reply(const reply& r, task_clock now, std::size_t /
 
 task::step vm_from_files::on_timer(task_clock now) {
   if (stage_ == stage::first) return start(now);
-  return stage_ == stage::job ? job_->on_timer() : upload_step(files_[sent_].sent.on_timer());
+  return stage_ == stage::job ? job_->on_timer()
+                              : upload_step(files_[files_uploaded_].file_upload.on_timer());
 }
 
 std::vector<request> vm_from_files::cleanup_requests() {
@@ -42,9 +43,9 @@ std::vector<request> vm_from_files::cleanup_requests() {
   if (stage_ != stage::upload && stage_ != stage::job) return {};
   auto out = job_->cleanup_requests();
   if (keep_ != keep_uploads::always) {
-    for (std::size_t i = 0; i <= sent_ && i < files_.size(); ++i)
-      out.push_back(job_end_request(id_of_file(i), files_[i].sent.node()));
-  } else if (const auto on = files_.front().sent.node(); on && stage_ == stage::upload) {
+    for (std::size_t i = 0; i <= files_uploaded_ && i < files_.size(); ++i)
+      out.push_back(job_end_request(id_of_file(i), files_[i].file_upload.node()));
+  } else if (const auto on = files_.front().file_upload.node(); on && stage_ == stage::upload) {
     out.push_back(job_->cancel_upload_request(on));
   }
   return out;
@@ -54,7 +55,7 @@ std::string vm_from_files::last_note(const std::vector<std::string>& /*found*/) 
 
 upload& vm_from_files::add_file(upload file, std::string name) {
   files_.push_back({std::move(file), std::move(name)});
-  return files_.back().sent;
+  return files_.back().file_upload;
 }
 
 request_context vm_from_files::context(task_clock now) const {
@@ -81,7 +82,7 @@ task::step vm_from_files::on_image(command_result got, task_clock now) {
   if (got.ok()) return create_vm(got, now);
   if (got.failure.code != errc::not_found) return finish_with(std::move(got));
   stage_ = stage::upload;
-  return files_.front().sent.start({}, job_->purpose_of(import_));
+  return files_.front().file_upload.start({}, job_->purpose_of(import_));
 }
 
 task::step vm_from_files::upload_step(task::step s) {
@@ -92,9 +93,10 @@ task::step vm_from_files::upload_step(task::step s) {
 
 /// Starts the next upload, or the import job after the last. All files go to the node that received
 /// the first.
-task::step vm_from_files::send_next() {
-  const auto on = files_[sent_].sent.node();
-  if (++sent_ < files_.size()) return files_[sent_].sent.start(on, job_->purpose_of(import_));
+task::step vm_from_files::upload_next_or_import() {
+  const auto on = files_[files_uploaded_].file_upload.node();
+  if (++files_uploaded_ < files_.size())
+    return files_[files_uploaded_].file_upload.start(on, job_->purpose_of(import_));
   stage_ = stage::job;
   import_ = image_to_add();
   pb::JobStart what;

@@ -54,7 +54,7 @@ class vm_from_files : public procedure {
   /// Adds a file to upload, which the caller must still open. `name` identifies the file in the
   /// node's errors.
   upload& add_file(upload file, std::string name);
-  [[nodiscard]] std::uint64_t id_of_file(std::size_t i) const { return files_[i].sent.id(); }
+  [[nodiscard]] std::uint64_t id_of_file(std::size_t i) const { return files_[i].file_upload.id(); }
   [[nodiscard]] task::step check(pb::VmCheck wanted, task_clock now);
   /// Uploads the files, builds the image and creates the VM. `subject` labels the progress line, as
   /// in "VM web".
@@ -66,13 +66,13 @@ class vm_from_files : public procedure {
  private:
   enum class stage : std::uint8_t { first, check, image, upload, job, create, roll_back };
   struct named_upload {
-    upload sent;
+    upload file_upload;
     std::string name;
   };
 
   [[nodiscard]] task::step on_image(command_result got, task_clock now);
   [[nodiscard]] task::step upload_step(task::step s);
-  [[nodiscard]] task::step send_next();
+  [[nodiscard]] task::step upload_next_or_import();
   [[nodiscard]] command_result with_file_names(command_result r) const;
   [[nodiscard]] task::step create_vm(const command_result& image, task_clock now);
   [[nodiscard]] task::step on_vm_created(command_result got, task_clock now);
@@ -84,7 +84,7 @@ class vm_from_files : public procedure {
   const keep_uploads keep_;
   stage stage_ = stage::first;
   std::vector<named_upload> files_;
-  std::size_t sent_ = 0;  // number of files that are uploaded
+  std::size_t files_uploaded_ = 0;  // number of files that are uploaded
   pb::ImageImport import_;
   std::optional<node_job> job_;
   command_result end_;

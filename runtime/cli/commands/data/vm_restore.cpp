@@ -99,13 +99,14 @@ class restore_from_file final : public vm_from_files {
     // A cluster that supports the dry run also supports images that belong to a tenant.
     if (supports_check) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
     auto next = transfer("backup " + inv().args[0]);
-    next.note =
-        archive::what_differs(manifest_, create_, image_, got.ok() ? &got.answer->vm() : nullptr);
+    next.note = archive::describe_differences(manifest_, create_, image_,
+                                              got.ok() ? &got.answer->vm() : nullptr);
     return next;
   }
 
   [[nodiscard]] pb::ImageImport image_to_add() const override {
-    const auto& files = (archive_ ? archive_->about() : manifest_).files;  // with their hashes
+    const auto& files =
+        (archive_ ? archive_->current_manifest() : manifest_).files;  // with their hashes
     pb::ImageImport out;
     out.set_name(image_.name());
     out.set_passing(true);

@@ -42,8 +42,8 @@ class vm_batch final : public procedure {
       if (seen.insert(name).second) names_.push_back(name);
     // With `vm create`, --label sets labels on the new VMs instead of selecting existing ones.
     const bool vms_exist = inv_.spec->act == action::several;
-    if (vms_exist && inv_.has("--label")) list_.emplace(label_query(inv_));
-    awaits_vm_ = vms_exist && !list_ && names_.size() == 1;
+    if (vms_exist && inv_.has("--label")) label_pages_.emplace(label_query(inv_));
+    awaits_vm_ = vms_exist && !label_pages_ && names_.size() == 1;
     per_vm_.spec = inv_.spec;
     per_vm_.flags = inv_.flags;
     per_vm_.nodes = inv_.nodes;
@@ -57,7 +57,7 @@ class vm_batch final : public procedure {
   task::step start(task_clock now) override {
     deadline_ = deadline(now, timeout_ms_);
     if (awaits_vm_) return fetch_vm(now);
-    return list_ ? request_page(now) : confirm(now);
+    return label_pages_ ? request_page(now) : confirm(now);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
@@ -67,36 +67,37 @@ class vm_batch final : public procedure {
       // From this feature level on, attached disks outlive their VM.
       constexpr std::uint32_t keeps_attached_level = 2;
       const bool kept = status.ok() && status.answer->status().level() >= keeps_attached_level;
-      if (!kept) attached_.clear();
-      has_disk_ = has_disk_ || !kept;
+      if (!kept) kept_disks_.clear();
+      would_lose_disk_ = would_lose_disk_ || !kept;
       return confirm(now);
     }
-    if (!list_) {
-      const auto [one, task_request] = requests_.at(which);
+    if (!label_pages_) {
+      const auto [vm_task, task_request] = requests_.at(which);
       task::step out{.what = kind::send};
-      if (const auto at = running_.find(one); at != running_.end())
-        take(one, at->second.work->on_reply(r, now, task_request), now, out);
+      if (const auto at = running_.find(vm_task); at != running_.end())
+        take(vm_task, at->second.work->on_reply(r, now, task_request), now, out);
       return start_more_tasks(std::move(out), now);
     }
-    const bool done = list_->take(r);
-    const auto& found = list_->page();
+    const bool done = label_pages_->take(r);
+    const auto& found = label_pages_->page();
     if (!found.ok()) return finish_with(found);
     for (const auto& vm : found.answer->vms().vms()) names_.push_back(vm.spec().name());
-    if (names_.size() > items_max || list_->truncated()) return finish_with(too_many());
+    if (names_.size() > items_max || label_pages_->truncated())
+      return finish_with(too_many_vms_error());
     if (!done) return request_page(now);
-    list_.reset();
+    label_pages_.reset();
     return confirm(now);
   }
 
   task::step on_timer(task_clock now) override {
     task::step out{.what = kind::send};
     std::vector<std::size_t> due;
-    for (const auto& [i, one] : running_)
-      if (one.timer_ms <= now.mono_ms) due.push_back(i);
+    for (const auto& [i, vm_task] : running_)
+      if (vm_task.timer_ms <= now.mono_ms) due.push_back(i);
     for (const auto i : due) {
-      auto& one = running_.at(i);
-      one.timer_ms = never;
-      take(i, one.work->on_timer(now), now, out);
+      auto& vm_task = running_.at(i);
+      vm_task.timer_ms = never;
+      take(i, vm_task.work->on_timer(now), now, out);
     }
     return start_more_tasks(std::move(out), now);
   }
@@ -110,7 +111,7 @@ class vm_batch final : public procedure {
  private:
   /// The task for one VM. It is destroyed as soon as it finishes, because a batch may have
   /// thousands of VMs.
-  struct running {
+  struct running_task {
     std::unique_ptr<task> work;
     std::uint64_t timer_ms = never;
     std::size_t requests_sent = 0;  // number of requests that the task has sent
@@ -130,17 +131,17 @@ class vm_batch final : public procedure {
   /// disks are kept only if the cluster's feature level is high enough, so the level is queried
   /// next.
   task::step classify_disks(const command_result& vm, task_clock now) {
-    has_disk_ = false;
+    would_lose_disk_ = false;
     for (int i = 0; vm.ok() && i < vm.answer->vm().disks_size(); ++i) {
       const auto& disk = vm.answer->vm().disks(i);
       if (is_firmware(disk)) continue;
       const bool is_still_an_image = !disk.base().empty() && disk.format().empty();
       if (!disk.name().empty() && !is_still_an_image)
-        attached_.push_back(disk.name());
+        kept_disks_.push_back(disk.name());
       else
-        has_disk_ = has_disk_ || disk.image().empty();
+        would_lose_disk_ = would_lose_disk_ || disk.image().empty();
     }
-    if (attached_.empty() || inv_.has("--keep-disk")) return confirm(now);
+    if (kept_disks_.empty() || inv_.has("--keep-disk")) return confirm(now);
     awaits_level_ = true;
     requests_.emplace_back();  // no task owns this request
     return send_one(build::local_status(deadline_.left_ms(now)));
@@ -148,11 +149,11 @@ class vm_batch final : public procedure {
 
   task::step request_page(task_clock now) {
     requests_.emplace_back();  // no task owns this request
-    return list_->ask(now, deadline_.left_ms(now));
+    return label_pages_->ask(now, deadline_.left_ms(now));
   }
 
   /// Returns the error for a --label that matches too many VMs. None of the VMs is changed.
-  [[nodiscard]] error too_many() const {
+  [[nodiscard]] error too_many_vms_error() const {
     const auto limit_text = std::to_string(std::min(names_.size(), items_max));
     return make_error(errc::too_large, "more than " + limit_text + " VMs have these labels",
                       "specify the VMs by name, or add another --label");
@@ -160,16 +161,16 @@ class vm_batch final : public procedure {
 
   /// Asks the user to confirm a deletion, unless it affects only one VM that has no disk to lose.
   task::step confirm(task_clock now) {
-    const bool asks = needs_confirmation(inv_, caller_) && !names_.empty() && has_disk_;
+    const bool asks = needs_confirmation(inv_, caller_) && !names_.empty() && would_lose_disk_;
     if (!asks) return start_more_tasks({.what = kind::send}, now);
-    name_list some;
-    for (const auto& name : names_) some.add(name);
+    name_list listed_names;
+    for (const auto& name : names_) listed_names.add(name);
     task::step out{.what = kind::ask};
     const std::string disks = names_.size() == 1 ? "its disk?" : "their disks?";
     std::string kept;
-    for (const auto& name : attached_)
+    for (const auto& name : kept_disks_)
       kept += (kept.empty() ? " Attached disks are kept: " : ", ") + name;
-    out.question = "Delete " + some.text() + (inv_.has("--now") ? " permanently" : "") +
+    out.question = "Delete " + listed_names.text() + (inv_.has("--now") ? " permanently" : "") +
                    (inv_.has("--keep-disk") ? ", and keep " : ", with ") + disks + kept;
     return out;
   }
@@ -183,12 +184,12 @@ class vm_batch final : public procedure {
 
   /// Merges the next step of task `i` into `out`, the step of the whole batch.
   void take(std::size_t i, task::step s, task_clock now, task::step& out) {
-    auto& one = running_.at(i);
+    auto& vm_task = running_.at(i);
     for (auto& r : s.send) {
-      requests_.emplace_back(i, one.requests_sent++);
+      requests_.emplace_back(i, vm_task.requests_sent++);
       out.send.push_back(std::move(r));
     }
-    if (s.what == kind::wait || s.wait_ms != 0) one.timer_ms = now.mono_ms + s.wait_ms;
+    if (s.what == kind::wait || s.wait_ms != 0) vm_task.timer_ms = now.mono_ms + s.wait_ms;
     if (s.what != kind::finish) return;
     results_[i] = std::move(*s.result);
     results_[i].about = names_[i];
@@ -211,7 +212,7 @@ class vm_batch final : public procedure {
     }
     if (running_.empty()) return finish_with(combined_result());
     std::uint64_t next = never;
-    for (const auto& [i, one] : running_) next = std::min(next, one.timer_ms);
+    for (const auto& [i, vm_task] : running_) next = std::min(next, vm_task.timer_ms);
     if (next != never)
       out.wait_ms = static_cast<std::uint32_t>(next > now.mono_ms ? next - now.mono_ms : 1);
     return out;
@@ -243,13 +244,13 @@ class vm_batch final : public procedure {
   std::uint32_t timeout_ms_;
   caller caller_;
   deadline deadline_;
-  std::optional<pages> list_;  // set while --label is being resolved
+  std::optional<pages> label_pages_;  // set while --label is being resolved
   std::vector<std::string> names_;
-  bool awaits_vm_ = false;                  // waiting for the details of the only named VM
-  bool has_disk_ = true;                    // false once it is known that no disk would be lost
-  bool awaits_level_ = false;               // waiting for the cluster's feature level
-  std::vector<std::string> attached_;       // that VM's attached disks, which are kept
-  std::map<std::size_t, running> running_;  // by index in names_
+  bool awaits_vm_ = false;               // waiting for the details of the only named VM
+  bool would_lose_disk_ = true;          // false once it is known that no disk would be lost
+  bool awaits_level_ = false;            // waiting for the cluster's feature level
+  std::vector<std::string> kept_disks_;  // that VM's attached disks, which are kept
+  std::map<std::size_t, running_task> running_;  // by index in names_
   std::size_t started_ = 0;
   std::vector<command_result> results_;  // by index in names_
   // For each request sent: the index of its task, and the request's number within that task.

@@ -144,7 +144,7 @@ tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation
 
 // ---------------------------------------------------------------- polling a guest command
 
-task::step guest_run::ask() const {
+task::step guest_run::next_request() const {
   pb::Query query;
   auto& exec = *query.mutable_guest_exec();
   exec = exec_request_;
@@ -158,15 +158,15 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
     exec_request_.set_step(pb::GuestExec::WAIT);
     exec_request_.clear_argv();
     exec_request_.clear_input();
-    timeout_ = deadline{now, timeout_ms};
-    return ask();
+    retry_deadline_ = deadline{now, timeout_ms};
+    return next_request();
   }
-  if (!timeout_) return wait_for_guest(got.failure, now);
+  if (!retry_deadline_) return wait_for_guest(got.failure, now);
   // A reply with a log index is the node's final result for the command, so it is not retried.
   const auto code = got.failure.code;
   const bool is_lost = !got.index && (is_transient_failure(got) || code == errc::no_leader ||
                                       code == errc::not_leader || code == errc::leadership_lost);
-  if (is_lost && !timeout_->passed(now))
+  if (is_lost && !retry_deadline_->passed(now))
     return task::step{.what = task::step::kind::wait, .wait_ms = exec_retry_ms};
   // The command has already started, so the error code must not imply that it had no effect.
   if (outcome_of(code) == outcome::fail) {
@@ -199,7 +199,7 @@ request guest_run::cancel() const {
 
 // ---------------------------------------------------------------- results
 
-std::string errors_of_guest(const command_result& r) {
+std::string guest_stderr_text(const command_result& r) {
   if (!r.ok() || !r.answer) return {};
   const auto& o = r.answer->guest_output();
   if (!o.truncated()) return o.err();

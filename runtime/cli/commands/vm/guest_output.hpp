@@ -10,7 +10,7 @@ namespace blixard::cli {
 
 /// Returns the guest command's stderr, to be printed in addition to render_text(). The bytes come
 /// from the guest and are not sanitised for a terminal.
-[[nodiscard]] std::string errors_of_guest(const command_result& r);
+[[nodiscard]] std::string guest_stderr_text(const command_result& r);
 /// Returns the exit code for `ctl`: the guest command's exit code if a command ran, otherwise
 /// ctl_exit_code().
 [[nodiscard]] int exit_code_of(const command_result& r);

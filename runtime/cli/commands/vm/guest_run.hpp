@@ -29,7 +29,7 @@ class guest_run {
       : exec_request_(std::move(exec_request)), boot_wait_ms_(boot_wait_ms) {}
 
   /// Returns the next request. Also call this after a wait.
-  [[nodiscard]] task::step ask() const;
+  [[nodiscard]] task::step next_request() const;
   /// Handles a reply and returns the next step. Returns nullopt if the command has finished; `got`
   /// then holds the result.
   [[nodiscard]] std::optional<task::step> take(command_result& got, task_clock now);
@@ -45,7 +45,7 @@ class guest_run {
   std::uint32_t boot_wait_ms_;
   std::optional<deadline> boot_deadline_;
   std::uint32_t pause_ms_ = 0;
-  std::optional<deadline> timeout_;  // unset until the VM's node first replies
+  std::optional<deadline> retry_deadline_;  // unset until the VM's node first replies
 };
 
 /// Builds a request that any node accepts and forwards to the node of the VM named in `query`.

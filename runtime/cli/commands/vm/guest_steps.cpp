@@ -51,14 +51,14 @@ class guest_exec final : public procedure {
   }
 
   task::step start(task_clock /*now*/) override {
-    return run_ ? run_->ask() : finish_with(exec_request_.error());
+    return run_ ? run_->next_request() : finish_with(exec_request_.error());
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
     auto next = run_->take(got, now);
     return next ? std::move(*next) : finish_with(std::move(got));
   }
-  task::step on_timer(task_clock /*now*/) override { return run_->ask(); }
+  task::step on_timer(task_clock /*now*/) override { return run_->next_request(); }
   std::vector<request> cleanup_requests() override {
     return run_ ? std::vector{run_->cancel()} : std::vector<request>{};
   }
@@ -70,8 +70,8 @@ class guest_exec final : public procedure {
 
 // ---------------------------------------------------------------- vm copy
 
-constexpr std::uint32_t script_ms = 120'000;
-constexpr std::uint32_t chunk_ms = 60'000;
+constexpr std::uint32_t script_timeout_ms = 120'000;
+constexpr std::uint32_t chunk_timeout_ms = 60'000;
 constexpr int chunk_attempts_max = 5;
 constexpr std::uint32_t chunk_retry_ms = 1000;
 /// The most that is read from a file that reports a size of 0, such as a file in /proc.
@@ -116,68 +116,72 @@ class guest_copy : public procedure {
     if (!run_) return on_chunk_reply(got);
     if (auto next = run_->take(got, now)) return std::move(*next);
     run_.reset();
-    if (failed_) return finish_with(*failed_);
+    if (pending_error_) return finish_with(*pending_error_);
     if (!got.ok()) return fail(got.failure);
     const auto& output = got.answer->guest_output();
-    if (output.exit_code() == 0) return script_ended(output.out());
+    if (output.exit_code() == 0) return on_script_done(output.out());
     return fail(
         make_error(output.exit_code() == exit_not_found ? errc::not_found : errc::invalid_argument,
                    "in VM '" + guest_end_.vm +
                        "': " + excerpt(output.err().substr(0, output.err().find('\n')))));
   }
-  task::step on_timer(task_clock /*now*/) final { return run_ ? run_->ask() : next_chunk(); }
+  task::step on_timer(task_clock /*now*/) final {
+    return run_ ? run_->next_request() : next_chunk();
+  }
   std::vector<request> cleanup_requests() final {
-    return unfinished_.empty() ? std::vector<request>{} : run(remove_script, {unfinished_}).send;
+    return guest_temp_path_.empty() ? std::vector<request>{}
+                                    : run_script(remove_script, {guest_temp_path_}).send;
   }
 
  protected:
-  [[nodiscard]] virtual task::step script_ended(const std::string& printed) = 0;
+  [[nodiscard]] virtual task::step on_script_done(const std::string& printed) = 0;
   /// Requests the chunk at offset done_, or finishes the copy after the last chunk.
   [[nodiscard]] virtual task::step next_chunk() = 0;
-  [[nodiscard]] virtual tl::expected<void, error> chunk_ended(const pb::GuestPiece& chunk) = 0;
+  [[nodiscard]] virtual tl::expected<void, error> on_chunk_done(const pb::GuestPiece& chunk) = 0;
 
-  [[nodiscard]] task::step run(const char* script, std::initializer_list<std::string> words) {
+  [[nodiscard]] task::step run_script(const char* script,
+                                      std::initializer_list<std::string> words) {
     pb::GuestExec exec_request;
     exec_request.set_tenant(tenant_);
     exec_request.set_name(guest_end_.vm);
     exec_request.set_id(random_bits() | 1U);
-    exec_request.set_timeout_ms(script_ms);
+    exec_request.set_timeout_ms(script_timeout_ms);
     for (const char* word : {"/bin/sh", "-c", script, "sh"}) exec_request.add_argv(word);
     for (const auto& word : words) exec_request.add_argv(word);
-    return run_.emplace(std::move(exec_request)).ask();
+    return run_.emplace(std::move(exec_request)).next_request();
   }
 
   [[nodiscard]] task::step send(pb::GuestFile chunk) const {
     chunk.set_tenant(tenant_);
     chunk.set_name(guest_end_.vm);
-    chunk.set_offset(done_);
+    chunk.set_offset(bytes_done_);
     pb::Query query;
     *query.mutable_guest_file() = std::move(chunk);
-    auto out = send_one(guest_query(query, chunk_ms));
-    if (done_ != 0) out.progress = format_size(done_) + " of " + format_size(size_);
+    auto out = send_one(guest_query(query, chunk_timeout_ms));
+    if (bytes_done_ != 0) out.progress = format_size(bytes_done_) + " of " + format_size(size_);
     return out;
   }
 
   /// Removes the temporary file in the guest, if there is one, and then fails with `why`.
   [[nodiscard]] task::step fail(const error& why) {
-    if (unfinished_.empty()) return finish_with(why);
-    failed_ = why;
-    return run(remove_script, {std::exchange(unfinished_, {})});
+    if (guest_temp_path_.empty()) return finish_with(why);
+    pending_error_ = why;
+    return run_script(remove_script, {std::exchange(guest_temp_path_, {})});
   }
 
-  [[nodiscard]] task::step copied(const std::string& to) const {
+  [[nodiscard]] task::step finish_copy(const std::string& to) const {
     auto all = std::make_shared<pb::Answer>();
-    all->mutable_guest_piece()->set_bytes(done_);
+    all->mutable_guest_piece()->set_bytes(bytes_done_);
     all->mutable_guest_piece()->set_path(to);
     return finish_with(command_result{.answer = std::move(all)});
   }
 
   const copy_end guest_end_;
   std::string local_;
-  file_stream* const stream_;  // if not null, replaces the local file
-  std::string unfinished_;     // temporary file in the guest; empty if there is none
+  file_stream* const stream_;    // if not null, replaces the local file
+  std::string guest_temp_path_;  // temporary file in the guest; empty if there is none
   std::uint64_t size_ = 0;
-  std::uint64_t done_ = 0;
+  std::uint64_t bytes_done_ = 0;
 
  private:
   task::step on_chunk_reply(const command_result& got) {
@@ -185,13 +189,13 @@ class guest_copy : public procedure {
       return {.what = task::step::kind::wait, .wait_ms = chunk_retry_ms};
     if (!got.ok()) return fail(got.failure);
     attempts_ = 0;
-    if (const auto ok = chunk_ended(got.answer->guest_piece()); !ok) return fail(ok.error());
+    if (const auto ok = on_chunk_done(got.answer->guest_piece()); !ok) return fail(ok.error());
     return next_chunk();
   }
 
   const std::string tenant_;
   std::optional<guest_run> run_;
-  std::optional<error> failed_;
+  std::optional<error> pending_error_;
   int attempts_ = 0;
 };
 
@@ -211,7 +215,7 @@ class copy_into_guest final : public guest_copy {
           errc::invalid_argument, local_ + " is not a regular file, or its name is not UTF-8",
           "to copy a directory, pack it with tar and unpack it in the guest"));
     size_ = static_cast<std::uint64_t>(opened_stat_.st_size);
-    return run(begin_script, {guest_end_.path, base_name(local_), temporary_});
+    return run_script(begin_script, {guest_end_.path, base_name(local_), temp_suffix_});
   }
 
  private:
@@ -223,16 +227,17 @@ class copy_into_guest final : public guest_copy {
                                     "such as " + guest_end_.vm + ":/tmp/app.conf"));
     size_ = stream_->unread();
     opened_stat_.st_mode = default_file_mode;
-    return run(begin_script, {guest_end_.path, "", temporary_});
+    return run_script(begin_script, {guest_end_.path, "", temp_suffix_});
   }
 
-  task::step script_ended(const std::string& printed) override {
-    if (!target_.empty()) return copied(guest_end_.vm + ":" + target_);
+  task::step on_script_done(const std::string& printed) override {
+    if (!target_.empty()) return finish_copy(guest_end_.vm + ":" + target_);
     if (!printed.starts_with('/') || !is_utf8(printed) || printed.size() > guest_limits::path_bytes)
       return fail(
           make_error(errc::invalid_argument, "the guest did not return a valid destination path"));
     target_ = printed;
-    unfinished_ = target_.substr(0, target_.rfind('/') + 1) + "." + base_name(target_) + temporary_;
+    guest_temp_path_ =
+        target_.substr(0, target_.rfind('/') + 1) + "." + base_name(target_) + temp_suffix_;
     return next_chunk();
   }
 
@@ -241,7 +246,7 @@ class copy_into_guest final : public guest_copy {
   [[nodiscard]] std::optional<std::string> read_local(std::size_t bytes) const {
     std::string data(bytes, '\0');
     struct stat current {};
-    const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(done_));
+    const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(bytes_done_));
     if (n != static_cast<ssize_t>(data.size()) || ::fstat(file_.get(), &current) != 0 ||
         current.st_mtim.tv_sec != opened_stat_.st_mtim.tv_sec ||
         current.st_mtim.tv_nsec != opened_stat_.st_mtim.tv_nsec)
@@ -250,28 +255,28 @@ class copy_into_guest final : public guest_copy {
   }
 
   task::step next_chunk() override {
-    const auto bytes = std::min<std::uint64_t>(guest_limits::chunk_bytes, size_ - done_);
+    const auto bytes = std::min<std::uint64_t>(guest_limits::chunk_bytes, size_ - bytes_done_);
     if (!data_) data_ = stream_ != nullptr ? stream_->take(bytes) : read_local(bytes);
     if (!data_ && stream_ != nullptr) return wait_for_stream();
     if (!data_) return fail(make_error(errc::conflict, local_ + " changed during the copy"));
     if (data_->empty()) {
       const auto mode = opened_stat_.st_mode & mode_bits;
       const auto octal = std::to_string((mode >> 6U) * 100 + (mode >> 3U & 7U) * 10 + (mode & 7U));
-      return run(end_script, {unfinished_, target_, octal});
+      return run_script(end_script, {guest_temp_path_, target_, octal});
     }
     pb::GuestFile chunk;
-    chunk.set_path(unfinished_);
+    chunk.set_path(guest_temp_path_);
     chunk.set_data(*data_);
     return send(std::move(chunk));
   }
 
-  tl::expected<void, error> chunk_ended(const pb::GuestPiece& /*chunk*/) override {
-    done_ += data_->size();
+  tl::expected<void, error> on_chunk_done(const pb::GuestPiece& /*chunk*/) override {
+    bytes_done_ += data_->size();
     data_.reset();
     return {};
   }
 
-  const std::string temporary_ = ".blixard-" + hex_digits(random_bits());
+  const std::string temp_suffix_ = ".blixard-" + hex_digits(random_bits());
   unique_fd file_;
   struct stat opened_stat_ {};
   std::string target_;
@@ -287,13 +292,13 @@ class copy_out_of_guest final : public guest_copy {
     std::error_code ignored;
     if (stream_ == nullptr && fs::is_directory(local_, ignored))
       local_ = (fs::path{local_} / base_name(guest_end_.path)).string();
-    return run(stat_script, {guest_end_.path});
+    return run_script(stat_script, {guest_end_.path});
   }
 
  private:
   /// Parses the size and mode that the guest printed. The guest is not trusted: at most that size
   /// is written locally.
-  task::step script_ended(const std::string& printed) override {
+  task::step on_script_done(const std::string& printed) override {
     const auto* const last = printed.data() + printed.size();
     const auto size = std::from_chars(printed.data(), last, size_);
     unsigned mode = 0;
@@ -313,7 +318,7 @@ class copy_out_of_guest final : public guest_copy {
   }
 
   [[nodiscard]] std::uint32_t next_chunk_size() const {
-    const auto left = (size_ == 0 ? unsized_max_bytes : size_) - done_;
+    const auto left = (size_ == 0 ? unsized_max_bytes : size_) - bytes_done_;
     return static_cast<std::uint32_t>(std::min<std::uint64_t>(guest_limits::chunk_bytes, left));
   }
 
@@ -328,16 +333,16 @@ class copy_out_of_guest final : public guest_copy {
     if (size_ == 0 && !at_eof_)
       return fail(make_error(errc::too_large,
                              guest_end_.path + " reports a size of 0 and is too long to copy"));
-    if (stream_ != nullptr) return copied(local_);
+    if (stream_ != nullptr) return finish_copy(local_);
     if (const auto placed = file_->end().and_then([&] { return file_->place(); }); !placed)
       return fail(placed.error());
-    return copied(local_);
+    return finish_copy(local_);
   }
 
-  tl::expected<void, error> chunk_ended(const pb::GuestPiece& chunk) override {
+  tl::expected<void, error> on_chunk_done(const pb::GuestPiece& chunk) override {
     const auto data = std::string_view{chunk.data()}.substr(0, next_chunk_size());
     at_eof_ = data.empty();
-    const auto at = std::exchange(done_, done_ + data.size());
+    const auto at = std::exchange(bytes_done_, bytes_done_ + data.size());
     if (stream_ == nullptr) return file_->write(at, data);
     // Announce no size: a file may be shorter than its reported size, as files in /sys are.
     if (at == 0) stream_->open(base_name(guest_end_.path), std::nullopt);

@@ -13,9 +13,10 @@ namespace {
 /// Builds a comma-separated list of pending changes, most in the form "NEW instead of CURRENT".
 class changes {
  public:
-  void add(bool differs, const std::string& what, const std::string& then, const std::string& now) {
+  void add(bool differs, const std::string& what, const std::string& upcoming,
+           const std::string& now) {
     const auto or_none = [](const std::string& value) { return value.empty() ? "none" : value; };
-    if (differs) append_change(what + or_none(then) + " instead of " + or_none(now));
+    if (differs) append_change(what + or_none(upcoming) + " instead of " + or_none(now));
   }
   void append_change(const std::string& change) { text_ += (text_.empty() ? "" : ", ") + change; }
   [[nodiscard]] const std::string& text() const noexcept { return text_; }
@@ -24,7 +25,7 @@ class changes {
   std::string text_;
 };
 
-std::string forwards_of(const pb::VmSpec& spec) {
+std::string forwarded_ports_text(const pb::VmSpec& spec) {
   std::string out;
   for (const auto& p : spec.ports())
     out +=
@@ -41,48 +42,50 @@ std::string command_line_text(const pb::ProcessImage& process) {
 }
 
 /// Adds the changes to vCPUs, memory and ports that the node could not apply to the running VM.
-void add_size(const pb::Vm& vm, changes& to) {
+void add_resource_changes(const pb::Vm& vm, changes& to) {
   if (!vm.has_runs_as()) return;
-  const auto& has = vm.runs_as();
+  const auto& current = vm.runs_as();
   const auto& pending = vm.spec();
-  if (has.vcpus() != pending.vcpus())
+  if (current.vcpus() != pending.vcpus())
     to.append_change(std::to_string(pending.vcpus()) + " vcpus instead of " +
-                     std::to_string(has.vcpus()));
-  if (has.memory_bytes() != pending.memory_bytes())
+                     std::to_string(current.vcpus()));
+  if (current.memory_bytes() != pending.memory_bytes())
     to.append_change(format_size(pending.memory_bytes()) + " of memory instead of " +
-                     format_size(has.memory_bytes()));
-  to.add(forwards_of(has) != forwards_of(pending), "ports ", forwards_of(pending),
-         forwards_of(has));
+                     format_size(current.memory_bytes()));
+  to.add(forwarded_ports_text(current) != forwarded_ports_text(pending), "ports ",
+         forwarded_ports_text(pending), forwarded_ports_text(current));
 }
 
 /// Adds the changes that always require a restart.
-void add_next(const pb::Vm& vm, changes& to) {
-  const auto& has = vm.spec();
+void add_restart_changes(const pb::Vm& vm, changes& to) {
+  const auto& current = vm.spec();
   const auto& next = vm.next();
   if (next.copies() != 0)
     to.append_change(std::to_string(next.copies()) +
                      (next.copies() == 1 ? " disk replica" : " disk replicas"));
   to.add(next.has_copy_lag_seconds(), "replica lag ",
          std::to_string(next.copy_lag_seconds()) + " s",
-         std::to_string(has.copy_lag_seconds()) + " s");
-  pb::Vm then;
-  *then.mutable_nics() = next.nics();
-  const bool has_other_macs = !next.nics().empty() && given_macs_text(then) != given_macs_text(vm);
-  to.add(!next.nics().empty() && (!has_other_macs || addresses_text(then) != addresses_text(vm)),
-         "address ", addresses_text(then), addresses_text(vm));
-  to.add(has_other_macs, "MAC address ", given_macs_text(then), given_macs_text(vm));
+         std::to_string(current.copy_lag_seconds()) + " s");
+  pb::Vm upcoming;
+  *upcoming.mutable_nics() = next.nics();
+  const bool has_other_macs =
+      !next.nics().empty() && given_macs_text(upcoming) != given_macs_text(vm);
+  to.add(
+      !next.nics().empty() && (!has_other_macs || addresses_text(upcoming) != addresses_text(vm)),
+      "address ", addresses_text(upcoming), addresses_text(vm));
+  to.add(has_other_macs, "MAC address ", given_macs_text(upcoming), given_macs_text(vm));
   if (next.has_screen()) to.append_change(next.screen() ? "a screen" : "no screen");
   const auto& next_boot = next.qemu();
   if (next.has_qemu()) {
-    to.add(next_boot.kernel() != has.qemu().kernel(), "kernel ", next_boot.kernel(),
-           has.qemu().kernel());
-    to.add(next_boot.initrd() != has.qemu().initrd(), "initrd ", next_boot.initrd(),
-           has.qemu().initrd());
-    to.add(next_boot.append() != has.qemu().append(), "append ", next_boot.append(),
-           has.qemu().append());
+    to.add(next_boot.kernel() != current.qemu().kernel(), "kernel ", next_boot.kernel(),
+           current.qemu().kernel());
+    to.add(next_boot.initrd() != current.qemu().initrd(), "initrd ", next_boot.initrd(),
+           current.qemu().initrd());
+    to.add(next_boot.append() != current.qemu().append(), "append ", next_boot.append(),
+           current.qemu().append());
   }
   to.add(next.has_process(), "command ", command_line_text(next.process()),
-         command_line_text(has.process()));
+         command_line_text(current.process()));
 }
 
 }  // namespace
@@ -90,9 +93,9 @@ void add_next(const pb::Vm& vm, changes& to) {
 std::string next_start_text(const pb::Vm& vm) {
   changes out;
   if (vm.desired() == pb::DESIRED_DELETED) return {};  // a deleted VM does not start again
-  add_size(vm, out);
+  add_resource_changes(vm, out);
   if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.append_change(cpu);
-  add_next(vm, out);
+  add_restart_changes(vm, out);
   if (const auto devices = next_devices_text(vm); !devices.empty()) out.append_change(devices);
   if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
     out.append_change("on another node: '" +
@@ -108,9 +111,9 @@ json next_start_json(const pb::Vm& vm) {
   if (next.copies() != 0) out["copies"] = next.copies();
   if (next.has_copy_lag_seconds()) out["copy_lag_seconds"] = next.copy_lag_seconds();
   if (next.has_screen()) out["screen"] = next.screen();
-  pb::Vm then;
-  *then.mutable_nics() = next.nics();
-  if (!next.nics().empty()) out["nics"] = nics_json(then);
+  pb::Vm upcoming;
+  *upcoming.mutable_nics() = next.nics();
+  if (!next.nics().empty()) out["nics"] = nics_json(upcoming);
   if (next.has_qemu()) {
     out["kernel"] = next.qemu().kernel();
     out["initrd"] = next.qemu().initrd();

@@ -92,14 +92,14 @@ class screenshot_download final : public procedure {
     auto got = result_of(r);
     if (!got.ok()) return finish_with(std::move(got));
     if (const auto why = screen_failure_of(got); why.code != errc::ok) return finish_with(why);
-    const auto ok = put(got.answer->screen());
+    const auto ok = write_chunk(got.answer->screen());
     return ok ? next_chunk() : finish_with(ok.error());
   }
 
   task::step on_timer(task_clock /*now*/) override { return next_chunk(); }
 
  private:
-  tl::expected<void, error> put(const pb::ScreenPiece& chunk) {
+  tl::expected<void, error> write_chunk(const pb::ScreenPiece& chunk) {
     constexpr std::size_t head_bytes = 24;
     const std::string_view data = chunk.data();
     const auto at = call_.offset();

@@ -147,7 +147,7 @@ result vm_logs(const invocation& i, const request_context& c) {
   logs.set_name(i.args[0]);
   logs.set_lines(static_cast<std::uint32_t>(*lines));
   logs.set_after(i.value("--after").value_or(""));
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result vm_explain(const invocation& i, const request_context& c) {
@@ -155,16 +155,16 @@ result vm_explain(const invocation& i, const request_context& c) {
   pb::Query query;
   if (i.has("--reach")) {
     if (auto ok = fill_reach(i, *query.mutable_vm_reach()); !ok) return tl::unexpected(ok.error());
-    return ask(query, i, c);
+    return read_request(query, i, c);
   }
   query.mutable_vm_explain()->set_tenant(tenant_of(i));
   query.mutable_vm_explain()->set_name(i.args[0]);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 // ---------------------------------------------------------------- output
 
-std::string three_digits(double value) {
+std::string three_decimals(double value) {
   std::array<char, 32> text{};
   const auto end = std::to_chars(text.begin(), text.end(), value, std::chars_format::fixed, 3).ptr;
   return {text.data(), end};
@@ -178,7 +178,7 @@ std::string candidate_text(const pb::Decision& d, const pb::NodeScore& c) {
   auto out =
       own_score < 0
           ? "last resort: the VM has failed on this node, or its anti-affinity group is full there"
-          : "score " + three_digits(own_score);
+          : "score " + three_decimals(own_score);
   if (d.spread().empty()) return out;
   const auto zone = c.zone().empty() ? "no " + d.spread() : d.spread() + " " + c.zone();
   const auto others = c.zone_vms() == 0   ? std::string{"no other VM"}
@@ -246,7 +246,7 @@ json lines_json(const command_result& r, const invocation* inv) {
 result build::vm_list(const invocation& i, const request_context& c) {
   pb::Query query;
   if (auto ok = fill_list(i, *query.mutable_vm_list()); !ok) return tl::unexpected(ok.error());
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 result build::vm_show(const invocation& i, const request_context& c) {
@@ -254,19 +254,19 @@ result build::vm_show(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_vm_show()->set_tenant(tenant_of(i));
   query.mutable_vm_show()->set_name(i.args[0]);
-  return ask(query, i, c);
+  return read_request(query, i, c);
 }
 
 void build::filter_vm_list(const invocation& list, pb::VmItems& items) {
   pb::VmList wanted;
   if (!fill_list(list, wanted)) return;  // invalid flags: no request was sent
-  const auto is_other = [&](const pb::Vm& vm) {
+  const auto is_filtered_out = [&](const pb::Vm& vm) {
     return (wanted.node() != 0 && wanted.node() != vm.node()) ||
            (!wanted.tenant().empty() && wanted.tenant() != vm.spec().tenant()) ||
            !is_in_phases(vm, wanted) || !satisfies(vm.spec().labels(), wanted.labels());
   };
   auto& vms = *items.mutable_vms();
-  vms.erase(std::remove_if(vms.begin(), vms.end(), is_other), vms.end());
+  vms.erase(std::remove_if(vms.begin(), vms.end(), is_filtered_out), vms.end());
 }
 
 namespace {

@@ -63,7 +63,7 @@ pb::VmSpec template_of(pb::Vm vm) {
   return out;
 }
 
-tl::expected<pb::VmSpec, error> spec_for(const invocation& i, pb::VmSpec spec) {
+tl::expected<pb::VmSpec, error> spec_from_flags(const invocation& i, pb::VmSpec spec) {
   spec.set_name(i.args[0]);
   spec.set_tenant(tenant_of(i));
   spec.set_desired(i.has("--stopped") ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
@@ -77,7 +77,7 @@ tl::expected<pb::VmSpec, error> spec_for(const invocation& i, pb::VmSpec spec) {
 
 /// Validates the names and flags for several VMs, so that no VM is created if any of the input is
 /// invalid.
-checked check_several(const invocation& i) {
+checked validate_batch(const invocation& i) {
   for (const char* flag : {"--ip", "--mac", "--uuid", "--hostname", "--publish", "--disk-image"})
     if (i.has(flag))
       return refuse(std::string{flag} + " applies to a single VM, but " +
@@ -88,7 +88,7 @@ checked check_several(const invocation& i) {
     one.args = {name};
     if (auto ok = check_vm(one); !ok) return ok;
   }
-  return spec_for(one, {}).map([](const pb::VmSpec&) {});
+  return spec_from_flags(one, {}).map([](const pb::VmSpec&) {});
 }
 
 result create_request(const pb::VmSpec& spec, const invocation& i, const request_context& c) {
@@ -131,8 +131,8 @@ class vm_creation final : public procedure {
 
   task::step start(task_clock now) override {
     if (creates_several(inv_))  // Several names reach this procedure only if invalid.
-      if (const auto ok = check_several(inv_); !ok) return finish_with(ok.error());
-    const auto from_flags = spec_for(inv_, {});  // validate before sending any request
+      if (const auto ok = validate_batch(inv_); !ok) return finish_with(ok.error());
+    const auto from_flags = spec_from_flags(inv_, {});  // validate before sending any request
     if (!from_flags) return finish_with(from_flags.error());
     spec_ = *from_flags;
     if (!has_newer_flags(inv_)) return begin(now);
@@ -152,7 +152,7 @@ class vm_creation final : public procedure {
       case stage::fetch_image:
         return on_image(got, now);
       case stage::create:
-        if (got.failure.code == errc::not_found && lacks_image_)
+        if (got.failure.code == errc::not_found && template_image_deleted_)
           got.failure.hint = "VM " + *inv_.value("--like") +
                              " was created from that image: choose another with --image IMAGE";
         // Whatever the error is, the VM may already exist, so --if-missing looks it up. The
@@ -163,9 +163,9 @@ class vm_creation final : public procedure {
           return finish_with(std::move(got));
         rejection_ = std::move(got);
         stage_ = stage::fetch_existing;
-        return send_one(show(inv_.args[0]));
+        return send_one(vm_show_request(inv_.args[0]));
       case stage::fetch_existing:
-        return finish_with(compare(std::move(got)));
+        return finish_with(compare_with_existing(std::move(got)));
     }
     return finish_with(std::move(got));
   }
@@ -183,10 +183,10 @@ class vm_creation final : public procedure {
     const auto like = inv_.value("--like");
     if (!like) return send_create(pb::VmSpec{spec_}, now);
     stage_ = stage::fetch_template;
-    return send_one(show(*like));
+    return send_one(vm_show_request(*like));
   }
 
-  [[nodiscard]] request show(const std::string& name) const {
+  [[nodiscard]] request vm_show_request(const std::string& name) const {
     pb::Query query;
     query.mutable_vm_show()->set_tenant(tenant_of(inv_));
     query.mutable_vm_show()->set_name(name);
@@ -215,7 +215,7 @@ class vm_creation final : public procedure {
                                                            : " was restored from a backup") +
               ", so it has no image that other VMs can use",
           "choose an image for this VM with --image IMAGE"));
-    const auto spec = spec_for(inv_, template_of(other));
+    const auto spec = spec_from_flags(inv_, template_of(other));
     if (!spec) return finish_with(spec.error());
     if (spec->image().empty()) return send_create(*spec, now);
     stage_ = stage::fetch_image;
@@ -227,7 +227,7 @@ class vm_creation final : public procedure {
 
   /// Enlarges the disk size inherited through --like if the image needs more, then creates the VM.
   task::step on_image(const command_result& got, task_clock now) {
-    lacks_image_ = got.failure.code == errc::not_found && !inv_.has("--image");
+    template_image_deleted_ = got.failure.code == errc::not_found && !inv_.has("--image");
     auto spec = spec_;
     if (got.ok() && !inv_.has("--disk"))
       for (const auto& image : got.answer->images().items())
@@ -249,18 +249,19 @@ class vm_creation final : public procedure {
 
   /// Returns the existing VM if it matches the request. Otherwise returns the error of the create
   /// request, listing the differing flags if the VM exists.
-  command_result compare(command_result got) {
+  command_result compare_with_existing(command_result got) {
     if (!got.ok()) return std::move(rejection_);
     const auto& vm = got.answer->vm();
     if (vm.desired() == pb::DESIRED_DELETED) return std::move(rejection_);
-    const auto others = flags_that_differ(spec_, vm);
-    if (others.empty()) return got;
+    const auto differing_flags = flags_that_differ(spec_, vm);
+    if (differing_flags.empty()) return got;
     std::string names;
-    for (const auto flag : others) names += (names.empty() ? "" : ", ") + std::string{flag};
+    for (const auto flag : differing_flags)
+      names += (names.empty() ? "" : ", ") + std::string{flag};
     rejection_.failure.code = errc::already_exists;
     rejection_.failure.message =
         "VM " + shown_name(vm.spec()) + " already exists and differs in " + names;
-    rejection_.failure.hint = matching_hint(vm.spec(), others);
+    rejection_.failure.hint = matching_hint(vm.spec(), differing_flags);
     return std::move(rejection_);
   }
 
@@ -268,11 +269,11 @@ class vm_creation final : public procedure {
   /// command.
   [[nodiscard]] std::string matching_hint(const pb::VmSpec& vm,
                                           std::vector<std::string_view> flags) const {
-    const auto is_named = [&](std::string_view flag) {
+    const auto is_listed = [&](std::string_view flag) {
       return std::ranges::find(flags, flag) != flags.end();
     };
     for (const auto& [one, other] : linked_flags)
-      if (is_named(one) && !is_named(other) && inv_.has(other)) flags.push_back(other);
+      if (is_listed(one) && !is_listed(other) && inv_.has(other)) flags.push_back(other);
     std::string command = command_about("vm set", vm.tenant(), vm.name());
     for (const auto flag : flags) {
       const bool can_be_set =
@@ -291,20 +292,20 @@ class vm_creation final : public procedure {
   const operation_id op_;
   stage stage_ = stage::create;
   pb::VmSpec spec_;
-  bool lacks_image_ = false;  // the image of the --like VM has been deleted
+  bool template_image_deleted_ = false;  // the image of the --like VM has been deleted
   command_result rejection_;
 };
 
 }  // namespace
 
 result build::vm_create(const invocation& i, const request_context& c) {
-  const auto spec = spec_for(i, {});
+  const auto spec = spec_from_flags(i, {});
   return spec ? create_request(*spec, i, c) : tl::unexpected(spec.error());
 }
 
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
   if (creates_several(plan.inv))
-    return check_several(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
+    return validate_batch(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
   if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") && !has_newer_flags(plan.inv))
     return nullptr;
   return std::make_unique<vm_creation>(plan);

@@ -40,7 +40,7 @@ json names_json(const repeated_names& names) {
   return json(std::vector(names.begin(), names.end()));
 }
 
-const char* first_boot_place(bool cdrom_first) { return cdrom_first ? "cdrom" : "disk"; }
+const char* boot_device_name(bool cdrom_first) { return cdrom_first ? "cdrom" : "disk"; }
 
 }  // namespace
 
@@ -156,7 +156,7 @@ void add_devices(const pb::Vm& vm, text_fields& to) {
 
 json devices_json(const pb::Vm& vm) {
   const auto& spec = vm.spec();
-  return {{"cdroms", names_json(spec.cdroms())},   {"boot", first_boot_place(spec.cdrom_first())},
+  return {{"cdroms", names_json(spec.cdroms())},   {"boot", boot_device_name(spec.cdrom_first())},
           {"watchdog", spec.watchdog()},           {"return_memory", spec.returns_memory()},
           {"of_host", names_json(spec.devices())}, {"reason", vm.devices_reason()}};
 }
@@ -186,7 +186,7 @@ void add_next_devices(const pb::Vm& vm, json& to) {
   const auto& pending = vm.next().devices();
   if (pending.cdroms_size() != has.cdroms_size()) to["cdroms"] = names_json(pending.cdroms());
   if (pending.cdrom_first() != has.cdrom_first())
-    to["boot"] = first_boot_place(pending.cdrom_first());
+    to["boot"] = boot_device_name(pending.cdrom_first());
   if (pending.watchdog() != has.watchdog()) to["watchdog"] = pending.watchdog();
   if (pending.returns_memory() != has.returns_memory())
     to["return_memory"] = pending.returns_memory();

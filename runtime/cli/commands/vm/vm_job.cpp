@@ -23,10 +23,10 @@ constexpr std::uint32_t first_pause_ms = 25;
 constexpr std::uint32_t longest_pause_ms = 500;
 constexpr std::uint32_t job_poll_timeout_ms = 5'000;
 /// How long to keep polling while no node replies.
-constexpr std::uint32_t job_timeout_ms = 60'000;
+constexpr std::uint32_t job_retry_window_ms = 60'000;
 /// Fetch this many events, because rejected commands and notices of dropped events may follow the
 /// job's last event.
-constexpr std::uint32_t job_events = 100;
+constexpr std::uint32_t job_events_max = 100;
 
 bool can_retry_job_poll(const command_result& r) {
   const auto code = r.failure.code;
@@ -47,37 +47,38 @@ const pb::Event* last_job_end(const pb::EventItems& events) {
 class job_wait final : public procedure {
  public:
   job_wait(const procedure_plan& plan, std::optional<command_result> missing)
-      : inv_(plan.inv), missing_(std::move(missing)), has_ended_(missing_.has_value()) {}
+      : inv_(plan.inv), not_found_(std::move(missing)), has_ended_(not_found_.has_value()) {}
 
-  task::step start(task_clock /*now*/) override { return ask(); }
-  task::step on_timer(task_clock /*now*/) override { return ask(); }
+  task::step start(task_clock /*now*/) override { return send_query(); }
+  task::step on_timer(task_clock /*now*/) override { return send_query(); }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
-    if (!is_wait_vm() && can_retry_job_poll(got) && timeout_ && !timeout_->passed(now))
+    if (!is_wait_vm() && can_retry_job_poll(got) && retry_deadline_ &&
+        !retry_deadline_->passed(now))
       return pause();
-    timeout_ = deadline{now, job_timeout_ms};
+    retry_deadline_ = deadline{now, job_retry_window_ms};
     if (has_ended_) return finish_with(outcome(std::move(got)));
     if (got.failure.code == errc::not_found) {
-      missing_ = std::move(got);
+      not_found_ = std::move(got);
       has_ended_ = true;
-      return ask();
+      return send_query();
     }
     if (!got.ok()) return finish_with(std::move(got));
     const auto& vm = got.answer->vm();
     if (!vm.has_lifetime())
       return finish_with(make_error(
           errc::invalid_state, "VM " + shown_name(vm.spec()) + " has neither --ttl nor --on-exit",
-          "`" + about("wait vm") + " --for stopped` waits until the VM has stopped"));
+          "`" + command_for_vm("wait vm") + " --for stopped` waits until the VM has stopped"));
     // If the VM is being deleted, keep waiting: its name and capacity are released only when the
     // deletion is complete.
     has_ended_ = vm.lifetime().has_end() && vm.desired() != pb::DESIRED_DELETED;
-    return has_ended_ ? ask() : pause();
+    return has_ended_ ? send_query() : pause();
   }
 
  private:
   [[nodiscard]] bool is_wait_vm() const { return inv_.spec->act == action::wait_vm; }
-  [[nodiscard]] std::string about(std::string_view command) const {
+  [[nodiscard]] std::string command_for_vm(std::string_view command) const {
     return command_about(command, build::tenant_of(inv_), inv_.arg(0));
   }
 
@@ -86,7 +87,7 @@ class job_wait final : public procedure {
     return {.what = task::step::kind::wait, .wait_ms = pause_ms_};
   }
 
-  [[nodiscard]] task::step ask() const {
+  [[nodiscard]] task::step send_query() const {
     request_context c;
     c.timeout_ms = job_poll_timeout_ms;
     if (!has_ended_) return send_one(build::vm_show(inv_, c));
@@ -95,10 +96,10 @@ class job_wait final : public procedure {
     wanted.set_noun("vm");
     wanted.set_tenant(build::tenant_of(inv_));
     wanted.set_name(inv_.args[0]);
-    wanted.set_limit(job_events);
+    wanted.set_limit(job_events_max);
     wanted.add_kinds("vm.job_ended");
     // Also fetch creations, so that the end of an earlier VM with this name is not reported.
-    if (missing_)
+    if (not_found_)
       for (const char* kind : {"vm.create", "vm.undelete"}) wanted.add_kinds(kind);
     return send_one(build::make_request(frame_kind::query, query, c));
   }
@@ -107,19 +108,20 @@ class job_wait final : public procedure {
     const auto* end = events.ok() ? last_job_end(events.answer->events()) : nullptr;
     if (end != nullptr) return is_wait_vm() ? deleted_result(*end) : as_exec_result(*end, events);
     if (!events.ok() && !is_wait_vm()) return events;
-    if (missing_) return std::move(*missing_);
+    if (not_found_) return std::move(*not_found_);
     return result_of(make_error(errc::not_found,
                                 "the event that recorded the job's end has been discarded",
-                                "`" + about("vm show") + "` shows how the job ended"));
+                                "`" + command_for_vm("vm show") + "` shows how the job ended"));
   }
 
   /// Returns the result of `wait vm` for a deleted job. A deleted job satisfies `--for stopped`.
   [[nodiscard]] command_result deleted_result(const pb::Event& end) {
-    auto out = std::move(*missing_);
-    out.failure = inv_.value("--for") == "stopped"
-                      ? error{errc::ok, {}, {}, 0}
-                      : make_error(errc::not_found, end.text() + "; the VM has been deleted",
-                                   "`" + about("wait job") + "` prints the job's last output");
+    auto out = std::move(*not_found_);
+    out.failure =
+        inv_.value("--for") == "stopped"
+            ? error{errc::ok, {}, {}, 0}
+            : make_error(errc::not_found, end.text() + "; the VM has been deleted",
+                         "`" + command_for_vm("wait job") + "` prints the job's last output");
     return out;
   }
 
@@ -140,9 +142,9 @@ class job_wait final : public procedure {
   }
 
   const invocation inv_;
-  std::optional<command_result> missing_;  // the "not found" reply, if the VM is deleted
-  bool has_ended_;                         // if true, query the events instead of the VM
-  std::optional<deadline> timeout_;        // unset until a node first replies
+  std::optional<command_result> not_found_;  // the "not found" reply, if the VM is deleted
+  bool has_ended_;                           // if true, query the events instead of the VM
+  std::optional<deadline> retry_deadline_;   // unset until a node first replies
   std::uint32_t pause_ms_ = 0;
 };
 

@@ -107,13 +107,14 @@ class migration_watch final : public procedure {
     request_ = std::move(*migration);
     pb::Query query;
     *query.mutable_move_plan() = request_;
-    return send_one(build::ask(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_}));
+    return send_one(
+        build::read_request(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_}));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     auto got = result_of(r);
-    if (which == 0) return begin(std::move(got), now);
-    if (which == 1 && (!got.ok() || !waits_ || got.answer->vm().move_to() == 0))
+    if (which == 0) return send_migration(std::move(got), now);
+    if (which == 1 && (!got.ok() || !wait_for_completion_ || got.answer->vm().move_to() == 0))
       return finish_with(std::move(got));
     if (!got.ok()) {  // a leader election may be in progress
       const auto code = got.failure.code;
@@ -123,8 +124,8 @@ class migration_watch final : public procedure {
     }
     failures_ = 0;
     if (which == 1) {
-      id_ = got.answer->vm().move().index();
-      to_ = got.answer->vm().move_to();
+      migration_id_ = got.answer->vm().move().index();
+      target_node_ = got.answer->vm().move_to();
     }
     return check_progress(std::move(got), now);
   }
@@ -134,9 +135,9 @@ class migration_watch final : public procedure {
   }
 
   [[nodiscard]] std::string background_hint() const override {
-    if (to_ == 0) return {};
-    return "the migration continues: `" + about("vm show") + "` shows its progress, and `" +
-           about("vm migrate") + " --abort` cancels it";
+    if (target_node_ == 0) return {};
+    return "the migration continues: `" + command_for_vm("vm show") +
+           "` shows its progress, and `" + command_for_vm("vm migrate") + " --abort` cancels it";
   }
 
  private:
@@ -144,13 +145,13 @@ class migration_watch final : public procedure {
   static constexpr std::uint32_t poll_timeout_ms = 5'000;
   static constexpr int failures_max = 100;  // consecutive failed polls
 
-  [[nodiscard]] std::string about(const char* command) const {
+  [[nodiscard]] std::string command_for_vm(const char* command) const {
     return command_about(command, request_.tenant(), request_.name());
   }
 
   /// Sends the command. It is sent even if there is no plan: the command then reports the error
   /// itself, or runs on a cluster of an earlier release.
-  task::step begin(command_result planned, task_clock now) {
+  task::step send_migration(command_result planned, task_clock now) {
     const bool has_plan = planned.ok() && planned.answer->has_move_plan();
     if (!has_plan && requires_live(inv_))
       return planned.ok() || planned.failure.code == errc::unsupported
@@ -160,7 +161,7 @@ class migration_watch final : public procedure {
     if (has_plan && planned.answer->move_plan().to() != planned.answer->move_plan().from()) {
       const auto& plan = planned.answer->move_plan();
       note = plan_text(plan, request_.name(), inv_.names());
-      waits_ = !inv_.has("--no-wait");
+      wait_for_completion_ = !inv_.has("--no-wait");
       // Bind the command to the plan that was announced.
       request_.set_to(plan.to());
       request_.clear_anywhere();
@@ -177,35 +178,35 @@ class migration_watch final : public procedure {
   task::step check_progress(command_result got, task_clock now) {
     const auto& vm = got.answer->vm();
     // Below feature level 2, migrations have no id.
-    if (id_ == 0) return finish_with(std::move(got));
-    if (vm.move().index() == id_ && is_stuck(vm))
+    if (migration_id_ == 0) return finish_with(std::move(got));
+    if (vm.move().index() == migration_id_ && is_stuck(vm))
       return finish_with(
           make_error(errc::invalid_state,
                      request_.name() + " was stopped before its disk was copied to node " +
-                         inv_.names().of(to_),
-                     "run `" + about("vm start") +
+                         inv_.names().of(target_node_),
+                     "run `" + command_for_vm("vm start") +
                          "` and migrate again: the disk is copied only while the VM runs"));
-    if (vm.move().index() == id_ || vm.arrival().moved().index() == id_)
+    if (vm.move().index() == migration_id_ || vm.arrival().moved().index() == migration_id_)
       return wait(now, "migrating " + request_.name() + " " + migration_text(vm, inv_.names()));
     const auto& moved = vm.moved();
-    if (moved.index() != id_) {
-      if (vm.node() == to_) return finish_with(std::move(got));
+    if (moved.index() != migration_id_) {
+      if (vm.node() == target_node_) return finish_with(std::move(got));
       const auto last = vm.events().empty() ? std::string{} : vm.events().rbegin()->text();
       return finish_with(make_error(errc::cancelled,
                                     request_.name() + " did not migrate to node " +
-                                        inv_.names().of(to_) + ": " + printable(last),
-                                    "`" + about("vm show") + "` shows the VM's history"));
+                                        inv_.names().of(target_node_) + ": " + printable(last),
+                                    "`" + command_for_vm("vm show") + "` shows the VM's history"));
     }
     if (moved.outcome() == pb::Moved::FAILED)
-      return finish_with(
-          make_error(errc::conflict,
-                     request_.name() + " stays on node " + inv_.names().of(moved.from()) + ": " +
-                         printable(moved.reason()),
-                     "`" + about("vm migrate") + " --cold` shuts down the VM and migrates it"));
+      return finish_with(make_error(
+          errc::conflict,
+          request_.name() + " stays on node " + inv_.names().of(moved.from()) + ": " +
+              printable(moved.reason()),
+          "`" + command_for_vm("vm migrate") + " --cold` shuts down the VM and migrates it"));
     if (moved.outcome() != pb::Moved::ARRIVED)
       return finish_with(make_error(
           errc::conflict, request_.name() + " was migrated, but lost its memory and is restarting",
-          "`" + about("vm show") + "` shows the VM's history"));
+          "`" + command_for_vm("vm show") + "` shows the VM's history"));
     auto note = downtime_text(moved);
     auto step = finish_with(std::move(got));
     step.note = std::move(note);
@@ -227,9 +228,9 @@ class migration_watch final : public procedure {
   const operation_id op_;
   deadline deadline_;
   pb::VmMove request_;
-  bool waits_ = false;
-  std::uint64_t id_ = 0;  // the migration's id (pb::Begun.index)
-  std::uint64_t to_ = 0;  // target node; 0 until the command is answered
+  bool wait_for_completion_ = false;
+  std::uint64_t migration_id_ = 0;  // the migration's id (pb::Begun.index)
+  std::uint64_t target_node_ = 0;   // target node; 0 until the command is answered
   int failures_ = 0;
 };
 

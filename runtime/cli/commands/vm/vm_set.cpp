@@ -97,7 +97,7 @@ void mark_fields(const invocation& i, const Rows& rows,
 }
 
 /// Collects the entries to remove, identified by their keys.
-checked fill_without(const invocation& i, pb::VmSpec& removed) {
+checked fill_removals(const invocation& i, pb::VmSpec& removed) {
   for (const auto& key : i.values("--no-label")) removed.add_labels()->set_key(key);
   for (const auto& key : i.values("--no-env")) removed.mutable_process()->add_env()->set_key(key);
   for (const auto& key : i.values("--no-require"))
@@ -115,14 +115,14 @@ checked fill_without(const invocation& i, pb::VmSpec& removed) {
 
 /// Builds the change request. It holds the given values, and the numbers of the fields that are
 /// replaced rather than merged (runtime/state/rules/vm/vm_changes.cpp).
-tl::expected<pb::VmSet, error> set_of(const invocation& i) {
+tl::expected<pb::VmSet, error> build_vm_set(const invocation& i) {
   pb::VmSet set;
   auto& spec = *set.mutable_spec();
   const auto ok = check_vm(i)
                       .and_then([&] { return fill_spec(i, spec, spec_kind::change); })
                       .and_then([&] { return fill_first_boot(i, spec); })
                       .and_then([&] { return mark_device_fields(i, set); })
-                      .and_then([&] { return fill_without(i, *set.mutable_without()); });
+                      .and_then([&] { return fill_removals(i, *set.mutable_without()); });
   if (!ok) return tl::unexpected(ok.error());
   // Remove the previous constraints on the labels that --require names.
   for (const auto& c : spec.placement().constraints())
@@ -170,7 +170,8 @@ class vm_update final : public procedure {
     switch (stage_) {
       case stage::find_disk:
         if (!got.ok()) return finish_with(std::move(got));
-        return got.answer->vm().spec().disk_bytes() != 0 ? begin(now) : finish_with(no_disk());
+        return got.answer->vm().spec().disk_bytes() != 0 ? begin(now)
+                                                         : finish_with(no_disk_error());
       case stage::check_level:
         if (!got.ok()) return finish_with(std::move(got));
         if (got.answer->status().level() < all_changes_level)
@@ -206,7 +207,7 @@ class vm_update final : public procedure {
     return c;
   }
 
-  [[nodiscard]] error no_disk() const {
+  [[nodiscard]] error no_disk_error() const {
     return make_error(errc::invalid_state,
                       "VM '" + inv_.args[0] + "' has no system disk to enlarge",
                       "you can attach a disk instead: see `help disk attach`");
@@ -222,7 +223,7 @@ class vm_update final : public procedure {
   }
 
   task::step set(task_clock now) {
-    const auto wanted = set_of(inv_);
+    const auto wanted = build_vm_set(inv_);
     if (!wanted) return finish_with(wanted.error());
     if (!has_changes(*wanted)) return end(now);
     stage_ = stage::set;
@@ -232,14 +233,15 @@ class vm_update final : public procedure {
   /// Polls until the node has reported which changes it could apply to the running VM, or the poll
   /// limit is reached.
   task::step poll(command_result got, task_clock now) {
-    set_ = std::move(got);
-    if (!is_being_applied(set_.answer->vm()) || ++polls_ > change_polls_max) return end(now);
+    update_result_ = std::move(got);
+    if (!is_being_applied(update_result_.answer->vm()) || ++polls_ > change_polls_max)
+      return end(now);
     stage_ = stage::poll;
     return {.what = task::step::kind::wait, .wait_ms = change_poll_ms};
   }
 
   task::step end(task_clock now) {
-    if (!inv_.has("--disk")) return finish_with(std::move(set_));
+    if (!inv_.has("--disk")) return finish_with(std::move(update_result_));
     const auto bytes = size_flag(inv_, "--disk");
     pb::Command command;
     auto& disk = *command.mutable_disk_set();
@@ -248,7 +250,8 @@ class vm_update final : public procedure {
     disk.set_bytes(bytes.value_or(0));
     stage_ = stage::grow;
     auto c = context(now);
-    if (set_.answer) c.client.clear();  // the change to the VM has already used the operation id
+    if (update_result_.answer)
+      c.client.clear();  // the change to the VM has already used the operation id
     return send_one(propose(frame_kind::command, command, c));
   }
 
@@ -265,14 +268,14 @@ class vm_update final : public procedure {
   const std::uint32_t timeout_ms_;
   const operation_id op_;
   stage stage_ = stage::set;
-  command_result set_;
+  command_result update_result_;
   std::uint32_t polls_ = 0;
 };
 
 }  // namespace
 
 result build::vm_set(const invocation& i, const request_context& c) {
-  const auto set = set_of(i);
+  const auto set = build_vm_set(i);
   if (!set) return tl::unexpected(set.error());
   if (!has_changes(*set) && !i.has("--disk"))
     return refuse("vm set needs at least one setting to change",

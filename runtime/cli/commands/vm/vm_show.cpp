@@ -80,24 +80,26 @@ class vm_rows {
   [[nodiscard]] std::string str(std::size_t columns) const {
     constexpr std::size_t reason_width = 36;
     constexpr std::size_t reason_width_min = 8;
-    std::vector<std::size_t> kept{name, phase, health, node, address, backend, vcpus, memory};
-    if (!any_check_) std::erase(kept, health);
-    if (!any_address_) std::erase(kept, address);
-    if (any_restarted_) kept.push_back(restarts);
-    if (any_job_) kept.push_back(expires);
+    std::vector<std::size_t> shown_columns{name,    phase,   health, node,
+                                           address, backend, vcpus,  memory};
+    if (!any_check_) std::erase(shown_columns, health);
+    if (!any_address_) std::erase(shown_columns, address);
+    if (any_restarted_) shown_columns.push_back(restarts);
+    if (any_job_) shown_columns.push_back(expires);
     const auto wanted = columns - (any_reason_ ? reason_width + 2 : 0);
     for (const auto optional_column : {backend, vcpus, memory, restarts, address, node, expires})
-      if (width(kept) > wanted) std::erase(kept, optional_column);
-    const auto available = columns - std::min(columns, width(kept) + 2);
-    if (any_reason_ && available >= reason_width_min) kept.push_back(reason);
+      if (width(shown_columns) > wanted) std::erase(shown_columns, optional_column);
+    const auto available = columns - std::min(columns, width(shown_columns) + 2);
+    if (any_reason_ && available >= reason_width_min) shown_columns.push_back(reason);
     std::vector<std::string> head;
-    head.reserve(kept.size());
-    for (const auto i : kept) head.emplace_back(titles[i]);
+    head.reserve(shown_columns.size());
+    for (const auto i : shown_columns) head.emplace_back(titles[i]);
     text_table table(std::move(head));
     for (const auto& row : rows_) {
       std::vector<std::string> cells;
-      cells.reserve(kept.size());
-      for (const auto i : kept) cells.push_back(i == reason ? abridged(row[i], available) : row[i]);
+      cells.reserve(shown_columns.size());
+      for (const auto i : shown_columns)
+        cells.push_back(i == reason ? abridged(row[i], available) : row[i]);
       table.add(std::move(cells));
     }
     return table.str();

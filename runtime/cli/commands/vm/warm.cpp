@@ -40,7 +40,7 @@ std::string memory_text(const pb::Image& image, const node_names& names) {
          (memory.prepared() ? "\n" : "; the memory can be restored, but not cloned\n");
 }
 
-std::string template_advice(const pb::Image& image) {
+std::string memory_snapshot_warning(const pb::Image& image) {
   if (!has_saved_memory(image)) return {};
   if (!image.memory().prepared())
     return "No guest agent prepared this guest for cloning. Only VM " + image.source().vm() +

@@ -13,7 +13,7 @@ namespace blixard::cli {
 /// Describes a snapshot's saved memory in two lines. Empty if the snapshot has no memory.
 [[nodiscard]] std::string memory_text(const pb::Image& image, const node_names& names);
 /// Returns the warning to print after a snapshot with memory is created. Empty for other snapshots.
-[[nodiscard]] std::string template_advice(const pb::Image& image);
+[[nodiscard]] std::string memory_snapshot_warning(const pb::Image& image);
 /// Returns null if the snapshot has no memory.
 [[nodiscard]] json memory_json(const pb::Image& image);
 

@@ -31,7 +31,7 @@ permissions permissions_of_user(const access_table::tree& names, std::string_vie
   const auto* row = names.find(name);
   if (row == nullptr ||
       (injected(access_bug::empty_row_is_anybody) && row->message->grants().empty()))
-    row = names.find(anybody);
+    row = names.find(any_user);
   return row == nullptr ? permissions{} : permissions{row->message};
 }
 
@@ -90,7 +90,7 @@ bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
     refuse(answer, errc::invalid_argument, std::move(why));
     return false;
   };
-  if (wanted.name() != anybody && !is_dns_label(wanted.name()))
+  if (wanted.name() != any_user && !is_dns_label(wanted.name()))
     return reject("the name " + quote(wanted.name()) + name_rule);
   if (!pb::Role_IsValid(wanted.role())) return reject("this version does not support that role");
   if (wanted.tenant().empty())
@@ -119,7 +119,7 @@ void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answe
     return refuse(answer, errc::not_found,
                   quote(wanted.name()) + " was not granted a role in " + quote(wanted.tenant()),
                   "see `access list`; omit --tenant to revoke all roles of the user");
-  if (old == nullptr && table.items().size() >= names_max && wanted.name() != anybody)
+  if (old == nullptr && table.items().size() >= names_max && wanted.name() != any_user)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(names_max) + " users, which is the limit",
                   "`access delete NAME` removes one");
@@ -178,7 +178,7 @@ permissions machine::tables::permissions_of(const pb::Who& caller) const {
 
 permissions machine::permissions_of(const pb::Who& who) const { return t_->permissions_of(who); }
 
-std::optional<error> machine::refusal_of(const pb::Query& query, query_needs needs) const {
+std::optional<error> machine::refusal_of(const pb::Query& query, query_authorizer needs) const {
   permission_check j{query.who(), t_->permissions_of(query.who())};
   needs(*t_, query, j);
   return j.refusal();
@@ -212,7 +212,7 @@ const pb::Token* permissions_view::token(std::string_view hash) const {
   return found != nullptr && found->message->hash() == hash ? found->message.get() : nullptr;
 }
 
-std::string permissions_view::noted_key(node_id id) const {
+std::string permissions_view::recorded_key(node_id id) const {
   const auto* node = nodes->find(id);
   if (node != nullptr && is_member(*node->info)) return node->info->key();
   const pb::Token* latest = nullptr;

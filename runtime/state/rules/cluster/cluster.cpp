@@ -15,8 +15,8 @@
 
 namespace blixard::state {
 
-std::vector<node_id> members_behind(const inventory& in, std::uint32_t level,
-                                    std::span<const std::uint64_t> vouched) {
+std::vector<node_id> members_below_level(const inventory& in, std::uint32_t level,
+                                         std::span<const std::uint64_t> vouched) {
   std::vector<node_id> out;
   in.nodes.for_each([&](const node_usage& n) {
     const auto& node = *n.info;
@@ -67,8 +67,8 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
   const auto now = all.inventory().level;
   if (wanted.level() <= now) return;  // two leaders proposed the same level
   const auto& vouched = wanted.vouched();
-  const auto behind = members_behind(all.inventory(), wanted.level(),
-                                     {vouched.data(), static_cast<std::size_t>(vouched.size())});
+  const auto behind = members_below_level(
+      all.inventory(), wanted.level(), {vouched.data(), static_cast<std::size_t>(vouched.size())});
   if (!behind.empty())
     return refuse(answer, errc::invalid_state,
                   "the program of node " + to_string(behind.front()) + " does not know level " +
@@ -79,9 +79,10 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
     assign_ipv6_range(w, cluster);
   }
   all.set_level(wanted.level());
-  note(w, {"cluster"},
-       describe::make_reason(describe::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
-  if (now < give_back_level && wanted.level() >= give_back_level) assign_all_placement_indexes(all);
+  emit_event(w, {"cluster"},
+             describe::make_reason(describe::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
+  if (now < return_vms_level && wanted.level() >= return_vms_level)
+    assign_all_placement_indexes(all);
 }
 
 void show_status(const machine::tables& t, pb::Answer& out) {
@@ -101,7 +102,7 @@ void show_status(const machine::tables& t, pb::Answer& out) {
   (void)summarize(in, node_id{}, *status->mutable_summary());
   status->set_level(in.level);
   if (in.level < limits::level)
-    for (const node_id id : members_behind(in, limits::level)) status->add_behind(id.value());
+    for (const node_id id : members_below_level(in, limits::level)) status->add_behind(id.value());
 }
 
 void digest_at(const machine::tables& t, const pb::DigestAt& q, pb::Answer& out) {

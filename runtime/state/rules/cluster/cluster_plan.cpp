@@ -70,7 +70,7 @@ class forecast_listing final : public listing {
   bool proceed() override {
     if (answer_.error() != 0) return false;
     if (!forecast_) {
-      if (!gather()) forecast_.emplace(nodes_, query_, std::move(affected_));
+      if (!collect_affected_vms()) forecast_.emplace(nodes_, query_, std::move(affected_));
       return true;
     }
     if (forecast_->proceed() || scan_disks(*answer_.mutable_forecast())) return true;
@@ -95,7 +95,7 @@ class forecast_listing final : public listing {
   }
 
   /// Collects the next batch of affected VMs. Returns false after the last batch.
-  bool gather() {
+  bool collect_affected_vms() {
     std::size_t seen = 0;
     vms_.for_each_from(next_, [&](const vm_item& i) {
       next_ = i.id;
@@ -134,7 +134,7 @@ class forecast_listing final : public listing {
       ++(*out.mutable_counts())[one.outcome.what()];
       if (!options_.caller_permissions.sees(one.outcome.tenant())) continue;
       size += one.outcome.ByteSizeLong();
-      if (std::cmp_less(out.vms_size(), items_of(0)) && size <= limits::list_max_bytes)
+      if (std::cmp_less(out.vms_size(), page_size_for(0)) && size <= limits::list_max_bytes)
         *out.add_vms() = std::move(one.outcome);
       else
         out.set_truncated(true);
@@ -143,7 +143,7 @@ class forecast_listing final : public listing {
     *out.mutable_off() = query_.drain();
     out.mutable_off()->MergeFrom(query_.fail());
     sort_unique_ids(*out.mutable_off());
-    voters{nodes_, options_.see}.count(out);
+    voters{nodes_, options_.observer}.count(out);
   }
 
   const vm_tree vms_;
@@ -151,7 +151,7 @@ class forecast_listing final : public listing {
   const inventory nodes_;
   pb::WhatIf query_;
   const list_options options_;
-  vm_id next_;  // where gather() resumes
+  vm_id next_;  // where collect_affected_vms() resumes
   std::string next_disk_;
   std::vector<vm_ptr> affected_;
   std::optional<forecast> forecast_;

@@ -307,10 +307,10 @@ command_summary summary_of(const machine::tables& t, const pb::Command& c) {
   return out;
 }
 
-void note_deletion(const command_context& w) {
+void emit_deletion_event(const command_context& w) {
   const auto summary = summary_of(w.tables, w.tables.scratch);
-  note(w, summary.about,
-       describe::make_reason(describe::reason::COMMAND, {summary.n[0], summary.n[1]}));
+  emit_event(w, summary.about,
+             describe::make_reason(describe::reason::COMMAND, {summary.n[0], summary.n[1]}));
 }
 
 }  // namespace blixard::state

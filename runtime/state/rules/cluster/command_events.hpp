@@ -40,6 +40,6 @@ struct command_summary {
 
 /// Records the event for deleting an object that the command identifies only by name. Call it
 /// before the deletion, while the object's tenant can still be looked up.
-void note_deletion(const command_context& w);
+void emit_deletion_event(const command_context& w);
 
 }  // namespace blixard::state

@@ -79,7 +79,7 @@ void cancel_drain_migration(const command_context& w, const pb::Vm& vm) {
 /// Ends the drain task. Migrations back to the node that are in progress are cancelled.
 void end_drain(const command_context& w, pb::Node& node, reason::Code how,
                const reason& cause = {}) {
-  note_task(w, drain_task_of(node), how, cause);
+  emit_task_event(w, drain_task_of(node), how, cause);
   if (node.returning())
     for (const auto id : node.drained())
       if (const auto vm = w.vms_and_nodes.vm(vm_id{id});
@@ -128,7 +128,7 @@ bool has_given_up(const pb::Node& node, const pb::Vm& vm) {
          !vm.events().empty() && vm.events().rbegin()->index() > node.drain().index();
 }
 
-reason about_vm(const pb::Vm& vm, const reason& why) {
+reason vm_reason(const pb::Vm& vm, const reason& why) {
   return because(make_reason(reason::WAITS_FOR_VM, {}, {vm.spec().tenant(), vm.spec().name()}),
                  why);
 }
@@ -137,7 +137,7 @@ reason about_vm(const pb::Vm& vm, const reason& why) {
 struct return_status {
   std::vector<std::uint64_t> left;  // VMs that are not yet back and running
   reason first_stuck;
-  reason given_up;            // set if a previously healthy VM fails to run on the node
+  reason failure;             // set if a previously healthy VM fails to run on the node
   bool can_progress = false;  // at least one VM can still return
 };
 
@@ -151,7 +151,7 @@ return_status return_status_of(const fleet& all, const pb::Node& node) {
     if (!is_elsewhere && !is_awaited(node, *vm)) continue;
     if (has_given_up(node, *vm)) {
       if (had_failed_before(node, *vm)) continue;
-      out.given_up = about_vm(*vm, make_reason(reason::HAS_LEFT, {node.id(), 1U}));
+      out.failure = vm_reason(*vm, make_reason(reason::HAS_LEFT, {node.id(), 1U}));
     }
     out.left.push_back(id);
     if (out.can_progress) continue;
@@ -159,7 +159,7 @@ return_status return_status_of(const fleet& all, const pb::Node& node) {
                          ? return_blocker(all.inventory(), *vm, node_id{node.id()})
                          : reason{};
     out.can_progress = why.code() == reason::NOTHING;
-    if (out.first_stuck.code() == reason::NOTHING) out.first_stuck = about_vm(*vm, why);
+    if (out.first_stuck.code() == reason::NOTHING) out.first_stuck = vm_reason(*vm, why);
   }
   return out;
 }
@@ -170,7 +170,7 @@ return_status return_status_of(const fleet& all, const pb::Node& node) {
 void update_return(const command_context& w, const pb::Node& before) {
   const auto seen = return_status_of(w.vms_and_nodes, before);
   const bool is_wanted = !before.cordoned() && !before.removed();
-  const bool is_harmful = seen.given_up.code() != reason::NOTHING;
+  const bool is_harmful = seen.failure.code() != reason::NOTHING;
   if (is_wanted && !is_harmful && seen.can_progress &&
       std::ssize(seen.left) == before.drained_size())
     return;
@@ -181,7 +181,7 @@ void update_return(const command_context& w, const pb::Node& before) {
   else if (!is_wanted)
     end_drain(w, node, reason::TASK_CANCELLED);
   else if (is_harmful)
-    end_drain(w, node, reason::TASK_FAILED, seen.given_up);
+    end_drain(w, node, reason::TASK_FAILED, seen.failure);
   else if (!seen.can_progress)
     end_drain(w, node, reason::TASK_FAILED, seen.first_stuck);
   w.vms_and_nodes.put_node(std::move(node));
@@ -320,7 +320,7 @@ void evacuate(const command_context& w, node_id id, bool on) {
   if (on) {
     remember_vms(all, node);
     if (node.returning()) end_drain(w, node, reason::TASK_CANCELLED);
-    note(w, {"node", {}, {}, id.value()}, make_reason(reason::NODE_EVACUATES));
+    emit_event(w, {"node", {}, {}, id.value()}, make_reason(reason::NODE_EVACUATES));
   }
   node.set_evacuating(on);
   all.put_node(std::move(node));

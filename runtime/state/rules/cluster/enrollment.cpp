@@ -200,9 +200,9 @@ void set_authority(const command_context& w, const pb::AuthoritySet& wanted, pb:
     record_node_key(w, node_id{wanted.node()}, wanted.key());
   }
   auto& names = std::get<access_table>(w.tables.all);
-  if (former.empty() && wanted.locks() && names.find(anybody) == nullptr) {
+  if (former.empty() && wanted.locks() && names.find(any_user) == nullptr) {
     pb::Access nothing;
-    nothing.set_name(std::string{anybody});
+    nothing.set_name(std::string{any_user});
     names.put(std::move(nothing));
   }
   answer.mutable_done();

@@ -84,15 +84,15 @@ class recorder {
   void record(std::uint32_t error) {
     const bool was_denied = error == static_cast<std::uint32_t>(errc::permission_denied);
     if (t_.has_pending_event && produces_event(t_.scratch, was_denied)) add_command(error);
-    for (const auto& event : t_.noted)
+    for (const auto& event : t_.pending_events)
       if (event.noun() == describe::the_cluster) add(event);
     for (const auto& node : replaced_.nodes) add_node(node.before.get(), *node.after);
     // Reserve space for the events from rules. VM events are also kept in each VM's history, but
     // events from rules are stored nowhere else.
-    limit_ -= std::min(t_.noted.size(), limit_ / 2);
+    limit_ -= std::min(t_.pending_events.size(), limit_ / 2);
     for (const auto& vm : replaced_.vms) add_vm(vm.before.get(), vm.after.get());
     limit_ = events_per_entry_max - 1;
-    for (const auto& event : t_.noted)
+    for (const auto& event : t_.pending_events)
       if (event.noun() != describe::the_cluster) add(event);
     limit_ = events_per_entry_max;
     if (dropped_ != 0) add({""}, make_reason(reason::MORE_EVENTS, {dropped_}));
@@ -165,8 +165,9 @@ class recorder {
       return e.why().code() == reason::COMMAND ||
              (e.noun() == about.resource && e.name() == summary.name());
     };
-    return (about.resource == describe::a_vm && std::ranges::any_of(replaced_.vms, is_its_vm)) ||
-           std::ranges::any_of(t_.noted, is_about_it);
+    return (about.resource == describe::vm_resource &&
+            std::ranges::any_of(replaced_.vms, is_its_vm)) ||
+           std::ranges::any_of(t_.pending_events, is_about_it);
   }
 
   void add_command(std::uint32_t error) {
@@ -178,12 +179,12 @@ class recorder {
       why.repeated_number(reason::kNFieldNumber, summary.n[i]);
     why.text(reason::kNamesFieldNumber, summary.detail);
     if (error == static_cast<std::uint32_t>(errc::permission_denied) &&
-        t_.lacked.takes != pb::ROLE_NONE) {
+        t_.denied_role.takes != pb::ROLE_NONE) {
       field_encoder lack;
       lack.number(reason::kCodeFieldNumber, reason::LACKS_ROLE);
-      lack.repeated_number(reason::kNFieldNumber, static_cast<std::uint64_t>(t_.lacked.has));
-      lack.repeated_number(reason::kNFieldNumber, static_cast<std::uint64_t>(t_.lacked.takes));
-      lack.text(reason::kNamesFieldNumber, t_.lacked.tenant);
+      lack.repeated_number(reason::kNFieldNumber, static_cast<std::uint64_t>(t_.denied_role.has));
+      lack.repeated_number(reason::kNFieldNumber, static_cast<std::uint64_t>(t_.denied_role.takes));
+      lack.text(reason::kNamesFieldNumber, t_.denied_role.tenant);
       why.submessage(reason::kBecauseFieldNumber, lack.encoded());
     }
     add({summary.about.resource, summary.about.tenant, summary.name(), summary.about.node},
@@ -253,7 +254,7 @@ void begin_change(machine::tables& t, const pb::ConfChange& change) {
   if (!change.context().empty()) return;
   for (const auto& one : change.changes())
     if (one.op() == pb::CONF_VOTER || one.op() == pb::CONF_LEARNER)
-      note(
+      emit_event(
           command_context{t}, {"node", {}, {}, one.node()},
           make_reason(one.op() == pb::CONF_VOTER ? reason::NODE_GOT_VOTE : reason::NODE_LOST_VOTE));
 }

@@ -18,7 +18,7 @@ inline constexpr std::size_t events_per_entry_max = 1000;
 /// its only overhead.
 [[nodiscard]] inline bool may_have_events(machine::tables& t) noexcept {
   const auto& replaced = t.vms_and_nodes.replaced();
-  return t.has_pending_event || !t.noted.empty() || !replaced.vms.empty() ||
+  return t.has_pending_event || !t.pending_events.empty() || !replaced.vms.empty() ||
          !replaced.nodes.empty();
 }
 
@@ -30,7 +30,7 @@ void write_events(machine::tables& t, std::uint32_t error);
 inline void record_events(machine::tables& t, std::uint32_t error) {
   write_events(t, error);
   t.has_pending_event = false;
-  t.noted.clear();
+  t.pending_events.clear();
   t.vms_and_nodes.replaced().vms.clear();
   t.vms_and_nodes.replaced().nodes.clear();
 }

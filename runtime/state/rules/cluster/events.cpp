@@ -22,8 +22,9 @@ namespace blixard::state {
 namespace {
 
 void apply_event_note(const command_context& w, const pb::Event& reported, pb::Answer& answer) {
-  note(w, {reported.noun(), reported.tenant(), reported.name(), reported.node()}, reported.why());
-  w.tables.noted.back().set_error(reported.error());
+  emit_event(w, {reported.noun(), reported.tenant(), reported.name(), reported.node()},
+             reported.why());
+  w.tables.pending_events.back().set_error(reported.error());
   answer.mutable_done();
 }
 
@@ -50,14 +51,14 @@ bool is_of_kind(const std::string& kind, const std::string& wanted) {
 class event_listing final : public chunked_listing {
  public:
   event_listing(const machine::tables& t, const pb::Query& query, permissions caller)
-      : chunked_listing(pb::Answer::kEventsFieldNumber, items_of(query.event_list().limit())),
+      : chunked_listing(pb::Answer::kEventsFieldNumber, page_size_for(query.event_list().limit())),
         all_(std::get<event_table>(t.all).frozen()),
         q_(query.event_list()),
         caller_name_(query.who().name()),
         caller_(std::move(caller)),
         names_(names_of(t.vms_and_nodes.inventory())),
         next_(std::max(t.applied.value(), q_.after())),
-        to_find_(q_.has_after() ? 0 : items_of(q_.limit())) {
+        to_find_(q_.has_after() ? 0 : page_size_for(q_.limit())) {
     all_.full.for_each_from(q_.after(), [&](const event_table::item& i) {
       pages_.push_back(i.page.get());
       return true;
@@ -101,7 +102,7 @@ class event_listing final : public chunked_listing {
 
   void step_back() {
     if (at_ != 0) {
-      if (!is_wanted(read(events_[--at_]))) return;
+      if (!matches_filter(read(events_[--at_]))) return;
       first_ = {page_, at_};
       --to_find_;
     } else if (page_ != 0) {
@@ -124,7 +125,7 @@ class event_listing final : public chunked_listing {
       at_ = 0;
       return true;
     }
-    if (!is_wanted(read(events_[at_++]))) return true;
+    if (!matches_filter(read(events_[at_++]))) return true;
     const bool may_end = event_.index() != last_ || injected(access_bug::page_ends_in_entry);
     if (may_end && !has_capacity(0)) {
       is_truncated_ = true;
@@ -136,14 +137,14 @@ class event_listing final : public chunked_listing {
     return true;
   }
 
-  [[nodiscard]] bool is_own(const pb::Event& e) const {
+  [[nodiscard]] bool is_callers_event(const pb::Event& e) const {
     return !caller_name_.empty() && e.who().name() == caller_name_;
   }
   [[nodiscard]] pb::Role role_for(const pb::Event& e) const {
     return caller_.in(e.tenant().empty() ? everywhere : std::string_view{e.tenant()});
   }
 
-  [[nodiscard]] bool is_wanted(const pb::Event& e) const {
+  [[nodiscard]] bool matches_filter(const pb::Event& e) const {
     if (e.time_ms() < q_.since_ms() || (q_.failed() && e.error() == 0)) return false;
     if (!q_.by().empty() && (!e.has_who() || name_of(e.who()) != q_.by())) return false;
     // The dropped events could match any of the remaining filters, so always show this marker.
@@ -159,7 +160,7 @@ class event_listing final : public chunked_listing {
         !fits(q_.name(), e.name()) ||
         (q_.node() != 0 && e.node() != q_.node() && !migrated_from_node))
       return false;
-    if (!is_own(e) && role_for(e) == pb::ROLE_NONE) return false;
+    if (!is_callers_event(e) && role_for(e) == pb::ROLE_NONE) return false;
     if (q_.kinds().empty()) return true;
     const auto kind = describe::kind_of(e);
     return std::ranges::any_of(q_.kinds(), [&](const auto& one) { return is_of_kind(kind, one); });
@@ -167,7 +168,7 @@ class event_listing final : public chunked_listing {
 
   /// Adds the event to the response. Only admins see the address and token of other callers.
   void show() {
-    if (event_.has_who() && !is_own(event_) && role_for(event_) != pb::ROLE_ADMIN) {
+    if (event_.has_who() && !is_callers_event(event_) && role_for(event_) != pb::ROLE_ADMIN) {
       event_.mutable_who()->clear_from();
       event_.mutable_who()->clear_token();
       if (role_for(event_) == pb::ROLE_NONE) event_.clear_who();
@@ -217,12 +218,12 @@ std::unique_ptr<listing> list_events(const machine::tables& t, const pb::Query& 
 
 }  // namespace
 
-void note(const command_context& w, const event_subject& what, describe::reason why) {
+void emit_event(const command_context& w, const event_subject& what, describe::reason why) {
   if (w.level() < events_level) return;
   for (auto* part = &why; part != nullptr;
        part = part->has_because() ? part->mutable_because() : nullptr)
     part->set_said(bounded(part->said(), limits::vm_event_max_bytes));
-  auto& event = w.tables.noted.emplace_back();
+  auto& event = w.tables.pending_events.emplace_back();
   event.set_noun(std::string{what.resource});
   event.set_tenant(std::string{what.tenant});
   event.set_name(std::string{what.name});

@@ -40,6 +40,6 @@ struct event_subject {
 /// Records an event that is not part of a VM's history. The event is kept even if the command is
 /// rejected afterwards. Its text is a prefix such as "disk shop/data: " or "node 2: ", followed by
 /// the description of `why`. Does nothing below events_level.
-void note(const command_context& w, const event_subject& what, describe::reason why);
+void emit_event(const command_context& w, const event_subject& what, describe::reason why);
 
 }  // namespace blixard::state

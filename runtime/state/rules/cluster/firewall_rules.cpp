@@ -48,7 +48,7 @@ bool is_valid_rule(const command_context& w, const pb::Rule& r, pb::Answer& answ
     if (!is_dns_label(*name)) return reject(quote(*name) + name_rule);
   auto network = parse_bridge_network(r.network());
   if (!network) network = network_of(w.tables, r.network());
-  if (!network || !as_seen(w.tables.caller_permissions, *network))
+  if (!network || !visible_network(w.tables.caller_permissions, *network))
     return reject("there is no network " + quote(r.network()), "see `network list`");
   if (!network->bridge().empty())
     return reject("network " + quote(r.network()) +
@@ -102,16 +102,16 @@ void remove_rule(const command_context& w, const std::string& name, pb::Answer& 
   const auto* rule = rules_in(w.tables).find(name);
   if (rule == nullptr || !w.tables.caller_permissions.sees(rule->to_tenant()))
     return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
-  note_deletion(w);
+  emit_deletion_event(w);
   std::get<rule_table>(w.tables.all).erase(name);
   answer.mutable_done();
 }
 
 // ---------------------------------------------------------------- vm explain --reach
 
-class reach {
+class reach_explainer {
  public:
-  reach(const machine::tables& t, const pb::VmReach& q, pb::Answer& out)
+  reach_explainer(const machine::tables& t, const pb::VmReach& q, pb::Answer& out)
       : t_(t), q_(q), lines_(*out.mutable_lines()) {}
 
   void explain(const pb::Vm& from, const pb::Vm& to) {
@@ -224,7 +224,7 @@ void explain_reach(const machine::tables& t, const pb::VmReach& q, pb::Answer& o
   const auto other = q.to_tenant().empty() ? tenant : std::string_view{q.to_tenant()};
   const auto to = t.vms_and_nodes.vm(other, q.to());
   if (!to) return no_such_vm(out, other, q.to());
-  reach{t, q, out}.explain(*from, *to);
+  reach_explainer{t, q, out}.explain(*from, *to);
 }
 
 }  // namespace
@@ -255,7 +255,7 @@ const rule_set& firewall_rules() {
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::rule_delete, run<&c::rule_delete, remove_rule>}},
       .queries = {{.field = q::kVmReachFieldNumber,
-                   .needs = needs::sees_vm,
+                   .needs = needs::vm_viewer,
                    .answer = reply<&q::vm_reach, explain_reach>},
                   {.field = q::kRuleListFieldNumber,
                    .needs = needs::any_role,

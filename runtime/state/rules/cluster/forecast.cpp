@@ -21,7 +21,8 @@ namespace {
 
 constexpr plan_options best_candidate_only{.listed_max = 1, .rejected_max = 0};
 
-bool is_among(const google::protobuf::RepeatedField<std::uint64_t>& ascending, std::uint64_t node) {
+bool contains_node(const google::protobuf::RepeatedField<std::uint64_t>& ascending,
+                   std::uint64_t node) {
   return std::binary_search(ascending.begin(), ascending.end(), node);
 }
 
@@ -57,10 +58,10 @@ bool gets_a_node(const pb::Fate& outcome) noexcept {
   return outcome.what() == pb::Fate::STARTS || outcome.what() == pb::Fate::MOVES;
 }
 
-voters::voters(const inventory& in, const node_observer& see) {
-  if (!see) return;
+voters::voters(const inventory& in, const node_observer& observer) {
+  if (!observer) return;
   in.nodes.for_each([&](const node_usage& n) {
-    const auto seen = see(n.id);
+    const auto seen = observer(n.id);
     if (!seen.votes) return;
     ++all_;
     if (is_responsive(*n.info, seen) && !seen.recovering) answering_.push_back(n.id);
@@ -87,9 +88,10 @@ forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_p
 bool forecast::concerns(const pb::WhatIf& question, const pb::Vm& vm) {
   if (vm.desired() == pb::DESIRED_DELETED) return false;
   if (is_pending(vm) && !question.add().empty()) return true;
-  if (is_among(question.fail(), vm.node()) || is_among(question.drain(), vm.node())) return true;
+  if (contains_node(question.fail(), vm.node()) || contains_node(question.drain(), vm.node()))
+    return true;
   return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [&](const auto& copy) {
-    return is_among(question.drain(), copy.node());
+    return contains_node(question.drain(), copy.node());
   });
 }
 
@@ -168,7 +170,7 @@ void forecast::start(subject& vm) {
   auto options = best_candidate_only;
   // Do not suggest bringing the failed node back.
   if (vm.lost_node) options.leaves = node_id{vm.was->node()};
-  const auto decision = plan_of_start(simulation_.nodes(), vm.now(), options);
+  const auto decision = plan_pending_vm(simulation_.nodes(), vm.now(), options);
   if (decision.node() == 0) {
     vm.outcome = without_node(vm, decision);
     return;
@@ -203,7 +205,7 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
 /// (runtime/consensus/controllers/drain_controller.cpp).
 void forecast::move(subject& vm) {
   const auto& now = vm.now();
-  if (!is_among(query_.drain(), now.node())) return;
+  if (!contains_node(query_.drain(), now.node())) return;
   const auto& in = simulation_.nodes();
   const auto names = names_of(in);
   vm.outcome = outcome_of(*vm.was, pb::Fate::STAYS);
@@ -215,7 +217,7 @@ void forecast::move(subject& vm) {
   if (way.stays.code() == describe::reason::FITS_NOWHERE)
     return set_suggested_fixes(way.plan, names, *vm.outcome);
   if (!way.to) return vm.outcome->set_note("it " + describe::sentence_for(way.stays));
-  move_to(vm, way.to);
+  migrate_to_node(vm, way.to);
 }
 
 void forecast::migrate_back(subject& vm) {
@@ -223,12 +225,12 @@ void forecast::migrate_back(subject& vm) {
   const auto& in = simulation_.nodes();
   const auto stays =
       vm.now().move_to() == home.value() ? describe::reason{} : return_blocker(in, vm.now(), home);
-  if (stays.code() == describe::reason::NOTHING) return move_to(vm, home);
+  if (stays.code() == describe::reason::NOTHING) return migrate_to_node(vm, home);
   vm.outcome = outcome_of(*vm.was, pb::Fate::STAYS);
   vm.outcome->set_note("it " + describe::sentence_for(stays, limits::level, names_of(in)));
 }
 
-void forecast::move_to(subject& vm, node_id to) {
+void forecast::migrate_to_node(subject& vm, node_id to) {
   const auto& now = vm.now();
   const auto& in = simulation_.nodes();
   const auto cold = now.move_to() == to.value() && now.has_moving() && !now.moving().live()
@@ -247,7 +249,7 @@ void forecast::relocate_replicas(subject& vm) {
   simulation_.settle_replicas(vm.to_change());
   const auto& now = vm.now();
   for (const auto& copy : now.disks(0).copies()) {
-    if (copy.node() == now.node() || !is_among(query_.drain(), copy.node())) continue;
+    if (copy.node() == now.node() || !contains_node(query_.drain(), copy.node())) continue;
     auto outcome = outcome_of(now, pb::Fate::COPY_STAYS);
     outcome.set_from(copy.node());
     outcome.set_note(replicas_can_change(now, simulation_.nodes().level)
@@ -258,7 +260,7 @@ void forecast::relocate_replicas(subject& vm) {
 }
 
 void forecast::lose(subject& vm) {
-  if (!is_among(query_.fail(), vm.now().node())) return;
+  if (!contains_node(query_.fail(), vm.now().node())) return;
   simulation_.lose_node(vm.to_change());
   vm.lost_node = true;
 }
@@ -271,7 +273,7 @@ std::optional<pb::Fate> forecast::outcome_of_disk(const pb::NamedDisk& disk) con
   const auto& copies = disk.disk().copies();
   const auto good_among = [&](const auto& nodes) {
     return std::ranges::find_if(
-        copies, [&](const auto& c) { return is_in_sync(c) && is_among(nodes, c.node()); });
+        copies, [&](const auto& c) { return is_in_sync(c) && contains_node(nodes, c.node()); });
   };
   const auto drained = good_among(query_.drain());
   const auto lost = drained != copies.end() ? drained : good_among(query_.fail());

@@ -31,8 +31,8 @@ inline constexpr int what_if_max_nodes = 1000;
 /// The voting members, and which of them are reachable.
 class voters {
  public:
-  /// O(nodes). If `see` is empty, no voters are known.
-  voters(const inventory& in, const node_observer& see);
+  /// O(nodes). If `observer` is empty, no voters are known.
+  voters(const inventory& in, const node_observer& observer);
   [[nodiscard]] bool answers(node_id node) const;
   /// Stores in `out` how many voters there are, and how many remain without the nodes in `out.off`,
   /// which must not contain duplicates.
@@ -85,7 +85,7 @@ class forecast {
   void start(subject& vm);
   void move(subject& vm);
   void migrate_back(subject& vm);
-  void move_to(subject& vm, node_id to);
+  void migrate_to_node(subject& vm, node_id to);
   void relocate_replicas(subject& vm);
   void lose(subject& vm);
   [[nodiscard]] pb::Fate without_node(const subject& vm, const pb::Decision& verdict) const;

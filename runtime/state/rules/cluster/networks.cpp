@@ -141,7 +141,8 @@ bool is_valid_network(const command_context& w, const pb::Network& n, pb::Answer
 
 /// Describes a node whose own address is in the subnet, or returns an empty string. Skips the check
 /// if the subnet is unchanged, so that the network's other settings can still be changed.
-std::string node_within(const machine::tables& t, const pb::Network& n, const ipv4_range& subnet) {
+std::string node_in_subnet_text(const machine::tables& t, const pb::Network& n,
+                                const ipv4_range& subnet) {
   std::string out;
   if (const auto old = find(t, n.name()); old && old->subnet() == n.subnet()) return out;
   t.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& node) {
@@ -164,7 +165,7 @@ bool check_no_overlap(const machine::tables& t, const pb::Network& n, pb::Answer
     if (other.empty() && i.message->name() != n.name() && theirs && theirs->meets(*subnet))
       other = network_label(i.message->name()) + " has " + i.message->subnet();
   });
-  if (other.empty()) other = node_within(t, n, *subnet);
+  if (other.empty()) other = node_in_subnet_text(t, n, *subnet);
   if (other.empty()) return true;
   refuse(answer, errc::conflict, n.subnet() + " is taken: " + other, "choose another subnet");
   return false;
@@ -281,7 +282,7 @@ void delete_network(const command_context& w, const std::string& name, pb::Answe
 void show_network(const machine::tables& t, const std::string& name, const permissions& caller,
                   pb::Answer& out) {
   auto network = find(t, name);
-  if (network) network = as_seen(caller, *network);
+  if (network) network = visible_network(caller, *network);
   if (!network) return refuse_unknown_network(name, out);
   *out.mutable_networks()->add_items() = network_with_usage(t.vms_and_nodes, *network);
 }
@@ -290,7 +291,7 @@ std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
                               const list_options& options) {
   network_table shown;
   all_networks(t).items().for_each([&](const network_table::item& i) {
-    if (const auto seen = as_seen(options.caller_permissions, *i.message))
+    if (const auto seen = visible_network(options.caller_permissions, *i.message))
       shown.put(network_with_usage(t.vms_and_nodes, *seen));
   });
   return std::make_unique<named_listing<network_table, pb::NetworkItems>>(
@@ -643,7 +644,7 @@ const rule_set& network_rules() {
                     needs::admin_of_all, run<&c::network_delete, delete_network>}},
       .queries = {{.field = q::kNetworkShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::network_show, show_network>},
+                   .answer = reply_filtered<&q::network_show, show_network>},
                   {.field = q::kNetworkListFieldNumber, .needs = needs::any_role, .list = list}}};
   return all;
 }

@@ -88,11 +88,11 @@ void replace_disk(const pb::Node* before, std::uint64_t disk, pb::Node& node) {
   node.mutable_former_disks()->Assign(former.begin(), former.end());
 }
 
-bool is_former(const pb::Node& node, std::uint64_t disk) {
+bool is_former_disk(const pb::Node& node, std::uint64_t disk) {
   return std::ranges::find(node.former_disks(), disk) != node.former_disks().end();
 }
 
-void leave(pb::Node& node) {
+void mark_left(pb::Node& node) {
   node.set_state(pb::NODE_LEFT);
   node.set_cordoned(false);
   node.set_draining(false);
@@ -118,9 +118,9 @@ class node_commands : command_context {
  private:
   void release_vms_of(node_id node, bool removed);
   void invalidate_replicas_on(node_id node);
-  void give_back_vms(node_id node);
+  void return_vms_to_node(node_id node);
   [[nodiscard]] bool has_replica_and_capacity(const pb::Vm& vm, node_id node) const;
-  [[nodiscard]] pb::Vm given_back(const pb::Vm& vm) const;
+  [[nodiscard]] pb::Vm returned_to_node(const pb::Vm& vm) const;
   [[nodiscard]] pb::Vm without_node(const pb::Vm& vm, bool removed) const;
 };
 
@@ -161,7 +161,7 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   }
   // Reject a replaced data directory. Its log lacks entries that the replacement has acknowledged,
   // so the other members could not replicate to it.
-  if (level() != 0 && old && is_former(*old, now.disk()))
+  if (level() != 0 && old && is_former_disk(*old, now.disk()))
     return refuse(answer, errc::conflict,
                   "node " + to_string(id) +
                       worded(" has since registered with a different data directory",
@@ -197,17 +197,17 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   if (level() >= trash_level) list_trash(tables, now);
   const bool same_disk = old && old->disk() == now.disk();
   vms_and_nodes.put_node(std::move(now));
-  if (same_disk && level() >= give_back_level) give_back_vms(id);
+  if (same_disk && level() >= return_vms_level) return_vms_to_node(id);
   show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
 /// Returns the VM to the node that left it behind. The VM was frozen there while the node was down,
 /// and has not been changed since.
-pb::Vm node_commands::given_back(const pb::Vm& vm) const {
+pb::Vm node_commands::returned_to_node(const pb::Vm& vm) const {
   pb::Vm out = vm;
   const auto& left = vm.left_behind();
   out.set_generation(vm.generation() + 1);
-  note(out, now(), make_reason(reason::GOT_BACK, {left.node()}));
+  emit_event(out, now(), make_reason(reason::GOT_BACK, {left.node()}));
   assign(*this, out, node_id{left.node()});
   out.set_placed_index(left.placed_index());
   // The VM continues with the resources that it had.
@@ -220,23 +220,23 @@ pb::Vm node_commands::given_back(const pb::Vm& vm) const {
 /// before.
 bool node_commands::has_replica_and_capacity(const pb::Vm& vm, node_id node) const {
   const auto& n = *vms_and_nodes.inventory().find(node);
-  const bool is_counted = slot_of(vm) == node;
+  const bool is_counted = reserved_node_of(vm) == node;
   const auto more = is_counted ? resources{} : needs_of(with_effective_spec(vm).spec());
   return (vm.disks().empty() || is_in_sync_on(vm, node)) &&
          n.allocated.vcpus + more.vcpus <= n.capacity.vcpus &&
          n.allocated.memory_bytes + more.memory_bytes <= n.capacity.memory_bytes;
 }
 
-void node_commands::give_back_vms(node_id node) {
+void node_commands::return_vms_to_node(node_id node) {
   std::vector<vm_ptr> left;
-  for (const auto& next : vms_and_nodes.by<slot_index>().pending()) {
+  for (const auto& next : vms_and_nodes.by<node_index>().pending()) {
     auto vm = vms_and_nodes.vm(next.id);
     const auto& was = vm->left_behind();
     const bool is_unchanged = node_id{was.node()} == node && was.generation() == vm->generation();
     if (is_unchanged && !is_newest_replica_unknown(*vm)) left.push_back(std::move(vm));
   }
   for (const auto& vm : left)
-    if (has_replica_and_capacity(*vm, node)) vms_and_nodes.put_vm(given_back(*vm));
+    if (has_replica_and_capacity(*vm, node)) vms_and_nodes.put_vm(returned_to_node(*vm));
 }
 
 /// Marks the node's replicas as out of date after it returns with another data directory, if
@@ -255,7 +255,7 @@ void node_commands::invalidate_replicas_on(node_id node) {
 
 /// Builds the DISK_AWAY reason: the VM's previous node, then the nodes with an older replica that
 /// `vm start --accept-loss` could use.
-reason disk_away(const pb::Vm& vm, std::uint64_t from) {
+reason disk_away_reason(const pb::Vm& vm, std::uint64_t from) {
   auto out = make_reason(reason::DISK_AWAY, {from});
   if (!vm.disks().empty())
     for (const auto& c : vm.disks(0).copies())
@@ -280,15 +280,15 @@ pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
   out.clear_accelerator();
   clear_verdict(out);
   const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
-  enter(out, now(), stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
+  enter_phase(out, now(), stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
   auto why = gone;
   if (!stopped && bound)
-    why = because(disk_away(out, vm.node()), gone);
+    why = because(disk_away_reason(out, vm.node()), gone);
   else if (!stopped && level() != 0 && vm.spec().placement().node() == vm.node())
     why = because(make_reason(reason::WAITS_FOR_ITS), gone);
   else if (!stopped)
     why = because(make_reason(reason::WAITS_FOR_OTHER), gone);
-  note(out, now(), why);
+  emit_event(out, now(), why);
   // A stopped VM gets no reason, because the reason would still be shown after the node is back.
   set_why(out, now(), stopped && level() != 0 ? reason{} : why);
   if (!stopped && !removed && vm.placed_index() != 0) {
@@ -322,7 +322,7 @@ void node_commands::release_vms_of(node_id node, bool removed) {
       vms_and_nodes.put_vm(without_node(*vm, removed));
     }
   }
-  ask_for_removals(vms_and_nodes, removals);
+  request_removals(vms_and_nodes, removals);
 }
 
 void node_commands::down(const pb::NodeDown& down, pb::Answer& answer) {
@@ -341,7 +341,7 @@ void node_commands::down(const pb::NodeDown& down, pb::Answer& answer) {
     pb::Node now = *vms_and_nodes.node(id);
     now.set_state(pb::NODE_DOWN);
     if (level() >= drains_level) now.clear_evacuating();
-    if (now.removed()) leave(now);
+    if (now.removed()) mark_left(now);
     vms_and_nodes.put_node(std::move(now));
   }
   show_node(*vms_and_nodes.inventory().find(id), answer);
@@ -419,7 +419,7 @@ void node_commands::apply_removals(const pb::ConfChange& change) {
     pb::Node now = *old;
     now.set_removed(true);
     if (old->state() == pb::NODE_DOWN || old->state() == pb::NODE_JOINING)
-      leave(now);
+      mark_left(now);
     else
       now.set_state(state_while_up(now));
     vms_and_nodes.put_node(std::move(now));
@@ -464,7 +464,7 @@ void query_node(const machine::tables& t, const pb::NodeRef& q, const permission
                   "see `node list`");
   auto& shown = *out.mutable_nodes()->add_nodes();
   write_node(*n, shown);
-  leave_out_files(caller, shown);
+  redact_files(caller, shown);
   // Replicas do not count as leftover files. The node also omits them once it has caught up.
   const auto is_replica = [&](const pb::KeptFiles& files) {
     const auto vm = t.vms_and_nodes.owner_of(files.id());
@@ -481,10 +481,10 @@ void query_node(const machine::tables& t, const pb::NodeRef& q, const permission
 class node_listing final : public chunked_listing {
  public:
   node_listing(const node_tree& nodes, pb::NodeList q, const list_options& options)
-      : chunked_listing(pb::Answer::kNodesFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kNodesFieldNumber, page_size_for(q.limit())),
         nodes_(nodes),
         q_(std::move(q)),
-        see_(options.see),
+        observer_(options.observer),
         caller_(options.caller_permissions),
         from_(q_.after() + (q_.after() != 0 ? 1 : 0)) {}
 
@@ -524,15 +524,15 @@ class node_listing final : public chunked_listing {
       return;
     }
     write_node(n, shown_);
-    leave_out_files(caller_, shown_);
+    redact_files(caller_, shown_);
     append_problems_to_reason(shown_);
-    const auto what = condition_of(*n.info, see_ ? see_(n.id) : node_observation{});
+    const auto what = condition_of(*n.info, observer_ ? observer_(n.id) : node_observation{});
     shown_.set_condition(std::string{to_string(what)});
   }
 
   const node_tree nodes_;
   const pb::NodeList q_;
-  const node_observer see_;
+  const node_observer observer_;
   const permissions caller_;
   std::uint64_t from_;
   std::uint64_t last_ = 0;
@@ -593,7 +593,7 @@ void write_node(const node_usage& n, pb::Node& out) {
   to_proto(n.allocated, *out.mutable_allocated());
 }
 
-void learn_members(const command_context& w, const pb::ConfChange& change) {
+void apply_membership_change(const command_context& w, const pb::ConfChange& change) {
   node_commands{w}.record_address(change);
   node_commands{w}.apply_removals(change);
   update_enrollment(w, change);
@@ -612,7 +612,7 @@ const rule_set& node_rules() {
                    {c::kNodeDownFieldNumber, 0, proposer::node, size_check::not_needed,
                     needs::nodes_only,
                     [](const command_context& w, const c& command, applied_result& out) {
-                      if (command.node_down().node() != 0 || !former_nodes_ended(w, out))
+                      if (command.node_down().node() != 0 || !mark_former_nodes_stopped(w, out))
                         node_commands{w}.down(command.node_down(), *out.answer);
                     }},
                    {c::kNodeCordonFieldNumber, 0, proposer::client, size_check::not_needed,
@@ -623,7 +623,7 @@ const rule_set& node_rules() {
                     needs::nodes_only, run<&c::node_lease, &node_commands::lease>}},
       .queries = {{.field = q::kNodeShowFieldNumber,
                    .needs = needs::any_role_or_itself,
-                   .answer = reply_as_seen<&q::node_show, query_node>},
+                   .answer = reply_filtered<&q::node_show, query_node>},
                   {.field = q::kNodeListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,

@@ -29,15 +29,15 @@ struct quota_amount {
   bool bytes;
 };
 
-std::string text_of(const quota_amount& a, std::uint64_t n) {
+std::string quota_amount_text(const quota_amount& a, std::uint64_t n) {
   return a.bytes ? size_text(n) : std::to_string(n);
 }
 
-bool admits(const command_context& w, const demand& more, pb::Answer& answer) {
+bool check_quota(const command_context& w, const demand& more, pb::Answer& answer) {
   const auto* quota = quotas(w.tables).find(more.tenant);
   if (quota == nullptr) return true;
   const auto* known = w.vms_and_nodes.tenants().find(more.tenant);
-  const tenant_use use = known == nullptr ? tenant_use{} : *known;
+  const tenant_usage use = known == nullptr ? tenant_usage{} : *known;
   const resources& needs = more.takes;
   const std::array all{
       quota_amount{"VMs", quota->has_vms(), quota->vms(), use.vms, more.vms, false},
@@ -51,12 +51,12 @@ bool admits(const command_context& w, const demand& more, pb::Answer& answer) {
       all, [](const quota_amount& a) { return a.has && a.more != 0 && a.used + a.more > a.limit; });
   if (over == all.end()) return true;
   refuse(answer, errc::quota_exceeded,
-         "tenant " + quote(more.tenant) + " may have " + text_of(*over, over->limit) + " " +
-             over->what + ", has " + text_of(*over, over->used) + ", and this " +
+         "tenant " + quote(more.tenant) + " may have " + quota_amount_text(*over, over->limit) +
+             " " + over->what + ", has " + quota_amount_text(*over, over->used) + ", and this " +
              (more.vms != 0           ? "VM needs "
               : needs.disk_bytes != 0 ? "disk needs "
                                       : "change needs ") +
-             text_of(*over, over->more),
+             quota_amount_text(*over, over->more),
          "see `quota show " + std::string{more.tenant} + "`");
   return false;
 }
@@ -119,7 +119,7 @@ const rule_set& quota_rules() {
                     needs::admin_of_all, run<&c::quota_delete, delete_quota>}},
       .queries = {{.field = q::kQuotaShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::quota_show, show_quota>},
+                   .answer = reply_filtered<&q::quota_show, show_quota>},
                   {.field = q::kQuotaListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
@@ -133,7 +133,7 @@ const rule_set& quota_rules() {
                            return quota_with_usage(tenants, *i.message).SerializeAsString();
                          });
                    }}},
-      .admits = admits};
+      .check_quota = check_quota};
   return quotas_and_use;
 }
 

@@ -54,7 +54,7 @@ class recovery_builder : command_context {
       resolve_removal_ids(id);
       label_former_cluster(id);
       if (id == how_.member)
-        admit(id);
+        readmit(id);
       else
         remove(id);
     }
@@ -79,7 +79,7 @@ class recovery_builder : command_context {
     assign_file_ids(vm, how_.former);
     vm.clear_placed_index();  // the former cluster may have placed it elsewhere since
     vm.clear_left_behind();
-    if (!vm.joining().empty()) note(vm, now(), reason::GETS_NO_DISK);
+    if (!vm.joining().empty()) emit_event(vm, now(), reason::GETS_NO_DISK);
     vm.clear_joining();
     vm.clear_verifying();  // the authoritative replica may have changed
     if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
@@ -103,7 +103,7 @@ class recovery_builder : command_context {
     leave_files(vm, false);
     vm.set_node(0);
     vm.clear_why();
-    enter(vm, now(), pb::PHASE_PENDING);
+    enter_phase(vm, now(), pb::PHASE_PENDING);
   }
 
   /// Records that the newest replica is unknown. The nodes compare their replica files
@@ -116,7 +116,7 @@ class recovery_builder : command_context {
     leave_files(vm, false);
     vm.set_node(0);
     vm.set_pid(0);
-    enter(vm, now(), pb::PHASE_PENDING);
+    enter_phase(vm, now(), pb::PHASE_PENDING);
   }
 
   /// Like recheck_replicas(), for detached disks. The newest replica is determined when a VM next
@@ -178,7 +178,7 @@ class recovery_builder : command_context {
 
   /// Readmits the node if this state lists it as removed, whether the removal was part of the
   /// former cluster's history or of an earlier recovery.
-  void admit(node_id id) {
+  void readmit(node_id id) {
     const auto old = vms_and_nodes.node(id);
     if (!old->removed() && old->state() != pb::NODE_LEFT) return;
     pb::NodeAddress who;
@@ -186,7 +186,7 @@ class recovery_builder : command_context {
     who.set_address(old->address());
     pb::ConfChange change;
     change.set_context(who.SerializeAsString());
-    learn_members(*this, change);
+    apply_membership_change(*this, change);
   }
 
   /// Removes the node as `cluster remove` does: it becomes `left`, and its VMs are released, once
@@ -201,7 +201,7 @@ class recovery_builder : command_context {
     auto& one = *change.add_changes();
     one.set_op(pb::CONF_REMOVE);
     one.set_node(id.value());
-    learn_members(*this, change);
+    apply_membership_change(*this, change);
   }
 
   const recovery how_;
@@ -226,11 +226,11 @@ void machine::begin_cluster(const recovery& how) {
   t.vms_and_nodes.begin(t.applied, &made);
   recovery_builder{command_context{t}, how}.run();
   t.vms_and_nodes.begin(t.applied, nullptr);
-  note(command_context{t}, {"cluster", {}, {}, how.member.value()},
-       make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
-                   {how.member.value(), last.value()}));
+  emit_event(command_context{t}, {"cluster", {}, {}, how.member.value()},
+             make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
+                         {how.member.value(), last.value()}));
   end_all_runs(command_context{t});
-  follow_policies(command_context{t});
+  update_policies(command_context{t});
   end_all_jobs(command_context{t});
   update_tasks(command_context{t}, false);
   record_events(t, 0);
@@ -244,7 +244,7 @@ bool machine::former_nodes_may_run() const {
   return std::get<settings_table>(t_->all).find(former_nodes) != nullptr;
 }
 
-std::vector<blixard::cluster_id> ended_clusters(const inventory& now) {
+std::vector<blixard::cluster_id> replaced_clusters(const inventory& now) {
   std::vector<blixard::cluster_id> out;
   now.nodes.for_each([&](const node_usage& n) {
     if (!n.info->removed() && n.info->state() != pb::NODE_LEFT) return;
@@ -256,7 +256,7 @@ std::vector<blixard::cluster_id> ended_clusters(const inventory& now) {
   return out;
 }
 
-bool former_nodes_ended(const command_context& w, applied_result& out) {
+bool mark_former_nodes_stopped(const command_context& w, applied_result& out) {
   if (!std::get<settings_table>(w.tables.all).erase(former_nodes)) return false;
   out.answer->mutable_done();
   return true;

@@ -30,24 +30,24 @@ struct inventory;
 /// of their members may still come back with its old state. Such a member must not continue
 /// (runtime/net/transport/handshake.hpp). Clusters restored from a backup are not included, because
 /// a backup may be restored elsewhere as a test.
-[[nodiscard]] std::vector<cluster_id> ended_clusters(const inventory& now);
+[[nodiscard]] std::vector<cluster_id> replaced_clusters(const inventory& now);
 
 /// Ten times the rate at which the fastest cluster issues numbers.
 inline constexpr std::uint64_t numbers_per_ms = 2'500;
 inline constexpr std::int64_t first_ms = 1'704'067'200'000;  // 2024-01-01
-inline constexpr std::int64_t longest_ms = 100LL * 366 * 24 * 3600 * 1000;
+inline constexpr std::int64_t time_span_max_ms = 100LL * 366 * 24 * 3600 * 1000;
 /// As many numbers as a cluster issues in months at full load.
 inline constexpr std::uint64_t recovery_gap = 1'000'000'000'000;
 /// Each cluster starts one above a multiple of this value.
 inline constexpr std::uint64_t recovery_step = 1 << 16;
 // The numbers stay exact as JSON numbers, even after hundreds of recoveries with a wrong clock.
-static_assert(longest_ms * numbers_per_ms + 500 * recovery_gap < 1ULL << 53);
+static_assert(time_span_max_ms * numbers_per_ms + 500 * recovery_gap < 1ULL << 53);
 
 /// Returns the first number for a cluster that is created at `unix_ms` (0 if unknown) from a state
 /// whose highest number is `known`.
 [[nodiscard]] constexpr std::uint64_t first_number(std::uint64_t known,
                                                    std::int64_t unix_ms) noexcept {
-  const auto since = std::clamp<std::int64_t>(unix_ms - first_ms, 0, longest_ms);
+  const auto since = std::clamp<std::int64_t>(unix_ms - first_ms, 0, time_span_max_ms);
   const auto by_time = static_cast<std::uint64_t>(since) * numbers_per_ms;
   const auto least = by_time > known ? by_time : known + recovery_gap;
   return (least / recovery_step + 1) * recovery_step + 1;

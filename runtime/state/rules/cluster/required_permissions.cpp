@@ -20,7 +20,7 @@ std::string_view tenant_of(const pb::Image& image) noexcept {
 
 bool sees(const permissions& caller, const pb::Image& image) noexcept {
   const auto tenant = tenant_of(image);
-  return tenant == everywhere ? caller.somewhere() != pb::ROLE_NONE : caller.sees(tenant);
+  return tenant == everywhere ? caller.highest_role() != pb::ROLE_NONE : caller.sees(tenant);
 }
 
 bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept {
@@ -29,7 +29,7 @@ bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept {
                              [&](const auto& one) { return one == tenant || one == everywhere; });
 }
 
-std::optional<pb::Network> as_seen(const permissions& caller, pb::Network network) {
+std::optional<pb::Network> visible_network(const permissions& caller, pb::Network network) {
   if (caller.sees(everywhere) || (network.tenants().empty() && network.name() == default_network))
     return network;
   auto& tenants = *network.mutable_tenants();
@@ -46,7 +46,7 @@ bool has_secrets(const pb::Vm& vm) noexcept {
          !first.user_data().empty() || !first.password_hash().empty();
 }
 
-void leave_out_secrets(pb::Vm& vm) {
+void redact_secrets(pb::Vm& vm) {
   auto& spec = *vm.mutable_spec();
   if (spec.has_process()) spec.mutable_process()->clear_env();
   if (vm.next().has_process()) vm.mutable_next()->mutable_process()->clear_env();
@@ -55,7 +55,7 @@ void leave_out_secrets(pb::Vm& vm) {
   spec.mutable_first_boot()->clear_password_hash();
 }
 
-void leave_out_files(const permissions& caller, pb::Node& node) {
+void redact_files(const permissions& caller, pb::Node& node) {
   node.clear_trash();  // shown by `trash list` instead
   if (caller.sees(everywhere)) return;
   auto& kept = *node.mutable_kept();
@@ -315,7 +315,7 @@ void any_role_or_itself(const tables& t, const pb::Query& q, permission_check& j
   if (!j.who().outside() || !is_itself) any_role(t, q, j);
 }
 
-void sees_vm(const tables& t, const pb::Query& q, permission_check& j) {
+void vm_viewer(const tables& t, const pb::Query& q, permission_check& j) {
   any_role(t, q, j);
   const auto names = [&](const auto& part) { require_visible_vm(part.tenant(), part.name(), j); };
   if (q.has_vm_show()) return names(q.vm_show());
@@ -337,7 +337,7 @@ void sees_vm(const tables& t, const pb::Query& q, permission_check& j) {
 }
 
 void console_write(const tables& t, const pb::Query& q, permission_check& j) {
-  sees_vm(t, q, j);
+  vm_viewer(t, q, j);
   // VNC has no view-only mode, so viewers get only screenshots.
   if (q.has_screen() && q.screen().step() == pb::ScreenCall::PICTURE) return;
   if (q.has_screen())

@@ -24,11 +24,11 @@ void mark_replica_in_sync(pb::Vm& vm, std::uint64_t node) {
 
 }  // namespace
 
-pb::Decision plan_of_start(const inventory& in, const pb::Vm& vm, plan_options options) {
+pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm, plan_options options) {
   const auto locations = locations_of(vm, in);
   options.avoid = gave_up(vm);
   options.locations = locations;
-  options.resident = slot_of(vm);
+  options.resident = reserved_node_of(vm);
   auto out = plan(in, vm.spec(), options);
   if (out.node() != 0 || !vm.outgrown()) return out;
   // If an oversized VM fits nowhere, running with its previous spec is better than not running
@@ -101,25 +101,25 @@ void simulated_nodes::lose_node(pb::Vm& vm) {
 }
 
 /// Assigns the VM to the node. Must match assign_with_fitting_spec() in vm_set.cpp.
-void simulated_nodes::slot(pb::Vm& vm, node_id node) const {
+void simulated_nodes::assign_to_node(pb::Vm& vm, node_id node) const {
   const auto locations = locations_of(vm, nodes());
   if (!vm.outgrown() ||
-      fits(nodes(), vm.spec(), node, {.locations = locations, .resident = slot_of(vm)})) {
+      fits(nodes(), vm.spec(), node, {.locations = locations, .resident = reserved_node_of(vm)})) {
     vm.clear_runs_as();
     vm.clear_outgrown();
   }
   vm.set_node(node.value());
   vm.clear_move_to();
   vm.clear_left_behind();
-  settle(vm);
+  record_disk_location(vm);
 }
 
 void simulated_nodes::start(pb::Vm& vm, node_id node) {
   const pb::Vm old = vm;
-  slot(vm, node);
+  assign_to_node(vm, node);
   vm.set_phase(pb::PHASE_SCHEDULED);
   add_replicas(nodes(), vm, 0);
-  if (vm.spec().placement().strategy() == pb::STRATEGY_ROUND_ROBIN) nodes_.note_round_robin(node);
+  if (vm.spec().placement().strategy() == pb::STRATEGY_ROUND_ROBIN) nodes_.record_round_robin(node);
   nodes_.count_as(old, vm);
 }
 
@@ -128,7 +128,7 @@ void simulated_nodes::move(pb::Vm& vm, node_id node) {
   if (can_be_replicated(vm) && replica_on(vm, node) == nullptr)
     for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(node.value());
   mark_replica_in_sync(vm, node.value());
-  slot(vm, node);
+  assign_to_node(vm, node);
   nodes_.count_as(old, vm);
 }
 

@@ -17,8 +17,8 @@ namespace blixard::state {
 
 /// Chooses a node for a pending VM, as applying the entry would. `options` controls how many nodes
 /// the decision lists.
-[[nodiscard]] pb::Decision plan_of_start(const inventory& in, const pb::Vm& vm,
-                                         plan_options options);
+[[nodiscard]] pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm,
+                                           plan_options options);
 
 class simulated_nodes {
  public:
@@ -47,7 +47,7 @@ class simulated_nodes {
   void settle_replicas(pb::Vm& vm);
 
  private:
-  void slot(pb::Vm& vm, node_id node) const;
+  void assign_to_node(pb::Vm& vm, node_id node) const;
 
   fleet nodes_;
 };

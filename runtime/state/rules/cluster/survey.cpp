@@ -20,17 +20,17 @@ bool is_bound_on_purpose(const forecast::prediction& o) {
 survey::survey(const host_view& of, log_index index)
     : vms_(of.vms), nodes_(of.nodes), index_(index) {}
 
-bool survey::is_of(const host_view& state) const noexcept {
+bool survey::is_current_for(const host_view& state) const noexcept {
   return vms_ == state.vms && nodes_->version == state.nodes->version;
 }
 
 bool survey::proceed() {
   if (next_vm_) {
-    gather();
+    group_vms_by_node();
     return true;
   }
   if (forecast_) {
-    if (!forecast_->proceed()) keep(by_node_.at(failing_));
+    if (!forecast_->proceed()) store_forecast(by_node_.at(failing_));
     return true;
   }
   const auto next = by_node_.upper_bound(failing_);
@@ -42,7 +42,7 @@ bool survey::proceed() {
   return true;
 }
 
-void survey::gather() {
+void survey::group_vms_by_node() {
   std::size_t seen = 0;
   vms_.for_each_from(*std::exchange(next_vm_, std::nullopt), [&](const vm_item& i) {
     if (++seen > units_per_step) {
@@ -55,28 +55,28 @@ void survey::gather() {
   });
 }
 
-void survey::keep(node_result& to) {
+void survey::store_forecast(node_result& to) {
   for (auto& one : forecast_->take()) {
     ++to.counts[static_cast<std::size_t>(one.outcome.what())];
     if (gets_a_node(one.outcome)) continue;
     if (!is_bound_on_purpose(one)) ++without_reserve_;
-    if (kept_ == kept_max) {
+    if (stored_count_ == stored_max) {
       to.truncated = true;
       continue;
     }
-    ++kept_;
+    ++stored_count_;
     to.waiting.push_back(std::move(one.outcome));
   }
   forecast_.reset();
 }
 
-pb::Reserve survey::shown(const host_view& now, const node_observer& see,
+pb::Reserve survey::shown(const host_view& now, const node_observer& observer,
                           const permissions& caller) const {
   static const node_result no_vms;
-  const voters members{*now.nodes, see};
+  const voters members{*now.nodes, observer};
   pb::Reserve out;
   out.set_index(index_.value());
-  out.set_current(is_of(now));
+  out.set_current(is_current_for(now));
   out.set_vms_without_reserve(without_reserve_);
   int named = 0;
   now.nodes->nodes.for_each([&](const node_usage& n) {

@@ -25,7 +25,7 @@ class survey {
  public:
   /// Limits on the VMs that would be left pending: how many are stored, and how many one response
   /// names per node and in total.
-  static constexpr std::size_t kept_max = 10'000;
+  static constexpr std::size_t stored_max = 10'000;
   static constexpr int named_max_per_node = 20;
   static constexpr int named_max = 200;
 
@@ -36,13 +36,13 @@ class survey {
   [[nodiscard]] bool proceed();
 
   /// Returns true if a survey of `state` would have the same result. O(1).
-  [[nodiscard]] bool is_of(const host_view& state) const noexcept;
+  [[nodiscard]] bool is_current_for(const host_view& state) const noexcept;
   /// Returns the number of VMs that would be left waiting if their node failed, although they are
   /// not pinned and are either diskless or configured with several replicas.
   [[nodiscard]] std::uint64_t vms_without_reserve() const noexcept { return without_reserve_; }
   /// Returns the result for each node that is up in `now`, with the current reachability of the
   /// voters. The survey must be complete.
-  [[nodiscard]] pb::Reserve shown(const host_view& now, const node_observer& see,
+  [[nodiscard]] pb::Reserve shown(const host_view& now, const node_observer& observer,
                                   const permissions& caller) const;
 
  private:
@@ -53,17 +53,18 @@ class survey {
     bool truncated = false;
   };
 
-  void gather();
-  void keep(node_result& to);
+  void group_vms_by_node();
+  void store_forecast(node_result& to);
 
   const vm_tree vms_;
   const std::shared_ptr<const inventory> nodes_;
   const log_index index_;
-  std::optional<vm_id> next_vm_ = vm_id{};  // where gather() resumes; empty once it is done
+  std::optional<vm_id> next_vm_ =
+      vm_id{};  // where group_vms_by_node() resumes; empty once it is done
   std::map<node_id, node_result> by_node_;
   node_id failing_;  // the node of the current forecast
   std::optional<forecast> forecast_;
-  std::size_t kept_ = 0;
+  std::size_t stored_count_ = 0;
   std::uint64_t without_reserve_ = 0;
 };
 

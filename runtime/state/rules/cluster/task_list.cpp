@@ -59,15 +59,15 @@ bool has_guest(const pb::Vm& vm) {
 }
 
 /// Collects a drain's progress and what it is waiting for. Items that need an operator come first.
-class drain_survey {
+class drain_progress {
  public:
-  explicit drain_survey(const node_usage& node) : task_(drain_task_of(*node.info)) {
-    not_done_ = task_.back() ? 0 : vm_count_on(node);
+  explicit drain_progress(const node_usage& node) : task_(drain_task_of(*node.info)) {
+    unfinished_vms_ = task_.back() ? 0 : vm_count_on(node);
     vms_ = node.info->drain().vms();
   }
 
   /// Adds a VM that is on the node or waiting for it.
-  void has(const inventory& in, const pb::Vm& vm) {
+  void add_present(const inventory& in, const pb::Vm& vm) {
     if (vm.node() == 0)
       add(urgency::stuck, vm,
           vm.desired() == pb::DESIRED_STOPPED ? make_reason(reason::COPY_IS_HERE, {1})
@@ -82,12 +82,12 @@ class drain_survey {
                                     : reason{});
   }
   /// Adds a VM from pb::Node.drained.
-  void had(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
-    const bool is_here = slot_of(vm) == node_id{node.id()};
+  void add_drained_vm(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
+    const bool is_here = reserved_node_of(vm) == node_id{node.id()};
     if (!task_.back() && is_here) return;  // add_present() reports this VM
     const bool has_migrated = !task_.back() || is_here || vm.node() == 0;
     if (has_migrated && !is_awaited(node, vm)) return;
-    ++not_done_;
+    ++unfinished_vms_;
     if (has_migrated)
       add(vm.phase() == pb::PHASE_FAILED ? urgency::stuck : urgency::in_progress, vm,
           awaited_reason(vm));
@@ -104,7 +104,7 @@ class drain_survey {
     add(can_leave ? urgency::in_progress : urgency::stuck, vm,
         make_reason(reason::COPY_IS_HERE, {can_leave ? 0U : 1U}));
   }
-  void has(const pb::NamedDisk& disk) {
+  void add_present(const pb::NamedDisk& disk) {
     add(urgency::in_progress,
         make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(disk), disk.disk().name()}));
   }
@@ -112,8 +112,8 @@ class drain_survey {
   [[nodiscard]] bool is_return() const noexcept { return task_.back(); }
   [[nodiscard]] pb::Task task() const {
     pb::Task out = task_;
-    out.set_vms(std::max(not_done_, vms_));
-    out.set_vms_done(out.vms() - not_done_);
+    out.set_vms(std::max(unfinished_vms_, vms_));
+    out.set_vms_done(out.vms() - unfinished_vms_);
     if (out.vms() != 0) out.set_percent(percent_of(out.vms_done(), out.vms()));
     return out;
   }
@@ -143,8 +143,8 @@ class drain_survey {
 
   pb::Task task_;
   std::multimap<urgency, reason> waits_;
-  std::uint64_t vms_ = 0;       // number of VMs when the drain began
-  std::uint64_t not_done_ = 0;  // VMs that have not migrated or are not running yet
+  std::uint64_t vms_ = 0;             // number of VMs when the drain began
+  std::uint64_t unfinished_vms_ = 0;  // VMs that have not migrated or are not running yet
   int plans_ = 0;
 };
 
@@ -152,7 +152,7 @@ class task_listing final : public chunked_listing {
  public:
   /// Lists the task with that `id`, or all tasks that match `q` if `id` is 0.
   task_listing(const machine::tables& t, pb::TaskList q, std::uint64_t id, list_options options)
-      : chunked_listing(pb::Answer::kTasksFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kTasksFieldNumber, page_size_for(q.limit())),
         rows_(std::get<task_table>(t.all).items()),
         all_(t.vms_and_nodes.frozen()),
         names_(names_of(all_.inventory)),
@@ -171,7 +171,7 @@ class task_listing final : public chunked_listing {
       for (const auto& each : drains_) visit_drain(each.second);
       at_ = stage::answer;
     }
-    return at_ != stage::answer || write_some();
+    return at_ != stage::answer || encode_next_tasks();
   }
 
  private:
@@ -179,12 +179,13 @@ class task_listing final : public chunked_listing {
 
   /// Scans the tree for one step, resuming at `from`. Returns true when it reaches the end.
   template <class Item, class Order, class Key>
-  bool scan(const cow_tree<Item, Order>& tree, Key& from, void (task_listing::*see)(const Item&)) {
+  bool scan(const cow_tree<Item, Order>& tree, Key& from,
+            void (task_listing::*observer)(const Item&)) {
     bool whole = true;
     tree.for_each_from(Key{from}, [&](const Item& item) {
       whole = may_visit();
       if (whole)
-        (this->*see)(item);
+        (this->*observer)(item);
       else
         from = Order::key_of(item);
       return whole;
@@ -196,30 +197,30 @@ class task_listing final : public chunked_listing {
     pb::Task task = *row.message;
     if (const auto& p = task.progress(); p.total() != 0)
       task.set_percent(percent_of(p.done(), p.total()));
-    wait_for_node(task.node(), task);
+    add_node_wait_reason(task.node(), task);
     offer(std::move(task));
   }
 
   void visit_node(const node_usage& n) {
     const bool is_task = n.info->has_drain() || (n.info->draining() && !is_empty(n));
-    if (!is_task || !is_wanted(drain_task_of(*n.info))) return;
-    auto& drain = drains_.emplace(n.id, drain_survey{n}).first->second;
+    if (!is_task || !matches_filter(drain_task_of(*n.info))) return;
+    auto& drain = drains_.emplace(n.id, drain_progress{n}).first->second;
     for (const auto id : n.info->drained())
       if (const auto* item = all_.vms.find(vm_id{id}))
-        drain.had(all_.inventory, *n.info, *item->vm);
+        drain.add_drained_vm(all_.inventory, *n.info, *item->vm);
   }
 
-  void visit_drain(const drain_survey& drain) {
+  void visit_drain(const drain_progress& drain) {
     auto task = drain.task();
-    wait_for_node(task.node(), task);
+    add_node_wait_reason(task.node(), task);
     drain.copy_waits(task);
     offer(std::move(task));
   }
 
   void visit_vm(const vm_item& item) {
     const pb::Vm& vm = *item.vm;
-    const node_id slot = slot_of(vm);
-    if (auto* drain = drain_on(slot)) drain->has(all_.inventory, vm);
+    const node_id slot = reserved_node_of(vm);
+    if (auto* drain = drain_on(slot)) drain->add_present(all_.inventory, vm);
     if (vm.move_to() != 0) visit_migration(vm);
     if (vm.has_verifying()) visit_verification(vm);
     if (vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED)
@@ -235,8 +236,8 @@ class task_listing final : public chunked_listing {
 
   void visit_migration(const pb::Vm& vm) {
     auto task = migration_task_of(vm);
-    wait_for_node(vm.node(), task);
-    wait_for_node(vm.move_to(), task);
+    add_node_wait_reason(vm.node(), task);
+    add_node_wait_reason(vm.move_to(), task);
     const auto* copy = replica_on(vm, node_id{vm.move_to()});
     if (is_migrating_live(vm)) {
       const auto& sent = vm.moving().progress();
@@ -256,7 +257,7 @@ class task_listing final : public chunked_listing {
   void visit_verification(const pb::Vm& vm) {
     auto task = verify_task_of(vm);
     task.set_percent(percent_of(vm.verifying().percent(), 100));
-    wait_for_node(vm.node(), task);
+    add_node_wait_reason(vm.node(), task);
     if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
     offer(std::move(task));
   }
@@ -266,7 +267,7 @@ class task_listing final : public chunked_listing {
     task.set_vm(vm.spec().name());
     task.set_node(vm.node());
     task.set_percent(percent_of(copy.percent(), 100));
-    wait_for_node(copy.node(), task);
+    add_node_wait_reason(copy.node(), task);
     if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
     offer(std::move(task));
   }
@@ -275,34 +276,34 @@ class task_listing final : public chunked_listing {
   void visit_disk(const disk_table::item& item) {
     const pb::NamedDisk& disk = *item.message;
     for (const auto& copy : disk.disk().copies()) {
-      if (auto* drain = drain_on(node_id{copy.node()})) drain->has(disk);
+      if (auto* drain = drain_on(node_id{copy.node()})) drain->add_present(disk);
       if (is_in_sync(copy)) continue;
       auto task = replica_task_of(tenant_of_disk(disk), disk.disk().name(), copy);
       task.set_name(disk.disk().name());
       task.set_node(disk.node());
-      wait_for_node(copy.node(), task);
+      add_node_wait_reason(copy.node(), task);
       offer(std::move(task));
     }
   }
 
-  [[nodiscard]] drain_survey* drain_on(node_id node) {
+  [[nodiscard]] drain_progress* drain_on(node_id node) {
     const auto it = drains_.find(node);
     return it == drains_.end() || it->second.is_return() ? nullptr : &it->second;
   }
 
   /// Adds a wait reason to the task if the node is removed, down or unreachable.
-  void wait_for_node(std::uint64_t id, pb::Task& task) const {
+  void add_node_wait_reason(std::uint64_t id, pb::Task& task) const {
     const auto* n = all_.inventory.find(node_id{id});
     if (n == nullptr) return;
     if (n->info->state() == pb::NODE_LEFT)
       *task.add_waits() = make_reason(reason::NODE_REMOVED, {id});
     else if (!is_healthy(*n->info))
       *task.add_waits() = make_reason(reason::NODE_DOWN, {id});
-    else if (options_.see && !is_responsive(*n->info, options_.see(n->id)))
+    else if (options_.observer && !is_responsive(*n->info, options_.observer(n->id)))
       *task.add_waits() = make_reason(reason::NODE_SILENT, {id});
   }
 
-  [[nodiscard]] bool is_wanted(const pb::Task& task) const {
+  [[nodiscard]] bool matches_filter(const pb::Task& task) const {
     const auto& kinds = q_.kinds();
     return sees(options_.caller_permissions, task) && (id_ == 0 || task.id() == id_) &&
            task.key() > q_.after() && (q_.tenant().empty() || task.tenant() == q_.tenant()) &&
@@ -313,14 +314,14 @@ class task_listing final : public chunked_listing {
 
   /// Keeps one task more than fits on a page, to detect truncation.
   void offer(pb::Task task) {
-    if (!is_wanted(task)) return;
+    if (!matches_filter(task)) return;
     auto key = task.key();
     found_.emplace(std::move(key), std::move(task));
-    if (found_.size() > items_of(q_.limit()) + 1) found_.erase(std::prev(found_.end()));
+    if (found_.size() > page_size_for(q_.limit()) + 1) found_.erase(std::prev(found_.end()));
   }
 
   /// Encodes the next tasks. Returns false when the response is complete.
-  bool write_some() {
+  bool encode_next_tasks() {
     for (; !found_.empty(); found_.erase(found_.begin())) {
       if (!may_visit()) return true;
       auto& task = found_.begin()->second;
@@ -352,7 +353,7 @@ class task_listing final : public chunked_listing {
   node_id node_;
   vm_id vm_;
   std::string disk_;
-  std::map<node_id, drain_survey> drains_;
+  std::map<node_id, drain_progress> drains_;
   std::map<std::string, pb::Task> found_;  // by key
   std::string last_;                       // key of the last task in the response
 };

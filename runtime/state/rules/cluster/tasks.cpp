@@ -42,7 +42,7 @@ std::string name_of_caller(const pb::Who& who) {
 void end_job(const command_context& w, const pb::Task& task, reason::Code how,
              const reason& cause = {}) {
   task_rows(w).erase(task.key());
-  note_task(w, task, how, cause);
+  emit_task_event(w, task, how, cause);
   if (task.kind() == pb::Task::BACKUP_TEST) clear_test(w, task);
 }
 
@@ -50,7 +50,7 @@ void end_job(const command_context& w, const pb::Task& task, reason::Code how,
 std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
   const auto& all = t.vms_and_nodes;
   if (const auto* row = std::get<task_table>(t.all).find(task_key(id))) return *row;
-  if (const auto vm = all.vm(all.by<task_index>().of_task(id))) {
+  if (const auto vm = all.vm(all.by<task_index>().with_task(id))) {
     if (vm->suspension().begun().index() == id) return suspension_task_of(*vm);
     return vm->move().index() == id ? migration_task_of(*vm) : verify_task_of(*vm);
   }
@@ -124,7 +124,7 @@ void begin_job_task(const command_context& w, const pb::TaskBegin& request, pb::
   row.set_incarnation(wanted.incarnation());
   row.set_source(wanted.source());
   set_progress(row, wanted.progress());
-  note_task(w, row, reason::TASK_BEGUN);
+  emit_task_event(w, row, reason::TASK_BEGUN);
   *answer.mutable_tasks()->add_items() = row;
   task_rows(w).put(std::move(row));
 }
@@ -188,7 +188,7 @@ void cancel_task(const command_context& w, const pb::Command& command, applied_r
     rule->run(w, undo, out);
   } else if (!task->cancelled()) {
     task->set_cancelled(true);
-    note_task(w, *task, reason::TASK_TO_STOP);
+    emit_task_event(w, *task, reason::TASK_TO_STOP);
     task_rows(w).put(std::move(*task));
   }
   if (answer.error() == 0) answer.mutable_done();
@@ -216,13 +216,14 @@ reason node_gone_reason(const fleet& all, std::uint64_t id, std::uint64_t incarn
   return is_healthy(*node) ? reason{} : make_reason(reason::NODE_DOWN, {id});
 }
 
-void note_task(const command_context& w, const pb::Task& task, reason::Code what,
-               const reason& cause) {
+void emit_task_event(const command_context& w, const pb::Task& task, reason::Code what,
+                     const reason& cause) {
   const auto id = std::to_string(task.id());
-  note(w, {"task", task.tenant(), id, task.node()}, because(describe::about(task, what), cause));
+  emit_event(w, {"task", task.tenant(), id, task.node()},
+             because(describe::about(task, what), cause));
 }
 
-pb::Begun begun_now(const command_context& w) {
+pb::Begun current_task_origin(const command_context& w) {
   pb::Begun out;
   out.set_index(w.applied.value());
   out.set_time_ms(w.time_ms);
@@ -231,7 +232,7 @@ pb::Begun begun_now(const command_context& w) {
 }
 
 void begin_migration_task(const command_context& w, pb::Vm& vm) {
-  if (w.level() >= tasks_level) *vm.mutable_move() = begun_now(w);
+  if (w.level() >= tasks_level) *vm.mutable_move() = current_task_origin(w);
 }
 
 void join_drain(const pb::Node& from, pb::Vm& vm) {
@@ -241,12 +242,12 @@ void join_drain(const pb::Node& from, pb::Vm& vm) {
 }
 
 void begin_drain(const command_context& w, pb::Node& node, std::uint64_t vms) {
-  *node.mutable_drain() = begun_now(w);
+  *node.mutable_drain() = current_task_origin(w);
   node.mutable_drain()->set_vms(vms);
-  note_task(w, drain_task_of(node), reason::TASK_BEGUN);
+  emit_task_event(w, drain_task_of(node), reason::TASK_BEGUN);
 }
 
-bool may_finish(const command_context& w, std::uint64_t task, pb::Answer& answer) {
+bool check_task_may_finish(const command_context& w, std::uint64_t task, pb::Answer& answer) {
   if (task == 0 || w.level() < tasks_level) return true;
   const auto* row = task_rows(w).find(task_key(task));
   if (row == nullptr)

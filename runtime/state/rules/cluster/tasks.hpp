@@ -31,7 +31,7 @@ inline constexpr std::size_t task_rows_max = 10'000;
 // ---------------------------------------------------------------- for other resources' rules
 
 /// Describes the current entry as the start of a task.
-[[nodiscard]] pb::Begun begun_now(const command_context& w);
+[[nodiscard]] pb::Begun current_task_origin(const command_context& w);
 /// Starts the migration task. Call it after the current entry has set `move_to`.
 void begin_migration_task(const command_context& w, pb::Vm& vm);
 /// Makes a migration part of the node's drain. Used for migrations that the leader proposed, away
@@ -41,8 +41,8 @@ void join_drain(const pb::Node& from, pb::Vm& vm);
 /// `returning`.
 void begin_drain(const command_context& w, pb::Node& node, std::uint64_t vms);
 /// Records an event for the start or the end of a task.
-void note_task(const command_context& w, const pb::Task& task, describe::reason::Code what,
-               const describe::reason& cause = {});
+void emit_task_event(const command_context& w, const pb::Task& task, describe::reason::Code what,
+                     const describe::reason& cause = {});
 
 /// Returns why that incarnation of the node is no longer working, or an empty reason if it is up.
 [[nodiscard]] describe::reason node_gone_reason(const fleet& all, std::uint64_t id,
@@ -50,7 +50,8 @@ void note_task(const command_context& w, const pb::Task& task, describe::reason:
 
 /// Returns true if the job's result may still be stored, which is always the case for task 0 (no
 /// task). Otherwise writes the error to `answer`.
-[[nodiscard]] bool may_finish(const command_context& w, std::uint64_t task, pb::Answer& answer);
+[[nodiscard]] bool check_task_may_finish(const command_context& w, std::uint64_t task,
+                                         pb::Answer& answer);
 /// Ends the job successfully, after its result has been stored.
 void finish_task(const command_context& w, std::uint64_t task);
 

@@ -61,10 +61,10 @@ pb::CopyPlace request_for(const pb::NamedDisk& disk) {
 /// Returns a surplus replica, or null. Prefers one on a node that is draining or has stayed down.
 const disk_replica* surplus_replica_of(const inventory& in, const pb::NamedDisk& disk,
                                        std::uint32_t wanted,
-                                       const std::function<bool(node_id)>& stays_away) {
+                                       const std::function<bool(node_id)>& is_long_down) {
   const auto leaves = [&](const disk_replica& c) {
     const auto* n = in.find(node_id{c.node()});
-    return n == nullptr || n->info->draining() || stays_away(node_id{c.node()});
+    return n == nullptr || n->info->draining() || is_long_down(node_id{c.node()});
   };
   std::uint32_t good = 0;
   const disk_replica* surplus = nullptr;
@@ -170,7 +170,7 @@ bool can_add_detached_replica(const inventory& in, const pb::NamedDisk& disk) {
 
 std::optional<pb::CopyPlace> next_detached_replica_change(
     const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
-    const std::function<bool(node_id)>& stays_away) {
+    const std::function<bool(node_id)>& is_long_down) {
   const auto& all = disk.disk().copies();
   if (all.empty()) return std::nullopt;  // never used, so it is empty on any node
   if (disk.doubted()) return std::nullopt;
@@ -180,13 +180,14 @@ std::optional<pb::CopyPlace> next_detached_replica_change(
   if (needs_resync(in, disk) && disk.node() != source) return request;
   if (vm != nullptr) return disk.open() ? request : replica_change_for_vm(*vm, disk, source);
   const auto wanted = std::max(disk.copies(), 1U);
-  if (const auto* surplus = surplus_replica_of(in, disk, wanted, stays_away); surplus != nullptr) {
+  if (const auto* surplus = surplus_replica_of(in, disk, wanted, is_long_down);
+      surplus != nullptr) {
     request.set_drop(surplus->node());
     return request;
   }
   const auto staying = std::count_if(all.begin(), all.end(), [&](const disk_replica& c) {
     const auto* n = in.find(node_id{c.node()});
-    return n != nullptr && !n->info->draining() && !stays_away(node_id{c.node()});
+    return n != nullptr && !n->info->draining() && !is_long_down(node_id{c.node()});
   });
   if (static_cast<std::uint32_t>(staying) >= wanted) return std::nullopt;
   const auto next = node_for_replica(in, as_vm(disk));
@@ -220,7 +221,7 @@ void place_detached_replica(const command_context& w, const pb::CopyPlace& reque
   next.set_generation(old->generation() + 1);
   if (request.drop() != 0 && replica_on(all, node_id{request.drop()}) != nullptr) {
     all.erase(std::remove_if(all.begin(), all.end(), is_on(request.drop())), all.end());
-    ask_for_removals(fleet, {{node_id{request.drop()},
+    request_removals(fleet, {{node_id{request.drop()},
                               {encode_replica_removal(old->disk().id(), next.generation())}}});
   }
   if (request.add() != 0 && replica_on(all, node_id{request.add()}) == nullptr) {

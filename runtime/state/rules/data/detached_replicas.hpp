@@ -25,11 +25,11 @@ namespace blixard::state {
 
 /// Returns the next replica change that the leader should propose, or nullopt if none is needed or
 /// no node is available. `vm` is the VM that the disk is waiting for (NamedDisk.waits_for), or
-/// null; the disk needs a replica on every node where that VM has an in-sync one. `stays_away`
+/// null; the disk needs a replica on every node where that VM has an in-sync one. `is_long_down`
 /// returns true for a node that has been down for so long that its replicas are replaced.
 [[nodiscard]] std::optional<pb::CopyPlace> next_detached_replica_change(
     const inventory& in, const pb::NamedDisk& disk, const pb::Vm* vm,
-    const std::function<bool(node_id)>& stays_away);
+    const std::function<bool(node_id)>& is_long_down);
 
 /// These apply pb::CopyPlace and pb::CopiesChange to a detached disk.
 void place_detached_replica(const command_context& w, const pb::CopyPlace& request,

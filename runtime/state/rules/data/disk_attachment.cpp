@@ -85,7 +85,7 @@ int index_of_disk(const pb::Vm& vm, std::string_view name) {
   return -1;
 }
 
-bool may_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
+bool can_attach_disk(const pb::Vm& vm, const pb::NamedDisk& disk) {
   const auto& replicas = disk.disk().copies();
   if (disk.doubted()) return false;  // the newest replica is found only at a VM start
   if (replicas.empty()) return true;
@@ -99,11 +99,11 @@ bool may_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
          });
 }
 
-bool is_due_to_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
+bool is_ready_to_attach(const pb::Vm& vm, const pb::NamedDisk& disk) {
   const auto& joining = vm.joining();
   const bool is_announced =
       std::find(joining.begin(), joining.end(), disk.disk().name()) != joining.end();
-  return !is_announced && may_join(vm, disk);
+  return !is_announced && can_attach_disk(vm, disk);
 }
 
 bool is_fully_stopped(const pb::Vm& vm) noexcept {
@@ -111,7 +111,7 @@ bool is_fully_stopped(const pb::Vm& vm) noexcept {
          !vm.has_suspension();
 }
 
-bool join(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) {
+bool add_disk_to_vm(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) {
   pb::Disk disk = from.disk();
   vm.set_copies_generation(std::max(vm.copies_generation(), from.generation()) + 1);
   if (!align_replicas(vm, disk, now_ms)) return false;
@@ -150,12 +150,12 @@ pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms) {
   return out;
 }
 
-void refit(const command_context& w, pb::Vm& vm) {
+void apply_disk_changes(const command_context& w, pb::Vm& vm) {
   auto& all = w.vms_and_nodes;
   for (int i = vm.disks_size(); i-- > 0;) {
     if (!vm.disks(i).leaving()) continue;
     auto disk = remove_disk_from_vm(vm, i, w.time_ms);
-    note(vm, w.now(), make_reason(reason::GAVE_DISK, {}, {disk.disk().name()}));
+    emit_event(vm, w.now(), make_reason(reason::GAVE_DISK, {}, {disk.disk().name()}));
     all.put_disk(std::move(disk));
   }
   const auto names = vm.joining();
@@ -164,14 +164,14 @@ void refit(const command_context& w, pb::Vm& vm) {
   for (const auto& name : names) {
     const auto key = disk_key(vm.spec().tenant(), name);
     const auto* disk = all.detached_disks().find(key);
-    if (disk == nullptr || disk->waits_for() != vm.spec().name() || !may_join(vm, *disk) ||
-        !join(vm, *disk, w.time_ms))
+    if (disk == nullptr || disk->waits_for() != vm.spec().name() || !can_attach_disk(vm, *disk) ||
+        !add_disk_to_vm(vm, *disk, w.time_ms))
       continue;  // the leader offers the disk again later
-    note(vm, w.now(), make_reason(reason::GOT_DISK, {}, {name}));
+    emit_event(vm, w.now(), make_reason(reason::GOT_DISK, {}, {name}));
     all.remove_disk(key);
   }
   if (vm.disks().empty() || vm.node() == 0) return;
-  settle(vm);
+  record_disk_location(vm);
   add_replicas(all.inventory(), vm, w.time_ms);
   for (const auto& c : vm.disks(0).copies()) withdraw_removals(all, vm, node_id{c.node()});
 }

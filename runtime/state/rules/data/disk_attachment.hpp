@@ -25,10 +25,10 @@ struct command_context;
 
 /// Returns true if the disk can be attached without any node losing its in-sync replica of the VM's
 /// set of disks.
-[[nodiscard]] bool may_join(const pb::Vm& vm, const pb::NamedDisk& disk);
+[[nodiscard]] bool can_attach_disk(const pb::Vm& vm, const pb::NamedDisk& disk);
 
 /// Returns true if a waiting disk is ready to be attached to the VM, and is not yet in Vm.joining.
-[[nodiscard]] bool is_due_to_join(const pb::Vm& vm, const pb::NamedDisk& disk);
+[[nodiscard]] bool is_ready_to_attach(const pb::Vm& vm, const pb::NamedDisk& disk);
 
 /// Returns true if the VM is stopped and has no saved memory, so that its disks can change
 /// immediately.
@@ -37,13 +37,13 @@ struct command_context;
 /// Adds the disk to `vm`; the caller stores the result. All disks of a VM have their replicas on
 /// the same nodes and in the same state, so a node that lacks any of them is resynchronised once
 /// the VM runs. Returns false if no node has an in-sync replica of every disk.
-[[nodiscard]] bool join(pb::Vm& vm, const pb::NamedDisk& disk, std::int64_t now_ms);
+[[nodiscard]] bool add_disk_to_vm(pb::Vm& vm, const pb::NamedDisk& disk, std::int64_t now_ms);
 
 /// Removes the disk at `index` from the VM, and returns it as a detached disk.
 [[nodiscard]] pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms);
 
 /// Completes the pending attachments and detachments. The guest must not be writing to its disks.
-void refit(const command_context& w, pb::Vm& vm);
+void apply_disk_changes(const command_context& w, pb::Vm& vm);
 
 /// Cancels the pending attachments of a deleted VM. The disks stay detached.
 void release_waiting_disks(fleet& all, const pb::Vm& vm);

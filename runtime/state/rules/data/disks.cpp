@@ -141,7 +141,7 @@ void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
   disk.mutable_disk()->set_id(derive_disk_id(applied, time_ms, disk.key()));
   disk.set_copies(request.copies());
   if (!tables.has_capacity(disk.ByteSizeLong(), answer) ||
-      !all_admit(*this, {tenant, 0, {0, 0, request.bytes()}}, answer))
+      !check_quotas(*this, {tenant, 0, {0, 0, request.bytes()}}, answer))
     return;
   show(disk, answer);
   vms_and_nodes.put_disk(std::move(disk));
@@ -169,7 +169,7 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
                       quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
   if (!check_not_test_vm(*vm, answer) || !check_newest_replica_known(*vm, answer) ||
-      !has_real_disks(*vm, answer) || !check_no_saved_memory(*vm, answer))
+      !check_supports_disks(*vm, answer) || !check_no_saved_memory(*vm, answer))
     return;
   if (found->doubted() && (!vm->disks().empty() || !is_fully_stopped(*vm)))
     return refuse(answer, errc::invalid_state,
@@ -196,7 +196,7 @@ void disk_commands::attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm
     leave_files(next, false);
     next.set_node(0);
   }
-  if (!join(next, disk, time_ms))
+  if (!add_disk_to_vm(next, disk, time_ms))
     return refuse(answer, errc::invalid_state,
                   disk_label(name) + " is on " + nodes_text(disk.disk().copies()) + ", and " +
                       vm_label(vm) + worded(" has its disks on ", " has its own on ") +
@@ -207,7 +207,7 @@ void disk_commands::attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm
   const bool is_new = disk.disk().copies().empty();
   if (is_new && !check_disk_capacity(next.disks(0).copies(), disk.disk().bytes(), answer)) return;
   next.set_generation(vm.generation() + 1);
-  note(next, now(), make_reason(reason::GOT_DISK, {}, {name}));
+  emit_event(next, now(), make_reason(reason::GOT_DISK, {}, {name}));
   // Cancel any pending deletion of the disk's files on these nodes.
   for (const auto& c : next.disks(0).copies())
     withdraw_removals(vms_and_nodes, next, node_id{c.node()});
@@ -236,10 +236,11 @@ void disk_commands::attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm
     auto waiting = disk;
     waiting.set_waits_for(vm.spec().name());
     vms_and_nodes.put_disk(std::move(waiting));
-    note(next, now(), make_reason(reason::IS_TO_GET_DISK, {}, {name}));
+    emit_event(next, now(), make_reason(reason::IS_TO_GET_DISK, {}, {name}));
   }
   const auto& joining = vm.joining();
-  if (may_join(vm, disk) && std::find(joining.begin(), joining.end(), name) == joining.end()) {
+  if (can_attach_disk(vm, disk) &&
+      std::find(joining.begin(), joining.end(), name) == joining.end()) {
     next.add_joining(name);
     invalidate_disk_changes(next);
   }
@@ -280,7 +281,7 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
     return detached->waits_for().empty() ? show(*detached, answer)
                                          : cancel_attach(*detached, answer);
   }
-  if (!check_newest_replica_known(*vm, answer) || !has_real_disks(*vm, answer) ||
+  if (!check_newest_replica_known(*vm, answer) || !check_supports_disks(*vm, answer) ||
       !check_no_saved_memory(*vm, answer))
     return;
   const int index = index_of_disk(*vm, request.name());
@@ -288,7 +289,7 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   if (is_fully_stopped(*vm)) {
     auto disk = remove_disk_from_vm(next, index, time_ms);
     next.set_generation(vm->generation() + 1);
-    note(next, now(), make_reason(reason::GAVE_DISK, {}, {request.name()}));
+    emit_event(next, now(), make_reason(reason::GAVE_DISK, {}, {request.name()}));
     vms_and_nodes.put_vm(std::move(next));
     show(disk, answer);
     return vms_and_nodes.put_disk(std::move(disk));
@@ -309,9 +310,9 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   if (!vm->disks(index).leaving()) {
     next.mutable_disks(index)->set_leaving(true);
     invalidate_disk_changes(next);
-    note(next, now(), make_reason(reason::IS_TO_GIVE_DISK, {}, {request.name()}));
+    emit_event(next, now(), make_reason(reason::IS_TO_GIVE_DISK, {}, {request.name()}));
   }
-  show(as_named(next, index), answer);
+  show(to_named_disk(next, index), answer);
   vms_and_nodes.put_vm(std::move(next));
 }
 
@@ -326,8 +327,8 @@ void disk_commands::set_limits(const pb::DiskSet& request, pb::NamedDisk disk, c
   if (vm == nullptr) return vms_and_nodes.put_disk(std::move(disk));
   pb::Vm next = *vm;
   *next.mutable_disks(index_of_disk(*vm, request.name()))->mutable_io() = io;
-  note(next, now(),
-       make_reason(reason::DISK_LIMITED, {io.iops(), io.bandwidth()}, {request.name()}));
+  emit_event(next, now(),
+             make_reason(reason::DISK_LIMITED, {io.iops(), io.bandwidth()}, {request.name()}));
   vms_and_nodes.put_vm(std::move(next));
 }
 
@@ -338,7 +339,7 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
   const int index = vm ? index_of_disk(*vm, request.name()) : 0;
   if (level() >= devices_level && request.has_io() && request.bytes() == 0)
-    return set_limits(request, vm ? as_named(*vm, index) : *found, vm.get(), answer);
+    return set_limits(request, vm ? to_named_disk(*vm, index) : *found, vm.get(), answer);
   if (vm && !check_no_saved_memory(*vm, answer)) return;
   const pb::Disk& old = vm ? vm->disks(index) : found->disk();
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
@@ -347,9 +348,9 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
                       ": it can only grow, to " + size_text(spec_limits::disk_max) + " at most");
   const auto more = request.bytes() - old.bytes();
   if (!check_disk_capacity(old.copies(), more, answer) ||
-      !all_admit(*this, {tenant, 0, {0, 0, more}}, answer))
+      !check_quotas(*this, {tenant, 0, {0, 0, more}}, answer))
     return;
-  pb::NamedDisk shown = found != nullptr ? *found : as_named(*vm, index);
+  pb::NamedDisk shown = found != nullptr ? *found : to_named_disk(*vm, index);
   shown.mutable_disk()->set_bytes(request.bytes());
   show(shown, answer);
   if (!vm) return vms_and_nodes.put_disk(std::move(shown));
@@ -360,7 +361,7 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
     spec.set_disk_bytes(request.bytes());
   else
     spec.set_attached_bytes(spec.attached_bytes() + more);
-  note(next, now(), make_reason(reason::DISK_GROWS, {request.bytes()}, {request.name()}));
+  emit_event(next, now(), make_reason(reason::DISK_GROWS, {request.bytes()}, {request.name()}));
   vms_and_nodes.put_vm(std::move(next));
 }
 
@@ -385,7 +386,7 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
   removal_lists lists;
   for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
   vms_and_nodes.remove_disk(key);
-  ask_for_removals(vms_and_nodes, lists);
+  request_removals(vms_and_nodes, lists);
   answer.mutable_done();
 }
 
@@ -401,7 +402,7 @@ void show_disk(const machine::tables& t, const pb::DiskRef& q, const permissions
   }
   const auto vm = t.vms_and_nodes.vm_with_disk(tenant, q.name());
   if (!vm) return refuse_unknown_disk(tenant, q.name(), out);
-  *out.mutable_disks()->add_items() = as_named(*vm, index_of_disk(*vm, q.name()));
+  *out.mutable_disks()->add_items() = to_named_disk(*vm, index_of_disk(*vm, q.name()));
 }
 
 }  // namespace
@@ -411,7 +412,7 @@ std::string disk_key(std::string_view tenant, std::string_view name) {
   return (out += '/') += name;
 }
 
-pb::NamedDisk as_named(const pb::Vm& vm, int index) {
+pb::NamedDisk to_named_disk(const pb::Vm& vm, int index) {
   pb::NamedDisk out;
   *out.mutable_disk() = vm.disks(index);
   if (out.disk().name().empty()) out.mutable_disk()->set_name(vm.spec().name());
@@ -424,7 +425,7 @@ pb::NamedDisk as_named(const pb::Vm& vm, int index) {
   return out;
 }
 
-bool has_real_disks(const pb::Vm& vm, pb::Answer& answer) {
+bool check_supports_disks(const pb::Vm& vm, pb::Answer& answer) {
   if (vm.backend() != pb::BACKEND_PROCESS && vm.spec().backend() != pb::BACKEND_PROCESS)
     return true;
   refuse(answer, errc::invalid_state, vm_label(vm) + " is a process, which has no disks");
@@ -444,7 +445,7 @@ bool is_disk_name_free(const fleet& all, std::string_view tenant, std::string_vi
 void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms) {
   pb::Vm rest = vm;
   for (int i = rest.disks_size(); i-- > 0;)
-    if (outlives(vm, vm.disks(i))) all.put_disk(remove_disk_from_vm(rest, i, now_ms));
+    if (disk_outlives_vm(vm, vm.disks(i))) all.put_disk(remove_disk_from_vm(rest, i, now_ms));
 }
 
 void invalidate_detached_replicas(fleet& all, node_id node, std::int64_t now_ms) {
@@ -486,7 +487,7 @@ const rule_set& disk_rules() {
                     needs::tenant_operator, run<&c::disk_delete, &disk_commands::remove>}},
       .queries = {{.field = q::kDiskShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::disk_show, show_disk>},
+                   .answer = reply_filtered<&q::disk_show, show_disk>},
                   {.field = q::kDiskListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,

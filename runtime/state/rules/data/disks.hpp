@@ -24,11 +24,11 @@ namespace blixard::state {
 inline constexpr int vm_disks_max = 16;
 
 /// Returns the VM's disk at `index` in the form that answers use.
-[[nodiscard]] pb::NamedDisk as_named(const pb::Vm& vm, int index);
+[[nodiscard]] pb::NamedDisk to_named_disk(const pb::Vm& vm, int index);
 
 /// Returns false and sets the error in `answer` if the VM is a process, which keeps its data in its
 /// work directory and has no disks.
-[[nodiscard]] bool has_real_disks(const pb::Vm& vm, pb::Answer& answer);
+[[nodiscard]] bool check_supports_disks(const pb::Vm& vm, pb::Answer& answer);
 
 /// Returns false and sets the error in `answer` if the tenant already has a disk with this name.
 /// This also applies to new VMs, whose own disk has the VM's name.

@@ -38,7 +38,7 @@ void add_removals(const pb::Vm& vm, node_id except, removal_lists& lists) {
   }
 }
 
-void ask_for_removals(fleet& all, const removal_lists& lists) {
+void request_removals(fleet& all, const removal_lists& lists) {
   for (const auto& [id, ids] : lists) {
     const auto old = all.node(id);
     if (!old || old->state() == pb::NODE_LEFT) continue;
@@ -55,7 +55,7 @@ void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean, remova
   auto& all = w.vms_and_nodes;
   all.remove_vm(vm_id{vm.id()});
   if (all.inventory().level == 0) return;
-  note_job_deleted(w, vm);
+  emit_job_deleted(w, vm);
   keep_disks(all, vm, w.time_ms);
   release_waiting_disks(all, vm);
   supersede(w, vm);
@@ -66,7 +66,7 @@ void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean, remova
 void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean) {
   removal_lists removals;
   delete_vm(w, vm, clean, removals);
-  ask_for_removals(w.vms_and_nodes, removals);
+  request_removals(w.vms_and_nodes, removals);
 }
 
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node) {
@@ -151,7 +151,7 @@ void file_commands::node_files(const pb::NodeFiles& files, pb::Answer& answer) {
   removals.erase(std::remove_if(removals.begin(), removals.end(),
                                 [&](const std::string& r) { return removed.contains(r); }),
                  removals.end());
-  note_trash(files, now);
+  apply_trash_report(files, now);
   vms_and_nodes.put_node(std::move(now));
   answer.mutable_done();
 }
@@ -254,7 +254,7 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
         id + " belongs to VM " + quote(user->spec().name()) + ", which has its disk there",
         "deleting the VM deletes its disk");
   if (lists.empty()) return refuse_unknown(request, answer);
-  ask_for_removals(vms_and_nodes, lists);
+  request_removals(vms_and_nodes, lists);
   answer.mutable_done();
 }
 

@@ -26,14 +26,14 @@ using removal_lists = std::map<node_id, std::vector<std::string>>;
 void add_removals(const pb::Vm& vm, node_id except, removal_lists& lists);
 /// Appends the ids to each node's pb::Node.removals. Files that do not fit in that list stay on the
 /// node as set-aside files.
-void ask_for_removals(fleet& all, const removal_lists& lists);
+void request_removals(fleet& all, const removal_lists& lists);
 /// Cancels the pending deletion of the VM's files on `node`, because the VM uses them again. For a
 /// VM from the first release only the node has the ids, so the files are matched by the VM's name.
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node);
 /// Removes the VM from the VM table. Its files go to the trash (trash.hpp), or are deleted on all
 /// nodes. `clean` is the node that has already deleted its files, if any.
 void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean);
-/// Overload for deleting many VMs. The caller passes `removals` to ask_for_removals() at the end,
+/// Overload for deleting many VMs. The caller passes `removals` to request_removals() at the end,
 /// so that each node's record is rewritten only once.
 void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean, removal_lists& removals);
 /// Lists the disks that the VM has given up as set-aside files of their nodes, so that they are

@@ -36,7 +36,7 @@ constexpr std::size_t hash_bytes = 32;
 constexpr int users_shown_max = 100;
 // After this time, the unused temporary image of a restore counts as abandoned.
 constexpr std::int64_t abandoned_after_ms = 24 * 3'600'000;
-constexpr double nearly_as_good = 0.1;  // score margin, as a node's free share
+constexpr double image_locality_margin = 0.1;  // score margin, as a node's free share
 
 const image_table& images(const machine::tables& t) { return std::get<image_table>(t.all); }
 
@@ -54,7 +54,7 @@ std::string disk_of_clone(const pb::ImageFile& file, std::string_view vm) {
 std::string disk_name(const command_context& w, const pb::Image& image, const pb::ImageFile& file,
                       const pb::VmSpec& vm) {
   auto clone = disk_of_clone(file, vm.name());
-  if (!image.passing() || w.level() < restored_level) return clone;
+  if (!image.passing() || w.level() < restored_identity_level) return clone;
   const auto tenant = tenant_or_default(vm.tenant());
   const bool is_taken =
       w.vms_and_nodes.vm_with_disk(tenant, file.disk()) ||
@@ -73,7 +73,7 @@ void refuse_unknown_image(std::string_view name, pb::Answer& answer) {
   refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
 }
 
-bool is_known(const pb::ImageFile& file, std::uint64_t node) {
+bool node_has_file(const pb::ImageFile& file, std::uint64_t node) {
   return std::ranges::find(file.nodes(), node) != file.nodes().end();
 }
 
@@ -91,7 +91,7 @@ pb::ImageFile& file_at(pb::Image& image, int index) {
 std::set<vm_id> waiting_for(const fleet& all, const pb::Image& image) {
   std::set<vm_id> out;
   for (const auto& file : image.files())
-    out.merge(std::set<vm_id>{all.by<image_index>().to_begin_as(file.hash())});
+    out.merge(std::set<vm_id>{all.by<image_index>().unwritten_from_base(file.hash())});
   return out;
 }
 
@@ -107,7 +107,7 @@ std::set<vm_id> users_of(const fleet& all, const pb::Image& image) {
 std::set<vm_id> vms_using_image(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
   for (const auto& file : image.files())
-    out.merge(std::set<vm_id>{all.by<image_index>().began_as(file.hash())});
+    out.merge(std::set<vm_id>{all.by<image_index>().written_from_base(file.hash())});
   out.merge(std::set<vm_id>{all.by<image_index>().in_drive(image.name())});
   return out;
 }
@@ -139,7 +139,7 @@ class image_commands : command_context {
     return image.files_size() + (level() >= warm_level ? image.memory_files_size() : 0);
   }
   [[nodiscard]] bool is_valid_image(const pb::Image& image, pb::Answer& answer) const;
-  void note_boot(pb::SnapshotSource& source) const;
+  void record_boot_settings(pb::SnapshotSource& source) const;
   [[nodiscard]] bool may_restore(const pb::Vm& vm, const pb::Image& image,
                                  pb::Answer& answer) const;
   [[nodiscard]] bool is_obsolete_temporary(const pb::Image& image) const;
@@ -174,7 +174,7 @@ bool image_commands::is_valid_image(const pb::Image& image, pb::Answer& answer) 
 
 /// Records the source VM's boot settings that are not on its disks, so that a clone boots the same
 /// way.
-void image_commands::note_boot(pb::SnapshotSource& source) const {
+void image_commands::record_boot_settings(pb::SnapshotSource& source) const {
   const auto vm = vms_and_nodes.vm(vm_id{source.vm_id()});
   if (!vm) return;
   source.set_tpm(vm->spec().tpm());
@@ -207,7 +207,9 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
     *answer.mutable_images()->add_items() = *old;
     return finish_task(*this, request.task());
   }
-  if (!may_finish(*this, request.task(), answer) || !describe_memory(*this, image, answer)) return;
+  if (!check_task_may_finish(*this, request.task(), answer) ||
+      !record_memory_config(*this, image, answer))
+    return;
   if (table().items().size() >= images_max)
     return refuse(answer, errc::quota_exceeded,
                   "there are " + std::to_string(images_max) +
@@ -215,7 +217,8 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   if (!tables.has_capacity(image.ByteSizeLong(), answer)) return;
   image.set_created_ms(time_ms);
   image.set_created_index(applied.value());
-  if (level() >= boot_own_image_level && image.has_source()) note_boot(*image.mutable_source());
+  if (level() >= boot_own_image_level && image.has_source())
+    record_boot_settings(*image.mutable_source());
   for (int f = 0; f < count_files(image); ++f) {
     auto& file = file_at(image, f);
     file.clear_nodes();
@@ -241,8 +244,8 @@ void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
     pb::Image now;
     for (int f = 0; f < count_files(*i.message); ++f) {
       const auto& file = file_at(*i.message, f);
-      const bool is_new = here.contains(file.hash()) && !is_known(file, report.node());
-      const bool is_lost = gone.contains(file.hash()) && is_known(file, report.node());
+      const bool is_new = here.contains(file.hash()) && !node_has_file(file, report.node());
+      const bool is_lost = gone.contains(file.hash()) && node_has_file(file, report.node());
       if (!is_new && !is_lost) continue;
       if (now.name().empty()) now = *i.message;
       auto& nodes = *file_at(now, f).mutable_nodes();
@@ -272,7 +275,8 @@ bool image_commands::is_obsolete_temporary(const pb::Image& image) const {
   };
   return time_ms - image.created_ms() > abandoned_after_ms ||
          std::ranges::all_of(image.files(), [&](const pb::ImageFile& f) {
-           return std::ranges::any_of(vms_and_nodes.by<image_index>().began_as(f.hash()), is_newer);
+           return std::ranges::any_of(vms_and_nodes.by<image_index>().written_from_base(f.hash()),
+                                      is_newer);
          });
 }
 
@@ -327,7 +331,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
                   label(*old) + " is in use: disk " + quote(disk) +
                       worded(" has yet to be created from it", " is still to be made of it"),
                   "delete the disk first");
-  note_deletion(*this);
+  emit_deletion_event(*this);
   table().erase(name);
   answer.mutable_done();
 }
@@ -372,7 +376,7 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
   if (vm.desired() != pb::DESIRED_STOPPED || vm.phase() != pb::PHASE_STOPPED)
     return reject(vm_text + " is " + std::string{phase_name(vm.phase())} + ", not stopped",
                   "`vm stop " + vm.spec().name() + "` first");
-  if (!has_real_disks(vm, answer)) return false;
+  if (!check_supports_disks(vm, answer)) return false;
   if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
     return reject(label(image) + " is a CD, not a disk", {});
   if (!has_own_disk(vm)) return reject(vm_text + " has no disk of its own", {});
@@ -447,12 +451,12 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   next.set_copies_generation(vm->copies_generation() + 1);
   next.clear_disks_open();
   next.set_generation(vm->generation() + 1);
-  note(next, now(),
-       make_reason(reason::GOES_BACK, {image->has_source() ? 1U : 0U}, {image->name()}));
-  if (!plan_warm_start(*this, next, *image, warmth{request.cold()}, answer)) return;
+  emit_event(next, now(),
+             make_reason(reason::GOES_BACK, {image->has_source() ? 1U : 0U}, {image->name()}));
+  if (!plan_warm_start(*this, next, *image, start_mode{request.cold()}, answer)) return;
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
-  ask_for_removals(vms_and_nodes, lists);
+  request_removals(vms_and_nodes, lists);
 }
 
 void show_image(const machine::tables& t, const std::string& name, const permissions& caller,
@@ -586,9 +590,9 @@ node_id node_preferring_image(const command_context& w, const pb::Vm& vm,
   if (image == nullptr || !is_new || !options.locations.empty() || decision.candidates().empty() ||
       strategy == pb::STRATEGY_ROUND_ROBIN || strategy == pb::STRATEGY_MANUAL)
     return best;
-  const auto enough = decision.candidates(0).score() - nearly_as_good;
+  const auto enough = decision.candidates(0).score() - image_locality_margin;
   for (const auto& c : decision.candidates())
-    if (c.score() >= enough && is_known(image->files(0), c.node()) &&
+    if (c.score() >= enough && node_has_file(image->files(0), c.node()) &&
         (c.node() == best.value() ||
          fits(w.vms_and_nodes.inventory(), vm.spec(), node_id{c.node()}, options)))
       return node_id{c.node()};
@@ -615,7 +619,7 @@ const rule_set& image_rules() {
       .queries = {
           {.field = q::kImageShowFieldNumber,
            .needs = needs::any_role,
-           .answer = reply_as_seen<&q::image_show, show_image>},
+           .answer = reply_filtered<&q::image_show, show_image>},
           {.field = q::kImageListFieldNumber,
            .needs = needs::any_role,
            .list = [](const machine::tables& t, const q& query,

@@ -137,10 +137,10 @@ std::string policy_action_error(const P& policy) {
       std::uint64_t{keep.last()} + keep.days() + keep.weeks() + keep.months() + keep.years();
   const bool backs_up = policy.action() == P::BACKUP;
   const auto keep_limit = backs_up ? kept_backups_max : kept_snapshots_max;
-  if (is_switch(policy) && kept != 0) return "--keep is only for backups and snapshots";
-  if (!is_switch(policy) && (kept == 0 || kept > keep_limit))
+  if (is_power_policy(policy) && kept != 0) return "--keep is only for backups and snapshots";
+  if (!is_power_policy(policy) && (kept == 0 || kept > keep_limit))
     return "--keep must keep 1 to " + std::to_string(keep_limit) + " in total";
-  if (policy.limit_seconds() > (is_switch(policy) ? 0 : run_limit::most_seconds))
+  if (policy.limit_seconds() > (is_power_policy(policy) ? 0 : run_limit::most_seconds))
     return "--time-limit is only for backups and snapshots, and can be at most " +
            run_limit::text_of(run_limit::most_seconds);
   if (backs_up && policy.url().empty()) return "a backup policy needs a target: add --to";
@@ -279,7 +279,7 @@ void delete_policy(const command_context& w, const std::string& name, pb::Answer
     run.set_cancelled(true);
     runs.put(std::move(run));
   });
-  note_deletion(w);
+  emit_deletion_event(w);
   policy_rows(w).erase(name);
   answer.mutable_done();
 }
@@ -315,7 +315,7 @@ void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answ
                                 : "policy " + quote(request.name()) + " does not back up ") +
             label,
         "see `policy list`; `backup create VM FILE` writes a backup into a file");
-  if (is_unused(*vm))
+  if (has_no_disk_data(*vm))
     return refuse(answer, errc::invalid_state, label + " has not used its disk yet");
   for (const auto* policy : found)
     if (lacks_secrets(w, *policy)) return refuse_without_secrets(answer, *policy);
@@ -383,10 +383,10 @@ const rule_set& policy_rules() {
                     size_check::not_needed, authorize_policy_run, run<&c::policy_run, run_policy>}},
       .queries = {{.field = q::kPolicyListFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::policy_list, list_policies>},
+                   .answer = reply_filtered<&q::policy_list, list_policies>},
                   {.field = q::kPolicyShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::policy_show, show_policy>}}};
+                   .answer = reply_filtered<&q::policy_show, show_policy>}}};
   return all;
 }
 

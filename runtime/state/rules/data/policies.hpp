@@ -49,7 +49,7 @@ inline constexpr std::size_t vms_of_a_sweep_max = 256;  // VMs per log entry
 
 /// Runs after an entry that changed VMs or nodes. Updates the coverage rows of the changed VMs, and
 /// ends the runs of nodes that went down or restarted.
-void follow_policies(const command_context& w);
+void update_policies(const command_context& w);
 /// Removes all runs when a new cluster is recovered from this state, since no node is executing
 /// them. They are still owed.
 void end_all_runs(const command_context& w);
@@ -90,7 +90,7 @@ struct next_run {
                                    const run_load& load, std::int64_t now_ms);
 
 /// Returns true if the policy starts or stops VMs. Such a policy has no coverage rows.
-[[nodiscard]] inline bool is_switch(const pb::Policy& policy) noexcept {
+[[nodiscard]] inline bool is_power_policy(const pb::Policy& policy) noexcept {
   return policy.action() == pb::Policy::START || policy.action() == pb::Policy::STOP;
 }
 
@@ -101,13 +101,13 @@ struct next_run {
 [[nodiscard]] error no_such_policy(std::string_view name);
 [[nodiscard]] bool policy_selects(const pb::Policy& policy, const pb::Vm& vm);
 /// Returns true if no node has a replica of the VM's disks yet, so no guest has written to them.
-[[nodiscard]] bool is_unused(const pb::Vm& vm) noexcept;
+[[nodiscard]] bool has_no_disk_data(const pb::Vm& vm) noexcept;
 /// Returns the policy's coverage row for `vm`, or a new row that is not stored yet. A null `vm`
 /// selects the row for the cluster state.
 [[nodiscard]] pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy,
                                          const pb::Vm* vm);
 /// Records an event about the row's VM, or about the cluster.
-void note_coverage_event(const command_context& w, const pb::Cover& row, std::uint64_t node,
+void emit_coverage_event(const command_context& w, const pb::Cover& row, std::uint64_t node,
                          describe::reason why);
 /// Restarts the policy's sweep at the first VM. The pending work of a sweep in progress is kept.
 pb::Policy::Sweep& begin_sweep(pb::Policy& policy);

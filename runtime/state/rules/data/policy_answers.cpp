@@ -43,10 +43,10 @@ class policy_presenter {
                why != reason::NOTHING && why != reason::RUN_IN_LINE) {
       *out.mutable_waits() = make_reason(why, {}, {policy.name()});
     }
-    if (out.has_test()) out.mutable_test()->set_reason(say(row.test().why()));
-    if (out.has_untried()) out.mutable_untried()->set_reason(say(row.untried().why()));
+    if (out.has_test()) out.mutable_test()->set_reason(reason_text(row.test().why()));
+    if (out.has_untried()) out.mutable_untried()->set_reason(reason_text(row.untried().why()));
     if (out.has_waits() || out.has_failure())
-      out.set_trouble(say(out.has_waits() ? out.waits() : out.failure()));
+      out.set_trouble(reason_text(out.has_waits() ? out.waits() : out.failure()));
     else if (row.test().verdict() == pb::BackupTest::FAILED)
       out.set_trouble("the backup failed its restore test: " + out.test().reason());
     return out;
@@ -63,7 +63,7 @@ class policy_presenter {
   }
 
  private:
-  [[nodiscard]] std::string say(const reason& why) const {
+  [[nodiscard]] std::string reason_text(const reason& why) const {
     return describe::sentence_for(why, limits::level, names_);
   }
 
@@ -89,7 +89,7 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
     if (!caller.sees(policy.tenant())) return;
     if (!query.tenant().empty() && policy.tenant() != query.tenant()) return;
     auto& one = *list.add_items() = presenter.shown(policy);
-    for (const auto& key : covers.of(policy.name()).troubled) {
+    for (const auto& key : covers.of(policy.name()).problem_rows) {
       if (one.covers_size() == listed_problems_max) break;
       *one.add_covers() = presenter.shown(policy, *covers.find(key));
     }
@@ -132,7 +132,7 @@ void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& 
     const pb::Policy& policy = *i.message;
     if (const auto* row = std::get<coverage_table>(t.all).find(cover_key(policy.name(), vm.id()))) {
       *vm.add_policies() = presenter.shown(policy, *row);
-    } else if (is_switch(policy) && policy_selects(policy, vm)) {
+    } else if (is_power_policy(policy) && policy_selects(policy, vm)) {
       auto& only_name = *vm.add_policies();
       only_name.set_policy(policy.name());
       only_name.set_action(policy.action());
@@ -140,20 +140,20 @@ void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& 
   });
 }
 
-backup_census count_backups(const machine::tables& t) {
-  backup_census out;
+backup_counts count_backups(const machine::tables& t) {
+  backup_counts out;
   const auto& covers = std::get<coverage_table>(t.all);
   std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;
     const auto& n = covers.of(policy.name()).counts;
     if (policy.action() != pb::Policy::BACKUP) {
-      out.troubled_policies += n.late() != 0 ? 1 : 0;
+      out.policies_with_problems += n.late() != 0 ? 1 : 0;
       return;
     }
     const auto* state = covers.find(cover_key(policy.name(), 0));
     if ((state != nullptr && status_of(*state) == pb::Cover::LATE) ||
         std::get<target_table>(t.all).find(policy.url()) == nullptr)
-      ++out.troubled_policies;
+      ++out.policies_with_problems;
     out.vms.set_never(out.vms.never() + n.never());
     out.vms.set_good(out.vms.good() + n.good());
     out.vms.set_failing(out.vms.failing() + n.failing());

@@ -137,9 +137,9 @@ class run_ending : command_context {
       if (!is_in_sync)
         fail(failure, was_lost);
       else if (snapshot != nullptr)
-        keep_snapshot(*snapshot);
+        record_snapshot(*snapshot);
       else
-        keep_backup(report);
+        record_backup(report);
     }
     if (updates_row_) coverage_rows_of(*this).put(std::move(row_));
   }
@@ -175,7 +175,7 @@ class run_ending : command_context {
     if (run_.id() > row_.due_index()) row_.clear_owed();
   }
 
-  void keep_backup(const pb::RunEnd& report) {
+  void record_backup(const pb::RunEnd& report) {
     succeed(report.taken_ms());
     row_.set_bytes(report.bytes());
     row_.set_added_bytes(report.added_bytes());
@@ -188,10 +188,10 @@ class run_ending : command_context {
                     {report.bytes(), report.added_bytes(), static_cast<std::uint64_t>(took_ms)},
                     {run_.policy()});
     why.set_said(row_.warning());
-    note_coverage_event(*this, row_, run_.node(), std::move(why));
+    emit_coverage_event(*this, row_, run_.node(), std::move(why));
   }
 
-  void keep_snapshot(const pb::Image& image) {
+  void record_snapshot(const pb::Image& image) {
     succeed(image.created_ms());
     auto& images = std::get<image_table>(tables.all);
     auto& all = *row_.mutable_kept();
@@ -218,7 +218,7 @@ class run_ending : command_context {
       const auto& name = all[static_cast<int>(index)].name();
       if (is_image_needed(*this, *images.find(name))) continue;  // a later run deletes it
       images.erase(name);
-      note_coverage_event(*this, row_, 0,
+      emit_coverage_event(*this, row_, 0,
                           make_reason(reason::SNAPSHOT_EXPIRED, {}, {run_.policy(), name}));
     }
     drop_gone();
@@ -243,7 +243,7 @@ class run_ending : command_context {
     const auto code =
         run_.kind() == pb::Run::SNAPSHOT ? reason::SNAPSHOT_FAILED : reason::BACKUP_FAILED;
     const std::uint64_t attempt = run_.is_owed() ? run_.attempt() : 0;
-    note_coverage_event(*this, row_, run_.node(),
+    emit_coverage_event(*this, row_, run_.node(),
                         because(make_reason(code, {attempt, pause_ms}, {run_.policy()}), cause));
     *row_.mutable_failure() = std::move(cause);
     row_.set_failed_ms(time_ms);
@@ -367,7 +367,7 @@ void end_run(const command_context& w, const pb::RunEnd& report, pb::Answer& ans
   answer.mutable_done();
 }
 
-void follow_policies(const command_context& w) {
+void update_policies(const command_context& w) {
   if (!std::get<policy_table>(w.tables.all).items().empty()) update_coverage_rows(w);
   if (w.vms_and_nodes.replaced().nodes.empty() || injected(policy_bug::run_outlives_its_node))
     return;

@@ -24,8 +24,8 @@ bool has_label(const pb::Vm& vm, const pb::Policy::Selector& wanted) {
          wanted.negate();
 }
 
-void note_policy(const command_context& w, const pb::Policy& policy, reason why) {
-  note(w, {"policy", tenant_of(policy), policy.name()}, std::move(why));
+void emit_policy_event(const command_context& w, const pb::Policy& policy, reason why) {
+  emit_event(w, {"policy", tenant_of(policy), policy.name()}, std::move(why));
 }
 
 /// Resets the row if its last backup went to a previous target, since the new target has none.
@@ -52,15 +52,15 @@ class sweeper : command_context {
         covers_(std::get<coverage_table>(w.tables.all)),
         policy_(std::move(policy)),
         sweep_(*policy_.mutable_sweep()),
-        acts_(sweep_.is_due() || sweep_.asked() != 0) {}
+        performs_actions_(sweep_.is_due() || sweep_.asked() != 0) {}
 
   void run_batch() {
     // Attribute the changes to the policy in events and VM histories, not to the proposing node.
     tables.who.Clear();
     tables.who.set_name("policy " + policy_.name());
-    if (sweep_.after() == 0 && !is_switch(policy_)) update_row(nullptr, policy_.with_state());
+    if (sweep_.after() == 0 && !is_power_policy(policy_)) update_row(nullptr, policy_.with_state());
     std::vector<vm_ptr> batch;
-    if (acts_ || !is_switch(policy_))
+    if (performs_actions_ || !is_power_policy(policy_))
       vms_and_nodes.vms().for_each_from(vm_id{sweep_.after() + 1}, [&](const vm_item& i) {
         batch.push_back(i.vm);
         return batch.size() < vms_of_a_sweep_max;
@@ -72,10 +72,10 @@ class sweeper : command_context {
         break;
       }
       sweep_.set_after(vm->id());
-      if (!is_switch(policy_))
+      if (!is_power_policy(policy_))
         update_row(vm.get(), policy_selects(policy_, *vm));
       else if (policy_selects(policy_, *vm))
-        switch_vm(*vm);
+        start_or_stop_vm(*vm);
     }
     if (is_finished) end();
     std::get<policy_table>(tables.all).put(std::move(policy_));
@@ -86,8 +86,8 @@ class sweeper : command_context {
     if (!is_selected) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
     auto row = coverage_row_for(*this, policy_, vm);
     forget_former_target(policy_, row);
-    if (acts_ || !policy_.tests()) row.clear_test_owed();
-    if (acts_ && (vm == nullptr || !is_unused(*vm))) {
+    if (performs_actions_ || !policy_.tests()) row.clear_test_owed();
+    if (performs_actions_ && (vm == nullptr || !has_no_disk_data(*vm))) {
       if (sweep_.is_due() && row.due_index() != policy_.due_index()) mark_run_owed(row);
       if (sweep_.asked() > std::max(row.ended_id(), row.asked())) {
         row.set_asked(sweep_.asked());
@@ -106,7 +106,7 @@ class sweeper : command_context {
       const auto code =
           policy_.action() == pb::Policy::BACKUP ? reason::BACKUP_LATE : reason::SNAPSHOT_LATE;
       if (missed_last_date)
-        note_coverage_event(
+        emit_coverage_event(
             *this, row, 0,
             make_reason(code, {static_cast<std::uint64_t>(row.good_ms())}, {row.policy()}));
     }
@@ -129,7 +129,7 @@ class sweeper : command_context {
   }
 
   /// Runs `vm start` or `vm stop`. A paused VM is not started.
-  void switch_vm(const pb::Vm& vm) {
+  void start_or_stop_vm(const pb::Vm& vm) {
     const bool starts = policy_.action() == pb::Policy::START;
     if (starts !=
         (vm.desired() == pb::DESIRED_STOPPED ||
@@ -148,13 +148,13 @@ class sweeper : command_context {
     const auto failure = result.answer->error();
     if (failure == 0) return sweep_.set_acted(sweep_.acted() + 1);
     sweep_.set_refused(sweep_.refused() + 1);
-    note(*this, {"vm", action.tenant(), action.name()},
-         make_reason(reason::POLICY_SKIPPED, {action_number(), failure}, {policy_.name()}));
+    emit_event(*this, {"vm", action.tenant(), action.name()},
+               make_reason(reason::POLICY_SKIPPED, {action_number(), failure}, {policy_.name()}));
   }
 
   void end() {
-    if (acts_ && is_switch(policy_))
-      note_policy(
+    if (performs_actions_ && is_power_policy(policy_))
+      emit_policy_event(
           *this, policy_,
           make_reason(reason::POLICY_ACTED, {action_number(), sweep_.acted(), sweep_.refused()}));
     const auto* chosen = covers_.find(cover_key(policy_.name(), sweep_.to_test()));
@@ -172,13 +172,13 @@ class sweeper : command_context {
 
   coverage_table& covers_;
   pb::Policy policy_;
-  pb::Policy::Sweep& sweep_;  // part of policy_; valid until end()
-  const bool acts_;           // if false, the sweep only updates which VMs are selected
+  pb::Policy::Sweep& sweep_;     // part of policy_; valid until end()
+  const bool performs_actions_;  // if false, the sweep only updates which VMs are selected
   std::size_t switched_ = 0;
 };
 
 /// Returns true if a policy might select one version of the VM but not the other.
-bool may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
+bool selection_may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
   return a.set_index() != b.set_index() || a.disks().empty() != b.disks().empty() ||
          (a.desired() == pb::DESIRED_DELETED) != (b.desired() == pb::DESIRED_DELETED) ||
          !std::ranges::equal(a.spec().labels(), b.spec().labels(),
@@ -192,14 +192,14 @@ bool may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
 bool policy_selects(const pb::Policy& policy, const pb::Vm& vm) {
   const auto& spec = vm.spec();
   if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return false;
-  if (!is_switch(policy) && (vm.disks().empty() || spec.backend() == pb::BACKEND_PROCESS))
+  if (!is_power_policy(policy) && (vm.disks().empty() || spec.backend() == pb::BACKEND_PROCESS))
     return false;
   return (policy.tenant() == everywhere || policy.tenant() == spec.tenant()) &&
          (policy.vms().empty() || std::ranges::count(policy.vms(), spec.name()) != 0) &&
          std::ranges::all_of(policy.labels(), [&](const auto& l) { return has_label(vm, l); });
 }
 
-bool is_unused(const pb::Vm& vm) noexcept {
+bool has_no_disk_data(const pb::Vm& vm) noexcept {
   return std::ranges::all_of(vm.disks(), [](const pb::Disk& d) { return d.copies().empty(); });
 }
 
@@ -217,9 +217,10 @@ pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy, c
   return row;
 }
 
-void note_coverage_event(const command_context& w, const pb::Cover& row, std::uint64_t node,
+void emit_coverage_event(const command_context& w, const pb::Cover& row, std::uint64_t node,
                          describe::reason why) {
-  note(w, {row.vm_id() == 0 ? "cluster" : "vm", row.tenant(), row.vm(), node}, std::move(why));
+  emit_event(w, {row.vm_id() == 0 ? "cluster" : "vm", row.tenant(), row.vm(), node},
+             std::move(why));
 }
 
 pb::Policy::Sweep& begin_sweep(pb::Policy& policy) {
@@ -240,12 +241,12 @@ void apply_policy_due(const command_context& w, const pb::PolicyDue& due, pb::An
   policy.set_next_ms(due.next_ms());
   policy.set_zone_unknown(due.zone_unknown());
   if (due.rewinds()) {
-    note_policy(w, policy, make_reason(reason::CLOCK_PUT_BACK, {policy.date()}));
+    emit_policy_event(w, policy, make_reason(reason::CLOCK_PUT_BACK, {policy.date()}));
     policy.clear_date();
     policy.clear_due_ms();
   }
   if (due.date() != 0) {
-    note_policy(w, policy, make_reason(reason::POLICY_DUE, {due.date(), due.skipped()}));
+    emit_policy_event(w, policy, make_reason(reason::POLICY_DUE, {due.date(), due.skipped()}));
     policy.set_date(due.date());
     policy.set_due_ms(due.due_ms());
     policy.set_due_index(w.applied.value());
@@ -269,12 +270,13 @@ void update_coverage_rows(const command_context& w) {
   auto& covers = std::get<coverage_table>(w.tables.all);
   for (const auto& one : w.vms_and_nodes.replaced().vms) {
     if (one.before && one.after &&
-        (!may_differ(*one.before, *one.after) || injected(policy_bug::cover_outlives_label)))
+        (!selection_may_differ(*one.before, *one.after) ||
+         injected(policy_bug::cover_outlives_label)))
       continue;
     const auto id = (one.after ? one.after : one.before)->id();
     std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
       const pb::Policy& policy = *i.message;
-      if (is_switch(policy)) return;
+      if (is_power_policy(policy)) return;
       const auto key = cover_key(policy.name(), id);
       if (!one.after || !policy_selects(policy, *one.after))
         covers.erase(key);

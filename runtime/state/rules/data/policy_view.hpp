@@ -37,10 +37,10 @@ class policy_view {
 };
 
 /// Backup counts for metrics. Computing them takes O(policies).
-struct backup_census {
+struct backup_counts {
   pb::Policy::Counts vms;  // summed over all backup policies
-  std::uint64_t troubled_policies = 0;
+  std::uint64_t policies_with_problems = 0;
 };
-[[nodiscard]] backup_census count_backups(const machine::tables& t);
+[[nodiscard]] backup_counts count_backups(const machine::tables& t);
 
 }  // namespace blixard::state

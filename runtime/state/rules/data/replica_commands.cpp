@@ -58,8 +58,8 @@ class replica_commands : command_context {
 
  private:
   void leave_stale_replica(pb::Vm& vm, reason::Code why) const;
-  [[nodiscard]] bool doubt_all_replicas(const pb::Vm& old, const pb::CopiesChange& change,
-                                        pb::Vm& vm) const;
+  [[nodiscard]] bool mark_all_replicas_uncertain(const pb::Vm& old, const pb::CopiesChange& change,
+                                                 pb::Vm& vm) const;
   void delete_replica_files(const pb::Vm& vm, node_id node);
 };
 
@@ -73,17 +73,18 @@ void replica_commands::leave_stale_replica(pb::Vm& vm, reason::Code what) const 
   vm.set_node(0);
   vm.set_pid(0);
   const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
-  enter(vm, now(), stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
+  enter_phase(vm, now(), stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
   const auto why = make_reason(what, {from});
   set_why(vm, now(), why);
-  note(vm, now(), why);
+  emit_event(vm, now(), why);
 }
 
 /// Handles a report that the last in-sync replica is out of date too, for example after all nodes
 /// were restored from backups. The replicas must then be compared to find the newest. Returns false
 /// if `change` is not such a report.
-bool replica_commands::doubt_all_replicas(const pb::Vm& old, const pb::CopiesChange& change,
-                                          pb::Vm& vm) const {
+bool replica_commands::mark_all_replicas_uncertain(const pb::Vm& old,
+                                                   const pb::CopiesChange& change,
+                                                   pb::Vm& vm) const {
   const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
   const auto is_other_good = [&](const auto& c) { return c.node() != old.node() && is_in_sync(c); };
   if (level() < restored_replicas_level || !gives_up || change.node() != old.node() ||
@@ -103,7 +104,7 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
   if (change.what() == pb::CopiesChange::HAND_OVER && level() >= live_migration_level)
     return apply_handover(*this, *old, change, answer);
   pb::Vm next = *old;
-  if (doubt_all_replicas(*old, change, next)) {
+  if (mark_all_replicas_uncertain(*old, change, next)) {
     leave_stale_replica(next, reason::COPIES_OLDER);
     vms_and_nodes.put_vm(std::move(next));
     answer.mutable_done();
@@ -112,13 +113,13 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
   if (const auto done = change_replicas(next, change, time_ms); !done)
     return refuse(answer, done.error().code, done.error().message);
   if (change.what() == pb::CopiesChange::REFIT)
-    refit(*this, next);
+    apply_disk_changes(*this, next);
   else if (old->has_verifying() && !next.has_verifying())
-    note_verified(*this, next);
+    emit_verification_events(*this, next);
   else if (change.what() == pb::CopiesChange::OUT && change.copy() == old->node())
     leave_stale_replica(next, reason::COPY_OLDER);
   else if (auto event = event_for_replica_change(change); event.code() != reason::NOTHING)
-    note_observation(next, now(), std::move(event));
+    emit_observation(next, now(), std::move(event));
   // A cold migration can proceed: a new generation makes the source node stop the VM.
   if (!is_leaving(*old) && is_leaving(next)) next.set_generation(old->generation() + 1);
   vms_and_nodes.put_vm(std::move(next));
@@ -131,7 +132,7 @@ void replica_commands::delete_replica_files(const pb::Vm& vm, node_id node) {
   for (const auto& disk : vm.disks())
     if (!disk.id().empty())
       ids.push_back(encode_replica_removal(disk.id(), vm.copies_generation()));
-  ask_for_removals(vms_and_nodes, {{node, std::move(ids)}});
+  request_removals(vms_and_nodes, {{node, std::move(ids)}});
 }
 
 void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
@@ -169,7 +170,7 @@ const rule_set& replica_rules() {
                    {c::kNodeDrainFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::operator_of_all, run<&c::node_drain, drain_node>}},
       .queries = {{.field = pb::Query::kMovePlanFieldNumber,
-                   .needs = needs::sees_vm,
+                   .needs = needs::vm_viewer,
                    .answer = reply<&pb::Query::move_plan, plan_migration>}}};
   return replicas;
 }

@@ -179,7 +179,7 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
     *answer.mutable_vm() = *made;
     return;
   }
-  if (!may_finish(w, request.task(), answer)) return;
+  if (!check_task_may_finish(w, request.task(), answer)) return;
   const auto* row = task_row(w, request.task());
   if (row == nullptr || row->tenant() != tenant ||
       row->kind() != (is_test ? pb::Task::BACKUP_TEST : pb::Task::RESTORE))
@@ -194,9 +194,9 @@ void restore_backup_as_vm(const command_context& w, const pb::BackupReturn& requ
   }
   if (!store_image_and_vm(w, task, image, create, answer)) return;
   pb::Vm vm = *w.vms_and_nodes.vm(tenant, name);
-  note(vm, w.now(),
-       make_reason(reason::CAME_FROM_BACKUP, {static_cast<std::uint64_t>(request.taken_ms())},
-                   {request.of()}));
+  emit_event(vm, w.now(),
+             make_reason(reason::CAME_FROM_BACKUP, {static_cast<std::uint64_t>(request.taken_ms())},
+                         {request.of()}));
   *answer.mutable_vm() = vm;
   w.vms_and_nodes.put_vm(std::move(vm));
   if (!is_test) finish_task(w, task.id());
@@ -208,12 +208,12 @@ void apply_test_report(const command_context& w, const pb::BackupTested& report,
   answer.mutable_done();
   const auto* row = task_row(w, report.task());
   if (row == nullptr || row->kind() != pb::Task::BACKUP_TEST) return;
-  if (!may_finish(w, report.task(), answer)) return;
+  if (!check_task_may_finish(w, report.task(), answer)) return;
   const pb::Task task = *row;
   pb::BackupTest test = report.test();
   test.set_time_ms(w.time_ms);
   test.clear_reason();
-  note(w, {"vm", task.tenant(), task.vm(), task.node()}, describe::reason_of(test));
+  emit_event(w, {"vm", task.tenant(), task.vm(), task.node()}, describe::reason_of(test));
   record_test_result(w, task.tenant(), task.vm(), test);
   finish_task(w, task.id());
 }

@@ -56,7 +56,7 @@ pb::DeletedVm record_of(const command_context& w, const pb::Vm& deleted) {
   auto& vm = *out.mutable_vm();
   vm = deleted;
   for (const auto& disk : deleted.disks()) {
-    if (!outlives(deleted, disk)) continue;
+    if (!disk_outlives_vm(deleted, disk)) continue;
     auto& attached = *out.add_attached();
     attached.set_id(disk.id());
     attached.set_name(disk.name());
@@ -66,7 +66,7 @@ pb::DeletedVm record_of(const command_context& w, const pb::Vm& deleted) {
   if (!spec.first_boot().user_data().empty()) out.add_secrets("--user-data");
   if (!spec.first_boot().password_hash().empty()) out.add_secrets("--password-hash");
   if (!spec.process().env().empty() || !vm.next().process().env().empty()) out.add_secrets("--env");
-  leave_out_secrets(vm);
+  redact_secrets(vm);
   vm.clear_runs_as();
   vm.clear_verifying();
   out.set_key(trash_key(vm, w.applied));
@@ -100,8 +100,8 @@ void discard(const command_context& w, const std::string& key, reason why,
              bool deletes_files = true) {
   const pb::DeletedVm deleted = *trash_of(w).find(key);
   const auto& vm = deleted.vm();
-  if (!injected(bug::trash_outlives_files)) take_from_trash(w, deleted.key());
-  note(w, {"vm", vm.spec().tenant(), vm.spec().name()}, std::move(why));
+  if (!injected(bug::trash_outlives_files)) remove_from_trash(w, deleted.key());
+  emit_event(w, {"vm", vm.spec().tenant(), vm.spec().name()}, std::move(why));
   if (!deletes_files) return;
   auto ids = file_ids(vm);
   // The work directory was deleted with the VM, and a VM restored from a backup may now have its
@@ -109,7 +109,7 @@ void discard(const command_context& w, const std::string& key, reason why,
   if (!vm.trashing().folder()) ids.erase(ids.begin());
   removal_lists removals;
   for (const auto node : nodes_with_files(vm)) removals[node] = ids;
-  ask_for_removals(w.vms_and_nodes, removals);
+  request_removals(w.vms_and_nodes, removals);
 }
 
 /// Discards the entry `key`, because the cluster's or a node's trash is full.
@@ -227,7 +227,7 @@ void put_into_trash(const command_context& w, const pb::Vm& vm, node_id clean,
   trash.put(std::move(deleted));
 }
 
-void take_from_trash(const command_context& w, const std::string& key) {
+void remove_from_trash(const command_context& w, const std::string& key) {
   for (const auto id : nodes_with_replicas(trash_of(w).find(key)->vm())) {
     const auto old = w.vms_and_nodes.node(id);
     if (!old) continue;
@@ -295,7 +295,7 @@ void list_trash(const machine::tables& t, pb::Node& node) {
   });
 }
 
-void note_trash(const pb::NodeFiles& report, pb::Node& node) {
+void apply_trash_report(const pb::NodeFiles& report, pb::Node& node) {
   std::map<std::string_view, const pb::TrashedFiles*> by_key;
   for (const auto& one : report.trash()) by_key[one.key()] = &one;
   for (auto& files : *node.mutable_trash()) {
@@ -306,7 +306,8 @@ void note_trash(const pb::NodeFiles& report, pb::Node& node) {
   }
 }
 
-pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted, node_id node) {
+pb::TrashedFiles::Seen files_status_on(const inventory& in, const pb::DeletedVm& deleted,
+                                       node_id node) {
   const auto* n = in.find(node);
   if (n == nullptr || !is_healthy(*n->info)) return pb::TrashedFiles::UNSEEN;
   const auto& listed = n->info->trash();
@@ -317,7 +318,7 @@ pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted
 std::vector<std::uint64_t> ready_nodes(const inventory& in, const pb::DeletedVm& deleted) {
   auto out = locations_of(deleted.vm(), in.level);
   std::erase_if(out, [&](std::uint64_t location) {
-    return seen_on(in, deleted, node_id{location}) != pb::TrashedFiles::THERE;
+    return files_status_on(in, deleted, node_id{location}) != pb::TrashedFiles::THERE;
   });
   return out;
 }

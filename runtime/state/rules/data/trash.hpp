@@ -45,7 +45,7 @@ void supersede(const command_context& w, const pb::Vm& vm);
 void put_into_trash(const command_context& w, const pb::Vm& vm, node_id clean,
                     removal_lists& removals);
 /// Removes the entry from the trash. The caller must reuse or delete its files.
-void take_from_trash(const command_context& w, const std::string& key);
+void remove_from_trash(const command_context& w, const std::string& key);
 
 /// Returns null and sets the error in `answer` if no VM in the trash matches.
 [[nodiscard]] const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& which,
@@ -57,10 +57,10 @@ void take_from_trash(const command_context& w, const std::string& key);
 /// Fills in pb::Node.trash for a node that has just started, so that it checks for those files.
 void list_trash(const machine::tables& t, pb::Node& node);
 /// Records which of those files the node has found (pb::NodeFiles.trash).
-void note_trash(const pb::NodeFiles& report, pb::Node& node);
+void apply_trash_report(const pb::NodeFiles& report, pb::Node& node);
 /// Returns whether the node has found the VM's files: UNSEEN if it is down or has not checked yet.
-[[nodiscard]] pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted,
-                                             node_id node);
+[[nodiscard]] pb::TrashedFiles::Seen files_status_on(const inventory& in,
+                                                     const pb::DeletedVm& deleted, node_id node);
 /// Returns the nodes that are up and have found their in-sync replica of the VM's disks, ascending.
 [[nodiscard]] std::vector<std::uint64_t> ready_nodes(const inventory& in,
                                                      const pb::DeletedVm& deleted);

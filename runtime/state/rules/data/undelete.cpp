@@ -44,13 +44,13 @@ class undeletion : command_context {
   void run() {
     reset_to_stopped();
     clear_job_settings(vm_, now());
-    if (!claim_name() || !all_admit(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
+    if (!claim_name() || !check_quotas(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
         !find_data() || !find_images() || !claim_addresses())
       return;
     drop_start_order_cycles(vms_and_nodes, *vm_.mutable_spec());
     // Capacity is checked without the detached disks, which their nodes already count.
     const pb::VmSpec without_attached = spec();
-    if (reattach_disks() && find_slot(without_attached)) store();
+    if (reattach_disks() && reserve_node(without_attached)) store();
   }
 
  private:
@@ -74,8 +74,8 @@ class undeletion : command_context {
     const auto stays_in_sync = [&](std::uint64_t node) {
       return is_in_sync_on(with, node_id{node});
     };
-    return ready_.empty() ? std::ranges::all_of(locations_of(vm_, level()), stays_in_sync)
-                          : std::ranges::any_of(ready_, stays_in_sync);
+    return ready_nodes_.empty() ? std::ranges::all_of(locations_of(vm_, level()), stays_in_sync)
+                                : std::ranges::any_of(ready_nodes_, stays_in_sync);
   }
   bool reject(errc code, std::string why, std::string hint) {
     refuse(answer_, code, std::move(why), std::move(hint));
@@ -90,16 +90,16 @@ class undeletion : command_context {
   [[nodiscard]] bool claim_addresses();
   [[nodiscard]] bool reattach_disks();
   [[nodiscard]] bool check_capacity_on(node_id node, const resources& needs);
-  [[nodiscard]] bool find_slot(const pb::VmSpec& without_attached);
+  [[nodiscard]] bool reserve_node(const pb::VmSpec& without_attached);
   void store();
 
   const pb::VmUndelete& request_;
   const pb::DeletedVm deleted_;
   pb::Vm vm_;
   pb::Answer& answer_;
-  std::vector<std::uint64_t> ready_;  // nodes that have found the VM's disks
-  std::vector<std::string> joined_;   // keys of the detached disks that are reattached
-  node_id slot_;                      // the node that gets the VM, if one is up
+  std::vector<std::uint64_t> ready_nodes_;  // nodes that have found the VM's disks
+  std::vector<std::string> reattached_;     // keys of the detached disks that are reattached
+  node_id target_node_;                     // the node that gets the VM, if one is up
 };
 
 /// Turns the VM into a stopped VM without a node, and clears all state from its last run.
@@ -107,7 +107,7 @@ void undeletion::reset_to_stopped() {
   if (vm_.node() != 0) leave_files(vm_, false);
   vm_.set_generation(vm_.generation() + 1);
   vm_.set_desired(pb::DESIRED_STOPPED);
-  enter(vm_, now(), pb::PHASE_STOPPED);
+  enter_phase(vm_, now(), pb::PHASE_STOPPED);
   vm_.set_node(0);
   vm_.set_pid(0);
   vm_.clear_force_stop();
@@ -126,9 +126,9 @@ void undeletion::reset_to_stopped() {
   reset_give_ups(vm_);
   auto back = make_reason(reason::UNDELETED);
   if (!request_.name().empty() && request_.name() != spec().name()) back.add_names(spec().name());
-  note(vm_, now(), std::move(back));
+  emit_event(vm_, now(), std::move(back));
   // If a VM restored from a backup has taken the UUID, generate a new one.
-  if (!vm_.uuid().empty() && vms_and_nodes.by<disk_index>().with_machine(vm_.uuid()))
+  if (!vm_.uuid().empty() && vms_and_nodes.by<disk_index>().with_uuid(vm_.uuid()))
     vm_.set_uuid(derive_disk_id(applied, time_ms, vm_.uuid()));
 }
 
@@ -155,22 +155,22 @@ bool undeletion::claim_name() {
 bool undeletion::find_data() {
   const auto& in = vms_and_nodes.inventory();
   const auto locations = locations_of(vm_, level());
-  ready_ = ready_nodes(in, deleted_);
+  ready_nodes_ = ready_nodes(in, deleted_);
   if (locations.empty()) return true;  // the VM has no data on any node
-  if (ready_.empty() && !request_.force()) {
+  if (ready_nodes_.empty() && !request_.force()) {
     // Prefer to report a node that may still have the disk.
     const auto unseen = std::ranges::find_if(locations, [&](std::uint64_t location) {
-      return seen_on(in, deleted_, node_id{location}) == pb::TrashedFiles::UNSEEN;
+      return files_status_on(in, deleted_, node_id{location}) == pb::TrashedFiles::UNSEEN;
     });
     return refuse_without_data(node_id{unseen == locations.end() ? locations.front() : *unseen});
   }
   for (const auto location : locations)
-    if (seen_on(in, deleted_, node_id{location}) == pb::TrashedFiles::MISSING)
+    if (files_status_on(in, deleted_, node_id{location}) == pb::TrashedFiles::MISSING)
       mark_replica_lost(vm_, node_id{location}, time_ms);  // keeps the last in-sync replica
-  if (!ready_.empty()) return true;
+  if (!ready_nodes_.empty()) return true;
   auto unseen = make_reason(reason::BACK_UNSEEN);
   unseen.mutable_n()->Add(locations.begin(), locations.end());
-  note(vm_, now(), std::move(unseen));
+  emit_event(vm_, now(), std::move(unseen));
   return true;
 }
 
@@ -181,7 +181,7 @@ bool undeletion::refuse_without_data(node_id location) {
     return reject(
         errc::invalid_state, disk + " is on " + node + ", which is not up",
         forced_command_hint() + " restores the VM now; it can start when that node is back");
-  if (seen_on(vms_and_nodes.inventory(), deleted_, location) == pb::TrashedFiles::UNSEEN)
+  if (files_status_on(vms_and_nodes.inventory(), deleted_, location) == pb::TrashedFiles::UNSEEN)
     return reject(errc::invalid_state, node + " has just started, and is still looking for " + disk,
                   "try again in a few seconds");
   return reject(errc::invalid_state, disk + " is not on " + node + " any more",
@@ -227,7 +227,7 @@ bool undeletion::claim_addresses() {
   if (eject_deleted_cds(*this, vm_)) without.add_names("--cdrom");
   if (!same && !before.nics().empty()) without.add_names("--ip");
   if (!before.next().nics().empty()) without.add_names("--network");
-  if (!without.names().empty()) note(vm_, now(), std::move(without));
+  if (!without.names().empty()) emit_event(vm_, now(), std::move(without));
   return true;
 }
 
@@ -239,9 +239,9 @@ bool undeletion::reattach_disks() {
     const bool is_free =
         disk != nullptr && disk->waits_for().empty() &&
         (!disk->doubted() || is_newest_replica_unknown(vm_) || vm_.disks().empty());
-    if (pb::Vm with = vm_; is_free && join(with, *disk, time_ms) && keeps_data(with)) {
+    if (pb::Vm with = vm_; is_free && add_disk_to_vm(with, *disk, time_ms) && keeps_data(with)) {
       vm_ = std::move(with);
-      joined_.push_back(disk->key());
+      reattached_.push_back(disk->key());
       continue;
     }
     if (!request_.force())
@@ -253,7 +253,7 @@ bool undeletion::reattach_disks() {
                : is_free         ? std::string{"is not on a node where the VM's own disk was found"}
                                  : std::string{"cannot be attached to the VM now"}),
           forced_command_hint() + " restores the VM without that disk");
-    note(vm_, now(), make_reason(reason::BACK_WITHOUT_DISK, {}, {was.name()}));
+    emit_event(vm_, now(), make_reason(reason::BACK_WITHOUT_DISK, {}, {was.name()}));
   }
   return true;
 }
@@ -278,24 +278,24 @@ bool undeletion::check_capacity_on(node_id node, const resources& needs) {
 }
 
 /// Reserves capacity on a node with the VM's disk, which a VM holds even while it is stopped.
-bool undeletion::find_slot(const pb::VmSpec& without_attached) {
+bool undeletion::reserve_node(const pb::VmSpec& without_attached) {
   auto locations = locations_of(vm_, level());
   if (locations.empty()) return true;
   const bool has_own_files = !locations_of(deleted_.vm(), level()).empty();
   std::erase_if(locations, [&](std::uint64_t location) {
-    return has_own_files ? std::ranges::find(ready_, location) == ready_.end()
+    return has_own_files ? std::ranges::find(ready_nodes_, location) == ready_nodes_.end()
                          : !vms_and_nodes.is_present(node_id{location});
   });
   if (!locations.empty() && !is_newest_replica_unknown(vm_)) {
     auto verdict =
         plan(vms_and_nodes.inventory(), without_attached,
              {.locations = locations, .listed_max = 1, .rejected_max = locations.size()});
-    slot_ = node_id{verdict.node()};
-    if (!slot_) {
-      unplaceable(spec().name(), in_level(std::move(verdict), level()), level(), answer_);
+    target_node_ = node_id{verdict.node()};
+    if (!target_node_) {
+      unplaceable(spec().name(), decision_at_level(std::move(verdict), level()), level(), answer_);
       return false;
     }
-  } else if (!check_capacity_on(slot_of(vm_), needs_of(without_attached))) {
+  } else if (!check_capacity_on(reserved_node_of(vm_), needs_of(without_attached))) {
     return false;
   }
   return std::ranges::all_of(vm_.disks(0).copies(), [&](const pb::Disk::Copy& c) {
@@ -304,11 +304,11 @@ bool undeletion::find_slot(const pb::VmSpec& without_attached) {
 }
 
 void undeletion::store() {
-  take_from_trash(*this, deleted_.key());
-  for (const auto& key : joined_) vms_and_nodes.remove_disk(key);
-  if (slot_) {
-    assign(*this, vm_, slot_);
-    enter(vm_, now(), pb::PHASE_STOPPED);
+  remove_from_trash(*this, deleted_.key());
+  for (const auto& key : reattached_) vms_and_nodes.remove_disk(key);
+  if (target_node_) {
+    assign(*this, vm_, target_node_);
+    enter_phase(vm_, now(), pb::PHASE_STOPPED);
   }
   *answer_.mutable_vm() = vm_;
   vms_and_nodes.put_vm(std::move(vm_));

@@ -108,10 +108,10 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
     verifying.set_repair_from(repair_from);
     if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
       verifying.set_by(name_of(who));
-    note(vm, w.now(), make_reason(reason::TOLD_TO_VERIFY, {repair_from}));
+    emit_event(vm, w.now(), make_reason(reason::TOLD_TO_VERIFY, {repair_from}));
   }
   *answer.mutable_disks()->add_items() =
-      as_named(vm, std::max(0, index_of_disk(vm, request.name())));
+      to_named_disk(vm, std::max(0, index_of_disk(vm, request.name())));
   w.vms_and_nodes.put_vm(std::move(vm));
 }
 
@@ -126,7 +126,7 @@ void verify_by_schedule(const command_context& w, const pb::Command& command, ap
     vm.clear_verifying();
   else
     begin_verifying(w, vm).set_scheduled(true);
-  note(vm, w.now(), must_abort ? reason::VERIFY_ABORTED : reason::VERIFY_DUE);
+  emit_event(vm, w.now(), must_abort ? reason::VERIFY_ABORTED : reason::VERIFY_DUE);
   w.vms_and_nodes.put_vm(std::move(vm));
   out.answer->mutable_done();
 }
@@ -146,26 +146,28 @@ bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_
 void abort_verifying(const command_context& w, pb::Vm& vm) {
   vm.clear_verifying();
   vm.set_verify_aborted_ms(w.time_ms);
-  note(vm, w.now(), reason::VERIFY_ABORTED);
+  emit_event(vm, w.now(), reason::VERIFY_ABORTED);
 }
 
-void note_verified(const command_context& w, pb::Vm& vm) {
+void emit_verification_events(const command_context& w, pb::Vm& vm) {
   const pb::Verified found = vm.verified();
   auto equal = make_reason(reason::COPIES_EQUAL, {found.node()});
   if (found.unreadable() != 0)
-    note(vm, w.now(), make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
+    emit_event(vm, w.now(),
+               make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
   for (const auto& c : found.copies()) {
     if (c.earlier_ms() != 0) continue;  // already recorded by an earlier verification
     const std::uint64_t repaired = c.repaired() ? 1 : 0;
     if (!is_flawed(c)) equal.add_n(c.node());
     if (c.unreadable() != 0)
-      note(vm, w.now(), make_reason(reason::COPY_UNREADABLE, {c.node(), c.unreadable(), repaired}));
+      emit_event(vm, w.now(),
+                 make_reason(reason::COPY_UNREADABLE, {c.node(), c.unreadable(), repaired}));
     if (c.differing() != 0)
-      note(vm, w.now(),
-           make_reason(reason::COPY_DIFFERS,
-                       {c.node(), found.node(), c.differing(), c.more() ? 1U : 0U, repaired}));
+      emit_event(vm, w.now(),
+                 make_reason(reason::COPY_DIFFERS, {c.node(), found.node(), c.differing(),
+                                                    c.more() ? 1U : 0U, repaired}));
   }
-  if (equal.n_size() > 1 && found.unreadable() == 0) note(vm, w.now(), std::move(equal));
+  if (equal.n_size() > 1 && found.unreadable() == 0) emit_event(vm, w.now(), std::move(equal));
 }
 
 std::uint32_t machine::verify_every_seconds() const { return verify_every(*t_); }

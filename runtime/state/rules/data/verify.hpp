@@ -27,6 +27,6 @@ inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
 /// Ends the verification in progress without a result. The caller stores the VM.
 void abort_verifying(const command_context& w, pb::Vm& vm);
 /// Adds the result in pb::Vm.verified to the VM's history.
-void note_verified(const command_context& w, pb::Vm& vm);
+void emit_verification_events(const command_context& w, pb::Vm& vm);
 
 }  // namespace blixard::state

@@ -47,7 +47,7 @@ reason device_obstacle(const inventory& in, const node_usage& n, const std::stri
   const auto& offered = n.info->devices();
   if (std::ranges::find(offered, device, &pb::HostDevice::name) == offered.end())
     return make_reason(reason::LACKS_DEVICE, {}, {device});
-  const bool is_held_by_vm = holder != nullptr && slot_of(*holder) == n.id &&
+  const bool is_held_by_vm = holder != nullptr && reserved_node_of(*holder) == n.id &&
                              std::ranges::count(holder->spec().devices(), device) != 0;
   const bool is_free = in.group_count(device_name(device), n.id) <= (is_held_by_vm ? 1U : 0U);
   return is_free ? reason{} : make_reason(reason::DEVICE_TAKEN, {}, {device});
@@ -338,7 +338,7 @@ bool apply_device_report(const command_context& w, const pb::Vm& vm,
   next.set_devices_reason(std::move(why));
   if (has_fired) {
     next.set_watchdog_ms(report.watchdog_ms());
-    note_observation(next, w.now(), make_reason(reason::WATCHDOG_FIRED));
+    emit_observation(next, w.now(), make_reason(reason::WATCHDOG_FIRED));
   }
   w.vms_and_nodes.put_vm(std::move(next));
   return true;

@@ -199,11 +199,11 @@ bool change_firmware(const command_context& w, const pb::VmSet& request, const p
   }
   if (request.renew_keys()) {
     next.set_keys_index(w.applied.value());
-    note(next, w.now(), reason::RENEWS_KEYS);
+    emit_event(next, w.now(), reason::RENEWS_KEYS);
   }
   if (request.reset_variables()) {
     next.set_variables_index(w.applied.value());
-    note(next, w.now(), reason::RESETS_VARIABLES);
+    emit_event(next, w.now(), reason::RESETS_VARIABLES);
   }
   return true;
 }

@@ -21,7 +21,7 @@ std::string_view network_of_nic_spec(const pb::NicSpec& nic_spec) {
 
 vm_id owner_of_uuid(const fleet& all, const std::string& uuid) {
   if (const auto given = all.by<address_book>().with_given_uuid(uuid)) return given;
-  const auto made = all.by<disk_index>().with_machine(uuid);
+  const auto made = all.by<disk_index>().with_uuid(uuid);
   return made && all.vm(made)->spec().uuid().empty() ? made : vm_id{};
 }
 

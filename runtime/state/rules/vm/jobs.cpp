@@ -69,8 +69,8 @@ reason reported_job_end(const pb::Vm& vm, const pb::VmReport::One& report) {
   return report.end().of_command() ? end : because(std::move(end), cause_of_end(report.why()));
 }
 
-void note_job_end(const command_context& w, const pb::Vm& vm, reason end) {
-  note(w, {"vm", vm.spec().tenant(), vm.spec().name(), vm.node()}, std::move(end));
+void emit_job_end(const command_context& w, const pb::Vm& vm, reason end) {
+  emit_event(w, {"vm", vm.spec().tenant(), vm.spec().name(), vm.node()}, std::move(end));
 }
 
 void remove_job(const command_context& w, const pb::Vm& vm, reason::Code why) {
@@ -141,7 +141,7 @@ void clear_job_settings(pb::Vm& vm, const moment& now) {
   vm.mutable_spec()->clear_ttl_seconds();
   vm.mutable_spec()->clear_on_exit();
   vm.clear_lifetime();
-  note(vm, now, reason::JOB_LIFTED);
+  emit_event(vm, now, reason::JOB_LIFTED);
 }
 
 bool apply_job_report(const command_context& w, const pb::Vm& vm, const pb::VmReport::One& report) {
@@ -159,7 +159,7 @@ bool apply_job_report(const command_context& w, const pb::Vm& vm, const pb::VmRe
   auto end = reported_job_end(vm, report);
   *next.mutable_lifetime()->mutable_end() = end;
   add_output(report.end(), end);
-  note_job_end(w, vm, std::move(end));
+  emit_job_end(w, vm, std::move(end));
   // --on-exit delete does not apply to a failure that was recorded before the flag was set.
   const bool had_already_failed =
       vm.phase() == pb::PHASE_FAILED && vm.why().then().code() != reason::RESTARTS;
@@ -170,9 +170,9 @@ bool apply_job_report(const command_context& w, const pb::Vm& vm, const pb::VmRe
   return true;
 }
 
-void note_job_deleted(const command_context& w, const pb::Vm& vm) {
+void emit_job_deleted(const command_context& w, const pb::Vm& vm) {
   if (vm.has_lifetime() && !vm.lifetime().has_end())
-    note_job_end(w, vm, ended_as(job_deletion_cause(vm)));
+    emit_job_end(w, vm, ended_as(job_deletion_cause(vm)));
 }
 
 const rule_set& job_rules() {

@@ -45,7 +45,7 @@ void clear_job_settings(pb::Vm& vm, const moment& now);
                                     const pb::VmReport::One& report);
 /// Records JOB_ENDED for a job that is being removed from the VM table, unless its node has already
 /// reported the end of the run.
-void note_job_deleted(const command_context& w, const pb::Vm& vm);
+void emit_job_deleted(const command_context& w, const pb::Vm& vm);
 
 /// Deletes the VM as `vm delete` does, and records `why` in its history. Defined in vms.cpp.
 void delete_vm_with_reason(const command_context& w, const pb::Vm& vm, const pb::VmAction& how,

@@ -55,7 +55,7 @@ std::string migration_obstacle_hint(const pb::Vm& vm, std::uint32_t level) {
 }
 
 /// Returns true if the VM fits on node `to`, whether or not that node already has a replica.
-bool can_take(const inventory& in, const pb::Vm& vm, node_id to) {
+bool fits_on_target(const inventory& in, const pb::Vm& vm, node_id to) {
   const std::array location{to.value()};
   plan_options options;
   if (is_in_sync_on(vm, to)) options.locations = location;
@@ -95,7 +95,7 @@ class migration_planner {
     out.set_to(to.value());
     if (can_be_replicated(vm_) && !is_in_sync_on(vm_, to))
       out.set_disk_bytes(disk_bytes_of(vm_.spec()));
-    auto why = why_cold(to);
+    auto why = cold_reason_for(to);
     out.set_live(why.code() == reason::NOTHING);
     if (!out.live()) *out.mutable_why() = std::move(why);
     return out;
@@ -144,7 +144,7 @@ class migration_planner {
       return {};
     }
     const auto in = without_reservation_for(all_.inventory(), vm_);
-    if (to && can_take(in, vm_, to)) return to;
+    if (to && fits_on_target(in, vm_, to)) return to;
     if (!to) {
       const auto best = choose_migration_target(in, vm_, {.listed_max = 1, .rejected_max = 0});
       if (best.node() != 0) return node_id{best.node()};
@@ -171,7 +171,7 @@ class migration_planner {
                                    " first: a copy is made while it runs"));
   }
 
-  [[nodiscard]] reason why_cold(node_id to) const {
+  [[nodiscard]] reason cold_reason_for(node_id to) const {
     if (level_ < live_migration_level) return make_reason(reason::COLD_BY_LEVEL);
     if (request_.cold()) return make_reason(reason::COLD_AS_ASKED);
     // A stop has already been requested.
@@ -198,8 +198,9 @@ bool is_obvious_cold_reason(const reason& why) noexcept {
 
 void set_migration_mode(const command_context& w, const pb::MovePlan& plan,
                         const pb::VmMove& request, pb::Vm& vm) {
-  note(vm, w.now(),
-       make_reason(plan.live() ? reason::TOLD_TO_MOVE_LIVE : reason::TOLD_TO_MOVE, {plan.to()}));
+  emit_event(
+      vm, w.now(),
+      make_reason(plan.live() ? reason::TOLD_TO_MOVE_LIVE : reason::TOLD_TO_MOVE, {plan.to()}));
   if (w.level() < live_migration_level) return;
   auto& moving = *vm.mutable_moving();
   if (!moving.live()) moving.Clear();
@@ -209,7 +210,7 @@ void set_migration_mode(const command_context& w, const pb::MovePlan& plan,
   if (plan.live()) return;
   *moving.mutable_why() = plan.why();
   if (!is_obvious_cold_reason(plan.why()))
-    note(vm, w.now(), because(make_reason(reason::MOVES_COLD, {plan.to()}), plan.why()));
+    emit_event(vm, w.now(), because(make_reason(reason::MOVES_COLD, {plan.to()}), plan.why()));
 }
 
 /// Plans and starts a migration. Returns false and sets the error in `answer` if it is refused.
@@ -256,12 +257,12 @@ void fail_migration_attempt(const command_context& w, pb::Vm vm, const reason& w
   auto& moving = *vm.mutable_moving();
   if (!is_last) {
     *moving.mutable_why() = why;
-    note(vm, w.now(), because(make_reason(reason::TRY_FAILED, {vm.move_to()}), why));
+    emit_event(vm, w.now(), because(make_reason(reason::TRY_FAILED, {vm.move_to()}), why));
   } else if (moving.else_cold() && !is_permanent) {
     moving.set_live(false);
     *moving.mutable_why() =
         because(make_reason(reason::COLD_AFTER_FAILURES, {moving.failures()}), why);
-    note(vm, w.now(), because(make_reason(reason::MOVES_COLD, {vm.move_to()}), moving.why()));
+    emit_event(vm, w.now(), because(make_reason(reason::MOVES_COLD, {vm.move_to()}), moving.why()));
   } else {
     auto& moved = *vm.mutable_moved();
     moved.Clear();
@@ -271,9 +272,10 @@ void fail_migration_attempt(const command_context& w, pb::Vm vm, const reason& w
     moved.set_to(vm.move_to());
     moved.set_time_ms(w.time_ms);
     *moved.mutable_why() = why;
-    note(vm, w.now(),
-         because(make_reason(reason::MOVE_FAILED, {vm.move_to(), moving.failures(), vm.node()}),
-                 why));
+    emit_event(
+        vm, w.now(),
+        because(make_reason(reason::MOVE_FAILED, {vm.move_to(), moving.failures(), vm.node()}),
+                why));
     vm.clear_move_to();
   }
   w.vms_and_nodes.put_vm(std::move(vm));
@@ -300,7 +302,7 @@ void migrate_vm(const command_context& w, const pb::VmMove& request, pb::Answer&
   pb::Vm next = *old;
   if (is_cancel_request(*old, request)) {
     if (next.move_to() != 0 && w.level() >= tasks_level)
-      note(next, w.now(), make_reason(reason::MOVE_CANCELLED, {next.node()}));
+      emit_event(next, w.now(), make_reason(reason::MOVE_CANCELLED, {next.node()}));
     next.clear_move_to();
   } else if (!start_vm_migration(w, request, next, answer)) {
     return;
@@ -347,14 +349,14 @@ void apply_handover(const command_context& w, const pb::Vm& vm, const pb::Copies
   if (!w.vms_and_nodes.is_present(to))
     return fail_migration_attempt(w, vm, make_reason(reason::TARGET_IS_AWAY, {to.value()}), true);
   // Since the migration started, `vm set` may have enlarged the VM, or the target may be draining.
-  if (!can_take(without_reservation_for(w.vms_and_nodes.inventory(), vm), vm, to))
+  if (!fits_on_target(without_reservation_for(w.vms_and_nodes.inventory(), vm), vm, to))
     return fail_migration_attempt(w, vm, make_reason(reason::TARGET_CANNOT, {to.value()}), true);
   pb::Vm next = vm;
   leave_files(next, false);
   hand_over(next, change);
   next.mutable_arrival()->mutable_moved()->set_time_ms(w.time_ms);
   clear_why(next);
-  settle(next);
+  record_disk_location(next);
   withdraw_removals(w.vms_and_nodes, next, to);
   w.vms_and_nodes.put_vm(std::move(next));
 }
@@ -369,10 +371,11 @@ void apply_arrival_report(const command_context& w, const pb::Vm& vm,
                                        std::min(report.move().still_ms(), reported_downtime_max_ms)
                                  : 0);
   moved.set_sent_bytes(std::max(moved.sent_bytes(), report.move().sent_bytes()));
-  note(next, w.now(),
-       has_resumed ? make_reason(reason::MOVED_LIVE, {moved.from(), moved.to(), moved.still_ms(),
-                                                      moved.verified() ? 1U : 0U})
-                   : make_reason(reason::MOVED_WITHOUT, {moved.from(), moved.to()}));
+  emit_event(next, w.now(),
+             has_resumed
+                 ? make_reason(reason::MOVED_LIVE, {moved.from(), moved.to(), moved.still_ms(),
+                                                    moved.verified() ? 1U : 0U})
+                 : make_reason(reason::MOVED_WITHOUT, {moved.from(), moved.to()}));
   w.vms_and_nodes.put_vm(std::move(next));
 }
 
@@ -380,7 +383,7 @@ void apply_attempt_report(const command_context& w, const pb::Vm& vm,
                           const pb::MoveProgress& reported_progress) {
   if (!may_be_handed_over(vm) || reported_progress.generation() != vm.generation()) return;
   if (reported_progress.has_failed())
-    return fail_migration_attempt(w, vm, as_reported(reported_progress.failed()), false);
+    return fail_migration_attempt(w, vm, bounded_reason(reported_progress.failed()), false);
   pb::Vm next = vm;
   auto& progress = *next.mutable_moving()->mutable_progress();
   progress.set_generation(reported_progress.generation());

@@ -36,8 +36,8 @@ std::string start_order_problem(const fleet& all, const pb::VmSpec& vm, std::str
 
 }  // namespace
 
-bool may_start_after(const fleet& all, const pb::VmSpec& before, const pb::VmSpec& next,
-                     pb::Answer& answer) {
+bool check_start_order(const fleet& all, const pb::VmSpec& before, const pb::VmSpec& next,
+                       pb::Answer& answer) {
   for (const auto& name : next.after()) {
     if (const auto why = start_order_problem(all, next, name); !why.empty()) {
       refuse(answer, errc::invalid_argument, "VM " + quote(next.name()) + " " + why);

@@ -19,8 +19,8 @@ inline constexpr std::size_t after_max_vms = 1000;
 
 /// Returns false and sets the error in `answer` if `next` has a dependency cycle, has too many
 /// dependencies, or names an unknown VM. VMs that `before` already names do not have to exist.
-[[nodiscard]] bool may_start_after(const fleet& all, const pb::VmSpec& before,
-                                   const pb::VmSpec& next, pb::Answer& answer);
+[[nodiscard]] bool check_start_order(const fleet& all, const pb::VmSpec& before,
+                                     const pb::VmSpec& next, pb::Answer& answer);
 
 /// Removes the names that would make the VM wait for itself. Used for VMs from a backup or the
 /// trash, which can be restored in any order and under any name.

@@ -96,15 +96,15 @@ void suspend_vm(const command_context& w, pb::Vm vm, pb::Answer& answer) {
   if (!vm.has_suspension()) {
     if (!may_be_suspended(vm, answer)) return;
     enter_step(vm, saved::SAVING);
-    *vm.mutable_suspension()->mutable_begun() = begun_now(w);
-    enter(vm, w.now(), pb::PHASE_STOPPING);
+    *vm.mutable_suspension()->mutable_begun() = current_task_origin(w);
+    enter_phase(vm, w.now(), pb::PHASE_STOPPING);
     clear_why(vm);
   }
   if (vm.why().code() == reason::WAITS_WITH_MEMORY) vm.mutable_why()->set_n(1, 0);
   vm.mutable_suspension()->set_asked(true);
   vm.mutable_suspension()->set_was_paused(vm.desired() == pb::DESIRED_PAUSED);
   request_desired_state(vm, pb::DESIRED_STOPPED);
-  note(vm, w.now(), reason::TOLD_TO_SUSPEND);
+  emit_event(vm, w.now(), reason::TOLD_TO_SUSPEND);
   *answer.mutable_vm() = vm;
   w.vms_and_nodes.put_vm(std::move(vm));
 }
@@ -121,11 +121,11 @@ void resume_vm(const command_context& w, pb::Vm vm, pb::Answer& answer) {
     return;
   }
   request_desired_state(vm, pb::DESIRED_RUNNING);
-  note(vm, w.now(), reason::TOLD_TO_RESUME);
+  emit_event(vm, w.now(), reason::TOLD_TO_RESUME);
   if (is_suspended(vm)) {  // otherwise the node cancels the save, if it still can
     enter_step(vm, saved::LOADING);
-    *vm.mutable_suspension()->mutable_begun() = begun_now(w);
-    enter(vm, w.now(), pb::PHASE_SCHEDULED);
+    *vm.mutable_suspension()->mutable_begun() = current_task_origin(w);
+    enter_phase(vm, w.now(), pb::PHASE_SCHEDULED);
   }
   clear_why(vm);
   *answer.mutable_vm() = vm;
@@ -144,7 +144,7 @@ vm_ptr with_memory_discarded(const command_context& w, pb::Vm vm, pb::Desired de
   vm.set_desired(desired);
   if (!injected(bug::discard_keeps_memory)) vm.set_restarts(vm.restarts() + 1);
   clear_why(vm);
-  note(vm, w.now(), reason::MEMORY_DISCARDED);
+  emit_event(vm, w.now(), reason::MEMORY_DISCARDED);
   if (!w.vms_and_nodes.is_present(node_id{vm.node()})) {  // only the memory bound it to that node
     leave_files(vm, false);
     vm.set_node(0);
@@ -162,11 +162,11 @@ reason memory_report_cause(const memory_report& memory, std::uint32_t level) {
 }
 
 void handle_save_failure(const command_context& w, pb::Vm& vm, const reason& cause) {
-  note(vm, w.now(), because(make_reason(reason::NOT_SUSPENDED), cause));
+  emit_event(vm, w.now(), because(make_reason(reason::NOT_SUSPENDED), cause));
   if (should_be_suspended(vm)) {
     const bool paused = vm.suspension().was_paused();
     request_desired_state(vm, paused ? pb::DESIRED_PAUSED : pb::DESIRED_RUNNING);
-    enter(vm, w.now(), paused ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
+    enter_phase(vm, w.now(), paused ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
   }
   vm.clear_suspension();
 }
@@ -176,10 +176,10 @@ void handle_load_failure(const command_context& w, pb::Vm& vm, reason cause) {
   const auto why = because(make_reason(reason::NOT_RESUMED), cause);
   request_desired_state(vm, pb::DESIRED_STOPPED);
   enter_step(vm, saved::SAVED);
-  enter(vm, w.now(), pb::PHASE_STOPPED);
+  enter_phase(vm, w.now(), pb::PHASE_STOPPED);
   vm.set_pid(0);
   set_why(vm, w.now(), why);
-  note(vm, w.now(), why);
+  emit_event(vm, w.now(), why);
 }
 
 void handle_memory_file(const command_context& w, pb::Vm& vm, const memory_report& memory) {
@@ -194,14 +194,14 @@ void handle_memory_file(const command_context& w, pb::Vm& vm, const memory_repor
   s.set_percent(std::min(memory.percent(), std::uint32_t{100}));
   if (!is_complete || s.saved_ms() != 0) return;
   s.set_saved_ms(w.time_ms);
-  note(vm, w.now(), make_reason(reason::SUSPENDED, {vm.node(), memory.bytes()}));
+  emit_event(vm, w.now(), make_reason(reason::SUSPENDED, {vm.node(), memory.bytes()}));
 }
 
 void handle_no_memory_file(const command_context& w, pb::Vm& vm, const pb::VmReport::One& report) {
   const auto cause = memory_report_cause(report.memory(), w.level());
   const bool runs = report.phase() == pb::PHASE_RUNNING || report.phase() == pb::PHASE_PAUSED;
   if (report.memory().step() == memory_report::RESUMED)
-    note(vm, w.now(), reason::RESUMED_FROM_MEMORY);
+    emit_event(vm, w.now(), reason::RESUMED_FROM_MEMORY);
   else if (!runs || cause.code() != reason::NOTHING)  // otherwise the save was cancelled in time
     lose_memory(vm, w.now(), cause);
   vm.clear_suspension();
@@ -269,17 +269,17 @@ pb::Vm waiting_with_memory(const command_context& w, pb::Vm vm) {
       make_reason(reason::WAITS_WITH_MEMORY, {vm.node(), should_be_suspended(vm) ? 0U : 1U});
   vm.set_generation(vm.generation() + 1);
   enter_step(vm, saved::SAVED);  // an assumption, until the node is back and reports
-  enter(vm, w.now(), pb::PHASE_STOPPED);
+  enter_phase(vm, w.now(), pb::PHASE_STOPPED);
   vm.set_pid(0);
   set_why(vm, w.now(), why);
-  note(vm, w.now(), why);
+  emit_event(vm, w.now(), why);
   return vm;
 }
 
 void lose_memory(pb::Vm& vm, const moment& now, const reason& cause) {
   if (!vm.has_suspension()) return;
   vm.clear_suspension();
-  note(vm, now, because(make_reason(reason::MEMORY_LOST), cause));
+  emit_event(vm, now, because(make_reason(reason::MEMORY_LOST), cause));
 }
 
 bool check_no_saved_memory(const pb::Vm& vm, pb::Answer& answer) {

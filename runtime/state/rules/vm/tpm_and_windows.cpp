@@ -82,10 +82,10 @@ bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next) {
          before.os() != next.os();
 }
 
-void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& report) {
+void apply_tpm_and_windows_report(pb::Vm& vm, const moment& now, const pb::VmReport::One& report) {
   if (report.tpm_kept() && vm.spec().tpm()) {
     if (const auto* disk = firmware_disk_of(vm)) vm.set_tpm_disk(disk->id());
-    if (vm.spec().new_tpm()) note(vm, now, describe::reason::GOT_NEW_TPM);
+    if (vm.spec().new_tpm()) emit_event(vm, now, describe::reason::GOT_NEW_TPM);
     vm.mutable_spec()->clear_new_tpm();
   }
   if (!report.has_windows() || vm.spec().os() != pb::OS_WINDOWS) return;
@@ -98,7 +98,7 @@ void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One
   const bool was_emulated = starts_with_emulated_disk(vm);
   vm.mutable_windows()->set_virtio_disk(own_disk_id(vm));
   if (was_emulated && !starts_with_emulated_disk(vm))
-    note(vm, now, describe::reason::HAS_VIRTIO_DRIVER);
+    emit_event(vm, now, describe::reason::HAS_VIRTIO_DRIVER);
 }
 
 bool same_tpm_and_windows(const pb::Vm& a, const pb::Vm& b) {

@@ -27,7 +27,7 @@ void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request);
 [[nodiscard]] bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next);
 
 /// Records the TPM and Windows details from a node's report.
-void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& report);
+void apply_tpm_and_windows_report(pb::Vm& vm, const moment& now, const pb::VmReport::One& report);
 [[nodiscard]] bool same_tpm_and_windows(const pb::Vm& a, const pb::Vm& b);
 
 }  // namespace blixard::state

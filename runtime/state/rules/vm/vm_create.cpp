@@ -120,7 +120,7 @@ void restored_vm_resolver::restore_macs(pb::Vm& vm) const {
 /// identify files by it, so it must not match another owner's VM, disk or files.
 bool restored_vm_resolver::can_reuse_uuid(std::string_view tenant) const {
   const auto& id = previous_.uuid();
-  if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_machine(id) ||
+  if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_uuid(id) ||
       vms_and_nodes.by<address_book>().with_given_uuid(id) || vms_and_nodes.owner_of(id) ||
       vms_and_nodes.detached_disk_of(id) != nullptr || deleted_with_files(tables, id) != nullptr)
     return false;
@@ -166,7 +166,8 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   const bool is_test = w.level() >= restores_level && create.restored().has_test();
   if (is_test && !check_test_is_running(w, create, answer)) return false;
   if (is_test) *vm.mutable_test() = create.restored().test();
-  const bool is_restored = w.level() >= restored_level && create.has_restored() && !is_test;
+  const bool is_restored =
+      w.level() >= restored_identity_level && create.has_restored() && !is_test;
   const restored_vm_resolver resolver{w, create.restored()};
   pb::VmSpec& spec = *vm.mutable_spec();
   spec = create.spec();
@@ -205,7 +206,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   }
   if (is_restored)
     drop_start_order_cycles(w.vms_and_nodes, spec);
-  else if (w.level() >= start_order_level && !may_start_after(w.vms_and_nodes, {}, spec, answer))
+  else if (w.level() >= start_order_level && !check_start_order(w.vms_and_nodes, {}, spec, answer))
     return false;
   if (w.vms_and_nodes.vms().size() >= limits::vms_max)
     return reject(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit");
@@ -213,14 +214,14 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
       !is_disk_name_free(w.vms_and_nodes, spec.tenant(), spec.name(), answer))
     return false;
   if (!w.tables.has_capacity(spec.ByteSizeLong(), answer) ||
-      !all_admit(w, {spec.tenant(), 1, needs_of(spec)}, answer))
+      !check_quotas(w, {spec.tenant(), 1, needs_of(spec)}, answer))
     return false;
   if (w.level() != 0 && !is_test && !assign_addresses(w, vm, answer)) return false;
   vm.set_desired(spec.desired());
   vm.set_generation(1);
   vm.set_created_index(w.applied.value());
   vm.set_created_ms(w.time_ms);
-  note(vm, w.now(), reason::CREATED);
+  emit_event(vm, w.now(), reason::CREATED);
   begin_job(create, w.now(), vm);
   if (w.level() == 0) return true;
   set_new_vm_file_ids(w, create, vm);
@@ -228,7 +229,8 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (!spec.image().empty()) set_base_image(w, vm, image);
   add_firmware_disk(w, vm);
   if (!is_restored)
-    return pending_image != nullptr || plan_warm_start(w, vm, image, warmth{create.cold()}, answer);
+    return pending_image != nullptr ||
+           plan_warm_start(w, vm, image, start_mode{create.cold()}, answer);
   restore_former_identity(resolver, create.restored(), vm);
   return true;
 }
@@ -253,8 +255,8 @@ void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& 
     auto verdict = plan(w.vms_and_nodes.inventory(), vm.spec(),
                         {.listed_max = 1, .rejected_max = limits::reasons_max_nodes});
     if (verdict.node() == 0)
-      return unplaceable(vm.spec().name(), in_level(std::move(verdict), w.level()), w.level(),
-                         answer);
+      return unplaceable(vm.spec().name(), decision_at_level(std::move(verdict), w.level()),
+                         w.level(), answer);
   }
   *answer.mutable_vm() = std::move(vm);
 }

@@ -30,7 +30,7 @@ bool should_be_up(const pb::Vm& vm) noexcept {
 class vm_listing final : public chunked_listing {
  public:
   vm_listing(const fleet& all, pb::VmList q, const list_options& options)
-      : chunked_listing(pb::Answer::kVmsFieldNumber, items_of(q.limit())),
+      : chunked_listing(pb::Answer::kVmsFieldNumber, page_size_for(q.limit())),
         names_(all.names()),
         nodes_(names_of(all.inventory())),
         q_(std::move(q)),
@@ -93,8 +93,8 @@ class vm_listing final : public chunked_listing {
     return true;
   }
   [[nodiscard]] bool is_on_unresponsive_node(const pb::Vm& vm) const {
-    return options_.see && vm.node() != 0 && should_be_up(vm) &&
-           !options_.see(node_id{vm.node()}).answers;
+    return options_.observer && vm.node() != 0 && should_be_up(vm) &&
+           !options_.observer(node_id{vm.node()}).answers;
   }
   [[nodiscard]] bool matches_query(const pb::Vm& vm) const {
     if (q_.node() != 0 && vm.node() != q_.node()) return false;
@@ -108,7 +108,7 @@ class vm_listing final : public chunked_listing {
         has_secrets(vm) && !options_.caller_permissions.changes(vm.spec().tenant());
     if (hides_secrets || describe::has_reasons(vm)) {
       described_ = vm;
-      if (hides_secrets) leave_out_secrets(described_);
+      if (hides_secrets) redact_secrets(described_);
       described_.clear_events();
       describe::annotate(described_, nodes_);
       described_.AppendToString(&encoded_);

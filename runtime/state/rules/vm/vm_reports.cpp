@@ -50,7 +50,7 @@ bool is_observable(pb::Phase p) noexcept {
   return false;
 }
 
-bool is_wanted(const pb::Vm& vm) noexcept {
+bool is_desired_running_or_paused(const pb::Vm& vm) noexcept {
   return vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
 }
 
@@ -58,8 +58,8 @@ bool is_wanted(const pb::Vm& vm) noexcept {
 /// it to this node, here after its back-off.
 bool is_retried_after_give_up(const pb::Vm& vm, std::uint32_t level) noexcept {
   const bool pinned = vm.spec().placement().node() != 0;
-  if (level == 0) return is_wanted(vm) && !pinned;
-  return is_wanted(vm) && vm.spec().restart().when() != pb::RESTART_NEVER &&
+  if (level == 0) return is_desired_running_or_paused(vm) && !pinned;
+  return is_desired_running_or_paused(vm) && vm.spec().restart().when() != pb::RESTART_NEVER &&
          (!pinned || has_any_disk(vm));
 }
 
@@ -119,33 +119,33 @@ class vm_report_applier : command_context {
 
  private:
   [[nodiscard]] std::string apply_one(node_id from, const pb::VmReport::One& one);
-  [[nodiscard]] pb::Vm given_up(const pb::Vm& vm, const pb::VmReport::One& one) const;
-  [[nodiscard]] pb::Vm finished(const pb::Vm& vm, const pb::VmReport::One& one) const;
+  [[nodiscard]] pb::Vm after_give_up(const pb::Vm& vm, const pb::VmReport::One& one) const;
+  [[nodiscard]] pb::Vm after_clean_exit(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
   void release_target_reservation(const pb::Vm& vm);
-  [[nodiscard]] pb::Vm migrated(const pb::Vm& vm) const;
+  [[nodiscard]] pb::Vm after_cold_migration(const pb::Vm& vm) const;
 };
 
 /// Makes the VM pending again. The node that gave up on it is retried only after a back-off.
-pb::Vm vm_report_applier::given_up(const pb::Vm& vm, const pb::VmReport::One& one) const {
+pb::Vm vm_report_applier::after_give_up(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
   if (ran_long_enough(vm, now())) reset_give_ups(out);
   if (vm.phase() != pb::PHASE_FAILED) out.set_crashes(vm.crashes() + 1);
   count_give_up(out, now());
   lose_memory(out, now());
   if (level() != 0) {
-    note_formats(out, one.disk_format(), false);
+    record_disk_formats(out, one.disk_format(), false);
     // A process does not open a disk: its data is in its work directory.
     leave_files(out, one.untouched() && one.backend() != pb::BACKEND_PROCESS);
   }
   out.set_generation(vm.generation() + 1);
   out.set_node(0);
-  enter(out, now(), pb::PHASE_PENDING);
+  enter_phase(out, now(), pb::PHASE_PENDING);
   apply_health_report(out, now(), one);
   out.set_pid(0);
   out.clear_accelerator();
   const auto why = because(make_reason(reason::NODE_GAVE_UP, {vm.node()}), reported(one, level()));
-  note(out, now(), why);
+  emit_event(out, now(), why);
   auto first = why;
   if (level() != 0 && keep_first_line(first)) {
     auto& all = *out.add_rejected();
@@ -157,25 +157,25 @@ pb::Vm vm_report_applier::given_up(const pb::Vm& vm, const pb::VmReport::One& on
 }
 
 /// Marks a VM that exited cleanly as stopped, so that it is not restarted.
-pb::Vm vm_report_applier::finished(const pb::Vm& vm, const pb::VmReport::One& one) const {
+pb::Vm vm_report_applier::after_clean_exit(const pb::Vm& vm, const pb::VmReport::One& one) const {
   pb::Vm out = vm;
   reset_give_ups(out);
   out.set_generation(vm.generation() + 1);
   out.set_desired(pb::DESIRED_STOPPED);
   out.set_force_stop(false);
-  enter(out, now(), pb::PHASE_STOPPED);
+  enter_phase(out, now(), pb::PHASE_STOPPED);
   out.set_backend(one.backend());
   out.set_pid(0);
   out.clear_accelerator();
-  note_formats(out, one.disk_format(), true);
+  record_disk_formats(out, one.disk_format(), true);
   auto why = reported(one, level());
   if (level() >= codes_level) {
     if (why.code() != reason::FINISHED) why = because(make_reason(reason::FINISHED), why);
     set_why(out, now(), why);
-    note(out, now(), std::move(why));
+    emit_event(out, now(), std::move(why));
   } else {
     set_why(out, now(), why);
-    note(out, now(), verbatim_reason(finished_text(out.reason())));
+    emit_event(out, now(), verbatim_reason(finished_text(out.reason())));
   }
   if (out.outgrown()) leave_unsuitable_node(*this, out);
   return out;
@@ -187,17 +187,17 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   const auto phase = deleting ? pb::PHASE_DELETING : failed(one) ? pb::PHASE_FAILED : one.phase();
   if (phase != pb::PHASE_RUNNING && ran_long_enough(vm, now())) reset_give_ups(out);
   if (phase == pb::PHASE_FAILED && vm.phase() != phase) out.set_crashes(vm.crashes() + 1);
-  enter(out, now(), phase);
+  enter_phase(out, now(), phase);
   out.set_backend(one.backend());
   out.set_pid(one.pid());
   auto why = reported(one, level());
   out.set_accelerator(bounded(one.accelerator(), limits::name_max_bytes));
-  if (level() >= machines_level) note_started_as(out, one);
-  if (level() >= tpm_level) note_tpm_and_windows(out, now(), one);
+  if (level() >= machines_level) record_started_machine(out, one);
+  if (level() >= tpm_level) apply_tpm_and_windows_report(out, now(), one);
   const bool is_down = phase == pb::PHASE_STOPPED || phase == pb::PHASE_FAILED;
   // Saved memory resumes with the same virtual hardware and disks as before.
   const bool is_saved = vm.has_suspension();
-  if (!is_saved) note_runs_as(out, one, is_down);
+  if (!is_saved) apply_runs_as_report(out, one, is_down);
   if (level() >= missing_addresses_level && !vm.nics().empty() && !(is_saved && is_down))
     out.set_missing_addresses(one.missing_addresses());
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
@@ -205,7 +205,7 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   if (level() >= live_migration_level) {
     out.set_live(one.live());
     out.clear_not_live();
-    if (one.has_not_live()) *out.mutable_not_live() = as_reported(one.not_live());
+    if (one.has_not_live()) *out.mutable_not_live() = bounded_reason(one.not_live());
   }
   if (level() != 0) {
     // A node gives no reason when it is asked to stop a VM that is already stopped: keep the old
@@ -214,19 +214,20 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
     if (stays_stopped && why.code() == reason::NOTHING) why = why_of(vm);
     // For a VM that is being deleted, keep only a reason that explains why it has not stopped yet.
     if (deleting && one.phase() != pb::PHASE_STOPPING) why.Clear();
-    note_formats(out, one.disk_format(), phase == pb::PHASE_RUNNING && has_all_disks(out, one));
+    record_disk_formats(out, one.disk_format(),
+                        phase == pb::PHASE_RUNNING && has_all_disks(out, one));
   }
   set_why(out, now(), std::move(why));
   // Record events in causal order: "running" before "healthy", and "unhealthy" before "stopped".
   if (phase != pb::PHASE_RUNNING) apply_health_report(out, now(), one);
   if (auto event = state::observed(vm, out);
       event.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
-    note_observation(out, now(), std::move(event));
+    emit_observation(out, now(), std::move(event));
   if (phase == pb::PHASE_RUNNING) apply_health_report(out, now(), one);
   if (level() != 0) out.set_disks_reason(bounded(one.disks_reason(), limits::reason_max_bytes));
   const bool has_just_stopped = !is_saved && phase == pb::PHASE_STOPPED && vm.phase() != phase &&
                                 vm.desired() == pb::DESIRED_STOPPED;
-  if (level() != 0 && has_just_stopped) refit(*this, out);
+  if (level() != 0 && has_just_stopped) apply_disk_changes(*this, out);
   if (has_just_stopped && out.outgrown()) leave_unsuitable_node(*this, out);
   return out;
 }
@@ -240,7 +241,7 @@ void vm_report_applier::release_target_reservation(const pb::Vm& vm) {
 }
 
 /// Completes a cold migration: the VM has stopped on the source node and is assigned to the target.
-pb::Vm vm_report_applier::migrated(const pb::Vm& vm) const {
+pb::Vm vm_report_applier::after_cold_migration(const pb::Vm& vm) const {
   pb::Vm out = vm;
   // The disks are closed only when all replicas have every write. With replica lag, disks that are
   // still open may have writes only on this node, so the VM stays unless its owner has given up
@@ -248,9 +249,9 @@ pb::Vm vm_report_applier::migrated(const pb::Vm& vm) const {
   const bool has_disk_here = replica_on(vm, node_id{vm.node()}) != nullptr;
   if (vm.disks_open() && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
     out.set_generation(vm.generation() + 1);
-    note(out, now(), make_reason(reason::STAYS, {vm.node()}));
+    emit_event(out, now(), make_reason(reason::STAYS, {vm.node()}));
     assign_with_fitting_spec(*this, out, node_id{vm.node()}, {.resident = node_id{vm.node()}});
-    if (!is_wanted(vm)) enter(out, now(), pb::PHASE_STOPPED);
+    if (!is_desired_running_or_paused(vm)) enter_phase(out, now(), pb::PHASE_STOPPED);
     return out;
   }
   const node_id to{vm.move_to()};
@@ -260,21 +261,21 @@ pb::Vm vm_report_applier::migrated(const pb::Vm& vm) const {
   plan_options options;
   const auto locations = locations_of(vm, vms_and_nodes.inventory());
   options.locations = locations;
-  const bool wanted = is_wanted(vm);
+  const bool wanted = is_desired_running_or_paused(vm);
   const auto& in = vms_and_nodes.inventory();
   if (wanted && !fits(in, vm.spec(), to, options) &&
       !(vm.outgrown() && fits(in, with_effective_spec(vm).spec(), to, options))) {
     out.set_node(0);
     out.set_pid(0);
-    enter(out, now(), pb::PHASE_PENDING);
+    enter_phase(out, now(), pb::PHASE_PENDING);
     const auto why = make_reason(reason::TARGET_CANNOT, {to.value()});
     set_why(out, now(), why);
-    note(out, now(), why);
+    emit_event(out, now(), why);
     return out;
   }
-  note(out, now(), make_reason(reason::MOVED, {vm.node(), to.value()}));
+  emit_event(out, now(), make_reason(reason::MOVED, {vm.node(), to.value()}));
   assign_with_fitting_spec(*this, out, to, options);
-  if (vm.desired() == pb::DESIRED_STOPPED) enter(out, now(), pb::PHASE_STOPPED);
+  if (vm.desired() == pb::DESIRED_STOPPED) enter_phase(out, now(), pb::PHASE_STOPPED);
   return out;
 }
 
@@ -311,11 +312,11 @@ std::string vm_report_applier::apply_one(node_id from, const pb::VmReport::One& 
     delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
     release_target_reservation(*vm);
-    vms_and_nodes.put_vm(migrated(*vm));
-  } else if (level() != 0 && one.finished() && is_wanted(*vm)) {
-    vms_and_nodes.put_vm(finished(*vm, one));
+    vms_and_nodes.put_vm(after_cold_migration(*vm));
+  } else if (level() != 0 && one.finished() && is_desired_running_or_paused(*vm)) {
+    vms_and_nodes.put_vm(after_clean_exit(*vm, one));
   } else if (one.gave_up() && is_retried_after_give_up(*vm, level())) {
-    vms_and_nodes.put_vm(given_up(*vm, one));
+    vms_and_nodes.put_vm(after_give_up(*vm, one));
   } else if (pb::Vm now = observed(*vm, one); vm != stored || !same_observation(now, *vm)) {
     vms_and_nodes.put_vm(std::move(now));
   }

@@ -194,7 +194,7 @@ class vm_setter : command_context {
   [[nodiscard]] bool can_start(const pb::Vm& next, pb::Answer& answer) const;
   [[nodiscard]] bool keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const;
   [[nodiscard]] bool choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& answer) const;
-  void note_pending_changes(const pb::Vm& old, pb::Vm& next) const;
+  void record_pending_changes(const pb::Vm& old, pb::Vm& next) const;
 };
 
 /// Returns what the node lacks for the new spec, or an empty reason if the VM still fits.
@@ -307,7 +307,7 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
     return false;
   }
   next.set_outgrown(true);
-  note(next, now(), why);
+  emit_event(next, now(), why);
   return true;
 }
 
@@ -370,7 +370,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   if (!sets_all) return true;
   if (request.spec().screen() && !can_have_screen(to, answer)) return false;
   if (!std::ranges::equal(before.after(), to.after()) &&
-      !may_start_after(vms_and_nodes, before, to, answer))
+      !check_start_order(vms_and_nodes, before, to, answer))
     return false;
   if (!apply_device_changes(*this, old, before, is_at_rest(old), next, answer)) return false;
   const bool network_changed =
@@ -406,7 +406,7 @@ bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& a
 
 /// Records in Vm.runs_as the settings that the VM keeps until its next start, if they differ from
 /// its new spec.
-void vm_setter::note_pending_changes(const pb::Vm& old, pb::Vm& next) const {
+void vm_setter::record_pending_changes(const pb::Vm& old, pb::Vm& next) const {
   const auto starts = start_settings_of(next.spec());
   const bool is_unchanged = same_bytes(starts, start_settings_of(old.spec())) &&
                             next.outgrown() == old.outgrown() &&
@@ -446,14 +446,14 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
   if (!tables.has_capacity(growth(old->spec().ByteSizeLong() + old->next().ByteSizeLong(),
                                   to.ByteSizeLong() + next.next().ByteSizeLong()),
                            answer) ||
-      !all_admit(*this, more, answer) || !keep_or_leave_node(*old, next, answer))
+      !check_quotas(*this, more, answer) || !keep_or_leave_node(*old, next, answer))
     return;
-  note_pending_changes(*old, next);
+  record_pending_changes(*old, next);
   update_job_lifetime(request, now(), next);
   reset_health_if_check_changed(*old, next, now());
   if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next()))
-    note(next, now(),
-         level() < events_level ? make_reason(reason::CHANGED) : change_between(*old, next));
+    emit_event(next, now(),
+               level() < events_level ? make_reason(reason::CHANGED) : change_between(*old, next));
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
 }
@@ -468,7 +468,7 @@ spec start_settings_of(const spec& s) {
   return out;
 }
 
-void note_runs_as(pb::Vm& vm, const pb::VmReport::One& report, bool is_down) {
+void apply_runs_as_report(pb::Vm& vm, const pb::VmReport::One& report, bool is_down) {
   if (is_down || report.started_index() >= vm.next().set_index()) apply_pending_settings(vm);
   if (vm.outgrown()) return;  // it keeps its old settings, even after a crash
   if (report.set_index() >= vm.set_index()) vm.set_taken_index(vm.set_index());
@@ -479,9 +479,9 @@ void note_runs_as(pb::Vm& vm, const pb::VmReport::One& report, bool is_down) {
 }
 
 void leave_unsuitable_node(const command_context& w, pb::Vm& vm, reason why) {
-  note(vm, w.now(),
-       why.code() == reason::NOTHING ? make_reason(reason::HAS_NO_ROOM, {vm.node()})
-                                     : std::move(why));
+  emit_event(vm, w.now(),
+             why.code() == reason::NOTHING ? make_reason(reason::HAS_NO_ROOM, {vm.node()})
+                                           : std::move(why));
   leave_files(vm, false);
   vm.set_node(0);
   vm.set_generation(vm.generation() + 1);

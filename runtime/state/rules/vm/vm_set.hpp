@@ -13,7 +13,7 @@ namespace blixard::state {
 
 /// Records the configuration that the node reports the VM is running with, and applies Vm.next if
 /// this run was started with it. `is_down` means that the VM is not running.
-void note_runs_as(pb::Vm& vm, const pb::VmReport::One& report, bool is_down);
+void apply_runs_as_report(pb::Vm& vm, const pb::VmReport::One& report, bool is_down);
 
 /// Unassigns a stopped VM from a node that lacks the capacity for its new spec, or that is not
 /// eligible for the reason `why`. The VM is placed at its next start, with its old configuration if

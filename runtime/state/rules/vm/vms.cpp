@@ -99,7 +99,7 @@ void vm_commands::store(pb::Vm vm, pb::Answer& answer) {
 pb::Vm vm_commands::with_next_generation(const pb::Vm& vm, reason::Code what) const {
   pb::Vm out = vm;
   out.set_generation(vm.generation() + 1);
-  note(out, now(), what);
+  emit_event(out, now(), what);
   return out;
 }
 
@@ -116,7 +116,8 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
   options.avoid = gave_up(vm);
   options.locations = locations;
   // The VM's current share is still counted on the node that it had before this command.
-  if (const auto before = vms_and_nodes.vm(vm_id{vm.id()})) options.resident = slot_of(*before);
+  if (const auto before = vms_and_nodes.vm(vm_id{vm.id()}))
+    options.resident = reserved_node_of(*before);
   options.listed_max = options.rejected_max = limits::reasons_max_nodes;
   // Do not list every node that lacks the disk: the VM's reason states that once.
   if (!locations.empty()) options.rejected_max = locations.size();
@@ -127,7 +128,7 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
       fits(in, spec, node_id{proposed.node()}, options);
   // In a burst of placements, all candidates may be in the zone that the first VM has just gone to.
   const bool spreads = level() >= start_order_level && !spec.placement().spread().empty();
-  if (!is_still_valid && !spreads) verdict = choose_again(in, spec, proposed, options);
+  if (!is_still_valid && !spreads) verdict = rerank_candidates(in, spec, proposed, options);
   if (!is_still_valid && verdict.node() == 0) verdict = plan(in, spec, options);
   const auto& decision = is_still_valid ? proposed : verdict;
   if (decision.node() == 0 && vm.outgrown() && find_node_for_old_spec(vm, options)) return true;
@@ -137,8 +138,8 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
   }
   const auto chosen = node_preferring_image(*this, vm, decision, options);
   if (spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN)
-    vms_and_nodes.note_round_robin(chosen);
-  note(vm, now(), placed(spec, decision, chosen));
+    vms_and_nodes.record_round_robin(chosen);
+  emit_event(vm, now(), placed(spec, decision, chosen));
   assign(*this, vm, chosen);
   return true;
 }
@@ -148,7 +149,7 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
 bool vm_commands::find_node_for_old_spec(pb::Vm& vm, const plan_options& options) {
   const auto decision = plan(vms_and_nodes.inventory(), with_effective_spec(vm).spec(), options);
   if (decision.node() == 0) return false;
-  note(vm, now(), reason::GOES_ON_AS_IT_WAS);
+  emit_event(vm, now(), reason::GOES_ON_AS_IT_WAS);
   assign_with_fitting_spec(*this, vm, node_id{decision.node()}, options);
   return true;
 }
@@ -157,9 +158,10 @@ void vm_commands::create(const pb::VmCreate& create, pb::Answer& answer) {
   pb::Vm vm;
   if (!make_vm(*this, create, nullptr, vm, answer)) return;
   if (pb::Decision verdict; vm.desired() == pb::DESIRED_STOPPED)
-    enter(vm, now(), pb::PHASE_STOPPED);  // it gets a node when it is started
+    enter_phase(vm, now(), pb::PHASE_STOPPED);  // it gets a node when it is started
   else if (!find_node(vm, create.decision(), verdict))
-    return unplaceable(vm.spec().name(), in_level(std::move(verdict), level()), level(), answer);
+    return unplaceable(vm.spec().name(), decision_at_level(std::move(verdict), level()), level(),
+                       answer);
   vm.set_id(tables.next_vm_id++);
   store(std::move(vm), answer);
 }
@@ -231,7 +233,7 @@ bool vm_commands::skip_unreachable_replicas(pb::Vm& vm) const {
     replace_missing_bases(*this, vm);
   auto skipped = make_reason(reason::COPY_SKIPPED);
   skipped.mutable_n()->Add(unreachable.begin(), unreachable.end());
-  note(vm, now(), std::move(skipped));
+  emit_event(vm, now(), std::move(skipped));
   return true;
 }
 
@@ -255,7 +257,7 @@ pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) cons
   replace_missing_bases(*this, out);
   auto event = make_reason(reason::DISK_GIVEN_UP, {given_up.node.value()});
   event.mutable_n()->Add(lost.begin(), lost.end());
-  note(out, now(), std::move(event));
+  emit_event(out, now(), std::move(event));
   return out;
 }
 
@@ -263,7 +265,7 @@ pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) cons
 /// by itself, and may not have received this command yet.
 bool vm_commands::may_still_run(const pb::Vm& vm) const {
   const bool ended = vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED;
-  return level() >= give_back_level && !ended && vms_and_nodes.is_present(node_id{vm.node()});
+  return level() >= return_vms_level && !ended && vms_and_nodes.is_present(node_id{vm.node()});
 }
 
 void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) {
@@ -300,14 +302,15 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   if (pb::Decision verdict; next.node() != 0)
     assign(*this, next, node_id{next.node()});
   else if (!find_node(next, {}, verdict))
-    return unplaceable(vm->spec().name(), in_level(std::move(verdict), level()), level(), answer);
+    return unplaceable(vm->spec().name(), decision_at_level(std::move(verdict), level()), level(),
+                       answer);
   reset_give_ups(next);
   if (next.node() != vm->node() && may_still_run(*vm)) {
     // The VM goes there once its old node reports that it has stopped (vm_reports.cpp).
     next.set_move_to(next.node());
     next.set_node(vm->node());
     begin_migration_task(*this, next);
-    enter(next, now(), pb::PHASE_STOPPING);
+    enter_phase(next, now(), pb::PHASE_STOPPING);
   }
   if (accept_loss && next.spec().os() == pb::OS_WINDOWS)
     next.mutable_windows()->set_losses(next.windows().losses() + 1);
@@ -322,7 +325,7 @@ void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
   pb::Vm next = with_next_generation(*vm, force ? reason::TOLD_TO_STOP_NOW : reason::TOLD_TO_STOP);
   next.set_desired(pb::DESIRED_STOPPED);
   next.set_force_stop(force);
-  enter(next, now(), vm->node() == 0 ? pb::PHASE_STOPPED : pb::PHASE_STOPPING);
+  enter_phase(next, now(), vm->node() == 0 ? pb::PHASE_STOPPED : pb::PHASE_STOPPING);
   clear_why(next);
   clear_verdict(next);
   store(std::move(next), answer);
@@ -380,7 +383,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   const bool escalates = force != vm->force_stop() || (how.now() && vm->has_trashing());
   if (is_deleting(*vm) && how.keep_disks() && !vm->keep_disks())
     return refuse_in_vm_state(*vm, "is being deleted with its disks", answer);
-  if (how.keep_disks() && !vm->disks().empty() && !has_real_disks(*vm, answer)) return;
+  if (how.keep_disks() && !vm->disks().empty() && !check_supports_disks(*vm, answer)) return;
   if (is_deleting(*vm) && !escalates) return show_vm(*vm, answer);
   const bool attached_stay = level() >= keep_attached_disks_level;
   for (const auto& disk : vm->disks())
@@ -398,7 +401,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
                        !is_unwritten_image_disk(disk));
   if (how.now()) next.clear_trashing();
   if (!is_deleting(*vm) && !vm->has_test()) decide_trashing(*this, how, next);
-  enter(next, now(), pb::PHASE_DELETING);
+  enter_phase(next, now(), pb::PHASE_DELETING);
   clear_verdict(next);
   if (level() != 0) clear_why(next);
   const bool waits = level() == 0 ? vm->node() != 0 : vms_and_nodes.is_present(node_id{vm->node()});
@@ -435,7 +438,7 @@ void vm_commands::place(const pb::VmPlace& request, pb::Answer& answer) {
     return store(std::move(next), answer);
   }
   if (level() != 0) set_why(next, now(), pending_reason(*vm, verdict));
-  verdict = in_level(std::move(verdict), level());
+  verdict = decision_at_level(std::move(verdict), level());
   set_verdict(next, verdict);
   vms_and_nodes.put_vm(std::move(next));
   unplaceable(vm->spec().name(), std::move(verdict), level(), answer);
@@ -449,7 +452,7 @@ void query_vm(const machine::tables& t, const pb::VmRef& q, const permissions& c
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
   if (!vm) return no_such_vm(out, tenant, q.name());
   *out.mutable_vm() = *vm;
-  if (!caller.changes(tenant)) leave_out_secrets(*out.mutable_vm());
+  if (!caller.changes(tenant)) redact_secrets(*out.mutable_vm());
   show_coverage(t, caller, *out.mutable_vm());
 }
 
@@ -469,7 +472,7 @@ void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& ou
   plan_options options;
   options.avoid = gave_up(*vm);
   options.locations = locations;
-  options.resident = slot_of(*vm);
+  options.resident = reserved_node_of(*vm);
   decision = plan(in, vm->spec(), options);
   if (decision.node() == 0) fix_as_pinned(in, *vm, options.resident, decision);
   if (vm->node() != 0) decision.set_node(vm->node());
@@ -481,7 +484,7 @@ void assign(const command_context& w, pb::Vm& vm, node_id node) {
   check_warm_start(w, vm, node);
   if (w.level() != 0) adopt_disks(vm);
   vm.set_node(node.value());
-  enter(vm, w.now(), pb::PHASE_SCHEDULED);
+  enter_phase(vm, w.now(), pb::PHASE_SCHEDULED);
   vm.set_pid(0);
   clear_why(vm);
   clear_verdict(vm);
@@ -489,7 +492,7 @@ void assign(const command_context& w, pb::Vm& vm, node_id node) {
   vm.clear_runs_as();
   vm.clear_outgrown();
   if (w.level() == 0) return;
-  settle(vm);
+  record_disk_location(vm);
   fit_machine(w.vms_and_nodes.inventory(), vm, w.now());
   adopt_addresses(w, vm);
   add_replicas(w.vms_and_nodes.inventory(), vm, w.time_ms);
@@ -525,17 +528,17 @@ const rule_set& vm_rules() {
   static const rule_set vms{
       .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, size_check::asked,
                     needs::vm_create, run<&c::vm_create, &vm_commands::create>},
-                   {c::kVmCheckFieldNumber, restored_level, proposer::client,
+                   {c::kVmCheckFieldNumber, restored_identity_level, proposer::client,
                     size_check::not_needed, needs::vm_create, run<&c::vm_check, check_vm>},
                    {c::kVmActionFieldNumber, 0, proposer::client, size_check::not_needed,
                     needs::tenant_operator, run<&c::vm_action, &vm_commands::act>},
                    {c::kVmPlaceFieldNumber, 0, proposer::node, size_check::not_needed,
                     needs::nodes_only, run<&c::vm_place, &vm_commands::place>}},
       .queries = {{.field = q::kVmShowFieldNumber,
-                   .needs = needs::sees_vm,
-                   .answer = reply_as_seen<&q::vm_show, query_vm>},
+                   .needs = needs::vm_viewer,
+                   .answer = reply_filtered<&q::vm_show, query_vm>},
                   {.field = q::kVmExplainFieldNumber,
-                   .needs = needs::sees_vm,
+                   .needs = needs::vm_viewer,
                    .answer = reply<&q::vm_explain, explain_vm>},
                   {.field = q::kVmListFieldNumber, .needs = needs::any_role, .list = list_vms}},
       .names = {{pb::Complete::VMS, list_vm_names}}};

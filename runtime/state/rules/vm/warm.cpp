@@ -40,7 +40,7 @@ bool is_of_same_tenant(const pb::VmSpec& spec, const pb::Image& image) {
 
 /// Hashes the user name and the SSH keys; returns 0 if there are none. Secrets are excluded,
 /// because viewers can see the hash.
-std::uint64_t logins_of(const pb::FirstBoot& boot) {
+std::uint64_t hash_of_logins(const pb::FirstBoot& boot) {
   if (boot.user().empty() && boot.ssh_keys().empty()) return 0;
   std::vector<std::string> keys(boot.ssh_keys().begin(), boot.ssh_keys().end());
   std::ranges::sort(keys);
@@ -63,7 +63,7 @@ std::uint32_t firmware_number(const pb::VmSpec& spec) {
 
 /// Returns WARM_SPEC_DIFFERS with the flags in which the VM differs from the VM whose memory was
 /// saved, or an empty reason. `itself` is true for the original VM and false for a clone.
-reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself) {
+reason warm_spec_mismatch(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself) {
   const auto& spec = vm.spec();
   auto out = make_reason(reason::WARM_SPEC_DIFFERS);
   const auto require_same = [&](bool same, const char* flag) {
@@ -98,7 +98,7 @@ reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself)
   }
   // A guest receives these settings only when it boots.
   const auto& boot = spec.first_boot();
-  const auto logins = logins_of(boot);
+  const auto logins = hash_of_logins(boot);
   require_same(itself || logins == 0 || logins == memory.logins(), "--user or --ssh-key");
   require_same(itself || boot.password_hash().empty(), "--password-hash");
   require_same(itself || boot.user_data().empty(), "--user-data");
@@ -144,7 +144,7 @@ void fall_back_to_cold(pb::Vm& vm, const moment& now, const reason& why) {
   auto& start = *vm.mutable_warm();
   end_plan(start, pb::WarmStart::COLD);
   *start.mutable_why() = why;
-  note(vm, now, because(make_reason(reason::BEGINS_COLD, {}, {start.image()}), why));
+  emit_event(vm, now, because(make_reason(reason::BEGINS_COLD, {}, {start.image()}), why));
 }
 
 reason not_cloneable_reason(const pb::SavedMemory& memory) {
@@ -174,7 +174,7 @@ reason warm_start_obstacle(const command_context& w, const pb::Vm& vm, node_id n
   const auto* image = find_memory_snapshot(w, start.image());
   if (image == nullptr || image->memory_files(ram_file).hash() != start.ram())
     return make_reason(reason::WARM_IS_GONE);
-  if (auto why = differences(with_start_spec(vm), start.memory(), start.itself());
+  if (auto why = warm_spec_mismatch(with_start_spec(vm), start.memory(), start.itself());
       why.code() != reason::NOTHING)
     return why;
   if (!has_fresh_disks(vm, node)) return make_reason(reason::WARM_DISK_USED);
@@ -183,7 +183,7 @@ reason warm_start_obstacle(const command_context& w, const pb::Vm& vm, node_id n
 
 }  // namespace
 
-bool describe_memory(const command_context& w, pb::Image& image, pb::Answer& answer) {
+bool record_memory_config(const command_context& w, pb::Image& image, pb::Answer& answer) {
   if (w.level() < warm_level || (!image.has_memory() && image.memory_files().empty())) return true;
   const auto is_file = [](const pb::ImageFile& f) {
     return f.hash().size() == sha256::bytes && f.bytes() != 0;
@@ -202,7 +202,7 @@ bool describe_memory(const command_context& w, pb::Image& image, pb::Answer& ans
   }
   const auto& spec = vm->spec();
   auto& memory = *image.mutable_memory();
-  if (memory.has_unprepared()) *memory.mutable_unprepared() = as_reported(memory.unprepared());
+  if (memory.has_unprepared()) *memory.mutable_unprepared() = bounded_reason(memory.unprepared());
   std::vector<std::uint64_t> sizes;
   for (const auto& file : image.files())
     if (!is_firmware(file)) sizes.push_back(file.disk_bytes());
@@ -227,7 +227,7 @@ bool describe_memory(const command_context& w, pb::Image& image, pb::Answer& ans
   memory.set_append(spec.qemu().append());
   memory.set_firmware(firmware_number(spec));
   memory.set_first_boot(spec.has_first_boot());
-  memory.set_logins(logins_of(spec.first_boot()));
+  memory.set_logins(hash_of_logins(spec.first_boot()));
   return true;
 }
 
@@ -262,8 +262,8 @@ void inherit_from_saved_memory(const command_context& w, pb::VmSpec& spec, const
   spec.mutable_nics()->Assign(nic_specs.begin(), nic_specs.end());
 }
 
-bool plan_warm_start(const command_context& w, pb::Vm& vm, const pb::Image& image, warmth wanted,
-                     pb::Answer& answer) {
+bool plan_warm_start(const command_context& w, pb::Vm& vm, const pb::Image& image,
+                     start_mode wanted, pb::Answer& answer) {
   if (w.level() < warm_level) return true;
   vm.clear_warm();
   if (!has_saved_memory(image)) return true;
@@ -272,9 +272,10 @@ bool plan_warm_start(const command_context& w, pb::Vm& vm, const pb::Image& imag
   start.set_image(image.name());
   start.set_itself(vm.id() == image.source().vm_id());
   start.set_planned_index(w.applied.value());
-  auto why = wanted == warmth::cold                 ? make_reason(reason::WARM_NOT_WANTED)
-             : !is_of_same_tenant(vm.spec(), image) ? make_reason(reason::WARM_OF_OTHER_TENANT)
-                                                    : differences(vm, memory, start.itself());
+  auto why = wanted == start_mode::cold ? make_reason(reason::WARM_NOT_WANTED)
+             : !is_of_same_tenant(vm.spec(), image)
+                 ? make_reason(reason::WARM_OF_OTHER_TENANT)
+                 : warm_spec_mismatch(vm, memory, start.itself());
   if (why.code() == reason::NOTHING && !start.itself() && !memory.prepared()) {
     if (vm.id() == 0) {
       refuse_warm_clone(w, image, answer);
@@ -352,13 +353,14 @@ bool apply_warm_start_report(const command_context& w, const pb::Vm& vm,
   pb::Vm next = vm;
   if (is_about_plan && !is_cold) {
     end_plan(*next.mutable_warm(), pb::WarmStart::WARM);
-    note(next, w.now(),
-         make_reason(reason::BEGAN_WARM, {vm.warm().itself() ? 1U : 0U}, {vm.warm().image()}));
+    emit_event(
+        next, w.now(),
+        make_reason(reason::BEGAN_WARM, {vm.warm().itself() ? 1U : 0U}, {vm.warm().image()}));
   } else {
     const bool has_why = is_cold && report.warm().why().code() != reason::NOTHING;
     fall_back_to_cold(
         next, w.now(),
-        has_why ? as_reported(report.warm().why()) : make_reason(reason::WARM_NOT_TRIED));
+        has_why ? bounded_reason(report.warm().why()) : make_reason(reason::WARM_NOT_TRIED));
   }
   w.vms_and_nodes.put_vm(std::move(next));
   return true;

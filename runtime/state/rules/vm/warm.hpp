@@ -27,7 +27,8 @@ inline constexpr std::uint32_t warm_level = 2;
 /// If a new snapshot includes memory, records the configuration of its source VM in Image.memory.
 /// Returns false and sets the error in `answer` if the memory files are invalid or the VM is
 /// deleted.
-[[nodiscard]] bool describe_memory(const command_context& w, pb::Image& image, pb::Answer& answer);
+[[nodiscard]] bool record_memory_config(const command_context& w, pb::Image& image,
+                                        pb::Answer& answer);
 
 /// Returns the NICs of a new VM with this spec. If the spec names no network and the image has
 /// saved memory, the NICs use the networks of the image's source VM.
@@ -35,13 +36,13 @@ inline constexpr std::uint32_t warm_level = 2;
 /// If the image has saved memory, fills the unset fields of the spec from the image's source VM.
 void inherit_from_saved_memory(const command_context& w, pb::VmSpec& spec, const pb::Image& image);
 
-enum class warmth : bool { if_it_fits, cold };
+enum class start_mode : bool { warm_if_possible, cold };
 
 /// Decides whether the next start is warm or cold. Call it right after the VM's disks were set to
 /// be created from `image`. Returns false and sets the error in `answer` if the VM is new and the
 /// saved memory was not prepared for cloning.
 [[nodiscard]] bool plan_warm_start(const command_context& w, pb::Vm& vm, const pb::Image& image,
-                                   warmth wanted, pb::Answer& answer);
+                                   start_mode wanted, pb::Answer& answer);
 /// Call it before the VM is assigned to `node`. Turns a planned warm start into a cold one if the
 /// snapshot, the spec, the disks or the node no longer match.
 void check_warm_start(const command_context& w, pb::Vm& vm, node_id node);

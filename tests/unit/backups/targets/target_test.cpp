@@ -57,7 +57,7 @@ TEST(target, a_comment_or_the_next_line_never_becomes_part_of_the_passphrase) {
   EXPECT_EQ(parse_target("/t", "RESTIC_PASSWORD='a #b'")->passphrase, "a #b");
   for (const auto* text : {"\r\nRESTIC_PASSWORD=a # old", "\nRESTIC_PASSWORD='a' # old"})
     EXPECT_EQ(parse_target("/t", text).error().message,
-              "line 2 of the secrets has a # behind its value");
+              "line 2 of the secrets has a # after its value");
 }
 
 TEST(target, reports_which_secret_is_missing_without_revealing_any) {
@@ -70,7 +70,7 @@ TEST(target, reports_which_secret_is_missing_without_revealing_any) {
            {error_of("s3://me:hush@host/b", pass), "has a password"},
            {error_of("s3://host/b", pass + "AWS_ACCESS_KEY_ID=hush"), "no keys for S3"},
            {error_of("s3://host/b", pass + "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=`hush"),
-            "cannot be passed on"},
+            "contains an unsupported character"},
            {error_of("sftp://me@nas/b", pass), "no private key"},
            {error_of("sftp://me@nas/b", pass + key), "no END line"},
            {error_of("sftp://me@nas:23/b", pass + key + "-----END PRIVATE KEY-----"),
@@ -112,7 +112,7 @@ TEST(problem, blames_a_backup_only_for_damaged_or_missing_data) {
   EXPECT_TRUE(blames("Fatal: ciphertext verification failed"));
   EXPECT_TRUE(blames("cannot dump file: path \"/disk.qcow2\" not found in snapshot"));
   EXPECT_TRUE(blames("cannot dump file: open /b/s/data/e4/e4e6: no such file or directory"));
-  EXPECT_FALSE(blames("it was killed, by another process or for lack of memory"));
+  EXPECT_FALSE(blames("restic was killed by another process or for lack of memory"));
   EXPECT_FALSE(blames("Fatal: List: 503 Service Unavailable"));
   EXPECT_FALSE(blames("Fatal: stat /b/s/config: no such file or directory"));
   EXPECT_FALSE(blames("dial tcp 127.0.0.1:9: connect: connection refused"));

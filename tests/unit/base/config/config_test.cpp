@@ -349,10 +349,15 @@ TEST(config, an_error_gives_its_location_and_a_hint) {
       {{"--join", "127.0.0.1:0"}, {}, "", usage, "port 0", ""},
       {{"--advertise", "127.0.0.1:0"}, {}, "", usage, "port 0", ""},
       {{"--dial", "0=127.0.0.1:1"}, {}, "", usage, "--dial", "2=127.0.0.1:7102"},
-      {{"--dial", "1=127.0.0.1:1"}, {}, "", configuration, "dial names this node", ""},
-      {{"--bootstrap", "--join", "127.0.0.1:1"}, {}, "", usage, "exclude", "existing"},
+      {{"--dial", "1=127.0.0.1:1"}, {}, "", configuration, "dial contains this node's own ID", ""},
+      {{"--bootstrap", "--join", "127.0.0.1:1"},
+       {},
+       "",
+       usage,
+       "cannot be used together",
+       "existing"},
       {{}, {{"BLIXARD_VCPUS", "many"}}, "", configuration, "BLIXARD_VCPUS: \"many\"", ""},
-      {{}, {{"BLIXARD_BOOTSTRAP", "maybe"}}, "", configuration, "neither true nor false", ""},
+      {{}, {{"BLIXARD_BOOTSTRAP", "maybe"}}, "", configuration, "must be true or false", ""},
       {file_flag,
        {},
        "vcpus = 1\n\nmemroy = \"1G\"\n",
@@ -393,11 +398,16 @@ TEST(config, an_error_gives_its_location_and_a_hint) {
       {{"--window", "large"}, {}, "", usage, "is not one of adaptive, fixed", ""},
       {{"--reads", "stale"}, {}, "", usage, "is not one of quorum, lease", ""},
       {{"--clock-drift-percent", "51"}, {}, "", usage, "is not a number up to 50", ""},
-      {{"--witness", "--bootstrap"}, {}, "", usage, "bootstrap and witness exclude", ""},
+      {{"--witness", "--bootstrap"},
+       {},
+       "",
+       usage,
+       "bootstrap and witness cannot be used together",
+       ""},
       {{"--election-max-ms", "150"}, {}, "", configuration, "election-max-ms is not longer", ""},
       {{"--segment-bytes", "1K"}, {}, "", configuration, "segment-bytes: 1024", ""},
       {{"--max-frame-bytes", "1G"}, {}, "", configuration, "max-frame-bytes", ""},
-      {{"--max-frame-bytes", "5M"}, {}, "", configuration, "5242880 is not from 6M", ""},
+      {{"--max-frame-bytes", "5M"}, {}, "", configuration, "5242880 is not between 6M", ""},
       {{"--snapshot-entries", "0"}, {}, "", configuration, "snapshot-entries", ""},
   };
   for (const auto& m : cases) {
@@ -412,7 +422,7 @@ TEST(config, an_error_gives_its_location_and_a_hint) {
 TEST(config, id_and_data_directory_are_required) {
   EXPECT_EQ(parse({"--data-dir", "d"}).error().message, "id is missing");
   EXPECT_EQ(parse({"--id", "1"}).error().message, "data-dir is missing");
-  EXPECT_EQ(parse({"--id", "0", "--data-dir", "d"}).error().message, "--id: node ids begin at 1");
+  EXPECT_EQ(parse({"--id", "0", "--data-dir", "d"}).error().message, "--id: node IDs start at 1");
 }
 
 TEST(config, the_data_directory_defaults_to_the_systemd_state_directory) {
@@ -438,10 +448,11 @@ TEST(config, an_unknown_variable_gives_a_warning_with_a_suggestion) {
                                                     {"BLIXARD_SOMETHING_ELSE", "1"}}));
   ASSERT_TRUE(r) << r.error().message;
   EXPECT_EQ(r->config.vcpus, 3u);
-  EXPECT_EQ(r->warnings,
-            (strings{"the variable BLIXARD_MEMROY is not known and was ignored: did you mean "
-                     "BLIXARD_MEMORY?",
-                     "the variable BLIXARD_SOMETHING_ELSE is not known and was ignored"}));
+  EXPECT_EQ(
+      r->warnings,
+      (strings{
+          "the variable BLIXARD_MEMROY is unknown and was ignored: did you mean BLIXARD_MEMORY?",
+          "the variable BLIXARD_SOMETHING_ELSE is unknown and was ignored"}));
 }
 
 TEST(config, a_variable_that_overrides_the_file_gives_a_warning) {
@@ -498,7 +509,7 @@ TEST(config, the_api_needs_loopback_without_tls_and_avoids_port_clashes_on_a_sha
     const auto r = parse_node_config(with_required(flags), sources({}));
     if (!r) return "refused";
     const auto& http = r->config.http;
-    return (http.address ? to_string(*http.address) : "off") + (http.is_chosen ? ", chosen" : "");
+    return (http.address ? to_string(*http.address) : "off") + (http.is_explicit ? ", chosen" : "");
   };
   EXPECT_EQ(http_with({}), "127.0.0.1:7080");
   EXPECT_EQ(http_with({"--metrics", "127.0.0.1:0"}), "127.0.0.1:0");

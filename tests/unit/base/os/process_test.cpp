@@ -56,9 +56,9 @@ TEST(program, a_failure_has_a_reason_even_without_output) {
   EXPECT_EQ(shell("echo first; echo no such table; exit 1").reason(), "no such table");
   EXPECT_EQ(shell("exit 3").reason(), "it exited with code 3 and printed nothing");
   EXPECT_EQ(shell("exec sleep 1000", {.limit = 1s}).reason(),
-            "it was killed after 1 s: it took too long");
+            "it timed out and was killed after 1 s");
   EXPECT_EQ(shell("echo half; exec sleep 1000", {.limit = 1s}).reason(),
-            "it was killed after 1 s: it took too long; it said: half");
+            "it timed out and was killed after 1 s; it said: half");
   EXPECT_EQ(shell("kill -KILL $$").reason(),
             "it was killed, by another process or because the host ran out of memory");
   EXPECT_EQ(shell("kill -TERM $$").reason(), "signal 15 terminated it");
@@ -74,7 +74,7 @@ TEST(program, is_killed_once_it_prints_the_expected_text) {
 TEST(program, too_much_output_is_a_failure_and_the_tail_is_kept) {
   const auto r = shell("head -c 3000000 /dev/zero; echo; echo the end", {.output_max_bytes = 1000});
   EXPECT_EQ(r.exit_code, 0);
-  EXPECT_TRUE(r.is_cut);
+  EXPECT_TRUE(r.is_truncated);
   EXPECT_FALSE(r.ok());
   EXPECT_EQ(r.output.size(), 1000U);
   EXPECT_EQ(r.last_line(), "the end");

@@ -56,7 +56,7 @@ TEST(stop_signals, a_serving_node_is_notified_and_stops_itself) {
 }
 
 TEST(stop_signals, a_second_signal_forces_an_immediate_exit) {
-  EXPECT_EXIT(request_stop_twice(), testing::ExitedWithCode(0), "asked again");
+  EXPECT_EXIT(request_stop_twice(), testing::ExitedWithCode(0), "second stop signal received");
 }
 
 [[noreturn]] void hang_while_stopping() {
@@ -67,7 +67,7 @@ TEST(stop_signals, a_second_signal_forces_an_immediate_exit) {
 }
 
 TEST(stop_signals, a_hanging_stop_exits_at_the_deadline) {
-  EXPECT_EXIT(hang_while_stopping(), testing::ExitedWithCode(0), "takes too long");
+  EXPECT_EXIT(hang_while_stopping(), testing::ExitedWithCode(0), "shutdown timed out");
 }
 
 [[noreturn]] void extend_deadline() {

@@ -152,11 +152,12 @@ TEST(text, vm_list_uses_natural_order_for_text_and_byte_order_for_json) {
   const auto listed = shown(a, "vm list");
   for (const auto& vm : listed["result"]["vms"]) names.push_back(vm["name"]);
   EXPECT_THAT(names, testing::ElementsAre("a", "p1", "p10", "p2"));
-  EXPECT_EQ(text_of(a, "vm list").find("there are more"), std::string::npos);
+  EXPECT_EQ(text_of(a, "vm list").find("the list is truncated"), std::string::npos);
   a.mutable_vms()->set_truncated(true);
-  EXPECT_THAT(text_of(a, "vm list"), HasSubstr("there are more\n"));
+  EXPECT_THAT(text_of(a, "vm list"), HasSubstr("the list is truncated\n"));
   a.mutable_vms()->set_next("default/p2");
-  EXPECT_THAT(text_of(a, "vm list"), HasSubstr("there are more: --after default/p2\n"));
+  EXPECT_THAT(text_of(a, "vm list"),
+              HasSubstr("the list is truncated; continue with --after default/p2\n"));
   EXPECT_EQ(shown(a, "vm list")["result"]["truncated"], true);
   EXPECT_EQ(shown(a, "vm list")["result"]["next"], "default/p2");
 }

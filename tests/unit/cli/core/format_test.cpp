@@ -225,7 +225,7 @@ TEST(text, kv_get_prints_the_value_alone) {
 TEST(text, a_vm_that_is_not_running_shows_the_reason) {
   auto a = good();
   *a.mutable_vm() = sample_vm();
-  EXPECT_EQ(text_of(a, "vm show web").find("why"), std::string::npos);
+  EXPECT_EQ(text_of(a, "vm show web").find("reason"), std::string::npos);
   EXPECT_NE(text_of(a, "vm show web").find("512M"), std::string::npos);
   EXPECT_EQ(text_of(a, "vm create web"), "web: running on node 2\n");
 
@@ -304,7 +304,7 @@ pb::Vm vm_with_history() {
   auto& e = *vm.add_events();
   e.set_index(17);
   e.set_time_ms(1'795'485'423'609);
-  e.set_text("node 1 gave it up: \x1b[31mno kernel");
+  e.set_text("node 1 could not run it: \x1b[31mno kernel");
   return vm;
 }
 
@@ -313,11 +313,12 @@ TEST(text, a_vm_shows_its_history_and_retry_time) {
   *a.mutable_vm() = vm_with_history();
   const auto text = text_of(a, "vm show web");
   EXPECT_THAT(text, HasSubstr("phase        running since 2026-11-24 01:57:03Z\n"));
-  EXPECT_THAT(text, HasSubstr("restarts     1 asked for; failed 2 times\n"));
+  EXPECT_THAT(text, HasSubstr("restarts     1 requested; failed 2 times\n"));
   EXPECT_THAT(
       text, HasSubstr("given up by  node 3, 1; may run there again after 2026-11-24 01:57:13Z\n"));
   EXPECT_THAT(
-      text, HasSubstr("history:\n  2026-11-24 01:57:03Z  node 1 gave it up: \\x1b[31mno kernel\n"));
+      text,
+      HasSubstr("history:\n  2026-11-24 01:57:03Z  node 1 could not run it: \\x1b[31mno kernel\n"));
 }
 
 TEST(json_shape, a_vms_history) {
@@ -414,15 +415,15 @@ TEST(text, explain_distinguishes_the_current_node_from_the_best_node) {
   };
   add(1, 0.5);
   add(3, -999999.5);
-  EXPECT_EQ(
-      text_of(a, "vm explain web"),
-      "web: node 1 (at index 91)\n"
-      "  node 1: score 0.500\n"
-      "  node 3: only if no other fits: it gave this VM up, or the VM's group is full there\n");
+  EXPECT_EQ(text_of(a, "vm explain web"),
+            "web: node 1 (at index 91)\n"
+            "  node 1: score 0.500\n"
+            "  node 3: last resort: the VM has failed on this node, or its anti-affinity group is "
+            "full there\n");
   d.set_node(2);
   EXPECT_THAT(
       text_of(a, "vm explain web"),
-      testing::StartsWith("web: node 2 (at index 91); placed now, it would go to node 1\n"));
+      testing::StartsWith("web: node 2 (at index 91); a new placement would choose node 1\n"));
 }
 
 TEST(text, one_node_is_shown_as_fields_and_several_as_a_table) {
@@ -499,7 +500,7 @@ TEST(text, cluster_status_summarises_capacity_and_usage) {
 TEST(text, a_filter_that_matches_no_metric_is_reported) {
   auto a = good();
   a.mutable_lines();
-  EXPECT_EQ(text_of(a, "metrics rfat"), "no metric's name contains rfat\n");
+  EXPECT_EQ(text_of(a, "metrics rfat"), "no metric name contains rfat\n");
   EXPECT_EQ(text_of(a, "vm logs web"), "");
 }
 

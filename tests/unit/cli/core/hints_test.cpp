@@ -121,7 +121,8 @@ constexpr std::string_view frozen_hint = "choose another name, or see `vm show`"
 bool is_permission_error(const std::filesystem::path& file, const std::string& text) {
   const strings permission_files{"required_permissions.cpp", "access.cpp", "policies.cpp",
                                  "restores.cpp", "tokens.cpp"};
-  return file.parent_path().filename() == "state" && text.starts_with('`') &&
+  return file.string().starts_with(BLIXARD_SOURCES "/runtime/state/rules/") &&
+         text.starts_with('`') &&
          std::ranges::find(permission_files, file.filename().string()) != permission_files.end();
 }
 

@@ -447,8 +447,7 @@ TEST_F(procedure_test, removing_a_node_warns_about_its_saved_memory) {
     return a;
   };
   EXPECT_EQ(run("cluster remove 3", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(notes,
-              testing::ElementsAre("node 3 has the saved memory of db, which is lost with it"));
+  EXPECT_THAT(notes, testing::ElementsAre("node 3 has the saved memory of db, which will be lost"));
 }
 
 TEST_F(procedure_test, an_invalid_node_argument_is_rejected) {

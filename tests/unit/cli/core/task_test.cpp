@@ -65,7 +65,7 @@ TEST(task, commands_that_are_not_deduplicated_reject_an_operation_id) {
     const auto s = t.start(at(0));
     ASSERT_EQ(s.what, kind::finish) << line;
     EXPECT_EQ(s.result->failure.code, errc::unsupported);
-    EXPECT_THAT(s.result->failure.message, testing::HasSubstr(" takes no client and seq"));
+    EXPECT_THAT(s.result->failure.message, testing::HasSubstr(" does not accept client and seq"));
     EXPECT_EQ(make(line).start(at(0)).what, kind::send) << line;
   }
   for (const std::string line : {"kv put a b", "node cordon 2", "vm create web", "kv get a"}) {
@@ -137,7 +137,7 @@ TEST(wait_vm, the_hint_is_a_valid_command_for_any_tenant) {
     (void)t.start(at(0));
     const auto hint = answer(t, vm_in(pb::PHASE_PENDING), at(1'000)).result->failure.hint;
     const auto end = hint.find('`', 1);
-    ASSERT_EQ(hint.substr(end), "` says more");
+    ASSERT_EQ(hint.substr(end), "` shows details");
     const auto typed = parse_command(*split_words(hint.substr(1, end - 1)));
     ASSERT_TRUE(typed) << hint;
     EXPECT_EQ(typed->spec->name(), "vm show");
@@ -149,13 +149,14 @@ TEST(wait_vm, reports_the_full_reason_and_the_fix) {
   auto t = make("wait vm web --timeout 2");
   (void)t.start(at(0));
   auto a = vm_in(pb::PHASE_PENDING);
-  a.mutable_vm()->set_reason("node 1 gave it up: no ker...");
-  a.mutable_vm()->add_rejected()->add_reasons("node 1 gave it up: no kernel, and no other node");
+  a.mutable_vm()->set_reason("node 1 could not run it: no ker...");
+  a.mutable_vm()->add_rejected()->add_reasons(
+      "node 1 could not run it: no kernel, and no other node");
   a.mutable_vm()->set_fix("make a kernel");
   const auto s = answer(t, a, at(2'000));
   ASSERT_EQ(s.what, kind::finish);
   EXPECT_THAT(s.result->failure.message,
-              testing::EndsWith("pending: node 1 gave it up: no kernel, and no other node"));
+              testing::EndsWith("pending: node 1 could not run it: no kernel, and no other node"));
   EXPECT_EQ(s.result->failure.hint, "make a kernel");
 }
 
@@ -294,18 +295,18 @@ TEST(follow, reports_a_lost_connection_and_a_migration) {
   (void)t.start(at(0));
   (void)answer(t, console({"a"}, "p1"), at(1));
   const auto lost = tl::unexpected(make_error(errc::connection_lost, "gone"));
-  EXPECT_THAT(t.on_reply(lost, at(2)).note, testing::HasSubstr("no answer about web (gone)"));
+  EXPECT_THAT(t.on_reply(lost, at(2)).note, testing::HasSubstr("lost contact with web (gone)"));
   EXPECT_EQ(t.on_reply(lost, at(3)).note, "") << "the note is printed only once";
-  const auto nowhere = tl::unexpected(make_error(errc::invalid_state, "it is on no node"));
+  const auto nowhere = tl::unexpected(make_error(errc::invalid_state, "it is not on any node"));
   EXPECT_EQ(t.on_reply(nowhere, at(3)).what, kind::wait)
       << "should wait until the VM is placed again";
   auto moved = console({"b"}, "q1", 2);
   moved.mutable_lines()->set_skipped(true);
   const auto s = answer(t, moved, at(4));
-  EXPECT_EQ(s.note, "web moved from node 1 to node 2; its console there:");
+  EXPECT_EQ(s.note, "web moved from node 1 to node 2; output from the new node follows:");
   EXPECT_EQ(lines_of(*s.result), std::vector<std::string>{"b"});
   moved.mutable_lines()->set_next("q2");
-  EXPECT_THAT(answer(t, moved, at(5)).note, testing::HasSubstr("lines are missing here"));
+  EXPECT_THAT(answer(t, moved, at(5)).note, testing::HasSubstr("some lines were skipped"));
 }
 
 TEST(follow, without_the_flag_logs_are_one_answer) {

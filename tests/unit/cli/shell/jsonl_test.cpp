@@ -91,8 +91,8 @@ TEST_F(jsonl_test, invalid_lines_are_answered_in_order) {
 TEST_F(jsonl_test, every_bad_json_line_gets_one_answer_with_its_id) {
   const std::vector<std::pair<std::string, std::string>> cases{
       {R"({"id":1})", "cmd is missing"},
-      {R"({"id":1,"cmd":7})", "cmd is neither"},
-      {R"({"id":1,"cmd":["kv",7]})", "not text"},
+      {R"({"id":1,"cmd":7})", "cmd must be a string or an array"},
+      {R"({"id":1,"cmd":["kv",7]})", "not a string"},
       {R"({"id":1,"cmd":"kv get a","timeout":5})", "unknown member \"timeout\""},
       {R"({"id":1,"cmd":"kv get a","timeout_ms":-5})", "timeout_ms"},
       {R"({"id":1,"cmd":"kv get a","timeout_ms":"5"})", "timeout_ms"},
@@ -107,11 +107,11 @@ TEST_F(jsonl_test, every_bad_json_line_gets_one_answer_with_its_id) {
       {R"({"id":1,"cmd":"kv gte a"})", "unknown command"},
       {R"({"id":1,"cmd":"kv get a --timeout 1","timeout_ms":5})", "not both"},
       {R"({"id":1,"cmd":"watch vm list"})",
-       "watch gives more than one answer and is for the shell only"},
-      {R"({"id":1,"cmd":"vm logs web --follow"})", "shell only"},
-      {R"({"id":1,"cmd":"quit"})", "quit is for the shell only"},
-      {R"({"id":1,"cmd":"timing on"})", "timing is for the shell only"},
-      {R"({"id":1,"cmd":"source file"})", "source is for the shell only"},
+       "watch gives more than one answer, so it is not available with --jsonl"},
+      {R"({"id":1,"cmd":"vm logs web --follow"})", "not available with --jsonl"},
+      {R"({"id":1,"cmd":"quit"})", "quit is not available with --jsonl"},
+      {R"({"id":1,"cmd":"timing on"})", "timing is not available with --jsonl"},
+      {R"({"id":1,"cmd":"source file"})", "source is not available with --jsonl"},
       {R"({"id":1,"cmd":"kv get ''"})", "the key is empty"},
   };
   for (const auto& [line, message] : cases) {

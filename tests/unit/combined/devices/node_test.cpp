@@ -142,7 +142,7 @@ TEST(qemu_devices, a_running_qemu_receives_only_the_necessary_changes) {
       {"qdev": "cd0", "inserted": {"file": "/a"}}, {"qdev": "cd1"}, {"qdev": 1}, 7])";
   const auto commands_for = [&](const desired_block_state& desired) {
     std::vector<std::string> out;
-    for (const auto& step : steps_to(desired, blocks))
+    for (const auto& step : steps_to_apply(desired, blocks))
       out.push_back(step.command + (" " + step.arguments));
     return out;
   };

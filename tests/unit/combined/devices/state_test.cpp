@@ -80,8 +80,8 @@ TEST_F(vm_devices, invalid_specs_are_rejected_with_a_reason) {
       {"cdroms: 'nope'", "there is no image 'nope'"},
       {"cdroms: 'disk'", "is a disk, not a CD"},
       {"image: 'old'", "is a CD, not a disk"},
-      {"cdroms: 'old' firmware: FIRMWARE_UEFI", "starts only with a BIOS"},
-      {"cdroms: ['', '', '', '', '']", "4 CD drives at most"},
+      {"cdroms: 'old' firmware: FIRMWARE_UEFI", "boots only with a BIOS"},
+      {"cdroms: ['', '', '', '', '']", "at most 4 CD drives"},
       {"watchdog: true process { argv: 'true' }", "a process has no drives"},
       {"devices: ['dongle', 'dongle']", "is given twice"},
       {"devices: 'dongle' on_host_stop: HOST_STOP_SUSPEND", "cannot be suspended"},
@@ -122,13 +122,13 @@ TEST_F(vm_devices, a_host_device_belongs_to_one_vm_even_while_that_vm_is_stopped
   f.observe("pc", pb::PHASE_RUNNING);
   EXPECT_EQ(describe::sentence_for(
                 cold_migration_reason(f.vm("pc"), f.node(first), f.node(1), limits::level)),
-            "it has device 'dongle' of its host");
+            "it uses host device 'dongle'");
   EXPECT_THAT(set("fields: 45").message(), HasSubstr("while it is stopped"));
   stop();
   const auto none = create("third", "devices: 'dongle'").decision();
   ASSERT_EQ(none.rejected_size(), 3);
   EXPECT_THAT(none.rejected(0).reasons(), ElementsAre("has no device 'dongle'"));
-  EXPECT_THAT(none.rejected(1).reasons(), ElementsAre("another VM has its device 'dongle'"));
+  EXPECT_THAT(none.rejected(1).reasons(), ElementsAre("another VM uses its device 'dongle'"));
   EXPECT_EQ(set("fields: 45").message(), "");
   EXPECT_EQ(create("third", "devices: 'dongle'").vm().node(), first);
   EXPECT_THAT(set("spec { devices: 'dongle' } fields: 45").message(), HasSubstr("no node has"));

@@ -57,7 +57,7 @@ struct jobs : testing::named_disks {
     const consensus::expiry_controller::moment at{f.clock_ms + wall_clock_ahead_s * 1000,
                                                   now_s * 1'000'000'000};
     if (const auto vm = f.sm.vm("default", "job")) leader.changed(vm_id{vm->id()});
-    leader.follow(f.sm, true, at);
+    leader.update_timers(f.sm, true, at);
     return leader.due(f.sm, at);
   }
   void advance_time(std::uint64_t seconds) {
@@ -97,7 +97,7 @@ TEST_F(jobs, are_deleted_permanently_when_their_ttl_expires_and_attached_disks_a
   EXPECT_NE(removals(), 0U) << "the other replica is removed too";
   EXPECT_EQ(code_of(show("data")), errc::ok);
   ASSERT_EQ(end_events().size(), 1U);
-  EXPECT_EQ(end_events()[0].text(), "job: had not ended when its time was up");
+  EXPECT_EQ(end_events()[0].text(), "job: was still running when its TTL expired");
   EXPECT_THAT(end_events()[0].why().names(), ElementsAre("half way"));
 }
 

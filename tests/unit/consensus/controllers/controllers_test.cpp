@@ -55,7 +55,7 @@ TEST_F(vm_placement, is_requested_once_until_something_changes) {
   add_node(2);  // the VM may fit on the new node
   EXPECT_THAT(due(), ElementsAre("web"));
   EXPECT_THAT(due(), IsEmpty());
-  controller.ask_again();  // as if the placement proposal had been lost
+  controller.retry_all();  // as if the placement proposal had been lost
   EXPECT_THAT(due(), ElementsAre("web"));
 }
 

@@ -73,8 +73,8 @@ TEST_F(a_drained_node, is_done_when_the_migrated_vms_are_running) {
   EXPECT_TRUE(f.vm("live").moving().else_cold());
   EXPECT_FALSE(f.vm("cold").moving().live());
   for (const auto* name : {"live", "cold"}) hand_over(name);
-  EXPECT_THAT(task(id).waiting(),
-              ElementsAre("live does not run yet on node 2", "cold does not run yet on node 3"));
+  EXPECT_THAT(task(id).waiting(), ElementsAre("live is not yet running on node 2",
+                                              "cold is not yet running on node 3"));
   report_arrival("live");
   f.observe("cold", pb::PHASE_FAILED);
   EXPECT_THAT(task(id).waiting(), ElementsAre("cold has failed on node 3"));
@@ -138,7 +138,7 @@ TEST_F(a_drained_node, reports_a_plan_of_how_its_vms_would_return) {
   for (const auto& outcome : plan.forecast().vms())
     reported.push_back(outcome.name() + (outcome.live() ? " live" : ": " + outcome.note()));
   EXPECT_THAT(reported, ElementsAre("wide: it does not fit on node 1", "live live",
-                                    "cold: it has the CPU of its host"));
+                                    "cold: it uses the host's CPU model"));
   EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 9 }"))), errc::not_found);
   EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 1 fail: 2 }"))),
             errc::invalid_argument);
@@ -176,7 +176,7 @@ TEST_F(a_drained_node, migrates_its_vms_as_planned) {
     const auto vm = f.vm(outcome.name());
     EXPECT_EQ(vm.node(), outcome.to()) << outcome.name();
     EXPECT_EQ(vm.has_moved(), outcome.live()) << outcome.name();
-    EXPECT_EQ(outcome.note(), vm.spec().cpu().empty() ? "" : "it has the CPU of its host");
+    EXPECT_EQ(outcome.note(), vm.spec().cpu().empty() ? "" : "it uses the host's CPU model");
   }
 }
 
@@ -198,7 +198,7 @@ TEST_F(a_drained_node, gets_its_vms_back_even_after_a_reboot) {
   EXPECT_EQ(f.vm("high").move().part_of(), id);
   for (const auto* name : {"high", "low"}) hand_over(name);
   report_arrival("high");
-  EXPECT_THAT(task(id).waiting(), ElementsAre("low does not run yet on node 1"));
+  EXPECT_THAT(task(id).waiting(), ElementsAre("low is not yet running on node 1"));
   report_arrival("low");
   EXPECT_EQ(last_event_of(id), "bring VMs back to node 1 is done");
   EXPECT_EQ(f.vm("other").node(), 2U);

@@ -232,7 +232,7 @@ TEST_F(policies, a_failed_backup_is_retried_after_5_15_and_45_minutes_and_is_lat
   EXPECT_EQ(cover("db").late_ms(), f.clock_ms);
   EXPECT_EQ(state::count_backups(f.sm.policies().tables()).vms.late(), 1U);
   EXPECT_THAT(events("backup.late"),
-              ElementsAre("db: its backup by policy nightly is late: there is no good one yet"));
+              ElementsAre("db: its backup by policy nightly is late: none has succeeded yet"));
   EXPECT_THAT(finish_runs(), ElementsAre("db"));
   EXPECT_EQ(cover("db").standing(), pb::Cover::GOOD);
   EXPECT_THAT(series(), Not(HasSubstr("missing")));
@@ -255,7 +255,7 @@ TEST_F(policies, a_run_ends_when_its_node_is_lost_and_its_late_report_is_rejecte
   EXPECT_EQ(run_on(2).attempt(), 3U) << "the next attempt uses the other replica";
   f.node_down(2);
   run_controller();
-  EXPECT_EQ(cover("db").trouble(), "no node with a good copy of its disk is up");
+  EXPECT_EQ(cover("db").trouble(), "no node with an in-sync replica of its disk is up");
   add_node(2, 2);
   run_controller();
   EXPECT_THAT(finish_runs(), ElementsAre("db"));
@@ -268,7 +268,7 @@ TEST_F(policies, a_run_that_times_out_is_not_retried_that_day_and_runs_last_the_
   at(day + 2 * hour);
   EXPECT_EQ(run_on(1).limit_seconds(), 12 * 3600U);
   end(run_on(1), "error: 3 overdue: true");
-  EXPECT_THAT(cover("a").trouble(), HasSubstr("it was ended at its time limit of 12h"));
+  EXPECT_THAT(cover("a").trouble(), HasSubstr("it was aborted at its time limit of 12h"));
   at(day + 20 * hour);
   EXPECT_THAT(finish_runs(), ElementsAre("b"));
   execute("policy_set { policy { name: 'nightly' limit_seconds: 60 } fields: 16 }");
@@ -284,7 +284,7 @@ TEST_F(policies, missed_nights_cause_a_single_catch_up_run) {
   EXPECT_EQ(run_on(1).date(), 20270106U);
   EXPECT_THAT(finish_runs(), ElementsAre("db"));
   EXPECT_THAT(events("policy.due"),
-              ElementsAre("policy nightly: is due for 2027-01-06, after it has missed 4 dates"));
+              ElementsAre("policy nightly: is due for 2027-01-06, after missing 4 dates"));
 }
 
 TEST_F(policies, daylight_saving_changes_neither_skip_nor_repeat_a_night) {
@@ -448,7 +448,7 @@ TEST_F(policies, secrets_are_in_no_answer_event_or_backup_and_a_restored_policy_
   EXPECT_THAT(finish_runs(), IsEmpty());
   EXPECT_TRUE(listed().items(0).lacks_secrets());
   EXPECT_THAT(cover("db").trouble(), HasSubstr("`policy set nightly --secrets FILE`"));
-  EXPECT_EQ(state::count_backups(f.sm.policies().tables()).troubled_policies, 1U);
+  EXPECT_EQ(state::count_backups(f.sm.policies().tables()).policies_with_problems, 1U);
   EXPECT_EQ(execute("policy_set { policy { name: 'nightly' } secrets: 'hunter2' }").message(), "");
   run_controller();
   EXPECT_THAT(finish_runs(), ElementsAre("", "db")) << "the cluster state is backed up too";

@@ -34,7 +34,7 @@ TEST(proposal_throttle, a_repeated_proposal_is_admitted_less_and_less_often) {
   const auto written = [&](const auto& what, std::uint64_t from, std::uint64_t seconds) {
     int out = 0;
     for (auto now = from; now < from + seconds * second; now += tick)
-      out += throttle.admits(what, now);
+      out += throttle.try_acquire(what, now);
     return out;
   };
   EXPECT_LE(written(verdict(1), 100 * second, 60), int{proposal_throttle::burst_max} + 6);
@@ -51,27 +51,28 @@ TEST(proposal_throttle, a_repeated_proposal_is_admitted_less_and_less_often) {
 TEST(proposal_throttle, forgets_a_subject_that_has_not_been_proposed_for_a_while) {
   proposal_throttle throttle;
   auto now = 100 * second;
-  while (throttle.admits(verdict(1), now)) now += tick;
-  now += 3 * proposal_throttle::verdict_ns;
-  EXPECT_TRUE(throttle.admits(verdict(1), now));
-  EXPECT_TRUE(throttle.admits(verdict(1), now + 1));
+  while (throttle.try_acquire(verdict(1), now)) now += tick;
+  now += 3 * proposal_throttle::unplaceable_ns;
+  EXPECT_TRUE(throttle.try_acquire(verdict(1), now));
+  EXPECT_TRUE(throttle.try_acquire(verdict(1), now + 1));
 }
 
 TEST(proposal_throttle, a_proposal_that_was_not_written_does_not_count) {
   proposal_throttle throttle;
   for (int i = 0; i < 1000; ++i) {
-    ASSERT_TRUE(throttle.admits(verdict(1), 100 * second + i));
-    throttle.take_back(subject_of(verdict(1)));
+    ASSERT_TRUE(throttle.try_acquire(verdict(1), 100 * second + i));
+    throttle.undo_acquire(subject_of(verdict(1)));
   }
 }
 
 TEST(proposal_throttle, holds_for_any_number_of_subjects) {
   proposal_throttle throttle;
   for (std::uint64_t vm = 1; vm <= proposal_throttle::subjects_max; ++vm)
-    ASSERT_TRUE(throttle.admits(verdict(vm), 100 * second));
+    ASSERT_TRUE(throttle.try_acquire(verdict(vm), 100 * second));
   std::size_t more = 0;
   for (std::uint64_t vm = 1; vm <= 1000; ++vm)
-    more += throttle.admits(verdict(proposal_throttle::subjects_max + vm), 100 * second) ? 1 : 0;
+    more +=
+        throttle.try_acquire(verdict(proposal_throttle::subjects_max + vm), 100 * second) ? 1 : 0;
   EXPECT_LE(more, proposal_throttle::burst_max);
 }
 
@@ -215,15 +216,16 @@ struct waiting {
   int run_leader(std::uint64_t seconds) {
     int out = 0;
     for (std::uint64_t i = 1; i <= seconds * second / tick; ++i, now_ns += tick) {
-      if (i % 20 == 0) controller.ask_again();
+      if (i % 20 == 0) controller.retry_all();
       for (const auto& wanted : controller.due(f.sm, f.clock_ms, now_ns)) {
         const auto in = f.sm.inventory();
         const auto& vm = *wanted.vm;
         const auto locations = state::locations_of(vm, *in);
         const auto found = state::plan(
-            *in, vm.spec(), logged_plan_options(state::gave_up(vm), locations, state::slot_of(vm)));
+            *in, vm.spec(),
+            logged_plan_options(state::gave_up(vm), locations, state::reserved_node_of(vm)));
         const auto command = place_command(*in, wanted, found);
-        if (!command || !throttle.admits(*command, now_ns)) continue;
+        if (!command || !throttle.try_acquire(*command, now_ns)) continue;
         ++out;
         f.apply(*command);
         controller.changed(vm_id{vm.id()});

@@ -46,7 +46,7 @@ struct node_1 {
   }
   void join() {
     apply(self.register_node(machine, at));
-    ASSERT_TRUE(self.follow(machine));
+    ASSERT_TRUE(self.on_state_changed(machine));
   }
 };
 
@@ -59,8 +59,8 @@ TEST(registration, a_node_registers_once_and_retries_if_the_proposal_is_lost) {
   const auto again = n.self.register_node(n.machine, n.at);
   ASSERT_FALSE(again.empty());
   n.apply(again);
-  EXPECT_TRUE(n.self.follow(n.machine));
-  EXPECT_FALSE(n.self.follow(n.machine)) << "the registration is signalled only once";
+  EXPECT_TRUE(n.self.on_state_changed(n.machine));
+  EXPECT_FALSE(n.self.on_state_changed(n.machine)) << "the registration is signalled only once";
   n.advance(10);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
 }
@@ -74,7 +74,7 @@ TEST(registration, a_network_problem_is_reported_when_it_appears_and_when_it_cle
     n.at.network_reason = reported;
     n.apply(n.self.register_node(n.machine, n.at));
     EXPECT_EQ(n.machine.node(node_id{1})->network_reason(), reported);
-    EXPECT_TRUE(n.self.follow(n.machine));
+    EXPECT_TRUE(n.self.on_state_changed(n.machine));
   }
 }
 
@@ -98,7 +98,7 @@ TEST(registration, network_problems_are_reported_in_the_format_of_the_cluster_fe
   const auto report = [&] {
     n.advance(5);
     n.apply(n.self.register_node(n.machine, n.at));
-    EXPECT_TRUE(n.self.follow(n.machine));
+    EXPECT_TRUE(n.self.on_state_changed(n.machine));
     n.advance(5);
     EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
     return *n.machine.node(node_id{1});
@@ -163,7 +163,7 @@ TEST(registration, the_next_incarnation_reports_the_remainder_of_the_previous_le
   const auto first = n.self.register_node(n.machine, n.at);
   EXPECT_EQ(node_1::command(first).node_register().node().lease_seconds(), 31u);
   n.apply(first);
-  ASSERT_TRUE(n.self.follow(n.machine));
+  ASSERT_TRUE(n.self.on_state_changed(n.machine));
   n.advance(10);
   EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
   n.advance(18);
@@ -184,7 +184,7 @@ TEST(registration, a_node_that_missed_a_lease_reduction_reports_its_longest_poss
   set.mutable_cluster_set()->set_failover_after_seconds(8);
   n.apply(to_slice(set));
   n.apply(reported);
-  ASSERT_TRUE(next.follow(n.machine));
+  ASSERT_TRUE(next.on_state_changed(n.machine));
   EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 450u);
   n.advance(395);
   n.apply(next.register_node(n.machine, n.at));

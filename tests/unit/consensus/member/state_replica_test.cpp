@@ -21,8 +21,8 @@ struct recording_listener final : state_replica::listener {
   void answer(const origin&, const entry&, pb::Answer&) override {}
   void refuse(const origin&, const error&) override {}
   void new_state() override {}
-  void new_inventory() override {}
-  void new_nodes(std::vector<state::leaseholder>&& all, voter_set&&) override {
+  void on_inventory_changed() override {}
+  void on_nodes_changed(std::vector<state::leaseholder>&& all, voter_set&&) override {
     ++nodes;
     holders = std::move(all);
   }
@@ -31,7 +31,7 @@ struct recording_listener final : state_replica::listener {
   void state_applied(log_index) override {}
   void load(const snapshot&) override {}
   void evaluate(const ready_reads&) override {}
-  void ask_elsewhere(read_request&) override {}
+  void forward_read(read_request&) override {}
 };
 
 struct node {

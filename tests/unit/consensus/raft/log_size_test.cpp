@@ -46,14 +46,14 @@ TEST(log_growth, a_snapshot_is_due_when_the_log_since_the_last_one_is_as_large_a
   EXPECT_FALSE(g.is_snapshot_due());
   g.add(1);
   EXPECT_TRUE(g.is_snapshot_due());
-  g.snapshot_begins();
+  g.snapshot_started();
   g.add(60);  // appended while the snapshot is being written
-  g.snapshot_ends(300);
+  g.snapshot_finished(300);
   g.add(239);
   EXPECT_FALSE(g.is_snapshot_due());
   g.add(1);
   EXPECT_TRUE(g.is_snapshot_due());
-  g.snapshot_begins();
+  g.snapshot_started();
   g.snapshot_failed();
   EXPECT_FALSE(g.is_snapshot_due()) << "the retry waits until the log has grown by the same amount";
   g.add(300);

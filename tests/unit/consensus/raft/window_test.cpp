@@ -227,14 +227,14 @@ TEST(window, adapts_to_the_delay_of_each_follower_separately) {
   c.elect(1);
   std::uint64_t us = 1;
   const auto answers = [&](std::uint64_t from) {
-    c.at(1).note_time(us);
+    c.at(1).set_clock_us(us);
     message m{message_type::append_resp, node_id{from}, node_id{1}};
     m.term = c.at(1).current_term();
     m.match = c.at(1).status().peers[from - 1].next.prev();
     ASSERT_TRUE(c.at(1).step(std::move(m)));
   };
   for (int i = 0; i < 30; ++i) {
-    c.at(1).note_time(us);
+    c.at(1).set_clock_us(us);
     for (int n = 0; n < 70; ++n) {  // more than the limit, so both windows fill up
       c.propose(1, "x");
       c.take(1);

@@ -18,7 +18,7 @@ incoming_name name_of(const blixard::snapshot& s) {
 void keep(store& disk, const blixard::snapshot& s, std::size_t chunks) {
   for (std::size_t i = 0; i < chunks; ++i) {
     const auto kept =
-        disk.keep_incoming(name_of(s), i * chunk, s.data.bytes().subspan(i * chunk, chunk));
+        disk.store_incoming_chunk(name_of(s), i * chunk, s.data.bytes().subspan(i * chunk, chunk));
     ASSERT_TRUE(kept) << kept.error().message;
   }
 }
@@ -38,8 +38,8 @@ TEST(incoming, a_restarted_process_finds_the_received_data_and_appends_to_it) {
   {
     auto again = open(files);
     expect_prefix(again.found, s, 4 * chunk);
-    const auto more =
-        again.disk->keep_incoming(name_of(s), 4 * chunk, s.data.bytes().subspan(4 * chunk, chunk));
+    const auto more = again.disk->store_incoming_chunk(name_of(s), 4 * chunk,
+                                                       s.data.bytes().subspan(4 * chunk, chunk));
     ASSERT_TRUE(more) << more.error().message;
   }
   expect_prefix(open(files).found, s, 5 * chunk);
@@ -85,8 +85,10 @@ TEST(incoming, non_contiguous_data_is_ignored_and_offset_0_starts_over) {
   const auto t = make_snapshot(60, 2, 10 * chunk);
   auto opened = open(files);
   keep(*opened.disk, s, 2);
-  ASSERT_TRUE(opened.disk->keep_incoming(name_of(s), 5 * chunk, s.data.bytes().first(chunk)));
-  ASSERT_TRUE(opened.disk->keep_incoming(name_of(t), 2 * chunk, t.data.bytes().first(chunk)));
+  ASSERT_TRUE(
+      opened.disk->store_incoming_chunk(name_of(s), 5 * chunk, s.data.bytes().first(chunk)));
+  ASSERT_TRUE(
+      opened.disk->store_incoming_chunk(name_of(t), 2 * chunk, t.data.bytes().first(chunk)));
   opened.disk.reset();
   opened = open(files);
   expect_prefix(opened.found, s, 2 * chunk);
@@ -115,8 +117,8 @@ TEST(incoming, is_discarded_on_a_full_disk_and_the_store_keeps_working) {
   auto opened = open(files);
   keep(*opened.disk, s, 2);
   files.fail_write(1, ENOSPC);
-  const auto refused =
-      opened.disk->keep_incoming(name_of(s), 2 * chunk, s.data.bytes().subspan(2 * chunk, chunk));
+  const auto refused = opened.disk->store_incoming_chunk(name_of(s), 2 * chunk,
+                                                         s.data.bytes().subspan(2 * chunk, chunk));
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, storage_errc::no_space);
   persist(*opened.disk, make_entries(1, 3, 1), hard(1, 0, 0));

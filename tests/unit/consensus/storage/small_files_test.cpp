@@ -154,8 +154,8 @@ TEST(snapshot_file, reports_how_it_is_damaged) {
   };
   const auto all = content.size();
   EXPECT_EQ(read_error(all, all), "");
-  EXPECT_EQ(read_error(all / 2, all), "away/bad is damaged: it ends too early");
-  EXPECT_EQ(read_error(all - 1, all), "away/bad is damaged: it ends too early");
+  EXPECT_EQ(read_error(all / 2, all), "away/bad is damaged: it is truncated");
+  EXPECT_EQ(read_error(all - 1, all), "away/bad is damaged: it is truncated");
   EXPECT_EQ(read_error(all, all / 2), "away/bad is damaged: its content is not what was written");
   EXPECT_EQ(read_error(all, 30), "away/bad is damaged: its header is incomplete or damaged");
   EXPECT_EQ(read_error(all, 0), "away/bad is damaged: it does not start with a snapshot header");

@@ -110,17 +110,17 @@ TEST(space, the_reserve_grows_if_twice_the_increase_is_free_and_survives_a_resta
   ASSERT_TRUE(disk.make_dir(dir));
   {
     reserve r(disk, dir);
-    r.keep(1000, 1999);
+    r.grow_to(1000, 1999);
     EXPECT_EQ(r.size(), 0U);
-    r.keep(1000, 2000);
+    r.grow_to(1000, 2000);
     EXPECT_EQ(r.size(), 1000U);
-    r.keep(1500, 999);
+    r.grow_to(1500, 999);
     EXPECT_EQ(r.size(), 1000U);
-    r.keep(1500, 1000);
+    r.grow_to(1500, 1000);
   }
   reserve r(disk, dir);
   EXPECT_EQ(r.size(), 1500U);
-  r.give_up();
+  r.release();
   EXPECT_EQ(r.size(), 0U);
   EXPECT_EQ(disk.used(), 0U);
 }

@@ -67,8 +67,8 @@ TEST(layout, disks_are_laid_out_consecutively_and_each_starts_at_a_range_boundar
   EXPECT_EQ(l.ranges_of({0, range_bytes - 1, 2}), (replication::range_run{0, 2}));
   EXPECT_EQ(l.ranges_of({2, range_bytes, range_bytes}), (replication::range_run{6, 1}));
   std::vector<std::pair<place, std::uint32_t>> seen;
-  l.for_each_place({2, 5},
-                   [&](const place& p, std::uint32_t first) { seen.emplace_back(p, first); });
+  l.for_each_extent({2, 5},
+                    [&](const place& p, std::uint32_t first) { seen.emplace_back(p, first); });
   const std::vector<std::pair<place, std::uint32_t>> wanted{
       {{0, 2 * range_bytes, range_bytes + 512}, 0},
       {{1, 0, range_bytes}, 2},

@@ -34,7 +34,7 @@ struct detached : ::testing::Test {
     const auto file = replica_file::open(local.path(), disk_uuid, detached_bytes, "{}");
     ASSERT_TRUE(file) << file.error().message;
     ASSERT_TRUE(file->write(0, std::as_bytes(std::span{text})));
-    if (mark.is == condition::none) return;
+    if (mark.status == condition::none) return;
     ASSERT_TRUE(write_stamp(file->directory(), mark));
   }
   /// Replaces the data file with a copy of itself, as restoring a backup with `cp` and `mv` does.
@@ -125,7 +125,7 @@ TEST_F(detached, a_disk_that_was_never_used_is_created_and_replicated) {
   ASSERT_EQ(replicate(), outcome::done);
   for (const auto* at : {&local, &remote})
     EXPECT_EQ(std::filesystem::file_size(data_in(*at)), detached_bytes);
-  EXPECT_EQ(remote_stamp().is, condition::complete);
+  EXPECT_EQ(remote_stamp().status, condition::complete);
 }
 
 }  // namespace

@@ -156,7 +156,8 @@ TEST(qemu, unreadable_local_data_is_read_from_the_replica_and_the_bad_disk_is_re
            vm.path() + ",children.1.driver=nbd,children.1.server.type=fd,children.1.server.str=3",
        "-c", "write -P 7 64k 4k", "-c", "read -P 7 64k 4k", "-c", "read -P 8 64k 4k"},
       vm.take_qemu_end()};
-  const auto expected = "QEMU cannot read byte 65536 of " + vm.path() + ": read from node 2";
+  const auto expected =
+      "QEMU cannot read byte 65536 of " + vm.path() + ": reading from node 2 instead";
   EXPECT_TRUE(vm.await([&](const auto& n) { return n.unreadable == expected; }));
   EXPECT_NE(q.await("Pattern verification failed").find("read 4096/4096"), std::string::npos)
       << "only the second pattern is wrong";

@@ -198,7 +198,7 @@ TEST(relay, after_a_clean_stop_both_replicas_are_in_sync_and_have_matching_stamp
   const auto remote = read_stamp(directory_of(t.remote.path(), disk_uuid));
   const auto local = read_stamp(directory_of(t.local.path(), disk_uuid));
   EXPECT_EQ(remote.generation, local.generation);
-  EXPECT_EQ(remote.is, local.is);
+  EXPECT_EQ(remote.status, local.status);
   EXPECT_LT(remote.basis, local.basis) << "the stamps show which node wrote last";
 
   t.one.reset();

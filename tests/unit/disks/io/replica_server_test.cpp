@@ -225,7 +225,7 @@ TEST(replica_server, reports_an_error_if_the_disk_does_not_fit) {
   remote_node node{node_id{2}, data.path()};
   const caller a{node, 1, disk_uuid, std::uint64_t{1} << 62};
   ASSERT_TRUE(a.failure());
-  EXPECT_NE(a.failure()->message.find("cannot size"), std::string::npos) << a.failure()->message;
+  EXPECT_NE(a.failure()->message.find("cannot resize"), std::string::npos) << a.failure()->message;
 }
 
 TEST(receiver, connections_are_limited_and_further_clients_get_an_error) {

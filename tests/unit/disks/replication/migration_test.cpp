@@ -27,7 +27,7 @@ migration_source sending(disk_status disks = disk_status::open, bool verify = fa
   s.decide(vm, 0);
   s.disks(disks, 0);
   EXPECT_TRUE(s.begin(7, 0));
-  EXPECT_THAT(s.take(), ElementsAre(step::suppress_pauses, step::send));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::suppress_pauses, step::send));
   return s;
 }
 
@@ -35,10 +35,10 @@ migration_source handing_over() {
   auto s = sending();
   s.stopped(100);
   s.completed(130);
-  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::close_disks));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::hold_guest, step::close_disks));
   EXPECT_FALSE(s.wanted());
   s.disks(disk_status::closed, 140);
-  EXPECT_THAT(s.take(), ElementsAre(step::release_locks));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::release_locks));
   return s;
 }
 
@@ -48,14 +48,14 @@ TEST(source_of_migration, proposes_the_handover_once_the_memory_is_sent_and_the_
       s.wanted(),
       (proposal{.what = change::hand_over, .replica = target, .vm_generation = 7, .still_ms = 30}));
   s.decide(handed_over, 150);
-  EXPECT_THAT(s.take(), ElementsAre(step::end));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::end));
   EXPECT_FALSE(s.wanted());
 }
 
 TEST(source_of_migration, without_disks_has_nothing_to_close) {
   auto s = sending(disk_status::none);
   s.completed(1);
-  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::hold_guest));
   EXPECT_TRUE(s.wanted());
 }
 
@@ -64,15 +64,15 @@ TEST(source_of_migration, waits_for_busy_disks_and_pauses_an_emulated_guest_befo
   s.decide(in_attempt, 0);
   s.disks(disk_status::busy, 0);
   ASSERT_TRUE(s.begin(7, 0));
-  EXPECT_THAT(s.take(), ElementsAre(step::suppress_pauses));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::suppress_pauses));
   s.disks(disk_status::open, 5);
-  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::send));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::hold_guest, step::send));
 }
 
 TEST(source_of_migration, makes_each_attempt_only_once) {
   auto s = sending();
   s.failed("broken pipe", 1);
-  EXPECT_THAT(s.take(), ElementsAre(step::release_guest));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::release_guest));
   EXPECT_EQ(s.failure(), (migration_failure{7, cause::message, target, "broken pipe"}));
   EXPECT_FALSE(s.begin(7, 2));
   auto next = in_attempt;
@@ -86,9 +86,9 @@ TEST(source_of_migration, makes_each_attempt_only_once) {
 TEST(source_of_migration, waits_for_qemus_final_status_after_the_migration_is_cancelled) {
   auto s = sending();
   s.decide(stayed, 1);
-  EXPECT_THAT(s.take(), ElementsAre(step::cancel));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::cancel));
   s.completed(2);
-  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::release_guest));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::hold_guest, step::release_guest));
   EXPECT_FALSE(s.failure());
 }
 
@@ -96,17 +96,17 @@ TEST(source_of_migration, resumes_after_proposing_the_handover_only_on_a_new_clu
   auto s = handing_over();
   s.lost("it is gone", 150);
   s.tick(10 * migration_timeout_ms);
-  EXPECT_THAT(s.take(), IsEmpty());
+  EXPECT_THAT(s.take_steps(), IsEmpty());
   EXPECT_TRUE(s.failure());
   EXPECT_FALSE(s.wanted());
   s.decide(stayed, 10 * migration_timeout_ms);
-  EXPECT_THAT(s.take(), ElementsAre(step::open_disks, step::release_guest));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::open_disks, step::release_guest));
 }
 
 TEST(source_of_migration, stops_the_guest_if_the_vm_has_run_on_another_node_and_returned) {
   auto s = handing_over();
   s.decide({.generation = 12, .node = source, .placed = 50}, 150);
-  EXPECT_THAT(s.take(), ElementsAre(step::end));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::end));
 }
 
 TEST(source_of_migration, aborts_when_the_targets_replica_is_marked_out) {
@@ -114,7 +114,7 @@ TEST(source_of_migration, aborts_when_the_targets_replica_is_marked_out) {
   auto out = in_attempt;
   out.to = {};
   s.decide(out, 1);
-  EXPECT_THAT(s.take(), ElementsAre(step::cancel));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::cancel));
   EXPECT_EQ(s.failure()->why, cause::replica_out);
 }
 
@@ -124,26 +124,26 @@ TEST(source_of_migration, aborts_when_the_transfer_stalls) {
   s.sent(10, 100, 2'000);
   ASSERT_EQ(s.wake_ms(), 1'000 + migration_timeout_ms);
   s.tick(*s.wake_ms() - 1);
-  EXPECT_THAT(s.take(), IsEmpty());
+  EXPECT_THAT(s.take_steps(), IsEmpty());
   s.tick(*s.wake_ms());
-  EXPECT_THAT(s.take(), ElementsAre(step::cancel));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::cancel));
   EXPECT_EQ(s.failure()->why, cause::stalled);
 }
 
 TEST(source_of_migration, pauses_a_guest_that_dirties_memory_faster_than_it_is_sent) {
   auto s = sending();
-  s.sent(sent_times_max * 100 - 1, 100, 1);
-  EXPECT_THAT(s.take(), IsEmpty());
-  s.sent(sent_times_max * 100, 100, 2);
-  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest));
+  s.sent(sent_memory_multiple_max * 100 - 1, 100, 1);
+  EXPECT_THAT(s.take_steps(), IsEmpty());
+  s.sent(sent_memory_multiple_max * 100, 100, 2);
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::hold_guest));
 }
 
 TEST(source_of_migration, does_not_hand_over_if_the_memory_differs) {
   auto s = sending(disk_status::open, true);
   s.completed(1);
-  EXPECT_THAT(s.take(), ElementsAre(step::hold_guest, step::compare));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::hold_guest, step::compare));
   s.compared("in 2 pages", 2);
-  EXPECT_THAT(s.take(), ElementsAre(step::release_guest));
+  EXPECT_THAT(s.take_steps(), ElementsAre(step::release_guest));
   EXPECT_EQ(s.failure(), (migration_failure{7, cause::differs, target, "in 2 pages"}));
 }
 
@@ -151,12 +151,12 @@ TEST(target_of_migration, resumes_the_guest_once_it_has_the_memory_the_handover_
   migration_target t{target, 7, true};
   t.decide(in_attempt, 0);
   t.loaded(100);
-  EXPECT_THAT(t.take(), IsEmpty());
+  EXPECT_THAT(t.take_steps(), IsEmpty());
   t.decide(handed_over, 110);
-  EXPECT_THAT(t.take(), ElementsAre(step::open_disks));
+  EXPECT_THAT(t.take_steps(), ElementsAre(step::open_disks));
   EXPECT_FALSE(t.still_ms());
   t.disks(disk_status::open, 125);
-  EXPECT_THAT(t.take(), ElementsAre(step::release_guest));
+  EXPECT_THAT(t.take_steps(), ElementsAre(step::release_guest));
   EXPECT_EQ(t.still_ms(), 25U);
 }
 
@@ -165,7 +165,7 @@ TEST(target_of_migration, stops_if_the_vm_stays_on_the_source_or_arrives_by_anot
     migration_target t{target, 7, false};
     t.loaded(1);
     t.decide(vm, 2);
-    EXPECT_THAT(t.take(), ElementsAre(step::end));
+    EXPECT_THAT(t.take_steps(), ElementsAre(step::end));
   }
 }
 

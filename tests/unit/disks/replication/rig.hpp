@@ -54,7 +54,7 @@ class rig {
   /// Returns the actions that the relay has requested and that no earlier call has returned.
   std::vector<action> take_actions() {
     std::vector<action> fresh;
-    relay_->take(fresh);
+    relay_->take_actions(fresh);
     auto all = std::exchange(unseen_, {});
     all.insert(all.end(), fresh.begin(), fresh.end());
     return all;
@@ -73,7 +73,7 @@ class rig {
   }
   [[nodiscard]] mode mode_of(node_id node) const {
     for (const auto& s : relay_->replica_statuses())
-      if (s.node == node) return s.is;
+      if (s.node == node) return s.status;
     ADD_FAILURE() << "no replica on node " << node.value();
     return mode::held;
   }

@@ -18,7 +18,7 @@ TEST(replica_write, allocates_nothing_while_all_replicas_are_in_sync) {
       r->write(op, {n * 7919ULL % 299'000, 3}, r.now());
     r->answered(remote_id, op, r.now());
     r->answered(third_id, op, r.now());
-    r->take(actions);
+    r->take_actions(actions);
     ASSERT_EQ(actions.size(), 3U);
   }
   EXPECT_EQ(bench::allocations(), before);

@@ -34,11 +34,11 @@ TEST(lone_guard, sigterm_stops_the_vm_gracefully_and_is_recorded) {
   EXPECT_EQ(end.by, ended_by::command);
   EXPECT_TRUE(end.stopping);
   EXPECT_FALSE(end.finished) << "a finished VM would not start again when its host boots";
-  EXPECT_EQ(end.reason, "stopped, since its guard got signal 15, as when the host shuts down");
+  EXPECT_EQ(end.reason, "stopped, because its guard received signal 15 (usually a host shutdown)");
   EXPECT_TRUE(guard.prints("bye"));
   EXPECT_TRUE(
-      guard.prints("[blixard] asked to stop, since its guard got signal 15, as when the "
-                   "host shuts down; it has 90 s"));
+      guard.prints("[blixard] stopping, because its guard received signal 15 (usually a host "
+                   "shutdown); it has 90 s"));
 }
 
 /// Sends SIGTERM to the VM and, after the VM has exited, to its guard. Returns the state that the
@@ -91,8 +91,8 @@ TEST(lone_guard, a_vm_that_ignores_sigterm_is_killed_at_the_timeout_despite_repe
   EXPECT_EQ(end.signal, SIGKILL);
   EXPECT_EQ(end.by, ended_by::command);
   EXPECT_EQ(end.reason,
-            "did not stop in time and was killed; its guard got signal 15, as when the host shuts "
-            "down");
+            "did not stop in time and was killed; its guard received signal 15 (usually a host "
+            "shutdown)");
 }
 
 TEST(lone_guard, a_requested_stop_does_not_count_as_finished) {

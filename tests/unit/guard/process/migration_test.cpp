@@ -54,12 +54,12 @@ TEST(memory_digest, counts_pages_that_differ_or_were_swapped) {
   std::string memory(300 * page, 'm');
   memory[0] = 'a';
   const auto before = digest_of(dump_of(memory));
-  EXPECT_EQ(pages_that_differ(before, before), 0U);
+  EXPECT_EQ(count_differing_pages(before, before), 0U);
   std::swap(memory[0], memory[memory_digest::sums * page]);  // these two pages share a checksum
-  EXPECT_EQ(pages_that_differ(before, digest_of(dump_of(memory))), 1U);
+  EXPECT_EQ(count_differing_pages(before, digest_of(dump_of(memory))), 1U);
   memory.back() = memory[7 * page] = 'x';
-  EXPECT_EQ(pages_that_differ(before, digest_of(dump_of(memory))), 3U);
-  EXPECT_EQ(pages_that_differ(before, "00"), memory_digest::sums);
+  EXPECT_EQ(count_differing_pages(before, digest_of(dump_of(memory))), 3U);
+  EXPECT_EQ(count_differing_pages(before, "00"), memory_digest::sums);
 }
 
 /// Sets up the migration logic of a guard on node 1, for a VM without disks, and a fake QEMU that
@@ -68,12 +68,12 @@ class migrating_guard : public ::testing::Test {
  protected:
   static constexpr std::uint64_t attempt_generation = 7;
 
-  void start(const std::string& accelerator, std::uint64_t arrives_as = 0) {
+  void start(const std::string& accelerator, std::uint64_t incoming_attempt = 0) {
     launch_plan plan;
     plan.accelerator = accelerator;
     plan.node = 1;
-    plan.arrives_as = arrives_as;
-    memory_.emplace(qemu_, state_.memory, arrives_as != 0);
+    plan.incoming_attempt = incoming_attempt;
+    memory_.emplace(qemu_, state_.memory, incoming_attempt != 0);
     migration_.emplace(plan, qemu_, *memory_, disks_, state_);
     (void)commands();
   }
@@ -84,10 +84,10 @@ class migrating_guard : public ::testing::Test {
     far_end_ = unique_fd{ends[0]};
     return unique_fd{ends[1]};
   }
-  std::vector<std::string> leave(bool verify = false) {
+  std::vector<std::string> start_outgoing(bool verify = false) {
     decide(
         {.generation = attempt_generation, .node = node_id{1}, .to = node_id{2}, .verify = verify});
-    migration_->leave(attempt_generation, new_stream(), now_ms_);
+    migration_->start_outgoing(attempt_generation, new_stream(), now_ms_);
     return commands();
   }
   std::vector<std::string> qemu_reports(const std::string& status) {
@@ -145,19 +145,19 @@ class migrating_guard : public ::testing::Test {
 
 TEST_F(migrating_guard, an_emulated_guest_is_paused_first_and_resumes_if_the_transfer_fails) {
   start("tcg");
-  EXPECT_THAT(leave(), ElementsAre("stop", "migrate-set-capabilities", "migrate-set-parameters",
-                                   "getfd", "migrate"));
+  EXPECT_THAT(start_outgoing(), ElementsAre("stop", "migrate-set-capabilities",
+                                            "migrate-set-parameters", "getfd", "migrate"));
   EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
               Contains(nlohmann::json{{"capability", "return-path"}, {"state", true}}));
   EXPECT_THAT(qemu_reports("failed"), ElementsAre("closefd", "cont"));
   EXPECT_TRUE(state_.migration_failure);
-  EXPECT_FALSE(state_.is_leaving);
-  EXPECT_THAT(leave(), IsEmpty()) << "an attempt uses only one stream";
+  EXPECT_FALSE(state_.is_migrating_out);
+  EXPECT_THAT(start_outgoing(), IsEmpty()) << "an attempt uses only one stream";
 }
 
 TEST_F(migrating_guard, only_a_cluster_decision_resumes_a_guest_whose_memory_was_sent) {
   start("kvm");
-  EXPECT_EQ(leave().front(), "migrate-set-capabilities")
+  EXPECT_EQ(start_outgoing().front(), "migrate-set-capabilities")
       << "the guest keeps running during the transfer";
   // QEMU may have completed the migration by the time it would receive this resume.
   qemu_.release_guest(guard_monitor::cause::user);
@@ -165,7 +165,7 @@ TEST_F(migrating_guard, only_a_cluster_decision_resumes_a_guest_whose_memory_was
   EXPECT_EQ(decode_proposal(state_.proposal).value().what, replication::change::hand_over);
   qemu_.hold(guard_monitor::cause::lease);
   qemu_.release_guest(guard_monitor::cause::lease);
-  migration_->give_up("its host shuts down", now_ms_);
+  migration_->abort_migration("its host shuts down", now_ms_);
   EXPECT_THAT(after(3'600'000), IsEmpty());
   decide({.generation = attempt_generation + 1, .node = node_id{1}, .to = {}});
   EXPECT_THAT(commands(), ElementsAre("cont"));
@@ -175,7 +175,7 @@ TEST_F(migrating_guard, only_a_cluster_decision_resumes_a_guest_whose_memory_was
 TEST_F(migrating_guard, a_paused_guest_can_be_migrated_again_after_an_aborted_attempt) {
   start("tcg");
   qemu_.hold(guard_monitor::cause::user);
-  (void)leave();
+  (void)start_outgoing();
   (void)qemu_reports("completed");
   decide({.generation = attempt_generation + 1, .node = node_id{1}, .to = {}});
   EXPECT_THAT(commands(), ElementsAre("cont", "stop"));
@@ -183,31 +183,31 @@ TEST_F(migrating_guard, a_paused_guest_can_be_migrated_again_after_an_aborted_at
 
 TEST_F(migrating_guard, a_suspend_waits_for_the_migration_to_end) {
   start("tcg");
-  (void)leave();
+  (void)start_outgoing();
   memory_saver saver{qemu_, *memory_, state_, false};
   saver.save(0, now_ms_);
   (void)saver.tick(now_ms_ + memory_saver::disks_wait_ms - 1, true);
-  EXPECT_EQ(state_.kept.is, kept_memory::step::saving);
+  EXPECT_EQ(state_.saver.status, saver_state::step::saving);
   (void)saver.tick(now_ms_ + memory_saver::disks_wait_ms, true);
-  EXPECT_EQ(state_.kept.why, "its guest has waited for the end of its move for 30 s");
+  EXPECT_EQ(state_.saver.why, "timed out after 30 s while waiting for its migration to finish");
 }
 
 TEST_F(migrating_guard, a_busy_guest_gets_a_higher_downtime_limit_and_is_finally_paused) {
   start("kvm");
-  (void)leave();
+  (void)start_outgoing();
   EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
               Contains(nlohmann::json{{"capability", "auto-converge"}, {"state", true}}));
   EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 50);
   stats_ = {{"transferred", 299U}, {"total", 100U}, {"dirty-sync-count", 5U}};
   EXPECT_THAT(after(memory_stream::poll_interval_ms), ElementsAre("migrate-set-parameters"));
   EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 300);
-  stats_["transferred"] = 100 * replication::sent_times_max;
+  stats_["transferred"] = 100 * replication::sent_memory_multiple_max;
   EXPECT_THAT(after(memory_stream::poll_interval_ms), ElementsAre("stop"));
 }
 
 TEST_F(migrating_guard, a_stalled_stream_is_closed) {
   start("tcg");
-  (void)leave();
+  (void)start_outgoing();
   (void)after(memory_stream::silence_ms - memory_stream::poll_interval_ms);
   EXPECT_FALSE(stream_is_closed());
   (void)after(memory_stream::poll_interval_ms);
@@ -218,7 +218,7 @@ TEST_F(migrating_guard, a_stalled_stream_is_closed) {
 
 TEST_F(migrating_guard, the_guest_stays_on_the_source_if_the_targets_memory_differs) {
   start("tcg");
-  (void)leave(true);
+  (void)start_outgoing(true);
   EXPECT_THAT(qemu_reports("completed"), ElementsAre("getfd", "dump-guest-memory"));
   EXPECT_TRUE(state_.wants_digest);
   std::string memory(2 * memory_digest::page_bytes, 'm');
@@ -232,7 +232,7 @@ TEST_F(migrating_guard, the_guest_stays_on_the_source_if_the_targets_memory_diff
 
 TEST_F(migrating_guard, an_arrived_guest_resumes_after_the_handover_of_its_own_attempt) {
   start("tcg", attempt_generation);
-  migration_->arrive(new_stream());
+  migration_->start_incoming(new_stream());
   EXPECT_THAT(commands(), Contains("migrate-incoming"));
   qemu_.release_guest(guard_monitor::cause::user);
   EXPECT_THAT(qemu_reports("completed"), IsEmpty());
@@ -242,13 +242,13 @@ TEST_F(migrating_guard, an_arrived_guest_resumes_after_the_handover_of_its_own_a
           .to = {},
           .arrived_attempt = attempt_generation});
   EXPECT_THAT(commands(), ElementsAre("cont"));
-  EXPECT_EQ(state_.still_ms, 30U);
-  EXPECT_FALSE(state_.is_arriving);
+  EXPECT_EQ(state_.downtime_ms, 30U);
+  EXPECT_FALSE(state_.is_migrating_in);
 }
 
 TEST_F(migrating_guard, an_arrived_guest_is_killed_if_the_vm_reached_the_node_another_way) {
   start("tcg", attempt_generation);
-  migration_->arrive(new_stream());
+  migration_->start_incoming(new_stream());
   (void)commands();
   (void)qemu_reports("completed");
   decide({.generation = attempt_generation + 2, .node = node_id{1}, .to = {}});

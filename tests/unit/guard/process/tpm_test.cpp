@@ -16,7 +16,7 @@
 namespace blixard::vm {
 namespace {
 
-using kind = kept_tpm::kind;
+using kind = stored_tpm::kind;
 
 constexpr std::size_t block = 4096;
 const std::string blank(tpm_area_bytes, '\0');
@@ -70,9 +70,9 @@ class areas {
     const auto [it, is_new] = numbers_.try_emplace(used, static_cast<int>(all_.size()));
     if (!is_new) return it->second;
     const auto kept = read_tpm(bytes);
-    const int n = kept.is == kind::complete  ? kept.state[0] - '0'
-                  : kept.is == kind::nothing ? 0
-                                             : -1;
+    const int n = kept.status == kind::complete  ? kept.state[0] - '0'
+                  : kept.status == kind::nothing ? 0
+                                                 : -1;
     EXPECT_TRUE(n <= 0 || kept.state == state_number(n)) << "a mixture of states";
     all_.push_back({std::move(used), n});
     return it->second;
@@ -144,7 +144,7 @@ TEST(tpm_slots, one_damaged_slot_loses_nothing_and_two_are_not_mistaken_for_a_mi
       EXPECT_EQ(read_tpm(one).state, "new") << at;
       EXPECT_EQ(next_tpm_write(one, "new").value_or(tpm_write{.at = 1}).at, slot) << at;
     }
-    EXPECT_EQ(read_tpm(both).is, kind::damaged) << at;
+    EXPECT_EQ(read_tpm(both).status, kind::damaged) << at;
   }
 }
 
@@ -159,21 +159,21 @@ TEST(tpm_slots, keep_their_on_disk_format_and_fit_the_largest_state) {
 }
 
 TEST(tpm_start, creates_a_tpm_only_if_there_was_none_or_on_request) {
-  const auto start = [](kind is, bool was_kept, bool is_new) {
+  const auto start = [](kind status, bool was_stored, bool is_new) {
     launch_plan plan;
-    plan.tpm = {.was_kept = was_kept, .is_new = is_new};
-    const auto state = tpm_to_start_with({is, is == kind::complete ? "its own" : ""}, plan);
+    plan.tpm = {.was_stored = was_stored, .is_new = is_new};
+    const auto state = initial_tpm_state({status, status == kind::complete ? "its own" : ""}, plan);
     return state ? *state : state.error().message;
   };
   using testing::StartsWith;
   EXPECT_EQ(start(kind::nothing, false, false), "");
   EXPECT_THAT(start(kind::nothing, true, false), StartsWith("the state of its TPM is missing; "));
-  for (const bool was_kept : {false, true}) {
-    EXPECT_EQ(start(kind::complete, was_kept, false), "its own");
-    EXPECT_THAT(start(kind::damaged, was_kept, false),
+  for (const bool was_stored : {false, true}) {
+    EXPECT_EQ(start(kind::complete, was_stored, false), "its own");
+    EXPECT_THAT(start(kind::damaged, was_stored, false),
                 StartsWith("the state of its TPM is damaged; "));
-    for (const auto is : {kind::nothing, kind::complete, kind::damaged})
-      EXPECT_EQ(start(is, was_kept, true), "");
+    for (const auto status : {kind::nothing, kind::complete, kind::damaged})
+      EXPECT_EQ(start(status, was_stored, true), "");
   }
 }
 

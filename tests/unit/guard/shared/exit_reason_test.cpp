@@ -16,7 +16,7 @@ constexpr const char* panic =
     "[    3.9] CPU: 0 PID: 1 Comm: swapper/0\n"
     "[    3.9] Rebooting in 1 seconds..\n";
 
-exit_info qemu_exit(const char* shutdown, const char* console) {
+exit_observation qemu_exit(const char* shutdown, const char* console) {
   return {.exit_code = 0,
           .qemu = true,
           .shutdown = shutdown,
@@ -24,9 +24,9 @@ exit_info qemu_exit(const char* shutdown, const char* console) {
           .memory_bytes = 64 * limits::MiB};
 }
 
-TEST(exit_info, each_exit_has_a_description_and_only_some_are_clean) {
+TEST(exit_observation, each_exit_has_a_description_and_only_some_are_clean) {
   struct row {
-    exit_info e;
+    exit_observation e;
     bool clean;
     std::string text;
   };

@@ -9,8 +9,10 @@
 #include <unistd.h>
 
 #include <array>
+#include <cstring>
 #include <filesystem>
 #include <future>
+#include <nlohmann/json.hpp>
 
 #include "runtime/guard/process/memory_saver.hpp"
 #include "tests/unit/guard/support.hpp"
@@ -28,16 +30,16 @@ class saved_memory : public ::testing::Test {
   [[nodiscard]] std::string in_directory(const char* name) const {
     return directory_.path() + "/" + name;
   }
-  [[nodiscard]] tl::expected<void, error> take(memory_writer& writer, std::size_t bytes) {
+  [[nodiscard]] tl::expected<void, error> read_from(memory_writer& writer, std::size_t bytes) {
     stream_.resize(bytes);
     for (std::size_t i = 0; i < bytes; ++i) stream_[i] = static_cast<char>(i % 251);
     EXPECT_TRUE(write_file(in_directory("stream"), stream_, false));
     const unique_fd from{::open(in_directory("stream").c_str(), O_RDONLY | O_CLOEXEC)};
-    return writer.take(from.get(), so_far_);
+    return writer.read_from(from.get(), so_far_);
   }
   void save(std::size_t bytes) {
     memory_writer writer{path_, 0};
-    ASSERT_TRUE(take(writer, bytes));
+    ASSERT_TRUE(read_from(writer, bytes));
     memory_header header;
     header.machine.uuid = "its uuid";
     header.placed = 7;
@@ -53,7 +55,7 @@ class saved_memory : public ::testing::Test {
     const unique_fd qemu{ends[0]};
     auto given = std::async(std::launch::async, [&] {
       const unique_fd ours{ends[1]};
-      return file->give(ours.get(), so_far_);
+      return file->send_to(ours.get(), so_far_);
     });
     std::string got;
     std::array<char, 65536> block{};
@@ -88,6 +90,29 @@ TEST_F(saved_memory, is_read_back_unchanged_and_is_accessible_only_to_its_owner)
   EXPECT_EQ(std::filesystem::status(path_).permissions(), perms::owner_read | perms::owner_write);
 }
 
+// Some of these keys are derived from C++ member names, so a rename would change the file format.
+// machine_shape_test.cpp covers the keys inside "machine".
+TEST_F(saved_memory, the_header_has_the_released_json_keys) {
+  memory_writer writer{path_, 0};
+  ASSERT_TRUE(read_from(writer, 1));
+  memory_header header;
+  header.qemu = "7.2.15";
+  header.placed = 7;
+  header.disks = {{.path = "/vms/1/data", .bytes = 2, .written_ns = 3}};
+  ASSERT_TRUE(writer.finish(header));
+
+  // The file starts with an 8-byte magic number, the header's length and the header's checksum.
+  const auto bytes = read_file(path_).value();
+  std::uint32_t length = 0;
+  std::memcpy(&length, &bytes.at(8), sizeof length);
+  auto expected = nlohmann::json::parse(R"({
+    "qemu": "7.2.15", "placed": 7, "stream_bytes": 1,
+    "disks": [{"path": "/vms/1/data", "bytes": 2, "written_ns": 3}]})");
+  expected["machine"] = encode(header.machine);
+  expected["stream_crc"] = memory_file::open(path_).value().header.stream_crc;
+  EXPECT_EQ(nlohmann::json::parse(bytes.substr(16, length)).dump(), expected.dump());
+}
+
 TEST_F(saved_memory, no_byte_of_a_damaged_block_reaches_qemu) {
   save(3 * limits::MiB);
   flip(stream_at + limits::MiB + 100);
@@ -102,7 +127,7 @@ TEST_F(saved_memory, a_truncated_or_foreign_file_is_rejected_immediately) {
   flip(20);
   EXPECT_THAT(load().second, HasSubstr("the checksum of its header is wrong"));
   flip(0);
-  EXPECT_THAT(load().second, HasSubstr("does not begin as saved memory does"));
+  EXPECT_THAT(load().second, HasSubstr("its header is invalid"));
   save(1000);
   std::filesystem::resize_file(path_, stream_at + 500);
   EXPECT_THAT(load().second, HasSubstr("it has 262644 bytes instead of 263148"));
@@ -111,13 +136,13 @@ TEST_F(saved_memory, a_truncated_or_foreign_file_is_rejected_immediately) {
 TEST_F(saved_memory, does_not_use_the_reserved_space_and_leaves_no_partial_file) {
   {
     memory_writer writer{path_, std::uint64_t{1} << 60U};
-    const auto taken = take(writer, 1000);
+    const auto taken = read_from(writer, 1000);
     ASSERT_FALSE(taken);
     EXPECT_EQ(taken.error().code, errc::disk_full);
-    EXPECT_THAT(taken.error().message, HasSubstr("its node has no room for it"));
+    EXPECT_THAT(taken.error().message, HasSubstr("not enough disk space on its node"));
   }
   EXPECT_FALSE(std::filesystem::exists(path_) ||
-               std::filesystem::exists(path_ + unfinished_memory));
+               std::filesystem::exists(path_ + partial_file_suffix));
 }
 
 TEST_F(saved_memory, is_valid_only_if_the_disks_are_unchanged) {

@@ -213,7 +213,7 @@ struct budgeted : reader_rig {
     out.clear();
   }
   [[nodiscard]] std::uint64_t charged() const {
-    return budget.bytes(routing::inbound_use::half_frames).get();
+    return budget.bytes(routing::inbound_use::partial_frames).get();
   }
 };
 
@@ -249,7 +249,7 @@ TEST(frame_reader, a_clients_partial_body_does_not_pin_the_chunks_of_earlier_fra
 
 TEST(frame_reader, a_frame_that_arrives_in_one_read_is_not_charged) {
   budgeted r;
-  ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
+  ASSERT_TRUE(r.budget.take(routing::inbound_use::partial_frames, 50'000));
   ASSERT_FALSE(feed(r.client_reader, request(60'000, 1), 100'000, r.out));
   EXPECT_EQ(r.out.size(), 1u);
   EXPECT_EQ(r.charged(), 50'000u);
@@ -258,7 +258,7 @@ TEST(frame_reader, a_frame_that_arrives_in_one_read_is_not_charged) {
 TEST(frame_reader, a_body_over_the_budget_is_discarded_and_the_stream_continues) {
   for (const std::size_t most : {1u, 31u, 1000u, 70'000u}) {
     budgeted r;
-    ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
+    ASSERT_TRUE(r.budget.take(routing::inbound_use::partial_frames, 50'000));
     const auto bytes = request(10, 1) + request(60'000, 2) + request(0, 3) + request(5, 4);
     ASSERT_FALSE(feed(r.client_reader, std::string_view{bytes}.substr(0, 200), most, r.out));
     EXPECT_EQ(r.client_reader.partial_frame(), 3u);
@@ -289,7 +289,7 @@ TEST(frame_reader, the_budget_is_returned_on_destruction_or_when_charging_stops)
       feed(r.client_reader, std::string_view{request(30'000, 1)}.substr(0, 100), 100, r.out));
   r.client_reader.stop_charging();
   EXPECT_EQ(r.charged(), 0u);
-  ASSERT_TRUE(r.budget.take(routing::inbound_use::half_frames, 50'000));
+  ASSERT_TRUE(r.budget.take(routing::inbound_use::partial_frames, 50'000));
   r.out.clear();
   const auto rest = request(30'000, 1).substr(100) + request(90'000, 2);
   ASSERT_FALSE(feed(r.client_reader, rest, 5'000, r.out));

@@ -67,9 +67,9 @@ TEST(peer_keys, replaying_an_old_log_does_not_override_newer_keys) {
 
 TEST(peer_keys, a_removed_node_is_followed_while_it_leads) {
   const auto k = with_authority();
-  EXPECT_TRUE(k.follows(n3, n3));
-  EXPECT_FALSE(k.follows(n3, n1));
-  EXPECT_FALSE(k.follows(n3, {}));
+  EXPECT_TRUE(k.accepts_raft_messages_from(n3, n3));
+  EXPECT_FALSE(k.accepts_raft_messages_from(n3, n1));
+  EXPECT_FALSE(k.accepts_raft_messages_from(n3, {}));
 }
 
 TEST(peer_keys, without_keys_a_node_long_without_a_leader_follows_a_removed_one) {
@@ -77,11 +77,11 @@ TEST(peer_keys, without_keys_a_node_long_without_a_leader_follows_a_removed_one)
     auto k = has_keys ? with_authority() : with_own_certificates();
     k.on_leader_changed({}, 5);
     k.on_leader_changed({}, 4 + peer_keys::default_timeout_ns);
-    EXPECT_FALSE(k.follows(n3, {}));
+    EXPECT_FALSE(k.accepts_raft_messages_from(n3, {}));
     k.on_leader_changed({}, 5 + peer_keys::default_timeout_ns);
-    EXPECT_EQ(k.follows(n3, {}), !has_keys);
+    EXPECT_EQ(k.accepts_raft_messages_from(n3, {}), !has_keys);
     k.on_leader_changed(n1, 6 + peer_keys::default_timeout_ns);
-    EXPECT_FALSE(k.follows(n3, n1));
+    EXPECT_FALSE(k.accepts_raft_messages_from(n3, n1));
   }
 }
 
@@ -91,15 +91,15 @@ TEST(peer_keys, key_queries_are_bounded_and_rotate_through_the_members) {
   std::set<node_id> asked;
   for (std::uint64_t now = 0; now < 2 * peer_keys::round_ns; now += peer_keys::round_ns) {
     for (std::uint64_t id = 10'000; id > 4; --id) k.schedule_lookup(node_id{id});
-    EXPECT_TRUE(k.ask({}, now).empty());
+    EXPECT_TRUE(k.start_lookups({}, now).empty());
     ASSERT_TRUE(k.is_lookup_due(now));
-    const auto questions = k.ask(members, now);
+    const auto questions = k.start_lookups(members, now);
     ASSERT_EQ(questions.size(), peer_keys::lookups_max * peer_keys::members_per_round);
     EXPECT_EQ(questions.front().about, node_id{5});
     for (const auto& q : questions) asked.insert(q.to);
     k.schedule_lookup(n4);
     EXPECT_FALSE(k.is_lookup_due(now + peer_keys::round_ns - 1));
-    (void)k.ask(members, now);
+    (void)k.start_lookups(members, now);
   }
   EXPECT_EQ(asked.size(), members.size());
 }
@@ -145,7 +145,7 @@ class small_cluster {
       if (!h.is_on) continue;
       for (const auto& [as, key] : all_keys_) try_connect(h, as, key);
       try_connect(h, random_node(), "forged");
-      ask(id, h);
+      start_lookups(id, h);
       if (h.witness || (id != leader_ && !accepts(h, leader_))) continue;
       h.applied = std::min(last(), h.applied + random_() % 4);
       h.newest = std::max(h.newest, h.applied);
@@ -216,12 +216,12 @@ class small_cluster {
     ASSERT_TRUE(std::any_of(log_.begin() + static_cast<long>(at.newest), log_.end(), has_it))
         << key << " is wrongly accepted for node " << as.value();
   }
-  void ask(node_id id, host& h) {
+  void start_lookups(node_id id, host& h) {
     std::vector<node_id> connected;
     for (const auto& [other, peer] : hosts_)
       if (other != id && peer.is_on && accepts(h, other) && accepts(peer, id))
         connected.push_back(other);
-    for (const auto& [to, about] : h.keys.ask(connected, now_))
+    for (const auto& [to, about] : h.keys.start_lookups(connected, now_))
       if (const auto* known = hosts_.at(to).keys.find(about))
         save_if_changed(h, h.keys.apply_record(about, *known));
   }

@@ -20,7 +20,7 @@ constexpr node_id two{2};
 
 class cluster_ca : public ::testing::Test {
  protected:
-  void SetUp() override { ASSERT_TRUE(directory.found(two)); }
+  void SetUp() override { ASSERT_TRUE(directory.bootstrap(two)); }
   void TearDown() override { std::filesystem::remove_all(dir); }
 
   static std::string make_temporary_directory() {
@@ -53,7 +53,7 @@ TEST_F(cluster_ca, signs_a_non_expiring_certificate_for_the_nodes_key) {
 
 TEST_F(cluster_ca, creating_it_again_changes_nothing) {
   const auto before = text_of("authority.pem") + text_of("node.key") + text_of("node.pem");
-  ASSERT_TRUE(directory.found(two));
+  ASSERT_TRUE(directory.bootstrap(two));
   EXPECT_EQ(text_of("authority.pem") + text_of("node.key") + text_of("node.pem"), before);
   EXPECT_FALSE(directory.is_due(two));
 }

@@ -126,24 +126,24 @@ TEST(tls_credentials, errors_name_the_bad_file_and_give_a_hint) {
       {"no authority", "-", cert_of(good), good.key_pem(), wrong, "ca.pem: No such file", "path"},
       {"no certificate", ca_pem, "-", good.key_pem(), wrong, "own.pem: No such file", "path"},
       {"no key", ca_pem, cert_of(good), "-", wrong, "own.key: No such file", "path"},
-      {"empty", ca_pem, "", good.key_pem(), wrong, "own.pem holds no certificate", "PEM"},
+      {"empty", ca_pem, "", good.key_pem(), wrong, "own.pem contains no certificate", "PEM"},
       {"a key as certificate", ca_pem, good.key_pem(), good.key_pem(), wrong,
-       "own.pem holds no certificate", "PEM"},
+       "own.pem contains no certificate", "PEM"},
       {"broken", cert_of(good).substr(0, 200) + "\n-----END CERTIFICATE-----\n", cert_of(good),
-       good.key_pem(), wrong, "ca.pem holds no certificate", "PEM"},
+       good.key_pem(), wrong, "ca.pem contains no certificate", "PEM"},
       {"a certificate as key", ca_pem, cert_of(good), cert_of(good), wrong,
-       "own.key holds no private key", "pass phrase"},
+       "own.key contains no private key", "passphrase"},
       {"another key", ca_pem, cert_of(good), expired.key_pem(), wrong, "is not the key of",
        "generated with this certificate"},
       {"expired", ca_pem, cert_of(expired), expired.key_pem(), unfit, "own.pem has expired on 20",
-       "make a new one"},
-      {"too early", ca_pem, cert_of(early), early.key_pem(), unfit, "valid from 20", "clock"},
+       "issue a new certificate"},
+      {"too early", ca_pem, cert_of(early), early.key_pem(), unfit, "not valid before 20", "clock"},
       {"other authority", other.pem(), cert_of(good), good.key_pem(), unfit,
-       "not a valid certificate from the authority", "the same authority"},
+       "cannot be verified against the CA", "the same CA"},
       {"expired authority", expired_ca.pem(), cert_of(of_expired_ca), of_expired_ca.key_pem(),
-       unfit, "authority in", "make a new one"},
+       unfit, "CA certificate in", "issue a new certificate"},
       {"not for servers", ca_pem, cert_of(for_clients), for_clients.key_pem(), unfit,
-       "for this use", "the same authority"},
+       "for this use", "the same CA"},
   };
   for (const auto& r : rows) {
     const files f;
@@ -164,8 +164,8 @@ TEST(tls_credentials, errors_name_the_bad_file_and_give_a_hint) {
 TEST(tls_credentials, a_node_refuses_a_certificate_with_another_identity) {
   const test_authority ca;
   const std::tuple<issued, const char*> rows[] = {
-      {ca.node(3), "is the certificate of node 3, and this is node 2"},
-      {ca.client("ops"), "is the certificate of client ops, and this is node 2"},
+      {ca.node(3), "is the certificate of node 3, but this is node 2"},
+      {ca.client("ops"), "is the certificate of client ops, but this is node 2"},
       {ca.issue({}), "does not name a node or a client"},
       {ca.issue({.uris = {"blixard://node/2", "blixard://node/3"}}),
        "does not name a node or a client"}};
@@ -213,7 +213,7 @@ TEST(tls_credentials, invalid_new_files_are_reported_once_and_the_old_ones_stay_
   EXPECT_EQ(got->context(5 * s), first);
   ASSERT_EQ(reported.lines.size(), 1u);
   EXPECT_FALSE(reported.lines[0].first);
-  EXPECT_NE(reported.lines[0].second.find("own.pem holds no certificate"), std::string::npos);
+  EXPECT_NE(reported.lines[0].second.find("own.pem contains no certificate"), std::string::npos);
   f.put(ca, ca.node(3));  // valid files, but for another node
   EXPECT_EQ(got->context(7 * s), first);
   ASSERT_EQ(reported.lines.size(), 2u);

@@ -353,7 +353,8 @@ std::vector<refusal> refusals() {
   return {
       {"listener is another node", of(one), of(three), second, wrong,
        "node 3 where node 2 was expected", fine, ""},
-      {"listener is a client", of(one), of(ops), any, wrong, "client ops, not of a node", fine, ""},
+      {"listener is a client", of(one), of(ops), any, wrong, "client ops, not a node certificate",
+       fine, ""},
       {"listener has no identity", of(one), of(anonymous), any, wrong, "does not name a node", fine,
        ""},
       {"listener has two identities", of(one), of(both), any, wrong, "does not name a node", fine,
@@ -365,13 +366,13 @@ std::vector<refusal> refusals() {
       {"dialler expired", of(old), of(two), second, tls_failure::refused, "has expired",
        tls_failure::expired, "its certificate has expired"},
       {"listener expired", of(one), of(old), any, tls_failure::expired, "has expired",
-       tls_failure::refused, "of this side has expired"},
+       tls_failure::refused, "rejected the local certificate as expired"},
       {"dialler not valid yet", of(early), of(two), second, tls_failure::refused, "ended",
        tls_failure::expired, "not valid yet"},
       {"dialler of another CA", context_of(ca, &outsider), of(two), second, tls_failure::refused,
-       "from another authority", tls_failure::untrusted, "from another authority"},
+       "from a different CA", tls_failure::untrusted, "from a different CA"},
       {"listener of another CA", of(one), context_of(ca, &outsider), any, tls_failure::untrusted,
-       "from another authority", tls_failure::refused, "from another authority"},
+       "from a different CA", tls_failure::refused, "from a different CA"},
       {"no certificate", context_of(ca, nullptr), of(two), second, tls_failure::refused,
        "requires a certificate", tls_failure::no_certificate, "no certificate"},
       {"TLS 1.2 only", context_of(ca, &one, TLS1_2_VERSION), of(two), second, tls_failure::refused,
@@ -448,7 +449,7 @@ TEST(tls_stream, a_client_with_a_token_sends_nothing_to_a_node_that_its_ca_did_n
   const test_authority ca, other, later(&ca);
   const auto outsider = other.node(2), ours = ca.node(2), client = ca.client("ops");
   const auto old = ca.issue({.uris = {"blixard://node/2"}, .from_s = -3 * day_s, .to_s = -day_s});
-  const char* foreign = "not a node of the cluster that this word is for";
+  const char* foreign = "not a node of the cluster that issued this token";
   const auto refuses = [](const std::string& named, const std::shared_ptr<SSL_CTX>& node,
                           tls_failure what, const char* expected_text) {
     stream_pair p(tls_credentials::trusting(named)->context(1), node);
@@ -469,7 +470,7 @@ TEST(tls_stream, a_client_with_a_token_sends_nothing_to_a_node_that_its_ca_did_n
           with_chain(ca, ours, {ours.certificate.get()}), untrusted, foreign);
   refuses("", with_chain(ca, ours, {ca.certificate()}), untrusted, foreign);
   refuses(ca.token_fingerprint(), with_chain(ca, client, {ca.certificate()}),
-          tls_failure::wrong_identity, "not of a node");
+          tls_failure::wrong_identity, "not a node certificate");
   refuses(ca.token_fingerprint(), with_chain(ca, old, {ca.certificate()}), tls_failure::expired,
           "expired");
 }

@@ -62,12 +62,11 @@ TEST(token, reports_truncation_at_any_length) {
     const auto read = token::parse(text.substr(0, n));
     ASSERT_FALSE(read) << n;
     EXPECT_EQ(read.error().message,
-              "the token is cut: it ends after " + std::to_string(n) + " characters");
+              "the token is truncated: it ends after " + std::to_string(n) + " characters");
     EXPECT_FALSE(token::parse(text.substr(n))) << n;
   }
-  EXPECT_EQ(token::parse("").error().message, "this is not a word: a token begins with blx1");
-  EXPECT_EQ(token::parse(text + "a").error().message,
-            "the token has more characters than it should");
+  EXPECT_EQ(token::parse("").error().message, "this is not a token: a token starts with blx1");
+  EXPECT_EQ(token::parse(text + "a").error().message, "the token is too long");
 }
 
 TEST(token, with_one_wrong_character_is_rejected_and_not_echoed_in_the_error) {

@@ -145,7 +145,7 @@ TEST(tls_transport, a_peer_must_present_a_certificate) {
   const test_authority ca;
   const rejected_pair q(tls_credentials::trusting(ca.token_fingerprint()),
                         credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_error(), "it requires a certificate");
+  expect_in(q.dialler_error(), "it requires a client certificate");
   expect_in(q.listener_error(), "it has no certificate");
   EXPECT_GT(tls_failures(q.listener, tls_failure::no_certificate), 0u);
 }
@@ -159,15 +159,15 @@ TEST(tls_transport, a_node_certificate_is_valid_only_for_its_own_id) {
 TEST(tls_transport, nodes_with_different_cas_do_not_connect) {
   const test_authority ca, other;
   const rejected_pair q(credentials_of(other, other.node(1)), credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_error(), "another authority");
-  expect_in(q.listener_error(), "another authority");
+  expect_in(q.dialler_error(), "a different CA");
+  expect_in(q.listener_error(), "a different CA");
   EXPECT_GT(tls_failures(q.dialler, tls_failure::untrusted), 0u);
 }
 
 TEST(tls_transport, tls_on_only_one_side_is_reported_by_both) {
   const test_authority ca;
   const rejected_pair out(nullptr, credentials_of(ca, ca.node(2)));
-  expect_in(out.dialler_error(), "node 2 speaks TLS only");
+  expect_in(out.dialler_error(), "node 2 requires TLS");
   expect_in(out.listener_error(), "it does not use TLS");
   const rejected_pair in(credentials_of(ca, ca.node(1)), nullptr);
   expect_in(in.dialler_error(), "it does not use TLS");

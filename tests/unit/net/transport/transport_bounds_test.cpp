@@ -177,7 +177,7 @@ TEST(transport_bounds, a_split_hello_does_not_use_the_inbound_budget) {
   auto c = quick_config(node_id{1});
   c.inbound = &budget;
   node a{l, c};
-  ASSERT_TRUE(budget.take(routing::inbound_use::half_frames, limits::MiB / 2));
+  ASSERT_TRUE(budget.take(routing::inbound_use::partial_frames, limits::MiB / 2));
   raw_socket peer{a.where};
   const auto greeting = hello_bytes(2);
   peer.send_bytes(greeting.substr(0, greeting.size() - 3));
@@ -194,7 +194,7 @@ TEST(transport_bounds, with_the_budget_exhausted_partial_frames_are_shed_for_cli
   c.inbound = &budget;
   {
     node a{l, c};
-    ASSERT_TRUE(budget.take(routing::inbound_use::half_frames, limits::MiB / 2));
+    ASSERT_TRUE(budget.take(routing::inbound_use::partial_frames, limits::MiB / 2));
     raw_socket client{a.where}, peer{a.where};
     client.send_bytes(client_hello());
     peer.send_bytes(hello_bytes(2));
@@ -211,13 +211,13 @@ TEST(transport_bounds, with_the_budget_exhausted_partial_frames_are_shed_for_cli
       EXPECT_EQ(r.f->header().request, request_id{7});
       EXPECT_EQ(r.f->body().size(), from_client ? 0u : 3000u);
     }
-    EXPECT_EQ(budget.refused(routing::inbound_use::half_frames).get(), 1u);
-    budget.give_back(routing::inbound_use::half_frames, limits::MiB / 2);
+    EXPECT_EQ(budget.refused(routing::inbound_use::partial_frames).get(), 1u);
+    budget.give_back(routing::inbound_use::partial_frames, limits::MiB / 2);
     client.send_bytes(bytes.substr(0, 1000));
     ASSERT_TRUE(run_until(
-        l, [&] { return budget.bytes(routing::inbound_use::half_frames).get() == 3000; }));
+        l, [&] { return budget.bytes(routing::inbound_use::partial_frames).get() == 3000; }));
   }
-  EXPECT_EQ(budget.bytes(routing::inbound_use::half_frames).get(), 0u);
+  EXPECT_EQ(budget.bytes(routing::inbound_use::partial_frames).get(), 0u);
 }
 
 TEST(transport_bounds, many_clients_that_do_not_read_stay_within_the_bound_for_all_queues) {

@@ -59,7 +59,7 @@ class real_host : public ::testing::Test {
     if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
       GTEST_SKIP() << "needs root, for a network namespace";
     tool("ip link set lo up");
-    auto taken = reconciler::take();
+    auto taken = reconciler::acquire();
     if (!taken) GTEST_SKIP() << taken.error().message;
     auto n = fixture::node_of(1);
     n.set_level(1);
@@ -85,7 +85,7 @@ class real_host : public ::testing::Test {
   /// notification for.
   void poll_frequently() {
     host_net.reset();
-    auto again = reconciler::take();
+    auto again = reconciler::acquire();
     ASSERT_TRUE(again) << again.error().message;
     begin(std::move(*again), std::chrono::milliseconds{300});
   }
@@ -100,7 +100,7 @@ class real_host : public ::testing::Test {
     spec.add_nics()->set_network(network);
     f.create(spec, 1);
     host_net.reset();
-    return reconciler::take();
+    return reconciler::acquire();
   }
   static std::string tool(const std::string& line) {
     return run_tool({find_tool("sh"), "-c", line}).output;
@@ -257,7 +257,7 @@ TEST_F(real_host, error_output_of_tools_appears_only_in_the_log) {
   eventually("a problem is reported", [this] { return !host_net->problems().empty(); });
   EXPECT_THAT(
       host_net->problems(),
-      ::testing::ElementsAre("the host refuses part of the network setup: see the node's log"));
+      ::testing::ElementsAre("part of the network setup failed on this host: see the node's log"));
   ::poll(nullptr, 0, 2000);
   EXPECT_THAT(host_net->problems(), ::testing::SizeIs(1)) << "no external removal must be reported";
   tool("ip link del other");
@@ -289,7 +289,7 @@ TEST_F(real_host, another_user_cannot_open_a_vms_tap) {
   tool("ip tuntap add dev anybody mode tap vnet_hdr");
   EXPECT_THAT(opens("anybody"), ::testing::AnyOf(0, 1))
       << "some kernels deny access even to a tap without an owner";
-  EXPECT_TRUE(vm::own_tap("anybody"));
+  EXPECT_TRUE(vm::set_tap_owner("anybody"));
   EXPECT_EQ(opens("anybody"), 1);
 }
 
@@ -355,7 +355,7 @@ TEST_F(real_host, a_tap_still_open_after_its_vm_left_is_set_down_and_can_be_reus
 
   EXPECT_EQ(ours->apply(without, here), "");
   qemu->reset();
-  ours->own_taps();
+  ours->set_tap_owners();
   EXPECT_EQ(::if_nametoindex(tap.c_str()), 0U);
 }
 
@@ -465,7 +465,7 @@ TEST_F(real_host, each_table_is_monitored_and_is_deleted_when_unused) {
   }
   f.node_down(1);  // the VM leaves while the daemon is down
   ours = tl::unexpected(make_error(errc::unsupported, ""));
-  ours = reconciler::take();
+  ours = reconciler::acquire();
   ASSERT_TRUE(ours);
   ASSERT_EQ(plan_for(all(), here).bridge_filter, "");
   EXPECT_EQ(ours->apply(plan_for(all(), here), here), "");
@@ -481,7 +481,7 @@ TEST_F(real_host, any_removed_configuration_is_detected_and_restored) {
   state::set_reach(second, {pb::Node::REACH_ALL, true});
   f.register_node(second);
   f.create("far", 2);
-  auto ours = reconciler::take();
+  auto ours = reconciler::acquire();
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .address = "0.0.0.0", .has_ipv6 = true};
   const auto wanted = plan_for(all(), here);
@@ -549,12 +549,12 @@ TEST_F(real_host, a_program_that_repeatedly_removes_configuration_is_reported) {
 TEST_F(real_host, no_interfaces_are_created_if_the_firewall_policy_fails_to_load) {
   host_net.reset();
   f.create("web", 1);
-  auto ours = reconciler::take();
+  auto ours = reconciler::acquire();
   ASSERT_TRUE(ours);
   const host here{.self = node_id{1}, .address = "0.0.0.0"};
   auto wanted = plan_for(all(), here);
   const auto good = std::exchange(wanted.filter, "no table");
-  EXPECT_THAT(ours->apply(wanted, here), HasSubstr("creates no links"));
+  EXPECT_THAT(ours->apply(wanted, here), HasSubstr("does not create interfaces"));
   EXPECT_THAT(tool("ip link"), Not(HasSubstr("bx")));
   wanted.filter = good;
   EXPECT_EQ(ours->apply(wanted, here), "");

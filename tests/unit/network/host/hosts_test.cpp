@@ -68,7 +68,7 @@ class hosts : public ::testing::Test {
   }
   static void start(std::uint64_t id, test_host& h, bool has_ipv6 = true) {
     h.where.in([&] {
-      auto taken = reconciler::take();
+      auto taken = reconciler::acquire();
       ASSERT_TRUE(taken) << taken.error().message;
       h.host_net =
           std::make_unique<host_network>(std::move(*taken),
@@ -383,9 +383,9 @@ TEST_F(hosts, a_node_can_probe_whether_its_vm_listens_on_a_port) {
     return all.at(1).where.in([&] { return all.at(1).host_net->probe_port(address, port); });
   };
   eventually("the probe reaches the VM", [&] {
-    return probe(ntohs(own.sin_port)).find("something listens there") != std::string::npos;
+    return probe(ntohs(own.sin_port)).find("the port is open") != std::string::npos;
   });
-  EXPECT_THAT(probe(1), HasSubstr("nothing listens there"));
+  EXPECT_THAT(probe(1), HasSubstr("no program in the VM listens"));
 }
 
 TEST_F(hosts, a_guest_that_floods_its_node_does_not_affect_other_guests) {

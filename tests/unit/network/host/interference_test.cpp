@@ -26,7 +26,7 @@ TEST(interference, repeated_interference_is_reported_with_a_fix) {
   EXPECT_THAT(u.messages(begin + 1min), IsEmpty());
   EXPECT_TRUE(u.note(component::routes, "", "", begin + 2min));
   EXPECT_THAT(u.messages(begin + 2min),
-              ElementsAre("systemd-networkd keeps removing addresses and routes of VMs: set "
+              ElementsAre("systemd-networkd keeps removing VM addresses and routes: set "
                           "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` under "
                           "[Network] in /etc/systemd/networkd.conf"));
   EXPECT_FALSE(u.note(component::routes, "", "", begin + 3min))

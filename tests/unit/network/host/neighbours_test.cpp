@@ -46,7 +46,7 @@ class neighbours : public ::testing::Test {
   }
   void start() {
     at["host"].in([&] {
-      auto taken = reconciler::take();
+      auto taken = reconciler::acquire();
       ASSERT_TRUE(taken) << taken.error().message;
       host_net = std::make_unique<host_network>(
           std::move(*taken), here, [](const std::string& level, const std::string& line) {

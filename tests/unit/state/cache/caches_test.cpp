@@ -34,7 +34,7 @@ using inventory_ptr = std::shared_ptr<const state::inventory>;
 /// Returns the cached decision, or computes it synchronously on a cache miss.
 pb::Decision decide(placement_cache& cache, const inventory_ptr& in, const pb::VmSpec& spec,
                     const state::plan_options& options, std::uint64_t now_ns) {
-  const auto answer = cache.ask(in, spec, options, 1, now_ns);
+  const auto answer = cache.lookup_or_plan(in, spec, options, 1, now_ns);
   if (const auto* known = std::get_if<placement_cache::value>(&answer)) return (*known)->decision();
   const auto& job = std::get<placement_cache::job>(answer);
   const auto found = job->run();
@@ -150,10 +150,10 @@ TEST(placement_cache, a_thousand_concurrent_callers_share_one_plan) {
   auto spec = fixture::spec_of("a");
   state::fill_defaults(spec);
   const auto in = f.sm.inventory();
-  const auto first = cache.ask(in, spec, {}, 1, 0);
+  const auto first = cache.lookup_or_plan(in, spec, {}, 1, 0);
   const auto& job = std::get<placement_cache::job>(first);
   for (waiter_id w = 2; w <= 1000; ++w)
-    ASSERT_TRUE(std::holds_alternative<joined>(cache.ask(in, spec, {}, w, 0)));
+    ASSERT_TRUE(std::holds_alternative<joined>(cache.lookup_or_plan(in, spec, {}, w, 0)));
   EXPECT_EQ(cache.stats().in_flight.get(), 1);
   const auto waiters = cache.finish(*job, job->run(), 0);
   ASSERT_EQ(waiters.size(), 1000U);
@@ -175,8 +175,8 @@ TEST(placement_cache, a_job_owns_its_inputs) {
     state::fill_defaults(spec);
     const std::vector<std::uint64_t> gave_up{1};
     expected = state::plan(*f.sm.inventory(), spec, {.avoid = gave_up});
-    job =
-        std::get<placement_cache::job>(cache.ask(f.sm.inventory(), spec, {.avoid = gave_up}, 1, 0));
+    job = std::get<placement_cache::job>(
+        cache.lookup_or_plan(f.sm.inventory(), spec, {.avoid = gave_up}, 1, 0));
   }
   EXPECT_EQ((*job)->run()->decision().SerializeAsString(), expected.SerializeAsString());
 }
@@ -190,13 +190,14 @@ TEST(placement_cache, beyond_the_in_flight_limit_each_caller_plans_and_the_resul
   std::vector<placement_cache::job> jobs;
   for (std::uint32_t i = 0; i <= limits::cache_flights_max; ++i) {
     spec.set_vcpus(i + 1);
-    jobs.push_back(std::get<placement_cache::job>(cache.ask(f.sm.inventory(), spec, {}, i + 1, 0)));
+    jobs.push_back(
+        std::get<placement_cache::job>(cache.lookup_or_plan(f.sm.inventory(), spec, {}, i + 1, 0)));
   }
   EXPECT_EQ(cache.stats().in_flight.get(), limits::cache_flights_max);
   EXPECT_THAT(cache.finish(*jobs.back(), jobs.back()->run(), 0),
               ElementsAre(limits::cache_flights_max + 1));
   EXPECT_TRUE(std::holds_alternative<placement_cache::value>(
-      cache.ask(f.sm.inventory(), spec, {}, 9999, 0)));
+      cache.lookup_or_plan(f.sm.inventory(), spec, {}, 9999, 0)));
 }
 
 TEST(placement_cache, large_shapes_are_evicted_to_limit_memory_use) {
@@ -251,7 +252,7 @@ std::optional<pb::Summary> recount(const machine& sm, node_id node) {
   for (std::uint64_t id = 1; id <= sm.applied_index().value(); ++id) {
     const auto vm = sm.vm(vm_id{id});
     if (!vm) continue;
-    const auto slot = state::slot_of(*vm);
+    const auto slot = state::reserved_node_of(*vm);
     const auto disks = vm->spec().disk_bytes() + vm->spec().attached_bytes();
     if (!vm->disks().empty())
       for (const auto& copy : vm->disks(0).copies())

@@ -84,10 +84,10 @@ TEST(condition, metric_labels_match_the_condition_names) {
 TEST(condition, an_unreachable_node_is_not_healthy_and_adds_no_capacity) {
   fixture f;
   for (const std::uint64_t id : {1, 2, 3}) f.register_node(id);
-  const node_observer see = [](node_id id) {
+  const node_observer observer = [](node_id id) {
     return node_observation{.answers = id == node_id{1}};
   };
-  const auto seen = count_nodes(*f.sm.inventory(), see);
+  const auto seen = count_nodes(*f.sm.inventory(), observer);
   EXPECT_EQ(seen.healthy, 1U);
   EXPECT_EQ(seen.capacity.vcpus, 8U);
   EXPECT_EQ(seen.nodes[static_cast<std::size_t>(condition::unreachable)], 2U);
@@ -99,8 +99,8 @@ TEST(condition, a_disk_that_cannot_be_written_has_no_free_space) {
   fixture f;
   f.register_node(1);
   ASSERT_EQ(count_nodes(*f.sm.inventory(), {}).capacity.disk_bytes, 100 * GiB);
-  const node_observer see = [](node_id) { return node_observation{.disk_full = true}; };
-  const auto seen = count_nodes(*f.sm.inventory(), see);
+  const node_observer observer = [](node_id) { return node_observation{.disk_full = true}; };
+  const auto seen = count_nodes(*f.sm.inventory(), observer);
   EXPECT_EQ(seen.capacity.disk_bytes, 0U);
   EXPECT_EQ(seen.capacity.vcpus, 8U);
   EXPECT_EQ(seen.healthy, 0U);
@@ -109,12 +109,12 @@ TEST(condition, a_disk_that_cannot_be_written_has_no_free_space) {
 TEST(condition, node_list_and_node_show_report_the_same_condition) {
   fixture f;
   for (const std::uint64_t id : {1, 2}) f.register_node(id);
-  const node_observer see = [](node_id id) {
+  const node_observer observer = [](node_id id) {
     return node_observation{.answers = id == node_id{1}};
   };
   pb::Query all;
   all.mutable_node_list();
-  auto list = f.sm.list(all, {.without_lease = {}, .see = see});
+  auto list = f.sm.list(all, {.without_lease = {}, .observer = observer});
   while (list->proceed()) {
   }
   std::string bytes;
@@ -127,7 +127,7 @@ TEST(condition, node_list_and_node_show_report_the_same_condition) {
   pb::Query one;
   one.mutable_node_show()->set_id(2);
   auto shown = f.ask(one);
-  show_conditions(see, shown);
+  show_conditions(observer, shown);
   EXPECT_EQ(shown.nodes().nodes(0).condition(), "unreachable");
 }
 
@@ -150,8 +150,9 @@ TEST(condition, a_placement_refusal_names_the_condition_and_a_fix) {
   disk.mutable_node_disk()->set_full(true);
   disk.mutable_node_disk()->set_read_only(true);
   f.run(disk);
-  EXPECT_EQ(refusal(),
-            "has a data directory that cannot be written > let node 1 write its data directory");
+  EXPECT_EQ(
+      refusal(),
+      "has a data directory that cannot be written > make the data directory of node 1 writable");
   f.disk_full(1, false);
   pb::Command drain;
   drain.mutable_node_drain()->set_node(1);

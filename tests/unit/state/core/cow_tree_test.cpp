@@ -199,7 +199,7 @@ TEST(cow_tree, descend_and_put_at_are_equivalent_to_put) {
   for (int i = 0; i < 5000; ++i) {
     const std::string key = hard_key(random);
     const auto where = t.descend(std::string_view{key});
-    t.look(where);
+    t.prefetch_match(where);
     text_item old;
     const auto existing = model.find(key);
     ASSERT_EQ(t.put_at(where, {key, i}, &old), existing == model.end());

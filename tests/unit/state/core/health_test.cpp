@@ -78,7 +78,7 @@ TEST_F(checked_vm, rejects_an_invalid_check) {
   EXPECT_EQ(vm().spec().SerializeAsString(), before);
   EXPECT_EQ(error_of("vm_create { spec { name: 'p' process { argv: 'x' } "
                      "health { kind: EXEC command: 'true' } } }"),
-            "a process has no guest, and no agent that could check it");
+            "the process backend has no guest agent to run this health check");
 }
 
 TEST_F(checked_vm, receives_traffic_only_while_healthy) {
@@ -87,7 +87,7 @@ TEST_F(checked_vm, receives_traffic_only_while_healthy) {
   EXPECT_FALSE(receives_traffic(vm()) || is_running_healthy(vm()));
   report_health(pb::PHASE_RUNNING, pb::HEALTH_WELL);
   EXPECT_TRUE(receives_traffic(vm()) && is_running_healthy(vm()));
-  EXPECT_EQ(vm().events().rbegin()->text(), "is well");
+  EXPECT_EQ(vm().events().rbegin()->text(), "is healthy");
   f.node_down(vm().node());
   EXPECT_EQ(vm().health(), pb::HEALTH_UNKNOWN);
   EXPECT_FALSE(receives_traffic(vm()));
@@ -102,7 +102,8 @@ TEST_F(checked_vm, stays_unhealthy_across_restarts_and_nodes_until_it_recovers_o
   report_health(pb::PHASE_RUNNING, pb::HEALTH_STARTING);
   EXPECT_EQ(vm().health(), pb::HEALTH_UNWELL);
   EXPECT_EQ(vm().health_ms(), 5000);
-  EXPECT_EQ(vm().health_reason(), "unwell after 3 failed checks: port 80 answers with status 503");
+  EXPECT_EQ(vm().health_reason(),
+            "unhealthy after 3 failed checks: port 80 responds with status 503");
   report_health(pb::PHASE_RUNNING, pb::HEALTH_WELL);
   EXPECT_EQ(vm().health_reason(), "");
   report_health(pb::PHASE_RUNNING, pb::HEALTH_UNWELL);
@@ -156,7 +157,7 @@ TEST_F(checked_vm, guest_access_requires_operator_and_checking_a_process_require
   for (const std::string check : {"kind: TCP port: 22", "path: '/other'"})
     EXPECT_THAT(
         error_of("vm_set { name: 'p' spec { health { " + check + " } } } who { name: 'olga' }"),
-        ::testing::HasSubstr("--health of a process of the host"));
+        ::testing::HasSubstr("--health for a host process"));
 }
 
 }  // namespace

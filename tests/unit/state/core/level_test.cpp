@@ -49,7 +49,7 @@ TEST(level, the_leader_vouches_for_the_level_of_a_witness) {
   l.add(1, 1);
 
   l.add(2, 0);
-  EXPECT_EQ(members_behind(*l.sm.inventory(), 1), std::vector{node_id{2}});
+  EXPECT_EQ(members_below_level(*l.sm.inventory(), 1), std::vector{node_id{2}});
   EXPECT_EQ(code_of(l.raise(1, {2})), errc::ok);
 }
 

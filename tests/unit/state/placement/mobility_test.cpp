@@ -57,7 +57,8 @@ TEST_F(mixed_cluster,
   f.place(f.vm("web").id(), f.vm("web").generation(), 2);
   EXPECT_EQ(machine("web"), "Haswell 39 pc-q35-7.2");
   EXPECT_EQ(f.vm("web").events().rbegin()->text(),
-            "gets CPU model Haswell and machine type pc-q35-7.2: node 2 lacks what it had");
+            "gets CPU model Haswell and machine type pc-q35-7.2: node 2 does not support its "
+            "previous CPU model or machine type");
 }
 
 TEST_F(mixed_cluster, a_vm_from_an_earlier_release_keeps_its_cpu_until_vm_set_changes_it) {
@@ -77,22 +78,22 @@ TEST_F(mixed_cluster, a_vm_from_an_earlier_release_keeps_its_cpu_until_vm_set_ch
   EXPECT_EQ(machine("old"), "Skylake 46 pc-q35-9.2");
   EXPECT_EQ(describe::sentence_for(
                 cold_migration_reason(f.vm("old"), f.node(2), f.node(1), limits::level)),
-            "it has the CPU of its host until its next start");
+            "it uses the host's CPU model until its next start");
 }
 
 TEST_F(mixed_cluster, an_explicit_cpu_model_is_a_placement_requirement) {
   join_node(1, old_host);
   const auto refused = f.create(from_text<pb::VmSpec>("name: 'web' cpu: 'Skylake'"));
   EXPECT_EQ(code_of(refused), errc::unplaceable);
-  EXPECT_EQ(refused.hint(), "ask for --cpu Haswell instead, which node 1 has");
+  EXPECT_EQ(refused.hint(), "use --cpu Haswell instead, which node 1 has");
   create_running("web", 1);
   EXPECT_EQ(set_cpu("web", "Skylake").message(),
-            "node 1 lacks CPU model Skylake (its best is Haswell)");
-  EXPECT_EQ(set_cpu("web", "max,+x").message(), "'max,+x' is no CPU model");
+            "node 1 does not support CPU model Skylake (its best is Haswell)");
+  EXPECT_EQ(set_cpu("web", "max,+x").message(), "'max,+x' is not a valid CPU model name");
   EXPECT_EQ(set_cpu("web", "Nehalem").vm().machine().cpu(), "Nehalem");
   EXPECT_EQ(
       f.create(from_text<pb::VmSpec>("name: 'p' cpu: 'host' process { argv: 'x' }")).message(),
-      "a process has the CPU of its host");
+      "a process always uses the CPU of its host");
 }
 
 TEST_F(mixed_cluster, migration_prefers_a_node_that_allows_live_migration) {
@@ -120,24 +121,24 @@ TEST(live_migration_blocker, names_the_node_and_the_reason) {
       {"phase: PHASE_PAUSED", old_host, ""},
       {"started_as { type: 'microvm' }", new_host, ""},
       {"backend: BACKEND_PROCESS", new_host, "it is a process, not a virtual machine"},
-      {"phase: PHASE_STARTING", new_host, "it does not run"},
+      {"phase: PHASE_STARTING", new_host, "it is not running"},
       {"spec { disk_bytes: 1 copies: 1 } disks { copies { node: 1 } }", new_host,
-       "its disk has only one copy"},
+       "its disk has only one replica"},
       {"spec { ports { host: 80 guest: 80 } }", new_host,
        "its ports are forwarded by QEMU, because node 1 has no network for VMs"},
       {"", new_host + " reach: REACH_ALL", "node 1 has no network for VMs, and node 2 has one"},
       {"", "", "node 2 does not offer QEMU"},
       {"", emulating_host, "node 1 runs guests with kvm, and node 2 runs guests with tcg"},
       {"", "accelerator: 'kvm' qemu { vendor: 'AMD' }",
-       "node 1 has a processor by Intel, and node 2 has a processor by AMD"},
-      {"started_as { cpu: 'Skylake' }", old_host, "node 2 lacks its CPU model Skylake"},
+       "node 1 has a CPU from Intel, and node 2 has a CPU from AMD"},
+      {"started_as { cpu: 'Skylake' }", old_host, "node 2 does not support its CPU model Skylake"},
       {"started_as { address_bits: 46 }", old_host,
-       "the processor of node 2 has 39 address bits, and the guest has 46"},
+       "the CPU of node 2 has 39 address bits, but the guest needs 46"},
       {"started_as { type: 'pc-q35-9.2' }", old_host,
-       "QEMU 7.2.0 on node 2 lacks its machine type pc-q35-9.2"},
+       "QEMU 7.2.0 on node 2 does not support its machine type pc-q35-9.2"},
       {"started_as { type: 'microvm' }", old_host,
-       "its machine type needs the same QEMU on both nodes: node 1 has 9.2.0, and node 2 has "
-       "7.2.0"},
+       "its machine type needs the same QEMU version on both nodes: node 1 has 9.2.0, and node 2 "
+       "has 7.2.0"},
   };
   const auto from = from_text<pb::Node>("id: 1 " + new_host);
   for (const auto& r : rows) {
@@ -149,10 +150,10 @@ TEST(live_migration_blocker, names_the_node_and_the_reason) {
   }
   auto vm = from_text<pb::Vm>(migratable);
   EXPECT_EQ(describe::sentence_for(cold_migration_reason(vm, from, from, 1)),
-            "a member of the cluster has an older program");
+            "a node of the cluster runs an older version");
   vm.mutable_started_as()->clear_cpu();
   EXPECT_EQ(describe::sentence_for(cold_migration_reason(vm, from, from, limits::level)),
-            "it has the CPU of its host");
+            "it uses the host's CPU model");
 }
 
 }  // namespace

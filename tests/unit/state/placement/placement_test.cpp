@@ -70,7 +70,7 @@ std::vector<std::uint64_t> ranked_nodes(const pb::Decision& d) {
 /// Plans a placement and adds the text that feature levels 0 and 1 store in the decision.
 pb::Decision planned(const inventory& in, const pb::VmSpec& spec,
                      const plan_options& options = {}) {
-  return in_level(plan(in, spec, options), in.level);
+  return decision_at_level(plan(in, spec, options), in.level);
 }
 
 std::string reasons(const pb::Decision& d, std::uint64_t node) {

@@ -92,7 +92,7 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
     const auto vm = sm.vm(vm_id{id});
     if (!vm) continue;
     ++phases[static_cast<std::size_t>(vm->phase())];
-    const auto slot = slot_of(*vm);
+    const auto slot = reserved_node_of(*vm);
     const auto& s = vm->spec();
     if (!vm->disks().empty())
       for (const auto& copy : vm->disks(0).copies())

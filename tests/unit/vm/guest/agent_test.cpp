@@ -60,8 +60,8 @@ struct agent_channel : ::testing::Test {
   std::uint64_t now_ms = 1000;
   texts answers;
 
-  void ask(const std::string& command) {
-    channel.ask(
+  void submit(const std::string& command) {
+    channel.submit(
         {.command = command},
         [this](const agent_response& a) {
           answers.emplace_back(a ? *a : to_string(a.error().code));
@@ -103,8 +103,8 @@ struct agent_channel : ::testing::Test {
 };
 
 TEST_F(agent_channel, sends_one_request_at_a_time_and_disconnects_when_idle) {
-  ask("a");
-  ask("b");
+  submit("a");
+  submit("b");
   complete_sync();
   EXPECT_EQ(received(), request_line("a"));
   reply("1");
@@ -117,8 +117,8 @@ TEST_F(agent_channel, sends_one_request_at_a_time_and_disconnects_when_idle) {
 }
 
 TEST_F(agent_channel, sends_no_command_to_an_agent_that_does_not_respond) {
-  ask("guest-exec");
-  ask("behind-it");
+  submit("guest-exec");
+  submit("behind-it");
   EXPECT_EQ(received().find("guest-exec"), std::string::npos);
   now_ms = channel.deadline().value();
   EXPECT_EQ(received(), "");
@@ -127,11 +127,11 @@ TEST_F(agent_channel, sends_no_command_to_an_agent_that_does_not_respond) {
 }
 
 TEST_F(agent_channel, does_not_mistake_a_late_reply_for_the_reply_to_the_next_request) {
-  ask("slow");
+  submit("slow");
   complete_sync();
   EXPECT_EQ(received(), request_line("slow"));
   channel.work(now_ms += 5000);
-  ask("next");
+  submit("next");
   complete_sync();
   EXPECT_EQ(received(), request_line("next"));
   reply("2");
@@ -140,7 +140,7 @@ TEST_F(agent_channel, does_not_mistake_a_late_reply_for_the_reply_to_the_next_re
 }
 
 TEST_F(agent_channel, sends_a_freeze_ahead_of_queued_requests_and_holds_them_until_the_thaw) {
-  ask("a");
+  submit("a");
   channel.freeze(now_ms);
   complete_sync();
   EXPECT_EQ(received(), request_line("guest-fsfreeze-freeze"));
@@ -211,7 +211,7 @@ TEST_F(agent_channel, does_not_thaw_a_guest_that_has_exited) {
 
 TEST_F(agent_channel, disconnects_from_an_agent_that_floods_the_channel) {
   for (const std::size_t more : {0U, 1U}) {
-    ask("a");
+    submit("a");
     complete_sync();  // sends two lines; the reply below is the third
     EXPECT_EQ(received(), request_line("a"));
     const std::string noise(guest_agent::lines_max - 3 + more, '\n');
@@ -224,7 +224,7 @@ TEST_F(agent_channel, disconnects_from_an_agent_that_floods_the_channel) {
 }
 
 TEST_F(agent_channel, limits_queued_requests_and_fails_them_when_the_guest_exits) {
-  for (std::size_t i = 0; i <= guest_agent::waiting_max; ++i) ask("a");
+  for (std::size_t i = 0; i <= guest_agent::waiting_max; ++i) submit("a");
   EXPECT_EQ(answers, texts{"unavailable"});
   channel.reset();
   EXPECT_EQ(answers.size(), guest_agent::waiting_max + 1);
@@ -306,7 +306,8 @@ TEST_F(agent_operations, a_chunk_must_have_the_requested_length_and_the_file_is_
   EXPECT_FALSE(transfer(1, ""));
   replies["guest-file-write"] = R"({"count":2})";
   EXPECT_EQ(transfer(0, "ab").value().bytes(), 2U);
-  EXPECT_EQ(transfer(0, "abc").error().message, "not all was written: is its disk full?");
+  EXPECT_EQ(transfer(0, "abc").error().message,
+            "the write was incomplete: is the guest's disk full?");
   EXPECT_EQ(questions.back().command, "guest-file-close");
   replies["guest-file-close"] = tl::unexpected(make_error(errc::invalid_argument, "no space"));
   EXPECT_EQ(transfer(0, "ab").error().message, "no space");

@@ -149,21 +149,21 @@ TEST_F(identity, prepare_runs_one_command_that_installs_the_clone_tool_and_lists
 }
 
 TEST_F(identity, a_failed_prepare_reports_the_reason) {
-  const std::string not_held = "the guest's programs could not be held still: ";
+  const std::string not_held = "the guest's processes could not be frozen: ";
   const std::string not_linux =
-      "only a copy of Linux on x86-64 gets its own identity, and the guest is none: ";
+      "a clone can get its own identity only if the guest is Linux on x86-64: ";
   set_command_result(0, "its Linux is too old");
   EXPECT_EQ(prepare(), not_held + "its Linux is too old");
   set_command_result(1, "", "cat: no space\xff\nmore");
   EXPECT_EQ(prepare(), not_held + "cat: no space?");
   set_command_result(0, "");
-  EXPECT_EQ(prepare(), not_held + "what was to hold them has ended");
+  EXPECT_EQ(prepare(), not_held + "the clone tool exited without a result");
   set_command_result(64, "FreeBSD amd64\n");
   EXPECT_EQ(prepare(), not_linux + "FreeBSD amd64");
   status = {{"exited", false}};
-  EXPECT_EQ(prepare(), not_held + "it has taken too long");
+  EXPECT_EQ(prepare(), not_held + "the operation timed out");
   unanswered = "guest-exec-status";
-  EXPECT_EQ(prepare(), not_held + "its agent does not answer");
+  EXPECT_EQ(prepare(), not_held + "its agent does not respond");
   refuse("guest-exec", errc::invalid_argument, "Failed to execute (No such file or directory)");
   EXPECT_EQ(prepare(), not_linux + "it has no /bin/sh");
 }
@@ -171,12 +171,12 @@ TEST_F(identity, a_failed_prepare_reports_the_reason) {
 TEST_F(identity, nothing_is_frozen_if_the_agent_could_not_release_it) {
   disabled = "guest-file-write";
   EXPECT_EQ(prepare(),
-            "the guest's agent forbids a command that gives a copy its own identity: "
+            "the guest agent blocks a command that is needed to give a clone its own identity: "
             "guest-file-write");
   agent_starts_ms = UINT64_MAX;
   EXPECT_EQ(prepare(),
-            "no agent (qemu-guest-agent) ran in the guest, so its copies would share keys, random "
-            "numbers and addresses (the default guest gets one by `blixard guest --agent`)");
+            "no guest agent (qemu-guest-agent) was running, so clones would share keys, random "
+            "numbers and addresses (`blixard guest --agent` adds the agent to the default guest)");
   EXPECT_THAT(commands, IsEmpty());
 }
 
@@ -203,19 +203,19 @@ TEST_F(identity, renew_sends_the_identity_and_current_time_without_starting_a_pr
 }
 
 TEST_F(identity, a_failed_renew_reports_the_reason_in_time_and_leaves_no_file_open) {
-  const std::string not_renewed = "the copy did not get its own identity: ";
+  const std::string not_renewed = "the clone did not get its own identity: ";
   clone_tool_reply = "/etc/blixard/renew.d/app has ended with 3";
   EXPECT_EQ(renew(), not_renewed + clone_tool_reply);
   clone_tool_replies_ms = UINT64_MAX;
   const auto began_ms = now_ms;
-  EXPECT_EQ(renew(), not_renewed + "it has taken too long");
+  EXPECT_EQ(renew(), not_renewed + "the operation timed out");
   EXPECT_EQ(now_ms, began_ms + identity_step::within_ms);
   EXPECT_LT(reads, 300);
   refuse("guest-file-write", errc::timeout, "it does not answer");
   EXPECT_EQ(renew(), not_renewed + "it does not answer");
   EXPECT_THAT(open_files, IsEmpty());
   refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
-  EXPECT_EQ(renew(), not_renewed + "its programs were not held when its memory was saved");
+  EXPECT_EQ(renew(), not_renewed + "its programs were not frozen when its memory was saved");
   agent_starts_ms = UINT64_MAX;
   EXPECT_EQ(renew(), not_renewed + "no agent runs");
 }
@@ -227,8 +227,10 @@ TEST_F(identity, release_succeeds_if_nothing_is_frozen_and_keeps_trying_on_a_pau
   EXPECT_NE(orders[0].entropy, clone_tool::order{}.entropy);
   refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
   EXPECT_EQ(release(), "");
-  refuse("guest-file-open", errc::unavailable, "the guest does not run");
-  EXPECT_EQ(release(), "the guest's programs go on only within a minute: it has taken too long");
+  refuse("guest-file-open", errc::unavailable, "the guest is not running");
+  EXPECT_EQ(release(),
+            "the guest's processes could not be unfrozen, and will resume within a minute: the "
+            "operation timed out");
   agent_starts_ms = UINT64_MAX;
   EXPECT_EQ(release(), "");
 }

@@ -52,7 +52,7 @@ TEST_F(health_evaluation, a_slowly_booting_guest_is_healthy_after_its_first_pass
 TEST_F(health_evaluation, a_guest_that_never_passes_is_unhealthy_after_the_boot_grace_period) {
   EXPECT_EQ(time_until(pb::HEALTH_UNWELL, false), 300'000U);
   EXPECT_EQ(describe::sentence_for(evaluator.why()),
-            "not well within 300 s of its start: port 80 refuses the connection");
+            "not healthy within 300 s of starting: port 80 refuses the connection");
   EXPECT_EQ(evaluator.was_healthy_ms(), 0U);
 }
 
@@ -61,7 +61,7 @@ TEST_F(health_evaluation, only_consecutive_failures_make_a_vm_unhealthy) {
     ASSERT_EQ(check(passes), pb::HEALTH_WELL);
   EXPECT_EQ(check(false), pb::HEALTH_UNWELL);
   EXPECT_EQ(describe::sentence_for(evaluator.why()),
-            "unwell after 3 failed checks: port 80 refuses the connection");
+            "unhealthy after 3 failed checks: port 80 refuses the connection");
   EXPECT_EQ(evaluator.was_healthy_ms(), 60'000U);
 }
 
@@ -124,9 +124,9 @@ TEST(an_unhealthy_vm, is_restarted_until_the_limit_and_a_long_healthy_run_resets
     lifecycle_state.exited({}, now_ms += 1000);
     return lifecycle_state.reason();
   };
-  EXPECT_EQ(run(0), "unwell after 3 failed checks (restart 1 of 3 in 5 s)");
-  EXPECT_EQ(run(299'000), "unwell after 3 failed checks (restart 2 of 3 in 10 s)");
-  EXPECT_EQ(run(300'000), "unwell after 3 failed checks (restart 1 of 3 in 5 s)");
+  EXPECT_EQ(run(0), "unhealthy after 3 failed checks (restart 1 of 3 in 5 s)");
+  EXPECT_EQ(run(299'000), "unhealthy after 3 failed checks (restart 2 of 3 in 10 s)");
+  EXPECT_EQ(run(300'000), "unhealthy after 3 failed checks (restart 1 of 3 in 5 s)");
   for (int i = 0; i < 3; ++i) run(0);
   EXPECT_EQ(lifecycle_state.now(), condition::gave_up);
 }
@@ -211,7 +211,7 @@ TEST_F(checked_port, a_tcp_check_passes_if_a_server_listens) {
   ::listen(server.get(), 4);
   EXPECT_EQ(describe::sentence_for(begin(pb::HealthCheck::TCP).result(0).value()), "");
   EXPECT_EQ(describe::sentence_for(begin(pb::HealthCheck::HTTP).result(5000).value()),
-            "port 80 does not answer within 5 s");
+            "port 80 does not respond within 5 s");
 }
 
 TEST_F(checked_port, an_http_check_depends_on_the_status_code) {
@@ -219,9 +219,9 @@ TEST_F(checked_port, an_http_check_depends_on_the_status_code) {
   EXPECT_TRUE(request.starts_with("GET /up?x=1 HTTP/1.1\r\nHost: 127.0.0.1:")) << request;
   EXPECT_EQ(result_for_reply("HTTP/1.0 399\r\n\r\n" + std::string(port_check::read_max_bytes, 'x')),
             "");
-  EXPECT_EQ(result_for_reply("HTTP/1.1 400 Bad\r\n\r\n"), "port 80 answers with status 400");
+  EXPECT_EQ(result_for_reply("HTTP/1.1 400 Bad\r\n\r\n"), "port 80 responds with status 400");
   for (const char* other : {"SSH-2.0-OpenSSH_9.2\r\n", "HTTP/1.1 20", "HTTP/1.1 2x0 OK"})
-    EXPECT_EQ(result_for_reply(other), "port 80 does not answer with HTTP") << other;
+    EXPECT_EQ(result_for_reply(other), "port 80 does not respond with HTTP") << other;
   EXPECT_EQ(result_for_reply(""), "port 80 refuses the connection");
 }
 

@@ -62,7 +62,7 @@ struct viewers : screen_fixture {
                      }};
 
   std::vector<std::string> ask(const call& c) {
-    all.take(c, record_reply(), now_ms);
+    all.handle_request(c, record_reply(), now_ms);
     return updates();
   }
   std::vector<std::string> after(std::uint64_t ms) {
@@ -118,13 +118,13 @@ TEST_F(viewers, get_an_error_and_are_removed_when_qemu_exits) {
 TEST_F(viewers, that_are_inactive_give_up_their_slot_and_are_eventually_removed) {
   for (std::uint64_t id = 1; id <= screen_viewers::viewers_max; ++id) ask(call_of(call::OPEN, id));
   EXPECT_THAT(ask(call_of(call::OPEN, 99)), ElementsAre("!overloaded"));
-  after(screen_viewers::yields_after_ms);
+  after(screen_viewers::replaceable_after_ms);
   ask(call_of(call::READ, 1));
   EXPECT_THAT(ask(call_of(call::OPEN, 99)), ElementsAre(""));
   EXPECT_THAT(ask(call_of(call::READ, 2)), ElementsAre("!conflict"));
   EXPECT_EQ(qemu_receives(), "");
   after(1000);
-  after(screen_viewers::gone_after_ms);
+  after(screen_viewers::idle_timeout_ms);
   EXPECT_EQ(qemu_receives(), "the end");
   EXPECT_FALSE(all.deadline());
 }
@@ -132,14 +132,14 @@ TEST_F(viewers, that_are_inactive_give_up_their_slot_and_are_eventually_removed)
 TEST_F(viewers, of_all_vms_share_the_nodes_slots) {
   std::vector<screen_budget::slot> others;
   while (others.size() + 1 < screen_budget::viewers_max)
-    others.push_back(budget.admit_viewer().value());
+    others.push_back(budget.reserve_viewer_slot().value());
   EXPECT_THAT(ask(call_of(call::OPEN, 1)), ElementsAre(""));
   EXPECT_THAT(ask(call_of(call::OPEN, 2)), ElementsAre("!overloaded"));
   EXPECT_EQ(qemu_sockets.size(), 1U);
   ask(call_of(call::CLOSE, 1));
   EXPECT_THAT(ask(call_of(call::OPEN, 2)), ElementsAre(""));
-  all.end_all();
-  EXPECT_TRUE(budget.admit_viewer());
+  all.close_all();
+  EXPECT_TRUE(budget.reserve_viewer_slot());
 }
 
 TEST_F(viewers, get_small_chunks_and_lose_no_data_while_much_data_is_in_flight) {
@@ -148,7 +148,7 @@ TEST_F(viewers, get_small_chunks_and_lose_no_data_while_much_data_is_in_flight) 
   const std::string rest(3 * small, 'b');
   ask(call_of(call::OPEN, 7));
   qemu_sends(first + rest);
-  while (budget.take(99, 0, screen_chunk_bytes, now_ms) > small) {
+  while (budget.reserve(99, 0, screen_chunk_bytes, now_ms) > small) {
   }
   EXPECT_THAT(ask(call_of(call::READ, 7)), ElementsAre(first));
   after(screen_budget::in_flight_ms);
@@ -171,7 +171,7 @@ TEST(screen_budget, is_shared_equally_by_all_viewers_of_a_node) {
   for (int round = 0; round < 100; ++round)
     for (std::size_t id = 0; id < offsets.size(); ++id) {
       budget.acknowledge(id, offsets[id]);
-      chunks[id] = budget.take(id, offsets[id], screen_chunk_bytes, 1);
+      chunks[id] = budget.reserve(id, offsets[id], screen_chunk_bytes, 1);
       offsets[id] += chunks[id];
       ASSERT_LE(std::reduce(chunks.begin(), chunks.end()),
                 screen_budget::bytes_max + chunks.size() * screen_budget::chunk_min_bytes);
@@ -188,7 +188,7 @@ struct screenshot_requests : screen_fixture {
                   }};
 
   void ask(std::uint64_t id = 0, std::uint64_t offset = 0) {
-    all.take(call_of(call::PICTURE, id, offset), record_reply(), now_ms);
+    all.handle_request(call_of(call::PICTURE, id, offset), record_reply(), now_ms);
   }
   void qemu_dumps(const std::string& bytes) {
     ASSERT_TRUE(write_file(dir.path() + "/" + screenshots::file_name, bytes, false));
@@ -231,7 +231,7 @@ TEST_F(screenshot_requests, with_several_chunks_are_kept_unchanged_for_a_limited
 
 TEST_F(screenshot_requests, are_rejected_while_the_node_has_too_many_waiting_or_in_flight) {
   for (std::size_t i = 1; i < screen_budget::callers_max; ++i)
-    ASSERT_EQ(budget.take(99, i, 1, now_ms), 1U);
+    ASSERT_EQ(budget.reserve(99, i, 1, now_ms), 1U);
   ask();
   ask();
   EXPECT_THAT(updates(), ElementsAre("!overloaded"));
@@ -246,7 +246,7 @@ TEST_F(screenshot_requests, are_rejected_while_the_node_has_too_many_waiting_or_
 
 TEST_F(screenshot_requests, are_split_into_small_chunks_while_much_data_is_in_flight) {
   const std::string first(screen_budget::chunk_min_bytes, 'a');
-  while (budget.take(99, 0, screen_chunk_bytes, now_ms) > first.size()) {
+  while (budget.reserve(99, 0, screen_chunk_bytes, now_ms) > first.size()) {
   }
   ask();
   qemu_dumps(first + "rest");

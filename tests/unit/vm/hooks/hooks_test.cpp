@@ -147,8 +147,8 @@ TEST_F(hook_fixture, a_migration_attempt_waits_for_other_work_only_until_a_timeo
     return report.move().failed().code();
   };
   EXPECT_EQ(failure_after(0), pb::Why::NOTHING);
-  EXPECT_EQ(source.deadline(), vm_.now_ms + migration_source_hook::busy_for_ms);
-  EXPECT_EQ(failure_after(migration_source_hook::busy_for_ms - 1), pb::Why::NOTHING);
+  EXPECT_EQ(source.deadline(), vm_.now_ms + migration_source_hook::busy_timeout_ms);
+  EXPECT_EQ(failure_after(migration_source_hook::busy_timeout_ms - 1), pb::Why::NOTHING);
   EXPECT_EQ(failure_after(1), pb::Why::MEMORY_NOT_SENT);
   EXPECT_EQ(sent_to_guard(), "");
 }
@@ -226,7 +226,7 @@ TEST_F(guest_hook_fixture, a_guest_command_never_starts_twice_and_running_comman
     q.mutable_guest_exec()->set_id(id);
     q.mutable_guest_exec()->add_argv("true");
     q.mutable_guest_exec()->set_timeout_ms(60'000);
-    guest_commands.take(
+    guest_commands.handle_request(
         {q, [&](const auto& a) { results.push_back(a ? errc::ok : a.error().code); }});
     advance(guest_commands, 1);
     return results.back();

@@ -143,7 +143,7 @@ TEST_F(warm_clone, is_rejected_if_its_hardware_differs_from_the_saved_machine) {
   };
   EXPECT_THAT(refusal([](qemu_request& r) { r.vcpus = 2; }), HasSubstr("processors"));
   EXPECT_THAT(refusal([](qemu_request& r) { r.memory_bytes *= 2; }), HasSubstr("memory"));
-  EXPECT_THAT(refusal([](qemu_request& r) { r.links.clear(); }), HasSubstr("number of links"));
+  EXPECT_THAT(refusal([](qemu_request& r) { r.links.clear(); }), HasSubstr("number of NICs"));
   EXPECT_THAT(refusal([](qemu_request& r) { r.links[0].mtu = 1500; }), HasSubstr("MTU"));
   EXPECT_THAT(refusal([](qemu_request& r) { r.disks.pop_back(); }), HasSubstr("disks"));
   EXPECT_THAT(refusal([](qemu_request& r) { r.ports = {{80, 80}}; }), HasSubstr("ports"));

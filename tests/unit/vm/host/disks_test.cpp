@@ -80,7 +80,7 @@ class vm_disks : public ::testing::Test {
   }
   std::vector<pb::KeptFiles> kept() { return store_->kept() ? store_->kept()->list : none_; }
   bool removes(const std::vector<std::string>& ids) {
-    store_->remove_kept(ids);
+    store_->remove_set_aside(ids);
     return eventually([&] {
       return store_->kept() && store_->kept()->removed == ids && fs::is_empty(dir_ / "trash");
     });
@@ -261,7 +261,7 @@ TEST_F(vm_disks, files_without_a_vm_on_this_node_are_listed_and_removed_on_reque
   EXPECT_TRUE(removes({uuid_of(db.uuid)}));
   EXPECT_FALSE(fs::exists(dir_ / "vms/5"));
   // The files of a VM that is on this node are never removed, even on request.
-  store_->remove_kept({uuid_of(web.disks[0]), uuid_of(db.uuid)});
+  store_->remove_set_aside({uuid_of(web.disks[0]), uuid_of(db.uuid)});
   ASSERT_TRUE(eventually([&] {
     return store_->kept()->removed == std::vector<std::string>{uuid_of(db.uuid)} && kept().empty();
   }));
@@ -278,7 +278,7 @@ TEST_F(vm_disks, a_stale_removal_does_not_delete_a_replica_that_was_assigned_aga
   const auto work = uuid_of(files.uuid);
   // The removal was decided at index 7. The replica's stamp is from index 8, which this node has
   // not applied yet.
-  store_->remove_kept({encode_replica_removal(id, 7), work});
+  store_->remove_set_aside({encode_replica_removal(id, 7), work});
   ASSERT_TRUE(eventually(
       [&] { return store_->kept() && store_->kept()->removed == std::vector<std::string>{work}; }));
   EXPECT_TRUE(fs::exists(directory + "/data"));

@@ -13,12 +13,12 @@ constexpr std::uint64_t GiB = 1U << 30U;
 
 TEST(clock, detects_the_clock_source_of_a_virtual_machine) {
   const fake_host h;
-  EXPECT_EQ(clock_that_may_stop(h.root.path()), "");
+  EXPECT_EQ(virtual_clock_source(h.root.path()), "");
   const std::string file = "/sys/devices/system/clocksource/clocksource0/available_clocksource";
   h.write(file, "tsc hpet acpi_pm \n");
-  EXPECT_EQ(clock_that_may_stop(h.root.path()), "");
+  EXPECT_EQ(virtual_clock_source(h.root.path()), "");
   h.write(file, "tsc kvm-clock acpi_pm \n");
-  EXPECT_EQ(clock_that_may_stop(h.root.path()), "kvm-clock");
+  EXPECT_EQ(virtual_clock_source(h.root.path()), "kvm-clock");
 }
 
 TEST(address_bits, are_those_of_the_first_processor) {

@@ -237,7 +237,7 @@ TEST_F(vm_lifecycle, the_restart_policy_decides_which_exits_cause_a_restart) {
 TEST_F(vm_lifecycle,
        a_stop_caused_by_sigterm_to_the_guard_is_not_a_failure_and_is_followed_by_a_start) {
   bring_up();
-  exit_info info{ended_by::command, "stopped, since its guard got signal 15", "", false};
+  exit_info info{ended_by::command, "stopped, because its guard received signal 15", "", false};
   info.host_stops = true;
   lifecycle_.exited(info, 1'000);
   EXPECT_EQ(lifecycle_.crashes(), 0U);

@@ -68,7 +68,8 @@ TEST(machine_shape, mismatches_that_qemu_would_not_detect_are_rejected) {
   EXPECT_THAT(refusal([](auto& r) { r.accelerator = "kvm"; }), HasSubstr("this node uses KVM"));
   EXPECT_THAT(refusal([](auto& r) { r.links[0].mtu = 1420; }), HasSubstr("with MTU 1420"));
   EXPECT_THAT(refusal([](auto& r) { r.links[0].address.back() = '3'; }), HasSubstr(":00:03"));
-  EXPECT_THAT(refusal([](auto& r) { r.seed = "/here/seed.iso"; }), HasSubstr("another way"));
+  EXPECT_THAT(refusal([](auto& r) { r.seed = "/here/seed.iso"; }),
+              HasSubstr("boot source differs"));
   EXPECT_THAT(refusal([](auto& r) { r.disks.pop_back(); }), HasSubstr("disks"));
 }
 
@@ -84,7 +85,7 @@ TEST(machine_shape, processors_are_compared_by_their_features_not_by_their_names
   EXPECT_TRUE(check_same_processor(with(one), with(none + "," + one)))
       << "a newer QEMU lists more registers";
   EXPECT_EQ(check_same_processor(with(one + "," + more), with(one + "," + none)).error().message,
-            "the processor model Nehalem has other features on this node");
+            "the processor model Nehalem has different features on this node");
 }
 
 TEST(machine_shape, another_node_cannot_inject_qemu_options) {
@@ -144,12 +145,12 @@ class two_channels : public ::testing::Test {
  protected:
   using result = std::pair<memory_response, unique_fd>;
 
-  std::future<result> ask(std::string text, node_id to = node_id{2}) {
+  std::future<result> submit(std::string text, node_id to = node_id{2}) {
     const auto reply = std::make_shared<std::promise<result>>();
-    caller_.ask({disks::test::cluster, to, node_.address(), std::move(text), true},
-                [reply](memory_response a, unique_fd fd) {
-                  reply->set_value({std::move(a), std::move(fd)});
-                });
+    caller_.submit({disks::test::cluster, to, node_.address(), std::move(text), true},
+                   [reply](memory_response a, unique_fd fd) {
+                     reply->set_value({std::move(a), std::move(fd)});
+                   });
     return reply->get_future();
   }
   void answer(const memory_request& q) {
@@ -167,7 +168,7 @@ class two_channels : public ::testing::Test {
 };
 
 TEST_F(two_channels, memory_can_be_sent_after_a_request_of_maximum_size) {
-  const auto [reply, near_end] = ask(std::string(memory_channel::text_max_bytes, 'q')).get();
+  const auto [reply, near_end] = submit(std::string(memory_channel::text_max_bytes, 'q')).get();
   EXPECT_EQ(reply.value(), "1 asks 65536");
   const auto far_end = far_end_.get_future().get();
   ASSERT_EQ(::send(near_end.get(), "m", 1, 0), 1);
@@ -179,17 +180,17 @@ TEST_F(two_channels, memory_can_be_sent_after_a_request_of_maximum_size) {
 }
 
 TEST_F(two_channels, a_rejection_keeps_its_error_code_and_a_wrong_node_id_is_rejected) {
-  const auto refused = ask("no").get();
+  const auto refused = submit("no").get();
   EXPECT_EQ(refused.first.error().code, errc::conflict);
   EXPECT_EQ(refused.first.error().message, "not now");
   EXPECT_FALSE(refused.second);
-  EXPECT_EQ(ask("yes", node_id{3}).get().first.error().message, "this is node 2, not node 3");
+  EXPECT_EQ(submit("yes", node_id{3}).get().first.error().message, "this is node 2, not node 3");
 }
 
 TEST_F(two_channels, connections_are_limited_and_can_be_closed_per_peer) {
   std::vector<std::future<result>> waiting(memory_channel::connections_max);
-  for (auto& one : waiting) one = ask("wait");
-  EXPECT_THAT(ask("yes").get().first.error().message, HasSubstr("too many VMs at once"));
+  for (auto& one : waiting) one = submit("wait");
+  EXPECT_THAT(submit("yes").get().first.error().message, HasSubstr("too many VMs in parallel"));
   caller_.close_connections_of(node_id{2});
   for (auto& one : waiting) EXPECT_EQ(one.get().first.error().code, errc::connection_lost);
 }

@@ -188,9 +188,8 @@ TEST_F(firmware_disk, a_damaged_disk_stays_unchanged_until_it_is_reset) {
   const auto before = bytes();
   const auto refused = update_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
   ASSERT_FALSE(refused);
-  EXPECT_EQ(
-      refused.error().message,
-      "its UEFI variables cannot be changed: these are not the variables of an OVMF of 4 MiB");
+  EXPECT_EQ(refused.error().message,
+            "its UEFI variables cannot be changed: these are not the variables of a 4 MiB OVMF");
   EXPECT_TRUE(bytes() == before);
   EXPECT_TRUE(start({.secure = true, .variables_index = 5}).has_keys());
   guest_writes(variable(u"Boot0007", "debian"));

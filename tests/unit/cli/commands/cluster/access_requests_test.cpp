@@ -151,7 +151,7 @@ TEST_F(permissions_requests, list_shows_the_default_role_only_to_callers_who_can
             "NAME  ROLES\n"
             "*     admin in all tenants\n"
             "bob   no role\n"
-            "* is every name that is not listed; `access revoke '*'` shuts them out\n");
+            "* stands for all users who are not listed; `access revoke '*'` denies them access\n");
   EXPECT_EQ(text_of("access list --after alice"), "NAME  ROLES\nbob   no role\n");
   caller.mutable_grants(0)->set_tenant("shop");
   EXPECT_EQ(text_of("access list"), "NAME  ROLES\nbob   no role\n");

@@ -62,12 +62,13 @@ const std::string blocked_vms = R"(
 TEST(cluster_plan, shows_a_row_for_each_vm) {
   const auto a = answer_of("forecast { off: 2 added: 4" + blocked_vms +
                            R"( vms { tenant: "default" name: "db" priority: 900 from: 2 to: 4 }})");
-  EXPECT_EQ(test::text_of(a, "cluster plan --fail 2"),
-            "majority  yes: 2 of 3 voters are left\n"
-            "vms       1 VM starts on another node, 3 find no room and 1 waits for its disk\n\n"
-            "VM        PRIORITY  NODE  WHAT WOULD HAPPEN\n"
-            "shop/web       100     2  finds no room; fix: add a node\n"
-            "db             900     2  starts on new node 4\n");
+  EXPECT_EQ(
+      test::text_of(a, "cluster plan --fail 2"),
+      "majority  yes: 2 of 3 voters are left\n"
+      "vms       1 VM starts on another node, 3 do not fit on any node and 1 waits for its disk\n\n"
+      "VM        PRIORITY  NODE  WHAT WOULD HAPPEN\n"
+      "shop/web       100     2  does not fit on any node; fix: add a node\n"
+      "db             900     2  starts on new node 4\n");
   const auto result = test::shown(a, "cluster plan --fail 2")["result"];
   EXPECT_EQ(result["ok"], false);
   EXPECT_EQ(result["counts"]["no_room"], 3);
@@ -84,14 +85,15 @@ TEST(cluster_status, reports_whether_one_node_may_fail) {
   };
   const std::string fine = "nodes { node: 1 voters: 3 voters_left: 2 counts: 5 }";
   const std::string full = "nodes { node: 2" + blocked_vms + "}";
-  EXPECT_THAT(line(fine), HasSubstr("one host  may fail\n"));
-  EXPECT_THAT(line(fine + full), HasSubstr("may not fail: without node beta, 3 VMs find no room "
-                                           "and 1 waits for its disk (shop/web, ...)\n"));
+  EXPECT_THAT(line(fine), HasSubstr("failover  one node can fail\n"));
+  EXPECT_THAT(line(fine + full),
+              HasSubstr("at risk: if node beta fails, 3 VMs do not fit on any node "
+                        "and 1 waits for its disk (shop/web, ...)\n"));
   EXPECT_THAT(line(full + "nodes { node: 1 voters: 2 voters_left: 1 }"),
-              HasSubstr("without node 1, no majority is left; nor may 1 other\n"));
+              HasSubstr("if node 1 fails, no majority is left; 1 other node is also critical\n"));
   EXPECT_THAT(test::text_of(with("reserve { index: 7 " + fine + "}"), "cluster status"),
-              HasSubstr("may fail (as of index 7)\n"));
-  EXPECT_THAT(test::text_of(with(""), "cluster status"), Not(HasSubstr("one host")));
+              HasSubstr("one node can fail (as of index 7)\n"));
+  EXPECT_THAT(test::text_of(with(""), "cluster status"), Not(HasSubstr("failover")));
   EXPECT_TRUE(test::shown(with(""), "cluster status")["result"]["one_host"].is_null());
 }
 
@@ -126,7 +128,7 @@ TEST(cluster_plan, lists_detached_disks_that_would_be_unreachable) {
           .SerializeAsString();
   EXPECT_THAT(render_text(result_of(std::as_bytes(std::span(bytes))),
                           test::command("cluster plan --fail 2")),
-              HasSubstr("2 of no VM would be out of reach: shop/old on node 2\n"));
+              HasSubstr("2 detached disks would be unavailable: shop/old on node 2\n"));
 }
 
 }  // namespace

@@ -47,8 +47,8 @@ TEST(cluster_tasks, builds_queries_from_the_arguments) {
       task_query("task list --vm db --node 2 --kind copy --kind cluster-backup"),
       R"(task_list { tenant: "default" vm: "db" node: 2 kinds: COPY kinds: CLUSTER_BACKUP })");
   EXPECT_EQ(task_query("task show 12"), "task_show: 12");
-  EXPECT_EQ(task_query("task cancel web"), R"("web" is not the id of a task)");
-  EXPECT_EQ(task_query("task show 0"), R"("0" is not the id of a task)");
+  EXPECT_EQ(task_query("task cancel web"), R"("web" is not a task ID)");
+  EXPECT_EQ(task_query("task show 0"), R"("0" is not a task ID)");
 }
 
 TEST(cluster_tasks, list_prints_a_table) {

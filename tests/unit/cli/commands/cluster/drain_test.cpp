@@ -41,13 +41,13 @@ TEST_F(procedure_test, a_drain_reports_what_cannot_leave_and_does_not_wait_for_i
   };
   EXPECT_THAT(run("node drain 1", node).failure.message,
               AllOf(HasSubstr("web cannot leave node 1: no other node is available"),
-                    HasSubstr("copies of disks of db cannot leave")));
+                    HasSubstr("disk replicas of db cannot leave")));
   others = 1;
   EXPECT_THAT(run("node drain 1", node).failure.message, Not(HasSubstr("web")));
   EXPECT_EQ(drained, 0);
   EXPECT_TRUE(run("node drain 1 --leave", node).ok());
   EXPECT_EQ(drained, 1);
-  EXPECT_THAT(notes.back(), HasSubstr("copies of disks of db"));
+  EXPECT_THAT(notes.back(), HasSubstr("disk replicas of db"));
 }
 
 TEST_F(procedure_test, a_drain_waits_for_the_vm_that_tests_a_backup) {
@@ -189,7 +189,7 @@ TEST_F(procedure_test, a_drain_reports_that_a_suspended_vm_must_be_resumed) {
     web.mutable_suspension()->set_step(pb::Suspension::SAVED);
   };
   EXPECT_EQ(run("node drain 1", migrating_web(polls, sleeps)).failure.message,
-            "web cannot leave node 1 while suspended: `vm resume NAME` first");
+            "web cannot leave node 1 while suspended: run `vm resume NAME` first");
 }
 
 TEST_F(procedure_test, a_drain_waits_for_the_only_replica_of_an_unattached_disk) {
@@ -233,7 +233,8 @@ TEST_F(procedure_test, a_drain_waits_for_the_only_replica_of_an_unattached_disk)
   }
   EXPECT_THAT(notes, testing::Contains("still on node 1: disk data"));
   others = takes::none;
-  EXPECT_EQ(drain("node drain 1").failure.message, "no other node can have a copy of disk data");
+  EXPECT_EQ(drain("node drain 1").failure.message,
+            "no other node can store a replica of disk data");
   EXPECT_TRUE(drain("node drain 1 --leave").ok());
   ready = 1;
   EXPECT_THAT(drain("node drain 1").failure.message,

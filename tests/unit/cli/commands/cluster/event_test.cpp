@@ -63,10 +63,10 @@ TEST(event_list, prints_a_table_and_reports_discarded_and_remaining_events) {
   running_command r{"event list --from 1"};
   r.receive(std::string{"events { kept_from: 9 truncated: true next: 12 "} + a_stop + "}");
   EXPECT_EQ(r.text(),
-            "(events before index 9 are not kept any more)\n"
+            "(events before index 9 have been discarded)\n"
             "INDEX  TIME                  WHO    WHAT\n"
             "   12  1970-01-01 00:00:01Z  alice  shop/web: told to stop\n"
-            "there are more: --after 12\n");
+            "the list is truncated; continue with --after 12\n");
   EXPECT_THAT(r.json(), HasSubstr(R"(],"truncated":true,"next":12,"kept_from":9})"));
 }
 
@@ -95,12 +95,12 @@ TEST(event_follow, resumes_after_the_last_received_event_when_nodes_fail) {
   const std::string again = "stale: true event_list { after: 20 wait_ms: 5000 }";
   EXPECT_EQ(r.next_query(), again);
   r.receive("error: 18 message: 'lost'");
-  EXPECT_EQ(r.step.note, "no answer (lost); events go on when a node answers");
+  EXPECT_EQ(r.step.note, "no answer (lost); output resumes when a node answers");
   EXPECT_EQ(r.next_query(), again);
   r.receive("error: 17 message: 'a witness'");
   EXPECT_EQ(r.next_query(), "event_list { after: 20 wait_ms: 5000 }");
   r.receive("node: 3 events { next: 21 }");
-  EXPECT_EQ(r.step.note, "events go on, through node 3");
+  EXPECT_EQ(r.step.note, "reconnected through node 3");
   EXPECT_FALSE(r.step.result);
   (void)r.next_query();
   r.receive("error: 13");
@@ -113,7 +113,7 @@ TEST(event_follow, prints_one_json_object_per_event_and_per_gap) {
   EXPECT_EQ(
       r.json(),
       R"({"index":8,"time_ms":0,"who":"","kind":"events.gap","tenant":"","name":"","node":0,)"
-      R"("error":null,"text":"events before index 9 are not kept any more","from":"","token":"",)"
+      R"("error":null,"text":"events before index 9 have been discarded","from":"","token":"",)"
       R"("exit_code":null,"output":[]})"
       "\n"
       R"({"index":12,"time_ms":1000,"who":"alice","kind":"vm.stop","tenant":"shop","name":"web",)"

@@ -191,7 +191,7 @@ TEST_F(top_test, vm_show_prints_the_history_and_works_if_the_node_does_not_answe
   (void)run("vm show web", caller::program);
   EXPECT_TRUE(node_requests.empty());
 
-  const auto out = test::shown(node_answers[2], "vm figures web")["result"];
+  const auto out = test::shown(node_answers[2], "vm stats web")["result"];
   EXPECT_EQ(out["day"]["figures"]["disk_stored_bytes"],
             (nlohmann::json{nullptr, 1 << 20, 4 << 20, 7 << 20}));
   EXPECT_EQ(out["day"]["step_seconds"], 600);
@@ -217,7 +217,7 @@ TEST(vm_stats, queries_the_vms_node_directly_if_an_older_release_rejects_the_que
   unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
   auto shown = test::good();
   shown.mutable_vm()->set_node(3);
-  task t(test::command("vm figures web"), {}, 10'000);
+  task t(test::command("vm stats web"), {}, 10'000);
   const auto answer = [&t](const pb::Answer& a, std::size_t which) {
     const auto bytes = a.SerializeAsString();
     return t.on_reply(std::as_bytes(std::span(bytes)), {}, which);
@@ -226,7 +226,7 @@ TEST(vm_stats, queries_the_vms_node_directly_if_an_older_release_rejects_the_que
   ASSERT_EQ(answer(unknown, 0).send.size(), 1U);
   EXPECT_EQ(answer(shown, 1).send.at(0).target, node_id{3});
   EXPECT_EQ(answer(unknown, 2).result.value().failure.message,
-            "node 3, which has VM 'web', runs an earlier release that measures nothing");
+            "node 3, which runs VM 'web', has an earlier release that collects no statistics");
 }
 
 }  // namespace

@@ -18,7 +18,7 @@ constexpr auto cluster_bytes = archive::qcow2_file::cluster_bytes;
 
 std::string full_header(archive::qcow2_layout& layout) {
   std::string out;
-  for (std::string one; !(one = layout.next_of_head()).empty();) out += one;
+  for (std::string one; !(one = layout.next_metadata_cluster()).empty();) out += one;
   return out;
 }
 
@@ -81,20 +81,23 @@ struct stalling_stream final : file_stream {
 };
 
 struct backup_archive : ::testing::Test {
-  archive::manifest about;
+  archive::manifest current_manifest;
   std::vector<std::string> disks;
   std::string hash;  // hash of the last disk, as the reader returned it
 
   backup_archive() {
-    about.spec.set_name("web");
+    current_manifest.spec.set_name("web");
     for (const auto* name : {"", "data"}) {
       archive::qcow2_layout empty(cluster_bytes, disks.size() + 1);
       empty.close();
       disks.push_back(full_header(empty));
-      about.files.push_back({name, "file", cluster_bytes, disks.size(), disks.back().size()});
+      current_manifest.files.push_back(
+          {name, "file", cluster_bytes, disks.size(), disks.back().size()});
     }
   }
-  [[nodiscard]] std::string manifest_file() const { return tar_member("m", text_of(about), 0); }
+  [[nodiscard]] std::string manifest_file() const {
+    return tar_member("m", text_of(current_manifest), 0);
+  }
   [[nodiscard]] std::string disk_file(std::size_t n) const {
     return tar_member(std::string(150, 'n'), disks[n], 0);
   }
@@ -111,7 +114,7 @@ struct backup_archive : ::testing::Test {
       if (!chunk) return chunk.error().message;
       out += chunk->value_or("");
     }
-    hash = reader.about().files.back().sha256;
+    hash = reader.current_manifest().files.back().sha256;
     return out;
   }
 };
@@ -120,26 +123,26 @@ TEST_F(backup_archive, returns_the_disks_and_the_hashes_from_a_trailing_manifest
   const auto most = manifest_file() + disk_file(0) + disk_file(1);
   EXPECT_TRUE(read_all(most + tar_end()) == disks[0] + disks[1]);
   EXPECT_EQ(hash, "");
-  about.files[1].sha256 = std::string(32, 'h');
+  current_manifest.files[1].sha256 = std::string(32, 'h');
   EXPECT_TRUE(read_all(most + manifest_file() + tar_end()) == disks[0] + disks[1]);
-  EXPECT_EQ(hash, about.files[1].sha256);
+  EXPECT_EQ(hash, current_manifest.files[1].sha256);
 }
 
 TEST_F(backup_archive, explains_why_an_archive_is_invalid) {
   const auto first = manifest_file();
   const auto both = disk_file(0) + disk_file(1);
-  about.files[1].id = 9;
+  current_manifest.files[1].id = 9;
   const std::vector<std::pair<std::string, std::string>> cases{
-      {"short", "no whole tar archive"},
-      {disks[0], "no tar archive"},
-      {tar_end(), "no manifest"},
-      {both + first, "no manifest"},
-      {tar_member("m", std::string(100'000, '['), 0), "no manifest"},
-      {tar_header("m", std::uint64_t{9} << 30U, 0), "no manifest"},
+      {"short", "not a complete tar archive"},
+      {disks[0], "not a tar archive"},
+      {tar_end(), "no valid manifest"},
+      {both + first, "no valid manifest"},
+      {tar_member("m", std::string(100'000, '['), 0), "no valid manifest"},
+      {tar_header("m", std::uint64_t{9} << 30U, 0), "no valid manifest"},
       {first + disk_file(0), "ends before disk 'data' does"},
-      {first + both, "no whole tar archive"},
+      {first + both, "not a complete tar archive"},
       {first + disk_file(1) + disk_file(0) + tar_end(), "is not the VM's own disk of this backup"},
-      {first + both + manifest_file(), "of different backups"}};
+      {first + both + manifest_file(), "belong to different backups"}};
   for (const auto& [archive, expected] : cases)
     EXPECT_THAT(read_all(archive).substr(0, 200), HasSubstr(expected));
 }
@@ -149,7 +152,7 @@ TEST_F(backup_archive, limits_the_number_of_headers_before_a_file) {
   auto archive = manifest_file() + disk_file(0) + disk_file(1) + tar_end();
   for (int i = 0; i < archive_reader::extra_headers_max; ++i) archive.insert(0, long_name);
   EXPECT_TRUE(read_all(archive) == disks[0] + disks[1]);
-  EXPECT_THAT(read_all(long_name + archive).substr(0, 200), HasSubstr("else than plain files"));
+  EXPECT_THAT(read_all(long_name + archive).substr(0, 200), HasSubstr("other than regular files"));
 }
 
 }  // namespace

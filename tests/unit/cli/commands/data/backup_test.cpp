@@ -106,7 +106,7 @@ TEST_F(backup_test, sends_no_request_if_the_file_cannot_be_written) {
     return {};
   };
   EXPECT_EQ(run(directory + "/none/b", unused_node).failure.code, errc::not_found);
-  EXPECT_THAT(run(directory, unused_node).failure.message, HasSubstr("is a folder"));
+  EXPECT_THAT(run(directory, unused_node).failure.message, HasSubstr("is a directory"));
   EXPECT_THAT(files(), IsEmpty());
   ASSERT_EQ(::mkfifo((directory + "/device").c_str(), 0600), 0);
   EXPECT_THAT(run(directory + "/device", unused_node).failure.message,

@@ -44,9 +44,10 @@ TEST(checksums, are_found_in_all_common_formats) {
 TEST(checksums, unusable_input_is_rejected_with_a_reason) {
   EXPECT_THAT(sum(std::string(32, 'a') + "  debian.qcow2"), HasSubstr("is an MD5 sum"));
   EXPECT_THAT(sum(std::string(40, 'a')), HasSubstr("is an SHA-1 sum"));
-  EXPECT_THAT(sum(a.substr(1)), HasSubstr("has no sha256"));
-  EXPECT_THAT(sum(""), HasSubstr("has no sha256"));
-  EXPECT_THAT(sum(a + "  x\n" + b + "  y\n"), HasSubstr("has 2 sums, and none for debian.qcow2"));
+  EXPECT_THAT(sum(a.substr(1)), HasSubstr("contains no SHA-256"));
+  EXPECT_THAT(sum(""), HasSubstr("contains no SHA-256"));
+  EXPECT_THAT(sum(a + "  x\n" + b + "  y\n"),
+              HasSubstr("has 2 checksums, but none for debian.qcow2"));
   EXPECT_THAT(sum(a + "  old-debian.qcow2\n" + b + "  debian.qcow2.sig\n"), HasSubstr("none for"));
 }
 

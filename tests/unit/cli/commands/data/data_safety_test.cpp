@@ -15,7 +15,7 @@ using ::testing::HasSubstr;
 TEST(trash_delete, prompts_an_interactive_user_unless_yes_is_given) {
   for (const bool confirmed : {true, false}) {
     task asked(test::command("trash delete db"), {}, 1000);
-    EXPECT_EQ(asked.start({}).question, "Delete db for good, with its disks?");
+    EXPECT_EQ(asked.start({}).question, "Delete db permanently, with its disks?");
     EXPECT_EQ(asked.on_confirmation(confirmed, {}).send.size(), confirmed ? 1U : 0U);
   }
   EXPECT_EQ(task(test::command("trash delete db --yes"), {}, 1000).start({}).send.size(), 1U);

@@ -65,18 +65,18 @@ TEST(policy, rejects_ambiguous_input) {
            {"set n --at 2:5", "not a time of day"},
            {"set n --on mo", R"("mo" is not a day)"},
            {"set n --on mon,", R"("" is not a day)"},
-           {"set n --keep 0d", R"("0d" is not a rule)"},
-           {"set n --keep 24h", R"("24h" is not a rule)"},
+           {"set n --keep 0d", R"("0d" is not a retention rule)"},
+           {"set n --keep 24h", R"("24h" is not a retention rule)"},
            {"set n --keep 7d,3d", R"("3d" repeats a rule)"},
-           {"set n --zone Berlin", "not a time zone"},
-           {"set n --limit-upload 10", "not from 1K"},
-           {"set n --time-limit 6", "not a time from 1s to 720h"},
-           {"set n --time-limit 0s", "not a time from"},
-           {"set n --time-limit 31d", "not a time from"},
-           {"set n --all --vm a", "does not go with"},
+           {"set n --zone Berlin", "not a known time zone"},
+           {"set n --limit-upload 10", "not between 1K"},
+           {"set n --time-limit 6", "not a duration from 1s to 720h"},
+           {"set n --time-limit 0s", "not a duration from"},
+           {"set n --time-limit 31d", "not a duration from"},
+           {"set n --all --vm a", "cannot be combined with"},
            {"set n --pause --resume", "contradict"},
-           {"set n", "no change is given"},
-           {"create n --do stop --at 18:00", "say which VMs"},
+           {"set n", "needs at least one setting to change"},
+           {"create n --do stop --at 18:00", "must select VMs"},
            {"create n --do stop --all", "needs --at"},
            {"create n --do snapshot --all --to /t", "only for --do backup"},
            {"create n --all", "need a target"}})
@@ -95,23 +95,24 @@ TEST(policy, list_reports_problems_and_escapes_control_characters) {
             "evening  stop    mon-fri,sun 18:00 UTC  paused                all VMs of shop\n"
             "nightly  backup  02:00 Europe/Berlin    Tue 2027-01-05 02:00  40 good, 2 late\n\n"
             "nightly, db: LATE since 2027-01-04 01:00:00Z; last good 2027-01-02 01:00:12Z; the "
-            "target is full\\x1b[2J\n`policy show nightly` has the others\n");
+            "target is full\\x1b[2J\n`policy show nightly` lists the remaining VMs\n");
 }
 
 TEST(policy, list_warns_about_names_and_labels_that_match_no_vm) {
-  EXPECT_THAT(policy_output("policy list", R"(policies {
+  EXPECT_THAT(
+      policy_output("policy list", R"(policies {
     items { name: "a" labels { key: "evn" value: "prod" } }
     items { name: "b" vms: ["db", "wbe"] counts { good: 1 } }
     items { name: "c" vms: ["db", "db"] counts { never: 1 } }
     items { name: "new" sweep {} } })"),
-              ::testing::EndsWith("\n\na takes no VM: check its labels, names and tenant\n"
-                                  "b takes only 1 of the 2 VMs that it names\n"));
+      ::testing::EndsWith("\n\na matches no VMs: check the policy's labels, VM names and tenant\n"
+                          "b matches only 1 of the 2 VMs that it names\n"));
 }
 
 TEST(policy, a_passphrase_given_instead_of_a_file_is_not_echoed) {
   const auto target = target_of(typed("policy set n --to /t --secrets RESTIC_PASSWORD=x"), "--to");
   ASSERT_FALSE(target);
-  EXPECT_EQ(target.error().message, "--secrets: it takes a file, not the passphrase itself");
+  EXPECT_EQ(target.error().message, "--secrets: expected a file name, not the passphrase itself");
 }
 
 TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {

@@ -204,8 +204,8 @@ TEST_F(restore_test, reports_a_lost_node_pin_and_a_lost_fixed_address) {
   std::ofstream(archive::manifest_of(file)) << text_of(m);
   ASSERT_TRUE(run({}).ok());
   EXPECT_EQ(note,
-            "another VM now has its address 10.77.0.50: it gets a new one; "
-            "it was pinned to node 2: now it may run on any node");
+            "another VM now has its address 10.77.0.50: it gets a new one; the VM was pinned to "
+            "node 2, but can now run on any node");
   pb::Command c;
   ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
   EXPECT_EQ(c.vm_create().spec().placement().ByteSizeLong(), 0U);

@@ -60,7 +60,8 @@ TEST(health_flags, configure_the_check_and_its_timing) {
             "interval_seconds: 1 threshold: 2");
   for (const char* bad :
        {"http", "http://web/", "tcp:0", "tcp:65536", "tcp:22/x", "exec:", "agent:"})
-    EXPECT_THAT(check_of(std::string{"--health "} + bad), testing::EndsWith("is not a check"));
+    EXPECT_THAT(check_of(std::string{"--health "} + bad),
+                testing::EndsWith("is not a valid health check"));
   EXPECT_EQ(check_of("--health-timeout 301"), "--health-timeout must be from 1 to 300 s");
   EXPECT_THAT(check_of("--health agent --no-health"), testing::HasSubstr("cannot be combined"));
 }
@@ -72,7 +73,7 @@ TEST(vm_health, wait_blocks_until_healthy_and_list_shows_the_reason) {
   vm.set_health(pb::HEALTH_STARTING);
   vm.set_health_reason("no agent");
   EXPECT_THAT(run_with_node("wait vm web", [&](const pb::Query&) { return a; }).failure.message,
-              testing::MatchesRegex("web is not well after .*, it is running: no agent"));
+              testing::MatchesRegex("web is not healthy after .*, it is running: no agent"));
   auto list = test::good();
   *list.mutable_vms()->add_vms() = vm;
   EXPECT_THAT(test::text_of(list, "vm list"),

@@ -51,23 +51,21 @@ struct vm_migrate_test : testing::Test {
 TEST_F(vm_migrate_test, prints_the_plan_first_and_requests_exactly_that_plan) {
   type("vm move web");
   answer("move_plan { from: 1 to: 2 live: true disk_bytes: 1073741824 }");
-  EXPECT_EQ(
-      last.note,
-      "web moves live from node 1 to node 2: its guest goes on; its disk (1G) is copied first");
+  EXPECT_EQ(last.note, "web migrates live from node 1 to node 2; its disk (1G) is copied first");
   EXPECT_EQ(command(), R"(tenant: "default" name: "web" to: 2 only_live: true)");
   type("vm move web");
   answer("move_plan { from: 1 to: 2 disk_bytes: 1024 why { code: COLD_ONE_COPY } }");
-  EXPECT_TRUE(last.note.ends_with("is copied first, and for that it is restarted here, too"));
+  EXPECT_TRUE(
+      last.note.ends_with("is copied first, which requires an extra restart on the source node"));
   type("vm move web");
   answer("move_plan { from: 1 to: 2 reason: 'it is a process' }");
   EXPECT_EQ(last.note,
-            "web moves cold from node 1 to node 2, so it is shut down and started there: it is a "
-            "process");
+            "web migrates cold from node 1 to node 2 (shutdown and restart): it is a process");
 }
 
 TEST_F(vm_migrate_test, shows_progress_and_finishes_when_the_guest_resumes) {
   begin_live();
-  EXPECT_EQ(last.progress, "web moves live to node 2: sent 2K of memory, 1K left");
+  EXPECT_EQ(last.progress, "web migrates live to node 2: sent 2K of memory, 1K left");
   EXPECT_THAT(work->background_hint(), HasSubstr("`vm move web --abort` cancels it"));
   EXPECT_TRUE(work->cleanup_requests().empty())
       << "Ctrl-C stops waiting but does not cancel the migration";
@@ -75,7 +73,7 @@ TEST_F(vm_migrate_test, shows_progress_and_finishes_when_the_guest_resumes) {
   ASSERT_EQ(last.what, task::step::kind::wait);
   answer("vm { node: 2 moved { index: 9 still_ms: 42 } }");
   EXPECT_TRUE(last.result->ok());
-  EXPECT_EQ(last.note, "the guest stood still for 42 ms");
+  EXPECT_EQ(last.note, "downtime: 42 ms");
 }
 
 TEST_F(vm_migrate_test, fails_with_the_reason_if_the_vm_stays_on_its_node) {
@@ -83,7 +81,7 @@ TEST_F(vm_migrate_test, fails_with_the_reason_if_the_vm_stays_on_its_node) {
   answer("vm { node: 1 moved { index: 9 outcome: FAILED from: 1 reason: 'broken pipe' } }");
   EXPECT_EQ(last.result->failure.message, "web stays on node 1: broken pipe");
   begin_live();
-  answer("vm { node: 1 events { text: 'its move was cancelled' } }");
+  answer("vm { node: 1 events { text: 'its migration was cancelled' } }");
   EXPECT_EQ(last.result->failure.code, errc::cancelled);
 }
 
@@ -104,7 +102,7 @@ TEST_F(vm_migrate_test, does_not_wait_for_the_disk_if_the_vm_is_stopped_during_m
       "vm { node: 1 move_to: 2 move { index: 9 } desired: DESIRED_STOPPED phase: PHASE_STOPPED "
       "disks { copies { node: 2 state: COPY_OUT } } }");
   ASSERT_EQ(last.what, task::step::kind::finish);
-  EXPECT_EQ(last.result->failure.message, "web was stopped before its disk was on node 2");
+  EXPECT_EQ(last.result->failure.message, "web was stopped before its disk was copied to node 2");
 }
 
 TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_earlier_releases) {

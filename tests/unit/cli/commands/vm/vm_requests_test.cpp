@@ -157,7 +157,7 @@ TEST_F(vm_requests, like_needs_another_image_if_the_original_is_unusable) {
 
 TEST_F(vm_requests, like_does_not_share_a_disk_image_file) {
   web1.mutable_spec()->mutable_qemu()->set_disk_image("/srv/web1.qcow2");
-  EXPECT_THAT(run("vm create web9 --like web1").failure.message, HasSubstr("no other VM can have"));
+  EXPECT_THAT(run("vm create web9 --like web1").failure.message, HasSubstr("cannot be shared"));
   ASSERT_TRUE(run("vm create web9 --like web1 --disk-image /srv/web9.qcow2").ok());
   EXPECT_EQ(created().qemu().disk_image(), "/srv/web9.qcow2");
   EXPECT_EQ(run("vm create web9 --like nobody").failure.code, errc::not_found);
@@ -201,13 +201,13 @@ TEST_F(vm_requests, if_missing_lists_the_differences_from_an_existing_vm) {
   auto r = run("vm create web1 --if-missing --memory 2G --vcpus 2 --label tier=db");
   EXPECT_EQ(r.failure.code, errc::already_exists);
   EXPECT_EQ(r.failure.message, "VM web1 already exists and differs in --memory, --label");
-  EXPECT_EQ(r.failure.hint, "`vm set web1 --memory 2G --label tier=db` changes it to match");
+  EXPECT_EQ(r.failure.hint, "`vm set web1 --memory 2G --label tier=db` changes the VM to match");
   web1.mutable_spec()->mutable_first_boot()->set_user("me");
   EXPECT_THAT(run("vm create web1 --if-missing --user me --password-hash $6$x$y").failure.hint,
               HasSubstr("`vm set web1 --password-hash "));
   web1.mutable_spec()->mutable_qemu()->set_kernel("/k");
   EXPECT_EQ(run("vm create web1 --if-missing --kernel /k --initrd /i --backoff 9").failure.hint,
-            "`vm set web1 --initrd /i --backoff 9 --kernel /k` changes it to match");
+            "`vm set web1 --initrd /i --backoff 9 --kernel /k` changes the VM to match");
   r = run("vm create web1 --if-missing --image ubuntu");
   EXPECT_THAT(r.failure.message, HasSubstr("differs in --image"));
   EXPECT_EQ(r.failure.hint, "choose another name; `vm show web1` shows the existing VM");

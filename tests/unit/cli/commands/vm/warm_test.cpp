@@ -94,7 +94,7 @@ TEST_F(warm_commands, one_command_creates_fifty_vms_in_parallel_with_the_same_fl
 
 TEST_F(warm_commands, accepts_names_expanded_by_the_shell_and_creates_the_vms_that_fit) {
   const auto done = create("vm create --image base@warm job-1 job-2 job-3", 2);
-  EXPECT_EQ(done.failure.message, "1 of 3 failed, the first: no node can take it");
+  EXPECT_EQ(done.failure.message, "1 of 3 failed; first error: no node can take it");
   EXPECT_EQ(render_text(done, inv), "job-1: pending, warm\njob-2: pending, warm\n");
   EXPECT_THAT(render_failure(done, &inv), HasSubstr("job-3: no node can take it"));
 }
@@ -103,10 +103,10 @@ TEST_F(warm_commands, nothing_is_created_if_a_name_or_flag_is_invalid) {
   EXPECT_THAT(create("vm create job{1,_2}").failure.message, HasSubstr("job_2"));
   EXPECT_THAT(create("vm create a b --memory much").failure.message, HasSubstr("--memory"));
   EXPECT_EQ(create("vm create a b --ip 10.77.0.9").failure.message,
-            "--ip is for one VM, and 2 are named");
+            "--ip applies to a single VM, but 2 VMs are named");
   EXPECT_TRUE(created.empty());
   EXPECT_EQ(parse_command(*split_words("vm create web --stopped yes")).error().message,
-            "unexpected word \"yes\"");
+            "unexpected argument \"yes\"");
   EXPECT_THAT(parse_command(*split_words("vm create --label a=b")).error().message,
               HasSubstr("needs NAME"));
 }
@@ -117,7 +117,7 @@ TEST_F(warm_commands, a_memory_snapshot_warns_about_secrets) {
   EXPECT_THAT(render_text(done, inv), HasSubstr("must not contain keys, tokens or open sessions"));
   EXPECT_THAT(render_json(done, &inv), HasSubstr("\"for_copies\":true"));
   done = take_snapshot(2, false);
-  EXPECT_THAT(render_text(done, inv), HasSubstr("only VM base itself can continue"));
+  EXPECT_THAT(render_text(done, inv), HasSubstr("Only VM base can resume"));
   EXPECT_EQ(take_snapshot(1, true).failure.code, errc::unsupported)
       << "an older cluster would omit the memory";
 }

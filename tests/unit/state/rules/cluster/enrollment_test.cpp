@@ -34,7 +34,7 @@ class enrollment : public ::testing::Test, public testing::fixture {
 
   static std::string key(char c) { return std::string(32, c); }
   [[nodiscard]] std::string recorded_key(std::uint64_t id) const {
-    return sm.for_authenticator().noted_key(node_id{id});
+    return sm.for_authenticator().recorded_key(node_id{id});
   }
   pb::Answer enroll(std::uint64_t id, const std::string& claimed_key = {}) {
     auto n = node_of(id);
@@ -107,7 +107,7 @@ TEST_F(enrollment, the_first_ca_records_its_nodes_key_and_gives_unknown_users_no
   EXPECT_EQ(recorded_key(1), key('1'));
   pb::Who unknown_user;
   unknown_user.set_name("mallory");
-  EXPECT_EQ(sm.permissions_of(unknown_user).somewhere(), pb::ROLE_NONE);
+  EXPECT_EQ(sm.permissions_of(unknown_user).highest_role(), pb::ROLE_NONE);
 }
 
 TEST_F(enrollment, repeating_a_claim_with_the_same_key_returns_the_same_id_even_after_expiry) {
@@ -125,9 +125,9 @@ TEST_F(enrollment, a_second_host_using_a_token_gets_the_time_and_address_of_its_
   claim(join_token, '2');
   const auto second = claim(join_token, 'x', 0, "10.0.0.8:7001");
   EXPECT_EQ(code_of(second), errc::conflict);
-  EXPECT_EQ(second.message(),
-            "this invitation was used at 2027-01-15 08:00:00Z by the host at 10.0.0.9:7001, as "
-            "node 2");
+  EXPECT_EQ(
+      second.message(),
+      "this join token was used at 2027-01-15 08:00:00Z by the host at 10.0.0.9:7001, as node 2");
   EXPECT_EQ(recorded_key(2), key('2'));
 }
 
@@ -137,7 +137,7 @@ TEST_F(enrollment, token_expiry_is_decided_by_the_time_of_the_log_entry) {
   clock_ms += hour_ms - 1;
   EXPECT_EQ(id_of(claim(early, '2')), 2);
   clock_ms += 1;
-  EXPECT_EQ(claim(late, '3').message(), "this invitation expired at 2027-01-15 09:00:00Z");
+  EXPECT_EQ(claim(late, '3').message(), "this join token expired at 2027-01-15 09:00:00Z");
 }
 
 TEST_F(enrollment, an_access_token_or_an_unknown_token_cannot_be_claimed) {
@@ -206,7 +206,8 @@ TEST_F(enrollment, a_claim_for_a_member_replaces_its_key_immediately_and_permane
 TEST_F(enrollment, reusing_the_data_or_address_of_a_node_requires_a_token_for_its_id) {
   add_second();
   const auto join_token = invite();
-  EXPECT_EQ(claim(join_token, 'n', 2).hint(), "an admin can: node invite --id 2");
+  EXPECT_EQ(claim(join_token, 'n', 2).hint(),
+            "an admin can create one for it with `node invite --id 2`");
   EXPECT_EQ(claim(join_token, 'n', 0, "127.0.0.1:7002").message(),
             "127.0.0.1:7002 is the address of node 2");
   EXPECT_EQ(id_of(claim(join_token, 'n')), 3);

@@ -193,8 +193,8 @@ TEST_F(events, rejected_and_failed_commands_record_the_reason) {
                   "that takes an operator",
                   "alice vm.create shop/web: could not create it: the name is taken",
                   StartsWith("alice vm.create shop/big: could not create it: "),
-                  "alice vm.create shop/k: refused to create it: alice has no role in '*', "
-                  "and that takes an admin"));
+                  "alice vm.create shop/k: refused to create it: alice has no role in '*', and "
+                  "that requires the admin role"));
 }
 
 TEST_F(events, contain_no_secrets_or_raw_escape_sequences_from_a_command) {
@@ -222,7 +222,7 @@ TEST_F(events, vm_set_records_what_changed_but_no_secrets) {
       set("fields: [5, 4] spec { vcpus: 2 memory_bytes: 2147483648 }"),
       ElementsAre("alice vm.set web: changed vcpus from 1 to 2, memory from 1 GiB to 2 GiB"));
   EXPECT_THAT(set("spec { process { env { key: 'A' value: 'hush' } } }"),
-              ElementsAre("alice vm.set web: changed command or variables"));
+              ElementsAre("alice vm.set web: changed command or environment"));
   EXPECT_THAT(set("fields: [4, 10] spec { vcpus: 2 labels { key: 'a' value: 'hush' } }"),
               ElementsAre("alice vm.set web: changed labels"))
       << "unchanged fields and earlier changes that await the next start are not listed";
@@ -269,10 +269,10 @@ TEST_F(events, record_who_added_and_removed_a_node_and_when) {
   EXPECT_THAT(
       updates(),
       ElementsAre("alice node.join node 3: added to the cluster, at 127.0.0.1:7003",
-                  "node.voter node 3: votes", "node.up node 3: is up, with version 0.1",
-                  "node.restarted node 3: was started again, with version 0.1",
+                  "node.voter node 3: votes", "node.up node 3: is up, running version 0.1",
+                  "node.restarted node 3: restarted, running version 0.1",
                   "node.disk_full node 3: its disk is full",
-                  "node.disk_ok node 3: its disk can be written again", "node.down node 3: is down",
+                  "node.disk_ok node 3: its disk is writable again", "node.down node 3: is down",
                   "bob node.remove node 3: removed from the cluster",
                   "bob node.left node 3: has left"));
 }
@@ -284,8 +284,9 @@ TEST_F(events, an_audit_note_from_a_node_records_who_accessed_what) {
   run_as("bob", "event_note { noun: 'cluster' error: 13 why { code: READ_BACKUP } }");
   EXPECT_THAT(
       updates(),
-      ElementsAre("alice vm.exec shop/db: asked to run '/bin/df'",
-                  "bob cluster.backup cluster: refused to read it as a backup: not allowed"));
+      ElementsAre(
+          "alice vm.exec shop/db: asked to run '/bin/df'",
+          "bob cluster.backup cluster: refused to read its state for a backup: not allowed"));
 }
 
 TEST_F(events, are_visible_to_viewers_of_their_tenant_and_to_the_user_who_caused_them) {
@@ -352,7 +353,7 @@ TEST_F(events, a_mistyped_kind_is_refused) {
   const auto why =
       f.sm.refusal_of(from_text<pb::Query>("event_list { kinds: ['vm', 'vm.delte'] }"));
   ASSERT_TRUE(why);
-  EXPECT_EQ(why->message, "no event is of the kind 'vm.delte'");
+  EXPECT_EQ(why->message, "unknown event kind 'vm.delte'");
   EXPECT_EQ(why->hint, "did you mean vm.delete?");
 }
 
@@ -429,7 +430,7 @@ TEST_F(events, one_log_entry_creates_at_most_1000_and_reports_how_many_were_omit
   ASSERT_EQ(all.size(), 1000U);
   EXPECT_EQ(all[0], "node.down node 2: is down");
   EXPECT_EQ(all[1], "vm.lost_node vm0: node 2 is down: waits for another node");
-  EXPECT_EQ(all[999], "events.more and 2002 more at this index, which are not kept");
+  EXPECT_EQ(all[999], "events.more and 2002 more events at this log index, which were not stored");
   EXPECT_THAT(event_lines(list(from + " name: 'vm2999'")), ElementsAre(all[999]));
   EXPECT_EQ(f.vm("vm2999").events().rbegin()->text(), "node 2 is down: waits for another node");
 }
@@ -446,7 +447,7 @@ TEST(events_and_levels, no_events_are_recorded_below_level_2) {
   EXPECT_EQ(f.vm("web").events(0).who(), "");
   f.run(from_text<pb::Command>("cluster_level { level: 2 }"));
   EXPECT_THAT(event_lines(f.ask(from_text<pb::Query>("event_list {}")).events()),
-              ElementsAre(StartsWith("cluster.level cluster: is at level 2: events are kept")));
+              ElementsAre(StartsWith("cluster.level cluster: is at level 2: events are recorded")));
 }
 
 TEST_F(events, survive_recover_and_restore_which_record_their_own_event_first) {
@@ -461,7 +462,7 @@ TEST_F(events, survive_recover_and_restore_which_record_their_own_event_first) {
         ElementsAre("alice node.uncordon node 1: uncordoned",
                     std::string{recovers ? "cluster.recover cluster: recovered"
                                          : "cluster.restore cluster: restored from a backup"} +
-                        " on node 1, as it was at index " + last,
+                        " on node 1, with the state at log index " + last,
                     "node.remove node 2: removed from the cluster"));
     EXPECT_EQ(list("limit: 1").items(0).index(), f.sm.applied_index().value());
     EXPECT_EQ(list("limit: 1").items(0).time_ms(), 8000);

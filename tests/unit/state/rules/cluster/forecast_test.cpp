@@ -94,12 +94,12 @@ struct planning_cluster : fixture {
   [[nodiscard]] pb::Answer what_if(const std::string& scenario) const {
     return ask(from_text<pb::Query>("cluster_plan { " + scenario + " }"));
   }
-  [[nodiscard]] pb::Reserve reserve(const node_observer& see = {},
+  [[nodiscard]] pb::Reserve reserve(const node_observer& observer = {},
                                     const permissions& caller = {}) const {
     survey all{sm.for_hosts(), sm.applied_index()};
     while (all.proceed()) {
     }
-    return all.shown(sm.for_hosts(), see, caller);
+    return all.shown(sm.for_hosts(), observer, caller);
   }
 };
 
@@ -150,7 +150,7 @@ TEST(node_failure, reports_vms_that_wait_for_their_disk_or_pinned_node_but_not_s
   const auto plan = c.what_if("fail: 2");
   EXPECT_THAT(forecast_lines(plan), ElementsAre("alone WAITS_FOR_DISK", "behind WAITS_FOR_DISK",
                                                 "pinned PINNED", "copied STARTS 1"));
-  EXPECT_EQ(plan.forecast().vms(0).note(), "no node that is left has an up-to-date copy");
+  EXPECT_EQ(plan.forecast().vms(0).note(), "no remaining node has an in-sync replica");
   EXPECT_EQ(c.reserve().vms_without_reserve(), 1U)
       << "VMs that are pinned or configured with one replica do not count";
 }
@@ -256,7 +256,7 @@ TEST(drain_plan, migrates_what_it_can_and_explains_why_the_rest_stays) {
   EXPECT_THAT(forecast_lines(plan),
               ElementsAre("wide STAYS", "pinned STAYS", "db COPY_STAYS", "db MOVES 1"));
   EXPECT_EQ(plan.forecast().vms(1).note(), "it is pinned to node 2");
-  EXPECT_EQ(plan.forecast().vms(2).note(), "no other node can have a copy");
+  EXPECT_EQ(plan.forecast().vms(2).note(), "no other node can hold a replica");
 }
 
 TEST(cluster_plan_query, applies_additions_then_drains_then_failures) {
@@ -324,11 +324,11 @@ TEST(cluster_plan_query, is_computed_in_steps_from_the_state_at_its_start) {
 
 TEST(failover_reserve, reports_for_each_node_how_many_voters_would_be_left) {
   planning_cluster c{{4, 4, 4, 4}};
-  const node_observer see = [](node_id id) {
+  const node_observer observer = [](node_id id) {
     return node_observation{.answers = id != node_id{3}, .votes = id != node_id{4}};
   };
   std::vector<std::uint32_t> left;
-  const auto reserve = c.reserve(see);
+  const auto reserve = c.reserve(observer);
   for (const auto& node : reserve.nodes()) {
     EXPECT_EQ(node.voters(), 3U);
     left.push_back(node.voters_left());
@@ -355,7 +355,7 @@ TEST(failure_forecast, failure_of_the_only_node_suggests_adding_another) {
   planning_cluster c{{4}};
   c.must_create("web", "");
   const auto plan = c.ask(from_text<pb::Query>("cluster_plan { fail: 1 }")).forecast();
-  EXPECT_EQ(plan.vms(0).note(), "add a node: no other one runs VMs");
+  EXPECT_EQ(plan.vms(0).note(), "add a node: no other node can run VMs");
 }
 
 using disks_in_a_plan = testing::named_disks;
@@ -398,7 +398,7 @@ TEST(failover_reserve, truncates_its_list_of_vms_and_detects_when_it_is_stale) {
   EXPECT_EQ(reserve.nodes(0).vms_size(), survey::named_max_per_node);
   EXPECT_TRUE(reserve.nodes(0).truncated());
   c.run_text("vm_set { name: 'vm0' spec { priority: 1 } }");
-  EXPECT_FALSE(all.is_of(c.sm.for_hosts()));
+  EXPECT_FALSE(all.is_current_for(c.sm.for_hosts()));
 }
 
 // ---------------------------------------------------------------- zones
@@ -485,7 +485,7 @@ TEST(start_dependencies, limits_the_depth_and_number_of_dependencies) {
   EXPECT_THAT(c.try_create("last", after(after_max_vms)).message(), HasSubstr("more than 1000"));
   std::string names;
   for (std::size_t n = 0; n < after_max_names; ++n) names += after(n);
-  EXPECT_THAT(c.try_create("wide", names + after(99)).message(), HasSubstr("16 others at most"));
+  EXPECT_THAT(c.try_create("wide", names + after(99)).message(), HasSubstr("at most 16 VMs"));
   c.must_create("wide", names);
 }
 
@@ -512,7 +512,7 @@ struct start_ordering : ::testing::Test {
   std::string on_updates_of(std::uint64_t id) {
     std::vector<vm_id> changed;
     if (id != 0) changed.emplace_back(id);
-    order.follow(c.sm, changed);
+    order.on_state_changed(c.sm, changed);
     const auto web = c.sm.vm("default", "web");
     const bool is_updated = std::ranges::find(changed, vm_id{web->id()}) != changed.end();
     return is_updated ? order.with_waits_for(web)->waits_for() : "-";

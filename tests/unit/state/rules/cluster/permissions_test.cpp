@@ -280,12 +280,13 @@ TEST_F(locked, a_denial_names_the_missing_role_and_who_can_grant_it_and_changes_
   grant("alice", "VIEWER", "crm");
   const auto a = run_as("alice", "vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }");
   EXPECT_EQ(a.message(), "alice is viewer in crm, and `vm delete` takes an operator");
-  EXPECT_EQ(a.hint(), "an admin of crm can: access grant alice operator --tenant crm");
+  EXPECT_EQ(a.hint(), "an admin of crm can run: access grant alice operator --tenant crm");
   EXPECT_EQ(f.sm.vm("crm", "crm-db")->desired(), pb::DESIRED_RUNNING);
   const auto b = run_as("operator-shop", new_vm("qemu { kernel: '/k' }"));
-  EXPECT_EQ(b.message(),
-            "operator-shop has no role in '*' (all tenants), and --kernel takes an admin there");
-  EXPECT_EQ(b.hint(), "an admin of '*' can: access grant operator-shop admin --tenant '*'");
+  EXPECT_EQ(
+      b.message(),
+      "operator-shop has no role in '*' (all tenants), and --kernel requires the admin role there");
+  EXPECT_EQ(b.hint(), "an admin of '*' can run: access grant operator-shop admin --tenant '*'");
 }
 
 TEST_F(locked, the_trash_shows_and_restores_only_what_the_caller_may_see_and_create) {
@@ -333,7 +334,7 @@ TEST_F(locked, a_tenant_admin_cannot_remove_a_users_default_roles_in_other_tenan
   grant("*", "VIEWER", "crm");
   const auto a =
       run_as("admin-shop", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
-  EXPECT_THAT(a.message(), HasSubstr("ends what it has as '*'"));
+  EXPECT_THAT(a.message(), HasSubstr("inherits from '*'"));
   EXPECT_EQ(query_as("bob", "vm_list {}").vms().vms_size(), 1);
 }
 
@@ -449,7 +450,7 @@ TEST_F(locked, vm_stats_require_permission_to_see_the_vm) {
   const auto code_for = [&](const std::string& name) {
     auto q = from_text<pb::Query>("vm_figures { tenant: 'crm' name: 'crm-db' }");
     *q.mutable_who() = caller_named(name);
-    return f.sm.refusal_of(q, needs::sees_vm).value_or(error{.code = errc::ok}).code;
+    return f.sm.refusal_of(q, needs::vm_viewer).value_or(error{.code = errc::ok}).code;
   };
   EXPECT_EQ(code_for("viewer-all"), errc::ok);
   EXPECT_EQ(code_for("admin-shop"), errc::not_found);
@@ -611,7 +612,7 @@ TEST_F(unlocked, invalid_names_tenants_roles_and_tokens_are_rejected) {
   EXPECT_EQ(code_as("root", token_for("*", 1)), errc::invalid_argument);
   EXPECT_EQ(code_as("root", token_for("a", 1, 0)), errc::invalid_argument);
   EXPECT_EQ(code_as("root", token_for("a", 1, 3651 * 86'400)), errc::invalid_argument);
-  EXPECT_FALSE(f.sm.for_authenticator().is_in_force());
+  EXPECT_FALSE(f.sm.for_authenticator().is_enforced());
 }
 
 // ---------------------------------------------------------------- retries, feature levels

@@ -184,7 +184,7 @@ TEST_F(recovery_test, a_vm_from_the_first_release_keeps_its_disk) {
 }
 
 TEST_F(recovery_test, recover_records_the_former_cluster_as_ended_but_restore_does_not) {
-  const auto ended = [&] { return ended_clusters(*f.sm.inventory()); };
+  const auto ended = [&] { return replaced_clusters(*f.sm.inventory()); };
   EXPECT_TRUE(ended().empty());
   recover_on(1);
   EXPECT_EQ(ended(), std::vector{former});

@@ -159,7 +159,7 @@ TEST_F(tasks, a_job_fails_with_a_reason_when_its_node_goes_down_or_restarts) {
   restarted.set_incarnation(201);
   f.register_node(restarted);
   EXPECT_THAT(listed(), IsEmpty());
-  EXPECT_EQ(last_task_event(), "backup of shop/db has failed: node 2 was started again");
+  EXPECT_EQ(last_task_event(), "backup of shop/db has failed: node 2 was restarted");
 }
 
 TEST_F(tasks, a_retried_begin_creates_one_task_even_after_that_task_has_ended) {
@@ -185,7 +185,7 @@ TEST_F(tasks, if_cancel_and_completion_race_the_first_in_the_log_wins) {
   EXPECT_EQ(code_of(cancel(early)), errc::not_found);
   EXPECT_TRUE(has_image());
   EXPECT_THAT(task_events(),
-              ElementsAre("image add debian has begun", "image add debian is told to stop",
+              ElementsAre("image add debian has begun", "image add debian is being cancelled",
                           "image add debian was cancelled", "image add debian has begun",
                           "image add debian is done"));
 }
@@ -197,7 +197,7 @@ TEST_F(tasks, a_cancelled_job_on_an_unreachable_node_is_shown_until_the_node_is_
   EXPECT_TRUE(shown(id).cancelled());
   f.node_down(1, 100);
   EXPECT_THAT(task_events(),
-              ElementsAre("image add debian has begun", "image add debian is told to stop",
+              ElementsAre("image add debian has begun", "image add debian is being cancelled",
                           "image add debian was cancelled: node 1 is down"));
 }
 
@@ -242,7 +242,7 @@ TEST_F(tasks, a_drain_counts_its_vms_and_ends_when_the_last_one_runs_elsewhere) 
   const auto migration = shown(migrate_anywhere("a"));
   EXPECT_EQ(migration.part_of(), id);
   EXPECT_EQ(migration.by(), "bob");
-  EXPECT_THAT(migration.waiting(), ElementsAre("shuts down on node 1"));
+  EXPECT_THAT(migration.waiting(), ElementsAre("is shutting down on node 1"));
   EXPECT_THAT(shown(id).waiting(), ElementsAre("a moves to node " + std::to_string(migration.to()),
                                                "b waits for its turn"));
   finish_cold_migration("a");
@@ -268,7 +268,7 @@ TEST_F(tasks, cancelling_a_drain_leaves_no_vm_half_migrated) {
   const auto where = f.vm("gone").node();
   const auto refused = cancel(migrate_anywhere("going"));
   EXPECT_EQ(code_of(refused), errc::invalid_state);
-  EXPECT_EQ(refused.hint(), "`task cancel " + std::to_string(id) + "` ends the drain");
+  EXPECT_EQ(refused.hint(), "`task cancel " + std::to_string(id) + "` cancels the drain");
   const auto late = f.vm_report_for("going", pb::PHASE_STOPPED);
 
   EXPECT_EQ(code_of(cancel(id)), errc::ok);

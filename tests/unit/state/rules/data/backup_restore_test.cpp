@@ -124,16 +124,16 @@ TEST_F(backup_restore, a_test_vm_has_no_access_to_the_host_or_to_other_vms) {
   EXPECT_EQ(a.vm().nics_size(), 0);
   EXPECT_EQ(a.vm().test().macs(0), "abcdef");
   EXPECT_THAT(run_text("vm_set { name: '" + name + "' spec { nics {} } fields: 22 }").message(),
-              HasSubstr("only tests a backup"));
+              HasSubstr("is a temporary VM for a restore test"));
   create_disk("mine");
-  EXPECT_THAT(attach("mine", name).message(), HasSubstr("only tests a backup"));
+  EXPECT_THAT(attach("mine", name).message(), HasSubstr("is a temporary VM for a restore test"));
   EXPECT_EQ(run_text("vm_create { spec { name: 'x' } restored { test { task: 1 } } }").message(),
-            "no test of a backup needs this VM");
+            "this VM does not belong to a running restore test");
 }
 
 TEST_F(backup_restore, a_test_vm_can_boot_only_the_kernel_of_the_existing_vm) {
   begin("BACKUP_TEST");
-  EXPECT_THAT(restore_vm("qemu { kernel: '/key' }").message(), HasSubstr("a kernel of the host"));
+  EXPECT_THAT(restore_vm("qemu { kernel: '/key' }").message(), HasSubstr("a kernel from the host"));
   run_text("vm_create { spec { name: 'web' qemu { kernel: '/boot/k' } } }");
   EXPECT_EQ(restore_vm("qemu { kernel: '/key' initrd: '/key' }").vm().spec().qemu().DebugString(),
             "kernel: \"/boot/k\"\n");

@@ -173,7 +173,7 @@ TEST_F(images, can_be_deleted_once_the_disks_based_on_them_have_been_created) {
   ASSERT_EQ(code_of(create("debian")), errc::ok);
   const auto refused = remove("debian");
   EXPECT_EQ(code_of(refused), errc::invalid_state);
-  EXPECT_EQ(refused.hint(), "`vm start web` makes its disk");
+  EXPECT_EQ(refused.hint(), "`vm start web` creates its disk");
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
   EXPECT_EQ(remove("debian").hint(), "`wait vm web` waits until it has its disk");
   auto one = f.vm_report_for("web", pb::PHASE_RUNNING);

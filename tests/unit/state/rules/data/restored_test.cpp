@@ -21,7 +21,7 @@ struct restored_vm : ::testing::Test {
   fixture f;
 
   void SetUp() override {
-    if (testing::tested_level() < restored_level)
+    if (testing::tested_level() < restored_identity_level)
       GTEST_SKIP() << "at this feature level a restored VM is always a new VM";
     auto n = fixture::node_of(1);
     n.set_level(limits::level);

@@ -153,7 +153,7 @@ TEST_F(trash, stores_no_secrets_and_undelete_reports_their_loss) {
   delete_db();
   EXPECT_EQ(f.sm.view().encode({}).text().find("hunter2"), std::string::npos);
   ASSERT_EQ(undelete().message(), "");
-  EXPECT_THAT(last_event(), HasSubstr("without what it had from --user-data"));
+  EXPECT_THAT(last_event(), HasSubstr("without its settings for --user-data"));
 }
 
 TEST_F(trash, name_and_quota_are_released_on_delete_and_checked_again_on_undelete) {
@@ -175,7 +175,7 @@ TEST_F(trash, an_earlier_vm_with_the_same_name_is_never_mistaken_for_the_latest)
   delete_db();
   use_db(2, 'c');
   delete_db("now: true");
-  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM of that name"));
+  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM with the same name"));
   const auto third = use_db(2, 'e');
   delete_db();
   EXPECT_EQ(undelete().vm().id(), third.id());
@@ -189,7 +189,7 @@ TEST_F(trash, an_earlier_vm_without_a_disk_is_not_mistaken_for_one_that_had_data
   delete_db();
   use_db(2, 'c');
   delete_db("now: true");
-  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM of that name"));
+  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM with the same name"));
 }
 
 TEST_F(trash, undelete_is_rejected_until_a_node_that_was_down_has_found_the_disk) {
@@ -251,7 +251,7 @@ TEST_F(trash, undelete_reattaches_disks_and_is_rejected_if_one_was_deleted) {
   create_disk("data");  // a different disk with the same name
   EXPECT_THAT(undelete().message(), HasSubstr("had disk 'data', which has been deleted"));
   ASSERT_EQ(undelete("force: true").message(), "");
-  EXPECT_EQ(last_event(), "it is back without disk 'data'");
+  EXPECT_EQ(last_event(), "restored without disk 'data'");
   EXPECT_EQ(f.vm("db").disks_size(), 1);
 }
 
@@ -274,7 +274,7 @@ TEST_F(trash, reattaching_a_disk_never_invalidates_the_only_replica_that_was_fou
   ASSERT_EQ(code_of(detach("data")), errc::ok);
   restart_node(newer);  // the node has not confirmed that it has db's disk
 
-  EXPECT_THAT(undelete().message(), HasSubstr("not on a node where its own disk was found"));
+  EXPECT_THAT(undelete().message(), HasSubstr("not on a node where the VM's own disk was found"));
   ASSERT_EQ(undelete("force: true").message(), "");
   EXPECT_EQ(f.vm("db").node(), older);
   EXPECT_EQ(in_sync_nodes(disk("db")), both);

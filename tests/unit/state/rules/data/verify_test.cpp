@@ -72,8 +72,8 @@ TEST_F(verifying, the_result_is_stored_with_the_disk_and_changes_no_replica) {
   EXPECT_EQ(shown.verified().copies(0).differing(), 3U);
   const auto after = f.vm("db");
   EXPECT_EQ(after.events().rbegin()->text(),
-            "the copy on node 3 differs from that on node 1 in 3 blocks of 64 KiB; nothing was "
-            "overwritten");
+            "the replica on node 3 differs from the one on node 1 in 3 blocks of 64 KiB; nothing "
+            "was overwritten");
   EXPECT_EQ(after.disks(0).DebugString(), before.disks(0).DebugString());
   EXPECT_EQ(after.copies_generation(), before.copies_generation());
 }
@@ -158,7 +158,7 @@ TEST_F(verifying, a_repair_names_its_source_node) {
 
 TEST_F(verifying, explains_why_a_disk_cannot_be_verified) {
   create_disk("data");
-  EXPECT_THAT(verify("data").message(), HasSubstr("no VM has disk 'data'"));
+  EXPECT_THAT(verify("data").message(), HasSubstr("disk 'data' is detached"));
   create_vm("one", GiB, 'c', 1);
   run_in_sync("one");
   EXPECT_THAT(verify("one").hint(), HasSubstr("`vm set one --copies 2`"));

@@ -76,10 +76,10 @@ TEST_F(firmware, defaults_to_what_the_image_needs_and_unbootable_combinations_ar
       {"image: 'uefi' qemu { kernel: '/vmlinuz' }", "bios"},
       {"image: 'both' firmware: FIRMWARE_SECURE", "secure"},
       {"image: 'none' firmware: FIRMWARE_UEFI", "uefi"},
-      {"image: 'uefi' firmware: FIRMWARE_BIOS", "image 'uefi' starts only with UEFI"},
+      {"image: 'uefi' firmware: FIRMWARE_BIOS", "image 'uefi' boots only with UEFI"},
       {"image: 'bios' firmware: FIRMWARE_UEFI",
-       "image 'bios' starts only with a BIOS: it has no EFI partition"},
-      {"image: 'uefi' memory_bytes: 33554432", "memory is 32 MiB, and UEFI needs 128 MiB"},
+       "image 'bios' boots only with a BIOS: it has no EFI partition"},
+      {"image: 'uefi' memory_bytes: 33554432", "memory is 32 MiB, but UEFI needs at least 128 MiB"},
       {"firmware: FIRMWARE_BOTH", "unknown firmware"},
       {"firmware: FIRMWARE_UEFI process { argv: 'true' }", "a process has no firmware"},
   };
@@ -141,7 +141,7 @@ TEST_F(firmware, can_be_changed_only_while_the_vm_is_stopped_and_forces_a_replic
   EXPECT_EQ(code_of(set_firmware("BIOS")), errc::ok) << "the VM already has a BIOS";
   EXPECT_EQ(set_firmware("UEFI").hint(), "`vm stop web` first");
   run_and_stop();
-  EXPECT_THAT(set("renew_keys: true").message(), HasSubstr("has no secure boot"));
+  EXPECT_THAT(set("renew_keys: true").message(), HasSubstr("does not use secure boot"));
   EXPECT_THAT(set("reset_variables: true").message(), HasSubstr("has a BIOS"));
   const auto secure = set_firmware("SECURE").vm();
   ASSERT_EQ(secure.disks_size(), 2);
@@ -150,7 +150,7 @@ TEST_F(firmware, can_be_changed_only_while_the_vm_is_stopped_and_forces_a_replic
   EXPECT_EQ(secure.keys_index(), 0U);
   EXPECT_NE(set("renew_keys: true").vm().keys_index(), 0U);
   EXPECT_EQ(f.vm("web").events().rbegin()->text(),
-            "gets Microsoft's keys of 2023 at its next start");
+            "gets Microsoft's 2023 secure boot keys at its next start");
   EXPECT_EQ(set_firmware("BIOS").vm().disks(1).id(), secure.disks(1).id())
       << "the firmware disk is kept for switching back";
 }

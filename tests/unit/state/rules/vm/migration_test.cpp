@@ -107,7 +107,7 @@ TEST_F(live_migration, hands_the_vm_over_to_the_target_which_reports_the_downtim
   EXPECT_FALSE(web().has_arrival());
   EXPECT_EQ(web().moved().index(), id);
   EXPECT_EQ(web().events().rbegin()->text(),
-            "moved live from node 1 to node 2; the guest stood still for 42 ms");
+            "migrated live from node 1 to node 2; downtime: 42 ms");
   EXPECT_EQ(web().restarts(), before.restarts());
 }
 
@@ -166,7 +166,8 @@ TEST_F(live_migration, fails_after_three_attempts_and_the_vm_stays_on_its_node) 
   EXPECT_EQ(web().moved().outcome(), pb::Moved::FAILED);
   EXPECT_THAT(web().traces(), ::testing::ElementsAre(2))
       << "the VM's directory on node 2 is removed when the VM is deleted";
-  EXPECT_EQ(last_event(), "stays on node 1 after 3 tries to move it live to node 2: broken pipe");
+  EXPECT_EQ(last_event(),
+            "stays on node 1 after 3 attempts to migrate it live to node 2: broken pipe");
   EXPECT_EQ(allocated_on(2), 0U);
 }
 
@@ -182,7 +183,7 @@ TEST_F(live_migration, falls_back_to_cold_after_the_last_attempt_if_the_cluster_
   for (std::uint32_t n = 0; n < migration_attempts_max; ++n) fail_attempt();
   EXPECT_TRUE(is_leaving(web()));
   EXPECT_EQ(last_event(),
-            "moves cold to node 2: moving it live has failed in 3 tries: broken pipe");
+            "migrates cold to node 2: live migration failed after 3 attempts: broken pipe");
 }
 
 TEST_F(live_migration, the_handover_requires_an_in_sync_replica_on_the_target_and_closed_disks) {
@@ -269,10 +270,10 @@ TEST_F(live_migration, can_be_planned_without_side_effects_and_only_live_rejects
   f.report(1, one);
   EXPECT_FALSE(plan().live());
   EXPECT_EQ(plan().reason(), "it is old");
-  EXPECT_EQ(migrate("to: 3 only_live: true").message(), "VM 'web' cannot move live: it is old");
+  EXPECT_EQ(migrate("to: 3 only_live: true").message(), "VM 'web' cannot migrate live: it is old");
   EXPECT_EQ(web().move_to(), 0U);
   migrate("to: 3");
-  EXPECT_EQ(last_event(), "moves cold to node 3: it is old");
+  EXPECT_EQ(last_event(), "migrates cold to node 3: it is old");
 }
 
 TEST_F(live_migration, is_a_task_that_shows_the_progress_of_the_memory_transfer) {
@@ -281,7 +282,7 @@ TEST_F(live_migration, is_a_task_that_shows_the_progress_of_the_memory_transfer)
                             " left_bytes: 25 total_bytes: 100");
   const auto task = f.ask(from_text<pb::Query>("task_list {}")).tasks().items(0);
   EXPECT_EQ(task.percent(), 75U);
-  EXPECT_THAT(task.waiting(0), HasSubstr("its memory goes to node 2"));
+  EXPECT_THAT(task.waiting(0), HasSubstr("its memory is being sent to node 2"));
 }
 
 struct migration_below_level_2 : live_migration {

@@ -65,7 +65,8 @@ struct suspension : testing::named_disks {
 TEST_F(suspension, a_suspended_vm_keeps_its_allocation_and_resumes_the_same_run) {
   const auto taken = f.node(home).allocated().memory_bytes();
   suspend();
-  EXPECT_EQ(history().back(), "suspended: its memory takes 90 MiB on node " + std::to_string(home));
+  EXPECT_EQ(history().back(),
+            "suspended: its saved memory uses 90 MiB on node " + std::to_string(home));
   EXPECT_EQ(f.node(home).allocated().memory_bytes(), taken);
   EXPECT_EQ(listed("suspended: true"), 1);
   EXPECT_EQ(listed("phases: PHASE_STOPPED"), 0);
@@ -167,7 +168,7 @@ TEST_F(suspension, discarded_memory_is_never_used_again) {
     suspend();
     ASSERT_EQ(code_of(run_text(std::string{"vm_action { name: 'db' action: "} + how + " }")),
               errc::ok);
-    EXPECT_THAT(history(), Contains("its saved memory is discarded"));
+    EXPECT_THAT(history(), Contains("its saved memory was discarded"));
     f.act("db", pb::VM_START);
     EXPECT_FALSE(db().has_suspension() || can_resume_from(db(), run)) << how;
   }

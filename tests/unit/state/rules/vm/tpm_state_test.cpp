@@ -42,7 +42,7 @@ struct tpm_cluster : live_cluster {
 
 TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_replicas_are_placed_only_on_nodes_with_swtpm) {
   const auto refused = create("tpm: true placement { node: 1 }");
-  EXPECT_THAT(refused.DebugString(), HasSubstr("lacks swtpm, which a TPM needs"));
+  EXPECT_THAT(refused.DebugString(), HasSubstr("does not have swtpm, which is required for a TPM"));
   EXPECT_THAT(refused.hint(), HasSubstr("install the package swtpm on node 1"));
   const auto pc = create("tpm: true disk_bytes: 1048576").vm();
   EXPECT_EQ(pc.node(), 2U);
@@ -56,7 +56,7 @@ TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
   stop();
   const std::string tpm =
       "spec { tpm: true } fields: " + std::to_string(pb::VmSpec::kTpmFieldNumber);
-  EXPECT_EQ(set(tpm).message(), "node 1 lacks swtpm, which a TPM needs");
+  EXPECT_EQ(set(tpm).message(), "node 1 does not have swtpm, which is required for a TPM");
   EXPECT_FALSE(f.vm("pc").spec().tpm());
 }
 
@@ -90,19 +90,20 @@ TEST_F(tpm_cluster, drivers_and_clock_offset_reported_for_windows_persist_after_
   stop();
   EXPECT_FALSE(starts_with_emulated_disk(f.vm("pc")));
   EXPECT_EQ(f.vm("pc").windows().last().clock_offset_seconds(), -3600);
-  EXPECT_THAT(history(), HasSubstr("its disk is virtio from the next start on"));
+  EXPECT_THAT(history(), HasSubstr("its disk switches to virtio at the next start"));
 }
 
 TEST_F(tpm_cluster, invalid_tpm_and_windows_specs_are_rejected) {
   const auto refusal = [this](const std::string& spec) { return create(spec).message(); };
   const std::string windows = "os: OS_WINDOWS disk_bytes: 1048576 ";
   EXPECT_THAT(refusal("tpm: true process { argv: 'true' }"), HasSubstr("a process has no"));
-  EXPECT_THAT(refusal("new_tpm: true"), HasSubstr("--new-tpm is for a VM with a TPM"));
-  EXPECT_THAT(refusal("hardware: HARDWARE_VIRTIO"), HasSubstr("--hardware is for Windows"));
+  EXPECT_THAT(refusal("new_tpm: true"), HasSubstr("--new-tpm requires a VM with a TPM"));
+  EXPECT_THAT(refusal("hardware: HARDWARE_VIRTIO"),
+              HasSubstr("--hardware applies only to Windows"));
   EXPECT_THAT(refusal("os: OS_WINDOWS"), HasSubstr("Windows needs a disk"));
   EXPECT_THAT(refusal(windows + "qemu { disk_image: '/a' }"), HasSubstr("not from a --disk-image"));
   EXPECT_THAT(refusal(windows + "first_boot { password_hash: '$6$x' }"),
-              HasSubstr("takes no --user or --password-hash"));
+              HasSubstr("does not support --user or --password-hash"));
 }
 
 }  // namespace

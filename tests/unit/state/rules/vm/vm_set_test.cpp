@@ -378,7 +378,7 @@ TEST_F(vm_set_all, a_stopped_vm_changes_networks_immediately_and_keeps_its_uncha
   EXPECT_EQ(code_of(connect("nowhere")), errc::not_found);
   const auto refused = connect({}, "10.99.0.1");
   EXPECT_EQ(code_of(refused), errc::invalid_argument);
-  EXPECT_THAT(refused.message(), HasSubstr("'10.99.0.1' is no address of a network that the VM"));
+  EXPECT_THAT(refused.message(), HasSubstr("'10.99.0.1' is not in any of the VM's networks"));
   ASSERT_EQ(code_of(connect("lab")), errc::ok);
   pb::Command gone;
   gone.set_network_delete("lab");

@@ -454,7 +454,7 @@ TEST_F(vms, a_back_off_ends_even_if_the_leaders_clock_is_behind) {
   }
   const auto vm = f.vm("web");
   const auto may_retry = [&](std::int64_t behind_ms, std::int64_t waited_ms) {
-    return may_place(vm, node_id{1}, time_of_back_off(vm, f.clock_ms - behind_ms, waited_ms));
+    return may_place(vm, node_id{1}, back_off_clock_ms(vm, f.clock_ms - behind_ms, waited_ms));
   };
   EXPECT_FALSE(may_retry(0, 0));
   EXPECT_TRUE(may_retry(-5000, 0)) << "the back-off elapsed under an earlier leader";

@@ -176,17 +176,17 @@ TEST_F(templates, the_nodes_report_decides_and_a_missing_report_counts_as_cold) 
   report_warm("told", "why { code: WARM_FILE_DAMAGED n: 1 }");
   EXPECT_THAT(start_of("told"), HasSubstr("the memory file was damaged on node 1"));
   report_running("silent");
-  EXPECT_EQ(start_of("silent"), "its node did not try it");
+  EXPECT_EQ(start_of("silent"), "its node did not attempt a warm start");
   auto of_another_plan = running("stale");
   of_another_plan.mutable_warm()->set_warm(true);
   f.report(f.vm("stale").node(), of_another_plan);
-  EXPECT_EQ(start_of("stale"), "its node did not try it");
+  EXPECT_EQ(start_of("stale"), "its node did not attempt a warm start");
 }
 
 TEST_F(templates, memory_saved_without_a_guest_agent_can_be_resumed_but_not_cloned) {
   take_snapshot("");
   const auto refused = create_clone("job");
-  EXPECT_THAT(refused.message(), HasSubstr("can be resumed, but not copied"));
+  EXPECT_THAT(refused.message(), HasSubstr("can be resumed, but not cloned"));
   EXPECT_THAT(refused.hint(), HasSubstr("--cold"));
   EXPECT_THAT(refused.hint(), HasSubstr("qemu-guest-agent"));
   ASSERT_EQ(create_clone("job", "watchdog: true desired: DESIRED_STOPPED", "cold: true").message(),
@@ -223,7 +223,7 @@ TEST_F(templates, saved_memory_is_used_only_within_its_tenant) {
   const auto theirs = create_clone("job", "tenant: 'acme'").vm();
   EXPECT_EQ(theirs.warm().step(), pb::WarmStart::COLD);
   EXPECT_THAT(describe::sentence_for(theirs.warm().why()),
-              HasSubstr("only for VMs of the same tenant"));
+              HasSubstr("only VMs of the same tenant may use it"));
   EXPECT_EQ(theirs.warm().ram(), "");
 }
 
@@ -241,7 +241,7 @@ TEST_F(templates, clones_prefer_nodes_with_the_files_then_other_compatible_nodes
   }
   EXPECT_THAT(on, ElementsAre(std::pair{1, 3}, std::pair{3, 4}));
   EXPECT_EQ(create_clone("last").vm().node(), 2U) << "no other node has free capacity";
-  EXPECT_EQ(start_of("last"), "it was saved with QEMU 9.2.0, and node 2 has 7.2.0");
+  EXPECT_EQ(start_of("last"), "the memory was saved with QEMU 9.2.0, and node 2 has 7.2.0");
   EXPECT_EQ(code_of(create_clone("none", "placement { node: 1 }")), errc::unplaceable);
 }
 
@@ -271,7 +271,7 @@ TEST_F(templates, a_memory_snapshot_without_its_files_or_its_vm_is_rejected) {
   EXPECT_THAT(f.run(lacking).message(), HasSubstr("has no files, or unusable ones"));
   auto orphan = snapshot_command();
   orphan.mutable_image_add()->mutable_image()->mutable_source()->set_vm_id(99);
-  EXPECT_THAT(f.run(orphan).message(), HasSubstr("was deleted while its memory was saved"));
+  EXPECT_THAT(f.run(orphan).message(), HasSubstr("was deleted while its memory was being saved"));
   take_snapshot();
   auto other = snapshot_command();
   other.mutable_image_add()->mutable_image()->mutable_memory_files(0)->set_hash(disk_hash);
@@ -314,8 +314,8 @@ TEST_F(templates, random_commands_never_plan_a_warm_start_for_disks_written_else
     if (!should_start_warm(now) || written == written_on.end() || now.node() == 0) continue;
     ASSERT_EQ(now.node(), written->second) << "turn " << turn << "\n" << history(name);
   }
-  EXPECT_THAT(
-      seen, ::testing::IsSupersetOf({"planned", "warm", "its disks may have been written since"}));
+  EXPECT_THAT(seen, ::testing::IsSupersetOf(
+                        {"planned", "warm", "its disks may have changed since the snapshot"}));
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 

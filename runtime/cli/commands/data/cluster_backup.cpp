@@ -57,7 +57,7 @@ class backup final : public procedure {
       return finish_with(make_error(errc::unsupported, "a chunk of the backup is missing"));
     if (auto added = file_.write(bytes_, chunk.data()); !added) return finish_with(added.error());
     bytes_ += chunk.data().size();
-    if (!chunk.last()) return send_one(next(chunk.id(), got.node));
+    if (!chunk.last()) return send_one(next_chunk_request(chunk.id(), got.node));
     if (auto placed = file_.end().and_then([&] { return file_.place(); }); !placed)
       return finish_with(placed.error());
     auto summary = std::make_shared<pb::Answer>();
@@ -68,7 +68,7 @@ class backup final : public procedure {
 
  private:
   /// Builds the request for the next chunk. Each chunk gets the full timeout.
-  [[nodiscard]] request next(std::uint64_t id, node_id from) const {
+  [[nodiscard]] request next_chunk_request(std::uint64_t id, node_id from) const {
     pb::Query query;
     query.mutable_backup()->set_id(id);
     request_context c;

@@ -1,4 +1,4 @@
-#include "actors/node_state/backup.hpp"
+#include "actors/node_state/cluster_backup.hpp"
 
 #include <algorithm>
 #include <caf/after.hpp>
@@ -57,7 +57,7 @@ class backup_sender final : public caf::blocking_actor {
     const state::snapshot_context context{.cluster = info_.cluster, .conf = {}, .is_backup = true};
     const bool complete = source_.view.write(context, [&](std::span<const std::byte> bytes) {
       done = file.append(bytes);
-      pace.rest_when_due();
+      pace.sleep_if_slice_used();
       return chunk_.size() < backups::chunk_bytes || (answer(false), should_continue());
     });
     if (complete) {
@@ -65,7 +65,7 @@ class backup_sender final : public caf::blocking_actor {
       answer(true);
       task_.done();
     }
-    task_.give_up();
+    task_.cancel();
     CHECK(done.has_value());  // writing to memory cannot fail
     source_.finished->store(true, std::memory_order_release);
     release_view(std::move(source_.view), pace, info_);
