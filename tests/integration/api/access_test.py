@@ -44,7 +44,7 @@ class Secured(Case):
         root.ok("wait", "vm", "db", "--tenant", "crm")
         token = root.ok("token", "create", "alice")
         tls = ssl.create_default_context(cadata=root.tls("ca.pem"))  # also verifies the host name
-        alices = [self.close_later(Api(host.url, token["word"], tls, CLIENT_ADDRESS)) for host in hosts]
+        alices = [self.close_later(Api(host.url, token["token"], tls, CLIENT_ADDRESS)) for host in hosts]
         alice, anonymous = alices[0], self.close_later(Api(root.url, tls=tls))
 
         # Requests without a token are rejected, regardless of the permissions of `*`.
@@ -63,7 +63,7 @@ class Secured(Case):
         for dry_run in (True, False):
             got = alices[2].post("vm/delete", name="db", tenant="crm", dry_run=dry_run)
             self.assertEqual((got.status, got.body["error"]["message"]),
-                             (403, "alice is viewer in crm, and `vm delete` takes an operator"))
+                             (403, "alice is viewer in crm, and `vm delete` requires the operator role"))
         self.assertEqual([alice.post("kv/put", key="k", value="v").status, alice.post("cluster/snapshot").status,
                           alice.get("vm/show", name="ledger", tenant="bank").status], [403, 403, 404])
         self.assertEqual(alice.get("cluster/backup").status, 403)
@@ -76,7 +76,7 @@ class Secured(Case):
                          ("alice", CLIENT_ADDRESS, token["id"]))
 
         # In a browser, one login is valid on all nodes, and a viewer's console input is discarded.
-        cookie = anonymous.post("login", token=f" {token['word']}\n").headers["Set-Cookie"]
+        cookie = anonymous.post("login", token=f" {token['token']}\n").headers["Set-Cookie"]
         self.assertRegex(cookie, "^__Host-blixard=.*; HttpOnly; Secure; SameSite=Strict$")
         browser = self.close_later(Api(hosts[1].url, tls=tls))
         browser.headers = {"Cookie": "other=1; " + cookie.partition(";")[0], "Origin": hosts[1].url}
@@ -84,21 +84,21 @@ class Secured(Case):
         console.next(Console.TEXT)
         console.wait_for_output(b"ready")
         console.send(b"x\n")
-        self.assertRegex(console.next(Console.TEXT)["note"], "^nothing was typed: alice is viewer in crm")
+        self.assertRegex(console.next(Console.TEXT)["note"], "^your input was not delivered: alice is viewer in crm")
         self.assertEqual(browser.raw("GET", "/v1/whoami", headers={"Origin": root.url}).status, 403)
         self.assertIn("Max-Age=0", browser.post("logout").headers["Set-Cookie"])
 
         # Several callers share one connection, as they do behind a proxy.
         bob = root.ok("token", "create", "bob")
         self.assertEqual([alice.raw("GET", "/v1/whoami", headers=header).body["result"]["name"]
-                          for header in ({"Authorization": "Bearer " + bob["word"]}, {})], ["bob", "alice"])
-        as_bob = self.close_later(Api(root.url, bob["word"], tls))
+                          for header in ({"Authorization": "Bearer " + bob["token"]}, {})], ["bob", "alice"])
+        as_bob = self.close_later(Api(root.url, bob["token"], tls))
         created = [as_bob.post("token/create", "once", name="bob").body["result"] for _ in range(2)]
         self.assertEqual(created[0], created[1])
         as_bob.ok("access/grant", name="carol", role="viewer", tenant="shop")
         as_bob.ok("access/list")
         for host in hosts:  # the leader creates the backup, whichever node gets the request
-            self.assertEqual(self.close_later(Api(host.url, bob["word"], tls)).raw("GET", "/v1/cluster/backup").status,
+            self.assertEqual(self.close_later(Api(host.url, bob["token"], tls)).raw("GET", "/v1/cluster/backup").status,
                              200)
         as_bob.ok("token/list")
         as_bob.ok("node/invite")
@@ -110,13 +110,13 @@ class Secured(Case):
         self.assertIn(last["error"]["code"], REVOKED_CODES)
         eventually("the node has applied the revocation", lambda: alice.get("vm/list").status == 401)
         self.assertEqual(alice.post("vm/stop", "hers", tenant="shop", label="a=b").status, 401)
-        self.assertEqual(anonymous.post("login", token=token["word"]).status, 401)
-        self.assertNotIn(token["word"], "".join(host.log() for host in hosts))
+        self.assertEqual(anonymous.post("login", token=token["token"]).status, 401)
+        self.assertNotIn(token["token"], "".join(host.log() for host in hosts))
         self.check_leader_failover(hosts, bob, tls)
 
     def check_leader_failover(self, hosts, token, tls):
         leader, other = hosts.leader(), hosts.followers()[0]
-        at_leader, at_follower = (self.close_later(Api(host.url, token["word"], tls)) for host in (leader, other))
+        at_leader, at_follower = (self.close_later(Api(host.url, token["token"], tls)) for host in (leader, other))
         stream = self.close_later(Events(at_leader, tenant="t"))
         first = at_leader.post("vm/create", "a key", name="one", tenant="t", stopped=True)
         stream.until(lambda event: event["name"] == "one")

@@ -114,7 +114,7 @@ class OneNode(SharedCluster):
             return self.api.raw("PUT", "/v1/image/add?" + query, body)
         self.assert_refused(put("image=debian12"), 409, "already_exists")
         self.assert_refused(put("image=other&sha256=" + 64 * "0"), 409, "conflict", "the body has the sha256")
-        self.assert_refused(put("image=other&on_node=/a"), 400, "invalid_argument", "no member")
+        self.assert_refused(put("image=other&on_node=/a"), 400, "invalid_argument", "no parameter")
         self.assert_refused(put("image=other", b""), 411, "invalid_argument", "Content-Length")
 
         def uploads():
@@ -180,19 +180,19 @@ class OneNode(SharedCluster):
 
     def test_a_wait_that_times_out_reports_that_the_command_was_applied(self):
         got = self.api.post("vm/create", name="still", stopped=True, wait="running", timeout=2, **SMALL)
-        self.assert_refused(got, 504, "timeout", "the command was carried out, but still is not running")
+        self.assert_refused(got, 504, "timeout", "the command was applied, but still is not running")
 
     def test_a_request_cannot_name_a_file_on_the_node(self):
         secret = self.directory / "secret.pub"
         secret.write_text(KEY)
         guest = {"name": "x", "backend": "qemu", "stopped": True}
         self.assert_refused(self.api.post("vm/create", ssh_key=str(secret), **guest), 400, "invalid_argument",
-                            "no public key")
+                            "no complete public key")
         self.assert_refused(self.api.post("image/add", image="x", url=str(secret)), 400, "invalid_argument", "https://")
         self.assert_refused(self.api.get("backup/create", vm="x", file=str(self.directory / "made")), 400,
                             "invalid_argument")
         self.assert_refused(self.api.get("vm/copy", **{"from": str(secret)}), 400, "invalid_argument",
-                            "one file in a VM")
+                            "one path in a VM")
         self.assert_refused(self.api.get("cluster/backup", file=str(self.directory / "made")), 400, "invalid_argument")
         self.assert_refused(self.api.post("source", file=str(secret)), 404, "not_found")
         self.assertEqual(list(self.directory.iterdir()), [secret])
@@ -206,10 +206,11 @@ class OneNode(SharedCluster):
                 ("POST", "/v1/vm/stop", "name=a", {"Content-Type": "text/plain"}, 415, "application/json"),
                 ("POST", "/v1/vm/stop", '{"name":', as_json, 400, "not JSON"),
                 ("POST", "/v1/vm/stop", '{"name":"a","froce":true}', as_json, 400, "did you mean force?"),
-                ("POST", "/v1/vm/create", json.dumps({"name": "<b>" + "ü" * 1000}), as_json, 400, "is not a name"),
+                ("POST", "/v1/vm/create", json.dumps({"name": "<b>" + "ü" * 1000}), as_json, 400,
+                 "is not a valid name"),
                 ("POST", "/v1/kv/put", b" " * (4 * 2**20 + 1), as_json, 413, "4M"),
                 ("GET", "/v1/vm/list", None, {"X-Long": "x" * 20000}, 431, "16K"),
-                ("GET", "/v1/vm/list", None, {"Origin": "http://other.example"}, 403, "another origin"),
+                ("GET", "/v1/vm/list", None, {"Origin": "http://other.example"}, 403, "cross-origin"),
                 ("GET", "/v1/vm/list", None, {"Host": "other.example"}, 421, "loopback"),
                 ("GET", "/v1/vm/console?name=a", None, {}, 426, "WebSocket")):
             with self.subTest(status):

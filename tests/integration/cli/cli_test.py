@@ -281,7 +281,7 @@ class Ctl(WithNode):
             code, out, err = run("ctl", *words)
             self.assertEqual((code, out), (2, ""), words)
             self.assertIn(message, err)
-        self.assertIn('unexpected word "extra"', run("repl", "extra")[2])
+        self.assertIn('unexpected argument "extra"', run("repl", "extra")[2])
         self.assertEqual(run("wal", "dump", "--help")[0], 0)
 
     def test_usage_errors_exit_2_and_name_the_nearest_word(self):

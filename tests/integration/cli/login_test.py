@@ -61,9 +61,9 @@ class Login(Person):
         return self.output_of(*words, "--connect", self.node.address, **self.certs.env("node-1"))
 
     def test_a_login_is_stored_and_used_when_no_other_credentials_are_given(self):
-        self.assert_fails(NOT_ALLOWED, "use sudo; elsewhere run `blixard login`", "whoami", "--connect",
+        self.assert_fails(NOT_ALLOWED, "use sudo; elsewhere, run `blixard login`", "whoami", "--connect",
                           self.node.address)
-        alice = r"alice \(token [0-9a-f]{6}, ends 2\d{3}-.*\): operator in shop\n"
+        alice = r"alice \(token [0-9a-f]{6}, expires 2\d{3}-.*\): operator in shop\n"
         self.assertRegex(self.output_of("login", stdin=f' "{self.token.upper()}"\r\n'), "logged in as " + alice)
         self.assertEqual(stat.S_IMODE(self.file.stat().st_mode), 0o600)
         self.assertRegex(self.output_of("whoami"), alice)
@@ -74,7 +74,7 @@ class Login(Person):
         self.node.ok("access", "grant", "bob", "operator", "--tenant", "*")
         line = self.output_of("ctl", "--jsonl", "--connect", self.node.address, stdin="token create bob\n",
                               **self.certs.env("node-1"))
-        bob = {"BLIXARD_TOKEN": json.loads(line)["result"]["word"]}
+        bob = {"BLIXARD_TOKEN": json.loads(line)["result"]["token"]}
         self.assertRegex(self.output_of("whoami", **bob), "^bob .*: operator in all tenants")
         self.output_of("bench", "kv", "--seconds", "0.5", "--clients", "1", **bob)
         self.assertEqual(self.output_of("whoami", "--connect", self.node.address, **bob, **self.certs.env("node-1")),
@@ -94,7 +94,7 @@ class Login(Person):
         self.assert_fails(NOT_ALLOWED, "it does not use TLS", "kv", "get", "k", "--connect", plain.address, **bob)
         self.file.write_text(self.token[:40])
         self.assertEqual(self.output_of("kv", "get", "k", "--connect", plain.address), "v\n")
-        self.assert_fails(USAGE, f"the login in {self.file} cannot be used: the word is cut", "whoami")
+        self.assert_fails(USAGE, f"the login in {self.file} cannot be used: the token is truncated", "whoami")
         self.output_of("ctl", "help")
         self.assertIn("logged out", self.output_of("logout"))
         self.assertEqual(list(self.file.parent.iterdir()), [])
@@ -113,16 +113,17 @@ class Login(Person):
     def test_an_invalid_token_is_explained_and_leaves_the_login_unchanged(self):
         self.output_of("login", self.token)
         kept = self.file.read_text()
-        expired = self.node.ok("token", "create", "alice", "--days", "0.00002")["word"]
+        expired = self.node.ok("token", "create", "alice", "--days", "0.00002")["token"]
         revoked = self.node.ok("token", "create", "alice")
+        self.assertEqual(revoked["word"], revoked["token"], "the released key must have the same value")
         self.node.ok("token", "revoke", revoked["id"])
         eventually("the token has expired", lambda: run("whoami", env={"BLIXARD_TOKEN": expired})[0] != 0)
         for token, code, message in (
-            (self.token[:-1], USAGE, "the word is cut"),
-            (changed(self.token, KIND, 1), USAGE, "an invitation for a host"),
-            (changed(self.token, AUTHORITY), NOT_ALLOWED, "not a node of the cluster that this word is for"),
-            (changed(self.token, SECRET), NOT_ALLOWED, "does not know this word"),
-            (revoked["word"], NOT_ALLOWED, "it was revoked"),
+            (self.token[:-1], USAGE, "the token is truncated"),
+            (changed(self.token, KIND, 1), USAGE, "a join token, not an access token"),
+            (changed(self.token, AUTHORITY), NOT_ALLOWED, "not a node of the cluster that issued this token"),
+            (changed(self.token, SECRET), NOT_ALLOWED, "the token is revoked, expired or invalid"),
+            (revoked["token"], NOT_ALLOWED, "the token is revoked"),
             (expired, NOT_ALLOWED, "of alice has expired"),
         ):
             with self.subTest(message):
@@ -165,7 +166,7 @@ class Login(Person):
             return child
 
         login = spawn("login")
-        login.expect_exact("word (it is not shown): ")
+        login.expect_exact("token (input is hidden): ")
         login.sendline(self.token)
         login.expect("logged in as alice")
         self.assertNotIn("blx1", login.before)

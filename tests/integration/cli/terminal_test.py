@@ -91,7 +91,7 @@ class Terminal(unittest.TestCase):
         shell.expect("10.77.0.0/16")
         shell.expect(PROMPT)
         shell.send("vm st" + TAB)
-        shell.expect("start +stop")  # several matches are listed
+        shell.expect("start +stats +stop")  # several matches are listed
         shell.send(CTRL_C)
         shell.expect(PROMPT)
         self.leave(shell)

@@ -33,7 +33,7 @@ class SecondCluster(Case):
             started.set()
             client.join()
         self.assertNotIn(0, codes)
-        self.assertIn("look for node 1 here", first.ctl("kv", "put", "k", "v")[1]["error"]["message"])
+        self.assertIn("expect node 1 at this address", first.ctl("kv", "put", "k", "v")[1]["error"]["message"])
         self.assertFalse(first.is_ready())
 
 

@@ -111,7 +111,7 @@ class Copies(Case):
             twin.start(*flags)
         self.assertEqual((exited.exception.code, exited.exception.fatal["code"]), (6, 6))
         message = exited.exception.fatal["error"]
-        self.assertIn(f"node {original.number} runs already, at {original.address}", message)
+        self.assertIn(f"node {original.number} is already running at {original.address}", message)
 
     def test_a_copy_started_while_its_original_runs_exits_and_names_it(self):
         cluster = self.cluster(3)

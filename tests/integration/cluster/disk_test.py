@@ -75,7 +75,7 @@ class Disk(Case):
         vm = ("vm", "create", "here", "--node", str(node.number))
         self.assertIn("has a full disk", str(ctl(others, *vm)[1]))
         make_space()
-        eventually("the node logs that it has space again", lambda: "the disk has space again" in node.log())
+        eventually("the node logs that it has space again", lambda: "the disk has free space again" in node.log())
         eventually("the node's state reflects its disk", lambda: self.state_of(node, others[0]) == "ready")
         eventually("the node is ready", node.is_ready)
         self.progress(load)

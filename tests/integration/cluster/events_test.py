@@ -46,7 +46,7 @@ class Events(TlsCase):
         self.assertEqual(
             [refused[key] for key in ("who", "kind", "tenant", "name", "error", "text")],
             ["bob", "vm.delete", "shop", "web", "permission_denied",
-             "shop/web: refused to delete it: bob is viewer in shop, and that takes an operator"])
+             "shop/web: refused to delete it: bob is viewer in shop, and that requires the operator role"])
 
         # Sensitive reads are recorded too, and so are requests that the authenticator rejects.
         run("ctl", "--connect", nodes[1].address, "vm", "console", "web", "--tenant", "shop", stdin="hush\n\x1d",
@@ -59,7 +59,7 @@ class Events(TlsCase):
                          ["node 3: refused to remove it: not allowed"])
         bob.fails(NOT_ALLOWED, "snapshot create web@before --tenant shop")
         self.assertEqual([(e["who"], e["tenant"], e["text"]) for e in self.wait_for_events("--kind snapshot")],
-                         [("bob", "shop", "snapshot shop/web@before: refused to take it of VM web: not allowed")])
+                         [("bob", "shop", "snapshot shop/web@before: refused to create it from VM web: not allowed")])
 
         # A script can wait for events after the last one that it has seen.
         position = alice.ok("event list")["next"]

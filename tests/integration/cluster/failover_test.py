@@ -38,7 +38,7 @@ class OneNodeFails(Case):
         self.assertEqual({vm["node"] for vm in self.vms().values()}, {3})
 
         status = run("ctl", "--connect", self.nodes[0].address, "cluster", "status")[1]
-        self.assertIn("one host  may not fail: without node big, 1 VM finds no room (batch)\n", status)
+        self.assertIn("failover  at risk: if node big fails, 1 VM does not fit on any node (batch)\n", status)
         hosts = self.nodes.ok("cluster", "status")["one_host"]["nodes"]
         self.assertEqual([(h["ok"], h["majority"]) for h in hosts], [(True, True)] * 2 + [(False, True)])
         eventually("the metric counts batch", lambda: self.without_reserve() == "1")

@@ -124,7 +124,7 @@ class Hosts(Case):
         self.assertEqual([n["id"] for n in a.ok("cluster", "status")["nodes"]], [1],
                          "claiming an invitation must not add a member")
         b.start()
-        self.assertEqual(b.setup("join", token), "this host is node 2 of that cluster already\n")
+        self.assertEqual(b.setup("join", token), "this host is already node 2 of that cluster\n")
         c = self.host()
         used = c.try_setup("join", token)
         self.assertRegex(used[1], rf"was used at 20\d\d-.* by the host at {b.address}, as node 2")
@@ -134,7 +134,7 @@ class Hosts(Case):
         self.assertRegex(c.root("node", "list"), r"(?m)^ *2 +beta ")
         self.assertNotIn("certificate", c.root("cluster", "status"))
         self.assertEqual({f.stat().st_mode & 0o777 for f in (c.data / "tls").iterdir()}, {0o600})
-        self.assertIn("are right", run(*c.node_args, "--check")[1])
+        self.assertIn("are valid", run(*c.node_args, "--check")[1])
         self.assertEqual(len(set(self.all.digests())), 1)
 
         # The first address in this token belongs to the former leader, which is dead.
@@ -148,7 +148,7 @@ class Hosts(Case):
         eventually("node 3 is removed", lambda: a.ctl("cluster", "remove", "3")[0] in (0, 3))
         code, _, err = run("vm", "list", "--connect", a.address, env=c.client_env)
         self.assertEqual(code, 4, err)
-        self.assert_refused(c, 4, "does not know this word", "join", token)
+        self.assert_refused(c, 4, "the token is revoked, expired or invalid", "join", token)
         try:
             c.start()
         except Exited:
@@ -168,18 +168,19 @@ class Hosts(Case):
         foreign = JOIN_COMMAND.search(other.setup("init"))[1]
         a.start()
         index = a.ok("cluster", "digest")["index"]
-        self.assert_refused(b, 2, "cut|wrong character", "join", token[:-9])
-        self.assert_refused(b, 2, "word", "join", "hello")
-        self.assert_refused(b, 4, "not a node of the cluster that this word is for", "join", foreign)
+        self.assert_refused(b, 2, "truncated|wrong character", "join", token[:-9])
+        self.assert_refused(b, 2, "not a token", "join", "hello")
+        self.assert_refused(b, 4, "not a node of the cluster that issued this token", "join", foreign)
         for words in (["join", token], ["init"]):
             self.assert_refused(b, 2, "your own certificates", *words, "--tls-ca=a", "--tls-cert=b", "--tls-key=c")
         self.assert_refused(b, 2, "did you mean --name", "join", token, "--nmae", "x")
-        self.assert_refused(b, 2, "not a name", "join", token, "--name", "X Y")
+        self.assert_refused(b, 2, "not a valid name", "join", token, "--name", "X Y")
         self.assert_refused(b, 2, "not an IP address", "join", token, "--address", "beta")
         for offset, year in (("-365d", -1), ("+365d", 1)):
             done = subprocess.run(["faketime", "-f", offset, BIN, "join", token, *b.setup_flags()], text=True,
                                   check=False, capture_output=True, timeout=TIMEOUT, env=environment(**FAKETIME_ENV))
-            theirs, ours = re.search(r"this host says (\d{4})-.* node 1 says (\d{4})-", done.stderr).groups()
+            theirs, ours = re.search(r"it is (\d{4})-.* on this host, but (\d{4})-.* on node 1",
+                                     done.stderr).groups()
             self.assertAlmostEqual(int(theirs) - int(ours), year, delta=1)
             self.assertEqual(done.returncode, 6)
         self.assertFalse(b.config.exists() or b.data.exists())
@@ -188,7 +189,7 @@ class Hosts(Case):
             self.assert_refused(b, 6, "cannot connect to this host", "join", token, "--advertise",
                                 f"127.0.0.1:{closed.getsockname()[1]}")
         self.assertLess(a.ok("cluster", "digest")["index"] - index, 3, "refusals are not in the log")
-        self.assert_refused(b, 2, "a person's token", "join", a.ok("token", "create", "alice")["word"])
+        self.assert_refused(b, 2, "an access token", "join", a.ok("token", "create", "alice")["token"])
         self.assertIn("node 2 of cluster", b.setup("join", token))
 
         # Set the clocks of both hosts two hours ahead.
@@ -196,7 +197,7 @@ class Hosts(Case):
         a.env = shifted_clock_env(2, self.directory)
         a.start()
         code, _, err = run("join", short, *self.host().setup_flags(), env=a.env)
-        self.assertRegex(err, r"this invitation expired at 20\d\d-")
+        self.assertRegex(err, r"this join token expired at 20\d\d-")
         self.assertEqual(code, 4)
 
     def test_a_token_admits_only_one_of_two_hosts_and_clients_may_have_their_own_ca(self):
@@ -250,7 +251,7 @@ class Hosts(Case):
         a.root("kv", "put", "k", "v")
         b.terminate()
         (b.data / "tls/node.pem").write_text("damaged")
-        self.assertIn("are right", run(*b.node_args, "--check")[1])
+        self.assertIn("are valid", run(*b.node_args, "--check")[1])
         self.assertEqual(run(*b.node_args, "--id", "9")[0], 6)
         self.assertEqual(b.tls("node.pem"), "damaged")
         b.start().terminate()
@@ -298,11 +299,11 @@ class Hosts(Case):
         thief.node_args = ["node", "--id", "3", "--bootstrap", "--data-dir", str(thief.data), "--bind", thief.address,
                            "--metrics", "127.0.0.1:0", "--backend", "process"]
         thief.start()
-        token = {"BLIXARD_TOKEN": b.ok("token", "create", "alice")["word"]}
+        token = {"BLIXARD_TOKEN": b.ok("token", "create", "alice")["token"]}
         for who in (b.client_env, token):
             code, _, err = run("vm", "list", "--connect", thief.address, env=who)
             self.assertEqual(code, 4, err)
-            self.assertRegex(err, "another authority|not a node of the cluster that this word is for")
+            self.assertRegex(err, "a different CA|not a node of the cluster that issued this token")
 
     def wait_for_leader(self, asked):
         eventually("there is a leader", lambda: asked.ctl("kv", "put", "led", "yes")[0] == 0)
@@ -321,14 +322,15 @@ class Hosts(Case):
 
         b = self.host()
         b.address = a.address
-        self.assertIn("new authority", run("restore", str(backup), "--data-dir", str(b.data), "--others-are-off")[1])
+        self.assertIn("new certificate authority",
+                      run("restore", str(backup), "--data-dir", str(b.data), "--others-are-off")[1])
         b.setup("init")
         b.start()
         self.assertNotEqual(b.tls("ca.pem"), a.tls("ca.pem"))
         self.assertEqual(b.root("kv", "get", "k"), "v\n")
         self.assertIn("alice", b.root("access", "list"))
         c = self.host()
-        self.assert_refused(c, 4, "not a node of the cluster that this word is for", "join", token)
+        self.assert_refused(c, 4, "not a node of the cluster that issued this token", "join", token)
 
         # A single node that loses its TLS files has no other node to invite it, so it runs `init` again.
         early = b.invite()

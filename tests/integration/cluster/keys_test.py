@@ -124,7 +124,7 @@ class OwnAuthority(KeysCase):
         for channel in (wire.MAIN, wire.BULK, wire.DISK):
             with claim_to_lead(target, self.cluster_id, number, files, channel) as w:
                 reason = w.greeting[2].get(9, b"").decode()
-            self.assertEqual(reason, f"node {target.number} does not know node {number} by this key")
+            self.assertEqual(reason, f"node {target.number} does not recognise the key of node {number}")
         self.assertLess(status_of(target)["term"], HIGH_TERM)
 
     @full
@@ -137,7 +137,7 @@ class OwnAuthority(KeysCase):
                 for node in (one, four, witness):
                     self.assert_refused(node, number, forged)
             self.assertGreaterEqual(tls_failures(one, "wrong_identity"), 2)
-            self.assertIn("node 1 does not know node 2 by this key", one.log())
+            self.assertIn("node 1 does not recognise the key of node 2", one.log())
 
         with self.subTest("node 4 gets a new disk while node 2 is off, then it leads"):
             stolen = self.copy_of_files(four)

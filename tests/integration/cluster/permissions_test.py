@@ -75,8 +75,8 @@ class Locked(TlsCase):
                 error = alice.fails(NOT_ALLOWED, "vm delete db --tenant crm", at=node)
                 self.assertEqual(
                     (error["code"], error["message"], error["hint"]),
-                    ("permission_denied", "alice is viewer in crm, and `vm delete` takes an operator",
-                     "an admin of crm can: access grant alice operator --tenant crm"))
+                    ("permission_denied", "alice is viewer in crm, and `vm delete` requires the operator role",
+                     "an admin of crm can run: access grant alice operator --tenant crm"))
                 eventually("alice sees the console",
                            lambda: "hello" in json.dumps(alice.ok("vm logs db --tenant crm", at=node)))
                 for line in ("vm list", "vm list --stale", "vm show db --tenant crm", "node list", "cluster status"):

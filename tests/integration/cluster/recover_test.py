@@ -105,7 +105,7 @@ class Recover(Case):
         for node in nodes:
             self.assertEqual(node.process.wait(TIMEOUT), 6)
             last = node.log().splitlines()[-1]
-            for text in ("has been replaced", f"not talk to members of cluster {old}", "--join HOST:PORT"):
+            for text in ("has been replaced", f"not accept members of cluster {old}", "--join HOST:PORT"):
                 self.assertIn(text, last)
 
     # ------------------------------------------------------------------ recovery
@@ -131,7 +131,7 @@ class Recover(Case):
         code, out, err = self.recover(first, "--dry-run")
         self.assertEqual(code, 0, err)
         self.assertEqual(content(first.data), before, "a dry run changes nothing")
-        for expected in (old, "Of 3 VMs that should run 2 would run here, 1 would wait",
+        for expected in (old, "3 VMs should be running: 2 would run here, 1 would wait",
                          "db: its disk is on node 3, which was removed", "--accept-loss", " ago\n",
                          second.address, third.address):  # fmt: skip
             self.assertIn(expected, out)
@@ -162,7 +162,7 @@ class Recover(Case):
         with self.assertRaises(Exited) as wrong:
             second.start("--join", first.address)
         self.assertEqual(wrong.exception.code, 6)
-        self.assertIn("delete all but disks and vms", str(wrong.exception))
+        self.assertIn("delete everything except the disks and vms", str(wrong.exception))
         for path in second.data.iterdir():
             if path.name not in ("disks", "vms"):
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
@@ -222,7 +222,7 @@ class Recover(Case):
         code, _, err = run("restore", str(file), "--data-dir", str(first.data), "--id", "1")
         self.assertEqual(code, 0, err)
         first.start()
-        eventually("the old member is rejected", lambda: "not talk to members of cluster" in second.log())
+        eventually("the old member is rejected", lambda: "not accept members of cluster" in second.log())
         self.assertTrue(second.is_running())
 
     @full
@@ -257,9 +257,9 @@ class Recover(Case):
         self.assertIn("another node runs on this data directory", self.recover(first, "--dry-run")[2])
         first.end()
         second.end()
-        self.refused(first, 1, f"node 3 at {third.address} is not lost: it answers", *id_flag)
+        self.refused(first, 1, f"node 3 at {third.address} is not lost: it responds", *id_flag)
         with ClientFlood(third, self.directory):
-            self.refused(first, 1, "is not lost: it answers", *id_flag)
+            self.refused(first, 1, "is not lost: it responds", *id_flag)
         third.suspend()
         code, out, err = self.recover(first, "--dry-run")
         self.assertEqual(code, 0, err)
@@ -277,7 +277,7 @@ class Recover(Case):
             (("--data-dir", str(none)), 1, "No such file"),
             (("--data-dir", str(self.directory)), 1, "No such file"),
             (("--data-dir", str(none), "--dry-rum"), 2, "did you mean --dry-run"),
-            (("--data-dir", str(none), "now"), 2, "unexpected word"),
+            (("--data-dir", str(none), "now"), 2, "unexpected argument"),
         ):
             got, out, err = run("recover", *flags)
             self.assertEqual((got, out), (code, ""), err)

@@ -132,7 +132,7 @@ class Repair(Case):
         self.assertEqual(len(snapshots), 2)
         self.corrupt(snapshots[1])
         self.assertFalse(victim.start().ready["recovering"])
-        self.assertIn("an older one and the log replace it", victim.log())
+        self.assertIn("using an older snapshot and the log instead", victim.log())
         eventually("the node is ready", victim.is_ready)
         victim.kill()
         for path in (victim.data / "snap").glob("*.snap"):

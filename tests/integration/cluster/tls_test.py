@@ -165,7 +165,7 @@ class Works(TlsCase):
         (self.certs.directory / "node-1.pem").write_text("nonsense")
         third.start()
         eventually("node 1 logs the bad file", lambda: "but cannot be used" in first.log())
-        self.assertIn("node-1.pem holds no certificate", first.log())
+        self.assertIn("node-1.pem contains no certificate", first.log())
         cluster.wait_ready()
         third.kill()
         self.certs.make(1, 2, 3, days=5)
@@ -196,13 +196,13 @@ class Refuses(TlsCase):
         cluster = self.tls_cluster(1)
         node = cluster[0]
         other = Certificates(self.directory / "other", 1)
-        self.refused_client(node, messages=["node 1 speaks TLS only", "--tls-ca"])
-        self.refused_client(node, *other.flags("client"), messages=["from another authority", "tls-ca"])
+        self.refused_client(node, messages=["node 1 requires TLS", "--tls-ca"])
+        self.refused_client(node, *other.flags("client"), messages=["from a different CA", "tls-ca"])
         # A client that trusts this CA but has a certificate from the other one detects the problem itself.
         shutil.copy(self.certs.directory / "ca.pem", other.directory / "ca.pem")
-        self.refused_client(node, *other.flags("client"), messages=["not a valid certificate from the authority"])
+        self.refused_client(node, *other.flags("client"), messages=["cannot be verified against the CA"])
         self.certs.make(7, days=-1)
-        self.refused_client(node, *self.certs.flags("node-7"), messages=["has expired on", "new one"])
+        self.refused_client(node, *self.certs.flags("node-7"), messages=["expired on", "new certificate"])
         self.assertGreaterEqual(tls_failures(node, "plaintext"), 1)
         self.assertGreaterEqual(tls_failures(node, "refused"), 1)
         log = eventually("the node logs the rejected clients", lambda: "refused 127.0.0.1" in node.log() and node.log())
@@ -243,17 +243,17 @@ class Refuses(TlsCase):
             (flags(ca=none), ["tls-ca", none, "No such file"]),
             (flags(cert=none), ["tls-cert", none, "No such file"]),
             (flags(key=none), ["tls-key", none, "No such file"]),
-            (flags(key=other_key), [other_key, "is not the key of", cert]),
-            (flags(cert=key), [key, "holds no certificate"]),
-            (flags(key=cert), [cert, "holds no private key"]),
-            (flags(ca=str(other.directory / "ca.pem")), [cert, "not a valid certificate from the authority"]),
+            (flags(key=other_key), [other_key, "does not match the certificate in", cert]),
+            (flags(cert=key), [key, "contains no certificate"]),
+            (flags(key=cert), [cert, "contains no readable private key"]),
+            (flags(ca=str(other.directory / "ca.pem")), [cert, "cannot be verified against the CA"]),
             (self.certs.flags("client") + ["--bootstrap"], ["client admin", "this is node 1"]),
             (self.certs.flags("node-2") + ["--bootstrap"], ["certificate of node 2", "node 1"]),
         ):
             with self.subTest(messages):
                 self.refused_start(TLS, *wrong, messages=messages)
         self.refused_start(
-            TLS, *self.certs.flags("node-5"), "--bootstrap", messages=["has expired on"], number=5
+            TLS, *self.certs.flags("node-5"), "--bootstrap", messages=["expired on"], number=5
         )
         self.assertFalse((self.directory / "refused/node1").exists(), "nothing may be created")
 
@@ -300,8 +300,8 @@ class Refuses(TlsCase):
         first = self.tls_cluster(1)[0]
         other = Certificates(self.directory / "other", 2)
         join = ["--join", first.address]
-        self.refused_start(TLS, *join, *other.flags("node-2"), messages=["another authority"], number=2)
-        self.refused_start(TLS, *join, messages=["node 1 speaks TLS only"], number=2)
+        self.refused_start(TLS, *join, *other.flags("node-2"), messages=["a different CA"], number=2)
+        self.refused_start(TLS, *join, messages=["node 1 requires TLS"], number=2)
 
     def test_the_certificate_of_a_removed_member_cannot_run_commands(self):
         cluster = self.tls_cluster(3)
@@ -336,7 +336,7 @@ class Refuses(TlsCase):
         follower.start()
         eventually(
             "the node logs why it cannot connect",
-            lambda: re.search(r"no connection to node \d: .*another authority", follower.log()),
+            lambda: re.search(r"no connection to node \d: .*a different CA", follower.log()),
         )
         self.assertFalse(follower.is_ready())
 
@@ -386,7 +386,7 @@ class RealAddresses(TlsCase):
         with self.assertRaises(Exited) as refused:
             node.start()
         self.assertEqual(refused.exception.code, CONFIGURATION)
-        self.assertIn("there is no TLS", refused.exception.fatal["error"])
+        self.assertIn("TLS is not configured", refused.exception.fatal["error"])
 
 
 if __name__ == "__main__":

@@ -138,8 +138,8 @@ class Vms(Case):
         eventually("the VM prints on its new node", lambda: logs()[-1:] == mine)
         names = dict(enumerate(["alpha", "beta", "gamma"], 1))
         separator = (
-            f"---- until here on node {names[before['node']]}, "
-            f"from here on node {names[now['node']]} ----"
+            f"---- above: on node {names[before['node']]}; "
+            f"below: on node {names[now['node']]} ----"
         )
         self.assertEqual(logs(), [f"runs as {before['pid']}", separator] + mine)
         self.assertEqual(logs("-n", "1"), mine)
@@ -152,8 +152,8 @@ class Vms(Case):
         first, last = f"runs as {before['pid']}", f"runs as {back['pid']}"
         eventually("the VM prints on its first node again", lambda: logs()[-1:] == [last])
         separator = (
-            f"---- until here on node {names[now['node']]}, "
-            f"from here on node {names[back['node']]} ----"
+            f"---- above: on node {names[now['node']]}; "
+            f"below: on node {names[back['node']]} ----"
         )
         self.assertEqual(
             logs(), [first, "---- the last lines on another node ----", *mine, separator, last]
@@ -198,7 +198,7 @@ class Vms(Case):
         others[0].ok("vm", "stop", "web")
         code, answer = others[0].ctl("vm", "logs", "web")
         self.assertNotEqual(code, 0)
-        self.assertIn("node 1, where it was last, does not answer", answer["error"]["message"])
+        self.assertIn("node 1, where it last ran, does not respond", answer["error"]["message"])
         first.start()
         eventually(
             "the log is available again",
@@ -309,7 +309,7 @@ class Vms(Case):
         cluster.ok("node", "uncordon", "2")
         code, _, err = run("node", "drain", "1", "--force", "--connect", cluster[0].address)
         self.assertEqual(code, 6, err)
-        self.assertRegex(err, "error: svc does not run on node beta: .*No such file")
+        self.assertRegex(err, "error: svc is not running on node beta: .*No such file")
         self.assertNotRegex(err, r"node \d", "progress notes must use node names too")
 
     def test_a_crash_is_noticed_and_the_vm_starts_again_after_its_back_off(self):
@@ -475,7 +475,7 @@ class Vms(Case):
         ):
             eventually("the VM's reason reports the freeze", lambda s=shown: "frozen since" in s()["reason"])
             self.assertEqual(shown()["phase"], "paused")
-        eventually("the node logs the expired lease", lambda: "this node's lease has ended" in node.log())
+        eventually("the node logs the expired lease", lambda: "this node's lease has expired" in node.log())
         cluster.node(2).start()
         eventually("the VM resumes", lambda: is_executing(vm["pid"]))
         cluster.wait_ready()

@@ -199,7 +199,7 @@ class MixedVersions(Case):
             cluster.node(3).start()
             eventually(
                 "the old version logs why it is rejected",
-                lambda: "supports level 0" in cluster.node(3).log(),
+                lambda: "supports feature level 0" in cluster.node(3).log(),  # the peer's wording
             )
             self.assertFalse(cluster.node(3).is_ready())
         else:

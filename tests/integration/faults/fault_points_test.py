@@ -99,7 +99,7 @@ class FaultPoints(Case):
             self.assertIn(f"\nblixard_raft_{name} {value}\n", text)
         eventually(
             "/readyz reports the hang",
-            lambda: "not heard" in fetch(node.metrics, "/readyz")[1],
+            lambda: "no message from the leader" in fetch(node.metrics, "/readyz")[1],
         )
         eventually(
             "/livez fails when the main loop is stuck",
@@ -108,7 +108,7 @@ class FaultPoints(Case):
         self.assertIn("main loop has been stuck", fetch(node.metrics, "/livez")[1])
         node.kill()
         eventually("/livez fails when the log is stuck", lambda: fetch(stuck.metrics, "/livez")[0] == 503)
-        self.assertIn("log's loop has been stuck", fetch(stuck.metrics, "/livez")[1])
+        self.assertIn("WAL loop has been stuck", fetch(stuck.metrics, "/livez")[1])
 
     def node_whose_log_hangs(self):
         """Returns the only node of a separate cluster, blocked in a log sync."""

@@ -110,7 +110,7 @@ class ExamplePage(http.server.BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Type", "text/plain; version=0.0.4")
         self.end_headers()
-        for part in ("figures/page.txt", "consensus/backup_page.txt"):
+        for part in ("stats/page.txt", "consensus/backup_page.txt"):
             self.wfile.write((ROOT / "tests/unit" / part).read_bytes())
 
     def log_message(self, *_):

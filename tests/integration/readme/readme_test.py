@@ -202,7 +202,7 @@ class Run(Case):
         code, out = self.run_script("kv get k", "cluster status")
         self.assertEqual((code, out[:2]), (0, "v\n"), self.output)
         self.assertIn("node 3 was removed from the cluster", self.output)
-        self.assertNotIn("waiting until", self.output)
+        self.assertNotIn("waiting for all nodes", self.output)
         self.assertNotIn("not ready", self.output)
         shutil.rmtree(self.directory / "node-3")
         code, out = self.run_script("kv get k", "cluster status")
