@@ -287,8 +287,8 @@ void world::expect_no_start(member& m) {
 
 // ---------------------------------------------------------------- backup and restore
 
-// Takes a backup as actors/node_state/cluster_backup.cpp does, from a state that includes every entry
-// committed so far.
+// Takes a backup as actors/node_state/cluster_backup.cpp does, from a state that includes every
+// entry committed so far.
 void world::take_backup() {
   const auto* from = leader();
   if (from == nullptr || from->machine().applied_index() < clusters_.back().checks.newest_commit())

@@ -178,7 +178,8 @@ TEST_F(qemu_vm, pause_and_resume_through_qmp) {
   const auto paused = with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   reports_.wait_phase(pb::PHASE_PAUSED);
-  supervisor_->set_desired(with_change(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
+  supervisor_->set_desired(
+      with_change(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
   reports_.wait(
       [](const auto& r) { return r.phase() == pb::PHASE_RUNNING && r.generation() == 3; });
   EXPECT_TRUE(boots(1)) << console(1);

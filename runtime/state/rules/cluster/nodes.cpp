@@ -116,6 +116,7 @@ class node_commands : command_context {
   void apply_removals(const pb::ConfChange& change);
 
  private:
+  void carry_over_files(const pb::Node* old, pb::Node& now);
   void release_vms_of(node_id node, bool removed);
   void invalidate_replicas_on(node_id node);
   void return_vms_to_node(node_id node);
@@ -123,6 +124,19 @@ class node_commands : command_context {
   [[nodiscard]] pb::Vm returned_to_node(const pb::Vm& vm) const;
   [[nodiscard]] pb::Vm without_node(const pb::Vm& vm, bool removed) const;
 };
+
+/// Keeps the lists of a node's files and data directories across its restart.
+void node_commands::carry_over_files(const pb::Node* old, pb::Node& now) {
+  now.clear_kept();
+  now.clear_removals();
+  if (old == nullptr) return;
+  *now.mutable_kept() = old->kept();
+  *now.mutable_removals() = old->removals();
+  *now.mutable_former_disks() = old->former_disks();
+  if (old->disk() == now.disk()) return;
+  if (old->disk() != 0) invalidate_replicas_on(node_id{now.id()});
+  replace_disk(old, now.disk(), now);
+}
 
 void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answer) {
   pb::Node now = reg.node();
@@ -183,17 +197,7 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   if (now.address().empty() && old) now.set_address(old->address());
   // A node cannot set its own key.
   if (level() >= permissions_level) now.set_key(old ? old->key() : "");
-  if (level() != 0) {  // these lists survive a restart
-    now.clear_kept();
-    now.clear_removals();
-    if (old) *now.mutable_kept() = old->kept();
-    if (old) *now.mutable_removals() = old->removals();
-    if (old) *now.mutable_former_disks() = old->former_disks();
-    if (old && old->disk() != now.disk()) {
-      if (old->disk() != 0) invalidate_replicas_on(id);
-      replace_disk(old.get(), now.disk(), now);
-    }
-  }
+  if (level() != 0) carry_over_files(old.get(), now);
   if (level() >= trash_level) list_trash(tables, now);
   const bool same_disk = old && old->disk() == now.disk();
   vms_and_nodes.put_node(std::move(now));

@@ -159,6 +159,21 @@ void restore_former_identity(const restored_vm_resolver& resolver, const pb::Res
   }
 }
 
+bool is_vm_name_free(const command_context& w, const pb::VmSpec& spec, pb::Answer& answer) {
+  const auto old = w.vms_and_nodes.vm(spec.tenant(), spec.name());
+  if (!old) return true;
+  const bool is_being_deleted = old->desired() == pb::DESIRED_DELETED;
+  refuse(answer, errc::already_exists,
+         "VM " + quote(spec.name()) + (is_being_deleted ? " is still being deleted" : " exists"),
+         is_being_deleted
+             ? w.worded("`wait vm " + spec.name() + " --for deleted` waits until it is deleted",
+                        "wait until it is gone")
+             : advise(w, spec,
+                      {"show", " shows the existing VM; choose another name, or delete that VM",
+                       "choose another name, or see `vm show`"}));
+  return false;
+}
+
 }  // namespace
 
 bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Image* pending_image,
@@ -192,18 +207,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   };
   if (const auto ok = validate(spec, w.level()); !ok)
     return reject(ok.error().code, ok.error().message, ok.error().hint);
-  if (const auto old = w.vms_and_nodes.vm(spec.tenant(), spec.name())) {
-    const bool is_being_deleted = old->desired() == pb::DESIRED_DELETED;
-    return reject(
-        errc::already_exists,
-        "VM " + quote(spec.name()) + (is_being_deleted ? " is still being deleted" : " exists"),
-        is_being_deleted
-            ? w.worded("`wait vm " + spec.name() + " --for deleted` waits until it is deleted",
-                       "wait until it is gone")
-            : advise(w, spec,
-                     {"show", " shows the existing VM; choose another name, or delete that VM",
-                      "choose another name, or see `vm show`"}));
-  }
+  if (!is_vm_name_free(w, spec, answer)) return false;
   if (is_restored)
     drop_start_order_cycles(w.vms_and_nodes, spec);
   else if (w.level() >= start_order_level && !check_start_order(w.vms_and_nodes, {}, spec, answer))
