@@ -1,7 +1,7 @@
 // Carries one caller's requests from the HTTP server's thread into the node.
 //
-//   server's loop ── request ──► I/O loop: transport::receive_inner ─► the router's authenticator
-//                 ◄── answer ───           inner_client::take
+//   server's loop ── request ──► I/O loop: transport::receive_in_process ─► authenticator
+//                 ◄── answer ───           the in_process_client
 //
 // The node sees an ordinary client connection with the caller's address and credentials. The same
 // permissions, flow control and throttling apply as for any client; the API never acts with the

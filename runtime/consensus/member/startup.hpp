@@ -21,7 +21,7 @@ struct loaded_state {
 /// Moves the log, hard state and snapshot out of `found`.
 [[nodiscard]] raft::disk_state take_log(storage::recovery& found);
 
-/// For a former member that starts with an empty disk. Its earlier votes and acknowledgements are
+/// Initialises the empty disk of a former member. Its earlier votes and acknowledgements are
 /// lost, so a leader must repair it before it votes.
 [[nodiscard]] storage::result<void> start_over(storage::store& disk, term known, hard_state& hard);
 

@@ -83,7 +83,7 @@ struct config {
   /// core::recovering().
   std::uint64_t repair = 0;
   /// The maximum number of unacknowledged appends per peer, and of payload bytes in them. If the
-  /// driver supplies a clock (core::note_time), these are the upper limits of an adaptive window.
+  /// driver supplies a clock (set_clock_us()), these are the upper limits of an adaptive window.
   std::uint32_t max_inflight_msgs = 256;
   std::uint64_t max_inflight_bytes = 0;
   std::uint64_t max_msg_bytes = 1 << 20;    // payload bytes per append; one entry always fits

@@ -10,7 +10,7 @@
 // complete and durable, and never changes afterwards. It contains all of the guest's secrets, so
 // its mode is 0600.
 //
-// Reading and writing the stream block, so call them on a separate thread.
+// The functions that read and write the stream are blocking: call them on a separate thread.
 #pragma once
 
 #include <atomic>
@@ -37,7 +37,7 @@ struct disk_mark {
   std::int64_t written_ns = 0;  // st_mtim
   friend bool operator==(const disk_mark&, const disk_mark&) = default;
 };
-/// Errors are as from system_error.
+/// Returns the file's size and modification time, or a system error.
 [[nodiscard]] tl::expected<disk_mark, error> mark_of(const std::string& path);
 
 struct memory_header {

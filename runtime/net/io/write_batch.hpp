@@ -2,8 +2,8 @@
 // referenced.
 //
 // Many tiny regions cost the kernel more than copying them together, while copying a large slice
-// costs more than a region. The measured break-even size is `copy_max_bytes`. The batch is scratch
-// space of one loop and keeps nothing after the write: bytes that the socket did not accept are
+// costs more than a region. The measured break-even size is `copy_max_bytes`. Each event loop
+// reuses one batch, which keeps nothing after the write: bytes that the socket did not accept are
 // gathered again.
 #pragma once
 

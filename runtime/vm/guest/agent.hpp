@@ -5,8 +5,8 @@
 //
 // Responses carry no ids. A new connection therefore starts with `guest-sync`, and any data before
 // the echoed number is discarded as stale. A request that times out closes the connection. As a
-// result, requests go only to an agent that has just responded; an unresponsive agent might execute
-// them much later.
+// result, requests go only to an agent that has just responded. Otherwise a stalled agent could
+// execute a request long after it has timed out.
 //
 // Responses are untrusted and can have any size. While the guest's file systems are frozen, other
 // requests wait. Every freeze, successful or not, is followed by a thaw that is retried until the

@@ -90,7 +90,7 @@ struct supervisor_options {
   /// Locks the local replica of a disk (id as text) against writes from other nodes, for as long as
   /// the result is held. May wait for a write in progress. Called on any thread.
   std::function<tl::expected<unique_fd, error>(const std::string& disk)> claim_disk;
-  /// Creates disks from images, each complete and durable at path_of_made_disk(). Returns
+  /// Creates disks from images, each complete and durable at path_of_created_disk(). Returns
   /// immediately. The callback may be called on any thread: with the progress about once a second,
   /// and finally with the result. A disk that is already being created is not started again. Unset
   /// if this node has no image store.

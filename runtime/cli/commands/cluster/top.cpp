@@ -28,7 +28,9 @@ constexpr std::size_t top_parallel_max = 128;  // a connection allows 256 outsta
 
 constexpr flag_spec sort_by{.name = "--sort",
                             .value = "BY",
-                            .help = "sort key; the highest values come first [cpu]",
+                            .help =
+                                "sort key, highest first; disk is stored bytes, full is the "
+                                "fullest guest file system, io is disk traffic [cpu]",
                             .kind = completes::choice,
                             // ordered as pb::Top::Order
                             .choices = "cpu|memory|disk|full|io|network|name"};

@@ -28,7 +28,7 @@ namespace blixard::state {
 void check_vm(const command_context& w, const pb::VmCheck& request, pb::Answer& answer);
 
 /// Sets the error "no node can take VM ..." in `answer`. `verdict` must already have been converted
-/// with in_level().
+/// with decision_at_level().
 void unplaceable(const std::string& name, pb::Decision verdict, std::uint32_t level,
                  pb::Answer& answer);
 
