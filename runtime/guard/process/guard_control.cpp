@@ -133,7 +133,8 @@ void guard::set_disks(std::string_view json, std::vector<unique_fd> locks) {
 void guard::execute(std::string_view line, std::vector<unique_fd>& files) {
   namespace to = guard_commands;
   const auto command = to::decode(line);
-  if (!command) return report_error("unknown command");
+  if (!command)
+    return report_error("invalid command: " + std::string(line.substr(0, line.find(' '))));
   // Once the child has exited, its pid may belong to another process.
   if (child_exited_ && !std::holds_alternative<to::decide>(*command)) return;
   std::visit(
