@@ -96,8 +96,8 @@ struct listener_rejection {
   bool is_wrong_identity = false;  // the certificate is the cause, not the hello
 };
 
-/// Runs all of a dialler's checks on the reply to its hello, for any channel. `certificate` is null
-/// without TLS. `status` is this node's trust in the listener's key.
+/// Checks the reply to a dialler's hello. `certificate` is null without TLS. `status` is this
+/// node's trust in the listener's key; only the main channel knows it, bulk streams do not.
 [[nodiscard]] std::optional<listener_rejection> verify_listener(
     const hello& remote_hello, const local_identity& local_node, node_id expected,
     const certified* certificate, peer_trust status = peer_trust::member);

@@ -42,6 +42,19 @@ TEST(handshake, every_truncation_of_a_hello_is_refused_or_a_valid_hello) {
   }
 }
 
+TEST(handshake, a_listener_needs_the_right_hello_certificate_and_key) {
+  const local_identity us{node_id{1}, cluster_id{7}};
+  const hello theirs{.role = peer_role::peer, .cluster = us.cluster, .node = node_id{2}};
+  const certified right{.as = certified::role::node, .node = node_id{2}};
+  const certified other{.as = certified::role::node, .node = node_id{3}};
+  EXPECT_FALSE(verify_listener(theirs, us, node_id{2}, nullptr));
+  EXPECT_FALSE(verify_listener(theirs, us, node_id{2}, &right));
+  EXPECT_FALSE(verify_listener(theirs, us, node_id{3}, &right).value().is_wrong_identity);
+  EXPECT_TRUE(verify_listener(theirs, us, node_id{2}, &other).value().is_wrong_identity);
+  const auto unknown = verify_listener(theirs, us, node_id{2}, &right, peer_trust::unknown_peer);
+  EXPECT_EQ(unknown.value().why.code, errc::unauthenticated);
+}
+
 TEST(handshake, unknown_roles_and_channels_are_refused) {
   const unsigned char role_7[] = {0x08, 7};
   const unsigned char channel_9[] = {0x10, 9};
