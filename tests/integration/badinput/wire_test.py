@@ -194,11 +194,11 @@ class Garbage(SharedCluster):
     def test_requests_from_a_non_member_are_rejected(self):
         for kind in (wire.COMMAND, wire.LOCAL):
             with self.peer(99) as w:
-                w.send(wire.frame(kind, wire.kv_put(b"stranger", b"v"), request=42))
+                w.send(wire.frame(kind, wire.kv_put(b"outsider", b"v"), request=42))
                 _, request, answer = w.receive()
                 self.assertEqual((request, answer[1]), (42, UNAVAILABLE), answer)
                 self.assertIn(b"node 99 is not a member", answer[2])
-        self.assertEqual(self.leader.ctl("kv", "get", "stranger")[0], 3)
+        self.assertEqual(self.leader.ctl("kv", "get", "outsider")[0], 3)
         with self.peer(99, wire.DISK) as w:
             self.assertTrue(w.is_closed_by_node(), "a non-member must not open a replication channel")
 

@@ -259,7 +259,7 @@ class Refuses(TlsCase):
 
     def test_check_exits_with_the_same_code_as_a_start(self):
         first, node = self.tls_cluster(2)
-        foreign_node = Node(self.directory / "stranger", 1, ["--backend", "process", "--bootstrap"])
+        foreign_node = Node(self.directory / "outsider", 1, ["--backend", "process", "--bootstrap"])
         foreign_node.log_path.parent.mkdir()
         self.addCleanup(foreign_node.end)
         foreign_node.start(*self.certs.flags("node-1"))

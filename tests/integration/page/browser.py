@@ -128,7 +128,7 @@ class Browser:
     def screenshot(self, path):
         path.write_bytes(base64.b64decode(self.call("/screenshot")))
 
-    def complaints(self):
+    def console_errors(self):
         """Returns the errors in the browser console since the last call, except for failed network requests."""
         return [entry["message"] for entry in self.call("/se/log", {"type": "browser"})
                 if entry["level"] == "SEVERE" and entry["source"] != "network"]

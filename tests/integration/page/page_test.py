@@ -50,7 +50,7 @@ class WebUiTest(unittest.TestCase):
         self.open("")
 
     def tearDown(self):
-        self.assertEqual(self.b.complaints(), [])
+        self.assertEqual(self.b.console_errors(), [])
         requested = self.b.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
         self.assertEqual([url for url in requested if not url.startswith(self.url)], [])
 

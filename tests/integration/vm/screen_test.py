@@ -172,7 +172,7 @@ class Screen(Case):
         self.assertEqual(self.api("olga").raw("POST", "/v1/vm/screen", "{}").status, 405)
         refused = self.viewer("vic")
         self.assertEqual((refused.status, refused.body["error"]["message"]),
-                         (403, "vic is viewer in default, and a live screen requires the operator role"))
+                         (403, "vic is viewer in default, and opening a live screen requires the operator role"))
 
         def screen_events():
             events = self.nodes.ok("event", "list", "--kind", "vm.screen")["events"]
@@ -232,7 +232,7 @@ class Screen(Case):
         b.sees(r"\^d", ".xterm-accessibility-tree")
         eventually("no viewer is connected", lambda: not self.has_viewer(self.other))
         b.keys(ESCAPE)
-        self.assertEqual(b.complaints(), [])
+        self.assertEqual(b.console_errors(), [])
         self.other = self.nodes.node(3 - self.other.number)
 
     def has_viewer(self, node):

@@ -242,7 +242,7 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
                       pb::Command::kTokenRevoke};
   for (const auto& row : level_2()) {
     tried.insert(from_text<pb::Command>(row.command).op_case());
-    for (const std::string name : {"", "stranger", "viewer-shop", "operator-shop", "admin-shop",
+    for (const std::string name : {"", "outsider", "viewer-shop", "operator-shop", "admin-shop",
                                    "viewer-all", "operator-all", "admin-all", "root"}) {
       ASSERT_TRUE(f.sm.load(before.bytes()));
       const bool is_allowed = name == "root" || std::ranges::count(row.allowed, name) == 1;
@@ -266,7 +266,7 @@ TEST_F(locked, viewers_list_backups_admins_delete_them_and_only_cluster_admins_c
     return !f.sm.refusal_of(q, needs::target_request);
   };
   EXPECT_TRUE(may_ask("viewer-shop", "list {}"));
-  EXPECT_FALSE(may_ask("stranger", "list {}"));
+  EXPECT_FALSE(may_ask("outsider", "list {}"));
   EXPECT_TRUE(may_ask("viewer-shop", "list { tenant: 'shop' vm: 'db' }"));
   EXPECT_FALSE(may_ask("admin-shop", "list { vm: 'db' }"));
   EXPECT_TRUE(may_ask("admin-shop", "remove { tenant: 'shop' vm: 'db' }"));
@@ -326,7 +326,7 @@ TEST_F(unlocked, the_last_admin_can_revoke_their_own_role_and_root_can_grant_it_
 TEST_F(locked, a_user_with_an_empty_entry_does_not_get_the_default_roles) {
   grant("*", "VIEWER", "*");
   run_as_root("access_set { name: 'stolen' }");
-  EXPECT_EQ(query_as("stranger", "vm_list {}").vms().vms_size(), 2);
+  EXPECT_EQ(query_as("outsider", "vm_list {}").vms().vms_size(), 2);
   EXPECT_EQ(code_of(query_as("stolen", "vm_list {}")), errc::permission_denied);
 }
 
@@ -373,7 +373,7 @@ TEST_F(locked, lists_show_nothing_from_other_tenants_on_any_page) {
     const auto a = query_as("admin-shop", q);
     EXPECT_EQ(code_of(a), errc::ok) << q;
     EXPECT_THAT(a.DebugString(), Not(HasSubstr("crm"))) << q;
-    EXPECT_EQ(code_of(query_as("stranger", q)), errc::permission_denied) << q;
+    EXPECT_EQ(code_of(query_as("outsider", q)), errc::permission_denied) << q;
   }
   const auto page = query_as("viewer-shop", "vm_list { limit: 1 }").vms();
   ASSERT_EQ(page.vms_size(), 1);
@@ -454,7 +454,7 @@ TEST_F(locked, vm_stats_require_permission_to_see_the_vm) {
   };
   EXPECT_EQ(code_for("viewer-all"), errc::ok);
   EXPECT_EQ(code_for("admin-shop"), errc::not_found);
-  EXPECT_EQ(code_for("stranger"), errc::permission_denied);
+  EXPECT_EQ(code_for("outsider"), errc::permission_denied);
 }
 
 TEST_F(locked, an_address_conflict_does_not_name_another_tenants_vm) {
@@ -479,7 +479,7 @@ TEST_F(locked, a_revoked_token_is_rejected_even_if_the_authenticator_accepted_it
   const std::string stop = "vm_action { tenant: 'shop' name: 'shop-db' action: VM_STOP }";
   EXPECT_EQ(code_of(run_as(who, stop)), errc::ok);
   const auto revoke = "token_revoke: '" + created.id() + "'";
-  EXPECT_EQ(code_as("stranger", revoke), errc::permission_denied);
+  EXPECT_EQ(code_as("outsider", revoke), errc::permission_denied);
   EXPECT_EQ(code_as("operator-all", revoke), errc::not_found);
   EXPECT_EQ(code_as("admin-shop", revoke), errc::ok);
   EXPECT_EQ(code_of(run_as(who, stop)), errc::permission_denied);
