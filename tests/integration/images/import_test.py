@@ -129,7 +129,7 @@ class Import(SharedCluster):
         code, out, err = run("ctl", "--connect", self.nodes[0].address, "vm", "import", self.directory / "web.ova",
                              "--check")
         self.assertEqual(code, 1, err)
-        self.assertRegex(out, f"(?s)taken +MAC of NIC 1 +{MAC}.*lost +Sound.*problem: no network is specified")
+        self.assertRegex(out, f"(?s)kept +MAC of NIC 1 +{MAC}.*lost +Sound.*problem: no network is specified")
         report = self.imported("web.ova", "--check", "--network", "default", "--memory", "64M")
         self.assertIn({"fate": "translated", "what": "memory", "was": "32M", "becomes": "64M"}, report["rows"])
         self.assertIn("no network 'lab'", self.refused("web.ova", "--network", "lab"))
