@@ -46,7 +46,7 @@ You can give each setting in three ways. Flags override environment variables, a
 
 constexpr std::string_view metrics_introduction = R"(# Metrics
 
-[Monitoring](../how-to/monitoring.md) shows how to scrape these metrics with Prometheus.
+The manual's Monitoring guide shows how to scrape these metrics with Prometheus.
 
 ## Node metrics
 

@@ -1,4 +1,4 @@
-// Translates JSON keys and values that keep an older term (see apps/manual/reference/glossary.md) for display.
+// Translates JSON keys and values that keep an older term (see the manual's glossary) for display.
 
 const TERMS = new Map([
   ['copies', 'replicas'],
