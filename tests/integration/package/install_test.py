@@ -99,7 +99,7 @@ class Install(unittest.TestCase):
 
     def test_bash_completes_commands_flags_and_choices(self):
         completion = self.prefix / "share/bash-completion/completions/blixard"
-        for line, wanted in (("blixard vm sta", "start"), ("blixard vm create x --backend q", "qemu"),
+        for line, wanted in (("blixard vm star", "start"), ("blixard vm create x --backend q", "qemu"),
                              ("blixard node --data", "--data-dir"), ("blixard cert", "certs")):
             with self.subTest(line):
                 script = (f'source {completion}; COMP_LINE="{line}" COMP_POINT={len(line)}; _blixard {self.program}; '

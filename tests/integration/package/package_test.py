@@ -188,7 +188,7 @@ class Service(unittest.TestCase):
         self.run_inside("systemctl", "restart", "blixard-guest", "blixard")
         self.assertEqual(self.run_inside("systemctl", "is-failed", "blixard-guest", check=False), "inactive")
         create = ("blixard", "vm", "create", "late")
-        self.wait_for_output("has no guest in /var/cache/blixard/guest", *create)
+        self.wait_for_output("has no default guest in /var/cache/blixard/guest", *create)
         shutil.rmtree(cached)
         aside.rename(cached)
         self.wait_for_output("scheduled on node ", *create)
