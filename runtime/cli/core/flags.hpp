@@ -30,4 +30,11 @@ inline constexpr flag_spec after{.name = "--after",
 inline constexpr flag_spec wide{.name = "--wide", .help = "show additional technical columns"};
 inline constexpr flag_spec yes{.name = "--yes", .help = "do not ask for confirmation"};
 
+/// Removes the default in brackets from a flag's help. A `set` command keeps the current value of
+/// an omitted flag, so the default does not apply there.
+constexpr flag_spec without_default(flag_spec flag) {
+  if (flag.help.ends_with(']')) flag.help = flag.help.substr(0, flag.help.rfind(" ["));
+  return flag;
+}
+
 }  // namespace blixard::cli

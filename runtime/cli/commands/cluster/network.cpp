@@ -48,7 +48,8 @@ constexpr std::array new_network_flags{
               .value = "LINK",
               .help = "connect VMs to your LAN through this bridge on every host"},
     flag_spec{.name = "--vlan", .value = "N", .help = "VLAN ID on the bridge: 1 to 4094"}};
-constexpr std::array network_set_flags{subnet, dns, nat, reserved, network_tenant_flag};
+constexpr std::array network_set_flags{subnet, without_default(dns), without_default(nat), reserved,
+                                       network_tenant_flag};
 constexpr std::array network_list_flags{limit, after, stale};
 
 checked check_network_name(const invocation& i) {

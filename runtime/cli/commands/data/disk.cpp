@@ -22,7 +22,8 @@ constexpr std::array disk_arg{arg_spec{.name = "DISK", .kind = completes::name}}
 constexpr std::array attach_args{arg_spec{.name = "DISK", .kind = completes::name},
                                  arg_spec{.name = "VM", .kind = completes::vm}};
 constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "disk size, such as 50G"};
-constexpr std::array set_disk_flags{size, device_flag::iops, device_flag::bandwidth, tenant};
+constexpr std::array set_disk_flags{size, without_default(device_flag::iops),
+                                    without_default(device_flag::bandwidth), tenant};
 constexpr std::array create_disk_flags{
     size,
     flag_spec{.name = "--replicas",

@@ -99,9 +99,13 @@ constexpr auto policy_create_flags =
                  .value = "T",
                  .help = "tenant whose VMs are selected, or '*' for all tenants [default]",
                  .kind = completes::name});
-constexpr auto policy_set_flags = with_shared(
-    {.name = "--pause", .help = "pause the policy and its alerts until --resume"},
-    {.name = "--resume", .help = "resume the policy, starting with its next scheduled time"});
+constexpr auto policy_set_flags = [] {
+  auto flags = with_shared(
+      {.name = "--pause", .help = "pause the policy and its alerts until --resume"},
+      {.name = "--resume", .help = "resume the policy, starting with its next scheduled time"});
+  for (auto& flag : flags) flag = without_default(flag);
+  return flags;
+}();
 constexpr std::array policy_list_flags{flag_spec{.name = "--tenant",
                                                  .value = "T",
                                                  .help = "list only the policies of this tenant",

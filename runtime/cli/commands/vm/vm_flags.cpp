@@ -203,12 +203,9 @@ constexpr std::array vm_create_flags{
     tenant,
 };
 
-/// Returns the `vm create` flag with this name, for reuse in `vm set`. Its help loses the default
-/// in brackets, because `vm set` keeps the current value of an omitted flag.
+/// Returns the `vm create` flag with this name, for reuse in `vm set`.
 constexpr flag_spec create_flag(std::string_view name) {
-  auto flag = *std::ranges::find(vm_create_flags, name, &flag_spec::name);
-  if (flag.help.ends_with(']')) flag.help = flag.help.substr(0, flag.help.rfind(" ["));
-  return flag;
+  return without_default(*std::ranges::find(vm_create_flags, name, &flag_spec::name));
 }
 
 constexpr std::array vm_set_flags{
