@@ -69,7 +69,7 @@ std::string parameter_name(std::string_view word) {
 bool takes_url(const cli::arg_spec& a) { return a.name.ends_with("|URL"); }
 
 parameter parameter_of(const cli::arg_spec& a) {
-  // new names are one string with braces
+  // new names: "job-{1..50}", no array
   const bool is_list = a.several && a.kind != completes::name;
   return {.name = takes_url(a) ? "url" : parameter_name(a.name),
           .to = parameter::target::argument,

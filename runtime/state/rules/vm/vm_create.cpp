@@ -193,7 +193,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (pending_image == nullptr) inherit_from_saved_memory(w, spec, image);
   if (!set_up_vm_devices(w, image, vm, answer)) return false;
   if (!decide_firmware(w, spec, image, answer)) return false;
-  // A VM restored from a backup has already had its first boot.
+  // Enable cloud-init, unless the image is a restore's temporary one: that guest has booted before.
   if (w.level() >= seed_level && !spec.image().empty() && !image.passing())
     spec.mutable_first_boot();
   fill_defaults(spec, w.level());
