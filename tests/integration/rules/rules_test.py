@@ -91,7 +91,7 @@ class RulesTest(unittest.TestCase):
         ("runtime/consensus/raft/a.cpp", '/* rand()\n rand() */ auto text = "rand()";'),
         ("runtime/consensus/raft/a.cpp", "election_time (3); core.time(4); strand(5);"),
         ("runtime/state/cache/a.cpp", "auto ttl = std::chrono::nanoseconds(limits::peer_ttl).count();"),
-        ("runtime/cli/commands/data/backup.cpp", "#include <fstream>"),
+        ("runtime/cli/commands/data/cluster_backup.cpp", "#include <fstream>"),
         ("runtime/cli/a.cpp", "void start(task_clock now);"),
         ("runtime/vm/a.hpp", "#pragma once"),
         ("runtime/vm/a.cpp", "using std::string;\nstring name;"),
