@@ -81,7 +81,7 @@ void console_link::on_read_reply(const cli::command_result& r) {
   if (!r.answer->has_console())
     return listener_.on_end(
         cli::result_of(make_error(errc::unsupported, "the VM's node does not support consoles yet",
-                                  "update that node, or use `vm logs`")));
+                                  "update that node, or use `vm logs NAME`")));
   const auto& chunk = r.answer->console();
   const auto before = std::exchange(console_node_, r.node);
   if (before && before != r.node && next_offset_) {

@@ -39,7 +39,7 @@ tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
                                      "its next start looks for a better replica"));
   };
   if (stamp.status == replication::stamp::condition::inconsistent)
-    return reject("was only partly resynchronized and is inconsistent");
+    return reject("was only partly resynchronised and is inconsistent");
   // The only replica is accepted regardless of its stamp, because there is no better one.
   const auto all = replication::decision_of(vm, {}).replicas;
   const auto own = std::ranges::find(all, here, &replication::replica::node);

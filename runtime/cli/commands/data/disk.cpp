@@ -89,7 +89,8 @@ result disk_set(const invocation& i, const request_context& c) {
   if (!i.has("--iops") && !i.has("--bandwidth"))
     return sized_disk_request<&pb::Command::mutable_disk_set>(i, c);
   if (i.has("--size"))
-    return refuse("--size cannot be combined with --iops or --bandwidth", "run `disk set` twice");
+    return refuse("--size cannot be combined with --iops or --bandwidth",
+                  "use two separate commands");
   pb::Command command;
   auto& set = *command.mutable_disk_set();
   const auto ok =

@@ -44,7 +44,7 @@ std::string memory_snapshot_warning(const pb::Image& image) {
   if (!has_saved_memory(image)) return {};
   if (!image.memory().prepared())
     return "No guest agent prepared this guest for cloning. Only VM " + image.source().vm() +
-           " can resume from this memory, with `snapshot restore`.\n";
+           " can resume from this memory, when you restore the snapshot.\n";
   return "Every VM created from this snapshot gets a copy of the guest's entire memory.\n"
          "The memory must not contain keys, tokens or open sessions that those VMs must not "
          "share.\n";
