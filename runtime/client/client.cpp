@@ -41,7 +41,7 @@ constexpr std::uint64_t slot_bits = 24;
 struct slot {
   call_id id = 0;  // 0 if the slot is free
   std::uint64_t uses = 0;
-  request request;
+  blixard::client::request request;
   reply_fn done;
   std::size_t lane = 0;
   std::uint64_t deadline_ns = never;
