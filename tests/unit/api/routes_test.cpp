@@ -134,13 +134,14 @@ TEST(request_parsing, explains_why_a_body_is_invalid) {
       {"[]", "not a JSON object"},
       {"{", "not JSON"},
       {"{\"name\":\"\xff\"}", "not UTF-8"},
-      {std::string(100'000, '['), "nests too deeply"},
+      {std::string(100'000, '['), "is nested too deeply"},
       {"{}", "name is missing"},
       {R"({"name":["a","b"]})", "name accepts only one value"},
       {R"({"name":"a","stopped":"yes"})", "stopped must be true or false"},
       {R"({"name":"a","label":{"a":"b"}})", "label must be an array of strings"},
-      {R"({"name":"a","wait":"done"})", "wait: \"done\" is not known"},
-      {R"({"name":"a","format":"table"})", "has no parameter \"format\" / it takes name, like,"},
+      {R"({"name":"a","wait":"done"})", "wait: \"done\" is not valid"},
+      {R"({"name":"a","format":"table"})",
+       "has no parameter \"format\" / valid parameters: name, like,"},
       {R"({"name":"a","restart":"alway"})", "did you mean always?"}};
   for (const auto& [body, expected] : cases)
     EXPECT_THAT(body_error("/v1/vm/create", body), HasSubstr(expected));

@@ -51,7 +51,7 @@ TEST(event_text, a_command_without_a_text_is_described_by_its_name) {
   const auto why = make_reason(reason::COMMAND, {pb::Command::kNodeLease});
   EXPECT_EQ(event_of("disk", why).kind(), "node.lease");
   EXPECT_EQ(event_of("disk", why).text(), "disk x: `node lease` was run");
-  EXPECT_EQ(event_of("disk", why, 2).text(), "disk x: could not carry out `node lease`: not found");
+  EXPECT_EQ(event_of("disk", why, 2).text(), "disk x: could not run `node lease`: not found");
 }
 
 TEST(event_text, codes_from_a_newer_version_are_described_by_number) {

@@ -161,9 +161,9 @@ std::vector<row> disk_texts() {
        "node 1"},
       {make(reason::COPY_OUT, {2}),
        "the copy of its disk on node 2 is out: it misses what is written from now on"},
-      {make(reason::COPY_WHOLE, {2, 0}), "the replica on node 2 is in sync"},
+      {make(reason::COPY_WHOLE, {2, 0}), "node 2 has all of its disk"},
       {make(reason::COPY_WHOLE, {2, 5}),
-       "the replica on node 2 is in sync; 64 KiB blocks that had differed: 5"},
+       "node 2 has all of its disk, and had differed in 5 places of 64 KiB"},
   };
 }
 
@@ -243,7 +243,7 @@ std::vector<row> suspend_texts() {
       {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its saved memory uses 3 MiB on node 2"},
       {because(make(reason::NOT_SUSPENDED), verbatim_reason("no room")),
        "its memory could not be saved: no room"},
-      {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its memory is on node 2, which is down"},
+      {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its saved memory is on node 2, which is down"},
       {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
       {make(reason::RESUMED_FROM_MEMORY), "resumed with its saved memory"},
       {make(reason::NOT_RESUMED), "it could not be resumed, and stays suspended"},
@@ -283,7 +283,7 @@ std::vector<std::pair<reason, std::string>> health_texts() {
        "unhealthy after a failed check: port 22 does not respond within 5 s"},
       {make(reason::NEVER_WELL, {60'000}), "not healthy within 60 s of starting"},
       {make(reason::PORT_REFUSES, {22}), "port 22 refuses the connection"},
-      {make(reason::PORT_SILENT, {22, 0}), "port 22 does not answer"},
+      {make(reason::PORT_SILENT, {22, 0}), "port 22 does not respond"},
       {make(reason::HTTP_STATUS, {80, 503}), "port 80 responds with status 503"},
       {make(reason::NO_AGENT),
        "no guest agent is running; install it in the guest: `apt-get install -y qemu-guest-agent "
@@ -304,18 +304,18 @@ TEST(reason_text, describes_health_check_results) {
 std::vector<std::pair<reason, std::string>> task_texts() {
   const auto drain_reason = [](code what) { return make(what, {7, pb::Task::DRAIN, 2}); };
   return {{because(make(reason::WAITS_FOR_VM, {}, {"shop", "db"}), make(reason::HAS_ITS_TURN)),
-           "shop/db waits for its turn"},
+           "shop/db is waiting for its turn"},
           {make(reason::WAITS_FOR_DISK, {}, {"shop", "data"}),
            "disk shop/data has a replica on the node"},
-          {make(reason::IS_MOVING, {2}), "moves to node 2"},
+          {make(reason::IS_MOVING, {2}), "is migrating to node 2"},
           {make(reason::IS_BOUND, {0}), "is pinned to the node"},
           {make(reason::FITS_NOWHERE), "fits on no other node"},
-          {make(reason::HAS_ITS_TURN), "waits for its turn"},
+          {make(reason::HAS_ITS_TURN), "is waiting for its turn"},
           {make(reason::LACKS_COPY, {2}), "the replica on node 2 is not yet in sync"},
           {make(reason::IS_ENDING, {2}), "is shutting down on node 2"},
           {make(reason::COPY_IS_HERE, {0}), "has a replica on the node"},
           {make(reason::DOES_NOT_RUN), "the VM is not running; the task continues when it starts"},
-          {drain_reason(reason::TASK_BEGUN), "drain node 2 has begun"},
+          {drain_reason(reason::TASK_BEGUN), "drain node 2 has started"},
           {drain_reason(reason::TASK_DONE), "drain node 2 is done"},
           {because(drain_reason(reason::TASK_FAILED), verbatim_reason("so")),
            "drain node 2 has failed: so"},
@@ -334,7 +334,7 @@ std::vector<row> migration_texts() {
       {make(reason::MOVE_STALLED, {60'000}), "no progress for 60 s"},
       {make(reason::MEMORY_DIFFERS), "its memory differed between the two nodes"},
       {make(reason::TARGET_IS_AWAY, {2}), "node 2 is down"},
-      {make(reason::TARGET_COPY_OUT, {2}), "the copy of its disk on node 2 went out of sync"},
+      {make(reason::TARGET_COPY_OUT, {2}), "the replica on node 2 went out of sync"},
       {make(reason::MOVED_LIVE, {1, 2, 42, 1}),
        "migrated live from node 1 to node 2; downtime: 42 ms; its memory was verified"},
       {make(reason::MOVED_WITHOUT, {1, 2}),
@@ -361,8 +361,9 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
   };
   constexpr auto unplaceable_code = static_cast<std::uint64_t>(errc::unplaceable);
   return {
-      {by(reason::POLICY_DUE, {20270102, 1}), "is due for 2027-01-02, after missing 1 date"},
-      {by(reason::POLICY_ACTED, {pb::Policy::START, 3, 1}), "has told 3 VMs to start; 1 could not"},
+      {by(reason::POLICY_DUE, {20270102, 1}),
+       "is due for 2027-01-02, after missing 1 scheduled date"},
+      {by(reason::POLICY_ACTED, {pb::Policy::START, 3, 1}), "told 3 VMs to start; skipped 1 VM"},
       {by(reason::POLICY_SKIPPED, {pb::Policy::START, unplaceable_code}),
        "not started by policy nightly: no node can take it"},
       {by(reason::CLOCK_PUT_BACK),
@@ -371,9 +372,9 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
       {by(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}),
        "backed up by policy nightly in 3 min: 1 GiB; the backup store grew by 1 MiB"},
       {because(by(reason::BACKUP_FAILED, {4, 0}), verbatim_reason("so")),
-       "its backup by policy nightly has failed: so (attempt 4; the last one for this date)"},
+       "its backup by policy nightly failed: so (attempt 4; the last one for this date)"},
       {because(by(reason::SNAPSHOT_FAILED), verbatim_reason("so")),
-       "its snapshot by policy nightly has failed: so"},
+       "its snapshot by policy nightly failed: so"},
       {by(reason::SNAPSHOT_EXPIRED),
        "its snapshot db@nightly-20270101 was deleted by policy nightly"},
       {by(reason::BACKUP_LATE, {86'400'000}),
@@ -383,7 +384,7 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
       {make_reason(reason::BACKUP_WAS_DELETED, {86'400'000, 1}, {"/b"}),
        "its backup from 1970-01-02 00:00:00Z was deleted from /b"},
       {make_reason(reason::BACKUP_WAS_DELETED, {86'400'000, 3}, {"/b"}),
-       "3 of its backups were deleted from /b, the newest of 1970-01-02 00:00:00Z"},
+       "3 of its backups were deleted from /b, the newest of them from 1970-01-02 00:00:00Z"},
       {by(reason::RUN_CANCELLED), "it was cancelled"},
       {make_reason(reason::RUN_OVERDUE, {5400}),
        "it was aborted at its time limit of 90m; see `help policy set` for --time-limit"},
@@ -402,7 +403,7 @@ std::vector<std::pair<reason, std::string>> restore_texts() {
   constexpr std::uint64_t taken = 1'798'250'407'000;
   return {
       {because(make(reason::BACKUP_TEST_PASSED, {taken}), make(reason::AGENT_ANSWERED)),
-       "the backup of 2026-12-26 02:00:07Z passed its test: the guest agent responded"},
+       "the backup from 2026-12-26 02:00:07Z passed its test: the guest agent responded"},
       {because(make(reason::BACKUP_TEST_FAILED, {0}), verbatim_reason("so")),
        "its backup failed its test: so"},
       {because(make(reason::BACKUP_NOT_TESTED, {0}), verbatim_reason("so")),
@@ -413,7 +414,7 @@ std::vector<std::pair<reason, std::string>> restore_texts() {
        "no guest agent responded and 'login:' did not appear on the console within 600 s"},
       {because(make(reason::ENDED_IN_TEST), verbatim_reason("so")), "the VM did not come up: so"},
       {make(reason::CAME_FROM_BACKUP, {taken}, {"web"}),
-       "restored from the backup of 2026-12-26 02:00:07Z of VM 'web'"}};
+       "restored from a backup of VM 'web', taken at 2026-12-26 02:00:07Z"}};
 }
 
 TEST(reason_text, describes_restores_and_backup_tests) {
@@ -428,7 +429,7 @@ std::vector<std::pair<reason, std::string>> memory_transfer_texts() {
   };
   return {{node_reason(reason::TARGET_REFUSES), "node 2 cannot receive the VM's memory: so"},
           {node_reason(reason::MEMORY_NOT_SENT), "its memory could not be sent to node 2: so"},
-          {make(reason::RUN_IS_PROCESS), "it is a process"},
+          {make(reason::RUN_IS_PROCESS), "it runs as a process"},
           {make(reason::RUN_IS_OLD), "it was started by an earlier version of Blixard"},
           {make(reason::RUN_NOT_COPIED), "it was started with a single replica of its disk"},
           {make(reason::RUN_HAS_FORWARDS),

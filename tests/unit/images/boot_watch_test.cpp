@@ -38,7 +38,7 @@ TEST(boot_watch, finds_the_longest_allowed_text_when_it_arrives_byte_by_byte) {
     ASSERT_EQ(verdict_at(guest, 0, runs), "");
     guest.add_output(std::string(1, c));
   }
-  EXPECT_NE(verdict_at(guest, 0, runs).find("has passed"), std::string::npos);
+  EXPECT_NE(verdict_at(guest, 0, runs).find("passed its test"), std::string::npos);
 }
 
 TEST(boot_watch, passes_on_a_login_prompt_or_an_agent_response) {

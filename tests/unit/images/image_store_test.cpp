@@ -242,7 +242,7 @@ TEST_F(unplaced_vm, the_backup_is_discarded_if_the_vm_starts_during_it) {
 
 TEST_F(unplaced_vm, is_not_backed_up_from_an_out_of_date_replica) {
   vm.mutable_disks(0)->mutable_copies(0)->set_state(pb::Disk::COPY_OUT);
-  expect_error(errc::invalid_state, "no good copy");
+  expect_error(errc::invalid_state, "no in-sync replica");
 }
 
 TEST_F(unplaced_vm, a_process_vm_is_rejected) {
@@ -267,7 +267,7 @@ TEST_F(replicated_vm, is_not_backed_up_from_a_replica_with_an_older_stamp) {
 
 TEST_F(replicated_vm, is_not_backed_up_from_a_partly_resynchronised_replica) {
   stamp(4, condition::inconsistent);
-  expect_error(errc::invalid_state, "only partly resynchronized");
+  expect_error(errc::invalid_state, "only partly resynchronised");
 }
 
 TEST_F(replicated_vm, is_backed_up_from_the_local_replica_if_stopped_on_another_node) {

@@ -52,7 +52,7 @@ TEST_F(foreign_disk, a_vmdk_that_names_extents_is_refused) {
       at("secret") + "\" 0\n";
   put("text", text);
   expect_leak_with_qemu_img("text");
-  EXPECT_THAT(convert({"text"}, "vmdk"), HasSubstr("is not the vmdk"));
+  EXPECT_THAT(convert({"text"}, "vmdk"), HasSubstr("is declared as vmdk"));
   shell("qemu-img create -f vmdk hollow 1M");
   patch("hollow", 12, zeroes.substr(0, 8));
   patch("hollow", 512, text + zeroes.substr(0, 512));

@@ -113,7 +113,7 @@ TEST_F(run_states, the_power_button_is_pressed_until_the_guest_reacts) {
   wait_for_phase(pb::PHASE_RUNNING);
   supervisor_->set_desired(with_change(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_STOPPED); }));
   EXPECT_EQ(wait_for_phase(pb::PHASE_STOPPING).reason(),
-            "asked to shut down; it has 90 s, then it is killed");
+            "asked to shut down; it will be killed after 90 s");
   const auto stopped = wait_for_phase(pb::PHASE_STOPPED);
   EXPECT_EQ(stopped.reason(), "");
   EXPECT_FALSE(stopped.finished()) << "a requested stop does not count as finished";
@@ -196,7 +196,9 @@ TEST_F(run_states, a_start_waits_until_the_vms_disk_has_been_copied) {
   EXPECT_TRUE(std::filesystem::exists(info->disks.at(0).file));
   request_state(pb::DESIRED_RUNNING, 3);
   const auto waits = reports_.wait(
-      [](const pb::VmReport_One& r) { return r.reason().find("is copied") != std::string::npos; },
+      [](const pb::VmReport_One& r) {
+        return r.reason().find("to be copied") != std::string::npos;
+      },
       stopped);
   EXPECT_EQ(reports_.at(waits).phase(), pb::PHASE_STARTING);
   info->offline_locks.reset();

@@ -66,7 +66,7 @@ TEST(target, reports_which_secret_is_missing_without_revealing_any) {
   for (const auto& [text, cause] : std::vector<std::pair<std::string, const char*>>{
            {error_of("/b", ""), "no passphrase"},
            {error_of("/b", "#\nhush\n"), "line 2 of the secrets"},
-           {error_of("/b", pass + std::string(target_secrets_max_bytes, '\n')), "more than 16K"},
+           {error_of("/b", pass + std::string(target_secrets_max_bytes, '\n')), "larger than 16K"},
            {error_of("s3://me:hush@host/b", pass), "has a password"},
            {error_of("s3://host/b", pass + "AWS_ACCESS_KEY_ID=hush"), "no keys for S3"},
            {error_of("s3://host/b", pass + "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=`hush"),

@@ -333,12 +333,12 @@ TEST(config, an_error_gives_its_location_and_a_hint) {
       {{"--memroy", "1G"}, {}, "", usage, "unknown flag --memroy", "did you mean --memory?"},
       {{"--memroy=1G"}, {}, "", usage, "unknown flag --memroy", "did you mean --memory?"},
       {{"--zzzzzzzz"}, {}, "", usage, "unknown flag --zzzzzzzz", "--help"},
-      {{"extra"}, {}, "", usage, "unexpected word \"extra\"", "--help"},
+      {{"extra"}, {}, "", usage, "unexpected argument \"extra\"", "--help"},
       {{"--memory", "12X"}, {}, "", usage, "--memory: \"12X\" is not a size", "256M"},
       {{"--memory"}, {}, "", usage, "--memory", ""},
       {{"--memory", "8192"}, {}, "", usage, "--memory: \"8192\" without a unit", "mean 8192M?"},
       {{"--disk", "40"}, {}, "", usage, "--disk: \"40\" without a unit", "mean 40G?"},
-      {{"--name", "A_b"}, {}, "", usage, "--name: \"A_b\" is not a name", "a-z"},
+      {{"--name", "A_b"}, {}, "", usage, "--name: \"A_b\" is not a valid name", "a-z"},
       {{"--id", "2"}, {}, "", usage, "--id", ""},
       {{"--backend", "quemu"}, {}, "", usage, "--backend: \"quemu\"", "did you mean qemu?"},
       {{"--log-level", "wran"}, {}, "", usage, "--log-level", "did you mean warn?"},
@@ -462,7 +462,7 @@ TEST(config, a_variable_that_overrides_the_file_gives_a_warning) {
     return r ? r->warnings : strings{r.error().message};
   };
   EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "3"}}, {}),
-            strings{"the variable BLIXARD_VCPUS wins over b.toml:1: vcpus: it is \"3\""});
+            strings{"the variable BLIXARD_VCPUS overrides b.toml:1: vcpus with \"3\""});
   EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "4"}}, {}), strings{}) << "both have the same value";
   EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "3"}}, {"--vcpus", "2"}), strings{})
       << "the flag overrides both";

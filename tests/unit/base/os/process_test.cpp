@@ -58,7 +58,7 @@ TEST(program, a_failure_has_a_reason_even_without_output) {
   EXPECT_EQ(shell("exec sleep 1000", {.limit = 1s}).reason(),
             "it timed out and was killed after 1 s");
   EXPECT_EQ(shell("echo half; exec sleep 1000", {.limit = 1s}).reason(),
-            "it timed out and was killed after 1 s; it said: half");
+            "it timed out and was killed after 1 s; last output: half");
   EXPECT_EQ(shell("kill -KILL $$").reason(),
             "it was killed, by another process or because the host ran out of memory");
   EXPECT_EQ(shell("kill -TERM $$").reason(), "signal 15 terminated it");

@@ -231,16 +231,17 @@ TEST(text, a_vm_that_is_not_running_shows_the_reason) {
 
   a.mutable_vm()->set_phase(pb::PHASE_FAILED);
   a.mutable_vm()->set_reason("qemu: could not open /k: No such file");
-  EXPECT_NE(text_of(a, "vm show web").find("why      qemu: could not open /k"), std::string::npos)
+  EXPECT_NE(text_of(a, "vm show web").find("reason        qemu: could not open /k"),
+            std::string::npos)
       << text_of(a, "vm show web");
 
   a.mutable_vm()->set_phase(pb::PHASE_STOPPED);
   a.mutable_vm()->set_desired(pb::DESIRED_STOPPED);
   a.mutable_vm()->clear_reason();
-  EXPECT_NE(text_of(a, "vm show web").find("'vm start web' starts it"), std::string::npos);
+  EXPECT_NE(text_of(a, "vm show web").find("'vm start web' starts the VM"), std::string::npos);
 
   a.mutable_vm()->mutable_spec()->set_tenant("acme");
-  EXPECT_THAT(text_of(a, "vm show web"), HasSubstr("'vm start web --tenant acme' starts it"));
+  EXPECT_THAT(text_of(a, "vm show web"), HasSubstr("'vm start web --tenant acme' starts the VM"));
 
   a.mutable_vm()->set_phase(pb::PHASE_PENDING);
   a.mutable_vm()->set_desired(pb::DESIRED_RUNNING);
@@ -266,7 +267,7 @@ TEST(text, text_shows_non_default_placement_and_json_shows_all_of_it) {
   spec.set_priority(500);
   const auto plain = text_of(a, "vm show web");
   for (const std::string field :
-       {"pinned", "strategy", "requires", "affinity", "priority", "preempt"})
+       {"pinned", "strategy", "\nrequires", "affinity", "priority", "preempt"})
     EXPECT_EQ(plain.find(field), std::string::npos) << plain;
   EXPECT_EQ(shown(a, "vm show web")["result"]["placement"],
             unordered_json::parse(
@@ -283,7 +284,7 @@ TEST(text, text_shows_non_default_placement_and_json_shows_all_of_it) {
   EXPECT_THAT(text, HasSubstr("pinned to      node 2\n"));
   EXPECT_THAT(text, HasSubstr("strategy       round_robin\n"));
   EXPECT_THAT(text, HasSubstr("requires       zone=a gpu !old disk!=hdd\n"));
-  EXPECT_THAT(text, HasSubstr("anti-affinity  db, at most 2 on a node, if possible\n"));
+  EXPECT_THAT(text, HasSubstr("anti-affinity  db, at most 2 per node, if possible\n"));
   EXPECT_THAT(text, HasSubstr("priority       700\n"));
   EXPECT_THAT(text, HasSubstr("preempted      never\n"));
   const auto vm = shown(a, "vm show web")["result"];
@@ -312,10 +313,10 @@ TEST(text, a_vm_shows_its_history_and_retry_time) {
   auto a = good();
   *a.mutable_vm() = vm_with_history();
   const auto text = text_of(a, "vm show web");
-  EXPECT_THAT(text, HasSubstr("phase        running since 2026-11-24 01:57:03Z\n"));
-  EXPECT_THAT(text, HasSubstr("restarts     1 requested; failed 2 times\n"));
+  EXPECT_THAT(text, HasSubstr("phase         running since 2026-11-24 01:57:03Z\n"));
+  EXPECT_THAT(text, HasSubstr("restarts      1 requested; failed 2 times\n"));
   EXPECT_THAT(
-      text, HasSubstr("given up by  node 3, 1; may run there again after 2026-11-24 01:57:13Z\n"));
+      text, HasSubstr("failed on     node 3, 1; may run there again after 2026-11-24 01:57:13Z\n"));
   EXPECT_THAT(
       text,
       HasSubstr("history:\n  2026-11-24 01:57:03Z  node 1 could not run it: \\x1b[31mno kernel\n"));
@@ -466,7 +467,7 @@ TEST(text, cluster_status_shows_node_names_and_certificate_expiry) {
   s.mutable_members(1)->set_certificate_ends(1'800'000'000);
   const auto text = text_of(a, "cluster status");
   EXPECT_THAT(text, HasSubstr("node rack-7\n")) << "the leader should be shown by name";
-  EXPECT_THAT(text, HasSubstr("of node rack-7 expires 2027-01-15"));
+  EXPECT_THAT(text, HasSubstr("certificate  node rack-7: expires 2027-01-15"));
   EXPECT_THAT(text, Not(HasSubstr("MATCH"))) << "diagnostic columns need --wide";
   const auto wide = text_of(a, "cluster status --wide");
   EXPECT_THAT(wide, HasSubstr("MATCH"));

@@ -160,7 +160,7 @@ TEST(hints, an_invalid_command_is_detected) {
   EXPECT_EQ(quoted_in(texts[0].text, '`'), strings{"vm fly x"});
   EXPECT_EQ(quoted_in("the node's disk; 'vm list' isn't", '\''), strings{"vm list"});
   EXPECT_EQ(parse_error_of("vm fly"), "unknown command vm fly");
-  EXPECT_EQ(parse_error_of("vm stop web --hard"), "unknown flag --hard of vm stop");
+  EXPECT_EQ(parse_error_of("vm stop web --hard"), "unknown flag --hard for vm stop");
   EXPECT_EQ(parse_error_of("node show"), "node show needs NODE");
   EXPECT_EQ(parse_error_of("vm stop web --force"), "");
   EXPECT_EQ(parse_error_of("anything else"), "");

@@ -170,7 +170,8 @@ TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
     return a;
   };
   EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(questions.at(0), HasSubstr("Delete db, with its disk? Kept: disk payroll"));
+  EXPECT_THAT(questions.at(0),
+              HasSubstr("Delete db, with its disk? Attached disks are kept: payroll"));
   has_main_disk = false;
   EXPECT_TRUE(run("vm delete db", node, false).ok()) << "nothing is lost";
   EXPECT_EQ(questions.size(), 1U);
@@ -329,14 +330,14 @@ TEST_F(procedure_test, disk_list_includes_attached_unattached_and_set_aside_disk
   };
   const auto r = run("disk list", node);
   const auto text = render_text(r, inv);
-  EXPECT_THAT(text, ContainsRegex("\ndata +- +- +- +no VM's\n"));
+  EXPECT_THAT(text, ContainsRegex("\ndata +- +- +- +detached\n"));
   EXPECT_THAT(text, ContainsRegex("\nweb +web +1G +1 +in use\n"));
-  EXPECT_THAT(text, ContainsRegex("\n6b6b[-0-9a-f]+ +old +3M +2 +disk set aside\n"));
+  EXPECT_THAT(text, ContainsRegex("\n6b6b[-0-9a-f]+ +old +3M +2 +leftover disk\n"));
   EXPECT_THAT(text, HasSubstr("'disk delete DISK'")) << "the hint names the column with the ID";
   const auto with_ids = render_text(run("disk list --wide", node), inv);
   EXPECT_THAT(with_ids, HasSubstr("'disk delete ID'"));
   EXPECT_THAT(with_ids, ContainsRegex("\n6464[-0-9a-f]+ +web +web +1G +1 +in use\n"));
-  EXPECT_THAT(with_ids, ContainsRegex("\n6b6b[-0-9a-f]+ +- +old +3M +2 +disk set aside\n"));
+  EXPECT_THAT(with_ids, ContainsRegex("\n6b6b[-0-9a-f]+ +- +old +3M +2 +leftover disk\n"));
   EXPECT_EQ(render_text(r, inv, any_width), with_ids) << "scripts get the wide format";
   const auto disks = nlohmann::json::parse(render_json(r, &inv))["result"]["disks"];
   EXPECT_EQ(disks[0]["name"], "data");

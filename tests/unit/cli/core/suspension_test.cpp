@@ -21,7 +21,7 @@ TEST(suspending, fails_only_for_events_after_its_command) {
   const auto vm = web_after(pb::Why::NOT_RESUMED, pb::DESIRED_STOPPED);
   const auto failure = suspension_failure(vm, log_index{7}).value_or(error{});
   EXPECT_EQ(failure.message, "web: so it is");
-  EXPECT_EQ(failure.hint, "`vm start web --discard-memory` boots it without its memory");
+  EXPECT_EQ(failure.hint, "`vm start web --discard-memory` boots the VM without its saved memory");
   EXPECT_FALSE(suspension_failure(vm, log_index{8}));
 }
 

@@ -93,7 +93,7 @@ TEST_F(jsonl_test, every_bad_json_line_gets_one_answer_with_its_id) {
       {R"({"id":1})", "cmd is missing"},
       {R"({"id":1,"cmd":7})", "cmd must be a string or an array"},
       {R"({"id":1,"cmd":["kv",7]})", "not a string"},
-      {R"({"id":1,"cmd":"kv get a","timeout":5})", "unknown member \"timeout\""},
+      {R"({"id":1,"cmd":"kv get a","timeout":5})", "unknown field \"timeout\""},
       {R"({"id":1,"cmd":"kv get a","timeout_ms":-5})", "timeout_ms"},
       {R"({"id":1,"cmd":"kv get a","timeout_ms":"5"})", "timeout_ms"},
       {R"({"id":1,"cmd":"kv put a b","client":"c"})", "must be given together"},

@@ -123,7 +123,7 @@ TEST_F(vm_devices, a_host_device_belongs_to_one_vm_even_while_that_vm_is_stopped
   EXPECT_EQ(describe::sentence_for(
                 cold_migration_reason(f.vm("pc"), f.node(first), f.node(1), limits::level)),
             "it uses host device 'dongle'");
-  EXPECT_THAT(set("fields: 45").message(), HasSubstr("while it is stopped"));
+  EXPECT_THAT(set("fields: 45").message(), HasSubstr("added to or removed from a stopped VM"));
   stop();
   const auto none = create("third", "devices: 'dongle'").decision();
   ASSERT_EQ(none.rejected_size(), 3);
@@ -151,7 +151,7 @@ TEST_F(vm_devices, io_limits_change_individually_and_a_disk_keeps_its_limits_whe
   EXPECT_EQ(run_text("disk_attach { name: 'logs' vm: 'pc' }").vm().disks(0).io().iops(), 5U);
   run_text("disk_set { name: 'logs' io { bandwidth: 65536 } }");
   EXPECT_EQ(describe::sentence_for(f.vm("pc").events().rbegin()->why()),
-            "disk 'logs' is limited to 5 operations and 64 KiB a second");
+            "disk 'logs' is limited to 5 operations and 64 KiB per second");
 }
 
 TEST_F(vm_devices, a_watchdog_reset_is_recorded_once_however_often_it_is_reported) {

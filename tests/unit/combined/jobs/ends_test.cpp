@@ -135,7 +135,8 @@ TEST(wait_job, fails_if_there_is_no_exit_code_or_the_vm_is_not_a_job) {
 
 TEST(wait_vm, reports_the_outcome_of_a_deleted_job) {
   const std::vector<std::string> answers{refusal_with(errc::not_found), job_has_ended};
-  EXPECT_EQ(run_with_answers("wait vm a", answers).failure.message, "a: ended; it is deleted");
+  EXPECT_EQ(run_with_answers("wait vm a", answers).failure.message,
+            "a: ended; the VM has been deleted");
   EXPECT_TRUE(run_with_answers("wait vm a --for stopped", answers).ok());
 }
 

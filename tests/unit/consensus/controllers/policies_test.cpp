@@ -223,9 +223,9 @@ TEST_F(policies, a_failed_backup_is_retried_after_5_15_and_45_minutes_and_is_lat
   EXPECT_EQ(run_on(1).id(), 0U);
   EXPECT_EQ(cover("db").standing(), pb::Cover::FAILING);
   EXPECT_EQ(listed().items(0).covers(0).trouble(), "the target is full");
-  EXPECT_EQ(events("backup.failed").front(),
-            "db: its backup by policy nightly has failed: the target is full (attempt 1; the next "
-            "one in 5 min)");
+  EXPECT_EQ(
+      events("backup.failed").front(),
+      "db: its backup by policy nightly failed: the target is full (attempt 1; retrying in 5 min)");
   EXPECT_THAT(series(), HasSubstr("blixard_vm_backup_missing_since_timestamp_seconds{tenant="
                                   "\"default\",vm=\"db\",policy=\"nightly\"} 1798804800\n"));
   at(2 * day + 2 * hour);
@@ -283,8 +283,9 @@ TEST_F(policies, missed_nights_cause_a_single_catch_up_run) {
   at(5 * day + 15 * hour);
   EXPECT_EQ(run_on(1).date(), 20270106U);
   EXPECT_THAT(finish_runs(), ElementsAre("db"));
-  EXPECT_THAT(events("policy.due"),
-              ElementsAre("policy nightly: is due for 2027-01-06, after missing 4 dates"));
+  EXPECT_THAT(
+      events("policy.due"),
+      ElementsAre("policy nightly: is due for 2027-01-06, after missing 4 scheduled dates"));
 }
 
 TEST_F(policies, daylight_saving_changes_neither_skip_nor_repeat_a_night) {
@@ -593,7 +594,7 @@ TEST_F(policies, vms_start_and_stop_on_schedule_and_the_latest_missed_action_win
   f.act("desk", pb::VM_STOP);
   EXPECT_FALSE(is_on_at(6 * day + 10 * hour))
       << "a manual stop holds until the next scheduled action";
-  EXPECT_THAT(events("policy.done"), Contains("policy evening: has told 1 VM to stop"));
+  EXPECT_THAT(events("policy.done"), Contains("policy evening: told 1 VM to stop"));
 }
 
 TEST_F(policies, a_vm_suspended_by_its_host_stays_suspended_overnight) {
@@ -626,7 +627,7 @@ TEST_F(policies, an_entry_changes_a_bounded_number_of_vms_and_all_are_reached) {
   execute("policy_run { name: 'off' }");
   EXPECT_EQ(f.apply_bytes(due_commands().at(0).text()).changed.vms.size(), 32U);
   run_controller();
-  EXPECT_THAT(events("policy.done"), ElementsAre("policy off: has told 300 VMs to stop"));
+  EXPECT_THAT(events("policy.done"), ElementsAre("policy off: told 300 VMs to stop"));
 }
 
 TEST_F(policies, rejects_invalid_policies_and_too_many_policies) {

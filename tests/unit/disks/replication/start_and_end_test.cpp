@@ -84,7 +84,7 @@ TEST(replica_start, never_starts_from_a_partly_resynchronised_replica_even_if_it
   r.advance(60'000);
   r.finish_jobs();
   EXPECT_FALSE(r->wanted());
-  EXPECT_THAT(r.why(local_id), ::testing::HasSubstr("partly resynchronized"));
+  EXPECT_THAT(r.why(local_id), ::testing::HasSubstr("partly resynchronised"));
   r.recover_cluster();
   r.finish_jobs();
   EXPECT_FALSE(r->wanted());

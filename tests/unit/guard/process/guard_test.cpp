@@ -38,7 +38,7 @@ TEST(lone_guard, sigterm_stops_the_vm_gracefully_and_is_recorded) {
   EXPECT_TRUE(guard.prints("bye"));
   EXPECT_TRUE(
       guard.prints("[blixard] stopping, because its guard received signal 15 (usually a host "
-                   "shutdown); it has 90 s"));
+                   "shutdown); timeout: 90 s"));
 }
 
 /// Sends SIGTERM to the VM and, after the VM has exited, to its guard. Returns the state that the

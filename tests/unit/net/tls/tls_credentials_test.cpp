@@ -132,10 +132,10 @@ TEST(tls_credentials, errors_name_the_bad_file_and_give_a_hint) {
       {"broken", cert_of(good).substr(0, 200) + "\n-----END CERTIFICATE-----\n", cert_of(good),
        good.key_pem(), wrong, "ca.pem contains no certificate", "PEM"},
       {"a certificate as key", ca_pem, cert_of(good), cert_of(good), wrong,
-       "own.key contains no private key", "passphrase"},
-      {"another key", ca_pem, cert_of(good), expired.key_pem(), wrong, "is not the key of",
-       "generated with this certificate"},
-      {"expired", ca_pem, cert_of(expired), expired.key_pem(), unfit, "own.pem has expired on 20",
+       "own.key contains no readable private key", "passphrase"},
+      {"another key", ca_pem, cert_of(good), expired.key_pem(), wrong,
+       "does not match the certificate in", "generated with this certificate"},
+      {"expired", ca_pem, cert_of(expired), expired.key_pem(), unfit, "own.pem expired on 20",
        "issue a new certificate"},
       {"too early", ca_pem, cert_of(early), early.key_pem(), unfit, "not valid before 20", "clock"},
       {"other authority", other.pem(), cert_of(good), good.key_pem(), unfit,
@@ -143,7 +143,7 @@ TEST(tls_credentials, errors_name_the_bad_file_and_give_a_hint) {
       {"expired authority", expired_ca.pem(), cert_of(of_expired_ca), of_expired_ca.key_pem(),
        unfit, "CA certificate in", "issue a new certificate"},
       {"not for servers", ca_pem, cert_of(for_clients), for_clients.key_pem(), unfit,
-       "for this use", "the same CA"},
+       "unsuitable certificate purpose", "the same CA"},
   };
   for (const auto& r : rows) {
     const files f;

@@ -129,7 +129,7 @@ void expect_in(const std::string& text, const char* part) {
 TEST(tls_transport, the_node_that_answers_must_be_the_one_that_was_dialled) {
   const test_authority ca;
   const rejected_pair q(credentials_of(ca, ca.node(1)), credentials_of(ca, ca.node(3)));
-  expect_in(q.dialler_error(), "certificate of node 3 where node 2 was expected");
+  expect_in(q.dialler_error(), "certificate of node 3, but node 2 was expected");
   EXPECT_GT(tls_failures(q.dialler, tls_failure::wrong_identity), 0u);
 }
 
@@ -226,7 +226,7 @@ TEST(tls_transport, an_impostor_takes_over_neither_the_connections_nor_the_addre
                              make_frame(frame_kind::raft, priority::high, "behind the hello"));
   ASSERT_TRUE(
       run_until(c.io, [&] { return tls_failures(c.one, tls_failure::wrong_identity) > 6; }));
-  EXPECT_EQ(impostor.seen.refusals.at(0).message, "node 1 does not know node 2 by this key");
+  EXPECT_EQ(impostor.seen.refusals.at(0).message, "node 1 does not recognise the key of node 2");
   EXPECT_EQ(c.one.seen.incoming_refusals.size(), 5U) << "only the first few refusals are reported";
   EXPECT_TRUE(c.one.seen.got.empty());
   EXPECT_TRUE(c.one.seen.disconnected.empty());

@@ -263,7 +263,7 @@ TEST_F(real_host, error_output_of_tools_appears_only_in_the_log) {
   tool("ip link del other");
   eventually("the problem is cleared", [this] { return host_net->problems().empty(); });
   host_net.reset();
-  EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("link bx0: "));
+  EXPECT_THAT(std::exchange(error_reports, {}), HasSubstr("interface bx0: "));
 }
 
 TEST_F(real_host, another_user_cannot_open_a_vms_tap) {

@@ -85,7 +85,7 @@ TEST_F(mixed_cluster, an_explicit_cpu_model_is_a_placement_requirement) {
   join_node(1, old_host);
   const auto refused = f.create(from_text<pb::VmSpec>("name: 'web' cpu: 'Skylake'"));
   EXPECT_EQ(code_of(refused), errc::unplaceable);
-  EXPECT_EQ(refused.hint(), "use --cpu Haswell instead, which node 1 has");
+  EXPECT_EQ(refused.hint(), "use --cpu Haswell instead, which node 1 supports");
   create_running("web", 1);
   EXPECT_EQ(set_cpu("web", "Skylake").message(),
             "node 1 does not support CPU model Skylake (its best is Haswell)");

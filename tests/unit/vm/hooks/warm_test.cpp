@@ -141,7 +141,7 @@ TEST_F(warm_clone, is_rejected_if_its_hardware_differs_from_the_saved_machine) {
     const auto fits = adapt_to_clone(saved, copy);
     return fits ? std::string{} : fits.error().message;
   };
-  EXPECT_THAT(refusal([](qemu_request& r) { r.vcpus = 2; }), HasSubstr("processors"));
+  EXPECT_THAT(refusal([](qemu_request& r) { r.vcpus = 2; }), HasSubstr("vCPUs"));
   EXPECT_THAT(refusal([](qemu_request& r) { r.memory_bytes *= 2; }), HasSubstr("memory"));
   EXPECT_THAT(refusal([](qemu_request& r) { r.links.clear(); }), HasSubstr("number of NICs"));
   EXPECT_THAT(refusal([](qemu_request& r) { r.links[0].mtu = 1500; }), HasSubstr("MTU"));

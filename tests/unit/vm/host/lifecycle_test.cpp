@@ -283,7 +283,7 @@ TEST_F(vm_lifecycle, stop_repeats_the_shutdown_request_until_the_stop_timeout) {
   d.stop_timeout_ms = 12'000;
   lifecycle_.set_desired(d, 1'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::power_down});
-  EXPECT_EQ(lifecycle_.reason(), "asked to shut down; it has 12 s, then it is killed");
+  EXPECT_EQ(lifecycle_.reason(), "asked to shut down; it will be killed after 12 s");
   for (const std::uint64_t at : {6'000U, 11'000U}) {
     lifecycle_.tick(at - 1);
     EXPECT_TRUE(lifecycle_.take_actions().empty());
@@ -308,7 +308,7 @@ TEST_F(vm_lifecycle, stop_requests_a_shutdown_then_kills_then_kills_again) {
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
   lifecycle_.tick(26'000);
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
-  EXPECT_EQ(lifecycle_.reason(), "does not die though it was killed; trying again");
+  EXPECT_EQ(lifecycle_.reason(), "its process was killed but has not exited; retrying");
   lifecycle_.exited({ended_by::command, "killed", "", false}, 26'001);
   EXPECT_EQ(lifecycle_.now(), condition::absent);
   EXPECT_EQ(lifecycle_.reason(), "did not shut down within 20 s and was killed");

@@ -119,7 +119,7 @@ TEST_F(permissions_requests, prints_only_the_token_and_sends_only_its_hash) {
   EXPECT_EQ(commands.at(0).token_create().hash(), net::hash_of_secret(token.secret));
   EXPECT_EQ(commands[0].token_create().lasts_seconds(), 12U * 3600);
   EXPECT_EQ(commands[0].SerializeAsString().find(token.secret), std::string::npos);
-  EXPECT_THAT(note, HasSubstr("token id1 of alice"));
+  EXPECT_THAT(note, HasSubstr("token id1 for alice"));
 }
 
 TEST_F(permissions_requests, each_node_gets_a_separate_join_token) {

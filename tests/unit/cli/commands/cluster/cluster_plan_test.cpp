@@ -44,7 +44,7 @@ TEST(cluster_plan, explains_invalid_flags) {
   for (const auto& [flags, why] : std::initializer_list<std::pair<std::string, std::string>>{
            {"", "needs --fail, --drain, --add or --back"},
            {"--add vcpus=4", "needs vcpus and memory"},
-           {"--add vcpus=0,memory=1G", "vcpus is 0"},
+           {"--add vcpus=0,memory=1G", "vcpus must be more than 0"},
            {"--add vcpus=4,memroy=1G", "is not vcpus, memory, disk, zone or label"},
            {"--add vcpus=4,vcpus=8,memory=1G", "vcpus is given twice"},
            {"--add vcpus=4,memory=much", "--add memory"},

@@ -58,11 +58,11 @@ TEST(cluster_tasks, list_prints_a_table) {
     items { kind: COPY what: "copy of db for node 3" node: 1 percent: 80 })");
   EXPECT_EQ(
       render_text(r, task_command("task list"), any_width),
-      "  ID  WHAT                   BY         NODE  SINCE  DONE                     WAITS\n"
-      "1431  drain node 2           bob        2        6m  12 of 17 VMs             shop/db fits "
+      "  ID  WHAT                   BY         NODE  AGE  PROGRESS                 WAITING\n"
+      "1431  drain node 2           bob        2      6m  12 of 17 VMs             shop/db fits "
       "on no other node\n"
-      "1502  image add debian12     al\\x1bice  1       40s  downloading, 43 % of 1K\n"
-      "   -  copy of db for node 3  -          1         -  80 %\n");
+      "1502  image add debian12     al\\x1bice  1     40s  downloading, 43 % of 1K\n"
+      "   -  copy of db for node 3  -          1       -  80 %\n");
   EXPECT_EQ(render_text(task_answer(""), task_command("task list")), "no tasks\n");
 }
 
@@ -74,15 +74,15 @@ TEST(cluster_tasks, completion_offers_tasks_that_have_an_id) {
 TEST(cluster_tasks, show_lists_everything_that_a_task_waits_for) {
   const auto inv = task_command("task show 1431");
   EXPECT_EQ(render_text(task_answer(a_drain), inv),
-            "id     1431\n"
-            "what   drain node 2\n"
-            "by     bob\n"
-            "node   2\n"
-            "since  1970-01-01 00:00:01Z (6m)\n"
-            "done   12 of 17 VMs\n"
-            "waits  shop/db fits on no other node\n"
-            "       node 2 is down\n"
-            "       and 3 more\n");
+            "id        1431\n"
+            "what      drain node 2\n"
+            "by        bob\n"
+            "node      2\n"
+            "started   1970-01-01 00:00:01Z (6m)\n"
+            "progress  12 of 17 VMs\n"
+            "waiting   shop/db fits on no other node\n"
+            "          node 2 is down\n"
+            "          and 3 more\n");
   const auto shown = nlohmann::json::parse(render_json(task_answer(a_drain), &inv))["result"];
   EXPECT_EQ(shown["kind"], "drain");
   EXPECT_EQ(shown["percent"], 70);

@@ -143,7 +143,7 @@ TEST_F(procedure_test, a_drain_finishes_when_the_migrated_vms_are_running) {
   ASSERT_TRUE(r.ok());
   EXPECT_EQ(r.answer->nodes().nodes(0).name(), "as it is now");
   EXPECT_EQ(polls, 5);
-  EXPECT_EQ(notes.back(), "starting elsewhere: web");
+  EXPECT_EQ(notes.back(), "starting on other nodes: web");
 }
 
 TEST_F(procedure_test, a_drain_fails_if_a_migrated_vm_keeps_failing) {
@@ -157,7 +157,7 @@ TEST_F(procedure_test, a_drain_fails_if_a_migrated_vm_keeps_failing) {
     });
   };
   const auto r = run("node drain 1", fails_in(1, 1000));
-  EXPECT_EQ(r.failure.message, "web does not run on node 3: exited with 1");
+  EXPECT_EQ(r.failure.message, "web is not running on node 3: exited with 1");
   EXPECT_EQ(polls, 31);
   EXPECT_FALSE(run("node drain 1", fails_in(1, 1000, pb::RESTART_NEVER)).ok());
   EXPECT_EQ(polls, 1) << "the VM is never restarted";

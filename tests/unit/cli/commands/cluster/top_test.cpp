@@ -151,9 +151,9 @@ TEST_F(top_test, reports_unresponsive_nodes_but_not_nodes_that_cannot_run_vms) {
   add_node(5, pb::NODE_LEFT);
   add_node(6, pb::NODE_JOINING).set_incarnation(0);
   EXPECT_EQ(text("node top"),
-            "node rack-7 does not answer: it is not shown\n"
-            "node 3 does not answer: it is not shown\n"
-            "node 4 runs an older version: it is not shown\n"
+            "node rack-7 does not respond: it is not shown\n"
+            "node 3 does not respond: it is not shown\n"
+            "node 4 runs an older release: it is not shown\n"
             "NODE  VMS     CPU  MEMORY  DISK  FULL  READ/s  WRITE/s  IN/s  OUT/s\n"
             "1       3  2.00/8       -     -     -       -        -     -      -\n");
   ASSERT_EQ(node_requests.size(), 3U) << "a node that is down must not be queried";
@@ -184,7 +184,7 @@ TEST_F(top_test, vm_show_prints_the_history_and_works_if_the_node_does_not_answe
   for (const double mebibytes : {stats::unknown, 1.0, 4.0, 7.0})
     stored.mutable_day()->add_values(static_cast<float>(mebibytes * (1 << 20)));
   stored.mutable_day()->set_step_seconds(600);
-  EXPECT_THAT(text("vm show web"), HasSubstr("last day:       NOW  AVERAGE  PEAK  CHANGE  CURVE\n"
+  EXPECT_THAT(text("vm show web"), HasSubstr("last day:       NOW  AVERAGE  PEAK  CHANGE  GRAPH\n"
                                              "  disk stored  7.0M     4.0M  7.0M   +6.0M  ·▂▅█\n"));
   (void)run("vm show web -o json");
   EXPECT_TRUE(node_requests.empty());

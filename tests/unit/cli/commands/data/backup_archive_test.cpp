@@ -139,7 +139,7 @@ TEST_F(backup_archive, explains_why_an_archive_is_invalid) {
       {both + first, "no valid manifest"},
       {tar_member("m", std::string(100'000, '['), 0), "no valid manifest"},
       {tar_header("m", std::uint64_t{9} << 30U, 0), "no valid manifest"},
-      {first + disk_file(0), "ends before disk 'data' does"},
+      {first + disk_file(0), "is truncated in disk 'data'"},
       {first + both, "not a complete tar archive"},
       {first + disk_file(1) + disk_file(0) + tar_end(), "is not the VM's own disk of this backup"},
       {first + both + manifest_file(), "belong to different backups"}};

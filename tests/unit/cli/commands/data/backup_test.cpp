@@ -95,7 +95,7 @@ TEST_F(backup_test, a_failure_leaves_no_new_file_and_keeps_the_previous_backup) 
   };
   EXPECT_EQ(run(directory + "/b", ends).failure.code, errc::not_found);
   const auto gap = [](const request&, std::size_t which) { return chunk(4 * which, "abc", false); };
-  EXPECT_THAT(run(directory + "/b", gap).failure.message, HasSubstr("piece"));
+  EXPECT_THAT(run(directory + "/b", gap).failure.message, HasSubstr("chunk"));
   EXPECT_THAT(files(), testing::ElementsAre("b"));
   EXPECT_EQ(content("b"), "former");
 }

@@ -42,8 +42,8 @@ TEST(checksums, are_found_in_all_common_formats) {
 }
 
 TEST(checksums, unusable_input_is_rejected_with_a_reason) {
-  EXPECT_THAT(sum(std::string(32, 'a') + "  debian.qcow2"), HasSubstr("is an MD5 sum"));
-  EXPECT_THAT(sum(std::string(40, 'a')), HasSubstr("is an SHA-1 sum"));
+  EXPECT_THAT(sum(std::string(32, 'a') + "  debian.qcow2"), HasSubstr("is an MD5 checksum"));
+  EXPECT_THAT(sum(std::string(40, 'a')), HasSubstr("is an SHA-1 checksum"));
   EXPECT_THAT(sum(a.substr(1)), HasSubstr("contains no SHA-256"));
   EXPECT_THAT(sum(""), HasSubstr("contains no SHA-256"));
   EXPECT_THAT(sum(a + "  x\n" + b + "  y\n"),

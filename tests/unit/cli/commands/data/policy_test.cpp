@@ -74,7 +74,7 @@ TEST(policy, rejects_ambiguous_input) {
            {"set n --time-limit 0s", "not a duration from"},
            {"set n --time-limit 31d", "not a duration from"},
            {"set n --all --vm a", "cannot be combined with"},
-           {"set n --pause --resume", "contradict"},
+           {"set n --pause --resume", "cannot be combined"},
            {"set n", "needs at least one setting to change"},
            {"create n --do stop --at 18:00", "must select VMs"},
            {"create n --do stop --all", "needs --at"},
@@ -91,7 +91,7 @@ TEST(policy, list_reports_problems_and_escapes_control_characters) {
             next_ms: 1799110800000 counts { good: 40 late: 2 }
             covers { vm_id: 1 tenant: "default" vm: "db" standing: LATE late_ms: 1799024400000
                      good_ms: 1798851612000 trouble: "the target is full\033[2J" } } })"),
-            "POLICY   DOES    WHEN                   NEXT                  VMS\n"
+            "POLICY   ACTION  WHEN                   NEXT                  VMS\n"
             "evening  stop    mon-fri,sun 18:00 UTC  paused                all VMs of shop\n"
             "nightly  backup  02:00 Europe/Berlin    Tue 2027-01-05 02:00  40 good, 2 late\n\n"
             "nightly, db: LATE since 2027-01-04 01:00:00Z; last good 2027-01-02 01:00:12Z; the "
@@ -120,7 +120,7 @@ TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {
     policies { policy: "nightly" vm_id: 1 standing: GOOD good_ms: 1798851612000
                test { verdict: PASSED time_ms: 1798851700000 } }
     policies { policy: "evening" action: STOP } })");
-  EXPECT_THAT(text, HasSubstr("by nightly: last good 2027-01-02 01:00:12Z\n"));
+  EXPECT_THAT(text, HasSubstr("policy nightly: last good 2027-01-02 01:00:12Z\n"));
   EXPECT_THAT(text, HasSubstr("passed 2027-01-02 01:01:40Z\n"));
   EXPECT_THAT(text, ::testing::ContainsRegex("stopped by +policy evening\n"));
 }

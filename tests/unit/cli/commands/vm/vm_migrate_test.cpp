@@ -51,7 +51,7 @@ struct vm_migrate_test : testing::Test {
 TEST_F(vm_migrate_test, prints_the_plan_first_and_requests_exactly_that_plan) {
   type("vm move web");
   answer("move_plan { from: 1 to: 2 live: true disk_bytes: 1073741824 }");
-  EXPECT_EQ(last.note, "web migrates live from node 1 to node 2; its disk (1G) is copied first");
+  EXPECT_EQ(last.note, "migrating web live from node 1 to node 2; its disk (1G) is copied first");
   EXPECT_EQ(command(), R"(tenant: "default" name: "web" to: 2 only_live: true)");
   type("vm move web");
   answer("move_plan { from: 1 to: 2 disk_bytes: 1024 why { code: COLD_ONE_COPY } }");
@@ -60,13 +60,13 @@ TEST_F(vm_migrate_test, prints_the_plan_first_and_requests_exactly_that_plan) {
   type("vm move web");
   answer("move_plan { from: 1 to: 2 reason: 'it is a process' }");
   EXPECT_EQ(last.note,
-            "web migrates cold from node 1 to node 2 (shutdown and restart): it is a process");
+            "migrating web cold from node 1 to node 2 (shutdown and restart): it is a process");
 }
 
 TEST_F(vm_migrate_test, shows_progress_and_finishes_when_the_guest_resumes) {
   begin_live();
-  EXPECT_EQ(last.progress, "web migrates live to node 2: sent 2K of memory, 1K left");
-  EXPECT_THAT(work->background_hint(), HasSubstr("`vm move web --abort` cancels it"));
+  EXPECT_EQ(last.progress, "migrating web live to node 2: sent 2K of memory, 1K left");
+  EXPECT_THAT(work->background_hint(), HasSubstr("`vm migrate web --abort` cancels it"));
   EXPECT_TRUE(work->cleanup_requests().empty())
       << "Ctrl-C stops waiting but does not cancel the migration";
   answer("vm { node: 2 arrival { moved { index: 9 } } }");
@@ -127,7 +127,7 @@ TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_earlier_releases)
 
 TEST_F(vm_migrate_test, rejects_contradictory_flags) {
   type("vm move web --cold --verify");
-  EXPECT_EQ(last.result->failure.message, "--cold and --verify contradict each other");
+  EXPECT_EQ(last.result->failure.message, "--cold and --verify cannot be combined");
 }
 
 }  // namespace

@@ -237,7 +237,7 @@ TEST_F(vm_requests, the_vms_own_disk_is_resized_with_the_disk_set_command) {
   EXPECT_EQ(commands[1].vm_set().spec().vcpus(), 4u);
   EXPECT_EQ(both.answer->vm().spec().name(), "web1");
   web1.mutable_spec()->clear_disk_bytes();
-  EXPECT_THAT(run("vm set web1 --disk 8M").failure.message, HasSubstr("has no disk of its own"));
+  EXPECT_THAT(run("vm set web1 --disk 8M").failure.message, HasSubstr("has no system disk"));
   EXPECT_EQ(commands.size(), 3u) << "a separate disk with the VM's name must not be resized";
 }
 
@@ -254,9 +254,8 @@ TEST_F(vm_requests, show_lists_changes_pending_until_the_next_start) {
   web1.add_nics()->set_network("lab");
   web1.mutable_nics(0)->set_address("10.88.0.9");
   const auto r = run("vm show web1");
-  EXPECT_THAT(render_text(r, inv),
-              HasSubstr("copies of its disk on 3 nodes, address 10.88.0.10 (lab) instead of "
-                        "10.88.0.9 (lab)\n"));
+  EXPECT_THAT(render_text(r, inv), HasSubstr("3 disk replicas, address 10.88.0.10 (lab) instead of "
+                                             "10.88.0.9 (lab)\n"));
   const auto out = nlohmann::json::parse(render_json(r, &inv))["result"]["next_start"];
   EXPECT_EQ(out["copies"], 3);
   EXPECT_EQ(out["nics"][0]["address"], "10.88.0.10");

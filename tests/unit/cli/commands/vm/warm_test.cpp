@@ -95,7 +95,7 @@ TEST_F(warm_commands, one_command_creates_fifty_vms_in_parallel_with_the_same_fl
 TEST_F(warm_commands, accepts_names_expanded_by_the_shell_and_creates_the_vms_that_fit) {
   const auto done = create("vm create --image base@warm job-1 job-2 job-3", 2);
   EXPECT_EQ(done.failure.message, "1 of 3 failed; first error: no node can take it");
-  EXPECT_EQ(render_text(done, inv), "job-1: pending, warm\njob-2: pending, warm\n");
+  EXPECT_EQ(render_text(done, inv), "job-1: pending, warm start\njob-2: pending, warm start\n");
   EXPECT_THAT(render_failure(done, &inv), HasSubstr("job-3: no node can take it"));
 }
 

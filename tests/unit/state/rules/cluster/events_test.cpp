@@ -153,7 +153,7 @@ TEST_F(events, describe_what_each_command_did) {
       {"rule_create { name: 'r' to_tenant: 'shop' }", "rule.create rule r: created"},
       {"rule_delete: 'r'", "rule.delete rule r: deleted"},
       {"access_set { name: 'bob' tenant: '*' role: ROLE_VIEWER }",
-       "access.grant access bob: made viewer in '*'"},
+       "access.grant access bob: granted the viewer role in '*'"},
       {"token_create { hash: 'abcdefghijklmnopqrstuvwxyz012345' name: 'bob' lasts_seconds: 9 }",
        "token.create token 616263: created for bob"},
       {"token_revoke: '616263'", "token.revoke token 616263: revoked"},
@@ -189,8 +189,8 @@ TEST_F(events, rejected_and_failed_commands_record_the_reason) {
   EXPECT_EQ(list("failed: true").items(0).error(), std::uint32_t{13});
   EXPECT_THAT(
       updates(),
-      ElementsAre("bob vm.delete shop/web: refused to delete it: bob is viewer in shop, and "
-                  "that takes an operator",
+      ElementsAre("bob vm.delete shop/web: refused to delete it: bob is viewer in shop, and that "
+                  "requires the operator role",
                   "alice vm.create shop/web: could not create it: the name is taken",
                   StartsWith("alice vm.create shop/big: could not create it: "),
                   "alice vm.create shop/k: refused to create it: alice has no role in '*', and "
@@ -269,12 +269,12 @@ TEST_F(events, record_who_added_and_removed_a_node_and_when) {
   EXPECT_THAT(
       updates(),
       ElementsAre("alice node.join node 3: added to the cluster, at 127.0.0.1:7003",
-                  "node.voter node 3: votes", "node.up node 3: is up, running version 0.1",
+                  "node.voter node 3: is now a voter", "node.up node 3: is up, running version 0.1",
                   "node.restarted node 3: restarted, running version 0.1",
                   "node.disk_full node 3: its disk is full",
                   "node.disk_ok node 3: its disk is writable again", "node.down node 3: is down",
                   "bob node.remove node 3: removed from the cluster",
-                  "bob node.left node 3: has left"));
+                  "bob node.left node 3: has left the cluster"));
 }
 
 TEST_F(events, an_audit_note_from_a_node_records_who_accessed_what) {
@@ -447,7 +447,8 @@ TEST(events_and_levels, no_events_are_recorded_below_level_2) {
   EXPECT_EQ(f.vm("web").events(0).who(), "");
   f.run(from_text<pb::Command>("cluster_level { level: 2 }"));
   EXPECT_THAT(event_lines(f.ask(from_text<pb::Query>("event_list {}")).events()),
-              ElementsAre(StartsWith("cluster.level cluster: is at level 2: events are recorded")));
+              ElementsAre(StartsWith(
+                  "cluster.level cluster: is now at feature level 2: events are recorded")));
 }
 
 TEST_F(events, survive_recover_and_restore_which_record_their_own_event_first) {

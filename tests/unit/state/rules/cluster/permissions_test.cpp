@@ -279,7 +279,7 @@ TEST_F(locked, viewers_list_backups_admins_delete_them_and_only_cluster_admins_c
 TEST_F(locked, a_denial_names_the_missing_role_and_who_can_grant_it_and_changes_nothing) {
   grant("alice", "VIEWER", "crm");
   const auto a = run_as("alice", "vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }");
-  EXPECT_EQ(a.message(), "alice is viewer in crm, and `vm delete` takes an operator");
+  EXPECT_EQ(a.message(), "alice is viewer in crm, and `vm delete` requires the operator role");
   EXPECT_EQ(a.hint(), "an admin of crm can run: access grant alice operator --tenant crm");
   EXPECT_EQ(f.sm.vm("crm", "crm-db")->desired(), pb::DESIRED_RUNNING);
   const auto b = run_as("operator-shop", new_vm("qemu { kernel: '/k' }"));

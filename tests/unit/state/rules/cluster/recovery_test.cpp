@@ -208,7 +208,7 @@ TEST_F(recovery_test, a_vm_with_replicas_starts_only_when_all_can_be_compared_or
   f.node_down(2);
   f.node_down(3);
   EXPECT_EQ(code_of(f.place(f.vm("db").id(), f.vm("db").generation(), 1)), errc::unplaceable);
-  const auto expected = "the copy of its disk on node " + std::to_string(other) +
+  const auto expected = "the replica on node " + std::to_string(other) +
                         " may be the newest and must be checked first";
   EXPECT_EQ(f.vm("db").reason(), expected);
   EXPECT_NE(f.vm("db").fix().find("--accept-loss"), std::string::npos) << f.vm("db").fix();

@@ -136,7 +136,8 @@ TEST_F(tasks, image_add_ends_its_task_in_the_same_entry_and_can_be_retried) {
   EXPECT_THAT(listed(), IsEmpty());
   EXPECT_EQ(code_of(add_image(id)), errc::ok) << "a retry after a lost response succeeds";
   end_task(id, errc::ok);
-  EXPECT_THAT(task_events(), ElementsAre("image add debian has begun", "image add debian is done"));
+  EXPECT_THAT(task_events(),
+              ElementsAre("image add debian has started", "image add debian is done"));
   const auto gone = query_as("task_show: " + std::to_string(id));
   EXPECT_EQ(code_of(gone), errc::not_found);
   EXPECT_THAT(gone.hint(), HasSubstr("event list --from " + std::to_string(id)));
@@ -170,7 +171,7 @@ TEST_F(tasks, a_retried_begin_creates_one_task_even_after_that_task_has_ended) {
   EXPECT_EQ(again().tasks().items(0).id(), id);
   EXPECT_THAT(listed(), IsEmpty());
   EXPECT_THAT(task_events(),
-              ElementsAre("image add a has begun", "image add a has failed: no space"));
+              ElementsAre("image add a has started", "image add a has failed: no space"));
 }
 
 TEST_F(tasks, if_cancel_and_completion_race_the_first_in_the_log_wins) {
@@ -185,8 +186,8 @@ TEST_F(tasks, if_cancel_and_completion_race_the_first_in_the_log_wins) {
   EXPECT_EQ(code_of(cancel(early)), errc::not_found);
   EXPECT_TRUE(has_image());
   EXPECT_THAT(task_events(),
-              ElementsAre("image add debian has begun", "image add debian is being cancelled",
-                          "image add debian was cancelled", "image add debian has begun",
+              ElementsAre("image add debian has started", "image add debian is being cancelled",
+                          "image add debian was cancelled", "image add debian has started",
                           "image add debian is done"));
 }
 
@@ -197,7 +198,7 @@ TEST_F(tasks, a_cancelled_job_on_an_unreachable_node_is_shown_until_the_node_is_
   EXPECT_TRUE(shown(id).cancelled());
   f.node_down(1, 100);
   EXPECT_THAT(task_events(),
-              ElementsAre("image add debian has begun", "image add debian is being cancelled",
+              ElementsAre("image add debian has started", "image add debian is being cancelled",
                           "image add debian was cancelled: node 1 is down"));
 }
 
@@ -243,8 +244,9 @@ TEST_F(tasks, a_drain_counts_its_vms_and_ends_when_the_last_one_runs_elsewhere) 
   EXPECT_EQ(migration.part_of(), id);
   EXPECT_EQ(migration.by(), "bob");
   EXPECT_THAT(migration.waiting(), ElementsAre("is shutting down on node 1"));
-  EXPECT_THAT(shown(id).waiting(), ElementsAre("a moves to node " + std::to_string(migration.to()),
-                                               "b waits for its turn"));
+  EXPECT_THAT(shown(id).waiting(),
+              ElementsAre("a is migrating to node " + std::to_string(migration.to()),
+                          "b is waiting for its turn"));
   finish_cold_migration("a");
   f.observe("a", pb::PHASE_RUNNING);
   join_node(1, 100);
@@ -257,7 +259,7 @@ TEST_F(tasks, a_drain_counts_its_vms_and_ends_when_the_last_one_runs_elsewhere) 
   f.observe("b", pb::PHASE_RUNNING);
   EXPECT_THAT(listed(), IsEmpty());
   EXPECT_TRUE(f.node(1).draining()) << "the node still gets no new VMs";
-  EXPECT_THAT(task_events(), ElementsAre("drain node 1 has begun", "drain node 1 is done"));
+  EXPECT_THAT(task_events(), ElementsAre("drain node 1 has started", "drain node 1 is done"));
 }
 
 TEST_F(tasks, cancelling_a_drain_leaves_no_vm_half_migrated) {
@@ -325,7 +327,7 @@ TEST_F(tasks, a_migration_shows_the_progress_of_its_replica_and_can_be_cancelled
   const auto id = run_as("vm_move { name: 'db' to: " + to + " }", "alice").index();
   run_as("copies_change { vm: 1 node: " + std::to_string(from) + " copy: " + to +
          " percent: 80 generation: " + std::to_string(f.vm("db").copies_generation()) + " }");
-  EXPECT_THAT(listed(), ElementsAre("move db to node " + to))
+  EXPECT_THAT(listed(), ElementsAre("migrate db to node " + to))
       << "the new replica is not listed as a separate task";
   EXPECT_EQ(shown(id).percent(), 80U);
   EXPECT_EQ(shown(id).by(), "alice");
@@ -344,7 +346,7 @@ TEST_F(tasks, an_out_of_date_replica_is_listed_with_the_node_it_waits_for) {
   f.node_down(other, other * 100);
   ASSERT_EQ(change_replicas("db", change::OUT, other), errc::ok);
   const auto t = query_as("task_list {}").tasks().items(0);
-  EXPECT_EQ(t.what(), "copy of db for " + node);
+  EXPECT_EQ(t.what(), "replication of db to " + node);
   EXPECT_EQ(t.id(), 0U);
   EXPECT_THAT(t.waiting(), ElementsAre(node + " is down"));
   ASSERT_EQ(change_replicas("db", change::IN_SYNC, other), errc::ok);

@@ -93,7 +93,7 @@ TEST_F(backup_restore, one_idempotent_entry_creates_the_image_and_the_vm_and_end
   EXPECT_EQ(restored_vm.nics(0).address(), "10.77.0.9");
   EXPECT_EQ(restored_vm.disks(1).name(), "data");
   EXPECT_EQ(restored_vm.events().rbegin()->text(),
-            "restored from the backup of 1970-01-01 00:00:01Z of VM 'web'");
+            "restored from a backup of VM 'web', taken at 1970-01-01 00:00:01Z");
   EXPECT_EQ(restore_vm().vm().id(), restored_vm.id());
   EXPECT_EQ(object_counts(), "1 VMs, 1 images, 0 detached disks, 0 in the trash, 0 tasks");
 }

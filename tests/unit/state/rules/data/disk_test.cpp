@@ -70,7 +70,9 @@ TEST_F(named_disks, disks_without_a_common_node_cannot_be_attached_to_one_vm) {
   ASSERT_EQ(code_of(detach("old")), errc::ok);
   const auto refused = attach("old", "db");
   EXPECT_EQ(code_of(refused), errc::invalid_state);
-  EXPECT_EQ(refused.message(), "disk 'old' is on node 3, and VM 'db' has its own on node 1");
+  EXPECT_EQ(refused.message(),
+            testing::worded("disk 'old' is on node 3, and VM 'db' has its disks on node 1",
+                            "disk 'old' is on node 3, and VM 'db' has its own on node 1"));
   EXPECT_EQ(in_sync_nodes(disk("old")), std::vector<std::uint64_t>{3}) << "the disk is unchanged";
 }
 

@@ -175,7 +175,7 @@ TEST_F(trash, an_earlier_vm_with_the_same_name_is_never_mistaken_for_the_latest)
   delete_db();
   use_db(2, 'c');
   delete_db("now: true");
-  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM with the same name"));
+  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM with that name"));
   const auto third = use_db(2, 'e');
   delete_db();
   EXPECT_EQ(undelete().vm().id(), third.id());
@@ -189,7 +189,7 @@ TEST_F(trash, an_earlier_vm_without_a_disk_is_not_mistaken_for_one_that_had_data
   delete_db();
   use_db(2, 'c');
   delete_db("now: true");
-  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM with the same name"));
+  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM with that name"));
 }
 
 TEST_F(trash, undelete_is_rejected_until_a_node_that_was_down_has_found_the_disk) {

@@ -112,7 +112,7 @@ TEST_F(verifying, a_repair_from_an_outvoted_replica_is_rejected) {
   ASSERT_EQ(f.vm("three").verified().copies_size(), 2);
   const auto refused = verify("three", true);
   EXPECT_EQ(code_of(refused), errc::invalid_state);
-  EXPECT_THAT(refused.hint(), HasSubstr("vm move three --to "));
+  EXPECT_THAT(refused.hint(), HasSubstr("vm migrate three --to "));
   EXPECT_FALSE(f.vm("three").has_verifying());
   ASSERT_EQ(report("db", verify("db").disks().items(0).verifying().id(), 3), errc::ok);
   EXPECT_EQ(code_of(verify("db", true)), errc::ok)
@@ -161,7 +161,7 @@ TEST_F(verifying, explains_why_a_disk_cannot_be_verified) {
   EXPECT_THAT(verify("data").message(), HasSubstr("disk 'data' is detached"));
   create_vm("one", GiB, 'c', 1);
   run_in_sync("one");
-  EXPECT_THAT(verify("one").hint(), HasSubstr("`vm set one --copies 2`"));
+  EXPECT_THAT(verify("one").hint(), HasSubstr("`vm set one --replicas 2`"));
   stop("db");
   EXPECT_EQ(verify("db").hint(), "`vm start db` first");
   EXPECT_EQ(code_of(verify("none")), errc::not_found);

@@ -142,7 +142,7 @@ TEST_F(firmware, can_be_changed_only_while_the_vm_is_stopped_and_forces_a_replic
   EXPECT_EQ(set_firmware("UEFI").hint(), "`vm stop web` first");
   run_and_stop();
   EXPECT_THAT(set("renew_keys: true").message(), HasSubstr("does not use secure boot"));
-  EXPECT_THAT(set("reset_variables: true").message(), HasSubstr("has a BIOS"));
+  EXPECT_THAT(set("reset_variables: true").message(), HasSubstr("uses a BIOS"));
   const auto secure = set_firmware("SECURE").vm();
   ASSERT_EQ(secure.disks_size(), 2);
   EXPECT_EQ(secure.disks(1).copies_size(), 2);

@@ -46,7 +46,7 @@ TEST_F(screens, are_rejected_for_direct_kernel_boot_and_for_processes) {
             "VM 'p' cannot have a screen: it is a process");
   ASSERT_EQ(create("usual", ""), "");
   EXPECT_EQ(error_of("vm_set { name: 'usual' spec { screen: true } }"),
-            "VM 'usual' cannot have a screen: it boots a kernel file on its host");
+            "VM 'usual' cannot have a screen: it boots a kernel from its host");
   ASSERT_EQ(create("pc", std::string{from_disk} + "desired: DESIRED_STOPPED"), "");
   EXPECT_EQ(error_of("vm_set { name: 'pc' spec { qemu { kernel: '/k' } } }"), "");
   EXPECT_FALSE(vm_has_screen("pc"));

@@ -118,9 +118,10 @@ TEST_F(disks, a_vm_waits_for_the_node_with_its_disk_and_returns_there) {
   EXPECT_EQ(vm.reason(), "its disk is on node 1, which is down");
   const auto refused = place("db", 2);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
-  EXPECT_EQ(refused.hint(),
-            "bring node 1 back, or start it elsewhere without what is there: "
-            "`vm start db --accept-loss`");
+  EXPECT_EQ(refused.hint(), testing::worded("bring node 1 back, or start it elsewhere and accept "
+                                            "the loss of data: `vm start db --accept-loss`",
+                                            "bring node 1 back, or start it elsewhere without what "
+                                            "is there: `vm start db --accept-loss`"));
   ASSERT_EQ(refused.decision().rejected_size(), 1) << "nodes without the disk are not listed";
   EXPECT_EQ(refused.decision().rejected(0).reasons(0), "is down: its lease expired");
   EXPECT_EQ(code_of(start("db", false)), errc::unplaceable) << "--accept-loss was not given";
@@ -160,7 +161,9 @@ TEST_F(disks, accept_loss_starts_a_vm_with_a_new_disk_if_the_old_one_is_unreacha
   EXPECT_THAT(locations_of(vm, 1), ElementsAre(vm.node()));
   EXPECT_THAT(vm.traces(), ::testing::Contains(1));
   const auto has_event = std::ranges::any_of(vm.events(), [](const pb::VmEvent& e) {
-    return e.text() == "its owner gave up its disk, which stays on node 1";
+    return e.text() ==
+           testing::worded("the user accepted the loss of its disk, whose files stay on node 1",
+                           "its owner gave up its disk, which stays on node 1");
   });
   EXPECT_TRUE(has_event);
   ASSERT_EQ(f.node(1).kept_size(), 1);
@@ -413,7 +416,7 @@ TEST_F(disks, a_removal_is_queued_if_the_node_goes_down_during_a_deletion) {
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_DELETING);
   EXPECT_EQ(f.create("db").hint(), testing::tested_level() < describe::codes_level
                                        ? "wait until it is gone"
-                                       : "`wait vm db --for deleted` waits until it is gone");
+                                       : "`wait vm db --for deleted` waits until it is deleted");
   f.node_down(1);
   EXPECT_EQ(f.sm.size().vms, 0U);
   EXPECT_THAT(removals(1), ElementsAre(id('u'), id('d')));
@@ -566,7 +569,8 @@ TEST_F(disks, a_waiting_vm_shows_the_complete_first_line_of_its_failure) {
   one.set_reason(remedy + "\n" + std::string(3000, 'x'));
   f.report(1, one);
   const auto vm = f.vm("web");
-  EXPECT_EQ(vm.reason(), "node 1 gave it up: " + remedy);
+  EXPECT_EQ(vm.reason(),
+            testing::worded("node 1 could not run it: ", "node 1 gave it up: ") + remedy);
   ASSERT_EQ(vm.rejected_size(), 1);
   EXPECT_THAT(vm.rejected(0).reasons(0), HasSubstr(std::string(3000, 'x')));
 }

@@ -193,7 +193,7 @@ TEST_F(templates, memory_saved_without_a_guest_agent_can_be_resumed_but_not_clon
             "");
   run_text("vm_set { name: 'job' spec { labels { key: 'a' } } }");
   ASSERT_EQ(restore("job").message(), "");
-  EXPECT_THAT(start_of("job"), HasSubstr("not copied"));
+  EXPECT_THAT(start_of("job"), HasSubstr("not cloned"));
   stop("base");
   EXPECT_TRUE(restore("base").vm().warm().itself());
   f.act("base", pb::VM_START);
