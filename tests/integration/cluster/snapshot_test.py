@@ -102,7 +102,7 @@ class Snapshots(Case):
         net.heal(reset=True)
         self.settle(cluster)
         self.expect_sent_once(leader, self.size_of_snapshot(leader), HALF - 500_000)
-        self.assertNotIn("does not get there", leader.log())
+        self.assertNotIn("did not complete", leader.log())
 
     @full
     def test_a_slow_transfer_delays_neither_heartbeats_nor_writes(self):
