@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <memory>
 
 #include "messages/unique_fd.hpp"
@@ -20,6 +21,37 @@ unique_fd open_for_reading(const std::string& path) {
 }
 
 bool has_data(const struct stat& info) { return S_ISREG(info.st_mode) || S_ISBLK(info.st_mode); }
+
+bool is_same_file(const std::string& a, const std::string& b) {
+  struct stat first {};
+  struct stat second {};
+  return ::stat(a.c_str(), &first) == 0 && ::stat(b.c_str(), &second) == 0 &&
+         first.st_dev == second.st_dev && first.st_ino == second.st_ino;
+}
+
+/// Returns how many trailing components `path` has in common with `name`.
+std::size_t match_score(const std::string& path, const std::string& name) {
+  if (path == name) return SIZE_MAX;
+  std::error_code ignored;
+  const auto whole = std::filesystem::absolute(path, ignored).lexically_normal().string();
+  const auto ours = split(whole, '/');
+  const auto theirs = split(name, '/');
+  const auto end = std::mismatch(ours.rbegin(), ours.rend(), theirs.rbegin(), theirs.rend()).first;
+  return std::max<std::size_t>(1, static_cast<std::size_t>(end - ours.rbegin()));
+}
+
+/// Both paths match the last `score` components of `name`. A link that is named like the component
+/// before those breaks the tie.
+std::string tie_breaking_hint(std::string name, std::size_t score) {
+  std::ranges::replace(name, '\\', '/');
+  const auto parts = split(name, '/');
+  if (score >= parts.size()) return "pass only the directory of the right file with --files";
+  const auto link = parts[parts.size() - score - 1];
+  const auto below =
+      name.substr(static_cast<std::size_t>(parts[parts.size() - score].data() - name.data()));
+  return "run ln -s DIRECTORY '" + as_utf8(link) + "' for the directory with the right " +
+         as_utf8(below) + ", and add that link with --files";
+}
 
 }  // namespace
 
@@ -66,7 +98,7 @@ std::optional<file_range> allowed_files::in_archive(std::string_view name) const
   return std::nullopt;
 }
 
-std::string allowed_files::path_of(std::string name) const {
+allowed_files::match allowed_files::match_of(std::string name) const {
   constexpr std::size_t parts_max = 16;
   const std::string last{base_name(name)};
   if (last.empty() || last.starts_with('.') || name.find('\0') != std::string::npos) return {};
@@ -78,20 +110,38 @@ std::string allowed_files::path_of(std::string name) const {
        part != parts.rend() && !part->starts_with('.') && suffixes.size() < parts_max; ++part)
     suffixes.insert(suffixes.begin(),
                     "/" + std::string{*part} + (suffixes.empty() ? "" : suffixes.front()));
+  match best;
   for (const auto& end : suffixes)
-    for (const auto& directory : search_dirs_)
-      if (auto path = directory + end; ::stat(path.c_str(), &info) == 0 && has_data(info))
-        return path;
+    for (const auto& directory : search_dirs_) {
+      const auto path = directory + end;
+      if (::stat(path.c_str(), &info) != 0 || !has_data(info)) continue;
+      const auto score = match_score(path, name);
+      if (score > best.score) best = {score, path, {}};
+      if (score == best.score && !is_same_file(path, best.path)) best.rival = path;
+    }
   const auto path = descriptor_dir_ + last;
-  return ::lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) ? path : std::string{};
+  if (::lstat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode)) return best;
+  // A name without a directory is relative to the descriptor.
+  const auto score = name == last ? SIZE_MAX : match_score(path, name);
+  return score > best.score ? match{score, path, {}} : best;
 }
 
 tl::expected<file_range, error> allowed_files::find(const std::vector<std::string>& names) const {
+  match best;
+  const std::string* best_name = nullptr;
   for (const auto& name : names) {
     if (auto member = in_archive(name)) return *member;
-    if (const auto path = archive_.empty() ? path_of(name) : ""; !path.empty())
-      return whole_file(path);
+    if (auto one = archive_.empty() ? match_of(name) : match{}; one.score > best.score) {
+      best = std::move(one);
+      best_name = &name;
+    }
   }
+  if (best_name != nullptr && !best.rival.empty())
+    return tl::unexpected(make_error(errc::conflict,
+                                     "'" + as_utf8(*best_name) + "' could be " +
+                                         as_utf8(best.path) + " or " + as_utf8(best.rival),
+                                     tie_breaking_hint(*best_name, best.score)));
+  if (best_name != nullptr) return whole_file(best.path);
   const auto what = "'" + as_utf8(names.empty() ? "" : names.front()) + "'";
   if (!archive_.empty())
     return tl::unexpected(make_error(errc::not_found, what + " is not in the archive"));

@@ -4,7 +4,10 @@
 //
 //   in an OVA                the name of a member; nothing outside the archive
 //   in --files directories   any suffix of the path, including symlinks and block devices (volumes)
-//   next to the descriptor   as a fallback, the file name alone; no hidden files or symlinks
+//   next to the descriptor   the file name alone; no hidden files or symlinks
+//
+// Of several matches, the one whose path has the most trailing components in common with the name
+// is used. In a tie, --files takes priority, and two matches in --files are an error.
 //
 // All files are opened read-only.
 #pragma once
@@ -48,13 +51,18 @@ class allowed_files {
   allowed_files(std::string archive, std::vector<tar_member> members)
       : archive_(std::move(archive)), members_(std::move(members)) {}
 
-  /// Returns the first of `names` that exists. Errors: not_found; those of whole_file.
+  /// Returns the best match for `names`, and in a tie that of the earlier name. Errors: not_found,
+  /// conflict (the name is ambiguous); those of whole_file.
   [[nodiscard]] tl::expected<file_range, error> find(const std::vector<std::string>& names) const;
 
  private:
   [[nodiscard]] std::optional<file_range> in_archive(std::string_view name) const;
-  /// Returns an empty string if the file is not found.
-  [[nodiscard]] std::string path_of(std::string name) const;
+  struct match {
+    std::size_t score = 0;  // 0 if no file was found
+    std::string path;
+    std::string rival;  // another file with the same score; empty if there is none
+  };
+  [[nodiscard]] match match_of(std::string name) const;
 
   std::string descriptor_dir_;
   std::vector<std::string> search_dirs_;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "runtime/base/text/machine_ids.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/imports/text.hpp"
 
 namespace blixard::imports {
@@ -81,9 +82,57 @@ void description::warn(std::string_view message, std::string_view hint) {
 }
 
 void description::need_x86(std::string_view architecture) {
-  if (!architecture.empty() && !is_one_of(architecture, "x86_64 i686"))
+  if (!architecture.empty() && !is_one_of(architecture, "x86_64 i386 i486 i586 i686") &&
+      std::exchange(is_x86, false))
     stop("the VM's architecture is " + as_utf8(architecture) + ", but only x86_64 is supported",
          "");
+}
+
+void description::identify_os(std::string_view name) {
+  const auto text = lower(trimmed(name));
+  auto spaced = text;
+  std::ranges::replace_if(
+      spaced, [](char c) { return (c < 'a' || c > 'z') && (c < '0' || c > '9'); }, ' ');
+  const auto words = split(spaced, ' ');
+  if (words.empty()) return;
+  const auto first = words.front();
+  const bool is_arm = std::ranges::any_of(
+      words, [](std::string_view word) { return is_one_of(word, "arm arm32 arm64 aarch64"); });
+  if (is_arm) need_x86("ARM (" + as_utf8(trimmed(name), 40) + ")");
+  if (!is_os_known && (first.starts_with("darwin") || first.starts_with("macos")))
+    warn("the guest is macOS, which does not boot without Apple's firmware", "");
+  is_windows = is_windows || (first.starts_with("win") && !is_one_of(first, "wind windriver")) ||
+               is_one_of(first, "longhorn longhorn64guest longhornguest whistler nt4") ||
+               contains(text, "microsoft windows") || contains(text, "familyname='windows");
+  const bool is_vague = first.starts_with("other") || first == "unknown";
+  is_os_known = is_os_known || is_windows || !is_vague || contains(text, "linux");
+}
+
+void description::order_disks(std::vector<std::string_view> boot_order) {
+  const auto bus = [](const described_disk& d) {
+    return std::string_view{d.address}.substr(0, d.address.find_first_of("0123456789"));
+  };
+  const auto position = [&](const described_disk& d) { return d.address.substr(bus(d).size()); };
+  if (disks.empty() || disks.size() > disks_max) return;
+  std::ranges::stable_sort(disks, [&](const described_disk& a, const described_disk& b) {
+    constexpr std::string_view buses = "ide scsi virtio sata nvme";  // as firmware tries them
+    return bus(a) == bus(b) ? natural_less(position(a), position(b))
+                            : buses.find(bus(a)) < buses.find(bus(b));
+  });
+  const bool has_several_buses = bus(disks.front()) != bus(disks.back());
+  bool is_specified = false;
+  std::ranges::reverse(boot_order);
+  for (const auto address : boot_order) {
+    const auto disk = std::ranges::find(disks, address, &described_disk::address);
+    if (disk == disks.end()) continue;
+    std::rotate(disks.begin(), disk, disk + 1);
+    is_specified = true;
+  }
+  if (is_specified || !has_several_buses) return;
+  const auto lowest = std::ranges::min_element(disks, natural_less, position);
+  std::rotate(disks.begin(), lowest, lowest + 1);
+  translate("boot order", "not specified",
+            disks.front().slot + " is assumed, unless only another disk is bootable");
 }
 
 void description::lose_cd(std::string_view was) {
@@ -104,9 +153,11 @@ std::uint64_t description::number(std::string_view key, std::string_view text, s
   return value.value_or(0);
 }
 
-void description::add_card(std::string_view mac, std::string_view model, std::string_view network) {
+void description::add_card(std::string_view mac, std::string_view model, std::string_view network,
+                           bool is_connected) {
   mac = trimmed(mac);
-  cards.push_back({parse_mac_bytes(mac), as_utf8(trimmed(model)), as_utf8(trimmed(network))});
+  cards.push_back(
+      {parse_mac_bytes(mac), as_utf8(trimmed(model)), as_utf8(trimmed(network)), is_connected});
   if (!mac.empty() && cards.back().mac.empty())
     stop("'" + as_utf8(mac) + "' is not a MAC address", "correct the descriptor");
 }
@@ -132,13 +183,18 @@ tl::expected<description, error> describe(std::string_view bytes) {
   if (bytes.size() > descriptor_max_bytes)
     return tl::unexpected(make_error(errc::invalid_argument, "is too large for a descriptor"));
   const auto text = decoded(bytes);
+  const auto finish = [bytes](description d) {
+    if (const auto encoding = unusable_encoding(bytes); !encoding.empty())
+      d.lose("encoding", encoding, "read as windows-1252: save the descriptor as UTF-8");
+    return within_limits(std::move(d));
+  };
   switch (syntax_of(text)) {
     case syntax::xml:
-      return read_xml(text).and_then(within_limits);
+      return read_xml(text).and_then(finish);
     case syntax::vmx:
-      return within_limits(read_vmx(text));
+      return finish(read_vmx(text));
     case syntax::proxmox:
-      return read_proxmox(text).and_then(within_limits);
+      return read_proxmox(text).and_then(finish);
     case syntax::none:
       break;
   }

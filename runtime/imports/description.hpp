@@ -39,12 +39,14 @@ struct described_disk {
   std::uint64_t bytes = 0;      // minimum disk size
   std::uint64_t iops = 0;       // 0 means unlimited
   std::uint64_t bandwidth = 0;  // bytes per second; 0 means unlimited
+  std::string address;          // the bus and the position on it, for order_disks(): "scsi0:1"
 };
 
 struct described_card {
   std::string mac;      // six bytes; empty if unspecified
   std::string model;    // "vmxnet3"
   std::string network;  // "vmbr0, VLAN 20"
+  bool is_connected = true;
 };
 
 struct remark {
@@ -71,6 +73,8 @@ struct description {
   std::string uuid;  // 16 bytes, in the order that the guest saw; empty if unspecified
   firmware starts_by = firmware::unspecified;
   bool is_windows = false;
+  bool is_os_known = false;  // false if the descriptor does not identify the operating system
+  bool is_x86 = true;
   bool has_tpm = false;
   bool has_watchdog = false;
   described_file variables;           // OVMF's UEFI variables
@@ -89,13 +93,20 @@ struct description {
 
   /// Adds a problem unless `architecture` is x86 or empty.
   void need_x86(std::string_view architecture);
+  /// Interprets one of the descriptor's names for the operating system, such as "longhorn-64",
+  /// "Ubuntu_arm64" or "Microsoft Windows Server 2003".
+  void identify_os(std::string_view name);
+  /// Sorts the disks by address, and moves those in `boot_order` to the front. If there are none,
+  /// the disk at the lowest position is assumed to be the boot disk.
+  void order_disks(std::vector<std::string_view> boot_order);
   void lose_cd(std::string_view was);
   void lose_host_device(std::string_view was);
   /// Parses the value of the descriptor's `key`. An invalid number adds a problem and yields 0.
   [[nodiscard]] std::uint64_t number(std::string_view key, std::string_view text,
                                      std::uint64_t unit = 1);
   /// These two also add a problem for an invalid value. An empty text means unspecified.
-  void add_card(std::string_view mac, std::string_view model, std::string_view network);
+  void add_card(std::string_view mac, std::string_view model, std::string_view network,
+                bool is_connected);
   void set_uuid(std::string_view text);
   /// VMware stores a UUID in the byte order of the SMBIOS table. From hardware version 13 on,
   /// guests read its first three groups in reverse.

@@ -39,7 +39,9 @@ header_or_error parse_qcow2(const readable& file, std::string_view head) {
   constexpr std::uint64_t backing_format = 0xE2792ACA;
   constexpr std::uint64_t name_max_bytes = 1023;
   const auto version = big(head, 4, 4);
-  if (version != 2 && version != 3) return unusable("has an unknown qcow version");
+  if (version != 2 && version != 3)
+    return unusable("has qcow version " + std::to_string(version),
+                    "convert it to qcow2 with `qemu-img convert`");
   if (big(head, 32, 4) != 0) return encrypted();
   if (version == 3 && (big(head, 72, 8) & external_data) != 0)
     return unusable("has its data in another file", "merge the two files with `qemu-img convert`");
@@ -206,6 +208,9 @@ tl::expected<void, error> may_be_raw(const readable& file) {
       non_disk_format{"\x28\xb5\x2f\xfd", "is compressed with zstd", unpack},
       non_disk_format{"BZh", "is compressed with bzip2", unpack},
       non_disk_format{"\x89LZO", "is compressed with lzop", unpack},
+      non_disk_format{"\x04\x22\x4d\x18", "is compressed with lz4", unpack},
+      non_disk_format{"LZIP\x01", "is compressed with lzip", unpack},
+      non_disk_format{"Rar!\x1a", "is a RAR archive", unpack},
       non_disk_format{"PK\x03\x04", "is a zip archive", unpack},
       non_disk_format{"7z\xbc\xaf", "is a 7-Zip archive", unpack},
       non_disk_format{"VMA\0"sv, "is a Proxmox backup",
@@ -238,7 +243,8 @@ bool is_vmdk_text(const readable& file) {
 }
 
 tl::expected<std::vector<vmdk_extent>, error> extents_of(const readable& file) {
-  const auto text = decoded(file.read(0, head_bytes));
+  auto text = decoded(file.read(0, head_bytes));
+  std::ranges::replace(text, '\t', ' ');
   if (auto self_contained = check_self_contained(text); !self_contained)
     return tl::unexpected(self_contained.error());
   std::vector<vmdk_extent> out;

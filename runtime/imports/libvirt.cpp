@@ -1,6 +1,8 @@
 // Parses a libvirt domain, as printed by `virsh dumpxml`.
 #include <algorithm>
+#include <map>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -45,9 +47,14 @@ class libvirt_reader {
     out_.set_uuid(text_in(domain_, child(domain_, "hwuuid") ? "hwuuid" : "uuid"));
     read_size();
     read_firmware(child(domain_, "os"));
-    out_.is_windows = !child(child(domain_, "features"), "hyperv").empty();
-    for (const auto system : all_below(child(domain_, "metadata"), "os"))
-      out_.is_windows = contains(attribute(system, "id"), "microsoft.com/win");
+    for (const auto system : all_below(child(domain_, "metadata"), "os")) {
+      const auto id = attribute(system, "id");  // such as http://microsoft.com/win/10
+      out_.identify_os(contains(id, "microsoft.com/win") ? "windows"
+                       : contains(id, "unknown")         ? ""
+                                                         : id);
+    }
+    if (!out_.is_os_known && child(child(domain_, "features"), "hyperv"))
+      out_.identify_os("windows");
     for (const auto device : devices()) read_device(device);
     for (const auto part : domain_.children()) read_other(part);
     return std::move(out_);
@@ -71,10 +78,15 @@ class libvirt_reader {
     out_.starts_by = firmware::bios;
     out_.need_x86(attribute(child(os, "type"), "arch"));
     if (text_in(os, "type") == "exe") out_.stop("the domain is a container, not a VM", "");
+    if (is_one_of(text_in(os, "type"), "xen xenpvh linux") && !child(os, "kernel"))
+      out_.warn("the VM is a paravirtual Xen guest, whose disk may lack a boot loader",
+                "install a boot loader in the guest, or see --kernel in `help vm set`");
     if (child(os, "kernel"))
       out_.warn("the VM boots a kernel from its host: " + std::string{text_in(os, "kernel")},
                 "its disk may not contain a kernel: see --kernel in `help vm set`");
-    if (attribute(os, "firmware") != "efi" && attribute(loader, "type") != "pflash") return;
+    if (attribute(os, "firmware") != "efi" && attribute(loader, "type") != "pflash" &&
+        !contains(lower(loader.child_value()), "ovmf"))
+      return;
     // Firmware that supports Secure Boot enforces it only if keys are enrolled.
     const auto nvram_template = attribute(variables, "template");
     bool has_keys = nvram_template.empty()
@@ -91,14 +103,24 @@ class libvirt_reader {
                         .format = attribute(variables, "format") == "qcow2" ? "qcow2" : "raw"};
   }
 
-  /// Returns the devices, with the disks in boot order.
+  /// Returns the devices, with the disks first and in boot order. Without `<boot order>`, libvirt
+  /// takes the buses in the order of their first disks, and each bus by device name.
   [[nodiscard]] std::vector<pugi::xml_node> devices() const {
     std::vector<pugi::xml_node> out;
-    for (const auto one : child(domain_, "devices").children())
+    std::map<std::string_view, std::size_t> buses;
+    const auto target = [](pugi::xml_node disk) { return attribute(child(disk, "target"), "dev"); };
+    const auto bus = [&](pugi::xml_node disk) { return target(disk).substr(0, 2); };  // "vd"
+    for (const auto one : child(domain_, "devices").children()) {
       if (one.type() == pugi::node_element) out.push_back(one);
-    std::ranges::stable_sort(out, {}, [](pugi::xml_node one) {
-      const auto order = amount(attribute(child(one, "boot"), "order"));
-      return name_of(one) == "disk" ? order.value_or(UINT64_MAX) : UINT64_MAX;
+      if (name_of(one) == "disk" && !is_one_of(attribute(one, "device"), "cdrom floppy"))
+        buses.emplace(bus(one), buses.size());
+    }
+    std::ranges::stable_sort(out, {}, [&](pugi::xml_node one) {
+      const auto known = buses.find(bus(one));
+      if (name_of(one) != "disk" || known == buses.end())
+        return std::tuple{UINT64_MAX, SIZE_MAX, std::size_t{0}, std::string_view{}};
+      return std::tuple{amount(attribute(child(one, "boot"), "order")).value_or(UINT64_MAX),
+                        known->second, target(one).size(), target(one)};
     });
     return out;
   }
@@ -116,6 +138,8 @@ class libvirt_reader {
       out_.lose_host_device(std::string{attribute(device, "type")} + " " + values_of(source));
     else if (kind == "watchdog")  // libvirt adds the chipset's iTCO to every q35 machine
       out_.has_watchdog = out_.has_watchdog || attribute(device, "model") != "itco";
+    else if (kind == "emulator" && contains(device.child_value(), "aarch64"))
+      out_.need_x86("aarch64");
     else if (kind == "filesystem")
       out_.lose("shared folder", values_of(source));
     else if (is_one_of(kind, "graphics video memballoon rng panic"))
@@ -132,12 +156,13 @@ class libvirt_reader {
     const auto kind = attribute(device, "device");
     if (kind == "cdrom") return out_.lose_cd(name);
     if (kind == "floppy") return out_.lose(kind, name);
-    // Without a declared format the disk is raw, whatever header the guest may have written into
-    // it.
+    // Older versions and the VMware driver declare no format. It is never detected from the
+    // content, because the guest may have written any header.
     const auto format = attribute(child(device, "driver"), "type");
     described_disk disk{.slot = as_utf8(attribute(child(device, "target"), "dev")),
                         .file = {.names = {name},
-                                 .format = format.empty()    ? "raw"
+                                 .format = format.empty()    ? std::string{by_suffix}
+                                           : format == "aio" ? "raw"  // Xen
                                            : format == "vpc" ? "vhd"
                                                              : std::string{format}}};
     if (attribute(device, "type") == "network")
@@ -174,7 +199,8 @@ class libvirt_reader {
     if (const auto tag = attribute(child(child(device, "vlan"), "tag"), "id"); !tag.empty())
       network += ", VLAN " + std::string{tag};
     out_.add_card(attribute(child(device, "mac"), "address"),
-                  attribute(child(device, "model"), "type"), network);
+                  attribute(child(device, "model"), "type"), network,
+                  attribute(child(device, "link"), "state") != "down");
   }
 
   void read_tpm(pugi::xml_node backend) {

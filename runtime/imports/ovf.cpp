@@ -1,9 +1,10 @@
-// Parses OVF (DMTF DSP0243), including the VMware and VirtualBox extensions for firmware, UUID and
-// TPM.
+// Parses OVF 0.9 to 2 (DMTF DSP0243), including the VMware and VirtualBox extensions for firmware,
+// boot order, UUID and TPM.
 #include <algorithm>
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "runtime/imports/text.hpp"
 #include "runtime/imports/xml.hpp"
@@ -47,6 +48,16 @@ std::uint64_t unit_of_ovf(std::string_view written, std::uint64_t unspecified) {
   return out;
 }
 
+/// Returns true for the versions of Windows among CIM_OperatingSystem's OSType values.
+bool is_cim_windows(std::uint64_t id) {
+  return (id >= 15 && id <= 19) || id == 58 || id == 63 || id == 67 || (id >= 69 && id <= 77) ||
+         id == 103 || id == 105 || (id >= 111 && id <= 121);
+}
+
+std::string_view instance_of(pugi::xml_node item) {
+  return text_in(item, child(item, "InstanceID") ? "InstanceID" : "InstanceId");
+}
+
 class ovf_reader {
  public:
   ovf_reader(pugi::xml_node envelope, pugi::xml_node system) : system_(system) {
@@ -67,10 +78,14 @@ class ovf_reader {
     if (!configuration_.empty())
       out_.translate("configuration", configuration_, "the appliance's default");
     const auto hardware = child(system_, "VirtualHardwareSection");
+    std::vector<pugi::xml_node> items;
     for (const auto item : hardware.children())
       if (is_one_of(name_of(item), "Item StorageItem EthernetPortItem") && applies(item))
-        read_item(item);
+        items.push_back(item);
+    name_controllers(items);
+    for (const auto item : items) read_item(item);
     read_vmware(hardware);
+    read_boot_order();
     read_virtualbox(child(system_, "Machine"));
     if (const auto count_of_properties = all_below(system_, "Property").size();
         count_of_properties != 0)
@@ -84,9 +99,48 @@ class ovf_reader {
  private:
   void read_guest(pugi::xml_node section) {
     for (const auto text : {attribute(section, "osType"), text_in(section, "OSType"),
-                            text_in(section, "Description")})
-      out_.is_windows = out_.is_windows || lower(text).starts_with("win") ||
-                        lower(text).starts_with("microsoft windows");
+                            attribute(child(system_, "Machine"), "OSType")})
+      out_.identify_os(text);
+    const auto id = amount(attribute(section, "id")).value_or(0);
+    if (!out_.is_os_known && is_cim_windows(id)) out_.identify_os("windows");
+    out_.identify_os(text_in(section, "Description"));
+  }
+
+  /// Gives each storage controller the name that it would have in a .vmx file, such as "scsi0".
+  void name_controllers(const std::vector<pugi::xml_node>& items) {
+    std::map<std::string, std::uint64_t> counts;
+    for (const auto item : items) {
+      const auto type = static_cast<resource>(amount(text_in(item, "ResourceType")).value_or(0));
+      if (type != resource::ide && type != resource::scsi && type != resource::other_storage)
+        continue;
+      const bool is_nvme = contains(lower(text_in(item, "ResourceSubType")), "nvme");
+      const std::string bus = type == resource::ide    ? "ide"
+                              : type == resource::scsi ? "scsi"
+                              : is_nvme                ? "nvme"
+                                                       : "sata";
+      const auto number = amount(text_in(item, child(item, "Address") ? "Address" : "BusNumber"));
+      controllers_[instance_of(item)] = bus + std::to_string(number.value_or(counts[bus]++));
+    }
+  }
+
+  /// A disk without a controller or a position keeps its place in the descriptor.
+  [[nodiscard]] std::string address_of(pugi::xml_node disk) const {
+    const auto controller = controllers_.find(text_in(disk, "Parent"));
+    const auto unit = amount(text_in(disk, "AddressOnParent")).value_or(out_.disks.size());
+    return (controller == controllers_.end() ? "disk0" : controller->second) + ":" +
+           std::to_string(unit);
+  }
+
+  void read_boot_order() {
+    std::vector<std::string_view> order;
+    for (const auto entry : all_below(system_, "BootOrderSection CIM_BootSourceSetting")) {
+      const auto id = attribute(entry, "instanceId");
+      if (const auto disk = addresses_.find(id.empty() ? instance_of(entry) : id);
+          disk != addresses_.end())
+        order.push_back(disk->second);
+    }
+    for (const auto address : split(disk_order_, ',')) order.push_back(address);
+    out_.order_disks(std::move(order));
   }
 
   /// Returns false for items that are the bounds of a range or belong to another deployment
@@ -110,10 +164,12 @@ class ovf_reader {
             parse_size_value("the memory", quantity, text_in(item, "AllocationUnits"), 20);
         return;
       case resource::card:
-        return out_.add_card(text_in(item, "Address"), kind, text_in(item, "Connection"));
+        return out_.add_card(text_in(item, "Address"), kind, text_in(item, "Connection"),
+                             !is_one_of(lower(text_in(item, "AutomaticAllocation")), "false 0"));
       case resource::disk:
       case resource::logical_disk:
-        return read_disk(title, text_in(item, "HostResource"));
+        addresses_[instance_of(item)] = address_of(item);
+        return read_disk(title, text_in(item, "HostResource"), address_of(item));
       case resource::cd:
       case resource::dvd:
         return out_.lose_cd(title);
@@ -142,8 +198,8 @@ class ovf_reader {
   }
 
   /// `link` is "ovf:/disk/ID" or "ovf:/file/ID".
-  void read_disk(std::string_view title, std::string_view link) {
-    described_disk disk{.slot = as_utf8(title)};
+  void read_disk(std::string_view title, std::string_view link, std::string address) {
+    described_disk disk{.slot = as_utf8(title), .address = std::move(address)};
     auto file_id = base_name(link);
     if (const auto it = disks_.find(file_id); it != disks_.end() && !contains(link, "/file/")) {
       file_id = attribute(it->second, "fileRef");
@@ -195,6 +251,8 @@ class ovf_reader {
         is_secure = lower(value) == "true";
       else if (is_one_of(key, "uuid uuid.bios"))
         out_.set_vmware_uuid(value, version);
+      else if (key == "bios.hddorder")
+        disk_order_ = lower(value);
       else
         ++others;
     }
@@ -205,6 +263,8 @@ class ovf_reader {
   void read_virtualbox(pugi::xml_node machine) {
     if (!machine) return;
     const auto hardware = child(machine, "Hardware");
+    for (const auto platform : all_below(machine, "Platform"))
+      if (lower(attribute(platform, "architecture")) == "arm") out_.need_x86("ARM");
     const auto own = attribute(hardware, "uuid");
     out_.set_uuid(own.empty() ? attribute(machine, "uuid") : own);
     if (attribute(child(hardware, "Firmware"), "type").starts_with("EFI"))
@@ -215,8 +275,9 @@ class ovf_reader {
     for (const auto adapter : all_below(child(hardware, "Network"), "Adapter")) {
       if (attribute(adapter, "enabled") != "true" || place == out_.cards.size()) continue;
       const auto card = out_.cards[place];
-      out_.add_card(attribute(adapter, "MACAddress"), card.model, card.network);
+      out_.add_card(attribute(adapter, "MACAddress"), card.model, card.network, true);
       if (card.mac.empty()) out_.cards[place] = out_.cards.back();
+      out_.cards[place].is_connected = card.is_connected && attribute(adapter, "cable") != "false";
       out_.cards.pop_back();
       ++place;
     }
@@ -225,6 +286,9 @@ class ovf_reader {
   const pugi::xml_node system_;
   std::map<std::string_view, pugi::xml_node> files_;  // by id
   std::map<std::string_view, pugi::xml_node> disks_;
+  std::map<std::string_view, std::string> controllers_;  // their names, by instance
+  std::map<std::string_view, std::string> addresses_;    // of the disks, by instance
+  std::string disk_order_;                               // "scsi0:1,scsi0:0"
   std::string_view
       configuration_;  // the chosen deployment configuration; empty if there is no choice
   description out_;
@@ -233,6 +297,13 @@ class ovf_reader {
 }  // namespace
 
 tl::expected<description, error> read_ovf(pugi::xml_node envelope) {
+  // OVF 0.9 writes <Section xsi:type="ovf:DiskSection_Type"> for <DiskSection>, and so on.
+  for (auto generic : all_below(envelope, "Section Content")) {
+    auto type = attribute(generic, "type");
+    type.remove_prefix(type.rfind(':') + 1);
+    if (type.ends_with("_Type"))
+      generic.set_name(std::string{type.substr(0, type.size() - 5)}.c_str());
+  }
   const auto systems = all_below(envelope, "VirtualSystem");
   if (systems.size() == 1) return ovf_reader{envelope, systems.front()}.read();
   return tl::unexpected(make_error(errc::unsupported,

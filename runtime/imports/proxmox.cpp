@@ -28,11 +28,19 @@ std::string_view option_of(std::string_view value, std::string_view key,
   return {};
 }
 
+std::string_view volume_id_of(std::string_view value) {
+  const auto id = option_of(value, "file", true);
+  return id.empty() ? option_of(value, "volume") : id;
+}
+
 /// Describes a volume such as "local-lvm:vm-104-disk-0", "local:104/vm-104-disk-0.qcow2" or a path.
-/// The format follows from the name of the file that is found, which may be a copy of the volume.
+/// The storage counts as a directory, because each storage has its own vm-104-disk-0. The format
+/// follows from the name of the file that is found, which may be a copy of the volume.
 described_file volume_of(const std::string& slot, std::string_view value) {
-  const auto volume = option_of(value, "file", true);
-  const std::string name{volume.starts_with('/') ? volume : volume.substr(volume.find(':') + 1)};
+  const auto volume = volume_id_of(value);
+  std::string name{volume};
+  if (const auto colon = name.find(':'); colon != name.npos && !name.starts_with('/'))
+    name[colon] = '/';
   const auto extracted = "disk-drive-" + slot;  // its name in an extracted backup
   return {.names = {name, name + ".raw", name + ".qcow2", extracted + ".raw",
                     extracted + "-backup.raw"},
@@ -67,9 +75,10 @@ class proxmox_reader {
     out_.kind = "proxmox";
     out_.name = extract_value("name");
     out_.notes += unescaped(extract_value("description"), '%');
-    out_.is_windows = extract_value("ostype").starts_with('w');
-    const auto sockets =
-        std::min<std::uint64_t>(out_.number("sockets", extract_value("sockets", "1")), 1024);
+    const auto os = extract_value("ostype");
+    out_.identify_os(os.starts_with('w') ? "windows" : os);  // such as w2k8 or wvista
+    const auto sockets = std::min<std::uint64_t>(
+        out_.number("sockets", extract_value("sockets", extract_value("smp", "1"))), 1024);
     out_.vcpus =
         out_.number("cores", extract_value("cores", "1"), std::max<std::uint64_t>(sockets, 1));
     if (keys_.contains("vcpus")) out_.vcpus = out_.number("vcpus", extract_value("vcpus"));
@@ -78,7 +87,10 @@ class proxmox_reader {
     out_.set_uuid(option_of(extract_value("smbios1"), "uuid"));
     out_.need_x86(extract_value("arch"));
     read_firmware();
+    auto boot_order = split(option_of(extract_value("boot"), "order"), ';');
+    boot_order.push_back(extract_value("bootdisk"));
     for (const auto& key : ordered_keys()) read_key(key, keys_.at(key));
+    out_.order_disks(std::move(boot_order));
     return std::move(out_);
   }
 
@@ -100,19 +112,12 @@ class proxmox_reader {
     if (option_of(tpm, "version") == "v2.0") out_.tpm_state = volume_of("tpmstate0", tpm);
   }
 
-  /// Returns the remaining keys: disks in boot order, then all others in natural order.
-  std::vector<std::string> ordered_keys() {
-    auto boot = split(option_of(extract_value("boot"), "order"), ';');
-    boot.push_back(extract_value("bootdisk"));
+  /// Returns the remaining keys in natural order.
+  [[nodiscard]] std::vector<std::string> ordered_keys() const {
     std::vector<std::string> out;
     out.reserve(keys_.size());
     for (const auto& each : keys_) out.push_back(each.first);
     std::ranges::sort(out, natural_less);
-    boot.resize(std::min(boot.size(), 2 * disks_max));
-    for (auto first = boot.rbegin(); first != boot.rend(); ++first)
-      if (const auto it = std::ranges::find(out, *first);
-          it != out.end() && !it->starts_with("net"))
-        std::rotate(out.begin(), it, it + 1);
     return out;
   }
 
@@ -122,7 +127,10 @@ class proxmox_reader {
       read_drive(key, value);
     else if (kind == "net")
       read_card(value);
-    else if (kind == "hostpci" || (kind == "usb" && !contains(value, "spice")))
+    else if (kind == "vlan")  // Proxmox 1 lists the NICs of each bridge
+      for (const auto card : split(value, ','))
+        read_card(std::string{card} + ",bridge=vmbr" + key.substr(kind.size()));
+    else if (is_one_of(kind, "hostpci hostusb") || (kind == "usb" && !contains(value, "spice")))
       out_.lose_host_device(key + " " + std::string{value});
     else if (kind == "watchdog")
       out_.has_watchdog = true;
@@ -143,10 +151,11 @@ class proxmox_reader {
   }
 
   void read_drive(const std::string& slot, std::string_view value) {
-    if (option_of(value, "media") == "cdrom" ||
-        contains(option_of(value, "file", true), "cloudinit"))
-      return out_.lose_cd(option_of(value, "file", true));
-    described_disk disk{.slot = as_utf8(slot), .file = volume_of(slot, value)};
+    if (option_of(value, "media") == "cdrom" || contains(volume_id_of(value), "cloudinit"))
+      return out_.lose_cd(volume_id_of(value));
+    described_disk disk{.slot = as_utf8(slot), .file = volume_of(slot, value), .address = slot};
+    if (option_of(value, "ro") == "1")
+      out_.lose("read-only", slot, "the imported disk is writable");
     disk.iops = static_cast<std::uint64_t>(limit_of(value, "iops"));
     disk.bandwidth = static_cast<std::uint64_t>(std::round(limit_of(value, "mbps") * (1 << 20)));
     out_.disks.push_back(std::move(disk));
@@ -176,7 +185,9 @@ class proxmox_reader {
     std::string network{option_of(value, "bridge")};
     if (const auto tag = option_of(value, "tag"); !tag.empty())
       network += ", VLAN " + std::string{tag};
-    out_.add_card(mac, model, network);
+    out_.add_card(mac, model, network, !is_one_of(option_of(value, "link_down"), "1 on yes true"));
+    if (const auto rate = option_of(value, "rate"); !rate.empty())
+      out_.lose("NIC limit", std::string{rate} + " MB/s");
     if (option_of(value, "firewall") == "1") out_.lose("firewall", network, "see `help rule`");
   }
 

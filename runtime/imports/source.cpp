@@ -146,7 +146,7 @@ class source_builder {
   [[nodiscard]] tl::expected<file_range, error> find_referenced_file(
       const file_range& file, const std::string& name) const {
     auto near = files_.find({name.starts_with('/') ? name : directory_of(file.path) + name});
-    return near ? near : files_.find({name});
+    return near || near.error().code == errc::conflict ? near : files_.find({name});
   }
 
   disk_or_error split_disk(const file_range& text, const readable& data) {
@@ -185,8 +185,9 @@ class source_builder {
       const auto header = header_of(open_range(file), format);
       if (!header) return tl::unexpected(with_file_name(file, header.error()));
       if (!seen_.emplace(file.path, file.offset).second && out.layers.empty())
-        return invalid_source(file.name + " is used for two disks",
-                              "give each disk a file with a unique name");
+        return tl::unexpected(
+            make_error(errc::conflict, file.name + " is used for two disks",
+                       "if two files have that name, pass both of their directories with --files"));
       if (out.layers.empty()) out.bytes = header->bytes;
       check_in_use(file);
       if (header->snapshots != 0)
@@ -228,6 +229,8 @@ class source_builder {
         out_.variables = std::move(*disk);
         return;
       }
+      if (!disk && disk.error().code == errc::conflict)  // a disk may have got the wrong file
+        return out_.vm.stop(disk.error().message, disk.error().hint);
       why = disk ? "from another OVMF build" : disk.error().message;
     }
     out_.vm.translate("UEFI variables", why, "new variables, with an entry for the boot loader");
@@ -249,6 +252,7 @@ class source_builder {
       if (disk) why.message = disk->name + " does not contain a readable TPM state";
       if (!disk) why = disk.error();
     }
+    if (why.code == errc::conflict) return out_.vm.stop(why.message, why.hint);
     out_.vm.warn("the keys in the VM's TPM will be lost: " + why.message, why.hint);
   }
 

@@ -1,6 +1,9 @@
 #include "runtime/imports/text.hpp"
 
+#include <iconv.h>
+
 #include <algorithm>
+#include <array>
 
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/units.hpp"
@@ -31,14 +34,83 @@ std::string from_1252(std::string_view bytes) {
   return out;
 }
 
+/// Returns the encoding from an XML declaration, or from the `.encoding` or `encoding` line of a
+/// VMware file, in lower case. Returns an empty string if there is none.
+std::string declared_encoding(std::string_view bytes) {
+  auto text = lower(bytes);
+  std::ranges::replace(text, '\r', '\n');
+  std::ranges::replace(text, '\'', '"');
+  for (auto line : split(text, '\n')) {
+    if (line.starts_with("<?xml"))
+      line = line.substr(0, line.find('>'));
+    else if (!line.starts_with("encoding") && !line.starts_with(".encoding"))
+      continue;
+    if (const auto equals = line.find('=', line.find("encoding")); equals != line.npos)
+      return std::string{unquoted(line.substr(equals + 1))};
+  }
+  return {};
+}
+
+/// Returns iconv's name for a Chinese, Japanese or Korean encoding, or else null. Windows writes
+/// its own supersets under the standard names.
+const char* multibyte_encoding(std::string_view declared) {
+  constexpr std::array<std::array<const char*, 2>, 6> all{
+      {{"gbk gb2312 gb18030 cp936 windows-936 windows-936-2000", "GB18030"},
+       {"big5 cp950 windows-950 windows-950-2000", "CP950"},
+       {"big5-hkscs", "BIG5-HKSCS"},
+       {"shift_jis shift-jis sjis cp932 windows-31j windows-932", "CP932"},
+       {"euc-jp", "EUC-JP"},
+       {"euc-kr ks_c_5601-1987 cp949 windows-949 windows-949-2000", "CP949"}}};
+  for (const auto& [names, name] : all)
+    if (is_one_of(declared, names)) return name;
+  return nullptr;
+}
+
+/// Returns nullopt if the encoding is unknown, or if `bytes` is not valid in it.
+std::optional<std::string> from_declared(std::string_view bytes, const std::string& declared) {
+  if (is_one_of(declared, "windows-1252 iso-8859-1")) return from_1252(bytes);
+  const char* name = multibyte_encoding(declared);
+  // The name is untrusted, and iconv loads a module for it.
+  if (name == nullptr && (is_one_of(without_number(declared), "windows- cp iso-8859-") ||
+                          is_one_of(declared, "koi8-r koi8-u macintosh")))
+    name = declared.c_str();
+  if (name == nullptr) return std::nullopt;
+  auto* const converter = ::iconv_open("UTF-8", name);
+  if (reinterpret_cast<std::intptr_t>(converter) == -1) return std::nullopt;
+  std::string in{bytes};
+  std::string out(4 * in.size(), '\0');
+  auto* from = in.data();
+  auto* to = out.data();
+  auto in_left = in.size();
+  auto out_left = out.size();
+  ::iconv(converter, &from, &in_left, &to, &out_left);
+  ::iconv(converter, nullptr, nullptr, &to, &out_left);  // flushes a pending character
+  ::iconv_close(converter);
+  out.resize(out.size() - out_left);
+  return in_left == 0 ? std::optional{std::move(out)} : std::nullopt;
+}
+
+/// Editors convert a file to UTF-8 without updating its declaration, so valid UTF-8 takes priority.
+/// The exception is a short Chinese, Japanese or Korean text that is valid UTF-8 by chance: in real
+/// UTF-8, it would have three-byte characters.
+std::string from_bytes(std::string_view bytes) {
+  const auto declared = declared_encoding(bytes);
+  const bool is_valid = is_utf8(bytes);
+  const auto starts_long_character = [](char c) { return static_cast<unsigned char>(c) >= 0xE0; };
+  if (!is_valid || (multibyte_encoding(declared) != nullptr &&
+                    std::ranges::none_of(bytes, starts_long_character)))
+    if (auto text = from_declared(bytes, declared)) return std::move(*text);
+  return is_valid ? std::string{bytes} : from_1252(bytes);
+}
+
 std::string any_as_utf8(std::string_view bytes) {
   if (bytes.starts_with("\xff\xfe")) return from_utf16(bytes.substr(2), false);
   if (bytes.starts_with("\xfe\xff")) return from_utf16(bytes.substr(2), true);
   // Every descriptor starts with an ASCII character, so a zero byte indicates UTF-16.
   if (bytes.size() >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0'))
     return from_utf16(bytes, bytes[0] == '\0');
-  if (bytes.starts_with("\xef\xbb\xbf")) bytes.remove_prefix(3);
-  return is_utf8(bytes) ? std::string{bytes} : from_1252(bytes);
+  if (bytes.starts_with("\xef\xbb\xbf")) return as_utf8(bytes.substr(3), SIZE_MAX);
+  return from_bytes(bytes);
 }
 
 }  // namespace
@@ -72,6 +144,11 @@ std::string decoded(std::string_view bytes) {
   // VMware pads the last sector with zeroes, and DOS ends a file with Ctrl-Z.
   while (!out.empty() && (out.back() == '\0' || out.back() == '\x1a')) out.pop_back();
   return out;
+}
+
+std::string unusable_encoding(std::string_view bytes) {
+  const auto declared = declared_encoding(bytes);
+  return is_utf8(bytes) || declared == "utf-8" || from_declared(bytes, declared) ? "" : declared;
 }
 
 std::string as_utf8(std::string_view bytes, std::size_t max_bytes) {

@@ -12,8 +12,10 @@
 namespace blixard::imports {
 
 /// Converts a file to UTF-8 with \n line ends. The input is UTF-8 or UTF-16, with or without a BOM,
-/// or else windows-1252.
+/// or has the encoding that it declares. Anything else is read as windows-1252.
 [[nodiscard]] std::string decoded(std::string_view bytes);
+/// Returns the encoding that a file declares if decoded() needed it but could not use it.
+[[nodiscard]] std::string unusable_encoding(std::string_view bytes);
 /// Keeps valid UTF-8 and decodes anything else as windows-1252. Truncates the result to about
 /// `max_bytes` bytes.
 [[nodiscard]] std::string as_utf8(std::string_view bytes, std::size_t max_bytes = 200);

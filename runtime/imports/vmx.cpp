@@ -26,7 +26,8 @@ class vmx_reader {
     out_.kind = "vmx";
     out_.name = extract_value("displayname");
     out_.notes = extract_value("annotation");
-    out_.is_windows = lower(extract_value("guestos")).starts_with("win");
+    for (const auto* key : {"guestos", "guestos.detailed.data", "guestinfo.detailed.data"})
+      out_.identify_os(extract_value(key));
     out_.vcpus =
         keys_.contains("numvcpus") ? out_.number("numvcpus", extract_value("numvcpus")) : 1;
     if (keys_.contains("memsize"))
@@ -41,6 +42,7 @@ class vmx_reader {
       out_.warn("the VM is suspended: its disks are only crash-consistent",
                 "resume it in VMware, and shut it down");
     for (const auto& device : devices()) read_device(device);
+    out_.order_disks(split(lower(extract_value("bios.hddorder")), ','));
     if (!keys_.empty())
       out_.lose("other settings", std::to_string(keys_.size()), "specific to VMware");
     return std::move(out_);
@@ -52,20 +54,17 @@ class vmx_reader {
     auto found = keys_.extract(key);
     return found ? std::move(found.mapped()) : std::string{};
   }
-  bool is_on(const std::string& key) { return lower(extract_value(key)) == "true"; }
+  static bool is_true(std::string_view value) { return is_one_of(lower(value), "true yes 1"); }
+  bool is_on(const std::string& key) { return is_true(extract_value(key)); }
 
-  /// Returns the devices in natural order, with the boot disk first.
-  std::vector<std::string> devices() {
+  /// Returns the devices in natural order.
+  [[nodiscard]] std::vector<std::string> devices() const {
     constexpr std::string_view present = ".present";
     std::vector<std::string> out;
     for (const auto& [key, value] : keys_)
-      if (key.ends_with(present) && lower(value) == "true")
+      if (key.ends_with(present) && is_true(value))
         out.push_back(key.substr(0, key.size() - present.size()));
     std::ranges::sort(out, natural_less);
-    const auto order = lower(extract_value("bios.hddorder"));
-    const auto first =
-        std::ranges::find(out, trimmed(std::string_view{order}.substr(0, order.find(','))));
-    if (first != out.end()) std::rotate(out.begin(), first, first + 1);
     return out;
   }
 
@@ -90,13 +89,15 @@ class vmx_reader {
   }
 
   void read_drive(const std::string& slot) {
-    const auto file = extract_value(slot + ".filename");
+    // ESX 2 and earlier write `name`.
+    const auto file =
+        extract_value(slot + (keys_.contains(slot + ".filename") ? ".filename" : ".name"));
     const auto type = lower(extract_value(slot + ".devicetype"));
     if (contains(type, "cdrom") || lower(file).ends_with(".iso")) return out_.lose_cd(file);
     if (contains(type, "passthru")) return out_.lose_host_device(slot + " " + file);
     if (lower(extract_value(slot + ".sharing")) == "multi-writer")
       out_.warn("other VMs also write to " + file, "the imported disk will not be shared");
-    out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}});
+    out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}, .address = slot});
   }
 
   void read_card(const std::string& card) {
@@ -107,7 +108,9 @@ class vmx_reader {
     std::string network;
     for (const auto* key : {".connectiontype", ".vnet", ".dvs.portgroupid", ".networkname"})
       if (auto name = extract_value(card + key); !name.empty()) network = std::move(name);
-    out_.add_card(is_fixed ? fixed : generated, extract_value(card + ".virtualdev"), network);
+    const auto connected = extract_value(card + ".startconnected");
+    out_.add_card(is_fixed ? fixed : generated, extract_value(card + ".virtualdev"), network,
+                  connected.empty() || is_true(connected));
   }
 
   std::map<std::string, std::string> keys_;

@@ -107,8 +107,8 @@ TEST(descriptors, proxmox_is_read_up_to_its_snapshots) {
   EXPECT_EQ(d.vcpus, 6U);
   EXPECT_EQ(d.memory_bytes, 4096 * mebibyte);
   EXPECT_EQ(d.starts_by, firmware::secure);
-  EXPECT_EQ(d.variables.names.at(0), "vm-104-disk-0");
-  EXPECT_EQ(d.tpm_state.names.at(0), "vm-104-disk-3");
+  EXPECT_EQ(d.variables.names.at(0), "local-lvm/vm-104-disk-0");
+  EXPECT_EQ(d.tpm_state.names.at(0), "local-lvm/vm-104-disk-3");
   ASSERT_EQ(d.disks.size(), 2U);
   EXPECT_EQ(d.disks[0].slot, "virtio1");
   EXPECT_EQ(d.disks[0].bandwidth, 3 * mebibyte / 2);
@@ -130,7 +130,7 @@ TEST(descriptors, libvirt_uses_current_values_and_does_not_guess_disk_formats) {
   ASSERT_EQ(d.disks.size(), 2U);
   EXPECT_EQ(d.disks[0].slot, "vdb");
   EXPECT_EQ(d.disks[0].iops, 500U);
-  EXPECT_EQ(d.disks[1].file.format, "raw");
+  EXPECT_EQ(d.disks[1].file.format, by_suffix);
   EXPECT_THAT(d.tpm_state.names.at(0), HasSubstr("555555555555/tpm2/tpm2-00.permall"));
   EXPECT_FALSE(d.has_watchdog);
   EXPECT_THAT(lost(d), ElementsAre("cputune: "));
@@ -150,6 +150,159 @@ TEST(descriptors, parse_the_same_for_any_encoding_and_line_ending) {
       EXPECT_EQ(all_of(*got), expected) << saved;
     }
   }
+}
+
+TEST(descriptors, are_read_in_the_encoding_that_they_declare) {
+  for (const auto& [encoding, name] : {std::pair{"GBK", "系统"},
+                                       {"GBK", "服务器"},
+                                       {"Big5", "許功蓋"},
+                                       {"Shift_JIS", "表示"},
+                                       {"EUC-KR", "서버"},
+                                       {"windows-1251", "Сервер"},
+                                       {"ISO-8859-2", "Łódź"}}) {
+    const auto vmx = replaced(replaced(samples::vmx, "Büro € 1", name), "Büro", name);
+    const auto ovf = replaced(replaced(samples::ovf, "Büro € 1", name), "UTF-8", encoding);
+    for (const auto& text : {replaced(vmx, "windows-1252", encoding), ovf}) {
+      EXPECT_EQ(describe(encoded(text, encoding)).value().name, name) << encoding;
+      EXPECT_EQ(describe(text).value().name, name) << encoding << ", saved again as UTF-8";
+    }
+  }
+  const auto unknown = encoded(replaced(samples::vmx, "windows-1252", "x-other"), "WINDOWS-1252");
+  EXPECT_THAT(lost(describe(unknown).value()), testing::Contains("encoding: x-other"));
+}
+
+std::string ovf_with(const std::string& items, const std::string& sections = {}) {
+  return "<Envelope><References><File id='a' href='a'/><File id='b' href='b'/></References>"
+         "<VirtualSystem><VirtualHardwareSection>"
+         "<Item><InstanceID>1</InstanceID><ResourceType>6</ResourceType></Item>"
+         "<Item><InstanceID>2</InstanceID><ResourceType>5</ResourceType></Item>" +
+         items + "</VirtualHardwareSection>" + sections + "</VirtualSystem></Envelope>";
+}
+std::string ovf_disk(const std::string& file, int controller, int unit) {
+  return "<Item><InstanceID>" + file + "</InstanceID><ResourceType>17</ResourceType><Parent>" +
+         std::to_string(controller) + "</Parent><AddressOnParent>" + std::to_string(unit) +
+         "</AddressOnParent><HostResource>ovf:/file/" + file + "</HostResource></Item>";
+}
+std::string vmx_with(const std::string& lines) { return "config.version = \"8\"\n" + lines; }
+std::string vmx_disk(const std::string& file, const std::string& slot) {
+  return slot + ".present = \"TRUE\"\n" + slot + ".fileName = \"" + file + "\"\n";
+}
+std::string domain_with(const std::string& devices, const std::string& others = {}) {
+  return "<domain>" + others + "<devices>" + devices + "</devices></domain>";
+}
+std::string libvirt_disk(const std::string& file, const std::string& target) {
+  return "<disk><source file='" + file + "'/><target dev='" + target + "'/></disk>";
+}
+
+TEST(descriptors, the_boot_disk_comes_first) {
+  const auto in_order = ovf_disk("a", 1, 0) + ovf_disk("b", 1, 1);
+  for (const auto& [text, is_assumed] : std::vector<std::pair<std::string, bool>>{
+           {ovf_with(in_order,
+                     "<BootOrderSection type='cdrom'/><BootOrderSection instanceId='b'/>"),
+            false},
+           {ovf_with(in_order + "<ExtraConfig key='bios.hddOrder' value='scsi0:1'/>"), false},
+           {ovf_with(ovf_disk("a", 1, 10) + ovf_disk("b", 1, 2)), false},
+           {ovf_with(ovf_disk("a", 2, 1) + ovf_disk("b", 1, 0)), true},
+           {vmx_with(vmx_disk("a", "sata0:1") + vmx_disk("b", "scsi0:0")), true},
+           {vmx_with(vmx_disk("a", "scsi0:1") + vmx_disk("b", "nvme0:0")), true},
+           {vmx_with(vmx_disk("a", "ide0:0") + vmx_disk("b", "sata0:1") +
+                     "bios.hddOrder = \"ide1:0, sata0:1\""),
+            false},
+           {"sata0: x:a\nscsi0: x:b", true},
+           {"ide0: x:a\nvirtio1: x:b\nboot: cdn\nbootdisk: virtio1", false},
+           {domain_with(libvirt_disk("a", "vdaa") + libvirt_disk("b", "vdb")), false},
+           {domain_with(libvirt_disk("b", "vda") + libvirt_disk("a", "hda")), false}}) {
+    const auto d = describe(text).value();
+    ASSERT_EQ(d.disks.size(), 2U) << text;
+    EXPECT_THAT(d.disks[0].file.names.at(0), testing::EndsWith("b")) << text;
+    EXPECT_EQ(all_of(d).find("boot ordernot specified") != std::string::npos, is_assumed) << text;
+  }
+}
+
+TEST(descriptors, a_disconnected_nic_is_recognised) {
+  const auto is_connected = [](const std::string& text) {
+    return describe(text).value().cards.at(0).is_connected;
+  };
+  for (const auto sample :
+       {samples::ovf, samples::virtualbox, samples::vmx, samples::proxmox, samples::libvirt})
+    EXPECT_TRUE(is_connected(std::string{sample})) << sample;
+  for (const auto& text :
+       {replaced(samples::ovf, "<rasd:Address>",
+                 "<AutomaticAllocation>false</AutomaticAllocation><rasd:Address>"),
+        replaced(samples::virtualbox, "enabled=", "cable='false' enabled="),
+        std::string{samples::vmx} + "ethernet0.startConnected = \"FALSE\"",
+        replaced(samples::proxmox, "tag=20", "link_down=1"),
+        replaced(samples::libvirt, "</interface>", "<link state='down'/></interface>")})
+    EXPECT_FALSE(is_connected(text)) << text;
+}
+
+TEST(descriptors, the_guest_is_identified_by_any_of_its_names) {
+  const auto guest_of = [](const std::string& text) -> std::string {
+    const auto d = describe(text).value();
+    if (!d.problems.empty()) return d.problems.size() == 1 ? d.problems[0].message : "several";
+    return d.is_windows ? "windows" : d.is_os_known ? "known" : "unknown";
+  };
+  const auto vmx = [&](const std::string& os) {
+    return guest_of(vmx_with(vmx_disk("a", "ide0:0") + "guestOS = \"" + os + "\""));
+  };
+  const auto ovf = [&](const std::string& id, const std::string& content) {
+    return guest_of(ovf_with(ovf_disk("a", 1, 0), "<OperatingSystemSection id='" + id + "'>" +
+                                                      content + "</OperatingSystemSection>"));
+  };
+  for (const auto* os : {"longhorn-64", "nt4", "whistler", "winNetStandard"})
+    EXPECT_EQ(vmx(os), "windows") << os;
+  EXPECT_EQ(vmx("other26xlinux"), "known");
+  EXPECT_EQ(vmx("other-64"), "unknown");
+  EXPECT_THAT(vmx("arm-windows11-64"), HasSubstr("architecture is ARM"));
+  EXPECT_THAT(vmx("darwin19-64"), HasSubstr("macOS"));
+  EXPECT_EQ(ovf("103", ""), "windows");
+  EXPECT_EQ(ovf("102", ""), "unknown");
+  EXPECT_EQ(ovf("36", "<Description>Wind River Linux, Armor edition</Description>"), "known");
+  EXPECT_THAT(ovf("94", "<Description>Ubuntu_arm64</Description><OSType>Ubuntu_arm64</OSType>"),
+              HasSubstr("architecture is ARM"));
+  const auto disk = libvirt_disk("a", "vda");
+  EXPECT_EQ(guest_of(domain_with(disk)), "unknown");
+  EXPECT_EQ(guest_of(domain_with(disk,
+                                 "<features><hyperv/></features><metadata><os "
+                                 "id='http://libosinfo.org/unknown'/></metadata>")),
+            "windows");
+  EXPECT_THAT(guest_of(domain_with(disk + "<emulator>/bin/qemu-system-aarch64</emulator>")),
+              HasSubstr("aarch64"));
+  EXPECT_EQ(guest_of("ostype: w2k8\nide0: x:a"), "windows");
+}
+
+TEST(descriptors, older_versions_of_the_formats_are_read) {
+  const auto ovf = describe(R"(<ovf:Envelope ovf:version="0.9">
+    <References><File ovf:href="a.vmdk" ovf:id="f"/></References>
+    <Section xsi:type="ovf:DiskSection_Type"><Disk ovf:capacity="512" ovf:diskId="d" ovf:fileRef="f"/></Section>
+    <Content ovf:id="old" xsi:type="ovf:VirtualSystem_Type">
+     <Section ovf:id="69" xsi:type="ovf:OperatingSystemSection_Type"/>
+     <Section xsi:type="ovf:VirtualHardwareSection_Type">
+      <Item><AllocationUnits>MegaBytes</AllocationUnits><ResourceType>4</ResourceType>
+       <VirtualQuantity>256</VirtualQuantity></Item>
+      <Item><InstanceId>7</InstanceId><ResourceType>17</ResourceType><HostResource>/disk/d</HostResource></Item>
+     </Section></Content></ovf:Envelope>)")
+                       .value();
+  EXPECT_EQ(ovf.name, "old");
+  EXPECT_EQ(ovf.memory_bytes, 256 * mebibyte);
+  EXPECT_TRUE(ovf.is_windows);
+  EXPECT_EQ(ovf.disks.at(0).file.names.at(0), "a.vmdk");
+  const auto vmx =
+      describe("config.version = 6\nscsi0:0.present = yes\nscsi0:0.name = a.dsk").value();
+  EXPECT_THAT(vmx.disks.at(0).file.names, ElementsAre("a.dsk"));
+  const auto proxmox =
+      describe("ide0: volume=x:a\nsmp: 2\nvlan1: e1000=BC:24:11:01:02:03,virtio=BC:24:11:01:02:04")
+          .value();
+  EXPECT_EQ(proxmox.disks.at(0).file.names.at(0), "x/a");
+  EXPECT_EQ(proxmox.vcpus, 2U);
+  EXPECT_EQ(proxmox.cards.at(1).network, "vmbr1");
+  const auto libvirt =
+      describe(domain_with(
+                   libvirt_disk("a", "hda"),
+                   "<os><type arch='i386'>hvm</type><loader>/usr/share/ovmf/OVMF.fd</loader></os>"))
+          .value();
+  EXPECT_EQ(libvirt.starts_by, firmware::uefi);
+  EXPECT_TRUE(libvirt.problems.empty());
 }
 
 TEST(descriptors, unusable_descriptors_are_rejected_with_a_reason) {

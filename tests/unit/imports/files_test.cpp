@@ -54,6 +54,42 @@ TEST_F(import_files, files_outside_the_directory_are_never_used) {
   EXPECT_THAT(problem_of("vm/a.conf", {"/"}), HasSubstr("could then name any file"));
 }
 
+TEST_F(import_files, files_of_the_same_name_are_told_apart_by_their_directories) {
+  const auto files_of = [&](const std::string& name, const std::vector<std::string>& directories) {
+    const auto got = open_source(at(name), directories).value();
+    std::vector<std::string> out;
+    for (const auto& disk : got.disks)
+      for (const auto& extent : disk.extents) out.push_back(extent.layers.at(0).file.path);
+    return out;
+  };
+  using paths = std::vector<std::string>;
+  put("one/disk", sector);
+  put("two/disk", sector);
+  put("1.conf", "bios: ovmf\nefidisk0: a:disk,efitype=4m\nscsi0: b:disk");
+  const auto refused = open_source(at("1.conf"), {at("one"), at("two")}).value().vm.problems.at(0);
+  EXPECT_EQ(refused.message, "'b/disk' could be " + at("one/disk") + " or " + at("two/disk"));
+  EXPECT_THAT(refused.hint, HasSubstr("ln -s DIRECTORY 'b' for the directory with the right disk"));
+  EXPECT_THAT(problem_of("1.conf", {at("one")}), HasSubstr("used for two disks"));
+  shell("ln -s one a; ln -s two b");
+  const paths with_links{at("one"), at("two"), at("a"), at("b")};
+  EXPECT_EQ(problem_of("1.conf", with_links), "");
+  EXPECT_EQ(files_of("1.conf", with_links), paths{at("b/disk")});
+
+  put("a.xml", "<domain><devices><disk><source file='/pool/two/disk'/></disk></devices></domain>");
+  EXPECT_EQ(files_of("a.xml", {at("one"), at("two")}), paths{at("two/disk")});
+
+  // ESXi gives the disks on two datastores the same names.
+  for (const std::string store : {"ds1/srv/", "ds2/srv/"}) {
+    put(store + "srv.vmdk", vmdk_descriptor_for("srv-flat.vmdk"));
+    put(store + "srv-flat.vmdk", sector);
+  }
+  put("ds1/srv/srv.vmx",
+      "config.version = 8\nscsi0:0.present = true\nscsi0:0.fileName = srv.vmdk\n"
+      "scsi0:1.present = true\nscsi0:1.fileName = /vmfs/volumes/5f2e/srv/srv.vmdk");
+  EXPECT_EQ(files_of("ds1/srv/srv.vmx", {at("ds2/srv")}),
+            (paths{at("ds1/srv/srv-flat.vmdk"), at("ds2/srv/srv-flat.vmdk")}));
+}
+
 TEST_F(import_files, an_ova_provides_only_its_regular_members) {
   put("box.ovf", samples::virtualbox);
   put("other", sector);

@@ -146,7 +146,10 @@ class import_planner {
     if (spec_.os() == pb::OS_WINDOWS)
       add_row(report_row::TRANSLATED, "system", "Windows", "--os windows");
     else
-      add_row(report_row::TRANSLATED, "drivers", "", "virtio, for disks and NICs");
+      add_row(report_row::TRANSLATED, "drivers", "",
+              source_vm_.is_os_known || inv_.has("--os")
+                  ? "virtio, for disks and NICs"
+                  : "virtio, for disks and NICs; if the guest is Windows, add --os windows");
   }
 
   void import_identity() {
@@ -177,6 +180,10 @@ class import_planner {
         nic.set_mac(card.mac);
       add_row(report_row::TRANSLATED, what, was,
               nic.network().empty() ? "?" : "on " + nic.network());
+      if (!card.is_connected) {
+        add_row(report_row::LOST, "link of " + what, "disconnected", "connected");
+        out_.connects_nics = true;
+      }
       add_comparison_row("MAC of " + what, hex_encode(card.mac, ":"),
                          nic.mac().empty() ? "generated" : hex_encode(nic.mac(), ":"));
     }

@@ -18,6 +18,7 @@ struct import_plan {
   pb::ForeignVm disks;                // for ImageImport.foreign
   std::vector<imports::layer> files;  // indexed by pb::ForeignFile.place
   pb::ImportReport report;            // if it lists problems, the plan may be incomplete
+  bool connects_nics = false;         // a NIC that was disconnected in the source gets a network
 };
 
 /// Flags override the source's settings. Fails with invalid_argument if a flag is invalid.

@@ -242,6 +242,7 @@ class vm_import final : public vm_from_files {
   [[nodiscard]] std::string last_note(const std::vector<std::string>& found) const override {
     std::string out;
     for (const auto& note : found) out += printable(note) + "; ";
+    if (plan_.connects_nics) out += "a NIC that was disconnected in the source is connected here; ";
     return out + "shut down the source VM, then run `" +
            command_about("vm start", plan_.spec.tenant(), plan_.spec.name()) + "`";
   }
