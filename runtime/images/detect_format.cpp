@@ -3,6 +3,9 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <cctype>
+#include <string_view>
+#include <utility>
 
 #include "messages/limits.hpp"
 #include "runtime/base/os/system.hpp"
@@ -37,6 +40,32 @@ void rename_in(std::string& text, const std::string& path, const std::string& sh
     text.replace(at, path.size(), shown);
 }
 
+/// Returns a name for the download of `url` that needs no escaping.
+std::string download_name(std::string_view url) {
+  url = url.substr(0, url.find_first_of("?#"));
+  std::string out;
+  for (const char c : url.substr(url.rfind('/') + 1))
+    if (std::isalnum(static_cast<unsigned char>(c)) != 0 ||
+        (!out.empty() && (c == '.' || c == '-' || c == '_')))
+      out += c;
+  return out.empty() ? "image" : out;
+}
+
+/// Replaces the node's temporary `path` with the name that the user gave. A hint is a shell command
+/// for a local file, so for a URL it starts with the download.
+error with_shown_name(error e, const std::string& path, const std::string& shown) {
+  rename_in(e.message, path, shown);
+  if (path == shown || e.hint.find(path) == std::string::npos) return e;
+  const bool is_download = shown.starts_with("http://") || shown.starts_with("https://");
+  auto quoted = shown;
+  rename_in(quoted, "'", "'\\''");
+  rename_in(e.hint, path, is_download ? download_name(shown) : quoted);
+  if (is_download)
+    e.hint = "curl -gfL '" + quoted + "' -o '" + download_name(shown) + "' && " + e.hint +
+             "; then add the result instead of the URL, without the checksum";
+  return e;
+}
+
 tl::expected<image_info, error> detect(const std::string& path) {
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error(path));
@@ -50,7 +79,8 @@ tl::expected<image_info, error> detect(const std::string& path) {
     if (is_text(*head))
       return tl::unexpected(make_error(errc::unsupported,
                                        path + " is a text file, not a disk image",
-                                       "use a qcow2 or raw disk image"));
+                                       "use a qcow2 or raw disk image; for the descriptor of a VM, "
+                                       "see `help vm import`"));
     const auto size = static_cast<std::uint64_t>(info.st_size);
     return image_info{"raw", (size + sector_bytes - 1) / sector_bytes * sector_bytes};
   }
@@ -65,12 +95,8 @@ tl::expected<image_info, error> detect(const std::string& path) {
 }  // namespace
 
 tl::expected<image_info, error> detect_format(const std::string& path, const std::string& shown) {
-  auto found = detect(path);
-  if (!found) {
-    rename_in(found.error().message, path, shown);
-    rename_in(found.error().hint, path, shown);
-  }
-  return found;
+  return detect(path).map_error(
+      [&](error e) { return with_shown_name(std::move(e), path, shown); });
 }
 
 tl::expected<void, error> check_complete(const std::string& path, const image_info& info,
@@ -94,7 +120,15 @@ tl::expected<void, error> check_complete(const std::string& path, const image_in
   auto done = run_program({"qemu-img", "check", "-f", "qcow2", path}, keep_going,
                           leaked_clusters_exit_code);
   if (done || done.error().code != errc::internal) return done;
-  return damaged();
+  constexpr std::size_t features_at = 72;
+  constexpr std::uint64_t dirty_or_corrupt = 3;
+  const bool has_features = big_endian(*head, 0) % 256 >= 3;  // from version 3 on
+  if (!has_features || (big_endian(*head, features_at) & dirty_or_corrupt) == 0) return damaged();
+  // Another copy of such a file has the same fault.
+  return tl::unexpected(with_shown_name(
+      make_error(errc::invalid_argument, path + " needs a repair: QEMU did not close it cleanly",
+                 "qemu-img check -r all '" + path + "' repairs it, if no VM is using it"),
+      path, shown));
 }
 
 }  // namespace blixard::images

@@ -51,10 +51,17 @@ constexpr std::array signatures{
     signature{0, "\x28\xb5\x2f\xfd"sv, "compressed with zstd", "zstd -d", ".zst"},
     signature{0, "BZh"sv, "compressed with bzip2", "bzip2 -dk", ".bz2"},
     signature{0, "\x04\x22\x4d\x18"sv, "compressed with lz4", "lz4 -dm", ".lz4"},
+    signature{0, "\x50\x2a\x4d\x18"sv, "compressed with zstd", "zstd -d", ".zst"},  // by pzstd
+    signature{0, "\x89LZO\0"sv, "compressed with lzop", "lzop -d", ".lzo"},
+    signature{0, "LZIP\x01"sv, "compressed with lzip", "lzip -dk", ".lz"},
+    signature{0, "\x5d\0\0\x80\0\xff"sv, "compressed with lzma", "xz -dk", ".lzma"},
+    signature{0, "Rar!\x1a\x07"sv, "a RAR archive", "unrar x %F unpacks it"},
+    signature{0, "VMA\0"sv, "a Proxmox backup",
+              "vma extract %F vm unpacks it, and `vm import vm` imports the VM"},
     signature{0, "PK\x03\x04"sv, "a zip archive", "unzip %F unpacks it"},
     signature{0, "7z\xbc\xaf\x27\x1c"sv, "a 7-Zip archive", "7z x %F unpacks it"},
     signature{257, "ustar"sv, "a tar archive (an OVA is one)",
-              "tar -xf %F unpacks it, and qemu-img convert turns its contents into an image"},
+              "tar -xf %F unpacks it; for an OVA, see `help vm import`"},
 };
 
 /// Quotes `text` as one shell word.
@@ -100,6 +107,21 @@ bool has_bytes_at(std::string_view head, std::size_t at, std::string_view bytes)
 
 bool is_qcow2(std::string_view head) {
   return has_bytes_at(head, 0, "QFI\xfb") && header_number(head, 4, 4) >= 2;
+}
+
+/// Checks that QEMU can open a qcow2 image without a key, and supports its features.
+tl::expected<std::string, error> qcow2_format(const std::string& path, std::string_view head) {
+  constexpr std::uint64_t known_features = 0x1f;
+  if (header_number(head, 32, 4) != 0)
+    return not_an_image(path, "encrypted",
+                        "qemu-img convert -O qcow2 --object secret,id=key,file=passphrase "
+                        "--image-opts driver=qcow2,encrypt.key-secret=key,file.filename=%F %N "
+                        "decrypts it, if the file ./passphrase holds the key without a newline");
+  const auto version = header_number(head, 4, 4);
+  if (version > 3 || (version == 3 && (header_number(head, 72, 8) & ~known_features) != 0))
+    return not_an_image(path, "a qcow2 image with unknown features",
+                        std::string{convert} + ", with the QEMU version that created it");
+  return "qcow2";
 }
 
 /// Returns the last 512 bytes. A fixed-size Virtual PC disk is raw except for this footer.
@@ -154,7 +176,7 @@ tl::expected<std::string, error> find_image_format(const std::string& path) {
     return not_an_image(path, "empty", "truncate -s 10G %F turns it into an empty disk of 10 GiB");
   const auto head = read_file(path, head_bytes);
   if (!head) return tl::unexpected(head.error());
-  if (is_qcow2(*head)) return "qcow2";
+  if (is_qcow2(*head)) return qcow2_format(path, *head);
   if (has_bytes_at(*head, 0, "QFI\xfb"))
     return not_an_image(path, "an old QEMU disk (qcow)", convert);
   for (const auto& s : signatures)
@@ -182,14 +204,20 @@ tl::expected<void, error> check_named_files(const std::string& path,
     const auto names = named_files(image, *head);
     if (!names) return tl::unexpected(names.error());
     if (names->empty()) return {};
-    for (const auto& name : *names)
-      if (std::ranges::find(allowed, resolve(image, name)) == allowed.end())
-        return tl::unexpected(
-            make_error(errc::permission_denied,
-                       "disk image " + image + " makes QEMU open another file, '" + name +
-                           "', which is not allowed for this VM",
-                       "qemu-img convert -O qcow2 " + shell_word(path) + " " +
-                           shell_word(path + ".whole") + " merges both into one file"));
+    for (const auto& name : *names) {
+      if (std::ranges::find(allowed, resolve(image, name)) != allowed.end()) continue;
+      const bool is_backing = &name == &names->front() && header_number(*head, 8, 8) != 0;
+      // QEMU looks for a backing file next to the image, but for a data file in its own directory.
+      return tl::unexpected(make_error(
+          errc::permission_denied,
+          "disk image " + image + " makes QEMU open another file, its " +
+              (is_backing ? "backing" : "data") + " file '" + name + "', which is not allowed",
+          "qemu-img convert -O qcow2 " + shell_word(path) + " " + shell_word(path + ".whole") +
+              " merges both into one file" +
+              (name.starts_with('/') ? ""
+               : is_backing          ? ", if the backing file is next to the image"
+                                     : ", if you run it in the directory of the data file")));
+    }
     image = resolve(image, names->front());
   }
   return tl::unexpected(

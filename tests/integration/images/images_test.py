@@ -131,16 +131,57 @@ class Images(Case):
         )
         self.assertEqual(list((node.data / "images").glob("*-*")), [], "nothing is left over")
 
-    def test_an_image_is_downloaded_from_a_web_server_and_its_hash_is_verified(self):
-        cluster = self.cluster(1, env={"no_proxy": "127.0.0.1"})
-        data = counting_disk.image()
-        self.file("disk.raw", data)
+    def serve_directory(self):
+        """Serves the test's directory over HTTP, and returns its URL."""
         serve = functools.partial(http.server.SimpleHTTPRequestHandler, directory=self.directory)
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), serve)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
-        url = f"http://127.0.0.1:{server.server_port}/disk.raw"
+        return f"http://127.0.0.1:{server.server_port}"
+
+    def test_the_hint_for_a_refused_file_or_url_produces_an_image(self):
+        cluster = self.cluster(1, env={"no_proxy": "127.0.0.1"})
+        url = self.serve_directory()
+        raw = self.file("disk.raw", counting_disk.image())
+        self.file("passphrase", b"secret")
+        subprocess.run("""
+            gzip -k disk.raw; qemu-img convert -O vmdk disk.raw disk.vmdk
+            qemu-img convert -O qcow2 --object secret,id=k,file=passphrase \\
+                -o encrypt.format=luks,encrypt.key-secret=k,encrypt.iter-time=10 disk.raw "it's locked.qcow2"
+            qemu-img create -q -f qcow2 -F raw -b disk.raw top.qcow2
+            qemu-img convert -O qcow2 -o data_file=data.raw disk.raw apart.qcow2
+            qemu-img convert -O qcow2 disk.raw dirty.qcow2""", shell=True, cwd=self.directory, check=True)
+        with open(self.directory / "dirty.qcow2", "r+b") as dirty:  # as after a crash with lazy reference counts
+            os.pwrite(dirty.fileno(), b"\1", 79)
+            os.pwrite(dirty.fileno(), bytes(2), 2 * 65536 + 10)
+        downloads = self.directory / "downloads"
+        downloads.mkdir()
+        for n, (source, cause, verb, result) in enumerate((
+            ("it's locked.qcow2", "is encrypted", "decrypts", "it's locked.qcow2.qcow2"),
+            ("top.qcow2", "its backing file", "merges", "top.qcow2.whole"),
+            ("apart.qcow2", "its data file", "merges", "apart.qcow2.whole"),
+            ("dirty.qcow2", "needs a repair", "repairs", "dirty.qcow2"),
+            (f"{url}/disk.raw.gz?a=1&b='", "compressed with gzip", "unpacks", "disk.raw.gz.img"),
+            (f"{url}/disk.vmdk", "a VMware disk", "converts", "disk.vmdk.qcow2"),
+        )):
+            with self.subTest(source):
+                is_url = source.startswith(url)
+                file = self.directory / source.split("/")[-1].split("?")[0]
+                wrong = self.refused(cluster, "image", "add", f"i{n}", source if is_url else file,
+                                     "--sha256", hashlib.sha256(file.read_bytes()).hexdigest())
+                self.assertIn(cause, wrong["message"])
+                where = downloads if is_url else self.directory
+                subprocess.run(wrong["hint"].split(f" {verb} ")[0], shell=True, cwd=where, check=True,
+                               capture_output=True, env={**os.environ, "no_proxy": "127.0.0.1"})
+                subprocess.run(["qemu-img", "compare", "-q", raw, where / result], check=True)
+                cluster.ok("image", "add", f"i{n}", where / result)
+
+    def test_an_image_is_downloaded_from_a_web_server_and_its_hash_is_verified(self):
+        cluster = self.cluster(1, env={"no_proxy": "127.0.0.1"})
+        data = counting_disk.image()
+        self.file("disk.raw", data)
+        url = self.serve_directory() + "/disk.raw"
         checksum = ("--sha256", hashlib.sha256(data).hexdigest())
         self.assertIn("--sha256", self.refused(cluster, "image", "add", "web", url)["message"])
         missing = self.refused(cluster, "image", "add", "web", url + "x", *checksum)

@@ -49,6 +49,7 @@ TEST_F(images, an_unsupported_file_is_rejected_with_a_command_that_converts_it) 
       {vhd, "vhd", "qemu-img convert"},
       {std::string("QED\0", 4), "QED", "qemu-img convert"},
       {std::string("QFI\xfb\0\0\0\1", 8), "qcow", "qemu-img convert"},
+      {std::string("QFI\xfb\0\0\0\4", 8), "unknown features", "qemu-img convert"},
       {"\x1f\x8b\x08", "gzip", "gzip -d"},
       {std::string("\xfd"
                    "7zXZ\0",
@@ -82,8 +83,9 @@ TEST_F(images, the_command_in_a_hint_works_exactly_as_printed) {
   };
   int tried = 0;
   for (const std::string name : {"my disk's.img", "disk.img", "disk.qcow2"})
-    for (const std::string pack : {"gzip -n .gz", "xz -k .xz", "zstd -q .zst", "bzip2 -k .bz2",
-                                   "lz4 -q .lz4", "qemu-img convert -O vmdk"}) {
+    for (const std::string pack :
+         {"gzip -n .gz", "xz -k .xz", "zstd -q .zst", "bzip2 -k .bz2", "lz4 -q .lz4",
+          "lzop -q .lzo", "lzip -q .lz", "xz --format=lzma .lzma", "qemu-img convert -O vmdk"}) {
       const auto suffix = pack.substr(pack.rfind(' ') + 1);
       const bool is_packed = suffix[0] == '.';
       for (const bool keeps_suffix : {true, false}) {
