@@ -13,6 +13,7 @@
 #include "runtime/base/text/env_value.hpp"
 #include "runtime/base/text/node_number.hpp"
 #include "runtime/base/text/suggest.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
 
 namespace blixard {
@@ -241,15 +242,19 @@ tl::expected<settings_map, config_error> read_settings_file(const std::string& p
 // ---------------------------------------------------------------- combining the sources
 
 tl::expected<void, config_error> apply_settings(const settings_map& all, const std::string& home,
-                                                node_config& config) {
+                                                node_request& to) {
   for (const auto& s : setting_table()) {
     const auto at = all.find(s.name);
     if (at == all.end()) continue;
     const bool is_path = s.value == "DIR" || s.value == "FILE";
-    for (const auto& value : at->second.values)
-      if (auto ok = s.apply(config, is_path ? expand_home(value, home) : value); !ok)
+    for (const auto& value : at->second.values) {
+      if (auto ok = s.apply(to.config, is_path ? expand_home(value, home) : value); !ok)
         return config_failure(at->second.code, at->second.where + ": " + ok.error().message,
                               ok.error().hint);
+      if (auto warning = missing_unit_warning(s.name, s.value, value);
+          !warning.empty() && !s.name.ends_with("-bytes"))
+        to.warnings.push_back(std::move(warning));
+    }
   }
   return {};
 }
@@ -319,8 +324,7 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
   }
   for (auto& [name, what] : overrides) out.warnings.push_back(std::move(what));
 
-  if (auto ok = apply_settings(all, sources.home, out.config); !ok)
-    return tl::unexpected(ok.error());
+  if (auto ok = apply_settings(all, sources.home, out); !ok) return tl::unexpected(ok.error());
   if (const auto at = sources.variables.find(service_directory);
       out.config.data_dir.empty() && at != sources.variables.end())
     out.config.data_dir = at->second;

@@ -51,7 +51,12 @@ applied store_text(std::string& to, const std::string& v) {
 }
 
 applied store_milliseconds(std::uint32_t& to, const std::string& v) {
-  return store(to, parse_unsigned(v, 600'000));
+  constexpr std::uint64_t max_ms = 600'000;
+  if (!v.ends_with('s')) return store(to, parse_unsigned(v, max_ms));
+  auto ms = parse_duration_ms(v);
+  if (ms && *ms > max_ms)
+    return invalid_setting("\"" + v + "\" is longer than " + format_duration_ms(max_ms));
+  return store(to, std::move(ms));
 }
 
 /// Stores one of `choices`, ignoring case. The error suggests the closest choice.
@@ -299,7 +304,7 @@ constexpr std::array settings{
             [](cfg& c, str v) { return store(c.snapshot_entries, parse_unsigned(v)); }},
     setting{"snapshot-rate", "SIZE", single,
             "bytes per second for sending Raft snapshots; 0 for no limit [64M]",
-            [](cfg& c, str v) { return store(c.snapshot_rate, parse_size(v)); }},
+            [](cfg& c, str v) { return store(c.snapshot_rate, parse_rate(v)); }},
     setting{"segment-bytes", "SIZE", single, "size of each Raft log segment file [64M]",
             [](cfg& c, str v) { return store(c.segment_bytes, parse_size(v)); }},
     setting{"max-frame-bytes", "SIZE", single, "largest network message to accept [8M]",
@@ -396,6 +401,7 @@ tl::expected<void, config_error> check_sizes(const node_config& c) {
   struct bound {
     std::string_view name;
     std::uint64_t value, min, max;
+    bool is_count = false;
   };
   // The cluster refuses to register a node above these limits. An overcommit preset offers more
   // than the given amount, so the limit is halved.
@@ -404,19 +410,22 @@ tl::expected<void, config_error> check_sizes(const node_config& c) {
   const std::array bounds{
       bound{"memory", c.memory_bytes, 0, offered_max},
       bound{"disk", c.disk_bytes, 0, offered_max},
-      bound{"labels", c.labels.size(), 0, labels_max},
-      bound{"devices", c.devices.size(), 0, labels_max},
-      bound{"snapshot-entries", c.snapshot_entries, 1, std::uint64_t{1} << 40},
+      bound{"labels", c.labels.size(), 0, labels_max, true},
+      bound{"devices", c.devices.size(), 0, labels_max, true},
+      bound{"snapshot-entries", c.snapshot_entries, 1, std::uint64_t{1} << 40, true},
       bound{"segment-bytes", c.segment_bytes, 64 * limits::KiB, 2 * limits::GiB},
       bound{"max-frame-bytes", c.max_frame_bytes, frame_min_bytes, 512 * limits::MiB},
       bound{"memory-cap", c.memory_cap_bytes, 16 * limits::MiB, std::uint64_t{1} << 50},
   };
-  for (const auto& b : bounds)
+  for (const auto& b : bounds) {
+    const auto text = [&b](std::uint64_t n) {
+      return b.is_count ? std::to_string(n) : format_size(n);
+    };
     if (b.value < b.min || b.value > b.max)
-      return setting_error(exit_code::configuration, std::string(b.name) + ": " +
-                                                         std::to_string(b.value) +
-                                                         " is not between " + format_size(b.min) +
-                                                         " and " + format_size(b.max));
+      return setting_error(exit_code::configuration, std::string(b.name) + ": " + text(b.value) +
+                                                         " is not between " + text(b.min) +
+                                                         " and " + text(b.max));
+  }
   return {};
 }
 

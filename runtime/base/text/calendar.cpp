@@ -7,6 +7,8 @@
 #include <cstdlib>
 #include <exception>
 
+#include "runtime/base/text/units.hpp"
+
 namespace blixard::calendar {
 namespace {
 
@@ -74,6 +76,28 @@ std::uint32_t date_at(std::string_view zone, std::int64_t unix_ms) {
 std::string local_text(std::string_view zone, std::int64_t unix_ms) {
   return date::format("%a %F %R",
                       local_time(find_zone(zone), std::clamp<std::int64_t>(unix_ms, 0, latest_ms)));
+}
+
+std::optional<std::uint32_t> parse_time_of_day(std::string_view text) {
+  std::string plain;
+  for (const char c : text)
+    if (c != ' ') plain += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  if (plain == "midnight") return 0;
+  if (plain == "noon") return 12 * 60;
+  const auto letter = std::min(plain.find_first_of("ap"), plain.size());
+  auto half = plain.substr(letter);
+  std::erase(half, '.');
+  if (!half.empty() && half != "am" && half != "pm") return std::nullopt;
+  const auto clock = std::string_view{plain}.substr(0, letter);
+  const auto colon = clock.find(':');
+  if (colon == clock.npos && half.empty()) return std::nullopt;  // "2" could be 02:00 or 14:00
+  auto minutes = colon == clock.npos ? "00" : clock.substr(colon + 1);
+  if (minutes.ends_with(":00")) minutes.remove_suffix(3);
+  const auto hour = parse_unsigned(clock.substr(0, colon), half.empty() ? 23 : 12);
+  const auto minute = parse_unsigned(minutes, 59);
+  if (!hour || !minute || minutes.size() != 2 || (*hour == 0 && !half.empty())) return std::nullopt;
+  const auto hours = half.empty() ? *hour : *hour % 12 + (half == "pm" ? 12 : 0);
+  return static_cast<std::uint32_t>(hours * 60 + *minute);
 }
 
 bool is_known_zone(std::string_view zone) { return zone == "UTC" || find_zone(zone) != nullptr; }

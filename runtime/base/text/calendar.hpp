@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -32,6 +33,9 @@ struct occurrence {
 [[nodiscard]] std::uint32_t date_at(std::string_view zone, std::int64_t unix_ms);
 /// Formats an instant as local time in `zone`: "Mon 2026-12-28 02:00".
 [[nodiscard]] std::string local_text(std::string_view zone, std::int64_t unix_ms);
+
+/// Parses "02:00", "18:30:00", "2am", "2:30 PM", "noon" or "midnight" into minutes after midnight.
+[[nodiscard]] std::optional<std::uint32_t> parse_time_of_day(std::string_view text);
 
 [[nodiscard]] bool is_known_zone(std::string_view zone);
 /// Returns the time zone of this process: $TZ if valid, otherwise the host's zone, otherwise "UTC".

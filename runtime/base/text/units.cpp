@@ -1,5 +1,6 @@
 #include "runtime/base/text/units.hpp"
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <chrono>
@@ -23,8 +24,8 @@ struct quantity {
   std::string_view unit;
 };
 
-/// Splits `text` into a number (digits with at most one decimal point) and the unit that follows.
-/// Returns false if `text` does not start with such a number.
+/// Splits `text` into a number (digits with at most one decimal point) and the rest, which may
+/// follow after a space. Returns false if `text` does not start with such a number.
 bool split_quantity(std::string_view text, quantity& out) {
   std::size_t end = 0;
   bool point = false;
@@ -34,8 +35,9 @@ bool split_quantity(std::string_view text, quantity& out) {
     ++end;
   }
   const auto number = text.substr(0, end);
-  if (number.empty() || number.front() == '.' || number.back() == '.') return false;
+  if (number.empty() || number.back() == '.') return false;
   out.unit = text.substr(end);
+  if (out.unit.size() > 1 && out.unit.front() == ' ') out.unit.remove_prefix(1);
   out.is_integer = !point;
   const char* last = number.data() + number.size();
   if (!point) {
@@ -63,14 +65,32 @@ int size_power(std::string_view unit) {
   return static_cast<int>(at) + 1;
 }
 
+constexpr std::uint64_t day_ms = 86'400'000;
+
+struct duration_unit {
+  std::string_view names;  // in upper case, each between spaces
+  std::uint64_t ms;
+};
+constexpr std::array duration_units{duration_unit{" MS MSEC MILLISECOND MILLISECONDS ", 1},
+                                    duration_unit{" S SEC SECS SECOND SECONDS ", 1000},
+                                    duration_unit{" M MIN MINS MINUTE MINUTES ", 60'000},
+                                    duration_unit{" H HR HRS HOUR HOURS ", 3'600'000},
+                                    duration_unit{" D DAY DAYS ", day_ms},
+                                    duration_unit{" W WK WEEK WEEKS ", 7 * day_ms},
+                                    duration_unit{" MO MONTH MONTHS ", 30 * day_ms},
+                                    duration_unit{" Y YR YEAR YEARS ", 365 * day_ms}};
+
 /// Returns the length of `unit` in milliseconds, or 0 for an unknown unit.
-double duration_unit_ms(std::string_view unit) {
-  if (unit == "ms") return 1;
-  if (unit.empty() || unit == "s") return 1000;
-  if (unit == "m" || unit == "min") return 60'000;
-  if (unit == "h") return 3'600'000;
-  if (unit == "d") return 86'400'000;
+std::uint64_t duration_unit_ms(std::string_view unit) {
+  auto word = " " + std::string{unit} + " ";
+  std::ranges::transform(word, word.begin(), upper);
+  for (const auto& one : duration_units)
+    if (one.names.find(word) != std::string_view::npos) return one.ms;
   return 0;
+}
+
+bool is_bare_number(std::string_view text) {
+  return text.find_first_not_of("0123456789.") == std::string_view::npos;
 }
 
 std::string with_unit(double value, const char* unit) {
@@ -101,8 +121,16 @@ tl::expected<std::uint64_t, error> parse_size(std::string_view text) {
   }
   const double bytes = q.value * static_cast<double>(factor);
   if (bytes >= 9.2e18) return invalid_quantity(text, "a size that fits in 63 bits", hint);
-  if (bytes != std::floor(bytes)) return invalid_quantity(text, "a whole number of bytes", hint);
-  return static_cast<std::uint64_t>(bytes);
+  if (bytes == std::floor(bytes)) return static_cast<std::uint64_t>(bytes);
+  if (power == 0) return invalid_quantity(text, "a whole number of bytes", hint);
+  // Round to the next smaller unit, at most M, so that memory and disks stay aligned.
+  const std::uint64_t step = std::uint64_t{1} << (10 * std::min(power - 1, 2));
+  return static_cast<std::uint64_t>(std::ceil(bytes / static_cast<double>(step))) * step;
+}
+
+tl::expected<std::uint64_t, error> parse_rate(std::string_view text) {
+  if (text.ends_with("/s")) text.remove_suffix(2);
+  return parse_size(text);
 }
 
 tl::expected<std::uint64_t, error> parse_memory_or_disk_size(std::string_view text) {
@@ -110,15 +138,15 @@ tl::expected<std::uint64_t, error> parse_memory_or_disk_size(std::string_view te
       1 << 20;  // a smaller number is unlikely to mean bytes
   constexpr std::uint64_t suggest_gigabytes_below = 100;
   auto bytes = parse_size(text);
-  const bool has_unit = text.find_first_not_of("0123456789.") != std::string_view::npos;
-  if (!bytes || has_unit || *bytes == 0 || *bytes >= min_plausible_bytes) return bytes;
+  if (!bytes || !is_bare_number(text) || *bytes == 0 || *bytes >= min_plausible_bytes) return bytes;
   return tl::unexpected(make_error(
       errc::invalid_argument, "\"" + std::string(text) + "\" without a unit is bytes",
       "did you mean " + std::string(text) + (*bytes < suggest_gigabytes_below ? "G?" : "M?")));
 }
 
 std::string format_size(std::uint64_t bytes) {
-  constexpr std::array<const char*, 6> units{"", "K", "M", "G", "T", "P"};
+  constexpr std::array<const char*, 6> units{"B", "K", "M", "G", "T", "P"};
+  if (bytes == 0) return "0";
   std::size_t exact = 0;
   std::uint64_t n = bytes;
   while (n >= 1024 && n % 1024 == 0 && exact + 1 < units.size()) {
@@ -139,15 +167,39 @@ std::string format_size(std::uint64_t bytes) {
 
 tl::expected<std::uint64_t, error> parse_duration_ms(std::string_view text) {
   constexpr std::string_view hint =
-      "durations are seconds, or a number with ms, s, m, h, d: 250ms, 2s";
-  quantity q;
-  if (!split_quantity(text, q)) return invalid_quantity(text, "a duration", hint);
-  const double unit = duration_unit_ms(q.unit);
-  if (unit == 0) return invalid_quantity(text, "a duration (unknown unit)", hint);
-  const double ms = q.value * unit;
-  if (ms > 366.0 * 24 * 3'600'000)
-    return invalid_quantity(text, "a duration of at most a year", hint);
+      "durations are seconds, or numbers with ms, s, m, h, d, w: 250ms, 1h30m, 7d";
+  double ms = 0;
+  std::uint64_t previous_unit_ms = UINT64_MAX;
+  auto rest = text;
+  do {
+    quantity q;
+    if (!split_quantity(rest, q)) return invalid_quantity(text, "a duration", hint);
+    const auto unit = q.unit.substr(0, q.unit.find_first_of(" .0123456789"));
+    if (unit == "M")
+      return invalid_quantity(text, "a duration (M is ambiguous)",
+                              "write m for minutes, or mo for months");
+    const auto unit_ms = is_bare_number(text) ? 1000 : duration_unit_ms(unit);
+    if (unit_ms == 0 && !unit.empty())
+      return invalid_quantity(text, "a duration (unknown unit)", hint);
+    if (unit_ms == 0 || unit_ms >= previous_unit_ms)
+      return invalid_quantity(text, "a duration", hint);
+    previous_unit_ms = unit_ms;
+    ms += q.value * static_cast<double>(unit_ms);
+    rest = q.unit.substr(unit.size());
+    if (rest.size() > 1 && rest.front() == ' ') rest.remove_prefix(1);
+  } while (!rest.empty());
+  if (ms > 366.0 * day_ms) return invalid_quantity(text, "a duration of at most a year", hint);
   return static_cast<std::uint64_t>(std::llround(ms));
+}
+
+std::string format_duration_ms(std::uint64_t ms) {
+  std::string out;
+  for (const char* unit : {"d", "h", "m", "s", "ms"}) {
+    const auto unit_ms = duration_unit_ms(unit);
+    if (ms >= unit_ms) out += std::to_string(ms / unit_ms) + unit;
+    ms %= unit_ms;
+  }
+  return out.empty() ? "0s" : out;
 }
 
 std::string format_duration_ns(std::uint64_t ns) {
@@ -165,6 +217,26 @@ std::string format_duration_ns(std::uint64_t ns) {
     std::snprintf(text, sizeof text, "%lluh%02um", static_cast<unsigned long long>(seconds / 3600),
                   static_cast<unsigned>(seconds / 60 % 60));
   return text;
+}
+
+std::string missing_unit_warning(std::string_view name, std::string_view placeholder,
+                                 std::string_view text) {
+  constexpr std::uint64_t plausible_bytes = 64 << 20;  // more is unlikely to be meant as K or M
+  const bool is_duration = placeholder == "TIME" || placeholder == "DURATION";
+  if ((!is_duration && placeholder != "SIZE") || !is_bare_number(text)) return {};
+  const std::string number{text};
+  const auto start = std::string{name} + " " + number + " has no unit, so it means " + number;
+  if (!is_duration) {
+    const auto bytes = parse_size(text).value_or(0);
+    if (bytes == 0 || bytes >= plausible_bytes) return {};
+    return start + " bytes" + (bytes < 1024 ? "" : " (" + format_size(bytes) + ")") +
+           "; for another unit, add K, M or G";
+  }
+  const auto ms = parse_duration_ms(text).value_or(0);
+  if (ms == 0) return {};
+  return start + (ms == 1000 ? " second" : " seconds") +
+         (ms < 60'000 ? "" : " (" + format_duration_ms(ms) + ")") +
+         "; for another unit, add m, h or d";
 }
 
 std::string format_utc(std::int64_t unix_ms) {

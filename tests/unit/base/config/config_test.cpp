@@ -407,7 +407,7 @@ TEST(config, an_error_gives_its_location_and_a_hint) {
       {{"--election-max-ms", "150"}, {}, "", configuration, "election-max-ms is not longer", ""},
       {{"--segment-bytes", "1K"}, {}, "", configuration, "segment-bytes: 1024", ""},
       {{"--max-frame-bytes", "1G"}, {}, "", configuration, "max-frame-bytes", ""},
-      {{"--max-frame-bytes", "5M"}, {}, "", configuration, "5242880 is not between 6M", ""},
+      {{"--max-frame-bytes", "5M"}, {}, "", configuration, "5M is not between 6M", ""},
       {{"--snapshot-entries", "0"}, {}, "", configuration, "snapshot-entries", ""},
   };
   for (const auto& m : cases) {
@@ -467,6 +467,19 @@ TEST(config, a_variable_that_overrides_the_file_gives_a_warning) {
   EXPECT_EQ(warnings({{"BLIXARD_VCPUS", "3"}}, {"--vcpus", "2"}), strings{})
       << "the flag overrides both";
   EXPECT_EQ(warnings({{"BLIXARD_MEMORY", "1G"}}, {}), strings{}) << "the file does not set memory";
+}
+
+TEST(config, accepts_usual_spellings_and_warns_of_a_missing_unit) {
+  const auto r =
+      parse_node_config(with_required({"--replicas-after", "10", "--election-max-ms", "1.5s",
+                                       "--snapshot-rate", "8 MB/s", "--segment-bytes", "65536"}),
+                        sources({}))
+          .value();
+  EXPECT_EQ(r.config.replicas_after_ms, 10'000U);
+  EXPECT_EQ(r.config.election_max_ms, 1500U);
+  EXPECT_EQ(r.config.snapshot_rate, 8U << 20);
+  EXPECT_EQ(r.warnings, strings{"replicas-after 10 has no unit, so it means 10 seconds; for "
+                                "another unit, add m, h or d"});
 }
 
 TEST(config, a_name_that_looks_like_another_nodes_id_gives_a_warning) {

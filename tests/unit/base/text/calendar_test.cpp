@@ -79,5 +79,23 @@ TEST(calendar, the_local_zone_comes_from_the_environment) {
   EXPECT_TRUE(is_known_zone(local_zone_name()));
 }
 
+TEST(time_of_day, is_parsed_in_the_12_hour_and_24_hour_forms) {
+  for (const auto& [text, minute] : {std::pair{"02:00", 120U},
+                                     {"2:00", 120U},
+                                     {"23:59:00", 1439U},
+                                     {"2am", 120U},
+                                     {"2 PM", 840U},
+                                     {"2:30pm", 870U},
+                                     {"2:30 p.m.", 870U},
+                                     {"12am", 0U},
+                                     {"12:15am", 15U},
+                                     {"12pm", 720U},
+                                     {"noon", 720U},
+                                     {"Midnight", 0U}})
+    EXPECT_EQ(calendar::parse_time_of_day(text), minute) << text;
+  for (const char* text : {"", "2", "24:00", "2:5", "2:60", "13pm", "0am", "2a", "am", "2:00:30"})
+    EXPECT_FALSE(calendar::parse_time_of_day(text)) << text;
+}
+
 }  // namespace
 }  // namespace blixard::calendar

@@ -23,6 +23,12 @@ TEST(size, all_notations_are_parsed) {
       {"2G", 2 * KiB * KiB * KiB},
       {"1.5G", 1536 * KiB * KiB},
       {"0.5K", 512},
+      {".5G", 512 * KiB * KiB},
+      {"2 GB", 2 * KiB * KiB * KiB},
+      {"1.2G", 1229 * KiB * KiB},
+      {"0.1T", 104'858 * KiB * KiB},
+      {"1.2M", 1229 * KiB},
+      {"0.3K", 308},
       {"3T", 3 * KiB * KiB * KiB * KiB},
       {"8191P", 8191 * KiB * KiB * KiB * KiB * KiB},
       {"9223372036854775807", INT64_MAX},
@@ -40,14 +46,14 @@ TEST(size, invalid_input_is_rejected_with_an_example) {
                                  "-1",
                                  "+1",
                                  " 1",
-                                 "1 M",
+                                 "1 ",
                                  "1X",
                                  "1MM",
                                  "1MBB",
-                                 ".5G",
+                                 "1,5G",
                                  "1.",
                                  "1.2.3",
-                                 "0.3K",
+                                 "0.3",
                                  "0x10",
                                  "9223372036854775808",
                                  "8192P",
@@ -77,7 +83,7 @@ TEST(size, a_small_amount_without_a_unit_gets_a_suggestion) {
 
 TEST(size, is_formatted_compactly_and_round_trips_if_exact) {
   EXPECT_EQ(format_size(0), "0");
-  EXPECT_EQ(format_size(1000), "1000");
+  EXPECT_EQ(format_size(1000), "1000B");
   EXPECT_EQ(format_size(256 << 20), "256M");
   EXPECT_EQ(format_size(1536ULL << 20), "1536M");
   EXPECT_EQ(format_size(2ULL << 30), "2G");
@@ -93,8 +99,48 @@ TEST(duration, units_and_plain_seconds) {
   EXPECT_EQ(parse_duration_ms("1.5s"), 1500u);
   EXPECT_EQ(parse_duration_ms("3m"), 180'000u);
   EXPECT_EQ(parse_duration_ms("1h"), 3'600'000u);
-  for (const std::string text : {"", "s", "-1", "1x", "1 s", "9000000h", "ms"})
+  for (const std::string text : {"", "s", "-1", "1x", "1 ", "9000000h", "ms", "1h30", "30m1h",
+                                 "1h1h", "1h ", "1M", "1:30", "1.2.3", "53w"})
     EXPECT_FALSE(parse_duration_ms(text)) << text;
+}
+
+TEST(duration, usual_spellings_are_parsed_and_formatted_exactly) {
+  const std::vector<std::pair<std::string, std::string>> cases{
+      {"1h30m", "1h30m"}, {"1h 30min", "1h30m"}, {"1.5h", "1h30m"}, {"90 minutes", "1h30m"},
+      {"1w", "7d"},       {"7 Days", "7d"},      {"36H", "1d12h"},  {"1mo", "30d"},
+      {"1y", "365d"},     {"3m05s", "3m5s"},     {".25", "250ms"},  {"0", "0s"}};
+  for (const auto& [text, exact] : cases) {
+    const auto ms = parse_duration_ms(text);
+    ASSERT_TRUE(ms) << text;
+    EXPECT_EQ(format_duration_ms(*ms), exact);
+    EXPECT_EQ(parse_duration_ms(exact), *ms);
+  }
+  EXPECT_EQ(parse_duration_ms("1h30m"), 5'400'000U);
+}
+
+TEST(rate, is_a_size_with_an_optional_suffix) {
+  EXPECT_EQ(parse_rate("10 MB/s"), 10U << 20);
+  EXPECT_EQ(parse_rate("10M"), 10U << 20);
+  EXPECT_FALSE(parse_rate("10Mbit/s"));
+}
+
+TEST(missing_unit, is_reported_for_durations_and_small_sizes) {
+  EXPECT_EQ(missing_unit_warning("--ttl", "TIME", "7"),
+            "--ttl 7 has no unit, so it means 7 seconds; for another unit, add m, h or d");
+  EXPECT_EQ(
+      missing_unit_warning("after", "DURATION", "90"),
+      "after 90 has no unit, so it means 90 seconds (1m30s); for another unit, add m, h or d");
+  EXPECT_EQ(missing_unit_warning("--memory", "SIZE", "4194304"),
+            "--memory 4194304 has no unit, so it means 4194304 bytes (4M); for another unit, add "
+            "K, M or G");
+  for (const auto& [placeholder, text] : {std::pair{"TIME", "7s"},
+                                          {"TIME", "0"},
+                                          {"TIME", "never"},
+                                          {"S", "7"},
+                                          {"N", "7"},
+                                          {"SIZE", "0"},
+                                          {"SIZE", "67108864"}})
+    EXPECT_EQ(missing_unit_warning("--x", placeholder, text), "") << placeholder << " " << text;
 }
 
 TEST(duration, is_formatted_with_three_digits_and_a_suitable_unit) {
