@@ -230,11 +230,12 @@ std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
   using s = pb::ClusterSettings;
   const auto amount = std::to_string(value);
   if (field == s::kVotersFieldNumber) return "--voters " + amount;
-  if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + amount + "s";
-  if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + amount + "s";
   if (field == s::kMovesAtOnceFieldNumber) return "--max-migrations " + amount;
-  if (field == s::kShutdownDrainSecondsFieldNumber) return "--shutdown-drain " + amount + "s";
-  return "--verify-every " + amount + "s";
+  const auto time = format_duration_ms(value * 1000);
+  if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + time;
+  if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + time;
+  if (field == s::kShutdownDrainSecondsFieldNumber) return "--shutdown-drain " + time;
+  return "--verify-every " + time;
 }
 
 std::string network_setting(std::uint64_t field, std::uint64_t value) {

@@ -63,6 +63,8 @@ class DataSafety(Case):
         eventually("the VM finds its data", lambda: starts() == [2])
 
         cluster.ok("cluster", "set", "--keep-deleted", "1s")
+        settings = cluster.ok("cluster", "status")["settings"]
+        self.assertEqual((settings["keep_deleted_seconds"], settings["shutdown_drain_seconds"]), (1, 120))
         self.delete(cluster)
         eventually("the trash entry has expired", lambda: not list(node.data.glob("vms/*")))
         self.assertEqual(cluster.ctl("vm", "undelete", "db")[1]["error"]["code"], "not_found")

@@ -185,6 +185,17 @@ void add_summary(const pb::Summary& s, text_fields& f) {
   f.add("vms", vms.empty() ? "none" : vms);
 }
 
+/// Adds the settings, written as the flags of `cluster set`.
+void add_settings(const pb::ClusterSettings& s, text_fields& f) {
+  const auto text_of = [](std::uint64_t seconds) { return format_duration_ms(seconds * 1000); };
+  f.add("settings", "--voters " + std::to_string(s.voters()) + " --failover-after " +
+                        text_of(s.failover_after_seconds()) + " --max-migrations " +
+                        std::to_string(s.moves_at_once()));
+  f.add("", "--shutdown-drain " + text_of(s.shutdown_drain_seconds()) + " --keep-deleted " +
+                text_of(s.keep_deleted_seconds()) + " --verify-every " +
+                text_of(s.verify_every_seconds()));
+}
+
 /// Returns the nodes that must be updated before the feature level can rise. The first release does
 /// not report this list; in that case, the node that answered is itself out of date.
 std::vector<std::uint64_t> outdated_nodes(const command_result& r) {
@@ -271,7 +282,8 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
                            (s.voters() == 0 ? "" : ", " + std::to_string(s.voters()) + " at most"));
   if (s.reads() == "lease") head.add("reads", "by lease");
   constexpr auto default_failover_s = limits::failover_after.count();
-  if (s.failover_after_seconds() != 0 && s.failover_after_seconds() != default_failover_s)
+  if (!s.has_settings() && s.failover_after_seconds() != 0 &&
+      s.failover_after_seconds() != default_failover_s)
     head.add("failover delay", std::to_string(s.failover_after_seconds()) + " s");
   if (!behind.empty())
     head.add("level", std::to_string(s.level()) + ", until node " +
@@ -282,6 +294,7 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
     if (m.certificate_ends() != 0)
       head.add("certificate", "node " + names.of(m.id()) + ": expires " +
                                   format_utc(m.certificate_ends() * 1000) + "; replace it");
+  if (s.has_settings()) add_settings(s.settings(), head);
   return head.str() + "\n" + members_text(s, shows_all_columns(inv, columns));
 }
 
@@ -300,6 +313,15 @@ json summary_json(const pb::Summary& s) {
           {"nodes_healthy", s.nodes_healthy()}, {"nodes_leaving", s.nodes_leaving()},
           {"total", resources_json(s.total())}, {"used", resources_json(s.used())},
           {"vms_by_phase", std::move(phases)}};
+}
+
+json settings_json(const pb::ClusterSettings& s) {
+  return {{"voters", s.voters()},
+          {"failover_after_seconds", s.failover_after_seconds()},
+          {"max_migrations", s.moves_at_once()},
+          {"shutdown_drain_seconds", s.shutdown_drain_seconds()},
+          {"keep_deleted_seconds", s.keep_deleted_seconds()},
+          {"verify_every_seconds", s.verify_every_seconds()}};
 }
 
 json status_json(const command_result& r) {
@@ -336,6 +358,7 @@ json status_json(const command_result& r) {
            {"behind", json(outdated_nodes(r))},
            {"nodes", std::move(nodes)}};
   if (s.has_summary()) out["summary"] = summary_json(s.summary());
+  if (s.has_settings()) out["settings"] = settings_json(s.settings());
   out["one_host"] = failover_status_json(s);
   return out;
 }
@@ -353,7 +376,7 @@ json joined_json(const pb::JoinResult& joined) {
 const resource& cluster_resource() {
   static const resource all{
       .commands = {command_spec{"cluster", "status", no_args, status_flags,
-                                "show the cluster's leader, nodes and resource usage",
+                                "show the cluster's leader, nodes, resource usage and settings",
                                 "cluster status", action::request, cluster_status},
                    cluster_plan_command(),
                    command_spec{"cluster", "set", no_args, cluster_set_flags,

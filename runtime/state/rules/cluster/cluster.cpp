@@ -3,13 +3,18 @@
 #include <algorithm>
 #include <vector>
 
+#include "messages/failover.hpp"
 #include "runtime/state/core/condition.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/cluster_plan.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/data/verify.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -85,6 +90,20 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
     assign_all_placement_indexes(all);
 }
 
+/// Returns the settings with their defaults filled in.
+pb::ClusterSettings settings_in_effect(const machine::tables& t) {
+  pb::ClusterSettings out;
+  out.set_voters(limits::voters_default);
+  out.set_failover_after_seconds(static_cast<std::uint32_t>(limits::failover_after.count()));
+  out.set_keep_deleted_seconds(default_keep_deleted_seconds);
+  out.set_verify_every_seconds(default_verify_every_seconds);
+  out.set_moves_at_once(default_max_migrations);
+  out.set_shutdown_drain_seconds(default_shutdown_drain_seconds);
+  out.MergeFrom(settings_of(t));
+  out.clear_highest_host();
+  return out;
+}
+
 void show_status(const machine::tables& t, pb::Answer& out) {
   auto* status = out.mutable_status();
   status->set_applied_index(t.applied.value());
@@ -101,6 +120,7 @@ void show_status(const machine::tables& t, pb::Answer& out) {
   });
   (void)summarize(in, node_id{}, *status->mutable_summary());
   status->set_level(in.level);
+  if (in.level >= drains_level) *status->mutable_settings() = settings_in_effect(t);
   if (in.level < limits::level)
     for (const node_id id : members_below_level(in, limits::level)) status->add_behind(id.value());
 }
