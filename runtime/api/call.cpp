@@ -12,6 +12,7 @@
 #include "runtime/cli/commands/vm/screen.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::api {
 namespace {
@@ -184,9 +185,11 @@ class call final : public exchange {
     const auto now_ms = client_.now().mono_ms;
     constexpr std::uint64_t min_wait_ms = 100;
     const auto left_ms = std::max(wait_until_ms_, now_ms + min_wait_ms) - now_ms;
-    const auto wait = cli::parse_command(std::vector<std::string>{
-        "wait", "vm", "--for", plan_.parsed.wait, "--tenant", cli::build::tenant_of(command()),
-        "--timeout", std::to_string(left_ms) + "ms", "--", vm});
+    const std::string tenant{cli::tenant_in(vm)};
+    const auto wait = cli::parse_command(
+        std::vector<std::string>{"wait", "vm", "--for", plan_.parsed.wait, "--tenant",
+                                 tenant.empty() ? cli::build::tenant_of(command()) : tenant,
+                                 "--timeout", std::to_string(left_ms) + "ms", "--", vm});
     if (!wait) return end(result_of(wait.error()));
     run(task(*wait, {}, default_timeout_ms, cli::caller::program));
   }

@@ -3,6 +3,7 @@
 #include "runtime/cli/commands/cluster/event.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/format.hpp"
+#include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/resource.hpp"
 
 namespace blixard::cli {
@@ -65,6 +66,8 @@ std::string render_json(const command_result& r, const invocation* inv, std::str
   const bool has_result =
       r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
   if (r.ok() || has_result) out["result"] = result_json(r, inv);
+  if (r.ok() && inv != nullptr)
+    for (auto& warning : unit_warnings(*inv)) out["warnings"].push_back(std::move(warning));
   auto text = out.dump(-1, ' ', false, json::error_handler_t::replace);
   if (!id.empty()) text.insert(1, "\"id\":" + std::string(id) + ",");
   return text;

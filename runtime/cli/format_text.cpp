@@ -4,6 +4,7 @@
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/resource.hpp"
 
 namespace blixard::cli {
@@ -18,9 +19,11 @@ std::string each_text(const std::vector<command_result>& each, const node_names&
   return out.empty() && each.empty() ? "no VM has these labels\n" : out;
 }
 
-std::string done_text(const command_result& r) {
+std::string done_text(const command_result& r, const invocation& inv) {
   if (!r.text.empty()) return r.text + "\n";  // the node's message, as for `cluster snapshot`
-  return r.index ? "ok (index " + to_string(r.index) + ")\n" : "ok\n";
+  const auto durations = durations_text(inv);
+  return (r.index ? "ok (index " + to_string(r.index) + ")" : "ok") +
+         (durations.empty() ? "" : ": " + durations) + "\n";
 }
 
 }  // namespace
@@ -60,7 +63,7 @@ std::string render_text(const command_result& r, const invocation& inv, std::siz
   if (r.disks) return disks_text(*r.disks, inv, columns);
   if (!r.answer) return r.text;
   const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);
-  return shown == nullptr ? done_text(r) : shown->text(r, inv, columns);
+  return shown == nullptr ? done_text(r, inv) : shown->text(r, inv, columns);
 }
 
 }  // namespace blixard::cli

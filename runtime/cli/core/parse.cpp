@@ -11,6 +11,7 @@
 #include "runtime/cli/core/braces.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -168,6 +169,7 @@ class invocation_parser {
     }
     if (auto ok = check_arguments(); !ok) return tl::unexpected(ok.error());
     normalise_names();
+    if (auto ok = resolve_tenant_names(out_); !ok) return tl::unexpected(ok.error());
     if (out_.has(time_limit.name) &&
         std::ranges::find(spec().flags, time_limit.name, &flag_spec::name) != spec().flags.end())
       out_.flags[std::string{has_time_limit}] = {""};
@@ -209,7 +211,7 @@ class invocation_parser {
   tl::expected<void, error> read_list_name(const std::string& word) {
     const bool is_separated = !out_.args.empty() && position_ != after_names_;
     const bool is_invalid = !out_.args.empty() && word.find('{') == std::string::npos &&
-                            !is_dns_label(lower_case(word));
+                            !is_dns_label(lower_case(word)) && tenant_in(lower_case(word)).empty();
     if ((is_separated || is_invalid) && spec().args.back().kind == completes::name)
       return unexpected_word(word);
     after_names_ = position_ + 1;

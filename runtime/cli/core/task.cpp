@@ -9,6 +9,7 @@
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
 
@@ -71,7 +72,7 @@ tl::expected<std::uint32_t, error> duration_flag(const invocation& i, std::strin
   if (!ms || *ms == 0)
     return tl::unexpected(make_error(errc::invalid_argument,
                                      std::string(flag) + ": \"" + *text + "\" is not a duration",
-                                     "use seconds, such as 2 or 0.5"));
+                                     "such as 2 or 0.5 for seconds, or 1m30s"));
   return static_cast<std::uint32_t>(std::min<std::uint64_t>(*ms, UINT32_MAX));
 }
 
@@ -148,7 +149,11 @@ task::step task::start(task_clock now) {
     auto text = help_text(typed_command_.args);
     return finish(text ? result_of_text(std::move(*text)) : result_of(text.error()));
   }
-  return procedure_ ? procedure_->start(now) : ask(now);
+  auto first = procedure_ ? procedure_->start(now) : ask(now);
+  if (first.what == step::kind::finish) return first;
+  for (const auto& warning : unit_warnings(shown_command_))
+    first.note += (first.note.empty() ? "" : "; ") + warning;
+  return first;
 }
 
 task::step task::ask(task_clock now) {

@@ -67,7 +67,7 @@ checked set_new_node_field(std::string_view key, std::string_view value,
   if (key != "vcpus" && key != "memory" && key != "disk")
     return refuse("--add: " + build::quoted(key) + " is not vcpus, memory, disk, zone or label",
                   add_example);
-  const auto amount = key == "vcpus" ? parse_unsigned(value) : parse_size(value);
+  const auto amount = key == "vcpus" ? parse_unsigned(value) : parse_memory_or_disk_size(value);
   if (!amount) return at_flag("--add " + std::string{key}, amount.error());
   if (*amount == 0)
     return refuse("--add: " + std::string{key} + " must be more than 0", add_example);

@@ -1,6 +1,7 @@
 // The `network` commands, which manage the networks of VMs.
 #include <algorithm>
 
+#include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/cluster/access.hpp"
@@ -30,7 +31,7 @@ constexpr flag_spec nat{.name = "--nat",
 constexpr flag_spec reserved{
     .name = "--reserve",
     .value = "RANGE",
-    .help = "address (A) or range (A-B) that VMs get only with --ip, or none",
+    .help = "address (A) or range (A-B or A/BITS) that VMs get only with --ip, or none",
     .repeated = true};
 constexpr flag_spec network_tenant_flag{
     .name = "--tenant",
@@ -73,6 +74,9 @@ void fill(const invocation& i, pb::Network& n) {
   n.set_bridge(i.value("--bridge").value_or(""));
   fill(i, "--dns", *n.mutable_dns());
   fill(i, "--reserve", *n.mutable_reserved());
+  for (auto& text : *n.mutable_reserved())
+    if (const auto range = parse_subnet(text))
+      text = to_text(range->first) + (range->size() == 1 ? "" : "-" + to_text(range->last));
   fill(i, "--tenant", *n.mutable_tenants());
   if (const auto on = i.value("--nat")) n.set_nat(*on == "on");
 }

@@ -1,4 +1,5 @@
 // The `rule` commands, which manage the firewall rules for VMs.
+#include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -28,7 +29,7 @@ constexpr std::array rule_flags{
               .help = "tenant of the source VMs [same as --tenant]"},
     flag_spec{.name = "--from-address",
               .value = "RANGE",
-              .help = "source: an address range instead of VMs, such as 192.168.0.0/16"},
+              .help = "source: an IPv4 address or range instead of VMs, such as 192.168.0.0/16"},
     flag_spec{.name = "--port",
               .value = "N",
               .help = "destination port, or a range N-M [all]",
@@ -84,6 +85,22 @@ checked add_port_ranges(const invocation& i, pb::Rule& rule) {
   return {};
 }
 
+/// A single address becomes a range of one. The cluster rejects anything that is not a range.
+checked set_source_range(const invocation& i, pb::Rule& rule) {
+  const auto text = i.value("--from-address").value_or("");
+  rule.set_from_addresses(parse_ipv4(text) ? text + "/32" : text);
+  if (text.find(':') != std::string::npos)
+    return refuse("--from-address: " + build::quoted(text) + " is not an IPv4 address or range",
+                  "such as 192.168.1.5 or 192.168.0.0/16; IPv6 sources are not supported");
+  const auto slash = std::min(text.find('/'), text.size());
+  const auto address = parse_ipv4(text.substr(0, slash));
+  const auto hosts = parse_subnet("0.0.0.0" + text.substr(slash));
+  if (!address || !hosts || (*address & hosts->last) == 0) return {};
+  return refuse("--from-address: " + build::quoted(text) + " does not start its range",
+                "write " + to_text(*address) + " for that address, or " +
+                    to_text(*address & ~hosts->last) + text.substr(slash) + " for the range");
+}
+
 result create_rule(const invocation& i, const request_context& c) {
   if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
@@ -91,13 +108,13 @@ result create_rule(const invocation& i, const request_context& c) {
   rule.set_name(i.args[0]);
   rule.set_to_tenant(tenant_of(i));
   rule.set_from_tenant(i.value("--from-tenant").value_or(""));
-  rule.set_from_addresses(i.value("--from-address").value_or(""));
   rule.set_protocol(i.value("--protocol").value_or(""));
   rule.set_network(i.value("--network").value_or(""));
   rule.set_deny(i.has("--deny"));
   const auto ok = add_labels(i, "--to", *rule.mutable_to())
                       .and_then([&] { return add_labels(i, "--from", *rule.mutable_from()); })
-                      .and_then([&] { return add_port_ranges(i, rule); });
+                      .and_then([&] { return add_port_ranges(i, rule); })
+                      .and_then([&] { return set_source_range(i, rule); });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }

@@ -52,9 +52,10 @@ std::string with_decimals(double value, int decimals) {
   return failed == std::errc{} ? std::string{text.data(), end} : "-";
 }
 
-/// Returns "512", "1.4K" or "212M", with no more digits than a measurement justifies.
+/// Returns "512B", "1.4K" or "212M", with no more digits than a measurement justifies.
 std::string rough_size(double bytes) {
-  constexpr std::array<const char*, 6> units{"", "K", "M", "G", "T", "P"};
+  constexpr std::array<const char*, 6> units{"B", "K", "M", "G", "T", "P"};
+  if (bytes < 0.5) return "0";
   std::size_t unit = 0;
   for (; bytes >= 999.5 && unit + 1 < units.size(); ++unit) bytes /= 1024;
   return with_decimals(bytes, unit != 0 && bytes < 9.95 ? 1 : 0) + units[unit];

@@ -49,11 +49,15 @@ bool is_node_invite(const invocation& i) { return i.spec->verb == "invite"; }
 tl::expected<pb::TokenCreate, error> token_command_of(const invocation& i) {
   const std::string flag = is_node_invite(i) ? "--hours" : "--days";
   const auto unit_s = static_cast<double>(is_node_invite(i) ? hour_s : day_s);
-  const auto units = parse_fraction(i.value(flag).value_or(is_node_invite(i) ? "1" : "90"),
-                                    {0, static_cast<double>(token_lifetime_max_s) / unit_s});
-  if (!units) return at_flag(flag, units.error());
+  const auto text = i.value(flag).value_or(is_node_invite(i) ? "1" : "90");
+  const bool has_unit = !text.empty() && text.back() > '9';
+  const auto seconds =
+      has_unit ? parse_duration_ms(text).map([](std::uint64_t ms) { return ms / 1000; })
+               : parse_fraction(text, {0, static_cast<double>(token_lifetime_max_s) / unit_s})
+                     .map([&](double units) { return static_cast<std::uint64_t>(units * unit_s); });
+  if (!seconds) return at_flag(flag, seconds.error());
   pb::TokenCreate out;
-  out.set_lasts_seconds(static_cast<std::uint64_t>(*units * unit_s));
+  out.set_lasts_seconds(*seconds);
   if (out.lasts_seconds() == 0) return refuse(flag + " must be at least a second");
   if (!is_node_invite(i)) {
     if (!is_dns_label(i.arg(0)))

@@ -18,10 +18,15 @@ namespace {
 constexpr std::uint32_t fetch_level = 2;
 
 tl::expected<pb::TestWishes, error> test_options_of(const invocation& i) {
-  const auto seconds = build::number_flag(i, "--within", {1, test_limits::seconds}, 0);
-  if (!seconds) return tl::unexpected(seconds.error());
   pb::TestWishes out;
-  out.set_seconds(static_cast<std::uint32_t>(*seconds));
+  if (const auto text = i.value("--within")) {
+    const auto ms = parse_duration_ms(*text);
+    if (!ms) return build::at_flag("--within", ms.error());
+    constexpr auto max_ms = std::uint64_t{test_limits::seconds} * 1000;
+    if (*ms == 0 || *ms > max_ms)
+      return build::refuse("--within must be from 1s to " + format_duration_ms(max_ms));
+    out.set_seconds(static_cast<std::uint32_t>((*ms + 999) / 1000));
+  }
   out.set_expect(i.value("--expect").value_or(""));
   if (i.has("--expect") && (out.expect().empty() || !is_in_bounds(out)))
     return build::refuse("--expect: the text must have 1 to " +

@@ -43,7 +43,7 @@ constexpr std::array run_flags{
     tenant, time_limit};
 constexpr std::array backup_delete_flags{
     flag_spec{.name = "--taken",
-              .value = "TIME",
+              .value = "DATE",
               .help = "delete the backups taken on this date or at this time (UTC), as shown by "
                       "`backup list`"},
     flag_spec{.name = "--all",

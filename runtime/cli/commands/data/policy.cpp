@@ -17,6 +17,7 @@
 #include "runtime/cli/commands/data/target_request.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -129,14 +130,11 @@ std::vector<std::string> comma_parts(std::string_view text) {
 }
 
 checked read_time(std::string_view text, P& to) {
-  const auto colon = std::min(text.find(':'), text.size());
-  const auto minutes = text.substr(std::min(colon + 1, text.size()));
-  const auto hour = parse_unsigned(text.substr(0, colon), 23);
-  const auto minute = parse_unsigned(minutes, 59);
-  if (!hour || !minute || minutes.size() != 2)
+  const auto minute = calendar::parse_time_of_day(text);
+  if (!minute)
     return refuse("--at: " + build::quoted(text) + " is not a time of day",
-                  "such as 02:00 or 18:30, from 00:00 to 23:59");
-  to.set_minute(static_cast<std::uint32_t>(*hour * 60 + *minute));
+                  "such as 02:00, 18:30 or 6:30pm");
+  to.set_minute(*minute);
   return {};
 }
 
@@ -150,7 +148,10 @@ checked read_days(std::string_view text, P& to) {
   };
   std::uint32_t all = 0;
   for (const auto& part : comma_parts(text)) {
-    const std::string range = part == "daily" ? "mon-sun" : part;
+    const std::string range = part == "daily"               ? "mon-sun"
+                              : part == "weekdays"          ? "mon-fri"
+                              : part.starts_with("weekend") ? "sat-sun"
+                                                            : part;
     const auto dash = range.find('-');
     const auto first = index_of_day(range.substr(0, dash));
     const auto last = dash == std::string::npos ? first : index_of_day(range.substr(dash + 1));
@@ -205,7 +206,7 @@ checked read_url(std::string_view text, P& to) {
 }
 
 checked read_upload(std::string_view text, P& to) {
-  const auto bytes = parse_size(text == "none" ? "0" : text);
+  const auto bytes = parse_rate(text == "none" ? "0" : text);
   if (!bytes) return at_flag("--limit-upload", bytes.error());
   if ((*bytes != 0 && *bytes < 1024) || *bytes / 1024 > UINT32_MAX)
     return refuse("--limit-upload: " + build::quoted(text) + " is not between 1K and 4T",
@@ -248,6 +249,9 @@ checked read_selection(const invocation& i, pb::PolicySet& to) {
     one.set_negate(label.negate());
   }
   for (const auto& vm : i.values("--vm")) {
+    if (!tenant_in(vm).empty())  // `policy set` cannot check it against the policy's tenant
+      return refuse("--vm: a policy selects VMs only within its tenant",
+                    "omit the tenant: --vm " + vm.substr(vm.find('/') + 1));
     if (!is_dns_label(vm))
       return refuse("--vm: " + build::quoted(vm) + " is not a name", label_hint(vm));
     to.mutable_policy()->add_vms(vm);

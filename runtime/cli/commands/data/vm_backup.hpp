@@ -16,7 +16,7 @@ namespace blixard::cli {
 
 inline constexpr flag_spec taken_flag{
     .name = "--taken",
-    .value = "TIME",
+    .value = "DATE",
     .help = "date or time of the backup, as shown by `backup list` [the newest]"};
 
 inline constexpr std::array restore_flags{

@@ -148,7 +148,8 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
   out.set_stopped(i.has("--stopped"));
   out.set_no_publish(i.has("--no-publish"));
-  for (const auto& address : i.values("--ip")) {
+  for (auto address : i.values("--ip")) {
+    if (address.ends_with("/32")) address.resize(address.size() - 3);
     if (!parse_ipv4(address))
       return refuse("--ip: " + build::quoted(address) + " is not an IPv4 address",
                     "such as 10.77.0.50");

@@ -17,6 +17,8 @@
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -178,7 +180,9 @@ class vm_batch final : public procedure {
   /// Returns the command for a single VM of the batch.
   [[nodiscard]] invocation command_for(const std::string& name) const {
     auto out = per_vm_;
-    out.args.push_back(name);
+    const auto own_tenant = tenant_in(name);
+    out.args.push_back(own_tenant.empty() ? name : name.substr(own_tenant.size() + 1));
+    if (!own_tenant.empty()) out.flags["--tenant"] = {std::string{own_tenant}};
     return out;
   }
 
@@ -193,6 +197,7 @@ class vm_batch final : public procedure {
     if (s.what != kind::finish) return;
     results_[i] = std::move(*s.result);
     results_[i].about = names_[i];
+    results_[i].failure.hint = hint_of(results_[i].failure, &vm_task.work->shown());
     running_.erase(i);
   }
 

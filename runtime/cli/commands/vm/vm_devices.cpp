@@ -55,9 +55,7 @@ build::checked build::fill_limits(const invocation& i, pb::IoLimits& io) {
   if (i.has("--iops")) io.set_iops(*iops);
   const auto text = i.value("--bandwidth");
   if (!text) return {};
-  std::string_view amount = *text;
-  if (amount.ends_with("/s")) amount.remove_suffix(2);
-  const auto bytes = parse_size(amount);
+  const auto bytes = parse_rate(*text);
   if (!bytes) return at_flag("--bandwidth", bytes.error());
   if (*bytes != 0 &&
       (*bytes < device_limits::bandwidth_min || *bytes > device_limits::bandwidth_max))

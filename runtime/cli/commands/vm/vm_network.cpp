@@ -55,10 +55,12 @@ checked build::add_networks(const invocation& i, pb::VmSpec& spec) {
     return refuse("--ip is given more often than --network",
                   "a VM has one address on each network");
   for (std::size_t n = 0; n < addresses.size(); ++n) {
-    if (!parse_ipv4(addresses[n]))
-      return refuse("--ip: " + build::quoted(addresses[n]) + " is not an IPv4 address",
-                    "such as 10.77.0.50");
-    spec.mutable_nics(static_cast<int>(n))->set_address(addresses[n]);
+    std::string_view address = addresses[n];
+    if (address.ends_with("/32")) address.remove_suffix(3);
+    if (!parse_ipv4(address))
+      return refuse("--ip: " + build::quoted(address) + " is not an IPv4 address",
+                    "such as 10.77.0.50, without a prefix length");
+    spec.mutable_nics(static_cast<int>(n))->set_address(std::string{address});
   }
   return add_published(i, spec);
 }

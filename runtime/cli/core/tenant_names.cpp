@@ -1,0 +1,67 @@
+#include "runtime/cli/core/tenant_names.hpp"
+
+#include <algorithm>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::cli {
+namespace {
+
+bool names_tenant_object(const command_spec& c, const arg_spec& a) {
+  return a.kind == completes::vm || a.choices == "trash" ||
+         (a.kind == completes::name && (c.group == "vm" || c.group == "disk"));
+}
+
+/// Returns the words that name VMs or disks, with one list for each argument or flag.
+std::vector<std::span<std::string>> object_names_in(invocation& inv) {
+  std::vector<std::span<std::string>> out;
+  const auto& spec = *inv.spec;
+  for (std::size_t i = 0; i < std::min(spec.args.size(), inv.args.size()); ++i)
+    if (names_tenant_object(spec, spec.args[i]))
+      out.push_back(std::span{inv.args}.subspan(i, spec.args[i].several ? inv.args.size() - i : 1));
+  for (const auto& flag : spec.flags)
+    if (flag.kind == completes::vm && inv.has(flag.name))
+      out.emplace_back(inv.flags.find(flag.name)->second);
+  return out;
+}
+
+}  // namespace
+
+std::string_view tenant_in(std::string_view word) {
+  const auto slash = word.find('/');
+  if (slash == std::string_view::npos) return {};
+  const auto tenant = word.substr(0, slash);
+  return is_dns_label(tenant) && is_dns_label(word.substr(slash + 1)) ? tenant : "";
+}
+
+tl::expected<void, error> resolve_tenant_names(invocation& inv) {
+  const auto lists = object_names_in(inv);
+  const auto& flags = inv.spec->flags;
+  if (lists.empty() || std::ranges::find(flags, "--tenant", &flag_spec::name) == flags.end())
+    return {};
+  const bool is_batch = inv.spec->act == action::several && inv.args.size() > 1;
+  if (is_batch && !inv.has("--tenant")) return {};
+  const std::string first{tenant_in(lists.front().front())};
+  const bool is_implied = !inv.has("--tenant") && !first.empty();
+  const auto tenant = is_implied ? first : build::tenant_of(inv);
+  for (const auto& list : lists)
+    for (auto& word : list) {
+      std::string own{tenant_in(word)};
+      const bool is_qualified = !own.empty();
+      // Next to "shop/db", a list prints "web" for a VM of the default tenant.
+      if (!is_qualified && is_implied && &list == &lists.front()) own = default_tenant;
+      if (!own.empty() && own != tenant)
+        return build::refuse(build::quoted(word) + " belongs to tenant " + own +
+                                 ", but the command applies to tenant " + build::quoted(tenant),
+                             "all names must belong to one tenant, which --tenant selects");
+      if (is_qualified) word.erase(0, own.size() + 1);
+    }
+  if (is_implied) inv.flags["--tenant"] = {tenant};
+  return {};
+}
+
+}  // namespace blixard::cli
