@@ -23,6 +23,7 @@
 #include "runtime/cli/core/task.hpp"
 #include "runtime/cli/shell/console.hpp"
 #include "runtime/cli/shell/driver.hpp"
+#include "runtime/cli/shell/guest_input.hpp"
 #include "runtime/cli/shell/interruption.hpp"
 #include "runtime/cli/shell/jsonl.hpp"
 #include "runtime/cli/shell/viewer.hpp"
@@ -141,8 +142,9 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   inv = cli::adapt_to_output({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
                              std::move(inv));
   const bool refreshes = inv.spec->act != act;
+  const auto input = shell::read_guest_input(inv, STDIN_FILENO);  // while Ctrl-C still exits
   const shell::interruption interrupted;
-  if (const auto ok = shell::resolve_nodes(client, inv); !ok)
+  if (const auto ok = input.and_then([&] { return shell::resolve_nodes(client, inv); }); !ok)
     return print_result(cli::result_of(ok.error()), &inv,
                         inv.value("-o").value_or(output) == "json");
   cli::task task(inv, {}, 10'000);
@@ -161,6 +163,8 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   const auto end = shell::run_task(client, std::move(task), hooks);
   if (!json) shell::fetch_node_names_for(client, end, shown);
   interrupted.reraise();
+  if (const auto note = shell::unread_input_note(inv, STDIN_FILENO); end.ok() && !note.empty())
+    hooks.note(note);
   return print_result(end, &shown, json);
 }
 

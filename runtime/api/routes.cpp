@@ -27,8 +27,8 @@ using cli::build::refuse;
 constexpr auto read_only_verbs =
     std::to_array<std::string_view>({"list", "show", "status", "get", "logs", "explain", "top",
                                      "plan", "digest", "stats", "whoami", "metrics", "hotpaths"});
-constexpr auto terminal_flags =
-    std::to_array<std::string_view>({"-o", "--yes", "--wide", "--follow", "--once", "--open"});
+constexpr auto terminal_flags = std::to_array<std::string_view>(
+    {"-o", "--yes", "--wide", "--follow", "--once", "--open", "--stdin"});
 /// Flags of `event list` that are not filters.
 constexpr auto paging_flags =
     std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});

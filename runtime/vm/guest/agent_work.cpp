@@ -26,6 +26,12 @@ constexpr const char* kill_script =
     R"(end() { kill -STOP $1; for c in $(cat /proc/$1/task/*/children); do end $c; done; )"
     R"(kill -KILL $1; }; grep -q "^PPid:.$PPID\$" /proc/$1/status && end $1)";
 
+/// Exits with `probe_found_nothing` if process $1 does not exist.
+constexpr const char* probe_script = R"(kill -0 $1 || exit 42)";
+constexpr std::uint32_t probe_found_nothing = 42;
+constexpr std::uint32_t probe_timeout_ms = 30'000;
+constexpr std::uint64_t probe_every_max_ms = 30'000;
+
 std::string as_arguments(const json& j) {
   return j.dump(-1, ' ', false, json::error_handler_t::replace);
 }
@@ -102,7 +108,29 @@ guest_command::guest_command(agent_sender by, const pb::GuestExec& order, output
 
 std::optional<std::uint64_t> guest_command::deadline() const {
   if (call_.is_answered() && !outcome_) return 0;
-  return outcome_ || call_.is_open() ? std::nullopt : std::optional{next_ms_};
+  if (outcome_) return std::nullopt;
+  const auto of_probe = probe_ ? probe_->deadline() : std::nullopt;
+  return call_.is_open() ? of_probe : std::min(next_ms_, of_probe.value_or(next_ms_));
+}
+
+void guest_command::start_probe(std::uint64_t now_ms) {
+  pb::GuestExec order;
+  for (const char* word : {"/bin/sh", "-c", probe_script, "sh"}) order.add_argv(word);
+  order.add_argv(std::to_string(pid_));
+  order.set_timeout_ms(probe_timeout_ms);
+  probe_ = std::make_unique<guest_command>(call_.sender(), order, output::dropped, now_ms);
+  next_probe_ms_.reset();
+}
+
+void guest_command::work_on_probe(std::uint64_t now_ms) {
+  probe_->work(now_ms);
+  const auto end = probe_->end();
+  if (!end) return;
+  probe_.reset();
+  has_exited_ = *end && (*end)->exit_code() == probe_found_nothing;
+  const bool has_no_shell = !*end && end->error().code == errc::invalid_argument;
+  probe_interval_ms_ = std::min(2 * probe_interval_ms_, probe_every_max_ms);
+  if (!has_exited_ && !has_no_shell) watch_program(now_ms);
 }
 
 void guest_command::request_status(std::int64_t pid) {
@@ -111,6 +139,7 @@ void guest_command::request_status(std::int64_t pid) {
 
 void guest_command::work(std::uint64_t now_ms) {
   if (outcome_) return;
+  if (probe_) work_on_probe(now_ms);
   if (const auto a = call_.take()) {
     if (stage_ == stage::starting) return on_started(*a, now_ms);
     if (stage_ == stage::running) return on_status(*a, now_ms);
@@ -147,6 +176,8 @@ void guest_command::on_status(const agent_response& a, std::uint64_t now_ms) {
   } else if (now_ms < deadline_ms_) {
     poll_interval_ms_ = std::min(2 * poll_interval_ms_, status_every_max_ms);
     next_ms_ = std::min(now_ms + poll_interval_ms_, deadline_ms_);
+    is_held_open_ = is_held_open_ || (a && has_exited_);
+    if (a && next_probe_ms_ && now_ms >= *next_probe_ms_) start_probe(now_ms);
   } else if (!a) {
     outcome_ = tl::unexpected(a.error());
   } else {

@@ -5,8 +5,9 @@
 //   command   guest-exec ─► guest-exec-status, until it exits ─► (on timeout: kill it)
 //   chunk     guest-file-open ─► -seek ─► -read or -write ─► -close
 //
-// The agent returns a command's output only after the command exits. It cannot kill a command, so a
-// second command does that. Each chunk opens and closes the file, so a client that disconnects
+// The agent returns a command's output only after the command has exited and every process has
+// closed that output. The agent can neither kill a command nor report which of the two is missing,
+// so further commands do that. Each chunk opens and closes the file, so a client that disconnects
 // leaves no file open.
 #pragma once
 
@@ -35,6 +36,7 @@ class agent_call {
   [[nodiscard]] bool is_open() const noexcept { return answer_ != nullptr; }
   [[nodiscard]] bool is_answered() const noexcept { return answer_ && answer_->has_value(); }
   [[nodiscard]] std::optional<agent_response> take();
+  [[nodiscard]] const agent_sender& sender() const noexcept { return sender_; }
 
  private:
   agent_sender sender_;
@@ -53,6 +55,12 @@ class guest_command {
   guest_command(agent_sender by, const pb::GuestExec& order, output what, std::uint64_t now_ms);
 
   void work(std::uint64_t now_ms);
+  /// Enables is_held_open(), which costs a short command in the guest from time to time.
+  void watch_program(std::uint64_t now_ms) noexcept {
+    next_probe_ms_ = now_ms + probe_interval_ms_;
+  }
+  /// Returns true if the program has exited, but a process that it started holds its output open.
+  [[nodiscard]] bool is_held_open() const noexcept { return is_held_open_; }
   /// Makes the command time out immediately.
   void cancel() noexcept { deadline_ms_ = next_ms_ = 0; }
   /// Returns when work() must be called, besides after each agent response. 0 means immediately.
@@ -65,6 +73,8 @@ class guest_command {
   void on_started(const agent_response& a, std::uint64_t now_ms);
   void on_status(const agent_response& a, std::uint64_t now_ms);
   void request_status(std::int64_t pid);
+  void start_probe(std::uint64_t now_ms);
+  void work_on_probe(std::uint64_t now_ms);
 
   agent_call call_;
   std::uint64_t answer_within_ms_;
@@ -74,6 +84,11 @@ class guest_command {
   stage stage_ = stage::starting;
   std::int64_t pid_ = 0;
   std::optional<std::int64_t> killer_pid_;
+  std::unique_ptr<guest_command> probe_;  // checks whether the program still exists
+  std::optional<std::uint64_t> next_probe_ms_;
+  std::uint64_t probe_interval_ms_ = 1000;
+  bool has_exited_ = false;
+  bool is_held_open_ = false;
   std::optional<outcome> outcome_;
 };
 

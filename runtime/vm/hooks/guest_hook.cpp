@@ -108,6 +108,7 @@ tl::expected<void, error> guest_hook::start(const pb::GuestExec& order) {
                    .command = {send_to_agent_, order, guest_command::output::kept, vm_.now_ms},
                    .timeout_ms = order.timeout_ms(),
                    .is_last = order.last()});
+  runs_.back().command.watch_program(vm_.now_ms);
   return {};
 }
 
@@ -172,6 +173,7 @@ void guest_hook::respond(run& command_run) {
     if (end) runs_since_ms_ = 0;  // the agent has started
     pb::Answer a;
     *a.mutable_guest_output() = end ? **end : pb::GuestOutput{};
+    a.mutable_guest_output()->set_held_open(!end && command_run.command.is_held_open());
     return done(std::move(a));
   }
   if (end->error().code == errc::unsupported && agent_may_be_starting()) {
@@ -181,6 +183,11 @@ void guest_hook::respond(run& command_run) {
     return done(not_yet(explain(end->error())));
   }
   if (end->error().code != errc::cancelled) return done(tl::unexpected(explain(end->error())));
+  if (command_run.command.is_held_open())
+    return done(request_error(errc::timeout,
+                              "the program has exited, but a background process that it started "
+                              "kept its output open until the timeout, and is still running",
+                              "start background processes with >/dev/null 2>&1"));
   done(request_error(errc::timeout,
                      "the command did not finish within " +
                          format_duration_ns(std::uint64_t{command_run.timeout_ms} * 1'000'000) +

@@ -5,6 +5,7 @@ real agent for the rest.
 import json
 import os
 import pathlib
+import select
 import signal
 import subprocess
 import sys
@@ -98,7 +99,8 @@ class Guest(Case):
         self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boot_flags,
                       "--health", "exec:test -e /tmp/www/index.html", *QUICK, "--health-timeout", "60")
         self.nodes.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
-        for part in (self.commands, self.files, self.files_over_http, self.health, self.reboot, self.without_agent):
+        for part in (self.commands, self.standard_input, self.background_process, self.files,
+                     self.files_over_http, self.health, self.reboot, self.without_agent):
             with self.subTest(part.__name__):
                 part()
 
@@ -125,6 +127,34 @@ class Guest(Case):
             eventually("the command is running", sleeps)
             client.send_signal(signal.SIGINT)
         eventually("Ctrl-C has killed the command", lambda: not sleeps())
+
+    def standard_input(self):
+        cat = ("vm", "exec", "db", "--", "cat")
+        self.assertEqual(self.ctl(*cat[:3], "--stdin", "cat", stdin=b"a\0\xff"), (0, b"a\0\xff", b""))
+        code, _, err = self.ctl(*cat[:3], "--stdin", "cat", stdin=bytes(512 * 1024 + 1))
+        self.assertNotEqual(code, 0)
+        self.assertIn(b"exceeds 512K", err)
+        self.assertIn(b"use --input", self.ctl("--jsonl", stdin=b"vm exec db --stdin cat\n")[1])
+        # Without --stdin, a pipe that stays open is neither waited for nor read.
+        command, env = self.command(*cat)
+        reader, writer = os.pipe()
+        with open(reader, "rb", 0) as pipe, open(writer, "wb", 0) as script:
+            script.write(b"the next command")
+            done = subprocess.run(command, env=env, stdin=pipe, capture_output=True, timeout=4 * TIMEOUT, check=True)
+            self.assertEqual(done.stdout, b"")
+            self.assertIn(b"add --stdin", done.stderr)
+            self.assertEqual(pipe.read(100), b"the next command")
+
+    def background_process(self):
+        command, env = self.command("vm", "exec", "db", "--", "sh", "-c", "sleep 555 & echo started")
+        with subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                              stderr=subprocess.PIPE) as client:
+            select.select([client.stderr], [], [], 4 * TIMEOUT)
+            self.sh("kill $(ps | awk '/sleep 55[5]/ { print $1 }')")
+            out, err = client.communicate(timeout=4 * TIMEOUT)
+        self.assertEqual((client.returncode, out), (0, b"started\n"))
+        self.assertIn(b"start them with >/dev/null 2>&1", err)
+        self.assertEqual(self.sh("sleep 555 >/dev/null 2>&1 & echo started"), (0, b"started\n", b""))
 
     def files(self):
         here, back = self.directory / "a file", self.directory / "back"

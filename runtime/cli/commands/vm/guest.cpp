@@ -2,6 +2,7 @@
 // in guest_steps.cpp.
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "messages/guest_limits.hpp"
 #include "runtime/base/text/names.hpp"
@@ -16,6 +17,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/core/tenant_names.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -35,6 +37,7 @@ constexpr std::array exec_flags{
               .value = "TEXT",
               .help = "text to send to the command's standard input",
               .bytes = true},
+    flag_spec{.name = "--stdin", .help = "send your own standard input, up to 512 KiB"},
     flag_spec{.name = "--timeout", .value = "S", .help = "kill the command after S seconds [3600]"},
     flag_spec{.name = "--last",
               .help = "delete the VM when the command exits; the VM must have --on-exit delete"},
@@ -61,7 +64,7 @@ result vm_copy(const invocation& i, const request_context& c) {
   const auto& guest_end = ends->first.vm.empty() ? ends->second : ends->first;
   pb::Query query;
   auto& file = *query.mutable_guest_file();
-  file.set_tenant(tenant_of(i));
+  file.set_tenant(guest_end.tenant);
   file.set_name(guest_end.vm);
   file.set_path(guest_end.path);
   return guest_query(query, c.timeout_ms);
@@ -105,13 +108,16 @@ request guest_query(const pb::Query& query, std::uint32_t timeout_ms) {
 
 tl::expected<pb::GuestExec, error> exec_request_of(const invocation& i) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  if (i.has("--stdin"))  // `ctl` has already replaced it with --input
+    return refuse("--stdin does not work where standard input holds the commands",
+                  "use --input, or run this command by itself from a Unix shell");
   pb::GuestExec exec_request;
   exec_request.set_tenant(tenant_of(i));
   exec_request.set_name(i.args[0]);
   for (std::size_t n = 1; n < i.args.size(); ++n) {
     if (!is_plain_text(i.args[n]))
       return refuse("the command is not UTF-8, or contains a NUL character",
-                    "pass binary data with --input");
+                    "pass binary data with --stdin");
     exec_request.add_argv(i.args[n]);
   }
   exec_request.set_input(i.value("--input").value_or(""));
@@ -128,14 +134,29 @@ tl::expected<pb::GuestExec, error> exec_request_of(const invocation& i) {
 
 tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation& i) {
   std::pair ends{parse_copy_end(i.args[0]), parse_copy_end(i.args[1])};
+  // "shop/db:/etc" could be a local path, so it names a VM only if the other word does not.
+  if (ends.first.vm.empty() && ends.second.vm.empty())
+    for (auto* end : {&ends.first, &ends.second})
+      if (const auto colon = end->path.find(':');
+          colon != std::string::npos && !tenant_in(end->path.substr(0, colon)).empty())
+        *end = {end->path.substr(0, colon), end->path.substr(colon + 1)};
   if (ends.first.vm.empty() == ends.second.vm.empty())
     return refuse(
         "vm copy needs one path in a VM, written as VM:/PATH, and one local path",
         "such as `vm copy app.conf web:/etc/`; write ./a:b for a local name with a colon");
-  const auto& guest_end = ends.first.vm.empty() ? ends.second : ends.first;
+  auto& guest_end = ends.first.vm.empty() ? ends.second : ends.first;
+  const std::string own_tenant{tenant_in(guest_end.vm)};
   auto vm_only = i;
+  if (!own_tenant.empty()) {
+    if (i.has("--tenant") && tenant_of(i) != own_tenant)
+      return refuse(build::quoted(guest_end.vm) + " is not a VM of the tenant in --tenant",
+                    "omit either --tenant or the tenant in the name");
+    guest_end.vm.erase(0, own_tenant.size() + 1);
+    vm_only.flags["--tenant"] = {own_tenant};
+  }
   vm_only.args = {guest_end.vm};
   if (auto ok = check_vm(vm_only); !ok) return tl::unexpected(ok.error());
+  guest_end.tenant = tenant_of(vm_only);
   if (!guest_end.path.starts_with('/') || !is_plain_text(guest_end.path))
     return refuse(build::quoted(guest_end.path) + " is not an absolute path in UTF-8",
                   "such as " + guest_end.vm + ":/tmp/");
@@ -159,7 +180,12 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
     exec_request_.clear_argv();
     exec_request_.clear_input();
     retry_deadline_ = deadline{now, timeout_ms};
-    return next_request();
+    auto next = next_request();
+    if (got.answer->guest_output().held_open() && !std::exchange(has_noted_open_output_, true))
+      next.note =
+          "the program has exited, but its output arrives only when its background processes "
+          "close it; to avoid this wait, start them with >/dev/null 2>&1";
+    return next;
   }
   if (!retry_deadline_) return wait_for_guest(got.failure, now);
   // A reply with a log index is the node's final result for the command, so it is not retried.

@@ -45,6 +45,7 @@ class guest_run {
   std::uint32_t boot_wait_ms_;
   std::optional<deadline> boot_deadline_;
   std::uint32_t pause_ms_ = 0;
+  bool has_noted_open_output_ = false;
   std::optional<deadline> retry_deadline_;  // unset until the VM's node first replies
 };
 
@@ -55,6 +56,7 @@ class guest_run {
 struct copy_end {
   std::string vm;  // empty for a local path
   std::string path;
+  std::string tenant = {};
 };
 /// Parses the source and the destination of `vm copy`. Exactly one of them must be in a VM.
 [[nodiscard]] tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation& i);

@@ -108,8 +108,7 @@ class guest_copy : public procedure {
   guest_copy(const invocation& i, copy_end guest_end, const std::string& local)
       : guest_end_(std::move(guest_end)),
         local_(expand_home(local, home_directory())),
-        stream_(i.stream),
-        tenant_(build::tenant_of(i)) {}
+        stream_(i.stream) {}
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) final {
     auto got = result_of(r);
@@ -142,7 +141,7 @@ class guest_copy : public procedure {
   [[nodiscard]] task::step run_script(const char* script,
                                       std::initializer_list<std::string> words) {
     pb::GuestExec exec_request;
-    exec_request.set_tenant(tenant_);
+    exec_request.set_tenant(guest_end_.tenant);
     exec_request.set_name(guest_end_.vm);
     exec_request.set_id(random_bits() | 1U);
     exec_request.set_timeout_ms(script_timeout_ms);
@@ -152,7 +151,7 @@ class guest_copy : public procedure {
   }
 
   [[nodiscard]] task::step send(pb::GuestFile chunk) const {
-    chunk.set_tenant(tenant_);
+    chunk.set_tenant(guest_end_.tenant);
     chunk.set_name(guest_end_.vm);
     chunk.set_offset(bytes_done_);
     pb::Query query;
@@ -193,7 +192,6 @@ class guest_copy : public procedure {
     return next_chunk();
   }
 
-  const std::string tenant_;
   std::optional<guest_run> run_;
   std::optional<error> pending_error_;
   int attempts_ = 0;

@@ -288,6 +288,33 @@ TEST_F(agent_operations, a_command_is_killed_at_its_timeout) {
   EXPECT_NE(questions.at(questions.size() - 3).arguments.find("kill -KILL"), std::string::npos);
 }
 
+TEST_F(agent_operations, a_watched_command_reports_output_that_outlives_the_program) {
+  int probes = 0;
+  const auto is_held_open = [&](const agent_response& probe_started, int probe_exit_code) {
+    probes = 0;
+    const agent_sender guest = [&](const agent_request& q, const agent_handler& done) {
+      const bool is_probe = q.arguments.find("kill -0") != std::string::npos;
+      probes += is_probe ? 1 : 0;
+      if (is_probe) return done(probe_started);
+      if (q.arguments != R"({"pid":43})") return done(replies.at(q.command));
+      done(R"({"exited":true,"exitcode":)" + std::to_string(probe_exit_code) + "}");
+    };
+    pb::GuestExec order;
+    order.add_argv("start");
+    order.set_timeout_ms(300'000);
+    guest_command command{guest, order, guest_command::output::kept, now_ms};
+    command.watch_program(now_ms);
+    while (const auto at = command.deadline()) command.work(now_ms = std::max(now_ms, *at));
+    return command.is_held_open();
+  };
+  EXPECT_TRUE(is_held_open(R"({"pid":43})", 42));
+  EXPECT_EQ(probes, 1);
+  EXPECT_FALSE(is_held_open(R"({"pid":43})", 0)) << "the program is still running";
+  EXPECT_EQ(probes, 13) << "five probes in the first 33 s, then one every 30 s";
+  EXPECT_FALSE(is_held_open(tl::unexpected(make_error(errc::invalid_argument, "no /bin/sh")), 0));
+  EXPECT_EQ(probes, 1);
+}
+
 TEST_F(agent_operations, a_command_fails_unless_the_agent_reports_a_valid_exit_code) {
   for (const char* status : {R"({"exited":true})", R"({"exited":true,"exitcode":"0"})"}) {
     replies["guest-exec-status"] = status;

@@ -114,6 +114,20 @@ TEST(vm_exec, reports_an_unknown_outcome_on_errors_after_the_start) {
   EXPECT_EQ(asked, 17) << "should retry for 30 s";
 }
 
+TEST(vm_exec, notes_once_that_a_background_process_holds_the_output_open) {
+  task t(test::command("vm exec db start"), {}, 10'000);
+  (void)t.start({});
+  auto a = guest_answer(false);
+  const auto note = [&] {
+    const auto bytes = a.SerializeAsString();
+    return t.on_reply(std::as_bytes(std::span(bytes)), {}).note;
+  };
+  EXPECT_EQ(note(), "");
+  a.mutable_guest_output()->set_held_open(true);
+  EXPECT_THAT(note(), testing::HasSubstr("background processes"));
+  EXPECT_EQ(note(), "");
+}
+
 TEST(vm_copy, requires_exactly_one_side_in_a_vm_with_an_absolute_path) {
   for (const char* bad : {"a b", "db:/a web:/b", "a db:", "a db:tmp", "./db:/a b", "a d_b:/tmp"})
     EXPECT_EQ(run_with_node(std::string{"vm copy "} + bad, nullptr).failure.code,

@@ -1,0 +1,45 @@
+#include "runtime/cli/shell/guest_input.hpp"
+
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <utility>
+
+#include "messages/guest_limits.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
+
+namespace blixard::shell {
+
+tl::expected<void, error> read_guest_input(cli::invocation& inv, int fd) {
+  if (!inv.has("--stdin")) return {};
+  if (inv.has("--input"))
+    return tl::unexpected(make_error(errc::invalid_argument, "give --stdin or --input, not both"));
+  std::string input(guest_limits::input_bytes + 1, '\0');
+  std::size_t bytes = 0;
+  while (const auto n = ::read(fd, input.data() + bytes, input.size() - bytes)) {
+    if (n < 0 && errno != EINTR) return tl::unexpected(system_error("cannot read standard input"));
+    if (n > 0) bytes += static_cast<std::size_t>(n);
+    if (bytes > guest_limits::input_bytes)
+      return tl::unexpected(make_error(
+          errc::too_large, "standard input exceeds " + format_size(guest_limits::input_bytes),
+          "send it as a file with `vm copy`, and run sh -c 'COMMAND <FILE' instead"));
+  }
+  input.resize(bytes);
+  inv.flags.erase("--stdin");
+  inv.flags["--input"] = {std::move(input)};
+  return {};
+}
+
+std::string unread_input_note(const cli::invocation& inv, int fd) {
+  int unread_bytes = 0;
+  // A file that was partly read belongs to the surrounding script.
+  if (inv.spec->name() != "vm exec" || ::isatty(fd) == 1 || ::lseek(fd, 0, SEEK_CUR) > 0 ||
+      ::ioctl(fd, FIONREAD, &unread_bytes) != 0 || unread_bytes == 0)
+    return {};
+  return "standard input was not passed to the command; add --stdin to pass it, or </dev/null to "
+         "hide this note";
+}
+
+}  // namespace blixard::shell
