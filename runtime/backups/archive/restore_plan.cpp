@@ -4,6 +4,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/vm_job.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"
@@ -149,7 +150,7 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
     file.set_format("qcow2");
     // A copy under a new name gets new disk names, because the original VM may still exist.
     const bool is_nameless = f.disk.empty() || f.disk == firmware_disk_name;
-    file.set_disk(is_nameless || !has_new_name ? f.disk : f.disk + "-" + vm);
+    file.set_disk(is_nameless || !has_new_name ? f.disk : derived_name(f.disk, vm));
   }
   return out;
 }

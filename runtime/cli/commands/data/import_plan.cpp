@@ -8,6 +8,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/identity.hpp"
 #include "messages/limits.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -211,7 +212,7 @@ class import_planner {
   void import_disks() {
     for (int n = 0; const auto& disk : from_.disks) {
       auto& to = *out_.disks.add_disks();
-      if (++n > 1) to.set_name(spec_.name() + "-disk" + std::to_string(n));
+      if (++n > 1) to.set_name(derived_name(spec_.name(), "disk" + std::to_string(n)));
       const auto before = out_.files.size();
       add_files(disk, to);
       const auto files = out_.files.size() - before;

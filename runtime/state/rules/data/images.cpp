@@ -10,6 +10,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -47,13 +48,15 @@ const pb::Image* find_visible_image(const machine::tables& t, std::string_view n
   return image != nullptr && sees(caller, *image) ? image : nullptr;
 }
 
-std::string disk_of_clone(const pb::ImageFile& file, std::string_view vm) {
+std::string disk_of_clone(const command_context& w, const pb::ImageFile& file,
+                          std::string_view vm) {
+  if (w.level() >= derived_names_level) return derived_name(file.disk(), vm);
   return file.disk() + "-" + std::string{vm};
 }
 
 std::string disk_name(const command_context& w, const pb::Image& image, const pb::ImageFile& file,
                       const pb::VmSpec& vm) {
-  auto clone = disk_of_clone(file, vm.name());
+  auto clone = disk_of_clone(w, file, vm.name());
   if (!image.passing() || w.level() < restored_identity_level) return clone;
   const auto tenant = tenant_or_default(vm.tenant());
   const bool is_taken =
@@ -356,11 +359,12 @@ std::string image_commands::detached_disk_waiting_for(const pb::Image& image) co
 
 /// Returns the snapshot's file for a disk of the source VM or of a clone, or null. The first file
 /// is for the VM's own disk.
-const pb::ImageFile* file_for(const pb::Image& image, const pb::Vm& vm, const pb::Disk& disk) {
+const pb::ImageFile* file_for(const command_context& w, const pb::Image& image, const pb::Vm& vm,
+                              const pb::Disk& disk) {
   if (disk.name().empty()) return &image.files(0);
   const auto& files = image.files();
   const auto it = std::ranges::find_if(files, [&](const pb::ImageFile& f) {
-    return f.disk() == disk.name() || disk_of_clone(f, vm.spec().name()) == disk.name();
+    return f.disk() == disk.name() || disk_of_clone(w, f, vm.spec().name()) == disk.name();
   });
   return it == files.end() ? nullptr : &*it;
 }
@@ -381,7 +385,7 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
     return reject(label(image) + " is a CD, not a disk", {});
   if (!has_own_disk(vm)) return reject(vm_text + " has no disk of its own", {});
   for (const auto& disk : vm.disks()) {
-    const auto* file = file_for(image, vm, disk);
+    const auto* file = file_for(*this, image, vm, disk);
     if (file == nullptr && is_firmware(disk)) continue;  // it is recreated empty
     if (file == nullptr)
       return reject(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
@@ -445,7 +449,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
     disk.set_id(disk_id(request, i));
     disk.clear_copies();
     disk.clear_format();
-    const auto* file = file_for(*image, next, disk);
+    const auto* file = file_for(*this, *image, next, disk);
     set_base_image(disk, file != nullptr ? *file : pb::ImageFile::default_instance());
   }
   next.set_copies_generation(vm->copies_generation() + 1);

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include "runtime/base/text/derived_name.hpp"
+
 namespace blixard {
 namespace {
 
@@ -23,6 +25,21 @@ TEST(snapshot_name, only_the_canonical_form_is_accepted) {
   for (const char* wrong : {"", "before", "@", "db@", "@before", "db@a@b", "a/b/db@x", "/db@x",
                             "db@a/b", "Db@x", "default/db@x"})
     EXPECT_FALSE(snapshot_name::parse(wrong)) << wrong;
+}
+
+TEST(derived_name, is_always_a_valid_name_and_stays_distinct) {
+  EXPECT_EQ(derived_name("data", "web"), "data-web");
+  const std::string longest(63, 'a');
+  EXPECT_EQ(derived_name(longest.substr(2), "b"), longest.substr(2) + "-b");
+  const auto other = longest.substr(1) + "b";
+  for (const auto& [a, b] :
+       {std::pair{derived_name(longest, "disk2"), derived_name(other, "disk2")},
+        std::pair{derived_name("data", longest), derived_name("data", other)}}) {
+    EXPECT_TRUE(is_dns_label(a)) << a;
+    EXPECT_NE(a, b);
+  }
+  EXPECT_TRUE(derived_name(longest, "disk2").ends_with("-disk2"));
+  EXPECT_TRUE(derived_name("data", longest).starts_with("data-aaa"));
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/state/core/level.hpp"
 #include "tests/unit/state/helpers.hpp"
 
@@ -225,7 +226,14 @@ TEST_F(images, a_clone_gets_one_disk_per_disk_in_the_image) {
 
   auto spec = fixture::spec_of(std::string(59, 'x'));
   spec.set_image("both");
-  EXPECT_THAT(f.create(spec).message(), HasSubstr("data-xxx")) << "too long for a name";
+  const auto long_named = f.create(spec);
+  if (testing::tested_level() >= derived_names_level) {
+    ASSERT_EQ(code_of(long_named), errc::ok) << long_named.message();
+    EXPECT_EQ(long_named.vm().disks(1).name().size(), 63U);
+    EXPECT_EQ(code_of(restore(spec.name(), "both")), errc::ok);
+  } else {
+    EXPECT_THAT(long_named.message(), HasSubstr("data-xxx")) << "too long for a name";
+  }
   f.act("web", pb::VM_DELETE);
   pb::Command disk;
   disk.mutable_disk_create()->set_name("data-web");
