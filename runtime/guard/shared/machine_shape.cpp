@@ -133,6 +133,7 @@ class shape_query : public std::enable_shared_from_this<shape_query> {
 std::string encode(const machine_shape& shape) {
   json out = shape;
   out[detached_cards_key] = shape.detached_cards;
+  out["offers_s3"] = shape.offers_s3;
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -147,6 +148,7 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
     const auto all = json::parse(text);
     s = all.get<machine_shape>();
     all.at(detached_cards_key).get_to(s.detached_cards);
+    s.offers_s3 = all.value("offers_s3", true);
   } catch (const json::exception& e) {
     return malformed(e.what());
   }

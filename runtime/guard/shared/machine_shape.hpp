@@ -77,6 +77,7 @@ struct machine_shape {
   bool copied = false;
   bool user_network = false;
   bool tpm = false;
+  bool offers_s3 = false;  // true in the shapes of earlier releases, which lack the key
   windows_machine windows;
   std::vector<qemu_link> links;
   std::vector<std::string> detached_cards;

@@ -60,11 +60,10 @@ void add_uefi(std::vector<std::string>& argv, const qemu_request& r) {
        "driver=raw,node-name=uefi-variables,offset=0,size=" + std::to_string(uefi_flash_bytes) +
            ",file=" + firmware_node,
        "-machine", "pflash0=uefi-code,pflash1=uefi-variables"});
-  // Only the firmware may write the keys. It cannot protect them during S3 sleep, so disable that.
+  // Only the firmware may write the keys.
   if (r.secure_boot)
     argv.insert(argv.end(),
-                {"-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on",
-                 "-global", "ICH9-LPC.disable_s3=1"});
+                {"-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on"});
 }
 
 }  // namespace blixard::vm

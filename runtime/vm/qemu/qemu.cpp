@@ -377,6 +377,10 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   // Linux reports a panic through pvpanic. QEMU then exits, and the restart policy applies. The
   // device is on the ISA bus, so it does not affect PCI addresses.
   if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});
+  // Guests often fail to wake from S3, and then cannot be shut down, migrated or suspended. With
+  // secure boot, the firmware could not protect its keys during S3.
+  if (!microvm && (!r.offers_s3 || r.secure_boot))
+    argv.insert(argv.end(), {"-global", "ICH9-LPC.disable_s3=1"});
   if (r.screen && !microvm) add_screen(argv);
   add_tpm(argv, r);
   add_windows(argv, r);

@@ -84,6 +84,8 @@ struct qemu_request {
   std::vector<std::string> disk_ports;
   bool user_network = false;  // adds the port-forwarding NIC even if `ports` is empty
   bool maps_ram = false;      // guest RAM is a private mapping of the file on ram_fd
+  /// The guest is offered ACPI S3 (suspend to RAM). Only guests that an earlier release booted are.
+  bool offers_s3 = false;
 };
 
 /// Returns the most memory, including hot-plugged memory, that a q35 can address with these bits.

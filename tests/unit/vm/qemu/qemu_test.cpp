@@ -88,8 +88,22 @@ TEST(qemu_argv, builds_the_complete_command_line_for_the_default_guest) {
       "-device",
       "virtio-balloon-pci,id=balloon",
       "-device",
-      "pvpanic"};
+      "pvpanic",
+      "-global",
+      "ICH9-LPC.disable_s3=1"};
   EXPECT_EQ(*argv, expected);
+}
+
+TEST(qemu_argv, a_guest_that_was_booted_with_s3_keeps_it_when_its_memory_is_resumed) {
+  const auto resumes_without_s3 = [](const std::string& shape) {
+    auto r = request();
+    EXPECT_TRUE(apply_shape(r, decode_shape(shape).value()));
+    return has(qemu_argv(r).value(), "ICH9-LPC.disable_s3=1");
+  };
+  auto shape = encode(shape_of(request()));
+  EXPECT_TRUE(resumes_without_s3(shape));
+  const std::string key = R"("offers_s3":false,)";  // earlier releases do not write it
+  EXPECT_FALSE(resumes_without_s3(shape.erase(shape.find(key), key.size())));
 }
 
 TEST(qemu_argv, a_microvm_without_a_free_slot_starts_without_the_balloon) {
