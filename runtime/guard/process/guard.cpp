@@ -50,6 +50,7 @@ constexpr int listen_fd = 3;
 constexpr int lock_fd = 4;  // followed by the locks of replicated disks
 constexpr std::uint64_t orphan_deadline_ms = 5000;
 constexpr std::uint64_t signal_grace_ms = 200;  // between the signals to a VM and to its guard
+constexpr int stalled_presses_max = 3;          // 10 s, as for a stop by the node
 constexpr console_limits error_limits{.file_bytes = 64 * limits::KiB, .files = 2};
 
 constexpr std::size_t last_lines = 100;  // console lines searched for a kernel panic
@@ -488,6 +489,7 @@ void guard::request_shutdown() {
   }
   shutdown_requested_ = true;
   if (monitor_) {
+    if (state_.stopping) kill_if_stalled();
     monitor_->press_power_button();
     // A booting guest ignores the button, so press it repeatedly.
     next_shutdown_request_ms_ =
@@ -501,6 +503,19 @@ void guard::request_shutdown() {
   ::kill(group, SIGTERM);
   ::kill(group, SIGCONT);  // a stopped process would not handle SIGTERM
   next_shutdown_request_ms_ = UINT64_MAX;
+}
+
+/// Kills a guest that a disk error keeps paused although each press of the button resumes it.
+void guard::kill_if_stalled() {
+  monitor_->execute_qmp("query-status", {}, -1, [this](const auto& answer) {
+    const bool is_stalled =
+        answer && meaning_of(json_text(*answer, "status")).state == run_state::stalled;
+    stalled_presses_ = is_stalled ? stalled_presses_ + 1 : 0;
+    if (stalled_presses_ < stalled_presses_max) return;
+    kill_vm(
+        ended_by::command,
+        "killed, because a full disk or a disk error kept it from shutting down; " + stop_cause_);
+  });
 }
 
 /// Starts suspending the guest if it is configured for that. Returns false if the guest must be

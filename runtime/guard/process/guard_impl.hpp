@@ -66,6 +66,7 @@ class guard {
   void begin_stop(int signal);
   void await_signal();
   void request_shutdown();
+  void kill_if_stalled();
   [[nodiscard]] bool suspends_with_host();
   void tick_saver();
   void tick_tpm();
@@ -127,9 +128,10 @@ class guard {
   std::uint64_t stop_deadline_ms_ = 0;  // while state_.stopping; on the now_ms() clock
   std::uint64_t next_shutdown_request_ms_ = 0;
   std::string stop_cause_;
-  std::string published_;              // the last published state
-  bool frozen_ = false;                // the VM is frozen; state_.frozen is set slightly earlier
-  std::uint64_t frozen_ms_ = 0;        // when the freeze began
+  int stalled_presses_ = 0;      // consecutive presses of the button that found the guest stalled
+  std::string published_;        // the last published state
+  bool frozen_ = false;          // the VM is frozen; state_.frozen is set slightly earlier
+  std::uint64_t frozen_ms_ = 0;  // when the freeze began
   std::uint64_t frozen_total_ms_ = 0;  // total time frozen; excluded from guest_ms()
   bool term_pending_ = false;          // send SIGTERM to a process VM after the thaw
   bool child_exited_ = false;

@@ -212,7 +212,7 @@ void qemu_hook::on_qmp_event(const qmp_message& m) {
   // Wait for the guard to report whether it caused this pause.
   if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + pause_ms;
   if (m.name == "RESUME")
-    status_ms_ = vm_.now_ms + (vm_.lifecycle_state.now() == condition::stalled ? settle_ms : 0);
+    status_ms_ = vm_.now_ms + (vm_.lifecycle_state.is_stalled() ? settle_ms : 0);
   if (m.name == "WATCHDOG") vm_.watchdog_ms = std::max(vm_.now_ms, vm_.watchdog_ms + 1);
   if (m.name == "RESET")
     for (auto* hook : vm_.hooks) hook->on_reboot();
@@ -291,7 +291,7 @@ void qemu_hook::send_control(control what) {
       [this, what, failed](const qmp_client::answer& a) {
         if (a) {
           if (what == control::pause) vm_.lifecycle_state.paused(vm_.now_ms);
-          if (what == control::resume && vm_.lifecycle_state.now() != condition::stalled)
+          if (what == control::resume && !vm_.lifecycle_state.is_stalled())
             vm_.lifecycle_state.resumed(vm_.now_ms);
           return;
         }

@@ -100,6 +100,10 @@ void lifecycle::paused(std::uint64_t now_ms) {
 }
 
 void lifecycle::resumed(std::uint64_t now_ms) {
+  if (condition_ == condition::stopping && !killed_ && stall_) {
+    stall_.reset();
+    why_ = make_reason(pb::Why::ASKED_TO_STOP, {stop_timeout_ms()});
+  }
   if (!is_up() || condition_ == condition::running) return;
   enter(condition::running);
   pause_pending_ = false;
@@ -109,6 +113,7 @@ void lifecycle::resumed(std::uint64_t now_ms) {
 }
 
 void lifecycle::stalled(const std::string& what, std::uint64_t now_ms) {
+  if (condition_ == condition::stopping && !killed_) return stall_stop(what, now_ms);
   if (!is_up()) return;
   // If the user paused the VM, do not report the disk error until the VM should resume.
   if (desired_ && desired_->state == want::paused) return paused(now_ms);
@@ -147,6 +152,8 @@ void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
   if (before == condition::stopping && stop_failure_.code() == pb::Why::NOTHING) {
     failures_ = 0;
     why_ = stop_timed_out_ ? make_reason(pb::Why::NOT_STOPPED, {stop_timeout_ms()}) : pb::Why{};
+    if (stop_timed_out_ && stall_)
+      why_ = verbatim_reason("killed, because the guest could not shut down: " + stall_->what);
   } else if (before == condition::stopping) {
     fail(with_tail(std::exchange(stop_failure_, {}), info.tail), false, now_ms);
   } else {
@@ -354,16 +361,33 @@ void lifecycle::begin_stop(action how, std::uint64_t now_ms) {
   stop_timed_out_ = false;
   stop_by_ms_ = now_ms + (killed_ ? limits_.kill_again_ms : stop_timeout_ms());
   deadline_ = killed_ ? stop_by_ms_ : std::min(stop_by_ms_, now_ms + limits_.press_every_ms);
+  const bool was_stalled = condition_ == condition::stalled;
+  const auto cause = why_.said();
   enter(condition::stopping);
   why_ = killed_ ? pb::Why{} : make_reason(pb::Why::ASKED_TO_STOP, {stop_timeout_ms()});
+  stall_.reset();
+  if (was_stalled && !killed_) stall_stop(cause, now_ms);
+}
+
+/// Announces that the stop will not wait long for a guest that an error keeps paused.
+void lifecycle::stall_stop(const std::string& what, std::uint64_t now_ms) {
+  stall_ = stall{what, stall_ ? stall_->since_ms : now_ms};
+  deadline_ = std::min(*deadline_, kill_at_ms());
+  why_ = verbatim_reason("the guest cannot shut down, and is killed within " +
+                         std::to_string(limits_.stalled_stop_ms / 1000) +
+                         " s unless it can continue: " + what);
+}
+
+std::uint64_t lifecycle::kill_at_ms() const {
+  return stall_ ? std::min(stop_by_ms_, stall_->since_ms + limits_.stalled_stop_ms) : stop_by_ms_;
 }
 
 bool lifecycle::step_stopping(std::uint64_t now_ms) {
   const bool hurry = !killed_ && (desired_->force || wants_removal());
   if (!hurry && now_ms < *deadline_) return false;
-  if (!hurry && !killed_ && now_ms < stop_by_ms_) {
+  if (!hurry && !killed_ && now_ms < kill_at_ms()) {
     act(action::repeat_power_down);
-    deadline_ = std::min(stop_by_ms_, now_ms + limits_.press_every_ms);
+    deadline_ = std::min(kill_at_ms(), now_ms + limits_.press_every_ms);
     return false;
   }
   stop_timed_out_ = stop_timed_out_ || (!killed_ && !hurry);

@@ -91,6 +91,8 @@ struct lifecycle_limits {
   std::uint64_t boot_deadline_ms = 120'000;
   std::uint64_t press_every_ms = 5'000;
   std::uint64_t resume_every_ms = 5'000;
+  /// How long a stop waits for a guest that an error keeps paused.
+  std::uint64_t stalled_stop_ms = 10'000;
   /// Restart delay after a host shutdown signal; the node process exits within it.
   std::uint64_t host_stop_ms = 10'000;
   std::uint64_t waits_for_ms = 300'000;  // longest wait for the VMs that must start first
@@ -137,6 +139,7 @@ class lifecycle {
   void paused(std::uint64_t now_ms);
   void resumed(std::uint64_t now_ms);
   /// Reports that the guest cannot continue for now, for example because the host's disk is full.
+  /// Such a guest cannot shut down, so a stop kills it unless it soon continues.
   void stalled(const std::string& what, std::uint64_t now_ms);
   /// Reports that the VM is permanently stuck. It is killed, which counts as a failure.
   void broken(const std::string& what, std::uint64_t now_ms);
@@ -159,6 +162,10 @@ class lifecycle {
   [[nodiscard]] std::vector<action> take_actions();
 
   [[nodiscard]] condition now() const noexcept { return condition_; }
+  /// Returns true while an error keeps the guest paused, also during a stop.
+  [[nodiscard]] bool is_stalled() const noexcept {
+    return condition_ == condition::stalled || (condition_ == condition::stopping && stall_);
+  }
   [[nodiscard]] bool has_desired_state() const noexcept { return desired_.has_value(); }
   [[nodiscard]] const desired_state& desired() const { return *desired_; }
   [[nodiscard]] const describe::reason& why() const noexcept { return why_; }
@@ -180,6 +187,8 @@ class lifecycle {
   bool step_stopping(std::uint64_t now_ms);
   bool step_ended();
   void begin_stop(action how, std::uint64_t now_ms);
+  void stall_stop(const std::string& what, std::uint64_t now_ms);
+  [[nodiscard]] std::uint64_t kill_at_ms() const;
   void enter(condition c) { condition_ = c; }
   void act(action a) { actions_.push_back(a); }
   void ended(const exit_info& info, std::uint64_t now_ms);
@@ -212,6 +221,11 @@ class lifecycle {
   bool pause_pending_ = false;     // a pause or resume is in progress or was rejected
   describe::reason stop_failure_;  // while stopping: the failure that caused the stop
   std::uint64_t stop_by_ms_ = 0;   // while stopping: when to kill the VM
+  struct stall {
+    std::string what;
+    std::uint64_t since_ms = 0;
+  };
+  std::optional<stall> stall_;  // while stopping: the error that keeps the guest paused
   describe::reason why_;
   std::uint32_t failures_ = 0;  // consecutive failures
   std::uint64_t honoured_restarts_ = 0;

@@ -268,6 +268,39 @@ TEST_F(vm_lifecycle, resuming_a_stalled_guest_is_retried_every_few_seconds) {
   EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
 }
 
+TEST_F(vm_lifecycle, a_stop_announces_that_it_kills_a_stalled_guest_and_does_so_soon) {
+  bring_up();
+  lifecycle_.stalled("host disk full", 500);
+  lifecycle_.set_desired(next_desired(want::stopped), 1'000);
+  EXPECT_EQ(lifecycle_.take_actions(), (actions{action::resume, action::power_down}));
+  EXPECT_EQ(lifecycle_.reason(),
+            "the guest cannot shut down, and is killed within 10 s unless it can continue: host "
+            "disk full");
+  lifecycle_.tick(6'000);
+  lifecycle_.stalled("host disk full", 6'100);
+  lifecycle_.tick(10'999);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::repeat_power_down});
+  lifecycle_.tick(11'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+  lifecycle_.exited({ended_by::command, "killed", "", false}, 11'010);
+  EXPECT_EQ(lifecycle_.reason(), "killed, because the guest could not shut down: host disk full");
+  EXPECT_EQ(lifecycle_.crashes(), 0U);
+}
+
+TEST_F(vm_lifecycle, a_guest_that_continues_after_a_stall_gets_its_whole_stop_timeout) {
+  bring_up();
+  lifecycle_.set_desired(next_desired(want::stopped), 1'000);
+  lifecycle_.stalled("disk error", 2'000);
+  EXPECT_TRUE(lifecycle_.is_stalled());
+  lifecycle_.resumed(7'000);
+  EXPECT_EQ(lifecycle_.reason(), "asked to shut down; it will be killed after 20 s");
+  drop_actions();
+  lifecycle_.tick(20'999);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::repeat_power_down});
+  lifecycle_.tick(21'000);
+  EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
+}
+
 TEST_F(vm_lifecycle, a_guest_that_cannot_continue_is_killed_and_counts_as_a_failure) {
   bring_up();
   lifecycle_.broken("QEMU cannot go on", 1'000);
