@@ -51,6 +51,13 @@ std::string id_text(std::uint64_t id) {
   return hex_encode(bytes);
 }
 
+/// Returns true if a snapshot that failed in this attempt may succeed in the next. A supervisor
+/// asks for a retry if the VM is unknown, which is the case briefly after the VM has arrived.
+bool is_worth_retrying(const error& e, int attempt) {
+  if (!may_work_later(e.code)) return e.retry_after_ms != 0 && attempt < 3;
+  return e.code != errc::unsupported && attempt < attempts_max;
+}
+
 bool is_url(const std::string& text) {
   return text.starts_with("http://") || text.starts_with("https://");
 }
@@ -391,10 +398,7 @@ tl::expected<vm::snapshot_info, error> jobs::request_snapshot(job& j,
       return tl::unexpected(cancellation_error(j));
     }
     auto info = taken.get();
-    const bool again = !info && may_work_later(info.error().code) &&
-                       info.error().code != errc::unsupported && i < attempts_max &&
-                       should_continue(j);
-    if (!again) return info;
+    if (info || !is_worth_retrying(info.error(), i) || !should_continue(j)) return info;
     std::this_thread::sleep_for(retry_delay);
   }
 }

@@ -351,8 +351,10 @@ void supervisor::impl::report_host_stop(std::uint64_t now_ms) {
 void supervisor::impl::take_snapshot(snapshot_request order, std::uint64_t now_ms) {
   for (auto& [id, entry] : entries_)
     if (entry->has_name(order.tenant, order.vm)) return entry->snapshot(std::move(order), now_ms);
-  order.done(tl::unexpected(make_error(errc::invalid_state, "the VM is not on this node",
-                                       "it may be migrating: try again")));
+  auto why = make_error(errc::invalid_state, "the VM is not on this node",
+                        "it may have been migrated or deleted: see `vm list`");
+  why.retry_after_ms = guest_limits::ask_again_ms;  // the VM may have just been placed here
+  order.done(tl::unexpected(std::move(why)));
 }
 
 void supervisor::impl::handle_guest_request(std::uint64_t id, guest_request request,

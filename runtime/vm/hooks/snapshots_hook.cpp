@@ -23,7 +23,7 @@ void snapshots_hook::handle_request(snapshot_request order, const std::string& b
   if (!vm_.wanted) return reject(errc::invalid_state, "has no disk of its own");
   if (const auto kind = check_disks_support_snapshots(*vm_.wanted); !kind)
     return fail(kind.error());
-  if (is_in_progress())
+  if (is_in_progress() || holds_disks())
     return reject(errc::overloaded, "already has a snapshot in progress",
                   "try again when it has finished");
   if (vm_.is_up() && !qemu_.is_ready())
@@ -32,6 +32,9 @@ void snapshots_hook::handle_request(snapshot_request order, const std::string& b
   if (vm_.is_up() && waits_for_replica())
     return reject(errc::unavailable, "is waiting for a node that has a replica of its disk",
                   "try again in a moment");
+  if (vm_.lifecycle_state.now() == condition::stalled)
+    return reject(errc::invalid_state, "is paused: " + vm_.lifecycle_state.reason(),
+                  "fix the cause, or run `vm stop " + vm_.files.name + "` first");
   if (!busy.empty()) return reject(errc::unavailable, busy, "try again in a moment");
   if (order.memory) {
     if (const auto possible = memory_.check(); !possible) return fail(possible.error());
@@ -89,10 +92,14 @@ std::vector<snapshot_disk> snapshots_hook::disks_to_snapshot() const {
 /// starts on another node meanwhile.
 tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_info& of) const {
   auto all = std::make_shared<std::vector<unique_fd>>();
-  auto own = take_lock(vm_.path(name_of::lock));
-  if (!own)
-    return tl::unexpected(
-        make_error(errc::unavailable, "is starting or stopping", "try again in a moment"));
+  const auto failure = [](const error& e, const char* if_held) {
+    return tl::unexpected(e.code == errc::conflict
+                              ? make_error(errc::unavailable, if_held, "try again in a moment")
+                              : make_error(e.code, "cannot be locked: " + e.message, e.hint));
+  };
+  // A VM that was migrated while stopped has no directory on this node yet.
+  auto own = vm_.environment.store().open_directory(vm_.files);
+  if (!own) return failure(own.error(), "is starting or stopping");
   all->push_back(std::move(*own));
   for (auto& disk : of.disks) {
     const auto directory = disk.file.substr(0, disk.file.rfind('/'));
@@ -100,9 +107,7 @@ tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_i
     // A disk that is not in disks/ yet is protected by the VM's lock.
     if (!disk.file.starts_with(directory)) continue;
     auto writer = take_lock(directory + "/lock");
-    if (!writer)
-      return tl::unexpected(
-          make_error(errc::unavailable, "has its disk in use", "try again in a moment"));
+    if (!writer) return failure(writer.error(), "has its disk in use");
     all->push_back(std::move(*writer));
   }
   return all;
