@@ -313,7 +313,8 @@ std::string disk_sentence(const text_context& v, const reason& why) {
     case reason::IS_TO_GIVE_DISK:
       return "detaching " + disk_text(why);
     case reason::DISK_GROWS:
-      return disk_text(why) + " grows to " + size_text(number_of(why, 0)) + " at the next start";
+      return disk_text(why) + " grows to " + size_text(number_of(why, 0)) +
+             (number_of(why, 1) == 0 ? " at the next start" : "");  // otherwise immediately
     case reason::GETS_NO_DISK:
       return "a pending disk attachment was cancelled: attach the disk again";
     case reason::COPY_SKIPPED:

@@ -70,6 +70,8 @@ void vm_start::start_guard(const std::vector<unique_fd>& disk_locks) {
   auto lock = store.open_directory(vm_.files);
   if (!lock) return fail(lock.error(), lock.error().code == errc::not_found);
   if (!prepare_plan()) return;
+  if (vm_.is_qemu() && !suspension_.resumes())
+    if (auto grown = vm_.grow_disks({}); !grown) return fail(grown.error(), false);
   for (auto* hook : vm_.hooks) hook->on_start();
   // Store the image format before QEMU opens a disk, so that the next start does not probe it
   // again.

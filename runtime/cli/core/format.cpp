@@ -122,6 +122,7 @@ disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view
                .image = d.image()};
   if (row.name.empty() && row.image.empty()) row.name = row.vm;
   row.leaving = d.leaving();
+  row.guest_bytes = d.guest_bytes();
   for (const auto& c : d.copies()) row.replicas.push_back(shown_replica(c));
   return row;
 }

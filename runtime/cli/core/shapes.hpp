@@ -54,8 +54,9 @@ struct disk_row {
   bool disk = true;
   bool is_leftover = false;  // true for a leftover
   std::vector<replica> replicas;
-  std::string waits_for;  // the running VM to which the disk is being attached
-  bool leaving = false;   // the disk is being detached from its running VM
+  std::string waits_for;          // the running VM to which the disk is being attached
+  bool leaving = false;           // the disk is being detached from its running VM
+  std::uint64_t guest_bytes = 0;  // pb::Disk.guest_bytes
 };
 struct disk_items {
   std::vector<disk_row> rows;

@@ -118,6 +118,10 @@ void emit_observation(pb::Vm& vm, const moment& now, reason why) {
 }
 
 void enter_phase(pb::Vm& vm, const moment& now, pb::Phase phase) {
+  const bool has_no_guest = phase == pb::PHASE_STOPPED || phase == pb::PHASE_PENDING ||
+                            phase == pb::PHASE_FAILED || phase == pb::PHASE_DELETING;
+  if (has_no_guest && !vm.has_suspension())  // the next guest gets the full sizes
+    for (auto& disk : *vm.mutable_disks()) disk.clear_guest_bytes();
   if (vm.phase() == phase && vm.phase_ms() != 0) return;
   vm.set_phase(phase);
   vm.set_phase_ms(now.time_ms);

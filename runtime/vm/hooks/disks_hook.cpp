@@ -130,7 +130,9 @@ void disks_hook::claim() {
   }
   // A claim may have to wait for another node's last write.
   if (!enter_step_if_due(step::claim, claim_timeout_ms)) return;
-  if (auto opened = vm_.environment.store().open_attached(vm_.files); !opened) {
+  const auto opened = vm_.environment.store().open_attached(vm_.files).and_then(
+      [&](const auto&) { return vm_.grow_disks(vm_.state.disks); });
+  if (!opened) {
     reason_ = opened.error().message;
     retry_ms_ = vm_.now_ms + soon_ms;  // retry soon, because the guest is paused
     return;
@@ -195,27 +197,29 @@ disk_set disks_hook::list_disks(bool with_locks) const {
   return all;
 }
 
-/// Grows the disks to their desired sizes. Only unreplicated disks can grow while the VM runs.
-void disks_hook::grow() {
-  if (!qemu_.is_ready()) return;
-  if (contains(vm_.state.disks, vm_.files.own_disk))
-    grow(vm_.files.own_disk, "scratch", vm_.wanted->spec().disk_bytes());
-  for (const auto& disk : vm_.files.attached) grow(disk.id, node_of_disk(disk.id), disk.bytes);
+/// Returns the size that the guest sees, which is always the size of the disk's file.
+std::uint64_t disks_hook::size_in_guest(const attached_disk& disk) const {
+  std::error_code unknown;
+  const auto bytes = std::filesystem::file_size(vm_.directory_of_disk(disk.id) + "/data", unknown);
+  return unknown ? disk.bytes : bytes;
 }
 
-void disks_hook::grow(const std::string& disk, const std::string& node, std::uint64_t bytes) {
-  const auto file = vm_.directory_of_disk(disk) + "/data";
-  std::error_code failed;
-  if (bytes == 0 || std::filesystem::file_size(file, failed) >= bytes || failed) return;
-  std::filesystem::resize_file(file, bytes, failed);
-  if (failed) {
-    reason_ = "cannot grow " + file + ": " + failed.message();
-    return;
+/// Has QEMU grow the disks, one at a time. Only unreplicated disks can grow while the VM runs.
+void disks_hook::grow() {
+  if (!qemu_.is_ready() || is_growing_) return;
+  for (const auto& disk : vm_.sized_disks()) {
+    if (size_in_guest(disk) >= disk.bytes || refused_bytes_[disk.id] == disk.bytes) continue;
+    is_growing_ = true;
+    const auto node = disk.name.empty() ? "scratch" : node_of_disk(disk.id);
+    return qemu_.execute(
+        "block_resize", nlohmann::json{{"node-name", node}, {"size", disk.bytes}}.dump(),
+        [this, disk](const qmp_client::answer& a) {
+          is_growing_ = false;
+          if (a || a.error().code == errc::connection_lost) return;
+          refused_bytes_[disk.id] = disk.bytes;
+          vm_.log("warn", "cannot grow disk " + disk.id + ": " + a.error().message);
+        });
   }
-  qemu_.execute("block_resize", nlohmann::json{{"node-name", node}, {"size", bytes}}.dump(),
-                [this](const qmp_client::answer& a) {
-                  if (!a) vm_.log("warn", "block_resize: " + a.error().message);
-                });
 }
 
 std::optional<std::uint64_t> disks_hook::deadline() const {
@@ -225,6 +229,13 @@ std::optional<std::uint64_t> disks_hook::deadline() const {
 void disks_hook::add_to_report(pb::VmReport_One& report) const {
   report.set_disks_reason(clean_line(reason_));
   if (vm_.state.can_hotplug) report.set_disks(static_cast<std::uint32_t>(vm_.state.disks.size()));
+  if (!vm_.wanted || !vm_.is_qemu() || vm_.state.pid == 0 || is_growing_) return;
+  for (const auto& disk : vm_.sized_disks()) {
+    auto& size = *report.add_disk_sizes();
+    size.set_name(disk.name);
+    size.set_bytes(disk.bytes);
+    size.set_guest_bytes(size_in_guest(disk));
+  }
 }
 
 }  // namespace blixard::vm

@@ -1,4 +1,4 @@
-// Attaches and detaches disks while the VM is running (hot-plug).
+// Attaches, detaches and grows disks while the VM is running (hot-plug).
 //
 //   1. to detach, the guard unplugs the disk and the guest releases it
 //   2. the guard pauses the guest and closes its disks
@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -31,6 +32,7 @@ class disks_hook final : public vm_hook {
   /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.
   void on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks);
 
+  void on_start() override { refused_bytes_.clear(); }
   void reconcile() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
   void add_to_report(pb::VmReport_One& report) const override;
@@ -47,7 +49,7 @@ class disks_hook final : public vm_hook {
   void send_disks(const std::vector<unique_fd>& locks);
   [[nodiscard]] disk_set list_disks(bool with_locks) const;
   void grow();
-  void grow(const std::string& disk, const std::string& node, std::uint64_t bytes);
+  [[nodiscard]] std::uint64_t size_in_guest(const attached_disk& disk) const;
 
   guard_hook& guard_;
   qemu_hook& qemu_;
@@ -57,6 +59,9 @@ class disks_hook final : public vm_hook {
   std::uint32_t failed_attempts_ = 0;     // how often QEMU has rejected the disks
   std::vector<std::string> claimed_for_;  // disks of the last claim
   std::string reason_;                    // why the VM does not have its desired disks
+  bool is_growing_ = false;               // a `block_resize` has not been answered yet
+  /// By disk id, the size that QEMU has refused in this run. The disk grows at the next start.
+  std::map<std::string, std::uint64_t> refused_bytes_;
 };
 
 }  // namespace blixard::vm

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard::vm {
@@ -73,6 +74,20 @@ guest_identity vm_common::identity() const {
   if (plan.has_user_mode_nics)
     for (auto& link : out.links) link.address6.clear();
   return out;
+}
+
+std::vector<attached_disk> vm_common::sized_disks() const {
+  auto all = files.attached;
+  if (const auto bytes = wanted->spec().disk_bytes(); bytes != 0)
+    all.insert(all.begin(), {.id = files.own_disk, .name = {}, .bytes = bytes});
+  return all;
+}
+
+tl::expected<void, error> vm_common::grow_disks(const std::vector<std::string>& in_guest) const {
+  for (const auto& disk : sized_disks())
+    if (std::ranges::find(in_guest, disk.id) == in_guest.end())
+      if (auto grown = environment.store().grow(disk.id, disk.bytes); !grown) return grown;
+  return {};
 }
 
 void vm_common::save_plan() const {

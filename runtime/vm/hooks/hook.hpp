@@ -57,6 +57,12 @@ struct vm_common {
   [[nodiscard]] launch_context context() const;
   /// Returns the host name and the addresses that the guest should have.
   [[nodiscard]] guest_identity identity() const;
+  /// Returns the VM's managed disks with their desired sizes. The VM's own disk has no name.
+  [[nodiscard]] std::vector<attached_disk> sized_disks() const;
+  /// Grows the files of all disks except `in_guest` to their desired sizes. Errors: those of
+  /// vm_store::grow().
+  [[nodiscard]] tl::expected<void, error> grow_disks(
+      const std::vector<std::string>& in_guest) const;
   /// Writes `plan` to disk, for a later supervisor that adopts this VM.
   void save_plan() const;
   void log(const char* level, const std::string& text) const {

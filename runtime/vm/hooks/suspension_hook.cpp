@@ -77,12 +77,6 @@ std::string suspension_hook::start_blocker() {
 
 tl::expected<launch_plan, error> suspension_hook::plan_to_resume(launch_context context) {
   context.incoming = &(*file_)->machine;
-  // Do not grow disks on resume; they grow at the next boot.
-  auto& store = vm_.environment.store();
-  auto unresized = vm_.files;
-  for (auto& disk : unresized.attached) disk.bytes = 0;
-  context.scratch_disk = [&](std::uint64_t /*bytes*/) { return store.open_disk(unresized, 0); };
-  context.attached_disks = [&] { return store.open_attached(unresized); };
   auto plan = make_plan(*vm_.wanted, context);
   if (!plan) {
     refuse(plan.error().message);

@@ -371,11 +371,16 @@ tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std:
   if (!disk && !other)
     if (auto taken = install_created_disk(files, files.own_disk, path); !taken)
       return tl::unexpected(taken.error());
-  if (auto made = make_disk(path, bytes); !made) return tl::unexpected(made.error());
+  if (!disk || disk->st_size == 0)
+    if (auto made = make_disk(path, bytes); !made) return tl::unexpected(made.error());
   if (!other) (void)::link(path.c_str(), second.c_str());
   if (!disk)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
   return path;
+}
+
+tl::expected<void, error> vm_store::grow(const std::string& disk, std::uint64_t bytes) const {
+  return make_disk(data_dir_ + "/disks/" + disk + "/" + data_name, bytes);
 }
 
 std::vector<disk_base> vm_store::disks_to_create(const vm_files& files) const {
@@ -412,13 +417,15 @@ tl::expected<std::string, error> vm_store::open_attached_disk(const vm_files& fi
                                                               const attached_disk& disk) const {
   const std::string directory = data_dir_ + "/disks/" + disk.id;
   const std::string path = directory + "/" + data_name;
-  const bool is_here = stat_of(path).has_value();
+  const auto file = stat_of(path);
+  const bool is_here = file.has_value();
   if (!is_here && disk.written) return tl::unexpected(disk_lost_error(files, path));
   if (auto made = make_disk_directory(directory, files); !made) return tl::unexpected(made.error());
   if (!is_here)
     if (auto taken = install_created_disk(files, disk.id, path); !taken)
       return tl::unexpected(taken.error());
-  if (auto made = make_disk(path, disk.bytes); !made) return tl::unexpected(made.error());
+  if (!is_here || file->st_size == 0)
+    if (auto made = make_disk(path, disk.bytes); !made) return tl::unexpected(made.error());
   if (!is_here)
     if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
   return path;

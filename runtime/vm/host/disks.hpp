@@ -159,12 +159,16 @@ class vm_store {
   /// Records the VM as the owner of the files that the first release left. Errors: those of
   /// system_error.
   [[nodiscard]] tl::expected<void, error> adopt(const vm_files& files);
-  /// Returns the path of the VM's own disk, after creating it or growing it to `bytes` if
-  /// necessary. Precondition: open_directory() was called. Errors: those of system_error.
+  /// Returns the path of the VM's own disk, after creating it with `bytes` if necessary.
+  /// Precondition: open_directory() was called. Errors: those of system_error.
   [[nodiscard]] tl::expected<std::string, error> open_disk(const vm_files& files,
                                                            std::uint64_t bytes);
   /// Like open_disk(), for the attached disks.
   [[nodiscard]] tl::expected<std::vector<qemu_disk>, error> open_attached(const vm_files& files);
+  /// Grows the file of an opened disk to at least `bytes`. No guest may have the disk, not even a
+  /// suspended or migrating one: a file always has the size that its guest sees. Errors: those of
+  /// system_error.
+  [[nodiscard]] tl::expected<void, error> grow(const std::string& disk, std::uint64_t bytes) const;
   /// Returns the disks that still have to be created from their images.
   [[nodiscard]] std::vector<disk_base> disks_to_create(const vm_files& files) const;
   /// Returns the stored vm_info, or the defaults if the VM has never been on this node.

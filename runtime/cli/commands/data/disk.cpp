@@ -1,5 +1,7 @@
 // The `disk` commands: definitions, requests and output. They cover the disks of VMs, detached
 // disks, and leftover files on nodes.
+#include <algorithm>
+
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -159,7 +161,26 @@ json disk_row_json(const disk_row& row) {
           {"image", row.image},
           {"copies", std::move(replicas)},
           {"waits_for", row.waits_for},
-          {"leaving", row.leaving}};
+          {"leaving", row.leaving},
+          {"guest_bytes", row.guest_bytes == 0 ? json{} : json(row.guest_bytes)}};
+}
+
+std::string disk_state_text(const disk_row& row) {
+  if (row.is_leftover) return row.disk ? "leftover disk" : "leftover work directory";
+  if (!row.waits_for.empty()) return "attaching to " + row.waits_for;
+  if (row.leaving) return "detaching from " + row.vm;
+  if (row.vm.empty()) return "detached";
+  if (row.guest_bytes != 0)
+    return "in use, " + format_size(row.guest_bytes) + " until the next start";
+  return std::ranges::all_of(row.replicas, &disk_row::replica::set_aside) ? "not used yet"
+                                                                          : "in use";
+}
+
+/// Tells the user how to make a pending growth take effect. Empty if the guest has the full size.
+std::string pending_growth_text(const pb::NamedDisk& disk) {
+  if (disk.disk().guest_bytes() == 0) return {};
+  return "the new size waits for a restart: '" +
+         command_about("vm restart", shown_disk(disk).tenant, disk.vm()) + "' applies it\n";
 }
 
 }  // namespace
@@ -173,25 +194,16 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
   bool is_leftover = false;
   for (const auto& row : disks.rows) {
     std::string nodes;
-    bool used = false;
     for (const auto& c : row.replicas) {
       nodes += (nodes.empty() ? "" : ", ") +
                (c.set_aside() ? inv.names().of(c.node) : replica_text(c, inv.names()));
-      used = used || !c.set_aside();
     }
     is_leftover = is_leftover || row.is_leftover;
-    const std::string what = row.disk ? "disk" : "work directory";
     const std::string unnamed = with_ids ? "-" : row.id;
     std::vector<std::string> cells{row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
                                    dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
                                    dash_if(row.bytes == 0, format_size(row.bytes)),
-                                   dash_if(nodes.empty(), nodes),
-                                   row.is_leftover          ? "leftover " + what
-                                   : !row.waits_for.empty() ? "attaching to " + row.waits_for
-                                   : row.leaving            ? "detaching from " + row.vm
-                                   : row.vm.empty()         ? "detached"
-                                   : used                   ? "in use"
-                                                            : "not used yet"};
+                                   dash_if(nodes.empty(), nodes), disk_state_text(row)};
     if (with_ids) cells.insert(cells.begin(), row.id);
     table.add(std::move(cells));
   }
@@ -258,6 +270,7 @@ const resource& disk_resource() {
                    const auto limited =
                        disks.items_size() == 1 ? limits_text(disks.items(0).disk().io()) : "";
                    return disks_text(disk_items_of(disks), inv, columns) +
+                          (disks.items_size() == 1 ? pending_growth_text(disks.items(0)) : "") +
                           (limited.empty() ? "" : "limited to " + limited + "\n") +
                           (in_full && disks.items_size() == 1
                                ? verify_text(disks.items(0), inv.names())

@@ -229,8 +229,8 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   f.add("preempted", spec.not_preemptible() ? "never" : "");
 }
 
-/// Lists the disks that are being attached to or detached from the running VM, and why that is
-/// delayed. Empty if there are none.
+/// Lists the disks that are being attached to, detached from or enlarged in the running VM, and why
+/// that is delayed. Empty if there are none.
 std::string pending_disks_text(const pb::Vm& vm) {
   std::string out;
   const auto add = [&](const char* what, const std::string& disk) {
@@ -239,6 +239,11 @@ std::string pending_disks_text(const pb::Vm& vm) {
   for (const auto& name : vm.joining()) add("attaching", name);
   for (const auto& d : vm.disks())
     if (d.leaving()) add("detaching", d.name());
+  for (const auto& d : vm.disks())
+    if (d.guest_bytes() != 0)
+      add("growing", (d.name().empty() ? vm.spec().name() : d.name()) + " from " +
+                         format_size(d.guest_bytes()) + " to " + format_size(d.bytes()) +
+                         " at the next start");
   if (!vm.disks_reason().empty()) out += (out.empty() ? "" : ": ") + printable(vm.disks_reason());
   return out;
 }
@@ -351,7 +356,8 @@ json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
                    {"format", d.format()},
                    {"io", limits_json(d.io())},
                    {"copies", std::move(replicas)},
-                   {"leaving", d.leaving()}});
+                   {"leaving", d.leaving()},
+                   {"guest_bytes", d.guest_bytes() == 0 ? json{} : json(d.guest_bytes())}});
   }
   return out;
 }

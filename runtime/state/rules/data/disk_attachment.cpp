@@ -145,6 +145,7 @@ pb::NamedDisk remove_disk_from_vm(pb::Vm& vm, int index, std::int64_t now_ms) {
   out.set_since_ms(now_ms);
   out.set_copies(spec.copies());
   disk.clear_leaving();
+  disk.clear_guest_bytes();
   vm.mutable_disks()->DeleteSubrange(index, 1);
   if (vm.disks().empty()) vm.clear_disks_open();
   return out;

@@ -78,10 +78,10 @@ bool ran_long_enough(const pb::Vm& vm, const moment& now) noexcept {
 }
 
 bool same_observation(const pb::Vm& a, const pb::Vm& b) {
-  const auto same_format = [](const pb::Disk& x, const pb::Disk& y) {
-    return x.format() == y.format();
+  const auto same_disk = [](const pb::Disk& x, const pb::Disk& y) {
+    return x.format() == y.format() && x.guest_bytes() == y.guest_bytes();
   };
-  return std::ranges::equal(a.disks(), b.disks(), same_format) && a.phase() == b.phase() &&
+  return std::ranges::equal(a.disks(), b.disks(), same_disk) && a.phase() == b.phase() &&
          a.backend() == b.backend() && a.pid() == b.pid() && is_same(why_of(a), why_of(b)) &&
          a.accelerator() == b.accelerator() && a.taken_index() == b.taken_index() &&
          a.runs_as().SerializeAsString() == b.runs_as().SerializeAsString() &&
@@ -99,6 +99,15 @@ bool has_all_disks(const pb::Vm& vm, const pb::VmReport::One& one) {
   const auto made =
       std::ranges::count_if(vm.disks(), [](const auto& d) { return d.image().empty(); });
   return !one.has_disks() || one.disks() >= made;
+}
+
+/// Records which disks are smaller in the guest than in the state. A report that was made before
+/// the last `disk set` refers to another size, and is ignored for that disk.
+void record_guest_sizes(pb::Vm& vm, const pb::VmReport::One& one) {
+  for (auto& disk : *vm.mutable_disks())
+    for (const auto& size : one.disk_sizes())
+      if (size.name() == disk.name() && size.bytes() == disk.bytes())
+        disk.set_guest_bytes(size.guest_bytes() < disk.bytes() ? size.guest_bytes() : 0);
 }
 
 /// Cuts the node's text down to its first line, which is what lists show (shortened further to fit
