@@ -168,6 +168,7 @@ std::optional<exit_info> vm_entry::load_last_run(const pb::Vm& vm) {
   if (!vm_.info.opened) recover_disk_info(vm_.info, vm_.plan, vm);
   if (is_alive) return std::nullopt;
   const auto state = read_state(vm_.directory);
+  if (state) vm_.state.drained_opener = state->drained_opener;
   if (!exit_applies(vm_.plan, state ? &*state : nullptr, vm)) return std::nullopt;
   return read_exit_info(vm_.directory, vm_.plan.backend);
 }

@@ -119,6 +119,7 @@ pb::VmReport_One vm_reports::build_report() const {
   if (backend == backend_kind::qemu) r.set_accelerator(vm_.plan.accelerator);
   r.set_watchdog_ms(vm_.watchdog_ms);
   r.set_missing_addresses(missing_addresses(vm_, backend));
+  r.set_drained_opener(vm_.state.drained_opener);
   suspension_.add_status(r);
   job_.add_status(r);
   if (!vm_.is_alive()) return r;

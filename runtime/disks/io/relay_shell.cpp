@@ -364,13 +364,16 @@ void relay_shell::refresh_updates() {
   auto replicas = relay_->replica_statuses();
   const bool finished = exit_reported_ && relay_->is_finished();
   const bool closed = closing_ && relay_->is_finished();
-  if (proposal == updates_.proposal && finished == updates_.finished && closed == updates_.closed &&
+  const auto drained = exit_reported_ ? relay_->drained_opener() : 0;
+  if (proposal == updates_.proposal && drained == updates_.drained_opener &&
+      finished == updates_.finished && closed == updates_.closed &&
       same_statuses(replicas, updates_.replicas))
     return;
   updates_.proposal = proposal;
   updates_.replicas = std::move(replicas);
   updates_.finished = finished;
   updates_.closed = closed;
+  updates_.drained_opener = drained;
   changed_ = true;
 }
 

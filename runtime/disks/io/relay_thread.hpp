@@ -60,10 +60,11 @@ class relay_thread {
     std::uint32_t pause_request = 0;                // identifies the pause; pass it to paused()
     std::optional<replication::proposal> proposal;  // for the cluster; resend it while it is set
     std::vector<replication::replica_status> replicas;
-    std::string unreadable;          // the last failed local read, and its outcome
-    std::vector<std::string> notes;  // log lines, each returned once
-    bool finished = false;           // after qemu_ended(): the relay may be destroyed
-    bool closed = false;             // close() has completed; true until reopen()
+    std::string unreadable;            // the last failed local read, and its outcome
+    std::vector<std::string> notes;    // log lines, each returned once
+    bool finished = false;             // after qemu_ended(): the relay may be destroyed
+    bool closed = false;               // close() has completed; true until reopen()
+    std::uint64_t drained_opener = 0;  // see replication::relay::drained_opener()
   };
 
   /// Opens the files and starts the thread. Fails if a file or certificate is unusable.

@@ -312,8 +312,19 @@ void relay::ended(bool clean, std::uint64_t now_ms) {
 bool relay::is_finished() const noexcept {
   if (guest_ != guest::gone) return false;
   const auto* const own = recorded_replica(settings_.self);
-  return !clean_end_ || !is_writer_ || !decision_.open || own == nullptr ||
-         own->state != replica_state::in_sync;
+  if (!is_writer_ || !decision_.open || own == nullptr || own->state != replica_state::in_sync)
+    return true;
+  // The disks of a killed guest stay open, but its acknowledged writes still reach the replicas.
+  return !clean_end_ && (settings_.lag_ms == 0 || drained_opener() != 0);
+}
+
+std::uint64_t relay::drained_opener() const noexcept {
+  const auto may_lack_writes = [](const std::unique_ptr<peer>& p) {
+    return p && (p->status == replica_status::mode::held || !p->late.empty());
+  };
+  const bool is_drained = settings_.lag_ms != 0 && guest_ == guest::gone && is_writer_ &&
+                          std::ranges::none_of(peers_, may_lack_writes);
+  return is_drained ? settings_.opener : 0;
 }
 
 // --- status

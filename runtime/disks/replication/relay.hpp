@@ -172,6 +172,9 @@ class relay {
   void suppress_pauses(bool suppressed, std::uint64_t now_ms);
   /// After ended() or quiesce(): returns true when the relay has nothing left to wait for.
   [[nodiscard]] bool is_finished() const noexcept;
+  /// After ended(), with asynchronous replicas: returns settings::opener if every replica that may
+  /// be in sync has received all acknowledged writes. Otherwise returns 0.
+  [[nodiscard]] std::uint64_t drained_opener() const noexcept;
 
   // --- links. Report events of a link only between connected() and lost(), failed() or hang_up.
   // Never resend a link's pending requests on the next link.

@@ -62,7 +62,7 @@ std::optional<proposal> relay::next_proposal(clock_ms now_ms) {
       return about(*p, change::in_sync);
   if (guest_ == guest::gone) {
     w.what = change::close;
-    return is_finished() || !has_drained(now_ms) ? std::nullopt : std::optional{w};
+    return !clean_end_ || is_finished() || !has_drained(now_ms) ? std::nullopt : std::optional{w};
   }
   auto* const p = find(resyncing_);
   if (p == nullptr) return verify_proposal(now_ms);

@@ -115,6 +115,7 @@ void guard_disks::read_updates(guard_state& state) {
   closed_ = updates.closed;
   state.halted = desired_guest_state_ != guest::runs;
   state.closed = closed_;
+  state.drained_opener = updates.drained_opener;
   state.proposal = updates.proposal ? encode(*updates.proposal) : std::string{};
   state.replicas = describe_updates(updates);
   for (const auto& note : updates.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());

@@ -228,7 +228,8 @@ std::string encode(const guard_state& s) {
                    {"still_ms", s.downtime_ms ? json(*s.downtime_ms) : json{}},
                    {"is_leaving", s.is_migrating_out},
                    {"is_arriving", s.is_migrating_in},
-                   {"wants_locks", s.wants_locks}});
+                   {"wants_locks", s.wants_locks},
+                   {"drained_opener", s.drained_opener}});
 }
 
 tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
@@ -334,6 +335,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.is_migrating_out = j.value("is_leaving", false);
   s.is_migrating_in = j.value("is_arriving", false);
   s.wants_locks = j.value("wants_locks", false);
+  s.drained_opener = integer_in(j, "drained_opener", std::uint64_t{0});
   return s;
 } catch (const json::exception& e) {
   return tl::unexpected(malformed(e.what()));

@@ -247,6 +247,9 @@ struct guard_state {
       downtime_ms;               // on the target, once resumed: its share of the downtime
   bool is_migrating_in = false;  // on the target: the guest has not resumed yet
   bool wants_locks = false;      // the guard needs the disks' locks to resume the guest
+  /// After the exit: pb::Vm.drained_opener if the asynchronous replicas have every acknowledged
+  /// write; otherwise 0.
+  std::uint64_t drained_opener = 0;
 };
 
 /// The complete, ordered set of disks for a running guest: the argument of the `disks` command.

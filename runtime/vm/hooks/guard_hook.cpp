@@ -126,7 +126,8 @@ void guard_hook::kill() {
 // ------------------------------------------------------------------ events from the guard
 
 void guard_hook::on_event(fd_role role) {
-  if (role == fd_role::control) receive();
+  // Read the last state of a guard that has exited before handling the exit.
+  if (role == fd_role::control || role == fd_role::guard) receive();
   // An earlier event in this loop iteration may have started a new guard, so check the pidfd.
   if (role == fd_role::guard && has_ended(process_)) {
     reap();

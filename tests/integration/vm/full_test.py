@@ -23,12 +23,12 @@ def setUpModule():
 
 
 class Full(Case):
-    def start(self, nodes, *flags, each=()):
+    def start(self, nodes, *flags, each=(), more=()):
         self.nodes = self.cluster(nodes, "--backend", "qemu", *flags, each=each)
         disk = self.directory / "disk.raw"
         disk.write_bytes(recording_disk.image())
         self.nodes.ok("image", "add", "records", str(disk))
-        vm = self.nodes.ok("vm", "create", "db", *SMALL)
+        vm = self.nodes.ok("vm", "create", "db", *SMALL, *more)
         self.records = recording_disk.Records(self.nodes, {"db": vm["id"]})
         self.wait_for_writes()
 
@@ -74,6 +74,20 @@ class Full(Case):
         self.wait_until("the VM resumes", lambda: self.show()["phase"] == "running")
         self.wait_for_writes()
         self.wait_until("both replicas are in sync", lambda: self.states() == ["sync"] * 2)
+
+    @full
+    def test_a_guest_that_a_full_node_has_paused_migrates_without_waiting_for_its_stop_timeout(self):
+        if not Power(self, 3).is_real:
+            self.skipTest("the nodes have no file systems of their own")
+        self.start(3, "--disk", "900M", more=("--stop-timeout", "1h", "--replica-lag", "5s"))
+        self.wait_until("the disk has two in-sync replicas", lambda: self.states() == ["sync"] * 2)
+        source = self.show()["node"]
+        fill(self.nodes.node(source).data)
+        self.wait_until("the VM is paused", lambda: self.show()["phase"] == "paused")
+        self.nodes.ok("vm", "migrate", "db", "--cold")
+        self.wait_until("the VM runs elsewhere", lambda: (vm := self.show())["node"] != source and vm["pid"])
+        self.assertIn("could not shut down: host disk full", str(self.show()["events"]))
+        self.wait_for_writes()
 
     @full
     def test_without_space_for_a_second_replica_it_runs_with_one_and_reports_it(self):

@@ -31,6 +31,9 @@
 namespace blixard::state {
 namespace {
 
+/// A node reports when the asynchronous replicas of a killed VM have all its acknowledged writes.
+constexpr std::uint32_t drained_replicas_level = 3;
+
 bool is_observable(pb::Phase p) noexcept {
   switch (p) {
     case pb::PHASE_STARTING:
@@ -90,7 +93,8 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.has_next() == b.has_next() && same_tpm_and_windows(a, b) &&
          a.started_as().SerializeAsString() == b.started_as().SerializeAsString() &&
          a.missing_addresses() == b.missing_addresses() && a.booted() == b.booted() &&
-         a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size();
+         a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size() &&
+         a.drained_opener() == b.drained_opener();
 }
 
 /// Returns true if the guest has all of the VM's disks. A disk can be attached in the state before
@@ -132,7 +136,7 @@ class vm_report_applier : command_context {
   [[nodiscard]] pb::Vm after_clean_exit(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
   void release_target_reservation(const pb::Vm& vm);
-  [[nodiscard]] pb::Vm after_cold_migration(const pb::Vm& vm) const;
+  [[nodiscard]] pb::Vm after_cold_migration(const pb::Vm& vm, const pb::VmReport::One& one) const;
 };
 
 /// Makes the VM pending again. The node that gave up on it is retried only after a back-off.
@@ -207,6 +211,9 @@ pb::Vm vm_report_applier::observed(const pb::Vm& vm, const pb::VmReport::One& on
   // Saved memory resumes with the same virtual hardware and disks as before.
   const bool is_saved = vm.has_suspension();
   if (!is_saved) apply_runs_as_report(out, one, is_down);
+  if (level() >= pending_growth_level) record_guest_sizes(out, one);
+  if (level() >= drained_replicas_level && one.drained_opener() != 0)
+    out.set_drained_opener(one.drained_opener());
   if (level() >= missing_addresses_level && !vm.nics().empty() && !(is_saved && is_down))
     out.set_missing_addresses(one.missing_addresses());
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
@@ -250,13 +257,20 @@ void vm_report_applier::release_target_reservation(const pb::Vm& vm) {
 }
 
 /// Completes a cold migration: the VM has stopped on the source node and is assigned to the target.
-pb::Vm vm_report_applier::after_cold_migration(const pb::Vm& vm) const {
+pb::Vm vm_report_applier::after_cold_migration(const pb::Vm& vm,
+                                               const pb::VmReport::One& one) const {
   pb::Vm out = vm;
-  // The disks are closed only when all replicas have every write. With replica lag, disks that are
-  // still open may have writes only on this node, so the VM stays unless its owner has given up
-  // this replica.
+  if (level() >= drained_replicas_level) {
+    if (one.drained_opener() != 0) out.set_drained_opener(one.drained_opener());
+    // Record why the VM was killed, if it was.
+    if (one.phase() == pb::PHASE_STOPPED && vm.phase() != one.phase() && one.has_why())
+      emit_event(out, now(), because(make_reason(reason::STOPPED), reported(one, level())));
+  }
+  // With replica lag, disks that were neither closed nor drained may have writes only on this node.
+  // The VM then stays, unless its owner has given up this replica.
+  const bool is_drained = out.drained_opener() != 0 && out.drained_opener() == vm.disks_opener();
   const bool has_disk_here = replica_on(vm, node_id{vm.node()}) != nullptr;
-  if (vm.disks_open() && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
+  if (vm.disks_open() && !is_drained && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
     out.set_generation(vm.generation() + 1);
     emit_event(out, now(), make_reason(reason::STAYS, {vm.node()}));
     assign_with_fitting_spec(*this, out, node_id{vm.node()}, {.resident = node_id{vm.node()}});
@@ -321,7 +335,7 @@ std::string vm_report_applier::apply_one(node_id from, const pb::VmReport::One& 
     delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
     release_target_reservation(*vm);
-    vms_and_nodes.put_vm(after_cold_migration(*vm));
+    vms_and_nodes.put_vm(after_cold_migration(*vm, one));
   } else if (level() != 0 && one.finished() && is_desired_running_or_paused(*vm)) {
     vms_and_nodes.put_vm(after_clean_exit(*vm, one));
   } else if (one.gave_up() && is_retried_after_give_up(*vm, level())) {

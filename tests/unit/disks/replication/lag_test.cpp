@@ -106,6 +106,31 @@ TEST_F(lag, a_stop_is_clean_only_once_the_replica_has_synced_all_writes) {
   EXPECT_TRUE(r.proposes(change::close));
 }
 
+TEST_F(lag, after_a_kill_the_acknowledged_writes_are_delivered_and_the_disks_stay_open) {
+  r->write(0, {1, 1}, r.now());
+  const auto numbers = sent();
+  r->ended(false, r.now());
+  EXPECT_FALSE(r->is_finished());
+  EXPECT_EQ(r->drained_opener(), 0U);
+  EXPECT_FALSE(r->wanted());
+  r->arrived(remote_id, numbers[0], r.now());
+  r.finish_jobs();
+  EXPECT_TRUE(r->is_finished());
+  EXPECT_EQ(r->drained_opener(), own_opener);
+  EXPECT_FALSE(r->wanted());
+}
+
+TEST_F(lag, a_replica_that_is_lost_after_a_kill_must_be_out_of_date_before_the_disks_are_drained) {
+  r->write(0, {1, 1}, r.now());
+  r->ended(false, r.now());
+  r->lost(remote_id, "reset", r.now());
+  r.finish_jobs();
+  EXPECT_EQ(r->drained_opener(), 0U);
+  EXPECT_TRUE(r.proposes(change::out, remote_id));
+  r.decide_state(remote_id, replica_state::out);
+  EXPECT_EQ(r->drained_opener(), own_opener);
+}
+
 TEST_F(lag, nothing_is_read_from_a_replica_that_lags) {
   EXPECT_TRUE(r->is_mirroring(remote_id));
   r->write(0, {1, 1}, r.now());

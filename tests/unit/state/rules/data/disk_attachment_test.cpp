@@ -126,6 +126,62 @@ TEST_F(disk_hotplug, a_new_disk_is_attached_once_the_others_are_closed_and_uses_
   EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
 }
 
+TEST_F(disk_hotplug, a_growth_is_pending_until_the_guest_has_the_new_size) {
+  const auto pending = testing::tested_level() >= pending_growth_level ? GiB : 0;
+  const auto report = [&](std::uint64_t bytes, std::uint64_t guest_bytes) {
+    auto one = f.vm_report_for("db", pb::PHASE_RUNNING);
+    auto& size = *one.add_disk_sizes();
+    size.set_bytes(bytes);
+    size.set_guest_bytes(guest_bytes);
+    f.report(f.vm("db").node(), one);
+    return disk("db").guest_bytes();
+  };
+  EXPECT_EQ(grow("db", 2 * GiB).disks().items(0).disk().guest_bytes(), pending);
+  EXPECT_EQ(report(GiB, GiB), pending) << "the node has not seen the new size yet";
+  EXPECT_EQ(grow("db", 3 * GiB).disks().items(0).disk().guest_bytes(), pending);
+  EXPECT_EQ(report(3 * GiB, 3 * GiB), 0U);
+  EXPECT_EQ(report(3 * GiB, GiB), pending);
+  stop("db");
+  EXPECT_EQ(disk("db").guest_bytes(), 0U);
+  EXPECT_EQ(grow("db", 4 * GiB).disks().items(0).disk().guest_bytes(), 0U);
+}
+
+TEST_F(disk_hotplug, a_killed_vm_with_replica_lag_migrates_only_if_its_replicas_were_drained) {
+  auto spec = fixture::spec_of("lagging");
+  spec.set_backend(pb::BACKEND_QEMU);
+  spec.set_desired(pb::DESIRED_STOPPED);
+  spec.set_disk_bytes(GiB);
+  spec.set_copies(2);
+  spec.set_copy_lag_seconds(5);
+  ASSERT_EQ(code_of(f.run(fixture::create_command(spec, 0))), errc::ok);
+  run_in_sync("lagging");
+  const auto source = f.vm("lagging").node();
+  const auto nodes = in_sync_nodes(disk("lagging"));
+  const auto target = nodes.front() == source ? nodes.back() : nodes.front();
+  const auto migrates_with = [&](std::uint64_t opener, std::uint64_t drained_opener) {
+    pb::Command c;
+    auto& open = *c.mutable_copies_change();
+    open.set_vm(f.vm("lagging").id());
+    open.set_node(source);
+    open.set_generation(f.vm("lagging").copies_generation());
+    open.set_what(change::OPEN);
+    open.set_opener(opener);
+    EXPECT_EQ(code_of(f.run(c)), errc::ok);
+    EXPECT_EQ(change_replicas("lagging", change::IN_SYNC, target), errc::ok);
+    c.mutable_vm_move()->set_name("lagging");
+    c.mutable_vm_move()->set_to(target);
+    c.mutable_vm_move()->set_cold(true);
+    EXPECT_EQ(code_of(f.run(c)), errc::ok);
+    auto one = f.vm_report_for("lagging", pb::PHASE_STOPPED);
+    one.set_drained_opener(drained_opener);
+    f.report(source, one);
+    return f.vm("lagging").node() == target;
+  };
+  EXPECT_FALSE(migrates_with(7, 0));
+  EXPECT_FALSE(migrates_with(8, 7)) << "an earlier run was drained, but not the last";
+  EXPECT_EQ(migrates_with(9, 9), testing::tested_level() >= 3);
+}
+
 TEST_F(disk_hotplug, a_change_with_the_wrong_number_of_disks_is_rejected) {
   auto vm = f.vm("db");
   pb::Command c;
