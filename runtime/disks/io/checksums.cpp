@@ -1,12 +1,9 @@
 #include "runtime/disks/io/checksums.hpp"
 
-#include <unistd.h>
-
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <cstring>
 
 #include "messages/check.hpp"
@@ -25,12 +22,6 @@ checksum checksum_of(std::span<const std::byte> bytes) {
 }
 
 }  // namespace
-
-std::uint64_t next_data(int fd, std::uint64_t offset) noexcept {
-  const auto at = ::lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
-  if (at >= 0) return static_cast<std::uint64_t>(at);
-  return errno == ENXIO ? UINT64_MAX : offset;  // without SEEK_DATA, assume no holes
-}
 
 tl::expected<void, error> checksums_of(int fd, std::uint64_t offset, std::uint64_t length,
                                        std::span<checksum> out, std::span<std::byte> scratch) {

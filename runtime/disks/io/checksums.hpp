@@ -10,6 +10,7 @@
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/disks/io/wire.hpp"
 
 namespace blixard::disks {
@@ -22,10 +23,6 @@ using checksum = std::array<std::byte, checksum_bytes>;
 [[nodiscard]] tl::expected<void, error> checksums_of(int fd, std::uint64_t offset,
                                                      std::uint64_t length, std::span<checksum> out,
                                                      std::span<std::byte> scratch);
-
-/// Returns the offset of the first byte at or after `offset` that is not in a hole, or UINT64_MAX
-/// if there is no such byte.
-[[nodiscard]] std::uint64_t next_data(int fd, std::uint64_t offset) noexcept;
 
 [[nodiscard]] constexpr std::size_t ranges_in(std::uint64_t length) noexcept {
   return static_cast<std::size_t>((length + range_bytes - 1) / range_bytes);

@@ -44,8 +44,12 @@ class copier {
     if (auto ok = until([this] { return to_.now() == link::state::ready; }); !ok) return ok;
     if (auto ok = stamp({t.generation + 1, replication::stamp::condition::inconsistent}); !ok)
       return ok;
-    for (std::uint64_t at = 0; at < bytes; at += batch_bytes)
+    for (std::uint64_t at = 0; at < bytes;) {
       if (auto ok = copy_batch(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
+      at += batch_bytes;
+      const auto next = std::min(next_data(data.get(), at), remote_next_data_);
+      at = std::max(at, next / range_bytes * range_bytes);  // skip holes that both files have
+    }
     if (mark.status !=
         replication::stamp::condition::complete) {  // the disk has never been stamped
       mark = {.generation = t.generation, .status = replication::stamp::condition::complete};
@@ -85,6 +89,7 @@ class copier {
             head.result, std::string{reinterpret_cast<const char*>(body.data()), body.size()}));
       if (head.what == verb::checksums && body.size() == remote_sums_.size() * checksum_bytes)
         std::memcpy(remote_sums_.data(), body.data(), body.size());
+      if (head.what == verb::checksums) remote_next_data_ = head.offset;
       --outstanding_;
     }
     return {};
@@ -131,6 +136,7 @@ class copier {
   link to_;
   std::size_t outstanding_ = 0;
   std::vector<checksum> remote_sums_;
+  std::uint64_t remote_next_data_ = 0;  // from the last checksums reply
   std::vector<std::byte> range_ = std::vector<std::byte>(range_bytes);
 };
 

@@ -46,6 +46,7 @@ tl::expected<void, error> local_jobs::compare(const local_job& job, local_result
   layout_.for_each_extent(job.ranges, [&](const place& p, std::uint32_t first) {
     const auto into = std::span{to.sums}.subspan(first, ranges_in(p.length));
     if (done) done = checksums_of(files_[p.disk].data.get(), p.offset, p.length, into, scratch_);
+    to.next_data = next_data(files_[p.disk].data.get(), p.offset + p.length);
   });
   return done;
 }

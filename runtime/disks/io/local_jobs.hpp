@@ -34,8 +34,9 @@ struct local_result {
   };
   std::uint32_t number = 0;
   std::optional<error> failure;
-  std::vector<checksum> sums;  // the result of kind::compare
-  std::vector<chunk> chunks;   // the result of kind::read_ranges
+  std::vector<checksum> sums;   // the result of kind::compare
+  std::uint64_t next_data = 0;  // for kind::compare: where data follows on the last disk
+  std::vector<chunk> chunks;    // the result of kind::read_ranges
 };
 
 class local_jobs {

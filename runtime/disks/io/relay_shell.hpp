@@ -93,6 +93,8 @@ class relay_shell {
     bool is_local_done = true;  // the helper thread has finished its share
     std::vector<checksum> local_sums, remote_sums;
     replication::verify_result seen = {};  // verify jobs only
+    place last = {};                       // comparisons only: the last extent
+    std::uint64_t next_data = 0;           // both files have only holes from its end to here
   };
 
   relay_shell(relay_thread::settings s, int wake);

@@ -250,6 +250,8 @@ void relay_shell::start_job(const action& a) {
     j.remote_sums.resize(a.ranges.count);
     layout_.for_each_extent(a.ranges, [&](const place& p, std::uint32_t first) {
       ++j.left;
+      j.last = p;
+      j.next_data = layout_.size_of(p.disk);
       w->to.send({.what = verb::checksums,
                   .disk = p.disk,
                   .op = number | std::uint64_t{first} << first_shift,
@@ -286,6 +288,7 @@ void relay_shell::on_job(connection& w, const message_stream::received& m) {
       return fail(w.node, "its checksums do not match the request");
     std::memcpy(j->remote_sums.data() + first, m.body.data(), m.body.size());
   }
+  if (m.head.disk == j->last.disk) j->next_data = std::min(j->next_data, m.head.offset);
   --j->left;
   finish_if_done(*j);
 }
@@ -310,6 +313,7 @@ void relay_shell::process_helper_results() {
     }
     j->is_local_done = true;
     j->local_sums = std::move(r.sums);
+    j->next_data = std::min(j->next_data, r.next_data);
     if (!r.chunks.empty()) send_chunks(*j, r.chunks);
     finish_if_done(*j);
   }
@@ -337,6 +341,9 @@ void relay_shell::finish_if_done(job& j) {
     if (j.local_sums[i] != j.remote_sums[i]) seen.differ |= std::uint64_t{1} << i;
   const auto number = j.number;
   const bool verifies = j.what == action::kind::verify;
+  const auto end = j.last.offset + j.last.length;
+  if (j.next_data > end && !seen.unreadable_locally)
+    relay_->skip_holes(number, (j.next_data - end) / range_bytes);
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });
   if (verifies)
     relay_->verify_finished(number, seen, now_ms_);

@@ -32,7 +32,8 @@ enum class verb : std::uint8_t {
   flush = 4,   // makes all earlier writes durable, on all disks of the connection
   read = 5,    // reads `length` bytes at `offset` into the reply's body
   /// Hashes the ranges in `length` bytes at `offset`. The reply's body has checksum_bytes for each
-  /// range.
+  /// range. The reply's `offset` is where the next data after these ranges begins, so that holes
+  /// need no requests; servers of earlier releases leave it unchanged.
   checksums = 6,
   /// Flushes and then stamps all disks. `offset` is the generation, `length` holds the basis and
   /// condition (stamp.hpp).

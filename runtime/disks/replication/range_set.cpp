@@ -41,6 +41,21 @@ void range_set::erase(std::uint64_t range) noexcept {
   }
 }
 
+void range_set::erase(std::uint64_t first, std::uint64_t end) noexcept {
+  while (first < end) {
+    const auto count = std::min(64 - first % 64, end - first);
+    auto& word = levels_.front()[first / 64];
+    if (const auto members = word & (~std::uint64_t{0} >> (64 - count) << (first % 64))) {
+      // Erase the lowest member normally, which updates the higher levels.
+      const auto others = members & (members - 1);
+      word &= ~others;
+      count_ -= static_cast<unsigned>(std::popcount(others));
+      erase(first / 64 * 64 + static_cast<unsigned>(std::countr_zero(members)));
+    }
+    first += count;
+  }
+}
+
 void range_set::insert(const range_set& other) noexcept {
   if (other.empty()) return;
   other.each_word(levels_.size() - 1, 0, [&](std::uint64_t index) {

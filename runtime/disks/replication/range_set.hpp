@@ -38,6 +38,8 @@ class range_set {
   /// Precondition: both sets have the same size.
   void insert(const range_set& other) noexcept;
   void insert_all() noexcept;
+  /// Removes the ranges from `first` to `end` - 1. Precondition: `end` is at most the size.
+  void erase(std::uint64_t first, std::uint64_t end) noexcept;
   void clear() noexcept;
   /// Removes and returns the first run of consecutive members, at most `max` of them. The count is
   /// 0 if the set is empty.

@@ -197,6 +197,9 @@ class relay {
 
   // --- jobs
 
+  /// Reports that the `count` ranges after those of a compare or verify job are holes in both
+  /// files, so that they need no jobs of their own. Call it just before the job is completed.
+  void skip_holes(std::uint32_t job, std::uint64_t count) noexcept;
   /// Reports a completed job. For a comparison, bit i of `differ` is set if the i-th range differs.
   /// Cancelled jobs are ignored.
   void finished(std::uint32_t job, std::uint64_t differ, std::uint64_t now_ms);

@@ -40,6 +40,14 @@ void relay::start(job j, clock_ms now_ms) {
   jobs_.push_back(j);
 }
 
+void relay::skip_holes(std::uint32_t number, std::uint64_t count) noexcept {
+  if (const auto j = std::ranges::find(jobs_, number, &job::number); j != jobs_.end())
+    find(j->replica)->ranges.unknown.erase(j->ranges.end(), j->ranges.end() + count);
+  const auto read = std::ranges::find(verify_reads_, number, &verify_read::number);
+  if (read != verify_reads_.end() && read->counts)
+    find(read->replica)->verified->todo.erase(read->ranges.end(), read->ranges.end() + count);
+}
+
 void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t now_ms) {
   const auto it = std::ranges::find(jobs_, number, &job::number);
   if (it == jobs_.end()) return;

@@ -59,5 +59,21 @@ TEST(range_set, insert_all_stops_at_the_end_of_the_disk) {
   }
 }
 
+TEST(range_set, erases_any_interval) {
+  std::uint64_t seed = 1;
+  for (int round = 0; round < 200; ++round) {
+    constexpr std::uint64_t size = 4'200;
+    range_set s{size};
+    std::set<std::uint64_t> model;
+    for (int i = 0; i < round * 20; ++i) s.insert(*model.insert(next(seed) % size).first);
+    const auto first = next(seed) % size;
+    const auto end = first + next(seed) % (size - first + 1);
+    s.erase(first, end);
+    model.erase(model.lower_bound(first), model.lower_bound(end));
+    EXPECT_EQ(s.count(), model.size());
+    EXPECT_EQ(take_all(s, 64), model);
+  }
+}
+
 }  // namespace
 }  // namespace blixard::replication

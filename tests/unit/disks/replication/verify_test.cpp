@@ -49,6 +49,18 @@ verify_result corrupt_range(const action& a, bool /*guest_paused*/) {
   return {.differ = bit_of(a, 700)};
 }
 
+TEST(replica_verify, skips_the_holes_that_both_files_have) {
+  auto r = asked_to_verify();
+  std::vector<std::uint64_t> firsts;
+  verify_with(r, [&](const action& a, bool) {
+    firsts.push_back(a.ranges.first);
+    if (a.ranges.first == 0) r->skip_holes(a.job, 900);
+    return verify_result{};
+  });
+  EXPECT_THAT(firsts, ::testing::ElementsAre(0, 964));
+  EXPECT_TRUE(has_result(r));
+}
+
 TEST(replica_verify, reads_equal_replicas_once_and_never_pauses_the_guest) {
   auto r = asked_to_verify();
   std::uint64_t read = 0;
