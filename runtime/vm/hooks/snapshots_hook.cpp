@@ -150,6 +150,7 @@ std::unique_ptr<disk_snapshot> snapshots_hook::make_snapshot(bool runs, bool wit
   if (runs) guest.pause_guest = [this](bool pause) { qemu_.hold(pause); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();
+  guest.directory = vm_.directory;
   if (with_memory) guest.save_memory = [this](auto then) { memory_.resume_guest(std::move(then)); };
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }

@@ -17,7 +17,6 @@ using nlohmann::json;
 constexpr std::uint64_t copy_poll_ms = 100;    // poll interval while copying
 constexpr std::uint64_t guest_every_ms = 5;    // poll interval while the guest is waiting
 constexpr std::uint64_t settle_max_ms = 2000;  // timeout for pausing the guest
-constexpr std::uint64_t chunk = 1 << 20;
 constexpr const char* connect_device_to = "connect";
 constexpr const char* node_prefix = "\"snapshot-";  // prefix of the block node names
 
@@ -35,30 +34,6 @@ tl::expected<void, error> make_file(const std::string& path, std::uint64_t bytes
   return tl::unexpected(system_error("cannot create " + path));
 }
 
-/// Returns true if the file can be written with O_DIRECT. Data in the host's page cache would delay
-/// a guest's sync, which has to wait until it is written.
-bool can_be_direct(const std::string& path, std::uint64_t bytes) {
-  constexpr std::uint64_t largest_block = 4096;
-  return bytes % largest_block == 0 &&
-         unique_fd{::open(path.c_str(), O_RDWR | O_DIRECT | O_CLOEXEC)};
-}
-
-/// A job in the `query-jobs` response.
-struct job_state {
-  bool concluded = true;
-  std::uint64_t done = 0;
-  std::uint64_t total = 0;
-  std::string failure;
-};
-
-job_state state_of(const json& all, const std::string& id) {
-  for (const auto& one : all)
-    if (one.value("id", "") == id)
-      return {one.value("status", "") == "concluded", one.value("current-progress", 0ULL),
-              one.value("total-progress", 0ULL), one.value("error", "")};
-  return {.failure = "the QEMU job has disappeared"};
-}
-
 }  // namespace
 
 disk_snapshot::disk_snapshot(std::vector<place> places, guest g)
@@ -72,12 +47,12 @@ disk_snapshot::~disk_snapshot() {
 // ------------------------------------------------------------------ QMP command lists
 
 disk_snapshot::steps disk_snapshot::cleanup_steps() const {
-  steps out;
+  steps out{{"nbd-server-stop", {}, {}}};
   for (std::size_t i = 0; i < block_names_.size(); ++i) {
     const auto remove = [&](const char* what) {
       out.push_back({"blockdev-del", json{{"node-name", name(what, i)}}.dump(), {}});
     };
-    const auto job = name("copy", i);
+    const auto job = name("copy", i);  // earlier releases copied with a job, into "target"
     out.push_back({"block-job-cancel", json{{"device", job}, {"force", true}}.dump(), {}});
     out.push_back({"job-dismiss", json{{"id", job}}.dump(), {}});
     remove("view");
@@ -111,10 +86,9 @@ disk_snapshot::steps disk_snapshot::filter_steps() const {
   return out;
 }
 
-/// Copies one chunk at a time, so that a guest write waits for one chunk instead of QEMU's default
-/// of 64.
-disk_snapshot::steps disk_snapshot::copy_steps() const {
-  steps out;
+disk_snapshot::steps disk_snapshot::export_steps() const {
+  const json address{{"type", "unix"}, {"data", {{"path", snapshot_copy::socket_name}}}};
+  steps out{{"nbd-server-start", json{{"addr", address}}.dump(), {}}};
   for (std::size_t i = 0; i < block_names_.size(); ++i) {
     out.push_back({"blockdev-add",
                    json{{"driver", "snapshot-access"},
@@ -123,25 +97,9 @@ disk_snapshot::steps disk_snapshot::copy_steps() const {
                        .dump(),
                    {}});
     out.push_back(
-        {"blockdev-add",
-         json{{"driver", "file"},
-              {"node-name", name("target", i)},
-              {"filename", file_of(request_.target, i)},
-              {"cache",
-               {{"direct", can_be_direct(file_of(request_.target, i), info_.disks[i].bytes)}}},
-              {"discard", "unmap"},
-              {"detect-zeroes", "unmap"}}
-             .dump(),
+        {"block-export-add",
+         json{{"type", "nbd"}, {"id", name("export", i)}, {"node-name", name("view", i)}}.dump(),
          {}});
-    out.push_back({"blockdev-backup",
-                   json{{"job-id", name("copy", i)},
-                        {"device", name("view", i)},
-                        {"target", name("target", i)},
-                        {"sync", "full"},
-                        {"x-perf", {{"max-workers", 1}, {"max-chunk", chunk}}},
-                        {"auto-dismiss", false}}
-                       .dump(),
-                   {}});
   }
   return out;
 }
@@ -184,23 +142,28 @@ void disk_snapshot::start(snapshot_request order, snapshot_info info) {
   request_ = std::move(order);
   info_ = std::move(info);
   enter(stage::steps, copy_poll_ms);
-  for (std::size_t i = 0; i < block_names_.size(); ++i) {
-    info_.disks[i].file = file_of(request_.target, i);
+  for (std::size_t i = 0; i < block_names_.size(); ++i)
     for (const auto& prefix : {request_.saved, request_.target})
       if (auto made = make_file(file_of(prefix, i), info_.disks[i].bytes); !made) {
         failure_ = made.error();
         deliver_result();
         return enter(stage::ended, 0);
       }
-  }
   run(cleanup_steps(), 0, false, [this] { run(filter_steps(), 0, true, [this] { freeze(); }); });
 }
 
+/// A cancelled job of an earlier release keeps its block nodes for a moment, so the removal is
+/// repeated until no node is left.
 void disk_snapshot::clear() {
   enter(stage::steps, copy_poll_ms);
   guest_.execute("query-named-block-nodes", R"({"flat":true})", [this](const auto& a) {
-    if (!a || a->find(node_prefix) == std::string::npos) return enter(stage::ended, 0);
-    find_agent([this] { end(); });
+    const bool has_nodes = a && a->find(node_prefix) != std::string::npos;
+    if (!has_nodes || clear_attempts_++ >= clear_attempts_max)
+      return enter(agent_ ? stage::thawing : stage::ended, 0);
+    find_agent([this] {
+      release_guest();
+      run(cleanup_steps(), 0, false, [this] { enter(stage::clearing, copy_poll_ms); });
+    });
   });
 }
 
@@ -259,7 +222,17 @@ void disk_snapshot::insert_filters() {
 }
 
 void disk_snapshot::copy() {
-  run(copy_steps(), 0, true, [this] { enter(stage::copying, 0); });
+  run(export_steps(), 0, true, [this] {
+    std::vector<snapshot_copy::disk> disks;
+    for (std::size_t i = 0; i < block_names_.size(); ++i) {
+      auto& disk = info_.disks[i];
+      auto live = std::exchange(disk.file, file_of(request_.target, i));
+      disks.push_back(
+          {name("view", i), std::move(live), file_of(request_.saved, i), disk.file, disk.bytes});
+    }
+    copy_.emplace(guest_.directory, std::move(disks));
+    enter(stage::copying, 0);
+  });
 }
 
 tl::expected<void, error> disk_snapshot::copy_small_disks() {
@@ -295,7 +268,9 @@ void disk_snapshot::tick(std::uint64_t now_ms) {
     case stage::settling:
       return poll_guest();
     case stage::copying:
-      return poll_jobs();
+      return poll_copy();
+    case stage::clearing:
+      return clear();
     case stage::thawing:
       if (!agent_->holds_guest()) enter(stage::ended, 0);
       return;
@@ -309,29 +284,17 @@ std::optional<std::uint64_t> disk_snapshot::deadline() const {
   return stage_ == stage::ended ? std::nullopt : std::optional{poll_ms_};
 }
 
-void disk_snapshot::poll_jobs() {
-  guest_.execute("query-jobs", {}, [this](const auto& a) {
-    if (stage_ != stage::copying) return;
-    if (!a) return fail(a.error());
-    const json all = json::parse(*a, nullptr, false);
-    if (!all.is_array()) return;
-    job_state sum;
-    for (std::size_t i = 0; i < block_names_.size(); ++i) {
-      const auto one = state_of(all, name("copy", i));
-      if (!one.failure.empty())
-        return fail(make_error(errc::internal, "the snapshot was not copied: " + one.failure));
-      sum.concluded = sum.concluded && one.concluded;
-      sum.done += one.done;
-      sum.total += one.total;
-    }
-    if (request_.progress && !request_.progress(sum.done, sum.total))
-      return fail(make_error(errc::cancelled, "the snapshot was cancelled"));
-    if (sum.concluded) end();
-  });
+void disk_snapshot::poll_copy() {
+  const auto copied = copy_->take_outcome();
+  if (copied && !*copied) return fail(copied->error());
+  if (request_.progress && !request_.progress(copy_->done_bytes(), copy_->total_bytes()))
+    return fail(make_error(errc::cancelled, "the snapshot was cancelled"));
+  if (copied) end();
 }
 
 void disk_snapshot::fail(error why) {
   failure_ = std::move(why);
+  if (copy_) copy_->cancel();
   end();
 }
 

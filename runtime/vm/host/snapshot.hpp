@@ -2,7 +2,7 @@
 //
 //   before   device ─► disk
 //   taken    device ─► filter ─► disk           old data is copied to `saved` before each write
-//                        └─ view ─► target      the old disk content is copied in the background
+//                        └─ view ─► target      the node copies the old content (snapshot_copy.hpp)
 //
 // The snapshot's point in time is the insertion of the copy-before-write filters, which takes
 // milliseconds. If the guest has an agent, its file systems are frozen for that time. A guest with
@@ -22,6 +22,7 @@
 #include "messages/errc.hpp"
 #include "runtime/guard/shared/qmp.hpp"
 #include "runtime/vm/guest/agent.hpp"
+#include "runtime/vm/host/snapshot_copy.hpp"
 #include "runtime/vm/host/warm_files.hpp"
 
 namespace blixard::vm {
@@ -59,6 +60,8 @@ struct snapshot_request {
 class disk_snapshot {
  public:
   static constexpr int write_timeout_s = 5;
+  /// How often clear() tries to remove the block nodes, at intervals of 100 ms.
+  static constexpr int clear_attempts_max = 50;
   /// The usual time that a pause request needs to take effect.
   static constexpr std::uint64_t settle_ms = 50;
   /// QEMU's names of a disk's block node and of its guest device.
@@ -77,6 +80,7 @@ class disk_snapshot {
     /// inserted, to resume the guest. Calls back once with the saved memory, unless the snapshot is
     /// destroyed first.
     std::function<void(std::function<void(tl::expected<saved_memory, error>)>)> save_memory = {};
+    std::string directory = {};  // QEMU's working directory
   };
 
   /// `places` describes the first entries of snapshot_info::disks. The remaining disks are small,
@@ -98,7 +102,7 @@ class disk_snapshot {
   [[nodiscard]] bool holds_guest() const noexcept { return holds_guest_; }
 
  private:
-  enum class stage : std::uint8_t { steps, freezing, settling, copying, thawing, ended };
+  enum class stage : std::uint8_t { steps, freezing, settling, copying, clearing, thawing, ended };
   struct step {
     // A QMP command, or connect_device_to: attach the device of disk `arguments` to the node `to`.
     const char* command;
@@ -108,7 +112,7 @@ class disk_snapshot {
   using steps = std::vector<step>;
   [[nodiscard]] steps cleanup_steps() const;
   [[nodiscard]] steps filter_steps() const;
-  [[nodiscard]] steps copy_steps() const;
+  [[nodiscard]] steps export_steps() const;
   void connect_device(std::size_t disk, const std::string& to, qmp_client::answer_handler done);
   void run(steps all, std::size_t at, bool stop_on_error, const std::function<void()>& then);
   void enter(stage s, std::uint64_t wait_ms);
@@ -119,7 +123,7 @@ class disk_snapshot {
   void insert_filters();
   void copy();
   [[nodiscard]] tl::expected<void, error> copy_small_disks();
-  void poll_jobs();
+  void poll_copy();
   void fail(error why);
   void end();
   void deliver_result();
@@ -135,6 +139,8 @@ class disk_snapshot {
   bool holds_guest_ = false;
   std::uint64_t hold_until_ms_ = 0;
   std::uint64_t poll_ms_ = 0;
+  int clear_attempts_ = 0;
+  std::optional<snapshot_copy> copy_;
 };
 
 }  // namespace blixard::vm

@@ -1,11 +1,18 @@
 // Tests disk snapshots of running guests. The tests simulate QEMU and the guest agent.
+#include <endian.h>
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <poll.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
+#include <atomic>
+#include <cstring>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "runtime/guard/shared/record.hpp"
@@ -26,7 +33,7 @@ struct scripted_qemu {
   int removed = 0;
   bool has_agent = false;
   bool paused = false;
-  bool copied = true;
+  bool exports = false;  // the NBD server is running
 
   void execute(const std::string& command, const std::string& arguments,
                const qmp_client::answer_handler& done) {
@@ -39,13 +46,7 @@ struct scripted_qemu {
     if (command == "query-chardev")
       return json::array({{{"label", "agent"}, {"frontend-open", has_agent}}}).dump();
     if (command == "query-status") return json{{"status", paused ? "paused" : "running"}}.dump();
-    if (command == "query-jobs") {
-      json all = json::array();
-      for (std::size_t i = 0; i < drives.size(); ++i)
-        all.push_back({{"id", "snapshot-copy-" + std::to_string(i)},
-                       {"status", copied ? "concluded" : "running"}});
-      return all.dump();
-    }
+    if (command.starts_with("nbd-server-")) exports = command == "nbd-server-start";
     if (command == "blockdev-del") ++removed;
     if (command == "qom-get") return json(drive_of(a)).dump();
     if (command == "qom-set") {
@@ -56,6 +57,53 @@ struct scripted_qemu {
   }
   std::string& drive_of(const json& a) { return drives.at(a["path"] == "/disk/1" ? 1 : 0); }
 };
+
+/// QEMU's NBD server. Every view consists of the letter v, so a copy shows what it has read.
+class fake_views {
+ public:
+  explicit fake_views(const std::string& directory)
+      : listener_(std::move(*listen_unix(directory, snapshot_copy::socket_name))),
+        thread_([this](const std::stop_token& stop) {
+          for (pollfd pending{listener_.get(), POLLIN, 0}; !stop.stop_requested();)
+            if (::poll(&pending, 1, 10) == 1 && answers)
+              serve(unique_fd{::accept(listener_.get(), nullptr, nullptr)});
+        }) {}
+
+  std::atomic<bool> answers{true};
+  std::atomic<bool> is_broken{false};  // every read fails
+
+ private:
+  void serve(const unique_fd& client) const {
+    const auto send = [&](const std::string& bytes) {
+      ::send(client.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    };
+    std::array<char, 64> in{};
+    send(std::string(18, 'g'));
+    if (::recv(client.get(), in.data(), in.size(), 0) <= 0) return;
+    send(std::string(10, 's'));
+    while (::recv(client.get(), in.data(), 28, MSG_WAITALL) == 28) {
+      std::uint32_t length = 0;
+      std::memcpy(&length, &in[24], sizeof length);
+      auto reply = "\x67\x44\x66\x98" + std::string(12, '\0');
+      reply[7] = is_broken ? 1 : 0;
+      send(is_broken ? reply : reply + std::string(be32toh(length), 'v'));
+    }
+  }
+  unique_fd listener_;
+  std::jthread thread_;
+};
+
+void write_byte(const std::string& path, std::uint64_t offset) {
+  const unique_fd fd{::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
+  ASSERT_EQ(::pwrite(fd.get(), "x", 1, static_cast<off_t>(offset)), 1);
+}
+
+char byte_at(const std::string& path, std::uint64_t offset) {
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  char out = '?';
+  EXPECT_EQ(::pread(fd.get(), &out, 1, static_cast<off_t>(offset)), 1);
+  return out;
+}
 
 /// A fake guest agent. If `answers` is false, it replies only to guest-sync.
 struct fake_agent {
@@ -90,6 +138,9 @@ struct fake_agent {
 
 struct snapshots : ::testing::Test {
   test::temp_dir dir;
+  test::temp_dir vm_dir;
+  fake_views views{vm_dir.path()};
+  std::uint64_t disk_bytes = 4096;
   scripted_qemu qemu;
   std::uint64_t now_ms = 1000;
   std::optional<tl::expected<snapshot_info, error>> result;
@@ -110,16 +161,25 @@ struct snapshots : ::testing::Test {
               qemu.paused = offline_locks;
               qemu.events.emplace_back(offline_locks ? "stop" : "cont");
             },
-            [this] { return now_ms; }, &channel});
+            [this] { return now_ms; },
+            &channel,
+            {},
+            vm_dir.path()});
   }
   void start(disk_snapshot& s) {
     snapshot_info info{.vm = 1, .disks = {}, .frozen = false, .offline_locks = nullptr};
-    for (std::size_t i = 0; i < qemu.drives.size(); ++i) info.disks.push_back({"", 4096, ""});
+    write_byte(vm_dir / "data", 0);
+    info.disks.resize(qemu.drives.size(), {"", disk_bytes, vm_dir / "data"});
     s.start({.tenant = "default",
              .vm = "web",
              .target = dir / "target",
              .saved = dir / "saved",
-             .progress = [this](std::uint64_t, std::uint64_t) { return should_continue; },
+             .progress =
+                 [this](std::uint64_t, std::uint64_t) {
+                   std::this_thread::sleep_for(
+                       std::chrono::milliseconds{10});  // the copy takes real time
+                   return should_continue;
+                 },
              .done = [this](auto r) { result = std::move(r); }},
             std::move(info));
   }
@@ -191,7 +251,7 @@ TEST_F(snapshots, do_not_wait_for_an_unresponsive_agent_but_still_thaw_the_guest
 }
 
 TEST_F(snapshots, leave_nothing_behind_when_a_step_fails) {
-  qemu.failing_command = "blockdev-backup";
+  qemu.failing_command = "block-export-add";
   const auto s = make(2);
   start(*s);
   run(*s);
@@ -201,14 +261,45 @@ TEST_F(snapshots, leave_nothing_behind_when_a_step_fails) {
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
-TEST_F(snapshots, are_aborted_when_there_is_no_space) {
-  qemu.copied = false;
+TEST_F(snapshots, can_be_cancelled_while_qemu_does_not_answer_the_copy) {
+  views.answers = false;
   const auto s = make(1);
   start(*s);
   should_continue = false;
   run(*s);
   ASSERT_TRUE(result && !*result);
+  EXPECT_EQ(result->error().code, errc::cancelled);
   EXPECT_EQ(qemu.drives[0], "scratch");
+  EXPECT_FALSE(qemu.exports);
+  EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
+}
+
+TEST_F(snapshots, read_only_the_extents_that_hold_data_or_that_the_guest_has_freed_since) {
+  disk_bytes = 1024 * limits::GiB;
+  views.answers = false;
+  write_byte(vm_dir / "data", 700 * limits::GiB);
+  const auto s = make(1);
+  start(*s);
+  write_byte(dir / "saved-0", 300 * limits::GiB);
+  views.answers = true;
+  run(*s);
+  ASSERT_TRUE(result && *result);
+  const auto& copy = (*result)->disks[0].file;
+  for (const std::uint64_t gib : {0, 300, 700}) EXPECT_EQ(byte_at(copy, gib * limits::GiB), 'v');
+  EXPECT_EQ(byte_at(copy, 500 * limits::GiB), '\0');
+  struct stat info {};
+  ASSERT_EQ(::stat(copy.c_str(), &info), 0);
+  EXPECT_EQ(static_cast<std::uint64_t>(info.st_size), disk_bytes);
+  EXPECT_LT(info.st_blocks * 512, 1 << 20);
+}
+
+TEST_F(snapshots, fail_if_qemu_cannot_read_the_old_data) {
+  views.is_broken = true;
+  const auto s = make(1);
+  start(*s);
+  run(*s);
+  ASSERT_TRUE(result && !*result);
+  EXPECT_EQ(result->error().code, errc::internal);
   EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
 }
 
@@ -223,10 +314,17 @@ TEST_F(snapshots, left_over_from_an_earlier_node_process_are_removed) {
   s->clear();
   run(*s);
   EXPECT_EQ(qemu.drives[0], "scratch");
-  qemu.nodes = R"([{"node-name":"snapshot-saved-0"}])";  // interrupted during setup
-  qemu.removed = 0;
+}
+
+TEST_F(snapshots, left_over_nodes_are_removed_repeatedly_up_to_a_limit) {
+  qemu.nodes = R"([{"node-name":"snapshot-saved-0"}])";  // and QEMU never lets go of it
+  const auto s = make(1);
   s->clear();
-  EXPECT_GT(qemu.removed, 0);
+  const auto per_attempt = qemu.removed;
+  EXPECT_GT(per_attempt, 0);
+  run(*s);
+  EXPECT_FALSE(s->deadline());
+  EXPECT_EQ(qemu.removed, per_attempt * disk_snapshot::clear_attempts_max);
 }
 
 }  // namespace
