@@ -134,6 +134,8 @@ void image_manager::tick() {
   const bool due_proposals = now - refreshed_ns_ >= refresh_interval_ns;
   if (!info_.witness && !page_request_ && (due_proposals || store_.needs_refresh())) refresh();
   const bool was_answered = proposed_.empty();
+  if (info_.level.load(std::memory_order_relaxed) >= images::sparse_digest_level)
+    store_.allow_sparse_digests();
   open_tasks();
   report_tasks();
   refresh_tasks();

@@ -340,6 +340,7 @@ start_result<void> node::start_vms() {
   options.make_disks = [this](auto disks, auto done) {
     images_->make_disks(std::move(disks), std::move(done));
   };
+  options.cancel_disks = [this](const std::string& disk) { images_->cancel_disks(disk); };
   const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
   const auto targets = [this] { return backups_->targets(); };
   images_ = make_image_store(config_, tls_, links_, snapshot, targets, options.on_log);

@@ -23,24 +23,25 @@ constexpr int poll_interval_ms = 200;
 /// always a valid prefix, and its hash is complete when the last chunk arrives.
 class transfer {
  public:
-  transfer(const fetch_source& from, int fd, std::uint64_t begin, sha256& hash)
+  transfer(const fetch_source& from, int fd, std::uint64_t begin, digest& hash,
+           const progress_fn& progress)
       : from_(from),
         fd_(fd),
         hash_(hash),
+        progress_(progress),
         next_(begin),
         done_(begin),
         write_back_(fd, begin),
         client_({.addresses = from.nodes, .cluster = from.cluster, .tls = from.tls}) {}
 
-  checked run(const progress_fn& progress) {
+  checked run() {
     while (done_ < from_.bytes) {
       while (failure_.code == errc::ok && next_ < from_.bytes &&
              client_.outstanding() < fetch_window)
         request_next();
       if (failure_.code != errc::ok) return tl::unexpected(failure_);
       client_.poll(poll_interval_ms);
-      if (!progress(done_))
-        return tl::unexpected(make_error(errc::unavailable, "the node is stopping"));
+      if (!progress_(done_)) return tl::unexpected(interrupted());
     }
     return failure_.code == errc::ok ? checked{} : tl::unexpected(failure_);
   }
@@ -52,6 +53,8 @@ class transfer {
     std::uint64_t offset = 0;
     std::string data;
   };
+
+  static error interrupted() { return make_error(errc::unavailable, "the node is stopping"); }
 
   void request_next() {
     pb::Query q;
@@ -69,6 +72,7 @@ class transfer {
   }
 
   void on_chunk(const client::reply& r, std::uint64_t at, std::uint64_t length) {
+    if (failure_.code != errc::ok) return;
     if (!r) return fail(r.error());
     const auto chunk = chunk_in(*r);
     if (!chunk) return fail(parse_error(*r));
@@ -108,9 +112,9 @@ class transfer {
     const auto data_end = offset + data.size();
     if (data_end < end && ::ftruncate(fd_, static_cast<off_t>(end)) != 0)
       return fail(system_error("cannot set the size of an image"));
-    hash_.add_zeroes(offset - done_);
+    if (!hash_.add_zeroes_until(offset, progress_)) return fail(interrupted());
     hash_.add(data);
-    hash_.add_zeroes(end - data_end);
+    if (!hash_.add_zeroes_until(end, progress_)) return fail(interrupted());
     done_ = end;
     write_back_.written(done_);
   }
@@ -121,7 +125,8 @@ class transfer {
 
   const fetch_source& from_;
   const int fd_;
-  sha256& hash_;
+  digest& hash_;
+  const progress_fn& progress_;
   std::uint64_t next_;  // next offset to request
   std::uint64_t done_;  // the file is written up to this offset
   write_back write_back_;
@@ -136,9 +141,9 @@ checked fetch(const fetch_source& from, const std::string& path, const progress_
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
   if (!fd) return tl::unexpected(system_error("cannot create " + path));
   const auto begin = std::min(size_of(path), from.bytes) / fetch_chunk_bytes * fetch_chunk_bytes;
-  sha256 hash;
+  digest hash{from.kind};
   auto got = add_file(hash, fd.get(), begin, progress).and_then([&] {
-    return transfer{from, fd.get(), begin, hash}.run(progress);
+    return transfer{from, fd.get(), begin, hash, progress}.run();
   });
   if (!got) return got;
   if (hash.end() == from.hash) return {};

@@ -24,6 +24,7 @@ struct fetch_source {
   std::vector<endpoint> nodes;  // the nodes that have the file; must not be empty
   cluster_id cluster;
   std::shared_ptr<net::tls_credentials> tls;  // null if the cluster has no TLS
+  digest_kind kind = digest_kind::sha256;     // of `hash`
 };
 
 /// Downloads the file to `path` and verifies its hash. Errors: those that the nodes return;

@@ -15,6 +15,7 @@
 #include <sstream>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
@@ -40,24 +41,16 @@ struct extent {
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
 };
-/// Returns the next data extent at or after `offset`, or {size, size} if there is none.
-extent next_data(int fd, std::uint64_t offset, std::uint64_t size) {
-  const auto begin = ::lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
-  if (begin < 0) return errno == ENXIO ? extent{size, size} : extent{offset, size};
-  const auto end = ::lseek(fd, begin, SEEK_HOLE);
-  return {static_cast<std::uint64_t>(begin),
-          end < 0 ? size : std::min(size, static_cast<std::uint64_t>(end))};
-}
 
 /// Calls `f(extent)` for each chunk of the file's data, in order, skipping holes.
 template <class F>
 checked for_each_chunk(int fd, std::uint64_t size, F&& f) {
-  for (std::uint64_t at = 0; at < size;) {
-    const auto data = next_data(fd, at, size);
-    for (auto begin = data.begin; begin < data.end; begin += chunk_bytes)
-      if (auto ok = f(extent{begin, std::min(begin + chunk_bytes, data.end)}); !ok) return ok;
-    at = std::max(data.end, at + 1);
-  }
+  for (auto at = next_data(fd, 0); at < size; at = next_data(fd, at))
+    for (const auto end = std::max(at + 1, next_hole(fd, at, size)); at < end;) {
+      const extent chunk{at, std::min(at + chunk_bytes, end)};
+      if (auto ok = f(chunk); !ok) return ok;
+      at = chunk.end;
+    }
   return {};
 }
 
@@ -103,11 +96,11 @@ std::string hash_of_hex(std::string_view hex) {
   return hex.size() == 2 * hash_bytes ? hex_decode(hex) : std::string{};
 }
 
-checked add_file(sha2& hash, int fd, std::uint64_t size, const progress_fn& progress) {
+checked add_file(digest& hash, int fd, std::uint64_t size, const progress_fn& progress) {
   std::uint64_t at = 0;
   std::string buffer(chunk_bytes, '\0');
   auto done = for_each_chunk(fd, size, [&](extent e) -> checked {
-    hash.add_zeroes(e.begin - at);
+    if (!hash.add_zeroes_until(e.begin, progress)) return tl::unexpected(cancelled());
     for (at = e.begin; at < e.end;) {
       const auto n = ::pread(fd, buffer.data(), e.end - at, static_cast<off_t>(at));
       if (n < 0 && errno == EINTR) continue;
@@ -117,12 +110,13 @@ checked add_file(sha2& hash, int fd, std::uint64_t size, const progress_fn& prog
     }
     return progress(at) ? checked{} : tl::unexpected(cancelled());
   });
-  if (done) hash.add_zeroes(size - at);
+  if (done && !hash.add_zeroes_until(size, progress)) return tl::unexpected(cancelled());
   return done;
 }
 
 tl::expected<std::string, error> hash_file(const std::string& path, const progress_fn& progress,
-                                           sha2&& hash) {
+                                           digest_kind kind) {
+  digest hash{kind};
   const auto fd = open_to_read(path);
   if (!fd) return tl::unexpected(system_error("cannot read " + path));
   return add_file(hash, fd.get(), size_of(path), progress).map([&] { return hash.end(); });

@@ -1,8 +1,8 @@
 // A node's image directory, and whole-file operations: hashing and sparse copying.
 //
-//   images/SHA256        a complete image file; durable and immutable
+//   images/DIGEST        a complete image file (digest.hpp); durable and immutable
 //   images/upload-ID     a resumable upload from a client
-//   images/fetch-SHA256  a resumable download from another node
+//   images/fetch-DIGEST  a resumable download from another node
 //   images/job-ID        a file that a job is turning into an image
 //   images/disk-UUID     a disk created from an image, until its VM takes it over
 //   images/raw-...       an unpacked qcow2 image, cached for further disks
@@ -28,7 +28,7 @@
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/hex.hpp"
-#include "runtime/base/text/sha256.hpp"
+#include "runtime/images/digest.hpp"
 
 namespace blixard::images {
 
@@ -39,8 +39,6 @@ inline constexpr std::uint64_t fetch_chunk_bytes = 256 * limits::KiB;
 inline constexpr std::size_t fetch_window = 32;
 
 using checked = tl::expected<void, error>;
-/// Receives the number of bytes done. Returns false to cancel, for example when the node stops.
-using progress_fn = std::function<bool(std::uint64_t bytes)>;
 
 /// Decodes a hexadecimal sha256 such as "e3b0c442...". Returns an empty string if it is invalid.
 [[nodiscard]] std::string hash_of_hex(std::string_view hex);
@@ -60,11 +58,12 @@ class write_back {
 
 /// Adds the first `size` bytes of the file to `hash`. Errors: those of system_error; unavailable if
 /// `progress` cancels.
-[[nodiscard]] checked add_file(sha2& hash, int fd, std::uint64_t size, const progress_fn& progress);
+[[nodiscard]] checked add_file(digest& hash, int fd, std::uint64_t size,
+                               const progress_fn& progress);
 /// Errors: those of add_file.
 [[nodiscard]] tl::expected<std::string, error> hash_file(const std::string& path,
                                                          const progress_fn& progress,
-                                                         sha2&& hash = sha256{});
+                                                         digest_kind kind = digest_kind::sha256);
 /// Copies a file and preserves its holes, using a reflink if the file system supports it. The copy
 /// is not synced. Errors: those of hash_file.
 [[nodiscard]] checked copy_sparse_file(const std::string& from, const std::string& to,

@@ -215,6 +215,7 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
       k.is_memory = is_memory;
       k.name = image.name();
       k.bytes = file.bytes();
+      if (file.sparse_digest()) k.kind = digest_kind::sparse;
       std::set<std::uint64_t> holders;
       for (const auto node : file.nodes()) {
         k.listed = k.listed || node == self;
@@ -340,6 +341,7 @@ void image_store::fetch_one(const std::string& hash) {
       return;
     }
     from.bytes = known->second.bytes;
+    from.kind = known->second.kind;
     from.nodes = known->second.sources;
     name = known->second.name;
     is_memory = known->second.is_memory;
@@ -353,7 +355,8 @@ void image_store::fetch_one(const std::string& hash) {
   const auto progress = [&](std::uint64_t done) {
     const std::scoped_lock lock{mutex_};
     fetches_[hash].done = done;
-    return !stopping_ && check_free_space(store_.directory(), 0).has_value();
+    return !stopping_ && known_files_.contains(hash) &&
+           check_free_space(store_.directory(), 0).has_value();
   };
   auto done = check_free_space(store_.directory(), 0)
                   .and_then([&] { return fetch(from, path, progress); })
@@ -366,6 +369,10 @@ void image_store::fetch_one(const std::string& hash) {
     fetches_.erase(hash);
     damaged_.erase(hash);
     if (settings_.log) settings_.log("info", "fetched image " + name);
+    return;
+  }
+  if (!known_files_.contains(hash)) {  // the image was deleted meanwhile
+    fetches_.erase(hash);
     return;
   }
   auto& f = fetches_[hash];
@@ -391,6 +398,7 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
     for (const auto& o : disk_requests_)
       if (o->disks.front().disk == disks.front().disk) {  // the VM was restarted meanwhile
         o->notify = std::move(notify);
+        o->is_cancelled = false;
         return;
       }
     for (const auto& d : disks) {
@@ -409,6 +417,13 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
         disk_request{std::move(disks), std::move(notify), clock::now()}));
   }
   changed_.notify_all();
+}
+
+void image_store::cancel_disks(const std::string& disk) {
+  const std::scoped_lock lock{mutex_};
+  for (const auto& o : disk_requests_)
+    if (o->disks.front().disk == disk) o->is_cancelled = true;
+  std::erase_if(disk_requests_, [](const auto& o) { return o->is_cancelled && !o->running; });
 }
 
 std::shared_ptr<image_store::disk_request> image_store::next_disk_request() {
@@ -432,16 +447,22 @@ void image_store::disk_loop() {
     }
     o->running = true;
     lock.unlock();
-    if (!verify_memory_files(*o)) {
-      lock.lock();
+    bool is_interrupted = !verify_memory_files(*o);
+    const auto is_wanted = [&] {
+      const std::scoped_lock held{mutex_};
+      is_interrupted = is_interrupted || o->is_cancelled;
+      return !is_interrupted && !stopping_;
+    };
+    checked done;
+    for (const auto& disk : o->disks)
+      if (done && !is_interrupted) done = make_disk(disk, is_wanted);
+    lock.lock();
+    if (is_interrupted) {  // the request starts over, unless it is still cancelled
       o->running = false;
+      if (o->is_cancelled) std::erase(disk_requests_, o);
       changed_.notify_all();
       continue;
     }
-    checked done;
-    for (const auto& disk : o->disks)
-      if (done) done = make_disk(disk);
-    lock.lock();
     std::erase(disk_requests_, o);
     if (stopping_) return;
     const auto notify = o->notify;
@@ -453,11 +474,12 @@ void image_store::disk_loop() {
   }
 }
 
-checked image_store::make_disk(const vm::disk_base& disk) const {
+checked image_store::make_disk(const vm::disk_base& disk,
+                               const std::function<bool()>& is_wanted) const {
   if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
   const auto path = store_.temporary("making", disk.disk);
-  const auto keep_going = [this](std::uint64_t) {
-    return !stopping_.load() && check_free_space(store_.directory(), 0).has_value();
+  const auto keep_going = [&](std::uint64_t) {
+    return is_wanted() && check_free_space(store_.directory(), 0).has_value();
   };
   auto done = check_free_space(store_.directory(), 0).and_then([&] {
     return write_disk_from_image(disk, path, keep_going);
@@ -508,7 +530,7 @@ std::string image_store::progress_text(const disk_request& o) const {
     if (!o.needs(d) || store_.has(d.hash)) continue;
     const auto known = known_files_.find(d.hash);
     if (known == known_files_.end()) return "looking up its image";
-    const auto& [name, bytes, is_memory, listed, sources] = known->second;
+    const auto& [name, bytes, is_memory, listed, sources, kind] = known->second;
     if (sources.empty()) return "waiting for image " + name + ": no node that has it is up";
     const auto f = fetches_.find(d.hash);
     if (f != fetches_.end() && !f->second.why.empty() && !f->second.running)

@@ -71,6 +71,7 @@ class image_store {
     return jobs_.is_open_to(q, tenants);
   }
   [[nodiscard]] task_board& tasks() noexcept { return jobs_.board(); }
+  void allow_sparse_digests() noexcept { jobs_.allow_sparse_digests(); }
   /// Runs a job for this node itself, in the calling thread. Thread-safe.
   [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
                                                       job_watcher watcher) {
@@ -101,6 +102,8 @@ class image_store {
   /// Creates a VM's disks from their images, fetching the files first if necessary. `notify`
   /// receives the progress and the result. Called by the VM's supervisor. Thread-safe.
   void make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::disk_progress)> notify);
+  /// Cancels the make_disks() request whose first disk is `disk`, without a result. Thread-safe.
+  void cancel_disks(const std::string& disk);
 
  private:
   struct known_file {
@@ -109,6 +112,7 @@ class image_store {
     bool is_memory = false;
     bool listed = false;            // the cluster lists this node as a holder
     std::vector<endpoint> sources;  // the other holders that are up
+    digest_kind kind = digest_kind::sha256;
   };
   struct fetch_state {
     bool urgent = false;  // a VM is waiting for the file
@@ -125,6 +129,7 @@ class image_store {
     bool running = false;
     // If set, the request proceeds without its vm::memory_format files.
     pb::Why memory_failure = {};
+    bool is_cancelled = false;  // only while it is running
 
     [[nodiscard]] bool needs(const vm::disk_base& d) const {
       return d.format != vm::memory_format || memory_failure.code() == pb::Why::NOTHING;
@@ -137,7 +142,8 @@ class image_store {
   void fetch_one(const std::string& hash);
   void disk_loop();
   [[nodiscard]] std::shared_ptr<disk_request> next_disk_request();
-  [[nodiscard]] checked make_disk(const vm::disk_base& disk) const;
+  [[nodiscard]] checked make_disk(const vm::disk_base& disk,
+                                  const std::function<bool()>& is_wanted) const;
   [[nodiscard]] checked write_disk_from_image(const vm::disk_base& disk, const std::string& path,
                                               const progress_fn& progress) const;
   /// Implements copy_fn, and runs in the job's thread (offline_disks.cpp).

@@ -35,6 +35,8 @@ pb::Firmware firmware_needed_by(const std::string& path) {
 }
 
 using progress_of_step = std::function<progress_fn(pb::Task::Step, std::uint64_t total)>;
+/// Has the meaning of jobs::identify().
+using identify_fn = std::function<checked(const std::string&, const progress_fn&, pb::ImageFile&)>;
 
 class foreign_vm {
  public:
@@ -50,7 +52,7 @@ class foreign_vm {
   checked verify_checksum(std::size_t place, const std::string& hash);
   checked make_disks();
   checked make_firmware_disk();
-  checked add_files_to(pb::Image& image);
+  checked add_files_to(pb::Image& image, const identify_fn& identify);
 
   /// The files created so far, including incomplete ones. The VM's own disk comes first.
   [[nodiscard]] const std::vector<std::string>& files() const noexcept { return files_; }
@@ -96,8 +98,9 @@ checked foreign_vm::verify_checksum(std::size_t place, const std::string& hash) 
     return tl::unexpected(make_error(errc::not_found, "no data was received from " + file.shown));
   if (hash.empty()) return {};
   const auto progress = progress_of(pb::Task::CHECKING, size);
-  const auto found = hash.size() > sha256::bytes ? hash_file(file.path, progress, sha512{})
-                                                 : hash_file(file.path, progress);
+  const auto found = hash.size() > sha256::bytes
+                         ? hash_file(file.path, progress, digest_kind::sha512)
+                         : hash_file(file.path, progress);
   if (!found) return tl::unexpected(found.error());
   if (*found == hash) return {};
   return tl::unexpected(
@@ -212,15 +215,14 @@ checked foreign_vm::make_firmware_disk() {
 
 /// Hashes the files and adds them to `image`. They are always raw, whatever header the guest may
 /// have written into them.
-checked foreign_vm::add_files_to(pb::Image& image) {
+checked foreign_vm::add_files_to(pb::Image& image, const identify_fn& identify) {
   const auto& disks = wanted_.foreign().disks();
   for (const auto& path : files_) {
     const auto size = size_of(path);
-    const auto hash = hash_file(path, progress_of(pb::Task::CHECKING, size));
-    if (!hash) return tl::unexpected(hash.error());
     const int place = image.files_size();
     auto& file = *image.add_files();
-    file.set_hash(*hash);
+    if (auto hashed = identify(path, progress_of(pb::Task::CHECKING, size), file); !hashed)
+      return hashed;
     file.set_bytes(size);
     file.set_disk_bytes(size);
     file.set_format("raw");
@@ -252,7 +254,8 @@ tl::expected<std::vector<std::string>, error> jobs::convert_foreign(
     done = made.verify_checksum(i, uploads[i].hash);
   done = done.and_then([&] { return made.make_disks(); })
              .and_then([&] { return made.make_firmware_disk(); })
-             .and_then([&] { return made.add_files_to(image); });
+             .and_then(
+                 [&] { return made.add_files_to(image, std::bind_front(&jobs::identify, this)); });
   if (!done) {
     for (const auto& path : made.files()) ::unlink(path.c_str());
     return tl::unexpected(done.error());

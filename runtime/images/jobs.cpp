@@ -143,19 +143,24 @@ tl::expected<std::uint64_t, error> jobs::write_chunk(const pb::Upload& chunk) co
   if (!fd && (begins || errno != ENOENT))
     return tl::unexpected(system_error("cannot create " + path));
   const auto received_bytes = size_of(path);
-  if (auto fits = check_fits(files_.directory(), "FILE", chunk.total(),
+  const bool is_next = fd && !chunk.data().empty() && chunk.offset() == received_bytes;
+  const auto zeroes = std::min(chunk.zeroes(), UINT64_MAX / 2);  // the sum must not overflow
+  const auto end = is_next ? received_bytes + chunk.data().size() + zeroes : 0;
+  if (auto fits = check_fits(files_.directory(), "FILE", std::max(chunk.total(), end),
                              chunk.takes() - std::min(chunk.takes(), received_bytes));
       !fits) {
     ::unlink(path.c_str());
     return tl::unexpected(fits.error());
   }
-  if (fd && !chunk.data().empty() && chunk.offset() == received_bytes) {
+  if (is_next) {
     auto done = check_free_space(files_.directory(), chunk.data().size()).and_then([&] {
       return write_sparse(fd.get(), chunk.offset(), chunk.data());
     });
     // Reject an unusable file after its first chunk instead of after the whole upload.
     if (done && received_bytes == 0 && !chunk.purpose().foreign())
       if (auto found = detect_format(path, "FILE"); !found) done = tl::unexpected(found.error());
+    if (done && zeroes != 0 && ::ftruncate(fd.get(), static_cast<off_t>(end)) != 0)
+      done = tl::unexpected(system_error("cannot set the size of " + path));
     if (!done) {
       ::unlink(path.c_str());
       return tl::unexpected(done.error());
@@ -170,6 +175,7 @@ pb::Answer jobs::upload(const pb::Upload& chunk, const pb::Who& who) {
   pb::Answer a;
   a.mutable_job()->set_id(chunk.id());
   a.mutable_job()->set_done_bytes(*received_bytes);
+  a.mutable_job()->set_accepts_zeroes(true);
   return a;
 }
 
@@ -482,47 +488,33 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   return tl::unexpected(done.error());
 }
 
-namespace {
-
-/// Deallocates the space that QEMU preallocates for holes when it copies a disk. Once such a range
-/// has been read, it counts as data and would be written into every disk created from the file.
-void free_reserved_space(const std::string& path) {
-  const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
-  const off_t size = ::lseek(fd.get(), 0, SEEK_END);
-  for (off_t hole = 0; hole < size;) {
-    hole = ::lseek(fd.get(), hole, SEEK_HOLE);
-    if (hole < 0 || hole >= size) return;
-    const off_t data = ::lseek(fd.get(), hole, SEEK_DATA);
-    if (data < 0 && errno != ENXIO) return;
-    const off_t end = data < 0 ? size : data;
-    if (::fallocate(fd.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, hole, end - hole) != 0)
-      return;
-    hole = end;
-  }
+checked jobs::identify(const std::string& path, const progress_fn& progress,
+                       pb::ImageFile& as) const {
+  as.set_sparse_digest(allows_sparse_digests_ &&
+                       is_mostly_holes(size_of(path), allocated_size_of(path)));
+  return hash_file(path, progress, as.sparse_digest() ? digest_kind::sparse : digest_kind::sha256)
+      .map([&](const std::string& hash) { as.set_hash(hash); });
 }
-
-}  // namespace
 
 /// Moves a disk copy into the store and adds it to `image`.
 checked jobs::store_disk(job& j, const vm::snapshot_disk& disk, pb::Image& image) const {
-  free_reserved_space(disk.file);
-  std::string hash;
+  pb::ImageFile file;
   if (image.name().empty()) {
-    hash = hex_decode(id_text(j.wanted.id())) + static_cast<char>(image.files_size());
-    if (::rename(disk.file.c_str(), files_.path_of(hash).c_str()) != 0)
+    file.set_hash(hex_decode(id_text(j.wanted.id())) + static_cast<char>(image.files_size()));
+    if (::rename(disk.file.c_str(), files_.path_of(file.hash()).c_str()) != 0)
       return tl::unexpected(system_error("cannot rename " + disk.file));
   } else {
-    const auto found = hash_file(disk.file, progress_of(j, pb::Task::CHECKING, disk.bytes));
-    if (!found) return tl::unexpected(found.error());
-    if (auto placed = files_.place(disk.file, *found); !placed) return placed;
-    hash = *found;
+    auto stored =
+        identify(disk.file, progress_of(j, pb::Task::CHECKING, disk.bytes), file).and_then([&] {
+          return files_.place(disk.file, file.hash());
+        });
+    if (!stored) return stored;
   }
-  auto& file = *image.add_files();
-  file.set_hash(hash);
   file.set_bytes(disk.bytes);
   file.set_disk_bytes(disk.bytes);
   file.set_format("raw");
   file.set_disk(disk.name);
+  *image.add_files() = std::move(file);
   return {};
 }
 
@@ -610,10 +602,15 @@ checked jobs::verify_and_describe(job& j, const incoming_file& from, pb::ImageFi
   if (auto complete = check_complete(from.path, *info, from.shown, [&] { return progress(0); });
       !complete)
     return complete;
-  const auto hash = hash_file(from.path, progress);
-  if (!hash) return tl::unexpected(hash.error());
   const bool is_longer = from.hash.size() > sha256::bytes;
-  const auto actual = is_longer ? hash_file(from.path, progress, sha512{}) : hash;
+  // An image keeps the SHA-256 that it was announced with.
+  auto identified =
+      from.hash.empty() || is_longer
+          ? identify(from.path, progress, as)
+          : hash_file(from.path, progress).map([&](const std::string& hash) { as.set_hash(hash); });
+  if (!identified) return identified;
+  const auto actual = is_longer ? hash_file(from.path, progress, digest_kind::sha512)
+                                : tl::expected<std::string, error>{as.hash()};
   if (!actual) return tl::unexpected(actual.error());
   if (!from.hash.empty() && from.hash != *actual)
     return tl::unexpected(make_error(errc::conflict,
@@ -621,7 +618,6 @@ checked jobs::verify_and_describe(job& j, const incoming_file& from, pb::ImageFi
                                          (is_longer ? "sha512 " : "sha256 ") + hex_encode(*actual) +
                                          ", not " + hex_encode(from.hash),
                                      "the file is damaged, or is not the version that you expect"));
-  as.set_hash(*hash);
   as.set_bytes(size);
   as.set_disk_bytes(info->disk_bytes);
   as.set_format(info->format);

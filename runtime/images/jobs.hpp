@@ -100,6 +100,8 @@ class jobs {
   [[nodiscard]] std::optional<error> why_removed(const pb::FileRead& chunk) const;
   /// Ends cancelled tasks, and removes jobs that ended a while ago.
   void tidy();
+  /// Lets new images have sparse digests. Call it once the cluster has sparse_digest_level.
+  void allow_sparse_digests() noexcept { allows_sparse_digests_ = true; }
   [[nodiscard]] task_board& board() noexcept { return board_; }
 
  private:
@@ -173,6 +175,9 @@ class jobs {
   [[nodiscard]] tl::expected<vm::snapshot_info, error> copy_disks(job& j,
                                                                   const std::string& target) const;
   [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j) const;
+  /// Sets the hash of `as` from the file, as a sparse digest if that is allowed and worthwhile.
+  [[nodiscard]] checked identify(const std::string& path, const progress_fn& progress,
+                                 pb::ImageFile& as) const;
   [[nodiscard]] checked store_disk(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
   [[nodiscard]] checked store_memory(job& j, const vm::saved_memory& memory,
                                      pb::Image& image) const;
@@ -197,6 +202,7 @@ class jobs {
   const std::chrono::milliseconds timeout_;
   task_board board_;
   std::atomic<bool> stopping_{false};
+  std::atomic<bool> allows_sparse_digests_{false};  // read by the jobs' threads
   /// By job id. Accessed by the same thread as `all_`.
   std::map<std::uint64_t, upload_task> uploads_;
   std::map<std::uint64_t, std::unique_ptr<job>> all_;  // only for the thread that handles requests

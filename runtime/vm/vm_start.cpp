@@ -32,6 +32,7 @@ void vm_start::begin() {
   for (auto& file : warm_.to_fetch()) disks.push_back(std::move(file));
   if (!disks.empty()) {
     waits_for_ = step::disks;
+    first_disk_ = disks.front().disk;
     return vm_.environment.make_disks(vm_.id, std::move(disks));
   }
   if (!is_replicated(suspension_.resumes() ? *vm_.wanted : with_start_spec(*vm_.wanted)) ||
@@ -43,7 +44,9 @@ void vm_start::begin() {
   vm_.environment.claim_disks(vm_.id, claimed_for_);
 }
 
-bool vm_start::cancel() noexcept {
+bool vm_start::cancel() {
+  const auto& cancel_disks = vm_.environment.options().cancel_disks;
+  if (waits_for_ == step::disks && cancel_disks) cancel_disks(first_disk_);
   return std::exchange(waits_for_, step::nothing) != step::nothing;
 }
 

@@ -34,7 +34,7 @@ class vm_start final : public vm_hook {
   void begin();
   [[nodiscard]] bool is_in_progress() const noexcept { return waits_for_ != step::nothing; }
   /// Cancels the start. Returns false if it is too late because the guard has been started.
-  [[nodiscard]] bool cancel() noexcept;
+  [[nodiscard]] bool cancel();
 
   /// Receives the progress of vm_environment::make_disks().
   void on_disk_progress(const disk_progress& updates);
@@ -60,6 +60,7 @@ class vm_start final : public vm_hook {
   step waits_for_ = step::nothing;
   std::uint64_t poll_ms_ = 0;             // when to check again whether the start may proceed
   std::vector<std::string> claimed_for_;  // disks of the last claim
+  std::string first_disk_;                // identifies the last make_disks() call
 };
 
 }  // namespace blixard::vm

@@ -95,6 +95,8 @@ struct supervisor_options {
   /// and finally with the result. A disk that is already being created is not started again. Unset
   /// if this node has no image store.
   std::function<void(std::vector<disk_base>, std::function<void(disk_progress)>)> make_disks;
+  /// Cancels the make_disks() call whose first disk has this id. May be unset.
+  std::function<void(const std::string& disk)> cancel_disks;
   /// Receives a guard's proposal about the replicas of its disks. The proposal is repeated about
   /// once a second while it is pending. The rules for on_report apply.
   std::function<void(vm_id, const replication::proposal&)> on_proposal;

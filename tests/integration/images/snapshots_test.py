@@ -104,6 +104,30 @@ class Snapshots(Case):
         cluster.ok("snapshot", "delete", "good")  # the clone's disk does not depend on the snapshot
         self.wait_for_count(cluster, "clone", self.printed(cluster, "clone")[-1])
 
+    def test_a_thin_disk_takes_the_time_of_its_data(self):
+        """Any step that reads, sends or hashes the holes of these disks would outlast the test's timeouts."""
+        cluster = self.cluster(2, "--backend", "qemu", "--disk", "8T", "--memory", "4G")
+        disk = self.directory / "thin.raw"
+        disk.write_bytes(counting_disk.image())
+        os.truncate(disk, min(100 << 30, shutil.disk_usage(self.directory).total))
+        self.assertTrue(cluster.ok("image", "add", "thin", str(disk))["files"][0]["sparse_digest"])
+        cluster.ok("vm", "create", "web", "--image", "thin", "--disk", "2T", *SMALL)
+        self.wait_until_in_sync(cluster, "web")
+        before = self.wait_for_count(cluster, "web", 3)[-1]
+        cluster.ok("disk", "verify", "web")
+        self.assertEqual(cluster.ok("disk", "set", "web", "--size", "3T")["guest_bytes"], 2 << 40)
+        cluster.ok("snapshot", "create", "web@thin")
+        eventually("both nodes have the snapshot",
+                   lambda: len(cluster.ok("image", "show", "web@thin")["files"][0]["nodes"]) == 2)
+        cluster.ok("vm", "create", "clone", "--image", "web@thin", *SMALL)
+        self.assertGreater(self.wait_for_count(cluster, "clone")[0], before)
+        self.assertEqual(cluster.ok("vm", "show", "web")["disks"][0]["guest_bytes"], 2 << 40)
+        cluster.ok("vm", "stop", "web", "--force")
+        cluster.ok("wait", "vm", "web", "--for", "stopped")
+        cluster.ok("vm", "start", "web")
+        cluster.ok("wait", "vm", "web")
+        eventually("the guest has the new size", lambda: cluster.ok("disk", "show", "web")["guest_bytes"] is None)
+
     def test_a_backup_over_http_is_an_archive_of_the_files_that_the_cli_writes(self):
         cluster = self.start(2)
         cluster.ok("disk", "create", "data", "--size", "16M")

@@ -153,6 +153,20 @@ TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_started) {
   EXPECT_EQ(node_store->answer(chunk).job().done_bytes(), 0U);
 }
 
+TEST_F(busy_node, an_upload_skips_holes_but_cannot_outgrow_the_file_system) {
+  pb::Query chunk;
+  chunk.mutable_upload()->set_id(9);
+  chunk.mutable_upload()->set_data(std::string(4096, '\1'));
+  chunk.mutable_upload()->set_zeroes(limits::MiB);
+  const auto first = node_store->answer(chunk).job();
+  EXPECT_TRUE(first.accepts_zeroes());
+  EXPECT_EQ(first.done_bytes(), 4096 + limits::MiB);
+  EXPECT_EQ(node_store->answer(chunk).job().done_bytes(), first.done_bytes()) << "a repeated chunk";
+  chunk.mutable_upload()->set_offset(first.done_bytes());
+  chunk.mutable_upload()->set_zeroes(UINT64_MAX);
+  EXPECT_EQ(static_cast<errc>(node_store->answer(chunk).error()), errc::disk_full);
+}
+
 TEST_F(busy_node, cancels_a_job_that_the_client_stops_polling) {
   ASSERT_EQ(add((directory / "disk.raw").string()).error(), 0U);
   std::this_thread::sleep_for(std::chrono::milliseconds{1500});
@@ -311,6 +325,17 @@ TEST_F(one_node, a_disk_is_created_from_an_image_at_the_requested_size) {
   std::string begin(6, ' ');
   std::ifstream(disk).read(begin.data(), 6);
   EXPECT_EQ(begin, "a disk");
+}
+
+TEST_F(one_node, a_cancelled_request_for_a_disk_is_dropped) {
+  start(std::chrono::seconds{60});
+  int updates = 0;
+  node_store->make_disks({{.disk = "D", .hash = std::string(32, 'h'), .format = "raw"}},
+                         [&](const vm::disk_progress&) { ++updates; });
+  node_store->tick();
+  node_store->cancel_disks("D");
+  node_store->tick();
+  EXPECT_EQ(updates, 1);
 }
 
 TEST_F(one_node, a_qcow2_image_is_unpacked_once_for_all_its_disks) {

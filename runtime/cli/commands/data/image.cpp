@@ -145,7 +145,8 @@ std::string images_text(const pb::ImageItems& images, const node_names& names) {
                                    format_size(file.bytes()),
                                    format_of(image),
                                    dash_if(file.nodes().empty(), names.of(file.nodes())),
-                                   hex_encode(file.hash()).substr(0, digits_shown)};
+                                   hex_encode(file.hash()).substr(0, digits_shown) +
+                                       (file.sparse_digest() ? " (sparse)" : "")};
     if (has_tenants) cells.push_back(dash_if(image.tenant().empty(), image.tenant()));
     table.add(std::move(cells));
   }
@@ -168,7 +169,8 @@ json file_json(const pb::ImageFile& file) {
           {"disk_bytes", file.disk_bytes()},
           {"format", file.format()},
           {"nodes", json(std::vector(file.nodes().begin(), file.nodes().end()))},
-          {"disk", file.disk()}};
+          {"disk", file.disk()},
+          {"sparse_digest", file.sparse_digest()}};
 }
 
 }  // namespace

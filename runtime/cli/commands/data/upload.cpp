@@ -10,6 +10,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"
+#include "runtime/base/os/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/cli/core/node_job.hpp"
@@ -108,6 +109,7 @@ std::optional<task::step> upload::on_reply(const reply& r) {
     const auto done = got.answer->job().done_bytes();
     node_ = got.node;
     tries_ = 0;
+    skips_holes_ = got.answer->job().accepts_zeroes();
     is_in_order_ = is_in_order_ && (!sent_bytes_ || done > confirmed_bytes_);
     confirmed_bytes_ = done;
     if (!sent_bytes_) sent_bytes_ = done;
@@ -137,13 +139,14 @@ bool upload::has_file_changed() const {
           upload_id(expand_home(path_, home_directory()), info, offset_) != id_);
 }
 
-request upload::chunk_request(std::string data) {
+request upload::chunk_request(std::string data, std::uint64_t zeroes) {
   pb::Query q;
   auto& chunk = *q.mutable_upload();
   chunk.set_id(id_);
   chunk.set_offset(*sent_bytes_);
   *chunk.mutable_purpose() = purpose_;
-  *sent_bytes_ += data.size();
+  *sent_bytes_ += data.size() + zeroes;
+  chunk.set_zeroes(zeroes);
   chunk.set_data(std::move(data));
   ++in_flight_;
   return node_query(q, node_, timeout_ms_);
@@ -175,7 +178,9 @@ task::step upload::send_from_file() {
           errc::invalid_argument,
           path_ + ": " + (n == 0 ? std::string{"truncated during the upload"} : system_text())));
     data.resize(static_cast<std::size_t>(n));
-    out.send.push_back(chunk_request(std::move(data)));
+    const auto end = offset_ + *sent_bytes_ + data.size();
+    const auto next = skips_holes_ ? std::min(next_data(file_.get(), end), offset_ + size_) : end;
+    out.send.push_back(chunk_request(std::move(data), next - end));
   }
   out.progress = progress_text("uploading", subject_, confirmed_bytes_, size_);
   return out;

@@ -49,7 +49,7 @@ class upload {
   [[nodiscard]] task::step query_offset();
   [[nodiscard]] task::step send_from_file();
   [[nodiscard]] task::step send_from_archive();
-  [[nodiscard]] request chunk_request(std::string data);
+  [[nodiscard]] request chunk_request(std::string data, std::uint64_t zeroes = 0);
   [[nodiscard]] bool has_file_changed() const;
   [[nodiscard]] std::optional<task::step> finish(command_result r);
 
@@ -72,6 +72,7 @@ class upload {
   std::uint64_t confirmed_bytes_ = 0;        // bytes that the node has confirmed
   int in_flight_ = 0;                        // requests in flight
   bool is_in_order_ = true;                  // false once a chunk is lost
+  bool skips_holes_ = false;                 // nodes of earlier releases need every zero
   std::optional<command_result> failed_;
   int tries_ = 0;
   command_result end_;

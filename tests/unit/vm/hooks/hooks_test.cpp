@@ -299,6 +299,58 @@ TEST_F(hook_fixture, a_newly_attached_disk_is_claimed_and_its_lock_is_passed_to_
   EXPECT_EQ(kept->copied.directories.size(), 2U) << "the next supervisor reads the stored plan";
 }
 
+TEST_F(hook_fixture, attaching_a_disk_grows_only_that_disk_and_the_others_are_reported_as_smaller) {
+  ASSERT_TRUE(environment_.store().start());
+  disks_hook disks{vm_, guard_, qemu_, snapshots_};
+  vm_.files.disks = {"a", "b"};
+  vm_.files.attached = {{.id = "a", .name = "first", .bytes = 4096},
+                        {.id = "b", .name = "second", .bytes = 4096}};
+  ASSERT_TRUE(environment_.store().open_attached(vm_.files));
+  for (auto& disk : vm_.files.attached) disk.bytes = 8192;
+  vm_.plan.backend = backend_kind::qemu;
+  vm_.plan.copied.directories = {vm_.directory_of_disk("a")};
+  vm_.state.can_hotplug = vm_.state.closed = true;
+  vm_.state.disks = {"a"};
+  vm_.state.pid = 77;
+  disks.reconcile();
+  pb::VmReport_One report;
+  disks.add_to_report(report);
+  ASSERT_EQ(report.disk_sizes_size(), 2);
+  EXPECT_EQ(report.disk_sizes(0).ShortDebugString(),
+            R"(name: "first" bytes: 8192 guest_bytes: 4096)");
+  EXPECT_EQ(report.disk_sizes(1).guest_bytes(), 8192U);
+}
+
+TEST_F(hook_fixture, a_stopped_vm_is_snapshotted_on_a_node_where_it_has_never_run) {
+  ASSERT_TRUE(environment_.store().start());
+  vm_common moved{environment_, 2, environment_.store().directory_of(vm_id{2})};
+  auto wanted = std::make_shared<pb::Vm>();
+  wanted->set_id(2);
+  wanted->mutable_spec()->set_disk_bytes(4096);
+  moved.wanted = wanted;
+  moved.files = files_of(*wanted, environment_.cluster());
+  snapshots_hook snapshots{moved, qemu_, agent_, memory_};
+  std::optional<snapshot_info> taken;
+  const auto take = [&] {
+    std::string failure;
+    snapshots.handle_request({.done =
+                                  [&](auto r) {
+                                    if (r) taken = std::move(*r);
+                                    if (!r) failure = r.error().message;
+                                  }},
+                             {});
+    return failure;
+  };
+  EXPECT_EQ(take(), "");
+  EXPECT_EQ(take(), "vm 2 already has a snapshot in progress");
+  taken.reset();
+  auto guard_lock = take_lock(moved.path(name_of::lock));
+  EXPECT_EQ(take(), "vm 2 is starting or stopping");
+  std::filesystem::remove(moved.path(name_of::lock));
+  std::filesystem::create_directory(moved.path(name_of::lock));
+  EXPECT_TRUE(take().starts_with("vm 2 cannot be locked: cannot open ")) << take();
+}
+
 TEST_F(hook_fixture, a_process_vm_gets_new_limits_immediately_but_never_less_memory) {
   resize_hook size{vm_, qemu_, agent_};
   vm_.plan.argv = {"x"};
@@ -350,7 +402,10 @@ TEST_F(hook_fixture, a_start_cancelled_while_its_disks_are_being_created_does_no
   start.begin();
   ASSERT_EQ(environment_.disks_to_create.size(), 1U);
   EXPECT_TRUE(start.is_in_progress());
+  std::string cancelled;
+  environment_.settings.cancel_disks = [&](const std::string& disk) { cancelled += disk; };
   EXPECT_TRUE(start.cancel());
+  EXPECT_EQ(cancelled, "a");
   EXPECT_FALSE(start.cancel()) << "the start is already cancelled";
   start.on_disk_progress({.ended = true});
   EXPECT_FALSE(start.is_in_progress());
