@@ -25,12 +25,9 @@ consensus::vm_update local_replicas(const state::machine& m, node_id self) {
   for (auto all = m.disks_after({}, disks_per_page); !all.empty();
        all = m.disks_after(all.back()->key(), disks_per_page))
     for (auto& disk : all)
-      if (has_local_replica(*disk, self)) out.disks[disk->key()] = disk;
+      if (replica_on(disk->disk().copies(), self) != nullptr) out.disks[disk->key()] = disk;
+  out.trash = m.trash_on(self);
   return out;
-}
-
-bool has_local_replica(const pb::NamedDisk& disk, node_id self) {
-  return replica_on(disk.disk().copies(), self) != nullptr;
 }
 
 }  // namespace blixard::actors

@@ -43,7 +43,7 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_info& 
       local_lease_({.usual_ns = to_ns(limits::lease_duration),
                     .renew_ns = to_ns(limits::lease_renew_every)}),
       consoles_(to, info, supervisor),
-      detached_(info, supervisor),
+      idle_(info, supervisor),
       trash_(info, supervisor),
       encodes_(info.registry->counter<metric::raft_command_encodes>()),
       lease_remaining_(info.registry->gauge<metric::vm_lease_remaining>()),
@@ -82,7 +82,7 @@ vm_manager::behavior_type vm_manager::make_behavior() {
       [this](const vm_sync& all) { sync(all); },
       [this](const vm_observed& o) { observe(o); },
       [this](const replica_proposal& w) { propose_replica_change(w); },
-      [this](const disk_replicated& d) { detached_.on_task_done(d.what, d.unfit); },
+      [this](const disk_replicated& d) { idle_.on_task_done(d.what, d.unfit); },
       [this](const logs_request& r) { logs(r); },
       [this](const console_request& r) {
         consoles_.handle(r);
@@ -142,7 +142,7 @@ std::set<std::string> vm_manager::replica_ids_of(const pb::Vm* vm) const {
 void vm_manager::update(const vm_update& u) {
   if (u.nodes) local_lease_.set_usual_duration(u.usual_lease_s * ns_per_s);
   update_addresses(u.nodes);
-  detached_.update(u);
+  idle_.update(u);
   // First, so that files that belong in the trash are never set aside.
   if (u.node) trash_.update_node(*u.node);
   for (const auto& one : u.list) {
@@ -172,7 +172,7 @@ void vm_manager::sync(const vm_sync& all) {
   assigned_.clear();
   needs_addresses_.clear();
   supervisor_.set_replicas({});  // an update with the replicas follows
-  detached_.clear();
+  idle_.sync(all);
   trash_.forget_vms();
   if (all.node) trash_.update_node(*all.node);
   for (const auto& vm : all.list) trash_.update_vm(vm_id{vm->id()}, vm.get());
@@ -423,7 +423,8 @@ void vm_manager::tick() {
       if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
   report();
   report_files();
-  for (const auto& command : detached_.tick()) propose_throttled(command);
+  for (const auto& command : idle_.tick(lease_.valid_at(vm::boottime_ns())))
+    propose_throttled(command);
   check_host();
   publish_lease();
 }

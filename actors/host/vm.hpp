@@ -21,7 +21,7 @@
 #include <string>
 
 #include "actors/host/consoles.hpp"
-#include "actors/host/detached_disks.hpp"
+#include "actors/host/idle_disks.hpp"
 #include "actors/host/trash_monitor.hpp"
 #include "actors/host/vm_operations.hpp"
 #include "actors/links.hpp"
@@ -91,7 +91,7 @@ class vm_manager final : public vm_actor::base {
   consoles consoles_;
   bool is_poll_scheduled_ = false;
 
-  detached_disks detached_;
+  idle_disks idle_;
   trash_monitor trash_;
   vm_operations operations_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> last_reports_;

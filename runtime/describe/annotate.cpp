@@ -35,6 +35,7 @@ void annotate(pb::Vm& vm, const namer& names) {
   if (vm.warm().has_why())
     vm.mutable_warm()->set_reason(sentence_for(vm.warm().why(), limits::level, names));
   describe_rejections(*vm.mutable_rejected(), names);
+  describe_rejections(*vm.mutable_misplaced(), names);
   for (auto& event : *vm.mutable_events()) describe_event(event, names);
 }
 

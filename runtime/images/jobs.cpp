@@ -12,6 +12,7 @@
 #include <future>
 #include <optional>
 
+#include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/system.hpp"
@@ -433,8 +434,13 @@ tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::strin
   });
   if (!info) return info;
   const auto after = find_vm(j);
+  // Other replicas may have been repaired in the meantime.
+  const auto local_replica = [this](const pb::Vm& vm) {
+    const auto* own = replica_on(vm, node_id{self_});
+    return own == nullptr ? std::string{} : own->SerializeAsString();
+  };
   if (after && after->id() == before->id() && after->generation() == before->generation() &&
-      after->copies_generation() == before->copies_generation())
+      local_replica(*after) == local_replica(*before))
     return info;
   for (const auto& disk : info->disks) ::unlink(disk.file.c_str());
   if (!after) return tl::unexpected(after.error());

@@ -18,6 +18,7 @@
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/event_record.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -64,6 +65,13 @@ std::string answer_text(const pb::Answer& answer) {
 
 /// Adds the derived text that is neither in the state nor in a remembered answer.
 void add_derived_text(const inventory& in, pb::Answer& answer) {
+  if (answer.has_vm()) {
+    show_misplaced_replicas(in, *answer.mutable_vm());
+    show_removed_replicas(in, *answer.mutable_vm());
+  }
+  if (answer.has_disks())
+    for (auto& disk : *answer.mutable_disks()->mutable_items())
+      show_removed_replicas(in, *disk.mutable_disk());
   if (answer.has_vm() || answer.has_decision()) describe::annotate(answer, names_of(in));
   if (answer.error() != 0 && !answer.decision().fix().empty())
     answer.set_hint(answer.decision().fix());

@@ -106,9 +106,10 @@ bool has_more_leftovers(const pb::Node& n) {
 }
 
 disk_row::replica shown_replica(const pb::Disk::Copy& c) {
-  const char* state = c.state() == pb::Disk::COPY_IN_SYNC ? "sync"
-                      : c.state() == pb::Disk::COPY_OUT   ? "out"
-                                                          : "resync";
+  const char* state = c.removed()                           ? "removed"
+                      : c.state() == pb::Disk::COPY_IN_SYNC ? "sync"
+                      : c.state() == pb::Disk::COPY_OUT     ? "out"
+                                                            : "resync";
   return {c.node(), state, c.percent(), c.since_ms()};
 }
 
@@ -136,6 +137,7 @@ disk_row shown_disk(const pb::NamedDisk& d) {
 std::string replica_text(const disk_row::replica& c, const node_names& names) {
   const auto node = names.of(c.node);
   if (c.state == "sync") return node;
+  if (c.state == "removed") return node + " (node removed)";
   if (c.state == "out" && c.percent == 0)
     return node + " (out of date since " + format_utc(c.since_ms) + ")";
   return node + " (resyncing, " + std::to_string(c.percent) + " %)";

@@ -112,6 +112,7 @@ constexpr std::array table_terms{
     table_term{"disk", "work directory", "a VM's console log and other non-disk files on a node"},
     table_term{"disk", "leftover", "unused files of a VM that now runs on another node"},
     table_term{"disk", "resyncing", "a replica that is being brought up to date"},
+    table_term{"disk", "node removed", "a replica on a node that was removed from the cluster"},
     table_term{"disk", "out of date since", "a replica that has missed the writes since that time"},
     table_term{"policy", "good", "the VM's last backup or snapshot succeeded"},
     table_term{"policy", "never", "the VM has no backup or snapshot yet; also \"not yet\""},

@@ -16,24 +16,10 @@ constexpr std::uint64_t disk_retry_ns = 2'000'000'000;
 
 }  // namespace
 
-void disk_controller::track_unhealthy_nodes(const state::machine& m, std::uint64_t now_ns) {
-  m.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    if (state::is_healthy(*n.info))
-      unhealthy_since_.erase(n.id);
-    else
-      unhealthy_since_.try_emplace(n.id, now_ns);
-  });
-}
-
 slice disk_controller::command_for(const state::machine& m, const pb::NamedDisk& disk,
-                                   std::int64_t unix_ms, std::uint64_t now_ns) const {
+                                   std::int64_t unix_ms) const {
   const auto inventory = m.inventory();
-  const auto is_unavailable = [&](node_id node) {
-    const auto* n = inventory->find(node);
-    if (n == nullptr || n->info->state() == pb::NODE_LEFT) return true;
-    const auto since = unhealthy_since_.find(node);
-    return since != unhealthy_since_.end() && now_ns - since->second >= timeout_ns_;
-  };
+  const auto is_unavailable = [this](node_id node) { return outages_.is_long_down(node); };
   const std::string tenant = tenant_of_disk(disk);
   const auto vm = disk.waits_for().empty() ? nullptr : m.vm(tenant, disk.waits_for());
   pb::Command c;
@@ -60,14 +46,14 @@ std::vector<slice> disk_controller::due(const state::machine& m, std::int64_t un
                                         std::uint64_t now_ns) {
   std::vector<slice> out;
   if (m.inventory()->level == 0) return out;
-  track_unhealthy_nodes(m, now_ns);
+  outages_.update(*m.inventory(), now_ns);
   std::erase_if(proposed_,
                 [now_ns](const auto& asked) { return now_ns - asked.second >= disk_retry_ns; });
   const auto disks = m.disks_after(scan_position_, per_tick);
   scan_position_ = disks.size() < per_tick ? std::string{} : disks.back()->key();
   for (const auto& disk : disks) {
     if (proposed_.contains(disk->key())) continue;
-    auto command = command_for(m, *disk, unix_ms, now_ns);
+    auto command = command_for(m, *disk, unix_ms);
     if (command.empty()) continue;
     proposed_[disk->key()] = now_ns;
     out.push_back(std::move(command));

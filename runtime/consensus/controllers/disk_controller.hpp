@@ -12,6 +12,7 @@
 
 #include "messages/buffer.hpp"
 #include "messages/ids.hpp"
+#include "runtime/consensus/controllers/node_outages.hpp"
 
 namespace blixard::pb {
 class NamedDisk;
@@ -28,22 +29,18 @@ class disk_controller {
 
   /// `timeout_ms` is how long a node may be unavailable before its replicas are replaced on other
   /// nodes.
-  explicit disk_controller(std::int64_t timeout_ms)
-      : timeout_ns_(static_cast<std::uint64_t>(timeout_ms) * 1'000'000) {}
+  explicit disk_controller(std::int64_t timeout_ms) : outages_(timeout_ms) {}
 
   /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,
                                        std::uint64_t now_ns);
 
  private:
-  void track_unhealthy_nodes(const state::machine& m, std::uint64_t now_ns);
   [[nodiscard]] slice command_for(const state::machine& m, const pb::NamedDisk& disk,
-                                  std::int64_t unix_ms, std::uint64_t now_ns) const;
+                                  std::int64_t unix_ms) const;
 
-  const std::uint64_t timeout_ns_;
+  node_outages outages_;
   std::string scan_position_;  // the next tick continues after this key
-  std::unordered_map<node_id, std::uint64_t>
-      unhealthy_since_;  // when each node was first seen unhealthy
   std::unordered_map<std::string, std::uint64_t> proposed_;  // time of the last proposal per disk
 };
 

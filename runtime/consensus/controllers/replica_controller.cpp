@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/consensus/controllers/stamped.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::consensus {
@@ -16,6 +18,34 @@ constexpr std::uint64_t replica_retry_ns = 2'000'000'000;
 
 }  // namespace
 
+std::optional<pb::CopyPlace> replica_controller::change_for(const state::inventory& in,
+                                                            const pb::Vm& vm,
+                                                            std::int64_t unix_ms) const {
+  return state::replicas_wanted(in, vm, unix_ms, timeout_ms_,
+                                [this](node_id node) { return outages_.is_long_down(node); });
+}
+
+std::optional<pb::CopyPlace> replica_controller::relocation_for(const state::inventory& in,
+                                                                const pb::Vm& vm,
+                                                                std::uint64_t now_ns) {
+  if (relocating_.size() >= relocations_max) return std::nullopt;
+  auto request = state::replica_relocation(in, vm);
+  if (request) relocating_[vm_id{vm.id()}] = now_ns;
+  return request;
+}
+
+/// A relocation that takes longer than the timeout continues, but stops holding up the others.
+void replica_controller::forget_finished(const state::machine& m, std::uint64_t now_ns) {
+  std::erase_if(proposed_,
+                [now_ns](const auto& asked) { return now_ns - asked.second >= replica_retry_ns; });
+  std::erase_if(relocating_, [&](const auto& began) {
+    const auto vm = m.vm(began.first);
+    return !proposed_.contains(began.first) &&
+           (!vm || !state::has_extra_replica(*vm) ||
+            std::cmp_greater_equal((now_ns - began.second) / 1'000'000, timeout_ms_));
+  });
+}
+
 std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t unix_ms,
                                            std::uint64_t now_ns) {
   std::vector<slice> out;
@@ -23,8 +53,14 @@ std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t
   if (inventory->level == 0) return out;
   const auto vms = m.vms_after(scan_position_, per_tick);
   scan_position_ = vms.size() < per_tick ? vm_id{} : vm_id{vms.back()->id()};
-  std::erase_if(proposed_,
-                [now_ns](const auto& asked) { return now_ns - asked.second >= replica_retry_ns; });
+  outages_.update(*inventory, now_ns);
+  forget_finished(m, now_ns);
+  const auto propose = [&](const pb::CopyPlace& request) {
+    proposed_[vm_id{request.vm()}] = now_ns;
+    pb::Command c;
+    *c.mutable_copy_place() = request;
+    out.push_back(stamped(std::move(c), unix_ms));
+  };
   for (const auto& vm : vms) {
     const vm_id id{vm->id()};
     if (proposed_.contains(id)) continue;
@@ -37,12 +73,18 @@ std::vector<slice> replica_controller::due(const state::machine& m, std::int64_t
       out.push_back(stamped(std::move(stay), unix_ms));
       continue;
     }
-    const auto wanted = state::replicas_wanted(*inventory, *vm, unix_ms, timeout_ms_);
+    auto wanted = change_for(*inventory, *vm, unix_ms);
+    if (!wanted) wanted = relocation_for(*inventory, *vm, now_ns);
+    if (wanted) propose(*wanted);
+  }
+  const auto trash = m.trash_after(trash_position_, per_tick);
+  trash_position_ = trash.size() < per_tick ? std::string{} : trash.back()->key();
+  for (const auto& deleted : trash) {
+    if (deleted->vm().disks().empty() || proposed_.contains(vm_id{deleted->vm().id()})) continue;
+    auto wanted = change_for(*inventory, state::as_stopped_vm(*deleted), unix_ms);
     if (!wanted) continue;
-    proposed_[id] = now_ns;
-    pb::Command c;
-    *c.mutable_copy_place() = *wanted;
-    out.push_back(stamped(std::move(c), unix_ms));
+    wanted->set_deleted(deleted->key());
+    propose(*wanted);
   }
   std::ranges::move(drains_.due(m, unix_ms, now_ns), std::back_inserter(out));
   return out;

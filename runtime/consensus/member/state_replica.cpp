@@ -122,8 +122,10 @@ void state_replica::report_vms(bool nodes_changed) {
     update.nodes = machine_.inventory();
     update.usual_lease_s = machine_.usual_lease_seconds();
   }
-  if (registration_.registered() && node != reported_node_)
+  if (registration_.registered() && node != reported_node_) {
     update.node = reported_node_ = std::move(node);
+    update.trash = machine_.trash_on(self_);  // each change to these VMs also changes the node
+  }
   listener_.vms_changed(std::move(update));
 }
 

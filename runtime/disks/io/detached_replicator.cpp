@@ -19,7 +19,6 @@
 #include "runtime/disks/io/link.hpp"
 #include "runtime/disks/io/replica_file.hpp"
 #include "runtime/disks/io/stamp.hpp"
-#include "runtime/disks/replication/detached.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::disks {
@@ -166,8 +165,7 @@ void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
     std::erase_if(last_errors_, [this](const auto& n) {
       return std::ranges::find(tasks_, n.first, &task::key) == tasks_.end();
     });
-    const auto is_current = [this](const task& t) { return t.disk == current_disk_; };
-    if (!current_disk_.empty() && std::ranges::none_of(tasks_, is_current)) cancelled_ = true;
+    if (!is_wanted(current_)) cancelled_ = true;
     if (!tasks_.empty() && !stopping_ && !thread_.joinable())
       thread_ = std::thread{[this] { run(); }};
   }
@@ -177,9 +175,9 @@ void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
 void detached_replicator::release(const std::string& disk) {
   std::unique_lock lock{mutex_};
   std::erase_if(tasks_, [&](const task& t) { return t.disk == disk; });
-  if (current_disk_ != disk) return;
+  if (current_.disk != disk) return;
   cancelled_ = true;
-  changed_.wait(lock, [&] { return current_disk_ != disk; });
+  changed_.wait(lock, [&] { return current_.disk != disk; });
 }
 
 void detached_replicator::run() {
@@ -195,23 +193,24 @@ void detached_replicator::run() {
     }
     // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): used after the unlock
     const task now = *next;
-    current_disk_ = now.disk;
+    current_ = now;
     cancelled_ = false;
     lock.unlock();
     const auto done = replicate(now);
     if (done) settings_.done(now);
     lock.lock();
-    current_disk_.clear();
+    current_ = {};
     changed_.notify_all();
     if (done) {
       if (is_wanted(now)) finished_.push_back(now);
       continue;
     }
-    if (done.error().code != errc::cancelled) log_failure(now, done.error().message);
+    if (done.error().code == errc::cancelled) continue;
+    log_failure(now, done.error().message);
     // Move the failed task to the back, so that it does not block the others.
     if (const auto same = std::ranges::find(tasks_, now); same != tasks_.end())
       std::rotate(same, same + 1, tasks_.end());
-    changed_.wait_for(lock, settings_.again, [this] { return stopping_; });
+    changed_.wait_for(lock, settings_.again, [&] { return stopping_ || !is_wanted(now); });
   }
 }
 
@@ -242,7 +241,7 @@ tl::expected<void, error> detached_replicator::replicate(const task& t) {
   struct stat info {};
   if (!data || ::fstat(data.get(), &info) != 0)
     return tl::unexpected(system_error("cannot open " + path));
-  const auto held = t.to ? lock_replica(directory) : tl::expected<unique_fd, error>{};
+  const auto held = t.to ? take_read_lock(directory + "/lock") : tl::expected<unique_fd, error>{};
   if (!held) return tl::unexpected(held.error());
   const auto mark = read_stamp(directory);
   if (const auto* why = replication::why_unusable_as_source(mark, t.stamp); why != nullptr)

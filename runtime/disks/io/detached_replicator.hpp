@@ -1,5 +1,5 @@
-// Replicates detached disks (disks that no running VM has open) to other nodes. Nothing writes to
-// such a disk, so a single pass over the local in-sync replica is enough:
+// Replicates idle disks (runtime/disks/replication/idle_replicas.hpp) to other nodes. Nothing
+// writes to such a disk, so a single pass over the local in-sync replica is enough:
 //
 //   compare checksums ─► send the ranges that differ ─► sync ─► copy the local stamp
 //
@@ -26,6 +26,7 @@
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
+#include "runtime/disks/replication/detached.hpp"
 
 namespace blixard::net {
 class tls_credentials;
@@ -35,18 +36,7 @@ namespace blixard::disks {
 
 class detached_replicator {
  public:
-  struct task {
-    std::string key;               // pb::NamedDisk.key
-    std::string disk;              // the disk's UUID as text
-    std::uint64_t generation = 0;  // the generation that this task refers to
-    node_id to;                    // the target; unset: only check the local replica
-    std::string address;           // the target's host:port
-    std::uint64_t stamp = 0;       // minimum generation of the local stamp; 0: never stamped
-    /// The size of a disk that has never been written to, which is created if it is missing. 0 for
-    /// all other disks.
-    std::uint64_t fresh_bytes = 0;
-    friend bool operator==(const task&, const task&) = default;
-  };
+  using task = replication::idle_task;
   struct settings {
     std::string data_dir;
     node_id self;
@@ -88,7 +78,7 @@ class detached_replicator {
   std::vector<task> tasks_;
   std::vector<task> finished_;                      // a subset of tasks_
   std::map<std::string, std::string> last_errors_;  // the last logged error, by disk key
-  std::string current_disk_;                        // the disk that is being read
+  task current_;  // the running task; its `disk` is empty if there is none
   bool stopping_ = false;
   std::atomic<bool> cancelled_{false};  // cancels the current task; written under mutex_
   std::thread thread_;

@@ -1,12 +1,27 @@
-// Checks whether the local replica of a detached disk matches the cluster's record, and so may be
-// the source of new replicas. Pure.
+// The tasks that check and copy idle disks (idle_replicas.hpp), and the test of whether a local
+// replica matches the cluster's record and so may be their source. Pure.
 #pragma once
 
 #include <cstdint>
+#include <string>
 
+#include "messages/ids.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::replication {
+
+struct idle_task {
+  std::string key;               // names the disks for the log: "shop/data", or "of VM 7"
+  std::string disk;              // the disk's UUID as text
+  std::uint64_t generation = 0;  // the generation that this task refers to
+  node_id to;                    // the target; unset: only check the local replica
+  std::string address;           // the target's host:port
+  std::uint64_t stamp = 0;       // minimum generation of the local stamp; 0: never stamped
+  /// The size of a disk that has never been written to, which is created if it is missing. 0 for
+  /// all other disks.
+  std::uint64_t fresh_bytes = 0;
+  friend bool operator==(const idle_task&, const idle_task&) = default;
+};
 
 /// Returns the reason why the replica must not be used as a source, or null if it may. `at_least`
 /// is the stamp generation that the cluster has recorded; 0 means that the disk was never stamped.

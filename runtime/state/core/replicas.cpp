@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -176,6 +177,32 @@ tl::expected<void, error> record_verification(pb::Vm& vm, const pb::CopiesChange
   return {};
 }
 
+/// Makes `source` the node that overwrites the replica on `target`.
+void begin_idle_resync(pb::Vm& vm, std::uint64_t source, std::uint64_t target,
+                       std::int64_t now_ms) {
+  update_replicas_on(vm, target, [&](copy& c) {
+    set_replica_state(c, pb::Disk::COPY_REWRITTEN, now_ms);
+    c.clear_stamp();
+  });
+  vm.set_resync_node(source);
+  // A frozen guest would continue without opening its disks, and the target would miss its writes.
+  if (vm.has_left_behind()) vm.mutable_left_behind()->clear_generation();
+}
+
+/// The replica on `target` has all the data of its source, and the same stamps.
+void end_idle_resync(pb::Vm& vm, std::uint64_t target, std::int64_t now_ms) {
+  for (auto& disk : *vm.mutable_disks()) {
+    const auto* source = replica_on(disk.copies(), node_id{vm.resync_node()});
+    for (auto& c : *disk.mutable_copies()) {
+      if (c.node() != target) continue;
+      set_replica_state(c, pb::Disk::COPY_IN_SYNC, now_ms);
+      if (source != nullptr && !injected(replication_bug::detached_unstamped))
+        c.set_stamp(source->stamp());
+    }
+  }
+  if (std::ranges::all_of(vm.disks(0).copies(), is_in_sync)) vm.clear_resync_node();
+}
+
 tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t generation) {
   if (vm.copies_generation() == generation || injected(replication_bug::any_generation)) return {};
   return replica_error(errc::conflict, "its copies have generation " +
@@ -212,6 +239,28 @@ tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& ch
   }
   if (auto done = apply_replica_change(vm, change, now_ms); !done) return done;
   raise_generation(vm, change);
+  return {};
+}
+
+tl::expected<void, error> change_idle_replicas(pb::Vm& vm, const pb::CopiesChange& change,
+                                               std::int64_t now_ms) {
+  if (auto current = check_generation(vm, change.generation());
+      !current && !injected(replication_bug::detached_any_generation))
+    return current;
+  const auto* target = replica_on(vm, node_id{change.copy()});
+  if (!has_idle_disks(vm) || target == nullptr || !is_in_sync_on(vm, node_id{change.node()}))
+    return replica_error(errc::conflict, "the VM or its replicas have changed in the meantime");
+  if (change.what() == pb::CopiesChange::OUT && change.copy() == change.node()) {
+    if (auto done = mark_replica_out(vm, change.node(), now_ms); !done) return done;
+  } else if (change.what() == pb::CopiesChange::REWRITE && !is_in_sync(*target)) {
+    begin_idle_resync(vm, change.node(), change.copy(), now_ms);
+  } else if (change.what() == pb::CopiesChange::IN_SYNC && vm.resync_node() == change.node() &&
+             target->state() == pb::Disk::COPY_REWRITTEN) {
+    end_idle_resync(vm, change.copy(), now_ms);
+  } else {
+    return replica_error(errc::invalid_state, "the replica is not in the state for this change");
+  }
+  vm.set_copies_generation(vm.copies_generation() + 1);
   return {};
 }
 

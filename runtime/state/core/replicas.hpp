@@ -33,6 +33,12 @@ inline constexpr std::uint32_t replicas_max = 3;
 [[nodiscard]] tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& change,
                                                         std::int64_t now_ms);
 
+/// Applies a change from a node that has an in-sync replica of idle disks
+/// (runtime/disks/replication/idle_replicas.hpp). Errors: as for change_replicas().
+[[nodiscard]] tl::expected<void, error> change_idle_replicas(pb::Vm& vm,
+                                                             const pb::CopiesChange& change,
+                                                             std::int64_t now_ms);
+
 /// Marks the replica on that node as out of date because its file is gone, which no stamp records.
 /// Returns false and leaves the VM unchanged if no other replica is in sync.
 bool mark_replica_lost(pb::Vm& vm, node_id node, std::int64_t now_ms);

@@ -29,6 +29,8 @@ namespace blixard::state {
 /// The maximum number of nodes in pb::Vm.traces. Files on older nodes are listed as set aside, and
 /// are not deleted with the VM.
 inline constexpr std::size_t traces_max = 16;
+/// The maximum number of VMs in the trash whose files one node keeps (pb::Node.trash).
+inline constexpr int node_trash_max = 1'000;
 
 [[nodiscard]] bool has_disk(const pb::VmSpec& spec) noexcept;
 /// Returns true if the VM has the disk that it was created with, which is named after the VM.

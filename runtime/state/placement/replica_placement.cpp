@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "messages/check.hpp"
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
@@ -24,12 +25,9 @@ namespace {
 /// have thousands of nodes.
 constexpr std::size_t candidates_max = 64;
 
-/// Calls `f(node)` for each node until it returns false. Starts at a position derived from `seed`
-/// and wraps around, so that each VM starts at a different node.
+/// Calls `f(node)` for each node until it returns false. Starts at `begin` and wraps around.
 template <class F>
-void for_each_in_turn(const inventory& in, std::uint64_t seed, F&& f) {
-  const auto members = std::max<std::uint64_t>(1, in.nodes.size());
-  const node_id begin{1 + seed % members};
+void for_each_in_turn(const inventory& in, node_id begin, F&& f) {
   bool more = true;
   in.nodes.for_each_from(begin, [&](const node_usage& n) { return more = f(n); });
   if (more)
@@ -50,77 +48,220 @@ bool keeps_file_of(const pb::Node& node, const pb::Vm& vm) {
   });
 }
 
-/// Returns the requirements for a node to store the disk and to run the VM later. CPUs, memory,
-/// ports and pinning are omitted: they are checked when the VM is placed there.
-pb::VmSpec replica_requirements(const pb::VmSpec& spec) {
+/// Returns the requirements for a node to get a replica. Below replica_repair_level they include
+/// some of those for running the VM.
+pb::VmSpec replica_requirements(const pb::VmSpec& spec, std::uint32_t level) {
   pb::VmSpec out;
   out.set_tenant(spec.tenant());
   out.set_backend(pb::BACKEND_QEMU);
+  out.set_disk_bytes(disk_bytes_of(spec));
+  if (level >= replica_repair_level) {
+    // A VM that accepts any backend would start as a process on a node without QEMU.
+    if (spec.backend() == pb::BACKEND_QEMU) out.set_backend(pb::BACKEND_AUTO);
+    return out;
+  }
   out.set_tpm(spec.tpm());
   *out.mutable_qemu() = spec.qemu();
   out.set_cpu(spec.cpu());
   out.set_firmware(spec.firmware());
-  out.set_disk_bytes(disk_bytes_of(spec));
   *out.mutable_placement()->mutable_constraints() = spec.placement().constraints();
   return out;
 }
+
+std::uint32_t configured_replicas(const pb::Vm& vm) noexcept {
+  return std::max(vm.spec().copies(), 1U);
+}
+
+/// True for a detached disk that is wrapped in a VM.
+bool is_only_a_disk(const pb::Vm& vm) noexcept { return vm.spec().name().empty(); }
 
 bool has_left(const inventory& in, const pb::Disk::Copy& copy) {
   const auto* n = in.find(node_id{copy.node()});
   return n == nullptr || n->info->state() == pb::NODE_LEFT;
 }
 
-/// Determines whether a VM has too few or too many replicas, and which one to remove.
-class replica_plan {
+bool is_on_healthy_node(const inventory& in, const pb::Disk::Copy& copy) {
+  const auto* n = in.find(node_id{copy.node()});
+  return n != nullptr && is_healthy(*n->info);
+}
+
+bool is_on_removed_node(const inventory& in, const pb::Disk::Copy& copy) {
+  return has_left(in, copy) || in.find(node_id{copy.node()})->info->removed();
+}
+
+/// Returns true if a node that is up has an in-sync replica.
+bool has_source(const inventory& in, const pb::Vm& vm) {
+  return std::ranges::any_of(vm.disks(0).copies(), [&](const auto& c) {
+    return is_in_sync(c) && is_on_healthy_node(in, c);
+  });
+}
+
+/// The replicas on the VM's node and on its migration target are never removed here.
+bool is_in_use(const pb::Vm& vm, const pb::Disk::Copy& c) noexcept {
+  return c.node() == vm.node() || c.node() == vm.move_to();
+}
+
+/// Whether a VM could start on a node that has its disk, from worst to best.
+enum class fitness : std::uint8_t {
+  never,    // the VM's settings exclude the node, or the node is too small
+  not_now,  // other VMs are in the way
+  fits,
+};
+
+/// Checks whether a VM could fail over to a node. The result ignores disk space and the state of
+/// the node, so moving a replica never changes it. That is why repairs cannot oscillate.
+class failover_check {
  public:
-  replica_plan(const inventory& in, const pb::Vm& vm)
-      : in_(in), vm_(vm), wanted_(vm.spec().copies() + (vm.move_to() != 0 ? 1 : 0)) {
-    for (const auto& c : vm.disks(0).copies()) {
-      if (!stays(c)) continue;
-      ++staying_;
-      if (is_in_sync(c)) ++in_sync_;
-    }
+  failover_check(const inventory& in, const pb::Vm& vm)
+      : vm_(vm), request_(make_request(in, vm.spec(), {})) {
+    request_.needs.disk_bytes = 0;
   }
 
-  [[nodiscard]] bool needs_another_replica() const noexcept {
-    return staying_ < vm_.spec().copies();
+  [[nodiscard]] fitness of(const node_usage& n) const {
+    const auto against = objections(n);
+    if (against.empty()) return fitness::fits;
+    return std::ranges::any_of(against, [&](const objection& o) { return is_lasting(n, o); })
+               ? fitness::never
+               : fitness::not_now;
   }
-  /// Returns a replica that can be removed without leaving too few in sync, or null. It prefers a
-  /// replica on a draining node, then one that is out of date, then one on a node that the VM has
-  /// left.
-  [[nodiscard]] const pb::Disk::Copy* removable_replica() const {
-    const pb::Disk::Copy* out = nullptr;
-    for (const auto& c : vm_.disks(0).copies())
-      if (can_remove(c) && (out == nullptr || rank(c) > rank(*out))) out = &c;
-    return out;
+  /// Returns true if the replica is on a node that is up and that the VM could not fail over to.
+  [[nodiscard]] bool is_misplaced(const pb::Disk::Copy& c) const {
+    return !is_in_use(vm_, c) && is_on_healthy_node(request_.in, c) &&
+           of(*request_.in.find(node_id{c.node()})) != fitness::fits;
+  }
+  void explain(const node_usage& n, pb::NodeReason& out) const {
+    describe(request_, n, objections(n), out);
   }
 
  private:
-  /// The replicas on the VM's node and on its migration target are never removed here.
-  [[nodiscard]] bool is_in_use(const pb::Disk::Copy& c) const noexcept {
-    return c.node() == vm_.node() || c.node() == vm_.move_to();
+  [[nodiscard]] bool is_lasting(const node_usage& n, const objection& o) const {
+    using enum objection_kind;
+    if (o.kind == vcpus || o.kind == memory) return o.need > o.total;
+    if (o.kind != device) return o.kind != group && o.kind != port;
+    const auto& has = n.info->devices();
+    return std::ranges::find(has, vm_.spec().devices(o.constraint), &pb::HostDevice::name) ==
+           has.end();
   }
-  [[nodiscard]] bool stays(const pb::Disk::Copy& c) const {
-    const auto* n = in_.find(node_id{c.node()});
-    return is_in_use(c) || n == nullptr || !n->info->draining();
+  [[nodiscard]] std::vector<objection> objections(const node_usage& n) const {
+    std::vector<objection> out;
+    if (request_.in.level < replica_repair_level || is_only_a_disk(vm_)) return out;
+    find_objections(request_, n, &out);
+    // The VM is counted on one node, where it would be in its own way. That reservation moves with
+    // the replica, so other VMs must not displace the replica either.
+    const bool is_reserved = n.id == reserved_node_of(vm_);
+    std::erase_if(out, [&](const objection& o) {
+      return o.kind == objection_kind::state || (is_reserved && !is_lasting(n, o));
+    });
+    return out;
   }
-  [[nodiscard]] bool can_remove(const pb::Disk::Copy& c) const {
-    if (is_in_use(c)) return false;
-    if (!stays(c)) return in_sync_ >= vm_.spec().copies();
-    return staying_ > wanted_ && (!is_in_sync(c) || in_sync_ > wanted_);
+
+  const pb::Vm& vm_;
+  request request_;
+};
+
+/// Determines whether a VM has too few or too many replicas, and which one to remove.
+class replica_plan {
+ public:
+  replica_plan(const inventory& in, const pb::Vm& vm, const node_test& is_long_down)
+      : in_(in), vm_(vm), wanted_(configured_replicas(vm) + (vm.move_to() != 0 ? 1 : 0)) {
+    for (const auto& c : vm.disks(0).copies()) {
+      const auto* n = in.find(node_id{c.node()});
+      const bool is_evicted = is_on_removed_node(in, c) || n->info->draining();
+      const bool is_lost = is_long_down && is_long_down(node_id{c.node()});
+      const bool is_pinned = c.node() == vm.spec().placement().node() && !is_evicted;
+      all_.push_back({.copy = &c,
+                      .stays = !is_lost && (is_in_use(vm, c) || !is_evicted),
+                      .is_needed = is_in_use(vm, c) || is_pinned,
+                      .is_up = is_on_healthy_node(in, c)});
+    }
+    staying_ = count([](const replica&) { return true; });
+    available_ = count([](const replica& r) { return r.is_up && is_in_sync(*r.copy); });
+    if (staying_ <= wanted_) return;
+    const failover_check check{in, vm};
+    for (auto& r : all_) r.is_misplaced = check.is_misplaced(*r.copy);
+    well_placed_ = count([](const replica& r) { return !r.is_misplaced; });
   }
-  [[nodiscard]] std::tuple<bool, bool, std::ptrdiff_t> rank(const pb::Disk::Copy& c) const {
+
+  [[nodiscard]] bool needs_another_replica() const noexcept {
+    return staying_ < configured_replicas(vm_);
+  }
+  /// Returns the node of a replica that can be removed without leaving too few in sync, or 0.
+  [[nodiscard]] std::uint64_t surplus() const {
+    return worst([this](const replica& r) { return can_remove(r); });
+  }
+  /// Returns the node of a replica that is being replaced and can be removed early, or 0. Used when
+  /// there is no room for its replacement.
+  [[nodiscard]] std::uint64_t replaceable() const {
+    return worst([this](const replica& r) { return !r.stays && available_ == staying_; });
+  }
+
+ private:
+  struct replica {
+    const pb::Disk::Copy* copy;
+    bool stays;      // counts towards the wanted number
+    bool is_needed;  // is never removed
+    bool is_up;
+    bool is_misplaced = false;  // set only if there are too many replicas
+  };
+
+  template <class Test>
+  [[nodiscard]] std::uint32_t count(const Test& test) const {
+    return static_cast<std::uint32_t>(
+        std::ranges::count_if(all_, [&](const replica& r) { return r.stays && test(r); }));
+  }
+  template <class Test>
+  [[nodiscard]] std::uint64_t worst(const Test& test) const {
+    const replica* out = nullptr;
+    for (const auto& r : all_)
+      if (!r.is_needed && test(r) && (out == nullptr || rank(r) > rank(*out))) out = &r;
+    return out == nullptr ? 0 : out->copy->node();
+  }
+  [[nodiscard]] bool can_remove(const replica& r) const {
+    if (has_left(in_, *r.copy)) return !is_in_sync(*r.copy) || has_source(in_, vm_);
+    if (!r.stays) return available_ >= configured_replicas(vm_);
+    if (staying_ <= wanted_) return false;
+    if (is_in_sync(*r.copy)) return available_ - (r.is_up ? 1 : 0) >= wanted_;
+    // Keep the replica that is being created to replace a misplaced one.
+    return !r.is_up || r.is_misplaced || well_placed_ > wanted_;
+  }
+  /// The last criterion prefers a node that the VM has migrated from.
+  [[nodiscard]] std::tuple<bool, bool, bool, bool, std::ptrdiff_t> rank(const replica& r) const {
     const auto& traces = vm_.traces();
-    const auto left = std::find(traces.begin(), traces.end(), c.node());
-    return {!stays(c), !is_in_sync(c), left == traces.end() ? -1 : left - traces.begin()};
+    const auto left = std::find(traces.begin(), traces.end(), r.copy->node());
+    return {!r.stays, !is_in_sync(*r.copy), !r.is_up, r.is_misplaced,
+            left == traces.end() ? -1 : left - traces.begin()};
   }
 
   const inventory& in_;
   const pb::Vm& vm_;
   const std::uint32_t wanted_;
+  std::vector<replica> all_;
   std::uint32_t staying_ = 0;
-  std::uint32_t in_sync_ = 0;  // the staying replicas that are in sync
+  std::uint32_t available_ = 0;    // the staying replicas that are in sync on a node that is up
+  std::uint32_t well_placed_ = 0;  // the staying replicas that are not misplaced
 };
+
+pb::CopyPlace replica_request(const pb::Vm& vm, node_id add, node_id drop) {
+  pb::CopyPlace out;
+  out.set_vm(vm.id());
+  out.set_generation(vm.copies_generation());
+  out.set_add(add.value());
+  out.set_drop(drop.value());
+  return out;
+}
+
+/// Returns true if the VM's guard maintains its replicas.
+bool has_guard(const pb::Vm& vm, std::uint32_t level) noexcept {
+  return vm.phase() == pb::PHASE_RUNNING ||
+         (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
+}
+
+/// Returns true if some node could resynchronise a new replica now.
+bool can_resync(const inventory& in, const pb::Vm& vm) {
+  if (!replicas_can_change(vm, in.level)) return false;
+  if (!has_guard(vm, in.level)) return has_source(in, vm);
+  return vm.move_to() != 0 ? can_be_replicated(vm) : is_replicated(vm);
+}
 
 /// Moves the best candidate that allows live migration to the front. It is not moved ahead of a
 /// node with a smaller anti-affinity penalty; each penalty lowers the score by at least 1.
@@ -146,27 +287,34 @@ void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb
 }  // namespace
 
 node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
-  const auto spec = replica_requirements(vm.spec());
+  const auto spec = replica_requirements(vm.spec(), in.level);
   request wanted = make_request(in, spec, {});
-  const bool is_only_a_disk = vm.spec().name().empty();
-  if (in.level >= boot_own_image_level && (is_only_a_disk || !boots_default_guest(vm.spec())))
+  if (in.level >= replica_repair_level ||
+      (in.level >= boot_own_image_level && (is_only_a_disk(vm) || !boots_default_guest(vm.spec()))))
     wanted.needs_guest = false;
+  const failover_check check{in, vm};
   std::vector<std::string_view> zones;
   for (const auto& copy : vm.disks(0).copies())
     if (const auto* n = in.find(node_id{copy.node()}))
       zones.push_back(zone_of(*n->info, zone_label));
   const auto& traces = vm.traces();
+  const bool is_in_trash = in.level >= replica_repair_level && vm.has_trashing();
+  const node_id pinned{in.level >= replica_repair_level ? vm.spec().placement().node() : 0};
+  // Each VM starts at a different node.
+  const node_id begin{1 + vm.created_index() % std::max<std::uint64_t>(1, in.nodes.size())};
   node_id best;
-  std::tuple<bool, bool, std::int64_t> best_score;
+  std::tuple<fitness, bool, bool, std::int64_t> best_score;
   std::size_t candidates = 0;
-  for_each_in_turn(in, vm.created_index(), [&](const node_usage& n) {
+  for_each_in_turn(in, pinned ? pinned : begin, [&](const node_usage& n) {
     if (replica_on(vm, n.id) != nullptr || keeps_file_of(*n.info, vm) ||
+        (is_in_trash && n.info->trash_size() >= node_trash_max) ||
         !find_objections(wanted, n, nullptr))
       return true;
     const auto free =
         n.capacity.disk_bytes - std::min(n.capacity.disk_bytes, n.allocated.disk_bytes);
+    const auto fit = check.of(n);
     const std::tuple score{
-        std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
+        fit, std::ranges::find(zones, zone_of(*n.info, zone_label)) == zones.end(),
         // Avoid nodes with old files of the VM, which may be the last copy of some data.
         std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
         n.capacity.disk_bytes == 0 ? 0 : share(free, n.capacity.disk_bytes)};
@@ -174,7 +322,8 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm) {
       best = n.id;
       best_score = score;
     }
-    return ++candidates < candidates_max;
+    // The few nodes that the VM's settings allow must not be missed.
+    return (fit == fitness::never && !pinned) || ++candidates < candidates_max;
   });
   return best;
 }
@@ -191,41 +340,74 @@ void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms) {
 }
 
 bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
-  return vm.phase() == pb::PHASE_RUNNING ||
-         (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
+  return has_guard(vm, level) || (level >= replica_repair_level && has_idle_disks(vm));
+}
+
+std::optional<pb::CopyPlace> replica_count_change(const inventory& in, const pb::Vm& vm,
+                                                  const node_test& is_long_down) {
+  const replica_plan plan{in, vm, is_long_down};
+  if (const node_id surplus{plan.surplus()}) return replica_request(vm, {}, surplus);
+  // The target had a replica when the migration began, but an entry already in flight removed it.
+  if (const auto* target = in.find(node_id{vm.move_to()});
+      target != nullptr && is_healthy(*target->info) && replica_on(vm, target->id) == nullptr)
+    return replica_request(vm, target->id, {});
+  const node_id next = plan.needs_another_replica() ? node_for_replica(in, vm) : node_id{};
+  if (!next) return std::nullopt;
+  if (static_cast<std::uint32_t>(vm.disks(0).copies_size()) <= replicas_max)
+    return replica_request(vm, next, {});
+  if (const node_id replaced{plan.replaceable()}) return replica_request(vm, next, replaced);
+  return std::nullopt;
 }
 
 std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& vm,
-                                             std::int64_t now_ms, std::int64_t timeout_ms) {
-  const bool has_copies = vm.move_to() != 0 ? can_be_replicated(vm) : is_replicated(vm);
-  if (!replicas_can_change(vm, in.level) || !has_copies) return std::nullopt;
-  pb::CopyPlace request;
-  request.set_vm(vm.id());
-  request.set_generation(vm.copies_generation());
-  const replica_plan plan{in, vm};
-  if (const auto* removable_replica = plan.removable_replica(); removable_replica != nullptr) {
-    request.set_drop(removable_replica->node());
-    return request;
-  }
-  // The target had a replica when the migration began, but an entry already in flight removed it.
-  if (const auto* target = in.find(node_id{vm.move_to()});
-      target != nullptr && is_healthy(*target->info) && replica_on(vm, target->id) == nullptr) {
-    request.set_add(vm.move_to());
-    return request;
-  }
-  const node_id next = node_for_replica(in, vm);
-  if (plan.needs_another_replica() && next) {
-    request.set_add(next.value());
-    return request;
-  }
-  for (const auto& c : vm.disks(0).copies()) {
-    if (c.node() == vm.node() || is_in_sync(c)) continue;
-    const bool waited = c.state() == pb::Disk::COPY_OUT && now_ms - c.since_ms() >= timeout_ms;
-    if (!has_left(in, c) && !(waited && next)) continue;
-    request.set_drop(c.node());
-    return request;
-  }
+                                             std::int64_t now_ms, std::int64_t timeout_ms,
+                                             const node_test& is_long_down) {
+  if (!can_resync(in, vm)) return std::nullopt;
+  if (auto change = replica_count_change(in, vm, is_long_down)) return change;
+  if (!has_guard(vm, in.level)) return std::nullopt;
+  for (const auto& c : vm.disks(0).copies())
+    if (c.node() != vm.node() && c.state() == pb::Disk::COPY_OUT &&
+        now_ms - c.since_ms() >= timeout_ms && node_for_replica(in, vm))
+      return replica_request(vm, {}, node_id{c.node()});
   return std::nullopt;
+}
+
+std::optional<pb::CopyPlace> replica_relocation(const inventory& in, const pb::Vm& vm) {
+  if (in.level < replica_repair_level || vm.move_to() != 0 || !can_resync(in, vm) ||
+      has_extra_replica(vm))
+    return std::nullopt;
+  const failover_check check{in, vm};
+  if (std::ranges::none_of(vm.disks(0).copies(),
+                           [&](const auto& c) { return check.is_misplaced(c); }))
+    return std::nullopt;
+  const node_id next = node_for_replica(in, vm);
+  if (!next || check.of(*in.find(next)) != fitness::fits) return std::nullopt;
+  return replica_request(vm, next, {});
+}
+
+bool has_extra_replica(const pb::Vm& vm) noexcept {
+  return !vm.disks().empty() &&
+         static_cast<std::uint32_t>(vm.disks(0).copies_size()) > configured_replicas(vm);
+}
+
+void show_misplaced_replicas(const inventory& in, pb::Vm& vm) {
+  if (!is_replicated(vm) || vm.desired() == pb::DESIRED_DELETED) return;
+  const failover_check check{in, vm};
+  for (const auto& c : vm.disks(0).copies())
+    if (check.is_misplaced(c)) check.explain(*in.find(node_id{c.node()}), *vm.add_misplaced());
+}
+
+bool has_removed_replica(const inventory& in, const pb::Disk& disk) {
+  return std::ranges::any_of(disk.copies(),
+                             [&](const auto& c) { return is_on_removed_node(in, c); });
+}
+
+void show_removed_replicas(const inventory& in, pb::Disk& disk) {
+  for (auto& c : *disk.mutable_copies()) c.set_removed(is_on_removed_node(in, c));
+}
+
+void show_removed_replicas(const inventory& in, pb::Vm& vm) {
+  for (auto& disk : *vm.mutable_disks()) show_removed_replicas(in, disk);
 }
 
 bool explains_migration(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q) {

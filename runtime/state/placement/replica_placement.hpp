@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 
 #include "messages/ids.hpp"
@@ -11,28 +12,50 @@
 
 namespace blixard::state {
 
-/// Chooses the node for an additional replica, or returns 0. The node must be able to run the VM
-/// and have space for its disks. It prefers a zone (label `zone`) without a replica, then the
-/// largest share of free disk space. Nodes with set-aside files of that disk are excluded. In a
-/// large cluster, only a sample of the nodes is considered.
+/// Selects nodes. An empty function selects none.
+using node_test = std::function<bool(node_id)>;
+
+/// Chooses the node for an additional replica, or returns 0. The node must have space for the
+/// disks, and no set-aside files of them. It prefers a node where the VM could start, then one
+/// where only other VMs are in the way, then a zone (label `zone`) without a replica, then the
+/// largest share of free disk space. In a large cluster, only a sample of the nodes is considered.
 [[nodiscard]] node_id node_for_replica(const inventory& in, const pb::Vm& vm);
 
 /// Adds replicas until the VM has the configured number or no suitable node is left. New replicas
 /// are out of date until they are resynchronised.
 void add_replicas(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 
-/// Returns true if the VM is running or paused, so that its guard can add and remove replicas.
+/// Returns true if new replicas can be resynchronised: the VM's guard runs, or its disks are idle.
 [[nodiscard]] bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept;
 
-/// Returns the replica change that the leader should propose for the VM:
-/// - add a replica if there are too few, not counting those on draining nodes;
-/// - replace a replica that has been out of date for `timeout_ms`, or whose node has left;
-/// - remove a replica if there are too many, as after a migration.
-///
-/// Returns nullopt if no change is needed or no suitable node is left.
+/// Returns the change that brings the VM's disks closer to their number of replicas. Replicas on
+/// nodes that are draining, removed or long down do not count. Such a replica, or a misplaced one,
+/// is removed once the others are in sync. One on a node that has left is removed without waiting.
+[[nodiscard]] std::optional<pb::CopyPlace> replica_count_change(const inventory& in,
+                                                                const pb::Vm& vm,
+                                                                const node_test& is_long_down);
+
+/// Returns the replica change that the leader should propose for the VM: replica_count_change(), or
+/// the replacement of a running VM's replica that has been out of date for `timeout_ms`. Returns
+/// nullopt if no change is needed or no suitable node is left.
 [[nodiscard]] std::optional<pb::CopyPlace> replicas_wanted(const inventory& in, const pb::Vm& vm,
                                                            std::int64_t now_ms,
-                                                           std::int64_t timeout_ms);
+                                                           std::int64_t timeout_ms,
+                                                           const node_test& is_long_down = {});
+
+/// Returns a request for an extra replica on a node where the VM could start, if one of its
+/// replicas is misplaced: on a node where the VM could not.
+[[nodiscard]] std::optional<pb::CopyPlace> replica_relocation(const inventory& in,
+                                                              const pb::Vm& vm);
+/// Returns true if the VM has more replicas than it is configured with.
+[[nodiscard]] bool has_extra_replica(const pb::Vm& vm) noexcept;
+
+/// Fills in pb::Vm.misplaced for a response.
+void show_misplaced_replicas(const inventory& in, pb::Vm& vm);
+[[nodiscard]] bool has_removed_replica(const inventory& in, const pb::Disk& disk);
+/// These fill in pb::Disk.Copy.removed for a response.
+void show_removed_replicas(const inventory& in, pb::Disk& disk);
+void show_removed_replicas(const inventory& in, pb::Vm& vm);
 
 /// Returns true if `vm explain` should show where the VM could migrate to, as for a VM on a
 /// draining node. Otherwise it shows where the VM would be placed now.

@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "messages/check.hpp"
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/level.hpp"
@@ -182,6 +183,8 @@ void fleet::put_vm(pb::Vm vm) {
   const vm_ptr old = known == nullptr ? nullptr : known->vm;
   set_placement_index(old.get(), vm);
   update_migration_state(old.get(), vm);
+  // A source repeats its work after an interruption, so its earlier report must become invalid.
+  if (vm.resync_node() != 0 && !has_idle_disks(vm)) vm.clear_resync_node();
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
   if (known != nullptr) {
     sum_ -= known->hash;

@@ -106,7 +106,7 @@ tl::expected<std::shared_ptr<void>, error> snapshots_hook::lock_disks(snapshot_i
     if (auto found = find_stopped_disk(disk); !found) return tl::unexpected(found.error());
     // A disk that is not in disks/ yet is protected by the VM's lock.
     if (!disk.file.starts_with(directory)) continue;
-    auto writer = take_lock(directory + "/lock");
+    auto writer = take_read_lock(directory + "/lock");
     if (!writer) return failure(writer.error(), "has its disk in use");
     all->push_back(std::move(*writer));
   }

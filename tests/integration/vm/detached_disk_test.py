@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Tests the replicas of a detached disk. They are copied to the node where a VM waits for the disk, and are recreated
-elsewhere when a node stays down.
+"""Tests the replicas of disks that no guest uses. They are copied to the node where a VM waits for the disk, and are
+recreated elsewhere when a node stays down or is drained.
 """
 import pathlib
 import shutil
@@ -8,6 +8,7 @@ import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import recording_disk  # noqa: E402
 import writing_guest  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 
@@ -113,6 +114,40 @@ class DetachedDisk(Case):
             lambda: file.exists() and self.missing_records(cluster, third, now) == [],
             BOOT_SECONDS,
         )
+
+    def test_a_stopped_or_deleted_vm_replaces_a_replica_and_starts_from_the_new_one(self):
+        cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
+        cluster.wait_voters()
+        first = cluster.node(1)
+        image = self.directory / "disk.raw"
+        image.write_bytes(recording_disk.image())
+        cluster.ok("image", "add", "records", str(image))
+        cluster.ok("vm", "create", "data", "--image", "records", "--memory", "32M", "--node", "1")
+        done = self.wait_for_writes(first, "data", 5)
+        second = self.other_replica_node(first)
+        cluster.ok("vm", "stop", "data", "--force")
+        cluster.ok("wait", "vm", "data", "--for", "stopped")
+
+        cluster.ok("node", "drain", str(second))
+        third = self.other_replica_node(first, without=second)
+        self.assertEqual(self.missing_records(cluster, third, done), [])
+        cluster.ok("node", "undrain", str(second))
+
+        cluster.ok("vm", "set", "data", "--node", "any")
+        cluster.ok("vm", "delete", "data")
+        cluster.ok("wait", "vm", "data", "--for", "deleted")
+        cluster.ok("node", "drain", "1")
+        eventually(lambda: f"the replica has left node 1: {cluster.ok('trash', 'list')}",
+                   lambda: sorted(cluster.ok("trash", "list")["vms"][0]["nodes"]) == [2, 3])
+        cluster.ok("node", "cordon", str(third))
+        cluster.ok("vm", "undelete", "data")
+        cluster.ok("vm", "migrate", "data", "--to", str(second))
+        eventually("the VM is on the new replica", lambda: cluster.ok("vm", "show", "data")["node"] == second)
+        cluster.ok("vm", "start", "data")
+        self.wait_for_writes(first, "data", done)
+        self.assertEqual(self.missing_records(cluster, second, done), [])
+        events = [event["text"] for event in cluster.ok("vm", "show", "data")["events"]]
+        self.assertFalse([text for text in events if "older" in text], events)
 
 
 if __name__ == "__main__":

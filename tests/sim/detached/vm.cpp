@@ -17,7 +17,6 @@ using change_kind = pb::CopiesChange;
 }  // namespace
 
 void world::use() {
-  if (!disk()) return;
   if (!start()) {
     f_.act("db", pb::VM_STOP);
     if (f_.vm("db").node() != 0) f_.observe("db", pb::PHASE_STOPPED);
@@ -29,19 +28,45 @@ void world::use() {
     if (chance_.one_in(2)) write();
     end(writer);
   }
+  put_disk_away();
+}
+
+/// Attaches the disk to the VM, or takes the VM that owns it out of the trash.
+pb::Answer world::take_disk() {
   pb::Command c;
-  c.mutable_disk_detach()->set_name("data");
-  f_.run(c);
-  if (!disk()) throw failure("a stopped VM's disk can be detached", "the disk is still attached");
+  if (!is_own_disk_) {
+    c.mutable_disk_attach()->set_name("data");
+    c.mutable_disk_attach()->set_vm("db");
+  } else if (deleted()) {
+    c.mutable_vm_undelete()->mutable_which()->set_name("db");
+    c.mutable_vm_undelete()->set_force(true);
+  } else {
+    return {};
+  }
+  return f_.run(c);
+}
+
+void world::put_disk_away() {
+  if (!is_own_disk_) {
+    pb::Command c;
+    c.mutable_disk_detach()->set_name("data");
+    f_.run(c);
+    if (!disk()) throw failure("a stopped VM's disk can be detached", "the disk is still attached");
+    return;
+  }
+  if (deleted() || !chance_.one_in(3)) return;
+  note("the VM is deleted");
+  f_.act("db", pb::VM_DELETE);
+  if (deleted()) return;
+  auto gone = f_.vm_report_for("db", pb::PHASE_DELETING);
+  gone.set_gone(true);
+  f_.report(f_.vm("db").node(), gone);
 }
 
 /// Starts the VM on the node that the cluster chooses, and fails over to other in-sync replicas if
 /// needed. Returns true if the VM runs.
 bool world::start() {
-  pb::Command c;
-  c.mutable_disk_attach()->set_name("data");
-  c.mutable_disk_attach()->set_vm("db");
-  const auto got = f_.run(c);
+  const auto got = take_disk();
   const auto started = got.error() == 0 ? f_.act("db", pb::VM_START) : got;
   if (started.error() != 0) note("the VM does not start: " + started.message());
   if (started.error() != 0) return false;
@@ -73,7 +98,8 @@ bool world::open(host& writer) {
       std::ranges::find(known.replicas, node_id{writer.id}, &replication::replica::node);
   const bool is_new = own == known.replicas.end() || own->stamp == 0;
   if (!is_new && !proves(writer, own->stamp)) {
-    (void)change(writer, change_kind::OUT, writer.id, {});
+    // If this was the last in-sync replica, the relays would compare their files.
+    if (in_sync_in_state().size() > 1) (void)change(writer, change_kind::OUT, writer.id, {});
     return false;
   }
   for (const auto& c : known.replicas) {

@@ -4,8 +4,11 @@
 
 #include "messages/domain/removals.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
 #include "runtime/disks/replication/detached.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/data/detached_replicas.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 #include "tests/sim/failure.hpp"
 
 namespace blixard::sim::detached {
@@ -53,25 +56,71 @@ std::string_view injected_in(const options& o) noexcept {
   return {};
 }
 
-world::world(const options& o, bool keeps_log) : chance_(o.seed), o_(o), keeps_log_(keeps_log) {
+world::world(const options& o, bool keeps_log)
+    : chance_(o.seed),
+      o_(o),
+      keeps_log_(keeps_log),
+      level_(o.seed % 4 == 0 ? 1 : limits::level),
+      is_own_disk_(o.seed % 2 == 1) {
   for (std::uint64_t id = 1; id <= host_count; ++id) {
     hosts_.push_back({.id = id});
-    auto n = state::testing::fixture::node_of(id);
-    n.set_level(1);
-    f_.register_node(n);
+    register_host(hosts_.back(), true);
   }
   pb::Command c;
-  c.mutable_cluster_level()->set_level(1);
+  c.mutable_cluster_level()->set_level(level_);
   f_.run(c);
-  pb::Command create;
-  create.mutable_disk_create()->set_name("data");
-  create.mutable_disk_create()->set_bytes(state::testing::GiB);
-  create.mutable_disk_create()->set_copies(static_cast<std::uint32_t>(chance_.between(2, 3)));
-  f_.run(create);
+  const auto copies = static_cast<std::uint32_t>(chance_.between(2, 3));
   auto spec = state::testing::fixture::spec_of("db");
   spec.set_backend(pb::BACKEND_QEMU);
   spec.set_desired(pb::DESIRED_STOPPED);
-  f_.create(spec);
+  if (is_own_disk_) {
+    spec.set_disk_bytes(state::testing::GiB);
+    spec.set_copies(copies);
+    auto& required = *spec.mutable_placement()->add_constraints();
+    required.set_key("suitable");
+    required.set_exists(true);
+  } else {
+    pb::Command create;
+    create.mutable_disk_create()->set_name("data");
+    create.mutable_disk_create()->set_bytes(state::testing::GiB);
+    create.mutable_disk_create()->set_copies(copies);
+    f_.run(create);
+  }
+  auto create = state::testing::fixture::create_command(spec);
+  create.mutable_vm_create()->set_uuid(std::string(uuid_bytes, 'v'));
+  create.mutable_vm_create()->set_disk_id(std::string(uuid_bytes, 'd'));
+  f_.run(create);
+}
+
+/// A VM with its own disk cannot start on a host that is not suitable.
+void world::register_host(const host& h, bool is_suitable) {
+  auto n = state::testing::fixture::node_of(h.id);
+  n.set_level(level_);
+  n.set_incarnation(h.incarnation);
+  if (is_suitable) n.add_labels()->set_key("suitable");
+  f_.register_node(n);
+}
+
+std::shared_ptr<const pb::DeletedVm> world::deleted() const {
+  const auto all = f_.sm.trash_after({}, 1);
+  return all.empty() ? nullptr : all.front();
+}
+
+pb::Vm world::owner() const {
+  const auto row = deleted();
+  return row ? state::as_stopped_vm(*row) : *f_.sm.vm("default", "db");
+}
+
+std::shared_ptr<const pb::NamedDisk> world::disk() const {
+  if (!is_own_disk_) return f_.sm.disk("default/data");
+  const auto vm = owner();
+  auto out = std::make_shared<pb::NamedDisk>();
+  *out->mutable_disk() = vm.disks(0);
+  out->set_generation(vm.copies_generation());
+  out->set_open(vm.disks_open());
+  out->set_copies(vm.spec().copies());
+  out->set_node(vm.resync_node());
+  return out;
 }
 
 void world::note(const std::string& what) {
@@ -99,12 +148,10 @@ void world::step() {
   auto& h = hosts_[chance_.below(hosts_.size())];
   if (chance_.one_in(12) && h.up) go_down(h, chance_.one_in(2));
   if (!h.up && chance_.one_in(h.down_since + 2 * timeout > step_ ? 20 : 3)) come_back(h);
+  if (!h.up && step_ > h.down_since + lease && chance_.one_in(40)) remove_host(h);
   if (chance_.one_in(30) && h.up) h.backup = h.now;
   if (chance_.one_in(15)) use();
-  lead();
-  start_transfers();
-  advance_transfers();
-  remove_files();
+  run_nodes();
   deliver_late_command();
   check_proven_replicas();
   for (const auto& each : hosts_)
@@ -125,16 +172,35 @@ void world::deliver_late_command() {
   late_.erase(late_.begin() + i);
 }
 
+void world::run_nodes() {
+  lead();
+  for (auto& h : hosts_)
+    if (h.up) follow_plan(h);
+  advance_transfers();
+  remove_files();
+}
+
+/// Models the replica controller and the disk controller (runtime/consensus/controllers).
+std::optional<pb::CopyPlace> world::leader_request() {
+  const auto in = f_.sm.inventory();
+  const auto is_long_down = [this](node_id node) {
+    const auto& h = at(node.value());
+    return !h.up && step_ > h.down_since + timeout;
+  };
+  if (!is_own_disk_)
+    return state::next_detached_replica_change(*in, *disk(), nullptr, is_long_down);
+  const auto vm = owner();
+  const auto row = deleted();
+  auto request = state::replicas_wanted(*in, vm, f_.clock_ms, timeout * 1000, is_long_down);
+  if (!request && !row) request = state::replica_relocation(*in, vm);
+  if (request && row) request->set_deleted(row->key());
+  return request;
+}
+
 void world::lead() {
   for (auto& h : hosts_)
     if (!h.up && step_ == h.down_since + lease) f_.node_down(h.id, h.incarnation);
-  const auto detached = disk();
-  if (!detached) return;
-  const auto wanted = state::next_detached_replica_change(
-      *f_.sm.inventory(), *detached, nullptr, [this](node_id node) {
-        const auto& h = at(node.value());
-        return !h.up && step_ > h.down_since + timeout;
-      });
+  const auto wanted = leader_request();
   if (!wanted) return;
   note("the leader asks for +" + std::to_string(wanted->add()) + " -" +
        std::to_string(wanted->drop()));
@@ -143,83 +209,52 @@ void world::lead() {
   submit(c);
 }
 
-/// Models actors/host/detached_disks.hpp and runtime/disks/io/detached_replicator.hpp: the node
-/// that is responsible for the disk starts creating one missing replica.
-void world::start_transfers() {
-  for (auto& h : hosts_)
-    if (h.up && h.must_check_file) check_file(h);
-  const auto detached = disk();
-  if (!detached || detached->node() == 0 || !at(detached->node()).up) return;
-  auto& from = at(detached->node());
-  if (std::ranges::any_of(transfers_, [&](const transfer& c) {
-        return c.from == from.id && c.generation == detached->generation();
-      }))
-    return;
-  const auto& all = detached->disk().copies();
-  const auto* own = replica_on(all, node_id{from.id});
-  const auto* why =
-      replication::why_unusable_as_source(from.now.file_stamp, own == nullptr ? 0 : own->stamp());
-  if ((why != nullptr || !from.now.there)) {
-    const bool is_elsewhere = std::ranges::any_of(
-        all, [&](const auto& c) { return is_in_sync(c) && c.node() != from.id; });
-    if (!is_elsewhere) return;
-    return report_out_of_date(from);
+/// Models actors/host/idle_disks.hpp and runtime/disks/io/detached_replicator.hpp: the node, whose
+/// state may lag, proposes the changes in its plan and starts the first task.
+void world::follow_plan(host& h) {
+  if (is_healed_ || !chance_.one_in(3)) {
+    h.idle.put("default/data", f_.sm.disk("default/data"));
+    h.idle.put(vm_id{1}, f_.sm.vm(vm_id{1}));
+    h.idle.put(f_.sm.trash_on(node_id{h.id}));
   }
-  for (const auto& c : all) {
-    if (is_in_sync(c) || !at(c.node()).up) continue;
-    const auto made = std::ranges::find_if(finished_, [&](const transfer& m) {
-      return m.to == c.node() && m.from == from.id && m.generation == detached->generation() &&
-             m.incarnation == from.incarnation;
-    });
-    if (made != finished_.end()) return report_in_sync(*made);
-    transfers_.push_back({.from = from.id,
-                          .to = c.node(),
-                          .generation = detached->generation(),
-                          .mark = from.now.file_stamp,
-                          .incarnation = from.incarnation});
-    return;
+  const auto in = f_.sm.inventory();
+  auto plan = h.idle.next([&](node_id id) {
+    const auto& node = *in->find(id)->info;
+    return state::is_healthy(node) ? &node.address() : nullptr;
+  });
+  for (const auto& change : plan.changes) {
+    note("host " + std::to_string(h.id) + " proposes " +
+         pb::CopiesChange::What_Name(change.what()) + " for " + std::to_string(change.copy()) +
+         " at " + std::to_string(change.generation()));
+    pb::Command c;
+    *c.mutable_copies_change() = change;
+    c.mutable_copies_change()->set_incarnation(h.incarnation);
+    submit(c);
   }
-}
-
-/// Checks a host's file after a restart, because the host may have come back with a different one.
-void world::check_file(host& h) {
-  const auto detached = disk();
-  if (!detached || o_.environment_bug == mutant::nobody_looks) return;
-  const auto* own = replica_on(detached->disk().copies(), node_id{h.id});
-  h.must_check_file =
-      own != nullptr && is_in_sync(*own) && own->stamp() != 0 && !proves(h, own->stamp());
-  if (h.must_check_file) report_out_of_date(h);
-}
-
-void world::report_out_of_date(const host& h) {
-  note("host " + std::to_string(h.id) + " reports that its replica is not in sync");
-  const auto detached = disk();
-  pb::Command c;
-  auto& out = *c.mutable_copies_change();
-  out.set_disk(detached->key());
-  out.set_node(h.id);
-  out.set_copy(h.id);
-  out.set_generation(detached->generation());
-  out.set_what(pb::CopiesChange::OUT);
-  out.set_incarnation(h.incarnation);
-  submit(c);
+  h.tasks = std::move(plan.tasks);
+  if (h.tasks.empty() || std::ranges::count(transfers_, h.id, &transfer::from) != 0) return;
+  const auto& task = h.tasks.front();
+  const bool unfit = (task.to || o_.environment_bug != mutant::nobody_looks) &&
+                     (!h.now.there ||
+                      replication::why_unusable_as_source(h.now.file_stamp, task.stamp) != nullptr);
+  if (unfit || !task.to) return h.idle.finish(task, unfit);
+  transfers_.push_back({.from = h.id, .task = task, .mark = h.now.file_stamp});
 }
 
 void world::advance_transfers() {
-  const auto detached = disk();
   std::erase_if(transfers_, [&](transfer& c) {
     auto& from = at(c.from);
-    auto& to = at(c.to);
+    auto& to = at(c.task.to.value());
+    const auto generation = c.task.generation;
     if (!from.up || !to.up) return true;
-    // The node learns with some delay that the transfer is obsolete.
-    const bool is_wanted = detached && detached->generation() == c.generation;
-    if (!is_wanted && chance_.one_in(3)) return true;
+    // Cancelling a transfer takes a moment.
+    if (std::ranges::count(from.tasks, c.task) == 0 && chance_.one_in(2)) return true;
     const bool is_first = !std::exchange(c.marked, true);
-    if (to.writer > c.generation && o_.environment_bug != mutant::old_writer_stays) return true;
-    to.writer = std::max(to.writer, c.generation);
+    if (to.writer > generation && o_.environment_bug != mutant::old_writer_stays) return true;
+    to.writer = std::max(to.writer, generation);
     to.now.there = true;
     if (is_first) {
-      to.now.file_stamp = {c.generation + 1, condition::inconsistent, 0};
+      to.now.file_stamp = {generation + 1, condition::inconsistent, 0};
       to.synced = to.now;
     }
     for (auto some = chance_.between(1, 4); some > 0 && c.next < to.now.data.size(); --some) {
@@ -228,27 +263,14 @@ void world::advance_transfers() {
     }
     if (c.next < to.now.data.size()) return false;
     to.now.file_stamp = c.mark;
-    to.now.writer = c.generation;
+    to.now.writer = generation;
     to.synced = to.now;
     ++counts_.made;
-    note("host " + std::to_string(c.to) + " has received a replica from host " +
+    note("host " + std::to_string(to.id) + " has received a replica from host " +
          std::to_string(c.from));
-    finished_.push_back(c);
-    report_in_sync(c);
+    from.idle.finish(c.task, false);
     return true;
   });
-}
-
-void world::report_in_sync(const transfer& c) {
-  pb::Command done;
-  auto& in = *done.mutable_copies_change();
-  in.set_disk("default/data");
-  in.set_node(c.from);
-  in.set_copy(c.to);
-  in.set_generation(c.generation);
-  in.set_what(pb::CopiesChange::IN_SYNC);
-  in.set_incarnation(c.incarnation);
-  submit(done);
 }
 
 void world::remove_files() {
@@ -275,7 +297,8 @@ void world::go_down(host& h, bool loses_power) {
   note("host " + std::to_string(h.id) + (loses_power ? " loses power" : " is killed"));
   h.up = false;
   h.down_since = step_;
-  std::erase_if(transfers_, [&](const transfer& c) { return c.from == h.id || c.to == h.id; });
+  std::erase_if(transfers_,
+                [&](const transfer& c) { return c.from == h.id || c.task.to == node_id{h.id}; });
   if (!loses_power) return;
   for (std::size_t i = 0; i < h.now.data.size(); ++i)
     if (chance_.one_in(2)) h.now.data.at(i) = h.synced.data.at(i);
@@ -283,14 +306,27 @@ void world::go_down(host& h, bool loses_power) {
 }
 
 void world::come_back(host& h) {
+  if (h.removed) return;
   note("host " + std::to_string(h.id) + " comes back");
   if (!is_healed_ && chance_.one_in(3)) revert_file(h);
   h.up = true;
-  h.must_check_file = true;
-  auto n = state::testing::fixture::node_of(h.id);
-  n.set_level(1);
-  n.set_incarnation(++h.incarnation);
-  f_.register_node(n);
+  h.idle = replication::idle_replicas{node_id{h.id}};
+  ++h.incarnation;
+  register_host(h, is_healed_ || !chance_.one_in(4));
+}
+
+/// Removes at most one host from the cluster, and only if another has the data.
+void world::remove_host(host& h) {
+  const auto has_data = [&](std::uint64_t id) { return id != h.id; };
+  if (std::ranges::any_of(hosts_, &host::removed) ||
+      std::ranges::none_of(proven_replicas(), has_data))
+    return;
+  note("host " + std::to_string(h.id) + " is removed");
+  h.removed = true;
+  pb::ConfChange change;
+  change.add_changes()->set_op(pb::CONF_REMOVE);
+  change.mutable_changes(0)->set_node(h.id);
+  f_.apply_bytes(change.SerializeAsString(), entry_kind::conf);
 }
 
 /// Replaces the host's file with an older one or with none. This needs another in-sync replica,
@@ -337,7 +373,8 @@ std::vector<std::uint64_t> world::proven_replicas() const {
   const auto detached = disk();
   if (!detached) return out;
   for (const auto& c : detached->disk().copies())
-    if (is_in_sync(c) && proves(hosts_[c.node() - 1], c.stamp())) out.push_back(c.node());
+    if (const auto& h = hosts_[c.node() - 1]; is_in_sync(c) && !h.removed && proves(h, c.stamp()))
+      out.push_back(h.id);
   return out;
 }
 
@@ -356,17 +393,18 @@ void world::heal() {
     if (!h.up) come_back(h);
   const auto may_wait = [this] { return proven_replicas().empty(); };
   constexpr int enough = 300;
+  std::uint64_t settled = 0;
   for (int i = 0; i < enough; ++i, ++step_) {
-    lead();
-    start_transfers();
-    advance_transfers();
-    remove_files();
+    if (i == enough / 2) settled = disk()->generation();
+    run_nodes();
     check_proven_replicas();
   }
   if (may_wait()) return;  // no file is provably up to date, so an operator must decide
   const auto detached = disk();
+  if (detached->generation() != settled || leader_request())
+    throw failure("repairs come to an end", "the replicas keep changing" + describe_state());
   const auto wanted = std::max<std::size_t>(detached->copies(), 1);
-  if (proven_replicas().size() < wanted)
+  if (proven_replicas().size() != wanted)
     throw failure("lost replicas are replaced", std::to_string(proven_replicas().size()) +
                                                     " in-sync replicas of " +
                                                     std::to_string(wanted) + describe_state());

@@ -1,7 +1,7 @@
-// Simulates one disk on four hosts. A VM uses the disk occasionally; the rest of the time the disk
-// is detached, and the hosts replicate it among themselves. The rules are product code: the state
-// machine, the leader's choice of replicas, and the test of whether a file may be copied. Files,
-// processes and faults are simulated in discrete steps.
+// Simulates one disk on four hosts. A VM uses the disk occasionally. The rest of the time the disk
+// is detached, or its VM is stopped or in the trash, and the hosts replicate it among themselves.
+// The decisions are product code: the state machine, the leader's choice of replicas, and each
+// node's plan. Files, processes and faults are simulated in discrete steps.
 #pragma once
 
 #include <array>
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/disks/replication/idle_replicas.hpp"
 #include "runtime/disks/replication/relay.hpp"
 #include "tests/sim/dice.hpp"
 #include "tests/unit/state/helpers.hpp"
@@ -71,35 +72,37 @@ class world {
     std::uint64_t incarnation = 1;
     file now, synced;
     std::optional<file> backup;
-    std::uint64_t writer = 0;           // generation of the last writer of this replica
-    bool must_check_file = false;       // it has just restarted and must check its file
+    std::uint64_t writer = 0;  // generation of the last writer of this replica
+    bool removed = false;
     std::vector<std::string> removals;  // the removal requests that it has applied
+    replication::idle_replicas idle{node_id{id}};
+    std::vector<replication::idle_task> tasks;  // of its latest plan
   };
   /// A transfer of the disk from one host to another.
   struct transfer {
     std::uint64_t from = 0;
-    std::uint64_t to = 0;
-    std::uint64_t generation = 0;
+    replication::idle_task task;
     std::size_t next = 0;  // the next cell to copy
     bool marked = false;   // the target is stamped as partly rewritten
     replication::stamp mark;
-    std::uint64_t incarnation = 0;  // the source node's incarnation
   };
 
   void step();
   [[nodiscard]] host& at(std::uint64_t id) { return hosts_[id - 1]; }
-  [[nodiscard]] std::shared_ptr<const pb::NamedDisk> disk() const {
-    return f_.sm.disk("default/data");
-  }
+  void register_host(const host& h, bool is_suitable);
+  [[nodiscard]] std::shared_ptr<const pb::DeletedVm> deleted() const;
+  /// Returns the VM that has the disk as its own, even if it is in the trash.
+  [[nodiscard]] pb::Vm owner() const;
+  /// Describes the disk as if it were detached. Null while a VM has attached it.
+  [[nodiscard]] std::shared_ptr<const pb::NamedDisk> disk() const;
   void note(const std::string& what);
 
   // Node behaviour
+  [[nodiscard]] std::optional<pb::CopyPlace> leader_request();
   void lead();
-  void start_transfers();
-  void check_file(host& h);
-  void report_out_of_date(const host& h);
+  void follow_plan(host& h);
+  void run_nodes();
   void advance_transfers();
-  void report_in_sync(const transfer& c);
   void remove_files();
   void submit(const pb::Command& c);
   void deliver_late_command();
@@ -108,9 +111,12 @@ class world {
   void go_down(host& h, bool loses_power);
   void come_back(host& h);
   void revert_file(host& h);
+  void remove_host(host& h);
 
   // vm.cpp: a VM uses the disk
   void use();
+  [[nodiscard]] pb::Answer take_disk();
+  void put_disk_away();
   [[nodiscard]] bool start();
   [[nodiscard]] bool open(host& writer);
   void write();
@@ -132,10 +138,11 @@ class world {
   dice chance_;
   const options& o_;
   const bool keeps_log_;
+  const std::uint32_t level_;
+  const bool is_own_disk_;  // otherwise the disk is attached for each run
   state::testing::fixture f_;
   std::vector<host> hosts_;
   std::vector<transfer> transfers_;
-  std::vector<transfer> finished_;
   std::vector<pb::Command> late_;
   cells truth_{};  // the acknowledged writes
   std::uint32_t writes_ = 0;

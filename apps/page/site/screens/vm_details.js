@@ -105,6 +105,7 @@ function addresses(vm) {
 
 function replicaBadge({ node, state, percent, since_ms }) {
   if (state === 'sync') return badge('good', 'check', nodeName(node));
+  if (state === 'removed') return badge('warn', 'warning', `${nodeName(node)}: node removed`);
   if (state === 'resync') return badge('busy', 'spinner', `${nodeName(node)}: resynchronising, ${percent} %`);
   return badge('warn', 'warning', `${nodeName(node)}: out of date${since_ms ? ` since ${clock(since_ms)}` : ''}`);
 }

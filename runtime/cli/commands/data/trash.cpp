@@ -100,7 +100,7 @@ std::vector<std::uint64_t> locations_in_trash(const pb::DeletedVm& deleted) {
   std::vector<std::uint64_t> out;
   if (deleted.vm().disks().empty()) return out;
   for (const auto& replica : deleted.vm().disks(0).copies())
-    if (is_in_sync(replica)) out.push_back(replica.node());
+    if (is_in_sync(replica) && !replica.removed()) out.push_back(replica.node());
   return out;
 }
 

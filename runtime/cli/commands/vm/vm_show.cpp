@@ -248,6 +248,19 @@ std::string pending_disks_text(const pb::Vm& vm) {
   return out;
 }
 
+/// Returns one line for each replica on a node where the VM cannot start.
+std::string misplaced_text(const pb::Vm& vm, const node_names& names) {
+  std::string out;
+  for (const auto& node : vm.misplaced()) {
+    out += "warning: " + shown_name(vm.spec()) + " cannot fail over to its replica on node " +
+           names.of(node.node());
+    for (const char* separator = ": "; const auto& reason : node.reasons())
+      out += std::exchange(separator, "; ") + printable(reason);
+    out += "\n";
+  }
+  return out;
+}
+
 /// Adds one line per disk, with its id, size, format and replicas.
 void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   for (const auto& d : vm.disks()) {
@@ -432,7 +445,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
                            format_utc(vm.retry_ms()));
   f.add("id", std::to_string(vm.id()) + ", generation " + std::to_string(vm.generation()));
   f.add("uuid", guest_uuid(spec, uuid_text(vm.uuid())));
-  auto out = f.str() + rejected_text(vm.rejected(), names);
+  auto out = f.str() + misplaced_text(vm, names) + rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   out += last_day_text(vm.figures());
   return out + history_text(vm.events());
@@ -451,6 +464,8 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
   if (const auto when = job_text(vm); !when.empty()) out += "; will be deleted " + when;
   out += pending_action_text(vm, names) + undelete_hint_text(vm) + "\n" +
          rejected_text(vm.rejected(), names);
+  // Only `vm show` warns about a pinned VM, which is not expected to fail over.
+  if (vm.spec().placement().node() == 0) out += misplaced_text(vm, names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   return out;
 }
@@ -506,6 +521,7 @@ json vm_json(const pb::Vm& vm) {
       {"tpm", tpm_name(vm)},
       {"windows", windows_json(vm)},
       {"copies", spec.copies()},
+      {"misplaced_replicas", rejected_json(vm.misplaced())},
       {"copy_lag_seconds", spec.copy_lag_seconds()},
       {"move_to", vm.move_to()},
       {"move", migration_json(vm)},

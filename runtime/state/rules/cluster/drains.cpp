@@ -32,9 +32,14 @@ std::uint64_t binding_code(const pb::Vm& vm) {
   return can_be_replicated(vm) ? 2 : 1;
 }
 
-/// A stopped VM cannot get a new replica: replicas are created only while the VM runs.
+/// A stopped VM migrates only to a node that has an in-sync replica.
 bool lacks_its_disk_on(const pb::Vm& vm, node_id node) {
   return vm.desired() == pb::DESIRED_STOPPED && can_be_replicated(vm) && !is_in_sync_on(vm, node);
+}
+
+/// Returns true if the leader is moving a replica of the stopped VM to a node where it fits.
+bool gets_better_replica(const inventory& in, const pb::Vm& vm) {
+  return replicas_can_change(vm, in.level) && (has_extra_replica(vm) || replica_relocation(in, vm));
 }
 
 bool is_desired_up(const pb::Vm& vm) {
@@ -210,7 +215,8 @@ drain_target drain_target_of(const inventory& in, const pb::Vm& vm) {
   if (!to)
     out.stays = make_reason(reason::FITS_NOWHERE);
   else if (lacks_its_disk_on(vm, to))
-    out.stays = make_reason(reason::NO_ROOM_BY_COPY);
+    out.stays =
+        make_reason(gets_better_replica(in, vm) ? reason::HAS_ITS_TURN : reason::NO_ROOM_BY_COPY);
   else
     out.to = to;
   return out;

@@ -216,6 +216,8 @@ void forecast::move(subject& vm) {
                                 names(now.node()));
   if (way.stays.code() == describe::reason::FITS_NOWHERE)
     return set_suggested_fixes(way.plan, names, *vm.outcome);
+  if (way.stays.code() == describe::reason::HAS_ITS_TURN)
+    return migrate_to_node(vm, node_id{way.plan.node()});
   if (!way.to) return vm.outcome->set_note("it " + describe::sentence_for(way.stays));
   migrate_to_node(vm, way.to);
 }

@@ -15,6 +15,7 @@
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
@@ -51,11 +52,14 @@ pb::Task replica_task_of(const std::string& tenant, const std::string& name,
   return out;
 }
 
-/// Returns true if the VM's guest is running. Its node resynchronises replicas only during that
-/// time.
+/// Returns true if the VM's guest is running.
 bool has_guest(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_STARTING || vm.phase() == pb::PHASE_RUNNING ||
          vm.phase() == pb::PHASE_PAUSED;
+}
+
+bool can_move_replicas(const inventory& in, const pb::Vm& vm) {
+  return has_guest(vm) || replicas_can_change(vm, in.level);
 }
 
 /// Collects a drain's progress and what it is waiting for. Items that need an operator come first.
@@ -68,7 +72,10 @@ class drain_progress {
 
   /// Adds a VM that is on the node or waiting for it.
   void add_present(const inventory& in, const pb::Vm& vm) {
-    if (vm.node() == 0)
+    if (vm.node() == 0 && is_healthy(*in.find(node_id{task_.node()})->info) &&
+        can_move_replicas(in, vm))
+      add_replica_of(in, vm);
+    else if (vm.node() == 0)
       add(urgency::stuck, vm,
           vm.desired() == pb::DESIRED_STOPPED ? make_reason(reason::COPY_IS_HERE, {1})
                                               : make_reason(reason::DISK_AWAY, {task_.node()}));
@@ -99,8 +106,8 @@ class drain_progress {
                                     : reason{});
   }
   /// Adds a VM that is on another node but has a replica on this one.
-  void add_replica_of(const pb::Vm& vm) {
-    const bool can_leave = has_guest(vm);
+  void add_replica_of(const inventory& in, const pb::Vm& vm) {
+    const bool can_leave = can_move_replicas(in, vm);
     add(can_leave ? urgency::in_progress : urgency::stuck, vm,
         make_reason(reason::COPY_IS_HERE, {can_leave ? 0U : 1U}));
   }
@@ -228,7 +235,7 @@ class task_listing final : public chunked_listing {
     if (vm.disks().empty()) return;
     for (const auto& copy : vm.disks(0).copies()) {
       if (auto* drain = drain_on(node_id{copy.node()}); drain && node_id{copy.node()} != slot)
-        drain->add_replica_of(vm);
+        drain->add_replica_of(all_.inventory, vm);
       if (!is_in_sync(copy) && copy.node() != vm.move_to() && vm.desired() != pb::DESIRED_DELETED)
         visit_replica(vm, copy);
     }
@@ -248,7 +255,8 @@ class task_listing final : public chunked_listing {
       *task.add_waits() = make_reason(reason::IS_ENDING, {vm.node()});
     } else {
       task.set_percent(percent_of(copy->percent(), 100));
-      if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
+      if (!can_move_replicas(all_.inventory, vm))
+        *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
       *task.add_waits() = make_reason(reason::LACKS_COPY, {vm.move_to()});
     }
     offer(std::move(task));
@@ -265,10 +273,11 @@ class task_listing final : public chunked_listing {
   void visit_replica(const pb::Vm& vm, const pb::Disk::Copy& copy) {
     auto task = replica_task_of(vm.spec().tenant(), vm.spec().name(), copy);
     task.set_vm(vm.spec().name());
-    task.set_node(vm.node());
+    task.set_node(vm.resync_node() != 0 ? vm.resync_node() : vm.node());
     task.set_percent(percent_of(copy.percent(), 100));
     add_node_wait_reason(copy.node(), task);
-    if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
+    if (!can_move_replicas(all_.inventory, vm))
+      *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
     offer(std::move(task));
   }
 

@@ -24,6 +24,7 @@ pb::Vm as_vm(const pb::NamedDisk& disk) {
   pb::Vm vm;
   vm.mutable_spec()->set_tenant(tenant_of_disk(disk));
   vm.mutable_spec()->set_attached_bytes(disk.disk().bytes());
+  vm.mutable_spec()->set_copies(disk.copies());
   vm.set_uuid(disk.disk().id());
   vm.set_created_index(hash_of(object_kind::named, 0, disk.key()).low);
   *vm.add_disks() = disk.disk();
@@ -56,28 +57,6 @@ pb::CopyPlace request_for(const pb::NamedDisk& disk) {
   out.set_disk(disk.key());
   out.set_generation(disk.generation());
   return out;
-}
-
-/// Returns a surplus replica, or null. Prefers one on a node that is draining or has stayed down.
-const disk_replica* surplus_replica_of(const inventory& in, const pb::NamedDisk& disk,
-                                       std::uint32_t wanted,
-                                       const std::function<bool(node_id)>& is_long_down) {
-  const auto leaves = [&](const disk_replica& c) {
-    const auto* n = in.find(node_id{c.node()});
-    return n == nullptr || n->info->draining() || is_long_down(node_id{c.node()});
-  };
-  std::uint32_t good = 0;
-  const disk_replica* surplus = nullptr;
-  for (const auto& c : disk.disk().copies()) {
-    if (leaves(c))
-      surplus = &c;
-    else if (is_in_sync(c))
-      ++good;
-  }
-  if (good < wanted) return nullptr;
-  if (surplus != nullptr || good == wanted) return surplus;
-  const auto& all = disk.disk().copies();
-  return &all[all.size() - 1];
 }
 
 /// Returns the nodes on which the VM needs a replica of a disk that is being attached.
@@ -179,20 +158,10 @@ std::optional<pb::CopyPlace> next_detached_replica_change(
   auto request = request_for(disk);
   if (needs_resync(in, disk) && disk.node() != source) return request;
   if (vm != nullptr) return disk.open() ? request : replica_change_for_vm(*vm, disk, source);
-  const auto wanted = std::max(disk.copies(), 1U);
-  if (const auto* surplus = surplus_replica_of(in, disk, wanted, is_long_down);
-      surplus != nullptr) {
-    request.set_drop(surplus->node());
-    return request;
-  }
-  const auto staying = std::count_if(all.begin(), all.end(), [&](const disk_replica& c) {
-    const auto* n = in.find(node_id{c.node()});
-    return n != nullptr && !n->info->draining() && !is_long_down(node_id{c.node()});
-  });
-  if (static_cast<std::uint32_t>(staying) >= wanted) return std::nullopt;
-  const auto next = node_for_replica(in, as_vm(disk));
-  if (!next) return std::nullopt;
-  request.set_add(next.value());
+  const auto change = replica_count_change(in, as_vm(disk), is_long_down);
+  if (!change) return std::nullopt;
+  request.set_add(change->add());
+  request.set_drop(change->drop());
   return request;
 }
 

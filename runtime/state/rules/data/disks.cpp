@@ -14,6 +14,7 @@
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/restores.hpp"
@@ -414,6 +415,19 @@ void show_disk(const machine::tables& t, const pb::DiskRef& q, const permissions
   *out.mutable_disks()->add_items() = to_named_disk(*vm, index_of_disk(*vm, q.name()));
 }
 
+std::unique_ptr<listing> list_disks(const machine::tables& t, const pb::Query& query,
+                                    const list_options& options) {
+  return std::make_unique<named_listing<disk_table, pb::DiskItems>>(
+      pb::Answer::kDisksFieldNumber, t.vms_and_nodes.detached_disks(), query.disk_list().limit(),
+      query.disk_list().after(),
+      [caller = options.caller_permissions, nodes = t.vms_and_nodes.publish()](const auto& i) {
+        if (!caller.sees(tenant_of_disk(*i.message))) return std::string{};
+        pb::NamedDisk shown = *i.message;
+        show_removed_replicas(*nodes, *shown.mutable_disk());
+        return shown.SerializeAsString();
+      });
+}
+
 }  // namespace
 
 std::string disk_key(std::string_view tenant, std::string_view name) {
@@ -494,23 +508,11 @@ const rule_set& disk_rules() {
                     needs::tenant_operator, run<&c::disk_set, &disk_commands::set>},
                    {c::kDiskDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::tenant_operator, run<&c::disk_delete, &disk_commands::remove>}},
-      .queries = {{.field = q::kDiskShowFieldNumber,
-                   .needs = needs::any_role,
-                   .answer = reply_filtered<&q::disk_show, show_disk>},
-                  {.field = q::kDiskListFieldNumber,
-                   .needs = needs::any_role,
-                   .list = [](const machine::tables& t, const q& query,
-                              const list_options& options) -> std::unique_ptr<listing> {
-                     return std::make_unique<named_listing<disk_table, pb::DiskItems>>(
-                         pb::Answer::kDisksFieldNumber, t.vms_and_nodes.detached_disks(),
-                         query.disk_list().limit(), query.disk_list().after(),
-                         [caller = options.caller_permissions](const auto& i) {
-                           const std::string_view key = i.message->key();
-                           return caller.sees(key.substr(0, key.find('/')))
-                                      ? i.message->SerializeAsString()
-                                      : std::string{};
-                         });
-                   }}}};
+      .queries = {
+          {.field = q::kDiskShowFieldNumber,
+           .needs = needs::any_role,
+           .answer = reply_filtered<&q::disk_show, show_disk>},
+          {.field = q::kDiskListFieldNumber, .needs = needs::any_role, .list = list_disks}}};
   return disks;
 }
 

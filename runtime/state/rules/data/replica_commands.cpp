@@ -16,6 +16,7 @@
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/data/verify.hpp"
 #include "runtime/state/rules/vm/migrations.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
@@ -61,7 +62,28 @@ class replica_commands : command_context {
   [[nodiscard]] bool mark_all_replicas_uncertain(const pb::Vm& old, const pb::CopiesChange& change,
                                                  pb::Vm& vm) const;
   void delete_replica_files(const pb::Vm& vm, node_id node);
+  [[nodiscard]] vm_ptr find(std::uint64_t id, const std::string& deleted) const;
+  void store(pb::Vm vm, const std::string& deleted, pb::Answer& answer);
+  [[nodiscard]] bool is_in_trash(const std::string& deleted) const {
+    return level() >= replica_repair_level && !deleted.empty();
+  }
 };
+
+/// Returns the VM with that id, or the VM in the trash with the key `deleted`. Null if there is
+/// none.
+vm_ptr replica_commands::find(std::uint64_t id, const std::string& deleted) const {
+  if (!is_in_trash(deleted)) return vms_and_nodes.vm(vm_id{id});
+  const auto* row = std::get<trash_table>(tables.all).find(deleted);
+  return row == nullptr ? nullptr : std::make_shared<const pb::Vm>(as_stopped_vm(*row));
+}
+
+void replica_commands::store(pb::Vm vm, const std::string& deleted, pb::Answer& answer) {
+  if (is_in_trash(deleted))
+    store_trashed_replicas(*this, deleted, vm);
+  else
+    vms_and_nodes.put_vm(std::move(vm));
+  answer.mutable_done();
+}
 
 /// Unassigns the VM from a node whose replica turned out to be out of date, so that the VM is
 /// placed on a node with an in-sync replica.
@@ -99,19 +121,24 @@ bool replica_commands::mark_all_replicas_uncertain(const pb::Vm& old,
 
 void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
   if (!change.disk().empty()) return change_detached_replica(*this, change, answer);
-  const auto old = vms_and_nodes.vm(vm_id{change.vm()});
+  const auto old = find(change.vm(), change.deleted());
   if (!old) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(change.vm()));
   if (change.what() == pb::CopiesChange::HAND_OVER && level() >= live_migration_level)
     return apply_handover(*this, *old, change, answer);
+  const bool is_idle = level() >= replica_repair_level && change.incarnation() != 0;
+  if (is_idle && node_gone_reason(vms_and_nodes, change.node(), change.incarnation()).code() !=
+                     reason::NOTHING)
+    return refuse(answer, errc::conflict,
+                  node_label(change.node()) + " is not up with that incarnation");
   pb::Vm next = *old;
-  if (mark_all_replicas_uncertain(*old, change, next)) {
+  if (!is_idle && mark_all_replicas_uncertain(*old, change, next)) {
     leave_stale_replica(next, reason::COPIES_OLDER);
     vms_and_nodes.put_vm(std::move(next));
     answer.mutable_done();
     return;
   }
-  if (const auto done = change_replicas(next, change, time_ms); !done)
-    return refuse(answer, done.error().code, done.error().message);
+  const auto done = (is_idle ? change_idle_replicas : change_replicas)(next, change, time_ms);
+  if (!done) return refuse(answer, done.error().code, done.error().message);
   if (change.what() == pb::CopiesChange::REFIT)
     apply_disk_changes(*this, next);
   else if (old->has_verifying() && !next.has_verifying())
@@ -122,8 +149,7 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
     emit_observation(next, now(), std::move(event));
   // A cold migration can proceed: a new generation makes the source node stop the VM.
   if (!is_leaving(*old) && is_leaving(next)) next.set_generation(old->generation() + 1);
-  vms_and_nodes.put_vm(std::move(next));
-  answer.mutable_done();
+  store(std::move(next), change.deleted(), answer);
 }
 
 /// Asks the node to delete a dropped replica. Another replica has all of the data.
@@ -137,23 +163,27 @@ void replica_commands::delete_replica_files(const pb::Vm& vm, node_id node) {
 
 void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
   if (!request.disk().empty()) return place_detached_replica(*this, request, answer);
-  const auto old = vms_and_nodes.vm(vm_id{request.vm()});
+  const auto old = find(request.vm(), request.deleted());
   if (!old)
     return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
   if (request.add() != 0 && !vms_and_nodes.is_present(node_id{request.add()}))
     return refuse(answer, errc::conflict,
                   node_label(request.add()) + worded(" is not up", " is not there"));
+  if (is_in_trash(request.deleted()) && request.add() != 0 &&
+      vms_and_nodes.node(node_id{request.add()})->trash_size() >= node_trash_max)
+    return refuse(answer, errc::conflict, "the trash of " + node_label(request.add()) + " is full");
   pb::Vm next = *old;
   if (const auto done = place_replica(next, request, time_ms); !done)
     return refuse(answer, done.error().code, done.error().message);
   add_replicas(vms_and_nodes.inventory(), next, time_ms);
+  pb::Vm needed = next;  // the work directory of a VM in the trash must still be deleted
+  if (is_in_trash(request.deleted())) needed.set_uuid(next.disks(0).id());
   for (const auto& replica : next.disks(0).copies())
     if (replica_on(*old, node_id{replica.node()}) == nullptr)
-      withdraw_removals(vms_and_nodes, next, node_id{replica.node()});
+      withdraw_removals(vms_and_nodes, needed, node_id{replica.node()});
   if (request.drop() != 0 && replica_on(next, node_id{request.drop()}) == nullptr)
     delete_replica_files(next, node_id{request.drop()});
-  vms_and_nodes.put_vm(std::move(next));
-  answer.mutable_done();
+  store(std::move(next), request.deleted(), answer);
 }
 
 }  // namespace

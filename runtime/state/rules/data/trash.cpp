@@ -12,6 +12,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
@@ -69,6 +70,7 @@ pb::DeletedVm record_of(const command_context& w, const pb::Vm& deleted) {
   redact_secrets(vm);
   vm.clear_runs_as();
   vm.clear_verifying();
+  vm.clear_resync_node();
   out.set_key(trash_key(vm, w.applied));
   out.set_deleted_ms(w.time_ms);
   out.set_deleted_index(w.applied.value());
@@ -130,6 +132,17 @@ void add_to_node_trash(const command_context& w, node_id id, pb::TrashedFiles fi
   all.put_node(std::move(node));
 }
 
+void remove_from_node_trash(const command_context& w, node_id id, const std::string& key) {
+  const auto old = w.vms_and_nodes.node(id);
+  if (!old) return;
+  pb::Node node = *old;
+  auto& listed = *node.mutable_trash();
+  listed.erase(std::remove_if(listed.begin(), listed.end(),
+                              [&](const auto& files) { return files.key() == key; }),
+               listed.end());
+  w.vms_and_nodes.put_node(std::move(node));
+}
+
 // ---------------------------------------------------------------- commands, queries
 
 void delete_from_trash(const command_context& w, const pb::TrashRef& which, pb::Answer& answer) {
@@ -163,6 +176,7 @@ std::unique_ptr<listing> list_deleted(const machine::tables& t, const pb::Query&
         if (!caller.sees(i.message->vm().spec().tenant())) return std::string{};
         pb::DeletedVm shown = *i.message;
         shown.mutable_vm()->clear_events();
+        show_removed_replicas(*nodes, *shown.mutable_vm());
         for (const auto node : ready_nodes(*nodes, shown)) shown.add_ready(node);
         return shown.SerializeAsString();
       });
@@ -228,17 +242,42 @@ void put_into_trash(const command_context& w, const pb::Vm& vm, node_id clean,
 }
 
 void remove_from_trash(const command_context& w, const std::string& key) {
-  for (const auto id : nodes_with_replicas(trash_of(w).find(key)->vm())) {
-    const auto old = w.vms_and_nodes.node(id);
-    if (!old) continue;
-    pb::Node node = *old;
-    auto& listed = *node.mutable_trash();
-    listed.erase(std::remove_if(listed.begin(), listed.end(),
-                                [&](const auto& files) { return files.key() == key; }),
-                 listed.end());
-    w.vms_and_nodes.put_node(std::move(node));
-  }
+  for (const auto id : nodes_with_replicas(trash_of(w).find(key)->vm()))
+    remove_from_node_trash(w, id, key);
   trash_of(w).erase(key);
+}
+
+pb::Vm as_stopped_vm(const pb::DeletedVm& deleted) {
+  pb::Vm out = deleted.vm();
+  out.set_desired(pb::DESIRED_STOPPED);
+  out.set_phase(pb::PHASE_STOPPED);
+  out.clear_node();
+  out.clear_move_to();
+  return out;
+}
+
+void store_trashed_replicas(const command_context& w, const std::string& key, const pb::Vm& vm) {
+  pb::DeletedVm deleted = *trash_of(w).find(key);
+  const pb::Vm before = deleted.vm();
+  *deleted.mutable_vm()->mutable_disks() = vm.disks();
+  deleted.mutable_vm()->set_copies_generation(vm.copies_generation());
+  deleted.mutable_vm()->set_resync_node(vm.resync_node());
+  for (const auto id : nodes_with_replicas(before))
+    if (replica_on(vm, id) == nullptr) remove_from_node_trash(w, id, key);
+  for (const auto id : nodes_with_replicas(vm)) {
+    pb::Node node = *w.vms_and_nodes.node(id);
+    auto& listed = *node.mutable_trash();
+    auto at = std::ranges::find(listed, key, &pb::TrashedFiles::key) - listed.begin();
+    if (at == listed.size()) {  // keep the oldest first
+      at = std::ranges::count_if(listed, [&](const auto& files) { return files.key() < key; });
+      *listed.Add() = trashed_files(deleted);
+      std::rotate(listed.pointer_begin() + at, listed.pointer_end() - 1, listed.pointer_end());
+    }
+    if (is_in_sync_on(vm, id) && !is_in_sync_on(before, id))
+      listed[static_cast<int>(at)].set_seen(pb::TrashedFiles::THERE);
+    w.vms_and_nodes.put_node(std::move(node));  // even if unchanged: this notifies the node
+  }
+  trash_of(w).put(std::move(deleted));
 }
 
 const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& which,

@@ -22,6 +22,7 @@
 
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -30,10 +31,9 @@ namespace blixard::state {
 /// From this feature level on, a deleted VM goes to the trash.
 inline constexpr std::uint32_t trash_level = 2;
 inline constexpr std::uint32_t default_keep_deleted_seconds = 24 * 3600;
-/// Limits for the whole cluster and for one node. Beyond them the oldest VM is discarded; for the
-/// cluster's limit, VMs without a disk are discarded first.
+/// Beyond this limit, or a node's (node_trash_max), the oldest VM is discarded. For this limit, VMs
+/// without a disk are discarded first.
 inline constexpr std::size_t trash_max = 10'000;
-inline constexpr int node_trash_max = 1'000;
 
 /// Decides whether the VM will go to the trash (pb::Vm.trashing). Called when its deletion starts.
 void decide_trashing(const command_context& w, const pb::VmAction& how, pb::Vm& vm);
@@ -46,6 +46,11 @@ void put_into_trash(const command_context& w, const pb::Vm& vm, node_id clean,
                     removal_lists& removals);
 /// Removes the entry from the trash. The caller must reuse or delete its files.
 void remove_from_trash(const command_context& w, const std::string& key);
+
+/// Returns the VM as a stopped VM without a node, to which the rules for replicas apply.
+[[nodiscard]] pb::Vm as_stopped_vm(const pb::DeletedVm& deleted);
+/// Stores the replicas of `vm`, which came from as_stopped_vm(), in the entry `key`.
+void store_trashed_replicas(const command_context& w, const std::string& key, const pb::Vm& vm);
 
 /// Returns null and sets the error in `answer` if no VM in the trash matches.
 [[nodiscard]] const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& which,

@@ -118,6 +118,7 @@ void undeletion::reset_to_stopped() {
   vm_.clear_disks_reason();
   vm_.clear_outgrown();
   vm_.clear_left_behind();
+  vm_.clear_resync_node();
   vm_.clear_trashing();
   vm_.clear_health();
   vm_.clear_health_why();

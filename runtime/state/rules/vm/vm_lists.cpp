@@ -12,6 +12,7 @@
 #include "runtime/state/core/list_chunks.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -32,6 +33,7 @@ class vm_listing final : public chunked_listing {
   vm_listing(const fleet& all, pb::VmList q, const list_options& options)
       : chunked_listing(pb::Answer::kVmsFieldNumber, page_size_for(q.limit())),
         names_(all.names()),
+        inventory_(all.publish()),
         nodes_(names_of(all.inventory())),
         q_(std::move(q)),
         options_(options) {
@@ -101,13 +103,16 @@ class vm_listing final : public chunked_listing {
     return is_in_phases(vm, q_) && satisfies(vm.spec().labels(), q_.labels());
   }
   /// Serializes the VM without its events, which only `vm show` returns. Copies the VM only if it
-  /// has a reason to turn into text, or secrets that the caller may not see.
+  /// has a reason to turn into text, a replica on a removed node, or secrets that the caller may
+  /// not see.
   void encode(const pb::Vm& vm) {
     encoded_.clear();
     const bool hides_secrets =
         has_secrets(vm) && !options_.caller_permissions.changes(vm.spec().tenant());
-    if (hides_secrets || describe::has_reasons(vm)) {
+    if (hides_secrets || describe::has_reasons(vm) ||
+        (!vm.disks().empty() && has_removed_replica(*inventory_, vm.disks(0)))) {
       described_ = vm;
+      show_removed_replicas(*inventory_, described_);
       if (hides_secrets) redact_secrets(described_);
       described_.clear_events();
       describe::annotate(described_, nodes_);
@@ -131,6 +136,7 @@ class vm_listing final : public chunked_listing {
   }
 
   const vm_name_tree names_;
+  const std::shared_ptr<const inventory> inventory_;
   const describe::namer nodes_;
   const pb::VmList q_;
   const list_options options_;

@@ -1,0 +1,78 @@
+#include "actors/host/idle_disks.hpp"
+
+#include <utility>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/disks/io/detached_replicator.hpp"
+#include "runtime/state/core/inventory.hpp"
+#include "runtime/state/core/level.hpp"
+
+namespace blixard::actors {
+
+void idle_disks::sync(const consensus::vm_sync& all) {
+  replicas_.clear();
+  for (const auto& vm : all.list) replicas_.put(vm_id{vm->id()}, vm);
+  nodes_ = all.nodes;
+  has_all_disks_ = false;
+  changed_ = true;
+}
+
+void idle_disks::update(const consensus::vm_update& u) {
+  has_all_disks_ = true;
+  if (u.nodes) nodes_ = u.nodes;
+  bool is_affected = u.trash && replicas_.put(*u.trash);
+  for (const auto& [key, disk] : u.disks) is_affected = replicas_.put(key, disk) || is_affected;
+  for (const auto& one : u.list) is_affected = replicas_.put(vm_id{one.id}, one.vm) || is_affected;
+  changed_ = changed_ || is_affected || u.nodes;
+  // A VM that starts on another node needs the lock that a copy holds, so cancel without delay.
+  if (is_affected && is_copying_) plan();
+}
+
+void idle_disks::on_task_done(const replication::idle_task& what, bool unfit) {
+  replicas_.finish(what, unfit);
+  changed_ = true;
+}
+
+/// No task runs until this incarnation has registered, because the previous incarnation's reports
+/// about its replicas may still be in flight. None runs without a lease either: another node may
+/// have become the source.
+void idle_disks::update_incarnation(bool has_lease) {
+  const auto* own = nodes_ ? nodes_->find(info_.self) : nullptr;
+  const bool is_registered = own != nullptr && info_.registered.load(std::memory_order_acquire);
+  const auto now = is_registered && has_lease ? own->info->incarnation() : 0;
+  changed_ = changed_ || now != incarnation_;
+  incarnation_ = now;
+}
+
+void idle_disks::plan() {
+  changed_ = false;
+  supervisor_.set_replicas(vm_id{}, replicas_.detached_ids());
+  const auto address_of = [this](node_id id) -> const std::string* {
+    const auto* n = nodes_->find(id);
+    return n != nullptr && state::is_healthy(*n->info) ? &n->info->address() : nullptr;
+  };
+  auto next = incarnation_ == 0 ? replication::idle_replicas::plan{} : replicas_.next(address_of);
+  changes_ = std::move(next.changes);
+  // An older version would take a change of an idle VM for one from its guard.
+  if (!changes_.empty() && nodes_->level < state::replica_repair_level)
+    std::erase_if(changes_, [](const pb::CopiesChange& c) { return c.disk().empty(); });
+  is_copying_ = !next.tasks.empty() && next.tasks.back().to;
+  if (info_.detached != nullptr) info_.detached->set(info_.cluster, std::move(next.tasks));
+}
+
+std::vector<pb::Command> idle_disks::tick(bool has_lease) {
+  if (!has_all_disks_) return {};
+  update_incarnation(has_lease);
+  if (changed_) plan();
+  std::vector<pb::Command> out;
+  for (const auto& change : changes_) {
+    auto& c = out.emplace_back();
+    c.set_time_ms(unix_time_ms());
+    *c.mutable_copies_change() = change;
+    c.mutable_copies_change()->set_incarnation(incarnation_);
+  }
+  return out;
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,179 @@
+#include "runtime/disks/replication/idle_replicas.hpp"
+
+#include <algorithm>
+#include <iterator>
+
+#include "messages/domain/idle_disks.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
+
+namespace blixard::replication {
+
+std::uint64_t idle_replicas::subject::generation() const {
+  return vm ? vm->copies_generation() : detached->generation();
+}
+
+std::vector<const pb::Disk*> idle_replicas::subject::disks() const {
+  if (!vm) return {&detached->disk()};
+  return {vm->disks().pointer_begin(), vm->disks().pointer_end()};
+}
+
+/// Builds one plan, a subject at a time.
+class idle_replicas::planner {
+ public:
+  planner(node_id self, const address_fn& address_of) : self_(self), address_of_(address_of) {}
+
+  void visit(const std::string& key, const subject& s, const results& known) {
+    const auto disks = s.disks();
+    const item it{key, s, known, disks, disks.front()->copies()};
+    if (!is_in_sync_on(it.replicas, self_)) return;
+    // The only in-sync replica is kept even if it is unfit: there is no better one.
+    if (known.unfit && std::ranges::count_if(it.replicas, is_in_sync) > 1)
+      return propose(s, pb::CopiesChange::OUT, self_);
+    const bool is_checked = schedule(it, {}, checks_);
+    if (source_of(it) != self_) return;
+    const auto unclaimed = std::ranges::find_if(it.replicas, [&](const auto& c) {
+      return s.vm && is_target(c) &&
+             (s.vm->resync_node() != self_.value() || c.state() != pb::Disk::COPY_REWRITTEN);
+    });
+    if (unclaimed != it.replicas.end()) {
+      // An out-of-date replica is the last resort for `vm start --accept-loss`, until it is
+      // claimed.
+      if (is_checked && !known.unfit && copies_.size() + changes_.size() < tasks_max)
+        propose(s, pb::CopiesChange::REWRITE, node_id{unclaimed->node()});
+      return;
+    }
+    for (const auto& c : it.replicas)
+      if (is_target(c) && schedule(it, node_id{c.node()}, copies_))
+        propose(s, pb::CopiesChange::IN_SYNC, node_id{c.node()});
+  }
+
+  plan take() {
+    std::ranges::move(copies_, std::back_inserter(checks_));
+    return {std::move(checks_), std::move(changes_)};
+  }
+
+ private:
+  struct item {
+    const std::string& key;
+    const subject& of;
+    const results& known;
+    const std::vector<const pb::Disk*>& disks;
+    const disk_replicas& replicas;
+  };
+
+  [[nodiscard]] bool is_up(std::uint64_t node) const {
+    return address_of_(node_id{node}) != nullptr;
+  }
+  [[nodiscard]] bool is_target(const pb::Disk::Copy& c) const {
+    return !is_in_sync(c) && is_up(c.node());
+  }
+  /// After the current source, prefers the VM's node: only that node is sure to have the writes
+  /// that an asynchronous replica lacks.
+  [[nodiscard]] node_id source_of(const item& it) const {
+    if (!it.of.vm) return node_id{it.of.detached->node()};
+    const auto is_usable = [&](std::uint64_t node) {
+      return is_in_sync_on(it.replicas, node_id{node}) && is_up(node);
+    };
+    for (const auto node : {it.of.vm->resync_node(), it.of.vm->node()})
+      if (is_usable(node)) return node_id{node};
+    const auto first = std::ranges::find_if(it.replicas, is_usable, &pb::Disk::Copy::node);
+    return node_id{first == it.replicas.end() ? 0 : first->node()};
+  }
+  /// Adds the tasks that check the disks, or copy them if `to` is set. Returns true if all are
+  /// done.
+  bool schedule(const item& it, node_id to, std::vector<idle_task>& out) const {
+    bool is_done = true;
+    for (const auto* disk : it.disks) {
+      const auto* own = replica_on(disk->copies(), self_);
+      const auto stamp = own == nullptr ? 0 : own->stamp();
+      const bool is_unwritten = stamp == 0 && disk->format().empty();
+      auto id = uuid_text(disk->id());
+      if ((!to && is_unwritten) || it.known.done.contains({id, to})) continue;
+      is_done = false;
+      if (out.size() == tasks_max) break;
+      out.push_back({it.key, std::move(id), it.of.generation(), to, to ? *address_of_(to) : "",
+                     stamp, is_unwritten && disk->base().empty() ? disk->bytes() : 0});
+    }
+    return is_done;
+  }
+  void propose(const subject& s, pb::CopiesChange::What what, node_id replica) {
+    auto& change = changes_.emplace_back();
+    if (s.vm)
+      change.set_vm(s.vm->id());
+    else
+      change.set_disk(s.detached->key());
+    change.set_deleted(s.trash_key);
+    change.set_node(self_.value());
+    change.set_generation(s.generation());
+    change.set_what(what);
+    change.set_copy(replica.value());
+  }
+
+  const node_id self_;
+  const address_fn& address_of_;
+  std::vector<idle_task> checks_;
+  std::vector<idle_task> copies_;
+  std::vector<pb::CopiesChange> changes_;
+};
+
+bool idle_replicas::replace(const std::string& key, subject now) {
+  const auto is_here = [&](const disk_replicas& all) { return replica_on(all, self_) != nullptr; };
+  // A VM's only replica has no target, and nothing could replace it.
+  const bool is_local =
+      now.vm ? now.vm->disks(0).copies_size() > 1 && is_here(now.vm->disks(0).copies())
+             : now.detached && is_here(now.detached->disk().copies());
+  if (!is_local) return subjects_.erase(key) != 0;
+  subjects_[key] = std::move(now);
+  return true;
+}
+
+bool idle_replicas::put(const std::string& key, std::shared_ptr<const pb::NamedDisk> disk) {
+  return replace(key, {.detached = std::move(disk)});
+}
+
+bool idle_replicas::put(vm_id id, std::shared_ptr<const pb::Vm> vm) {
+  if (vm && !has_idle_disks(*vm)) vm = nullptr;
+  return replace("of VM " + to_string(id), {.vm = std::move(vm)});
+}
+
+bool idle_replicas::put(const std::vector<std::shared_ptr<const pb::DeletedVm>>& trash) {
+  const auto erased =
+      std::erase_if(subjects_, [](const auto& s) { return !s.second.trash_key.empty(); });
+  for (const auto& deleted : trash)
+    if (can_copy_disks(deleted->vm()))
+      replace("of deleted VM " + std::to_string(deleted->vm().id()),
+              {.vm = {deleted, &deleted->vm()}, .trash_key = deleted->key()});
+  return erased != 0 || !trash.empty();
+}
+
+void idle_replicas::finish(const idle_task& task, bool unfit) {
+  auto& known = results_[task.key];
+  if (task.generation < known.generation) return;
+  if (task.generation > known.generation) known = {.generation = task.generation};
+  known.unfit = known.unfit || unfit;
+  if (!unfit || !task.to) known.done.emplace(task.disk, task.to);
+}
+
+idle_replicas::plan idle_replicas::next(const address_fn& address_of) {
+  std::erase_if(results_, [this](const auto& r) {
+    const auto found = subjects_.find(r.first);
+    return found == subjects_.end() || found->second.generation() != r.second.generation;
+  });
+  planner out{self_, address_of};
+  const results none;
+  for (const auto& [key, s] : subjects_) {
+    const auto known = results_.find(key);
+    out.visit(key, s, known == results_.end() ? none : known->second);
+  }
+  return out.take();
+}
+
+std::set<std::string> idle_replicas::detached_ids() const {
+  std::set<std::string> out;
+  for (const auto& [key, s] : subjects_)
+    if (s.detached) out.insert(uuid_text(s.detached->disk().id()));
+  return out;
+}
+
+}  // namespace blixard::replication
