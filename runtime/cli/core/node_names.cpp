@@ -1,6 +1,7 @@
 #include "runtime/cli/core/node_names.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include "messages/domain/node_name.hpp"
 #include "runtime/base/text/names.hpp"
@@ -43,7 +44,13 @@ bool for_each_node(Invocation& inv, F&& f) {
 
 node_names::node_names(const command_result& answer) {
   if (!answer.ok() || !answer.answer) return;
-  for (const auto& node : answer.answer->nodes().nodes()) add(node.id(), node.name());
+  const auto& nodes = answer.answer->nodes().nodes();
+  std::set<std::string_view> taken;
+  for (const auto& node : nodes)
+    if (!node.removed()) taken.insert(node.name());
+  // A removed node keeps its name only until a member, or a later node, has the same name.
+  for (auto node = nodes.rbegin(); node != nodes.rend(); ++node)
+    if (!node->removed() || taken.insert(node->name()).second) add(node->id(), node->name());
 }
 
 void node_names::add(std::uint64_t id, const std::string& name) {

@@ -36,9 +36,10 @@ std::uint32_t registration::former_lease_seconds(const moment& at,
   return static_cast<std::uint32_t>((at.lease_ends_ns - at.boottime_ns) / 1'000'000'000 + 1);
 }
 
-// A registered node registers again when its longer lease has run out, when the default guest was
-// created or deleted (placement depends on it), when its certificate's expiry changed, or when a
-// network conflict on the host appeared or was resolved.
+// A registered node updates its record when its longer lease has run out, when the default guest
+// was created or deleted (placement depends on it), when its certificate's expiry changed, or when
+// a network conflict on the host appeared or was resolved. It keeps its incarnation, because a new
+// one ends the node's tasks.
 slice registration::register_node(const state::machine& m, const moment& at) {
   const auto known = m.node(node_id{self_->id()});
   const auto usual = m.usual_lease_seconds();
@@ -46,25 +47,26 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   pb::Node network;
   state::set_network_problems(network, at.network_reason, at.network_problems,
                               m.inventory()->level);
-  const bool is_update = known && ((known->lease_seconds() > usual && lease == 0) ||
-                                   known->guest_missing() != at.guest_missing ||
+  const bool shortens_lease = known && known->lease_seconds() > usual && lease == 0;
+  const bool is_update = known && (shortens_lease || known->guest_missing() != at.guest_missing ||
                                    known->certificate_ends() != at.certificate_ends ||
                                    known->network_reason() != network.network_reason() ||
                                    !std::ranges::equal(known->troubles(), network.troubles()));
   if (stopping_ || (registered_ && !is_update)) return {};
   if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
   register_sent_ns_ = at.now_ns;
-  registered_ = false;
+  if (shortens_lease && m.inventory()->level < state::node_update_level) registered_ = false;
   // The incarnation must exceed any that the state has for this node: use the wall clock, or the
   // last one plus one.
   const auto last = known ? known->incarnation() : 0;
-  if (incarnation_ <= last)
+  if (!registered_ && incarnation_ <= last)
     incarnation_ = std::max(static_cast<std::uint64_t>(at.unix_ms), last + 1);
   pb::Command c;
   c.set_time_ms(at.unix_ms);
   auto& node = *c.mutable_node_register()->mutable_node();
   node = *self_;
   node.set_incarnation(incarnation_);
+  if (registered_) node.set_updated_index(known->updated_index());
   node.set_disk_full(at.disk_full);
   node.set_read_only(at.read_only && m.inventory()->level >= state::read_only_level);
   node.set_guest_missing(at.guest_missing);

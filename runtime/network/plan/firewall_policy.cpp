@@ -60,6 +60,7 @@ class policy_builder {
   }
 
   void add_host(const pb::Node& n) {
+    if (n.state() == pb::NODE_LEFT) return;  // its address may belong to any host
     const auto at = parse_endpoint(n.address());
     if (!at || !(out_.is_6 ? parse_ipv6(at->host).has_value() : parse_ipv4(at->host).has_value()))
       return;

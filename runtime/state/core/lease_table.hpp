@@ -23,8 +23,8 @@
 //
 // Before a short planned stop, a node requests longer leases (pb::NodeLease), so that its VMs keep
 // running during the restart. `lease_ns` is an upper bound on any lease that the node may still
-// hold. Only a new incarnation of the node may lower it, and reports how much of the old lease is
-// left.
+// hold. Only the node may lower it, by reporting how much of the old lease is left
+// (pb::Node.updated_index).
 //
 // The class is pure: time is passed in as nanoseconds of the leader's monotonic clock.
 #pragma once

@@ -357,6 +357,18 @@ class Membership(Case):
         self.assertEqual(removed.process.wait(30), 13)
 
     @full
+    def test_a_new_host_takes_the_name_and_the_address_of_a_removed_node(self):
+        cluster = self.cluster(1)
+        old = cluster.add("--name", "rack7")
+        cluster.wait_ready()
+        cluster.ok("cluster", "remove", "rack7")
+        self.assertEqual(old.process.wait(30), 13)
+        new = cluster.add("--name", "rack7", "--bind", old.address)
+        self.assertEqual(new.address, old.address)
+        cluster.wait_ready()
+        self.assertEqual(cluster.ok("node", "cordon", "rack7")["id"], new.number)
+
+    @full
     def test_a_removed_node_that_was_down_learns_it_when_it_comes_back(self):
         cluster = self.cluster(3)
         removed = cluster.followers()[0]

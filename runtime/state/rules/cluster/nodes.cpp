@@ -92,6 +92,13 @@ bool is_former_disk(const pb::Node& node, std::uint64_t disk) {
   return std::ranges::find(node.former_disks(), disk) != node.former_disks().end();
 }
 
+/// Keeps what the node has reported since it started: its files in the trash, and a planned stop.
+void carry_over_reports(const pb::Node& old, pb::Node& now) {
+  *now.mutable_trash() = old.trash();
+  now.set_evacuating(old.evacuating());
+  if (old.state() == pb::NODE_CORDONED && !old.cordoned()) now.set_state(pb::NODE_CORDONED);
+}
+
 void mark_left(pb::Node& node) {
   node.set_state(pb::NODE_LEFT);
   node.set_cordoned(false);
@@ -116,6 +123,7 @@ class node_commands : command_context {
   void apply_removals(const pb::ConfChange& change);
 
  private:
+  void check_registration(const pb::Node* old, const pb::Node& now, pb::Answer& answer) const;
   void carry_over_files(const pb::Node* old, pb::Node& now);
   void release_vms_of(node_id node, bool removed);
   void invalidate_replicas_on(node_id node);
@@ -138,12 +146,11 @@ void node_commands::carry_over_files(const pb::Node* old, pb::Node& now) {
   replace_disk(old, now.disk(), now);
 }
 
-void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answer) {
-  pb::Node now = reg.node();
-  if (!is_registrable(now, answer)) return;
+/// Sets the error in `answer` if `now` may not replace the node's record `old`, which may be null.
+void node_commands::check_registration(const pb::Node* old, const pb::Node& now,
+                                       pb::Answer& answer) const {
   const node_id id{now.id()};
-  const auto old = vms_and_nodes.node(id);
-  if (old) {
+  if (old != nullptr) {
     if (old->state() == pb::NODE_LEFT)
       return refuse(answer, errc::invalid_state,
                     "node " + to_string(id) + " was removed from the cluster", "let it join again");
@@ -175,7 +182,7 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   }
   // Reject a replaced data directory. Its log lacks entries that the replacement has acknowledged,
   // so the other members could not replicate to it.
-  if (level() != 0 && old && is_former_disk(*old, now.disk()))
+  if (level() != 0 && old != nullptr && is_former_disk(*old, now.disk()))
     return refuse(answer, errc::conflict,
                   "node " + to_string(id) +
                       worded(" has since registered with a different data directory",
@@ -185,8 +192,20 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
                   worded("the Blixard version on node ", "the program of node ") + to_string(id) +
                       " is too old for the cluster",
                   worded("upgrade Blixard on that node", "start the newer one there"));
-  // A delayed registration must not shorten a lease that this incarnation has since requested.
-  if (old && old->incarnation() == now.incarnation())
+}
+
+void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answer) {
+  pb::Node now = reg.node();
+  if (!is_registrable(now, answer)) return;
+  const node_id id{now.id()};
+  const auto old = vms_and_nodes.node(id);
+  check_registration(old.get(), now, answer);
+  if (answer.error() != 0) return;
+  const bool is_same_process = old && old->incarnation() == now.incarnation();
+  const bool is_update = is_same_process && level() >= node_update_level;
+  // A delayed registration must not shorten a lease that has been extended since.
+  if (is_same_process &&
+      !(is_update && old->updated_index() != 0 && old->updated_index() == now.updated_index()))
     now.set_lease_seconds(std::max(now.lease_seconds(), old->lease_seconds()));
   now.set_lease_seconds(std::max(now.lease_seconds(), usual_lease_seconds(tables)));
   now.set_cordoned(old && old->cordoned());
@@ -198,7 +217,11 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   // A node cannot set its own key.
   if (level() >= permissions_level) now.set_key(old ? old->key() : "");
   if (level() != 0) carry_over_files(old.get(), now);
-  if (level() >= trash_level) list_trash(tables, now);
+  if (level() >= node_update_level) now.set_updated_index(applied.value());
+  if (is_update)
+    carry_over_reports(*old, now);
+  else if (level() >= trash_level)
+    list_trash(tables, now);
   const bool same_disk = old && old->disk() == now.disk();
   vms_and_nodes.put_node(std::move(now));
   if (same_disk && level() >= return_vms_level) return_vms_to_node(id);
@@ -406,6 +429,7 @@ void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
                   "a lease has at most " + std::to_string(longest) + " s");
   pb::Node now = *old;
   now.set_lease_seconds(std::max(old->lease_seconds(), lease.lease_seconds()));
+  if (level() >= node_update_level) now.set_updated_index(applied.value());
   now.set_state(pb::NODE_CORDONED);  // place nothing new there until the node is back
   vms_and_nodes.put_node(std::move(now));
   evacuate(*this, id, lease.evacuate());
@@ -525,6 +549,7 @@ class node_listing final : public chunked_listing {
     if (q_.names()) {
       shown_.set_id(n.id.value());
       shown_.set_name(n.info->name());
+      shown_.set_removed(n.info->removed());
       return;
     }
     write_node(n, shown_);
@@ -571,7 +596,8 @@ class node_names final : public name_listing {
   void offer_named() {
     nodes_.for_each_from(node_id{0}, [&](const node_usage& n) {
       const auto& name = n.info->name();
-      return !is_custom_node_name(n.id.value(), name) || !name.starts_with(prefix_) || offer(name);
+      return n.info->removed() || !is_custom_node_name(n.id.value(), name) ||
+             !name.starts_with(prefix_) || offer(name);
     });
   }
   /// Offers the ids in the range, up to the completion limit. Returns false if the limit is reached

@@ -47,13 +47,18 @@ bool validate_drain_settings(const pb::ClusterSettings& wanted, pb::Answer& answ
 /// node only when it reports that it holds no longer lease (nodes.cpp).
 void lengthen_leases(const command_context& w) {
   const auto seconds = usual_lease_seconds(w.tables);
-  std::vector<node_ptr> shorter;
+  const bool marks = w.level() >= node_update_level;
+  std::vector<node_ptr> affected;
   w.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
-    if (n.info->lease_seconds() < seconds) shorter.push_back(n.info);
+    const auto has = n.info->lease_seconds();
+    // A report that is in flight may predate a longer duration that was in force since.
+    if (has < seconds || (marks && has > seconds && is_healthy(*n.info)))
+      affected.push_back(n.info);
   });
-  for (const auto& node : shorter) {
+  for (const auto& node : affected) {
     pb::Node next = *node;
-    next.set_lease_seconds(seconds);
+    next.set_lease_seconds(std::max(node->lease_seconds(), seconds));
+    if (marks) next.set_updated_index(w.applied.value());
     w.vms_and_nodes.put_node(std::move(next));
   }
 }

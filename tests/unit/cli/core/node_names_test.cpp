@@ -95,5 +95,21 @@ TEST(node_names, text_output_uses_names_and_json_keeps_ids) {
   EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["node"], 2);
 }
 
+TEST(node_names, a_removed_node_keeps_its_name_only_until_another_node_takes_it) {
+  pb::Answer list;
+  for (const auto* name : {"reused", "reused", "reused", "retired", "retired"}) {
+    auto& node = *list.mutable_nodes()->add_nodes();
+    node.set_id(static_cast<std::uint64_t>(list.nodes().nodes_size()));
+    node.set_name(name);
+    node.set_removed(node.id() != 2);
+  }
+  command_result answer;
+  answer.answer = std::make_shared<const pb::Answer>(list);
+  const node_names names{answer};
+  EXPECT_EQ(names.id_of("reused"), 2U);
+  EXPECT_EQ(names.of(3), "3");
+  EXPECT_EQ(names.id_of("retired"), 5U);
+}
+
 }  // namespace
 }  // namespace blixard::cli

@@ -74,7 +74,9 @@ TEST(registration, a_network_problem_is_reported_when_it_appears_and_when_it_cle
     n.at.network_reason = reported;
     n.apply(n.self.register_node(n.machine, n.at));
     EXPECT_EQ(n.machine.node(node_id{1})->network_reason(), reported);
-    EXPECT_TRUE(n.self.on_state_changed(n.machine));
+    EXPECT_EQ(n.machine.node(node_id{1})->incarnation(), 5000u) << "a new one would end its tasks";
+    EXPECT_FALSE(n.self.on_state_changed(n.machine));
+    EXPECT_TRUE(n.self.registered());
   }
 }
 
@@ -88,6 +90,7 @@ TEST(registration, a_new_certificate_is_reported) {
   n.at.certificate_ends = 2000;
   n.apply(n.self.register_node(n.machine, n.at));
   EXPECT_EQ(n.machine.node(node_id{1})->certificate_ends(), 2000);
+  EXPECT_EQ(n.machine.node(node_id{1})->incarnation(), 5000u);
 }
 
 TEST(registration, network_problems_are_reported_in_the_format_of_the_cluster_feature_level) {
@@ -98,7 +101,6 @@ TEST(registration, network_problems_are_reported_in_the_format_of_the_cluster_fe
   const auto report = [&] {
     n.advance(5);
     n.apply(n.self.register_node(n.machine, n.at));
-    EXPECT_TRUE(n.self.on_state_changed(n.machine));
     n.advance(5);
     EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
     return *n.machine.node(node_id{1});
@@ -186,9 +188,30 @@ TEST(registration, a_node_that_missed_a_lease_reduction_reports_its_longest_poss
   n.apply(reported);
   ASSERT_TRUE(next.on_state_changed(n.machine));
   EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 450u);
+  const auto incarnation = next.incarnation();
   n.advance(395);
   n.apply(next.register_node(n.machine, n.at));
+  EXPECT_EQ(n.machine.node(node_id{1})->incarnation(), incarnation);
   EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 0u) << "the previous lease has expired";
+}
+
+TEST(registration, a_delayed_update_does_not_undo_a_planned_stop) {
+  node_1 n;
+  n.join();
+  n.apply(n.self.level(n.machine, {}, n.at));
+  n.at.certificate_ends = 1000;
+  n.advance(5);
+  n.apply(n.self.register_node(n.machine, n.at));
+  n.at.certificate_ends = 2000;
+  n.advance(5);
+  const auto delayed = n.self.register_node(n.machine, n.at);
+  n.apply(n.self.longer_lease(60, n.at, true));
+  n.apply(delayed);
+  const auto node = n.machine.node(node_id{1});
+  EXPECT_EQ(node->certificate_ends(), 2000);
+  EXPECT_EQ(node->lease_seconds(), 60u);
+  EXPECT_EQ(node->state(), pb::NODE_CORDONED);
+  EXPECT_TRUE(node->evacuating());
 }
 
 }  // namespace

@@ -619,5 +619,14 @@ TEST_F(host_plan, names_are_resolved_in_the_callers_tenant) {
   EXPECT_EQ(d.look_up(web, "othervm.internal"), std::nullopt);
 }
 
+TEST_F(host_plan, the_address_of_a_removed_node_is_no_longer_trusted) {
+  EXPECT_THAT(on(1).filter, HasSubstr("10.99.0.2"));
+  f.node_down(2);
+  const auto removal =
+      state::testing::from_text<pb::ConfChange>("changes { op: CONF_REMOVE node: 2 }");
+  f.apply_bytes(removal.SerializeAsString(), entry_kind::conf);
+  EXPECT_THAT(on(1).filter, Not(HasSubstr("10.99.0.2")));
+}
+
 }  // namespace
 }  // namespace blixard::network
