@@ -20,6 +20,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/event_record.hpp"
+#include "runtime/state/rules/cluster/firewall_rules.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/tables/host_view.hpp"
@@ -125,6 +126,9 @@ void machine::tables::apply(const entry& e, applied_result& out) {
   } else {
     execute(e, out);
     add_derived_text(vms_and_nodes.inventory(), *out.answer);
+    if (out.answer->has_rules() && !out.duplicate)
+      for (auto& rule : *out.answer->mutable_rules()->mutable_items())
+        show_rule_warning(*this, caller_permissions, rule);
   }
   if (!out.changed.vms.empty() || !out.changed.nodes.empty())
     update_policies(command_context{*this});

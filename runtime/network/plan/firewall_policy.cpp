@@ -34,6 +34,11 @@ class policy_builder {
     collect_local_vms();
     for (const auto* rule : rules_) add_rule(*rule);
     all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
+    // Below network_checks_level, one VM can forward the port that another publishes.
+    std::erase_if(out_.forwarded, [this](const auto& forwarded) {
+      const auto published = out_.published.find(forwarded.first);
+      return published != out_.published.end() && published->second.first != forwarded.second.first;
+    });
     return std::move(out_);
   }
 
@@ -160,7 +165,9 @@ class policy_builder {
     if (receives_traffic(vm))
       for (const auto& p : vm.spec().publish()) add(out_.published, p.host(), p.udp(), p.guest());
     if (node_id{vm.node()} != here_.self || out_.is_6) return;
-    for (const auto& p : vm.spec().ports()) add(out_.forwarded, p.host(), false, p.guest());
+    // The new ports of an oversized VM may be those of another VM on this node.
+    for (const auto& p : vm.outgrown() ? vm.runs_as().ports() : vm.spec().ports())
+      add(out_.forwarded, p.host(), false, p.guest());
   }
 
   void add_to_sets(const pb::Vm& vm, const pb::Nic& nic, const std::string& address) {

@@ -23,6 +23,8 @@ bool has_same_addresses(const pb::Vm& a, const pb::Vm& b) {
   return are_same_messages(a.nics(), b.nics()) &&
          are_same_messages(a.next().nics(), b.next().nics()) &&
          are_same_messages(a.spec().publish(), b.spec().publish()) &&
+         are_same_messages(a.spec().ports(), b.spec().ports()) &&
+         are_same_messages(a.runs_as().ports(), b.runs_as().ports()) &&
          a.spec().uuid() == b.spec().uuid();
 }
 
@@ -67,6 +69,8 @@ void address_book::add(const pb::Vm& vm) {
     if (needs_mac_entry(nic)) macs_.emplace(nic.mac(), id);
   });
   if (!vm.spec().uuid().empty()) uuids_.emplace(vm.spec().uuid(), id);
+  for (const auto* spec : {&vm.spec(), &vm.runs_as()})
+    for (const auto& port : spec->ports()) forwards_[port.host()].insert(id);
   if (vm.nics().empty()) return;
   for (const auto& port : vm.spec().publish()) ports_.emplace(key_of(port), id);
 }
@@ -84,6 +88,12 @@ void address_book::remove(const pb::Vm& vm) {
     if (all.empty()) addresses_.erase(nic.network());
   });
   if (with_given_uuid(vm.spec().uuid()) == id) uuids_.erase(vm.spec().uuid());
+  for (const auto* spec : {&vm.spec(), &vm.runs_as()})
+    for (const auto& port : spec->ports()) {
+      auto& users = forwards_[port.host()];
+      users.erase(id);
+      if (users.empty()) forwards_.erase(port.host());
+    }
   for (const auto& port : vm.spec().publish())
     if (const auto it = ports_.find(key_of(port)); it != ports_.end() && it->second == id)
       ports_.erase(it);
@@ -104,6 +114,12 @@ vm_id address_book::with_mac(const std::string& mac) const { return owner_in(mac
 
 vm_id address_book::with_given_uuid(const std::string& uuid) const {
   return owner_in(uuids_, uuid);
+}
+
+const std::set<vm_id>& address_book::forwarders_of(std::uint32_t host_port) const {
+  static const std::set<vm_id> none;
+  const auto it = forwards_.find(host_port);
+  return it == forwards_.end() ? none : it->second;
 }
 
 vm_id address_book::publisher_of(const pb::PublishedPort& port) const {

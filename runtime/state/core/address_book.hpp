@@ -1,10 +1,11 @@
-// An index from IP addresses, MAC addresses, UUIDs and published ports to the VMs that own them. It
+// An index from IP addresses, MAC addresses, UUIDs and host ports to the VMs that own them. It
 // is derived from the VM table (fleet.hpp).
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -34,6 +35,8 @@ class address_book {
   [[nodiscard]] vm_id with_given_uuid(const std::string& uuid) const;
   /// Returns the VM that publishes the port, or id 0.
   [[nodiscard]] vm_id publisher_of(const pb::PublishedPort& port) const;
+  /// Returns the VMs that forward the TCP port on their node, now or after their next start.
+  [[nodiscard]] const std::set<vm_id>& forwarders_of(std::uint32_t host_port) const;
 
  private:
   void add(const pb::Vm& vm);
@@ -42,6 +45,7 @@ class address_book {
   std::map<std::string, taken, std::less<>> addresses_;
   std::map<std::string, std::uint64_t, std::less<>> vms_;
   std::map<std::uint32_t, vm_id> ports_;
+  std::map<std::uint32_t, std::set<vm_id>> forwards_;
   std::map<std::string, vm_id> macs_;
   std::map<std::string, vm_id> uuids_;
 };

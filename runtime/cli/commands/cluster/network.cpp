@@ -208,8 +208,9 @@ const resource& network_resource() {
                     action::request, show_network},
                    {"network", "list", no_args, network_list_flags, "list networks", "network list",
                     action::request, list_networks},
-                   {"network", "delete", network_arg, no_flags, "delete a network that no VM uses",
-                    "network delete shop", action::request, delete_network}},
+                   {"network", "delete", network_arg, no_flags,
+                    "delete a network that no VM or rule uses", "network delete shop",
+                    action::request, delete_network}},
       .views = {{pb::Answer::kNetworksFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return networks_text(r.answer->networks());

@@ -154,7 +154,10 @@ std::string rules_text(const pb::RuleItems& rules) {
   if (rules.items().empty())
     return "no rules: only VMs of the same tenant and network can reach each other\n";
   text_table table({"RULE", "ACTION", "FROM", "TO", "TRAFFIC", "NETWORK"});
+  std::string warnings;
   for (const auto& r : rules.items()) {
+    if (!r.warning().empty())
+      warnings += "warning: rule " + r.name() + " has no effect: " + printable(r.warning()) + "\n";
     std::string what = r.protocol();
     for (const auto& p : r.ports()) what += " " + port_text(p);
     table.add(
@@ -162,7 +165,7 @@ std::string rules_text(const pb::RuleItems& rules) {
          r.from_addresses().empty() ? selector_text(r.from_tenant(), r.from()) : r.from_addresses(),
          selector_text(r.to_tenant(), r.to()), what, dash_if(r.network().empty(), r.network())});
   }
-  return table.str() + truncation_note(rules.truncated(), rules.next());
+  return table.str() + warnings + truncation_note(rules.truncated(), rules.next());
 }
 
 json labels_of(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
@@ -184,7 +187,8 @@ json rule_json(const pb::Rule& r) {
           {"protocol", r.protocol()},
           {"ports", std::move(ports)},
           {"deny", r.deny()},
-          {"created_ms", r.created_ms()}};
+          {"created_ms", r.created_ms()},
+          {"warning", r.warning()}};
 }
 
 }  // namespace

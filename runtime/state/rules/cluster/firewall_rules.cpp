@@ -7,6 +7,7 @@
 
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/network_status.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
@@ -79,12 +80,104 @@ bool is_valid_rule(const command_context& w, const pb::Rule& r, pb::Answer& answ
   return true;
 }
 
+/// Checks for parts of the rule that can never have an effect.
+bool can_take_effect(const pb::Rule& r, pb::Answer& answer) {
+  const auto reject = [&](std::string message, std::string hint) {
+    refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
+    return false;
+  };
+  if (!r.from_addresses().empty() && r.from_tenant() != r.to_tenant())
+    return reject("the source of a rule is either a tenant's VMs or an address range, not both",
+                  "omit --from-tenant or --from-address");
+  for (const auto* labels : {&r.to(), &r.from()})
+    for (const auto& l : *labels)
+      if (std::ranges::find(*labels, l.key(), &pb::LabelMatch::key)->value() != l.value())
+        return reject("a VM must have all of a rule's labels, but label " + quote(l.key()) +
+                          " can have only one value",
+                      "create one rule for each value");
+  return true;
+}
+
+/// Returns true if all traffic that `inner` matches is also matched by `outer`.
+bool covers(const pb::Rule& outer, const pb::Rule& inner) {
+  const auto has_all = [](const auto& have, const auto& wanted) {
+    return std::ranges::all_of(wanted, [&](const pb::LabelMatch& w) {
+      return std::ranges::any_of(
+          have, [&](const auto& l) { return l.key() == w.key() && l.value() == w.value(); });
+    });
+  };
+  const auto has_ports = [&](const pb::PortRange& p) {
+    return std::ranges::any_of(outer.ports(), [&](const pb::PortRange& o) {
+      return o.first() <= p.first() && p.last() <= o.last();
+    });
+  };
+  if (outer.to_tenant() != inner.to_tenant() || !has_all(inner.to(), outer.to()) ||
+      (!outer.network().empty() && outer.network() != inner.network()) ||
+      (outer.protocol() != any && outer.protocol() != inner.protocol()) ||
+      (!outer.ports().empty() &&
+       (inner.ports().empty() || !std::ranges::all_of(inner.ports(), has_ports))))
+    return false;
+  const auto outer_range = parse_subnet(outer.from_addresses());
+  const auto inner_range = parse_subnet(inner.from_addresses());
+  if (!outer_range)
+    return !inner_range && outer.from_tenant() == inner.from_tenant() &&
+           has_all(inner.from(), outer.from());
+  return prefix_of(*outer_range) == 0 || (inner_range && outer_range->has(inner_range->first) &&
+                                          outer_range->has(inner_range->last));
+}
+
+/// Returns why the rule has no effect, whichever VMs exist, or an empty string.
+std::string warning_for(const pb::Rule& r, const rule_table& rules, const network_table& networks) {
+  if (!r.network().empty() && r.network() != default_network &&
+      networks.find(r.network()) == nullptr)
+    return "network " + quote(r.network()) + " was deleted";
+  if (r.deny()) return {};
+  if (!r.network().empty() && r.from_addresses().empty() && r.from_tenant() == r.to_tenant())
+    return "VMs of one tenant on one network reach each other without a rule";
+  std::string out;
+  rules.items().for_each([&](const rule_table::item& i) {
+    if (out.empty() && i.message->deny() && covers(*i.message, r))
+      out = rule_label(i.message->name()) + " denies all of this traffic";
+  });
+  return out;
+}
+
+/// Returns false if no VM of the tenant passes the test. Of many VMs, it assumes that one does.
+template <class Test>
+bool has_matching_vm(const fleet& all, const std::string& tenant, const Test& matches) {
+  constexpr int checked_max = 1000;
+  int checked = 0;
+  bool found = false;
+  all.names().for_each_from(vm_name{tenant, {}}, [&](const vm_ptr& vm) {
+    if (vm->spec().tenant() != tenant) return false;
+    found = ++checked > checked_max ||
+            std::ranges::any_of(vm->nics(), [&](const pb::Nic& nic) { return matches(*vm, nic); });
+    return !found;
+  });
+  return found;
+}
+
+std::unique_ptr<listing> list_rules(const machine::tables& t, const pb::Query& query,
+                                    const list_options& options) {
+  return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
+      pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
+      query.rule_list().after(),
+      [caller = options.caller_permissions, rules = rules_in(t),
+       networks = std::get<network_table>(t.all)](const auto& i) {
+        if (!caller.sees(i.message->to_tenant())) return std::string{};
+        pb::Rule shown = *i.message;
+        shown.set_warning(warning_for(shown, rules, networks));
+        return shown.SerializeAsString();
+      });
+}
+
 void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& answer) {
   pb::Rule rule = wanted;
   rule.set_to_tenant(std::string{tenant_or_default(wanted.to_tenant())});
   if (rule.from_tenant().empty()) rule.set_from_tenant(rule.to_tenant());
   if (rule.protocol().empty()) rule.set_protocol(std::string{rule.ports().empty() ? any : tcp});
   if (!is_valid_rule(w, rule, answer)) return;
+  if (w.level() >= network_checks_level && !can_take_effect(rule, answer)) return;
   auto& table = std::get<rule_table>(w.tables.all);
   if (table.find(rule.name()) != nullptr)
     return refuse(answer, errc::already_exists, rule_label(rule.name()) + " exists",
@@ -246,6 +339,27 @@ bool matches_service(const pb::Rule& rule, std::string_view protocol, std::uint3
          });
 }
 
+std::vector<std::string> rules_of_network(const machine::tables& t, std::string_view network) {
+  std::vector<std::string> out;
+  rules_in(t).items().for_each([&](const rule_table::item& i) {
+    if (i.message->network() == network) out.push_back(i.message->name());
+  });
+  return out;
+}
+
+void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule) {
+  rule.set_warning(warning_for(rule, rules_in(t), std::get<network_table>(t.all)));
+  if (!rule.warning().empty()) return;
+  if (!has_matching_vm(t.vms_and_nodes, rule.to_tenant(),
+                       [&](const auto& vm, const auto& nic) { return is_target(rule, vm, nic); }))
+    rule.set_warning("no VM matches its destination yet");
+  else if (rule.from_addresses().empty() && caller.sees(rule.from_tenant()) &&
+           !has_matching_vm(
+               t.vms_and_nodes, rule.from_tenant(),
+               [&](const auto& vm, const auto& nic) { return is_source(rule, vm, nic); }))
+    rule.set_warning("no VM matches its source yet");
+}
+
 const rule_set& firewall_rules() {
   using c = pb::Command;
   using q = pb::Query;
@@ -254,22 +368,11 @@ const rule_set& firewall_rules() {
                     needs::tenant_operator, run<&c::rule_create, create_rule>},
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::rule_delete, run<&c::rule_delete, remove_rule>}},
-      .queries = {{.field = q::kVmReachFieldNumber,
-                   .needs = needs::vm_viewer,
-                   .answer = reply<&q::vm_reach, explain_reach>},
-                  {.field = q::kRuleListFieldNumber,
-                   .needs = needs::any_role,
-                   .list = [](const machine::tables& t, const q& query,
-                              const list_options& options) -> std::unique_ptr<listing> {
-                     return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
-                         pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
-                         query.rule_list().after(),
-                         [caller = options.caller_permissions](const auto& i) {
-                           return caller.sees(i.message->to_tenant())
-                                      ? i.message->SerializeAsString()
-                                      : std::string{};
-                         });
-                   }}}};
+      .queries = {
+          {.field = q::kVmReachFieldNumber,
+           .needs = needs::vm_viewer,
+           .answer = reply<&q::vm_reach, explain_reach>},
+          {.field = q::kRuleListFieldNumber, .needs = needs::any_role, .list = list_rules}}};
   return all;
 }
 

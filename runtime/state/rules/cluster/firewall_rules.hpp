@@ -3,9 +3,13 @@
 // A deny rule overrides every allow rule.
 #pragma once
 
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/permissions.hpp"
+#include "runtime/state/tables/machine.hpp"
 
 namespace blixard::state {
 
@@ -17,5 +21,11 @@ namespace blixard::state {
 /// Returns true if the rule covers the protocol ("tcp", "udp", "icmp" or "any") and the port.
 [[nodiscard]] bool matches_service(const pb::Rule& rule, std::string_view protocol,
                                    std::uint32_t port);
+
+/// Returns the names of the rules that apply only on that network.
+[[nodiscard]] std::vector<std::string> rules_of_network(const machine::tables& t,
+                                                        std::string_view network);
+/// Fills in pb::Rule.warning for the response to `rule create`.
+void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);
 
 }  // namespace blixard::state

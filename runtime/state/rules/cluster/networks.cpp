@@ -13,6 +13,8 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/firewall_rules.hpp"
+#include "runtime/state/rules/cluster/host_ports.hpp"
 #include "runtime/state/rules/vm/identity.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -171,6 +173,32 @@ bool check_no_overlap(const machine::tables& t, const pb::Network& n, pb::Answer
   return false;
 }
 
+/// Checks that the command gives a bridged network no setting that only the LAN decides.
+bool check_bridge_settings(const command_context& w, const pb::Network& network,
+                           const pb::Network& given, pb::Answer& answer) {
+  const std::string flag = !given.dns().empty()        ? "--dns"
+                           : given.has_nat()           ? "--nat"
+                           : !given.reserved().empty() ? "--reserve"
+                                                       : "";
+  if (w.level() < network_checks_level || network.bridge().empty() || flag.empty()) return true;
+  refuse(answer, errc::invalid_argument,
+         flag + " has no effect on a bridge, where the LAN provides addresses, DNS and routing",
+         "omit " + flag);
+  return false;
+}
+
+/// Checks that no firewall rule names the network: it would apply to the next network of that name.
+bool check_no_rules(const command_context& w, const std::string& name, const char* relation,
+                    pb::Answer& answer) {
+  const auto rules = rules_of_network(w.tables, name);
+  if (w.level() < network_checks_level || rules.empty()) return true;
+  const auto more = rules.size() == 1 ? "" : " and " + std::to_string(rules.size() - 1) + " more";
+  refuse(answer, errc::invalid_state,
+         network_label(name) + relation + "rule " + quote(rules.front()) + more,
+         "`rule delete " + rules.front() + "` first; see `rule list`");
+  return false;
+}
+
 // ---------------------------------------------------------------- commands
 
 void store_network(const command_context& w, pb::Network network, pb::Answer& answer) {
@@ -205,14 +233,16 @@ bool extract_vlan(pb::Network& n, pb::Answer& answer) {
 void create_network(const command_context& w, const pb::Network& asked, pb::Answer& answer) {
   pb::Network wanted = asked;
   if (w.level() >= vlan_level && !extract_vlan(wanted, answer)) return;
-  if (!is_valid_network(w, wanted, answer)) return;
+  if (!is_valid_network(w, wanted, answer) || !check_bridge_settings(w, wanted, wanted, answer))
+    return;
   if (find(w.tables, wanted.name()))
     return refuse(answer, errc::already_exists, network_label(wanted.name()) + " exists",
                   "`network set " + wanted.name() + "` changes it");
   if (networks(w.tables).items().size() >= networks_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(networks_max) + " networks, its limit");
-  if (!check_no_overlap(w.tables, wanted, answer) ||
+  if (!check_no_rules(w, wanted.name(), " would inherit from a deleted network ", answer) ||
+      !check_no_overlap(w.tables, wanted, answer) ||
       !w.tables.has_capacity(wanted.ByteSizeLong(), answer))
     return;
   pb::Network network = wanted;
@@ -248,7 +278,7 @@ void set_network(const command_context& w, const pb::NetworkSet& change, pb::Ans
                                "that cannot be changed of a network"),
                       "create another one");
     }
-  if (!is_valid_network(w, now, answer)) return;
+  if (!is_valid_network(w, now, answer) || !check_bridge_settings(w, now, wanted, answer)) return;
   if (const auto used = addresses_in_use(w.vms_and_nodes, *old);
       used != 0 && now.subnet() != old->subnet())
     return refuse(answer, errc::invalid_state,
@@ -275,6 +305,7 @@ void delete_network(const command_context& w, const std::string& name, pb::Answe
         answer, errc::invalid_state,
         network_label(name) + " is in use by " + std::to_string(vms) + (vms == 1 ? " VM" : " VMs"),
         "delete the VMs first");
+  if (!check_no_rules(w, name, " is in use by ", answer)) return;
   std::get<network_table>(w.tables.all).erase(name);
   answer.mutable_done();
 }
@@ -316,11 +347,6 @@ class nic_builder : command_context {
     refuse(answer_, code, std::move(message), std::move(hint));
     return false;
   }
-  [[nodiscard]] std::string owner(vm_id id) const {
-    const auto vm = vms_and_nodes.vm(id);
-    if (vm && !tables.caller_permissions.sees(vm->spec().tenant())) return "a VM of another tenant";
-    return "VM " + quote(vm ? vm->spec().name() : std::string{});
-  }
   /// Returns the VM's existing NIC on the network, unless the VM requests a different address.
   [[nodiscard]] const pb::Nic* kept(const std::string& network, std::string_view address) const {
     const auto it = std::ranges::find(previous_, network, &pb::Nic::network);
@@ -355,7 +381,7 @@ bool nic_builder::validate_address(const address_plan& plan, const std::string& 
                   "see `network show " + network + "`");
   const auto& taken = vms_and_nodes.by<address_book>().addresses(network);
   if (const auto it = taken.find(*address); it != taken.end() && !is_own(it->second))
-    return reject(errc::already_exists, owner(it->second) + " has " + std::string{text},
+    return reject(errc::already_exists, owner_text(*this, it->second) + " has " + std::string{text},
                   "choose another address, or none");
   return true;
 }
@@ -424,25 +450,7 @@ bool nic_builder::validate_published_ports() {
                              network_label(vm_.nics(0).network()) + " the LAN gives them"),
                   worded("give --network default as the first network, or publish no ports",
                          "--network default in front of it, or no ports"));
-  std::set<std::pair<std::uint32_t, bool>> seen;
-  for (const auto& port : vm_.spec().publish()) {
-    const auto text = "port " + std::to_string(port.host()) + (port.udp() ? " (UDP)" : "");
-    if (port.host() == 0 || port.host() > 65535 || port.guest() == 0 || port.guest() > 65535)
-      return reject(errc::invalid_argument, "ports are 1 to 65535");
-    if (!seen.insert({port.host(), port.udp()}).second)
-      return reject(errc::invalid_argument, text + " is published twice");
-    if (const auto who = vms_and_nodes.by<address_book>().publisher_of(port); who && !is_own(who))
-      return reject(errc::already_exists, owner(who) + " publishes " + text, "choose another port");
-    if (port.udp()) continue;
-    const auto end = ":" + std::to_string(port.host());
-    bool is_ours = false;
-    vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
-      is_ours = is_ours || (n.info->state() != pb::NODE_LEFT && n.info->address().ends_with(end));
-    });
-    if (is_ours)
-      return reject(errc::already_exists, "nodes listen on " + text, "choose another port");
-  }
-  return true;
+  return check_published_ports(*this, vm_, answer_);
 }
 
 /// Matches each requested address to the network that contains it, regardless of the order in which

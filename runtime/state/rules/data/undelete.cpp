@@ -216,6 +216,7 @@ bool undeletion::claim_addresses() {
   }
   if (!reclaim_addresses(*this, vm_, answer_)) return false;
   if (spec().publish_size() != before.spec().publish_size()) without.add_names("--publish");
+  if (spec().ports_size() != before.spec().ports_size()) without.add_names("--port");
   const auto address = [](const pb::Nic& nic) { return nic.address(); };
   const bool same = std::ranges::equal(before.nics(), vm_.nics(), {}, address, address);
   const auto given = [](const pb::VmSpec& s) {

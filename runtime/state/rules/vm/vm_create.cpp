@@ -12,6 +12,7 @@
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
 #include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/cluster/host_ports.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
@@ -90,10 +91,14 @@ void restored_vm_resolver::drop_conflicts(pb::VmSpec& spec) const {
   drop_taken_identity(*this, spec);
   if (!is_required(pb::VmSpec::kPublishFieldNumber))
     drop(*spec.mutable_publish(), [&](const pb::PublishedPort& port) {
-      return static_cast<bool>(vms_and_nodes.by<address_book>().publisher_of(port));
+      return level() >= network_checks_level
+                 ? port_conflict(*this, {}, port).has_value()
+                 : static_cast<bool>(vms_and_nodes.by<address_book>().publisher_of(port));
     });
   if (!is_required(pb::VmSpec::kPortsFieldNumber))
-    drop(*spec.mutable_ports(), [&](const pb::PortForward& port) { return is_forwarded(port); });
+    drop(*spec.mutable_ports(), [&](const pb::PortForward& port) {
+      return is_forwarded(port) || port_conflict(*this, {}, port);
+    });
   if (is_required(pb::VmSpec::kNicsFieldNumber) || spec.backend() == pb::BACKEND_PROCESS) return;
   if (spec.nics().empty()) spec.add_nics();
   for (auto& nic : *spec.mutable_nics()) {
@@ -220,7 +225,9 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (!w.tables.has_capacity(spec.ByteSizeLong(), answer) ||
       !check_quotas(w, {spec.tenant(), 1, needs_of(spec)}, answer))
     return false;
-  if (w.level() != 0 && !is_test && !assign_addresses(w, vm, answer)) return false;
+  if (w.level() != 0 && !is_test &&
+      !(assign_addresses(w, vm, answer) && check_forwarded_ports(w, vm, answer)))
+    return false;
   vm.set_desired(spec.desired());
   vm.set_generation(1);
   vm.set_created_index(w.applied.value());
@@ -242,7 +249,10 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
 bool reclaim_addresses(const command_context& w, pb::Vm& vm, pb::Answer& answer) {
   pb::Restored previous;
   previous.mutable_nics()->Swap(vm.mutable_nics());
-  // Keep the forwarded ports: placement accepts only a node on which they are free.
+  // Keep the ports that other VMs only forward: placement accepts only a node where they are free.
+  auto& ports = *vm.mutable_spec()->mutable_ports();
+  const auto is_taken = [&](const auto& port) { return port_conflict(w, {}, port).has_value(); };
+  ports.erase(std::remove_if(ports.begin(), ports.end(), is_taken), ports.end());
   previous.add_insists(pb::VmSpec::kPortsFieldNumber);
   const restored_vm_resolver resolver{w, previous};
   resolver.drop_conflicts(*vm.mutable_spec());

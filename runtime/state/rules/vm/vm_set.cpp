@@ -35,6 +35,7 @@
 #include "runtime/state/placement/placement.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/host_ports.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
@@ -368,6 +369,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
     return false;
   }
   if (!sets_all) return true;
+  if (!check_forwarded_ports(*this, next, answer)) return false;
   if (request.spec().screen() && !can_have_screen(to, answer)) return false;
   if (!std::ranges::equal(before.after(), to.after()) &&
       !check_start_order(vms_and_nodes, before, to, answer))

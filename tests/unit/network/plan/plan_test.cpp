@@ -628,5 +628,30 @@ TEST_F(host_plan, the_address_of_a_removed_node_is_no_longer_trusted) {
   EXPECT_THAT(on(1).filter, Not(HasSubstr("10.99.0.2")));
 }
 
+TEST_F(host_plan, a_forwarded_port_does_not_take_a_port_that_another_vm_has) {
+  create("web", 2);
+  const auto forward = [&](const std::string& name, std::uint32_t host, std::uint32_t guest) {
+    auto spec = fixture::spec_of(name);
+    spec.add_ports()->set_host(host);
+    spec.mutable_ports(0)->set_guest(guest);
+    ASSERT_EQ(f.create(spec, 1).error(), 0U);
+  };
+  forward("thief", 8080, 1111);
+  forward("early", 2201, 2222);
+  forward("owner", 2200, 3333);
+  f.observe("early", pb::PHASE_RUNNING);
+  auto state = all();  // `vm set early --port 2200:4444` must wait until the VM leaves the node
+  auto item = *state.vms.find(vm_id{3});
+  auto vm = std::make_shared<pb::Vm>(*item.vm);
+  *vm->mutable_runs_as() = vm->spec();
+  vm->set_outgrown(true);
+  vm->mutable_spec()->mutable_ports(0)->set_host(2200);
+  vm->mutable_spec()->mutable_ports(0)->set_guest(4444);
+  item.vm = vm;
+  state.vms.put(item);
+  EXPECT_THAT(plan_for(state, {.self = node_id{1}}).filter,
+              AllOf(Not(HasSubstr(" . 1111")), HasSubstr(" . 2222"), HasSubstr(" . 3333")));
+}
+
 }  // namespace
 }  // namespace blixard::network
