@@ -57,8 +57,7 @@ class call final : public exchange {
   }
 
   void turn() override {
-    // Authenticate before claiming a key or reading a file.
-    if (!std::exchange(has_begun_, true)) return plan_.claim || file_ ? authenticate() : begin();
+    if (!std::exchange(has_begun_, true)) return claim();
     if (!timer_ms_) return;
     // The destructor cleans up the partial upload.
     if (file_ && file_->has_stalled())
@@ -70,17 +69,6 @@ class call final : public exchange {
 
  private:
   [[nodiscard]] cli::invocation& command() { return plan_.parsed.command; }
-
-  void authenticate() {
-    if (!plan_.has_credentials) return claim();
-    pb::Query q;
-    q.mutable_whoami();
-    q.set_stale(true);
-    ask(cli::build::make_request(frame_kind::local, q, {}), [this](const client::reply& answer) {
-      const auto who = result_of(answer);
-      who.ok() || cli::is_from_a_witness(who) ? claim() : end(who);
-    });
-  }
 
   void claim() {
     if (!plan_.claim) return begin();

@@ -30,11 +30,9 @@ struct call_plan {
   /// client disconnects, it is called with an "outcome unknown" error.
   end_fn on_end;
   /// Optional. Claims an idempotency key in this node's cache, and returns either `on_end` or a
-  /// response to send instead of running the command. Called only after authentication, so a
-  /// revoked token cannot read a cached response and an unauthenticated client cannot evict one.
+  /// response to send instead of running the command.
   std::function<claimed()> claim;
-  bool has_credentials = false;  // false without TLS, where there is no authentication
-  announced_body body;           // for uploads
+  announced_body body;  // for uploads
 };
 
 /// `node` and `client` must outlive the exchange.

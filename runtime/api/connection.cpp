@@ -84,6 +84,7 @@ void connection::wake_at(std::uint64_t mono_ms) {
 }
 
 bool connection::proceed() {
+  has_had_turn_ = false;
   do flush();
   while (advance());
   wake_pending_ = false;
@@ -100,8 +101,15 @@ bool connection::advance() {
   switch (phase_) {
     case phase::head:
       if (unsent() != 0) return false;
+      if (has_had_turn_ && !in_.empty()) {  // let other clients go between pipelined requests
+        wake_at(0);
+        return false;
+      }
       if (read_head()) return true;
       if (input_ended_) enter(phase::closed);
+      break;
+    case phase::authentication:
+      if (incoming_->verdict) begin_body();
       break;
     case phase::body:
       if (read_body()) return true;
@@ -233,6 +241,7 @@ bool connection::read_head() {
   }
   ++shared_.counters.requests;
   awaits_first_request_ = false;
+  has_had_turn_ = true;
   incoming_ = std::make_unique<incoming_request>();
   incoming_->head = in_.substr(0, end + 4);
   in_.erase(0, end + 4);
@@ -252,16 +261,39 @@ bool connection::read_head() {
     return true;
   }
   incoming_->admitted = std::move(*admitted);
+  authenticate();
+  return true;
+}
+
+void connection::authenticate() {
+  enter(phase::authentication);
+  if (!incoming_->admitted.needs_authentication()) {
+    incoming_->verdict.emplace();
+    return;
+  }
+  // The port always answers, and the request is not released before that.
+  service::authenticate(port_for(incoming_->admitted.credentials),
+                        [this](auto verdict) { incoming_->verdict = std::move(verdict); });
+}
+
+void connection::begin_body() {
+  const auto& request = incoming_->request;
+  if (!*incoming_->verdict) {
+    keeps_alive_ = keeps_alive_ && !request.has_body();
+    return answer(incoming_->verdict->error());
+  }
   if (incoming_->admitted.uploads()) {
     keeps_alive_ = false;  // the response may be sent before the whole body is read
-    begin_exchange();
-    return true;
+    return begin_exchange();
   }
   enter(phase::body);
-  if (request.lists("expect", "100-continue") &&
-      request.body_bytes <= shared_.limits.body_max_bytes)
+  if (request.lists("expect", "100-continue") && request.body_bytes <= body_max_bytes())
     write("HTTP/1.1 100 Continue\r\n\r\n");
-  return true;
+}
+
+std::size_t connection::body_max_bytes() const {
+  const bool is_command = incoming_->admitted.type == service::admitted::kind::command;
+  return is_command ? shared_.limits.body_max_bytes : shared_.limits.login_max_bytes;
 }
 
 bool connection::read_body() {
@@ -275,7 +307,7 @@ bool connection::read_body() {
     a.body.append(in_, 0, *used);
   in_.erase(0, used.value_or(0));
   shared_.body_bytes += a.body.size() - before;
-  const auto most = shared_.limits.body_max_bytes;
+  const auto most = body_max_bytes();
   if (!used)
     refuse(bad_request("the chunked request body is malformed"));
   else if (std::max<std::uint64_t>(a.request.body_bytes, a.body.size()) > most)

@@ -1,8 +1,8 @@
 // One HTTP connection. It handles requests one at a time, with a deadline for each phase.
 //
-//    ┌────────────────────────────────────┐
-//    └─► head ─► body ─► exchange ─► answer ─► closing
-//                            └─► stream ────────┘
+//    ┌──────────────────────────────────────────────────────┐
+//    └─► head ─► authentication ─► body ─► exchange ─► answer ─► closing
+//                                              └─► stream ────────┘
 //
 // The next request is not parsed until the previous response has been sent, so a connection holds
 // at most one request and one response. Before closing, it drains its input: closing a socket with
@@ -63,12 +63,22 @@ class connection final : net::io_handler, client_end {
   [[nodiscard]] std::uint64_t unsent_since_ms() const noexcept { return unsent_since_ms_; }
 
  private:
-  enum class phase : std::uint8_t { head, body, exchange, stream, closing, draining, closed };
+  enum class phase : std::uint8_t {
+    head,
+    authentication,
+    body,
+    exchange,
+    stream,
+    closing,
+    draining,
+    closed
+  };
   /// A request that is still being received.
   struct incoming_request {
     std::string head;  // `request` points into it
     http_request request;
     service::admitted admitted;
+    std::optional<tl::expected<void, http_answer>> verdict;  // of the authentication
     http_chunks chunks;
     std::string body;
   };
@@ -88,6 +98,9 @@ class connection final : net::io_handler, client_end {
   void flush();
   [[nodiscard]] bool advance();
   [[nodiscard]] bool read_head();
+  void authenticate();
+  void begin_body();
+  [[nodiscard]] std::size_t body_max_bytes() const;
   [[nodiscard]] bool read_body();
   void begin_exchange();
   void release_request();
@@ -118,6 +131,7 @@ class connection final : net::io_handler, client_end {
   std::uint32_t epoll_events_ = 0;
   phase phase_ = phase::head;
   bool awaits_first_request_ = true;  // no request received yet
+  bool has_had_turn_ = false;         // this call of proceed() has begun a request
   bool keeps_alive_ = false;
   bool wants_head_only_ = false;
   bool counts_as_stream_ = false;

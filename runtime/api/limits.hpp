@@ -13,6 +13,7 @@ struct server_limits {
   std::size_t connections_max = 2048;  // at the limit, the longest-idle one is closed
   std::size_t head_max_bytes = 16 * limits::KiB;
   std::size_t body_max_bytes = 4 * limits::MiB;
+  std::size_t login_max_bytes = 16 * limits::KiB;    // a body that is read before authentication
   std::size_t bodies_max_bytes = 32 * limits::MiB;   // all incomplete request bodies
   std::size_t answers_max_bytes = 32 * limits::MiB;  // all responses not yet sent
   std::uint64_t head_ms = 10'000;                    // from its first byte, or from the accept

@@ -50,7 +50,9 @@ json schema_of(const parameter& m) {
                                                          : "string"}};
   if (m.type == parameter::value::number) one["format"] = "int64";
   if (!m.choices.empty()) one["enum"] = cli::split_choices(m.choices);
-  return m.repeated ? json{{"type", "array"}, {"items", std::move(one)}} : one;
+  return m.repeated
+             ? json{{"type", "array"}, {"items", std::move(one)}, {"maxItems", request_items_max}}
+             : one;
 }
 
 json parameters_of(const route& r) {

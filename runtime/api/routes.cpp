@@ -228,6 +228,11 @@ tl::expected<std::size_t, error> index_of(const route& r, const std::string& nam
   return refuse(r.path + " has no parameter " + cli::build::quoted(name), hint);
 }
 
+tl::unexpected<error> too_many_items(const std::string& what,
+                                     std::size_t most = request_items_max) {
+  return refuse(what + " has more than " + std::to_string(most) + " items", {}, errc::too_large);
+}
+
 tl::expected<void, error> add_text_value(const parameter& m, std::string text,
                                          std::vector<std::string>& values) {
   if (m.type == parameter::value::toggle) {
@@ -236,6 +241,7 @@ tl::expected<void, error> add_text_value(const parameter& m, std::string text,
   }
   if (!values.empty() && !m.repeated && m.to != parameter::target::fields)
     return refuse(m.name + " accepts only one value");
+  if (values.size() == request_items_max) return too_many_items(m.name);
   values.push_back(std::move(text));
   return {};
 }
@@ -305,6 +311,9 @@ class request_builder {
         if (m.type != parameter::value::toggle) words_.push_back(std::move(value));
         break;
       case parameter::target::fields:
+        if (out_.fields.size() + static_cast<std::size_t>(std::ranges::count(value, ',')) >=
+            request_items_max)
+          return too_many_items(m.name);
         for (const auto field : http_list(value, ',')) out_.fields.emplace_back(field);
         break;
       case parameter::target::wait:
@@ -347,6 +356,9 @@ tl::expected<nlohmann::json, error> parse_json_object(std::string_view body) {
   if (body.empty()) return nlohmann::json::object();
   if (!is_utf8(body)) return refuse("the body is not UTF-8", "send it as UTF-8");
   if (nests_too_deeply(body)) return refuse("the body is nested too deeply");
+  // Parsing takes far longer for each value than for each byte, so count the values first.
+  constexpr auto values_max = 2 * request_items_max;
+  if (count_json_values(body) > values_max) return too_many_items("the body", values_max);
   auto parsed = nlohmann::json::parse(body, nullptr, false);
   if (!parsed.is_object())
     return refuse(parsed.is_discarded() ? "the body is not JSON" : "the body is not a JSON object",

@@ -23,6 +23,9 @@ namespace blixard::api {
 /// The placeholder path of a file that is the request or response body.
 inline constexpr std::string_view body_placeholder = "the body";
 
+/// The maximum number of items in one list of a request.
+inline constexpr std::size_t request_items_max = 10'000;
+
 struct parameter {
   enum class target : std::uint8_t { argument, flag, fields, wait, dry_run };
   enum class value : std::uint8_t { text, number, toggle, text_of_file, url };
@@ -71,7 +74,8 @@ struct parsed_request {
   bool dry_run = false;
 };
 
-/// Parse a query string or a JSON body. Both fail with invalid_argument.
+/// Parse a query string or a JSON body. Both fail with invalid_argument, or too_large for a long
+/// list.
 [[nodiscard]] tl::expected<parsed_request, error> parse_query_request(const route& r,
                                                                       std::string_view query);
 [[nodiscard]] tl::expected<parsed_request, error> parse_body_request(const route& r,

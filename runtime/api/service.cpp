@@ -3,6 +3,7 @@
 #include <initializer_list>
 #include <utility>
 
+#include "messages/schema/cluster.pb.h"
 #include "runtime/api/call.hpp"
 #include "runtime/api/caller.hpp"
 #include "runtime/api/console_socket.hpp"
@@ -16,6 +17,7 @@
 #include "runtime/base/text/sha256.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::api {
@@ -144,6 +146,18 @@ tl::expected<service::admitted, http_answer> service::admit(
   return out;
 }
 
+void service::authenticate(client::port& node, verdict_fn done) {
+  pb::Query q;
+  q.mutable_whoami();
+  q.set_stale(true);  // works even without a quorum
+  node.submit(cli::build::make_request(frame_kind::local, q, {}),
+              [then = std::move(done)](const client::reply& answer) {
+                const auto who = cli::result_of(answer);
+                if (who.ok() || cli::is_from_a_witness(who)) return then({});
+                then(refused(who.failure));
+              });
+}
+
 service::exchange_or_response service::begin(const http_request& request, admitted a,
                                              std::string_view body, const port_fn& node,
                                              client_end& client) {
@@ -195,7 +209,6 @@ service::exchange_or_response service::begin_command(const http_request& request
   if (!is_call) return begin_stream(request, matched_route, std::move(*parsed), node, client);
   call_plan plan{.matched_route = &matched_route,
                  .parsed = std::move(*parsed),
-                 .has_credentials = a.credentials.has_value(),
                  .body = {request.body_bytes, request.lists("expect", "100-continue")}};
   const auto key = request.header("idempotency-key");
   if (!key || matched_route.reads || matched_route.has_file() || plan.parsed.dry_run)

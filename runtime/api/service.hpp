@@ -1,9 +1,10 @@
 // Dispatches an HTTP request to a web UI file, a login, a command or a stream, or refuses it.
 //
-//   head ─► host, origin ─► token, cookie or certificate ─► path, method, type ─► body ─► exchange
+//   head ─► host, origin, credentials, path, method, type ─► authenticate ─► body ─► exchange
 //
-// Every check that needs only the headers runs before the body is read. Single-threaded; uses no
-// socket or clock.
+// Every check that needs only the headers runs before the body is read. A caller that the node does
+// not accept therefore cannot make the server store or parse a body, or use an idempotency key.
+// Single-threaded; uses no socket or clock.
 #pragma once
 
 #include <cstdint>
@@ -33,6 +34,8 @@ class service {
     const route* matched_route = nullptr;   // `whoami` if the request is not a command
     std::optional<net::proof> credentials;  // nullopt without TLS
 
+    /// The other kinds verify a token themselves, or need none.
+    [[nodiscard]] bool needs_authentication() const { return credentials && type == kind::command; }
     [[nodiscard]] bool streams() const { return matched_route->type != route::kind::call; }
     /// Returns true if the exchange reads the body itself, as it arrives.
     [[nodiscard]] bool uploads() const { return matched_route->type == route::kind::upload; }
@@ -47,6 +50,9 @@ class service {
   /// needed: a refusal or a web UI file. `connection_credentials` is nullopt without TLS.
   [[nodiscard]] tl::expected<admitted, http_answer> admit(
       const http_request& request, const std::optional<net::proof>& connection_credentials) const;
+  using verdict_fn = std::function<void(tl::expected<void, http_answer>)>;
+  /// Asks the node whether it accepts the credentials that `node` was opened with.
+  static void authenticate(client::port& node, verdict_fn done);
   /// Starts the exchange for an admitted request and its body, or returns an immediate response.
   [[nodiscard]] tl::expected<std::unique_ptr<exchange>, http_answer> begin(
       const http_request& request, admitted a, std::string_view body, const port_fn& node,

@@ -136,6 +136,10 @@ class Secured(Case):
             self.assertIsNotNone(last[0])
         self.assertIn(last[1]["error"]["code"], REVOKED_CODES)
         self.assertEqual(resumed.next(), (None, None))
+        # The revoked token is refused before the body has been sent.
+        refused = at_follower.raw("POST", "/v1/vm/create",
+                                  headers={"Content-Type": "application/json", "Content-Length": "1000000"})
+        self.assertEqual(refused.status, 401)
 
     def test_accepts_a_client_certificate_and_serves_and_reloads_a_custom_server_certificate(self):
         certs, web = Certificates(self.directory / "certs", 1), (self.directory / "web.pem", self.directory / "web.key")

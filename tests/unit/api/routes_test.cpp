@@ -35,6 +35,32 @@ TEST(routes, every_command_has_a_route_except_client_only_commands) {
   EXPECT_THAT(without, ElementsAre("vm import", "help", "watch", "timing", "source", "quit"));
 }
 
+TEST(routes, every_list_in_a_request_is_bounded) {
+  const auto list_of = [](std::size_t count, std::string_view item = R"("a")") {
+    std::string out{item};
+    for (std::size_t i = 1; i < count; ++i) (out += ',') += item;
+    return out;
+  };
+  const auto too_long = "[" + list_of(request_items_max + 1) + "]";
+  std::set<std::string> checked;
+  for (const auto& r : routes())
+    for (const auto& m : r.parameters) {
+      if (r.reads || r.has_file() || !m.repeated || !checked.insert(m.name).second) continue;
+      EXPECT_THAT(body_error(r.path, "{\"" + m.name + "\":" + too_long + "}"),
+                  HasSubstr(m.name + " has more than 10000 items"));
+    }
+  EXPECT_TRUE(checked.contains("label"));
+  EXPECT_EQ(body_error("/v1/vm/stop", R"({"name":[)" + list_of(request_items_max) + "]}"), "");
+  EXPECT_THAT(body_error("/v1/vm/stop", R"({"name":"a","fields":")" +
+                                            list_of(request_items_max + 1, "id") + "\"}"),
+              HasSubstr("fields has more than 10000 items"));
+  EXPECT_THAT(body_error("/v1/vm/stop", R"({"x":[)" + list_of(request_items_max, "[0]") + "]}"),
+              HasSubstr("the body has more than 20000 items"));
+  EXPECT_EQ(body_error("/v1/kv/put", R"({"key":"k","value":")" + std::string(50'000, ',') + "\"}"),
+            "")
+      << "commas in strings are not items";
+}
+
 TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
   EXPECT_EQ(route_at("/v1/vm/move").spec, route_at("/v1/vm/migrate").spec);
   EXPECT_TRUE(route_at("/v1/vm/figures").reads);  // released name

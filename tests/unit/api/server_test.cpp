@@ -127,6 +127,22 @@ TEST_F(running_server, limits_body_size_per_request_and_in_total) {
               ::testing::UnorderedElementsAre("400", "429"));
 }
 
+TEST_F(running_server, a_login_has_a_small_body_because_anybody_can_send_one) {
+  start({.login_max_bytes = 100});
+  const std::string login =
+      "POST /v1/login HTTP/1.1\r\nContent-Type: application/json\r\nExpect: 100-continue\r\n";
+  EXPECT_EQ(open_client(login + "Content-Length: 100\r\n\r\n").status(), "100");
+  EXPECT_EQ(open_client(login + "Content-Length: 101\r\n\r\n").status(), "413");
+}
+
+TEST_F(running_server, answers_all_pipelined_requests_that_need_no_node) {
+  start({});
+  std::string many;
+  for (int i = 0; i < 50; ++i) many += "GET /missing HTTP/1.1\r\n\r\n";
+  const auto client = open_client(many);
+  EXPECT_TRUE(reaches(http->counters().requests, 50));
+}
+
 TEST_F(running_server, evicts_idle_connections_and_reserves_some_for_non_stream_requests) {
   start({.connections_max = 4});
   constexpr std::string_view stream =

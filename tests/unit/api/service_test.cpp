@@ -47,19 +47,33 @@ class service_test : public ::testing::Test {
                                .path = target.substr(0, mark),
                                .query = target.substr(std::min(mark + 1, target.size())),
                                .headers = std::move(headers)};
-    auto begun = api.admit(request, certificate).and_then([&](service::admitted a) {
-      return api.begin(
-          request, std::move(a), body,
-          [&](const auto& as) -> client::port& {
-            shown = as;
-            return node;
-          },
-          client);
-    });
+    auto begun =
+        api.admit(request, certificate)
+            .and_then(
+                [&](service::admitted a) -> tl::expected<std::unique_ptr<exchange>, http_answer> {
+                  if (const auto ok = a.needs_authentication() ? authenticate() : verdict{}; !ok)
+                    return tl::unexpected(ok.error());
+                  return api.begin(
+                      request, std::move(a), body,
+                      [&](const auto& as) -> client::port& {
+                        shown = as;
+                        return node;
+                      },
+                      client);
+                });
     if (!begun) return (client.answered = begun.error()).status;
     work = std::move(*begun);
     work->turn();
     return client.answered.status;
+  }
+
+  using verdict = tl::expected<void, http_answer>;
+  verdict authenticate() {
+    std::optional<verdict> out;
+    service::authenticate(node, [&](verdict v) { out = std::move(v); });
+    EXPECT_TRUE(pending_query().has_whoami());
+    authentication == errc::ok ? node.answer(0, {}) : node.fail(0, authentication);
+    return out.value();
   }
 
   [[nodiscard]] pb::Query pending_query() const {
@@ -94,6 +108,7 @@ class service_test : public ::testing::Test {
   shell::test::scripted_port node;
   fake_client client;
   std::optional<net::proof> certificate;  // nullopt means no TLS
+  errc authentication = errc::ok;         // the node's answer to the caller's credentials
   std::optional<net::proof> shown;
   std::unique_ptr<exchange> work;
 };
@@ -183,12 +198,8 @@ TEST_F(service_test, only_authorised_callers_can_use_a_local_idempotency_key_or_
   certificate = net::proof{};
   const auto bearer = "Bearer " + token_with('a');
   const auto snapshot = [&](errc auth_result) {
-    EXPECT_EQ(
-        ask("/v1/cluster/snapshot", "{}", {{"Authorization", bearer}, {"Idempotency-Key", "k"}}),
-        0);
-    EXPECT_TRUE(pending_query().has_whoami());
-    auth_result == errc::ok ? node.answer(0, {}) : node.fail(0, auth_result);
-    return client.answered.status;
+    authentication = auth_result;
+    return ask("/v1/cluster/snapshot", "{}", {{"Authorization", bearer}, {"Idempotency-Key", "k"}});
   };
   EXPECT_EQ(snapshot(errc::permission_denied), 403);
   ASSERT_EQ(snapshot(errc::ok), 0);
