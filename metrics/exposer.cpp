@@ -92,9 +92,11 @@ tl::expected<unique_fd, error> listen_on(const std::string& address) {
   const int on = 1;
   ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (::bind(fd.get(), found->ai_addr, found->ai_addrlen) != 0 || ::listen(fd.get(), 64) != 0)
-    return tl::unexpected(
-        make_error(errc::unavailable, "cannot listen on " + address + ": " + errno_text(errno),
-                   "choose another address with --metrics, or port 0 for any free port"));
+    return tl::unexpected(make_error(
+        errc::unavailable,
+        "cannot listen on " + address + ": " +
+            (errno == EADDRNOTAVAIL ? "this host does not have that address" : errno_text(errno)),
+        "choose another address with --metrics, or port 0 for any free port"));
   return fd;
 }
 

@@ -245,8 +245,7 @@ start_result<void> node::open() {
                             .tls = tls_});
   if (auto ok = check_advertised_address(config_, disk_, tls_); !ok) return ok;
   auto bound = io_->listen();
-  if (!bound)
-    return tl::unexpected(start_error{static_cast<int>(exit_code::bind), bound.error().message});
+  if (!bound) return listen_error("bind", bound.error());
   bound_ = *bound;
   listening_since_ = std::chrono::steady_clock::now();
   advertise_ = config_.advertise ? to_string(*config_.advertise) : bound_.to_string();
@@ -391,8 +390,7 @@ start_result<void> node::start_metrics() {
        .metrics = [this] { return registry_.text(); },
        .ready = [this] { return readiness_of(info_, config_); },
        .vms = [this] { return vm_page(config_, recorder_, info_.backup_status.load().get()); }});
-  if (!started)
-    return tl::unexpected(start_error{static_cast<int>(exit_code::bind), started.error().message});
+  if (!started) return listen_error("metrics", started.error());
   exposer_ = std::move(*started);
   return {};
 }

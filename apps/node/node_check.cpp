@@ -88,12 +88,12 @@ bool owns_sockets(pid_t pid, std::set<std::string> sockets) {
   return is_hidden || sockets.empty();
 }
 
-start_result<void> check_port(const net::address& where, pid_t node) {
+start_result<void> check_port(const std::string& setting, const net::address& where, pid_t node) {
   const auto taken = net::listen_on(where);
   if (taken) return {};
   const auto conflicting = listeners_at(where);
   if (node != 0 && !conflicting.empty() && owns_sockets(node, conflicting)) return {};
-  return check_error(exit_code::bind, taken.error().message);
+  return listen_error(setting, taken.error());
 }
 
 /// Returns true if listening on `a` prevents listening on `b`.
@@ -121,14 +121,14 @@ start_result<void> check_ports(const node_config& config) {
   const auto node = running_node(config.data_dir);
   const auto bind = net::address::parse(to_string(config.bind));
   if (!bind) return check_error(exit_code::configuration, bind.error().message);
-  if (auto ok = check_port(*bind, node); !ok) return ok;
+  if (auto ok = check_port("bind", *bind, node); !ok) return ok;
   const auto metrics = net::address::parse(to_string(resolved(config.metrics)));
   if (!metrics)
     return check_error(exit_code::bind, "metrics: cannot resolve " + config.metrics.host);
   if (overlap(*bind, *metrics))
     return check_error(exit_code::bind, "metrics: " + metrics->to_string() +
                                             " is also used by bind. Each needs its own port");
-  if (auto ok = check_port(*metrics, node); !ok) return ok;
+  if (auto ok = check_port("metrics", *metrics, node); !ok) return ok;
   if (auto ok = check_http(config); !ok || !config.http.is_explicit || !config.http.address)
     return ok;
   const auto http = net::address::parse(to_string(*config.http.address)).value();
@@ -136,7 +136,7 @@ start_result<void> check_ports(const node_config& config) {
     return check_error(
         exit_code::bind,
         "http: " + http.to_string() + " is also used by bind or metrics. Each needs its own port");
-  return check_port(http, node);
+  return check_port("http", http, node);
 }
 
 start_result<void> check_dial_overrides(const node_config& config) {
@@ -200,6 +200,16 @@ start_result<void> check_start(const node_config& config) {
   if (*cluster && !config.join.empty())
     if (auto ok = check_join(config, *tls, *cluster); !ok) return ok;
   return check_certificate(config, *tls);
+}
+
+tl::unexpected<start_error> listen_error(const std::string& setting, const error& why) {
+  auto hint = why.hint;
+  if (why.code == errc::not_found) {  // for example, DHCP gave the host another address
+    hint = "set " + setting + " in node.toml, or --" + setting + ", to an address of this host";
+    if (setting == "bind") hint += "; `blixard init --address ADDRESS` changes the file";
+  }
+  return check_error(exit_code::bind,
+                     setting + ": " + why.message + (hint.empty() ? "" : ": " + hint));
 }
 
 }  // namespace blixard::apps

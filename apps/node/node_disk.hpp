@@ -28,6 +28,10 @@ struct start_error {
 template <class T>
 using start_result = tl::expected<T, start_error>;
 
+/// Explains why the node cannot listen on the address of `setting`: bind, metrics or http.
+[[nodiscard]] tl::unexpected<start_error> listen_error(const std::string& setting,
+                                                       const error& why);
+
 /// The recovered or newly created durable state, ready for the Raft core and the state machine.
 struct node_disk {
   std::unique_ptr<storage::file_system> files;

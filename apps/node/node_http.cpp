@@ -108,7 +108,7 @@ start_result<http_ptr> open_http(const node_config& config, const tls_ptr& tls,
     spdlog::info("the API and the web UI are at {}", url_of(opened->get(), config));
     return std::move(*opened);
   }
-  if (config.http.is_explicit) return http_error(exit_code::bind, "http: ", opened.error());
+  if (config.http.is_explicit) return listen_error("http", opened.error());
   spdlog::warn(
       "the API and the web UI are unavailable on this node: {}. Choose another address with --http",
       opened.error().message);

@@ -75,8 +75,12 @@ void set_option(int fd, int level, int name, int value) noexcept {
 }
 
 tl::unexpected<error> cannot_listen(const address& where, int code) {
+  const auto what = "cannot listen on " + where.to_string() + ": ";
+  if (code == EADDRNOTAVAIL)
+    return tl::unexpected(make_error(errc::not_found, what + "this host does not have that address",
+                                     "`ip address` lists the host's addresses"));
   return tl::unexpected(make_error(
-      errc::unavailable, "cannot listen on " + where.to_string() + ": " + system_text(code),
+      errc::unavailable, what + system_text(code),
       code == EADDRINUSE
           ? "another process is using this port; choose a different port, or 0 for any free port"
           : ""));

@@ -11,7 +11,8 @@
 
 namespace blixard::net {
 
-/// Opens a listening socket. Fails with `unavailable`, naming the address and the system error.
+/// Opens a listening socket. Fails with `not_found` if the host does not have the address, and
+/// otherwise with `unavailable`.
 [[nodiscard]] tl::expected<unique_fd, error> listen_on(const address& where);
 
 /// Starts a connect and returns the socket, or errno. The socket becomes writable when the connect

@@ -218,6 +218,23 @@ class Hosts(Case):
         a.root("access", "grant", "*", "viewer", "--tenant", "*")
         self.assertEqual(run("kv", "list", *client)[0], 0)
 
+    def test_a_host_that_lost_its_address_is_told_how_to_set_the_new_one(self):
+        a, token = self.first_host()
+        b = self.host().join_and_start(token)
+        for host in (b, a):
+            host.terminate()
+            lost = "192.0.2.1:" + host.address.split(":")[1]
+            host.config.write_text(host.config.read_text().replace(host.address, lost))
+            with self.assertRaisesRegex(Exited, f"exited with 4: .*bind: cannot listen on {lost}: this host does not "
+                                                "have that address: .*`blixard init --address ADDRESS`"):
+                host.start()
+            host.address = f"127.0.1.{host.number}:{free_port()}"
+            host.setup("init")
+            host.start()
+            eventually("the node has its new address",
+                       lambda host=host: a.ctl("node", "show", str(host.number))[1]
+                       .get("result", {}).get("address") == host.address)
+
     def test_init_keeps_the_data_of_a_standalone_node_and_join_destroys_none(self):
         def alone():
             host = self.host()
