@@ -649,7 +649,11 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
   j.is_proposed = true;
   pb::Command c;
   c.mutable_image_add()->set_task(j.task.status().id);
-  *c.mutable_image_add()->mutable_image() = image;
+  auto& added = *c.mutable_image_add()->mutable_image() = image;
+  for (auto* list : {added.mutable_files(), added.mutable_memory_files()})
+    for (auto& file : *list)  // at least 1, because 0 means unknown
+      file.set_used_bytes(
+          std::max<std::uint64_t>(allocated_size_of(files_.path_of(file.hash())), 1));
   c.mutable_image_add()->set_node(self_);
   if (j.who.via() != 0) *c.mutable_who() = j.who;
   const auto a = request_with_retries(j, [&](auto done) { services_.propose(c, std::move(done)); });

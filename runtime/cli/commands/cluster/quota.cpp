@@ -23,7 +23,7 @@ constexpr std::array quota_set_flags{
         .name = "--memory", .value = "SIZE", .help = "maximum total memory, or none for no limit"},
     flag_spec{.name = "--disk",
               .value = "SIZE",
-              .help = "maximum total disk space, or none for no limit"}};
+              .help = "maximum total size of disks, images and snapshots, or none for no limit"}};
 constexpr std::array quota_list_flags{limit, after, stale};
 
 checked check_tenant(const invocation& i) {
@@ -97,14 +97,20 @@ std::string size_use_text(std::uint64_t used, bool limited, std::uint64_t most) 
 std::string quotas_text(const pb::QuotaItems& quotas) {
   if (quotas.items().empty()) return "no quotas\n";
   text_table table({"TENANT", ">VMS", ">VCPUS", ">MEMORY", ">DISK"});
+  std::string below;
   for (const auto& q : quotas.items()) {
     const auto& takes = q.used().takes();
     table.add({q.tenant(), use_text(q.used().vms(), q.has_vms(), q.vms()),
                use_text(takes.vcpus(), q.has_vcpus(), q.vcpus()),
                size_use_text(takes.memory_bytes(), q.has_memory_bytes(), q.memory_bytes()),
                size_use_text(takes.disk_bytes(), q.has_disk_bytes(), q.disk_bytes())});
+    const auto add_part = [&](std::uint64_t bytes, const char* what) {
+      if (bytes != 0) below += q.tenant() + ": DISK includes " + format_size(bytes) + what;
+    };
+    add_part(q.used().image_bytes(), " of images and snapshots\n");
+    add_part(q.used().trash_bytes(), " of deleted VMs in the trash\n");
   }
-  return table.str() + truncation_note(quotas.truncated(), quotas.next());
+  return table.str() + below + truncation_note(quotas.truncated(), quotas.next());
 }
 
 /// A limit that is not set is null.
@@ -112,6 +118,8 @@ json quota_json(const pb::Quota& q) {
   const auto most = [](bool limited, std::uint64_t n) { return limited ? json(n) : json(nullptr); };
   auto used = resources_json(q.used().takes());
   used["vms"] = q.used().vms();
+  used["image_bytes"] = q.used().image_bytes();
+  used["trash_bytes"] = q.used().trash_bytes();
   return {{"tenant", q.tenant()},
           {"vms", most(q.has_vms(), q.vms())},
           {"vcpus", most(q.has_vcpus(), q.vcpus())},

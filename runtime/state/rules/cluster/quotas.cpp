@@ -1,8 +1,17 @@
 // Quotas: limits on the total resources of a tenant's VMs. A tenant without a quota is unlimited,
 // and so is any resource that its quota does not mention. Lowering a quota below the current usage
 // does not affect existing VMs and disks.
+//
+// The disk quota counts disks by their size, and images and snapshots by the data in their files.
+// The trash may hold as much data again, so that a tenant at its limit can still replace a VM. The
+// rest of the trash counts too.
+#include "runtime/state/rules/cluster/quotas.hpp"
+
 #include <algorithm>
 #include <array>
+#include <map>
+#include <set>
+#include <string>
 #include <utility>
 
 #include "runtime/base/text/names.hpp"
@@ -20,6 +29,60 @@ constexpr std::size_t quotas_max = 10'000;
 
 const quota_table& quotas(const machine::tables& t) { return std::get<quota_table>(t.all); }
 
+/// A tenant's storage outside its disks.
+struct other_storage {
+  std::set<std::string_view> files;  // hashes; images with the same content share a file
+  std::uint64_t image_bytes = 0;
+  std::uint64_t trash_bytes = 0;
+
+  /// The temporary image of an import or a restore counts only until a VM's disks stand for it.
+  void add(const pb::Image& image, const image_index& users) {
+    for (const auto* list : {&image.files(), &image.memory_files()})
+      for (const auto& file : *list) {
+        const bool has_disk = !users.unwritten_from_base(file.hash()).empty() ||
+                              !users.written_from_base(file.hash()).empty();
+        if ((image.passing() && has_disk) || !files.insert(file.hash()).second) continue;
+        auto bytes =
+            file.used_bytes() != 0 ? std::min(file.used_bytes(), file.bytes()) : file.bytes();
+        // A restore must not need more quota than the VM that it creates.
+        if (image.passing()) bytes = std::min(bytes, file.disk_bytes());
+        image_bytes += std::min(bytes, spec_limits::disk_max);
+      }
+  }
+  [[nodiscard]] std::uint64_t charged_trash_bytes(const pb::Quota& quota) const {
+    return quota.has_disk_bytes() ? trash_bytes - std::min(trash_bytes, quota.disk_bytes()) : 0;
+  }
+};
+
+/// The check for a new VM ignores temporary images, because the VM may be created from one.
+enum class temporary_images : std::uint8_t { count_unused, ignore };
+
+/// Returns the storage of the tenant `only`, or of every tenant if that is empty. Takes time linear
+/// in the number of images and the size of the trash.
+std::map<std::string_view, other_storage> storage_by_tenant(const machine::tables& t,
+                                                            std::string_view only,
+                                                            temporary_images temporary) {
+  std::map<std::string_view, other_storage> out;
+  if (t.level() < storage_quota_level) return out;
+  std::get<image_table>(t.all).items().for_each([&](const image_table::item& i) {
+    const pb::Image& image = *i.message;
+    if (!only.empty() && tenant_of(image) != only) return;
+    if (image.passing() && temporary == temporary_images::ignore) return;
+    out[tenant_of(image)].add(image, t.vms_and_nodes.by<image_index>());
+  });
+  const auto& trash = std::get<trash_table>(t.all).items();
+  if (trash.empty()) return out;
+  std::map<std::string_view, std::uint64_t> largest_replica;  // by the key in the trash
+  t.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
+    for (const auto& files : n.info->trash())
+      largest_replica[files.key()] = std::max(largest_replica[files.key()], files.bytes());
+  });
+  trash.for_each([&](const trash_table::item& i) {
+    out[i.message->vm().spec().tenant()].trash_bytes += largest_replica[i.message->key()];
+  });
+  return out;
+}
+
 struct quota_amount {
   const char* what;  // the resource's name in messages
   bool has;          // true if the quota limits this resource
@@ -33,32 +96,49 @@ std::string quota_amount_text(const quota_amount& a, std::uint64_t n) {
   return a.bytes ? size_text(n) : std::to_string(n);
 }
 
-bool check_quota(const command_context& w, const demand& more, pb::Answer& answer) {
-  const auto* quota = quotas(w.tables).find(more.tenant);
-  if (quota == nullptr) return true;
+/// Checks `more` against the quota. `subject` names the cause of the demand in the error.
+bool fits_quota(const command_context& w, const pb::Quota& quota, const other_storage& other,
+                const demand& more, const char* subject, pb::Answer& answer) {
   const auto* known = w.vms_and_nodes.tenants().find(more.tenant);
   const tenant_usage use = known == nullptr ? tenant_usage{} : *known;
   const resources& needs = more.takes;
+  const auto trash_bytes = other.charged_trash_bytes(quota);
   const std::array all{
-      quota_amount{"VMs", quota->has_vms(), quota->vms(), use.vms, more.vms, false},
-      quota_amount{"vcpus", quota->has_vcpus(), quota->vcpus(), use.takes.vcpus, needs.vcpus,
-                   false},
-      quota_amount{"memory", quota->has_memory_bytes(), quota->memory_bytes(),
-                   use.takes.memory_bytes, needs.memory_bytes, true},
-      quota_amount{"disk", quota->has_disk_bytes(), quota->disk_bytes(), use.takes.disk_bytes,
-                   needs.disk_bytes, true}};
+      quota_amount{"VMs", quota.has_vms(), quota.vms(), use.vms, more.vms, false},
+      quota_amount{"vcpus", quota.has_vcpus(), quota.vcpus(), use.takes.vcpus, needs.vcpus, false},
+      quota_amount{"memory", quota.has_memory_bytes(), quota.memory_bytes(), use.takes.memory_bytes,
+                   needs.memory_bytes, true},
+      quota_amount{"disk", quota.has_disk_bytes(), quota.disk_bytes(),
+                   use.takes.disk_bytes + other.image_bytes + trash_bytes, needs.disk_bytes, true}};
   const auto over = std::ranges::find_if(
       all, [](const quota_amount& a) { return a.has && a.more != 0 && a.used + a.more > a.limit; });
   if (over == all.end()) return true;
+  auto hint = "see `quota show " + std::string{more.tenant} + "`";
+  if (&*over == &all.back() && other.image_bytes != 0)
+    hint += "; " + size_text(other.image_bytes) + " is in images and snapshots: see `image list`";
+  if (&*over == &all.back() && trash_bytes != 0)
+    hint += "; " + size_text(trash_bytes) + " is in deleted VMs: see `trash list`";
   refuse(answer, errc::quota_exceeded,
          "tenant " + quote(more.tenant) + " may have " + quota_amount_text(*over, over->limit) +
              " " + over->what + ", has " + quota_amount_text(*over, over->used) + ", and this " +
-             (more.vms != 0           ? "VM needs "
-              : needs.disk_bytes != 0 ? "disk needs "
-                                      : "change needs ") +
-             quota_amount_text(*over, over->more),
-         "see `quota show " + std::string{more.tenant} + "`");
+             subject + " needs " + quota_amount_text(*over, over->more),
+         std::move(hint));
   return false;
+}
+
+bool check_quota(const command_context& w, const demand& more, pb::Answer& answer) {
+  const auto* quota = quotas(w.tables).find(more.tenant);
+  if (quota == nullptr) return true;
+  const bool needs_disk = more.takes.disk_bytes != 0;
+  const auto temporary = more.vms != 0 ? temporary_images::ignore : temporary_images::count_unused;
+  const auto other = quota->has_disk_bytes() && needs_disk
+                         ? storage_by_tenant(w.tables, more.tenant, temporary)[more.tenant]
+                         : other_storage{};
+  return fits_quota(w, *quota, other, more,
+                    more.vms != 0 ? "VM"
+                    : needs_disk  ? "disk"
+                                  : "change",
+                    answer);
 }
 
 void set_quota(const command_context& w, const pb::QuotaSet& wanted, pb::Answer& answer) {
@@ -88,15 +168,38 @@ void delete_quota(const command_context& w, const std::string& tenant, pb::Answe
   answer.mutable_done();
 }
 
-/// Returns the quota with the tenant's current usage filled in.
-pb::Quota quota_with_usage(const tenant_tree& tenants, const pb::Quota& quota) {
-  pb::Quota out = quota;
-  const auto* use = tenants.find(std::string_view{quota.tenant()});
-  auto& used = *out.mutable_used();
-  used.set_vms(use == nullptr ? 0 : use->vms);
-  to_proto(use == nullptr ? resources{} : use->takes, *used.mutable_takes());
-  return out;
-}
+/// Fills in the current usage of quotas. It keeps no reference to the tables, so a listing can use
+/// it while later entries are applied.
+class quota_presenter {
+ public:
+  quota_presenter(const machine::tables& t, std::string_view only_tenant)
+      : tenants_(t.vms_and_nodes.tenants()) {
+    for (auto& [tenant, other] :
+         storage_by_tenant(t, only_tenant, temporary_images::count_unused)) {
+      other.files.clear();
+      storage_.emplace(tenant, std::move(other));
+    }
+  }
+
+  [[nodiscard]] pb::Quota shown(const pb::Quota& quota) const {
+    pb::Quota out = quota;
+    const auto* known = tenants_.find(std::string_view{quota.tenant()});
+    tenant_usage use = known == nullptr ? tenant_usage{} : *known;
+    auto& used = *out.mutable_used();
+    if (const auto other = storage_.find(quota.tenant()); other != storage_.end()) {
+      used.set_image_bytes(other->second.image_bytes);
+      used.set_trash_bytes(other->second.charged_trash_bytes(quota));
+    }
+    use.takes.disk_bytes += used.image_bytes() + used.trash_bytes();
+    used.set_vms(use.vms);
+    to_proto(use.takes, *used.mutable_takes());
+    return out;
+  }
+
+ private:
+  tenant_tree tenants_;
+  std::map<std::string, other_storage> storage_;
+};
 
 void show_quota(const machine::tables& t, const std::string& tenant, const permissions& caller,
                 pb::Answer& out) {
@@ -104,10 +207,21 @@ void show_quota(const machine::tables& t, const std::string& tenant, const permi
   if (quota == nullptr || !caller.sees(tenant))
     return refuse(out, errc::not_found, "tenant " + quote(tenant) + " has no quota",
                   "`quota set " + tenant + " --vms 50` gives it one");
-  *out.mutable_quotas()->add_items() = quota_with_usage(t.vms_and_nodes.tenants(), *quota);
+  *out.mutable_quotas()->add_items() = quota_presenter{t, tenant}.shown(*quota);
 }
 
 }  // namespace
+
+bool check_image_quota(const command_context& w, const pb::Image& image, pb::Answer& answer) {
+  const auto tenant = tenant_of(image);
+  const auto* quota = quotas(w.tables).find(tenant);
+  if (w.level() < storage_quota_level || quota == nullptr || !quota->has_disk_bytes()) return true;
+  const auto before = storage_by_tenant(w.tables, tenant, temporary_images::count_unused)[tenant];
+  auto after = before;
+  after.add(image, w.vms_and_nodes.by<image_index>());
+  return fits_quota(w, *quota, before, {tenant, 0, {0, 0, after.image_bytes - before.image_bytes}},
+                    image.has_source() ? "snapshot" : "image", answer);
+}
 
 const rule_set& quota_rules() {
   using c = pb::Command;
@@ -127,10 +241,10 @@ const rule_set& quota_rules() {
                      return std::make_unique<named_listing<quota_table, pb::QuotaItems>>(
                          pb::Answer::kQuotasFieldNumber, quotas(t), query.quota_list().limit(),
                          query.quota_list().after(),
-                         [tenants = t.vms_and_nodes.tenants(),
+                         [presenter = quota_presenter{t, {}},
                           caller = options.caller_permissions](const auto& i) {
                            if (!caller.sees(i.message->tenant())) return std::string{};
-                           return quota_with_usage(tenants, *i.message).SerializeAsString();
+                           return presenter.shown(*i.message).SerializeAsString();
                          });
                    }}},
       .check_quota = check_quota};

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "runtime/state/rules/cluster/quotas.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {
@@ -65,6 +66,55 @@ TEST_F(quotas, lowering_a_quota_below_current_usage_stops_no_vm) {
   set([](auto& s) { s.mutable_quota()->set_vms(1); });
   EXPECT_EQ(f.sm.vm("acme", "a")->phase(), pb::PHASE_SCHEDULED);
   EXPECT_EQ(code_of(create("c")), errc::quota_exceeded);
+}
+
+struct storage_quotas : quotas {
+  void SetUp() override {
+    if (testing::tested_level() < storage_quota_level)
+      GTEST_SKIP() << "requires a higher feature level";
+    quotas::SetUp();
+    set([](auto& s) { s.mutable_quota()->set_disk_bytes(4 * GiB); });
+  }
+  pb::Answer execute(const std::string& text) {
+    return f.run(testing::from_text<pb::Command>(text));
+  }
+  /// Adds an image of a 4 GiB disk that holds `used_gib` of data.
+  pb::Answer add_image(const std::string& fields, char hash, std::uint64_t used_gib) {
+    return execute("image_add { node: 1 image { " + fields + " files { hash: '" +
+                   std::string(32, hash) +
+                   "' format: 'raw' bytes: 4294967296 disk_bytes: 4294967296 used_bytes: " +
+                   std::to_string(used_gib * GiB) + " } } }");
+  }
+  std::uint64_t used_gib() {
+    return show("acme").quotas().items(0).used().takes().disk_bytes() / GiB;
+  }
+};
+
+TEST_F(storage_quotas, count_the_data_of_a_tenants_images_and_snapshots_once) {
+  EXPECT_EQ(add_image("name: 'shared'", 's', 4).message(), "");
+  EXPECT_EQ(add_image("name: 'a' tenant: 'acme'", 'a', 3).message(), "");
+  EXPECT_EQ(add_image("name: 'same' tenant: 'acme'", 'a', 3).message(), "");
+  const std::string snapshot = "name: 'b' source { tenant: 'acme' vm: 'db' }";
+  EXPECT_EQ(add_image(snapshot, 'b', 2).message(),
+            "tenant 'acme' may have 4 GiB disk, has 3 GiB, and this snapshot needs 2 GiB");
+  EXPECT_EQ(add_image(snapshot, 'b', 1).message(), "");
+  EXPECT_EQ(used_gib(), 4U);
+  const std::string disk = "disk_create { tenant: 'acme' name: 'd' bytes: 1073741824 }";
+  EXPECT_THAT(execute(disk).hint(), HasSubstr("4 GiB is in images and snapshots"));
+  execute("image_delete: 'b'");
+  EXPECT_EQ(execute(disk).message(), "");
+}
+
+TEST_F(storage_quotas, count_the_image_of_an_import_only_until_its_vm_exists) {
+  EXPECT_EQ(add_image("name: 'a' tenant: 'acme' passing: true", 'a', 4).message(), "");
+  EXPECT_EQ(code_of(add_image("name: 'b' tenant: 'acme' passing: true", 'b', 1)),
+            errc::quota_exceeded);
+  EXPECT_EQ(
+      execute(
+          "vm_create { spec { tenant: 'acme' name: 'db' image: 'a' desired: DESIRED_STOPPED } }")
+          .message(),
+      "");
+  EXPECT_EQ(used_gib(), 4U);
 }
 
 TEST_F(quotas, are_shown_with_their_usage) {
