@@ -10,8 +10,6 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::int64_t wall_clock_check_ms = 60'000;  // the wall clock may be changed
-
 /// Returns the index at which the VM's TTL started. Returns 0 if the VM does not exist, has no TTL
 /// or is being deleted.
 std::uint64_t ttl_start_index(const pb::Vm* vm) {
@@ -75,10 +73,11 @@ std::vector<slice> expiry_controller::due(const state::machine& m, moment at) {
     const auto vm = m.vm(id);
     remove_timer(id);
     if (ttl_start_index(vm.get()) != known.since_index) continue;
-    const auto left_ms = std::min(vm->lifetime().ends_ms() - at.unix_ms, wall_clock_check_ms);
+    const auto left_ms = vm->lifetime().ends_ms() - at.unix_ms;
     if (at.now_ns < known.latest_ns && left_ms > 0) {
-      const auto next_ns = at.now_ns + static_cast<std::uint64_t>(left_ms) * 1'000'000;
-      set_timer(id, {known.since_index, std::min(next_ns, known.latest_ns), known.latest_ns});
+      const auto end_ns =
+          std::min(at.now_ns + static_cast<std::uint64_t>(left_ms) * 1'000'000, known.latest_ns);
+      set_timer(id, {known.since_index, end_ns, end_ns});
       continue;
     }
     auto& expire = *out.emplace_back().mutable_vm_expire();

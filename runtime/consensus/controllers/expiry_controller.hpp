@@ -4,7 +4,7 @@
 // node's clock may differ or be changed, and that must not delete a VM early. So every member runs
 // its own timer on its monotonic clock, starting when it applies the command, and a new leader
 // continues with its own timer. A member uses the wall clock only for VMs that it finds at startup
-// or in a snapshot, and only after a freshly booted host has had time to set its clock.
+// or in a snapshot, and reads it only once, after a freshly booted host has had time to set it.
 //
 // A member that applies the command late starts its timer late. A VM may therefore be deleted late,
 // by as much as the leader lagged behind.
@@ -52,6 +52,8 @@ class expiry_controller {
   void update_timers(const state::machine& m, bool has_leader, moment at);
   /// Returns the encoded commands to propose. Call after update_timers(), and only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, moment at);
+  /// Entries after this index were applied when they were proposed. Earlier ones may be old.
+  [[nodiscard]] std::uint64_t last_old_index() const noexcept { return last_old_index_; }
 
  private:
   struct ttl_timer {

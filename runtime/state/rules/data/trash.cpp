@@ -157,7 +157,9 @@ void expire(const command_context& w, const pb::TrashExpire& request, pb::Answer
   const auto* deleted = trash_of(w).find(request.key());
   if (deleted == nullptr) return refuse(answer, errc::not_found, "the VM is not in the trash");
   const auto until_ms = kept_until_ms(*deleted);
-  if (until_ms == 0 || (request.room() == 0 && w.time_ms < until_ms))
+  // The leader measures the retention time on its monotonic clock (maintenance_controller.hpp).
+  const bool is_early = w.level() < clock_steps_level && w.time_ms < until_ms;
+  if (until_ms == 0 || (request.room() == 0 && is_early))
     return refuse(answer, errc::invalid_state,
                   "the VM's retention time in the trash has not expired");
   discard(w, request.key(),
@@ -322,6 +324,19 @@ const pb::DeletedVm* deleted_with_files(const machine::tables& t, std::string_vi
     const auto has_id = [&](const pb::Disk& disk) { return disk.id() == id; };
     if ((vm.trashing().folder() && vm.uuid() == id) || std::ranges::any_of(vm.disks(), has_id))
       found = i.message.get();
+  });
+  return found;
+}
+
+bool is_needed_by_trash(const command_context& w, const pb::Image& image) {
+  if (w.level() < trash_keeps_images_level) return false;
+  const auto waits_for_image = [&](const pb::Disk& disk) {
+    return disk.format().empty() &&
+           std::ranges::count(image.files(), disk.base(), &pb::ImageFile::hash) != 0;
+  };
+  bool found = false;
+  trash_of(w).items().for_each([&](const trash_table::item& i) {
+    found = found || std::ranges::any_of(i.message->vm().disks(), waits_for_image);
   });
   return found;
 }

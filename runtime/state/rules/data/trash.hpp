@@ -30,6 +30,10 @@ namespace blixard::state {
 
 /// From this feature level on, a deleted VM goes to the trash.
 inline constexpr std::uint32_t trash_level = 2;
+/// From this feature level on, the cluster does not delete an image that a VM in the trash needs.
+inline constexpr std::uint32_t trash_keeps_images_level = 3;
+/// From this feature level on, a time that a wrong clock has put into the future delays nothing.
+inline constexpr std::uint32_t clock_steps_level = 3;
 inline constexpr std::uint32_t default_keep_deleted_seconds = 24 * 3600;
 /// Beyond this limit, or a node's (node_trash_max), the oldest VM is discarded. For this limit, VMs
 /// without a disk are discarded first.
@@ -58,6 +62,10 @@ void store_trashed_replicas(const command_context& w, const std::string& key, co
 /// Returns the VM in the trash that owns the files with this id, or null.
 [[nodiscard]] const pb::DeletedVm* deleted_with_files(const machine::tables& t,
                                                       std::string_view id);
+
+/// Returns true if a VM in the trash has a disk that has yet to be created from the image. For an
+/// imported VM, the image is the only copy of its data.
+[[nodiscard]] bool is_needed_by_trash(const command_context& w, const pb::Image& image);
 
 /// Fills in pb::Node.trash for a node that has just started, so that it checks for those files.
 void list_trash(const machine::tables& t, pb::Node& node);

@@ -2,6 +2,7 @@
 #include "runtime/state/rules/data/verify.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 #include <string>
 #include <utility>
 
@@ -12,6 +13,7 @@
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -119,7 +121,8 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
 void verify_by_schedule(const command_context& w, const pb::Command& command, applied_result& out) {
   const auto old = w.vms_and_nodes.vm(vm_id{command.verify_due()});
   const bool must_abort = old && old->has_verifying() && !can_be_verified(*old);
-  if (!must_abort && (!old || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms)))
+  if (!must_abort &&
+      (!old || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms, w.level())))
     return refuse(*out.answer, errc::conflict, "no verification of the VM's replicas is due");
   pb::Vm vm = *old;
   if (must_abort)
@@ -133,13 +136,20 @@ void verify_by_schedule(const command_context& w, const pb::Command& command, ap
 
 }  // namespace
 
-bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_t now_ms) noexcept {
+bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_t now_ms,
+                      std::uint32_t level) noexcept {
   if (every_seconds == 0 || vm.has_verifying() || vm.phase() != pb::PHASE_RUNNING ||
       vm.move_to() != 0 || !can_be_verified(vm))
     return false;
-  const auto last_ms = std::max(vm.created_ms(), vm.verified().time_ms());
-  return now_ms - last_ms >= std::int64_t{every_seconds} * 1000 &&
-         (vm.verify_aborted_ms() == 0 || now_ms - vm.verify_aborted_ms() >= after_abort_ms) &&
+  const bool allows_steps = level >= clock_steps_level;
+  const auto distance_ms = [&](std::int64_t then_ms) {
+    return allows_steps ? std::abs(now_ms - then_ms) : now_ms - then_ms;
+  };
+  const auto last_ms = allows_steps && vm.has_verified()
+                           ? vm.verified().time_ms()
+                           : std::max(vm.created_ms(), vm.verified().time_ms());
+  return distance_ms(last_ms) >= std::int64_t{every_seconds} * 1000 &&
+         (vm.verify_aborted_ms() == 0 || distance_ms(vm.verify_aborted_ms()) >= after_abort_ms) &&
          std::ranges::all_of(vm.disks(0).copies(), [](const auto& c) { return is_in_sync(c); });
 }
 

@@ -23,7 +23,7 @@ inline constexpr std::uint32_t default_verify_every_seconds = 30 * 24 * 3600;
 /// sync, and the last verification was at least `every_seconds` ago (0 means never verify). After
 /// an aborted verification, the next one waits for a day.
 [[nodiscard]] bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds,
-                                    std::int64_t now_ms) noexcept;
+                                    std::int64_t now_ms, std::uint32_t level) noexcept;
 /// Ends the verification in progress without a result. The caller stores the VM.
 void abort_verifying(const command_context& w, pb::Vm& vm);
 /// Adds the result in pb::Vm.verified to the VM's history.

@@ -138,6 +138,18 @@ TEST_F(jobs, a_new_leader_uses_its_wall_clock_after_allowing_time_to_correct_it)
   EXPECT_FALSE(is_kept());
 }
 
+TEST_F(jobs, a_new_leader_ignores_later_steps_of_its_wall_clock) {
+  create("ttl_seconds: 3600");
+  leader = {};
+  advance_time(0);
+  advance_time(120);
+  wall_clock_ahead_s = 86'400;
+  advance_time(3479);
+  EXPECT_TRUE(is_kept());
+  advance_time(1);
+  EXPECT_FALSE(is_kept());
+}
+
 TEST_F(jobs, expiry_is_retried_and_a_stale_expiry_is_rejected_after_the_ttl_changed) {
   create("ttl_seconds: 600");
   EXPECT_EQ(due_after(600).size(), 1U);

@@ -6,6 +6,7 @@
 
 #include "messages/proto.hpp"
 #include "runtime/consensus/controllers/maintenance_controller.hpp"
+#include "runtime/state/rules/cluster/quotas.hpp"
 #include "tests/unit/state/named_disks.hpp"
 
 namespace blixard::state {
@@ -23,6 +24,7 @@ struct trash : testing::named_disks {
   static constexpr std::int64_t day_ms = 86'400'000;
   consensus::maintenance_controller leader;
   std::uint64_t now_ns = 0;
+  std::uint64_t last_old_index = 0;
 
   void SetUp() override {
     if (testing::tested_level() < trash_level)
@@ -73,9 +75,12 @@ struct trash : testing::named_disks {
     n.set_incarnation(n.incarnation() + 1);
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
-  void run_leader() {
-    for (const auto& c : leader.due(f.sm, f.clock_ms, now_ns += 1'000'000'000))
-      f.apply_bytes(c.text());
+  /// Advances both clocks, and applies the leader's proposals.
+  void run_leader(std::int64_t after_ms = 1000) {
+    f.clock_ms += after_ms;
+    now_ns += static_cast<std::uint64_t>(after_ms) * 1'000'000;
+    leader.update_timers(f.sm, last_old_index, {f.clock_ms, now_ns});
+    for (const auto& c : leader.due(f.sm, f.clock_ms, now_ns)) f.apply_bytes(c.text());
   }
   [[nodiscard]] std::string last_event(const std::string& name = "db") const {
     return f.vm(name).events().rbegin()->text();
@@ -296,14 +301,83 @@ TEST_F(trash, files_expire_after_a_day_and_a_stale_expiry_does_not_affect_a_late
   undelete();
   delete_db();
   EXPECT_EQ(code_of(run_text(late)), errc::not_found);
-  f.clock_ms += day_ms - 1;
-  run_leader();
-  EXPECT_EQ(code_of(run_text("trash_expire { key: '" + listed().items(0).key() + "' }")),
-            errc::invalid_state);
-  ++f.clock_ms;
-  run_leader();
+  run_leader(0);
+  run_leader(day_ms - 1000);
+  ASSERT_EQ(listed().items_size(), 1);
+  if (testing::tested_level() < clock_steps_level) {
+    EXPECT_EQ(code_of(run_text("trash_expire { key: '" + listed().items(0).key() + "' }")),
+              errc::invalid_state);
+  }
+  run_leader(1000);
   EXPECT_EQ(to_remove(was.disks(0).id()), in_sync_nodes(was.disks(0)));
   EXPECT_EQ(code_of(undelete("force: true")), errc::not_found);
+}
+
+TEST_F(trash, a_step_of_the_wall_clock_neither_shortens_nor_extends_the_retention) {
+  if (testing::tested_level() < clock_steps_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  f.clock_ms += 1000 * day_ms;
+  char ids = 'a';
+  for (const std::int64_t step_ms : {365 * day_ms, -365 * day_ms}) {
+    use_db(2, ids += 2);
+    delete_db();
+    run_leader();
+    f.clock_ms += step_ms;
+    run_leader(day_ms - 1000);
+    EXPECT_EQ(listed().items_size(), 1);
+    run_leader();
+    EXPECT_THAT(listed().items(), IsEmpty());
+  }
+}
+
+TEST_F(trash, a_restarted_leader_reads_its_wall_clock_once_after_allowing_time_to_correct_it) {
+  use_db();
+  delete_db();
+  last_old_index = UINT64_MAX;
+  f.clock_ms += 365 * day_ms;
+  run_leader(0);
+  run_leader(119'000);
+  f.clock_ms -= 364 * day_ms + day_ms / 2;  // half of the retention time has passed
+  run_leader(1000);
+  f.clock_ms += 365 * day_ms;
+  run_leader(day_ms / 2 - 121'000);
+  EXPECT_EQ(listed().items_size(), 1);
+  run_leader();
+  EXPECT_THAT(listed().items(), IsEmpty());
+}
+
+TEST_F(trash, the_image_of_an_imported_vm_stays_while_the_vm_is_in_the_trash) {
+  if (testing::tested_level() < trash_keeps_images_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  run_text("image_add { node: 1 image { name: 'import-1' passing: true files { hash: '" +
+           std::string(32, 'h') + "' disk_bytes: 1048576 format: 'raw' } } }");
+  const auto image_survives = [&] {
+    run_text("image_files { node: 1 incarnation: 100 passing: 'import-1' }");
+    return f.ask(from_text<pb::Query>("image_show: 'import-1'")).has_images();
+  };
+  ASSERT_EQ(run_text("vm_create { spec { name: 'db' image: 'import-1' desired: DESIRED_STOPPED } }")
+                .message(),
+            "");
+  f.clock_ms += 2 * day_ms;
+  delete_db();
+  EXPECT_TRUE(image_survives());
+  ASSERT_EQ(run_text("trash_delete { name: 'db' }").message(), "");
+  EXPECT_FALSE(image_survives());
+}
+
+TEST_F(trash, counts_against_the_disk_quota_once_it_holds_more_than_that_quota) {
+  if (testing::tested_level() < storage_quota_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  run_text("quota_set { quota { tenant: 'default' disk_bytes: 1073741824 } }");
+  for (const char ids : {'a', 'c'}) {
+    use_db(2, ids);
+    delete_db();
+    for (const std::uint64_t node : {1, 2, 3}) report_trash(node, pb::TrashedFiles::THERE, GiB);
+  }
+  EXPECT_THAT(create_vm("db", GiB, 'e').hint(),
+              HasSubstr("1 GiB is in deleted VMs: see `trash list`"));
+  run_text("trash_delete { name: 'db' }");
+  EXPECT_EQ(create_vm("db", GiB, 'e').message(), "");
 }
 
 TEST_F(trash, the_oldest_item_is_deleted_when_its_space_is_allocated_to_another_vm) {
@@ -340,7 +414,9 @@ TEST_F(trash, nothing_expires_automatically_after_cluster_recover) {
   f.sm.begin_cluster(
       {.former = cluster_id{7}, .member = node_id{was.node()}, .keeps_directory = true});
   report_trash(was.node(), pb::TrashedFiles::THERE, 200 * GiB);
-  EXPECT_THAT(leader.due(f.sm, 9 * day_ms, 1), IsEmpty());
+  run_leader();
+  run_leader(9 * day_ms);
+  EXPECT_EQ(listed().items_size(), 1);
 }
 
 TEST_F(trash, exceeding_the_per_node_limit_deletes_the_oldest_item_and_its_files) {

@@ -6,6 +6,7 @@
 
 #include "messages/domain/verification.hpp"
 #include "runtime/consensus/controllers/maintenance_controller.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 #include "tests/unit/state/named_disks.hpp"
 
 namespace blixard::state {
@@ -182,6 +183,17 @@ TEST_F(verifying, starts_automatically_every_30_days_one_at_a_time_per_node) {
   run_leader();
   EXPECT_FALSE(f.vm("db").has_verifying());
   EXPECT_TRUE(f.vm("web").has_verifying());
+}
+
+TEST_F(verifying, a_result_with_a_future_date_does_not_stop_the_schedule) {
+  if (testing::tested_level() < clock_steps_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  f.clock_ms += 3650 * day_ms;
+  run_leader();
+  ASSERT_EQ(report("db", f.vm("db").verifying().id(), 0), errc::ok);
+  f.clock_ms -= 3600 * day_ms;
+  run_leader();
+  EXPECT_TRUE(f.vm("db").has_verifying());
 }
 
 TEST_F(verifying, the_schedule_waits_a_day_after_an_abort_and_stopping_the_vm_ends_a_verification) {
