@@ -50,8 +50,11 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
              (why.names().empty() ? "" : "; its previous name was " + quote(why.names(0)));
     case reason::BACK_WITHOUT:
       return without_text(why);
-    case reason::BACK_WITHOUT_DISK:
-      return "restored without disk " + quote(name_of(why, 0));
+    case reason::BACK_WITHOUT_DISK: {
+      std::string out = "restored without disk " + quote(name_of(why, 0));
+      for (int i = 1; i < why.names_size(); ++i) out += ", disk " + quote(why.names(i));
+      return out;
+    }
     case reason::BACK_UNSEEN:
       return "its disk was on " + node_names(why.n(), v.names) +
              " but has not been found there; the VM cannot start without it";

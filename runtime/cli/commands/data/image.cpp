@@ -187,6 +187,7 @@ json image_json(const pb::Image& image) {
           {"memory", memory_json(image)},
           {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
           {"snapshot_of", image.source().vm()},
+          {"vm_deleted", image.source().vm_deleted()},
           {"frozen", image.source().frozen()},
           {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}};
 }

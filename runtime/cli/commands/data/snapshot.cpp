@@ -7,6 +7,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/image.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/warm.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -31,6 +32,9 @@ constexpr std::array snapshot_create_flags{
     tenant, time_limit};
 constexpr std::array snapshot_restore_flags{
     flag_spec{.name = "--cold", .help = "boot normally, even if the snapshot has saved memory"},
+    flag_spec{
+        .name = "--force",
+        .help = "restore even if the snapshot is of an earlier VM or disk with the same name"},
     tenant};
 constexpr std::uint32_t memory_level = 2;
 constexpr std::array snapshot_list_flags{limit, after, stale};
@@ -159,6 +163,7 @@ result restore(const invocation& i, const request_context& c) {
   restored.set_vm(wanted->vm);
   restored.set_image(wanted->name);
   restored.set_cold(i.has("--cold"));
+  restored.set_force(i.has("--force"));
   return propose(frame_kind::command, command, c);
 }
 
@@ -199,7 +204,8 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
   for (const auto& one : snapshots) {
     std::vector<std::string> cells{
         one.name(),
-        shown_name(one.source().tenant(), one.source().vm()),
+        shown_name(one.source().tenant(), one.source().vm()) +
+            (one.source().vm_deleted() ? " (deleted)" : ""),
         format_utc(one.created_ms()),
         format_size(one.files(0).disk_bytes()),
         dash_if(one.has_memory(), one.source().frozen() ? "yes" : "no"),
@@ -210,6 +216,17 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
     table.add(std::move(cells));
   }
   return table.str() + truncation_note(images.truncated(), images.next());
+}
+
+std::string rolled_back_text(const command_result& r, const invocation& inv,
+                             std::size_t /*columns*/) {
+  const auto& vm = r.answer->vm();
+  std::string out = vm_line(vm, inv.names());
+  for (const auto& event : vm.events())
+    if (event.index() == r.index.value() && event.why().code() == pb::Why::BACK_WITHOUT_DISK)
+      out += printable(event.text()) +
+             ": only attached disks are rolled back; see `help disk attach`\n";
+  return out;
 }
 
 }  // namespace
@@ -228,20 +245,23 @@ const resource& snapshot_resource() {
                    {"snapshot", "delete", name_arg, snapshot_flags,
                     "delete a snapshot that no VM uses", "snapshot delete web@before-update",
                     action::request, delete_snapshot}},
-      .views = {{pb::Answer::kImagesFieldNumber,
-                 [](const command_result& r, const invocation& inv, std::size_t) {
-                   const auto& images = r.answer->images();
-                   const bool is_new = inv.spec->verb == "create" && images.items_size() == 1;
-                   return snapshots_text(images, inv.names()) +
-                          (is_new ? memory_snapshot_warning(images.items(0)) : "");
-                 },
-                 [](const command_result& r, const invocation* inv) {
-                   const auto snapshots = snapshots_in(r.answer->images());
-                   if (inv != nullptr && inv->spec->verb == "create" && snapshots.size() == 1)
-                     return image_json(snapshots[0]);
-                   return page_json("snapshots", snapshots, image_json,
-                                    r.answer->images().truncated(), r.answer->images().next());
-                 }}}};
+      .views = {
+          {pb::Answer::kImagesFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t) {
+             const auto& images = r.answer->images();
+             const bool is_new = inv.spec->verb == "create" && images.items_size() == 1;
+             return snapshots_text(images, inv.names()) +
+                    (is_new ? memory_snapshot_warning(images.items(0)) : "");
+           },
+           [](const command_result& r, const invocation* inv) {
+             const auto snapshots = snapshots_in(r.answer->images());
+             if (inv != nullptr && inv->spec->verb == "create" && snapshots.size() == 1)
+               return image_json(snapshots[0]);
+             return page_json("snapshots", snapshots, image_json, r.answer->images().truncated(),
+                              r.answer->images().next());
+           }},
+          {pb::Answer::kVmFieldNumber, rolled_back_text,
+           [](const command_result& r, const invocation*) { return vm_json(r.answer->vm()); }}}};
   return all;
 }
 

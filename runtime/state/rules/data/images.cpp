@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <set>
 #include <string>
 #include <string_view>
@@ -17,10 +18,13 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/cluster/quotas.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -46,12 +50,6 @@ const pb::Image* find_visible_image(const machine::tables& t, std::string_view n
                                     const permissions& caller) {
   const auto* image = images(t).find(name);
   return image != nullptr && sees(caller, *image) ? image : nullptr;
-}
-
-std::string disk_of_clone(const command_context& w, const pb::ImageFile& file,
-                          std::string_view vm) {
-  if (w.level() >= derived_names_level) return derived_name(file.disk(), vm);
-  return file.disk() + "-" + std::string{vm};
 }
 
 std::string disk_name(const command_context& w, const pb::Image& image, const pb::ImageFile& file,
@@ -115,8 +113,14 @@ std::set<vm_id> vms_using_image(const fleet& all, const pb::Image& image) {
   return out;
 }
 
+pb::Image with_source_status(const vm_tree& vms, pb::Image image) {
+  if (const vm_id source{image.source().vm_id()}; source && vms.find(source) == nullptr)
+    image.mutable_source()->set_vm_deleted(true);
+  return image;
+}
+
 pb::Image shown(const machine::tables& t, const pb::Image& image, const permissions& caller) {
-  pb::Image out = image;
+  pb::Image out = with_source_status(t.vms_and_nodes.vms(), image);
   for (const auto id : vms_using_image(t.vms_and_nodes, image))
     if (const auto vm = t.vms_and_nodes.vm(id);
         vm && caller.sees(vm->spec().tenant()) && out.used_by_size() < users_shown_max)
@@ -133,7 +137,8 @@ class image_commands : command_context {
   void remove(const std::string& name, pb::Answer& answer);
   void restore(const pb::SnapshotRestore& request, pb::Answer& answer);
   [[nodiscard]] bool is_needed(const pb::Image& image) const {
-    return !waiting_for(vms_and_nodes, image).empty() || !detached_disk_waiting_for(image).empty();
+    return !waiting_for(vms_and_nodes, image).empty() ||
+           !detached_disk_waiting_for(image).empty() || is_needed_by_trash(*this, image);
   }
 
  private:
@@ -217,7 +222,10 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
     return refuse(answer, errc::quota_exceeded,
                   "there are " + std::to_string(images_max) +
                       worded(" images, the maximum", " images, the most"));
-  if (!tables.has_capacity(image.ByteSizeLong(), answer)) return;
+  if (!tables.has_capacity(image.ByteSizeLong(), answer) ||
+      !check_image_quota(*this, image, answer))
+    return;
+  record_lineage(*this, image);
   image.set_created_ms(time_ms);
   image.set_created_index(applied.value());
   if (level() >= boot_own_image_level && image.has_source())
@@ -269,14 +277,13 @@ void image_commands::files(const pb::ImageFiles& report, pb::Answer& answer) {
 /// Returns true if the temporary image of a restore can be deleted: its disks have been written to,
 /// or no VM was created from it in time.
 bool image_commands::is_obsolete_temporary(const pb::Image& image) const {
-  if (!image.passing() || !waiting_for(vms_and_nodes, image).empty() ||
-      !detached_disk_waiting_for(image).empty())
-    return false;
+  if (!image.passing() || is_needed(image)) return false;
   // Ignore VMs that an earlier restore of the same backup created.
   const auto is_newer = [&](vm_id id) {
     return vms_and_nodes.vm(id)->created_index() > image.created_index();
   };
-  return time_ms - image.created_ms() > abandoned_after_ms ||
+  const auto age_ms = time_ms - image.created_ms();
+  return (level() >= clock_steps_level ? std::abs(age_ms) : age_ms) > abandoned_after_ms ||
          std::ranges::all_of(image.files(), [&](const pb::ImageFile& f) {
            return std::ranges::any_of(vms_and_nodes.by<image_index>().written_from_base(f.hash()),
                                       is_newer);
@@ -357,18 +364,6 @@ std::string image_commands::detached_disk_waiting_for(const pb::Image& image) co
 
 // ---------------------------------------------------------------- restore
 
-/// Returns the snapshot's file for a disk of the source VM or of a clone, or null. The first file
-/// is for the VM's own disk.
-const pb::ImageFile* file_for(const command_context& w, const pb::Image& image, const pb::Vm& vm,
-                              const pb::Disk& disk) {
-  if (disk.name().empty()) return &image.files(0);
-  const auto& files = image.files();
-  const auto it = std::ranges::find_if(files, [&](const pb::ImageFile& f) {
-    return f.disk() == disk.name() || disk_of_clone(w, f, vm.spec().name()) == disk.name();
-  });
-  return it == files.end() ? nullptr : &*it;
-}
-
 bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
                                  pb::Answer& answer) const {
   const std::string vm_text = "VM " + quote(vm.spec().name());
@@ -432,7 +427,8 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
   if (image == nullptr) return refuse_unknown_image(request.image(), answer);
-  if (!may_restore(*vm, *image, answer) || !check_firmware_for_restore(*this, *vm, *image, answer))
+  if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
+      !may_restore(*vm, *image, answer) || !check_firmware_for_restore(*this, *vm, *image, answer))
     return;
   pb::Vm next = *vm;
   next.clear_keys_index();  // the UEFI variables come from the snapshot
@@ -457,6 +453,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   next.set_generation(vm->generation() + 1);
   emit_event(next, now(),
              make_reason(reason::GOES_BACK, {image->has_source() ? 1U : 0U}, {image->name()}));
+  report_omitted_disks(*this, next, *image);
   if (!plan_warm_start(*this, next, *image, start_mode{request.cold()}, answer)) return;
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
@@ -554,6 +551,7 @@ void set_base_image(const command_context& w, pb::Vm& vm, const pb::Image& image
     disk.set_name(is_firmware(file) ? file.disk() : disk_name(w, image, file, vm.spec()));
     disk.set_bytes(is_firmware(file) ? firmware_disk_bytes : file.disk_bytes());
     disk.set_id(derive_disk_id(w.applied, w.time_ms, disk.name()));
+    if (w.level() >= snapshot_identity_level) disk.set_lineage(file.lineage());
     set_base_image(disk, file);
   }
 }
@@ -569,6 +567,10 @@ void set_base_image(pb::Disk& disk, const pb::ImageFile& file) {
 
 void replace_missing_bases(const command_context& w, pb::Vm& vm) {
   const auto* own = images(w.tables).find(vm.spec().image());
+  // An image that is newer than the VM only has the name of the VM's image.
+  if (own != nullptr && w.level() >= snapshot_identity_level &&
+      own->created_index() > vm.created_index())
+    own = nullptr;
   for (auto& disk : *vm.mutable_disks()) {
     if (disk.base().empty() || !disk.format().empty()) continue;
     bool base_exists = false;
@@ -620,20 +622,22 @@ const rule_set& image_rules() {
                     run<&c::backup_tested, apply_test_report>},
                    {c::kSnapshotRestoreFieldNumber, 1, proposer::client, size_check::not_needed,
                     needs::tenant_operator, run<&c::snapshot_restore, &image_commands::restore>}},
-      .queries = {
-          {.field = q::kImageShowFieldNumber,
-           .needs = needs::any_role,
-           .answer = reply_filtered<&q::image_show, show_image>},
-          {.field = q::kImageListFieldNumber,
-           .needs = needs::any_role,
-           .list = [](const machine::tables& t, const q& query,
-                      const list_options& options) -> std::unique_ptr<listing> {
-             return std::make_unique<named_listing<image_table, pb::ImageItems>>(
-                 pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
-                 query.image_list().after(), [caller = options.caller_permissions](const auto& i) {
-                   return sees(caller, *i.message) ? i.message->SerializeAsString() : std::string{};
-                 });
-           }}}};
+      .queries = {{.field = q::kImageShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_filtered<&q::image_show, show_image>},
+                  {.field = q::kImageListFieldNumber,
+                   .needs = needs::any_role,
+                   .list = [](const machine::tables& t, const q& query,
+                              const list_options& options) -> std::unique_ptr<listing> {
+                     return std::make_unique<named_listing<image_table, pb::ImageItems>>(
+                         pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
+                         query.image_list().after(),
+                         [vms = t.vms_and_nodes.vms(),
+                          caller = options.caller_permissions](const auto& i) {
+                           if (!sees(caller, *i.message)) return std::string{};
+                           return with_source_status(vms, *i.message).SerializeAsString();
+                         });
+                   }}}};
   return all;
 }
 

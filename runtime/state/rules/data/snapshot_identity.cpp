@@ -1,0 +1,107 @@
+// See snapshot_identity.hpp.
+#include "runtime/state/rules/data/snapshot_identity.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Returns true if the snapshot was taken from another VM that had this VM's name. A VM that was
+/// created from the snapshot continues that VM, and does not count.
+bool is_of_namesake(const pb::Image& image, const pb::Vm& vm) {
+  const auto& source = image.source();
+  const bool is_clone =
+      vm.spec().image() == image.name() && image.created_index() < vm.created_index();
+  return source.vm_id() != 0 && source.vm_id() != vm.id() && source.vm() == vm.spec().name() &&
+         tenant_or_default(source.tenant()) == vm.spec().tenant() && !is_clone;
+}
+
+}  // namespace
+
+std::string disk_of_clone(const command_context& w, const pb::ImageFile& file,
+                          std::string_view vm) {
+  if (w.level() >= derived_names_level) return derived_name(file.disk(), vm);
+  return file.disk() + "-" + std::string{vm};
+}
+
+const pb::ImageFile* file_for(const command_context& w, const pb::Image& image, const pb::Vm& vm,
+                              const pb::Disk& disk) {
+  if (disk.name().empty()) return &image.files(0);
+  const auto& files = image.files();
+  const auto it = std::ranges::find_if(files, [&](const pb::ImageFile& f) {
+    return f.disk() == disk.name() || disk_of_clone(w, f, vm.spec().name()) == disk.name();
+  });
+  return it == files.end() ? nullptr : &*it;
+}
+
+void record_lineage(const command_context& w, pb::Image& image) {
+  const auto source = w.vms_and_nodes.vm(vm_id{image.source().vm_id()});
+  if (w.level() < snapshot_identity_level || !source) return;
+  pb::Vm vm = *source;
+  bool has_new_lineage = false;
+  for (auto& file : *image.mutable_files())
+    for (auto& disk : *vm.mutable_disks()) {
+      if (file.disk().empty() || disk.name() != file.disk() || is_firmware(disk)) continue;
+      if (disk.lineage() == 0) {
+        disk.set_lineage(w.applied.value());
+        has_new_lineage = true;
+      }
+      file.set_lineage(disk.lineage());
+    }
+  if (has_new_lineage) w.vms_and_nodes.put_vm(std::move(vm));
+}
+
+bool check_snapshot_identity(const command_context& w, const pb::SnapshotRestore& request,
+                             const pb::Vm& vm, const pb::Image& image, pb::Answer& answer) {
+  if (w.level() < snapshot_identity_level || request.force()) return true;
+  const auto reject = [&](std::string why, std::string hint) {
+    refuse(answer, errc::conflict, std::move(why), std::move(hint));
+    return false;
+  };
+  const auto& name = vm.spec().name();
+  const auto own = snapshot_name{vm.spec().tenant(), name, image.name()}.text();
+  if (image.source().vm_id() != vm.id() && std::get<image_table>(w.tables.all).find(own) != nullptr)
+    return reject(quote(image.name()) + " was not taken from VM " + quote(name) +
+                      ", which has its own snapshot with that name",
+                  "`snapshot restore " + own + "` restores the VM's own; --force uses the other");
+  if (is_of_namesake(image, vm)) {
+    const auto renamed = w.vms_and_nodes.vm(vm_id{image.source().vm_id()});
+    return reject(
+        "snapshot " + quote(image.name()) + " was taken from an earlier VM called " + quote(name),
+        (renamed ? "`snapshot restore " + renamed->spec().name() + " " + image.name() +
+                       "` rolls back that VM"
+                 : "`vm create " + name + "-old --image " + image.name() +
+                       "` creates a VM from the snapshot") +
+            "; --force replaces the disks of the current VM");
+  }
+  for (const auto& disk : vm.disks())
+    if (const auto* file = file_for(w, image, vm, disk);
+        file != nullptr && file->lineage() != 0 && file->lineage() != disk.lineage())
+      return reject("snapshot " + quote(image.name()) + " contains an earlier disk called " +
+                        quote(disk.name()) + ", not the one that VM " + quote(name) + " has",
+                    "`disk detach " + disk.name() +
+                        "` first keeps the current disk; --force replaces its content");
+  return true;
+}
+
+void report_omitted_disks(const command_context& w, pb::Vm& vm, const pb::Image& image) {
+  if (w.level() < snapshot_identity_level) return;
+  auto omitted = make_reason(reason::BACK_WITHOUT_DISK);
+  for (const auto& file : image.files()) {
+    const auto uses_file = [&](const pb::Disk& disk) {
+      return file_for(w, image, vm, disk) == &file;
+    };
+    if (!is_firmware(file) && std::ranges::none_of(vm.disks(), uses_file))
+      omitted.add_names(file.disk());
+  }
+  if (!omitted.names().empty()) emit_event(vm, w.now(), std::move(omitted));
+}
+
+}  // namespace blixard::state

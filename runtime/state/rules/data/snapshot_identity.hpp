@@ -1,0 +1,42 @@
+// Matches a snapshot with the VM and disks that a rollback would overwrite.
+//
+// Names are reused: a VM or a disk can be deleted, and an unrelated one can get its name. A VM is
+// therefore recognised by its id. A disk's id changes with each rollback, so an attached disk is
+// recognised by its lineage (pb::Disk.lineage). Snapshots from before snapshot_identity_level have
+// no lineage, and their disks match by name alone.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+/// From this feature level on, nothing is taken from an image that only has the expected name.
+inline constexpr std::uint32_t snapshot_identity_level = 3;
+
+/// Returns the name of the attached disk that the clone `vm` creates from `file`.
+[[nodiscard]] std::string disk_of_clone(const command_context& w, const pb::ImageFile& file,
+                                        std::string_view vm);
+
+/// Returns the snapshot's file for a disk of the source VM or of a clone, or null. The first file
+/// is for the VM's own disk.
+[[nodiscard]] const pb::ImageFile* file_for(const command_context& w, const pb::Image& image,
+                                            const pb::Vm& vm, const pb::Disk& disk);
+
+/// Records in a new snapshot, and in its VM, which attached disks the files were taken from.
+void record_lineage(const command_context& w, pb::Image& image);
+
+/// Returns false and sets the error in `answer` if the rollback matches the snapshot, the VM or one
+/// of its disks only by name. `request.force` skips the check.
+[[nodiscard]] bool check_snapshot_identity(const command_context& w,
+                                           const pb::SnapshotRestore& request, const pb::Vm& vm,
+                                           const pb::Image& image, pb::Answer& answer);
+
+/// Adds an event to `vm` that names the snapshot's disks that the VM does not have, if any.
+void report_omitted_disks(const command_context& w, pb::Vm& vm, const pb::Image& image);
+
+}  // namespace blixard::state
