@@ -7,7 +7,8 @@
 //
 // Manual backups never displace scheduled ones: the rules are applied once to the scheduled backups
 // alone, and once to all backups. At most twice as many are kept as a result, and manual backups
-// still expire eventually.
+// still expire eventually. A manual backup often precedes a risky change, so the rules for periods
+// do not replace it by a later one on the same day or the next.
 #pragma once
 
 #include <algorithm>
@@ -23,6 +24,11 @@
 #include "messages/schema/policies.pb.h"
 
 namespace blixard {
+
+/// The number of recent manual backups that are kept in addition to the rules for periods.
+inline constexpr std::size_t recent_manual_max = 10;
+/// The maximum length of pb::ExpiredBackups.taken_ms.
+inline constexpr int expired_listed_max = 10;
 
 struct dated {
   std::uint32_t date = 0;  // YYYYMMDD
@@ -95,6 +101,33 @@ class retention_filter {
     if (!all_filter.keeps(date) && !is_kept_as_scheduled) out.push_back(i);
   }
   std::ranges::sort(out);
+  return out;
+}
+
+/// Like to_forget(), for backups that are listed in the order in which they were taken. The rule
+/// `last` follows that order and ignores dates, and recent manual backups are kept.
+[[nodiscard]] inline std::vector<std::size_t> to_expire(std::span<const dated> good,
+                                                        const pb::KeepRules& rules,
+                                                        std::uint32_t today) {
+  pb::KeepRules periods = rules;
+  periods.clear_last();
+  const bool has_periods = !retention_filter{periods}.is_used_up();
+  auto out = to_forget(good, periods, today);
+  if (!has_periods && rules.last() != 0) {
+    out.resize(good.size());
+    std::iota(out.begin(), out.end(), std::size_t{0});
+  }
+  const auto yesterday = std::chrono::sys_days{day_of(today)} - std::chrono::days{1};
+  std::vector<bool> stays(good.size());
+  std::size_t scheduled = 0;
+  std::size_t recent = 0;
+  for (std::size_t i = good.size(); i-- > 0;) {
+    const bool is_recent = has_periods && std::chrono::sys_days{day_of(good[i].date)} >= yesterday;
+    stays[i] =
+        good[i].is_asked ? is_recent && recent++ < recent_manual_max : scheduled++ < rules.last();
+    if (good.size() - i <= rules.last()) stays[i] = true;
+  }
+  std::erase_if(out, [&](std::size_t i) { return stays[i]; });
   return out;
 }
 

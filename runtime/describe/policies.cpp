@@ -47,7 +47,9 @@ std::string late_text(const char* what, const reason& why) {
 std::string deleted_text(const reason& why) {
   const auto taken = format_utc(static_cast<std::int64_t>(number_of(why, 0)));
   const auto count = number_of(why, 1);
-  const auto from = " deleted from " + name_of(why, 0);
+  const auto from = why.names_size() > 1
+                        ? " deleted by the retention rules of policy " + name_of(why, 1)
+                        : " deleted from " + name_of(why, 0);
   return count <= 1 ? "its backup from " + taken + " was" + from
                     : std::to_string(count) + " of its backups were" + from +
                           ", the newest of them from " + taken;

@@ -68,6 +68,11 @@ occurrence last_at_or_before(const schedule& when, std::int64_t unix_ms) {
   return search(when, unix_ms, -1);
 }
 
+std::uint32_t minutes_postponed(const schedule& when, std::int64_t at_ms) {
+  const auto at = local_time(find_zone(when.zone), at_ms) - minutes{when.minute};
+  return static_cast<std::uint32_t>(date::floor<minutes>(at - date::floor<date::days>(at)).count());
+}
+
 std::uint32_t date_at(std::string_view zone, std::int64_t unix_ms) {
   const auto at = local_time(find_zone(zone), std::clamp<std::int64_t>(unix_ms, 0, latest_ms));
   return date_of(date::floor<date::days>(at));

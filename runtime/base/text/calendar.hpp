@@ -30,6 +30,9 @@ struct occurrence {
 [[nodiscard]] occurrence next_after(const schedule& when, std::int64_t unix_ms);
 /// Returns the last occurrence at or before `unix_ms`.
 [[nodiscard]] occurrence last_at_or_before(const schedule& when, std::int64_t unix_ms);
+/// Returns by how many minutes the occurrence at `at_ms` is later than its local time. That is 0
+/// unless daylight saving time skipped the local time.
+[[nodiscard]] std::uint32_t minutes_postponed(const schedule& when, std::int64_t at_ms);
 [[nodiscard]] std::uint32_t date_at(std::string_view zone, std::int64_t unix_ms);
 /// Formats an instant as local time in `zone`: "Mon 2026-12-28 02:00".
 [[nodiscard]] std::string local_text(std::string_view zone, std::int64_t unix_ms);

@@ -15,13 +15,27 @@ namespace {
 
 constexpr std::uint32_t skipped_max = 1000;  // limit for counting skipped dates
 
+calendar::schedule schedule_of(const pb::Policy& policy) {
+  return {policy.minute(), policy.weekdays(), policy.zone()};
+}
+
+/// Returns true if the policy's next time was computed while the clock was ahead, so that it skips
+/// a date that has not been due yet.
+bool skips_a_date(const pb::Policy& policy, std::int64_t unix_ms) {
+  if (unix_ms >= policy.turn_ms()) return false;
+  const auto next = calendar::next_after(schedule_of(policy), unix_ms);
+  return next.at_ms < policy.next_ms() && next.date > policy.date();
+}
+
 /// Returns the update that the current time requires for a policy, or nothing if the state is up to
 /// date.
 std::optional<pb::PolicyDue> schedule_update(const pb::Policy& policy, std::int64_t unix_ms) {
   const bool rewinds = policy.turn_ms() - unix_ms > policy_controller::wrong_clock_ms;
   const bool is_due = policy.next_ms() != 0 && policy.next_ms() <= unix_ms;
-  if (policy.paused() || (policy.next_ms() != 0 && !is_due && !rewinds)) return std::nullopt;
-  const calendar::schedule when{policy.minute(), policy.weekdays(), policy.zone()};
+  if (policy.paused() ||
+      (policy.next_ms() != 0 && !is_due && !rewinds && !skips_a_date(policy, unix_ms)))
+    return std::nullopt;
+  const auto when = schedule_of(policy);
   pb::PolicyDue due;
   due.set_name(policy.name());
   due.set_turn(policy.turn());
@@ -41,10 +55,12 @@ std::optional<pb::PolicyDue> schedule_update(const pb::Policy& policy, std::int6
 }
 
 /// Proposes sweep steps and schedule updates. Missed starts and stops run one after another, oldest
-/// first, so that the latest one wins.
+/// first, so that the latest one wins. Times that daylight saving skips are all due at the same
+/// instant, and keep the order of their local times.
 void advance_schedules(const state::machine::tables& t, std::int64_t unix_ms,
                        std::vector<pb::Command>& out) {
   std::optional<pb::PolicyDue> first_switch;
+  std::pair<std::int64_t, std::int64_t> first_order;
   bool is_switching = false;
   std::get<state::policy_table>(t.all).items().for_each([&](const state::policy_table::item& i) {
     const pb::Policy& policy = *i.message;
@@ -56,10 +72,15 @@ void advance_schedules(const state::machine::tables& t, std::int64_t unix_ms,
     }
     auto due = schedule_update(policy, unix_ms);
     if (!due) return;
-    if (!state::is_power_policy(policy) || due->date() == 0)
+    if (!state::is_power_policy(policy) || due->date() == 0) {
       *out.emplace_back().mutable_policy_due() = std::move(*due);
-    else if (!first_switch || due->due_ms() < first_switch->due_ms())
-      first_switch = std::move(due);
+      return;
+    }
+    const std::int64_t postponed = calendar::minutes_postponed(schedule_of(policy), due->due_ms());
+    const std::pair<std::int64_t, std::int64_t> order{due->due_ms(), -postponed};
+    if (first_switch && first_order <= order) return;
+    first_switch = std::move(due);
+    first_order = order;
   });
   if (first_switch && !is_switching) *out.emplace_back().mutable_policy_due() = *first_switch;
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <set>
+#include <sstream>
 #include <string>
 #include <utility>
 
@@ -168,20 +169,62 @@ std::string test_text(const pb::Cover& c) {
 /// Warns about a selection that matches too few VMs. A misspelt name or label is not an error,
 /// because the VM may be created later.
 std::string unmatched_warning(const P& p) {
+  const auto none = p.name() + " matches no VMs: check the policy's labels, VM names and tenant";
+  const char* const rule = has_retention(p.action()) ? "; only QEMU VMs with a disk count\n" : "\n";
+  if (p.selects_none()) return none + rule;
+  std::string names;
+  for (const auto& name : p.unmatched_vms()) append(names, ", ", name);
+  if (!names.empty()) return p.name() + " names VMs that it does not match: " + names + rule;
+  // The node does not search a large cluster, but the counts are complete after the sweep.
   if (!has_retention(p.action()) || p.has_sweep()) return {};
   const auto& n = p.counts();
   const auto matched = n.never() + n.good() + n.failing() + n.late();
   const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
-  if (matched == 0)
-    return p.name() + " matches no VMs: check the policy's labels, VM names and tenant\n";
+  if (matched == 0) return none + "\n";
   if (matched >= named) return {};
   return p.name() + " matches only " + std::to_string(matched) + " of the " +
          std::to_string(named) + " VMs that it names\n";
 }
 
+/// Warns about the --keep rules that select only what a finer rule keeps. The current period
+/// counts, so 1y is just the newest backup.
+std::string idle_rules_warning(const P& p) {
+  const auto& k = p.keep();
+  const bool has_several =
+      (k.last() != 0) + (k.days() != 0) + (k.weeks() != 0) + (k.months() != 0) + (k.years() != 0) >
+      1;
+  const auto is_within = [](std::uint64_t count, std::uint64_t length, std::uint64_t finer) {
+    return (count - 1) * length < finer;
+  };
+  std::string out;
+  const auto check = [&](std::uint32_t count, const char* unit, std::uint64_t days,
+                         std::uint64_t months) {
+    if (count != 0 && has_several &&
+        (count == 1 || is_within(count, days, k.days()) ||
+         (months != 0 && is_within(count, months, k.months()))))
+      out += p.name() + ": " + std::to_string(count) + unit +
+             " keeps nothing beyond the other rules, because the current period counts as one\n";
+  };
+  check(k.weeks(), "w", 7, 0);
+  check(k.months(), "m", 31, 0);
+  check(k.years(), "y", 366, 12);
+  return out;
+}
+
+/// Returns one line for each setting that has no effect.
+std::string idle_settings_warning(const P& p) {
+  std::string out = unmatched_warning(p) + idle_rules_warning(p);
+  if (!p.expect().empty() && !p.tests())
+    out += p.name() + ": --expect has no effect with --test off\n";
+  if (!p.clashes_with().empty())
+    out +=
+        p.name() + " and " + p.clashes_with() + " start and stop the same VMs at the same time\n";
+  return out;
+}
+
 /// Returns one line for each problem that needs the user's attention.
 std::string warnings_of(const P& p) {
-  std::string out = unmatched_warning(p);
+  std::string out = idle_settings_warning(p);
   if (p.lacks_secrets())
     out += p.name() + " is missing its secrets: run `policy set " + p.name() + " --secrets FILE`\n";
   if (p.zone_unknown())
@@ -250,11 +293,12 @@ std::string changed_text(const P& p, const invocation& inv) {
   if (inv.spec->verb == "run")
     return p.name() + " has started: " +
            (has_retention(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
-           " shows the progress\n";
+           " shows the progress\n" + unmatched_warning(p);
   std::string out = p.name() + ": " + policy_action_name(p.action()) + " of " + selection_text(p) +
                     ", " + (p.weekdays() == 0 ? "daily " : "") + when_text(p);
   if (has_retention(p.action())) out += ", keeps " + keep_text(p.keep());
   out += p.paused() ? "; paused\n" : "\n";
+  out += idle_settings_warning(p);
   if (inv.spec->verb == "create" && p.action() == P::BACKUP)
     out +=
         "The backups cannot be read without the passphrase: keep a copy outside the "
@@ -296,6 +340,13 @@ json vm_statuses_json(const google::protobuf::RepeatedPtrField<pb::Cover>& cover
   return out;
 }
 
+json warnings_json(const std::string& text) {
+  json out = json::array();
+  std::istringstream in{text};
+  for (std::string line; std::getline(in, line);) out.push_back(line);
+  return out;
+}
+
 json policy_json(const P& p) {
   const auto& n = p.counts();
   return {{"name", p.name()},
@@ -314,6 +365,7 @@ json policy_json(const P& p) {
           {"expect", p.expect()},
           {"paused", p.paused()},
           {"lacks_secrets", p.lacks_secrets()},
+          {"warnings", warnings_json(idle_settings_warning(p))},
           {"last_ms", p.due_ms()},
           {"next_ms", p.next_ms()},
           {"counts",

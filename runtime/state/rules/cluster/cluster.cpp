@@ -13,6 +13,7 @@
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/data/verify.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -88,6 +89,8 @@ void raise_level(const command_context& w, const pb::ClusterLevel& wanted, pb::A
              describe::make_reason(describe::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
   if (now < return_vms_level && wanted.level() >= return_vms_level)
     assign_all_placement_indexes(all);
+  if (now < retention_records_level && wanted.level() >= retention_records_level)
+    record_policies_in_snapshots(w);
 }
 
 /// Returns the settings with their defaults filled in.

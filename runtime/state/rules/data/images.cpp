@@ -11,7 +11,6 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/uuid.hpp"
-#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"

@@ -87,7 +87,8 @@ void authorize_named_policy(const machine::tables& t, const std::string& name,
 void authorize_policy_set(const machine::tables& t, const pb::Command& c, permission_check& j) {
   const auto& change = c.policy_set();
   authorize_named_policy(t, change.policy().name(), "`policy set`", j);
-  if (policy_change_sets(change, P::kUrlFieldNumber) || !change.secrets().empty())
+  if (policy_change_sets(change, P::kUrlFieldNumber) || !change.secrets().empty() ||
+      (t.level() >= policy_checks_level && change.emptied()))
     require_target_role(j);
   if (policy_change_sets(change, P::kWithStateFieldNumber))
     j.require(pb::ROLE_ADMIN, everywhere, "--cluster-state");
@@ -164,9 +165,27 @@ std::string policy_error(const P& policy) {
   return problem.empty() ? policy_action_error(policy) : problem;
 }
 
+void answer_and_store(const command_context& w, P policy, pb::Answer& answer) {
+  *answer.mutable_policies()->add_items() =
+      w.level() >= policy_checks_level ? with_warnings(w.tables, policy) : policy;
+  policy_rows(w).put(std::move(policy));
+}
+
+/// Makes every policy of the target forget its backups, as if it had been given another target.
+void forget_backups_on(const command_context& w, const std::string& url) {
+  policy_rows(w).frozen().items.for_each([&](const policy_table::item& i) {
+    if (url.empty() || i.message->url() != url) return;
+    P policy = *i.message;
+    policy.set_url_index(w.applied.value());
+    begin_sweep(policy);
+    policy_rows(w).put(std::move(policy));
+  });
+}
+
 /// Validates and stores the policy, along with the target's secrets if the command has any.
-void store_policy(const command_context& w, P policy, const std::string& secrets,
+void store_policy(const command_context& w, P policy, const pb::PolicySet& request,
                   pb::Answer& answer) {
+  const auto& secrets = request.secrets();
   if (auto problem = policy_error(policy); !problem.empty())
     return refuse(answer, errc::invalid_argument, std::move(problem));
   if (secrets.size() > secrets_max_bytes || (!secrets.empty() && policy.url().empty()))
@@ -188,8 +207,9 @@ void store_policy(const command_context& w, P policy, const std::string& secrets
     target_rows(w).put(std::move(target));
   }
   begin_sweep(policy);
-  *answer.mutable_policies()->add_items() = policy;
-  policy_rows(w).put(std::move(policy));
+  const auto url = policy.url();
+  answer_and_store(w, std::move(policy), answer);
+  if (w.level() >= policy_checks_level && request.emptied()) forget_backups_on(w, url);
 }
 
 /// Copies the settable fields that are listed in `fields` from `given` to `policy`.
@@ -238,7 +258,7 @@ void create_policy(const command_context& w, const pb::PolicySet& request, pb::A
   policy.set_created_ms(w.time_ms);
   policy.set_turn(w.applied.value());
   policy.set_url_index(w.applied.value());
-  store_policy(w, std::move(policy), request.secrets(), answer);
+  store_policy(w, std::move(policy), request, answer);
 }
 
 void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answer& answer) {
@@ -256,7 +276,7 @@ void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answe
     policy.clear_next_ms();
     policy.set_turn(w.applied.value());
   }
-  store_policy(w, std::move(policy), change.secrets(), answer);
+  store_policy(w, std::move(policy), change, answer);
 }
 
 /// The policy's backups and snapshots are kept, and so are the secrets needed to read them.
@@ -315,7 +335,7 @@ void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answ
                                 : "policy " + quote(request.name()) + " does not back up ") +
             label,
         "see `policy list`; `backup create VM FILE` writes a backup into a file");
-  if (has_no_disk_data(*vm))
+  if (has_no_disk_data(*vm, w.level()))
     return refuse(answer, errc::invalid_state, label + " has not used its disk yet");
   for (const auto* policy : found)
     if (lacks_secrets(w, *policy)) return refuse_without_secrets(answer, *policy);
@@ -337,8 +357,7 @@ void run_policy(const command_context& w, const pb::PolicyRun& request, pb::Answ
   auto& sweep = begin_sweep(policy);
   sweep.set_asked(w.applied.value());
   sweep.set_asked_by(name_of(w.tables.who));
-  *answer.mutable_policies()->add_items() = policy;
-  policy_rows(w).put(std::move(policy));
+  answer_and_store(w, std::move(policy), answer);
 }
 
 void forget_target(const command_context& w, const std::string& url, pb::Answer& answer) {

@@ -34,6 +34,15 @@ namespace blixard::state {
 /// From this feature level on, a cluster can have policies.
 inline constexpr std::uint32_t policies_level = 2;
 
+/// From this feature level on, a disk that has yet to be created from its image counts as data.
+inline constexpr std::uint32_t unstarted_backups_level = 3;
+/// From this feature level on, a snapshot records its policy, so it expires even if its coverage
+/// row was removed in between. Runs also record the backups that they delete.
+inline constexpr std::uint32_t retention_records_level = 3;
+/// From this feature level on, the commands for policies report settings that have no effect, and
+/// accept a target that has lost its backups.
+inline constexpr std::uint32_t policy_checks_level = 3;
+
 inline constexpr std::size_t policies_max = 100;
 /// Limits for callers who are not admins of all tenants: the policies per tenant, and the number of
 /// policies that stay reserved. Only such admins can create backup policies, so the others must not
@@ -44,6 +53,8 @@ inline constexpr std::size_t targets_max = 100;
 inline constexpr std::size_t runs_max = 256;  // concurrent runs in the whole cluster
 inline constexpr std::uint32_t runs_of_a_target_max = 4;
 inline constexpr std::size_t vms_of_a_sweep_max = 256;  // VMs per log entry
+/// The VMs that are searched for one that a policy selects, to warn if there is none.
+inline constexpr std::size_t selection_scan_max = 1024;
 
 // ---------------------------------------------------------------- for other resources' rules
 
@@ -53,9 +64,10 @@ void update_policies(const command_context& w);
 /// Removes all runs when a new cluster is recovered from this state, since no node is executing
 /// them. They are still owed.
 void end_all_runs(const command_context& w);
-/// Records the result of a restore test in the VM's coverage rows.
-void record_test_result(const command_context& w, std::string_view tenant, std::string_view vm,
-                        const pb::BackupTest& test);
+/// Records the result of the restore test `task` in the VM's coverage rows.
+void record_test_result(const command_context& w, const pb::Task& task, const pb::BackupTest& test);
+/// Moves pb::Cover.kept into the snapshots, when the level rises to retention_records_level.
+void record_policies_in_snapshots(const command_context& w);
 /// Fills in pb::Vm.policies.
 void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& vm);
 
@@ -100,8 +112,10 @@ struct next_run {
 [[nodiscard]] std::string_view tenant_of(const pb::Policy& policy) noexcept;
 [[nodiscard]] error no_such_policy(std::string_view name);
 [[nodiscard]] bool policy_selects(const pb::Policy& policy, const pb::Vm& vm);
-/// Returns true if no node has a replica of the VM's disks yet, so no guest has written to them.
-[[nodiscard]] bool has_no_disk_data(const pb::Vm& vm) noexcept;
+/// Returns true if the VM's disks are blank: no node has a replica yet, and none has an image.
+[[nodiscard]] bool has_no_disk_data(const pb::Vm& vm, std::uint32_t level) noexcept;
+/// Returns the policy with the response fields that tell why a part of it has no effect.
+[[nodiscard]] pb::Policy with_warnings(const machine::tables& t, pb::Policy policy);
 /// Returns the policy's coverage row for `vm`, or a new row that is not stored yet. A null `vm`
 /// selects the row for the cluster state.
 [[nodiscard]] pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy,

@@ -16,6 +16,41 @@ namespace {
 constexpr int listed_problems_max = 5;    // problem rows listed per policy
 constexpr std::uint32_t page_max = 1000;  // coverage rows
 
+/// Fills in which of the policy's names select no VM, and whether it selects any. Reports nothing
+/// if that would require a search through more than selection_scan_max VMs.
+void check_selection(const fleet& all, pb::Policy& policy) {
+  std::set<std::string> unmatched(policy.vms().begin(), policy.vms().end());
+  bool selects_any = false;
+  const auto visit = [&](const vm_ptr& vm) {
+    if (!vm || !policy_selects(policy, *vm)) return;
+    selects_any = true;
+    unmatched.erase(vm->spec().name());
+  };
+  if (!policy.vms().empty() && policy.tenant() != everywhere) {
+    for (const auto& name : policy.vms()) visit(all.vm(policy.tenant(), name));
+  } else {
+    if (all.vms().size() > selection_scan_max) return;
+    all.vms().for_each([&](const vm_item& i) { visit(i.vm); });
+  }
+  policy.set_selects_none(!selects_any);
+  for (const auto& name : unmatched) policy.add_unmatched_vms(name);
+}
+
+/// Returns true if one policy starts the VMs that the other stops, at the same time.
+bool do_clash(const pb::Policy& a, const pb::Policy& b) {
+  const auto same_selector = [](const auto& x, const auto& y) {
+    return x.SerializeAsString() == y.SerializeAsString();
+  };
+  const bool share_a_day =
+      a.weekdays() == 0 || b.weekdays() == 0 || (a.weekdays() & b.weekdays()) != 0;
+  const bool share_a_name = a.vms().empty() || b.vms().empty() ||
+                            std::ranges::find_first_of(a.vms(), b.vms()) != a.vms().end();
+  return is_power_policy(a) && is_power_policy(b) && a.action() != b.action() && !a.paused() &&
+         !b.paused() && a.tenant() == b.tenant() && a.minute() == b.minute() &&
+         a.zone() == b.zone() && share_a_day && share_a_name &&
+         std::ranges::equal(a.labels(), b.labels(), same_selector);
+}
+
 /// Adds the computed fields, which exist only in answers, to coverage rows and policies.
 class policy_presenter {
  public:
@@ -43,6 +78,9 @@ class policy_presenter {
                why != reason::NOTHING && why != reason::RUN_IN_LINE) {
       *out.mutable_waits() = make_reason(why, {}, {policy.name()});
     }
+    if (const auto vm = t_.vms_and_nodes.vm(vm_id{row.vm_id()});
+        vm && has_no_disk_data(*vm, t_.level()))
+      out.set_warning("skipped until the VM has used its disk");
     if (out.has_test()) out.mutable_test()->set_reason(reason_text(row.test().why()));
     if (out.has_untried()) out.mutable_untried()->set_reason(reason_text(row.untried().why()));
     if (out.has_waits() || out.has_failure())
@@ -53,7 +91,7 @@ class policy_presenter {
   }
 
   [[nodiscard]] pb::Policy shown(const pb::Policy& policy) const {
-    pb::Policy out = policy;
+    pb::Policy out = with_warnings(t_, policy);
     *out.mutable_counts() = covers_.of(policy.name()).counts;
     out.set_lacks_secrets(!policy.url().empty() &&
                           std::get<target_table>(t_.all).find(policy.url()) == nullptr);
@@ -76,6 +114,14 @@ class policy_presenter {
 };
 
 }  // namespace
+
+pb::Policy with_warnings(const machine::tables& t, pb::Policy policy) {
+  check_selection(t.vms_and_nodes, policy);
+  std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
+    if (do_clash(policy, *i.message)) policy.set_clashes_with(i.message->name());
+  });
+  return policy;
+}
 
 void list_policies(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                    pb::Answer& out) {

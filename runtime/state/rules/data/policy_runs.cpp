@@ -20,6 +20,7 @@
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/policy_view.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 
 namespace blixard::state {
 namespace {
@@ -45,27 +46,44 @@ bool is_retry_due(const pb::Cover& row, std::int64_t now_ms) noexcept {
   return row.retry_ms() <= now_ms || row.retry_ms() - now_ms > retry_delays_ms.back() + minute_ms;
 }
 
-/// Returns the VM's node if it is up, or else a node that is up and has an in-sync replica, or else
-/// 0.
-std::uint64_t node_for_vm(const fleet& all, const pb::Vm& vm) {
-  if (all.is_present(node_id{vm.node()})) return vm.node();
-  if (vm.disks().empty()) return 0;
-  for (const auto& replica : vm.disks(0).copies())
-    if ((is_in_sync(replica) || injected(policy_bug::backup_of_old_replica)) &&
-        all.is_present(node_id{replica.node()}))
-      return replica.node();
-  return 0;
-}
-
-/// Any node can back up the cluster state. Each retry uses another node, in case the previous one
-/// could not reach the target.
-std::uint64_t node_for_state(const fleet& all, const pb::Cover& row) {
+/// Chooses a node for a run that any node can execute. Each retry uses another node, in case the
+/// previous one could not reach the target.
+std::uint64_t any_node_for(const fleet& all, const pb::Cover& row) {
   std::vector<std::uint64_t> nodes_up;
   all.inventory().nodes.for_each_from(node_id{}, [&](const node_usage& n) {
     if (all.is_present(n.id)) nodes_up.push_back(n.id.value());
     return nodes_up.size() < state_backup_nodes_max;
   });
   return nodes_up.empty() ? 0 : nodes_up[row.attempts() % nodes_up.size()];
+}
+
+/// Returns the VM's node if it is up, or else a node that is up and has an in-sync replica, or else
+/// 0. Disks without replicas are read from their image, preferably on a node that has it.
+std::uint64_t node_for_vm(const machine::tables& t, const pb::Vm& vm, const pb::Cover& row) {
+  const auto& all = t.vms_and_nodes;
+  if (all.is_present(node_id{vm.node()})) return vm.node();
+  if (vm.disks().empty()) return 0;
+  const auto& disk = vm.disks(0);
+  for (const auto& replica : disk.copies())
+    if ((is_in_sync(replica) || injected(policy_bug::backup_of_old_replica)) &&
+        all.is_present(node_id{replica.node()}))
+      return replica.node();
+  if (!disk.copies().empty() || t.level() < unstarted_backups_level) return 0;
+  const auto* image = std::get<image_table>(t.all).find(vm.spec().image());
+  if (image != nullptr && image->files(0).hash() == disk.base())
+    for (const auto node : image->files(0).nodes())
+      if (all.is_present(node_id{node})) return node;
+  return any_node_for(all, row);
+}
+
+/// Records in the snapshot that `policy` took it, and will eventually delete it.
+void record_policy(const command_context& w, pb::Image image, const std::string& policy,
+                   std::uint32_t date, bool is_manual) {
+  auto& source = *image.mutable_source();
+  source.set_policy(policy);
+  source.set_date(date);
+  source.set_asked(is_manual);
+  std::get<image_table>(w.tables.all).put(std::move(image));
 }
 
 /// Returns a name such as "web@nightly-20261226". Appends the run's id if that name is taken.
@@ -136,10 +154,13 @@ class run_ending : command_context {
       }
       if (!is_in_sync)
         fail(failure, was_lost);
-      else if (snapshot != nullptr)
+      else if (snapshot == nullptr)
+        record_backup(report);
+      else if (level() >= retention_records_level)
         record_snapshot(*snapshot);
       else
-        record_backup(report);
+        record_snapshot_in_row(*snapshot);
+      if (level() >= retention_records_level) record_expired_backups(report.expired());
     }
     if (updates_row_) coverage_rows_of(*this).put(std::move(row_));
   }
@@ -191,7 +212,46 @@ class run_ending : command_context {
     emit_coverage_event(*this, row_, run_.node(), std::move(why));
   }
 
+  void record_expired_backups(const pb::ExpiredBackups& expired) {
+    row_.clear_expired();
+    if (expired.taken_ms().empty() || expired.taken_ms_size() > expired_listed_max) return;
+    *row_.mutable_expired() = expired;
+    const auto newest_ms = static_cast<std::uint64_t>(*expired.taken_ms().rbegin());
+    emit_coverage_event(*this, row_, run_.node(),
+                        make_reason(reason::BACKUP_WAS_DELETED, {newest_ms, expired.count()},
+                                    {std::string_view{}, run_.policy()}));
+  }
+
+  void expire_snapshot(const std::string& name) {
+    auto& images = std::get<image_table>(tables.all);
+    if (is_image_needed(*this, *images.find(name))) return;  // a later run deletes it
+    images.erase(name);
+    emit_coverage_event(*this, row_, 0,
+                        make_reason(reason::SNAPSHOT_EXPIRED, {}, {run_.policy(), name}));
+  }
+
   void record_snapshot(const pb::Image& image) {
+    succeed(image.created_ms());
+    record_policy(*this, image, run_.policy(), run_.date(), !run_.is_owed());
+    if (!updates_row_) return;
+    const auto images = std::get<image_table>(tables.all).frozen();
+    std::vector<const pb::Image*> own;
+    images.items.for_each([&](const image_table::item& i) {
+      const auto& source = i.message->source();
+      if (source.vm_id() == run_.vm_id() && source.policy() == run_.policy())
+        own.push_back(i.message.get());
+    });
+    std::ranges::sort(own, {}, &pb::Image::created_index);
+    std::vector<dated> dates;
+    dates.reserve(own.size());
+    for (const auto* one : own)
+      dates.push_back({one->source().date(), std::ssize(dates), one->source().asked()});
+    for (const std::size_t index : to_expire(dates, run_.keep(), run_.date()))
+      expire_snapshot(own[index]->name());
+  }
+
+  /// The form of record_snapshot() below retention_records_level.
+  void record_snapshot_in_row(const pb::Image& image) {
     succeed(image.created_ms());
     auto& images = std::get<image_table>(tables.all);
     auto& all = *row_.mutable_kept();
@@ -214,13 +274,8 @@ class run_ending : command_context {
     // Order by log index, which a wrong clock cannot disturb.
     for (const auto& one : all)
       dates.push_back({one.date(), static_cast<std::int64_t>(one.created_index()), one.asked()});
-    for (const std::size_t index : to_forget(dates, run_.keep(), run_.date())) {
-      const auto& name = all[static_cast<int>(index)].name();
-      if (is_image_needed(*this, *images.find(name))) continue;  // a later run deletes it
-      images.erase(name);
-      emit_coverage_event(*this, row_, 0,
-                          make_reason(reason::SNAPSHOT_EXPIRED, {}, {run_.policy(), name}));
-    }
+    for (const std::size_t index : to_forget(dates, run_.keep(), run_.date()))
+      expire_snapshot(all[static_cast<int>(index)].name());
     drop_gone();
   }
 
@@ -297,7 +352,7 @@ next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_l
   if (!out.is_owed && !is_asked && !tests) return out;
   const auto& all = t.vms_and_nodes;
   const auto vm = all.vm(vm_id{row.vm_id()});
-  const auto node = vm ? node_for_vm(all, *vm) : row.vm_id() == 0 ? node_for_state(all, row) : 0;
+  const auto node = vm ? node_for_vm(t, *vm, row) : row.vm_id() == 0 ? any_node_for(all, row) : 0;
   if (node == 0) return blocked_by(reason::DISK_UNREACHED);
   if (!load.has_capacity(node, row.vm_id(), url)) return blocked_by(reason::RUN_IN_LINE);
   out.node = node;
@@ -383,10 +438,25 @@ void end_all_runs(const command_context& w) {
   runs.items.for_each([&](const run_table::item& i) { remove_run(w, *i.message); });
 }
 
-void record_test_result(const command_context& w, std::string_view tenant, std::string_view vm,
+void record_policies_in_snapshots(const command_context& w) {
+  coverage_rows_of(w).frozen().items.for_each([&](const coverage_table::rows::item& i) {
+    if (i.message->kept().empty()) return;
+    pb::Cover row = *i.message;
+    for (const auto& one : row.kept())
+      if (const auto* image = std::get<image_table>(w.tables.all).find(one.name());
+          image != nullptr && image->created_index() == one.created_index())
+        record_policy(w, *image, row.policy(), one.date(), one.asked());
+    row.clear_kept();
+    coverage_rows_of(w).put(std::move(row));
+  });
+}
+
+void record_test_result(const command_context& w, const pb::Task& task,
                         const pb::BackupTest& test) {
-  const auto tested = w.vms_and_nodes.vm(tenant, vm);
-  if (!tested) return;
+  const auto tested = w.vms_and_nodes.vm(task.tenant(), task.vm());
+  // A VM that is newer than the task only has the name of the tested VM.
+  if (!tested || (w.level() >= snapshot_identity_level && tested->created_index() > task.id()))
+    return;
   std::vector<std::pair<std::string_view, pb::Cover>> rows;  // with their target URLs
   std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
     const auto* known = coverage_rows_of(w).find(cover_key(i.message->name(), tested->id()));

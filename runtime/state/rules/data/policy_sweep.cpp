@@ -10,6 +10,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/trash.hpp"
 
 namespace blixard::state {
 namespace {
@@ -87,7 +88,7 @@ class sweeper : command_context {
     auto row = coverage_row_for(*this, policy_, vm);
     forget_former_target(policy_, row);
     if (performs_actions_ || !policy_.tests()) row.clear_test_owed();
-    if (performs_actions_ && (vm == nullptr || !has_no_disk_data(*vm))) {
+    if (performs_actions_ && (vm == nullptr || !has_no_disk_data(*vm, level()))) {
       if (sweep_.is_due() && row.due_index() != policy_.due_index()) mark_run_owed(row);
       if (sweep_.asked() > std::max(row.ended_id(), row.asked())) {
         row.set_asked(sweep_.asked());
@@ -120,9 +121,9 @@ class sweeper : command_context {
   /// Selects the VM that was tested longest ago. A late VM comes last: a test waits for its backup,
   /// so a VM that never gets one would otherwise block all tests.
   void offer_for_test(const pb::Cover& row) {
-    const auto tested_ms = row.late_ms() != 0
-                               ? std::numeric_limits<std::int64_t>::max()
-                               : std::max(row.test().time_ms(), row.untried().time_ms());
+    auto tested_ms = std::max(row.test().time_ms(), row.untried().time_ms());
+    if (level() >= clock_steps_level && tested_ms > time_ms) tested_ms = 0;
+    if (row.late_ms() != 0) tested_ms = std::numeric_limits<std::int64_t>::max();
     if (sweep_.to_test() != 0 && sweep_.tested_ms() <= tested_ms) return;
     sweep_.set_to_test(row.vm_id());
     sweep_.set_tested_ms(tested_ms);
@@ -199,8 +200,10 @@ bool policy_selects(const pb::Policy& policy, const pb::Vm& vm) {
          std::ranges::all_of(policy.labels(), [&](const auto& l) { return has_label(vm, l); });
 }
 
-bool has_no_disk_data(const pb::Vm& vm) noexcept {
-  return std::ranges::all_of(vm.disks(), [](const pb::Disk& d) { return d.copies().empty(); });
+bool has_no_disk_data(const pb::Vm& vm, std::uint32_t level) noexcept {
+  return std::ranges::all_of(vm.disks(), [level](const pb::Disk& d) {
+    return d.copies().empty() && (d.base().empty() || level < unstarted_backups_level);
+  });
 }
 
 pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy, const pb::Vm* vm) {

@@ -214,7 +214,7 @@ void apply_test_report(const command_context& w, const pb::BackupTested& report,
   test.set_time_ms(w.time_ms);
   test.clear_reason();
   emit_event(w, {"vm", task.tenant(), task.vm(), task.node()}, describe::reason_of(test));
-  record_test_result(w, task.tenant(), task.vm(), test);
+  record_test_result(w, task, test);
   finish_task(w, task.id());
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"

@@ -67,5 +67,23 @@ TEST(retention, manual_backups_displace_only_each_other_and_expire_eventually) {
   EXPECT_THAT(expired("days: 2"), ElementsAre(0, 1, 2, 3, 4, 5));
 }
 
+TEST(retention, the_last_backups_are_those_taken_last_whatever_their_dates) {
+  const std::vector<dated> all{{20270101, 1}, {20370101, 2}, {20200101, 3}, {20270102, 4}};
+  EXPECT_THAT(to_expire(all, from_text<pb::KeepRules>("last: 2"), 20270102), ElementsAre(0, 1));
+  EXPECT_THAT(to_expire(all, from_text<pb::KeepRules>("days: 2"), 20270102), ElementsAre(2));
+  EXPECT_THAT(to_expire(all, {}, 20270102), ElementsAre());
+}
+
+TEST(retention, a_limited_number_of_manual_backups_stay_until_the_end_of_the_next_day) {
+  std::vector<dated> all;
+  while (all.size() <= recent_manual_max) all.push_back({20270131, std::ssize(all), true});
+  const auto week = from_text<pb::KeepRules>("days: 7");
+  EXPECT_THAT(to_expire(all, week, 20270131), ElementsAre(0));
+  EXPECT_THAT(to_expire(all, week, 20270201), ElementsAre(0));
+  EXPECT_EQ(to_expire(all, week, 20270202).size(), recent_manual_max);
+  EXPECT_EQ(to_expire(all, from_text<pb::KeepRules>("last: 1"), 20270131).size(),
+            recent_manual_max);
+}
+
 }  // namespace
 }  // namespace blixard

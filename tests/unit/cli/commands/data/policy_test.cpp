@@ -109,6 +109,32 @@ TEST(policy, list_warns_about_names_and_labels_that_match_no_vm) {
                           "b matches only 1 of the 2 VMs that it names\n"));
 }
 
+TEST(policy, warns_about_settings_that_have_no_effect) {
+  const auto changed = [](const std::string& fields) {
+    const auto text = policy_output("policy set n --resume",
+                                    "policies { items { name: 'n' sweep {} " + fields + " } }");
+    return text.substr(text.find('\n') + 1);
+  };
+  EXPECT_EQ(changed("keep { days: 7 weeks: 4 months: 6 years: 2 } expect: 'up' tests: true"), "");
+  EXPECT_EQ(changed("keep { years: 1 }"), "");
+  for (const auto& [fields, warning] : std::vector<std::pair<std::string, std::string>>{
+           {"selects_none: true", "n matches no VMs"},
+           {"action: STOP unmatched_vms: 'wbe'", "does not match: wbe\n"},
+           {"action: STOP clashes_with: 'm'", "n and m start and stop the same VMs"},
+           {"expect: 'up'", "--expect has no effect"},
+           {"keep { days: 7 years: 1 }", "1y keeps nothing"},
+           {"keep { days: 30 weeks: 4 }", "4w keeps nothing"}})
+    EXPECT_THAT(changed(fields), HasSubstr(warning)) << fields;
+}
+
+TEST(policy, a_backup_run_names_the_backups_that_it_deleted) {
+  EXPECT_THAT(
+      policy_output("backup run db",
+                    "vm { policies { policy: 'n' expired { count: 3 taken_ms: 86400000 } } }"),
+      HasSubstr(
+          "\nthe --keep rules of n deleted the backups of 1970-01-02 00:00:00Z and 2 older\n"));
+}
+
 TEST(policy, a_passphrase_given_instead_of_a_file_is_not_echoed) {
   const auto target = target_of(typed("policy set n --to /t --secrets RESTIC_PASSWORD=x"), "--to");
   ASSERT_FALSE(target);
