@@ -112,8 +112,10 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
     post(to.router,
          local_request{frame::make(header, to_slice(deletion_note(deleted, who, self))), nullptr});
   };
-  if (const auto vm =
-          machine.vm(tenant_or_default(request.remove().tenant()), request.remove().vm()))
+  const auto find_vm = [&](const auto& of) {
+    return machine.vm(tenant_or_default(of.tenant()), of.vm());
+  };
+  if (const auto vm = request.has_list() ? find_vm(request.list()) : find_vm(request.remove()))
     known.vm_id = vm->id();
   auto report =
       info.backup_service == nullptr

@@ -161,6 +161,7 @@ int create_cluster(const restore_flags& flags, storage::file_system& fs, consens
 int run_from_target(const restore_flags& flags, storage::file_system& fs) {
   const auto target = target_of(flags.source);
   if (!target) return report_error(ctl_exit::usage, target.error().message, target.error().hint);
+  if (!target->warning.empty()) std::fprintf(stderr, "note: %s\n", target->warning.c_str());
   auto fetched = fetch_state(*target, flags.source);
   if (!fetched)
     return report_error(ctl_exit::failed, fetched.error().message, fetched.error().hint);

@@ -25,6 +25,7 @@
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/restores.hpp"
@@ -218,7 +219,7 @@ tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() co
 checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) {
   const auto existing = id_of_existing_vm();
   if (!existing) return tl::unexpected(existing.error());
-  std::ranges::stable_sort(all, {}, &pb::StoredBackup::taken_ms);
+  backups::sort_oldest_first(all, unix_time_ms());
   const auto cluster = all_.services_.cluster();
   const auto newest = [&](const auto& counts) {
     auto some = all;
@@ -245,6 +246,8 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
     add_note("the backup is from cluster " + hex_digits(found->store().cluster()));
   else if (*existing != 0 && !is_its_own)
     add_note("the backup is from an earlier VM with the same name");
+  if (backups::is_future_dated(*found, unix_time_ms()))
+    add_note("that time is in the future, so a clock is or was wrong: " + see);
   backup_ = std::move(*found);
   out_.set_taken_ms(backup_.taken_ms());
   return {};

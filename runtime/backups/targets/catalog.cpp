@@ -57,7 +57,8 @@ std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target
 tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_target& target,
                                                               bool with_emptied,
                                                               const restic_options& options) {
-  auto entries = catalog_of(target, options).snapshots();
+  const auto catalog = catalog_of(target, options);
+  auto entries = catalog.probe().and_then([&] { return catalog.snapshots(); });
   if (!entries) return tl::unexpected(as_target_failure(entries.error(), target));
   std::ranges::stable_sort(*entries, {}, [](const tagged& e) { return e.number("since"); });
   std::map<std::string, pb::BackupStore> by_path;
@@ -80,7 +81,7 @@ tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_targe
 tl::expected<bool, failure> contact(const backup_target& target, bool may_create,
                                     const restic_options& options) {
   const auto catalog = catalog_of(target, options);
-  const auto noted = catalog.note({"contact"});
+  const auto noted = catalog.probe().and_then([&] { return catalog.note({"contact"}); });
   if (noted) return false;
   if (noted.error().cause != problem::no_store || !may_create)
     return tl::unexpected(as_target_failure(noted.error(), target));
@@ -131,7 +132,7 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
     }
   }
   if (out.empty() && damage) return tl::unexpected(*damage);
-  std::ranges::stable_sort(out, {}, &pb::StoredBackup::taken_ms);
+  sort_oldest_first(out, unix_time_ms());
   return out;
 }
 

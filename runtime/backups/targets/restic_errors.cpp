@@ -21,6 +21,8 @@ constexpr auto error_patterns = std::to_array<error_pattern>({
     {"restic-temp-pack", problem::other},  // /tmp is full, not the target
     {"Host key verification failed", problem::unknown_server},
     {"x509: ", problem::unknown_server},
+    {"server gave HTTP response to HTTPS client", problem::wrong_protocol},
+    {"sent an HTTP request to an HTTPS server", problem::wrong_protocol},
     {"Permission denied (publickey", problem::keys_refused},
     {"Access Key Id you provided does not exist", problem::keys_refused},
     {"access key ID you provided does not exist", problem::keys_refused},
@@ -75,6 +77,10 @@ std::string sanitize(std::string_view output, const backup_target& target) {
 error error_of(problem cause, const backup_target& target, const std::string& store,
                const std::string& output) {
   const auto subject = "the target " + target.url;
+  const char* const check_server =
+      target.type == backup_target::kind::directory
+          ? "check that its file server is running"
+          : "check the host and port in the URL, and that the server is running";
   switch (cause) {
     case problem::not_installed:
       return make_error(errc::unsupported, output + " is not installed on this host",
@@ -82,9 +88,14 @@ error error_of(problem cause, const backup_target& target, const std::string& st
     case problem::stopped:
       return make_error(errc::cancelled, "the operation on " + store + " was stopped");
     case problem::stalled:
-      return make_error(errc::unavailable, subject + " does not respond");
+      return make_error(errc::unavailable, subject + " cannot be reached: it does not respond",
+                        check_server);
     case problem::unreachable:
-      return make_error(errc::unavailable, subject + " cannot be reached: " + output);
+      return make_error(errc::unavailable, subject + " cannot be reached: " + output, check_server);
+    case problem::wrong_protocol:
+      return make_error(errc::invalid_argument,
+                        subject + (target.tls ? " does not use TLS" : " requires TLS"),
+                        target.tls ? "begin the URL with s3+http://" : "begin the URL with s3://");
     case problem::unknown_server:
       return make_error(
           errc::invalid_state,
@@ -95,8 +106,7 @@ error error_of(problem cause, const backup_target& target, const std::string& st
     case problem::keys_refused:
       return make_error(errc::invalid_argument, subject + " rejects the keys in the secrets file");
     case problem::full:
-      return make_error(errc::disk_full, subject + " is full",
-                        "free space on the target, or keep fewer backups");
+      return make_error(errc::disk_full, subject + " is full", "free space on the target");
     case problem::read_only:
       return make_error(errc::invalid_state, subject + " is read-only");
     case problem::denied:

@@ -18,6 +18,7 @@ enum class problem : std::uint8_t {
   stalled,
   unreachable,
   unknown_server,  // its host key or certificate is not trusted
+  wrong_protocol,  // HTTP where HTTPS is expected, or the reverse
   keys_refused,
   full,
   read_only,

@@ -21,6 +21,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
+/// A run that deletes this many backups follows a change of the rules, and frees their space.
+constexpr std::uint32_t prune_after_expired = 3;
+
 pb::RunEnd with_outcome(const checked& done, pb::RunEnd end) {
   if (done) return end;
   end.set_error(static_cast<std::uint32_t>(done.error().code));
@@ -48,6 +51,7 @@ class backup_run {
             .upload_kib = run_.upload_kib(),
             .lease_left = here.lease_left} {
     backup_.set_policy(run_.policy());
+    backup_.set_run(run_.id());
     backup_.set_date(run_.date());
     backup_.set_asked(!run_.is_owed());
   }
@@ -55,10 +59,17 @@ class backup_run {
   pb::RunEnd execute() {
     // Open the target first, so that the guest is not disturbed if the target is unreachable.
     const auto done =
-        as_checked(open()).and_then([this] { return prepare_files(); }).and_then([this] {
-          return as_checked(upload());
-        });
-    if (!done) return with_outcome(done, {});
+        as_checked(open().map_error([this](failure f) { return with_fix(std::move(f)); }))
+            .and_then([this] { return prepare_files(); })
+            .and_then([this] {
+              return as_checked(
+                  upload().map_error([this](failure f) { return with_fix(std::move(f)); }));
+            });
+    if (!done) {
+      pb::RunEnd failed;
+      if (result_.has_expired()) *failed.mutable_expired() = result_.expired();
+      return with_outcome(done, failed);
+    }
     result_.set_taken_ms(backup_.taken_ms());
     result_.set_bytes(backup_.bytes());
     result_.set_store(store_at(store_number_).path());
@@ -68,6 +79,21 @@ class backup_run {
   }
 
  private:
+  /// Adds the policy's commands to the hint of a failure that they can fix.
+  [[nodiscard]] failure with_fix(failure f) const {
+    const auto& policy = run_.policy();
+    if (f.cause == problem::no_store)
+      f.hint += std::string{f.hint.empty() ? "" : "; "} + "if its backups are lost, `policy set " +
+                policy + " --init` starts over";
+    pb::KeepRules fewer;
+    fewer.set_last(
+        std::max<std::uint32_t>(static_cast<std::uint32_t>(own_backups().size() / 2), 1));
+    if (f.cause == problem::full && !expired_backups(fewer, false).empty())
+      f.hint += ", or keep fewer backups: `policy set " + policy + " --keep " +
+                std::to_string(fewer.last()) + "`, then `policy run " + policy + "`";
+    return f;
+  }
+
   [[nodiscard]] std::string files() const { return environment_.directory + "/files"; }
 
   /// A retry may remove all locks, because it starts only after the previous attempt or its node's
@@ -102,7 +128,20 @@ class backup_run {
     existing_backups_ = std::move(*found);
     for (const auto& one : existing_backups_)
       if (one.good()) parent_ = one;
-    return existing_backups_.empty() ? announce_store() : store::done{};
+    if (existing_backups_.empty()) return announce_store();
+    if (run_.subset() == 1)
+      if (const auto listed = announce_store_if_missing(); !listed)
+        result_.set_warning("restores may not find this backup: " + listed.error().message);
+    return {};
+  }
+
+  /// A target that was initialised again may still have repositories that its catalog lacks.
+  [[nodiscard]] store::done announce_store_if_missing() const {
+    return list_stores(target_, options_).and_then([this](const std::vector<pb::BackupStore>& all) {
+      const auto path = store_at(store_number_).path();
+      return std::ranges::count(all, path, &pb::BackupStore::path) != 0 ? store::done{}
+                                                                        : announce_store();
+    });
   }
 
   [[nodiscard]] store::done announce_store() const {
@@ -219,9 +258,14 @@ class backup_run {
       done = abandon_store(done.error())
                  .and_then([this] { return prepare_files_in_full(); })
                  .and_then([this] { return upload_once(); });
-    // Remove this attempt's data, which takes space that other backups need.
-    if (!done && done.error().cause == problem::full && run_.attempt() <= 1)
-      (void)store_at(store_number_).prune(false);
+    // On a full target, free the space of unwanted backups and try once more. Also remove this
+    // attempt's data, which takes space that other backups need.
+    for (bool may_retry = !existing_backups_.empty();
+         !done && done.error().cause == problem::full && run_.attempt() <= 1; may_retry = false) {
+      (void)forget_unwanted(false);
+      if (!store_at(store_number_).prune(false) || !may_retry) break;
+      done = upload_once();
+    }
     return done;
   }
 
@@ -256,30 +300,56 @@ class backup_run {
     return done.and_then([&] { return to.mark_good(added->id); });
   }
 
-  /// Returns the ids of the backups to delete. The new backup is never among them.
-  [[nodiscard]] std::vector<std::string> backups_to_delete() const {
-    std::vector<std::string> out;
-    std::vector<const pb::StoredBackup*> own;  // other policies have their own retention
-    std::vector<dated> dates;
-    for (const auto& one : existing_backups_) {
-      if (!one.good()) out.push_back(one.id());
-      if (!one.good() || one.policy() != run_.policy()) continue;
-      own.push_back(&one);
-      dates.push_back({one.date(), one.taken_ms(), one.asked()});
-    }
-    dates.push_back({backup_.date(), backup_.taken_ms(), backup_.asked()});
-    for (const auto i : to_forget(dates, run_.keep(), run_.date()))
-      if (i < own.size()) out.push_back(own[i]->id());
+  /// Returns the policy's good backups, oldest first. Other policies have their own retention.
+  [[nodiscard]] std::vector<pb::StoredBackup> own_backups() const {
+    auto out = existing_backups_;
+    std::erase_if(out, [this](const auto& b) { return !b.good() || b.policy() != run_.policy(); });
     return out;
+  }
+
+  /// Returns the existing backups that no rule keeps. `with_new` counts this run's backup too.
+  [[nodiscard]] std::vector<pb::StoredBackup> expired_backups(const pb::KeepRules& rules,
+                                                              bool with_new) const {
+    const auto own = own_backups();
+    std::vector<dated> dates;
+    dates.reserve(own.size() + 1);
+    for (const auto& one : own) dates.push_back({one.date(), std::ssize(dates), one.asked()});
+    if (with_new) dates.push_back({backup_.date(), std::ssize(dates), backup_.asked()});
+    std::vector<pb::StoredBackup> out;
+    for (const auto i : to_expire(dates, rules, run_.date()))
+      if (i + 1 < dates.size()) out.push_back(own[i]);  // never the newest
+    return out;
+  }
+
+  /// Deletes the unchecked and the expired backups, and adds the expired ones to the result.
+  store::done forget_unwanted(bool with_new) {
+    const auto expired = expired_backups(run_.keep(), with_new);
+    std::vector<std::string> ids;
+    for (const auto& one : existing_backups_)
+      if (!one.good()) ids.push_back(one.id());
+    for (const auto& one : expired) ids.push_back(one.id());
+    if (auto done = store_at(store_number_).forget(ids); !done) return done;
+    std::erase_if(existing_backups_,
+                  [&](const auto& b) { return std::ranges::count(ids, b.id()) != 0; });
+    for (const auto& one : expired) {
+      auto& report = *result_.mutable_expired();
+      report.set_count(report.count() + 1);
+      if (report.taken_ms_size() == expired_listed_max)
+        report.mutable_taken_ms()->erase(report.taken_ms().begin());
+      report.add_taken_ms(one.taken_ms());
+    }
+    return {};
   }
 
   /// Deletes old backups. `prune` silently loses data if it runs alongside a writer whose lock was
   /// removed, so an attempt that may remove locks leaves pruning to the next scheduled run.
   store::done apply_retention() {
     const auto in = store_at(store_number_);
-    auto done = in.forget(backups_to_delete());
-    if (!done || !run_.prunes() || run_.attempt() > 1) return done;
-    if (!existing_backups_.empty()) done = in.prune();
+    const bool had_backups = !existing_backups_.empty();
+    auto done = forget_unwanted(true);
+    const bool prunes = run_.prunes() || result_.expired().count() >= prune_after_expired;
+    if (!done || !prunes || run_.attempt() > 1) return done;
+    if (had_backups) done = in.prune();
     result_.set_pruned(done.has_value());
     return done;
   }

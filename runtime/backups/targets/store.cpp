@@ -5,11 +5,13 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <sstream>
 
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -23,6 +25,9 @@ using json = nlohmann::json;
 /// The timeout for operations on all data. restic shows no progress while it loads a large index,
 /// and the connection may be slow.
 constexpr std::chrono::minutes long_timeout{30};
+/// Longer than the connect timeout of `ssh`, whose error is more specific.
+constexpr std::chrono::seconds probe_timeout{25};
+constexpr std::int64_t clock_skew_ms = 15 * std::int64_t{60'000};
 constexpr std::size_t id_bytes = 4;
 constexpr std::string_view disk_tag = "disk=";
 
@@ -62,6 +67,7 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   if (const auto policy = snapshot.value("policy"); is_dns_label(policy)) out.set_policy(policy);
   out.set_date(static_cast<std::uint32_t>(snapshot.number("date")));
   out.set_bytes(snapshot.number("bytes"));
+  out.set_run(snapshot.number("run"));
   out.set_frozen(snapshot.has("frozen"));
   out.set_good(snapshot.has("good"));
   out.set_asked(snapshot.has("asked"));
@@ -70,9 +76,10 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
 }
 
 std::string tags_of(const pb::StoredBackup& b) {
-  auto out = "taken=" + std::to_string(b.taken_ms()) + ",policy=" + b.policy() +
-             ",date=" + std::to_string(b.date()) + ",bytes=" + std::to_string(b.bytes()) +
-             (b.frozen() ? ",frozen" : "") + (b.asked() ? ",asked" : "");
+  auto out = "taken=" + std::to_string(b.taken_ms()) + ",run=" + std::to_string(b.run()) +
+             ",policy=" + b.policy() + ",date=" + std::to_string(b.date()) +
+             ",bytes=" + std::to_string(b.bytes()) + (b.frozen() ? ",frozen" : "") +
+             (b.asked() ? ",asked" : "");
   for (const auto& disk : b.disks()) out += "," + tag_of(disk);
   return out;
 }
@@ -93,6 +100,26 @@ std::string path_of_vm(std::uint64_t cluster, std::string_view tenant, std::stri
 
 std::string path_of_cluster(std::uint64_t cluster) { return "clusters/" + hex_digits(cluster); }
 
+bool is_future_dated(const pb::StoredBackup& backup, std::int64_t now_ms) {
+  return backup.taken_ms() - now_ms > clock_skew_ms;
+}
+
+void sort_oldest_first(std::vector<pb::StoredBackup>& all, std::int64_t now_ms) {
+  std::ranges::stable_sort(all, {}, &pb::StoredBackup::taken_ms);
+  // The backups of each cluster are rearranged among the positions that their times gave them.
+  std::map<std::uint64_t, std::vector<std::size_t>> positions;
+  for (std::size_t i = 0; i < all.size(); ++i)
+    if (all[i].run() != 0 || is_future_dated(all[i], now_ms))
+      positions[all[i].store().cluster()].push_back(i);
+  for (const auto& [cluster, own] : positions) {
+    std::vector<pb::StoredBackup> by_run;
+    by_run.reserve(own.size());
+    for (const auto i : own) by_run.push_back(std::move(all[i]));
+    std::ranges::stable_sort(by_run, {}, &pb::StoredBackup::run);
+    for (std::size_t i = 0; i < own.size(); ++i) all[own[i]] = std::move(by_run[i]);
+  }
+}
+
 std::string tagged::value(std::string_view name) const {
   const auto begin = std::string{name} + "=";
   const auto it = std::ranges::find_if(tags, [&](const auto& t) { return t.starts_with(begin); });
@@ -109,6 +136,12 @@ bool tagged::has(std::string_view tag) const { return std::ranges::find(tags, ta
 
 failure store::parse_failure() const {
   return failure_of({problem::other, "its output could not be parsed"}, target_, path_);
+}
+
+store::done store::probe() const {
+  if (target_.type == backup_target::kind::directory) return {};
+  return run_restic(target_, path_, {{"cat", "config", "--no-lock"}, probe_timeout}, options_)
+      .map([](const std::string&) {});
 }
 
 tl::expected<std::vector<tagged>, failure> store::snapshots() const {
@@ -139,7 +172,7 @@ tl::expected<std::vector<pb::StoredBackup>, failure> store::list() const {
     backup.mutable_store()->set_path(path_);
     out.push_back(std::move(backup));
   }
-  std::ranges::stable_sort(out, {}, &pb::StoredBackup::taken_ms);
+  sort_oldest_first(out, unix_time_ms());
   return out;
 }
 

@@ -31,6 +31,13 @@ inline constexpr const char* manifest_file = "disk.qcow2.json";
                                      std::string_view vm, std::uint64_t vm_id);
 [[nodiscard]] std::string path_of_cluster(std::uint64_t cluster);
 
+/// Returns true if the backup's time is ahead of `now_ms` by more than two clocks usually differ.
+[[nodiscard]] bool is_future_dated(const pb::StoredBackup& backup, std::int64_t now_ms);
+/// Sorts backups in the order in which they were taken. A clock may have been wrong, so the backups
+/// of one cluster are ordered by their runs. Backups from earlier releases have no run, and are
+/// ordered by time; if that time is in the future, they precede the backups that have a run.
+void sort_oldest_first(std::vector<pb::StoredBackup>& all, std::int64_t now_ms);
+
 /// A restic snapshot.
 struct tagged {
   std::string id;
@@ -61,6 +68,9 @@ class store {
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 
+  /// Reads the repository's small configuration file with a short timeout, so that a server that
+  /// does not respond is detected quickly. Does nothing for a directory.
+  [[nodiscard]] done probe() const;
   [[nodiscard]] tl::expected<std::vector<tagged>, failure> snapshots() const;
   /// Returns the backups, oldest first. Only url and path are set in their `store` field.
   [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> list() const;

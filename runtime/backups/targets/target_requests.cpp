@@ -6,6 +6,7 @@
 
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/base/os/capabilities.hpp"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 
 namespace blixard::backups {
@@ -38,10 +39,10 @@ class request_runner {
     const bool has_nothing = report_.stores().empty() && report_.backups().empty();
     if (failed && (has_nothing || !request_.has_list())) return tl::unexpected(*failed);
     if (request_.has_remove() && has_nothing) return tl::unexpected(nothing_deleted_error());
-    auto& backups = *report_.mutable_backups();
-    std::stable_sort(backups.pointer_begin(), backups.pointer_end(),
-                     [](const auto* a, const auto* b) { return a->taken_ms() < b->taken_ms(); });
-    truncate_list(backups);
+    std::vector<pb::StoredBackup> backups(report_.backups().begin(), report_.backups().end());
+    sort_oldest_first(backups, unix_time_ms());
+    report_.mutable_backups()->Assign(backups.begin(), backups.end());
+    truncate_list(*report_.mutable_backups());
     truncate_list(*report_.mutable_stores());
     report_.set_ended(true);
     return report_;
@@ -76,11 +77,24 @@ class request_runner {
     *report_.add_backups() = std::move(backup);
   }
 
+  void explain(const std::vector<pb::StoredBackup>& listed) {
+    for (const auto& one : listed)
+      if (is_of_earlier_vm(one.store()))
+        add_note("the backups in " + one.store().path() +
+                 " belong to an earlier VM with this name");
+    if (std::ranges::any_of(listed,
+                            [](const auto& b) { return is_future_dated(b, unix_time_ms()); }))
+      add_note(
+          "a backup is dated in the future, so a clock is or was wrong; the rules for days, "
+          "weeks, months and years keep that backup until its date");
+  }
+
   store::done list(const backup_target& target, const pb::StoreErrand::Listing& wanted) {
     if (!wanted.vm().empty())
       return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_)
           .map([this](const std::vector<pb::StoredBackup>& all) {
             for (const auto& one : all) add(one);
+            explain(all);
           });
     auto stores = list_stores(target, options_);
     if (!stores) return tl::unexpected(stores.error());
@@ -99,7 +113,12 @@ class request_runner {
            s.path().starts_with(path_of_vm(info_.cluster, s.tenant(), s.vm(), info_.vm_id));
   }
 
-  /// Deletes backups. Those of other clusters are deleted only if the request names the target.
+  [[nodiscard]] bool is_of_earlier_vm(const pb::BackupStore& s) const {
+    return info_.vm_id != 0 && s.cluster() == info_.cluster && !is_in_use(s);
+  }
+
+  /// Deletes backups. Those of other clusters are deleted only if the request names the target, and
+  /// those of an earlier VM with the same name only if it names the target or their time.
   store::done remove(const backup_target& target, const pb::StoreErrand::Removal& wanted) {
     const auto all = backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_);
     if (!all) return tl::unexpected(all.error());
@@ -110,11 +129,14 @@ class request_runner {
     for (const auto& one : *all) {
       if (!wanted.all() && (wanted.taken().empty() || !was_taken(one, wanted.taken()))) continue;
       const bool is_newest = last_good != all->rend() &&
-                             one.store().path() == last_good->store().path() &&
-                             one.taken_ms() >= last_good->taken_ms();
+                             one.store().path() == last_good->store().path() && &one >= &*last_good;
       if (one.store().cluster() != info_.cluster && !request_.has_target())
         add_note("some backups belong to another cluster: to delete them, specify --from " +
                  target.url);
+      else if (is_of_earlier_vm(one.store()) && wanted.all() && !request_.has_target())
+        add_note(
+            "some backups belong to an earlier VM with this name: to delete them, specify --from " +
+            target.url);
       else if (is_newest)
         add_note("the newest good backup is kept as long as the VM exists");
       else

@@ -89,6 +89,30 @@ bool may_have_comment(std::string_view line) {
                                       value.find("\t#") != std::string_view::npos);
 }
 
+/// Reports a NAME=VALUE line whose value a shell would expand. A `$` inside a value may well be
+/// part of a generated passphrase.
+void detect_expansion(std::string_view line, int number, backup_target& to) {
+  const auto written = trimmed(line.substr(line.find('=') + 1));
+  const auto value = unquoted(written);
+  if (to.is_meant_for_shell || (value != written && written.front() == '\'')) return;
+  const auto encloses = [value](std::string_view open, char close) {
+    const auto at = value.find(open);
+    return at != std::string_view::npos &&
+           value.find(close, at + open.size()) != std::string_view::npos;
+  };
+  const auto dollar = value.find('$');
+  const bool is_variable =
+      dollar == 0 && value.size() > 1 &&
+      value.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_", 1) == std::string_view::npos;
+  to.is_meant_for_shell =
+      is_variable || encloses("$(", ')') || encloses("${", '}') || encloses("`", '`');
+  if (to.is_meant_for_shell || (dollar != std::string_view::npos && dollar + 1 < value.size()))
+    to.warning =
+        "line " + std::to_string(number) +
+        " of the secrets has shell syntax, which is not expanded but used literally: write "
+        "the value itself, in single quotes";
+}
+
 /// Parses a NAME=VALUE line. Returns false if the line does not set a known variable.
 bool parse_variable(std::string_view line, backup_target& to) {
   static constexpr std::array<std::pair<std::string_view, std::string backup_target::*>, 4> names{
@@ -132,7 +156,9 @@ checked parse_secrets(std::string_view text, backup_target& to) {
       return invalid_target(
           "line " + std::to_string(number) + " of the secrets has a # after its value",
           "put the comment on a separate line, or quote the whole value");
-    } else if (!is_setting && !parse_host_key(line, to)) {
+    } else if (is_setting) {
+      detect_expansion(line, number, to);
+    } else if (!parse_host_key(line, to)) {
       return invalid_target("line " + std::to_string(number) + " of the secrets is not understood",
                             "lines are RESTIC_PASSWORD=..., AWS_ACCESS_KEY_ID=..., "
                             "AWS_SECRET_ACCESS_KEY=..., AWS_DEFAULT_REGION=..., a private key, a "
@@ -151,8 +177,9 @@ checked check_s3_keys(const backup_target& t) {
                           "add the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=...");
   if (!contains_only(t.access_key + t.secret_key, "+/=_-.,:@!*^~$&?") ||
       !contains_only(t.region, "-_"))
-    return invalid_target("an S3 key or the region contains an unsupported character",
-                          "keys may contain letters, digits and +/=_-.,:@!*^~$&?");
+    return invalid_target(
+        "an S3 key or the region contains an unsupported character",
+        t.is_meant_for_shell ? t.warning : "keys may contain letters, digits and +/=_-.,:@!*^~$&?");
   return {};
 }
 

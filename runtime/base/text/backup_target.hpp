@@ -7,7 +7,8 @@
 //
 // The secrets consist of NAME=VALUE lines with restic's variable names, and of the unmodified
 // output of other tools: a private key, lines from `ssh-keyscan`, and a CA certificate. Error
-// messages never quote the secrets.
+// messages never quote the secrets. Values are literal: existing targets may be encrypted with a
+// passphrase that looks like shell syntax, so such a value is only reported.
 #pragma once
 
 #include <cstddef>
@@ -40,6 +41,11 @@ struct backup_target {
   std::string authority;  // CA certificate in PEM; empty means the system's CAs
   std::string ssh_key;    // private key in PEM
   std::string known_hosts;
+
+  /// Set if a shell would expand part of a value in the secrets, which Blixard never does.
+  std::string warning;
+  /// That value is certainly not meant literally, as in `$(cat FILE)` or `${VARIABLE}`.
+  bool is_meant_for_shell = false;
 };
 
 /// Parses only the URL and leaves the secrets empty. Errors: invalid_argument.

@@ -39,7 +39,7 @@ class BackedUp(Case):
         return cluster
 
     def stopped(self, more=b""):
-        """Returns a cluster whose VM has run and is now stopped. A disk that was never used is not backed up."""
+        """Returns a cluster whose VM has run and is now stopped."""
         cluster = self.start(more=more)
         cluster.ok("wait", "vm", "web", "--for=running", timeout=TIMEOUT)
         cluster.ok("vm", "stop", "web", "--force")

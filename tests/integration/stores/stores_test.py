@@ -3,7 +3,10 @@
 import json
 import os
 import pathlib
+import re
+import shutil
 import signal
+import socket
 import subprocess
 
 from backed_up import BackedUp  # adds lib/ to sys.path
@@ -120,6 +123,49 @@ class Stores(BackedUp):
         self.assertEqual(self.back_up(cluster)["warning"], "")
 
     @full
+    def test_the_commands_in_the_error_for_a_full_target_make_room(self):
+        self.target = disk.mount(self, "22m")
+        cluster = self.stopped(more=bytes(7 << 20))
+        cluster.ok(*self.policy("--keep", "7", "--cluster-state", "off"))
+        (data,) = cluster[0].data.glob("disks/*/data")
+        for count in range(4):
+            with open(data, "r+b") as file:
+                file.seek(-(6 << 20), os.SEEK_END)
+                file.write(self.random.randbytes(6 << 20))
+            if count < 3:
+                self.back_up(cluster)
+        hinted = re.findall("`(.*?)`", self.refusal(cluster))
+        self.assertEqual(hinted, ["policy set nightly --keep 1", "policy run nightly"])
+        for command in hinted:
+            cluster.ok(*command.split())
+        eventually("the backup succeeds", lambda: cluster.ok("policy", "show", "nightly")["counts"]["good"], 4 * TIMEOUT)
+        self.assertEqual(len(self.listed(cluster)), 1)
+        self.assertIn("3 of its backups were deleted",
+                      cluster.ok("event", "list", "--kind", "backup.delete")["events"][0]["text"])
+
+    def test_a_vm_that_never_started_is_backed_up_and_an_emptied_target_can_start_over(self):
+        cluster = self.start("--stopped")
+        for_shell = self.directory / "for-shell"
+        for_shell.write_text("RESTIC_PASSWORD=$(cat passphrase)\n")
+        self.assertIn("shell syntax", self.refusal(cluster, *self.policy(secrets=for_shell)))
+        self.assertEqual(list(self.target.iterdir()), [])
+        cluster.ok(*self.policy())
+        shutil.rmtree(self.target / "clusters")
+        (hinted,) = re.findall("`(.*?)`", self.refusal(cluster))
+        cluster.ok(*hinted.split())
+        stored = restic.run_restic(self.target / self.back_up(cluster)["path"], "dump", "latest", "disk.qcow2")
+        self.assertIn(counting_disk.image()[:512], stored)
+
+    @full
+    def test_a_server_that_never_responds_is_reported(self):
+        cluster = self.cluster(1)
+        secrets = self.directory / "s3-secrets"
+        secrets.write_text("RESTIC_PASSWORD=hush\nAWS_ACCESS_KEY_ID=test\nAWS_SECRET_ACCESS_KEY=test\n")
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            to = f"s3+http://127.0.0.1:{silent.getsockname()[1]}/bucket"
+            self.assertIn("it does not respond", self.refusal(cluster, *self.policy(to=to, secrets=secrets)))
+
+    @full
     def test_a_store_with_lost_or_corrupt_data_is_replaced_by_a_new_one(self):
         data = self.random.randbytes(1 << 20)
         cluster = self.stopped(more=data)
@@ -189,7 +235,7 @@ class Stores(BackedUp):
     @full
     def test_restic_and_its_node_may_be_killed_at_each_step(self):
         cluster = self.stopped()
-        cluster.ok(*self.policy("--keep", "1d"))
+        cluster.ok(*self.policy("--keep", "1"))
         for step in ("snapshots", "init", "backup", "check", "tag"):
             self.restic.hold(step)
             running = self.background.submit(self.refusal, cluster)

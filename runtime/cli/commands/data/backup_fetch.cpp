@@ -67,7 +67,9 @@ class backup_fetch final : public procedure {
     auto wanted = fetch_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     fetch_ = std::move(*wanted);
-    return send_one(build::local_status(timeout_ms_));
+    auto first = send_one(build::local_status(timeout_ms_));
+    first.note = secrets_warning(fetch_.from());
+    return first;
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {

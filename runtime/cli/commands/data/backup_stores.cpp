@@ -48,7 +48,7 @@ constexpr std::array backup_delete_flags{
                       "`backup list`"},
     flag_spec{.name = "--all",
               .help = "delete all of the VM's backups; if the VM still exists, its newest good "
-                      "backup is kept"},
+                      "backup and those of earlier VMs with its name are kept"},
     from_flag,
     secrets_flag,
     tenant,
@@ -153,6 +153,18 @@ bool is_selected_backup_policy(const pb::Cover& policy_status, const invocation*
           i->value("--policy").value_or(policy_status.policy()) == policy_status.policy());
 }
 
+/// Names the backups that the last run deleted. Empty if there are none.
+std::string expired_text(const pb::Cover& c) {
+  std::string times;
+  for (const auto taken_ms : c.expired().taken_ms())
+    times += (times.empty() ? "" : ", ") + format_utc(taken_ms);
+  if (times.empty()) return {};
+  const auto older = std::int64_t{c.expired().count()} - c.expired().taken_ms_size();
+  return "the --keep rules of " + c.policy() + " deleted the backup" +
+         (c.expired().count() == 1 ? " of " : "s of ") + times +
+         (older > 0 ? " and " + std::to_string(older) + " older" : "");
+}
+
 class backup_run_procedure final : public procedure {
  public:
   explicit backup_run_procedure(const procedure_plan& plan)
@@ -211,10 +223,11 @@ class backup_run_procedure final : public procedure {
     if (!has_any)
       return finish_with(make_error(errc::invalid_state, "the VM is no longer in any backup policy",
                                     "see `policy list`"));
-    if (failed != nullptr)
-      return finish_with(make_error(errc::invalid_state,
-                                    "the " + subject + " failed: " + failed->trouble(), show));
-    return finish_with(std::move(got));
+    if (failed == nullptr) return finish_with(std::move(got));
+    auto end = finish_with(
+        make_error(errc::invalid_state, "the " + subject + " failed: " + failed->trouble(), show));
+    end.note = expired_text(*failed);
+    return end;
   }
 
   const invocation inv_;
@@ -295,6 +308,7 @@ std::string runs_text(const command_result& r, const invocation& inv, std::size_
     out += "backup of " + format_utc(c.good_ms()) + " is good: " + format_size(c.bytes()) + ", " +
            format_size(c.added_bytes()) + " of it new, stored in " +
            printable(c.url() + "/" + c.store()) + "\n";
+    if (c.has_expired()) out += expired_text(c) + "\n";
     if (!c.warning().empty()) out += printable(c.warning()) + "\n";
   }
   return out;
@@ -310,6 +324,7 @@ json runs_json(const command_result& r, const invocation* inv) {
                       {"added_bytes", c.added_bytes()},
                       {"target", c.url()},
                       {"path", c.store()},
+                      {"deleted", c.expired().count()},
                       {"warning", c.warning()}});
   return {{"runs", std::move(runs)}};
 }

@@ -60,14 +60,17 @@ constexpr std::array shared_flags{
     flag_spec{.name = "--keep",
               .value = "RULES",
               .help =
-                  "retention rules: 7d,4w,6m,1y keeps one backup or snapshot for each of the "
-                  "last 7 days, 4 weeks, 6 months and 1 year; a plain number N keeps the newest N "
+                  "retention rules: 7d,4w,6m,2y keeps one backup or snapshot for each of the "
+                  "last 7 days, 4 weeks, 6 months and 2 years; a plain number N keeps the newest N "
                   "[7d,4w,6m; for snapshots 7d]"},
     flag_spec{.name = "--to",
               .value = "URL",
               .help = "backup target: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIRECTORY "
                       "that is shared by all hosts"},
     secrets_flag,
+    flag_spec{
+        .name = "--init",
+        .help = "start over on a target that has lost its backups; make sure that it is mounted"},
     flag_spec{
         .name = "--limit-upload",
         .value = "SIZE",
@@ -186,7 +189,7 @@ checked read_keep(std::string_view text, P& to) {
       return refuse(
           "--keep: " + build::quoted(part) +
               (count && *count != 0 ? " repeats a rule" : " is not a retention rule"),
-          "such as 7d,4w,6m,1y for days, weeks, months and years, or 3 for the last three");
+          "such as 7d,4w,6m,2y for days, weeks, months and years, or 3 for the last three");
     rule = static_cast<std::uint32_t>(*count);
   }
   auto& keep = *to.mutable_keep();
@@ -299,6 +302,10 @@ checked check_policy_name(const invocation& i) {
 
 // ---------------------------------------------------------------- requests
 
+bool names_target(const invocation& i) {
+  return i.has("--to") || i.has("--secrets") || i.has("--init");
+}
+
 /// Sets a new policy's action and the defaults for that action.
 checked init_policy(const invocation& i, P& policy) {
   const auto action = i.value("--do").value_or("backup");
@@ -312,8 +319,8 @@ checked init_policy(const invocation& i, P& policy) {
   if (!i.has("--zone")) policy.set_zone(calendar::local_zone_name());
   if (!i.has("--label") && !i.has("--vm") && !i.has("--all"))
     return refuse("the policy must select VMs", "add --label K=V, --vm NAME or --all");
-  if (policy.action() != P::BACKUP && (i.has("--to") || i.has("--secrets")))
-    return refuse("--to and --secrets are only for --do backup");
+  if (policy.action() != P::BACKUP && names_target(i))
+    return refuse("--to, --secrets and --init are only for --do backup");
   if (policy.action() == P::START || policy.action() == P::STOP)
     return i.has("--at") ? checked{}
                          : refuse("--do " + action + " needs --at", "such as --at 18:30");
@@ -341,7 +348,7 @@ tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
     return refuse("--pause and --resume cannot be combined");
   if (i.has("--pause") || i.has("--resume")) change.add_fields(P::kPausedFieldNumber);
   policy.set_paused(i.has("--pause"));
-  if (change.fields().empty() && !i.has("--secrets"))
+  if (change.fields().empty() && !names_target(i))
     return refuse("policy set needs at least one setting to change",
                   "such as --at 03:00 or --pause; see `help policy set`");
   return command;
@@ -428,7 +435,7 @@ class target_check final : public preparing_procedure {
       return got.ok() ? test_target(got.answer->policies(), now) : finish_with(std::move(got));
     }
     if (auto next = target_request_.on_reply(r)) return std::move(*next);
-    return target_request_.end().ok() ? send_command(now) : finish_with(target_request_.end());
+    return on_contact(target_request_.end(), now);
   }
 
   task::step on_timer(task_clock /*now*/) override { return target_request_.on_timer(); }
@@ -441,24 +448,49 @@ class target_check final : public preparing_procedure {
     // target untouched.
     if ((existing_policy == known.items().end()) != is_new) return send_command(now);
     if (!is_new && existing_policy->action() != P::BACKUP)
-      return finish_with(refuse("--to and --secrets are only for backup policies").value());
+      return finish_with(refuse("--to, --secrets and --init are only for backup policies").value());
     if (!inv_.has("--to")) inv_.flags["--to"] = {existing_policy->url()};
     const auto target = target_of(inv_, "--to");
     if (!target) return finish_with(target.error());
-    const bool is_known = std::ranges::count(known.items(), target->url(), &P::url) != 0 ||
-                          std::ranges::count(known.idle_targets(), target->url()) != 0;
-    if (!is_known && !inv_.has("--secrets"))
+    is_known_ = std::ranges::count(known.items(), target->url(), &P::url) != 0 ||
+                std::ranges::count(known.idle_targets(), target->url()) != 0;
+    if (!is_known_ && !inv_.has("--secrets"))
       return finish_with(
           refuse("the cluster does not have the secrets of this target",
                  "add --secrets FILE with the line RESTIC_PASSWORD=..., or --secrets -")
               .value());
-    auto& change = *(is_new ? command_.mutable_policy_create() : command_.mutable_policy_set());
-    change.set_secrets(target->secrets());
+    change().set_secrets(target->secrets());
+    given_ = parse_target(target->url(), target->secrets()).value_or(backup_target{});
     pb::StoreErrand store_request;
     *store_request.mutable_target() = *target;
-    // If a known target is empty, it is not mounted, so do not initialise it again.
-    store_request.mutable_contact()->set_may_create(!is_known);
+    // A known target that is empty is probably not mounted. A passphrase that was meant for a shell
+    // may open an existing target, but never encrypts a new one.
+    store_request.mutable_contact()->set_may_create((!is_known_ || inv_.has("--init")) &&
+                                                    !given_.is_meant_for_shell);
     return target_request_.start(std::move(store_request));
+  }
+
+  task::step on_contact(command_result got, task_clock now) {
+    const bool is_empty = got.failure.code == errc::not_found;
+    if (!got.ok() && is_empty && given_.is_meant_for_shell)
+      return finish_with(
+          refuse("--secrets: a new target cannot have a secret with shell syntax",
+                 "write the value itself; in single quotes, the text is accepted as it is")
+              .value());
+    if (!got.ok() && is_empty && is_known_ && !inv_.has("--init"))
+      got.failure.hint += "; if its backups are lost, add --init to start over";
+    if (!got.ok()) return finish_with(std::move(got));
+    const bool is_created = got.answer->store_report().created();
+    change().set_emptied(is_created && is_known_);
+    auto next = send_command(now);
+    if (inv_.has("--init") && !is_created)
+      next.note = "--init had no effect: the target is not empty";
+    return next;
+  }
+
+  pb::PolicySet& change() {
+    return *(command_.has_policy_create() ? command_.mutable_policy_create()
+                                          : command_.mutable_policy_set());
   }
 
   task::step send_command(task_clock now) {
@@ -468,6 +500,8 @@ class target_check final : public preparing_procedure {
 
   pb::Command command_;
   target_request target_request_;
+  backup_target given_;    // empty without --secrets
+  bool is_known_ = false;  // the cluster has used the target before
   bool is_proposed_ = false;
 };
 
@@ -493,7 +527,7 @@ class forget_confirmation final : public preparing_procedure {
 };
 
 std::unique_ptr<procedure> make_target_check(const procedure_plan& plan) {
-  if (!plan.inv.has("--to") && !plan.inv.has("--secrets")) return nullptr;
+  if (!names_target(plan.inv)) return nullptr;
   return std::make_unique<target_check>(plan);
 }
 

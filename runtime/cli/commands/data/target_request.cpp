@@ -75,10 +75,16 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   return out;
 }
 
+std::string secrets_warning(const pb::BackupTarget& target) {
+  return parse_target(target.url(), target.secrets()).value_or(backup_target{}).warning;
+}
+
 task::step target_request::start(pb::StoreErrand what) {
   what.set_id(random_bits());
   *query_.mutable_store_errand() = std::move(what);
-  return on_timer();
+  auto first = on_timer();
+  first.note = secrets_warning(query_.store_errand().target());
+  return first;
 }
 
 task::step target_request::on_timer() const {
@@ -87,7 +93,9 @@ task::step target_request::on_timer() const {
 
 std::optional<task::step> target_request::on_reply(const reply& r) {
   auto got = result_of(r);
-  const task::step wait{.what = task::step::kind::wait, .wait_ms = target_poll_ms};
+  const task::step wait{.what = task::step::kind::wait,
+                        .wait_ms = target_poll_ms,
+                        .progress = "waiting for the backup target"};
   if (is_transient_failure(got) && node_ && ++lost_replies_ <= target_lost_replies_max) return wait;
   if (!got.ok() || got.answer->store_report().ended()) {
     end_ = std::move(got);

@@ -28,6 +28,9 @@ inline constexpr flag_spec secrets_flag{
 [[nodiscard]] tl::expected<pb::BackupTarget, error> target_of(const invocation& i,
                                                               std::string_view flag);
 
+/// Returns backup_target::warning for the secrets that the user gave.
+[[nodiscard]] std::string secrets_warning(const pb::BackupTarget& target);
+
 class target_request {
  public:
   explicit target_request(std::uint32_t timeout_ms) : timeout_ms_(timeout_ms) {}

@@ -106,7 +106,12 @@ class backup_create final : public backup_download {
     // Check that the file can be written before the node does any work.
     if (auto begun = check_overwrite(path_).and_then([&] { return begin_file({}); }); !begun)
       return finish_with(begun.error());
-    return backup_download::start(now);
+    auto first = backup_download::start(now);
+    if (const auto former = archive::read_manifest(path_))
+      first.note = "once complete, this backup replaces the backup of " +
+                   printable(shown_name(former->spec)) + " from " + format_utc(former->taken_ms) +
+                   " in " + path_;
+    return first;
   }
 
  private:

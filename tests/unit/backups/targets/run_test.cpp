@@ -12,6 +12,8 @@
 #include <string>
 #include <thread>
 
+#include "messages/domain/retention.hpp"
+#include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/packing.hpp"
 #include "runtime/backups/targets/service.hpp"
 #include "runtime/backups/targets/store.hpp"
@@ -120,9 +122,10 @@ TEST_F(runs, forget_expired_and_unchecked_backups_of_their_policy_by_id) {
   work.run.set_subset(7);
   const auto end = run();
   EXPECT_EQ(end.said(), "");
-  EXPECT_THAT(calls(), testing::EndsWith(",policy=nightly,date=20261226,bytes=5 .\n"
+  EXPECT_THAT(calls(), testing::EndsWith(",run=5,policy=nightly,date=20261226,bytes=5 .\n"
                                          " check --read-data-subset=7/30\n"
                                          " tag --add good ee\n forget b1 a1\n prune\n"));
+  EXPECT_EQ(end.expired().ShortDebugString(), "count: 1 taken_ms: 1");
   EXPECT_TRUE(end.pruned());
   EXPECT_EQ(end.added_bytes(), 3U);
   EXPECT_FALSE(std::filesystem::exists(here.directory));
@@ -167,16 +170,66 @@ TEST_F(runs, only_a_retry_removes_a_live_lock_and_it_does_not_prune) {
   EXPECT_THAT(calls(), Not(HasSubstr("prune")));
 }
 
-TEST_F(runs, prune_their_partial_data_on_a_full_target_and_forget_nothing) {
+TEST_F(runs, on_a_full_target_prune_and_retry_once_but_keep_what_the_rules_keep) {
   has_old_backups();
   restic(R"(" backup"*) fail "no space left on device" ;;)");
-  EXPECT_THAT(run().said(), HasSubstr("the target /b is full"));
-  EXPECT_THAT(calls(), testing::EndsWith(" .\n prune --max-repack-size=0\n"));
+  const auto end = run();
+  EXPECT_EQ(end.said(),
+            "the target /b is full; free space on the target, or keep fewer backups: "
+            "`policy set nightly --keep 1`, then `policy run nightly`");
+  EXPECT_FALSE(end.has_expired());
+  EXPECT_THAT(calls(), testing::ContainsRegex(" \\.\n forget b1\n prune --max-repack-size=0\n "
+                                              "backup [^\n]*\n prune --max-repack-size=0\n$"));
+}
+
+TEST_F(runs, on_a_full_target_keeping_fewer_backups_makes_room) {
+  has_old_backups();
+  work.run.mutable_keep()->Clear();
+  work.run.mutable_keep()->set_last(1);
+  restic(R"(" forget"*a1) touch room ;; " backup"*) [ -e room ] || fail "no space left on device"
+            echo '{"message_type":"summary","snapshot_id":"ee"}' ;;)");
+  const auto end = run();
+  EXPECT_EQ(end.said(), "");
+  EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n forget a2\n"));
+  EXPECT_THAT(end.expired().taken_ms(), testing::ElementsAre(1, 2));
+}
+
+TEST_F(runs, list_a_limited_number_of_deleted_backups_and_free_their_space) {
+  std::string all;
+  for (int i = 1; i <= expired_listed_max + 1; ++i)
+    all += std::string{i == 1 ? "[" : ","} + R"({"id":")" + std::to_string(10 + i) +
+           R"(","tags":["good","policy=nightly","date=20261226","taken=)" + std::to_string(i) +
+           "\"]}";
+  ASSERT_TRUE(write_file(directory / "listed", all + "]", false));
+  const auto end = run();
+  EXPECT_EQ(end.expired().count(), expired_listed_max + 1U);
+  ASSERT_EQ(end.expired().taken_ms_size(), expired_listed_max);
+  EXPECT_EQ(end.expired().taken_ms(0), 2);
+  EXPECT_TRUE(end.pruned());
+}
+
+TEST_F(runs, add_their_repository_to_a_catalog_that_lacks_it) {
+  has_old_backups();
+  work.run.set_subset(1);
+  restic(R"("catalog snapshots"*) echo '[]' ;;)");
+  EXPECT_EQ(run().warning(), "");
+  EXPECT_THAT(calls(), HasSubstr("--tag store=" + path_of_cluster(0)));
+}
+
+TEST_F(runs, a_server_is_probed_before_anything_with_a_long_timeout) {
+  const auto server =
+      parse_target("s3://127.0.0.1/b",
+                   "RESTIC_PASSWORD=hush\nAWS_ACCESS_KEY_ID=key\nAWS_SECRET_ACCESS_KEY=secret")
+          .value();
+  restic(R"(*" cat config"*) fail "http: server gave HTTP response to HTTPS client" ;;)");
+  EXPECT_EQ(contact(server, true, {}).error().hint, "begin the URL with s3+http://");
+  EXPECT_EQ(list_stores(server, {}).error().cause, problem::wrong_protocol);
 }
 
 TEST_F(runs, create_no_repository_if_the_catalog_is_missing) {
   restic(R"(*" snapshots"*|"catalog "*) fail "config: no such file or directory" ;;)");
-  EXPECT_THAT(run().said(), HasSubstr("the target /b is empty, or not mounted"));
+  EXPECT_THAT(run().said(), testing::AllOf(HasSubstr("the target /b is empty, or not mounted"),
+                                           HasSubstr("`policy set nightly --init`")));
   EXPECT_THAT(calls(), Not(HasSubstr("init")));
 }
 
@@ -273,6 +326,11 @@ TEST_F(runs, deleting_the_only_backup_prunes_the_repository_only_if_the_vm_is_de
   ASSERT_TRUE(execute_target_request(request, info, {}));
   EXPECT_EQ(deleted, 1U);
   EXPECT_THAT(calls(), testing::EndsWith(" forget a1\n"));
+
+  info.vm_id = 8;  // a new VM has the name
+  EXPECT_THAT(execute_target_request(request, info, {}).error().message,
+              HasSubstr("belong to an earlier VM"));
+  EXPECT_EQ(deleted, 1U);
 
   info.vm_id = 0;  // the VM is deleted, so no later run will prune
   ASSERT_TRUE(execute_target_request(request, info, {}));

@@ -129,6 +129,52 @@ TEST(find_backup, returns_the_newest_good_backup_that_matches_the_time) {
   EXPECT_EQ(find_backup(all, "1970-01-01 03:00:00Z").error().code, errc::not_found);
 }
 
+TEST(sort_oldest_first, orders_the_backups_of_a_cluster_by_their_runs) {
+  constexpr std::int64_t hour_ms = 3'600'000;
+  struct taken {
+    std::int64_t hour;
+    std::uint64_t run;
+    std::uint64_t cluster = 1;
+  };
+  const auto sorted_hours = [](const std::vector<taken>& given) {
+    std::vector<pb::StoredBackup> all;
+    for (const auto& [hour, run, cluster] : given) {
+      all.emplace_back().set_taken_ms(hour * hour_ms);
+      all.back().set_run(run);
+      all.back().mutable_store()->set_cluster(cluster);
+    }
+    sort_oldest_first(all, 100 * hour_ms);
+    std::string out;
+    for (const auto& one : all) out += std::to_string(one.taken_ms() / hour_ms) + " ";
+    return out;
+  };
+  EXPECT_EQ(sorted_hours({{90, 1}, {9000, 2}, {95, 3}}), "90 9000 95 ") << "a clock was ahead";
+  EXPECT_EQ(sorted_hours({{90, 1}, {1, 2}}), "90 1 ") << "a clock was behind";
+  EXPECT_EQ(sorted_hours({{90, 7}, {95, 1, 2}}), "90 95 ")
+      << "the runs of two clusters are unrelated";
+  EXPECT_EQ(sorted_hours({{90, 7}, {95, 0}}), "90 95 ") << "an earlier release took the last one";
+  EXPECT_EQ(sorted_hours({{9000, 0}, {95, 7}}), "9000 95 ");
+}
+
+TEST(target_secrets, shell_syntax_is_reported_and_stays_literal) {
+  const auto with = [](const std::string& value) {
+    return parse_target("/t", "# secrets\nexport RESTIC_PASSWORD=" + value).value();
+  };
+  for (const std::string value : {"$(cat /f)", "`cat /f`", "${PASSWORD}", "$PASSWORD", "x-${A}"}) {
+    for (const auto& written : {value, '"' + value + '"'}) {
+      EXPECT_EQ(with(written).passphrase, value);
+      EXPECT_TRUE(with(written).is_meant_for_shell) << written;
+      EXPECT_THAT(with(written).warning, testing::StartsWith("line 2 of the secrets")) << written;
+    }
+    EXPECT_EQ(with("'" + value + "'").warning, "") << value;
+  }
+  for (const char* doubtful : {"pa$word", "$ecret"}) {
+    EXPECT_FALSE(with(doubtful).is_meant_for_shell) << doubtful;
+    EXPECT_NE(with(doubtful).warning, "") << doubtful;
+  }
+  for (const char* plain : {"dollar$", "a`b"}) EXPECT_EQ(with(plain).warning, "") << plain;
+}
+
 TEST(path_of_vm, differs_between_clusters_and_between_vms_with_the_same_name) {
   EXPECT_THAT(path_of_vm(1, "acme", "web", 7), testing::MatchesRegex("acme/web\\.[0-9a-f]{8}"));
   EXPECT_NE(path_of_vm(1, "acme", "web", 7), path_of_vm(2, "acme", "web", 7));
