@@ -16,11 +16,18 @@ inline constexpr std::uint32_t boot_seconds = 86'400;
 inline constexpr std::size_t text_bytes = 2048;  // length of a path or command
 }  // namespace health_limits
 
+namespace health_defaults {
+inline constexpr std::uint32_t interval_seconds = 10;
+inline constexpr std::uint32_t timeout_seconds = 5;
+inline constexpr std::uint32_t threshold = 3;
+inline constexpr std::uint32_t boot_seconds = 300;
+}  // namespace health_defaults
+
 inline void fill_health_defaults(pb::HealthCheck& check) {
-  if (check.interval_seconds() == 0) check.set_interval_seconds(10);
-  if (check.timeout_seconds() == 0) check.set_timeout_seconds(5);
-  if (check.threshold() == 0) check.set_threshold(3);
-  if (check.boot_seconds() == 0) check.set_boot_seconds(300);
+  if (check.interval_seconds() == 0) check.set_interval_seconds(health_defaults::interval_seconds);
+  if (check.timeout_seconds() == 0) check.set_timeout_seconds(health_defaults::timeout_seconds);
+  if (check.threshold() == 0) check.set_threshold(health_defaults::threshold);
+  if (check.boot_seconds() == 0) check.set_boot_seconds(health_defaults::boot_seconds);
   if (check.kind() == pb::HealthCheck::HTTP && check.path().empty()) check.set_path("/");
 }
 

@@ -21,6 +21,7 @@
 #include "runtime/guard/shared/files.hpp"
 #include "runtime/images/cd.hpp"
 #include "runtime/images/program.hpp"
+#include "runtime/model/vm_operations.hpp"
 #include "runtime/vm/host/snapshot_readiness.hpp"
 #include "runtime/vm/qemu/firmware.hpp"
 
@@ -82,24 +83,14 @@ std::uint64_t announced_bytes(const std::string& headers) {
   return bytes;
 }
 
-/// Rejects a memory snapshot early, based on the cluster state. The VM's supervisor makes further
-/// checks.
-checked has_memory_to_save(const pb::Vm& vm, const pb::SnapshotTake& what) {
-  if (what.name().empty())
+checked check_snapshot_allowed(const pb::Vm& vm, const pb::SnapshotTake& what) {
+  if (what.memory() && what.name().empty())
     return tl::unexpected(
         make_error(errc::invalid_argument, "a backup cannot include the VM's memory"));
-  if (vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED) return {};
-  const auto& spec = vm.spec();
-  const auto tenant_flag =
-      spec.tenant() == tenant_or_default({}) ? "" : " --tenant " + spec.tenant();
-  const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING;
-  return tl::unexpected(make_error(
-      errc::invalid_state,
-      "VM '" + spec.name() + "' is " +
-          std::string{is_suspended(vm) ? "suspended" : describe::phase_name(vm.phase())} +
-          ": only the memory of a running guest can be saved",
-      "`" + std::string{is_wanted ? "wait vm " : "vm start "} + spec.name() + tenant_flag +
-          "` first, or leave out --memory"));
+  const auto kind = what.memory() ? model::operation::snapshot_memory : model::operation::snapshot;
+  const auto obstacle = model::obstacle_to(kind, vm);
+  if (!obstacle) return {};
+  return tl::unexpected(model::refusal_of(kind, *obstacle, vm.spec()));
 }
 
 }  // namespace
@@ -424,9 +415,8 @@ tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
 tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::string& target) const {
   const auto before = find_vm(j);
   if (!before) return tl::unexpected(before.error());
-  if (j.wanted.snapshot().memory())
-    if (auto can = has_memory_to_save(*before, j.wanted.snapshot()); !can)
-      return tl::unexpected(can.error());
+  if (auto ok = check_snapshot_allowed(*before, j.wanted.snapshot()); !ok)
+    return tl::unexpected(ok.error());
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
     return request_snapshot(j, target);
   auto info = services_.copy_offline_disks(*before, target, [&](std::uint64_t bytes) {

@@ -157,6 +157,9 @@ struct advice {
 void refuse(pb::Answer& answer, errc code, std::string message, std::string hint = {});
 /// Answers with errc::not_found for a VM.
 void no_such_vm(pb::Answer& answer, std::string_view tenant, std::string_view name);
+/// Like the above, but tells the caller if the VM is in the trash.
+void no_such_vm(const machine::tables& t, pb::Answer& answer, std::string_view tenant,
+                std::string_view name);
 /// Writes a node, including its allocated resources.
 void write_node(const node_usage& n, pb::Node& out);
 

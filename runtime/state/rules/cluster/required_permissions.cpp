@@ -5,6 +5,7 @@
 #include <string>
 
 #include "runtime/base/text/sha256.hpp"
+#include "runtime/model/vm_settings.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/trash.hpp"
@@ -70,9 +71,6 @@ void redact_files(const permissions& caller, pb::Node& node) {
 namespace blixard::state::needs {
 namespace {
 
-constexpr std::uint32_t first_free_port = 1024;
-constexpr std::uint32_t usual_priority = 500;
-
 /// A command's name for error messages, and the tenant that it acts on.
 struct typed_command {
   std::string_view text;
@@ -115,32 +113,17 @@ std::string_view action_text(const pb::Command& c) {
   return c.has_network_delete() ? "`network delete`" : "this command";
 }
 
-/// Requires the admin role for options that run programs or read files as the node's system user,
-/// which can read the node's key.
-void authorize_host_access(const pb::VmSpec& spec, permission_check& j) {
-  const auto require_admin = [&](bool is_requested, std::string_view what) {
-    if (is_requested) j.require(pb::ROLE_ADMIN, everywhere, what);
-  };
-  require_admin(!spec.process().argv().empty(), "--command");
-  require_admin(!spec.process().env().empty(), "--env");
-  require_admin(spec.backend() == pb::BACKEND_PROCESS, "--backend process");
-  require_admin(!spec.qemu().kernel().empty(), "--kernel");
-  require_admin(!spec.qemu().initrd().empty(), "--initrd");
-  require_admin(!spec.qemu().disk_image().empty() || !spec.qemu().backing_images().empty(),
-                "--disk-image");
-}
-
-/// Requires the operator role in all tenants for options that take a shared resource away from
-/// other tenants.
-void authorize_shared_resources(const pb::VmSpec& spec, permission_check& j) {
-  const auto require_operator = [&](bool is_requested, std::string_view what) {
-    if (is_requested) j.require(pb::ROLE_OPERATOR, everywhere, what);
-  };
-  const auto is_low = [](const pb::PortForward& p) { return p.host() < first_free_port; };
-  require_operator(!spec.publish().empty(), "--publish");
-  require_operator(std::ranges::any_of(spec.ports(), is_low), "--port below 1024");
-  require_operator(!spec.devices().empty(), "--device");
-  require_operator(spec.priority() > usual_priority, "--priority above 500");
+/// Requires the roles that the table of settings lists for this spec, the higher role first.
+void authorize_settings(const pb::VmSpec& spec, permission_check& j) {
+  for (const auto role : {pb::ROLE_ADMIN, pb::ROLE_OPERATOR})
+    for (const auto& setting : model::vm_settings()) {
+      const auto& needs = setting.needs;
+      if (needs.role != role) continue;
+      if (needs.applies != nullptr && needs.applies(spec))
+        j.require(role, everywhere, std::string{setting.flag} + " " + std::string{needs.condition});
+      if (needs.applies == nullptr && model::is_set(spec, model::field_path{setting.field}))
+        j.require(role, everywhere, setting.flag);
+    }
 }
 
 void authorize_network(const tables& t, const std::string& name, std::string_view tenant,
@@ -218,8 +201,7 @@ void vm_create(const tables& t, const pb::Command& c, permission_check& j) {
   const auto& spec = create.spec();
   const auto tenant = tenant_or_default(spec.tenant());
   j.require(pb::ROLE_OPERATOR, tenant, "`vm create`");
-  authorize_host_access(spec, j);
-  authorize_shared_resources(spec, j);
+  authorize_settings(spec, j);
   // A clone boots the same host files as its source. An admin granted those to the source's tenant
   // only.
   const auto* image = std::get<image_table>(t.all).find(spec.image());
@@ -243,8 +225,7 @@ void vm_undelete(const tables& t, const pb::Command& c, permission_check& j) {
   const auto* deleted = find_deleted(t, c.vm_undelete().which(), none);
   if (deleted == nullptr || deleted->vm().trashing().by() == name_of(j.who())) return;
   const auto& spec = deleted->vm().spec();
-  authorize_host_access(spec, j);
-  authorize_shared_resources(spec, j);
+  authorize_settings(spec, j);
   for (const auto& nic : deleted->vm().nics()) authorize_network(t, nic.network(), tenant, j);
 }
 
@@ -252,9 +233,8 @@ void vm_set(const tables& t, const pb::Command& c, permission_check& j) {
   const auto& request = c.vm_set();
   const auto tenant = tenant_or_default(request.tenant());
   j.require(pb::ROLE_OPERATOR, tenant, "`vm set`");
-  authorize_host_access(request.spec(), j);
   if (!request.without().process().env().empty()) j.require(pb::ROLE_ADMIN, everywhere, "--env");
-  authorize_shared_resources(request.spec(), j);
+  authorize_settings(request.spec(), j);
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
   const auto& check = request.spec().health();
   if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))

@@ -18,9 +18,9 @@
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
-#include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -162,7 +162,7 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
                   vm_label(*user) + " has " + disk_label(request.name()),
                   detach_hint(*this, *user, request.name()));
   }
-  if (!vm) return no_such_vm(answer, tenant, request.vm());
+  if (!vm) return no_such_vm(tables, answer, tenant, request.vm());
   if (!found->waits_for().empty() && found->waits_for() != request.vm())
     return refuse(answer, errc::invalid_state,
                   disk_label(request.name()) +
@@ -170,7 +170,8 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
                       quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
   if (!check_not_test_vm(*vm, answer) || !check_newest_replica_known(*vm, answer) ||
-      !check_supports_disks(*vm, answer) || !check_no_saved_memory(*vm, answer))
+      !check_supports_disks(*vm, answer) ||
+      !check_allowed(operation::attach_disk, *vm, level(), answer))
     return;
   if (found->doubted() && (!vm->disks().empty() || !is_fully_stopped(*vm)))
     return refuse(answer, errc::invalid_state,
@@ -282,10 +283,12 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
     return detached->waits_for().empty() ? show(*detached, answer)
                                          : cancel_attach(*detached, answer);
   }
-  if (!check_newest_replica_known(*vm, answer) || !check_supports_disks(*vm, answer) ||
-      !check_no_saved_memory(*vm, answer))
-    return;
   const int index = index_of_disk(*vm, request.name());
+  const auto what =
+      vm->disks(index).name().empty() ? operation::detach_system_disk : operation::detach_disk;
+  if (!check_newest_replica_known(*vm, answer) || !check_supports_disks(*vm, answer) ||
+      !check_allowed(what, *vm, level(), answer))
+    return;
   pb::Vm next = *vm;
   if (is_fully_stopped(*vm)) {
     auto disk = remove_disk_from_vm(next, index, time_ms);
@@ -295,19 +298,6 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
     show(disk, answer);
     return vms_and_nodes.put_disk(std::move(disk));
   }
-  if (vm->desired() == pb::DESIRED_DELETED)
-    return refuse(
-        answer, errc::invalid_state,
-        vm_label(*vm) + " is being deleted" +
-            (vm->keep_disks() ? worded(", and its disks will be kept", ", and leaves its disks")
-                              : " with its disks"));
-  if (vm->disks(index).name().empty())
-    return refuse(
-        answer, errc::invalid_state,
-        vm_label(*vm) + " is " + std::string{phase_name(vm->phase())} +
-            worded(": the disk that it was created with can only be detached while it is stopped",
-                   ", and keeps the disk that it was created with while it is"),
-        "`vm stop " + vm->spec().name() + "` first");
   if (!vm->disks(index).leaving()) {
     next.mutable_disks(index)->set_leaving(true);
     invalidate_disk_changes(next);
@@ -341,7 +331,7 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const int index = vm ? index_of_disk(*vm, request.name()) : 0;
   if (level() >= devices_level && request.has_io() && request.bytes() == 0)
     return set_limits(request, vm ? to_named_disk(*vm, index) : *found, vm.get(), answer);
-  if (vm && !check_no_saved_memory(*vm, answer)) return;
+  if (vm && !check_allowed(operation::grow_disk, *vm, level(), answer)) return;
   const pb::Disk& old = vm ? vm->disks(index) : found->disk();
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,

@@ -24,6 +24,7 @@
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -370,10 +371,7 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
     refuse(answer, errc::invalid_state, std::move(why), std::move(hint));
     return false;
   };
-  if (!check_no_saved_memory(vm, answer)) return false;
-  if (vm.desired() != pb::DESIRED_STOPPED || vm.phase() != pb::PHASE_STOPPED)
-    return reject(vm_text + " is " + std::string{phase_name(vm.phase())} + ", not stopped",
-                  "`vm stop " + vm.spec().name() + "` first");
+  if (!check_allowed(operation::restore_snapshot, vm, level(), answer)) return false;
   if (!check_supports_disks(vm, answer)) return false;
   if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
     return reject(label(image) + " is a CD, not a disk", {});
@@ -421,7 +419,7 @@ std::string image_commands::disk_id(const pb::SnapshotRestore& request, int inde
 void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
-  if (!vm) return no_such_vm(answer, tenant, request.vm());
+  if (!vm) return no_such_vm(tables, answer, tenant, request.vm());
   const auto* image = find_visible_image(tables, request.image(), tables.caller_permissions);
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());

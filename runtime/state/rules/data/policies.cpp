@@ -11,6 +11,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
@@ -317,7 +318,8 @@ bool lacks_secrets(const command_context& w, const P& policy) {
 void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = w.vms_and_nodes.vm(tenant, request.vm());
-  if (!vm) return no_such_vm(answer, tenant, request.vm());
+  if (!vm) return no_such_vm(w.tables, answer, tenant, request.vm());
+  if (!check_allowed(operation::run_backup, *vm, w.level(), answer)) return;
   const auto label = "VM " + quote(request.vm());
   std::vector<const P*> found;
   policy_rows(w).items().for_each([&](const policy_table::item& i) {

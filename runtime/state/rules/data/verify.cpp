@@ -14,6 +14,7 @@
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -63,15 +64,11 @@ void refuse_to_verify(const pb::Vm& vm, pb::Answer& answer) {
   const auto reject = [&](const std::string& why, std::string hint) {
     refuse(answer, errc::invalid_state, "VM " + quote(name) + " " + why, std::move(hint));
   };
-  if (vm.desired() == pb::DESIRED_DELETED) return reject("is being deleted", {});
   if (!can_be_replicated(vm))
     return reject("has a disk that can only be on one node, so there is nothing to compare", {});
   if (vm.spec().copies() <= 1 && vm.disks(0).copies_size() <= 1)
     return reject("has only one replica of its disk, so there is nothing to compare",
                   "`vm set " + name + " --replicas 2` adds another one");
-  if (vm.desired() == pb::DESIRED_STOPPED)
-    return reject("is stopped, and replicas can only be compared while their VM runs",
-                  "`vm start " + name + "` first");
   reject("has no second replica of its disk yet, so there is nothing to compare",
          "`vm show " + name + "` shows where its disk is");
 }
@@ -90,13 +87,11 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
   const auto repair_from = request.repair() ? vm.node() : 0;
   if (request.abort()) {
     if (vm.has_verifying()) abort_verifying(w, vm);
+  } else if (!check_allowed(request.repair() ? operation::repair : operation::verify, vm, w.level(),
+                            answer)) {
+    return;
   } else if (!can_be_verified(vm)) {
     return refuse_to_verify(vm, answer);
-  } else if (request.repair() && (vm.node() == 0 || vm.move_to() != 0)) {
-    return refuse(answer, errc::invalid_state,
-                  "VM " + quote(vm.spec().name()) +
-                      " is changing nodes, so it is not clear which replica to repair from",
-                  "`wait vm " + vm.spec().name() + "` first");
   } else if (request.repair() && has_outvoted_replica(vm)) {
     const auto other = std::to_string(vm.verified().copies(0).node());
     return refuse(answer, errc::invalid_state,

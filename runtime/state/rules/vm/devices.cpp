@@ -15,6 +15,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 #include "runtime/state/rules/vm/vm_set.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -268,44 +269,17 @@ void change_limits(pb::IoLimits& to, const pb::IoLimits& given) {
   if (to.bandwidth() == 0) to.clear_bandwidth();
 }
 
-void change_devices(pb::VmSpec& to, const pb::VmSet& request) {
-  using s = pb::VmSpec;
-  const auto& from = request.spec();
-  const auto is_given = [&](int field) {
-    return std::ranges::count(request.fields(), static_cast<std::uint32_t>(field)) != 0;
-  };
-  if (!request.without().cdroms().empty())  // --eject empties every drive
-    for (auto& name : *to.mutable_cdroms()) name.clear();
-  if (is_given(s::kCdromsFieldNumber)) *to.mutable_cdroms() = from.cdroms();
-  if (is_given(s::kDevicesFieldNumber)) *to.mutable_devices() = from.devices();
-  if (is_given(s::kWatchdogFieldNumber)) to.set_watchdog(from.watchdog());
-  if (is_given(s::kCdromFirstFieldNumber)) to.set_cdrom_first(from.cdrom_first());
-  if (is_given(s::kReturnsMemoryFieldNumber)) to.set_returns_memory(from.returns_memory());
-  if (from.has_io() && (to.has_io() || is_limited(from.io())))
-    change_limits(*to.mutable_io(), from.io());
-}
-
 bool apply_device_changes(const command_context& w, const pb::Vm& old, const pb::VmSpec& before,
-                          bool is_at_rest, pb::Vm& next, pb::Answer& answer) {
-  const auto reject = [&](const std::string& why, std::string hint) {
-    refuse(answer, errc::invalid_state, "VM " + quote(before.name()) + " " + why, std::move(hint));
-    return false;
-  };
+                          pb::Vm& next, pb::Answer& answer) {
   // A guest that resumes from saved or migrated memory would not notice that the CD has changed.
-  if (!std::ranges::equal(before.cdroms(), next.spec().cdroms())) {
-    if (old.has_suspension())
-      return reject("is suspended: its CDs cannot be changed until it is resumed",
-                    device_hint_command(before, "resume") + " first");
-    if (old.move_to() != 0 && old.moving().live())
-      return reject("is migrating: its CDs cannot be changed now", "try again after the migration");
-  }
+  if (!std::ranges::equal(before.cdroms(), next.spec().cdroms()) &&
+      !check_allowed(operation::set_cd, old, w.level(), answer))
+    return false;
   if (!load_drives(w, next, answer)) return false;
   update_cd_boot(w, *next.mutable_spec());
-  if (std::ranges::equal(before.devices(), next.spec().devices())) return true;
-  if (!is_at_rest)
-    return reject("is not stopped: host devices can only be added to or removed from a stopped VM",
-                  device_hint_command(before, "stop") + " first");
-  return check_node_for_devices(w, old, next, answer);
+  return std::ranges::equal(before.devices(), next.spec().devices()) ||
+         (check_hardware_may_change(old, w.level(), answer) &&
+          check_node_for_devices(w, old, next, answer));
 }
 
 void defer_device_changes(const pb::VmSpec& current, pb::VmSpec& requested, pb::VmNext& later) {

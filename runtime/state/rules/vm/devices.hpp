@@ -42,14 +42,12 @@ bool eject_deleted_cds(const command_context& w, pb::Vm& vm);
 /// Overwrites the limits in `to` with those that are set in `given`. If all limits are removed, the
 /// message stays present but empty, so that the node can detect that QEMU may still apply old ones.
 void change_limits(pb::IoLimits& to, const pb::IoLimits& given);
-void change_devices(pb::VmSpec& to, const pb::VmSet& request);
 /// Applies the device changes of `vm set`. `next` already has its new spec, and `before` is the
 /// spec without this change. Updates Vm.media, and unassigns the VM from a node that cannot provide
 /// a requested host device. Returns false and sets the error in `answer` if the change is not
 /// possible.
 [[nodiscard]] bool apply_device_changes(const command_context& w, const pb::Vm& old,
-                                        const pb::VmSpec& before, bool is_at_rest, pb::Vm& next,
-                                        pb::Answer& answer);
+                                        const pb::VmSpec& before, pb::Vm& next, pb::Answer& answer);
 /// Defers the device changes that cannot be made while the VM runs: stores them in `later`, and
 /// resets those fields of `requested` to their values in `current`.
 void defer_device_changes(const pb::VmSpec& current, pb::VmSpec& requested, pb::VmNext& later);

@@ -16,6 +16,7 @@
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -58,12 +59,7 @@ bool can_change_now(const command_context& w, const pb::Vm& old, const pb::Vm& n
   if (old.backend() == pb::BACKEND_PROCESS)
     return refuse_firmware(answer, errc::invalid_state,
                            vm_text + " is a process, which has no firmware");
-  if (!check_no_saved_memory(old, answer)) return false;
-  if (!is_fully_stopped(old))
-    return refuse_firmware(answer, errc::invalid_state,
-                           vm_text + " is " + std::string{phase_name(old.phase())} +
-                               ": its firmware can only be changed while it is stopped",
-                           "`vm stop " + old.spec().name() + "` first");
+  if (!check_allowed(operation::set_firmware, old, w.level(), answer)) return false;
   if (is_newest_replica_unknown(old))
     return refuse_firmware(
         answer, errc::invalid_state,

@@ -118,13 +118,6 @@ void begin_job(const pb::VmCreate& create, const moment& now, pb::Vm& vm) {
     start_ttl_timer(now, vm);
 }
 
-void change_job(pb::VmSpec& to, const pb::VmSet& request) {
-  if (names_field(request, pb::VmSpec::kTtlSecondsFieldNumber))
-    to.set_ttl_seconds(request.spec().ttl_seconds());
-  if (names_field(request, pb::VmSpec::kOnExitFieldNumber))
-    to.set_on_exit(request.spec().on_exit());
-}
-
 void update_job_lifetime(const pb::VmSet& request, const moment& now, pb::Vm& vm) {
   if (now.level < jobs_level) return;
   const bool has_new_ttl = names_field(request, pb::VmSpec::kTtlSecondsFieldNumber);

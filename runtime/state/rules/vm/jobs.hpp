@@ -32,9 +32,7 @@ inline constexpr std::uint32_t jobs_level = 2;
 /// Starts a new job's TTL timer, or clears the job settings if the VM is restored from a backup.
 /// The VM's spec must already be set.
 void begin_job(const pb::VmCreate& create, const moment& now, pb::Vm& vm);
-/// The two steps of `vm set`: change_job() updates the spec, and update_job_lifetime() then updates
-/// Vm.lifetime from the new spec.
-void change_job(pb::VmSpec& to, const pb::VmSet& request);
+/// Updates Vm.lifetime after `vm set` has changed the spec.
 void update_job_lifetime(const pb::VmSet& request, const moment& now, pb::Vm& vm);
 /// Removes the job settings from a restored VM, so that it is not deleted automatically.
 void clear_job_settings(pb::Vm& vm, const moment& now);

@@ -23,6 +23,7 @@
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 
 namespace blixard::state {
@@ -123,6 +124,7 @@ class migration_planner {
   }
 
   [[nodiscard]] bool may_migrate() const {
+    if (!check_allowed(operation::migrate, vm_, level_, answer_)) return false;
     if (vm_.node() == 0 || !all_.is_present(node_id{vm_.node()}))
       return reject(level_ < codes_level ? "does not run on a node that is there"
                                          : "is not on a node that is up",
@@ -295,7 +297,7 @@ inventory without_reservation_for(const inventory& in, const pb::Vm& vm) {
 void migrate_vm(const command_context& w, const pb::VmMove& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto old = w.vms_and_nodes.vm(tenant, request.name());
-  if (!old) return no_such_vm(answer, tenant, request.name());
+  if (!old) return no_such_vm(w.tables, answer, tenant, request.name());
   if (request.for_node() != 0 && w.level() >= drains_level &&
       !validate_drain_migration(w, *old, request, answer))
     return;
@@ -327,7 +329,7 @@ void restart_on_other_node(const command_context& w, const pb::Vm& vm, pb::Answe
 void plan_migration(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
-  if (!vm) return no_such_vm(answer, tenant, request.name());
+  if (!vm) return no_such_vm(t, answer, tenant, request.name());
   if (is_cancel_request(*vm, request)) {
     answer.mutable_move_plan()->set_from(vm->node());
     return answer.mutable_move_plan()->set_to(vm->node());

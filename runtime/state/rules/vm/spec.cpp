@@ -10,6 +10,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
 #include "runtime/describe/reasons.hpp"
+#include "runtime/model/vm_settings.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/replicas.hpp"
@@ -246,16 +247,9 @@ std::uint32_t default_replica_count(const pb::VmSpec& spec) noexcept {
 
 void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
   s.set_tenant(std::string{tenant_or_default(s.tenant())});
-  if (s.vcpus() == 0) s.set_vcpus(1);
-  if (s.memory_bytes() == 0) s.set_memory_bytes(256 * limits::MiB);
-  if (!s.has_priority()) s.set_priority(500);
-  auto& restart = *s.mutable_restart();
-  if (!restart.has_max_restarts()) restart.set_max_restarts(3);
-  if (restart.backoff_seconds() == 0) restart.set_backoff_seconds(5);
-  if (restart.backoff_max_seconds() == 0) restart.set_backoff_max_seconds(300);
   if (level >= tpm_level) fill_tpm_and_windows(s);
-  if (level != 0 && s.stop_timeout_seconds() == 0)
-    s.set_stop_timeout_seconds(static_cast<std::uint32_t>(limits::vm_stop_timeout.count()));
+  model::fill_setting_defaults(s, level);
+  if (s.restart().backoff_max_seconds() == 0) s.mutable_restart()->set_backoff_max_seconds(300);
   if (level >= health_level && s.has_health()) fill_health_defaults(*s.mutable_health());
   // A command implies the process backend; a kernel or a disk image implies QEMU.
   if (s.backend() == pb::BACKEND_AUTO) {

@@ -35,12 +35,6 @@ void refuse_suspension_action(const pb::Vm& vm, const std::string& why, std::str
   refuse(answer, errc::invalid_state, "VM " + quote(vm.spec().name()) + " " + why, std::move(hint));
 }
 
-/// Describes the state for an error message. The VM must have Vm.suspension set.
-std::string suspension_state_text(const pb::Vm& vm) {
-  if (is_suspended(vm)) return "is suspended";
-  return vm.suspension().step() == saved::SAVING ? "is being suspended" : "is being resumed";
-}
-
 /// Sets the desired state and starts a new generation, so that the node acts and reports again.
 void request_desired_state(pb::Vm& vm, pb::Desired desired) {
   vm.set_generation(vm.generation() + 1);
@@ -65,11 +59,6 @@ bool may_be_suspended(const pb::Vm& vm, pb::Answer& answer) {
     refuse_suspension_action(vm, why, std::move(hint), answer);
     return false;
   };
-  const bool is_up = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
-  if (!is_up || vm.desired() == pb::DESIRED_STOPPED)
-    return reject(
-        "is " + std::string{phase_name(is_up ? pb::PHASE_STOPPING : vm.phase())} + ", not running",
-        {});
   if (vm.backend() != pb::BACKEND_QEMU)
     return reject("is a process, whose memory cannot be saved",
                   suspension_hint_command(vm, "pause") + " pauses it without saving its memory");
@@ -77,10 +66,6 @@ bool may_be_suspended(const pb::Vm& vm, pb::Answer& answer) {
     return reject(
         "has host device " + quote(vm.spec().devices(0)) + ", whose state cannot be saved",
         suspension_hint_command(vm, "pause") + " pauses it without saving its memory");
-  if (vm.move_to() != 0)
-    return reject("is migrating to node " + std::to_string(vm.move_to()),
-                  "wait for the migration, or cancel it with " +
-                      suspension_hint_command(vm, "migrate", "--abort"));
   if (!vm.joining().empty() || std::ranges::any_of(vm.disks(), &pb::Disk::leaving))
     return reject("has a disk that is being attached or detached",
                   suspension_hint_command(vm, "show") + " shows which disk");
@@ -218,23 +203,13 @@ vm_ptr apply_action_to_saved_memory(const command_context& w, const vm_ptr& vm,
     suspend_vm(w, *vm, answer);
     return nullptr;
   }
-  if (!vm->has_suspension() || !pb::VmActionKind_IsValid(what)) return vm;
+  if (!vm->has_suspension()) return vm;
   if (what == pb::VM_DELETE || (what == pb::VM_STOP && action.force()))
     return with_memory_discarded(w, *vm, pb::DESIRED_RUNNING);
   if (what == pb::VM_START && action.discard_memory())
     return with_memory_discarded(w, *vm, pb::DESIRED_STOPPED);
-  if (what == pb::VM_START || what == pb::VM_RESUME) {
-    resume_vm(w, *vm, answer);
-    return nullptr;
-  }
-  auto hint = suspension_hint_command(*vm, "resume") + " first";
-  if (what == pb::VM_STOP)
-    hint += ", so that its guest can shut down; " +
-            suspension_hint_command(*vm, "stop", "--force") + " discards its memory";
-  if (what == pb::VM_RESTART)
-    hint += "; " + suspension_hint_command(*vm, "start", "--discard-memory") +
-            " boots it without its memory";
-  refuse_suspension_action(*vm, suspension_state_text(*vm), std::move(hint), answer);
+  if (what != pb::VM_START && what != pb::VM_RESUME) return vm;
+  resume_vm(w, *vm, answer);
   return nullptr;
 }
 
@@ -280,16 +255,6 @@ void lose_memory(pb::Vm& vm, const moment& now, const reason& cause) {
   if (!vm.has_suspension()) return;
   vm.clear_suspension();
   emit_event(vm, now, because(make_reason(reason::MEMORY_LOST), cause));
-}
-
-bool check_no_saved_memory(const pb::Vm& vm, pb::Answer& answer) {
-  if (!vm.has_suspension()) return true;
-  refuse_suspension_action(
-      vm, suspension_state_text(vm) + ", and changing its disks would invalidate its saved memory",
-      suspension_hint_command(vm, "resume") + " first; " +
-          suspension_hint_command(vm, "stop", "--force") + " discards its memory",
-      answer);
-  return false;
 }
 
 pb::Task suspension_task_of(const pb::Vm& vm) {

@@ -23,7 +23,7 @@ namespace blixard::state {
 
 inline constexpr std::uint32_t suspension_level = 2;
 
-/// Executes `vm suspend`, and handles the other actions for a VM with saved memory. Returns null if
+/// Executes `vm suspend`, and the other allowed actions for a VM with saved memory. Returns null if
 /// the action is fully handled and `answer` is set. Otherwise returns the VM on which the caller
 /// continues the action; if its memory was discarded, that change is not stored yet.
 [[nodiscard]] vm_ptr apply_action_to_saved_memory(const command_context& w, const vm_ptr& vm,
@@ -41,10 +41,6 @@ inline constexpr std::uint32_t suspension_level = 2;
 
 /// Drops the VM's saved memory, if it has any, and records the loss in its history.
 void lose_memory(pb::Vm& vm, const moment& now, const describe::reason& cause = {});
-
-/// Returns false and sets the error in `answer` if the VM has saved memory, which is valid only as
-/// long as the disks do not change.
-[[nodiscard]] bool check_no_saved_memory(const pb::Vm& vm, pb::Answer& answer);
 
 /// Describes the saving or loading of a VM's memory as a task. The task has an id only if a command
 /// started it.

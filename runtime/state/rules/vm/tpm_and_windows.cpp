@@ -62,21 +62,6 @@ void inherit_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source)
   if (spec.hardware() == pb::HARDWARE_AUTO) spec.set_hardware(source.hardware());
 }
 
-void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request) {
-  const auto& from = request.spec();
-  const auto is_given = [&](std::uint32_t field) {
-    return std::ranges::find(request.fields(), field) != request.fields().end();
-  };
-  if (is_given(pb::VmSpec::kTpmFieldNumber)) {
-    to.set_tpm(from.tpm());
-    to.clear_new_tpm();
-  }
-  if (from.new_tpm()) to.set_new_tpm(true);
-  if (is_given(pb::VmSpec::kOsFieldNumber)) to.set_os(from.os());
-  if (to.os() != pb::OS_WINDOWS) to.clear_hardware();
-  if (is_given(pb::VmSpec::kHardwareFieldNumber)) to.set_hardware(from.hardware());
-}
-
 bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next) {
   return before.tpm() != next.tpm() || before.new_tpm() != next.new_tpm() ||
          before.os() != next.os();

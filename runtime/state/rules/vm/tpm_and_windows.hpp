@@ -21,8 +21,6 @@ void fill_tpm_and_windows(pb::VmSpec& spec);
 /// Copies the TPM, OS and hardware settings of a snapshot's source VM to the spec of a new VM.
 void inherit_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source);
 
-/// Applies the TPM, OS and hardware settings of `vm set` to the spec.
-void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request);
 /// Returns true if the TPM or OS setting differs. Such a change requires a stopped VM.
 [[nodiscard]] bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next);
 

@@ -1,9 +1,6 @@
 // `vm set`: changes the spec of an existing VM (vm_changes.hpp computes the new spec).
 //
-//   immediately         labels, priority, restart policy, stop timeout, published ports, start
-//                       order, and the replica count of a disk that is already replicated
-//   at the next start   everything else, if the VM is not stopped
-//
+// The table of settings (runtime/model/vm_setting_table.cpp) states when each change takes effect.
 // The node applies changes to vcpus, memory and ports while the VM runs if it can
 // (pb::VmReport.runs_as). Until it has done so, Vm.runs_as holds the values that the VM is running
 // with. Changes that no node can apply to a running VM wait in Vm.next
@@ -38,6 +35,7 @@
 #include "runtime/state/rules/cluster/host_ports.hpp"
 #include "runtime/state/rules/cluster/networks.hpp"
 #include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
@@ -57,14 +55,6 @@ using spec = pb::VmSpec;
 bool is_up(const pb::Vm& vm) noexcept {
   if (vm.has_suspension()) return true;
   return vm.node() != 0 && vm.phase() != pb::PHASE_STOPPED && vm.phase() != pb::PHASE_FAILED;
-}
-
-/// Returns true if the VM is not running and its guest can only come back through a new start. A VM
-/// that was left behind on a lost node may be paused there and resume with its old configuration.
-bool is_at_rest(const pb::Vm& vm) noexcept {
-  if (vm.has_suspension()) return false;
-  if (vm.has_left_behind() && vm.left_behind().generation() == vm.generation()) return false;
-  return vm.node() == 0 || (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED);
 }
 
 std::uint64_t growth(std::uint64_t from, std::uint64_t to) noexcept {
@@ -315,12 +305,8 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
 /// Checks that the request is allowed in the VM's current state. First-boot settings can change
 /// only before the guest has read them.
 bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answer& answer) const {
-  const auto reject = [&](std::string why, std::string hint) {
-    refuse(answer, errc::invalid_state, vm_label(old) + " " + std::move(why), std::move(hint));
+  if (!check_allowed(operation::set, old, level(), answer) || !check_not_test_vm(old, answer))
     return false;
-  };
-  if (old.desired() == pb::DESIRED_DELETED) return reject("is being deleted", {});
-  if (!check_not_test_vm(old, answer)) return false;
   if (const auto field = first_immutable_field(request, level())) {
     refuse(answer, errc::invalid_argument,
            "field " + std::to_string(*field) +
@@ -331,13 +317,13 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
   const bool was_used = std::ranges::any_of(
       old.disks(), [](const pb::Disk& d) { return d.name().empty() && !d.format().empty(); });
   // A guest that never had a seed treats the first boot with one as its first boot.
-  if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty())))
-    return reject("has already booted: first-boot settings are not read again",
-                  "change the setting in the guest: `vm console " + old.spec().name() + "`");
-  if (!is_at_rest(old))
-    return reject("is not stopped: its guest may already have read its first-boot settings",
-                  "`vm stop " + old.spec().name() + "` first");
-  return true;
+  if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty()))) {
+    refuse(answer, errc::invalid_state,
+           vm_label(old) + " has already booted: first-boot settings are not read again",
+           "change the setting in the guest: `vm console " + old.spec().name() + "`");
+    return false;
+  }
+  return check_hardware_may_change(old, level(), answer);
 }
 
 /// Computes the new spec in `next`. Returns false and sets the error in `answer` if it is refused.
@@ -351,12 +337,8 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   if (sets_all && (!check_same_backend(before, to, answer) ||
                    !match_addresses_to_nics(*this, request, to, answer)))
     return false;
-  if (changes_tpm_or_os(before, to) && !is_at_rest(old)) {
-    refuse(answer, errc::invalid_state,
-           vm_label(old) + " is not stopped: its TPM and --os cannot be changed",
-           "`vm stop " + old.spec().name() + "` first");
+  if (changes_tpm_or_os(before, to) && !check_hardware_may_change(old, level(), answer))
     return false;
-  }
   fill_defaults(to, level());
   if (!sets_all) to.set_copies(old.spec().copies());  // fixed when the disk was created
   if (to.backend() == pb::BACKEND_PROCESS && !to.ports().empty()) {
@@ -374,7 +356,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   if (!std::ranges::equal(before.after(), to.after()) &&
       !check_start_order(vms_and_nodes, before, to, answer))
     return false;
-  if (!apply_device_changes(*this, old, before, is_at_rest(old), next, answer)) return false;
+  if (!apply_device_changes(*this, old, before, next, answer)) return false;
   const bool network_changed =
       !are_same(before.nics(), to.nics()) || !are_same(before.publish(), to.publish());
   // Offer the current NICs again, so that undoing a pending change restores the running VM's
@@ -433,7 +415,7 @@ void vm_setter::record_pending_changes(const pb::Vm& old, pb::Vm& next) const {
 void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto old = vms_and_nodes.vm(tenant, request.name());
-  if (!old) return no_such_vm(answer, tenant, request.name());
+  if (!old) return no_such_vm(tables, answer, tenant, request.name());
   pb::Vm next = *old;
   if (!may_change(request, *old, answer) || !change(request, *old, next, answer) ||
       !change_firmware(*this, request, *old, next, answer) || !choose_cpu(request, next, answer))

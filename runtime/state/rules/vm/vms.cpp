@@ -1,5 +1,5 @@
 // The basic VM commands (create, place, start, stop, restart, pause, resume, delete) and queries.
-// runtime/state/README.md has a table of what each command does in each state of the VM.
+// runtime/model/vm_operations.cpp defines the states of a VM in which each command is allowed.
 #include <algorithm>
 #include <memory>
 
@@ -27,6 +27,7 @@
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/rules/vm/migrations.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -58,6 +59,19 @@ void show_vm(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; 
 bool runs_as_placeholder(const pb::VmSpec& spec, const pb::Node& node) {
   return spec.backend() == pb::BACKEND_AUTO && spec.process().argv().empty() &&
          std::ranges::find(node.backends(), pb::BACKEND_QEMU) == node.backends().end();
+}
+
+/// An action that the feature level does not support counts as `vm set`, which only a VM that is
+/// being deleted refuses.
+operation operation_of(const pb::VmAction& action, std::uint32_t level) {
+  const auto kind = action.action();
+  if (kind == pb::VM_START) return operation::start;
+  if (kind == pb::VM_STOP) return action.force() ? operation::power_off : operation::stop;
+  if (kind == pb::VM_RESTART) return operation::restart;
+  if (kind == pb::VM_PAUSE) return operation::pause;
+  if (kind == pb::VM_RESUME) return operation::resume;
+  if (kind == pb::VM_DELETE) return operation::remove;
+  return kind == pb::VM_SUSPEND && level >= suspension_level ? operation::suspend : operation::set;
 }
 
 class vm_commands : command_context {
@@ -169,9 +183,8 @@ void vm_commands::create(const pb::VmCreate& create, pb::Answer& answer) {
 void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   const auto tenant = tenant_or_default(action.tenant());
   auto vm = vms_and_nodes.vm(tenant, action.name());
-  if (!vm) return no_such_vm(answer, tenant, action.name());
-  if (is_deleting(*vm) && action.action() != pb::VM_DELETE)
-    return refuse_in_vm_state(*vm, "is being deleted", answer);
+  if (!vm) return no_such_vm(tables, answer, tenant, action.name());
+  if (!check_allowed(operation_of(action, level()), *vm, level(), answer)) return;
   if (vm = apply_action_to_saved_memory(*this, vm, action, answer); !vm) return;
   switch (action.action()) {
     case pb::VM_START:
@@ -269,9 +282,6 @@ bool vm_commands::may_still_run(const pb::Vm& vm) const {
 }
 
 void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) {
-  if (vm->desired() == pb::DESIRED_PAUSED)
-    return refuse_in_vm_state(*vm, "is paused, not stopped", answer,
-                              advise(*this, vm->spec(), {"resume", " resumes it", "resume it"}));
   // A VM that should be running but has failed or exited is started again. A pending VM is placed
   // immediately, whatever it was waiting for, or the caller gets the reason why it cannot be
   // placed.
@@ -344,9 +354,6 @@ bool vm_commands::fits_only_elsewhere(const pb::Vm& vm) const {
 }
 
 void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
-  if (vm->desired() == pb::DESIRED_STOPPED)
-    return refuse_in_vm_state(*vm, "is stopped", answer,
-                              advise(*this, vm->spec(), {"start", " starts it", "start it"}));
   if (vm->outgrown() && fits_only_elsewhere(*vm)) return restart_on_other_node(*this, *vm, answer);
   pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_RESTART);
   next.set_desired(pb::DESIRED_RUNNING);
@@ -359,9 +366,6 @@ void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
 
 void vm_commands::pause(const vm_ptr& vm, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_PAUSED) return show_vm(*vm, answer);
-  if (vm->desired() != pb::DESIRED_RUNNING || vm->phase() != pb::PHASE_RUNNING)
-    return refuse_in_vm_state(*vm, "is " + std::string{phase_name(vm->phase())} + ", not running",
-                              answer);
   pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_PAUSE);
   next.set_desired(pb::DESIRED_PAUSED);
   store(std::move(next), answer);
@@ -369,9 +373,6 @@ void vm_commands::pause(const vm_ptr& vm, pb::Answer& answer) {
 
 void vm_commands::resume(const vm_ptr& vm, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_RUNNING) return show_vm(*vm, answer);
-  if (vm->desired() != pb::DESIRED_PAUSED)
-    return refuse_in_vm_state(*vm, "is stopped, not paused", answer,
-                              advise(*this, vm->spec(), {"start", " starts it", "start it"}));
   pb::Vm next = with_next_generation(*vm, reason::TOLD_TO_RESUME);
   next.set_desired(pb::DESIRED_RUNNING);
   store(std::move(next), answer);
@@ -450,7 +451,7 @@ void query_vm(const machine::tables& t, const pb::VmRef& q, const permissions& c
               pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
-  if (!vm) return no_such_vm(out, tenant, q.name());
+  if (!vm) return no_such_vm(t, out, tenant, q.name());
   *out.mutable_vm() = *vm;
   if (!caller.changes(tenant)) redact_secrets(*out.mutable_vm());
   show_coverage(t, caller, *out.mutable_vm());
@@ -459,7 +460,7 @@ void query_vm(const machine::tables& t, const pb::VmRef& q, const permissions& c
 void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
-  if (!vm) return no_such_vm(out, tenant, q.name());
+  if (!vm) return no_such_vm(t, out, tenant, q.name());
   const auto in = without_reservation_for(t.vms_and_nodes.inventory(), *vm);
   auto& decision = *out.mutable_decision();
   if (explains_migration(in, *vm, q)) {
@@ -520,6 +521,18 @@ void no_such_vm(pb::Answer& answer, std::string_view tenant, std::string_view na
   std::string what = "there is no VM " + quote(name);
   if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
   refuse(answer, errc::not_found, std::move(what), "see `vm list`");
+}
+
+void no_such_vm(const machine::tables& t, pb::Answer& answer, std::string_view tenant,
+                std::string_view name) {
+  pb::TrashRef which;
+  which.set_tenant(std::string{tenant});
+  which.set_name(std::string{name});
+  pb::Answer not_in_trash;
+  const auto* deleted = find_deleted(t, which, not_in_trash);
+  if (deleted == nullptr) return no_such_vm(answer, tenant, name);
+  auto why = model::in_trash_error(deleted->vm().spec());
+  refuse(answer, why.code, std::move(why.message), std::move(why.hint));
 }
 
 const rule_set& vm_rules() {

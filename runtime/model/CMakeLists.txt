@@ -1,0 +1,1 @@
+blixard_library(model LINK blixard_base blixard_messages blixard_proto)

@@ -1,0 +1,108 @@
+#include "runtime/model/spec_fields.hpp"
+
+#include <google/protobuf/text_format.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "messages/check.hpp"
+
+namespace blixard::model {
+namespace {
+
+using google::protobuf::Message;
+
+/// Returns the messages that contain the path's field.
+std::vector<const Message*> parents_of(const pb::VmSpec& spec, const field_path& path) {
+  const auto* reflection = pb::VmSpec::GetReflection();
+  if (!path.is_nested()) return {&spec};
+  if (!path.outer->is_repeated()) return {&reflection->GetMessage(spec, path.outer)};
+  std::vector<const Message*> out;
+  for (int i = 0; i < reflection->FieldSize(spec, path.outer); ++i)
+    out.push_back(&reflection->GetRepeatedMessage(spec, path.outer, i));
+  return out;
+}
+
+/// Returns the message that contains the path's field, and creates it if necessary.
+Message& mutable_parent_of(pb::VmSpec& spec, const field_path& path) {
+  return path.is_nested() ? *pb::VmSpec::GetReflection()->MutableMessage(&spec, path.outer) : spec;
+}
+
+bool has_value(const Message& parent, const field_descriptor* field) {
+  const auto* reflection = parent.GetReflection();
+  return field->is_repeated() ? reflection->FieldSize(parent, field) != 0
+                              : reflection->HasField(parent, field);
+}
+
+}  // namespace
+
+field_path::field_path(std::string_view path) {
+  const auto dot = path.find('.');
+  outer = field = pb::VmSpec::descriptor()->FindFieldByName(std::string{path.substr(0, dot)});
+  CHECK(outer != nullptr);
+  if (dot == std::string_view::npos) return;
+  field = outer->message_type()->FindFieldByName(std::string{path.substr(dot + 1)});
+  CHECK(field != nullptr);
+}
+
+bool is_set(const pb::VmSpec& spec, const field_path& path) {
+  return std::ranges::any_of(parents_of(spec, path),
+                             [&](const Message* parent) { return has_value(*parent, path.field); });
+}
+
+void clear_field(pb::VmSpec& spec, const field_path& path) {
+  if (!is_set(spec, path)) return;  // do not create the parent
+  const auto clear_in = [&](Message& m) { m.GetReflection()->ClearField(&m, path.field); };
+  if (!path.is_nested() || !path.outer->is_repeated())
+    return clear_in(mutable_parent_of(spec, path));
+  const auto* reflection = pb::VmSpec::GetReflection();
+  for (int i = 0; i < reflection->FieldSize(spec, path.outer); ++i)
+    clear_in(*reflection->MutableRepeatedMessage(&spec, path.outer, i));
+}
+
+void set_number(pb::VmSpec& spec, const field_path& path, std::uint64_t value) {
+  auto& parent = mutable_parent_of(spec, path);
+  const auto* reflection = parent.GetReflection();
+  const auto type = path.field->cpp_type();
+  if (type == field_descriptor::CPPTYPE_BOOL)
+    reflection->SetBool(&parent, path.field, value != 0);
+  else if (type == field_descriptor::CPPTYPE_ENUM)
+    reflection->SetEnumValue(&parent, path.field, static_cast<int>(value));
+  else if (type == field_descriptor::CPPTYPE_UINT32)
+    reflection->SetUInt32(&parent, path.field, static_cast<std::uint32_t>(value));
+  else
+    reflection->SetUInt64(&parent, path.field, value);
+}
+
+void put_text(pb::VmSpec& spec, const field_path& path, std::string value) {
+  auto& parent = mutable_parent_of(spec, path);
+  if (path.field->is_repeated())
+    parent.GetReflection()->AddString(&parent, path.field, std::move(value));
+  else
+    parent.GetReflection()->SetString(&parent, path.field, std::move(value));
+}
+
+std::vector<std::string> values_at(const pb::VmSpec& spec, const field_path& path) {
+  std::vector<std::string> out;
+  const auto add = [&](const Message& parent, int index) {
+    google::protobuf::TextFormat::PrintFieldValueToString(parent, path.field, index,
+                                                          &out.emplace_back());
+  };
+  for (const auto* parent : parents_of(spec, path)) {
+    if (!path.field->is_repeated()) add(*parent, -1);
+    for (int i = 0;
+         path.field->is_repeated() && i < parent->GetReflection()->FieldSize(*parent, path.field);
+         ++i)
+      add(*parent, i);
+  }
+  return out;
+}
+
+void copy_field(Message& to, const Message& from, const field_descriptor* field) {
+  const std::unique_ptr<Message> copy{from.New()};
+  copy->CopyFrom(from);
+  to.GetReflection()->SwapFields(&to, copy.get(), {field});
+}
+
+}  // namespace blixard::model

@@ -1,0 +1,147 @@
+// The settings of a VM: one row for each flag of `vm create` and `vm set` that is stored in the
+// VM's spec (vm_setting_table.cpp). See README.md for what is derived from a row.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/model/spec_fields.hpp"
+
+namespace blixard::model {
+
+/// Selects the parser of a setting's value (runtime/cli/commands/vm/vm_values.cpp).
+enum class syntax : std::uint8_t {
+  toggle,  // the flag has no value
+  number,
+  size,     // in bytes
+  rate,     // in bytes per second
+  seconds,  // rounded up
+  choice,
+  text,
+  name,
+  vm,
+  image,
+  device,
+  label_key,
+  node,
+  host_file,  // an absolute path on the node's host
+  pair,       // KEY=VALUE
+  constraint,
+  command,
+  port,
+  published_port,
+  network,
+  address,
+  mac,
+  uuid,
+  health_check,
+  password_hash,
+  ssh_keys,
+  user_data,
+};
+
+/// When a change by `vm set` takes effect.
+enum class effect : std::uint8_t {
+  immediately,
+  when_possible,  // in the running guest if the node can do that, otherwise at the next start
+  next_start,
+  when_stopped,  // the change is refused unless the VM is stopped
+  first_boot,    // the change is refused once the guest has booted
+  never,         // only `vm create` has the flag
+};
+
+enum class backend_rule : std::uint8_t {
+  any,
+  not_process,
+  selects_qemu,
+  selects_process,
+};
+
+/// Whether `vm create --like` copies the setting.
+enum class copying : std::uint8_t {
+  copied,
+  omitted,
+  unique,  // omitted, and no two VMs can have the same value
+};
+
+/// The role in all tenants that a setting requires. Every setting also requires the operator role
+/// in the VM's tenant.
+struct required_role {
+  pb::Role role = pb::ROLE_NONE;
+  std::string_view condition = {};  // the values that require it; empty means all
+  bool (*applies)(const pb::VmSpec&) = nullptr;
+};
+
+/// A flag of `vm set` that undoes a setting.
+struct undo_flag {
+  std::string_view flag = {};
+  std::string_view help = {};
+  std::string_view value = {};  // names the list item to remove
+  bool is_exclusive = false;    // it cannot be combined with the setting's own flag
+  bool in_create = false;       // `vm create` has it too
+};
+
+struct vm_setting {
+  std::string_view flag;
+  std::string_view field;  // a path, see spec_fields.hpp
+  syntax parser;
+  std::string_view value = {};  // the placeholder in the help
+  std::string_view help;
+  std::string_view set_help = {};  // for `vm set`, if it differs
+
+  bool is_repeated = false;
+  std::uint64_t min = 0;
+  std::uint64_t max = UINT64_MAX;
+  /// For syntax::choice: the words with their stored values, as in "on=1|off=0".
+  std::string_view choices = {};
+  /// A word that stores zero or an empty string, such as "never".
+  std::string_view none = {};
+  std::string_view hint = {};  // for an invalid value
+
+  /// The state machine stores this value if the flag is omitted.
+  std::uint64_t default_value = 0;
+  /// Describes the default if there is no `default_value`.
+  std::string_view default_text = {};
+
+  effect change = effect::immediately;
+  required_role needs = {};
+  /// The feature levels from which `vm create` and `vm set` support the flag.
+  std::uint32_t level = 0;
+  std::uint32_t set_level = 2;
+
+  backend_rule backend = backend_rule::any;
+  copying like = copying::copied;
+  std::string_view requires_flag = {};
+  /// Fields that the flag resets before it is parsed, separated by spaces.
+  std::string_view resets = {};
+  undo_flag clear = {};   // resets the field
+  undo_flag remove = {};  // removes items from the list
+
+  /// Returns the parameter's name in the HTTP API.
+  [[nodiscard]] std::string api_name() const;
+  /// Returns the default as a user would type it, or its description. Empty if there is none.
+  [[nodiscard]] std::string shown_default() const;
+  [[nodiscard]] std::vector<field_path> reset_fields() const;
+  /// Returns true if `vm set` adds to this list, instead of replacing it.
+  [[nodiscard]] bool is_merged() const noexcept;
+  /// Returns true if a pb::VmSet lists the field's number to replace it. Any other field is taken
+  /// from the request if it is set there.
+  [[nodiscard]] bool is_replaced_by_number() const;
+};
+
+[[nodiscard]] std::span<const vm_setting> vm_settings();
+
+/// Stores the `default_value` of every setting that is not set and that `level` supports.
+void fill_setting_defaults(pb::VmSpec& spec, std::uint32_t level);
+
+/// Returns true if pb::VmSet.fields may list this field number at this feature level.
+[[nodiscard]] bool may_be_replaced(std::uint32_t field, std::uint32_t level);
+
+/// Describes an effect, such as "at the next start".
+[[nodiscard]] std::string_view effect_text(effect when) noexcept;
+
+}  // namespace blixard::model
