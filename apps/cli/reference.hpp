@@ -9,5 +9,7 @@ namespace blixard::apps {
 [[nodiscard]] std::string commands_reference();
 [[nodiscard]] std::string settings_reference();
 [[nodiscard]] std::string metrics_reference();
+[[nodiscard]] std::string vm_settings_reference();
+[[nodiscard]] std::string vm_states_reference();
 
 }  // namespace blixard::apps

@@ -132,11 +132,14 @@ int run_texts(const strings& args) {
   if (name == "commands") text = commands_reference();
   if (name == "settings") text = settings_reference();
   if (name == "metrics") text = metrics_reference();
+  if (name == "vm-settings") text = vm_settings_reference();
+  if (name == "vm-states") text = vm_states_reference();
   if (name == "openapi") text = api::openapi_text(version) + "\n";
   if (text.empty())
     return report_error(ctl_exit::usage,
                         "usage: blixard texts "
-                        "blixard.1|blixard-node.8|node.toml|commands|settings|metrics|openapi");
+                        "blixard.1|blixard-node.8|node.toml|commands|settings|metrics|vm-settings|"
+                        "vm-states|openapi");
   std::fputs(text.c_str(), stdout);
   return 0;
 }

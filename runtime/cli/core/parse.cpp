@@ -25,6 +25,7 @@ constexpr std::array common{
     flag_spec{.name = "--timeout", .value = "S", .help = "seconds to wait for the answer [10]"},
 };
 
+constexpr std::size_t flag_values_max = 100'000;
 constexpr std::size_t word_max = 60;  // longest mistyped word that an error quotes in full
 
 tl::unexpected<error> parse_error(std::string message, std::string hint) {
@@ -187,6 +188,9 @@ class invocation_parser {
     auto& values = out_.flags[std::string(flag->name)];
     if (!values.empty() && !flag->repeated)
       return parse_error(name + " is given twice", "see help " + spec().name());
+    if (values.size() == flag_values_max)
+      return parse_error(name + " is given more than " + std::to_string(flag_values_max) + " times",
+                         "see help " + spec().name());
     if (flag->value.empty()) {
       if (equals != std::string::npos)
         return parse_error(name + " takes no value", "see help " + spec().name());

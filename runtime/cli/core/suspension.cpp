@@ -38,11 +38,6 @@ std::string host_stop_name(pb::OnHostStop what) {
   return what == pb::HOST_STOP_SHUTDOWN ? "shutdown" : "move";
 }
 
-pb::OnHostStop host_stop_of_name(const std::string& name) {
-  if (name == "suspend") return pb::HOST_STOP_SUSPEND;
-  return name == "shutdown" ? pb::HOST_STOP_SHUTDOWN : pb::HOST_STOP_MOVE;
-}
-
 std::string suspension_text(const pb::Vm& vm) {
   if (!vm.has_suspension()) return {};
   const auto& s = vm.suspension();

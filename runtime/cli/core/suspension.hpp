@@ -21,7 +21,6 @@ inline constexpr const char* suspended_phase = "suspended";
 /// Converts between pb::OnHostStop and its JSON values "move", "suspend" and "shutdown". Any other
 /// name means pb::HOST_STOP_MOVE.
 [[nodiscard]] std::string host_stop_name(pb::OnHostStop what);
-[[nodiscard]] pb::OnHostStop host_stop_of_name(const std::string& name);
 
 /// Describes the VM's saved memory, or the progress of saving or loading it. The result is empty or
 /// null if the VM has no saved memory.

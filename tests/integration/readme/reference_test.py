@@ -11,7 +11,8 @@ from suite import main  # noqa: E402
 
 REFERENCE = pathlib.Path(__file__).resolve().parents[3] / "apps/manual/reference"
 # Each page, and a line that only a complete page has.
-PAGES = {"commands": "### vm migrate", "settings": "`--data-dir DIR`", "metrics": "`blixard_vm_backup_test_passed`"}
+PAGES = {"commands": "### vm migrate", "settings": "`--data-dir DIR`", "metrics": "`blixard_vm_backup_test_passed`",
+         "vm-settings": "`--user-data FILE`", "vm-states": "`snapshot restore`"}
 
 
 def generated(page):

@@ -62,7 +62,7 @@ class import_planner {
     auto flags = inv_;
     // In fill_spec(), --os applies the defaults for a new Windows installation.
     flags.flags.erase("--os");
-    if (auto ok = build::fill_spec(flags, spec_, build::spec_kind::new_vm); !ok)
+    if (auto ok = build::fill_spec(flags, spec_, spec_kind::new_vm); !ok)
       return tl::unexpected(ok.error());
     out_.report.set_name(spec_.name());
     out_.report.set_source(std::string{source_vm_.kind});

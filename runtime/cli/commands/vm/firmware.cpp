@@ -4,11 +4,6 @@
 
 namespace blixard::cli {
 
-pb::Firmware firmware_named(std::string_view word) {
-  if (word == "secure") return pb::FIRMWARE_SECURE;
-  return word == "uefi" ? pb::FIRMWARE_UEFI : pb::FIRMWARE_BIOS;
-}
-
 std::string firmware_id(const pb::Vm& vm) {
   const bool is_process =
       vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS;

@@ -1,4 +1,4 @@
-// Parses --firmware, and formats the firmware of VMs, images and nodes (internal to the CLI).
+// Formats the firmware of VMs, images and nodes (internal to the CLI).
 #pragma once
 
 #include <string>
@@ -9,9 +9,6 @@
 #include "runtime/cli/core/shapes.hpp"
 
 namespace blixard::cli {
-
-/// Converts a value of `--firmware` to its enum.
-[[nodiscard]] pb::Firmware firmware_named(std::string_view word);
 
 /// Returns text such as "uefi, variables on node 1, 2". Empty for a process, and for a VM that uses
 /// BIOS only by default.

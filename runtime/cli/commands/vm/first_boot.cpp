@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <unordered_set>
 
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/input_file.hpp"
@@ -124,25 +125,6 @@ bool has_complete_key(std::string_view line) {
   return false;
 }
 
-checked add_keys(const invocation& i, pb::FirstBoot& to) {
-  if (i.has("--ssh-key")) to.clear_ssh_keys();
-  for (const auto& value : i.values("--ssh-key")) {
-    // Users often paste the key itself instead of a file name, so accept both.
-    const bool is_key = value.find(' ') != std::string::npos && has_complete_key(value);
-    const auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
-    if (!text) return tl::unexpected(text.error());
-    auto keys = public_keys(*text);
-    if (!keys) {
-      keys.error().message = value + " " + keys.error().message;
-      return build::at_flag("--ssh-key", std::move(keys.error()));
-    }
-    for (auto& key : *keys)
-      if (std::ranges::find(to.ssh_keys(), key) == to.ssh_keys().end())
-        to.add_ssh_keys(std::move(key));
-  }
-  return {};
-}
-
 // ---------------------------------------------------------------- user data
 
 bool begins_with_any(std::string_view text, std::initializer_list<std::string_view> all) {
@@ -176,25 +158,6 @@ checked check_yaml(std::string_view text) {
     expects_root = type == YAML_DOCUMENT_START_EVENT;
     more = type != YAML_STREAM_END_EVENT;
   }
-  return {};
-}
-
-checked add_user_data(const invocation& i, pb::FirstBoot& to) {
-  const auto name = i.value("--user-data");
-  if (!name) return {};
-  if (i.has("--user") || i.has("--password-hash") || i.has("--ssh-password"))
-    return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
-                  "define the user under `users:` in the user data, or omit --user-data");
-  const auto text = text_of_file(i, "--user-data", *name);
-  if (!text) return tl::unexpected(text.error());
-  if (auto ok = check_user_data(*text); !ok) {
-    ok.error().message = *name + " " + ok.error().message;
-    return build::at_flag("--user-data", std::move(ok.error()));
-  }
-  to.set_user_data(*text);
-  to.clear_user();
-  to.clear_password_hash();
-  to.clear_ssh_password();
   return {};
 }
 
@@ -264,28 +227,38 @@ checked check_user_data(std::string_view text) {
                 "start the file with #cloud-config, #! for a script, or a MIME header");
 }
 
-checked fill_first_boot(const invocation& i, pb::VmSpec& spec) {
-  constexpr std::array flags{"--hostname",      "--user",         "--ssh-key",
-                             "--password-hash", "--ssh-password", "--user-data"};
-  if (std::ranges::none_of(flags, [&](const char* flag) { return i.has(flag); })) return {};
-  if (spec.backend() == pb::BACKEND_PROCESS)
-    return refuse(
-        "--hostname, --user, --ssh-key, --password-hash and --user-data require the qemu backend",
-        "a process does not boot");
-  auto& to = *spec.mutable_first_boot();
-  if (const auto name = i.value("--hostname")) to.set_hostname(*name);
-  if (const auto name = i.value("--user")) to.set_user(*name);
-  if (const auto hash = i.value("--password-hash")) {
-    if (!hash->starts_with('$') || std::ranges::count(*hash, '$') < 3)
-      return refuse("--password-hash is not a password hash",
-                    "create a hash with `openssl passwd -6`, and put it in single quotes because "
-                    "it contains $");
-    to.set_password_hash(*hash);
+checked put_ssh_keys(const invocation& i, pb::FirstBoot& to) {
+  to.clear_ssh_keys();
+  std::unordered_set<std::string> seen;
+  for (const auto& value : i.values("--ssh-key")) {
+    // Users often paste the key itself instead of a file name, so accept both.
+    const bool is_key = value.find(' ') != std::string::npos && has_complete_key(value);
+    const auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
+    if (!text) return tl::unexpected(text.error());
+    auto keys = public_keys(*text);
+    if (!keys) {
+      keys.error().message = value + " " + keys.error().message;
+      return build::at_flag("--ssh-key", std::move(keys.error()));
+    }
+    for (auto& key : *keys)
+      if (seen.insert(key).second) to.add_ssh_keys(std::move(key));
   }
-  if (i.has("--ssh-password")) to.set_ssh_password(true);
-  // --user and --password-hash replace existing user data. add_user_data() does the reverse.
-  if (i.has("--user") || i.has("--password-hash")) to.clear_user_data();
-  return add_keys(i, to).and_then([&] { return add_user_data(i, to); });
+  return {};
+}
+
+checked put_user_data(const invocation& i, pb::FirstBoot& to) {
+  const auto name = i.value("--user-data");
+  if (i.has("--user") || i.has("--password-hash") || i.has("--ssh-password"))
+    return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
+                  "define the user under `users:` in the user data, or omit --user-data");
+  const auto text = text_of_file(i, "--user-data", *name);
+  if (!text) return tl::unexpected(text.error());
+  if (auto ok = check_user_data(*text); !ok) {
+    ok.error().message = *name + " " + ok.error().message;
+    return build::at_flag("--user-data", std::move(ok.error()));
+  }
+  to.set_user_data(*text);
+  return {};
 }
 
 std::string first_boot_text(const pb::VmSpec& spec) {

@@ -13,9 +13,9 @@
 
 namespace blixard::cli {
 
-/// Parses --hostname, --user, --ssh-key, --password-hash, --ssh-password and --user-data, and reads
-/// the files that they name. Changes only the fields whose flags are given.
-[[nodiscard]] build::checked fill_first_boot(const invocation& i, pb::VmSpec& spec);
+/// These parse --ssh-key and --user-data, and read the files that the flag names.
+[[nodiscard]] build::checked put_ssh_keys(const invocation& i, pb::FirstBoot& to);
+[[nodiscard]] build::checked put_user_data(const invocation& i, pb::FirstBoot& to);
 
 /// Reads a local file and normalises it with plain_text(). Errors mention `flag`. If the invocation
 /// already contains the file's contents (invocation::texts), the file is not opened.

@@ -11,10 +11,8 @@
 #include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/names.hpp"
-#include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/same_vm.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
-#include "runtime/cli/commands/vm/vm_devices.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
@@ -42,24 +40,11 @@ pb::VmSpec template_of(pb::Vm vm) {
   out.clear_boots_own_disk();
   if (out.screen()) out.clear_screen();  // the new VM gets a screen by default where possible
   if (is_temporary_image(out.image())) out.clear_image();
-  out.clear_ports();
-  out.clear_new_tpm();
   // This restart policy was implied by --on-exit.
   if (is_deleted_on_exit(out)) out.mutable_restart()->clear_when();
-  out.clear_ttl_seconds();  // A VM deletes itself only on explicit request.
-  out.clear_on_exit();
-  out.clear_devices();
-  out.clear_publish();
-  for (auto& nic : *out.mutable_nics()) {
-    nic.clear_address();
-    nic.clear_mac();
-  }
-  out.clear_uuid();
-  if (out.has_first_boot()) out.mutable_first_boot()->clear_hostname();
-  if (out.has_qemu()) {
-    out.mutable_qemu()->clear_disk_image();
-    out.mutable_qemu()->clear_backing_images();
-  }
+  for (const auto& setting : model::vm_settings())
+    if (setting.like != model::copying::copied)
+      model::clear_field(out, model::field_path{setting.field});
   return out;
 }
 
@@ -67,10 +52,7 @@ tl::expected<pb::VmSpec, error> spec_from_flags(const invocation& i, pb::VmSpec 
   spec.set_name(i.args[0]);
   spec.set_tenant(tenant_of(i));
   spec.set_desired(i.has("--stopped") ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
-  const auto ok =
-      check_vm(i).and_then([&] { return fill_spec(i, spec, spec_kind::new_vm); }).and_then([&] {
-        return fill_first_boot(i, spec);
-      });
+  const auto ok = check_vm(i).and_then([&] { return fill_spec(i, spec, spec_kind::new_vm); });
   if (!ok) return tl::unexpected(ok.error());
   return spec;
 }
@@ -78,9 +60,9 @@ tl::expected<pb::VmSpec, error> spec_from_flags(const invocation& i, pb::VmSpec 
 /// Validates the names and flags for several VMs, so that no VM is created if any of the input is
 /// invalid.
 checked validate_batch(const invocation& i) {
-  for (const char* flag : {"--ip", "--mac", "--uuid", "--hostname", "--publish", "--disk-image"})
-    if (i.has(flag))
-      return refuse(std::string{flag} + " applies to a single VM, but " +
+  for (const auto& setting : model::vm_settings())
+    if (setting.like == model::copying::unique && i.has(setting.flag))
+      return refuse(std::string{setting.flag} + " applies to a single VM, but " +
                         std::to_string(i.args.size()) + " VMs are named",
                     "omit the flag, or create each VM with a separate command");
   invocation one = i;
@@ -109,21 +91,6 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 7> linked_fl
      {"--anti-affinity", "--spread"},
      {"--network", "--ip"}}};
 
-constexpr std::uint32_t newer_flags_level = 2;
-
-/// Returns true if the command has flags that nodes of earlier releases would silently ignore.
-bool has_newer_flags(const invocation& i) {
-  if (i.has("--tpm") || i.has("--new-tpm") || i.has("--os") || i.has("--hardware")) return true;
-  if (has_device_flags(i)) return true;
-  if (i.has("--ttl") || i.has("--on-exit")) return true;
-  if (i.has("--mac") || i.has("--uuid")) return true;
-  return std::ranges::any_of(i.flags, [](const auto& flag) {
-    return flag.first == "--firmware" || flag.first == "--after" || flag.first == "--spread" ||
-           flag.first == "--cpu" || flag.first == "--on-host-stop" || flag.first == "--screen" ||
-           flag.first.starts_with("--health");
-  });
-}
-
 class vm_creation final : public procedure {
  public:
   explicit vm_creation(const procedure_plan& plan)
@@ -135,7 +102,7 @@ class vm_creation final : public procedure {
     const auto from_flags = spec_from_flags(inv_, {});  // validate before sending any request
     if (!from_flags) return finish_with(from_flags.error());
     spec_ = *from_flags;
-    if (!has_newer_flags(inv_)) return begin(now);
+    if (level_to_check(inv_, spec_kind::new_vm) == 0) return begin(now);
     stage_ = stage::check_level;
     return send_one(local_status(timeout_ms_));
   }
@@ -145,8 +112,9 @@ class vm_creation final : public procedure {
     switch (stage_) {
       case stage::check_level:
         if (!got.ok()) return finish_with(std::move(got));
-        return got.answer->status().level() < newer_flags_level ? finish_with(feature_level_error())
-                                                                : begin(now);
+        return got.answer->status().level() < level_to_check(inv_, spec_kind::new_vm)
+                   ? finish_with(feature_level_error())
+                   : begin(now);
       case stage::fetch_template:
         return got.ok() ? on_template(got.answer->vm(), now) : finish_with(std::move(got));
       case stage::fetch_image:
@@ -253,7 +221,7 @@ class vm_creation final : public procedure {
     if (!got.ok()) return std::move(rejection_);
     const auto& vm = got.answer->vm();
     if (vm.desired() == pb::DESIRED_DELETED) return std::move(rejection_);
-    const auto differing_flags = flags_that_differ(spec_, vm);
+    const auto differing_flags = flags_that_differ(inv_, spec_, vm);
     if (differing_flags.empty()) return got;
     std::string names;
     for (const auto flag : differing_flags)
@@ -306,7 +274,8 @@ result build::vm_create(const invocation& i, const request_context& c) {
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
   if (creates_several(plan.inv))
     return validate_batch(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
-  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") && !has_newer_flags(plan.inv))
+  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") &&
+      level_to_check(plan.inv, spec_kind::new_vm) == 0)
     return nullptr;
   return std::make_unique<vm_creation>(plan);
 }

@@ -1,7 +1,7 @@
 #include "runtime/cli/commands/vm/vm_devices.hpp"
 
-#include <algorithm>
-#include <array>
+#include <string_view>
+#include <vector>
 
 #include "messages/domain/vm_devices.hpp"
 #include "runtime/base/text/names.hpp"
@@ -11,21 +11,6 @@ namespace blixard::cli {
 namespace {
 
 constexpr std::string_view empty_drive = "none";
-
-/// A field of the spec, with the flag that replaces it and the flag that clears it.
-struct device_field {
-  std::string_view flag;
-  std::string_view opposite;
-  int field;
-};
-constexpr std::array device_fields{
-    device_field{"--cdrom", "--no-cdrom", pb::VmSpec::kCdromsFieldNumber},
-    device_field{"--boot", {}, pb::VmSpec::kCdromFirstFieldNumber},
-    device_field{"--watchdog", "--no-watchdog", pb::VmSpec::kWatchdogFieldNumber},
-    device_field{"--return-memory", "--no-return-memory", pb::VmSpec::kReturnsMemoryFieldNumber},
-    device_field{"--device", "--no-device", pb::VmSpec::kDevicesFieldNumber}};
-
-bool has_limit_flags(const invocation& i) { return i.has("--iops") || i.has("--bandwidth"); }
 
 using repeated_names = google::protobuf::RepeatedPtrField<std::string>;
 
@@ -44,11 +29,6 @@ const char* boot_device_name(bool cdrom_first) { return cdrom_first ? "cdrom" : 
 
 }  // namespace
 
-bool has_device_flags(const invocation& i) {
-  return has_limit_flags(i) ||
-         std::ranges::any_of(device_fields, [&](const device_field& f) { return i.has(f.flag); });
-}
-
 build::checked build::fill_limits(const invocation& i, pb::IoLimits& io) {
   const auto iops = number_flag(i, "--iops", {0, device_limits::iops}, 0);
   if (!iops) return tl::unexpected(iops.error());
@@ -64,61 +44,6 @@ build::checked build::fill_limits(const invocation& i, pb::IoLimits& io) {
                   "the unit is bytes per second, such as 100M; 0 removes the limit");
   io.set_bandwidth(*bytes);
   return {};
-}
-
-build::checked build::fill_devices(const invocation& i, pb::VmSpec& spec) {
-  if (i.has("--cdrom")) spec.clear_cdroms();
-  for (const auto& name : i.values("--cdrom")) {
-    if (!is_dns_label(name))
-      return refuse("--cdrom: " + build::quoted(name) + " is not the name of an image",
-                    "add the file as an image first: see `help image add`");
-    spec.add_cdroms(name == empty_drive ? std::string{} : name);
-  }
-  for (const auto& name : i.values("--device")) {
-    if (!is_dns_label(name))
-      return refuse("--device: " + build::quoted(name) + " is not the name of a device",
-                    "devices are named in the node settings; `node show NODE` lists them");
-    spec.add_devices(name);
-  }
-  if (const auto first = i.value("--boot")) spec.set_cdrom_first(*first == "cdrom");
-  if (i.has("--watchdog")) spec.set_watchdog(true);
-  if (i.has("--return-memory")) spec.set_returns_memory(true);
-  return has_limit_flags(i) ? fill_limits(i, *spec.mutable_io()) : checked{};
-}
-
-build::checked build::mark_device_fields(const invocation& i, pb::VmSet& set) {
-  for (const auto& [flag, opposite, field] : device_fields) {
-    if (i.has(flag) && i.has(opposite))
-      return refuse(std::string{flag} + " and " + std::string{opposite} + " cannot be combined",
-                    "use only one of them");
-    if (i.has(flag) || i.has(opposite)) set.add_fields(static_cast<std::uint32_t>(field));
-  }
-  if (!i.has("--eject")) return {};
-  if (i.has("--cdrom"))
-    return refuse("--cdrom and --eject cannot be combined", "to change the CD, use only --cdrom");
-  set.mutable_without()->add_cdroms("any");
-  return {};
-}
-
-void add_differing_devices(const pb::VmSpec& requested, const pb::VmSpec& existing,
-                           std::vector<std::string_view>& flags) {
-  const auto add = [&flags](std::string_view flag, bool is_requested, bool matches) {
-    if (is_requested && !matches) flags.push_back(flag);
-  };
-  // An empty drive also matches, because an installer CD is usually ejected after use.
-  const auto is_in_drive = [](const std::string& wanted, const std::string& has) {
-    return has.empty() || has == wanted;
-  };
-  add("--cdrom", !requested.cdroms().empty(),
-      std::ranges::equal(requested.cdroms(), existing.cdroms(), is_in_drive));
-  add("--boot", requested.cdrom_first(), existing.cdrom_first());
-  add("--watchdog", requested.watchdog(), existing.watchdog());
-  add("--return-memory", requested.returns_memory(), existing.returns_memory());
-  add("--device", !requested.devices().empty(),
-      std::ranges::is_permutation(requested.devices(), existing.devices()));
-  add("--iops", requested.io().has_iops(), requested.io().iops() == existing.io().iops());
-  add("--bandwidth", requested.io().has_bandwidth(),
-      requested.io().bandwidth() == existing.io().bandwidth());
 }
 
 // ---------------------------------------------------------------- output

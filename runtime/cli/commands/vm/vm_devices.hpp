@@ -1,10 +1,8 @@
-// The flags for a VM's CD drives, other devices and disk I/O limits, and the functions that parse
-// and format them (internal to the CLI).
+// Formats a VM's CD drives and other devices, and parses and formats disk I/O limits (internal to
+// the CLI).
 #pragma once
 
 #include <string>
-#include <string_view>
-#include <vector>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/text_table.hpp"
@@ -15,46 +13,9 @@
 
 namespace blixard::cli {
 
+/// The I/O limit flags of `disk set`.
 namespace device_flag {
 
-inline constexpr flag_spec cdrom{
-    .name = "--cdrom",
-    .value = "IMAGE",
-    .help = "add a CD drive with this ISO image, or `none` for an empty drive",
-    .kind = completes::listed,
-    .repeated = true,
-    .choices = "image"};
-inline constexpr flag_spec set_cdrom{
-    .name = "--cdrom",
-    .value = "IMAGE",
-    .help = "ISO image for each CD drive, in drive order, or `none` for an empty drive",
-    .kind = completes::listed,
-    .repeated = true,
-    .choices = "image"};
-inline constexpr flag_spec eject{.name = "--eject", .help = "eject all CDs"};
-inline constexpr flag_spec no_cdrom{.name = "--no-cdrom", .help = "remove all CD drives"};
-inline constexpr flag_spec boot{.name = "--boot",
-                                .value = "FIRST",
-                                .help = "device to boot from first [disk]",
-                                .kind = completes::choice,
-                                .choices = "disk|cdrom"};
-inline constexpr flag_spec watchdog{
-    .name = "--watchdog", .help = "add a watchdog device that resets the VM if the guest hangs"};
-inline constexpr flag_spec no_watchdog{.name = "--no-watchdog",
-                                       .help = "remove the watchdog device"};
-inline constexpr flag_spec return_memory{
-    .name = "--return-memory",
-    .help = "return memory that the guest frees to the host (balloon device)"};
-inline constexpr flag_spec no_return_memory{.name = "--no-return-memory",
-                                            .help = "stop returning freed memory to the host"};
-inline constexpr flag_spec device{
-    .name = "--device",
-    .value = "NAME",
-    .help = "pass through the host USB or PCI device that has this name in the node settings",
-    .kind = completes::name,
-    .repeated = true};
-inline constexpr flag_spec no_device{.name = "--no-device",
-                                     .help = "remove all passthrough devices"};
 inline constexpr flag_spec iops{.name = "--iops",
                                 .value = "N",
                                 .help = "maximum disk operations per second; 0 means no limit [0]"};
@@ -65,23 +26,12 @@ inline constexpr flag_spec bandwidth{
 
 }  // namespace device_flag
 
-/// Returns true if `vm create` has a device or I/O limit flag. Nodes of earlier releases do not
-/// support these flags.
-[[nodiscard]] bool has_device_flags(const invocation& i);
-
 namespace build {
 
-/// Both functions change only the fields whose flags are given.
+/// Parses --iops and --bandwidth, and changes only the limits whose flags are given.
 [[nodiscard]] checked fill_limits(const invocation& i, pb::IoLimits& io);
-[[nodiscard]] checked fill_devices(const invocation& i, pb::VmSpec& spec);
-/// Adds to `set` the device fields that `vm set` replaces, and the request to eject CDs.
-[[nodiscard]] checked mark_device_fields(const invocation& i, pb::VmSet& set);
 
 }  // namespace build
-
-/// Adds to `flags` the device flags whose requested values differ from the existing VM.
-void add_differing_devices(const pb::VmSpec& requested, const pb::VmSpec& existing,
-                           std::vector<std::string_view>& flags);
 
 /// Returns text such as "500 operations and 20M per second". Empty if there is no limit.
 [[nodiscard]] std::string limits_text(const pb::IoLimits& io);

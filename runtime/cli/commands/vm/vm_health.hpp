@@ -1,39 +1,13 @@
-// The health check flags of `vm create` and `vm set`, and the formatting of a VM's health (internal
-// to the CLI).
+// Formats a VM's health and its health check (internal to the CLI).
 #pragma once
 
 #include <string>
 
-#include "runtime/cli/core/build_helpers.hpp"
+#include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/resource.hpp"
 
 namespace blixard::cli {
-
-inline constexpr flag_spec health_flag{
-    .name = "--health",
-    .value = "CHECK",
-    .help =
-        "restart the VM when this health check fails: http:80/path, tcp:5432, agent or exec:CMD"};
-inline constexpr flag_spec health_interval{
-    .name = "--health-interval", .value = "S", .help = "seconds between health checks [10]"};
-inline constexpr flag_spec health_timeout{.name = "--health-timeout",
-                                          .value = "S",
-                                          .help = "seconds before a health check times out [5]"};
-inline constexpr flag_spec health_threshold{
-    .name = "--health-threshold",
-    .value = "N",
-    .help = "number of consecutive failed checks that mark the VM unhealthy [3]"};
-inline constexpr flag_spec health_boot{
-    .name = "--health-boot",
-    .value = "S",
-    .help = "seconds that a starting VM has to pass its first health check [300]"};
-inline constexpr flag_spec no_health{.name = "--no-health", .help = "remove the health check"};
-
-namespace build {
-/// Parses the health check flags. Given values replace those in `spec`; the others are kept.
-[[nodiscard]] checked fill_health(const invocation& i, pb::VmSpec& spec);
-}  // namespace build
 
 /// Returns the health state as shown to users, such as "healthy". JSON uses health_name() instead.
 /// Empty if the state is unknown.

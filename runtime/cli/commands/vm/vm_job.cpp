@@ -150,22 +150,6 @@ class job_wait final : public procedure {
 
 }  // namespace
 
-build::checked build::fill_job(const invocation& i, pb::VmSpec& spec, spec_kind what) {
-  if (const auto word = i.value("--on-exit"))
-    spec.set_on_exit(word == "delete" ? pb::ON_EXIT_DELETE : pb::ON_EXIT_KEEP);
-  const bool has_restart_flag = i.has("--restart") || i.has("--restarts") || i.has("--backoff");
-  if (what == spec_kind::new_vm && is_deleted_on_exit(spec) && !has_restart_flag)
-    spec.mutable_restart()->set_when(pb::RESTART_NEVER);
-  const auto text = i.value("--ttl");
-  if (!text || text == "never") return {};
-  const auto ms = parse_duration_ms(*text);
-  if (!ms) return at_flag("--ttl", ms.error());
-  // Reject 0 as ambiguous: it means "immediately" in some programs and "never" in others.
-  if (*ms == 0) return refuse("--ttl must be greater than 0", "such as --ttl 10m, or --ttl never");
-  spec.set_ttl_seconds(static_cast<std::uint32_t>((*ms + 999) / 1000));
-  return {};
-}
-
 std::string job_text(const pb::Vm& vm) {
   if (!vm.has_lifetime() || vm.desired() == pb::DESIRED_DELETED) return {};
   const auto& lifetime = vm.lifetime();

@@ -2,108 +2,13 @@
 
 #include "messages/domain/identity.hpp"
 #include "runtime/base/text/hex.hpp"
-#include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/machine_ids.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 
 namespace blixard::cli {
-namespace {
 
-using namespace build;
-
-/// Removes a "/udp" or "/tcp" suffix from `text`, and returns true for UDP. The default is TCP.
-bool take_protocol(std::string_view& text) {
-  const bool udp = text.ends_with("/udp");
-  if (udp || text.ends_with("/tcp")) text = text.substr(0, text.find('/'));
-  return udp;
-}
-
-checked add_published(const invocation& i, pb::VmSpec& spec) {
-  for (const std::string_view text : i.values("--publish")) {
-    auto ports = text;
-    const bool udp = take_protocol(ports);
-    const auto colon = ports.find(':');
-    const auto host = parse_unsigned(ports.substr(0, colon), 65535);
-    const auto guest = colon == std::string_view::npos
-                           ? tl::expected<std::uint64_t, error>{0}
-                           : parse_unsigned(ports.substr(colon + 1), 65535);
-    if (!host || !guest || *host == 0 || *guest == 0)
-      return refuse("--publish: " + build::quoted(text) + " is not HOST:GUEST",
-                    "such as 8080:80 or 53:53/udp");
-    auto& port = *spec.add_publish();
-    port.set_host(static_cast<std::uint32_t>(*host));
-    port.set_guest(static_cast<std::uint32_t>(*guest));
-    port.set_udp(udp);
-  }
-  return {};
-}
-
-}  // namespace
-
-checked build::add_networks(const invocation& i, pb::VmSpec& spec) {
-  const auto networks = i.values("--network");
-  const auto addresses = i.values("--ip");
-  const bool any = !networks.empty() || !addresses.empty() || i.has("--publish");
-  if (any && spec.backend() == pb::BACKEND_PROCESS)
-    return refuse("--network, --ip and --publish require the qemu backend",
-                  "a process uses its host's network");
-  if (!networks.empty()) spec.clear_nics();
-  for (const auto& name : networks) spec.add_nics()->set_network(name);
-  if (spec.nics().empty() && !addresses.empty()) spec.add_nics();
-  if (addresses.size() > static_cast<std::size_t>(spec.nics_size()))
-    return refuse("--ip is given more often than --network",
-                  "a VM has one address on each network");
-  for (std::size_t n = 0; n < addresses.size(); ++n) {
-    std::string_view address = addresses[n];
-    if (address.ends_with("/32")) address.remove_suffix(3);
-    if (!parse_ipv4(address))
-      return refuse("--ip: " + build::quoted(address) + " is not an IPv4 address",
-                    "such as 10.77.0.50, without a prefix length");
-    spec.mutable_nics(static_cast<int>(n))->set_address(std::string{address});
-  }
-  return add_published(i, spec);
-}
-
-checked build::add_identity(const invocation& i, pb::VmSpec& spec) {
-  const auto macs = i.values("--mac");
-  if ((!macs.empty() || i.has("--uuid")) && spec.backend() == pb::BACKEND_PROCESS)
-    return refuse("--mac and --uuid require the qemu backend", "a process has no virtual hardware");
-  if (spec.nics().empty() && !macs.empty()) spec.add_nics();
-  if (macs.size() > static_cast<std::size_t>(spec.nics_size()))
-    return refuse("--mac is given more often than --network", "a VM has one NIC on each network");
-  for (std::size_t n = 0; n < macs.size(); ++n) {
-    const auto mac = parse_mac_bytes(macs[n]);
-    if (const auto why = mac_problem(mac); !why.empty())
-      return refuse("--mac: " + build::quoted(macs[n]) + " " + std::string{why},
-                    "such as 52:54:00:12:34:56");
-    spec.mutable_nics(static_cast<int>(n))->set_mac(mac);
-  }
-  if (const auto text = i.value("--uuid")) {
-    spec.set_uuid(parse_uuid_bytes(*text));
-    if (!is_machine_uuid(spec.uuid()))
-      return refuse("--uuid: " + build::quoted(*text) + " is not a valid machine UUID",
-                    "such as 4c4c4544-0042-3510-8054-b7c04f4e3432");
-  }
-  return {};
-}
-
-checked build::fill_unpublished(const invocation& i, pb::VmSpec& removed) {
-  for (const std::string_view text : i.values("--no-publish")) {
-    auto port = text;
-    const bool udp = take_protocol(port);
-    const auto host = parse_unsigned(port, 65535);
-    if (!host || *host == 0)
-      return refuse("--no-publish: " + build::quoted(text) + " is not a port",
-                    "such as 8080 or 53/udp: the HOST part of --publish");
-    auto& one = *removed.add_publish();
-    one.set_host(static_cast<std::uint32_t>(*host));
-    one.set_udp(udp);
-  }
-  return {};
-}
-
-checked build::fill_reach(const invocation& i, pb::VmReach& query) {
+build::checked build::fill_reach(const invocation& i, pb::VmReach& query) {
   auto given = *i.value("--reach");
   for (char& c : given)  // names are case-insensitive
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');

@@ -1,4 +1,4 @@
-// The network flags of `vm create`, `vm set` and `vm explain`, and the formatting of a VM's
+// The flag `vm explain --reach`, and the formatting of a VM's
 // addresses and published ports (internal to the CLI).
 #pragma once
 
@@ -10,30 +10,6 @@
 
 namespace blixard::cli {
 
-inline constexpr flag_spec on_network{
-    .name = "--network",
-    .value = "NET",
-    .help = "network for each NIC of the VM, or bridge:NAME for a bridge on the hosts [default]",
-    .kind = completes::name,
-    .repeated = true};
-inline constexpr flag_spec with_address{
-    .name = "--ip",
-    .value = "ADDRESS",
-    .help = "IPv4 address, one for each --network in order [the next free address]",
-    .repeated = true};
-inline constexpr flag_spec with_mac{
-    .name = "--mac",
-    .value = "ADDRESS",
-    .help = "MAC address, one for each --network in order [generated]",
-    .repeated = true};
-inline constexpr flag_spec with_uuid{
-    .name = "--uuid", .value = "UUID", .help = "machine UUID that the guest sees [generated]"};
-inline constexpr flag_spec publish{
-    .name = "--publish",
-    .value = "HOST:GUEST",
-    .help = "forward a port on every host in the cluster to a guest port; add /udp for UDP",
-    .repeated = true};
-
 /// A flag of `vm explain`.
 inline constexpr flag_spec reach{
     .name = "--reach",
@@ -41,12 +17,6 @@ inline constexpr flag_spec reach{
     .help = "explain whether the VM can connect to this port of another VM; also TENANT/VM:PORT"};
 
 namespace build {
-/// Parses --network, --ip and --publish.
-[[nodiscard]] checked add_networks(const invocation& i, pb::VmSpec& spec);
-/// Parses --mac, whose values follow the order of the networks, and --uuid.
-[[nodiscard]] checked add_identity(const invocation& i, pb::VmSpec& spec);
-/// Parses --no-publish, and adds the host ports that it names to `removed`.
-[[nodiscard]] checked fill_unpublished(const invocation& i, pb::VmSpec& removed);
 /// Parses --reach into a reachability query.
 [[nodiscard]] checked fill_reach(const invocation& i, pb::VmReach& query);
 }  // namespace build

@@ -6,15 +6,11 @@
 // Nodes of earlier releases would silently ignore settings that they do not support, so the client
 // first checks the cluster's feature level if any such flag is given.
 #include <algorithm>
-#include <array>
 
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
-#include "runtime/cli/commands/vm/vm_devices.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
-#include "runtime/cli/commands/vm/vm_network.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::cli {
@@ -24,93 +20,38 @@ using namespace build;
 
 constexpr std::uint32_t change_poll_ms = 200;
 constexpr std::uint32_t change_polls_max = 15;
-// The feature level from which `vm set` supports all of its flags.
-constexpr std::uint32_t all_changes_level = 2;
-/// The flags that every feature level supports.
-constexpr std::array<std::string_view, 15> flags_of_all_levels{
-    "--vcpus",   "--memory",       "--disk",     "--port",    "--no-ports",
-    "--label",   "--no-labels",    "--priority", "--restart", "--restarts",
-    "--backoff", "--stop-timeout", "--tenant",   "--timeout", "-o"};
 
-/// A flag, and the number of a Protobuf field that the flag replaces.
-struct replaced_field {
-  std::string_view flag;
-  int field;
-};
-constexpr std::array spec_fields{
-    replaced_field{"--no-ports", pb::VmSpec::kPortsFieldNumber},
-    replaced_field{"--no-labels", pb::VmSpec::kLabelsFieldNumber},
-    replaced_field{"--restart", pb::VmSpec::kRestartFieldNumber},
-    replaced_field{"--no-health", pb::VmSpec::kHealthFieldNumber},
-    replaced_field{"--cpu", pb::VmSpec::kCpuFieldNumber},
-    replaced_field{"--firmware", pb::VmSpec::kFirmwareFieldNumber},
-    replaced_field{"--tpm", pb::VmSpec::kTpmFieldNumber},
-    replaced_field{"--no-tpm", pb::VmSpec::kTpmFieldNumber},
-    replaced_field{"--os", pb::VmSpec::kOsFieldNumber},
-    replaced_field{"--hardware", pb::VmSpec::kHardwareFieldNumber},
-    replaced_field{"--replicas", pb::VmSpec::kCopiesFieldNumber},
-    replaced_field{"--replica-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
-    replaced_field{"--network", pb::VmSpec::kNicsFieldNumber},
-    replaced_field{"--after", pb::VmSpec::kAfterFieldNumber},
-    replaced_field{"--on-host-stop", pb::VmSpec::kOnHostStopFieldNumber},
-    replaced_field{"--ttl", pb::VmSpec::kTtlSecondsFieldNumber},
-    replaced_field{"--on-exit", pb::VmSpec::kOnExitFieldNumber},
-    replaced_field{"--no-after", pb::VmSpec::kAfterFieldNumber},
-    replaced_field{"--preempt", pb::VmSpec::kNotPreemptibleFieldNumber}};
-constexpr std::array placement_fields{
-    replaced_field{"--strategy", pb::Placement::kStrategyFieldNumber},
-    replaced_field{"--node", pb::Placement::kNodeFieldNumber},
-    replaced_field{"--anti-affinity", pb::Placement::kAntiAffinityGroupFieldNumber},
-    replaced_field{"--anti-affinity", pb::Placement::kMaxPerNodeFieldNumber},
-    replaced_field{"--anti-affinity", pb::Placement::kSoftFieldNumber},
-    replaced_field{"--no-anti-affinity", pb::Placement::kAntiAffinityGroupFieldNumber},
-    replaced_field{"--no-anti-affinity", pb::Placement::kMaxPerNodeFieldNumber},
-    replaced_field{"--no-anti-affinity", pb::Placement::kSoftFieldNumber},
-    replaced_field{"--anti-affinity", pb::Placement::kSpreadFieldNumber},
-    replaced_field{"--no-anti-affinity", pb::Placement::kSpreadFieldNumber},
-    replaced_field{"--spread", pb::Placement::kSpreadFieldNumber},
-    replaced_field{"--no-spread", pb::Placement::kSpreadFieldNumber},
-    replaced_field{"--max-per-node", pb::Placement::kMaxPerNodeFieldNumber},
-    replaced_field{"--soft", pb::Placement::kSoftFieldNumber}};
-// --user-data clears the user and password settings, and --user and --password-hash clear the user
-// data.
-constexpr std::array first_boot_fields{
-    replaced_field{"--hostname", pb::FirstBoot::kHostnameFieldNumber},
-    replaced_field{"--ssh-key", pb::FirstBoot::kSshKeysFieldNumber},
-    replaced_field{"--user", pb::FirstBoot::kUserFieldNumber},
-    replaced_field{"--user", pb::FirstBoot::kUserDataFieldNumber},
-    replaced_field{"--password-hash", pb::FirstBoot::kPasswordHashFieldNumber},
-    replaced_field{"--password-hash", pb::FirstBoot::kUserDataFieldNumber},
-    replaced_field{"--ssh-password", pb::FirstBoot::kSshPasswordFieldNumber},
-    replaced_field{"--user-data", pb::FirstBoot::kUserDataFieldNumber},
-    replaced_field{"--user-data", pb::FirstBoot::kUserFieldNumber},
-    replaced_field{"--user-data", pb::FirstBoot::kPasswordHashFieldNumber},
-    replaced_field{"--user-data", pb::FirstBoot::kSshPasswordFieldNumber}};
-
-template <class Rows>
-void mark_fields(const invocation& i, const Rows& rows,
-                 google::protobuf::RepeatedField<std::uint32_t>& to) {
-  for (const auto& [flag, field] : rows) {
-    const auto number = static_cast<std::uint32_t>(field);
-    if (i.has(flag) && std::find(to.begin(), to.end(), number) == to.end()) to.Add(number);
-  }
+/// Adds the field's number to the request's list of replaced fields, if there is a list for it.
+void mark_replaced(const model::field_path& path, pb::VmSet& set) {
+  const auto outer = path.outer->number();
+  auto* numbers = !path.is_nested()                            ? set.mutable_fields()
+                  : outer == pb::VmSpec::kPlacementFieldNumber ? set.mutable_placement()
+                  : outer == pb::VmSpec::kFirstBootFieldNumber ? set.mutable_first_boot()
+                                                               : nullptr;
+  const auto number = static_cast<std::uint32_t>(path.field->number());
+  if (numbers != nullptr && std::ranges::find(*numbers, number) == numbers->end())
+    numbers->Add(number);
 }
 
-/// Collects the entries to remove, identified by their keys.
-checked fill_removals(const invocation& i, pb::VmSpec& removed) {
-  for (const auto& key : i.values("--no-label")) removed.add_labels()->set_key(key);
-  for (const auto& key : i.values("--no-env")) removed.mutable_process()->add_env()->set_key(key);
-  for (const auto& key : i.values("--no-require"))
-    removed.mutable_placement()->add_constraints()->set_key(key);
+/// Adds to the request which fields the given flags replace, and which list items they remove.
+checked mark_changes(const invocation& i, pb::VmSet& set) {
+  auto& removed = *set.mutable_without();
+  for (const auto& setting : model::vm_settings()) {
+    if (auto ok = parse_removals(i, setting, removed); !ok) return ok;
+    if (!i.has(setting.clear.flag) && !(i.has(setting.flag) && setting.is_replaced_by_number()))
+      continue;
+    mark_replaced(model::field_path{setting.field}, set);
+    for (const auto& field : setting.reset_fields()) mark_replaced(field, set);
+  }
+  if (i.has("--restart")) mark_replaced(model::field_path{"restart"}, set);
   // An empty value removes the setting. The placeholder "any" removes whatever value the VM has.
   if (i.value("--kernel") == "") removed.mutable_qemu()->set_kernel("any");
   if (i.value("--append") == "") removed.mutable_qemu()->set_append("any");
-  for (const auto& text : i.values("--no-port")) {
-    const auto host = parse_unsigned(text, 65535);
-    if (!host) return at_flag("--no-port", host.error());
-    removed.add_ports()->set_host(static_cast<std::uint32_t>(*host));
-  }
-  return fill_unpublished(i, removed);
+  // Remove the previous constraints on the labels that --require names.
+  for (const auto& c : set.spec().placement().constraints())
+    removed.mutable_placement()->add_constraints()->set_key(c.key());
+  if (removed.ByteSizeLong() == 0) set.clear_without();
+  return {};
 }
 
 /// Builds the change request. It holds the given values, and the numbers of the fields that are
@@ -118,19 +59,11 @@ checked fill_removals(const invocation& i, pb::VmSpec& removed) {
 tl::expected<pb::VmSet, error> build_vm_set(const invocation& i) {
   pb::VmSet set;
   auto& spec = *set.mutable_spec();
-  const auto ok = check_vm(i)
-                      .and_then([&] { return fill_spec(i, spec, spec_kind::change); })
-                      .and_then([&] { return fill_first_boot(i, spec); })
-                      .and_then([&] { return mark_device_fields(i, set); })
-                      .and_then([&] { return fill_removals(i, *set.mutable_without()); });
+  const auto ok =
+      check_vm(i).and_then([&] { return fill_spec(i, spec, spec_kind::change); }).and_then([&] {
+        return mark_changes(i, set);
+      });
   if (!ok) return tl::unexpected(ok.error());
-  // Remove the previous constraints on the labels that --require names.
-  for (const auto& c : spec.placement().constraints())
-    set.mutable_without()->mutable_placement()->add_constraints()->set_key(c.key());
-  if (set.without().ByteSizeLong() == 0) set.clear_without();
-  mark_fields(i, spec_fields, *set.mutable_fields());
-  mark_fields(i, placement_fields, *set.mutable_placement());
-  mark_fields(i, first_boot_fields, *set.mutable_first_boot());
   set.set_renew_keys(i.has("--renew-keys"));
   set.set_reset_variables(i.has("--reset-variables"));
   spec.clear_backend();
@@ -174,7 +107,7 @@ class vm_update final : public procedure {
                                                          : finish_with(no_disk_error());
       case stage::check_level:
         if (!got.ok()) return finish_with(std::move(got));
-        if (got.answer->status().level() < all_changes_level)
+        if (got.answer->status().level() < level_to_check(inv_, spec_kind::change))
           return finish_with(feature_level_error());
         return set(now);
       case stage::set:
@@ -214,10 +147,7 @@ class vm_update final : public procedure {
   }
 
   task::step begin(task_clock now) {
-    const bool works_at_all_levels = std::ranges::all_of(inv_.flags, [](const auto& flag) {
-      return std::ranges::find(flags_of_all_levels, flag.first) != flags_of_all_levels.end();
-    });
-    if (works_at_all_levels) return set(now);
+    if (level_to_check(inv_, spec_kind::change) == 0) return set(now);
     stage_ = stage::check_level;
     return send_one(local_status(timeout_ms_));
   }

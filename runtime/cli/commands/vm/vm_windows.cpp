@@ -61,21 +61,11 @@ void fill_for_windows(const invocation& i, pb::VmSpec& spec) {
 
 }  // namespace
 
-build::checked build::fill_tpm_and_os(const invocation& i, pb::VmSpec& spec, spec_kind what) {
-  if (i.has("--no-tpm") && (i.has("--tpm") || i.has("--new-tpm")))
-    return refuse("--no-tpm cannot be combined with --tpm or --new-tpm", "use only one of them");
-  if (i.has("--tpm") || i.has("--no-tpm")) spec.set_tpm(i.has("--tpm"));
-  if (i.has("--new-tpm")) spec.set_new_tpm(true);
-  if (const auto os = i.value("--os")) spec.set_os(os == "windows" ? pb::OS_WINDOWS : pb::OS_OTHER);
-  if (spec.os() != pb::OS_WINDOWS) spec.clear_hardware();  // may be inherited through --like
-  if (const auto kind = i.value("--hardware"))
-    spec.set_hardware(kind == "virtio"     ? pb::HARDWARE_VIRTIO
-                      : kind == "emulated" ? pb::HARDWARE_EMULATED
-                                           : pb::HARDWARE_AUTO);
-  if (what == spec_kind::change || i.value("--os") != "windows") return {};
+build::checked fill_windows_defaults(const invocation& i, pb::VmSpec& spec) {
   if (spec.image().empty() && spec.cdroms().empty() && !i.has("--kernel") && !i.has("--like"))
-    return refuse("--os windows needs a Windows installer or image to boot from",
-                  "use --cdrom IMAGE for an installer, or --image IMAGE; see `help image add`");
+    return build::refuse(
+        "--os windows needs a Windows installer or image to boot from",
+        "use --cdrom IMAGE for an installer, or --image IMAGE; see `help image add`");
   fill_for_windows(i, spec);
   return {};
 }

@@ -1,47 +1,19 @@
-// The flags for Windows guests and the TPM, and the related lines of `vm show` (internal to the
-// CLI).
+// The defaults for Windows guests, and the lines about Windows and the TPM of `vm show` (internal
+// to the CLI).
 #pragma once
 
 #include <string>
 
 #include "messages/schema/cluster.pb.h"
-#include "runtime/cli/commands/vm/vm_flags.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/resource.hpp"
 
 namespace blixard::cli {
 
-inline constexpr flag_spec os_flag{.name = "--os",
-                                   .value = "OS",
-                                   .help =
-                                       "guest OS; windows sets up hardware for Windows, but has "
-                                       "not been tested with Windows [other]",
-                                   .kind = completes::choice,
-                                   .choices = "windows|other"};
-inline constexpr flag_spec hardware_flag{
-    .name = "--hardware",
-    .value = "KIND",
-    .help =
-        "disk and NIC type for a Windows guest; emulated is SATA and e1000e, and auto switches the "
-        "disk to virtio once the guest has the driver [auto]",
-    .kind = completes::choice,
-    .choices = "auto|emulated|virtio"};
-inline constexpr flag_spec tpm_flag{
-    .name = "--tpm", .help = "add a TPM 2.0, whose state is stored with the VM's disks"};
-inline constexpr flag_spec no_tpm_flag{.name = "--no-tpm", .help = "run the VM without a TPM"};
-inline constexpr flag_spec new_tpm_flag{
-    .name = "--new-tpm",
-    .help = "start the VM with an empty TPM; all keys in the previous TPM are lost"};
-
-namespace build {
-
-/// Parses the TPM flags, --os and --hardware. Call this after the resource and disk flags are
-/// parsed: a new Windows VM gets Windows 11's minimum requirements for every setting that is still
-/// unset.
-[[nodiscard]] checked fill_tpm_and_os(const invocation& i, pb::VmSpec& spec, spec_kind what);
-
-}  // namespace build
+/// Gives a new Windows VM the minimum requirements of Windows 11 for every setting that is still
+/// unset. Fails if the VM has nothing to boot from.
+[[nodiscard]] build::checked fill_windows_defaults(const invocation& i, pb::VmSpec& spec);
 
 /// Returns an empty string if the VM has no TPM.
 [[nodiscard]] std::string tpm_text(const pb::Vm& vm);

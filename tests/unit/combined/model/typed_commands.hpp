@@ -1,0 +1,62 @@
+// A state machine with three nodes that takes commands as a user would type them.
+#pragma once
+
+#include <string>
+
+#include "messages/proto.hpp"
+#include "runtime/cli/core/commands.hpp"
+#include "tests/unit/state/named_disks.hpp"
+
+namespace blixard::model {
+
+using state::testing::code_of;
+using state::testing::from_text;
+using state::testing::GiB;
+
+class typed_commands : public state::testing::named_disks {
+ public:
+  typed_commands() {
+    named_disks::SetUp();
+    for (const std::uint64_t id : {1, 2, 3}) equip(id);
+    EXPECT_EQ(type("network create lab --subnet 10.88.0.0/24").message(), "");
+    add_image("base", 'a', "");
+    add_image("installer", 'b', "cd { bios: true }");
+  }
+
+  /// Applies the command. An error of the CLI is returned like one of the state machine.
+  pb::Answer type(const std::string& line) {
+    auto inv = cli::parse_command(*cli::split_words(line));
+    if (inv) inv->texts = {{"user-data", "#cloud-config\npackages: [vim]\n"}};
+    const auto request = inv.and_then([](const auto& i) { return i.spec->build(i, {}); });
+    pb::Command command;
+    if (request && parse(command, request->body)) return f.run(command);
+    pb::Answer out;
+    out.set_error(static_cast<std::uint32_t>(errc::invalid_argument));
+    out.set_message(request ? "not a command" : request.error().message);
+    return out;
+  }
+
+  void add_image(const std::string& name, char hash, const std::string& more) {
+    const auto answer = f.run(from_text<pb::Command>(
+        "image_add { node: 1 image { name: '" + name + "' files { hash: '" + std::string(32, hash) +
+        "' bytes: 1048576 disk_bytes: 1048576 format: 'raw' } " + more + " } }"));
+    EXPECT_EQ(answer.message(), "");
+  }
+
+ private:
+  void TestBody() override {}
+
+  void equip(std::uint64_t id) {
+    auto node = state::testing::fixture::node_of(id, 16, 32 * GiB);
+    node.set_incarnation(id * 100 + 1);
+    node.set_level(limits::level);
+    node.set_disk(id * 100);
+    node.MergeFrom(from_text<pb::Node>(
+        "labels { key: 'zone' value: 'a' } devices { name: 'dongle' address: 'usb:1234:5678' } "
+        "qemu { uefi: true secure_boot: true swtpm: true cpus: ['Haswell', 'Nehalem'] "
+        "types: 'pc-q35-7.2' address_bits: 40 }"));
+    EXPECT_EQ(f.register_node(node).message(), "");
+  }
+};
+
+}  // namespace blixard::model

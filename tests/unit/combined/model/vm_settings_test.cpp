@@ -1,0 +1,276 @@
+// Checks every row of the table of VM settings against the CLI, the API and the state machine.
+#include "runtime/model/vm_settings.hpp"
+
+#include <gmock/gmock.h>
+
+#include <ctime>
+#include <map>
+#include <set>
+
+#include "messages/domain/vm_pending.hpp"
+#include "runtime/api/routes.hpp"
+#include "runtime/cli/commands/vm/same_vm.hpp"
+#include "tests/unit/combined/model/typed_commands.hpp"
+
+namespace blixard::model {
+namespace {
+
+using ::testing::Contains;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+const std::string ssh_key =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl alice";
+
+struct example {
+  std::string value;         // differs from the default
+  std::string context = {};  // other flags that the VM needs
+};
+
+/// Returns a value for the setting. A new row whose value needs more care gets an entry here.
+example example_of(const vm_setting& s) {
+  static const std::map<std::string_view, example> special{
+      {"--cpu", {"Nehalem"}},
+      {"--replicas", {"3"}},
+      {"--backend", {"qemu"}},
+      {"--kernel", {"/boot/vmlinuz"}},
+      {"--initrd", {"/boot/initrd --kernel /boot/vmlinuz", "--kernel /boot/vmlinuz"}},
+      {"--image", {"base"}},
+      {"--backing-image", {"/srv/base.raw --disk-image /srv/disk.qcow2"}},
+      {"--command", {"'sleep 2'", "--command true"}},
+      {"--env", {"A=b", "--command true"}},
+      {"--firmware", {"uefi"}},
+      {"--os", {"windows", "--image base --memory 4G"}},
+      {"--hardware", {"virtio", "--image base --os windows"}},
+      {"--new-tpm", {"", "--tpm"}},
+      {"--cdrom", {"installer"}},
+      {"--boot", {"cdrom", "--cdrom installer"}},
+      {"--device", {"dongle"}},
+      {"--screen", {"off", "--image base"}},
+      {"--uuid", {"4c4c4544-0042-3510-8054-b7c04f4e3432"}},
+      {"--node", {"1"}},
+      {"--strategy", {"round_robin"}},
+      {"--max-per-node", {"2", "--anti-affinity group"}},
+      {"--soft", {"", "--anti-affinity group"}},
+      {"--spread", {"zone", "--anti-affinity group"}},
+      {"--restart", {"always"}},
+      {"--on-host-stop", {"shutdown"}},
+      {"--on-exit", {"delete"}},
+      {"--health", {"tcp:22"}},
+      {"--network", {"lab"}},
+      {"--ip", {"10.77.0.99"}},
+      {"--mac", {"52:54:00:12:34:56"}},
+      {"--ssh-key", {"'" + ssh_key + "'"}},
+      {"--password-hash", {"'$6$salt$hash'"}},
+      {"--ssh-password", {"", "--password-hash '$6$salt$hash'"}},
+      {"--user-data", {"user-data"}}};
+  static const std::map<syntax, std::string> usual{
+      {syntax::toggle, ""},           {syntax::number, "2"},
+      {syntax::size, "2G"},           {syntax::rate, "10M"},
+      {syntax::seconds, "7"},         {syntax::pair, "zone=a"},
+      {syntax::constraint, "zone=a"}, {syntax::host_file, "/srv/disk.raw"},
+      {syntax::port, "8080:80"},      {syntax::published_port, "8080:80"}};
+  if (special.contains(s.flag)) return special.at(s.flag);
+  return {usual.contains(s.parser) ? usual.at(s.parser) : "word",
+          s.field.starts_with("health.") ? "--health tcp:22" : ""};
+}
+
+std::string typed(const vm_setting& s) {
+  return " " + std::string{s.flag} + " " + example_of(s).value;
+}
+
+/// Returns the command that creates the VM `db` with what the setting needs, but without it.
+std::string create_without(const vm_setting& s, std::string_view given = {}) {
+  const auto context = example_of(s).context;
+  const bool has_no_disk = s.backend == backend_rule::selects_process || s.flag == "--disk" ||
+                           s.parser == syntax::host_file;
+  // If the setting's own words repeat a flag of the context, they replace it.
+  const bool is_replaced = !context.empty() &&
+                           given.find(context.substr(0, context.find(' ')) + " ") != given.npos &&
+                           std::ranges::count(context, ' ') == 1;
+  return "vm create db " + std::string{has_no_disk ? "" : "--disk 1G "} +
+         (is_replaced ? "" : context) + std::string{given};
+}
+
+std::vector<std::string> values_of(const vm_setting& s, const pb::VmSpec& spec) {
+  return values_at(spec, field_path{s.field});
+}
+
+TEST(vm_settings, every_field_of_the_spec_has_a_row) {
+  // The first three are arguments of the command, and the cluster maintains the others.
+  std::set<std::string> covered{"name",
+                                "tenant",
+                                "desired",
+                                "attached_bytes",
+                                "boots_from_cd",
+                                "boots_own_disk",
+                                "restart.backoff_max_seconds"};
+  for (const auto& s : vm_settings()) covered.emplace(s.field);
+  const auto* spec = pb::VmSpec::descriptor();
+  for (int i = 0; i < spec->field_count(); ++i) {
+    const auto* field = spec->field(i);
+    if (covered.contains(field->name())) continue;
+    ASSERT_NE(field->message_type(), nullptr) << field->name() << " has no row";
+    for (int j = 0; j < field->message_type()->field_count(); ++j)
+      EXPECT_THAT(covered, Contains(field->name() + "." + field->message_type()->field(j)->name()));
+  }
+}
+
+TEST(vm_settings, the_api_has_every_setting_under_its_name) {
+  const auto has = [](std::string_view path, const vm_setting& s) {
+    const auto& all = (*api::find_route(path))->parameters;
+    const auto it = std::ranges::find(all, s.flag, &api::parameter::flag);
+    return it != all.end() && it->name == s.api_name();
+  };
+  for (const auto& s : vm_settings()) {
+    EXPECT_TRUE(has("/v1/vm/create", s)) << s.flag;
+    EXPECT_EQ(has("/v1/vm/set", s), s.change != effect::never) << s.flag;
+  }
+}
+
+TEST(vm_settings, a_flag_sets_its_field_and_if_missing_notices_the_difference) {
+  for (const auto& s : vm_settings()) {
+    SCOPED_TRACE(s.flag);
+    const auto with = typed_commands{}.type(create_without(s, typed(s)) + " --stopped");
+    const auto without = typed_commands{}.type(create_without(s) + " --stopped");
+    ASSERT_EQ(with.message() + without.message(), "");
+    EXPECT_NE(values_of(s, with.vm().spec()), values_of(s, without.vm().spec()));
+
+    auto inv = *cli::parse_command(*cli::split_words(create_without(s, typed(s))));
+    inv.texts = {{"user-data", "#cloud-config\npackages: [vim]\n"}};
+    pb::Command requested;
+    ASSERT_TRUE(parse(requested, inv.spec->build(inv, {})->body));
+    EXPECT_THAT(cli::flags_that_differ(inv, requested.vm_create().spec(), with.vm()), IsEmpty());
+    if (s.flag == "--backend" || s.flag == "--new-tpm") continue;  // chosen or reset by the node
+    EXPECT_THAT(cli::flags_that_differ(inv, requested.vm_create().spec(), without.vm()),
+                Contains(s.flag));
+  }
+}
+
+TEST(vm_settings, typing_the_default_changes_nothing) {
+  for (const auto& s : vm_settings()) {
+    const auto by_default = s.shown_default();
+    const bool is_description = by_default.find(' ') != std::string::npos;
+    if (by_default.empty() || is_description || by_default == "generated") continue;
+    // These two are stored as given, and an empty value has the same meaning.
+    if (s.flag == "--max-per-node" || s.flag == "--network") continue;
+    SCOPED_TRACE(s.flag);
+    const auto given = " " + std::string{s.flag} + " " + by_default;
+    const auto with = typed_commands{}.type(create_without(s, given) + " --stopped");
+    const auto without = typed_commands{}.type(create_without(s) + " --stopped");
+    ASSERT_EQ(with.message(), "");
+    EXPECT_EQ(values_of(s, with.vm().spec()), values_of(s, without.vm().spec()));
+  }
+}
+
+/// Changes the setting of a running VM, and returns when the change takes effect.
+std::set<effect> observed_effect(const vm_setting& s) {
+  typed_commands cluster;
+  EXPECT_EQ(cluster.type(create_without(s)).message(), "");
+  cluster.f.observe("db", pb::PHASE_RUNNING);
+  const auto before = cluster.f.vm("db");
+  const auto answer = cluster.type("vm set db" + typed(s));
+  if (code_of(answer) == errc::invalid_state) return {effect::when_stopped, effect::first_boot};
+  if (code_of(answer) != errc::ok) return {effect::never};
+  auto after = answer.vm();
+  const bool waits = after.has_next();
+  apply_pending_settings(after);
+  EXPECT_NE(values_of(s, after.spec()), values_of(s, before.spec()));
+  if (waits) return {effect::next_start, effect::when_possible};
+  if (after.has_runs_as()) return {effect::when_possible};
+  // The node reads these two only when it starts the VM.
+  if (s.flag == "--cpu" || s.flag == "--hardware") return {effect::next_start};
+  return {effect::immediately, effect::when_possible};
+}
+
+TEST(vm_settings, a_change_takes_effect_when_the_table_says) {
+  for (const auto& s : vm_settings()) {
+    SCOPED_TRACE(s.flag);
+    if (s.flag == "--disk") continue;  // it is a `disk set`
+    EXPECT_THAT(observed_effect(s), Contains(s.change));
+  }
+}
+
+TEST(vm_settings, every_change_and_its_undo_flag_work_on_a_stopped_vm) {
+  for (const auto& s : vm_settings()) {
+    if (s.change == effect::never || s.flag == "--disk") continue;
+    SCOPED_TRACE(s.flag);
+    typed_commands cluster;
+    const auto original = cluster.type(create_without(s) + " --stopped").vm().spec();
+    const auto changed = cluster.type("vm set db" + typed(s));
+    ASSERT_EQ(changed.message(), "");
+    EXPECT_NE(values_of(s, changed.vm().spec()), values_of(s, original));
+    if (s.clear.flag.empty()) continue;
+    const auto undone = cluster.type("vm set db " + std::string{s.clear.flag});
+    ASSERT_EQ(undone.message(), "");
+    EXPECT_EQ(values_of(s, undone.vm().spec()), values_of(s, original));
+  }
+}
+
+TEST(vm_settings, the_released_levels_accept_the_same_field_numbers_as_their_releases) {
+  const auto accepted = [](std::uint32_t level) {
+    std::vector<std::uint32_t> out;
+    for (std::uint32_t field = 0; field < 200; ++field)
+      if (may_be_replaced(field, level)) out.push_back(field);
+    return out;
+  };
+  EXPECT_THAT(accepted(1), ElementsAre(4, 5, 10, 12, 13, 14, 15, 16));
+  EXPECT_THAT(accepted(2), ElementsAre(4, 5, 8, 10, 12, 13, 14, 15, 16, 17, 21, 22, 23, 25, 27, 29,
+                                       31, 33, 36, 37, 38, 43, 44, 45, 47, 49, 63, 64));
+}
+
+// ---------------------------------------------------------------- repeated flags
+
+/// Returns the n-th of many different values for a flag.
+std::string nth_value(const cli::flag_spec& flag, int n) {
+  const auto number = std::to_string(n + 1);
+  if (flag.value == "K=V") return "k" + number + "=v";
+  if (flag.value == "HOST:GUEST") return number + ":80";
+  if (flag.value == "HOST" || flag.value == "N" || flag.value == "NODE") return number;
+  if (flag.name == "--mac") return "52:54:00:12:34:56";
+  if (flag.name == "--ssh-key") return ssh_key + number;
+  if (flag.value == "ADDRESS" || flag.value == "RANGE")
+    return "10.88." + std::to_string(n / 250) + "." + std::to_string(n % 250 + 1);
+  return (flag.value == "FILE" ? "/srv/n" : "n") + number;
+}
+
+/// Returns the processor time that the CLI and the state machine need for a command that has the
+/// flag `count` times, whether or not they accept it.
+std::clock_t cost_with(const cli::command_spec& command, const cli::flag_spec& flag, int count) {
+  typed_commands cluster;
+  const bool is_process = flag.name.ends_with("-env");
+  cluster.type(is_process ? "vm create db --command true" : "vm create db");
+  auto words = *cli::split_words(command.name() == "vm set"      ? "vm set db"
+                                 : command.name() == "vm create" ? "vm create new"
+                                                                 : std::string{command.example});
+  if (is_process) words.insert(words.end(), {"--command", "true"});
+  for (int n = 0; n < count; ++n)
+    words.insert(words.end(), {std::string{flag.name}, nth_value(flag, n)});
+  const auto began = std::clock();
+  const auto request = cli::parse_command(words).and_then([](const cli::invocation& i) {
+    return i.spec->build != nullptr ? i.spec->build(i, {}) : tl::unexpected(error{});
+  });
+  if (pb::Command c; request && request->kind != frame_kind::query && parse(c, request->body))
+    cluster.f.run(c);
+  return std::clock() - began;
+}
+
+TEST(repeated_flags, sixteen_times_the_values_cost_far_less_than_256_times_as_much) {
+  for (const auto& command : cli::command_table())
+    for (const auto& flag : command.flags) {
+      if (!flag.repeated) continue;
+      const auto few = cost_with(command, flag, 250);
+      EXPECT_LT(cost_with(command, flag, 4000), 64 * few) << command.name() << " " << flag.name;
+    }
+}
+
+TEST(repeated_flags, a_flag_can_be_given_100000_times_at_most) {
+  std::vector<std::string> words{"vm", "create", "db"};
+  words.insert(words.end(), 100'000, "--label=k=v");
+  EXPECT_TRUE(cli::parse_command(words));
+  words.emplace_back("--label=k=v");
+  EXPECT_EQ(cli::parse_command(words).error().message, "--label is given more than 100000 times");
+}
+
+}  // namespace
+}  // namespace blixard::model
