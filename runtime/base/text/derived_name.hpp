@@ -14,7 +14,8 @@
 
 namespace blixard {
 
-/// The feature level from which the state machine shortens the names that it derives.
+/// The feature level from which the state machine shortens the names that it derives, and numbers
+/// those that are taken.
 inline constexpr std::uint32_t derived_names_level = 3;
 
 /// Returns "BASE-SUFFIX", shortened to a valid name if it is too long. A short suffix, such as a
@@ -28,6 +29,13 @@ inline constexpr std::uint32_t derived_names_level = 3;
   auto tail = "-" + hex_digits(hash_text(name)).substr(hash_digits);
   if (suffix.size() <= kept_suffix_max) tail += "-" + std::string{suffix};
   return name.substr(0, name_max - tail.size()) + tail;
+}
+
+/// For the state machine: below derived_names_level, the name is never shortened.
+[[nodiscard]] inline std::string derived_name(std::string_view base, std::string_view suffix,
+                                              std::uint32_t level) {
+  if (level >= derived_names_level) return derived_name(base, suffix);
+  return std::string{base} + "-" + std::string{suffix};
 }
 
 }  // namespace blixard

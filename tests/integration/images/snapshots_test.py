@@ -235,14 +235,15 @@ class Snapshots(Case):
         taken = self.refused(cluster, "backup", "restore", str(file))
         self.assertEqual(taken["code"], "already_exists")
         images = len(cluster.ok("image", "list")["images"])
-        cluster.ok("disk", "create", "data-again", "--size", "1M")
+        cluster.ok("disk", "create", "again", "--size", "1M")
         self.refused(cluster, "backup", "restore", str(file), "again")
         self.assertEqual(len(cluster.ok("image", "list")["images"]), images, "the failed restore must leave no image")
         self.assertEqual(cluster.ctl("vm", "show", "again")[0], 3)
-        cluster.ok("disk", "delete", "data-again")
+        cluster.ok("disk", "delete", "again")
+        cluster.ok("disk", "create", "data-again", "--size", "1M")
         cluster.ok("backup", "restore", str(file), "again")
         self.wait_for_count(cluster, "again")
-        self.assertEqual(content("data-again"), 500)
+        self.assertEqual(content("data-again-2"), 500)
 
     def test_a_stopped_vm_with_a_new_disk_can_be_snapshotted_and_backed_up(self):
         cluster = self.start(1)

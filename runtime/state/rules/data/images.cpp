@@ -11,6 +11,7 @@
 
 #include "messages/domain/firmware.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -50,17 +51,6 @@ const pb::Image* find_visible_image(const machine::tables& t, std::string_view n
                                     const permissions& caller) {
   const auto* image = images(t).find(name);
   return image != nullptr && sees(caller, *image) ? image : nullptr;
-}
-
-std::string disk_name(const command_context& w, const pb::Image& image, const pb::ImageFile& file,
-                      const pb::VmSpec& vm) {
-  auto clone = disk_of_clone(w, file, vm.name());
-  if (!image.passing() || w.level() < restored_identity_level) return clone;
-  const auto tenant = tenant_or_default(vm.tenant());
-  const bool is_taken =
-      w.vms_and_nodes.vm_with_disk(tenant, file.disk()) ||
-      w.vms_and_nodes.detached_disks().find(disk_key(tenant, file.disk())) != nullptr;
-  return is_taken && !file.disk().ends_with("-" + vm.name()) ? clone : file.disk();
 }
 
 constexpr std::array<std::string_view, 2> formats{"raw", "qcow2"};
@@ -505,9 +495,13 @@ bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* 
             size_text(spec.disk_bytes()),
         w.worded("omit --disk, or give a larger size", "leave --disk out, or give it more"));
   found = *image;
-  for (const auto& file : found.files()) {
+  const auto names = disk_names_for(w, found, spec);
+  for (std::size_t i = 0; const auto& file : found.files()) {
+    const auto& name = names[i++];
     if (file.disk().empty() || (w.level() >= firmware_level && is_firmware(file))) continue;
-    const auto name = disk_name(w, found, file, spec);
+    if (w.level() >= derived_names_level && std::ranges::count(names, name) > 1)
+      return reject(errc::already_exists, "two of its disks would be called " + quote(name),
+                    "choose another name for the VM");
     if (!is_dns_label(name))
       return reject(errc::invalid_argument, "its disk would be called " + quote(name) + name_rule,
                     "choose a shorter name for the VM");
@@ -541,11 +535,13 @@ void decide_boot(const command_context& w, pb::VmSpec& spec, const pb::Image& im
 
 void set_base_image(const command_context& w, pb::Vm& vm, const pb::Image& image) {
   set_base_image(*vm.mutable_disks(0), image.files(0));
-  for (const auto& file : image.files()) {
+  const auto names = disk_names_for(w, image, vm.spec());
+  for (std::size_t i = 0; const auto& file : image.files()) {
+    const auto& name = names[i++];
     if (file.disk().empty()) continue;
     if (is_firmware(file) && firmware_disk_of(vm) != nullptr) continue;
     auto& disk = *vm.add_disks();
-    disk.set_name(is_firmware(file) ? file.disk() : disk_name(w, image, file, vm.spec()));
+    disk.set_name(is_firmware(file) ? file.disk() : name);
     disk.set_bytes(is_firmware(file) ? firmware_disk_bytes : file.disk_bytes());
     disk.set_id(derive_disk_id(w.applied, w.time_ms, disk.name()));
     if (w.level() >= snapshot_identity_level) disk.set_lineage(file.lineage());

@@ -8,6 +8,7 @@
 
 #include "messages/domain/health_defaults.hpp"
 #include "messages/domain/restores.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/describe/restores.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
@@ -96,8 +97,8 @@ bool inherit_host_kernel(const command_context& w, const pb::VmSpec& original, c
     refuse(answer, errc::invalid_state,
            "the backup boots a kernel from the host, and there is no VM " + quote(task.vm()) +
                " that has such a kernel",
-           "an admin can restore it: `backup restore --vm " + task.vm() + " --as " + task.vm() +
-               "-old`");
+           "an admin can restore it: `backup restore --vm " + task.vm() + " --as " +
+               derived_name(task.vm(), "old") + "`");
     return false;
   }
   spec.mutable_qemu()->set_kernel(existing->spec().qemu().kernel());
@@ -233,7 +234,8 @@ bool check_not_test_vm(const pb::Vm& vm, pb::Answer& answer) {
   const auto& of = vm.test().of();
   refuse(answer, errc::invalid_state,
          "VM " + quote(vm.spec().name()) + " is a temporary VM for a restore test",
-         "`backup restore --vm " + of + " --as " + of + "-old` creates a permanent VM");
+         "`backup restore --vm " + of + " --as " + derived_name(of, "old") +
+             "` creates a permanent VM");
   return false;
 }
 

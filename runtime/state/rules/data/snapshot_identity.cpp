@@ -8,6 +8,7 @@
 #include "messages/domain/firmware.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 
@@ -24,22 +25,48 @@ bool is_of_namesake(const pb::Image& image, const pb::Vm& vm) {
          tenant_or_default(source.tenant()) == vm.spec().tenant() && !is_clone;
 }
 
+int highest_disk_number(const command_context& w) {
+  return w.level() >= derived_names_level ? disk_number_max : 1;
+}
+
+std::string numbered_disk(const std::string& name, int number) {
+  return number == 1 ? name : derived_name(name, std::to_string(number));
+}
+
 }  // namespace
 
-std::string disk_of_clone(const command_context& w, const pb::ImageFile& file,
-                          std::string_view vm) {
-  if (w.level() >= derived_names_level) return derived_name(file.disk(), vm);
-  return file.disk() + "-" + std::string{vm};
+std::vector<std::string> disk_names_for(const command_context& w, const pb::Image& image,
+                                        const pb::VmSpec& vm) {
+  std::vector<std::string> out;
+  const auto tenant = tenant_or_default(vm.tenant());
+  const auto is_taken = [&](const std::string& name) {
+    const bool is_in_new_vm = name == vm.name() || std::ranges::find(out, name) != out.end();
+    return (is_in_new_vm && w.level() >= derived_names_level) ||
+           w.vms_and_nodes.vm_with_disk(tenant, name) ||
+           w.vms_and_nodes.detached_disks().find(disk_key(tenant, name)) != nullptr;
+  };
+  for (const auto& file : image.files()) {
+    // A restore keeps a name that is free, or that its client has derived already.
+    const bool is_kept = image.passing() && w.level() >= restored_identity_level &&
+                         (!is_taken(file.disk()) || file.disk().ends_with("-" + vm.name()));
+    const auto name = is_kept ? file.disk() : derived_name(file.disk(), vm.name(), w.level());
+    int number = 1;
+    while (number < highest_disk_number(w) && is_taken(numbered_disk(name, number))) ++number;
+    out.push_back(numbered_disk(name, number));
+  }
+  return out;
 }
 
 const pb::ImageFile* file_for(const command_context& w, const pb::Image& image, const pb::Vm& vm,
                               const pb::Disk& disk) {
   if (disk.name().empty()) return &image.files(0);
-  const auto& files = image.files();
-  const auto it = std::ranges::find_if(files, [&](const pb::ImageFile& f) {
-    return f.disk() == disk.name() || disk_of_clone(w, f, vm.spec().name()) == disk.name();
-  });
-  return it == files.end() ? nullptr : &*it;
+  for (int number = 1; number <= highest_disk_number(w); ++number)
+    for (const auto& file : image.files()) {
+      const auto in_clone = derived_name(file.disk(), vm.spec().name(), w.level());
+      if (file.disk() == disk.name() || numbered_disk(in_clone, number) == disk.name())
+        return &file;
+    }
+  return nullptr;
 }
 
 void record_lineage(const command_context& w, pb::Image& image) {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/tables.hpp"
@@ -18,9 +19,13 @@ namespace blixard::state {
 /// From this feature level on, nothing is taken from an image that only has the expected name.
 inline constexpr std::uint32_t snapshot_identity_level = 3;
 
-/// Returns the name of the attached disk that the clone `vm` creates from `file`.
-[[nodiscard]] std::string disk_of_clone(const command_context& w, const pb::ImageFile& file,
-                                        std::string_view vm);
+/// The highest number that is appended to the name of a clone's disk, as in "data-web-100".
+inline constexpr int disk_number_max = 100;
+
+/// Returns the names of the disks that the new VM creates from the image, one for each file. A name
+/// that is taken gets a number; the last name that was tried may still be taken.
+[[nodiscard]] std::vector<std::string> disk_names_for(const command_context& w,
+                                                      const pb::Image& image, const pb::VmSpec& vm);
 
 /// Returns the snapshot's file for a disk of the source VM or of a clone, or null. The first file
 /// is for the VM's own disk.

@@ -11,6 +11,7 @@
 
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/text/derived_name.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
@@ -138,7 +139,7 @@ bool undeletion::claim_name() {
   const auto& name = spec().name();
   if (!is_dns_label(name)) return reject(errc::invalid_argument, quote(name) + name_rule, {});
   const auto hint =
-      command_hint(name + "-old", request_.force()) + " restores it under another name";
+      command_hint(derived_name(name, "old"), request_.force()) + " restores it under another name";
   if (vms_and_nodes.vm(spec().tenant(), name))
     return reject(errc::already_exists, "another VM is called " + quote(name), hint);
   if (vms_and_nodes.vms().size() >= limits::vms_max)

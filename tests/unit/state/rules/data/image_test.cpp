@@ -7,6 +7,7 @@
 
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {
@@ -239,6 +240,20 @@ TEST_F(images, a_clone_gets_one_disk_per_disk_in_the_image) {
   disk.mutable_disk_create()->set_name("data-web");
   disk.mutable_disk_create()->set_bytes(GiB);
   ASSERT_EQ(code_of(f.run(disk)), errc::ok);
+  if (testing::tested_level() < derived_names_level) {
+    EXPECT_EQ(code_of(create("both")), errc::already_exists);
+    return;
+  }
+  for (int number = 2; number < disk_number_max; ++number) {
+    disk.mutable_disk_create()->set_name("data-web-" + std::to_string(number));
+    disk.mutable_disk_create()->set_bytes(limits::MiB);
+    ASSERT_EQ(code_of(f.run(disk)), errc::ok);
+  }
+  EXPECT_EQ(create("both").vm().disks(1).name(), "data-web-100") << "the first free name";
+  EXPECT_EQ(code_of(restore("web", "both")), errc::ok);
+  f.act("web", pb::VM_DELETE);
+  disk.mutable_disk_create()->set_name("data-web-100");
+  f.run(disk);  // unless it has outlived the clone
   EXPECT_EQ(code_of(create("both")), errc::already_exists);
 }
 

@@ -161,6 +161,20 @@ TEST_F(trash, stores_no_secrets_and_undelete_reports_their_loss) {
   EXPECT_THAT(last_event(), HasSubstr("without its settings for --user-data"));
 }
 
+TEST_F(trash, the_name_that_the_hint_suggests_works_for_a_vm_with_the_longest_name) {
+  const std::string name(limits::name_max_bytes, 'n');
+  ASSERT_EQ(code_of(create_vm(name, GiB, 'a', 1)), errc::ok);
+  run_in_sync(name);
+  f.act(name, pb::VM_DELETE);
+  report_gone(name);
+  ASSERT_EQ(code_of(create_vm(name, GiB, 'c', 1)), errc::ok);
+  const auto command = "vm_undelete { which { name: '" + name + "' } ";
+  const auto hint = run_text(command + "}").hint();
+  const auto begin = hint.find("--as ") + 5;
+  const auto suggested = hint.substr(begin, hint.find('`', begin) - begin);
+  EXPECT_EQ(run_text(command + "name: '" + suggested + "' }").message(), "") << hint;
+}
+
 TEST_F(trash, name_and_quota_are_released_on_delete_and_checked_again_on_undelete) {
   run_text("quota_set { quota { tenant: 'default' vms: 1 } }");
   const auto was = use_db();
