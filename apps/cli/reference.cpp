@@ -38,6 +38,7 @@ You can give each setting in three ways. Flags override environment variables, a
 
 - The installed service reads `/etc/blixard/node.toml`. `systemctl reload blixard` applies a changed file.
 - `blixard node --check --config FILE` validates the settings without starting a node.
+- A node warns about a setting that has no effect with its other settings, such as `--memory` on a witness.
 - Settings marked with `...` take several values. Repeat the flag, separate the values with commas in a variable, or
   write an array in the file (`join = ["10.0.0.1:7001", "10.0.0.2:7001"]`).
 - Settings without a value are switches: `--witness`, `BLIXARD_WITNESS=true`, `witness = true`.

@@ -3,6 +3,7 @@
 #include <toml++/toml.h>
 #include <unistd.h>
 #include <algorithm>
+#include <array>
 #include <sstream>
 
 #include "runtime/base/config/flags.hpp"
@@ -272,6 +273,39 @@ void apply_cluster_tls(const config_sources& sources, node_config& config) {
          .clients_ca = tls.ca};
 }
 
+/// Warns about each given setting that another setting leaves without effect. These are no errors,
+/// because hosts often share a file.
+void warn_of_unused_settings(const settings_map& all, node_request& to) {
+  const auto& c = to.config;
+  const bool lacks_qemu = !c.backends.empty() && std::ranges::count(c.backends, "qemu") == 0;
+  const std::string_view network = c.network == "routed" || c.network == "nat" ? "network" : "";
+  struct cause {
+    bool holds;
+    const char* text;
+    std::vector<std::string_view> settings;
+  };
+  const std::array causes{
+      cause{c.witness,
+            "a witness runs no VMs",
+            {"vcpus", "memory", "disk", "overcommit", "label", "device", "backend", "guest-kernel",
+             "guest-initrd", network}},
+      cause{lacks_qemu,
+            "backend does not include qemu",
+            {"device", "guest-kernel", "guest-initrd", network}},
+      cause{c.guest_kernel.empty(), "guest-kernel is not set", {"guest-initrd"}},
+      cause{!c.http.address, "http is off", {"http-name", "http-cert", "http-key", "page-dir"}},
+      cause{!c.http.cert.empty() || !c.tls.of_cluster || c.witness,
+            "the cluster does not sign this node's certificate for the API",
+            {"http-name"}},
+      cause{!c.lease_reads, "reads is not lease", {"clock-drift-percent"}}};
+  for (const auto& [name, given] : all) {
+    const auto why = std::ranges::find_if(causes, [&setting = name](const cause& one) {
+      return one.holds && std::ranges::count(one.settings, setting) != 0;
+    });
+    if (why != causes.end()) to.warnings.push_back(given.where + " has no effect: " + why->text);
+  }
+}
+
 }  // namespace
 
 bool has_own_tls(const std::string& data_dir, const config_sources& sources) {
@@ -334,6 +368,7 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
       !http.is_explicit && http.address && out.config.metrics.port == 0)
     http.address->port = 0;
   if (auto ok = check_config(out.config); !ok) return tl::unexpected(ok.error());
+  warn_of_unused_settings(all, out);
   // Only a warning, because Prometheus usually scrapes from another host.
   if (!is_loopback(out.config.metrics))
     out.warnings.push_back("metrics: " + to_string(out.config.metrics) +

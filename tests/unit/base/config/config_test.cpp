@@ -490,6 +490,27 @@ TEST(config, a_name_that_looks_like_another_nodes_id_gives_a_warning) {
   for (const char* name : {"1", "node-1", "rack-2", "2a"}) EXPECT_EQ(warnings(name), 0U) << name;
 }
 
+TEST(config, a_setting_without_effect_gives_a_warning) {
+  const auto warnings = [](const strings& args) {
+    return parse_node_config(with_required(args), sources({})).value().warnings;
+  };
+  const std::vector<std::pair<strings, std::string>> cases{
+      {{"--memory", "4G", "--witness"}, "a witness runs no VMs"},
+      {{"--network", "routed", "--backend", "process"}, "backend does not include qemu"},
+      {{"--device", "key=usb:0529:0001", "--backend", "process"}, "backend does not include qemu"},
+      {{"--guest-initrd", "/initrd"}, "guest-kernel is not set"},
+      {{"--page-dir", "/site", "--http", "off"}, "http is off"},
+      {{"--http-name", "a.example"},
+       "the cluster does not sign this node's certificate for the API"},
+      {{"--clock-drift-percent", "5"}, "reads is not lease"}};
+  for (const auto& [args, why] : cases)
+    EXPECT_EQ(warnings(args), strings{args[0] + " has no effect: " + why});
+  EXPECT_EQ(warnings({"--witness", "--network", "off"}), strings{});
+  EXPECT_EQ(warnings({"--guest-kernel", "/kernel", "--guest-initrd", "/initrd", "--reads", "lease",
+                      "--clock-drift-percent", "5", "--network", "routed"}),
+            strings{});
+}
+
 TEST(config, capacity_and_labels_must_be_within_the_cluster_limits) {
   for (const char* flag : {"--memory", "--disk"}) {
     EXPECT_TRUE(parse(with_required({flag, "1P"}))) << flag;
