@@ -1,10 +1,13 @@
-// Checks that the cost of a command on many VMs grows linearly with the number of VMs, not
-// quadratically.
+// Checks that the cost of a command grows linearly, not quadratically, with the number of its VMs
+// and with the number of values of each repeatable argument.
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstdlib>
-#include <deque>
+#include <ctime>
 #include <new>
 
 #include "messages/schema/cluster.pb.h"
@@ -54,6 +57,96 @@ std::uint64_t cost_of(std::size_t vms) {
 TEST(several_vms, allocation_grows_linearly_with_the_number_of_vms) {
   const auto few = cost_of(500);
   EXPECT_LT(cost_of(2000), 5 * few);
+}
+
+/// A command line with a list: the command's example, and values for one flag or for its arguments.
+class long_command {
+ public:
+  long_command(const command_spec& command, std::string_view flag)
+      : command_(command), flag_(flag) {}
+
+  /// Finds a form of values that the command accepts, so that it does not stop at the first one.
+  bool choose_values() {
+    // '#' stands for a number, '@' for a MAC address's last bytes, and '%' for an IP address's.
+    for (const auto* pattern : {"k#=v", "#:#", "v#", "#", "10.77.%", "52:54:00:00:@", "running",
+                                "vm.created", "memory=1G"}) {
+      pattern_ = pattern;
+      if (start(words(2))) return true;
+    }
+    return false;
+  }
+  /// Returns the processor time for parsing the command and building its first request.
+  [[nodiscard]] double cost_of(std::size_t count) const {
+    const auto line = words(count);
+    const auto before = std::clock();
+    start(line);
+    return static_cast<double>(std::clock() - before) / CLOCKS_PER_SEC;
+  }
+
+ private:
+  [[nodiscard]] std::string value(std::size_t i) const {
+    const auto digits = std::to_string(10'000 + i);
+    std::string out;
+    for (const char c : pattern_)
+      out += c == '#'   ? digits
+             : c == '@' ? digits.substr(1, 2) + ":" + digits.substr(3)
+             : c == '%' ? std::to_string(i / 200) + "." + std::to_string(10 + i % 200)
+                        : std::string{c};
+    return out;
+  }
+  [[nodiscard]] std::vector<std::string> words(std::size_t count) const {
+    auto out = split_words(command_.example).value();
+    auto at = flag_.empty() ? out.end() : std::ranges::find(out, "--");
+    std::vector<std::string> list;
+    for (std::size_t i = 0; i < count; ++i) {
+      if (!flag_.empty()) list.emplace_back(flag_);
+      list.push_back(value(i));
+    }
+    out.insert(at, list.begin(), list.end());
+    return out;
+  }
+  bool start(const std::vector<std::string>& line) const {
+    auto parsed = parse_command(line);
+    if (!parsed) return false;
+    for (const auto& file : parsed->values("--ssh-key"))
+      parsed->texts[file] =
+          "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl " +
+          file;
+    return task{std::move(*parsed), {}, 10'000}.start({1, 0}).what != kind::finish;
+  }
+
+  const command_spec& command_;
+  std::string_view flag_;  // empty for the arguments
+  std::string_view pattern_;
+};
+
+/// A search does not allocate, so this compares processor times. Sixteen times the values cost 256
+/// times as much if the work is quadratic. An interrupted measurement is repeated.
+bool grows_linearly(const long_command& line) {
+  constexpr double negligible_seconds = 0.005;
+  for (int attempt = 0; attempt < 3; ++attempt)
+    if (line.cost_of(4000) < std::max(48 * line.cost_of(250), negligible_seconds)) return true;
+  return false;
+}
+
+TEST(repeatable_arguments, the_cost_of_each_grows_linearly_with_its_number_of_values) {
+  std::vector<std::string> unchecked;
+  for (const auto& command : command_table()) {
+    if (is_tool(command) && command.group != "wait") continue;
+    std::vector<std::string_view> lists;
+    if (std::ranges::any_of(command.args, [](const auto& a) { return a.several || a.rest; }))
+      lists.emplace_back();
+    for (const auto& flag : command.flags)
+      if (flag.repeated) lists.push_back(flag.name);
+    for (const auto flag : lists) {
+      const auto name = command.name() + " " + std::string{flag};
+      if (long_command line{command, flag}; line.choose_values())
+        EXPECT_TRUE(grows_linearly(line)) << name;
+      else
+        unchecked.push_back(name);
+    }
+  }
+  EXPECT_THAT(unchecked, ::testing::IsEmpty());
 }
 
 }  // namespace
