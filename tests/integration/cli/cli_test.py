@@ -314,6 +314,17 @@ class Ctl(WithNode):
         more = json.dumps({"id": 3, "cmd": ["kv", "put", "large", value + "v"]})
         self.assertEqual(self.lines(more + "\n")[0]["error"]["code"], "too_large")
 
+    def test_the_hints_of_network_delete_remove_the_rules_that_are_in_the_way(self):
+        self.assertEqual(self.ctl("network", "create", "dmz", "--subnet", "10.91.0.0/24")[0], 0)
+        for rule in ("dmz-a", "dmz-b"):
+            code, out, _ = self.ctl("rule", "create", rule, "--network", "dmz", "--from-tenant", "crm")
+            self.assertEqual(code, 0)
+            self.assertIn(f"warning: rule {rule} has no effect: no VM matches its destination yet", out)
+        for _ in range(2):
+            hint = self.json("network", "delete", "dmz")[1]["error"]["hint"]
+            self.assertEqual(self.ctl(*hint.split("`")[1].split())[0], 0, hint)
+        self.assertEqual(self.ctl("network", "delete", "dmz")[0], 0)
+
 
 class JsonLines(WithNode):
     def test_plain_lines_are_answered_in_order_and_see_each_other(self):
