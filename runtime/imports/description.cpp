@@ -135,6 +135,14 @@ void description::order_disks(std::vector<std::string_view> boot_order) {
             disks.front().slot + " is assumed, unless only another disk is bootable");
 }
 
+void description::lose_network_boot() {
+  lose("network boot", "tried first", "the imported VM boots from its disk");
+}
+
+void description::lose_transient_disk(std::string_view disk) {
+  lose("non-persistent", disk, "the imported disk keeps its changes");
+}
+
 void description::lose_cd(std::string_view was) {
   lose("CD drive", was, "see --cdrom in `help vm set`");
 }

@@ -100,6 +100,10 @@ struct description {
   /// the disk at the lowest position is assumed to be the boot disk.
   void order_disks(std::vector<std::string_view> boot_order);
   void lose_cd(std::string_view was);
+  /// For a VM that tries the network before its disks.
+  void lose_network_boot();
+  /// For a disk whose changes the source discards when the VM stops.
+  void lose_transient_disk(std::string_view disk);
   void lose_host_device(std::string_view was);
   /// Parses the value of the descriptor's `key`. An invalid number adds a problem and yields 0.
   [[nodiscard]] std::uint64_t number(std::string_view key, std::string_view text,

@@ -81,6 +81,7 @@ class libvirt_reader {
     if (is_one_of(text_in(os, "type"), "xen xenpvh linux") && !child(os, "kernel"))
       out_.warn("the VM is a paravirtual Xen guest, whose disk may lack a boot loader",
                 "install a boot loader in the guest, or see --kernel in `help vm set`");
+    if (attribute(child(os, "boot"), "dev") == "network") out_.lose_network_boot();
     if (child(os, "kernel"))
       out_.warn("the VM boots a kernel from its host: " + std::string{text_in(os, "kernel")},
                 "its disk may not contain a kernel: see --kernel in `help vm set`");
@@ -153,6 +154,9 @@ class libvirt_reader {
     std::string name;
     for (const auto* key : {"name", "volume", "dev", "file"})
       if (!attribute(source, key).empty()) name = attribute(source, key);
+    // Two pools may have volumes of the same name.
+    if (const auto pool = attribute(source, "pool"); !pool.empty())
+      name = std::string{pool} + "/" + name;
     const auto kind = attribute(device, "device");
     if (kind == "cdrom") return out_.lose_cd(name);
     if (kind == "floppy") return out_.lose(kind, name);
@@ -173,6 +177,7 @@ class libvirt_reader {
     if (child(source, "slices"))
       out_.stop("the VM's disk is only a slice of " + name, "copy the slice into a separate file");
     if (child(device, "readonly")) out_.lose("read-only", name, "the imported disk is writable");
+    if (child(device, "transient")) out_.lose_transient_disk(name);
     if (child(device, "shareable"))
       out_.warn("other VMs also write to " + name, "the imported disk will not be shared");
     disk.iops = limit_in(child(device, "iotune"), "_iops_sec");
@@ -193,6 +198,7 @@ class libvirt_reader {
   }
 
   void read_card(pugi::xml_node device) {
+    if (attribute(child(device, "boot"), "order") == "1") out_.lose_network_boot();
     std::string network{attribute(device, "type")};
     for (const auto* key : {"dev", "bridge", "network"})
       if (const auto name = attribute(child(device, "source"), key); !name.empty()) network = name;

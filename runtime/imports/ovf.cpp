@@ -133,7 +133,10 @@ class ovf_reader {
 
   void read_boot_order() {
     std::vector<std::string_view> order;
-    for (const auto entry : all_below(system_, "BootOrderSection CIM_BootSourceSetting")) {
+    const auto entries = all_below(system_, "BootOrderSection CIM_BootSourceSetting");
+    if (!entries.empty() && is_one_of(attribute(entries.front(), "type"), "net ethernet"))
+      out_.lose_network_boot();
+    for (const auto entry : entries) {
       const auto id = attribute(entry, "instanceId");
       if (const auto disk = addresses_.find(id.empty() ? instance_of(entry) : id);
           disk != addresses_.end())
@@ -265,6 +268,9 @@ class ovf_reader {
     const auto hardware = child(machine, "Hardware");
     for (const auto platform : all_below(machine, "Platform"))
       if (lower(attribute(platform, "architecture")) == "arm") out_.need_x86("ARM");
+    for (const auto entry : all_below(machine, "Order"))
+      if (attribute(entry, "position") == "1" && attribute(entry, "device") == "Network")
+        out_.lose_network_boot();
     const auto own = attribute(hardware, "uuid");
     out_.set_uuid(own.empty() ? attribute(machine, "uuid") : own);
     if (attribute(child(hardware, "Firmware"), "type").starts_with("EFI"))

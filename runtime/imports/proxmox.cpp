@@ -87,7 +87,11 @@ class proxmox_reader {
     out_.set_uuid(option_of(extract_value("smbios1"), "uuid"));
     out_.need_x86(extract_value("arch"));
     read_firmware();
-    auto boot_order = split(option_of(extract_value("boot"), "order"), ';');
+    const auto boot = extract_value("boot");  // "order=net0;scsi0", or "ncd" before version 6.3
+    auto boot_order = split(option_of(boot, "order"), ';');
+    if (boot_order.empty() ? option_of(boot, "legacy", true).starts_with('n')
+                           : boot_order.front().starts_with("net"))
+      out_.lose_network_boot();
     boot_order.push_back(extract_value("bootdisk"));
     for (const auto& key : ordered_keys()) read_key(key, keys_.at(key));
     out_.order_disks(std::move(boot_order));
@@ -156,6 +160,7 @@ class proxmox_reader {
     described_disk disk{.slot = as_utf8(slot), .file = volume_of(slot, value), .address = slot};
     if (option_of(value, "ro") == "1")
       out_.lose("read-only", slot, "the imported disk is writable");
+    if (option_of(value, "snapshot") == "1") out_.lose_transient_disk(slot);
     disk.iops = static_cast<std::uint64_t>(limit_of(value, "iops"));
     disk.bandwidth = static_cast<std::uint64_t>(std::round(limit_of(value, "mbps") * (1 << 20)));
     out_.disks.push_back(std::move(disk));

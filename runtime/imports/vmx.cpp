@@ -43,6 +43,7 @@ class vmx_reader {
                 "resume it in VMware, and shut it down");
     for (const auto& device : devices()) read_device(device);
     out_.order_disks(split(lower(extract_value("bios.hddorder")), ','));
+    if (lower(extract_value("bios.bootorder")).starts_with("ethernet")) out_.lose_network_boot();
     if (!keys_.empty())
       out_.lose("other settings", std::to_string(keys_.size()), "specific to VMware");
     return std::move(out_);
@@ -95,6 +96,11 @@ class vmx_reader {
     const auto type = lower(extract_value(slot + ".devicetype"));
     if (contains(type, "cdrom") || lower(file).ends_with(".iso")) return out_.lose_cd(file);
     if (contains(type, "passthru")) return out_.lose_host_device(slot + " " + file);
+    const auto controller = keys_.find(slot.substr(0, slot.find(':')) + ".present");
+    if (controller != keys_.end() && !is_true(controller->second))
+      return out_.lose(slot, file, "the disk was not attached to the VM");
+    if (contains(lower(extract_value(slot + ".mode")), "nonpersistent"))
+      out_.lose_transient_disk(slot);
     if (lower(extract_value(slot + ".sharing")) == "multi-writer")
       out_.warn("other VMs also write to " + file, "the imported disk will not be shared");
     out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}, .address = slot});

@@ -219,6 +219,36 @@ TEST(descriptors, the_boot_disk_comes_first) {
   }
 }
 
+TEST(descriptors, network_boot_and_non_persistent_disks_are_reported_as_lost) {
+  const auto lost_in = [](const std::string& text) { return lost(describe(text).value()); };
+  const auto vmx = vmx_with(vmx_disk("a", "scsi0:0"));
+  const auto disk = libvirt_disk("a", "vda");
+  for (const auto& text : std::vector<std::string>{
+           vmx + "bios.bootOrder = \"ethernet0,hdd\"", "scsi0: x:a\nboot: order=net0;scsi0",
+           "scsi0: x:a\nboot: ncd", domain_with(disk, "<os><boot dev='network'/></os>"),
+           domain_with(disk + "<interface><boot order='1'/></interface>"),
+           ovf_with(ovf_disk("a", 1, 0), "<BootOrderSection type='net'/>"),
+           ovf_with(ovf_disk("a", 1, 0),
+                    "<Machine><Order position='1' device='Network'/></Machine>")})
+    EXPECT_THAT(lost_in(text), ElementsAre("network boot: tried first")) << text;
+  EXPECT_THAT(lost_in("scsi0: x:a\nboot: cdn"), ElementsAre());
+  for (const auto& text : std::vector<std::string>{
+           vmx + "scsi0:0.mode = \"independent-nonpersistent\"", "scsi0: x:a,snapshot=1",
+           domain_with(replaced(disk, "</disk>", "<transient/></disk>"))})
+    EXPECT_THAT(lost_in(text), ElementsAre(testing::StartsWith("non-persistent: "))) << text;
+}
+
+TEST(descriptors, a_disk_is_identified_by_its_pool_and_needs_its_controller) {
+  const auto pooled = domain_with("<disk><source pool='fast' volume='a'/></disk>");
+  EXPECT_THAT(describe(pooled).value().disks.at(0).file.names, ElementsAre("fast/a"));
+  const auto vmx = describe(vmx_with("scsi0.present = \"FALSE\"\n" + vmx_disk("old", "scsi0:0") +
+                                     vmx_disk("a", "sata0:0")))
+                       .value();
+  ASSERT_EQ(vmx.disks.size(), 1U);
+  EXPECT_THAT(vmx.disks[0].file.names, ElementsAre("a"));
+  EXPECT_THAT(lost(vmx), testing::Contains("scsi0:0: old"));
+}
+
 TEST(descriptors, a_disconnected_nic_is_recognised) {
   const auto is_connected = [](const std::string& text) {
     return describe(text).value().cards.at(0).is_connected;
