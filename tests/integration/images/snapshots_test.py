@@ -6,6 +6,7 @@ import io
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -17,7 +18,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 from api import Api  # noqa: E402
-from harness import BIN, Case, environment, eventually, full, main  # noqa: E402
+from harness import BIN, Case, environment, eventually, full, main, run  # noqa: E402
 
 SMALL = ("--memory", "32M", "--vcpus", "1")
 
@@ -258,6 +259,37 @@ class Snapshots(Case):
         new = next(self.directory.glob("web.more.*.qcow2"))
         subprocess.run(["qemu-img", "convert", "-O", "raw", new, self.directory / "more"], check=True)
         self.assertEqual((self.directory / "more").read_bytes(), bytes(3 << 20))
+
+    def test_the_commands_in_the_hints_of_a_rollback_and_a_quota_work(self):
+        cluster = self.start(1)
+        tenant = ("--tenant", "acme")
+
+        def follow_hint(text):
+            cluster.ok(*re.search("`(.*?)`", text)[1].split())
+
+        cluster.ok("vm", "create", "db", "--image", "counter", "--stopped", *SMALL, *tenant)
+        cluster.ok("disk", "create", "ledger", "--size", "1M", *tenant)
+        cluster.ok("disk", "attach", "ledger", "db", *tenant)
+        cluster.ok("snapshot", "create", "acme/db@good")
+        cluster.ok("disk", "detach", "ledger", *tenant)
+        restore = ("ctl", "--connect", cluster[0].address, "snapshot", "restore", "acme/db@good")
+        follow_hint(run(*restore, env=cluster[0].client_env)[1])
+        self.assertEqual(run(*restore, env=cluster[0].client_env)[:2], (0, "acme/db: stopped\n"))
+
+        cluster.ok("vm", "delete", "db", "--now", *tenant)
+        cluster.ok("wait", "vm", "db", "--for=deleted", *tenant)
+        cluster.ok("vm", "create", "db", "--image", "counter", "--stopped", *SMALL, *tenant)
+        follow_hint(self.refused(cluster, "snapshot", "restore", "acme/db@good")["hint"])
+        self.assertEqual(cluster.ok("vm", "show", "db-old", *tenant)["image"], "acme/db@good")
+
+        cluster.ok("quota", "set", "lab", "--disk", "3M")
+        for name in "ab":
+            (self.directory / name).write_bytes(os.urandom(2 << 20))
+        cluster.ok("image", "add", "a", str(self.directory / "a"), "--tenant", "lab")
+        second = ("image", "add", "b", str(self.directory / "b"), "--tenant", "lab")
+        self.assertIn("2M is in images and snapshots", self.refused(cluster, *second)["hint"])
+        cluster.ok("image", "delete", "a")
+        cluster.ok(*second)
 
     @full
     def test_an_unplaced_vm_can_be_snapshotted_and_backed_up(self):

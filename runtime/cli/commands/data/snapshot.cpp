@@ -222,10 +222,17 @@ std::string rolled_back_text(const command_result& r, const invocation& inv,
                              std::size_t /*columns*/) {
   const auto& vm = r.answer->vm();
   std::string out = vm_line(vm, inv.names());
-  for (const auto& event : vm.events())
-    if (event.index() == r.index.value() && event.why().code() == pb::Why::BACK_WITHOUT_DISK)
-      out += printable(event.text()) +
-             ": only attached disks are rolled back; see `help disk attach`\n";
+  for (const auto& event : vm.events()) {
+    if (event.index() != r.index.value() || event.why().code() != pb::Why::BACK_WITHOUT_DISK)
+      continue;
+    for (const auto& disk : event.why().names())
+      out += printable("disk '" + disk +
+                       "' of the snapshot is not attached and was not rolled back: if it still "
+                       "exists, run `" +
+                       command_about("disk attach " + disk, vm.spec().tenant(), vm.spec().name()) +
+                       "` and restore again") +
+             "\n";
+  }
   return out;
 }
 

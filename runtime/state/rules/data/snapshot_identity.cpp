@@ -94,19 +94,24 @@ bool check_snapshot_identity(const command_context& w, const pb::SnapshotRestore
     return false;
   };
   const auto& name = vm.spec().name();
-  const auto own = snapshot_name{vm.spec().tenant(), name, image.name()}.text();
+  const auto& tenant = vm.spec().tenant();
+  const auto command = [&](const std::string& words) {
+    return "`" + words + (tenant == default_tenant ? "" : " --tenant " + tenant) + "`";
+  };
+  const auto own = snapshot_name{tenant, name, image.name()}.text();
   if (image.source().vm_id() != vm.id() && std::get<image_table>(w.tables.all).find(own) != nullptr)
-    return reject(quote(image.name()) + " was not taken from VM " + quote(name) +
-                      ", which has its own snapshot with that name",
-                  "`snapshot restore " + own + "` restores the VM's own; --force uses the other");
+    return reject(
+        quote(image.name()) + " was not taken from VM " + quote(name) +
+            ", which has its own snapshot with that name",
+        command("snapshot restore " + own) + " restores the VM's own; --force uses the other");
   if (is_of_namesake(image, vm)) {
     const auto renamed = w.vms_and_nodes.vm(vm_id{image.source().vm_id()});
     return reject(
         "snapshot " + quote(image.name()) + " was taken from an earlier VM called " + quote(name),
-        (renamed ? "`snapshot restore " + renamed->spec().name() + " " + image.name() +
-                       "` rolls back that VM"
-                 : "`vm create " + name + "-old --image " + image.name() +
-                       "` creates a VM from the snapshot") +
+        (renamed ? command("snapshot restore " + renamed->spec().name() + " " + image.name()) +
+                       " rolls back that VM"
+                 : command("vm create " + derived_name(name, "old") + " --image " + image.name()) +
+                       " creates a VM from the snapshot") +
             "; --force replaces the disks of the current VM");
   }
   for (const auto& disk : vm.disks())
@@ -114,8 +119,8 @@ bool check_snapshot_identity(const command_context& w, const pb::SnapshotRestore
         file != nullptr && file->lineage() != 0 && file->lineage() != disk.lineage())
       return reject("snapshot " + quote(image.name()) + " contains an earlier disk called " +
                         quote(disk.name()) + ", not the one that VM " + quote(name) + " has",
-                    "`disk detach " + disk.name() +
-                        "` first keeps the current disk; --force replaces its content");
+                    command("disk detach " + disk.name()) +
+                        " first keeps the current disk; --force replaces its content");
   return true;
 }
 
