@@ -280,14 +280,18 @@ class Snapshots(Case):
         cluster.ok("wait", "vm", "db", "--for=deleted", *tenant)
         cluster.ok("vm", "create", "db", "--image", "counter", "--stopped", *SMALL, *tenant)
         follow_hint(self.refused(cluster, "snapshot", "restore", "acme/db@good")["hint"])
-        self.assertEqual(cluster.ok("vm", "show", "db-old", *tenant)["image"], "acme/db@good")
+        self.assertIn("acme/db-old", cluster.ok("image", "show", "acme/db@good")["used_by"])
 
         cluster.ok("quota", "set", "lab", "--disk", "3M")
         for name in "ab":
             (self.directory / name).write_bytes(os.urandom(2 << 20))
         cluster.ok("image", "add", "a", str(self.directory / "a"), "--tenant", "lab")
         second = ("image", "add", "b", str(self.directory / "b"), "--tenant", "lab")
-        self.assertIn("2M is in images and snapshots", self.refused(cluster, *second)["hint"])
+        shown, images, snapshots = (cluster.ok(*command.split())
+                                    for command in re.findall("`(.*?)`", self.refused(cluster, *second)["hint"]))
+        self.assertEqual(shown["used"]["image_bytes"], 2 << 20)
+        self.assertIn("a", [image["name"] for image in images["images"]])
+        self.assertEqual([one["vm_deleted"] for one in snapshots["snapshots"]], [True])
         cluster.ok("image", "delete", "a")
         cluster.ok(*second)
 

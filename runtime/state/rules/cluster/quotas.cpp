@@ -115,7 +115,8 @@ bool fits_quota(const command_context& w, const pb::Quota& quota, const other_st
   if (over == all.end()) return true;
   auto hint = "see `quota show " + std::string{more.tenant} + "`";
   if (&*over == &all.back() && other.image_bytes != 0)
-    hint += "; " + size_text(other.image_bytes) + " is in images and snapshots: see `image list`";
+    hint += "; " + size_text(other.image_bytes) +
+            " is in images and snapshots: see `image list` and `snapshot list`";
   if (&*over == &all.back() && trash_bytes != 0)
     hint += "; " + size_text(trash_bytes) + " is in deleted VMs: see `trash list`";
   refuse(answer, errc::quota_exceeded,
