@@ -2,6 +2,7 @@
 // cluster state.
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <set>
 #include <sstream>
 #include <string>
@@ -196,14 +197,18 @@ std::string idle_rules_warning(const P& p) {
   const auto is_within = [](std::uint64_t count, std::uint64_t length, std::uint64_t finer) {
     return (count - 1) * length < finer;
   };
+  // Only days with a run count, so the rule for days reaches further if there are few of them.
+  const std::uint64_t runs_per_week =
+      p.weekdays() == 0 ? 7U : static_cast<unsigned>(std::popcount(p.weekdays()));
+  const auto days_for_weeks = k.days() == 0 ? 0 : (k.days() - 1) / runs_per_week * 7 + 1;
   std::string out;
   const auto check = [&](std::uint32_t count, const char* unit, std::uint64_t days,
                          std::uint64_t months) {
     if (count != 0 && has_several &&
-        (count == 1 || is_within(count, days, k.days()) ||
+        (count == 1 || is_within(count, days, days == 7 ? days_for_weeks : k.days()) ||
          (months != 0 && is_within(count, months, k.months()))))
       out += p.name() + ": " + std::to_string(count) + unit +
-             " keeps nothing beyond the other rules, because the current period counts as one\n";
+             " keeps nothing beyond the other rules; the current period counts as one\n";
   };
   check(k.weeks(), "w", 7, 0);
   check(k.months(), "m", 31, 0);

@@ -4,6 +4,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -16,39 +17,35 @@ namespace {
 constexpr int listed_problems_max = 5;    // problem rows listed per policy
 constexpr std::uint32_t page_max = 1000;  // coverage rows
 
-/// Fills in which of the policy's names select no VM, and whether it selects any. Reports nothing
-/// if that would require a search through more than selection_scan_max VMs.
-void check_selection(const fleet& all, pb::Policy& policy) {
+/// Fills in which of the policy's names select no VM, and whether it selects any. Returns the
+/// selected VMs. Does nothing if that would require a search through more than selection_scan_max
+/// VMs.
+std::vector<vm_ptr> check_selection(const fleet& all, pb::Policy& policy) {
   std::set<std::string> unmatched(policy.vms().begin(), policy.vms().end());
-  bool selects_any = false;
+  std::vector<vm_ptr> selected;
   const auto visit = [&](const vm_ptr& vm) {
     if (!vm || !policy_selects(policy, *vm)) return;
-    selects_any = true;
+    selected.push_back(vm);
     unmatched.erase(vm->spec().name());
   };
   if (!policy.vms().empty() && policy.tenant() != everywhere) {
     for (const auto& name : policy.vms()) visit(all.vm(policy.tenant(), name));
   } else {
-    if (all.vms().size() > selection_scan_max) return;
+    if (all.vms().size() > selection_scan_max) return {};
     all.vms().for_each([&](const vm_item& i) { visit(i.vm); });
   }
-  policy.set_selects_none(!selects_any);
+  policy.set_selects_none(selected.empty());
   for (const auto& name : unmatched) policy.add_unmatched_vms(name);
+  return selected;
 }
 
-/// Returns true if one policy starts the VMs that the other stops, at the same time.
-bool do_clash(const pb::Policy& a, const pb::Policy& b) {
-  const auto same_selector = [](const auto& x, const auto& y) {
-    return x.SerializeAsString() == y.SerializeAsString();
-  };
+/// Returns true if one policy of a tenant starts VMs at the time at which the other stops VMs.
+bool are_opposed(const pb::Policy& a, const pb::Policy& b) {
   const bool share_a_day =
       a.weekdays() == 0 || b.weekdays() == 0 || (a.weekdays() & b.weekdays()) != 0;
-  const bool share_a_name = a.vms().empty() || b.vms().empty() ||
-                            std::ranges::find_first_of(a.vms(), b.vms()) != a.vms().end();
   return is_power_policy(a) && is_power_policy(b) && a.action() != b.action() && !a.paused() &&
          !b.paused() && a.tenant() == b.tenant() && a.minute() == b.minute() &&
-         a.zone() == b.zone() && share_a_day && share_a_name &&
-         std::ranges::equal(a.labels(), b.labels(), same_selector);
+         a.zone() == b.zone() && share_a_day;
 }
 
 /// Adds the computed fields, which exist only in answers, to coverage rows and policies.
@@ -116,9 +113,11 @@ class policy_presenter {
 }  // namespace
 
 pb::Policy with_warnings(const machine::tables& t, pb::Policy policy) {
-  check_selection(t.vms_and_nodes, policy);
+  const auto selected = check_selection(t.vms_and_nodes, policy);
   std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
-    if (do_clash(policy, *i.message)) policy.set_clashes_with(i.message->name());
+    const auto is_shared = [&](const vm_ptr& vm) { return policy_selects(*i.message, *vm); };
+    if (!policy.clashes_with().empty() || !are_opposed(policy, *i.message)) return;
+    if (std::ranges::any_of(selected, is_shared)) policy.set_clashes_with(i.message->name());
   });
   return policy;
 }

@@ -165,6 +165,8 @@ TEST_F(policy_changes, a_policy_without_effect_is_flagged_when_it_is_created) {
   EXPECT_THAT(partly.unmatched_vms(), ElementsAre("wbe"));
   EXPECT_EQ(created("c", "action: START vms: 'db'").clashes_with(), "b");
   EXPECT_EQ(created("d", "action: START vms: 'db' minute: 5").clashes_with(), "");
+  EXPECT_EQ(created("e", "action: START labels { key: 'env' value: 'prod' }").clashes_with(), "b");
+  EXPECT_EQ(created("f", "action: START minute: 1").clashes_with(), "") << "a selects no VM";
   for (std::size_t i = 1; i < state::selection_scan_max; ++i)
     execute("vm_create { spec { name: 'v" + std::to_string(i) + "' desired: DESIRED_STOPPED } }");
   EXPECT_TRUE(listed().items(0).selects_none());

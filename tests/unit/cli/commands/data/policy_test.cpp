@@ -117,12 +117,14 @@ TEST(policy, warns_about_settings_that_have_no_effect) {
   };
   EXPECT_EQ(changed("keep { days: 7 weeks: 4 months: 6 years: 2 } expect: 'up' tests: true"), "");
   EXPECT_EQ(changed("keep { years: 1 }"), "");
+  EXPECT_EQ(changed("weekdays: 1 keep { days: 4 weeks: 5 }"), "");
   for (const auto& [fields, warning] : std::vector<std::pair<std::string, std::string>>{
            {"selects_none: true", "n matches no VMs"},
            {"action: STOP unmatched_vms: 'wbe'", "does not match: wbe\n"},
            {"action: STOP clashes_with: 'm'", "n and m start and stop the same VMs"},
            {"expect: 'up'", "--expect has no effect"},
            {"keep { days: 7 years: 1 }", "1y keeps nothing"},
+           {"weekdays: 1 keep { days: 4 weeks: 4 }", "4w keeps nothing"},
            {"keep { days: 30 weeks: 4 }", "4w keeps nothing"}})
     EXPECT_THAT(changed(fields), HasSubstr(warning)) << fields;
 }
