@@ -138,7 +138,7 @@ class Stores(BackedUp):
         self.assertEqual(hinted, ["policy set nightly --keep 1", "policy run nightly"])
         for command in hinted:
             cluster.ok(*command.split())
-        eventually("the backup succeeds", lambda: cluster.ok("policy", "show", "nightly")["counts"]["good"], 4 * TIMEOUT)
+        eventually("the backup is good", lambda: cluster.ok("policy", "show", "nightly")["counts"]["good"], 4 * TIMEOUT)
         self.assertEqual(len(self.listed(cluster)), 1)
         self.assertIn("3 of its backups were deleted",
                       cluster.ok("event", "list", "--kind", "backup.delete")["events"][0]["text"])
