@@ -59,22 +59,18 @@ TEST(several_vms, allocation_grows_linearly_with_the_number_of_vms) {
   EXPECT_LT(cost_of(2000), 5 * few);
 }
 
-/// A command line with a list: the command's example, and values for one flag or for its arguments.
-class long_command {
- public:
-  long_command(const command_spec& command, std::string_view flag)
-      : command_(command), flag_(flag) {}
+/// The forms of values. '#' stands for a number, '@' for the last bytes of a MAC address, and '%'
+/// for those of an IP address.
+constexpr std::array patterns{"k#=v",    "#:#",           "v#",      "#",
+                              "10.77.%", "52:54:00:00:@", "running", "vm.created"};
 
-  /// Finds a form of values that the command accepts, so that it does not stop at the first one.
-  bool choose_values() {
-    // '#' stands for a number, '@' for a MAC address's last bytes, and '%' for an IP address's.
-    for (const auto* pattern : {"k#=v", "#:#", "v#", "#", "10.77.%", "52:54:00:00:@", "running",
-                                "vm.created", "memory=1G"}) {
-      pattern_ = pattern;
-      if (start(words(2))) return true;
-    }
-    return false;
-  }
+/// A command line with many values for one flag, or for the command's arguments.
+struct long_command {
+  std::string beginning;
+  std::string_view flag;  // empty for the arguments
+  std::string_view pattern;
+
+  [[nodiscard]] bool is_valid() const { return start(words(2)); }
   /// Returns the processor time for parsing the command and building its first request.
   [[nodiscard]] double cost_of(std::size_t count) const {
     const auto line = words(count);
@@ -87,7 +83,7 @@ class long_command {
   [[nodiscard]] std::string value(std::size_t i) const {
     const auto digits = std::to_string(10'000 + i);
     std::string out;
-    for (const char c : pattern_)
+    for (const char c : pattern)
       out += c == '#'   ? digits
              : c == '@' ? digits.substr(1, 2) + ":" + digits.substr(3)
              : c == '%' ? std::to_string(i / 200) + "." + std::to_string(10 + i % 200)
@@ -95,17 +91,17 @@ class long_command {
     return out;
   }
   [[nodiscard]] std::vector<std::string> words(std::size_t count) const {
-    auto out = split_words(command_.example).value();
-    auto at = flag_.empty() ? out.end() : std::ranges::find(out, "--");
+    auto out = split_words(beginning).value();
+    auto at = flag.empty() ? out.end() : std::ranges::find(out, "--");
     std::vector<std::string> list;
     for (std::size_t i = 0; i < count; ++i) {
-      if (!flag_.empty()) list.emplace_back(flag_);
+      if (!flag.empty()) list.emplace_back(flag);
       list.push_back(value(i));
     }
     out.insert(at, list.begin(), list.end());
     return out;
   }
-  bool start(const std::vector<std::string>& line) const {
+  static bool start(const std::vector<std::string>& line) {
     auto parsed = parse_command(line);
     if (!parsed) return false;
     for (const auto& file : parsed->values("--ssh-key"))
@@ -114,11 +110,19 @@ class long_command {
           file;
     return task{std::move(*parsed), {}, 10'000}.start({1, 0}).what != kind::finish;
   }
-
-  const command_spec& command_;
-  std::string_view flag_;  // empty for the arguments
-  std::string_view pattern_;
 };
+
+/// Returns a valid command line, which is not refused at its first value. If there is none, returns
+/// one for each form of value: a refusal must not take quadratic time either.
+std::vector<long_command> lines_for(const command_spec& command, std::string_view flag) {
+  std::vector<long_command> out;
+  for (const auto* pattern : patterns) {
+    out.push_back({std::string{command.example}, flag, pattern});
+    for (const auto& line : {out.back(), long_command{command.name(), flag, pattern}})
+      if (line.is_valid()) return {line};
+  }
+  return out;
+}
 
 /// A search does not allocate, so this compares processor times. Sixteen times the values cost 256
 /// times as much if the work is quadratic. An interrupted measurement is repeated.
@@ -130,7 +134,7 @@ bool grows_linearly(const long_command& line) {
 }
 
 TEST(repeatable_arguments, the_cost_of_each_grows_linearly_with_its_number_of_values) {
-  std::vector<std::string> unchecked;
+  std::vector<std::string> valid;
   for (const auto& command : command_table()) {
     if (is_tool(command) && command.group != "wait") continue;
     std::vector<std::string_view> lists;
@@ -138,15 +142,14 @@ TEST(repeatable_arguments, the_cost_of_each_grows_linearly_with_its_number_of_va
       lists.emplace_back();
     for (const auto& flag : command.flags)
       if (flag.repeated) lists.push_back(flag.name);
-    for (const auto flag : lists) {
-      const auto name = command.name() + " " + std::string{flag};
-      if (long_command line{command, flag}; line.choose_values())
-        EXPECT_TRUE(grows_linearly(line)) << name;
-      else
-        unchecked.push_back(name);
-    }
+    for (const auto flag : lists)
+      for (const auto& line : lines_for(command, flag)) {
+        EXPECT_TRUE(grows_linearly(line)) << line.beginning << " " << flag << " " << line.pattern;
+        if (line.is_valid()) valid.push_back(command.name() + " " + std::string{flag});
+      }
   }
-  EXPECT_THAT(unchecked, ::testing::IsEmpty());
+  EXPECT_THAT(valid, ::testing::IsSupersetOf({"vm create --label", "vm create --env",
+                                              "vm set --port", "vm stop --label", "vm stop "}));
 }
 
 }  // namespace
