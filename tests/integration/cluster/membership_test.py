@@ -360,13 +360,15 @@ class Membership(Case):
     def test_a_new_host_takes_the_name_and_the_address_of_a_removed_node(self):
         cluster = self.cluster(1)
         old = cluster.add("--name", "rack7")
-        cluster.wait_ready()
+        cluster.wait_voters()
         cluster.ok("cluster", "remove", "rack7")
         self.assertEqual(old.process.wait(30), 13)
-        new = cluster.add("--name", "rack7", "--bind", old.address)
-        self.assertEqual(new.address, old.address)
+        new = Node(cluster.directory, 3, [*cluster.flags, "--name", "rack7"])
+        new.address = old.address
+        cluster.nodes.append(new)
+        new.start("--join", cluster[0].address)
         cluster.wait_ready()
-        self.assertEqual(cluster.ok("node", "cordon", "rack7")["id"], new.number)
+        self.assertEqual(cluster.ok("node", "show", "rack7")["id"], new.number)
 
     @full
     def test_a_removed_node_that_was_down_learns_it_when_it_comes_back(self):
