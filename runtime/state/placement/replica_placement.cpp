@@ -355,7 +355,7 @@ std::optional<pb::CopyPlace> replica_count_change(const inventory& in, const pb:
   if (!next) return std::nullopt;
   if (static_cast<std::uint32_t>(vm.disks(0).copies_size()) <= replicas_max)
     return replica_request(vm, next, {});
-  if (const node_id replaced{plan.replaceable()}) return replica_request(vm, next, replaced);
+  if (const node_id replaced{plan.replaceable()}) return replica_request(vm, {}, replaced);
   return std::nullopt;
 }
 

@@ -387,7 +387,7 @@ TEST_F(vm_replicas, need_the_default_guest_on_their_node_only_if_the_vm_boots_it
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
   const auto has_place = [&] { return static_cast<bool>(node_for_replica(*f.sm.inventory(), vm)); };
-  EXPECT_FALSE(has_place());
+  EXPECT_EQ(has_place(), testing::tested_level() >= 3) << "as a last resort";
   vm.mutable_spec()->set_image("debian");
   EXPECT_EQ(has_place(), testing::tested_level() >= 2);
   vm.mutable_spec()->clear_image();

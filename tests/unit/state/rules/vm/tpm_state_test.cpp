@@ -40,14 +40,16 @@ struct tpm_cluster : live_cluster {
   }
 };
 
-TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_replicas_are_placed_only_on_nodes_with_swtpm) {
+TEST_F(tpm_cluster, a_vm_with_a_tpm_runs_only_on_nodes_with_swtpm) {
   const auto refused = create("tpm: true placement { node: 1 }");
   EXPECT_THAT(refused.DebugString(), HasSubstr("does not have swtpm, which is required for a TPM"));
   EXPECT_THAT(refused.hint(), HasSubstr("install the package swtpm on node 1"));
   const auto pc = create("tpm: true disk_bytes: 1048576").vm();
   EXPECT_EQ(pc.node(), 2U);
   ASSERT_NE(firmware_disk_of(pc), nullptr);
-  for (const auto& copy : firmware_disk_of(pc)->copies()) EXPECT_EQ(copy.node(), 2U);
+  ASSERT_EQ(firmware_disk_of(pc)->copies_size(), 2);
+  ASSERT_EQ(pc.misplaced_size(), 1);
+  EXPECT_THAT(pc.misplaced(0).DebugString(), HasSubstr("does not have swtpm"));
 }
 
 TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
