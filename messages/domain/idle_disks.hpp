@@ -19,12 +19,10 @@ namespace blixard {
 }
 
 /// Returns true if the VM is stopped, suspended or waiting for a node, and its disks can be copied.
+/// A VM that was suspended for a host shutdown is not idle: its node resumes it without a command.
 [[nodiscard]] inline bool has_idle_disks(const pb::Vm& vm) noexcept {
-  // A node may resume a VM before it reports that, but it opens the disks first.
-  const bool has_ended =
-      vm.has_suspension() ? !vm.disks_open() : vm.desired() == pb::DESIRED_STOPPED;
-  return (vm.phase() == pb::PHASE_PENDING || (vm.phase() == pb::PHASE_STOPPED && has_ended)) &&
-         can_copy_disks(vm);
+  const bool has_ended = vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED;
+  return (has_ended || vm.phase() == pb::PHASE_PENDING) && can_copy_disks(vm);
 }
 
 }  // namespace blixard

@@ -115,7 +115,7 @@ class DetachedDisk(Case):
             BOOT_SECONDS,
         )
 
-    def test_a_stopped_or_deleted_vm_replaces_a_replica_and_starts_from_the_new_one(self):
+    def test_a_suspended_or_deleted_vm_replaces_a_replica_and_starts_from_the_new_one(self):
         cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         cluster.wait_voters()
         first = cluster.node(1)
@@ -125,13 +125,19 @@ class DetachedDisk(Case):
         cluster.ok("vm", "create", "data", "--image", "records", "--memory", "32M", "--node", "1")
         done = self.wait_for_writes(first, "data", 5)
         second = self.other_replica_node(first)
-        cluster.ok("vm", "stop", "data", "--force")
-        cluster.ok("wait", "vm", "data", "--for", "stopped")
+        replica = pathlib.Path("disks", cluster.ok("disk", "show", "data")["id"], "data")
+        cluster.ok("vm", "suspend", "data")
+        cluster.ok("wait", "vm", "data", "--for", "suspended")
 
         cluster.ok("node", "drain", str(second))
         third = self.other_replica_node(first, without=second)
-        self.assertEqual(self.missing_records(cluster, third, done), [])
+        self.assertEqual(recording_disk.missing(cluster.node(third).data / replica, done), [])
         cluster.ok("node", "undrain", str(second))
+        cluster.ok("vm", "resume", "data")
+        done = self.wait_for_writes(first, "data", self.last(first, "data", "done"))
+        self.other_replica_node(first, without=second)
+        cluster.ok("vm", "stop", "data", "--force")
+        cluster.ok("wait", "vm", "data", "--for", "stopped")
 
         cluster.ok("vm", "set", "data", "--node", "any")
         cluster.ok("vm", "delete", "data")
@@ -145,7 +151,7 @@ class DetachedDisk(Case):
         eventually("the VM is on the new replica", lambda: cluster.ok("vm", "show", "data")["node"] == second)
         cluster.ok("vm", "start", "data")
         self.wait_for_writes(first, "data", done)
-        self.assertEqual(self.missing_records(cluster, second, done), [])
+        self.assertEqual(recording_disk.missing(cluster.node(second).data / replica, done), [])
         events = [event["text"] for event in cluster.ok("vm", "show", "data")["events"]]
         self.assertFalse([text for text in events if "older" in text], events)
 

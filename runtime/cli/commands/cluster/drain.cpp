@@ -18,6 +18,7 @@
 #include <optional>
 #include <set>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -36,6 +37,8 @@ using kind = task::step::kind;
 
 constexpr std::uint32_t timeout_ms = 3'600'000;  // VMs may take long to shut down
 constexpr std::uint32_t drain_poll_ms = 1'000;
+/// From this feature level on, a drain moves the replicas of stopped and suspended VMs.
+constexpr std::uint32_t idle_replicas_level = 3;
 constexpr int stalled_polls_max = 10;  // polls without progress before looking for the cause
 constexpr std::uint64_t default_settle_ms = 10'000;
 constexpr std::uint64_t failure_grace_ms = 30'000;  // time for a restart to fix a failing VM
@@ -226,6 +229,7 @@ class drain final : public procedure {
   task::step check_majority(const command_result& r, task_clock now) {
     if (!r.ok()) return finish_with(r);
     has_forecasts_ = r.answer->status().level() >= drains_level;
+    moves_idle_replicas_ = r.answer->status().level() >= idle_replicas_level;
     for (const auto& m : r.answer->status().members()) {
       if (m.id() != node_ && m.role() != "witness" && m.state() == "ready")
         other_ready_nodes_.insert(m.id());
@@ -403,12 +407,13 @@ class drain final : public procedure {
     return static_cast<std::uint32_t>(vm.disks(0).copies_size()) > vm.spec().copies();
   }
 
-  /// Replicas are added and dropped only while their VM is running or paused. If no other node can
-  /// take a new replica, the remaining replicas must be enough.
+  /// The replicas of a failed VM do not move. If no other node can take a new replica, the
+  /// remaining replicas must be enough.
   [[nodiscard]] bool can_replica_leave(const pb::Vm& vm) const {
     const bool stays_down =
         vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
-    if (vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension() || stays_down) return false;
+    const bool is_idle = vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension();
+    if (is_idle ? !moves_idle_replicas_ || !can_copy_disks(vm) : stays_down) return false;
     const auto has_none = [&](std::uint64_t n) { return replica_on(vm, node_id{n}) == nullptr; };
     return has_spare_replicas(vm) || std::ranges::any_of(other_ready_nodes_, has_none);
   }
@@ -429,7 +434,9 @@ class drain final : public procedure {
              " while suspended: run `vm resume NAME` first";
     if (!stuck_replicas_.empty())
       out += (out.empty() ? "disk replicas of " : "; disk replicas of ") + stuck_replicas_.text() +
-             from + ": the VM is stopped, or no other node can store a replica";
+             from + ": the VM " +
+             (moves_idle_replicas_ ? "has failed or never run" : "is stopped") +
+             ", or no other node can store a replica";
     if (const auto full = capacity_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
     return out;
   }
@@ -501,7 +508,8 @@ class drain final : public procedure {
   const std::uint32_t timeout_ms_;
   const bool has_strict_timeout_;  // waits only for `timeout_ms_`
   const bool waits_for_replicas_;
-  bool has_forecasts_ = false;  // the cluster supports forecasts and tasks
+  bool has_forecasts_ = false;        // the cluster supports forecasts and tasks
+  bool moves_idle_replicas_ = false;  // those of stopped and suspended VMs
   std::uint64_t node_ = 0;
   deadline until_;
   stage stage_ = stage::votes;

@@ -23,10 +23,10 @@ class replica_repair : public testing::live_cluster {
   void SetUp() override {
     for (const std::uint64_t id : {1, 2, 3}) add_node(id);
   }
-  /// Nodes with lower ids have more disk space, so that replicas prefer them.
+  /// Node 2 is alone in its zone, so that the replicas of VMs on node 1 prefer it.
   void add_node(std::uint64_t id, const std::string& more = {}) {
-    join_node(id,
-              "capacity { disk_bytes: " + std::to_string((100 / id) * testing::GiB) + " } " + more);
+    const std::string zone = id == 2 ? "b" : "a";
+    join_node(id, "labels { key: 'zone' value: '" + zone + "' } " + more);
   }
   /// Creates a running VM with a disk. Its other replica is not in sync yet.
   void create(const std::string& name, std::uint64_t node, const std::string& more = {}) {
@@ -193,24 +193,36 @@ TEST_F(replica_repair, a_frozen_guest_does_not_continue_after_its_disk_was_copie
   create("web1", 1, pair);
   settle();
   create("web2", 2, pair);
-  const auto run = f.vm("web1").placed_index();
+  node_fails(1);
+  add_node(1);
+  ASSERT_EQ(f.vm("web1").node(), 1U) << "it continues if nothing was copied";
+  report_running("web1");
   node_fails(1);
   settle();
   add_node(1);
-  f.place(f.vm("web1").id(), f.vm("web1").generation(), 1);
-  EXPECT_EQ(f.vm("web1").node(), 1U);
-  EXPECT_NE(f.vm("web1").placed_index(), run);
+  EXPECT_EQ(f.vm("web1").phase(), pb::PHASE_PENDING);
 }
 
-TEST_F(replica_repair, a_stopped_vm_gets_a_replica_on_the_node_that_it_was_pinned_to) {
-  create("db", 1);
+TEST_F(replica_repair, a_misplaced_replica_of_a_stopped_vm_is_moved) {
+  create("web1", 1, pair);
   settle();
-  stop("db");
-  ASSERT_EQ(run_text("vm_set { name: 'db' spec { placement { node: 3 } } placement: 3 }").message(),
-            "");
+  stop("web1");
+  create("web2", 2, pair);
   settle();
-  EXPECT_EQ(f.act("db", pb::VM_START).vm().node(), 3U);
-  EXPECT_EQ(replicas("db").size(), 2U);
+  EXPECT_THAT(replicas("web1"), ElementsAre(1, 3));
+}
+
+TEST_F(replica_repair, a_pinned_vm_keeps_the_replica_on_its_node_while_that_is_down) {
+  create("db", 1, "placement { node: 1 }");
+  settle();
+  node_fails(1);
+  lead();
+  f.clock_ms += timeout_ms;
+  settle();
+  EXPECT_THAT(replicas("db"), ElementsAre(1, 2, 3));
+  add_node(1);
+  settle();
+  EXPECT_THAT(replicas("db"), UnorderedElementsAre(1, ::testing::AnyOf(2, 3)));
 }
 
 TEST_F(replica_repair, only_a_few_replicas_are_relocated_at_a_time) {
@@ -230,7 +242,6 @@ TEST_F(replica_repair, stopped_suspended_and_deleted_vms_replace_a_replica_on_a_
   settle();
   stop("stopped");
   f.act("suspended", pb::VM_SUSPEND);
-  guard_proposes(f.vm("suspended"), pb::CopiesChange::CLOSE);
   auto saved = f.vm_report_for("suspended", pb::PHASE_STOPPED);
   saved.mutable_memory()->set_step(pb::MemoryReport::SAVED);
   f.report(1, saved);
