@@ -133,7 +133,7 @@ class shape_query : public std::enable_shared_from_this<shape_query> {
 std::string encode(const machine_shape& shape) {
   json out = shape;
   out[detached_cards_key] = shape.detached_cards;
-  out["offers_s3"] = shape.offers_s3;
+  if (!shape.offers_s3) out["offers_s3"] = false;
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 

@@ -104,6 +104,16 @@ class Guest(Case):
             with self.subTest(part.__name__):
                 part()
 
+    def test_a_guest_that_has_put_itself_to_sleep_is_woken_up_to_shut_down(self):
+        cluster = self.cluster(1, "--backend", "qemu")
+        cluster.ok("vm", "create", "db", "--memory", "128M", "--stop-timeout", "1h", *self.boot_flags)
+        cluster.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
+        cluster.ok("vm", "exec", "db", "--", "sh", "-c", "(sleep 1; echo mem >/sys/power/state) >/dev/null 2>&1 &")
+        eventually("the guest is asleep", lambda: "Suspending console" in str(cluster.ok("vm", "logs", "db")))
+        cluster.ok("vm", "stop", "db")
+        cluster.ok("wait", "vm", "db", "--for", "stopped", "--timeout", str(TIMEOUT))
+        self.assertIn("the guest powered off", str(cluster.ok("vm", "logs", "db")))
+
     def commands(self):
         self.assertEqual(self.sh(r"cat; printf '\377'; echo no >&2; exit 42", "--input", "in"),
                          (42, b"in\xff", b"no\n"))
