@@ -54,15 +54,10 @@ tl::expected<void, error> migration_target_hook::start(const migration_request& 
   auto& store = vm_.environment.store();
   auto lock = store.open_directory(vm_.files);
   if (!lock) return tl::unexpected(lock.error());
-  // Do not grow disks now. As on the source, they grow at the next start.
-  auto unresized = vm_.files;
-  for (auto& disk : unresized.attached) disk.bytes = 0;
   auto info = store.info_of(vm_.files);
   auto context = vm_.context();
   context.info = &info;
   context.incoming = &*shape;
-  context.scratch_disk = [&](std::uint64_t) { return store.open_disk(unresized, 0); };
-  context.attached_disks = [&] { return store.open_attached(unresized); };
   auto plan = make_plan(*vm_.wanted, context);
   if (!plan) return tl::unexpected(plan.error());
   if (!plan->incoming || (!plan->disks.empty() && plan->copied.directories.empty()))

@@ -116,18 +116,40 @@ class Snapshots(Case):
         self.wait_until_in_sync(cluster, "web")
         before = self.wait_for_count(cluster, "web", 3)[-1]
         cluster.ok("disk", "verify", "web")
-        self.assertEqual(cluster.ok("disk", "set", "web", "--size", "3T")["guest_bytes"], 2 << 40)
         cluster.ok("snapshot", "create", "web@thin")
         eventually("both nodes have the snapshot",
                    lambda: len(cluster.ok("image", "show", "web@thin")["files"][0]["nodes"]) == 2)
         cluster.ok("vm", "create", "clone", "--image", "web@thin", *SMALL)
         self.assertGreater(self.wait_for_count(cluster, "clone")[0], before)
-        self.assertEqual(cluster.ok("vm", "show", "web")["disks"][0]["guest_bytes"], 2 << 40)
-        cluster.ok("vm", "stop", "web", "--force")
-        cluster.ok("wait", "vm", "web", "--for", "stopped")
-        cluster.ok("vm", "start", "web")
+        cluster.ok("backup", "create", "web", str(self.directory / "web.qcow2"))
+
+    def test_a_growth_waits_for_the_restart_that_it_names_and_snapshots_work_meanwhile(self):
+        cluster = self.start(2)
+        cluster.ok("vm", "set", "web", "--stop-timeout", "1")
+
+        def attach(disk):
+            cluster.ok("disk", "create", disk, "--size", "2M")
+            cluster.ok("disk", "attach", disk, "web")
+            eventually(f"{disk} is in sync", lambda: [
+                c["state"] for c in cluster.ok("disk", "show", disk)["copies"]] == ["sync"] * 2)
+
+        def sizes_in_snapshot(name):
+            return [f["disk_bytes"] >> 20 for f in cluster.ok("snapshot", "create", f"web@{name}")["files"][1:]]
+
+        self.wait_until_in_sync(cluster, "web")
+        attach("first")
+        code, out, err = run("ctl", "--connect", cluster[0].address, "disk", "set", "first", "--size", "3M",
+                             env=cluster[0].client_env)
+        self.assertEqual(code, 0, err)
+        attach("second")
+        self.assertEqual(sizes_in_snapshot("waiting"), [2, 2])
+        cluster.ok("vm", "migrate", "web", "--until-done")
+        self.assertEqual(cluster.ok("vm", "show", "web")["disks"][1]["guest_bytes"], 2 << 20)
+
+        cluster.ok(*out.split("'")[1].split())
+        eventually("the guest has the new size", lambda: cluster.ok("disk", "show", "first")["guest_bytes"] is None)
         cluster.ok("wait", "vm", "web")
-        eventually("the guest has the new size", lambda: cluster.ok("disk", "show", "web")["guest_bytes"] is None)
+        self.assertEqual(sizes_in_snapshot("grown"), [3, 2])
 
     def test_a_backup_over_http_is_an_archive_of_the_files_that_the_cli_writes(self):
         cluster = self.start(2)

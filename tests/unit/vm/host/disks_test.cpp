@@ -134,6 +134,7 @@ TEST_F(vm_disks, a_disk_from_the_first_release_is_adopted_with_its_data) {
   const auto path = open(files);
   EXPECT_EQ(head(path, 18), "rows of a database");
   EXPECT_TRUE(fs::equivalent(path, old));
+  ASSERT_TRUE(store_->grow(files.own_disk, limits::MiB));
   EXPECT_EQ(fs::file_size(path), limits::MiB);
 }
 
@@ -357,6 +358,9 @@ TEST_F(vm_disks, a_disk_keeps_its_data_when_it_is_attached_to_another_vm) {
   store_->release(left.vm);
   ASSERT_TRUE(store_->open_directory(next));
   ASSERT_TRUE(store_->open_attached(next));
+  EXPECT_EQ(fs::file_size(path), limits::MiB) << "opening a disk never grows it";
+  ASSERT_TRUE(store_->grow(next.attached.at(0).id, 2 * limits::MiB));
+  ASSERT_TRUE(store_->grow(next.attached.at(0).id, limits::MiB));
   EXPECT_EQ(head(path, 4), "rows");
   EXPECT_EQ(fs::file_size(path), 2 * limits::MiB);
   fs::remove_all(fs::path{path}.parent_path());
