@@ -32,9 +32,10 @@ void snapshots_hook::handle_request(snapshot_request order, const std::string& b
   if (vm_.is_up() && waits_for_replica())
     return reject(errc::unavailable, "is waiting for a node that has a replica of its disk",
                   "try again in a moment");
+  // Such a guest is resumed every few seconds, which could happen between two of its disks.
   if (vm_.lifecycle_state.now() == condition::stalled)
-    return reject(errc::invalid_state, "is paused: " + vm_.lifecycle_state.reason(),
-                  "fix the cause, or run `vm stop " + vm_.files.name + "` first");
+    return reject(errc::unavailable, "is paused: " + vm_.lifecycle_state.reason(),
+                  "try again when the guest has continued, or the VM is stopped");
   if (!busy.empty()) return reject(errc::unavailable, busy, "try again in a moment");
   if (order.memory) {
     if (const auto possible = memory_.check(); !possible) return fail(possible.error());
