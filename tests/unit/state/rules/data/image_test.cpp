@@ -227,6 +227,7 @@ TEST_F(images, a_clone_gets_one_disk_per_disk_in_the_image) {
 
   auto spec = fixture::spec_of(std::string(59, 'x'));
   spec.set_image("both");
+  spec.set_desired(pb::DESIRED_STOPPED);
   const auto long_named = f.create(spec);
   if (testing::tested_level() >= derived_names_level) {
     ASSERT_EQ(code_of(long_named), errc::ok) << long_named.message();
