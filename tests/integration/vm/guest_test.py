@@ -107,7 +107,7 @@ class Guest(Case):
     def test_a_guest_that_has_put_itself_to_sleep_is_woken_up_to_shut_down(self):
         cluster = self.cluster(1, "--backend", "qemu")
         cluster.ok("vm", "create", "db", "--memory", "128M", "--stop-timeout", "1h", *self.boot_flags)
-        cluster.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
+        eventually("the agent runs", lambda: cluster.ctl("vm", "exec", "db", "--", "true")[0] == 0, hosts.BOOT_SECONDS)
         cluster.ok("vm", "exec", "db", "--", "sh", "-c", "(sleep 1; echo mem >/sys/power/state) >/dev/null 2>&1 &")
         eventually("the guest is asleep", lambda: "Suspending console" in str(cluster.ok("vm", "logs", "db")))
         cluster.ok("vm", "stop", "db")
