@@ -73,7 +73,7 @@ json rejected_json(const google::protobuf::RepeatedPtrField<pb::NodeReason>& rej
 
 json replica_json(const disk_row::replica& c) {
   json out{{"node", c.node}, {"state", c.state}};
-  if (c.state != "out" && c.state != "resync") return out;
+  if (c.state != "out" && c.state != "resync" && c.state != "removed") return out;
   out["percent"] = c.percent;
   out["since_ms"] = c.since_ms;
   return out;
