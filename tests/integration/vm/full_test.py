@@ -5,6 +5,7 @@
 import os
 import pathlib
 import shutil
+import signal
 import sys
 import unittest
 
@@ -87,6 +88,20 @@ class Full(Case):
         self.nodes.ok("vm", "migrate", "db", "--cold")
         self.wait_until("the VM runs elsewhere", lambda: (vm := self.show())["node"] != source and vm["pid"])
         self.assertIn("could not shut down: host disk full", str(self.show()["events"]))
+        self.wait_for_writes()
+
+    @full
+    def test_a_host_shutdown_does_not_wait_for_a_guest_that_its_full_disk_has_paused(self):
+        if not Power(self, 3).is_real:
+            self.skipTest("the nodes have no file systems of their own")
+        self.start(3, "--disk", "900M", more=("--stop-timeout", "1h"))
+        qemu = pathlib.Path(f"/proc/{self.show()['pid']}")
+        guard = int((qemu / "stat").read_text().rpartition(")")[2].split()[1])
+        ballast = fill(self.nodes.node(self.show()["node"]).data)
+        self.wait_until("the VM is paused", lambda: self.show()["phase"] == "paused")
+        os.kill(guard, signal.SIGTERM)
+        eventually("the guest is killed", lambda: not qemu.exists())
+        os.truncate(ballast, 0)
         self.wait_for_writes()
 
     @full
