@@ -250,11 +250,12 @@ void vm_set(const tables& t, const pb::Command& c, permission_check& j) {
       authorize_network(t, network, tenant, j);
   };
   if (request.spec().nics().empty()) authorize_new_network({});
+  // A MAC that was chosen earlier carries over.
+  const bool has_mac =
+      has_chosen_mac(request.spec().nics()) || has_chosen_mac(next_start_nics(*vm));
   for (const auto& nic : request.spec().nics()) {
     authorize_new_network(nic.network());
-    if (has_chosen_mac(request.spec().nics()) ||
-        has_chosen_mac(next_start_nics(*vm)))  // the chosen MAC carries over
-      authorize_mac(t, nic.network(), j);
+    if (has_mac) authorize_mac(t, nic.network(), j);
   }
 }
 
