@@ -1,5 +1,6 @@
 #include "runtime/state/rules/cluster/host_ports.hpp"
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
@@ -9,6 +10,8 @@
 
 namespace blixard::state {
 namespace {
+
+constexpr int published_ports_max = 1000;  // per VM; each is an entry in every host's firewall
 
 std::string host_port_text(const pb::PublishedPort& port) {
   return "port " + std::to_string(port.host()) + (port.udp() ? " (UDP)" : "");
@@ -88,7 +91,15 @@ bool check_published_ports(const command_context& w, const pb::Vm& vm, pb::Answe
   return true;
 }
 
-bool check_forwarded_ports(const command_context& w, const pb::Vm& vm, pb::Answer& answer) {
+bool check_requested_ports(const command_context& w, const pb::Vm& vm, pb::Answer& answer) {
+  const auto old = w.vms_and_nodes.vm(vm_id{vm.id()});
+  if (w.level() >= network_checks_level &&
+      vm.spec().publish_size() >
+          std::max(published_ports_max, old ? old->spec().publish_size() : 0)) {
+    refuse(answer, errc::invalid_argument,
+           "a VM can publish at most " + std::to_string(published_ports_max) + " ports");
+    return false;
+  }
   for (const auto& port : vm.spec().ports())
     if (!is_port_free(w, vm, port, answer)) return false;
   return true;

@@ -26,7 +26,8 @@ namespace blixard::state {
 /// These return false and set the error in `answer` if the VM cannot have one of its ports.
 [[nodiscard]] bool check_published_ports(const command_context& w, const pb::Vm& vm,
                                          pb::Answer& answer);
-[[nodiscard]] bool check_forwarded_ports(const command_context& w, const pb::Vm& vm,
+/// For a VM that is created or changed: checks its forwarded ports, and how many it publishes.
+[[nodiscard]] bool check_requested_ports(const command_context& w, const pb::Vm& vm,
                                          pb::Answer& answer);
 
 }  // namespace blixard::state

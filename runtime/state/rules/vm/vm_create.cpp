@@ -226,7 +226,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
       !check_quotas(w, {spec.tenant(), 1, needs_of(spec)}, answer))
     return false;
   if (w.level() != 0 && !is_test &&
-      !(assign_addresses(w, vm, answer) && check_forwarded_ports(w, vm, answer)))
+      !(assign_addresses(w, vm, answer) && check_requested_ports(w, vm, answer)))
     return false;
   vm.set_desired(spec.desired());
   vm.set_generation(1);

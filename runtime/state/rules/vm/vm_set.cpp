@@ -351,7 +351,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
     return false;
   }
   if (!sets_all) return true;
-  if (!check_forwarded_ports(*this, next, answer)) return false;
+  if (!check_requested_ports(*this, next, answer)) return false;
   if (request.spec().screen() && !can_have_screen(to, answer)) return false;
   if (!std::ranges::equal(before.after(), to.after()) &&
       !check_start_order(vms_and_nodes, before, to, answer))

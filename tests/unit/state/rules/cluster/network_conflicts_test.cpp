@@ -56,6 +56,16 @@ TEST_F(network_conflicts, a_forwarded_port_can_be_published_by_another_vm_only_f
   EXPECT_TRUE(f.vm("restored").spec().publish().empty());
 }
 
+TEST_F(network_conflicts, a_vm_publishes_a_limited_number_of_ports) {
+  std::string most;
+  for (int port = 10'000; port < 11'000; ++port)
+    most += "publish { host: " + std::to_string(port) + " guest: 80 } ";
+  EXPECT_EQ(create("web", most + publish), "a VM can publish at most 1000 ports");
+  ASSERT_EQ(create("web", most), "");
+  EXPECT_EQ(refusal("vm_set { name: 'web' spec { " + publish + " } }"),
+            "a VM can publish at most 1000 ports");
+}
+
 TEST_F(network_conflicts, an_undeleted_vm_comes_back_without_a_port_that_was_taken) {
   for (const bool published : {true, false}) {
     ASSERT_EQ(create("old", published ? publish : forward), "");
