@@ -62,7 +62,7 @@ TEST(several_vms, allocation_grows_linearly_with_the_number_of_vms) {
 /// The forms of values. '#' stands for a number, '@' for the last bytes of a MAC address, and '%'
 /// for those of an IP address.
 constexpr std::array patterns{"k#=v",    "#:#",           "v#",      "#",
-                              "10.77.%", "52:54:00:00:@", "running", "vm.created"};
+                              "10.77.%", "52:54:00:00:@", "running", "vm.create"};
 
 /// A command line with many values for one flag, or for the command's arguments.
 struct long_command {
