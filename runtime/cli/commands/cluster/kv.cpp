@@ -99,9 +99,7 @@ result kv_list(const invocation& i, const request_context& c) {
 /// Truncates a value that is wider than `width`, and appends its full size.
 std::string truncated_value(const std::string& value, std::size_t width) {
   if (value.size() <= width) return value;
-  auto size = format_size(value.size());
-  if (size.back() >= '0' && size.back() <= '9') size += " B";
-  const auto rest = "... (" + size + ")";
+  const auto rest = "... (" + format_size(value.size()) + ")";
   return first_columns(value, width - std::min(width, rest.size())) + rest;
 }
 

@@ -405,7 +405,7 @@ TEST(config, an_error_gives_its_location_and_a_hint) {
        "bootstrap and witness cannot be used together",
        ""},
       {{"--election-max-ms", "150"}, {}, "", configuration, "election-max-ms is not longer", ""},
-      {{"--segment-bytes", "1K"}, {}, "", configuration, "segment-bytes: 1024", ""},
+      {{"--segment-bytes", "1K"}, {}, "", configuration, "segment-bytes: 1K is", ""},
       {{"--max-frame-bytes", "1G"}, {}, "", configuration, "max-frame-bytes", ""},
       {{"--max-frame-bytes", "5M"}, {}, "", configuration, "5M is not between 6M", ""},
       {{"--snapshot-entries", "0"}, {}, "", configuration, "snapshot-entries", ""},

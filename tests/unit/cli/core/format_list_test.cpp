@@ -171,7 +171,7 @@ TEST(text, kv_list_shows_as_much_of_each_value_as_fits) {
   EXPECT_THAT(text_of(a, "kv list"), HasSubstr("key        7  " + std::string(66, 'x') + "\n"));
   item.set_value(std::string(256, 'x'));
   EXPECT_THAT(text_of(a, "kv list"),
-              HasSubstr("key        7  " + std::string(55, 'x') + "... (256 B)\n"));
+              HasSubstr("key        7  " + std::string(56, 'x') + "... (256B)\n"));
   item.set_key(std::string(100, 'k'));
   item.set_value(std::string(3 << 10, 'x'));
   EXPECT_THAT(text_of(a, "kv list"), HasSubstr("7  " + std::string(22, 'x') + "... (3K)\n"));
