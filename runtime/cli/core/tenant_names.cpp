@@ -13,7 +13,8 @@ namespace {
 
 bool names_tenant_object(const command_spec& c, const arg_spec& a) {
   return a.kind == completes::vm || a.choices == "trash" ||
-         (a.kind == completes::name && (c.group == "vm" || c.group == "disk"));
+         (a.kind == completes::name &&
+          (c.group == "vm" || c.group == "disk" || c.group == "backup"));
 }
 
 /// Returns the words that name VMs or disks, with one list for each argument or flag.
@@ -24,7 +25,7 @@ std::vector<std::span<std::string>> object_names_in(invocation& inv) {
     if (names_tenant_object(spec, spec.args[i]))
       out.push_back(std::span{inv.args}.subspan(i, spec.args[i].several ? inv.args.size() - i : 1));
   for (const auto& flag : spec.flags)
-    if (flag.kind == completes::vm && inv.has(flag.name))
+    if ((flag.kind == completes::vm || flag.name == "--as") && inv.has(flag.name))
       out.emplace_back(inv.flags.find(flag.name)->second);
   return out;
 }

@@ -79,6 +79,12 @@ TEST(spellings, a_name_from_a_list_selects_its_tenant) {
       << "the first word is a local path";
   EXPECT_EQ(test::command("vm exec shop/db ls etc/ssh").args.back(), "etc/ssh");
   EXPECT_THAT(request_or_error_of("policy set p --vm shop/db"), HasSubstr("tenant: --vm db"));
+  for (const char* line : {"backup restore a/file shop/db", "backup restore a/file --as shop/db",
+                           "backup restore --vm shop/old --as shop/db"}) {
+    const auto restore = test::command(line);
+    EXPECT_EQ(restore.value("--tenant"), "shop") << line;
+    EXPECT_EQ(restore.value("--as").value_or(std::string{restore.arg(1)}), "db") << line;
+  }
   EXPECT_EQ(test::command("kv get shop/db").args.front(), "shop/db");
   for (const char* line : {"vm show shop/db --tenant lab", "disk attach shop/data lab/db",
                            "vm create web --like shop/db", "vm create shop/db web",
