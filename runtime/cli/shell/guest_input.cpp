@@ -9,6 +9,7 @@
 #include "messages/guest_limits.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/shapes.hpp"
 
 namespace blixard::shell {
 
@@ -24,7 +25,9 @@ tl::expected<void, error> read_guest_input(cli::invocation& inv, int fd) {
     if (bytes > guest_limits::input_bytes)
       return tl::unexpected(make_error(
           errc::too_large, "standard input exceeds " + format_size(guest_limits::input_bytes),
-          "send it as a file with `vm copy`, and run sh -c 'COMMAND <FILE' instead"));
+          "copy it with `vm copy FILE " +
+              cli::shown_name(inv.value("--tenant").value_or(""), inv.args[0]) +
+              ":/tmp/input`, and run sh -c 'COMMAND </tmp/input' instead"));
   }
   input.resize(bytes);
   inv.flags.erase("--stdin");

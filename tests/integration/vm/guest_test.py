@@ -144,6 +144,10 @@ class Guest(Case):
         code, _, err = self.ctl(*cat[:3], "--stdin", "cat", stdin=bytes(512 * 1024 + 1))
         self.assertNotEqual(code, 0)
         self.assertIn(b"exceeds 512K", err)
+        self.assertIn(b"`vm copy FILE db:/tmp/input`, and run sh -c 'COMMAND </tmp/input'", err)
+        (self.directory / "input").write_bytes(bytes(512 * 1024 + 1))
+        self.nodes.ok("vm", "copy", str(self.directory / "input"), "db:/tmp/input")
+        self.assertEqual(self.sh("wc -c </tmp/input; rm /tmp/input")[1].strip(), b"524289")
         self.assertIn(b"use --input", self.ctl("--jsonl", stdin=b"vm exec db --stdin cat\n")[1])
         # Without --stdin, a pipe that stays open is neither waited for nor read.
         command, env = self.command(*cat)
