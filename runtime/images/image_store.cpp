@@ -211,19 +211,19 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
       // Memory files are only useful on the nodes that have the disk, so they share its ranking.
       const auto& ranked_as = is_memory ? image.files(0).hash() : file.hash();
       auto& k = known[file.hash()];
-      if (!k.name.empty()) continue;  // another image uses the same file
+      if (k.name.empty()) k.name = image.name();  // several images can have the same file
       k.is_memory = is_memory;
-      k.name = image.name();
       k.bytes = file.bytes();
       if (file.sparse_digest()) k.kind = digest_kind::sparse;
       std::set<std::uint64_t> holders;
+      (std::ranges::count(file.nodes(), self) != 0 ? k.listed : k.omitted) = true;
       for (const auto node : file.nodes()) {
-        k.listed = k.listed || node == self;
         const auto at = up.find(node);
         if (at == up.end()) continue;
         holders.insert(node);
         const auto where = parse_endpoint(at->second->address());
-        if (node != self && where) k.sources.push_back(*where);
+        if (node != self && where && std::ranges::count(k.sources, *where) == 0)
+          k.sources.push_back(*where);
       }
       if (image.passing() || holders.empty() || holders.size() >= holders_wanted ||
           holders.contains(self))
@@ -269,7 +269,7 @@ std::optional<pb::Command> image_store::updates() {
   report.set_incarnation(incarnation_);
   for (const auto& [hash, file] : known_files_) {
     const bool here = store_.has(hash);
-    if (here && !file.listed) report.add_here(hash);
+    if (here && file.omitted) report.add_here(hash);
     if (!here && file.listed) report.add_gone(hash);
   }
   if (incarnation_ == 0) return std::nullopt;
@@ -530,7 +530,7 @@ std::string image_store::progress_text(const disk_request& o) const {
     if (!o.needs(d) || store_.has(d.hash)) continue;
     const auto known = known_files_.find(d.hash);
     if (known == known_files_.end()) return "looking up its image";
-    const auto& [name, bytes, is_memory, listed, sources, kind] = known->second;
+    const auto& [name, bytes, is_memory, listed, omitted, sources, kind] = known->second;
     if (sources.empty()) return "waiting for image " + name + ": no node that has it is up";
     const auto f = fetches_.find(d.hash);
     if (f != fetches_.end() && !f->second.why.empty() && !f->second.running)

@@ -110,7 +110,8 @@ class image_store {
     std::string name;  // of one image that uses the file
     std::uint64_t bytes = 0;
     bool is_memory = false;
-    bool listed = false;            // the cluster lists this node as a holder
+    bool listed = false;            // an image lists this node as having the file
+    bool omitted = false;           // an image with this file does not list this node
     std::vector<endpoint> sources;  // the other holders that are up
     digest_kind kind = digest_kind::sha256;
   };

@@ -78,6 +78,27 @@ TEST_F(one_node, unreferenced_files_are_deleted_after_a_delay) {
   EXPECT_TRUE(has(unknown)) << "the file existed before the store started";
 }
 
+TEST_F(one_node, a_file_is_reported_for_every_image_that_has_it) {
+  const auto hash = put("shared");
+  start(std::chrono::seconds{60});
+  pb::Node self;
+  self.set_id(1);
+  self.set_state(pb::NODE_READY);
+  self.set_incarnation(3);
+  pb::Image image;
+  image.set_name("debian");
+  image.add_files()->set_hash(hash);
+  auto snapshot = image;
+  snapshot.set_name("web@never-started");
+  image.mutable_files(0)->add_nodes(1);
+  node_store->refresh({image}, {self}, true);
+  EXPECT_FALSE(node_store->updates());
+  node_store->refresh({image, snapshot}, {self}, true);
+  const auto report = node_store->updates();
+  ASSERT_TRUE(report);
+  EXPECT_EQ(report->image_files().here(0), hash);
+}
+
 TEST_F(one_node, after_a_restart_a_deleted_images_file_is_removed_only_in_the_same_cluster) {
   const auto deleted = put("deleted");
   for (const std::uint64_t cluster : {8, 7}) {

@@ -23,6 +23,7 @@
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
@@ -350,6 +351,7 @@ void node_commands::release_vms_of(node_id node, bool removed) {
     }
   }
   request_removals(vms_and_nodes, removals);
+  if (removed && level() >= replica_repair_level) forget_image_files_on(*this, node);
 }
 
 void node_commands::down(const pb::NodeDown& down, pb::Answer& answer) {

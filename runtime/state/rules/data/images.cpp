@@ -456,6 +456,23 @@ void show_image(const machine::tables& t, const std::string& name, const permiss
 
 }  // namespace
 
+void forget_image_files_on(const command_context& w, node_id node) {
+  auto& table = std::get<image_table>(w.tables.all);
+  std::vector<pb::Image> changed;
+  table.items().for_each([&](const image_table::item& i) {
+    pb::Image now = *i.message;
+    bool had_file = false;
+    for (int f = 0; f < now.files_size() + now.memory_files_size(); ++f) {
+      if (!node_has_file(file_at(now, f), node.value())) continue;
+      auto& nodes = *file_at(now, f).mutable_nodes();
+      nodes.erase(std::remove(nodes.begin(), nodes.end(), node.value()), nodes.end());
+      had_file = true;
+    }
+    if (had_file) changed.push_back(std::move(now));
+  });
+  for (auto& image : changed) table.put(std::move(image));
+}
+
 bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* pending_image,
                    pb::Image& found, pb::Answer& answer) {
   if (spec.image().empty()) return true;

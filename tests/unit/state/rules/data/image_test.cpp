@@ -362,6 +362,16 @@ TEST_F(images, track_which_nodes_have_their_files) {
   EXPECT_EQ(code_of(f.run(c)), errc::conflict) << "a report from another incarnation is rejected";
 }
 
+TEST_F(images, a_removed_node_is_not_listed_as_having_the_file) {
+  f.node_down(1);
+  EXPECT_THAT(nodes_of("debian"), ElementsAre(1)) << "the node may come back";
+  pb::ConfChange change;
+  change.add_changes()->set_op(pb::CONF_REMOVE);
+  change.mutable_changes(0)->set_node(1);
+  f.apply_bytes(change.SerializeAsString(), entry_kind::conf);
+  EXPECT_EQ(nodes_of("debian").size(), testing::tested_level() < replica_repair_level ? 1U : 0U);
+}
+
 TEST_F(images, restoring_a_snapshot_replaces_the_disk_of_a_stopped_vm) {
   ASSERT_EQ(code_of(create("debian", 4 * GiB)), errc::ok);
   ASSERT_EQ(code_of(add("good", 'c', 4 * GiB)), errc::ok);
