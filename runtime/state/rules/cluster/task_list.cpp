@@ -233,10 +233,14 @@ class task_listing final : public chunked_listing {
     if (vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED)
       offer(suspension_task_of(vm));
     if (vm.disks().empty()) return;
+    // A VM that was stopped before it created its disk has no file yet.
+    const bool has_nothing_to_copy =
+        vm.desired() == pb::DESIRED_DELETED ||
+        (vm.desired() == pb::DESIRED_STOPPED && vm.disks(0).format().empty());
     for (const auto& copy : vm.disks(0).copies()) {
       if (auto* drain = drain_on(node_id{copy.node()}); drain && node_id{copy.node()} != slot)
         drain->add_replica_of(all_.inventory, vm);
-      if (!is_in_sync(copy) && copy.node() != vm.move_to() && vm.desired() != pb::DESIRED_DELETED)
+      if (!is_in_sync(copy) && copy.node() != vm.move_to() && !has_nothing_to_copy)
         visit_replica(vm, copy);
     }
   }
