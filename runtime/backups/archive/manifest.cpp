@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <charconv>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -180,6 +181,9 @@ std::string text_of(const manifest& m) {
 }
 
 tl::expected<manifest, error> read_manifest(const std::string& path) {
+  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT &&
+      ::access(manifest_of(path).c_str(), F_OK) != 0)
+    return unusable_backup("there is no file " + path, {}, errc::not_found);
   return parse_manifest(read_file(manifest_of(path)).value_or(""), path);
 }
 

@@ -230,6 +230,11 @@ TEST_F(backup_test, a_failed_vm_backup_keeps_all_files_of_the_previous_backup) {
   EXPECT_EQ(files().size(), 3U) << "the previous backup's attached disk should be deleted";
 }
 
+TEST_F(backup_test, a_mistyped_file_name_is_not_reported_as_missing_settings) {
+  const auto missing = directory + "/wbe.qcow2";
+  EXPECT_EQ(archive::read_manifest(missing).error().message, "there is no file " + missing);
+}
+
 TEST_F(backup_test, a_vm_backup_never_overwrites_a_disk_of_another_backup) {
   const auto with_disk = directory + "/web.qcow2";
   ASSERT_TRUE(back_up(with_disk, disk_owner{.chunks = 2, .has_second = true}).ok());
