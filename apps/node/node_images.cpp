@@ -26,7 +26,8 @@ std::unique_ptr<images::image_store> make_image_store(
       .look_up = [&to](const pb::Query& q, auto done) { actors::look_up(to, q, std::move(done)); },
       .snapshot = std::move(snapshot),
       .log = std::move(log),
-      .targets = std::move(targets)});
+      .targets = std::move(targets),
+      .forget_after = std::chrono::seconds{config.keep_unused_images_ms / 1000}});
 }
 
 }  // namespace blixard::apps

@@ -121,6 +121,13 @@ applied set_name(node_config& c, const std::string& v) {
   return {};
 }
 
+/// The minimum gives a task the time to register a file that it has written.
+applied store_keep_unused_images(node_config& c, const std::string& v) {
+  const auto ms = parse_duration_ms(v);
+  if (ms && *ms < 10'000) return invalid_setting("\"" + v + "\" is less than 10s");
+  return store(c.keep_unused_images_ms, parse_duration_ms(v));
+}
+
 applied add_label(node_config& c, const std::string& v) {
   const auto equals = v.find('=');
   if (equals == std::string::npos || equals == 0)
@@ -227,6 +234,9 @@ constexpr std::array settings{
             "replace a node's disk replicas after it has been down this long [10m]",
             [](cfg& c, str v) { return store(c.replicas_after_ms, parse_duration_ms(v)); },
             "copies-after"},
+    setting{"keep-unused-images", "DURATION", single,
+            "keep the files of deleted images and snapshots this long, at least 10s [10m]",
+            store_keep_unused_images},
     setting{"label", "K=V", table, "label for this node, which VMs can require", add_label},
     setting{"device", "NAME=ADDRESS", table,
             "host device for VMs, such as dongle=usb:0529:0001 or gpu=pci:03:00.0",
