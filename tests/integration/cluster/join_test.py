@@ -23,6 +23,13 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 JOIN_COMMAND = re.compile(r"sudo blixard join (blx1\w+)")
 
 
+def decompressed(backup):
+    """Returns the file, followed by the content of each zstd frame in it."""
+    magic = b"\x28\xb5\x2f\xfd"
+    frames = [magic + part for part in backup.split(magic)[1:]]
+    return backup + b"".join(subprocess.run(["zstd", "-dcq"], input=f, capture_output=True).stdout for f in frames)
+
+
 class Host(Node):
     def __init__(self, directory, number):
         super().__init__(directory, number, [])
@@ -333,7 +340,7 @@ class Hosts(Case):
         backup = self.directory / "today.blx"
         a.root("cluster", "backup", str(backup))
         a.terminate()
-        plain = backup.read_bytes()  # a backup this small is not compressed
+        plain = decompressed(backup.read_bytes())
         self.assertIn(b"alice", plain)
         self.assertNotIn(b"PRIVATE KEY", plain)
 
