@@ -1,0 +1,164 @@
+"""The real cluster of a walk: runs commands and records them, talks to guests, and kills and replaces nodes."""
+import os
+import pathlib
+import queue
+import re
+import select
+import shlex
+import subprocess
+import time
+
+import marker_guest
+import restic
+from harness import BIN, Cluster, Node, environment, eventually
+from session import Session
+
+SECONDS = 45  # for a command, and for the cluster to settle afterwards
+NODE_FLAGS = ("--backend", "qemu", "--vcpus", "32", "--memory", "4G", "--disk", "10G", "--network", "nat",
+              "--keep-unused-images", "10s")
+
+
+class Mismatch(AssertionError):
+    """The cluster differs from the model. `kind` identifies the failure while the walk is being shrunk."""
+
+    def __init__(self, kind, detail):
+        super().__init__(f"{kind}: {detail}")
+        self.kind = kind
+
+
+class Rig:
+    def __init__(self, directory):
+        self.directory = pathlib.Path(directory)
+        self.script = []  # every command that changes something, and what was done to the nodes
+        self.restic = restic.Restic(directory)
+        self.cluster = Cluster(directory, NODE_FLAGS, self.restic.env)
+        self.removed = set()  # node ids
+        self.session = None
+
+    def start(self):
+        for _ in range(3):
+            self.cluster.add()
+        self.cluster.wait_ready().wait_voters()
+        self.reconnect()
+        (self.directory / "guest.raw").write_bytes(marker_guest.image())
+        self.ok("image", "add", "guest", str(self.directory / "guest.raw"))
+
+    def close(self):
+        if self.session:
+            self.session.close()
+        self.cluster.end()
+        Node.instances.clear()
+
+    def reconnect(self):
+        if self.session:
+            self.session.close()
+        self.session = Session(self.cluster.running(), timeout=SECONDS)
+
+    def diagnostics(self):
+        """Returns the cluster's last events and the last lines of each node's log."""
+        events = self.ask("event", "list").get("result", {}).get("events", []) if self.session else []
+        lines = [f"event {e['time_ms'] % 1_000_000} {e['kind']} {e['name'][:8]}: {e['text']}" for e in events[-15:]]
+        logs = [f"node {node.number}: {line}" for node in self.members() for line in node.log().splitlines()[-8:]]
+        return ["# " + line for line in lines + logs]
+
+    # ---------------------------------------------------------------- commands
+
+    def run(self, *words):
+        """Runs a command that may change something, and returns the answer."""
+        self.script.append("blixard " + shlex.join(words))
+        answer = self.ask(*words)
+        if answer["op"] != "ok":
+            self.script[-1] += f"  # {answer['error']['message']}"
+        return answer
+
+    def ask(self, *words):
+        try:
+            return self.session.ask(list(words))
+        except queue.Empty:
+            raise Mismatch("no answer", shlex.join(words)) from None
+
+    def ok(self, *words):
+        return self.result_of(words, self.run(*words))
+
+    def read(self, *words):
+        return self.result_of(words, self.ask(*words))
+
+    @staticmethod
+    def result_of(words, answer):
+        if answer["op"] != "ok":
+            raise Mismatch(f"`{' '.join(words[:2])}` failed", f"{shlex.join(words)}: {answer['error']}")
+        return answer["result"]
+
+    def vms(self):
+        return {(vm["tenant"], vm["name"]): vm for vm in self.read("vm", "list")["vms"]}
+
+    def write_marker(self, slot, number):
+        """Has the guest write a marker. Returns the marker that it remembered, and the number of disks written."""
+        self.script.append(f"echo {number:06} | blixard vm console {shlex.join(slot.words)}")
+        nodes = ",".join(node.address for node in self.cluster.running())
+        answer, output = re.compile(rb"ok %06d (\d{6}) (\d)" % number), b""
+        with subprocess.Popen([BIN, "ctl", "--connect", nodes, "vm", "console", *slot.words], env=environment(),
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              bufsize=0) as console:
+            try:
+                deadline, again = time.monotonic() + SECONDS, 0
+                while not (found := answer.search(output)):
+                    if time.monotonic() > deadline or console.poll() is not None:
+                        raise Mismatch("the guest does not answer", output[-300:])
+                    if time.monotonic() > again:  # the BIOS discards input during the boot
+                        console.stdin.write(b"%06d\n" % number)
+                        again = time.monotonic() + 0.3
+                    if select.select([console.stdout], [], [], 0.1)[0]:
+                        output += os.read(console.stdout.fileno(), 65536)
+            finally:
+                console.kill()
+        return int(found[1]), int(found[2])
+
+    # ---------------------------------------------------------------- nodes
+
+    def members(self):
+        return [node for node in self.cluster if node.number not in self.removed]
+
+    def up(self):
+        return {node.number for node in self.cluster.running()}
+
+    def down(self):
+        return {node.number for node in self.members()} - self.up()
+
+    def kill_host(self, number):
+        self.script.append(f"# kill node {number} and its VMs")
+        self.cluster.node(number).end()
+        self.reconnect()
+        self.wait_for_node(number, "down")
+
+    def restart_process(self, number, signal):
+        """Ends the node's process and starts it again. Its VMs keep running."""
+        self.script.append(f"# send {signal.name} to node {number}")
+        process = self.cluster.node(number).process
+        process.send_signal(signal)
+        process.wait(SECONDS)
+        self.revive(number)
+
+    def revive(self, number):
+        self.script.append(f"# start node {number}")
+        node = self.cluster.node(number).start()
+        eventually(f"node {number} is ready", node.is_ready)
+        self.reconnect()
+        self.wait_for_node(number, "ready")
+
+    def replace(self, number):
+        """Removes a node that is down, and adds a new one."""
+        self.ok("cluster", "remove", str(number), "--no-drain", "--yes")
+        self.removed.add(number)
+        self.script.append("# join a new node")
+        node = self.cluster.add()
+        self.reconnect()
+        self.wait_for_node(node.number, "ready")
+
+    def wait_for_node(self, number, state):
+        def reached():
+            nodes = self.ask("cluster", "status").get("result", {}).get("nodes", [])
+            is_voter = lambda node: node["role"] in ("leader", "follower")  # noqa: E731
+            return any(n["id"] == number and n["state"] == state and (state == "down" or is_voter(n)) for n in nodes)
+
+        eventually(f"node {number} is {state}", reached)

@@ -1,0 +1,651 @@
+"""The operations of the walk. Each runs its commands, checks the answers against the model, and updates the model.
+
+An operation must work in every situation: if the VM, disk or snapshot does not exist, it expects that error. So any
+subsequence of a walk is a valid walk, which shrinking relies on. It raises Refused if it was rightly refused.
+"""
+import dataclasses
+import random
+import shlex
+import signal
+import time
+
+import checks
+from expected import REASONS, UNKNOWN, Copy, Disk, Slot, Vm, World, read_table
+from marker_guest import NO_MARKER, markers_in, with_marker
+from rig import SECONDS, Mismatch, Rig
+
+ALLOWED = read_table()
+OPERATIONS = {}
+# These also run while a node is down, unless the VM depends on that node. Before any other, the node is started again.
+WITH_A_NODE_DOWN = {"create", "create_stopped", "delete", "delete_now", "undelete", "purge", "start", "stop",
+                    "power_off", "restart", "pause", "resume", "suspend", "set_label", "set_size", "set_replicas",
+                    "disk_grow", "system_disk_grow", "disk_delete", "snapshot_create", "snapshot_restore",
+                    "snapshot_delete", "backup_create", "backup_run"}
+
+
+class Refused(Exception):
+    pass
+
+
+def operation(function):
+    OPERATIONS[function.__name__] = function
+    return function
+
+
+@dataclasses.dataclass
+class Step:
+    rig: Rig
+    world: World
+    slot: Slot
+    random: random.Random
+
+    @property
+    def vm(self):
+        return self.world.vms.get(self.slot)
+
+    def shown(self, slot=None):
+        return self.rig.read("vm", "show", *(slot or self.slot).words)
+
+    def attempt(self, *words, row=None, slot=None, must=(), may=()):
+        """Runs a command and returns its result.
+
+        `row` names the command in the table of allowed operations. `must` and `may` are further reasons, as words of
+        the error message, for which the command must or may be refused. False entries are ignored.
+        """
+        must, may = [reason for reason in must if reason], [reason for reason in may if reason]
+        if row:
+            slot = slot or self.slot
+            states = [self.world.state_of(slot), *getattr(self.world.vms.get(slot), "passing", ())]
+            reasons = [REASONS[state] for state in states if state not in ALLOWED[row]]
+            could_pass = any(state in ALLOWED[row] for state in states if state != "migrating")
+            (may if could_pass else must).extend(reasons)
+        answer = self.rig.run(*words)
+        command = " ".join(words[:2])
+        if answer["op"] == "ok" and must:
+            raise Mismatch(f"`{command}` was not refused", f"{shlex.join(words)}; expected: {must}")
+        if answer["op"] == "ok":
+            return answer["result"]
+        if answer["op"] == "fail" and any(reason in answer["error"]["message"] for reason in must + may):
+            raise Refused
+        kind = "gave the wrong reason" if must else "was refused"
+        raise Mismatch(f"`{command}` {kind}", f"{shlex.join(words)}: {answer['error']}; expected: {must + may}")
+
+    def act(self, command, *flags, row=None, **reasons):
+        """Runs a command that takes the VM's name."""
+        return self.attempt(*command.split(), *self.slot.words, *flags, row=row or command, **reasons)
+
+    def settle(self, seconds=SECONDS):
+        checks.wait_until_equal(lambda: checks.of_world(self.rig, self.world), seconds)
+        for vm in self.world.vms.values():
+            vm.passing = ()
+
+    def enter(self, state, *passing, boots=False):
+        """Records the VM's new state, and the states through which it gets there."""
+        vm = self.vm
+        if boots:
+            vm.memory = UNKNOWN if vm.passing else NO_MARKER
+        vm.passing = (*vm.passing, *passing) if passing and (state != vm.state or boots) else vm.passing
+        vm.state = state
+
+    def has_partner(self):
+        """Returns true if the VM shares an anti-affinity group, which can leave it without a node."""
+        others = [vm for slot, vm in self.world.vms.items() if slot != self.slot and slot.tenant == self.slot.tenant]
+        return bool(self.vm and self.vm.group) and any(vm.group == self.vm.group for vm in others)
+
+    def no_node(self):
+        return self.has_partner() and "no node can"
+
+    def write_marker(self, slot=None):
+        """Has the running guest write a marker, and checks what it remembers."""
+        slot = slot or self.slot
+        vm = self.world.vms[slot]
+        self.world.last_marker += 1
+        number = self.world.last_marker
+        remembered, written = self.rig.write_marker(slot, number)
+        if vm.memory is not UNKNOWN and remembered != vm.memory:
+            raise Mismatch("wrong guest memory", f"{slot.key} remembers marker {remembered} instead of {vm.memory}")
+        if written not in (1, len(vm.disks)):
+            raise Mismatch("wrong disks in the guest", f"{slot.key} has {written} instead of {len(vm.disks)}")
+        vm.memory = number
+        for disk in list(vm.disks.values())[:written]:
+            disk.markers = with_marker(disk.markers, number)
+
+
+# ---------------------------------------------------------------- creating and deleting VMs
+
+def create_vm(s, state, *flags):
+    vm = Vm(state, Disk(), s.random.choice((1, 2, 2, 3)), s.random.choice(("", "pair")))
+    flags += ("--anti-affinity", vm.group) if vm.group else ()
+    flags += ("--replica-lag", "1") if vm.replicas > 1 and s.random.random() < 0.3 else ()
+    s.attempt("vm", "create", *s.slot.words, "--image", "guest", "--memory", "32M", "--stop-timeout", "1",
+              "--replicas", str(vm.replicas), *flags, must=[s.vm and "exists"])
+    s.world.vms[s.slot] = vm
+
+
+@operation
+def create(s):
+    create_vm(s, "running")
+    s.vm.passing = ("starting",)
+
+
+@operation
+def create_stopped(s):
+    create_vm(s, "new", "--stopped")
+
+
+def delete_vm(s, *flags):
+    s.act("vm delete", *flags)
+    return forget_vm(s, s.slot)
+
+
+def forget_vm(s, slot):
+    vm = s.world.vms.pop(slot)
+    s.world.trash.pop(slot, None)
+    for name, disk in vm.attached.items():
+        disk.replicas = 0
+        s.world.detached[name] = disk
+    return vm
+
+
+@operation
+def delete(s):
+    s.world.trash[s.slot] = delete_vm(s)
+
+
+@operation
+def delete_now(s):
+    delete_vm(s, "--now")
+
+
+def not_in_trash(s):
+    return s.slot not in s.world.trash and "in the trash"
+
+
+@operation
+def undelete(s):
+    vm = s.world.trash.get(s.slot)
+    lacks_disk = vm and any(s.world.detached.get(name) is not disk for name, disk in vm.attached.items())
+    s.attempt("vm", "undelete", *s.slot.words,
+              must=[not_in_trash(s), vm and s.vm and "already", lacks_disk and "had disk",
+                    vm and vm.network != "default" and not s.world.has_network and "network"],
+              may=[vm and vm.attached and "had disk", s.rig.down() and "which is not up"])
+    s.world.vms[s.slot] = s.world.trash.pop(s.slot)
+    for name in vm.attached:
+        del s.world.detached[name]
+    vm.state, vm.memory, vm.passing = "stopped", NO_MARKER, ()
+    if not any(disk["copies"] for disk in s.shown()["disks"]):
+        vm.state = "new"
+
+
+@operation
+def purge(s):
+    s.attempt("trash", "delete", *s.slot.words, "--yes", must=[not_in_trash(s)])
+    del s.world.trash[s.slot]
+
+
+# ---------------------------------------------------------------- starting and stopping
+
+@operation
+def start(s):
+    s.act("vm start", may=[s.no_node()])
+    s.enter("running", "starting", "suspending", "stalled", boots=s.vm.state in ("new", "stopped"))
+
+
+@operation
+def start_discarding_memory(s):
+    s.act("vm start", "--discard-memory", may=[s.no_node()])
+    if s.vm.state == "running" and "suspending" in s.vm.passing:
+        s.vm.memory = UNKNOWN
+    s.enter("running", "starting", boots=s.vm.state != "running")
+
+
+@operation
+def stop(s):
+    s.act("vm stop")
+    s.enter("new" if s.vm.state == "new" else "stopped", "stopping")
+
+
+@operation
+def power_off(s):
+    s.act("vm stop", "--force", row="vm stop --force")
+    s.enter("new" if s.vm.state == "new" else "stopped", "stopping")
+
+
+@operation
+def restart(s):
+    s.act("vm restart")
+    s.enter("running", "starting", boots=True)
+
+
+@operation
+def pause(s):
+    s.act("vm pause")
+    s.enter("paused")
+
+
+@operation
+def resume(s):
+    s.act("vm resume")
+    s.enter("running", "suspending", "stalled")
+
+
+@operation
+def suspend(s):
+    s.act("vm suspend")
+    s.enter("suspended", "suspending")
+
+
+def migrate_vm(s, *flags):
+    stays = s.vm and s.vm.state == "stopped"
+    if "--cold" in flags and s.vm and s.vm.passing:
+        s.settle()
+    answer = s.act("vm migrate", "--no-wait", *flags,
+                   may=[(stays or s.has_partner()) and "no other node can", stays and "is not on a node",
+                        stays and "no in-sync replica", stays and "only on node"])
+    if stays:
+        return
+    if "--cold" in flags:
+        s.vm.memory = NO_MARKER
+    elif s.vm.passing or s.vm.replicas == 1 or answer["next_start"]:
+        s.vm.memory = UNKNOWN
+    s.vm.passing = (*s.vm.passing, "migrating", "starting")
+
+
+@operation
+def migrate(s):
+    migrate_vm(s)
+
+
+@operation
+def migrate_cold(s):
+    migrate_vm(s, "--cold")
+
+
+# ---------------------------------------------------------------- settings
+
+@operation
+def set_label(s):
+    s.act("vm set", "--label", f"n={s.random.randrange(100)}")
+
+
+@operation
+def set_size(s):
+    s.act("vm set", "--memory", s.random.choice(("32M", "48M")), "--vcpus", s.random.choice("12"))
+
+
+@operation
+def set_replicas(s):
+    replicas = s.random.choice((1, 2, 3))
+    lag = s.random.choice("01") if replicas > 1 else "0"
+    s.act("vm set", "--replicas", str(replicas), "--replica-lag", lag)
+    s.vm.replicas = replicas
+
+
+@operation
+def set_group(s):
+    group = "" if s.vm and s.vm.group else "pair"
+    s.act("vm set", *(("--anti-affinity", group) if group else ("--no-anti-affinity",)), may=[group and "may not stay"])
+    s.vm.group = group
+
+
+@operation
+def set_cd(s):
+    has_drive = s.vm and (shown := s.shown())["devices"]["cdroms"]
+    if s.vm and "cdroms" in (shown["next_start"] or {}):
+        has_drive = shown["next_start"]["cdroms"]
+    s.act("vm set", *(("--no-cdrom",) if has_drive else ("--cdrom", "none")), row="vm set --cdrom")
+
+
+@operation
+def set_firmware(s):
+    s.act("vm set", "--firmware", "uefi", "--memory", "128M", row="vm set --firmware")
+    s.act("vm set", "--firmware", "bios", "--memory", "32M", row="vm set --firmware")  # the guest needs a BIOS
+
+
+@operation
+def set_network(s):
+    network = "default" if s.vm and s.vm.network != "default" else "lab"
+    s.act("vm set", "--network", network, must=[network == "lab" and not s.world.has_network and "network 'lab'"])
+    s.vm.network = network
+
+
+# ---------------------------------------------------------------- disks
+
+def a_disk(s, *preferred):
+    """Returns one of the slot's disk names, from `preferred` if possible."""
+    return s.random.choice([name for name in s.slot.disks if name in preferred] or s.slot.disks)
+
+
+def disk_named(s, name):
+    user = s.world.user_of(name)
+    return s.world.vms[user].attached[name] if user else s.world.detached.get(name)
+
+
+@operation
+def disk_create(s):
+    name = a_disk(s, *(name for name in s.slot.disks if not disk_named(s, name)))
+    s.attempt("disk", "create", name, "--size", "1M", *s.slot.of_tenant, must=[disk_named(s, name) and "there is a disk"])
+    s.world.detached[name] = Disk()
+
+
+@operation
+def disk_attach(s):
+    name = a_disk(s, *s.world.detached)
+    is_stopped = s.vm and s.vm.state in ("new", "stopped")
+    s.attempt("disk", "attach", name, *s.slot.words, row="disk attach",
+              must=[not disk_named(s, name) and "there is no disk", s.world.user_of(name) and "has disk"],
+              may=[is_stopped and "has its disks on"])
+    s.vm.attached[name] = s.world.detached.pop(name)
+    if s.vm.state == "new" and any(disk["copies"] for disk in s.shown()["disks"]):
+        s.vm.state = "stopped"
+
+
+@operation
+def disk_detach(s):
+    name = a_disk(s, *(s.vm.attached if s.vm else ()))
+    user = s.world.user_of(name)
+    s.attempt("disk", "detach", name, *s.slot.of_tenant, row=user and "disk detach", slot=user,
+              must=[not disk_named(s, name) and "there is no disk"])
+    if not user:
+        return
+    vm = s.world.vms[user]
+    if vm.state == "paused":  # the guest must run to release the disk
+        s.rig.ok("vm", "resume", *user.words)
+        vm.state = "running"
+    disk = s.world.detached[name] = vm.attached.pop(name)
+    disk.replicas = 0
+
+
+def grow(s, name, disk, user):
+    size = f"{disk.megabytes + 1 if disk else 2}M"
+    s.attempt("disk", "set", name, "--size", size, *s.slot.of_tenant, row=user and "disk set --size", slot=user,
+              must=[not disk and "there is no disk"])
+    disk.megabytes += 1
+
+
+@operation
+def disk_grow(s):
+    name = a_disk(s, *(s.vm.attached if s.vm else ()))
+    grow(s, name, disk_named(s, name), s.world.user_of(name))
+
+
+@operation
+def system_disk_grow(s):
+    s.act("vm set", "--disk", f"{s.vm.system.megabytes + 1 if s.vm else 2}M", row="vm set --disk")
+    s.vm.system.megabytes += 1
+
+
+@operation
+def disk_delete(s):
+    name = a_disk(s, *s.world.detached)
+    s.attempt("disk", "delete", name, *s.slot.of_tenant,
+              must=[not disk_named(s, name) and "there is no disk", s.world.user_of(name) and "has disk"])
+    del s.world.detached[name]
+
+
+@operation
+def disk_verify(s):
+    if s.vm and (s.vm.passing or s.rig.down()):
+        revive_all(s)
+    has_one = s.vm and len(s.shown()["disks"][0]["copies"]) < 2
+    disk = s.attempt("disk", "verify", *s.slot.words, row=s.vm and "disk verify",
+                     must=[not s.vm and "there is no disk", has_one and "nothing to compare"])
+
+    def differences():
+        shown = s.rig.read("disk", "show", *s.slot.words)
+        if shown["verifying"] or shown["verified"] == disk["verified"] or not shown["verified"]["ok"]:
+            yield "a verification does not succeed", shown
+
+    checks.wait_until_equal(differences)
+
+
+# ---------------------------------------------------------------- snapshots and backups
+
+def snapshot_words(slot):
+    return (f"{slot.name}@s", *slot.of_tenant)
+
+
+def take_snapshot(s, *flags):
+    if s.vm and s.slot in s.world.snapshots and s.vm.state in ALLOWED[" ".join(("snapshot create", *flags))]:
+        s.settle()
+        snapshot_delete(s)
+    s.attempt("snapshot", "create", *snapshot_words(s.slot), *flags, row=" ".join(("snapshot create", *flags)),
+              may=[s.slot in s.world.snapshots and "already"])
+    s.world.snapshots[s.slot] = Copy.made_of(s.vm, s.vm.memory if flags else None)
+
+
+@operation
+def snapshot_create(s):
+    take_snapshot(s)
+
+
+@operation
+def snapshot_with_memory(s):
+    take_snapshot(s, "--memory")
+
+
+@operation
+def snapshot_delete(s):
+    s.attempt("snapshot", "delete", *snapshot_words(s.slot), must=[s.slot not in s.world.snapshots and "there is no"],
+              may=["to start from it", "yet to be created from it"])
+    del s.world.snapshots[s.slot]
+
+
+@operation
+def snapshot_restore(s):
+    snapshot = s.world.snapshots.get(s.slot)
+    disks = s.vm.disks if s.vm and snapshot else {}
+    saved = {name: snapshot.disks[name][0] for name in disks if name in snapshot.disks}
+    s.attempt("snapshot", "restore", *snapshot_words(s.slot), "--cold", row="snapshot restore",
+              must=[not snapshot and "there is no", disks and snapshot.of is not s.vm and "earlier",
+                    len(saved) < len(disks) and "does not contain disk",
+                    any(disks[name] is not disk for name, disk in saved.items()) and "earlier"],
+              may=[s.rig.down() and "is up"])
+    for name, disk in disks.items():
+        disk.markers = snapshot.disks[name][1].markers
+
+
+def check_copy(s, copy, *command):
+    """Creates a temporary VM from a snapshot or backup, compares its disks, and deletes it."""
+    clone = Slot("clone", "clone", s.slot.tenant, ())
+    names = [disk["name"] for disk in s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
+                                                may=[copy and copy.of.network != "default" and "network 'lab'",
+                                                     copy and copy.of.group and "no node can"])["disks"]]
+    if len(names) != len(copy.disks):
+        raise Mismatch("a copy has the wrong disks", f"{names} instead of {sorted(copy.disks)}")
+    disks = {name: dataclasses.replace(next(saved for of, (_, saved) in copy.disks.items() if name.split("-")[0] == of))
+             for name in names}
+    shown = s.shown(clone)
+    s.world.vms[clone] = Vm("running", disks.pop(""), shown["copies"], shown["placement"]["anti_affinity"] or "",
+                            attached=disks, memory=UNKNOWN)
+    s.settle()
+    s.write_marker(clone)
+    s.rig.ok("vm", "delete", *clone.words, "--now")
+    forget_vm(s, clone)
+    s.settle()
+    for name in disks:
+        s.rig.ok("disk", "delete", name, *s.slot.of_tenant)
+        del s.world.detached[name]
+
+
+@operation
+def snapshot_clone(s):
+    revive_all(s)
+    check_copy(s, s.world.snapshots.get(s.slot), "vm", "create", "clone", "--image", f"{s.slot.name}@s", "--cold",
+               "--memory", "32M")
+
+
+def backup_file(s):
+    return s.rig.directory / f"{s.slot.key}.qcow2"
+
+
+@operation
+def backup_create(s):
+    if s.vm:
+        for old in s.rig.directory.glob(f"{s.slot.key}.*"):
+            old.unlink()
+    s.act("backup create", str(backup_file(s)))
+    s.world.files[s.slot] = Copy.made_of(s.vm)
+    if (found := markers_in(backup_file(s))) != s.vm.system.markers:
+        raise Mismatch("wrong markers", f"the backup has {sorted(found)} instead of {sorted(s.vm.system.markers)}")
+
+
+@operation
+def backup_restore(s):
+    revive_all(s)
+    check_copy(s, s.world.files.get(s.slot), "backup", "restore", str(backup_file(s)), "clone")
+
+
+@operation
+def backup_run(s):
+    s.act("backup run", may=[s.vm and not s.vm.system.markers and "has not used its disk"])
+    s.world.backups[s.slot] = Copy.made_of(s.vm)
+
+
+@operation
+def backup_restore_from_target(s):
+    revive_all(s)
+    check_copy(s, s.world.backups.get(s.slot), "backup", "restore", "--vm", s.slot.name, "--as", "clone")
+
+
+# ---------------------------------------------------------------- networks
+
+@operation
+def network_create(s):
+    s.attempt("network", "create", "lab", "--subnet", "10.88.0.0/24", "--tenant", "*",
+              must=[s.world.has_network and "exists"])
+    s.world.has_network = True
+
+
+@operation
+def network_delete(s):
+    def is_on_lab(vm):
+        return any(nic["network"] == "lab" for nic in vm["nics"] + (vm["next_start"] or {}).get("nics", []))
+
+    s.attempt("network", "delete", "lab",
+              must=[not s.world.has_network and "there is no network", s.world.has_rule and "rule",
+                    any(map(is_on_lab, s.rig.vms().values())) and "in use"])
+    s.world.has_network = False
+
+
+@operation
+def rule_create_or_delete(s):
+    if s.world.has_rule:
+        s.attempt("rule", "delete", "ssh")
+    else:
+        s.attempt("rule", "create", "ssh", "--network", "lab", "--port", "22",
+                  must=[not s.world.has_network and "network 'lab'"])
+    s.world.has_rule = not s.world.has_rule
+
+
+# ---------------------------------------------------------------- nodes
+
+def revive_all(s):
+    for number in s.rig.down():
+        s.rig.revive(number)
+    s.settle()
+
+
+def needs_down_node(s):
+    return s.vm and (checks.is_stranded(s.rig, shown := s.shown()) or shown["phase"] == "pending")
+
+
+def node_of_vm(s):
+    """Returns the VM's node, or sometimes another one, after all nodes are up."""
+    revive_all(s)
+    node = s.shown()["node"] if s.vm and s.random.random() < 0.7 else 0
+    return node or s.random.choice(sorted(s.rig.up()))
+
+
+def lose_memory_on(s, node, memory=UNKNOWN):
+    for slot, vm in s.world.vms.items():
+        if vm.state in ("running", "paused") and s.shown(slot)["node"] == node:
+            vm.memory = memory
+
+
+@operation
+def drain(s):
+    node = node_of_vm(s)
+    lose_memory_on(s, node)  # a drain falls back to a cold migration
+    s.rig.ok("node", "drain", str(node), "--leave")
+
+    def vms_left():
+        for vm in s.rig.vms().values():
+            can_leave = vm["desired"] in ("running", "paused") and not vm["placement"]["anti_affinity"]
+            if vm["move_to"] or (vm["node"] == node and can_leave):
+                yield "a drain does not end", f"{vm['name']} is {vm['phase']} on node {vm['node']}: {vm['move']}"
+
+    checks.wait_until_equal(vms_left)
+    s.rig.ok("node", "undrain", str(node), *s.random.choice(((), ("--back",))))
+
+
+@operation
+def transfer_leadership(s):
+    revive_all(s)
+    leader = s.rig.read("cluster", "status")["leader"]
+    s.rig.ok("cluster", "transfer", str(s.random.choice(sorted(s.rig.up() - {leader}))))
+
+
+@operation
+def restart_node(s):
+    """Does not use SIGTERM, after which a failure of that host would take a minute to be acted on."""
+    s.rig.restart_process(node_of_vm(s), s.random.choice((signal.SIGKILL, signal.SIGINT)))
+
+
+def kill_host(s, node):
+    forecast, before = s.rig.read("cluster", "plan", "--fail", str(node)), s.rig.vms()
+    lose_memory_on(s, node, NO_MARKER)
+    s.rig.kill_host(node)
+    checks.wait_until_equal(lambda: checks.of_forecast(s.rig, forecast, before))
+
+
+@operation
+def fail_host(s):
+    """Leaves the node down, for the next step."""
+    kill_host(s, node_of_vm(s))
+
+
+@operation
+def replace_host(s):
+    """Replaces a node that has no data of which there is no other replica."""
+    node = node_of_vm(s)
+    vms = s.rig.vms().values()
+    disks = [disk for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies")]
+    is_needed = (any(checks.in_sync(disk) == {node} for disk in disks)
+                 or any(vm["saved_memory"] and vm["node"] == node for vm in vms)
+                 or any(vm["nodes"] == [node] for vm in s.rig.read("trash", "list")["vms"]))
+    if is_needed:
+        raise Refused
+    kill_host(s, node)
+    s.rig.replace(node)
+
+
+# ---------------------------------------------------------------- before and after the walk
+
+def prepare(rig):
+    (rig.directory / "target").mkdir()
+    later = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))  # the policies must not come due
+    for tenant in ("default", "shop"):
+        rig.ok("policy", "create", f"nightly-{tenant}", "--all", "--tenant", tenant, "--keep", "2", "--test", "off",
+               "--cluster-state", "off", "--to", str(rig.directory / "target"), "--secrets", str(rig.restic.secrets),
+               "--at", later, "--zone", "UTC")
+
+
+def delete_everything(s):
+    revive_all(s)
+    for slot in list(s.world.vms):
+        s.rig.ok("vm", "delete", *slot.words, "--now")
+        forget_vm(s, slot)
+    s.settle()
+    for vm in s.rig.read("trash", "list")["vms"]:
+        s.rig.ok("trash", "delete", vm["name"], "--tenant", vm["tenant"], "--id", str(vm["id"]), "--yes")
+    for disk in checks.detached_disks(s.rig):
+        s.rig.ok("disk", "delete", disk["name"], "--tenant", disk["tenant"])
+    for slot in s.world.snapshots:
+        s.rig.ok("snapshot", "delete", *snapshot_words(slot))
+    s.rig.ok("image", "delete", "guest")
+    if s.world.has_rule:
+        s.rig.ok("rule", "delete", "ssh")
+    if s.world.has_network:
+        s.rig.ok("network", "delete", "lab")
+    checks.wait_until_equal(lambda: checks.of_empty_cluster(s.rig))
