@@ -259,6 +259,7 @@ class disk_list final : public procedure {
   }
 
   void add_leftovers(const pb::Node& node) {
+    if (node.state() == pb::NODE_LEFT) return;  // its files have left the cluster with it
     leftovers_truncated_ = leftovers_truncated_ || has_more_leftovers(node);
     for (const auto& k : node.kept()) {
       auto& row = leftovers_[uuid_text(k.id())];
