@@ -1,6 +1,8 @@
 #include "apps/node/node_images.hpp"
 
+#include <algorithm>
 #include <caf/send.hpp>
+#include <chrono>
 #include <filesystem>
 #include <utility>
 
@@ -18,6 +20,7 @@ std::unique_ptr<images::image_store> make_image_store(
         to.images,
         actors::image_command{std::make_shared<const pb::Command>(std::move(c)), std::move(done)});
   };
+  const std::chrono::seconds keep_unused{config.keep_unused_images_ms / 1000};
   return std::make_unique<images::image_store>(images::image_store::settings{
       .data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string(),
       .self = config.id,
@@ -27,7 +30,8 @@ std::unique_ptr<images::image_store> make_image_store(
       .snapshot = std::move(snapshot),
       .log = std::move(log),
       .targets = std::move(targets),
-      .forget_after = std::chrono::seconds{config.keep_unused_images_ms / 1000}});
+      .forget_after = keep_unused,
+      .temporary_check_delay = std::min(keep_unused, std::chrono::seconds{60})});
 }
 
 }  // namespace blixard::apps
