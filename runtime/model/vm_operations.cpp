@@ -20,7 +20,7 @@ constexpr state_row state_rows[] = {
   {in::pending, "pending", "should run, but waits for a node", "is waiting for a node"},
   {in::starting, "starting", "being started or restarted on its node", "is starting"},
   {in::running, "running", "up", "is running"},
-  {in::paused, "paused", "paused with `vm pause`", "is paused"},
+  {in::paused, "paused", "paused by a user", "is paused"},
   {in::stalled, "stalled", "paused by its node, because the host's disk is full or has failed",
    "has been paused by its node"},
   {in::stopping, "stopping", "shutting down", "is stopping"},
