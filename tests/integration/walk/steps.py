@@ -166,7 +166,7 @@ def undelete(s):
     vm = s.world.trash.get(s.slot)
     lacks_disk = vm and any(s.world.detached.get(name) is not disk for name, disk in vm.attached.items())
     s.attempt("vm", "undelete", *s.slot.words,
-              must=[not_in_trash(s), vm and s.vm and "already", lacks_disk and "had disk",
+              must=[not_in_trash(s), vm and s.vm and "another VM is called", lacks_disk and "had disk",
                     vm and vm.network != "default" and not s.world.has_network and "network"],
               may=[vm and vm.attached and "had disk", s.rig.down() and "which is not up"])
     s.world.vms[s.slot] = s.world.trash.pop(s.slot)
@@ -648,4 +648,4 @@ def delete_everything(s):
         s.rig.ok("rule", "delete", "ssh")
     if s.world.has_network:
         s.rig.ok("network", "delete", "lab")
-    checks.wait_until_equal(lambda: checks.of_empty_cluster(s.rig))
+    checks.wait_until_equal(lambda: checks.of_empty_cluster(s.rig), seconds=150)  # nodes delete with a delay

@@ -69,7 +69,8 @@ TEST(routes, earlier_names_of_commands_and_flags_keep_working) {
 }
 
 TEST(routes, each_argument_and_flag_maps_to_one_member) {
-  const std::set<std::string_view> terminal_flags{"--yes", "--wide", "--follow", "--once"};
+  const std::set<std::string_view> terminal_flags{"--yes", "--wide", "--follow", "--once",
+                                                  "--stdin"};
   for (const auto& r : routes()) {
     if (r.type != route::kind::call) continue;
     const auto file = std::ranges::find_if(r.spec->args, [](const cli::arg_spec& a) {

@@ -138,8 +138,9 @@ TEST(hints, mention_only_valid_commands) {
         for (const char quote : {'`', '\''})
           for (const auto& command : quoted_in(text == frozen_hint ? "" : text, quote)) {
             const auto problem = parse_error_of(command);
-            if (is_permission_error(file.path(), text) && problem.find(" needs ") != problem.npos)
-              continue;
+            const bool only_names_it = is_permission_error(file.path(), text) ||
+                                       file.path().filename() == "reference.cpp";  // manual pages
+            if (only_names_it && problem.find(" needs ") != problem.npos) continue;
             EXPECT_EQ(problem, "") << file.path() << ":" << line << ": " << text;
             seen += command.find(' ') != std::string::npos ? 1 : 0;
           }

@@ -123,7 +123,7 @@ TEST_F(vm_devices, a_host_device_belongs_to_one_vm_even_while_that_vm_is_stopped
   EXPECT_EQ(describe::sentence_for(
                 cold_migration_reason(f.vm("pc"), f.node(first), f.node(1), limits::level)),
             "it uses host device 'dongle'");
-  EXPECT_THAT(set("fields: 45").message(), HasSubstr("added to or removed from a stopped VM"));
+  EXPECT_THAT(set("fields: 45").message(), HasSubstr("is running, so its TPM, --os, host devices"));
   stop();
   const auto none = create("third", "devices: 'dongle'").decision();
   ASSERT_EQ(none.rejected_size(), 3);

@@ -78,7 +78,7 @@ TEST(job_flags, the_ttl_is_in_whole_seconds_and_a_job_runs_once_by_default) {
   EXPECT_EQ(job_flags_of("vm create a --on-exit delete --restarts 2"), "0 delete");
   EXPECT_EQ(job_flags_of("vm create a --ttl 1ms"), "1");
   EXPECT_EQ(job_flags_of("vm set a --ttl never --on-exit delete"), "0 delete");
-  EXPECT_EQ(job_flags_of("vm set a --ttl 0"), "--ttl must be greater than 0");
+  EXPECT_EQ(job_flags_of("vm set a --ttl 0"), "--ttl must be at least 1s");
   EXPECT_THAT(job_flags_of("vm set a --ttl soon"), ::testing::HasSubstr("not a duration"));
 }
 

@@ -19,6 +19,7 @@ class typed_commands : public state::testing::named_disks {
     named_disks::SetUp();
     for (const std::uint64_t id : {1, 2, 3}) equip(id);
     EXPECT_EQ(type("network create lab --subnet 10.88.0.0/24").message(), "");
+    EXPECT_EQ(type("vm create word --stopped").message(), "");  // for `--after word`
     add_image("base", 'a', "");
     add_image("installer", 'b', "cd { bios: true }");
   }

@@ -98,7 +98,8 @@ bool is_refused_for_other_reasons(operation what, const pb::Answer& answer) {
     return answer.message().find(text) != std::string::npos;
   };
   return (what == operation::run_backup && has("no policy backs up")) ||
-         (what == operation::restore_snapshot && has("does not contain disk 'data'"));
+         (what == operation::restore_snapshot && has("does not contain disk 'data'")) ||
+         (what == operation::set_hardware && has("may still be paused on a node that is down"));
 }
 
 TEST(vm_operations, the_state_machine_allows_and_refuses_what_the_table_says) {
@@ -142,6 +143,7 @@ TEST(vm_operations, the_command_that_a_refusal_suggests_is_allowed) {
       typed_commands cluster;
       bring_into(cluster, state.state);
       EXPECT_EQ(cluster.type(line).message(), "");
+      if (state.state == vm_state::suspending) continue;  // the node has yet to report
       EXPECT_THAT(states_of(cluster.f.vm("db")), ::testing::Not(Contains(state.state)));
     }
 }

@@ -62,7 +62,7 @@ TEST(health_flags, configure_the_check_and_its_timing) {
        {"http", "http://web/", "tcp:0", "tcp:65536", "tcp:22/x", "exec:", "agent:"})
     EXPECT_THAT(check_of(std::string{"--health "} + bad),
                 testing::EndsWith("is not a valid health check"));
-  EXPECT_EQ(check_of("--health-timeout 301"), "--health-timeout must be from 1 to 300 s");
+  EXPECT_EQ(check_of("--health-timeout 301"), "--health-timeout must be at most 5m");
   EXPECT_THAT(check_of("--health agent --no-health"), testing::HasSubstr("cannot be combined"));
 }
 

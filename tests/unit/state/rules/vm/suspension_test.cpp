@@ -86,7 +86,8 @@ TEST_F(suspension, only_a_running_qemu_vm_can_be_suspended) {
   f.report(home, one);
   EXPECT_THAT(f.act("db", pb::VM_SUSPEND).message(), HasSubstr("is a process"));
   f.act("db", pb::VM_STOP);
-  EXPECT_EQ(f.act("db", pb::VM_SUSPEND).message(), "VM 'db' is stopping, not running");
+  EXPECT_EQ(f.act("db", pb::VM_SUSPEND).message(),
+            "VM 'db' is stopping, so it cannot be suspended");
 }
 
 TEST_F(suspension, a_vm_keeps_its_previous_state_if_its_memory_cannot_be_saved) {
@@ -139,7 +140,7 @@ TEST_F(suspension, commands_that_would_invalidate_the_saved_memory_are_rejected)
         run_text("vm_move { name: 'db' anywhere: true }")}) {
     EXPECT_EQ(code_of(refused), errc::invalid_state);
     EXPECT_THAT(refused.message(), HasSubstr("is suspended"));
-    EXPECT_THAT(refused.hint(), HasSubstr("`vm resume db` first"));
+    EXPECT_THAT(refused.hint(), ::testing::StartsWith("`vm resume db` "));
   }
   EXPECT_TRUE(can_resume_from(db(), run));
 }

@@ -71,7 +71,7 @@ TEST_F(tpm_cluster, a_new_tpm_can_be_requested_only_while_stopped_and_is_created
   ASSERT_NE(firmware_disk_of(pc), nullptr);
   EXPECT_EQ(pc.tpm_disk(), firmware_disk_of(pc)->id());
   EXPECT_NE(pc.tpm_disk(), "");
-  EXPECT_THAT(set("spec { new_tpm: true }").message(), HasSubstr("is not stopped"));
+  EXPECT_THAT(set("spec { new_tpm: true }").message(), HasSubstr("is running, so its TPM"));
   stop();
   ASSERT_EQ(set("spec { new_tpm: true }").message(), "");
   f.act("pc", pb::VM_START);
