@@ -35,6 +35,7 @@ void lifecycle::set_desired(const desired_state& d, std::uint64_t now_ms) {
   const bool first = !desired_;
   desired_ = d;
   if (fresh) pause_pending_ = false;
+  if (const auto exit = std::exchange(early_exit_, std::nullopt)) ended(*exit, now_ms);
   const bool idle = condition_ == condition::waiting || condition_ == condition::restart_pending ||
                     condition_ == condition::gave_up || condition_ == condition::failed ||
                     (condition_ == condition::finished && wants_up());
@@ -164,7 +165,11 @@ void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
 
 /// Handles an exit that the lifecycle did not request.
 void lifecycle::ended(const exit_info& info, std::uint64_t now_ms) {
-  const restart_policy policy = desired_ ? desired_->policy : restart_policy{};
+  if (!desired_) {
+    early_exit_ = info;
+    return;
+  }
+  const restart_policy& policy = desired_->policy;
   if (info.by == ended_by::lease) {
     outlived_lease_ = true;
   } else if (info.host_stops) {

@@ -211,6 +211,7 @@ class lifecycle {
 
   lifecycle_limits limits_;
   std::optional<desired_state> desired_;
+  std::optional<exit_info> early_exit_;  // an adopted VM exited before its restart policy was known
   condition condition_ = condition::absent;
   bool booting_ = false;   // while starting: the boot deadline is running
   bool adopting_ = false;  // while starting: the VM was adopted and its state is not known yet

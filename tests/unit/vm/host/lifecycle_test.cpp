@@ -571,6 +571,16 @@ TEST_F(vm_lifecycle, an_adopted_vm_gets_its_shutdown_request_once_it_is_reachabl
   EXPECT_EQ(lifecycle_.take_actions(), actions{action::kill});
 }
 
+TEST_F(vm_lifecycle, the_restart_policy_applies_to_an_exit_that_is_reported_before_it) {
+  lifecycle_.adopt({condition::starting, 0, 0}, 0);
+  lifecycle_.exited(crash_, 10);
+  desired_.policy.when = restart_when::never;
+  lifecycle_.set_desired(next_desired(want::running), 20);
+  lifecycle_.tick(3'600'000);
+  EXPECT_EQ(lifecycle_.now(), condition::failed);
+  EXPECT_TRUE(lifecycle_.take_actions().empty());
+}
+
 TEST_F(vm_lifecycle, an_adopted_vm_waits_for_its_desired_state_and_keeps_its_counters) {
   lifecycle_.adopt({condition::starting, 4, 2}, 0);
   lifecycle_.started(10);
