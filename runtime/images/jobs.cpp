@@ -417,8 +417,17 @@ tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::strin
   if (!before) return tl::unexpected(before.error());
   if (auto ok = check_snapshot_allowed(*before, j.wanted.snapshot()); !ok)
     return tl::unexpected(ok.error());
-  if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
-    return request_snapshot(j, target);
+  const auto conflict = [&](const std::string& what) {  // the client starts the job again
+    return tl::unexpected(make_error(errc::conflict, "VM '" + before->spec().name() + "' " + what,
+                                     "run the command again"));
+  };
+  if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before))) {
+    auto taken = request_snapshot(j, target);
+    if (taken || !should_continue(j)) return taken;
+    const auto now = find_vm(j);
+    if (now && now->node() != self_) return conflict("has migrated to another node");
+    return taken;
+  }
   auto info = services_.copy_offline_disks(*before, target, [&](std::uint64_t bytes) {
     return progress_of(j, pb::Task::COPYING, bytes);
   });
@@ -434,10 +443,7 @@ tl::expected<vm::snapshot_info, error> jobs::copy_disks(job& j, const std::strin
     return info;
   for (const auto& disk : info->disks) ::unlink(disk.file.c_str());
   if (!after) return tl::unexpected(after.error());
-  return tl::unexpected(make_error(
-      errc::conflict,
-      "VM '" + before->spec().name() + "' was started or changed while its disks were copied",
-      "run the command again"));
+  return conflict("was started or changed while its disks were copied");
 }
 
 /// Takes a point-in-time copy of the VM's disks and adds it as an image. A snapshot without a name

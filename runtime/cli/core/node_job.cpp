@@ -11,6 +11,7 @@ namespace {
 
 constexpr std::uint32_t job_poll_ms = 200;
 constexpr int job_failures_max = 30;
+constexpr int snapshot_starts_max = 3;
 constexpr std::uint32_t job_end_timeout_ms = 1000;
 
 /// Enforces a time limit on a procedure. After the limit, it waits for all outstanding replies,
@@ -123,7 +124,8 @@ task::step node_job::send_query(const pb::Query& q) const {
 }
 
 task::step node_job::start(pb::JobStart what, node_id on) {
-  is_started_ = true;
+  ++starts_;
+  if (what.has_snapshot()) snapshot_ = what;
   node_ = on;
   what.set_id(id_);
   pb::Query q;
@@ -138,7 +140,7 @@ task::step node_job::on_timer() {
 }
 
 std::vector<request> node_job::cleanup_requests() const {
-  if (!is_started_) return {};
+  if (starts_ == 0) return {};
   return {job_end_request(id_, node_)};
 }
 
@@ -165,6 +167,11 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
   if (!job.ended()) {
     wait.progress = progress_text(job.doing(), subject_, job.done_bytes(), job.total_bytes());
     return wait;
+  }
+  if (snapshot_ && static_cast<errc>(job.error()) == errc::conflict &&
+      starts_ < snapshot_starts_max) {
+    id_ = random_bits();
+    return start(*snapshot_, {});
   }
   end_ = std::move(got);
   if (job.error() != 0) {

@@ -59,8 +59,9 @@ class node_job {
   const std::string subject_;
   const std::uint32_t timeout_ms_;
   std::uint64_t id_;
-  bool is_started_ = false;
-  std::uint64_t task_id_ = 0;  // 0 if the job has no task ID (yet)
+  int starts_ = 0;
+  std::optional<pb::JobStart> snapshot_;  // started again if the VM migrates or starts meanwhile
+  std::uint64_t task_id_ = 0;             // 0 if the job has no task ID (yet)
   node_id node_;
   int failures_ = 0;  // consecutive failed requests
   command_result end_;

@@ -111,6 +111,27 @@ TEST_F(warm_commands, nothing_is_created_if_a_name_or_flag_is_invalid) {
               HasSubstr("needs NAME"));
 }
 
+TEST_F(warm_commands, a_snapshot_follows_a_vm_that_migrates_up_to_twice) {
+  for (const std::size_t migrations : {2U, 3U}) {
+    std::set<std::uint64_t> jobs;
+    const auto done = run("snapshot create web@s", [&](const request& r) {
+      pb::Answer a;
+      const auto q = body_of<pb::Query>(r);
+      if (q.has_image_show()) a.set_error(static_cast<std::uint32_t>(errc::not_found));
+      if (!q.has_job_start()) return a;
+      EXPECT_FALSE(r.target) << "the connected node finds the VM";
+      jobs.insert(q.job_start().id());
+      a.mutable_job()->set_ended(true);
+      a.mutable_job()->mutable_image()->add_files();
+      if (jobs.size() <= migrations)
+        a.mutable_job()->set_error(static_cast<std::uint32_t>(errc::conflict));
+      return a;
+    });
+    EXPECT_EQ(jobs.size(), 3U);
+    EXPECT_EQ(done.failure.code, migrations == 2 ? errc::ok : errc::conflict);
+  }
+}
+
 TEST_F(warm_commands, a_memory_snapshot_warns_about_secrets) {
   auto done = take_snapshot(2, true);
   EXPECT_THAT(render_text(done, inv), HasSubstr("128M"));
