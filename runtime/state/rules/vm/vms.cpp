@@ -26,6 +26,7 @@
 #include "runtime/state/rules/data/files.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
@@ -49,8 +50,13 @@ void refuse_in_vm_state(const pb::Vm& vm, std::string_view why, pb::Answer& answ
   refuse(answer, errc::invalid_state, vm_label(vm) + " " + std::string{why}, std::move(hint));
 }
 
-/// Returns true if the disk was never written to, so that it holds nothing but its base image.
-bool is_unwritten_image_disk(const pb::Disk& d) { return !d.base().empty() && d.format().empty(); }
+/// Returns true if the disk came with the VM's image and holds nothing else. A disk that was rolled
+/// back has no file either, but belongs to the user.
+bool is_unused_image_disk(const command_context& w, const pb::Vm& vm, const pb::Disk& d) {
+  return !d.base().empty() && d.format().empty() &&
+         (w.level() < snapshot_identity_level ||
+          d.id() == derive_disk_id(log_index{vm.created_index()}, vm.created_ms(), d.name()));
+}
 
 void show_vm(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
 
@@ -399,7 +405,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   if (attached_stay && !vm->has_test())
     for (auto& disk : *next.mutable_disks())
       disk.set_leaving(!disk.name().empty() && !is_firmware(disk) &&
-                       !is_unwritten_image_disk(disk));
+                       !is_unused_image_disk(*this, *vm, disk));
   if (how.now()) next.clear_trashing();
   if (!is_deleting(*vm) && !vm->has_test()) decide_trashing(*this, how, next);
   enter_phase(next, now(), pb::PHASE_DELETING);

@@ -115,6 +115,16 @@ TEST_F(rollback, names_the_disks_that_are_left_out_until_they_are_attached_again
   EXPECT_EQ(disk("ledger").base(), std::string(32, 'i'));
 }
 
+TEST_F(rollback, a_restored_disk_outlives_its_vm_but_an_unused_disk_of_a_clone_does_not) {
+  add_ledger();
+  snapshot("db@all");
+  clone("copy", "db@all");
+  ASSERT_EQ(restore("db@all").message(), "");
+  for (const char* name : {"copy", "db"}) f.act(name, pb::VM_DELETE);
+  EXPECT_EQ(disk("ledger").base(), std::string(32, 'i'));
+  EXPECT_EQ(create_disk("ledger-copy").message(), "") << "the name is free";
+}
+
 TEST_F(rollback, a_lost_disk_is_not_created_from_a_later_image_with_the_same_name) {
   snapshot("golden");
   clone("web", "golden");
