@@ -1,5 +1,6 @@
 #include "runtime/cli/commands/data/vm_from_files.hpp"
 
+#include <algorithm>
 #include <functional>
 #include <map>
 
@@ -79,8 +80,10 @@ task::step vm_from_files::transfer(std::string subject) {
 }
 
 task::step vm_from_files::on_image(command_result got, task_clock now) {
-  if (got.ok()) return create_vm(got, now);
-  if (got.failure.code != errc::not_found) return finish_with(std::move(got));
+  const auto is_stored = [](const pb::ImageFile& file) { return !file.nodes().empty(); };
+  if (got.ok() && std::ranges::all_of(got.answer->images().items(0).files(), is_stored))
+    return create_vm(got, now);
+  if (!got.ok() && got.failure.code != errc::not_found) return finish_with(std::move(got));
   stage_ = stage::upload;
   return files_.front().file_upload.start({}, job_->purpose_of(import_));
 }

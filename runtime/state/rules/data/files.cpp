@@ -12,6 +12,7 @@
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -59,8 +60,11 @@ void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean, remova
   keep_disks(all, vm, w.time_ms);
   release_waiting_disks(all, vm);
   supersede(w, vm);
-  if (vm.has_trashing()) return put_into_trash(w, vm, clean, removals);
-  add_removals(vm, clean, removals);
+  if (vm.has_trashing())
+    put_into_trash(w, vm, clean, removals);
+  else
+    add_removals(vm, clean, removals);
+  delete_temporary_image(w, vm.spec().image(), log_index{vm.created_index()});
 }
 
 void delete_vm(const command_context& w, const pb::Vm& vm, node_id clean) {

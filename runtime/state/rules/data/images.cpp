@@ -470,7 +470,20 @@ void forget_image_files_on(const command_context& w, node_id node) {
     }
     if (had_file) changed.push_back(std::move(now));
   });
-  for (auto& image : changed) table.put(std::move(image));
+  for (auto& image : changed) {
+    const auto name = image.name();
+    const bool is_lost = image.files(0).nodes().empty();  // so no node would report it as unused
+    table.put(std::move(image));
+    if (is_lost) delete_temporary_image(w, name);
+  }
+}
+
+void delete_temporary_image(const command_context& w, const std::string& name, log_index before) {
+  auto& table = std::get<image_table>(w.tables.all);
+  const auto* image = table.find(name);
+  if (w.level() >= replica_repair_level && image != nullptr && image->passing() &&
+      (!before || image->created_index() < before.value()) && !is_image_needed(w, *image))
+    table.erase(name);
 }
 
 bool resolve_image(const command_context& w, pb::VmSpec& spec, const pb::Image* pending_image,

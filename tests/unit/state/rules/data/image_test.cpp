@@ -314,6 +314,19 @@ TEST_F(temporary_image, is_kept_for_a_second_restore_of_the_same_file) {
   EXPECT_TRUE(survives_cleanup()) << "although another VM was created from the same file";
 }
 
+TEST_F(temporary_image, is_deleted_with_the_last_vm_that_needs_it) {
+  if (testing::tested_level() < replica_repair_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  ASSERT_EQ(code_of(create("backup-1")), errc::ok);
+  auto second = f.vm("web").spec();
+  second.set_name("db");
+  ASSERT_EQ(f.create(second).message(), "");
+  f.act("web", pb::VM_DELETE);
+  EXPECT_TRUE(survives_cleanup());
+  f.act("db", pb::VM_DELETE);
+  EXPECT_FALSE(survives_cleanup());
+}
+
 TEST_F(temporary_image, is_deleted_after_a_day_if_unused) {
   EXPECT_TRUE(survives_cleanup()) << "other files of the backup may still be downloading";
   f.clock_ms += 25 * 3'600'000;
