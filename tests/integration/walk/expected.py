@@ -5,7 +5,7 @@ import pathlib
 STATES_PAGE = pathlib.Path(__file__).resolve().parents[3] / "apps/manual/reference/vm-states.md"
 # The words by which an error must name the state that is the obstacle.
 REASONS = {
-    "absent": "there is no ", "new": "has not been started", "stopped": "is stopped", "pending": "waiting for a node",
+    "absent": "there is no ", "new": "has no node yet", "stopped": "is stopped", "pending": "waiting for a node",
     "starting": "is starting", "running": "is running", "paused": "is paused", "stalled": "paused by its node",
     "stopping": "is stopping", "suspending": "is being suspended", "suspended": "is suspended",
     "migrating": "is migrating", "in trash": "is in the trash",

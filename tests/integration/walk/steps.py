@@ -443,6 +443,7 @@ def snapshot_restore(s):
               may=[s.rig.down() and "is up"])
     for name, disk in disks.items():
         disk.markers = snapshot.disks[name][1].markers
+    s.vm.state = "new"
 
 
 def check_copy(s, copy, *command):
