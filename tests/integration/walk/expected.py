@@ -14,7 +14,7 @@ UNKNOWN = object()  # for Vm.memory: the guest may or may not have booted again
 
 
 def read_table():
-    """Returns {command: the states that allow it}, from the manual's page that is generated from the product's table."""
+    """Returns {command: the states that allow it}, from the manual's page, which the product generates."""
     section = STATES_PAGE.read_text().partition("## Allowed commands")[2]
     head, _, *rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if "|" in line]
     return {command.strip("`"): {state for state, cell in zip(head[1:], row[1:]) if cell}

@@ -231,7 +231,7 @@ def resume(s):
 
 @operation
 def suspend(s):
-    s.act("vm suspend")
+    s.act("vm suspend", may=[s.vm and s.vm.passing and "being attached or detached"])
     s.enter("suspended", "suspending")
 
 
@@ -324,7 +324,8 @@ def disk_named(s, name):
 @operation
 def disk_create(s):
     name = a_disk(s, *(name for name in s.slot.disks if not disk_named(s, name)))
-    s.attempt("disk", "create", name, "--size", "1M", *s.slot.of_tenant, must=[disk_named(s, name) and "there is a disk"])
+    s.attempt("disk", "create", name, "--size", "1M", *s.slot.of_tenant,
+              must=[disk_named(s, name) and "there is a disk"])
     s.world.detached[name] = Disk()
 
 
@@ -409,9 +410,13 @@ def take_snapshot(s, *flags):
     if s.vm and s.slot in s.world.snapshots and s.vm.state in ALLOWED[" ".join(("snapshot create", *flags))]:
         s.settle()
         snapshot_delete(s)
-    s.attempt("snapshot", "create", *snapshot_words(s.slot), *flags, row=" ".join(("snapshot create", *flags)),
-              may=[s.slot in s.world.snapshots and "already"])
-    s.world.snapshots[s.slot] = Copy.made_of(s.vm, s.vm.memory if flags else None)
+    growing = {disk["name"] for disk in s.shown()["disks"] if disk["guest_bytes"]} if s.vm else ()
+    image = s.attempt("snapshot", "create", *snapshot_words(s.slot), *flags, row=" ".join(("snapshot create", *flags)),
+                      may=[s.slot in s.world.snapshots and "already"])
+    snapshot = s.world.snapshots[s.slot] = Copy.made_of(s.vm, s.vm.memory if flags else None)
+    for file in image["files"]:
+        if file["disk"] in growing:  # a snapshot has the size that the guest sees
+            snapshot.disks[file["disk"]][1].megabytes = file["disk_bytes"] >> 20
 
 
 @operation

@@ -16,7 +16,6 @@ import tempfile
 import typing
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-import checks  # noqa: E402
 import steps  # noqa: E402
 from expected import SLOTS, World  # noqa: E402
 from rig import Mismatch, Rig  # noqa: E402
