@@ -58,7 +58,7 @@ class Requests(SharedCluster):
             "ü",
             "a\nb",
             "../../etc",
-            "a/b",
+            "a/b/c",
         ):
             with self.subTest(repr(name)):
                 response = self.refused(

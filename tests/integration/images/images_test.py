@@ -214,9 +214,7 @@ class Images(Case):
     def test_an_interrupted_upload_resumes_where_it_stopped(self):
         cluster = self.cluster(1)
         node = cluster[0]
-        path = self.file("disk.raw", counting_disk.image())
-        with open(path, "r+b") as file:
-            file.truncate(128 << 20)
+        path = self.file("disk.raw", counting_disk.image().ljust(128 << 20, b"x"))  # zeroes would not be sent
         client = subprocess.Popen(
             [BIN, "ctl", "--connect", node.address, "image", "add", "large", path],
             env=environment(), stderr=subprocess.DEVNULL,
@@ -233,7 +231,7 @@ class Images(Case):
         with open(partial[0], "r+b") as file:
             file.write(mark)
         image = node.ok("image", "add", "large", path, timeout=60)
-        marked = hashlib.sha256(mark + bytes((128 << 20) - len(mark))).hexdigest()
+        marked = hashlib.sha256(mark.ljust(128 << 20, b"x")).hexdigest()
         self.assertEqual(image["files"][0]["sha256"], marked)
 
     def test_a_full_disk_refuses_an_image_and_keeps_nothing_of_it(self):

@@ -69,7 +69,7 @@ class Firmware(Case):
         self.assertEqual(self.wait_for_count("web")[0], 1)
         self.wait_until_in_sync("web")
         self.assertEqual([d["name"] for d in self.nodes.ok("disk", "list")["disks"]], ["web"])
-        self.assertIn("can only be changed while it is stopped",
+        self.assertIn("is running, so its firmware cannot be changed",
                       self.refused("vm", "set", "web", "--firmware", "secure")["message"])
 
         self.nodes.ok("vm", "migrate", "web", "--to", str(3 - self.vm("web")["node"]), "--live")
@@ -105,7 +105,7 @@ class Firmware(Case):
         if tpm == "--tpm":
             eventually("the TPM state is stored", lambda: self.vm("again")["tpm"] == "kept")
 
-    def test_a_node_without_ovmf_gets_neither_a_uefi_vm_nor_its_replica(self):
+    def test_a_node_without_ovmf_gets_no_uefi_vm_and_its_replica_only_with_a_warning(self):
         self.begin(1)
         self.nodes.env = {"BLIXARD_OVMF_DIR": str(self.directory)}
         self.nodes.add()
@@ -116,7 +116,9 @@ class Firmware(Case):
                       str(self.nodes.ctl("vm", "create", "web", "--image", "system", "--node", "2")))
         self.nodes.ok("vm", "create", "web", "--image", "system")
         self.nodes.ok("wait", "vm", "web")
-        self.assertEqual([c["node"] for c in self.vm("web")["disks"][0]["copies"]], [1])
+        [misplaced] = self.vm("web")["misplaced_replicas"]
+        self.assertEqual(misplaced["node"], 2)
+        self.assertIn("has no UEFI firmware for VMs", str(misplaced["reasons"]))
 
 
 if __name__ == "__main__":
