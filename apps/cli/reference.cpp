@@ -67,14 +67,14 @@ A value that is unknown has no series.
 
 constexpr std::string_view vm_settings_introduction = R"(# VM settings
 
-`vm create` accepts all of these flags, and `vm set` those that can be changed. [Commands](commands.md#vm-create)
+`vm create` accepts all of these flags, and `vm set` those that can be changed. `help vm create`
 describes each flag.
 
 - **API name** is the parameter's name in the [HTTP API](api.md).
 - **Changes** is when a change by `vm set` takes effect. `vm show` lists the changes that wait for the next start.
 - **Role** is the role that the setting requires in all tenants, besides the operator role in the VM's tenant.
   `--network` also requires a network that is open to the tenant, and `--mac` on a LAN the operator role in all tenants.
-- **Level** is the lowest [feature level](glossary.md) for `vm create`, and for `vm set`.
+- **Level** is the lowest feature level for `vm create`, and for `vm set`.
 )";
 
 constexpr std::string_view vm_states_introduction = R"(# VM states
