@@ -240,7 +240,8 @@ TEST_F(images, a_clone_gets_one_disk_per_disk_in_the_image) {
   pb::Command disk;
   disk.mutable_disk_create()->set_name("data-web");
   disk.mutable_disk_create()->set_bytes(GiB);
-  ASSERT_EQ(code_of(f.run(disk)), errc::ok);
+  const bool keeps_restored_disk = testing::tested_level() >= snapshot_identity_level;
+  ASSERT_EQ(code_of(f.run(disk)), keeps_restored_disk ? errc::already_exists : errc::ok);
   if (testing::tested_level() < derived_names_level) {
     EXPECT_EQ(code_of(create("both")), errc::already_exists);
     return;
@@ -321,9 +322,9 @@ TEST_F(temporary_image, is_deleted_with_the_last_vm_that_needs_it) {
   auto second = f.vm("web").spec();
   second.set_name("db");
   ASSERT_EQ(f.create(second).message(), "");
-  f.act("web", pb::VM_DELETE);
+  f.delete_now("web");
   EXPECT_TRUE(survives_cleanup());
-  f.act("db", pb::VM_DELETE);
+  f.delete_now("db");
   EXPECT_FALSE(survives_cleanup());
 }
 
