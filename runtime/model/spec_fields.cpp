@@ -19,6 +19,7 @@ std::vector<const Message*> parents_of(const pb::VmSpec& spec, const field_path&
   if (!path.is_nested()) return {&spec};
   if (!path.outer->is_repeated()) return {&reflection->GetMessage(spec, path.outer)};
   std::vector<const Message*> out;
+  out.reserve(static_cast<std::size_t>(reflection->FieldSize(spec, path.outer)));
   for (int i = 0; i < reflection->FieldSize(spec, path.outer); ++i)
     out.push_back(&reflection->GetRepeatedMessage(spec, path.outer, i));
   return out;
