@@ -18,7 +18,8 @@ constexpr std::size_t disks_per_page = 1'000;
 consensus::vm_update local_replicas(const state::machine& m, node_id self) {
   consensus::vm_update out;
   for (auto& vm : m.vms_after(vm_id{}, limits::vms_max))
-    if (vm->node() != self.value() && (replica_on(*vm, self) != nullptr || comes_to(*vm, self))) {
+    if (vm->node() != self.value() &&
+        (replica_on(*vm, self) != nullptr || is_migrating_to(*vm, self))) {
       const auto id = vm->id();
       out.list.push_back({std::move(vm), id, false});
     }

@@ -160,7 +160,7 @@ void vm_manager::update(const vm_update& u) {
       supervisor_.forget(id);
       unacknowledged_.erase(id);
     }
-    if (one.vm && comes_to(*one.vm, info_.self))
+    if (one.vm && is_migrating_to(*one.vm, info_.self))
       pass_to_supervisor(one.vm);
     else if (was_known)
       supervisor_.expect(id, nullptr);

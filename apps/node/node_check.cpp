@@ -23,7 +23,7 @@
 namespace blixard::apps {
 namespace {
 
-constexpr std::size_t written_bytes = 64 * limits::KiB;  // more than a start needs
+constexpr std::size_t written_bytes = 64 * limits::KiB;  // more than a node writes at startup
 
 tl::unexpected<start_error> check_error(exit_code code, std::string why) {
   return tl::unexpected(start_error{static_cast<int>(code), std::move(why)});
@@ -189,7 +189,8 @@ start_result<cluster_id> check_data(const node_config& config) {
 }  // namespace
 
 start_result<void> check_start(const node_config& config) {
-  const bool signs = signs_certificate(config);  // if so, it has no certificate to present yet
+  // A node that signs its own certificate has none until it starts.
+  const bool signs = signs_certificate(config);
   const auto tls = signs ? tls_ptr{} : read_certificate(config);
   if (!tls) return tl::unexpected(tls.error());
   const auto cluster = check_data(config);

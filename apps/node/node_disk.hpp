@@ -44,7 +44,7 @@ struct node_disk {
   blixard::term last_term;
   std::uint64_t truncated_bytes = 0;
   bool witness = false;  // votes but stores no data
-  bool copy = false;     // the directory is a copy and has not caught up yet
+  bool copy = false;     // the directory was copied, and the node has not caught up since
   std::uint64_t repair =
       0;  // Non-zero if the log is damaged and the peers must repair it (raft::config::repair).
 };
@@ -77,8 +77,8 @@ struct admission_ticket {
   routing::peer_keys keys{};
 };
 
-/// Saves the members' keys durably. A node identifies its peers by them until it has the cluster
-/// state; a witness always does.
+/// Saves the members' keys durably. A node uses them to identify its peers until it has the
+/// cluster state. A witness never has that state, so it always uses them.
 [[nodiscard]] start_result<void> save_keys(const std::string& data_dir,
                                            const admission_ticket& ticket);
 
@@ -87,11 +87,10 @@ struct admission_ticket {
 /// counts towards quorums again once its peers have brought it up to date
 /// (runtime/consensus/raft/core_repair.cpp).
 ///
-/// Log repair is designed for disks that still hold their vote. Here the vote is lost too, but that
-/// is safe. `known` is the term of the entry that admits the node, and a majority without this node
-/// committed that entry after the loss. A candidate that got the lost vote in a higher term, and
-/// could still win with it, needs another vote from that majority, which rejects any log that lacks
-/// the entry. And a majority that was already in a higher term would not have committed the entry.
+/// Log repair assumes that the disk still holds its vote, but losing the vote is safe here. After
+/// the loss, a majority without this node committed its admission in term `known`, so no majority
+/// was in a higher term at that time. A candidate that got the lost vote in a higher term still
+/// needs a vote from that majority, which rejects every log that lacks the admission.
 /// The node adopts `known` as its term, so that no older leader can repair it.
 ///
 /// A removed id starts over in the same way. Members that missed the removal still count its vote,
@@ -114,8 +113,8 @@ struct admission_ticket {
 /// Returns the error message for an advertised address that other nodes cannot connect to.
 [[nodiscard]] std::string unusable_address_message(const std::string& address);
 
-/// Checks that the other members accept this certificate, or a node without one. Fails with exit
-/// code 14; passes if no member responds. A normal start skips this check, because switching a
+/// Checks that the other members accept this node's certificate, or that it has none. Fails with
+/// exit code 14; passes if no member responds. A normal start skips this check, because switching a
 /// cluster to or from TLS requires starting one node first.
 [[nodiscard]] start_result<void> check_certificate(const node_config& config, const tls_ptr& tls);
 

@@ -54,7 +54,7 @@ tl::expected<description, error> within_limits(description d) {
                                           " disks, but an import supports at most " +
                                           std::to_string(disks_max)));
   for (; d.cards.size() > cards_max; d.cards.pop_back())
-    d.lose("network card", d.cards.back().network, "a VM can have at most 8");
+    d.report_dropped("network card", d.cards.back().network, "a VM can have at most 8");
   if (d.disks.empty())
     d.stop("the VM has no disk", "`help vm create` explains how to boot a VM from a CD");
   constexpr std::size_t notes_max_bytes = 900;  // a label holds at most 1 KiB
@@ -69,7 +69,8 @@ void description::translate(std::string_view what, std::string_view was, std::st
   add_remark(*this, {false, as_utf8(what), as_utf8(trimmed(was)), as_utf8(becomes)});
 }
 
-void description::lose(std::string_view what, std::string_view was, std::string_view why) {
+void description::report_dropped(std::string_view what, std::string_view was,
+                                 std::string_view why) {
   add_remark(*this, {true, as_utf8(what), as_utf8(trimmed(was)), as_utf8(why)});
 }
 
@@ -136,19 +137,19 @@ void description::order_disks(std::vector<std::string_view> boot_order) {
 }
 
 void description::lose_network_boot() {
-  lose("network boot", "tried first", "the imported VM boots from its disk");
+  report_dropped("network boot", "tried first", "the imported VM boots from its disk");
 }
 
 void description::lose_transient_disk(std::string_view disk) {
-  lose("non-persistent", disk, "the imported disk keeps its changes");
+  report_dropped("non-persistent", disk, "the imported disk keeps its changes");
 }
 
 void description::lose_cd(std::string_view was) {
-  lose("CD drive", was, "see --cdrom in `help vm set`");
+  report_dropped("CD drive", was, "see --cdrom in `help vm set`");
 }
 
 void description::lose_host_device(std::string_view was) {
-  lose("host device", was, "see --device in `help vm set`");
+  report_dropped("host device", was, "see --device in `help vm set`");
   warn("a passed-through host device cannot be imported: " + as_utf8(trimmed(was)),
        "a licence or a program may depend on it");
 }
@@ -161,8 +162,8 @@ std::uint64_t description::number(std::string_view key, std::string_view text, s
   return value.value_or(0);
 }
 
-void description::add_card(std::string_view mac, std::string_view model, std::string_view network,
-                           bool is_connected) {
+void description::add_nic(std::string_view mac, std::string_view model, std::string_view network,
+                          bool is_connected) {
   mac = trimmed(mac);
   cards.push_back(
       {parse_mac_bytes(mac), as_utf8(trimmed(model)), as_utf8(trimmed(network)), is_connected});
@@ -193,7 +194,7 @@ tl::expected<description, error> describe(std::string_view bytes) {
   const auto text = decoded(bytes);
   const auto finish = [bytes](description d) {
     if (const auto encoding = unusable_encoding(bytes); !encoding.empty())
-      d.lose("encoding", encoding, "read as windows-1252: save the descriptor as UTF-8");
+      d.report_dropped("encoding", encoding, "read as windows-1252: save the descriptor as UTF-8");
     return within_limits(std::move(d));
   };
   switch (syntax_of(text)) {

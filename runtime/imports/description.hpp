@@ -71,7 +71,7 @@ struct description {
   std::uint64_t vcpus = 0;  // 0 if unspecified
   std::uint64_t memory_bytes = 0;
   std::string uuid;  // 16 bytes, in the order that the guest saw; empty if unspecified
-  firmware starts_by = firmware::unspecified;
+  firmware firmware_type = firmware::unspecified;
   bool is_windows = false;
   bool is_os_known = false;  // false if the descriptor does not identify the operating system
   bool is_x86 = true;
@@ -86,7 +86,8 @@ struct description {
 
   // These functions add a remark or a problem. Their arguments may have any encoding and length.
   void translate(std::string_view what, std::string_view was, std::string_view becomes);
-  void lose(std::string_view what, std::string_view was, std::string_view why = "not supported");
+  void report_dropped(std::string_view what, std::string_view was,
+                      std::string_view why = "not supported");
   void stop(std::string_view message, std::string_view hint);
   /// Like stop(), but --accept-loss can override the problem.
   void warn(std::string_view message, std::string_view hint);
@@ -109,8 +110,8 @@ struct description {
   [[nodiscard]] std::uint64_t number(std::string_view key, std::string_view text,
                                      std::uint64_t unit = 1);
   /// These two also add a problem for an invalid value. An empty text means unspecified.
-  void add_card(std::string_view mac, std::string_view model, std::string_view network,
-                bool is_connected);
+  void add_nic(std::string_view mac, std::string_view model, std::string_view network,
+               bool is_connected);
   void set_uuid(std::string_view text);
   /// VMware stores a UUID in the byte order of the SMBIOS table. From hardware version 13 on,
   /// guests read its first three groups in reverse.

@@ -75,7 +75,7 @@ class libvirt_reader {
   void read_firmware(pugi::xml_node os) {
     const auto loader = child(os, "loader");
     const auto variables = child(os, "nvram");
-    out_.starts_by = firmware::bios;
+    out_.firmware_type = firmware::bios;
     out_.need_x86(attribute(child(os, "type"), "arch"));
     if (text_in(os, "type") == "exe") out_.stop("the domain is a container, not a VM", "");
     if (is_one_of(text_in(os, "type"), "xen xenpvh linux") && !child(os, "kernel"))
@@ -96,7 +96,7 @@ class libvirt_reader {
     for (const auto feature : all_below(os, "feature"))
       if (attribute(feature, "name") == "enrolled-keys")
         has_keys = attribute(feature, "enabled") == "yes";
-    out_.starts_by = has_keys ? firmware::secure : firmware::uefi;
+    out_.firmware_type = has_keys ? firmware::secure : firmware::uefi;
     const auto file = child(variables, "source") ? attribute(child(variables, "source"), "file")
                                                  : trimmed(variables.child_value());
     if (!file.empty())
@@ -132,7 +132,7 @@ class libvirt_reader {
     if (kind == "disk")
       read_disk(device);
     else if (kind == "interface")
-      read_card(device);
+      read_nic(device);
     else if (kind == "tpm")
       read_tpm(child(device, "backend"));
     else if (kind == "hostdev")
@@ -142,11 +142,11 @@ class libvirt_reader {
     else if (kind == "emulator" && contains(device.child_value(), "aarch64"))
       out_.need_x86("aarch64");
     else if (kind == "filesystem")
-      out_.lose("shared folder", values_of(source));
+      out_.report_dropped("shared folder", values_of(source));
     else if (is_one_of(kind, "graphics video memballoon rng panic"))
       out_.translate(kind, attribute(device, "type"), "Blixard's default");
     else if (!is_one_of(kind, "emulator controller input serial console channel audio"))
-      out_.lose(kind, attribute(device, "model"));
+      out_.report_dropped(kind, attribute(device, "model"));
   }
 
   void read_disk(pugi::xml_node device) {
@@ -159,7 +159,7 @@ class libvirt_reader {
       name = std::string{pool} + "/" + name;
     const auto kind = attribute(device, "device");
     if (kind == "cdrom") return out_.lose_cd(name);
-    if (kind == "floppy") return out_.lose(kind, name);
+    if (kind == "floppy") return out_.report_dropped(kind, name);
     // Older versions and the VMware driver declare no format. It is never detected from the
     // content, because the guest may have written any header.
     const auto format = attribute(child(device, "driver"), "type");
@@ -176,7 +176,8 @@ class libvirt_reader {
       out_.stop(name + " is encrypted", "create an unencrypted copy with `qemu-img convert`");
     if (child(source, "slices"))
       out_.stop("the VM's disk is only a slice of " + name, "copy the slice into a separate file");
-    if (child(device, "readonly")) out_.lose("read-only", name, "the imported disk is writable");
+    if (child(device, "readonly"))
+      out_.report_dropped("read-only", name, "the imported disk is writable");
     if (child(device, "transient")) out_.lose_transient_disk(name);
     if (child(device, "shareable"))
       out_.warn("other VMs also write to " + name, "the imported disk will not be shared");
@@ -192,21 +193,21 @@ class libvirt_reader {
     };
     if (of("total") != 0) return of("total");
     if ((of("read") != 0) == (of("write") != 0)) return of("read") + of("write");
-    out_.lose("limit", (of("read") != 0 ? "read" : "write") + what,
-              "only a combined read and write limit is supported");
+    out_.report_dropped("limit", (of("read") != 0 ? "read" : "write") + what,
+                        "only a combined read and write limit is supported");
     return 0;
   }
 
-  void read_card(pugi::xml_node device) {
+  void read_nic(pugi::xml_node device) {
     if (attribute(child(device, "boot"), "order") == "1") out_.lose_network_boot();
     std::string network{attribute(device, "type")};
     for (const auto* key : {"dev", "bridge", "network"})
       if (const auto name = attribute(child(device, "source"), key); !name.empty()) network = name;
     if (const auto tag = attribute(child(child(device, "vlan"), "tag"), "id"); !tag.empty())
       network += ", VLAN " + std::string{tag};
-    out_.add_card(attribute(child(device, "mac"), "address"),
-                  attribute(child(device, "model"), "type"), network,
-                  attribute(child(device, "link"), "state") != "down");
+    out_.add_nic(attribute(child(device, "mac"), "address"),
+                 attribute(child(device, "model"), "type"), network,
+                 attribute(child(device, "link"), "state") != "down");
   }
 
   void read_tpm(pugi::xml_node backend) {
@@ -226,11 +227,11 @@ class libvirt_reader {
                                   "os devices metadata features resource seclabel pm"))
       return;
     if (kind == "clock" && attribute(part, "offset") == "localtime" && !out_.is_windows)
-      out_.lose(kind, "local time", "the imported VM's clock uses UTC");
+      out_.report_dropped(kind, "local time", "the imported VM's clock uses UTC");
     else if (kind == "cpu")
       out_.translate(kind, attribute(part, "mode"), "Blixard's default");
     else if (!is_one_of(kind, "clock on_poweroff on_reboot on_crash"))
-      out_.lose(kind, "");
+      out_.report_dropped(kind, "");
   }
 
   const pugi::xml_node domain_;

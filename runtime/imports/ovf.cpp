@@ -89,10 +89,11 @@ class ovf_reader {
     read_virtualbox(child(system_, "Machine"));
     if (const auto count_of_properties = all_below(system_, "Property").size();
         count_of_properties != 0)
-      out_.lose("properties", std::to_string(count_of_properties),
-                "appliance properties are not passed to the guest: configure it on its screen");
+      out_.report_dropped(
+          "properties", std::to_string(count_of_properties),
+          "appliance properties are not passed to the guest: configure it on its screen");
     if (child(system_, "EulaSection"))
-      out_.lose("licence terms", "", "read them in the descriptor");
+      out_.report_dropped("licence terms", "", "read them in the descriptor");
     return std::move(out_);
   }
 
@@ -167,8 +168,8 @@ class ovf_reader {
             parse_size_value("the memory", quantity, text_in(item, "AllocationUnits"), 20);
         return;
       case resource::card:
-        return out_.add_card(text_in(item, "Address"), kind, text_in(item, "Connection"),
-                             !is_one_of(lower(text_in(item, "AutomaticAllocation")), "false 0"));
+        return out_.add_nic(text_in(item, "Address"), kind, text_in(item, "Connection"),
+                            !is_one_of(lower(text_in(item, "AutomaticAllocation")), "false 0"));
       case resource::disk:
       case resource::logical_disk:
         addresses_[instance_of(item)] = address_of(item);
@@ -188,7 +189,7 @@ class ovf_reader {
     else if (contains(lower(kind), "passthrough"))
       out_.lose_host_device(title);
     else
-      out_.lose(title, kind);
+      out_.report_dropped(title, kind);
   }
 
   std::uint64_t parse_size_value(const std::string& what, std::string_view count,
@@ -249,7 +250,7 @@ class ovf_reader {
       const auto key = lower(attribute(setting, "key"));
       const auto value = attribute(setting, "value");
       if (key == "firmware")
-        out_.starts_by = lower(value) == "efi" ? firmware::uefi : firmware::bios;
+        out_.firmware_type = lower(value) == "efi" ? firmware::uefi : firmware::bios;
       else if (is_one_of(key, "bootoptions.efisecurebootenabled uefi.secureboot.enabled"))
         is_secure = lower(value) == "true";
       else if (is_one_of(key, "uuid uuid.bios"))
@@ -259,8 +260,9 @@ class ovf_reader {
       else
         ++others;
     }
-    if (is_secure && out_.starts_by == firmware::uefi) out_.starts_by = firmware::secure;
-    if (others != 0) out_.lose("other settings", std::to_string(others), "specific to VMware");
+    if (is_secure && out_.firmware_type == firmware::uefi) out_.firmware_type = firmware::secure;
+    if (others != 0)
+      out_.report_dropped("other settings", std::to_string(others), "specific to VMware");
   }
 
   void read_virtualbox(pugi::xml_node machine) {
@@ -274,14 +276,14 @@ class ovf_reader {
     const auto own = attribute(hardware, "uuid");
     out_.set_uuid(own.empty() ? attribute(machine, "uuid") : own);
     if (attribute(child(hardware, "Firmware"), "type").starts_with("EFI"))
-      out_.starts_by = firmware::uefi;
+      out_.firmware_type = firmware::uefi;
     const auto tpm = attribute(child(hardware, "TrustedPlatformModule"), "type");
     out_.has_tpm = out_.has_tpm || (!tpm.empty() && tpm != "None");
     std::size_t place = 0;
     for (const auto adapter : all_below(child(hardware, "Network"), "Adapter")) {
       if (attribute(adapter, "enabled") != "true" || place == out_.cards.size()) continue;
       const auto card = out_.cards[place];
-      out_.add_card(attribute(adapter, "MACAddress"), card.model, card.network, true);
+      out_.add_nic(attribute(adapter, "MACAddress"), card.model, card.network, true);
       if (card.mac.empty()) out_.cards[place] = out_.cards.back();
       out_.cards[place].is_connected = card.is_connected && attribute(adapter, "cable") != "false";
       out_.cards.pop_back();

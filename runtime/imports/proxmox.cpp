@@ -34,8 +34,8 @@ std::string_view volume_id_of(std::string_view value) {
 }
 
 /// Describes a volume such as "local-lvm:vm-104-disk-0", "local:104/vm-104-disk-0.qcow2" or a path.
-/// The storage counts as a directory, because each storage has its own vm-104-disk-0. The format
-/// follows from the name of the file that is found, which may be a copy of the volume.
+/// Treats the storage as a directory name, because two storages can both contain vm-104-disk-0. The
+/// format follows from the name of the file that is found, which may be a copy of the volume.
 described_file volume_of(const std::string& slot, std::string_view value) {
   const auto volume = volume_id_of(value);
   std::string name{volume};
@@ -66,7 +66,8 @@ class proxmox_reader {
         keys_[std::string{trimmed(line.substr(0, colon))}] = trimmed(line.substr(colon + 1));
     }
     if (!snapshots.empty())
-      out_.lose("snapshots", snapshots, "only the current state of the disks is imported");
+      out_.report_dropped("snapshots", snapshots,
+                          "only the current state of the disks is imported");
   }
 
   [[nodiscard]] bool is_container() const { return keys_.contains("rootfs"); }
@@ -107,9 +108,9 @@ class proxmox_reader {
   void read_firmware() {
     const auto variables = extract_value("efidisk0");
     const bool has_keys = option_of(variables, "pre-enrolled-keys") == "1";
-    out_.starts_by = extract_value("bios") != "ovmf" ? firmware::bios
-                     : has_keys                      ? firmware::secure
-                                                     : firmware::uefi;
+    out_.firmware_type = extract_value("bios") != "ovmf" ? firmware::bios
+                         : has_keys                      ? firmware::secure
+                                                         : firmware::uefi;
     if (option_of(variables, "efitype") == "4m") out_.variables = volume_of("efidisk0", variables);
     const auto tpm = extract_value("tpmstate0");
     out_.has_tpm = !tpm.empty();
@@ -130,10 +131,10 @@ class proxmox_reader {
     if (is_one_of(kind, "scsi virtio sata ide"))
       read_drive(key, value);
     else if (kind == "net")
-      read_card(value);
+      read_nic(value);
     else if (kind == "vlan")  // Proxmox 1 lists the NICs of each bridge
       for (const auto card : split(value, ','))
-        read_card(std::string{card} + ",bridge=vmbr" + key.substr(kind.size()));
+        read_nic(std::string{card} + ",bridge=vmbr" + key.substr(kind.size()));
     else if (is_one_of(kind, "hostpci hostusb") || (kind == "usb" && !contains(value, "spice")))
       out_.lose_host_device(key + " " + std::string{value});
     else if (kind == "watchdog")
@@ -143,15 +144,15 @@ class proxmox_reader {
           "the VM is locked or suspended in Proxmox (" + key + ": " + std::string{value} + ")",
           "wait for the operation or resume the VM, then shut it down");
     else if (kind == "unused")
-      out_.lose(key, value, "the disk was not attached to the VM");
+      out_.report_dropped(key, value, "the disk was not attached to the VM");
     else if (is_one_of(kind, "ciuser cipassword sshkeys ipconfig nameserver searchdomain cicustom"))
       // Omit the value, which may be secret.
-      out_.lose(key, "", "cloud-init has already applied it to the disk");
+      out_.report_dropped(key, "", "cloud-init has already applied it to the disk");
     else if (is_one_of(kind,
                        "scsihw machine cpu balloon agent vga serial tablet onboot rng vmgenid"))
       out_.translate(key, value, "Blixard's default");
     else if (!is_one_of(kind, "digest meta parent") && value != "0")
-      out_.lose(key, value);
+      out_.report_dropped(key, value);
   }
 
   void read_drive(const std::string& slot, std::string_view value) {
@@ -159,7 +160,7 @@ class proxmox_reader {
       return out_.lose_cd(volume_id_of(value));
     described_disk disk{.slot = as_utf8(slot), .file = volume_of(slot, value), .address = slot};
     if (option_of(value, "ro") == "1")
-      out_.lose("read-only", slot, "the imported disk is writable");
+      out_.report_dropped("read-only", slot, "the imported disk is writable");
     if (option_of(value, "snapshot") == "1") out_.lose_transient_disk(slot);
     disk.iops = static_cast<std::uint64_t>(limit_of(value, "iops"));
     disk.bandwidth = static_cast<std::uint64_t>(std::round(limit_of(value, "mbps") * (1 << 20)));
@@ -173,13 +174,13 @@ class proxmox_reader {
     };
     if (of("") > 0) return of("");
     if ((of("_rd") > 0) == (of("_wr") > 0)) return of("_rd") + of("_wr");
-    out_.lose("limit", key + (of("_rd") > 0 ? "_rd" : "_wr"),
-              "only a combined read and write limit is supported");
+    out_.report_dropped("limit", key + (of("_rd") > 0 ? "_rd" : "_wr"),
+                        "only a combined read and write limit is supported");
     return 0;
   }
 
   /// Parses "virtio=MAC,bridge=vmbr0,tag=20" or "model=virtio,macaddr=MAC,...".
-  void read_card(std::string_view value) {
+  void read_nic(std::string_view value) {
     auto model = option_of(value, "model", true);
     auto mac = option_of(value, "macaddr");
     for (const auto part : split(value, ','))
@@ -190,10 +191,11 @@ class proxmox_reader {
     std::string network{option_of(value, "bridge")};
     if (const auto tag = option_of(value, "tag"); !tag.empty())
       network += ", VLAN " + std::string{tag};
-    out_.add_card(mac, model, network, !is_one_of(option_of(value, "link_down"), "1 on yes true"));
+    out_.add_nic(mac, model, network, !is_one_of(option_of(value, "link_down"), "1 on yes true"));
     if (const auto rate = option_of(value, "rate"); !rate.empty())
-      out_.lose("NIC limit", std::string{rate} + " MB/s");
-    if (option_of(value, "firewall") == "1") out_.lose("firewall", network, "see `help rule`");
+      out_.report_dropped("NIC limit", std::string{rate} + " MB/s");
+    if (option_of(value, "firewall") == "1")
+      out_.report_dropped("firewall", network, "see `help rule`");
   }
 
   std::map<std::string, std::string_view> keys_;

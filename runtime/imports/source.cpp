@@ -68,7 +68,8 @@ class source_builder {
       else
         has_others = true;
     }
-    if (has_others) out_.vm.lose("checksums", file->name, "only SHA256 and SHA512 are verified");
+    if (has_others)
+      out_.vm.report_dropped("checksums", file->name, "only SHA256 and SHA512 are verified");
   }
 
   /// `given` lists the disk files if the user passed disks instead of a descriptor.
@@ -80,7 +81,7 @@ class source_builder {
       if (!disk) vm.stop(disk.error().message, disk.error().hint);
       out_.disks.push_back(std::move(disk).value_or(source_disk{}));
     }
-    if (vm.starts_by >= firmware::uefi) add_variables();
+    if (vm.firmware_type >= firmware::uefi) add_variables();
     if (vm.has_tpm) add_tpm_state();
     if (seen_.size() > files_max) vm.stop("the VM has more than 512 files", "export it as an OVA");
     return std::move(out_);
@@ -191,8 +192,8 @@ class source_builder {
       if (out.layers.empty()) out.bytes = header->bytes;
       check_in_use(file);
       if (header->snapshots != 0)
-        out_.vm.lose("snapshots", std::to_string(header->snapshots) + " in " + file.name,
-                     "only the current state of the disk is imported");
+        out_.vm.report_dropped("snapshots", std::to_string(header->snapshots) + " in " + file.name,
+                               "only the current state of the disk is imported");
       out.layers.push_back(layer_of(file, format, *header));
       if (header->backing.empty()) return out;
       auto base = find_referenced_file(file, header->backing);

@@ -35,7 +35,7 @@ class vmx_reader {
     out_.set_vmware_uuid(extract_value("uuid.bios"),
                          amount(extract_value("virtualhw.version")).value_or(0));
     const auto uefi = is_on("uefi.secureboot.enabled") ? firmware::secure : firmware::uefi;
-    out_.starts_by = lower(extract_value("firmware")) == "efi" ? uefi : firmware::bios;
+    out_.firmware_type = lower(extract_value("firmware")) == "efi" ? uefi : firmware::bios;
     if (!extract_value("encryption.keysafe").empty())
       out_.stop("the VM is encrypted", "in VMware, remove its TPM and decrypt it");
     if (!extract_value("checkpoint.vmstate").empty())
@@ -45,7 +45,7 @@ class vmx_reader {
     out_.order_disks(split(lower(extract_value("bios.hddorder")), ','));
     if (lower(extract_value("bios.bootorder")).starts_with("ethernet")) out_.lose_network_boot();
     if (!keys_.empty())
-      out_.lose("other settings", std::to_string(keys_.size()), "specific to VMware");
+      out_.report_dropped("other settings", std::to_string(keys_.size()), "specific to VMware");
     return std::move(out_);
   }
 
@@ -78,15 +78,15 @@ class vmx_reader {
     else if (is_storage)
       out_.translate(device, extract_value(device + ".virtualdev"), "Blixard's default");
     else if (kind == "ethernet")
-      read_card(device);
+      read_nic(device);
     else if (kind == "vtpm")
       out_.has_tpm = true;
     else if (kind == "pcipassthru")
       out_.lose_host_device(device + " " + extract_value(device + ".id"));
     else if (kind == "sharedfolder")
-      out_.lose("shared folder", extract_value(device + ".hostpath"));
+      out_.report_dropped("shared folder", extract_value(device + ".hostpath"));
     else if (!is_one_of(kind, "pcibridge vmci hpet usb ehci usb_xhci svga"))
-      out_.lose(device, extract_value(device + ".filename"));
+      out_.report_dropped(device, extract_value(device + ".filename"));
   }
 
   void read_drive(const std::string& slot) {
@@ -98,7 +98,7 @@ class vmx_reader {
     if (contains(type, "passthru")) return out_.lose_host_device(slot + " " + file);
     const auto controller = keys_.find(slot.substr(0, slot.find(':')) + ".present");
     if (controller != keys_.end() && !is_true(controller->second))
-      return out_.lose(slot, file, "the disk was not attached to the VM");
+      return out_.report_dropped(slot, file, "the disk was not attached to the VM");
     if (contains(lower(extract_value(slot + ".mode")), "nonpersistent"))
       out_.lose_transient_disk(slot);
     if (lower(extract_value(slot + ".sharing")) == "multi-writer")
@@ -106,7 +106,7 @@ class vmx_reader {
     out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}, .address = slot});
   }
 
-  void read_card(const std::string& card) {
+  void read_nic(const std::string& card) {
     const auto fixed = extract_value(card + ".address");
     const auto generated = extract_value(card + ".generatedaddress");
     const bool is_fixed =
@@ -115,8 +115,8 @@ class vmx_reader {
     for (const auto* key : {".connectiontype", ".vnet", ".dvs.portgroupid", ".networkname"})
       if (auto name = extract_value(card + key); !name.empty()) network = std::move(name);
     const auto connected = extract_value(card + ".startconnected");
-    out_.add_card(is_fixed ? fixed : generated, extract_value(card + ".virtualdev"), network,
-                  connected.empty() || is_true(connected));
+    out_.add_nic(is_fixed ? fixed : generated, extract_value(card + ".virtualdev"), network,
+                 connected.empty() || is_true(connected));
   }
 
   std::map<std::string, std::string> keys_;

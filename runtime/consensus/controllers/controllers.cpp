@@ -23,7 +23,7 @@ void controllers::tick(const role& r, const registration::moment& at) {
   expiries_.update_timers(state, static_cast<bool>(r.leader), {at.unix_ms, at.now_ns});
   maintenance_.update_timers(state, expiries_.last_old_index(), {at.unix_ms, at.now_ns});
   if (!r.leads) return;
-  submit(proposal_purpose::raise_level, self.level(state, r.vouched, at), at);
+  submit(proposal_purpose::raise_level, self.level(state, r.upgraded_witnesses, at), at);
   if (auto vms = placement_.due(state, at.unix_ms, at.now_ns); !vms.empty())
     listener_.place(std::move(vms));
   for (auto& command : replicas_.due(state, at.unix_ms, at.now_ns))

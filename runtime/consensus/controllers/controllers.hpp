@@ -44,9 +44,9 @@ class controllers {
   struct role {
     node_id leader;        // 0 if no leader is known
     bool leads = false;    // this node is the leader
-    bool witness = false;  // a witness is not in the inventory and does not register
+    bool witness = false;  // a witness has no row in the node table and does not register
     /// On a leader: the witnesses that support this version's feature level.
-    std::span<const std::uint64_t> vouched;
+    std::span<const std::uint64_t> upgraded_witnesses;
   };
 
   /// `replica_timeout_ms` is how long a disk replica may be unavailable before it is replaced on

@@ -120,18 +120,20 @@ slice registration::departure(const moment& at) {
   return to_slice(c);
 }
 
-slice registration::level(const state::machine& m, std::span<const std::uint64_t> vouched,
-                          const moment& at) {
+slice registration::level(const state::machine& m,
+                          std::span<const std::uint64_t> upgraded_witnesses, const moment& at) {
   const auto in = m.inventory();
   if (in->level >= limits::level || at.now_ns - level_sent_ns_ < pace_.report_ns ||
-      in->nodes.empty() || !state::members_below_level(*in, limits::level, vouched).empty())
+      in->nodes.empty() ||
+      !state::members_below_level(*in, limits::level, upgraded_witnesses).empty())
     return {};
   level_sent_ns_ = at.now_ns;
   pb::Command c;
   c.set_time_ms(at.unix_ms);
   c.mutable_cluster_level()->set_level(limits::level);
   c.mutable_cluster_level()->set_cluster_id(at.cluster.value());
-  c.mutable_cluster_level()->mutable_vouched()->Assign(vouched.begin(), vouched.end());
+  c.mutable_cluster_level()->mutable_vouched()->Assign(upgraded_witnesses.begin(),
+                                                       upgraded_witnesses.end());
   return to_slice(c);
 }
 

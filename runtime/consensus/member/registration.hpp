@@ -74,9 +74,9 @@ class registration {
   /// after the lease expired.
   [[nodiscard]] slice departure(const moment& at);
   /// For a leader: raises the feature level once all members support it. Witnesses do not register,
-  /// so `vouched` lists the witnesses that are known to support it.
-  [[nodiscard]] slice level(const state::machine& m, std::span<const std::uint64_t> vouched,
-                            const moment& at);
+  /// so `upgraded_witnesses` lists the witnesses that are known to support it.
+  [[nodiscard]] slice level(const state::machine& m,
+                            std::span<const std::uint64_t> upgraded_witnesses, const moment& at);
 
  private:
   [[nodiscard]] std::uint32_t former_lease_seconds(const moment& at,

@@ -228,12 +228,13 @@ consensus::registration::moment driver::moment() const {
 }
 
 void driver::run_controllers() {
-  std::vector<std::uint64_t> vouched;  // witnesses always have the current program
-  for (const node_id id : core().configuration().witnesses) vouched.push_back(id.value());
+  std::vector<std::uint64_t> upgraded_witnesses;  // witnesses always have the current program
+  for (const node_id id : core().configuration().witnesses)
+    upgraded_witnesses.push_back(id.value());
   if (has(mutant::absent_know_all))
     for (const node_id id : core().configuration().voters)
-      if (!world_.is_up(id)) vouched.push_back(id.value());
-  controllers_->tick({core().lead(), is_leader(), where_.witness, vouched}, moment());
+      if (!world_.is_up(id)) upgraded_witnesses.push_back(id.value());
+  controllers_->tick({core().lead(), is_leader(), where_.witness, upgraded_witnesses}, moment());
 }
 
 void driver::propose(consensus::proposal_purpose why, slice command) {

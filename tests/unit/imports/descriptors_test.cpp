@@ -63,7 +63,7 @@ TEST(descriptors, a_vmware_ovf_is_read_in_its_default_configuration) {
   EXPECT_EQ(d.name, "Büro € 1");
   EXPECT_EQ(d.vcpus, 4U);
   EXPECT_EQ(d.memory_bytes, 8192 * mebibyte);
-  EXPECT_EQ(d.starts_by, firmware::secure);
+  EXPECT_EQ(d.firmware_type, firmware::secure);
   EXPECT_TRUE(d.is_windows && d.has_tpm);
   EXPECT_EQ(uuid_text(d.uuid), "02014d56-0403-0605-0708-090a0b0c0d0e")
       << "in the byte order that the guest saw";
@@ -80,7 +80,7 @@ TEST(descriptors, a_virtualbox_ovf_has_its_identity_in_a_vendor_section) {
   const auto d = describe(samples::virtualbox).value();
   EXPECT_EQ(d.name, "box");
   EXPECT_EQ(d.memory_bytes, 1024 * mebibyte);
-  EXPECT_EQ(d.starts_by, firmware::uefi);
+  EXPECT_EQ(d.firmware_type, firmware::uefi);
   EXPECT_EQ(uuid_text(d.uuid), "11111111-2222-3333-4444-555555555555");
   ASSERT_EQ(d.cards.size(), 1U);
   EXPECT_EQ(hex_encode(d.cards[0].mac), "080027abcdef");
@@ -91,7 +91,7 @@ TEST(descriptors, a_vmx_yields_only_devices_marked_present) {
   const auto d = describe(samples::vmx).value();
   EXPECT_EQ(d.notes, "say \"hello\"\ntwice");
   EXPECT_EQ(d.vcpus, 1U);
-  EXPECT_EQ(d.starts_by, firmware::bios);
+  EXPECT_EQ(d.firmware_type, firmware::bios);
   EXPECT_EQ(uuid_text(d.uuid), "564d0102-0304-0506-0708-090a0b0c0d0e")
       << "no byte swap before hardware version 13";
   ASSERT_EQ(d.disks.size(), 2U);
@@ -106,7 +106,7 @@ TEST(descriptors, proxmox_is_read_up_to_its_snapshots) {
   EXPECT_EQ(d.notes, "Büro: mail");
   EXPECT_EQ(d.vcpus, 6U);
   EXPECT_EQ(d.memory_bytes, 4096 * mebibyte);
-  EXPECT_EQ(d.starts_by, firmware::secure);
+  EXPECT_EQ(d.firmware_type, firmware::secure);
   EXPECT_EQ(d.variables.names.at(0), "local-lvm/vm-104-disk-0");
   EXPECT_EQ(d.tpm_state.names.at(0), "local-lvm/vm-104-disk-3");
   ASSERT_EQ(d.disks.size(), 2U);
@@ -127,7 +127,7 @@ TEST(descriptors, libvirt_uses_current_values_and_does_not_guess_disk_formats) {
   const auto d = describe(samples::libvirt).value();
   EXPECT_EQ(d.vcpus, 2U);
   EXPECT_EQ(d.memory_bytes, 2048 * mebibyte);
-  EXPECT_EQ(d.starts_by, firmware::uefi) << "its NVRAM template has no Secure Boot keys";
+  EXPECT_EQ(d.firmware_type, firmware::uefi) << "its NVRAM template has no Secure Boot keys";
   ASSERT_EQ(d.disks.size(), 2U);
   EXPECT_EQ(d.disks[0].slot, "vdb");
   EXPECT_EQ(d.disks[0].iops, 500U);
@@ -332,7 +332,7 @@ TEST(descriptors, older_versions_of_the_formats_are_read) {
                    libvirt_disk("a", "hda"),
                    "<os><type arch='i386'>hvm</type><loader>/usr/share/ovmf/OVMF.fd</loader></os>"))
           .value();
-  EXPECT_EQ(libvirt.starts_by, firmware::uefi);
+  EXPECT_EQ(libvirt.firmware_type, firmware::uefi);
   EXPECT_TRUE(libvirt.problems.empty());
 }
 

@@ -17,13 +17,17 @@ using namespace build;
 constexpr std::array tenant_arg{
     arg_spec{.name = "TENANT", .kind = completes::listed, .choices = "quota"}};
 constexpr std::array quota_set_flags{
-    flag_spec{.name = "--vms", .value = "N", .help = "maximum number of VMs, or none for no limit"},
-    flag_spec{.name = "--vcpus", .value = "N", .help = "maximum total vCPUs, or none for no limit"},
     flag_spec{
-        .name = "--memory", .value = "SIZE", .help = "maximum total memory, or none for no limit"},
-    flag_spec{.name = "--disk",
+        .name = "--vms", .value = "N", .help = "maximum number of VMs; 'none' removes the limit"},
+    flag_spec{
+        .name = "--vcpus", .value = "N", .help = "maximum total vCPUs; 'none' removes the limit"},
+    flag_spec{.name = "--memory",
               .value = "SIZE",
-              .help = "maximum total size of disks, images and snapshots, or none for no limit"}};
+              .help = "maximum total memory; 'none' removes the limit"},
+    flag_spec{
+        .name = "--disk",
+        .value = "SIZE",
+        .help = "maximum total size of disks, images and snapshots; 'none' removes the limit"}};
 constexpr std::array quota_list_flags{limit, after, stale};
 
 checked check_tenant(const invocation& i) {

@@ -246,7 +246,7 @@ const resource& disk_resource() {
                                 "attach a disk to a VM, even while the VM runs",
                                 "disk attach data db", action::request, disk_attach},
                    command_spec{"disk", "detach", disk_arg, tenant_flags,
-                                "detach a disk from its VM, even while the VM runs",
+                                "detach a disk; the VM must be stopped only for its system disk",
                                 "disk detach data", action::request, disk_detach},
                    command_spec{"disk", "set", disk_arg, set_disk_flags,
                                 "enlarge a disk or set its I/O limits", "disk set data --size 100G",

@@ -119,7 +119,7 @@ class import_planner {
                               : std::min<std::uint64_t>(source_vm_.vcpus, UINT32_MAX)));
     spec_.set_memory_bytes(source_vm_.memory_bytes == 0 ? default_import_memory_bytes
                                                         : source_vm_.memory_bytes);
-    spec_.set_firmware(firmware_for(source_vm_.starts_by));
+    spec_.set_firmware(firmware_for(source_vm_.firmware_type));
     spec_.set_tpm(source_vm_.has_tpm);
     spec_.set_watchdog(source_vm_.has_watchdog);
     const auto os = inv_.value("--os");

@@ -33,7 +33,7 @@ namespace fs = std::filesystem;
 constexpr std::size_t download_window = 8;  // the same as in upload.cpp
 constexpr std::uint64_t hash_step_bytes = 16 * limits::MiB;
 constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
-                                 arg_spec{.name = "FILE|FOLDER", .kind = completes::file}};
+                                 arg_spec{.name = "FILE|DIRECTORY", .kind = completes::file}};
 constexpr std::array restore_args{
     arg_spec{.name = "FILE", .kind = completes::file, .optional = true},
     arg_spec{.name = "VM", .kind = completes::name, .optional = true}};
@@ -281,7 +281,7 @@ std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
 const resource& backup_resource() {
   static const resource all{
       .commands = {{"backup", "create", create_args, backup_flags,
-                    "back up a VM to a local file, with settings in FILE.json",
+                    "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
                     "backup create web web.qcow2", action::request, create_backup,
                     make_backup_create},
                    {"backup", "restore", restore_args, restore_flags,

@@ -170,7 +170,7 @@ std::string three_decimals(double value) {
   return {text.data(), end};
 }
 
-/// Formats one candidate node. The scheduler subtracts 1 from the score for each VM of the group in
+/// Formats one candidate node. The planner subtracts 1 from the score for each VM of the group in
 /// the node's zone, which is added back here. A score that is still negative marks a last resort;
 /// see "Placement" in runtime/state/README.md.
 std::string candidate_text(const pb::Decision& d, const pb::NodeScore& c) {

@@ -4,8 +4,8 @@
 //   vm create --image NAME ──► Disk.base: the file from which the disk is created
 //
 // The state holds the names, the file hashes and the nodes that have each file. The nodes store the
-// files (runtime/images). An image cannot be deleted while a disk has yet to be created from it or,
-// below independent_disks_level, while a VM's spec names it.
+// files (runtime/images). An image cannot be deleted until every disk that is based on it has been
+// created. Below independent_disks_level, it also cannot be deleted while a VM's spec names it.
 #pragma once
 
 #include "messages/schema/cluster.pb.h"
@@ -45,9 +45,8 @@ void set_base_image(const command_context& w, pb::Vm& vm, const pb::Image& image
 /// Makes `file` the base from which the disk is created.
 void set_base_image(pb::Disk& disk, const pb::ImageFile& file);
 
-/// Replaces missing bases of disks that must be created again. The base, such as a snapshot that
-/// the disk was restored from, may have been deleted. The disk is then created from the VM's image,
-/// or empty.
+/// If a disk must be recreated and its source image has been deleted, uses the VM's image instead,
+/// or an empty disk.
 void replace_missing_bases(const command_context& w, pb::Vm& vm);
 
 /// Returns the node that the decision names, or a nearly as good candidate that already has the
