@@ -7,7 +7,7 @@
 namespace blixard {
 
 /// Returns true if the VM will migrate live to `node` as soon as its disks are there.
-[[nodiscard]] inline bool comes_to(const pb::Vm& vm, node_id node) noexcept {
+[[nodiscard]] inline bool is_migrating_to(const pb::Vm& vm, node_id node) noexcept {
   return may_be_handed_over(vm) && vm.move_to() == node.value();
 }
 

@@ -115,7 +115,7 @@ checked foreign_vm::convert(const pb::ForeignDisk& disk, const std::string& path
 }
 
 bool foreign_vm::has_uefi() const {
-  const auto requested = wanted_.firmware_type();
+  const auto requested = wanted_.starts_by();
   return requested == pb::FIRMWARE_UNKNOWN ? firmware_needed_by(files_.front()) == pb::FIRMWARE_UEFI
                                            : requested != pb::FIRMWARE_BIOS;
 }
@@ -123,7 +123,7 @@ bool foreign_vm::has_uefi() const {
 bool foreign_vm::is_bootable(const std::string& path) const {
   const auto needs = firmware_needed_by(path);
   if (needs == pb::FIRMWARE_NONE) return false;
-  if (wanted_.firmware_type() == pb::FIRMWARE_UNKNOWN) return true;
+  if (wanted_.starts_by() == pb::FIRMWARE_UNKNOWN) return true;
   return needs != (has_uefi() ? pb::FIRMWARE_BIOS : pb::FIRMWARE_UEFI);
 }
 

@@ -212,7 +212,7 @@ std::set<std::string> wanted_bridges(const desired_state& all, node_id self) {
   for (const auto& n : all.networks) known[n->name()] = n->bridge();
   std::set<std::string> out;
   all.each_vm([&](const pb::Vm& vm) {
-    if (node_id{vm.node()} != self && !comes_to(vm, self)) return;
+    if (node_id{vm.node()} != self && !is_migrating_to(vm, self)) return;
     for (const auto& nic : vm.nics()) {
       const auto direct = state::parse_bridge_network(nic.network());
       out.insert(direct ? direct->bridge() : known[nic.network()]);

@@ -198,7 +198,7 @@ class planner {
     const bool runs_here = node_id{vm.node()} == here_.self;
     // For an incoming live migration, the tap is created in advance. The routes change only at the
     // handover.
-    const bool has_link = runs_here || comes_to(vm, here_.self);
+    const bool has_link = runs_here || is_migrating_to(vm, here_.self);
     if (has_link && !runs_here) out_.incoming_taps.insert(vm::tap_name(generated_mac_of(nic)));
     const auto direct = state::parse_bridge_network(nic.network());
     const auto network = networks_.find(nic.network());
