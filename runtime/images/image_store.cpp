@@ -619,6 +619,7 @@ std::vector<std::string> image_store::expire_unused_files() {
     });
     if (now - since->second < settings_.forget_after || in_use) continue;
     out.push_back(store_.path_of(hash));
+    out.push_back(store_.directory() + "/" + unpacked_prefix() + hex_encode(hash));
     unused_since_.erase(hash);
   }
   return out;

@@ -478,11 +478,11 @@ void forget_image_files_on(const command_context& w, node_id node) {
   }
 }
 
-void delete_temporary_image(const command_context& w, const std::string& name, log_index before) {
+void delete_temporary_image(const command_context& w, const std::string& name, log_index until) {
   auto& table = std::get<image_table>(w.tables.all);
   const auto* image = table.find(name);
   if (w.level() >= replica_repair_level && image != nullptr && image->passing() &&
-      (!before || image->created_index() < before.value()) && !is_image_needed(w, *image))
+      (!until || image->created_index() <= until.value()) && !is_image_needed(w, *image))
     table.erase(name);
 }
 

@@ -18,9 +18,9 @@ namespace blixard::state {
 void forget_image_files_on(const command_context& w, node_id node);
 
 /// Deletes the image if it is the temporary image of a restore or import, no disk needs it, and it
-/// was added before the given index (0 means any).
+/// was added no later than the given index (0 means any).
 void delete_temporary_image(const command_context& w, const std::string& name,
-                            log_index before = {});
+                            log_index until = {});
 
 /// Looks up the image that the spec names and returns it in `found`; does nothing if the spec names
 /// none. The VM's own disk defaults to the image's size, and a snapshot with several disks adds the
