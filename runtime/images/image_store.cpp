@@ -205,6 +205,10 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
   for (const auto& image : images) {
     if (image.passing() && is_first_up_holder(image.files(0), up, self))
       passing.insert(image.name());
+    // A temporary image that outlasts its first check is the only copy of a VM that has not
+    // started.
+    const std::chrono::milliseconds age{std::abs(unix_time_ms() - image.created_ms())};
+    const bool is_short_lived = image.passing() && age < 2 * settings_.temporary_check_delay;
     for (int i = 0; i < image.files_size() + image.memory_files_size(); ++i) {
       const bool is_memory = i >= image.files_size();
       const auto& file = is_memory ? image.memory_files(i - image.files_size()) : image.files(i);
@@ -225,7 +229,7 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
         if (node != self && where && std::ranges::count(k.sources, *where) == 0)
           k.sources.push_back(*where);
       }
-      if (image.passing() || holders.empty() || holders.size() >= holders_wanted ||
+      if (is_short_lived || holders.empty() || holders.size() >= holders_wanted ||
           holders.contains(self))
         continue;
       const bool is_next = std::ranges::none_of(up, [&](const auto& other) {
