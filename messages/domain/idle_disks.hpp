@@ -3,12 +3,17 @@
 #pragma once
 
 #include <algorithm>
+#include <cstdint>
+#include <string_view>
 
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard {
+
+/// From this feature level on, idle disks are copied.
+inline constexpr std::uint32_t idle_replicas_level = 3;
 
 /// Returns true if the VM's disks can be replicated, and one in-sync replica is as good a source as
 /// another. A disk that has yet to be created from its image has no file to copy.
@@ -23,6 +28,28 @@ namespace blixard {
 [[nodiscard]] inline bool has_idle_disks(const pb::Vm& vm) noexcept {
   const bool has_ended = vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED;
   return (has_ended || vm.phase() == pb::PHASE_PENDING) && can_copy_disks(vm);
+}
+
+/// Returns true if the VM is stopped and cannot get a new replica until it starts.
+[[nodiscard]] inline bool must_start_to_replicate(const pb::Vm& vm, std::uint32_t level) noexcept {
+  return vm.desired() == pb::DESIRED_STOPPED && can_be_replicated(vm) &&
+         (level < idle_replicas_level || !can_copy_disks(vm));
+}
+
+/// Describes what binds the VM to its node, as a phrase that fits "VM db ... node 2". Returns an
+/// empty string if `vm migrate` can move it.
+[[nodiscard]] inline std::string_view node_binding_text(const pb::Vm& vm,
+                                                        std::uint32_t level) noexcept {
+  const auto pinned = vm.spec().placement().node();
+  if (pinned != 0 && pinned == vm.node()) return "is pinned to";
+  if (vm.has_suspension()) return "is suspended, with its memory on";
+  if (vm.disks().empty()) return {};
+  if (!can_be_replicated(vm)) return "has a disk that can only be on";
+  const bool elsewhere = std::ranges::any_of(
+      vm.disks(0).copies(), [&](const auto& c) { return c.node() != vm.node() && is_in_sync(c); });
+  if (!elsewhere && must_start_to_replicate(vm, level))
+    return "is stopped, with all of its disk only on";
+  return {};
 }
 
 }  // namespace blixard

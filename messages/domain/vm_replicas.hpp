@@ -84,23 +84,6 @@ using disk_replicas = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
   return disk.key().substr(0, disk.key().find('/'));
 }
 
-/// Describes what binds the VM to its node, as a phrase that fits "VM db ... node 2". Returns an
-/// empty string if `vm migrate` can move it.
-[[nodiscard]] inline std::string_view node_binding_text(const pb::Vm& vm) noexcept {
-  const auto pinned = vm.spec().placement().node();
-  if (pinned != 0 && pinned == vm.node()) return "is pinned to";
-  if (vm.has_suspension()) return "is suspended, with its memory on";
-  if (vm.disks().empty()) return {};
-  if (!can_be_replicated(vm)) return "has a disk that can only be on";
-  const auto& copies = vm.disks(0).copies();
-  const bool elsewhere = std::ranges::any_of(
-      copies, [&](const auto& c) { return c.node() != vm.node() && is_in_sync(c); });
-  // A new replica can be created only while the VM runs.
-  if (vm.desired() == pb::DESIRED_STOPPED && !elsewhere)
-    return "is stopped, with all of its disk only on";
-  return {};
-}
-
 /// Returns true if a migration was requested and the VM's disks are in sync on the target.
 [[nodiscard]] inline bool is_ready_to_migrate(const pb::Vm& vm) noexcept {
   const node_id to{vm.move_to()};

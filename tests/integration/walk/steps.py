@@ -239,9 +239,10 @@ def migrate_vm(s, *flags):
     stays = s.vm and s.vm.state == "stopped"
     if "--cold" in flags and s.vm and s.vm.passing:
         s.settle()
+    lacks_file = stays and not all(disk["format"] for disk in s.shown()["disks"])
     answer = s.act("vm migrate", "--no-wait", *flags,
-                   may=[(stays or s.has_partner()) and "no other node can", stays and "is not on a node",
-                        stays and "no in-sync replica", stays and "only on node"])
+                   may=[s.has_partner() and "no other node can", stays and "is not on a node",
+                        lacks_file and "no in-sync replica", lacks_file and "only on node"])
     if stays:
         return
     if "--cold" in flags:

@@ -37,8 +37,6 @@ using kind = task::step::kind;
 
 constexpr std::uint32_t timeout_ms = 3'600'000;  // VMs may take long to shut down
 constexpr std::uint32_t drain_poll_ms = 1'000;
-/// From this feature level on, a drain moves the replicas of stopped and suspended VMs.
-constexpr std::uint32_t idle_replicas_level = 3;
 constexpr int stalled_polls_max = 10;  // polls without progress before looking for the cause
 constexpr std::uint64_t default_settle_ms = 10'000;
 constexpr std::uint64_t failure_grace_ms = 30'000;  // time for a restart to fix a failing VM
@@ -229,7 +227,7 @@ class drain final : public procedure {
   task::step check_majority(const command_result& r, task_clock now) {
     if (!r.ok()) return finish_with(r);
     has_forecasts_ = r.answer->status().level() >= drains_level;
-    moves_idle_replicas_ = r.answer->status().level() >= idle_replicas_level;
+    level_ = r.answer->status().level();
     for (const auto& m : r.answer->status().members()) {
       if (m.id() != node_ && m.role() != "witness" && m.state() == "ready")
         other_ready_nodes_.insert(m.id());
@@ -372,7 +370,7 @@ class drain final : public procedure {
     }
     const bool is_being_deleted = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
     const bool leaves =
-        is_being_deleted || (!other_ready_nodes_.empty() && node_binding_text(vm).empty());
+        is_being_deleted || (!other_ready_nodes_.empty() && node_binding_text(vm, level_).empty());
     (leaves ? remaining_ : vm.has_suspension() ? suspended_ : stuck_).add(name);
     if (leaves && departures_.size() < items_max)
       departures_.try_emplace(name, vm, !is_failing(vm)).first->second.update_on_source(vm);
@@ -413,7 +411,7 @@ class drain final : public procedure {
     const bool stays_down =
         vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
     const bool is_idle = vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension();
-    if (is_idle ? !moves_idle_replicas_ || !can_copy_disks(vm) : stays_down) return false;
+    if (is_idle ? level_ < idle_replicas_level || !can_copy_disks(vm) : stays_down) return false;
     const auto has_none = [&](std::uint64_t n) { return replica_on(vm, node_id{n}) == nullptr; };
     return has_spare_replicas(vm) || std::ranges::any_of(other_ready_nodes_, has_none);
   }
@@ -435,7 +433,7 @@ class drain final : public procedure {
     if (!stuck_replicas_.empty())
       out += (out.empty() ? "disk replicas of " : "; disk replicas of ") + stuck_replicas_.text() +
              from + ": the VM " +
-             (moves_idle_replicas_ ? "has failed or never run" : "is stopped") +
+             (level_ >= idle_replicas_level ? "has failed or never run" : "is stopped") +
              ", or no other node can store a replica";
     if (const auto full = capacity_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
     return out;
@@ -508,8 +506,8 @@ class drain final : public procedure {
   const std::uint32_t timeout_ms_;
   const bool has_strict_timeout_;  // waits only for `timeout_ms_`
   const bool waits_for_replicas_;
-  bool has_forecasts_ = false;        // the cluster supports forecasts and tasks
-  bool moves_idle_replicas_ = false;  // those of stopped and suspended VMs
+  bool has_forecasts_ = false;  // the cluster supports forecasts and tasks
+  std::uint32_t level_ = 0;     // the feature level of the cluster
   std::uint64_t node_ = 0;
   deadline until_;
   stage stage_ = stage::votes;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
@@ -32,14 +33,9 @@ std::uint64_t binding_code(const pb::Vm& vm) {
   return can_be_replicated(vm) ? 2 : 1;
 }
 
-/// A stopped VM migrates only to a node that has an in-sync replica.
-bool lacks_its_disk_on(const pb::Vm& vm, node_id node) {
-  return vm.desired() == pb::DESIRED_STOPPED && can_be_replicated(vm) && !is_in_sync_on(vm, node);
-}
-
-/// Returns true if the leader is moving a replica of the stopped VM to a node where it fits.
-bool gets_better_replica(const inventory& in, const pb::Vm& vm) {
-  return replicas_can_change(vm, in.level) && (has_extra_replica(vm) || replica_relocation(in, vm));
+/// Returns true if the VM's disks are not on the node and cannot be copied there.
+bool lacks_its_disk_on(const inventory& in, const pb::Vm& vm, node_id node) {
+  return must_start_to_replicate(vm, in.level) && !is_in_sync_on(vm, node);
 }
 
 bool is_desired_up(const pb::Vm& vm) {
@@ -206,7 +202,7 @@ std::uint32_t shutdown_drain_seconds(const pb::ClusterSettings& settings) noexce
 
 drain_target drain_target_of(const inventory& in, const pb::Vm& vm) {
   drain_target out;
-  if (!node_binding_text(vm).empty()) {
+  if (!node_binding_text(vm, in.level).empty()) {
     out.stays = make_reason(reason::IS_BOUND, {binding_code(vm)});
     return out;
   }
@@ -214,9 +210,8 @@ drain_target drain_target_of(const inventory& in, const pb::Vm& vm) {
   const node_id to{out.plan.node()};
   if (!to)
     out.stays = make_reason(reason::FITS_NOWHERE);
-  else if (lacks_its_disk_on(vm, to))
-    out.stays =
-        make_reason(gets_better_replica(in, vm) ? reason::HAS_ITS_TURN : reason::NO_ROOM_BY_COPY);
+  else if (lacks_its_disk_on(in, vm, to))
+    out.stays = make_reason(reason::NO_ROOM_BY_COPY);
   else
     out.to = to;
   return out;
@@ -234,9 +229,9 @@ reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home) {
   const auto cannot = [&](std::uint64_t how) {
     return make_reason(reason::CANNOT_RETURN, {home.value(), how});
   };
-  if (!node_binding_text(vm).empty() || !is_healthy(*in.find(node_id{vm.node()})->info))
+  if (!node_binding_text(vm, in.level).empty() || !is_healthy(*in.find(node_id{vm.node()})->info))
     return cannot(1);
-  if (lacks_its_disk_on(vm, home)) return cannot(2);
+  if (lacks_its_disk_on(in, vm, home)) return cannot(2);
   const std::array replica_nodes{home.value()};
   plan_options options;
   if (is_in_sync_on(vm, home)) options.locations = replica_nodes;

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/describe/reasons.hpp"
@@ -212,12 +213,10 @@ void forecast::move(subject& vm) {
   const auto way =
       now.move_to() != 0 ? drain_target{node_id{now.move_to()}, {}, {}} : drain_target_of(in, now);
   if (way.stays.code() == describe::reason::IS_BOUND)
-    return vm.outcome->set_note("it " + std::string{node_binding_text(now)} + " node " +
+    return vm.outcome->set_note("it " + std::string{node_binding_text(now, in.level)} + " node " +
                                 names(now.node()));
   if (way.stays.code() == describe::reason::FITS_NOWHERE)
     return set_suggested_fixes(way.plan, names, *vm.outcome);
-  if (way.stays.code() == describe::reason::HAS_ITS_TURN)
-    return migrate_to_node(vm, node_id{way.plan.node()});
   if (!way.to) return vm.outcome->set_note("it " + describe::sentence_for(way.stays));
   migrate_to_node(vm, way.to);
 }

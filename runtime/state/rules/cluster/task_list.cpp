@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/describe/tasks.hpp"
 #include "runtime/state/core/node_names.hpp"
@@ -84,9 +85,10 @@ class drain_progress {
     else if (vm.desired() == pb::DESIRED_DELETED)
       add(urgency::in_progress, vm, make_reason(reason::IS_ENDING, {vm.node()}));
     else
-      add_pending_migration(vm, plans_++ < plans_per_drain_max || !node_binding_text(vm).empty()
-                                    ? drain_target_of(in, vm).stays
-                                    : reason{});
+      add_pending_migration(
+          vm, plans_++ < plans_per_drain_max || !node_binding_text(vm, in.level).empty()
+                  ? drain_target_of(in, vm).stays
+                  : reason{});
   }
   /// Adds a VM from pb::Node.drained.
   void add_drained_vm(const inventory& in, const pb::Node& node, const pb::Vm& vm) {

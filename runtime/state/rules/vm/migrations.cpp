@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/migration_state.hpp"
@@ -129,7 +130,7 @@ class migration_planner {
       return reject(level_ < codes_level ? "does not run on a node that is there"
                                          : "is not on a node that is up",
                     "`vm start " + name() + "` places it");
-    if (const auto what = node_binding_text(vm_); !what.empty())
+    if (const auto what = node_binding_text(vm_, level_); !what.empty())
       return reject(std::string{what} + " " + node_text(vm_.node()),
                     migration_obstacle_hint(vm_, level_));
     return true;
@@ -163,8 +164,7 @@ class migration_planner {
   }
 
   [[nodiscard]] bool disk_can_reach(node_id to) const {
-    if (vm_.desired() != pb::DESIRED_STOPPED || !can_be_replicated(vm_) || is_in_sync_on(vm_, to))
-      return true;
+    if (!must_start_to_replicate(vm_, level_) || is_in_sync_on(vm_, to)) return true;
     return reject("is stopped, and " + node_text(to.value()) +
                       spec_wording(level_, " has no in-sync replica of its disk",
                                    " has no good copy of its disk"),

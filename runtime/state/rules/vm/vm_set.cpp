@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
@@ -287,7 +288,7 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
     leave_unsuitable_node(*this, next, has_capacity ? why : reason{});
     return true;
   }
-  if (!node_binding_text(next).empty() ||
+  if (!node_binding_text(next, level()).empty() ||
       choose_migration_target(without_reservation_for(in, old), next,
                               {.listed_max = 1, .rejected_max = 0})
               .node() == 0) {

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -351,7 +352,8 @@ void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
 bool vm_commands::fits_only_elsewhere(const pb::Vm& vm) const {
   const node_id here{vm.node()};
   const auto in = without_reservation_for(vms_and_nodes.inventory(), vm);
-  if (!here || !node_binding_text(vm).empty() || fits(in, vm.spec(), here, {.resident = here}))
+  if (!here || !node_binding_text(vm, level()).empty() ||
+      fits(in, vm.spec(), here, {.resident = here}))
     return false;
   pb::Vm with_new_spec = vm;
   with_new_spec.clear_outgrown();

@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/removals.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/state/core/level.hpp"
@@ -346,7 +347,7 @@ TEST_F(vm_replicas, a_vm_with_one_replica_is_restarted_to_migrate_and_ends_up_wi
   EXPECT_FALSE(is_replicated(f.vm("db")));
 }
 
-TEST_F(vm_replicas, a_stopped_vm_whose_disk_is_on_one_node_cannot_be_migrated) {
+TEST_F(vm_replicas, a_stopped_vm_whose_disk_is_on_one_node_migrates_only_from_level_3) {
   create(1, 1);
   f.observe("db", pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(f.act("db", pb::VM_STOP)), errc::ok);
@@ -354,9 +355,9 @@ TEST_F(vm_replicas, a_stopped_vm_whose_disk_is_on_one_node_cannot_be_migrated) {
   pb::Command c;
   c.mutable_vm_move()->set_name("db");
   c.mutable_vm_move()->set_to(3);
-  const auto refused = f.run(c);
-  EXPECT_EQ(code_of(refused), errc::invalid_state);
-  EXPECT_EQ(refused.message(), "VM 'db' is stopped, with all of its disk only on node 1");
+  EXPECT_EQ(f.run(c).message(), testing::tested_level() >= idle_replicas_level
+                                    ? ""
+                                    : "VM 'db' is stopped, with all of its disk only on node 1");
 }
 
 TEST_F(vm_replicas, are_not_placed_on_a_node_that_may_have_set_an_older_replica_aside) {

@@ -263,6 +263,20 @@ TEST_F(replica_repair, stopped_suspended_and_deleted_vms_replace_a_replica_on_a_
   EXPECT_EQ(run_text("vm_undelete { which { name: 'deleted' } }").vm().node(), 3U);
 }
 
+TEST_F(replica_repair, a_stopped_vm_with_one_replica_migrates_with_its_disk) {
+  create("web", 1, "copies: 1");
+  stop("web");
+  ASSERT_EQ(run_text("vm_move { name: 'web' to: 3 }").message(), "");
+  f.observe("web", pb::PHASE_STOPPED);
+  EXPECT_EQ(f.vm("web").node(), 1U) << "the disk has not been copied yet";
+  settle();
+  f.observe("web", pb::PHASE_STOPPED);
+  settle();
+  EXPECT_EQ(f.vm("web").node(), 3U);
+  EXPECT_EQ(f.vm("web").phase(), pb::PHASE_STOPPED);
+  EXPECT_THAT(replicas("web"), ElementsAre(3));
+}
+
 TEST_F(replica_repair, a_stopped_vm_replaces_a_replica_on_a_node_that_stays_down) {
   create("db", 1);
   settle();
