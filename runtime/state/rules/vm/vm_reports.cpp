@@ -335,7 +335,10 @@ std::string vm_report_applier::apply_one(node_id from, const pb::VmReport::One& 
     delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
     release_target_reservation(*vm);
-    vms_and_nodes.put_vm(after_cold_migration(*vm, one));
+    auto moved = after_cold_migration(*vm, one);
+    if (level() >= replica_repair_level && is_fully_stopped(moved))
+      apply_disk_changes(*this, moved);
+    vms_and_nodes.put_vm(std::move(moved));
   } else if (level() != 0 && one.finished() && is_desired_running_or_paused(*vm)) {
     vms_and_nodes.put_vm(after_clean_exit(*vm, one));
   } else if (one.gave_up() && is_retried_after_give_up(*vm, level())) {

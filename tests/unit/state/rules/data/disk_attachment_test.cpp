@@ -276,6 +276,23 @@ TEST_F(disk_hotplug, a_pending_attachment_reserves_the_disk_and_completes_when_t
   EXPECT_THAT(disks_of("db"), ElementsAre("", "data"));
 }
 
+TEST_F(disk_hotplug, a_pending_attachment_completes_when_the_vm_stops_during_a_migration) {
+  if (testing::tested_level() < replica_repair_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  const auto source = f.vm("db").node();
+  pb::Command c;
+  c.mutable_vm_move()->set_name("db");
+  c.mutable_vm_move()->set_anywhere(true);
+  c.mutable_vm_move()->set_cold(true);
+  ASSERT_EQ(f.run(c).message(), "");
+  ASSERT_EQ(code_of(create_disk("data")), errc::ok);
+  ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
+  ASSERT_EQ(code_of(act("db", pb::VM_STOP)), errc::ok);
+  f.observe("db", pb::PHASE_STOPPED);
+  EXPECT_NE(f.vm("db").node(), source);
+  EXPECT_THAT(disks_of("db"), ElementsAre("", "data"));
+}
+
 TEST_F(disk_hotplug, deleting_a_vm_cancels_its_pending_attachments) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
