@@ -22,6 +22,11 @@ void* operator new(std::size_t bytes) {
   if (void* p = std::malloc(bytes)) return p;
   throw std::bad_alloc{};
 }
+// std::stable_sort uses this form. The address sanitizer has its own, which does not match `free`.
+void* operator new(std::size_t bytes, const std::nothrow_t& /*tag*/) noexcept {
+  allocated_bytes += bytes;
+  return std::malloc(bytes);
+}
 // Not inlined: if the compiler inlines only one of new and delete, it warns about a mismatched
 // deallocation.
 [[gnu::noinline]] void operator delete(void* p) noexcept { std::free(p); }
