@@ -145,7 +145,8 @@ class Membership(Case):
         eventually(
             "segments are removed", lambda: not (node.data / "wal" / f"{1:016x}.wal").exists()
         )
-        self.assertLessEqual(len(list((node.data / "snap").glob("*.snap"))), 2)
+        # A new snapshot is put in place before the oldest is deleted, so three exist for a moment.
+        eventually("two snapshots are kept", lambda: len(list((node.data / "snap").glob("*.snap"))) <= 2)
         before = node.ok("cluster", "digest")
         node.kill()
         node.start()
