@@ -153,6 +153,8 @@ class Guest(Case):
         command, env = self.command(*cat)
         reader, writer = os.pipe()
         with open(reader, "rb", 0) as pipe, open(writer, "wb", 0) as script:
+            done = subprocess.run(command, env=env, stdin=pipe, capture_output=True, timeout=4 * TIMEOUT, check=True)
+            self.assertIn(b"add --stdin", done.stderr, "the input may still come")
             script.write(b"the next command")
             done = subprocess.run(command, env=env, stdin=pipe, capture_output=True, timeout=4 * TIMEOUT, check=True)
             self.assertEqual(done.stdout, b"")
