@@ -89,8 +89,8 @@ bool may_have_comment(std::string_view line) {
                                       value.find("\t#") != std::string_view::npos);
 }
 
-/// Reports a NAME=VALUE line whose value a shell would expand. A `$` inside a value may well be
-/// part of a generated passphrase.
+/// Reports a NAME=VALUE line whose value a shell would read differently. A `$`, `\` or `;` may well
+/// be part of a generated passphrase.
 void detect_expansion(std::string_view line, int number, backup_target& to) {
   const auto written = trimmed(line.substr(line.find('=') + 1));
   const auto value = unquoted(written);
@@ -106,7 +106,9 @@ void detect_expansion(std::string_view line, int number, backup_target& to) {
       value.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_", 1) == std::string_view::npos;
   to.is_meant_for_shell =
       is_variable || encloses("$(", ')') || encloses("${", '}') || encloses("`", '`');
-  if (to.is_meant_for_shell || (dollar != std::string_view::npos && dollar + 1 < value.size()))
+  const bool has_punctuation = value.find('\\') != std::string_view::npos || written.ends_with(';');
+  if (to.is_meant_for_shell || has_punctuation ||
+      (dollar != std::string_view::npos && dollar + 1 < value.size()))
     to.warning =
         "line " + std::to_string(number) +
         " of the secrets has shell syntax, which is not expanded but used literally: write "
@@ -123,7 +125,11 @@ bool parse_variable(std::string_view line, backup_target& to) {
   consume_prefix(line, "export ");
   for (const auto& [name, member] : names)
     if (consume_prefix(line, name)) {
-      to.*member = trimmed(unquoted(trimmed(line)));  // restic also trims passphrases
+      const auto value = trimmed(unquoted(trimmed(line)));  // restic also trims passphrases
+      if (!(to.*member).empty() && to.*member != value && !to.is_meant_for_shell)
+        to.warning = "the secrets set " + std::string{name.substr(0, name.size() - 1)} +
+                     " twice; the last value is used";
+      to.*member = value;
       return true;
     }
   return false;

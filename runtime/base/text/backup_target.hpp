@@ -42,7 +42,7 @@ struct backup_target {
   std::string ssh_key;    // private key in PEM
   std::string known_hosts;
 
-  /// Set if a shell would expand part of a value in the secrets, which Blixard never does.
+  /// Set if a variable in the secrets has two values, or one that a shell would read differently.
   std::string warning;
   /// That value is certainly not meant literally, as in `$(cat FILE)` or `${VARIABLE}`.
   bool is_meant_for_shell = false;

@@ -168,11 +168,14 @@ TEST(target_secrets, shell_syntax_is_reported_and_stays_literal) {
     }
     EXPECT_EQ(with("'" + value + "'").warning, "") << value;
   }
-  for (const char* doubtful : {"pa$word", "$ecret"}) {
+  for (const char* doubtful : {"pa$word", "$ecret", "a\\ b", "secret;", "'secret';"}) {
     EXPECT_FALSE(with(doubtful).is_meant_for_shell) << doubtful;
     EXPECT_NE(with(doubtful).warning, "") << doubtful;
   }
-  for (const char* plain : {"dollar$", "a`b"}) EXPECT_EQ(with(plain).warning, "") << plain;
+  for (const char* plain : {"dollar$", "a`b", "a;b", "\"a;\"", "'a\\b'", "a\nRESTIC_PASSWORD=a"})
+    EXPECT_EQ(with(plain).warning, "") << plain;
+  EXPECT_EQ(with("a\nRESTIC_PASSWORD=b").passphrase, "b");
+  EXPECT_THAT(with("a\nRESTIC_PASSWORD=b").warning, testing::HasSubstr("RESTIC_PASSWORD twice"));
 }
 
 TEST(path_of_vm, differs_between_clusters_and_between_vms_with_the_same_name) {
